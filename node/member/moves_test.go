@@ -1,0 +1,141 @@
+package member
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/gossip"
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/mover"
+	"github.com/waystation/waystation/cluster/replica"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+	"github.com/waystation/waystation/storage"
+)
+
+func TestOutcomeOfAStep(t *testing.T) {
+	for err, want := range map[error]mover.Outcome{
+		cluster.ErrNotLeader: mover.NotMade, cluster.ErrDropped: mover.NotMade, cluster.ErrConf: mover.NotMade, cluster.ErrNoGroup: mover.NotMade,
+		cluster.ErrStopped: mover.NotMade, cluster.ErrUnknown: mover.Unknown, context.DeadlineExceeded: mover.Unknown,
+	} {
+		equal(t, err.Error(), outcomeOf(mover.Change, fmt.Errorf("step: %w", err)), want)
+		equal(t, "transfer", outcomeOf(mover.Transfer, err), mover.NotMade)
+		equal(t, "report", outcomeOf(mover.Report, err), mover.NotMade)
+	}
+	equal(t, "success", outcomeOf(mover.Change, nil), mover.Made)
+}
+
+func TestMoverGetsTheWholeStatus(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, avoid := newFixture(t, 1), []identity.NodeID{{7}}
+		st := cluster.Status{Group: 1, Replica: 2, Term: 3, Commit: 4, Conf: replica.Conf{Voters: []storage.ReplicaID{2}}, Progress: []replica.Progress{{Replica: 6}}}
+		time.Sleep(time.Second)
+		equal(t, "input", f.input(f.current(), &st, avoid), mover.Input{Group: 1, View: f.current(), Self: 2, Term: 3, Commit: 4, Conf: st.Conf, Progress: st.Progress, Avoid: avoid, Now: time.Second})
+	})
+}
+
+func TestSettledGroupIsPlannedAgainAfterAnyChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, 1).among(2)
+		f.wish(1, meta.Learner, 2)
+		f.wish(1, meta.Learner)
+		st := cluster.Status{Group: 1, Replica: 2, Term: 3, Conf: replica.Conf{Voters: []storage.ReplicaID{2}}}
+		var avoid []identity.NodeID
+		x := f.moves.group(1)
+		planned := func() bool {
+			time.Sleep(moveEvery)
+			f.step(f.p, f.current(), &st, avoid)
+			f.tasks.Wait()
+			return x.at == time.Since(f.begin)
+		}
+		f.failures = 1
+		for range 20 {
+			planned()
+		}
+		at, _ := f.current().Placement(1)
+		equal(t, "moving, text, outcomes left", []any{at.Moving(), f.moving(1), len(x.ended)}, []any{false, "", 0})
+		for i, change := range []func(){
+			func() { time.Sleep(stillEvery) },
+			func() { avoid = append(avoid, nodeID(2)) },
+			func() { f.apply(&meta.JoinNode{Node: testNode(3, "")}) },
+		} {
+			change()
+			equal(t, fmt.Sprint("plans after change ", i), []bool{planned(), planned()}, []bool{true, false})
+		}
+		st.Term++
+		equal(t, "plan in a new term", planned(), true)
+	})
+}
+
+// A sole voter that resigns has no heir, and still takes the steps that can give it one.
+func TestResignedLeaderGoesOnMoving(t *testing.T) {
+	f := newFixture(t, 1).among(2).open().lead()
+	equal(t, "avoided", f.avoid(f.p), nil)
+	f.p.Resign = func() bool { return true }
+	equal(t, "avoided after resigning", f.avoid(f.p), []identity.NodeID{{1}})
+	f.tasks.Go(f.move)
+	eventually(t, "a learner", func() bool {
+		f.Resigned()
+		g := f.report().Groups[0]
+		return slices.Equal(g.Learners, []uint64{4}) && slices.ContainsFunc(g.Progress, func(p *peerv1.ReplicaProgress) bool { return p.Replica == 4 && p.Learner })
+	})
+	equal(t, "heirs", f.Heirs(), false)
+	equal(t, "the commit index is noted", f.acked.index(0, f.p.Engine.Status(0).Term, 1000) < 1000, true)
+}
+
+func TestSilentNodeIsUnfitAndThenLost(t *testing.T) {
+	f := newFixture(t, 1).among(4).open()
+	f.apply(&meta.SetNodeState{Node: nodeID(3), State: meta.NodeActive}, &meta.SetNodeState{Node: nodeID(3), State: meta.NodeDraining})
+	f.removeNode(4)
+	silent, both := silences{}, []identity.NodeID{{2}, {3}}
+	for _, x := range []struct {
+		after       time.Duration
+		lost, unfit []identity.NodeID
+	}{{0, nil, nil}, {3*time.Second - 1, nil, nil}, {3 * time.Second, nil, both}, {10*time.Minute - 1, nil, both}, {10 * time.Minute, both, nil}} {
+		lost, unfit := f.missing(f.current(), silent, f.begin.Add(x.after))
+		equal(t, fmt.Sprint("lost after ", x.after), lost, x.lost)
+		equal(t, fmt.Sprint("unfit after ", x.after), unfit, x.unfit)
+	}
+}
+
+func TestAilingPeersGetNoLeadership(t *testing.T) {
+	f := newFixture(t, 1).among(4).open()
+	for n, headroom := range map[byte]int64{2: DiskFull, 3: -1, 4: 1} {
+		other := newFixture(t, n).among(4)
+		other.cfg.Headroom = func() int64 { return headroom }
+		state := gossip.Serving
+		if n == 4 {
+			state = gossip.Draining
+		}
+		other.open().SetState(state)
+		f.meet(other)
+		f.transport.Connect(nodeID(n))
+	}
+	eventually(t, "the full and the draining node are avoided", func() bool {
+		_, unfit := f.missing(f.current(), silences{}, time.Now())
+		left, _ := f.Headroom(nodeID(3))
+		f.transport.Connect(nodeID(3))
+		return left == -1 && slices.Equal(unfit, []identity.NodeID{{4}}) && slices.Equal(f.ailing(f.current()), []identity.NodeID{{2}}) && slices.Equal(f.avoid(f.p), []identity.NodeID{{4}, {2}})
+	})
+}
+
+func TestLeadersOfPartitionsElsewhereAreAskedFor(t *testing.T) {
+	peer := newStubPeer(t, &peerv1.ReportResponse{Groups: []*peerv1.GroupReport{{Group: 2, Leader: 5, Term: 8}}})
+	f := newFixture(t, 1).in(testNode(1, ""), testNode(2, peer.addr)).open().lead()
+	f.wish(2, meta.Learner, 2)
+	must(t, f.p.Engine.RemoveGroup(2))
+	changed := f.LeadersChanged()
+	f.tasks.Go(f.follow)
+	eventually(t, "a leader", func() bool { return fmt.Sprint(f.LeaderIn(1)) == fmt.Sprint(nodeID(2), 8, true) })
+	equal(t, "woken", rung(changed), true)
+	equal(t, "own partition", fmt.Sprint(f.LeaderIn(0)), fmt.Sprint(nodeID(1), f.p.Engine.Status(1).Term, true))
+	_, ok := f.Leader(2)
+	equal(t, "partition beyond the last", ok, false)
+	peer.set(nil, errInjected)
+	eventually(t, "a silent leader is forgotten", func() bool { return f.picture(f.p, f.current()) == picture{led: 1, voters: 1, leaderless: 1} })
+}

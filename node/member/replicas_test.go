@@ -1,0 +1,247 @@
+package member
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/transport"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+	"github.com/waystation/waystation/storage"
+)
+
+// learner returns node 2 with replica 4 of meta running, and replica 5 of group 1 in the map. Node 1 is of a build that reports no terms.
+func learner(t *testing.T) (*fixture, *stubPeer) {
+	peer := newStubPeer(t, &peerv1.ReportResponse{Groups: []*peerv1.GroupReport{{Group: 0}, {Group: 1}}})
+	f := newFixture(t, 2).in(testNode(1, peer.addr), testNode(2, "")).open()
+	f.wish(1, meta.Learner, 2)
+	f.settle(0)
+	f.settle(1)
+	f.metaHeard.Store(true)
+	must(t, f.add(f.p, 0, 4))
+	equal(t, "reports", len(f.Reports(t.Context())), 2)
+	return f, peer
+}
+
+func (f *fixture) running(g storage.GroupID) storage.ReplicaID { return f.p.Engine.Status(g).Replica }
+
+func (f *fixture) stateOf(g storage.GroupID, id storage.ReplicaID) meta.ReplicaState {
+	r, _ := f.current().Replica(g, id)
+	return r.State
+}
+
+// compareUntil compares the map with the engine until replica id of g runs, or none if id is 0.
+func (f *fixture) compareUntil(g storage.GroupID, id storage.ReplicaID) {
+	f.t.Helper()
+	eventually(f.t, fmt.Sprint("replica ", id), func() bool { f.compare(); return f.running(g) == id })
+}
+
+func TestReplicaFollowsTheMap(t *testing.T) {
+	f, peer := learner(t)
+	f.compare()
+	equal(t, "replica before the other nodes were asked", f.running(1), 0)
+	f.admitted.Store(true)
+	f.compare()
+	equal(t, "replica", f.running(1), 5)
+	equal(t, "voters of a replica that joins", len(f.p.Engine.Status(1).Conf.Voters), 0)
+	f.wish(1, meta.Learner)
+	f.compare()
+	equal(t, "replica while its group counts on it", f.running(1), 5)
+	f.settle(1)
+	kept := func(when string) {
+		t.Helper()
+		f.compare()
+		equal(t, "replica "+when, f.running(1), 5)
+		equal(t, "state "+when, f.stateOf(1, 5), meta.ReplicaRetired)
+	}
+	f.asideErr = errInjected
+	kept("while its packets cannot be set aside")
+	f.asideErr = nil
+	peer.set(nil, errInjected)
+	kept("while it cannot be compared")
+	peer.set(&peerv1.ReportResponse{Groups: []*peerv1.GroupReport{{Group: 1}}}, nil)
+	f.failures = 1
+	f.compareUntil(1, 0)
+	f.compare()
+	equal(t, "state once meta was told again", f.stateOf(1, 5), 0)
+	wantError(t, "ended", f.ended(), nil)
+}
+
+func TestQuarantinedReplicaIsReplaced(t *testing.T) {
+	for g, old := range map[storage.GroupID]storage.ReplicaID{0: 4, 1: 5} {
+		f, _ := learner(t)
+		f.admitted.Store(true)
+		f.compare()
+		f.quarantine(g)
+		f.compare()
+		equal(t, "state before the start is recorded", f.stateOf(g, old), meta.ReplicaWanted)
+		f.announced.Store(true)
+		f.asideErr = errInjected
+		f.compare()
+		equal(t, "state while its packets cannot be set aside", f.stateOf(g, old), meta.ReplicaWanted)
+		f.asideErr = nil
+		f.compare()
+		if g != meta.MetaGroup {
+			f.compare()
+		}
+		equal(t, "successor", f.running(g), 6)
+		b, _, err := load(f.cfg.Log)
+		must(t, err)
+		equal(t, "recorded meta replica", b.Replica, f.running(0))
+		equal(t, "record in memory", *f.Belonging(), b)
+		f.compare()
+		equal(t, "old replica", f.stateOf(g, old), meta.ReplicaErased)
+		equal(t, "successor afterwards", f.running(g), 6)
+	}
+}
+
+func TestMetaReplicaStaysUntilItsSuccessorIsRecorded(t *testing.T) {
+	f, _ := learner(t)
+	f.quarantine(0)
+	f.asideErr = errInjected
+	wantError(t, "without setting aside", f.succeedMeta(f.p, 9), errInjected)
+	b, _, err := load(f.cfg.Log)
+	must(t, err)
+	equal(t, "recorded", b.Replica, 4)
+	f.asideErr = nil
+	f.cfg.Log = failingLog(t) // the engine keeps its own
+	wantError(t, "without a record", f.succeedMeta(f.p, 9), errInjected)
+	equal(t, "in memory", f.Belonging().Replica, 4)
+	equal(t, "running", f.running(0), 4)
+}
+
+func failingLog(t *testing.T) *storage.Log {
+	f := newFixture(t, 1)
+	f.disk.FailSync(errInjected)
+	return f.cfg.Log
+}
+
+func TestMetaReplicaThatTheMapReplaced(t *testing.T) {
+	f, _ := learner(t)
+	f.apply(&meta.ReplaceReplica{Group: 0, Replica: 4, Why: "test"})
+	f.compareUntil(0, 6)
+	equal(t, "recorded", f.Belonging().Replica, 6)
+}
+
+func TestFounderMakesOnlyItsFirstReplicasVoters(t *testing.T) {
+	f := newFixture(t, 1).among(1).open()
+	must(t, f.add(f.p, 1, 4))
+	must(t, f.add(f.p, 2, 3))
+	eventually(t, "leading", func() bool { return f.p.Engine.Status(2).Leads })
+	equal(t, "voters of a later replica", len(f.p.Engine.Status(1).Conf.Voters), 0)
+	_, here := f.leaderOf(f.p, f.current(), 1)
+	equal(t, "an empty replica knows its leader", here, false)
+}
+
+func TestRemovedNodeEndsOnceItsReplicasAreGone(t *testing.T) {
+	f, peer := learner(t)
+	must(t, f.add(f.p, 1, 5))
+	f.removeNode(2)
+	f.removed(f.p, f.current())
+	wantError(t, "with a replica", f.ended(), nil)
+	peer.set(nil, errInjected) // nobody talks to a removed node
+	must(t, f.remove(f.p, 1))
+	f.compare()
+	wantError(t, "without replicas", f.ended(), errRemoved)
+}
+
+func TestRemovedPeerIsForgotten(t *testing.T) {
+	peer := newStubPeer(t, &peerv1.ReportResponse{})
+	f := newFixture(t, 1).in(testNode(1, ""), testNode(2, peer.addr)).open()
+	f.compare()
+	equal(t, "peers", len(f.transport.Peers()), 1)
+	f.removeNode(2)
+	f.compare()
+	equal(t, "peers after the removal", len(f.transport.Peers()), 0)
+	equal(t, "reports after the removal", len(f.Reports(t.Context())), 1)
+	wantError(t, "hello", f.admit(transport.Hello{Node: nodeID(2), Format: format}), transport.ErrRemoved)
+	wantError(t, "hello of a new node", f.admit(transport.Hello{Node: nodeID(3), Format: format}), nil)
+	for _, other := range []uint32{format - 1, format + 1} {
+		wantError(t, "another format", f.admit(transport.Hello{Node: nodeID(3), Format: other}), transport.ErrIncompatible)
+	}
+}
+
+// While a copy of the data folder ran, replica 5 was replaced by 6. The original must run neither.
+func TestReplicaOfACopyIsNeverStarted(t *testing.T) {
+	f, _ := learner(t)
+	must(t, f.add(f.p, 1, 5))
+	f.apply(&meta.ReplaceReplica{Group: 1, Replica: 5, Why: "test"}, &meta.ReplicaGone{Group: 1, Replica: 5})
+	f.settle(1)
+	f.admitted.Store(true)
+	f.compare()
+	equal(t, "before the start is recorded", f.running(1), 5)
+	f.announced.Store(true)
+	f.asideErr = errInjected
+	f.compare()
+	equal(t, "the copy's replica while packets cannot be set aside", f.stateOf(1, 6), meta.ReplicaWanted)
+	f.asideErr, f.failures = nil, 1
+	f.compare()
+	equal(t, "while meta fails", f.running(1), 5)
+	eventually(t, "a successor", func() bool { f.compare(); return f.running(1) != 5 })
+	equal(t, "the successor is newer than the copy's", f.running(1) > 6, true)
+}
+
+func TestOldMapDeletesNothing(t *testing.T) {
+	f, _ := learner(t)
+	f.announced.Store(true)
+	old := *f.current()
+	old.Nodes = slices.Clone(old.Nodes)
+	old.Nodes[1].Life--
+	f.forsaken(f.p, &old)
+	equal(t, "done with a map from before this start", f.tidied, false)
+	must(t, f.add(f.p, 1, 99))
+	f.forsaken(f.p, f.current())
+	equal(t, "replica that is newer than the map", f.running(1), 99)
+	equal(t, "done with an unknown replica", f.tidied, false)
+}
+
+func TestComparisonNeedsAllCommittedEntries(t *testing.T) {
+	peer := newStubPeer(t, &peerv1.ReportResponse{})
+	f := newFixture(t, 1).in(testNode(1, ""), testNode(2, peer.addr)).open().lead()
+	wantError(t, "the only replica", f.compareWithGroup(f.p, 1), nil)
+	f.wish(1, meta.Learner, 2)
+	wantError(t, "no report", f.compareWithGroup(f.p, 1), errNotCompared)
+	st := f.p.Engine.Status(1)
+	report := func(terms []byte, to uint64) {
+		peer.set(&peerv1.ReportResponse{Groups: []*peerv1.GroupReport{{Group: 1, Replica: 5, Term: st.Term, Terms: terms, TermsTo: to}}}, nil)
+	}
+	report(st.Terms.Marshal(), st.Commit-1)
+	wantError(t, "a replica that is behind", f.compareWithGroup(f.p, 1), errNotCompared)
+	report([]byte{0xff}, st.Commit)
+	equal(t, "unreadable terms fail", f.compareWithGroup(f.p, 1) != nil, true)
+	report(st.Terms.Marshal(), st.Commit)
+	eventually(t, "agreement", func() bool { return f.compareWithGroup(f.p, 1) == nil })
+}
+
+func TestOtherNodesNameTheMetaReplica(t *testing.T) {
+	f, other := newFixture(t, 2).among(2).open(), newFixture(t, 1).among(2).open().lead()
+	other.serve(other.p)
+	f.meet(other)
+	must(t, f.add(f.p, 0, 4))
+	ask := func() {
+		f.metaAsked = time.Now().Add(-metaPatience)
+		f.findMeta(f.p)
+	}
+	begin := time.Now()
+	ask()
+	equal(t, "replica that the others count", f.running(0), 4)
+	equal(t, "the next question waits", f.metaAsked.Before(begin), false)
+	for _, x := range []*fixture{f, other} {
+		x.apply(&meta.ReplaceReplica{Group: 0, Replica: 4, Why: "test"})
+	}
+	f.metaHeard.Store(true)
+	ask()
+	equal(t, "replica that has heard of a leader", f.running(0), 4)
+	f.metaHeard.Store(false)
+	eventually(t, "a successor", func() bool { ask(); return f.running(0) != 4 })
+	equal(t, "the successor is newer than the copy's", f.running(0) > 5, true)
+	later := testNode(2, "")
+	later.Boot++
+	other.apply(&meta.StartNode{Node: later})
+	eventually(t, "a refusal", func() bool { ask(); return len(f.fatal) > 0 })
+	wantError(t, "ended", f.ended(), meta.ErrCopy)
+	other.findMeta(other.p)
+	equal(t, "the leader has heard of a leader", other.metaHeard.Load(), true)
+}

@@ -1,0 +1,166 @@
+package member
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/waystation/waystation/cluster/gossip"
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/cluster/transport"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/storage"
+)
+
+func TestNodeDescribesItself(t *testing.T) {
+	f := newFixture(t, 1)
+	f.cfg.Addresses = meta.Addresses{GRPC: "g", HTTP: "h", Peer: "p", Gossip: "s"}
+	got, err := nodeOf(f.nodeProto())
+	must(t, err)
+	equal(t, "node", got, meta.Node{ID: nodeID(1), Name: "n1", Boot: 5, Life: 77, Addresses: f.cfg.Addresses, Zone: "rack", Version: config.Version(), Features: meta.Supported()})
+	f.state.Store(uint32(gossip.Draining))
+	want := gossip.Meta{Node: nodeID(1), Boot: 5, State: gossip.Draining, Level: 1, Name: "n1", Zone: "rack", Version: config.Version(), GRPC: "g", HTTP: "h", Peer: "p"}
+	equal(t, "gossip", f.gossipMeta(), want)
+	f.cfg.Settings.BootstrapExpect, want.Expect = 2, 2
+	equal(t, "gossip of a founder", f.gossipMeta(), want)
+	want.Expect, want.Cluster = 0, meta.ClusterID{9}
+	equal(t, "gossip of a member", f.among(1).gossipMeta(), want)
+	f.cfg.Settings.ClusterName = "renamed"
+	info, err := (&service{m: f.Member}).Info(t.Context(), nil)
+	must(t, err)
+	equal(t, "info", info, &peerv1.InfoResponse{NodeId: got.ID[:], NodeName: "n1", Version: config.Version(), Format: format, ClusterName: "member-test", ClusterId: want.Cluster[:], Partitions: 2})
+}
+
+func TestJoinRefusals(t *testing.T) {
+	for name, x := range map[string]struct {
+		change func(*peerv1.JoinRequest)
+		want   codes.Code
+	}{
+		"nothing":       {func(*peerv1.JoinRequest) {}, codes.OK},
+		"short node id": {func(q *peerv1.JoinRequest) { q.Node.NodeId = []byte{2} }, codes.InvalidArgument},
+		"long node id":  {func(q *peerv1.JoinRequest) { q.Node.NodeId = []byte{2, 16: 0} }, codes.InvalidArgument},
+		"cluster name":  {func(q *peerv1.JoinRequest) { q.ClusterName = "other" }, codes.FailedPrecondition},
+		"same cluster":  {func(q *peerv1.JoinRequest) { q.ClusterId = []byte{9, 15: 0} }, codes.OK},
+		"other cluster": {func(q *peerv1.JoinRequest) { q.ClusterId = []byte{8, 15: 0} }, codes.FailedPrecondition},
+		"older format":  {func(q *peerv1.JoinRequest) { q.Node.Format-- }, codes.FailedPrecondition},
+		"newer format":  {func(q *peerv1.JoinRequest) { q.Node.Format++ }, codes.FailedPrecondition},
+		"name taken":    {func(q *peerv1.JoinRequest) { q.Node.Name = "n1" }, codes.AlreadyExists},
+	} {
+		f := newFixture(t, 1).among(1)
+		q := &peerv1.JoinRequest{Node: newFixture(t, 2).nodeProto(), ClusterName: "member-test"}
+		x.change(q)
+		_, err := (&service{m: f.Member}).Join(t.Context(), q)
+		equal(t, name, status.Code(err), x.want)
+		equal(t, name+": joined", len(f.current().Nodes) == 2, x.want == codes.OK)
+	}
+}
+
+func codeOf[T any](_ T, err error) codes.Code { return status.Code(err) }
+
+func TestStartingNodeIsUnavailable(t *testing.T) {
+	s, ctx := &service{m: &Member{}}, t.Context()
+	for i, code := range []codes.Code{
+		codeOf(s.Join(ctx, nil)), codeOf(s.Propose(ctx, nil)), codeOf(s.Spread(ctx, nil)),
+		codeOf(s.Workers(ctx, nil)), codeOf(s.Report(ctx, nil)), codeOf(s.Promise(ctx, nil)),
+	} {
+		equal(t, fmt.Sprint("call ", i), code, codes.Unavailable)
+	}
+	_, err := s.m.Forward(ctx, 0, nil)
+	wantError(t, "forward", err, errStarting)
+}
+
+func TestReportHasTheEnginesStatus(t *testing.T) {
+	f := newFixture(t, 1).among(1).open().lead()
+	f.p.Trouble, f.p.DiskFree = func() string { return "disk full" }, func() int64 { return 123 }
+	for state, want := range map[gossip.State]string{gossip.Starting: "starting", gossip.Serving: "disk full", gossip.Draining: "draining"} {
+		f.SetState(state)
+		equal(t, "state", f.report().GetState(), want)
+		eventually(t, "state in gossip", func() bool { return f.gossip.Members()[0].State == state })
+	}
+	st := f.p.Engine.Status(1)
+	f.acked.look(1, st.Term, st.Commit-1, 0)
+	f.moves.group(1).text = []string{"a", "b"}
+	f.quarantine(2)
+	r, err := (&service{m: f.Member}).Report(t.Context(), &peerv1.ReportRequest{Terms: true})
+	must(t, err)
+	equal(t, "free bytes", r.GetDiskFreeBytes(), 123)
+	equal(t, "group", r.Groups[1], &peerv1.GroupReport{
+		Group: 1, Replica: 2, Leader: 2, Term: st.Term, Commit: st.Commit - 1, Applied: st.Applied, Voters: []uint64{2}, Learners: []uint64{},
+		Moves: "a; b", Terms: st.Terms.Marshal(), TermsTo: st.Commit, BusyMs: r.Groups[1].BusyMs,
+	})
+	if g := r.Groups[2]; g.Error == "" || g.Terms != nil {
+		t.Errorf("quarantined group: %v", g)
+	}
+	equal(t, "voters during a change", voting(&replica.Conf{Voters: []storage.ReplicaID{2, 4}, Outgoing: []storage.ReplicaID{1, 2}}), []storage.ReplicaID{1, 2, 4})
+}
+
+func TestCommandsGoToEachVoterWithoutALeader(t *testing.T) {
+	f := newFixture(t, 2).among(3).open()
+	asked := func() map[identity.NodeID]int {
+		count := map[identity.NodeID]int{}
+		for range 4 {
+			if n, err := f.metaLeader(f.p); err == nil {
+				count[n]++
+			}
+		}
+		return count
+	}
+	equal(t, "one voter", asked(), map[identity.NodeID]int{{1}: 4})
+	f.wish(0, meta.Voter, 2, 3)
+	must(t, f.add(f.p, 0, 4))
+	both := map[identity.NodeID]int{{1}: 2, {3}: 2}
+	equal(t, "three voters", asked(), both)
+	f.metaHeard.Store(true)
+	equal(t, "during an election", len(asked()), 0)
+	f.quarantine(0)
+	equal(t, "with a quarantined replica", asked(), both)
+}
+
+func TestCertificateMustNameTheHosts(t *testing.T) {
+	f := newFixture(t, 1).in(testNode(1, ""), testNode(2, "old.test:1"))
+	for _, x := range []struct {
+		node       byte
+		at, hosts  string
+		itself, ok bool
+	}{
+		{2, "old.test:2", "old.test", true, true},
+		{2, "new.test:1", "old.test", true, false},
+		{2, "new.test:1", "new.test", true, false},
+		{2, "new.test:1", "old.test new.test", true, true},
+		{3, "new.test:1", "new.test", true, true},
+		{3, "new.test:1", "old.test", true, false},
+		{2, "old.test:2", "other.test", false, true},
+		{2, "new.test:1", "old.test new.test", false, false},
+		{3, "new.test:1", "other.test", false, true},
+	} {
+		for _, f.cfg.TLS = range []*tls.Config{nil, {}} {
+			err := f.vouchFor(&x509.Certificate{DNSNames: strings.Fields(x.hosts)}, testNode(x.node, x.at), x.itself)
+			equal(t, fmt.Sprint(x), err == nil, x.ok || f.cfg.TLS == nil)
+		}
+	}
+	wantError(t, "hello without a certificate", f.admit(transport.Hello{Node: nodeID(2), Format: format}), errUnproven)
+	q := &peerv1.JoinRequest{Node: newFixture(t, 3).nodeProto(), ClusterName: "member-test"}
+	equal(t, "join without a certificate", codeOf((&service{m: f.Member}).Join(t.Context(), q)), codes.FailedPrecondition)
+}
+
+func TestGossipMovesANodeToAnotherHostOnlyWithoutTLS(t *testing.T) {
+	a, b := newFixture(t, 1).open(), newFixture(t, 2).open()
+	a.meet(b)
+	for recorded, secured := range map[string]string{"old.test:1": "old.test:1", "127.0.0.1:1": b.Addresses().Peer} {
+		f := newFixture(t, 1).in(testNode(1, ""), testNode(2, recorded)) // has no network, and dials nothing
+		at := func() string { return f.whereabouts(f.current(), nil)[1].peer }
+		equal(t, "without gossip", at(), recorded)
+		f.gossip = a.gossip
+		equal(t, "without TLS", at(), b.Addresses().Peer)
+		f.cfg.TLS = &tls.Config{}
+		equal(t, "with TLS", at(), secured)
+	}
+}
