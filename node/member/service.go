@@ -61,7 +61,7 @@ func (s *service) Join(ctx context.Context, q *peerv1.JoinRequest) (*peerv1.Join
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	case q.GetClusterName() != b.Name:
 		return nil, status.Errorf(codes.FailedPrecondition, "this is cluster %q, not %q: check --cluster-name and --join", b.Name, q.GetClusterName())
-	case len(q.GetClusterId()) > 0 && meta.ClusterID(q.GetClusterId()) != b.Cluster:
+	case len(q.GetClusterId()) > 0 && !slices.Equal(q.GetClusterId(), b.Cluster[:]):
 		return nil, status.Errorf(codes.FailedPrecondition, "this is cluster %s, and the data folder belongs to another: clusters never merge", b.Cluster)
 	case q.GetNode().GetFormat() != s.m.cfg.Format:
 		return nil, status.Errorf(codes.FailedPrecondition, "storage format %d does not go with %d here: update the older build", q.GetNode().GetFormat(), s.m.cfg.Format)
