@@ -1,0 +1,108 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/node/member"
+)
+
+// testDisk has a reserve of 4,000 bytes. Negative free space cannot be measured.
+func testDisk(t *testing.T, free *atomic.Int64) *disk {
+	d, err := newDisk(t.TempDir(), 4000, func(string) (int64, bool) { return max(free.Load(), 0), free.Load() >= 0 }, noLog(), prometheus.NewRegistry())
+	must(t, err)
+	return d
+}
+
+func TestDiskThresholds(t *testing.T) {
+	var free atomic.Int64
+	d := testDisk(t, &free)
+	equal(t, "full from the start", d.full(), true)
+	for _, x := range []struct {
+		free, told, spare int64
+		trouble           string
+	}{
+		{4000, 0, 750, ""},
+		{3999, -1, 749, "disk nearly full"},
+		{999, member.DiskFull, 62, "disk full"},
+		{1000, -3000, 62, "disk nearly full"},
+		{0, member.DiskFull, 0, "disk full"},
+		{31999, 27999, 7749, ""},
+		{32000, 28000, 7750, ""},
+	} {
+		free.Store(x.free)
+		d.look()
+		left, known := d.left()
+		equal(t, fmt.Sprint(x.free, " free"),
+			[]any{d.told(), d.spare(), d.trouble(), left, known, d.every() == time.Second, d.room(0) == nil, d.room(1) == nil},
+			[]any{x.told, x.spare, x.trouble, x.free - 4000, true, x.free >= 32000, x.free >= 4000, x.free > 4000})
+	}
+	free.Store(-1)
+	d.look()
+	_, known := d.left()
+	equal(t, "not measured", []any{d.told(), d.spare(), d.trouble(), known, d.every(), d.room(1)}, []any{int64(math.MaxInt64), int64(math.MaxInt64), "", false, time.Second, nil})
+}
+
+func TestRoomIsMadeOnceASecondWhileLow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var free, made atomic.Int64
+		free.Store(4000)
+		d := testDisk(t, &free)
+		d.makeRoom = func() { made.Add(1) }
+		go d.watch(t.Context())
+		time.Sleep(time.Minute)
+		for _, x := range [][2]int64{{4000, 0}, {3999, 10}, {4000, 0}, {0, 10}} {
+			free.Store(x[0])
+			time.Sleep(9500 * time.Millisecond)
+			equal(t, fmt.Sprint("calls with ", x[0], " free"), made.Swap(0), x[1])
+		}
+	})
+}
+
+func TestBallastThresholds(t *testing.T) {
+	var free atomic.Int64
+	d := testDisk(t, &free)
+	path := filepath.Join(d.dir, ballastFile)
+	size := func() int { data, _ := os.ReadFile(path); return len(data) }
+	for _, x := range [][2]int{{11999, 0}, {12000, 1000}, {-1, 1000}, {1000, 1000}, {999, 0}, {12000, 1000}} {
+		free.Store(int64(x[0]))
+		releaseBallast(d.dir, d.reserve, d.measure, noLog())
+		d.look()
+		equal(t, fmt.Sprint("ballast with ", x[0], " free"), size(), x[1])
+	}
+	d.reserve = 2000
+	d.look()
+	equal(t, "ballast of another reserve", size(), 500)
+	equal(t, "dropped", d.dropBallast(syscall.EDQUOT), true)
+	d.look()
+	equal(t, "made again under a quota", d.dropBallast(syscall.EDQUOT), false)
+	file, err := os.Create(path)
+	must(t, err)
+	must(t, errors.Join(fill(file, mib+1), file.Close()))
+	equal(t, "filled", size(), mib+1)
+}
+
+func TestOnlyAFullDiskIsAwaited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg, dir := config.Default(), filepath.Join(t.TempDir(), "unmeasured")
+		for err, want := range map[error]time.Duration{syscall.EIO: 0, syscall.ENOSPC: time.Second, syscall.EDQUOT: 31 * time.Second} {
+			begin := time.Now()
+			equal(t, "starts again", AwaitRoom(t.Context(), ended(dir, err), &cfg, noLog()), want > 0)
+			equal(t, err.Error(), time.Since(begin), want)
+		}
+		free := int64(16*mib - 3)
+		awaitRoom(t.Context(), dir, 0, func(string) (int64, bool) { free++; return free, true }, noLog())
+		equal(t, "room without a reserve", free, 16*mib)
+	})
+}

@@ -1,0 +1,158 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/storage"
+)
+
+var errInjected = errors.New("injected failure")
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func equal[T any](t *testing.T, what string, got, want T) {
+	t.Helper()
+	same := reflect.DeepEqual(got, want)
+	if m, ok := any(got).(proto.Message); ok {
+		same = proto.Equal(m, any(want).(proto.Message))
+	}
+	if !same {
+		t.Errorf("%s: got %+v, want %+v", what, got, want)
+	}
+}
+
+func eventually(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	tick := time.NewTicker(time.Millisecond)
+	defer tick.Stop()
+	for end := time.Now().Add(time.Minute); !ok(); <-tick.C {
+		if time.Now().After(end) {
+			t.Fatalf("timed out: %s", what)
+		}
+	}
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+// refusedField is the field that a refusal names, the text of another error, or empty for nil.
+func refusedField(err error) string {
+	if r, ok := errors.AsType[*actors.Refusal](err); ok && r.Field != "" {
+		return r.Field
+	}
+	if err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+func noLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
+
+// fixture is a node of two partitions with its stores in memory. Its maintenance loops are stopped: a test calls their steps.
+type fixture struct {
+	*node
+	t      *testing.T
+	ctx    context.Context
+	view   *clusterView
+	banner chan struct{}
+}
+
+// Write takes the banner.
+func (f *fixture) Write(b []byte) (int, error) {
+	close(f.banner)
+	return len(b), nil
+}
+
+func newFixture(t *testing.T, h hooks) *fixture {
+	t.Helper()
+	cfg := config.Default()
+	cfg.Name, cfg.Zone, cfg.ClusterName, cfg.Join, cfg.Partitions = "self", "rack", "fixture", "none", 2
+	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
+	cfg.DataDir, cfg.MemoryLimit, cfg.Limits.DiskReserve = t.TempDir(), 256*config.MiB, 0
+	h.Disk = vfs.NewMem()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	f := &fixture{t: t, ctx: ctx, banner: make(chan struct{})}
+	r := &run{cfg: cfg, stdout: f, logger: noLog(), registry: prometheus.NewRegistry(), fatal: make(chan error, 1), hooks: h}
+	r.founder = &founder{cfg: &r.cfg}
+	over := make(chan struct{})
+	go func() {
+		defer close(over)
+		if err := r.run(ctx); err != nil {
+			t.Error(err)
+		}
+	}()
+	t.Cleanup(func() { cancel(); <-over })
+	select {
+	case <-f.banner:
+	case <-over:
+		t.Fatal("the node did not start")
+	}
+	f.node, f.view = r.node, r.view
+	f.tending()
+	f.tasks.Wait()
+	return f
+}
+
+// join records a node that never runs and has no address.
+func (f *fixture) join(name string, features meta.Features) identity.NodeID {
+	f.t.Helper()
+	id := identity.NodeID{name[0]}
+	must(f.t, errorOf(f.calls.JoinNode(f.ctx, meta.Node{ID: id, Name: name, Boot: 1, Features: features})))
+	return id
+}
+
+// record writes a group into meta alone, as a node does that fails before it reaches the partitions.
+func (f *fixture) record(name string, version uint32) meta.Group {
+	f.t.Helper()
+	c := repository.DefaultGroupConfig(name)
+	c.MaxAttempts = uint64(10 + version)
+	g, err := f.calls.SetGroup(f.ctx, name, version, c.Append(nil))
+	must(f.t, err)
+	return g
+}
+
+// eachPartition checks what read returns in every partition.
+func (f *fixture) eachPartition(what, want string, read func(*repository.Machine) string) {
+	f.t.Helper()
+	for _, p := range f.relay.Partitions() {
+		must(f.t, p.View(func(m *repository.Machine) error {
+			equal(f.t, fmt.Sprint(what, " in partition ", p.ID()), read(m), want)
+			return nil
+		}))
+	}
+}
+
+func (f *fixture) quarantine(g storage.GroupID) {
+	f.t.Helper()
+	f.damaged(storage.Damage{Group: g, Err: storage.ErrCorrupt})
+	eventually(f.t, "quarantine", func() bool { return errors.Is(f.engine.Status(g).Err, cluster.ErrQuarantined) })
+}
+
+func settingsOf(t *testing.T, fields string) *waystationv1.GroupSettings {
+	t.Helper()
+	s := &waystationv1.GroupSettings{}
+	must(t, protojson.Unmarshal([]byte("{"+fields+"}"), s))
+	return s
+}

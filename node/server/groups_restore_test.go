@@ -1,0 +1,169 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/cluster/meta"
+)
+
+func servedGroups(m *repository.Machine) (text string) {
+	for _, c := range m.Groups() {
+		text += fmt.Sprintf("%s/%d/%d ", c.Name, c.Version, c.MaxAttempts)
+	}
+	return strings.TrimSpace(text)
+}
+
+func TestPartitionsFollowTheGroupsInMeta(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, hooks{})
+	g := f.groups
+	var changes int
+	forgotten := map[repository.GroupID]bool{}
+	g.changed, g.forget = func(repository.GroupConfig) { changes++ }, func(id repository.GroupID) { forgotten[id] = true }
+	restore := func(want string, wantChanges int) {
+		t.Helper()
+		for range 2 {
+			must(t, g.restore(f.ctx))
+			f.eachPartition("groups", want, servedGroups)
+			equal(t, "changes passed to delivery", changes, wantChanges)
+		}
+	}
+	first := f.record("a", 0)
+	equal(t, "start", refusedField(f.unsettled()), "group a is not active yet")
+	equal(t, "missing", g.Missing("a"), nil)
+	restore("a/1/10", 1)
+	since := g.known()[first.ID]
+	f.record("a", 1)
+	restore("a/2/11", 2)
+	equal(t, "known since", g.known()[first.ID], since)
+	late, err := g.activate(f.ctx, first)
+	must(t, err)
+	equal(t, "version after a late activation", late.Version, 2)
+	restore("a/2/11", 3)
+
+	must(t, f.calls.DropGroup(f.ctx, first.ID))
+	_, active := g.Group("a")
+	equal(t, "a deleted group is active", active, false)
+	restore("", 3)
+	equal(t, "forgotten, known", []any{forgotten[late.ID], len(g.known()), len(g.since)}, []any{true, 0, 0})
+	equal(t, "activation after the deletion", refusedField(errorOf(g.activate(f.ctx, first))), "group")
+	f.eachPartition("groups", "", servedGroups)
+
+	second := f.record("a", 0)
+	restore("a/1/10", 4)
+	g.end(first.ID, "a")
+	_, active = g.Group("a")
+	equal(t, "a new group of the same name is active", active, true)
+	must(t, g.remove(f.ctx, "a"))
+	equal(t, "forgotten", forgotten[repository.GroupID(second.ID)], true)
+	f.eachPartition("groups", "", servedGroups)
+
+	spread := f.record("b", 0) // reaches the partitions through another node
+	must(t, f.spread.everywhere(f.ctx, groupRequest(spread)))
+	must(t, f.calls.DropGroup(f.ctx, spread.ID))
+	restore("", 4)
+	equal(t, "forgotten without having been active", forgotten[repository.GroupID(spread.ID)], true)
+
+	must(t, errorOf(f.calls.SetGroup(f.ctx, "unreadable", 0, []byte{0xff})))
+	f.record("c", 0)
+	equal(t, "restore fails", g.restore(f.ctx) != nil, true)
+	f.eachPartition("groups behind an unreadable one", "c/1/10", servedGroups)
+}
+
+func TestConcurrentGroupChanges(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, hooks{})
+	var all sync.WaitGroup
+	changes := []string{`"max_attempts":7`, `"max_batch":8`, `"lease":"9s"`, `"rate_limit":10`}
+	for _, change := range changes {
+		s := settingsOf(t, change)
+		all.Go(func() {
+			equal(t, "bad name", refusedField(errorOf(f.groups.EnsureGroup(f.ctx, ""))), "group")
+			equal(t, "ensure", errorOf(f.groups.EnsureGroup(f.ctx, "z")), nil)
+			equal(t, change, errorOf(f.groups.update(f.ctx, "z", s)), nil)
+		})
+	}
+	all.Wait()
+	c, _ := f.groups.Group("z")
+	equal(t, "settings", []uint64{c.Version, c.MaxAttempts, c.MaxBatch, c.LeaseMs, c.RateLimit}, []uint64{5, 7, 8, 9000, 10})
+	equal(t, "attempts left", len(f.groups.making), 0)
+
+	must(t, errorOf(f.groups.create(f.ctx, "v", settingsOf(t, `"variant":"canary"`))))
+	for _, x := range []struct {
+		run       uint64
+		why, want string
+	}{{0, "earlier", ""}, {2, "later", ""}, {1, "first", "first"}, {1, "second", "first"}} {
+		must(t, f.groups.stopVariant(f.ctx, "v", x.run, x.why))
+		list, err := f.groups.list()
+		must(t, err)
+		why, _, _ := strings.Cut(list[0].GetSettings().GetVariantStopped(), ",")
+		equal(t, "stopped for", why, x.want)
+	}
+	must(t, f.groups.stopVariant(f.ctx, "deleted", 1, "any"))
+}
+
+func TestUnusedGroupsAreCheckedAtIntervals(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, hooks{})
+	add := func(name string, age time.Duration) {
+		c, err := f.groups.EnsureGroup(f.ctx, name)
+		must(t, err)
+		f.groups.since[uint32(c.ID)] = f.groups.since[uint32(c.ID)].Add(-age)
+	}
+	add("old", 2*time.Hour)
+	add("new", 0)
+	add("used", 2*time.Hour)
+	s, err := f.delivery.Open(f.ctx, actors.SessionConfig{Group: "used", Worker: "w"})
+	must(t, err)
+	defer s.Close()
+	f.dropUnused(f.ctx)
+	equal(t, "groups without the flag", len(f.meta.View().Groups), 3)
+	f.cfg.UnusedGroups = time.Hour
+	f.dropUnused(f.ctx)
+	eventually(t, "the deletion", func() bool { return f.groups.Missing("old") != nil })
+	add("next", 2*time.Hour)
+	f.dropUnused(f.ctx)
+	equal(t, "groups before the next check", len(f.meta.View().Groups), 3)
+}
+
+func TestFeatureLevelRisesInOrder(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, hooks{Level: 2})
+	check := func(level uint32, partitions string) {
+		t.Helper()
+		equal(t, "level", f.meta.View().Cluster.FeatureLevel, level)
+		f.eachPartition("version and level", partitions, func(m *repository.Machine) string { return fmt.Sprint(m.Config().Version, m.Config().FeatureLevel) })
+	}
+	marks, markErr := 0, errInjected
+	f.stores.raise = func() error { marks++; return markErr }
+	f.join("old", meta.Features{Min: 1, Max: 5})
+	f.level = 6
+	must(t, f.raise(f.ctx))
+	check(2, "1 2")
+	must(t, errorOf(f.groups.create(f.ctx, "a", settingsOf(t, `"start":"2020-01-01T00:00:00Z"`))))
+	check(3, "1 2")
+	must(t, errorOf(f.groups.update(f.ctx, "a", settingsOf(t, `"worker_rate":5`))))
+	must(t, f.raise(f.ctx))
+	check(4, "1 2")
+	f.level = 5
+	must(t, f.raise(f.ctx))
+	equal(t, "without the mark", f.raise(f.ctx), errInjected)
+	check(5, "1 2")
+	markErr = nil
+	for range 2 {
+		must(t, f.raise(f.ctx))
+		check(5, "2 5")
+	}
+	equal(t, "marks", marks, 2)
+	must(t, configure(f.ctx, f.relay.Partitions(), true, &f.cfg.Seed, 6))
+	check(5, "2 5")
+	for state := meta.NodeJoining; state <= meta.NodeRemoved; state++ {
+		equal(t, "an old node that is "+state.String(), allKnow(&meta.View{Nodes: []meta.Node{{State: state}}}, 5), state == meta.NodeRemoved)
+	}
+}

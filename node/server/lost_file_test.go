@@ -1,0 +1,82 @@
+package server
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/messages/envelope"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/storage"
+)
+
+func TestLostPacketKeepsEveryField(t *testing.T) {
+	x, at := &aside{cluster: "c"}, time.Unix(9, 0).UTC()
+	p := &waystationv1.CodePacket{}
+	must(t, protojson.Unmarshal([]byte(`{"repo_id":"r","packet_id":"id","content":"eA==","content_encoding":"GZIP","metadata":{"a":"b"},"priority":"HIGH",
+		"kind":"k","created_at":"1970-01-01T00:00:05Z","traceparent":"t","position":{"producer":"prod","epoch":2,"sequence":3}}`), p))
+	equal(t, "line", x.line(p, "0/7/1", at), &lostLine{
+		RepoID: "r", PacketID: "id", Content: []byte("x"), ContentEncoding: "gzip", Metadata: map[string]string{"a": "b"}, Priority: "high",
+		Kind: "k", CreatedAt: time.Unix(5, 0).UTC(), Traceparent: "t", ClusterID: "c", Reason: "lost", At: at,
+	})
+	p.PacketId = ""
+	equal(t, "id from the position", x.line(p, "0/7/1", at).PacketID, fmt.Sprintf("lost/c/%s/2/3", p.GetPosition().GetProducer()))
+	bare := x.line(&waystationv1.CodePacket{}, "0/7/1", at)
+	equal(t, "id from the entry, no creation time", []any{bare.PacketID, bare.CreatedAt.IsZero()}, []any{"lost/c/0/7/1", true})
+}
+
+// shortReads is a log from index 1 on that returns one entry at a time, and fails behind its last one.
+type shortReads []storage.Entry
+
+func (l shortReads) Entries(_ storage.GroupID, lo, _, _ uint64) ([]storage.Entry, error) {
+	if lo > uint64(len(l)) {
+		return nil, errInjected
+	}
+	return l[lo-1 : lo], nil
+}
+
+func (shortReads) Salvage(storage.GroupID, uint64) ([]byte, error) { return nil, errInjected }
+
+func TestLostFileIsWholeOrAbsent(t *testing.T) {
+	change := meta.Entry(&meta.OpenProducer{Name: "p"})
+	change[0] = envelope.Version1
+	for name, x := range map[string]struct {
+		group storage.GroupID
+		log   shortReads
+		file  string
+		gauge float64
+	}{
+		"packets":    {1, shortReads{publishing(t, 1, "", ""), publishing(t, 2, "")}, "partition-0.entries-1-2.packets-3.jsonl", 3},
+		"read error": {1, shortReads{publishing(t, 1, "a")}, "", 0},
+		"no packets": {1, shortReads{{}, {}}, "", 0},
+		"unreadable": {1, shortReads{{}, {Index: 2, Data: []byte{envelope.Version1}}}, "partition-0.entries-1-2.packets-0.unreadable-1.jsonl", 1},
+		"meta":       {0, shortReads{{}, {Index: 2, Data: change}}, "cluster-state.entries-1-2.packets-0.txt", 1},
+		"empty meta": {0, shortReads{{}, {}}, "", 0},
+	} {
+		dir, reg := filepath.Join(t.TempDir(), "data[1]"), prometheus.NewRegistry()
+		a := &aside{log: x.log, group: x.group, missing: &cluster.Contradicted{From: 1, Commit: 2, Last: 2}}
+		equal(t, name+": fails", a.save(filepath.Join(dir, lostDir)) != nil, len(x.log) < 2)
+		files, err := filepath.Glob(filepath.Join(globbed(dir), lostDir, "*"))
+		must(t, err)
+		_, file := filepath.Split(strings.Join(files, ""))
+		equal(t, name, file, x.file)
+		must(t, watchLost(dir, reg))
+		metrics, err := reg.Gather()
+		must(t, err)
+		equal(t, name+": metric", metrics[0].Metric[0].Gauge.GetValue(), x.gauge)
+		if a.packets == 3 {
+			text, err := os.ReadFile(a.file)
+			must(t, err)
+			equal(t, "packets with different ids", len(slices.Compact(slices.Sorted(strings.Lines(string(text))))), 3)
+		}
+	}
+}
