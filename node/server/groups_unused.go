@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"time"
 
 	"github.com/waystation/waystation/actors/repository"
@@ -34,7 +35,7 @@ func (g *groups) known() map[uint32]time.Time {
 	for _, c := range *g.active.Load() {
 		out[uint32(c.ID)] = g.since[uint32(c.ID)]
 	}
-	g.since = out
+	g.since = maps.Clone(out) // the caller reads out without the lock
 	return out
 }
 

@@ -1,0 +1,20 @@
+package server
+
+import (
+	"testing"
+
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/memstore"
+)
+
+// idleGroups ranges over the result of known without the lock. A write to the same map would end the process.
+func TestKnownGroupsAreACopy(t *testing.T) {
+	store, err := meta.Open(storage.NewState(memstore.New(), noLog()))
+	must(t, err)
+	g := newGroups(nil, store, nil, nil, noLog())
+	before := g.known()
+	must(t, errorOf(g.use(meta.Group{ID: 1}, repository.GroupConfig{ID: 1, Name: "a"})))
+	equal(t, "groups before and after", []int{len(before), len(g.known())}, []int{0, 1})
+}
