@@ -242,3 +242,20 @@ func until(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	awaiting.Until(t, time.Minute, 20*time.Millisecond, what, ok)
 }
+
+// A mirror never gives a packet up: its group blocks, and its client retries for ever.
+func TestMirrorGroupSettings(t *testing.T) {
+	const want = `CreateGroup {"name":"m","settings":{"max_attempts":1000,"backoff_base":"0.100s","backoff_max":"10s","order_policy":"block"}}`
+	n := startScripted(t)
+	for fail := range 3 {
+		n.script(fail)
+		var notes strings.Builder
+		err := mirrorGroup(t.Context(), Streams{Err: &notes}, n.addr, "m")
+		if (err == nil) != (fail == 0) || (notes.Len() > 0) != (fail == 0) || fail != 1 && n.requests()[1] != want {
+			t.Errorf("call %d fails: %v after %q", fail, err, n.requests())
+		}
+	}
+	if patient().GiveUpAfter != 0 || retryWithin(time.Second).GiveUpAfter != time.Second {
+		t.Errorf("a mirror retries with %+v, send with %+v", patient(), retryWithin(time.Second))
+	}
+}

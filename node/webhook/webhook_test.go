@@ -99,3 +99,11 @@ func TestID(t *testing.T) {
 		}
 	}
 }
+
+func TestQueryOfSecretsLeavesNothing(t *testing.T) {
+	kept := map[string]string{}
+	NewSecrets(nil).Keep(kept, nil, "Auth=1&pass=1&clientSecret=1&myPassword=1&myApiKey=1&user[pwd]=1&a.passwd=1&private_key=1&%73ig=1&%zz-token=1")
+	if len(kept) != 0 {
+		t.Errorf("kept %v", kept)
+	}
+}

@@ -1,0 +1,117 @@
+package cli
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/node/mirror"
+)
+
+// scriptedMetrics is a cluster of two scripted nodes with the same metrics, and one that is down. Empty metrics fail.
+func scriptedMetrics(t *testing.T) (c *client.Client, set func(leader, metrics string)) {
+	t.Helper()
+	var text atomic.Value
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if text.Load() == "" {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		fmt.Fprint(w, text.Load())
+	}))
+	t.Cleanup(s.Close)
+	n := startScripted(t)
+	c, err := dial(t.Context(), Streams{}, n.addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return c, func(leader, metrics string) {
+		text.Store(metrics)
+		at := fmt.Sprintf("addresses{http:%q}", s.Listener.Addr())
+		n.script(0, fmt.Sprintf(`DescribeCluster nodes{state:"down" %s} nodes{%s} nodes{%s} partitions{leader:%q}`, at, at, at, leader))
+	}
+}
+
+// Metrics of the group g", whose name needs escaping.
+const (
+	metricDepth = `waystation_queue_depth{group="g\"",priority="high"} 1
+waystation_queue_depth{group="g\"",priority="low"} 2
+waystation_actors_demand_repositories{group="g\"2"} 100
+`
+	metricDemand = `waystation_actors_demand_repositories{group="g\""} 1
+waystation_actors_delayed_partitions{group="g\""} 0
+`
+	metricDelayed = `waystation_actors_delayed_partitions{group="g\""} 1
+waystation_actors_next_ready_timestamp_seconds{group="g\""} 9e+09
+`
+)
+
+// --exit-when-empty ends only when the nodes show that nothing will come, or have failed to answer five times in a row.
+func TestRestStepByStep(t *testing.T) {
+	c, set := scriptedMetrics(t)
+	var notes strings.Builder
+	r := &rest{client: c, group: `g"`, notes: &notes}
+	for i, x := range []struct {
+		leader, metrics string
+		busy, over      bool
+		times           int
+		note, verdict   string
+	}{
+		{metrics: "#", times: 2, note: "1 of 1 partitions have no leader"},
+		{leader: "a", metrics: "#", busy: true},
+		{metrics: "#", note: "no leader"},
+		{leader: "a", metrics: metricDepth, over: true, verdict: "has 6 packets left"},
+		{leader: "a", times: 4},
+		{leader: "a", metrics: metricDepth + metricDemand},
+		{leader: "a", times: 4},
+		{leader: "a", times: 2, over: true, note: "cannot be seen"},
+		{leader: "a", metrics: metricDepth + metricDelayed, times: 2, note: "6 wait, some for a delivery time"},
+		{leader: "a", metrics: "#", over: true},
+	} {
+		notes.Reset()
+		set(x.leader, x.metrics)
+		for range max(x.times, 1) {
+			r.none = time.Time{}
+			if r.look(t.Context(), !x.busy); r.over(time.Now().Add(time.Second)) || r.over(time.Time{}) != x.over {
+				t.Fatalf("step %d: want over %v, and never for a time after the look", i, x.over)
+			}
+		}
+		if err := r.verdict(); (err == nil) != (x.verdict == "") || !strings.Contains(fmt.Sprint(err), x.verdict) {
+			t.Errorf("step %d: verdict %v", i, err)
+		}
+		if strings.Count(notes.String(), "\n") != min(len(x.note), 1) || !strings.Contains(notes.String(), x.note) {
+			t.Errorf("step %d: %q, want %q", i, notes.String(), x.note)
+		}
+	}
+}
+
+func TestProgressPrintsChangesOnly(t *testing.T) {
+	c, set := scriptedMetrics(t)
+	var notes strings.Builder
+	p := &progress{source: c, group: `g"`, notes: &notes, stats: func() mirror.Stats { return mirror.Stats{Forwarded: 4} }}
+	for metrics, want := range map[string]string{
+		metricDepth: "4 forwarded, 6 wait\n", "": "is not known", metricDelayed: time.Unix(9e9, 0).Format(time.DateTime),
+	} {
+		notes.Reset()
+		set("a", metrics)
+		p.say(t.Context())
+		if p.say(t.Context()); strings.Count(notes.String(), want) != 1 {
+			t.Errorf("%q, want %q once", notes.String(), want)
+		}
+	}
+}
+
+func TestLeftKeepsTheEarliestTime(t *testing.T) {
+	var sum left
+	for _, next := range []time.Time{{}, time.Unix(30, 0), time.Unix(20, 0), time.Unix(40, 0), {}} {
+		sum.add(left{waiting: 2, coming: 1, next: next})
+	}
+	if sum.waiting != 10 || sum.coming != 5 || sum.later(time.Unix(10, 0)) == "" || sum.later(time.Unix(10, 1)) != "" {
+		t.Errorf("%+v", sum)
+	}
+}

@@ -1,0 +1,99 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/backup"
+)
+
+func persistAt(t *testing.T, n *scriptedNode, notes io.Writer) *persistent {
+	t.Helper()
+	first, err := lookAmong(t.Context(), []string{n.addr})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := persist(t.Context(), first, notes, "test")
+	t.Cleanup(p.close)
+	return p
+}
+
+// A call moves to a node that the first one named. Its success resets the note and the patience for the next outage.
+func TestPersistentMovesOn(t *testing.T) {
+	a, b, third := startScripted(t), startScripted(t), nobodys(t)
+	const cluster = `DescribeCluster nodes{addresses{grpc:%q}} nodes{addresses{grpc:%q}} nodes{}`
+	b.script(0, fmt.Sprintf(cluster, b.addr, third), "ListGroups !DEADLINE_EXCEEDED slow")
+	a.script(0, fmt.Sprintf(cluster, a.addr, b.addr), "ListGroups !UNAVAILABLE away", "ListGroups")
+	var notes strings.Builder
+	p := persistAt(t, a, &notes)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	_, err := callAgain(ctx, p, waystationv1.WaystationClient.ListGroups, &waystationv1.ListGroupsRequest{}, time.Minute)
+	if err != nil || !slices.Equal(p.others, []string{a.addr, b.addr, third}) || p.said || !p.since.IsZero() || strings.Count(notes.String(), "\n") != 1 {
+		t.Errorf("%v: %+v, notes %q", err, p, notes.String())
+	}
+}
+
+func TestPersistentGivesUp(t *testing.T) {
+	away := status.New(codes.Unavailable, "no leader")
+	refused, err := away.WithDetails(&waystationv1.Error{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, x := range map[string]struct {
+		err             error
+		reached         bool
+		patience, since time.Duration
+		retries         bool
+	}{
+		"never reached":    {away.Err(), false, time.Minute, 0, false},
+		"away for long":    {away.Err(), true, time.Minute, time.Hour, true},
+		"refused just now": {refused.Err(), true, time.Minute, 0, true},
+		"refused a minute": {refused.Err(), true, time.Minute, time.Minute, true},
+		"refused for long": {refused.Err(), true, time.Minute, time.Minute + 1, false},
+		"patient for ever": {refused.Err(), true, 0, time.Hour, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := &persistent{node: &node{addr: "127.0.0.1:0"}, notes: io.Discard, reached: x.reached, patience: x.patience}
+			if x.since > 0 {
+				p.stuck(x.err)
+				time.Sleep(x.since)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 1700*time.Millisecond)
+			defer cancel()
+			_, err := callAgain(ctx, p, func(waystationv1.WaystationClient, context.Context, int, ...grpc.CallOption) (int, error) {
+				return 0, x.err
+			}, 0, time.Second)
+			_, unreachable := errors.AsType[*unreachableError](err)
+			if err == nil || (ctx.Err() != nil) != x.retries || unreachable != errors.Is(x.err, away.Err()) {
+				t.Errorf("%s: %#v, context %v", name, err, ctx.Err())
+			}
+		})
+	}
+}
+
+// A backup asks for a group again only when its node is away.
+func TestExportErrors(t *testing.T) {
+	n := startScripted(t)
+	p := persistAt(t, n, io.Discard)
+	for answer, want := range map[string]string{"": "disk full", "!INTERNAL broken": "broken", "!UNAVAILABLE away": backup.ErrAgain.Error()} {
+		n.script(0, "ExportGroup "+answer)
+		before := p.node
+		err := p.export(t.Context(), 3, func(*waystationv1.ExportGroupResponse) error { return errors.New("disk full") })
+		if fmt.Sprint(err) != want || n.requests()[0] != `ExportGroup {"group":3}` || (p.node != before) != errors.Is(err, backup.ErrAgain) {
+			t.Errorf("%q: %v after %q", answer, err, n.requests())
+		}
+	}
+}

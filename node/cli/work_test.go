@@ -1,0 +1,179 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/node/config"
+)
+
+// applied returns the settings that options of the client result in.
+func applied[C any, O ~func(*C)](options []O) (settings C) {
+	for _, o := range options {
+		o(&settings)
+	}
+	return settings
+}
+
+func TestWorkFlagsReachTheClient(t *testing.T) {
+	for args, want := range map[string]client.WorkOption{
+		"--concurrency 3":                     client.WithConcurrency(3),
+		"--max 1":                             client.WithMaxPackets(1),
+		"--worker w":                          client.WithWorkerName("w"),
+		"--lease 3s":                          client.WithLease(3 * time.Second),
+		"--credit 3":                          client.WithCredit(3),
+		"--max-batch 1":                       client.WithMaxBatch(1),
+		"--weight 3":                          client.WithWorkerWeight(3),
+		"--meta a=b":                          client.WithWorkerMetadata(map[string]string{"a": "b"}),
+		"--variant v":                         client.WithVariant("v"),
+		"--slow-start":                        client.WithSlowStart(),
+		"--rate 0.5":                          client.WithRateLimit(0.5, 1),
+		"--rate 7":                            client.WithRateLimit(7, 7),
+		"--rate 1e9":                          client.WithRateLimit(1e9, 1e6),
+		"--drain-timeout 3s":                  client.WithDrainTimeout(3 * time.Second),
+		"--breaker 1 --breaker-rest 3s":       client.WithCircuitBreaker(client.CircuitBreaker{Failures: 1, Rest: 3 * time.Second}),
+		"--concurrency 3 --concurrency-min 1": client.WithAdaptiveConcurrency(1, 3),
+	} {
+		fs, _ := flags("work")
+		o := workFlags(fs)
+		if err := fs.Parse(strings.Fields(args)); err != nil {
+			t.Fatal(err)
+		}
+		all := []client.WorkOption{client.WithConcurrency(1), client.WithDrainTimeout(25 * time.Second), client.WithWorkerVersion(config.Version()), want}
+		if got := applied(o.client()); !reflect.DeepEqual(got, applied(all)) {
+			t.Errorf("%s:\n got %+v\nwant %+v", args, got, applied(all))
+		}
+	}
+}
+
+// Flags are checked before the command is looked for.
+func TestWorkFlagsAtTheirLimits(t *testing.T) {
+	absent := filepath.Join(t.TempDir(), "absent")
+	for arg, good := range map[string]bool{
+		"--concurrency=0": false, "--max=-1": false, "--max-batch=-1": false, "--credit=-1": false, "--concurrency-min=-1": false,
+		"--concurrency-min=1": true, "--concurrency-min=2": false, "--rate=-1": false, "--rate=NaN": false, "--rate=Inf": false,
+		"--drain-timeout=0s": true, "--drain-timeout=-1ns": false, "--breaker=-1": false, "--breaker-rest=1s": false,
+		"--breaker=1 --breaker-rest=0s": false, "--breaker=1 --breaker-rest=1ns": true,
+	} {
+		r := cli(t, "", append(strings.Fields("work --group g "+arg+" --"), absent)...)
+		if r.code != 2 || strings.Contains(r.err, "absent") != good {
+			t.Errorf("%s: %+v", arg, r)
+		}
+	}
+}
+
+func TestEnvironmentHasEveryField(t *testing.T) {
+	w := &worker{group: "g"}
+	t.Setenv("WAYSTATION_REPO", "of an outer worker")
+	env, err := w.environment(&client.Delivery{
+		RepoID: "r", PacketID: "i", Sequence: 1, Attempt: 2, LeaseToken: 3, Kind: "k\x00", Priority: client.PriorityLow, ContentEncoding: client.EncodingGzip,
+	})
+	env = (&exec.Cmd{Env: env}).Environ()
+	for want := range strings.FieldsSeq("REPO=r PACKET_ID=i SEQUENCE=1 ATTEMPT=2 LEASE_TOKEN=3 KIND=k PRIORITY=low CONTENT_ENCODING=gzip METADATA_JSON={} GROUP=g") {
+		if !slices.Contains(env, "WAYSTATION_"+want) {
+			t.Errorf("%s is missing: %v", want, err)
+		}
+	}
+	for _, d := range []*client.Delivery{{RepoID: "\x00"}, {PacketID: "\x00"}} {
+		if err := w.handle(t.Context(), d); !client.IsDead(err) {
+			t.Errorf("a zero byte: %v", err)
+		}
+	}
+	if got := metaVariables(map[string]string{"": "x", "zero": "\x00", "a-b": "changed", "a_b": "exact"}); len(got) != 1 || got["WAYSTATION_META_A_B"] != "exact" {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestFailureNotesOnceASecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var notes strings.Builder
+		f, bad := &failureNotes{notes: &notes}, errors.New("bad\nmore")
+		fail := func(ctx context.Context, after time.Duration, err error) {
+			time.Sleep(after)
+			h := f.of(func(context.Context, *client.Delivery) error { return err })
+			if got := h(ctx, &client.Delivery{RepoID: "r", Sequence: 1, Attempt: 2}); !errors.Is(got, err) {
+				t.Errorf("%v became %v", err, got)
+			}
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		for _, err := range []error{nil, context.Canceled, bad, bad} {
+			fail(ctx, 0, err)
+		}
+		fail(ctx, time.Second-1, bad)
+		fail(ctx, 1, bad)
+		fail(ctx, time.Second, bad)
+		cancel()
+		fail(ctx, time.Second, bad)
+		const line = "waystation: r #1 failed at attempt 2: bad"
+		if notes.String() != line+"\n"+line+"; 2 others failed since the last such line\n"+line+"\n" {
+			t.Error(notes.String())
+		}
+	})
+}
+
+func TestOutputBuffersAtTheirLimits(t *testing.T) {
+	first, last := &firstBytes{}, &lastBytes{}
+	for i, size := range []int{1<<20 - 1, 1, 1, 0} {
+		a, _ := first.Write(make([]byte, size))
+		b, _ := last.Write(make([]byte, size))
+		if a != size || b != size || first.cut != (i >= 2) || len(first.begin) > 1<<20 || len(last.end) != 4096 {
+			t.Errorf("write %d: %d and %d bytes written, %d and %d kept, cut %v", i, a, b, len(first.begin), len(last.end), first.cut)
+		}
+	}
+}
+
+func TestStartRetriesOnlyWhatPasses(t *testing.T) {
+	const long = 10100 * time.Millisecond
+	for cause, want := range map[error]time.Duration{
+		syscall.EAGAIN: long, syscall.ENOMEM: long, syscall.EMFILE: long, syscall.ENFILE: long, syscall.EACCES: 0, syscall.E2BIG: 0,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+			defer cancel()
+			begun, command := time.Now(), func() *exec.Cmd { return &exec.Cmd{Err: cause} }
+			if _, err := start(ctx, command); !errors.Is(err, cause) || time.Since(begun) != want || notStarted(err) == errors.Is(cause, syscall.E2BIG) {
+				t.Errorf("%v: %v after %v", cause, err, time.Since(begun))
+			}
+			if _, err := start(ctx, command); want > 0 && notStarted(err) {
+				t.Errorf("%v: an interrupted start ends the worker: %v", cause, err)
+			}
+		})
+	}
+}
+
+func TestForwardedRequestEndsWithTheKill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		kill, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		h := endedBy(kill, func(ctx context.Context, _ *client.Delivery) error {
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		if err := h(t.Context(), nil); !errors.Is(err, context.Canceled) {
+			t.Error(err)
+		}
+	})
+}
+
+func TestHeadersFromFlagsAndFiles(t *testing.T) {
+	o := forwardOptions{headers: []string{"A: 1", "@" + file(t, "headers", "a : 2\r\n\nB: x:y\n")}}
+	if err := o.readHeaders(); err != nil || fmt.Sprint(o.to.Header) != "map[A:[1 2] B:[x:y]]" {
+		t.Errorf("%v, %v", o.to.Header, err)
+	}
+	for _, bad := range []string{"", ": x", "x", "@" + t.TempDir()} {
+		if o.headers = []string{bad}; o.readHeaders() == nil {
+			t.Errorf("%q is accepted", bad)
+		}
+	}
+}

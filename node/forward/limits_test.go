@@ -1,0 +1,140 @@
+package forward
+
+import (
+	"encoding/base64"
+	"errors"
+	"io"
+	"net/http"
+	"reflect"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/client"
+)
+
+func TestConfigAtItsLimits(t *testing.T) {
+	for name, x := range map[string]struct {
+		least, most int
+		set         func(*Config, int)
+	}{
+		"headers":    {1024, 1 << 20, func(c *Config, n int) { c.MaxHeaders = n }},
+		"result":     {0, 1 << 20, func(c *Config, n int) { c.MaxResult = n }},
+		"least kept": {0, 20, func(c *Config, n int) { c.Pool.KeepMin = n }},
+		"most kept":  {5, 65536, func(c *Config, n int) { c.Pool.KeepMax = n }},
+		"burst":      {0, 65536, func(c *Config, n int) { c.Pool.Burst = n }},
+		"burst only": {1, 65536, func(c *Config, n int) { c.Pool = PoolConfig{Burst: n, Wait: 1} }},
+	} {
+		for n, good := range map[int]bool{x.least - 1: false, x.least: true, x.most: true, x.most + 1: false} {
+			c := DefaultConfig()
+			c.URL, c.Header = "https://localhost/", http.Header{"Webhook-Id": {"allowed without keys"}}
+			if x.set(&c, n); (c.Validate() == nil) != good {
+				t.Errorf("%s %d: %v", name, n, c.Validate())
+			}
+		}
+	}
+}
+
+func TestKeysAndStatusesAtTheirLimits(t *testing.T) {
+	for size, good := range map[int]bool{23: false, 24: true, 64: true, 65: false} {
+		if _, err := ReadKeys(strings.NewReader(strings.Repeat(base64.StdEncoding.EncodeToString(make([]byte, size))+"\n", 8))); (err == nil) != good {
+			t.Errorf("8 keys of %d bytes: %v", size, err)
+		}
+	}
+	for text, good := range map[string]bool{"299": false, "300": true, "499": true, "500": false} {
+		s := defaultRetry()
+		if err := s.Set(text); (err == nil) != good || good && s.String() != text {
+			t.Errorf("%s: %v, %v", text, s, err)
+		}
+	}
+}
+
+// Every status that is retried passes Retry-After on, and only 429 is free of charge.
+func TestVerdictsPassTheDelayOn(t *testing.T) {
+	for status, want := range map[int]error{
+		404: client.RetryAfter(errors.New("answered 404 Not Found"), 7*time.Second),
+		408: client.RetryAfter(errors.New("answered 408 Request Timeout"), 7*time.Second),
+		429: client.Uncharged(client.RetryAfter(errors.New("answered 429 Too Many Requests"), 7*time.Second)),
+		502: client.RetryAfter(&downError{errors.New("answered 502 Bad Gateway")}, 7*time.Second),
+	} {
+		f := forwarder(t, service(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Retry-After", "7")
+			w.WriteHeader(status)
+		}), nil)
+		if got := f.Handle(within(t), delivery()); !reflect.DeepEqual(got, want) {
+			t.Errorf("%d: %#v, want %#v", status, got, want)
+		}
+	}
+	if got := retryAfter("9223372037", time.Now()); got != 24*time.Hour {
+		t.Errorf("more seconds than a Duration holds: %v", got)
+	}
+}
+
+// The fallback has connections of its own, and a request that fails returns its connection.
+func TestFailedRequestsReturnTheirConnection(t *testing.T) {
+	url := service(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	f := forwarder(t, url+"/hidden", func(c *Config) {
+		c.Fallback, c.Pool = service(t, func(http.ResponseWriter, *http.Request) {}), PoolConfig{KeepMax: 1, Wait: 1}
+	})
+	if err := f.Handle(within(t), delivery()); !Down(err) || strings.Contains(err.Error(), "hidden") {
+		t.Errorf("an aborted request: %v", err)
+	}
+	if _, _, err := f.service.take(within(t)); err != nil {
+		t.Fatal(err)
+	}
+	if busy, err := f.Handle(within(t), delivery()), f.Fallback(within(t), delivery()); !Down(busy) || err != nil {
+		t.Errorf("the busy service: %v; the fallback: %v", busy, err)
+	}
+}
+
+func TestOnlyConnectionsAboveTheMinimumExpire(t *testing.T) {
+	p := newPool(DefaultConfig().Pool)
+	for i, want := range []struct {
+		kept int
+		idle time.Duration
+	}{{5, 0}, {15, 90 * time.Second}} {
+		if x := p.sets[i].transport; x.MaxIdleConnsPerHost != want.kept || x.IdleConnTimeout != want.idle || !x.DisableCompression {
+			t.Errorf("set %d keeps %d connections for %v", i, x.MaxIdleConnsPerHost, x.IdleConnTimeout)
+		}
+	}
+}
+
+// Up to 256 KiB beyond the kept bytes are read, so that the connection can be reused.
+func TestRestOfAnAnswerIsRead(t *testing.T) {
+	for status, kept := range map[int]int{201: 10, 500: 512} {
+		in := strings.NewReader(strings.Repeat("x", kept+256<<10+1))
+		body, err := (&Forwarder{cfg: Config{MaxResult: 10}}).read(&http.Response{StatusCode: status, Body: io.NopCloser(in)})
+		if err != nil || len(body) != kept || in.Len() != 1 {
+			t.Errorf("%d: %d bytes kept, %d unread, %v", status, len(body), in.Len(), err)
+		}
+	}
+}
+
+func TestHeadersOnTheWireStayWithinTheLimit(t *testing.T) {
+	d := delivery()
+	d.Content, d.Metadata = nil, map[string]string{"url:query": strings.Repeat("q", 200), "header:x-long": strings.Repeat("h", 200)}
+	for i := range 60 {
+		d.Metadata[strings.Repeat("k", i+1)] = " \x7f"
+	}
+	for limit := 1024; limit < 3000; limit += 97 {
+		r, err := (&Config{MaxHeaders: limit}).request(t.Context(), "http://localhost/", d, time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		var sent strings.Builder
+		if err := r.Write(&sent); err != nil || sent.Len() > limit || sent.Len() < limit-200 {
+			t.Errorf("%d bytes under a limit of %d: %v", sent.Len(), limit, err)
+		}
+		if n := strings.Count(sent.String(), ": %20%7F\r"); r.Header.Get(omitted) != strconv.Itoa(60-n) {
+			t.Errorf("%d of 60 sent, %s omitted", n, r.Header.Get(omitted))
+		}
+	}
+}
+
+// Services deduplicate by this id, so it must not change between releases.
+func TestIdentityIsStable(t *testing.T) {
+	if got := Identity("ci", "acme/api", 7); got != "pkt_DaOUuq-sxVsSXn0B67nCR2ShjqhKUZRn" {
+		t.Error(got)
+	}
+}

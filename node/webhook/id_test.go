@@ -1,0 +1,29 @@
+package webhook
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+)
+
+func TestPrecedenceOfIDs(t *testing.T) {
+	h := http.Header{"Webhook-Timestamp": {"1"}, "Stripe-Signature": {"s"}}
+	for _, name := range []string{"Idempotency-Key", "Webhook-Id", "X-Atlassian-Webhook-Identifier", "X-Shopify-Webhook-Id", "X-GitHub-Delivery"} {
+		h.Set(name, name)
+		if got := ID(h, []byte(`{"id":"body"}`)); got != name {
+			t.Errorf("got %s, want %s", got, name)
+		}
+	}
+}
+
+// An event that is mistaken for a challenge is answered and never stored.
+func TestEventsAreNoChallenges(t *testing.T) {
+	const challenge = `{"type":"url_verification","challenge":"c"}`
+	for body, want := range map[string]string{
+		"": "v", "event": "", `{"type":"push","challenge":"c"}`: "", fmt.Sprintf("%-4096s", challenge): "c", fmt.Sprintf("%-4097s", challenge): "",
+	} {
+		if got, asJSON := Challenge("validationToken=v", []byte(body)); got != want || asJSON != (want == "c") {
+			t.Errorf("%.50q of %d bytes: %q, JSON %v", body, len(body), got, asJSON)
+		}
+	}
+}
