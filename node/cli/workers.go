@@ -38,7 +38,12 @@ func runWorkers(ctx context.Context, s Streams, args []string) error {
 		if err != nil {
 			return err
 		}
-		all.Workers, all.Unanswered = append(all.Workers, answer.GetWorkers()...), answer.GetUnanswered()
+		all.Workers = append(all.Workers, answer.GetWorkers()...)
+		for _, name := range answer.GetUnanswered() { // a node may miss only one of the pages
+			if !slices.Contains(all.Unanswered, name) {
+				all.Unanswered = append(all.Unanswered, name)
+			}
+		}
 		if req.Cursor = answer.GetCursor(); req.Cursor == "" {
 			break
 		}
