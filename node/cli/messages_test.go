@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/client"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/backup"
+	"github.com/waystation/waystation/node/config"
 )
 
 func TestTextForTerminals(t *testing.T) {
@@ -92,6 +93,17 @@ func TestWhyACallWaits(t *testing.T) {
 		n.script(0, `GetRepository groups{group:"other" waiting:1} groups{group:"g" `+state+"}")
 		if got := whyWaiting(t.Context(), Streams{}, n.addr, "r", "g"); !strings.Contains(got, want) {
 			t.Errorf("%q: %s", state, got)
+		}
+	}
+}
+
+func TestLoggerFollowsItsSettings(t *testing.T) {
+	for format, want := range map[string]string{"json": `"msg":"shown"`, "text": "msg=shown"} {
+		var out strings.Builder
+		log := newLogger(&config.Config{LogLevel: "warn", LogFormat: format}, Streams{Err: &out})
+		log.Info("hidden")
+		if log.Warn("shown"); !strings.Contains(out.String(), want) || strings.Contains(out.String(), "hidden") {
+			t.Errorf("%s: %s", format, out.String())
 		}
 	}
 }

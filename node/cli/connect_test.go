@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestTunnelSendsTheProxyPassword(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Length", "0")
+		if r.Header.Get("Proxy-Authorization") != "Basic dTpw" {
+			w.WriteHeader(http.StatusProxyAuthRequired)
+		}
+	}))
+	defer s.Close()
+	addr := s.Listener.Addr().String()
+	for password, good := range map[string]bool{"p": true, "hidden": false} {
+		conn, err := connect(t.Context(), "tcp", addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = tunnel(conn, &url.URL{Host: addr, User: url.UserPassword("u", password)}, addr)
+		if conn.Close(); (err == nil) != good || strings.Contains(fmt.Sprint(err), "hidden") {
+			t.Errorf("%s: %v", password, err)
+		}
+	}
+}
+
+// An HTTP address stands for the cluster's nodes that are up, and for none while its node starts.
+func TestKnockAtAnHTTPPort(t *testing.T) {
+	up, down := startScripted(t).addr, nobodys(t)
+	for code, want := range map[int][]string{http.StatusOK: {up}, http.StatusServiceUnavailable: nil} {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(code)
+			fmt.Fprintf(w, `{"nodes":[{"addresses":{"grpc":%q}},{"addresses":{"grpc":%q}}]}`, down, up)
+		}))
+		if got := knock(t.Context(), s.Listener.Addr().String()); !slices.Equal(got, want) {
+			t.Errorf("%d: %v, want %v", code, got, want)
+		}
+		s.Close()
+	}
+}
+
+// The others get one second from the first answer on. A failure is no answer.
+func TestAskAllWaitsFromTheFirstAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		got := askAll(t.Context(), 4, func(ctx context.Context, i int) []string {
+			select {
+			case <-time.After([]time.Duration{0, 2900 * time.Millisecond, 2 * time.Second, 3100 * time.Millisecond}[i]):
+				return [][]string{nil, {"second"}, {"first"}, {"late"}}[i]
+			case <-ctx.Done():
+				return nil
+			}
+		})
+		if !slices.Equal(got, []string{"second", "first"}) {
+			t.Error(got)
+		}
+	})
+}
