@@ -1,0 +1,200 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/encoding/prototext"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+const fullPacketText = `packet{repo_id:"r" content:"123456789" metadata{key:"k" value:"v"} packet_id:"id" priority:LOW content_encoding:GZIP
+	kind:"kind" time_to_live{seconds:9} deliver_after{seconds:8} created_at{seconds:7} traceparent:"trace" content_crc32c:0xe3069283}`
+
+func fullPacket() *Packet {
+	return &Packet{"r", []byte("123456789"), map[string]string{"k": "v"}, "id", PriorityLow, EncodingGzip, "kind", 9 * time.Second, 8 * time.Second, unix(7), "trace"}
+}
+
+// The expected structs have no field names: a new field does not compile until it is tested here.
+func TestUnaryCallsKeepEveryField(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		s.describe.Store(true)
+		ctx := t.Context()
+		check := func(call func() []any, method, request, response string, want ...any) {
+			t.Helper()
+			out := background(call)
+			r := s.next("a:1", 0).expect(request)
+			equal(t, "method", string(r.method.Name()), method)
+			r.send(response)
+			out.expect(t, method, append(want, nil)...)
+			out = background(call)
+			s.next("a:1", 0).end(codes.NotFound)
+			equal(t, "refusal", ErrorCode(lastError(out)), CodeNotFound)
+		}
+		const storedText = `{` + fullPacketText + ` sequence:3 accepted_at{seconds:4}}`
+		packet := StoredPacket{*fullPacket(), 3, unix(4)}
+		check(func() []any { return values(s.Lookup(ctx, "r", 3)) }, "LookupPacket", `repo_id:"r" sequence:3`,
+			`packet`+storedText+` sequence:3 groups{group:"g" state:"dead" attempts:2 reason:"why" last_error:"e" result:"x"}`,
+			&PacketInfo{&packet, 3, []PacketState{{"g", "dead", 2, "why", "e", []byte("x")}}})
+		check(func() []any { return values(s.LookupID(ctx, "r", "id")) }, "LookupPacket", `repo_id:"r" packet_id:"id"`, `sequence:3`, &PacketInfo{Sequence: 3})
+		check(func() []any { return values(s.ReadPackets(ctx, "r", 1, 2)) }, "ReadPackets", `repo_id:"r" from:1 limit:2`,
+			`packets`+storedText+` head:5`, []StoredPacket{packet}, uint64(5))
+		check(func() []any { return values(s.Groups(ctx)) }, "ListGroups", ``, `groups{name:"g"} groups{name:"h"}`, []string{"g", "h"})
+		check(func() []any { return values(s.Repository(ctx, "r")) }, "GetRepository", `repo_id:"r"`,
+			`repo_id:"r" head:1 backlog:2 backlog_bytes:3 partition:4 parked:true groups{} groups{group:"g" cursors{high:1 normal:2 low:3}
+			leased_until{seconds:4} attempts:5 lease_token:6 ready_at{seconds:7} waiting:8 blocked_by:9}`,
+			&RepositoryInfo{"r", 1, 2, 3, []GroupCursor{{}, {"g", 1, 2, 3, unix(4), 5, 6, unix(7), 8, 9}}, 4, true})
+		check(func() []any { return values(s.Unpark(ctx, "r")) }, "UnparkRepository", `repo_id:"r"`, `unparked:true`, true)
+		check(func() []any { return values(s.DrainNode(ctx, "n")) }, "DrainNode", `node:"n"`, ``)
+		check(func() []any { return values(s.RemoveNode(ctx, "n")) }, "RemoveNode", `node:"n"`, ``)
+		check(func() []any { return values(s.Cluster(ctx)) }, "DescribeCluster", ``,
+			`cluster_id:"x" name:"y" hash_seed:9 partitions{id:1 leader:"a" voters:"b" learners:"c" applied:2 durable_copies:3}
+			nodes{id:"a" name:"b" state:"c" addresses{grpc:"d" http:"e" gossip:"f" peer:"g"} version:"h" zone:"i" leaders:1 replicas:2}`,
+			&ClusterInfo{"x", "y", []NodeInfo{{"a", "b", "c", "d", "e", "f", "g", "h", "i", 1, 2}}, []PartitionInfo{{1, "a", []string{"b"}, []string{"c"}, 2, 3}}, 9})
+		check(func() []any { return values(s.Workers(ctx, "g")) }, "ListWorkers", `group:"g" limit:1000`,
+			`unanswered:"u" workers{group:"g" name:"a" id:"b" version:"c" weight:1 variant:"d" metadata{key:"k" value:"v"} node:"e"
+			since{seconds:2} last_heard{seconds:3} healthy:true held:4 done:5 failed:6 rate:7}`,
+			[]WorkerInfo{{"g", "a", "b", "c", 1, "d", packet.Metadata, "e", unix(2), unix(3), true, 4, 5, 6, 7}}, []string{"u"})
+
+		q := DeadLetterQuery{"g", "r", 1, "why", unix(2), unix(3), 4, "from"}
+		const query = `group:"g" repo_id:"r" reason:"why" since{seconds:2} until{seconds:3} limit:4 cursor:"from"`
+		check(func() []any { return values(s.DeadLetters(ctx, q)) }, "ListDeadLetters", query,
+			`cursor:"next" dead{repo_id:"r" packet_id:"id" sequence:1 reason:"why" attempts:2 last_error:"e" at{seconds:3}
+			failures{at{seconds:4} error:"f" silent:true} redrive_of:5}`,
+			[]DeadLetter{{"r", "id", 1, "why", 2, "e", unix(3), []Failure{{unix(4), "f", true}}, 5}}, "next")
+		check(func() []any { return values(s.DeadLetters(ctx, DeadLetterQuery{Limit: -1})) }, "ListDeadLetters", ``, ``, []DeadLetter{}, "")
+		check(func() []any { return values(s.RedriveDeadLetters(ctx, q, 5)) }, "RedriveDeadLetters", query+` sequence:1 rate:5`, `redriven:6 cursor:"next"`, uint64(6), "next")
+		check(func() []any { return values(s.DiscardDeadLetters(ctx, q)) }, "DiscardDeadLetters", query+` sequence:1`, `discarded:6 cursor:"next"`, uint64(6), "next")
+
+		check(func() []any { return values(s.Result(ctx, "r", 1, "g")) }, "GetResult", `repo_id:"r" sequence:1 group:"g"`,
+			`result{repo_id:"r" sequence:1 group:"g" state:"dead" result:"x" expires_at{seconds:2} reason:"why" attempts:3 last_error:"e"}`,
+			&PacketResult{"r", 1, "", "g", ResultDead, []byte("x"), false, true, unix(2), "why", 3, "e"})
+		check(func() []any { return values(s.ResultID(ctx, "r", "1", "g")) }, "GetResult", `repo_id:"r" packet_id:"1" group:"g"`,
+			`result{result:""}`, &PacketResult{Value: []byte{}, Kept: true})
+		check(func() []any { return values(s.ResultOf(ctx, "r", "1", "g")) }, "GetResult", `repo_id:"r" packet_id:"1" group:"g" or_sequence:true`, `result{}`, &PacketResult{})
+	})
+}
+
+func TestWorkersAreListedByPages(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		out := background(func() []any { return values(s.Workers(t.Context(), "")) })
+		s.next("a:1", 0).send(`workers{name:"x"} cursor:"next"`)
+		s.next("a:1", 0).expect(`limit:1000 cursor:"next"`).send(`workers{name:"y"}`)
+		out.expect(t, "workers", []WorkerInfo{{Name: "x"}, {Name: "y"}}, []string(nil), nil)
+	})
+}
+
+func TestUnaryCallTriesEachNodeThreeTimes(t *testing.T) {
+	withScript(t, " a:1,, b:1", func(t *testing.T, s *scripted) {
+		groups := func() []any { return values(s.Groups(t.Context())) }
+		out := background(groups)
+		for i, ms := range []int64{0, 300, 300, 400, 800, 1600} {
+			s.next([]string{"a:1", "b:1"}[i%2], millis(ms)).refuse(300 * time.Millisecond)
+		}
+		equal(t, "code", ErrorCode(lastError(out)), CodeUnavailable)
+		out = background(groups)
+		s.Close()
+		equal(t, "closed during a call", errors.Is(lastError(out), ErrClosed), true)
+		equal(t, "closed before", values(s.WaitReady(t.Context()), s.Work(t.Context(), "g", nil)), values(ErrClosed, ErrClosed))
+	})
+}
+
+func TestWaitReadyTriesTheNextNode(t *testing.T) {
+	withScript(t, "gone:1,b:1", func(t *testing.T, s *scripted) {
+		ctx := within(t)
+		equal(t, "error", s.WaitReady(ctx), nil)
+	})
+}
+
+func TestCallPublishesOnceAndWaits(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		ctx := within(t)
+		out := background(func() []any { return values(s.Call(ctx, fullPacket(), "g")) })
+		for range 2 { // an answer resets the back-off
+			for _, ms := range []int64{0, 100, 200} {
+				s.next("a:1", millis(ms)).end(codes.Unknown)
+			}
+			r := s.next("a:1", 100*time.Millisecond)
+			if r.method.Name() == "Call" {
+				r.expect(fullPacketText + ` group:"g" wait_ms:20000`).send(`receipt{packet_id:"id" content_differs:true} result{sequence:3 state:"pending"}`)
+				continue
+			}
+			elapse(19200 * time.Millisecond)
+			r.send(`result{sequence:4 state:"pending"}`)
+		}
+		s.next("a:1", 0).expect(`repo_id:"r" group:"g" sequence:4 wait_ms:9000 empty:true`).
+			send(`result{repo_id:"r" group:"g" sequence:4 state:"dead" reason:"why" last_error:"e"}`)
+		var dead *DeadError
+		if err := lastError(out); !errors.As(err, &dead) {
+			t.Fatal(err)
+		}
+		equal(t, "dead letter", values(dead.PacketID, dead.ContentDiffers, dead.Error()), values("id", true, "packet 4 of r is a dead letter of g: why: e"))
+
+		out = background(func() []any { return values(s.Call(t.Context(), &Packet{RepoID: "r"}, "g")) })
+		r := s.next("a:1", 0)
+		first := r.received().(*waystationv1.CallRequest)
+		equal(t, "the packet gets an id", first.GetPacket().GetPacketId() != "", true)
+		r.end(codes.Unknown)
+		s.next("a:1", 100*time.Millisecond).expect(prototext.Format(first)).end(codes.NotFound)
+		equal(t, "code", ErrorCode(lastError(out)), CodeNotFound)
+	})
+}
+
+func TestDiscoverySchedule(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		s.describe.Store(true)
+		s.use()
+		s.use()
+		s.next("a:1", 0).send(`nodes{addresses{grpc:"a:1"}} nodes{addresses{grpc:"b:1"}} nodes{state:"down" addresses{grpc:"c:1"}}
+			nodes{addresses{grpc:":1"}} nodes{addresses{grpc:"[::]:1"}} nodes{addresses{grpc:"d:0"}} nodes{}`)
+		l := s.links[0]
+		equal(t, "targets", l.known(), []string{"a:1", "b:1"})
+		s.next("a:1", 15*time.Second).end(codes.Unavailable)
+		for _, wait := range []int64{1000, 2000, 4000, 8000, 15_000} {
+			s.leave(l, 0, &Error{Code: CodeUnavailable, RetryAfter: 1}) // a refusal is no loss, and the link has moved on
+			s.leave(l, 0, &Error{Code: CodeResourceExhausted})
+			s.next("b:1", millis(wait)).send(``)
+		}
+		s.leave(l, 1, &Error{Code: CodeUnavailable})
+		elapse(1500 * time.Millisecond)
+		s.next("a:1", 0).send(``)
+		s.next("a:1", time.Second).end(codes.Unimplemented)
+		elapse(time.Minute)
+		s.calls.expect(t, "an older relay is asked again")
+		for i := range 100 {
+			l.learn(fmt.Sprint("n:", i))
+		}
+		equal(t, "targets", len(l.known()), 64)
+	})
+}
+
+func TestNamesAreResolvedOnce(t *testing.T) {
+	const sent, kept = "o\u0308", "\u00f6"
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		resolve := func(name string) (*record[any], *rpc) {
+			out := background(func() []any { return values(s.ResolveRepository(t.Context(), name)) })
+			return out, s.next("a:1", 0).expect(`repo_id:"` + name + `"`)
+		}
+		out, r := resolve("a\u0308")
+		r.end(codes.Unimplemented)
+		out.expect(t, "at an older relay", "a\u0308", nil)
+		out, r = resolve(sent)
+		r.end(codes.InvalidArgument)
+		equal(t, "code", ErrorCode(lastError(out)), CodeInvalidArgument)
+		out, late := resolve(sent)
+		_, r = resolve(sent)
+		r.send(`repo_id:"` + kept + `"`)
+		late.send(`repo_id:"other"`)
+		out.expect(t, "the first answer counts", kept, nil)
+
+		out = background(func() []any { return values(s.PublishBatch(t.Context(), []*Packet{{RepoID: sent}, {RepoID: kept}})) })
+		equal(t, "without a callback", s.PublishAsync(t.Context(), &Packet{RepoID: sent}, nil), nil)
+		r = s.next("a:1", 0).packets(kept+" 1.1", kept+" 1.2", kept+" 1.3")
+		r.send(`results{receipt{packet_id:"id" sequence:5 duplicate:true content_differs:true dead_group:"g" dead_sequence:4}}`, receiptFor(1), receiptFor(2))
+		out.expect(t, "receipts", []Receipt{{sent, "id", 5, true, true, "g", 4}, {RepoID: kept, Sequence: 1}}, nil)
+	})
+}

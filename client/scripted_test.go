@@ -1,0 +1,244 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"reflect"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
+	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/known/durationpb"
+)
+
+// scripted is a client in a synctest bubble whose nodes, a:1, b:1 and c:1, answer only what a test has them answer.
+// Messages are written in the protobuf text format.
+type scripted struct {
+	*Client
+	t        *testing.T
+	calls    record[*rpc]
+	describe atomic.Bool    // DescribeCluster is implemented
+	outcomes record[string] // of published packets
+}
+
+// rpc is a call or stream at a node.
+type rpc struct {
+	t        *testing.T
+	addr     string
+	method   protoreflect.MethodDescriptor
+	stream   grpc.ServerStream
+	requests record[proto.Message]
+	closed   atomic.Bool // by the client, in order
+	status   chan error
+}
+
+// withScript runs a test with a client whose retries wait 100 ms, 200 ms, and so on, without jitter.
+func withScript(t *testing.T, targets string, test func(*testing.T, *scripted), opts ...Option) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		s, ports := &scripted{t: t}, map[string]*bufconn.Listener{}
+		for _, addr := range []string{"a:1", "b:1", "c:1"} {
+			server := grpc.NewServer(grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second}),
+				grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error { return s.serve(addr, stream) }))
+			ports[addr] = bufconn.Listen(1 << 16)
+			go server.Serve(ports[addr])
+			defer server.Stop()
+		}
+		dialer := WithDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+			if ports[addr] == nil {
+				return nil, net.ErrClosed
+			}
+			return ports[addr].DialContext(ctx)
+		})
+		retry := WithRetry(RetryPolicy{Min: 100 * time.Millisecond, Max: 2 * time.Second})
+		var err error
+		if s.Client, err = Dial(t.Context(), targets, append([]Option{dialer, retry, WithConnections(1)}, opts...)...); err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		test(t, s)
+		s.Close()
+		synctest.Wait()
+		w, p := s.window, s.shards[0]
+		equal(t, "window packets, window bytes, open packets and flushes after Close",
+			[]int{w.packets - w.free.packets, int(w.bytes - w.free.bytes), p.open, p.flock.n, len(p.sealed)}, make([]int, 5))
+	})
+}
+
+func (s *scripted) serve(addr string, stream grpc.ServerStream) error {
+	name, _ := grpc.MethodFromServerStream(stream)
+	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(strings.ReplaceAll(name[1:], "/", ".")))
+	if err != nil || d.Name() == "DescribeCluster" && !s.describe.Load() {
+		return status.Error(codes.Unimplemented, name)
+	}
+	r := &rpc{t: s.t, addr: addr, method: d.(protoreflect.MethodDescriptor), stream: stream, status: make(chan error, 1)}
+	s.calls.add(r)
+	go func() {
+		for {
+			m := r.parse(r.method.Input(), "")
+			if err := stream.RecvMsg(m); err != nil {
+				r.closed.Store(errors.Is(err, io.EOF))
+				return
+			}
+			r.requests.add(m)
+		}
+	}()
+	select {
+	case err = <-r.status:
+	case <-stream.Context().Done():
+	}
+	return err
+}
+
+// next returns the only new call, which must arrive at addr exactly after the delay.
+func (s *scripted) next(addr string, delay time.Duration) *rpc {
+	s.t.Helper()
+	if delay > 0 {
+		elapse(delay - 1)
+		s.calls.expect(s.t, "calls before their time")
+		elapse(1)
+	}
+	r := s.calls.one(s.t)
+	equal(s.t, "node", r.addr, addr)
+	return r
+}
+
+func (r *rpc) parse(d protoreflect.MessageDescriptor, text string) proto.Message {
+	kind, _ := protoregistry.GlobalTypes.FindMessageByName(d.FullName())
+	m := kind.New().Interface()
+	if err := prototext.Unmarshal([]byte(text), m); err != nil {
+		r.t.Errorf("%s: %v", text, err)
+	}
+	return m
+}
+
+// received merges the requests that arrived since it was last called.
+func (r *rpc) received() proto.Message {
+	all := r.parse(r.method.Input(), "")
+	for _, m := range r.requests.take() {
+		proto.Merge(all, m)
+	}
+	return all
+}
+
+func (r *rpc) expect(text string) *rpc {
+	r.t.Helper()
+	r.compare(r.received(), text)
+	return r
+}
+
+func (r *rpc) compare(got proto.Message, text string) {
+	r.t.Helper()
+	if !proto.Equal(got, r.parse(r.method.Input(), text)) {
+		r.t.Errorf("%s:\n got %v\nwant %s", r.method.Name(), got, text)
+	}
+}
+
+// send sends a response, which ends a unary call.
+func (r *rpc) send(text ...string) {
+	r.t.Helper()
+	equal(r.t, "send", r.stream.SendMsg(r.parse(r.method.Output(), strings.Join(text, " "))), nil)
+	if !r.method.IsStreamingServer() {
+		r.status <- nil
+	}
+	synctest.Wait()
+}
+
+func (r *rpc) end(code codes.Code) {
+	r.status <- status.Error(code, "m")
+	synctest.Wait()
+}
+
+// refuse ends the call as unavailable, with a delay.
+func (r *rpc) refuse(delay time.Duration) {
+	st, _ := status.New(codes.Unavailable, "m").WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(delay)})
+	r.status <- st.Err()
+	synctest.Wait()
+}
+
+func (r *rpc) over() bool {
+	synctest.Wait()
+	return r.stream.Context().Err() != nil
+}
+
+func values(v ...any) []any { return v }
+
+// background runs a call that blocks, and records what it returns.
+func background(call func() []any) *record[any] {
+	out := new(record[any])
+	go func() { out.add(call()...) }()
+	synctest.Wait()
+	return out
+}
+
+func lastError(out *record[any]) (err error) {
+	for _, v := range out.take() {
+		err, _ = v.(error)
+	}
+	return err
+}
+
+func unix(seconds int64) time.Time { return time.Unix(seconds, 0).UTC() }
+
+func equal[T any](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%s:\n got %+v\nwant %+v", what, got, want)
+	}
+}
+
+// elapse advances the bubble's clock.
+func elapse(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+// record collects what other goroutines of a bubble report.
+type record[T any] struct {
+	mu   sync.Mutex
+	list []T
+}
+
+func (r *record[T]) add(v ...T) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.list = append(r.list, v...)
+}
+
+// take waits until the bubble is idle, and returns what was added since the last call.
+func (r *record[T]) take() (list []T) {
+	synctest.Wait()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	list, r.list = r.list, nil
+	return list
+}
+
+func (r *record[T]) expect(t *testing.T, what string, want ...T) {
+	t.Helper()
+	equal(t, what, r.take(), want)
+}
+
+func (r *record[T]) one(t *testing.T) T {
+	t.Helper()
+	list := r.take()
+	if len(list) != 1 {
+		t.Fatalf("got %+v, want exactly one", list)
+	}
+	return list[0]
+}

@@ -1,0 +1,382 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+// scriptedWorker is a Work call whose handlers return when a test says so.
+type scriptedWorker struct {
+	*rpc    // its stream
+	s       *scripted
+	stop    context.CancelFunc
+	result  *record[any]
+	started record[*handling]
+	credit  uint32 // that the relay last heard
+}
+
+type handling struct {
+	*Delivery
+	ctx    context.Context
+	result chan error
+}
+
+func (h *handling) finish(err error) {
+	h.result <- err
+	synctest.Wait()
+}
+
+func (s *scripted) worker(opts ...WorkOption) *scriptedWorker {
+	ctx, stop := context.WithCancel(s.t.Context())
+	w := &scriptedWorker{s: s, stop: stop}
+	w.result = background(func() []any {
+		return values(s.Work(ctx, "g", func(ctx context.Context, d *Delivery) error {
+			h := &handling{d, ctx, make(chan error, 1)}
+			w.started.add(h)
+			select {
+			case err := <-h.result:
+				return err
+			case <-s.ctx.Done():
+				return ErrClosed
+			}
+		}, opts...))
+	})
+	w.rpc = s.next("a:1", 0)
+	elapse(time.Millisecond)
+	return w
+}
+
+// says expects what the worker sent, apart from its opening and its credit.
+func (w *scriptedWorker) says(text ...string) {
+	w.t.Helper()
+	q := w.received().(*waystationv1.WorkRequest)
+	w.credit = cmp.Or(q.GetCredit(), q.GetOpen().GetCredit(), w.credit)
+	q.Open, q.Credit = nil, 0
+	w.compare(q, strings.Join(text, " "))
+}
+
+// starts expects that exactly one handler has started.
+func (w *scriptedWorker) starts(repo string) *handling {
+	w.t.Helper()
+	h := w.started.one(w.t)
+	equal(w.t, "handler's repository", h.RepoID, repo)
+	return h
+}
+
+func (w *scriptedWorker) reconnect() {
+	w.t.Helper()
+	w.send(`ready:true`)
+	w.end(codes.Unavailable)
+	elapse(100 * time.Millisecond)
+	w.rpc = w.s.calls.one(w.t)
+}
+
+func grantOf(repo string, sequence int, more ...string) string {
+	return fmt.Sprintf(`deliveries{packet{repo_id:%q} sequence:%d lease_token:7 lease_ms:60000 %s}`, repo, sequence, strings.Join(more, " "))
+}
+
+func doneOf(repo string, sequence int) string {
+	return fmt.Sprintf(`settlements{repo_id:%q sequence:%d lease_token:7 outcome:DONE}`, repo, sequence)
+}
+
+func answerOf(repo string, sequence int, more ...string) string {
+	return fmt.Sprintf(`settlements{repo_id:%q sequence:%d %s}`, repo, sequence, strings.Join(more, " "))
+}
+
+func renewalOf(repo string) string { return fmt.Sprintf(`renewals{repo_id:%q lease_token:7}`, repo) }
+func returnOf(repo string) string  { return fmt.Sprintf(`returns{repo_id:%q lease_token:7}`, repo) }
+
+func TestWorkMessagesKeepEveryField(t *testing.T) {
+	var told record[any]
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		p := fullPacket()
+		metadata := WithWorkerMetadata(p.Metadata)
+		clear(p.Metadata)
+		w := s.worker(WithWorkerName("n"), WithLease(time.Second), WithMaxBatch(2), WithConcurrency(3), WithWorkerVersion("v"), WithWorkerWeight(4), WithVariant("x"), metadata)
+		q := w.received().(*waystationv1.WorkRequest)
+		q.Open.Worker = q.GetOpen().GetWorker()[:2]
+		w.compare(q, `open{group:"g" worker:"n-" name:"n" lease_ms:1000 max_batch:2 credit:3 version:"v" weight:4 variant:"x" metadata{key:"k" value:"v"} heartbeat_ms:10000}`)
+		w.send(`deliveries{`, fullPacketText, `sequence:1 attempt:2 lease_token:3 lease_ms:60000 lease_expires_at{seconds:2000000000 nanos:5}
+			redelivered:true accepted_at{seconds:4} redrive_of:5 suspect:true}`)
+		h := w.starts("r")
+		w.send(answerOf("unknown", 1), renewalOf(strings.Repeat("u", 150))) // must not overwrite the content
+		equal(t, "delivery", *h.Delivery, Delivery{
+			"r", "id", 1, PriorityLow, 2, 3, p.Content, EncodingGzip, fullPacket().Metadata, "kind", "trace",
+			unix(7), unix(4), unix(13), unix(2e9).Add(5), true, 5, true, nil, 0xe3069283, true, time.Minute, 0,
+		})
+		elapse(2 * time.Second)
+		w.says(`renewals{repo_id:"r" lease_token:3}`) // the age of a redelivered lease is unknown
+		h.finish(Uncharged(RetryAfter(errors.New("e\xff"), 25*time.Hour)))
+		w.says(`settlements{repo_id:"r" sequence:1 lease_token:3 outcome:RETRY error:"e\uFFFD" retry_after_ms:86400000 uncharged:true}`)
+		w.send(answerOf("r", 1, `error{code:"STALE_LEASE" field:"f" message:"m" retry_after_ms:1 expected_sequence:2 leader:"l"}`))
+		told.expect(t, "observed", "id", "r", uint64(1), uint64(3), &Error{CodeStaleLease, "f", "m", time.Millisecond, 2, "l"})
+	}, WithObserver(Observer{
+		OnDelivery: func(d *Delivery, _ time.Time) { told.add(d.PacketID) },
+		OnSettled: func(repo string, sequence, token uint64, err error, _ time.Time) {
+			told.add(repo, sequence, token, err)
+		},
+	}))
+}
+
+func TestWorkStreamBackOff(t *testing.T) {
+	withScript(t, "a:1,b:1", func(t *testing.T, s *scripted) {
+		w := s.worker()
+		w.end(codes.OK)
+		s.next("b:1", 100*time.Millisecond).end(codes.Unavailable)
+		s.next("a:1", 200*time.Millisecond).refuse(time.Second)
+		s.next("b:1", time.Second).send(`ready:true draining:true`)
+		r := s.next("a:1", 100*time.Millisecond)
+		r.send(`ready:true`)
+		r.send(``)
+		r.end(codes.InvalidArgument) // final only before the relay is ready
+		s.next("b:1", 100*time.Millisecond).end(codes.InvalidArgument)
+		equal(t, "code", ErrorCode(lastError(w.result)), CodeInvalidArgument)
+	})
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		w := s.worker()
+		w.send(`draining:true`)
+		equal(t, "left the only node", w.over(), false)
+		w.refuse(time.Hour)
+		w.stop()
+		elapse(time.Second)
+		w.result.expect(t, "stopped between two streams", nil)
+	})
+}
+
+func TestRefusedSettlementWaitsForItsDelay(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		w := s.worker()
+		w.send(grantOf("r", 1), grantOf("r", 2), grantOf("r", 3))
+		w.starts("r").finish(nil)
+		w.says(doneOf("r", 1))
+		later := answerOf("r", 1, `error{code:"UNAVAILABLE" retry_after_ms:700}`)
+		w.send(later)
+		elapse(699 * time.Millisecond)
+		w.says()
+		elapse(time.Millisecond)
+		w.says(doneOf("r", 1))
+		w.send(later)
+		w.reconnect()
+		w.says(doneOf("r", 1), renewalOf("r"))
+		w.send(answerOf("r", 1, `error{code:"STALE_LEASE"}`))
+		h := w.starts("r")
+		equal(t, "cause", context.Cause(h.ctx), ErrLeaseLost)
+		h.finish(io.EOF)
+		w.says()
+		w.started.expect(t, "started under a lost lease")
+	})
+}
+
+func TestSettlementsAreGathered(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		w, sequence := s.worker(), 0
+		finish := func(n, sent int) {
+			t.Helper()
+			for range n {
+				sequence++
+				w.send(grantOf("r", sequence))
+				w.starts("r").finish(nil)
+			}
+			equal(t, "settlements", len(w.received().(*waystationv1.WorkRequest).GetSettlements()), sent)
+		}
+		finish(4+63, 4)
+		finish(1, 64)
+		for range 2 {
+			finish(2, 0)
+			elapse(2 * time.Millisecond)
+			finish(0, 2)
+		}
+		finish(1, 0)
+		w.send(answerOf("r", 1))
+		finish(4, 4)
+		w.stop()
+		finish(0, 1)
+	})
+}
+
+func TestLargeResultsAreSplit(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		w := s.worker()
+		for i, repo := range []string{"x", "x", "y"} {
+			w.send(grantOf(repo, i+1))
+			h := w.starts(repo)
+			h.SetResult(make([]byte, 1<<20))
+			h.finish(nil)
+		}
+		w.reconnect()
+		var counts []int
+		for _, m := range w.requests.take() {
+			counts = append(counts, len(m.(*waystationv1.WorkRequest).GetSettlements()))
+		}
+		equal(t, "settlements in each request", counts, []int{0, 1, 1, 1})
+	})
+}
+
+func TestDrainWaitsForAnswers(t *testing.T) {
+	for _, answered := range []bool{true, false} {
+		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+			w := s.worker()
+			w.send(grantOf("r", 1), grantOf("r", 2), `returnable:true`)
+			w.stop()
+			w.says(`drain:true`)
+			w.reconnect()
+			w.says(`drain:true`, renewalOf("r"))
+			w.send(grantOf("r", 2), `returnable:true`)
+			elapse(10 * time.Second)
+			w.starts("r").finish(nil)
+			elapse(5 * time.Second)
+			w.says(doneOf("r", 1))
+			equal(t, "closed early", w.closed.Load(), false)
+			if answered {
+				w.send(answerOf("r", 1))
+				w.says(returnOf("r"))
+				w.result.expect(t, "returned before the relay ended the stream")
+			}
+			elapse(3 * time.Second)
+			equal(t, "closed in order, and successful", values(w.closed.Load(), w.result.one(t) == nil), values(true, answered))
+		})
+	}
+}
+
+func TestLeasesEndOnTimeWithoutAStream(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		w := s.worker()
+		w.send(grantOf("long", 1))
+		long := w.starts("long")
+		w.send(`deliveries{packet{repo_id:"r"} sequence:1 lease_token:7 lease_ms:1200}`)
+		short := w.starts("r")
+		elapse(400 * time.Millisecond)
+		w.says(renewalOf("r"))
+		w.send(`renewals{repo_id:"r" lease_token:7 error{code:"UNAVAILABLE"}}`)
+		elapse(200 * time.Millisecond)
+		w.says(renewalOf("r"))
+		elapse(200 * time.Millisecond)
+		w.send(`renewals{repo_id:"r" lease_token:6 error{code:"STALE_LEASE"}}`, renewalOf("r"))
+		w.says()
+		w.refuse(time.Hour)
+		for i, h := range []*handling{short, long} {
+			elapse(millis([]int64{1000, 58_200}[i]) - 1)
+			equal(t, "ended early", h.ctx.Err(), nil)
+			elapse(1)
+			equal(t, "cause", context.Cause(h.ctx), ErrLeaseLost)
+		}
+	})
+}
+
+func TestRenewalCorrectsTheRelaysClock(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		w := s.worker()
+		behind := fmt.Sprintf(`lease_expires_at{seconds:%d}`, time.Now().Unix()-3600)
+		w.send(grantOf("x", 1, behind))
+		w.says(renewalOf("x"))
+		w.started.expect(t, "started before the renewal")
+		w.send(`renewals{repo_id:"x" lease_token:7`, behind, `}`)
+		w.starts("x")
+		w.send(grantOf("y", 1, behind))
+		w.starts("y")
+	})
+}
+
+func TestWaitingRepositoryGoesBack(t *testing.T) {
+	for _, returnable := range []bool{true, false} {
+		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+			w := s.worker(WithConcurrency(1), WithCredit(100))
+			w.send(grantOf("x", 1), grantOf("x", 2), grantOf("x", 3), `returnable:true`)
+			w.says()
+			equal(t, "credit for the running repository", w.credit, 3)
+			elapse(100 * time.Millisecond)
+			w.starts("x").finish(nil)
+			w.says(doneOf("x", 1))
+			equal(t, "credit with half a second ahead", w.credit, 2+5)
+			w.reconnect()
+			elapse(100 * time.Millisecond)
+			w.send(answerOf("x", 1), grantOf("y", 1), fmt.Sprint("returnable:", returnable))
+			elapse(time.Second - 1)
+			w.says(doneOf("x", 1), renewalOf("x"))
+			elapse(time.Second)
+			if !returnable {
+				w.says()
+				return
+			}
+			w.says(returnOf("y"))
+			equal(t, "credit while stuck", w.credit, 2)
+			w.send(grantOf("y", 2))
+			w.starts("x").finish(nil)
+			w.starts("x").finish(nil)
+			w.says(doneOf("x", 2), doneOf("x", 3))
+			equal(t, "credit afterwards", w.credit, 1+1)
+			w.started.expect(t, "started under a returned lease")
+		})
+	}
+}
+
+func TestSuspectPacketWaitsForTheRelay(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		w := s.worker(WithConcurrency(3))
+		w.send(grantOf("x", 1, `suspect:true`), grantOf("other", 1), `returnable:true`)
+		w.says(returnOf("other"))
+		equal(t, "credit", w.credit, 1)
+		w.started.expect(t, "started before the return is confirmed")
+		w.send(`returned:1`)
+		w.starts("x").finish(nil)
+		w.says(doneOf("x", 1))
+		equal(t, "credit after a suspect packet", w.credit, 1)
+		w.send(grantOf("y", 1, `suspect:true`))
+		w.started.expect(t, "started before the settlement is confirmed")
+		w.send(answerOf("x", 1))
+		y := w.starts("y")
+		w.send(grantOf("z", 1, `suspect:true`))
+		elapse(time.Second - 1)
+		w.started.expect(t, "started beside another suspect packet")
+		elapse(1)
+		w.starts("z").finish(nil)
+		y.finish(nil)
+		w.send(grantOf("good", 1))
+		w.starts("good").finish(nil)
+		w.says(doneOf("z", 1), doneOf("y", 1), doneOf("good", 1))
+		equal(t, "credit after a harmless packet", w.credit, 3+8)
+	})
+}
+
+func TestLongLaneYields(t *testing.T) {
+	withScript(t, "a:1", func(_ *testing.T, s *scripted) {
+		w := s.worker(WithConcurrency(1))
+		for i := range 33 {
+			w.send(grantOf("long", i+1), grantOf("short", 1))
+		}
+		for range 32 {
+			w.starts("long").finish(nil)
+		}
+		w.starts("short").finish(nil)
+		w.starts("long")
+	})
+}
+
+func TestIdleTimeCountsFromTheLastWork(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		w := s.worker(WithExitWhenEmpty(time.Second), WithMaxPackets(3))
+		elapse(5 * time.Second)
+		w.send(`ready:true`)
+		elapse(900 * time.Millisecond)
+		w.send(grantOf("r", 1))
+		elapse(5 * time.Second)
+		w.starts("r").finish(nil)
+		w.send(answerOf("r", 1))
+		elapse(999 * time.Millisecond)
+		w.says(doneOf("r", 1))
+		equal(t, "credit for the packets that are left", w.credit, 2)
+		elapse(251 * time.Millisecond)
+		w.says(`drain:true`)
+	})
+}
