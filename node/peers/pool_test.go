@@ -76,7 +76,11 @@ func TestPool(t *testing.T) {
 	if again, _ := p.Conn("", a); again != held {
 		t.Error("one address has two connections")
 	}
+	kept, _ := p.Conn("id-b", b)
 	p.Keep(map[string]bool{b: true})
+	if again, _ := p.Conn("id-b", b); again != kept {
+		t.Error("a connection that is in use was replaced")
+	}
 	if _, err := peerv1.NewPeerClient(held).Info(t.Context(), &peerv1.InfoRequest{}); status.Code(err) != codes.Canceled {
 		t.Errorf("a connection that is not kept answers %v", err)
 	}

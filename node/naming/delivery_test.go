@@ -1,0 +1,128 @@
+package naming
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/node/api"
+)
+
+// spy notes the arguments of the last call.
+type spy struct {
+	api.Delivery
+	api.Routed
+	got []any
+}
+
+func (s *spy) note(args ...any) error {
+	s.got = args
+	return nil
+}
+
+func (s *spy) Parked(repo string) bool { return s.note(repo) == nil }
+
+func (s *spy) Unpark(_ context.Context, repo string) (bool, error) { return true, s.note(repo) }
+
+func (s *spy) Lookup(_ context.Context, repo string, p actors.PacketName) (*actors.PacketInfo, error) {
+	return nil, s.note(repo, p.ID)
+}
+
+func (s *spy) ReadPackets(_ context.Context, repo string, from repository.Seq, limit uint32) ([]actors.StoredPacket, repository.Seq, error) {
+	return nil, 0, s.note(repo, int(from), int(limit))
+}
+
+func (s *spy) Repository(_ context.Context, repo string) (*actors.RepositoryInfo, error) {
+	return nil, s.note(repo)
+}
+
+func (s *spy) DeadLetters(_ context.Context, q actors.DeadQuery) ([]actors.DeadLetter, string, error) {
+	return nil, "", s.note(q.Repo, q.Group)
+}
+
+func (s *spy) EndDead(_ context.Context, o actors.DeadOrder) (actors.DeadDone, error) {
+	return actors.DeadDone{}, s.note(o.Repo, o.Group)
+}
+
+func (s *spy) Result(_ context.Context, q actors.ResultQuery) (*actors.PacketResult, error) {
+	return nil, s.note(q.Repo, q.Group)
+}
+
+// Renew answers only the second lease, so that an outcome's place differs from its index.
+func (s *spy) Renew(_ context.Context, _ string, list []actors.LeaseRef) ([]actors.RenewOutcome, error) {
+	return []actors.RenewOutcome{{Index: 1, Repo: list[1].Repo}}, s.note(list[0].Repo, list[1].Repo)
+}
+
+func (s *spy) Open(context.Context, actors.SessionConfig) (api.Session, error) {
+	return spySession{spy: s}, nil
+}
+
+type spySession struct {
+	api.Session
+	spy *spy
+}
+
+func (s spySession) Return(list []actors.LeaseRef) { s.spy.note(list[0].Repo, list[1].Repo) }
+
+func (s spySession) Renew(list []actors.LeaseRef, done func([]actors.RenewOutcome)) {
+	out, _ := s.spy.Renew(context.Background(), "", list)
+	done(out)
+}
+
+func (s spySession) Settle(list []actors.Settlement, done func([]actors.SettlementOutcome)) {
+	s.spy.note(list[0].Repo, list[1].Repo)
+	done([]actors.SettlementOutcome{{Index: 1, Repo: list[1].Repo}})
+}
+
+func TestEveryCallResolvesItsName(t *testing.T) {
+	inner, names, ctx := &spy{}, New((&partitions{}).look, 512), t.Context()
+	d, r := names.Delivery(inner), names.Relay(inner)
+	succeeds := func(results ...any) bool { return results[len(results)-1] == nil }
+	for repo, valid := range map[string]bool{decomposed: true, "bad\n": false} {
+		check := func(ok bool, args ...any) {
+			t.Helper()
+			if ok != valid || valid && !slices.Equal(inner.got, append([]any{composed}, args...)) || !valid && inner.got != nil {
+				t.Errorf("%q: success %v, passed on %q", repo, ok, inner.got)
+			}
+			inner.got = nil
+		}
+		q := actors.DeadQuery{Repo: repo, Group: "g"}
+		check(r.Parked(repo))
+		check(succeeds(r.Unpark(ctx, repo)))
+		check(succeeds(d.Lookup(ctx, repo, actors.PacketName{ID: "id"})), "id")
+		check(succeeds(d.ReadPackets(ctx, repo, 1, 2)), 1, 2)
+		check(succeeds(d.Repository(ctx, repo)))
+		check(succeeds(d.DeadLetters(ctx, q)), "g")
+		check(succeeds(d.EndDead(ctx, actors.DeadOrder{DeadQuery: q})), "g")
+		check(succeeds(d.Result(ctx, actors.ResultQuery{Repo: repo, Group: "g"})), "g")
+	}
+}
+
+func TestLeasesAreRenamedAndAnsweredAsSent(t *testing.T) {
+	inner := &spy{}
+	d := New((&partitions{}).look, 512).Delivery(inner)
+	s, _ := d.Open(t.Context(), actors.SessionConfig{})
+	for _, repo := range []string{decomposed, composed} {
+		answers := 0
+		check := func(answered string) {
+			t.Helper()
+			if answered != repo || !slices.Equal(inner.got, []any{composed + "2", composed}) {
+				t.Errorf("%+q: passed on %+q, answered as %+q", repo, inner.got, answered)
+			}
+			inner.got = nil
+			answers++
+		}
+		leases := []actors.LeaseRef{{Repo: repo + "2"}, {Repo: repo}}
+		out, _ := d.Renew(t.Context(), "g", leases)
+		check(out[0].Repo)
+		s.Renew(leases, func(out []actors.RenewOutcome) { check(out[0].Repo) })
+		s.Settle([]actors.Settlement{{Repo: repo + "2"}, {Repo: repo}}, func(out []actors.SettlementOutcome) { check(out[0].Repo) })
+		s.Return(leases)
+		check(leases[1].Repo)
+		if answers != 4 {
+			t.Errorf("%d answers to 4 calls", answers)
+		}
+	}
+}

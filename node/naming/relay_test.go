@@ -1,0 +1,50 @@
+package naming
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+func TestRenamedFrameKeepsIndexesAndCountsBytes(t *testing.T) {
+	inner, got := &taken{}, answers{}
+	f := frame(t, decomposed, "bad\n", "old\n")
+	f.Indexes, f.Bytes, f.Packets[1].ID = []uint64{3, 5, 8}, 1000, []byte("id")
+	f.Release = func() { t.Error("released while its packets are in use") }
+	New((&partitions{known: map[string]repository.Spelling{"old\n": repository.SpellingTaken}}).look, 512).Relay(inner).Offer(f, &got)
+	if got[0].Index != 5 || string(got[0].ID) != "id" || !slices.Equal(f.Indexes, []uint64{3, 8}) || f.Bytes != 1000+len(f.Packets[0].Raw) || len(inner.frames) != 1 {
+		t.Errorf("refused %+v, passed on %v with %d bytes", got, f.Indexes, f.Bytes)
+	}
+}
+
+func TestFrameWaitsOneSecondForAllItsNames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		got, begin, why := answers{}, time.Now(), &actors.Refusal{Code: actors.CodeUnavailable}
+		New(func(ctx context.Context, _ string) (repository.Spelling, error) {
+			<-ctx.Done()
+			return repository.SpellingOpen, why
+		}, 512).Relay(&taken{}).Offer(frame(t, "a\n", "b\n"), &got)
+		if len(got) != 2 || got[1].Refusal != why || time.Since(begin) != time.Second {
+			t.Errorf("%+v after %v", got, time.Since(begin))
+		}
+	})
+}
+
+func TestNamesAreRememberedForAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &partitions{}
+		r := New(p.look, len(decomposed)).Relay(&taken{})
+		for _, want := range []int{1, 1, 1, 2, 2} {
+			r.Offer(frame(t, decomposed, decomposed+"x"), nil) // the second is too long to ask for
+			if len(p.asked) != want {
+				t.Fatalf("asked for %q, want %d questions", p.asked, want)
+			}
+			time.Sleep(30 * time.Second)
+		}
+	})
+}

@@ -1,0 +1,99 @@
+package peers
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"math/big"
+	"math/rand/v2"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/test/bufconn"
+)
+
+// selfSigned returns the settings of a node named host that trusts only its own certificate.
+func selfSigned(t *testing.T, host string, validFor time.Duration) *tls.Config {
+	t.Helper()
+	public, private, _ := ed25519.GenerateKey(nil)
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{host}, NotAfter: time.Now().Add(validFor)}
+	der, err := x509.CreateCertificate(rand.NewChaCha8([32]byte{}), template, template, public, private)
+	if err != nil {
+		t.Fatal(err)
+	}
+	leaf, _ := x509.ParseCertificate(der)
+	roots := x509.NewCertPool()
+	roots.AddCert(leaf)
+	return &tls.Config{
+		Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}},
+		RootCAs:      roots, ClientCAs: roots, ClientAuth: tls.RequireAndVerifyClientCert,
+	}
+}
+
+// fakePort answers connections in memory with a greeting, and keeps each open until the caller closes it. A connection
+// that is left open fails the bubble.
+func fakePort(t *testing.T, config *tls.Config, greeting string) Dial {
+	l := bufconn.Listen(1 << 16)
+	t.Cleanup(func() { l.Close() })
+	return func(ctx context.Context, _, _ string) (net.Conn, error) {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		go func() {
+			raw, err := l.Accept()
+			if err != nil {
+				return
+			}
+			conn := raw
+			if config != nil {
+				conn = tls.Server(raw, config)
+			}
+			if _, err := io.WriteString(conn, greeting); err != nil {
+				io.WriteString(raw, "handshake failed")
+			}
+			io.Copy(io.Discard, raw)
+		}()
+		return l.DialContext(ctx)
+	}
+}
+
+func TestDiagnoseNamesTheSetting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const peer = "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+		good, foreign := selfSigned(t, "node", time.Hour), selfSigned(t, "node", time.Hour)
+		misnamed, expired := selfSigned(t, "other", time.Hour), selfSigned(t, "node", -time.Hour)
+		strict := good.Clone()
+		strict.ClientCAs = foreign.ClientCAs
+		for i, x := range []struct {
+			here, there    *tls.Config
+			greeting, want string
+		}{
+			{nil, nil, peer, ""},
+			{good, good, peer, ""},
+			{nil, nil, "", ""},
+			{good, good, "", ""},
+			{nil, nil, "HTTP/1.1 400", ""},
+			{good, nil, "HTTP/1.1 400", ""},
+			{nil, good, peer, "give this one --peer-cert"},
+			{good, nil, peer, "give it --peer-cert"},
+			{good, foreign, peer, "not signed by this node's --peer-ca"},
+			{misnamed, misnamed, peer, "for another host"},
+			{expired, expired, peer, "does not hold"},
+			{good, strict, peer, "refuses this node's --peer-cert"},
+		} {
+			err := NewPoolOver(x.here, fakePort(t, x.there, x.greeting)).Diagnose(t.Context(), "node:1")
+			if (err == nil) != (x.want == "") || err != nil && (!errors.Is(err, ErrTLS) || !strings.Contains(err.Error(), x.want)) {
+				t.Errorf("row %d: %v, want %q", i, err, x.want)
+			}
+		}
+		if good.ServerName != "" {
+			t.Error("the pool's settings were changed")
+		}
+	})
+}

@@ -1,0 +1,28 @@
+package route
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+func TestConfigLimits(t *testing.T) {
+	for i, set := range []func(c *Config, beyond int){
+		func(c *Config, n int) { c.Partitions = 1 - n },
+		func(c *Config, n int) { c.CreditPackets = 1 - n },
+		func(c *Config, n int) { c.LinkPackets = 1 - n },
+		func(c *Config, n int) { c.FrameBytes = 1 - n },
+		func(c *Config, n int) { c.Limits.FramePackets = 1 - n },
+		func(c *Config, n int) { c.Patience = time.Duration(1 - n) },
+		func(c *Config, n int) { c.AnswerTimeout = time.Duration(1 - n) },
+		func(c *Config, n int) { c.CallTimeout = time.Duration(1 - n) },
+		func(c *Config, n int) { c.FrameBytes = c.Limits.FrameBytes + n },
+		func(c *Config, n int) { c.CreditBytes = c.Limits.MessageBytes() - n },
+	} {
+		for beyond := range 2 {
+			c := DefaultConfig()
+			set(&c, beyond)
+			equal(t, fmt.Sprint("valid in row ", i), c.Validate() == nil, beyond == 0)
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package route
+
+import (
+	"context"
+	"io"
+	"testing"
+	"testing/synctest"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/codec"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+)
+
+func TestReaderWaitsUntilAnswersAreSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &stubSession{}
+		d := &deliverStream{stream: sinkStream{ctx: t.Context()}, session: s, buffers: codec.NewPool(), room: make(chan struct{}, 1)}
+		var admitted record[bool]
+		go func() {
+			for _, n := range []int{32_767, 1, 1} {
+				admitted.add(d.reserve(n))
+			}
+		}()
+		admitted.expect(t, "up to the limit", true, true)
+		d.carryOut(&peerv1.DeliverRequest{Release: true, Renewals: []*peerv1.DeliverRenewal{{}}})
+		s.calls.expect(t, "the release is last", actors.LeaseRef{}, "release")
+		s.answers.one(t)(nil)
+		d.send()
+		admitted.expect(t, "after an answer", true)
+
+		d.finish(io.EOF)
+		s.say(0, false, deliveryOf("r", 1))
+		sent, _ := d.send()
+		equal(t, "delivered to a worker that left", sent, false)
+		d.finish(io.ErrUnexpectedEOF)
+		equal(t, "a broken stream waits for no answers", d.serve(), io.ErrUnexpectedEOF)
+		equal(t, "one request of any size fits", (&deliverStream{}).reserve(40_000), true)
+	})
+}
+
+func TestAnswersInAnotherOrderFindTheirRequests(t *testing.T) {
+	withHeldLease(t, func(t *testing.T, h *heldLease) {
+		repo := h.lease.Repo
+		h.s.Settle([]actors.Settlement{{Repo: repo, Seq: 1}, {Repo: repo, Seq: 2}}, h.settled.addAll)
+		h.s.Renew([]actors.LeaseRef{{Repo: repo, Token: 1}, {Repo: repo, Token: 2}}, h.renewed.addAll)
+		answers := h.leader.answers.take()
+		for _, i := range []int{1, 0} {
+			answers[i](nil)
+			answers[2+i](nil)
+			h.settled.expect(t, "settled", actors.SettlementOutcome{Index: i, Repo: repo, Seq: repository.Seq(i + 1)})
+			h.renewed.expect(t, "renewed", actors.RenewOutcome{Index: i, Repo: repo, Token: repository.Token(i + 1), ExpiresMs: 77})
+		}
+		var other record[actors.SettlementOutcome]
+		h.s.Settle([]actors.Settlement{{Repo: repo, Seq: 3}}, h.settled.addAll)
+		h.s.Settle([]actors.Settlement{{Repo: repo, Seq: 4}}, other.addAll)
+		h.s.Close()
+		equal(t, "each call gets its own", []repository.Seq{h.settled.one(t).Seq, other.one(t).Seq}, []repository.Seq{3, 4})
+	})
+}
+
+func TestSessionErrorSurvivesItsStatus(t *testing.T) {
+	why := refusalWith(actors.CodeNotFound)
+	equal[error](t, "refusal", callError(t.Context(), statusOf(why)), why)
+	equal[error](t, "invalid", callError(t.Context(), status.Error(codes.InvalidArgument, "m")), &actors.Refusal{Code: actors.CodeInvalidArgument, Message: "m"})
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	equal(t, "canceled", callError(ctx, statusOf(why)), context.Canceled)
+	why.Expected = 4
+	e := errorProto(why)
+	e.Leader, why.Leader = "l", "l"
+	equal(t, "every field", refusalOf(e), why)
+}

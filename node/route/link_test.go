@@ -1,0 +1,186 @@
+package route
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/messages/codec"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+type resultRecord struct{ record[actors.PublishResult] }
+
+func (r *resultRecord) Results(list []actors.PublishResult) {
+	for _, x := range list {
+		x.Repo, x.ID = bytes.Clone(x.Repo), bytes.Clone(x.ID)
+		r.add(x)
+	}
+}
+
+// offer offers a packet for each partition, with the indexes 10, 20, and so on.
+func (c *stubCluster) offer(partitions ...int) *resultRecord {
+	f, out := &actors.Frame{Packets: make([]wire.Packet, len(partitions))}, &resultRecord{}
+	for i, p := range partitions {
+		f.Packets[i].Parse(wire.AppendPacket(nil, &wire.PacketFields{RepoID: c.repos[p], PacketID: "id"}))
+		f.Indexes = append(f.Indexes, uint64(10*i+10))
+	}
+	c.r.Relay().Offer(f, out)
+	synctest.Wait()
+	return out
+}
+
+func TestForwardedResultsKeepEveryField(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.lead("a", "b", "")
+		out := c.offer(0, 2, 1, 0, 1)
+		out.expect(t, "refused", actors.PublishResult{Index: 20, Repo: []byte(c.repos[2]), ID: []byte("id"), Refusal: refusedLeaderless})
+		answers := append(c.a.offered.take(), c.b.offered.take()...)
+		for i, index := range []uint64{10, 40, 30} {
+			want := filled[actors.PublishResult]()
+			want.Index, want.Refusal = index, nil
+			answers[i](want)
+			elapse(5 * time.Millisecond)
+			out.expect(t, "receipt", want)
+		}
+		families, _ := c.metrics.Gather()
+		for i, want := range []float64{2, 1, 1} { // forwarded, refused, unanswered
+			m := families[i].GetMetric()[0]
+			equal(t, families[i].GetName(), m.GetCounter().GetValue()+m.GetGauge().GetValue(), want)
+		}
+		answers[3](actors.PublishResult{Refusal: refusalWith(actors.CodeResourceExhausted)})
+		for next, hint := range map[string]string{"": "", "a": "a:2", "b": "", "c": "c:2"} {
+			c.lead("a", "b", "c")
+			out = c.offer(1)
+			c.lead("a", next, "c")
+			why := *refusalWith(actors.CodeUnavailable)
+			why.Expected = 8
+			want := why
+			want.Leader = hint
+			c.b.offered.one(t)(actors.PublishResult{Refusal: &why})
+			elapse(5 * time.Millisecond)
+			equal(t, "refusal", *out.one(t).Refusal, want)
+			c.suspects.expect(t, "suspected", "b1")
+		}
+	})
+}
+
+func TestFormerLeaderHasItsTime(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.lead("a", "b", "b")
+		out := c.offer(1, 2)
+		c.lead("a", "c", "c")
+		equal(t, "behind open packets", *c.offer(1).one(t).Refusal, *naming(refusedMoving, "c:2"))
+		c.lead("a", "a", "b")
+		equal(t, "after a second change", c.offer(1).one(t).Refusal, refusedMoving)
+		elapse(299 * time.Millisecond)
+		out.expect(t, "given up early")
+		elapse(time.Millisecond)
+		out.expect(t, "given up", actors.PublishResult{Index: 10, Refusal: refusedUnknown})
+		c.offer(1).expect(t, "refused afterwards")
+		for _, answer := range c.b.offered.take() {
+			answer(actors.PublishResult{Seq: 1})
+		}
+		elapse(5 * time.Millisecond)
+		equal(t, "the partition that b leads again", out.one(t).Seq, 1)
+		c.lead("a", "a", "b")
+		equal(t, "former leaders", len(c.r.table.Load().targets[1].former), 0)
+	})
+}
+
+func TestSilenceCountsFromTheLastAnswer(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		for range 2 {
+			c.offer(1)
+			c.b.offered.one(t)(actors.PublishResult{Seq: 1})
+			elapse(25 * time.Second)
+			out := c.offer(1, 1)
+			elapse(9 * time.Second)
+			c.b.offered.take()[0](actors.PublishResult{Seq: 1})
+			elapse(9 * time.Second)
+			equal(t, "receipt", out.one(t).Seq, 1)
+			c.offer(1)
+			elapse(1005 * time.Millisecond)
+			equal(t, "after 10 s of silence", out.one(t).Refusal, refusedUnknown)
+			equal(t, "while the link rests", *c.offer(1).one(t).Refusal, *naming(refusedUnsent, "b:2"))
+			c.b.offered.take()
+			elapse(20 * time.Millisecond)
+		}
+	})
+}
+
+func TestSmallFramesAreHeldBriefly(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		for _, x := range [][2]int{{1, 1}, {1, 1}, {63, 0}, {1, 64}} {
+			c.offer(slices.Repeat([]int{1}, x[0])...)
+			equal(t, "sent", len(c.b.offered.take()), x[1])
+		}
+		for range 2 {
+			for _, want := range []int{0, 2} {
+				c.offer(1)
+				elapse(250 * time.Microsecond)
+				equal(t, "sent after a wait", len(c.b.offered.take()), want)
+			}
+		}
+	})
+}
+
+// idleLink is a link without a stream.
+func idleLink(change func(*Config)) *link {
+	r := &Router{cfg: DefaultConfig(), buffers: codec.NewPool()}
+	change(&r.cfg)
+	return &link{r: r, flying: make([]load, 2), unsent: refusedUnsent, credit: refusedCredit, wake: make(chan struct{}, 1)}
+}
+
+func TestLinkLimits(t *testing.T) {
+	for name, x := range map[string]struct {
+		change func(*Config)
+		frames []int // packets in each
+	}{
+		"packets of a link":      {func(c *Config) { c.LinkPackets = 3 }, []int{3}},
+		"packets of a partition": {func(c *Config) { c.CreditPackets = 2 }, []int{4}},
+		"bytes that just fit":    {func(c *Config) { c.CreditBytes = 300 }, []int{6}},
+		"a byte less":            {func(c *Config) { c.CreditBytes = 299 }, []int{4}},
+		"one packet always fits": {func(c *Config) { c.CreditBytes = 1 }, []int{2}},
+		"packets of a frame":     {func(c *Config) { c.Limits.FramePackets = 3 }, []int{3, 3, 2}},
+		"bytes of a frame":       {func(c *Config) { c.FrameBytes = 4 * 38 }, []int{4, 4}},
+		"a byte less in a frame": {func(c *Config) { c.FrameBytes = 4*38 - 1 }, []int{3, 3, 2}},
+	} {
+		l := idleLink(x.change)
+		for range 2 { // a lost stream frees everything
+			out, raw := &resultRecord{}, make([]byte, 36)
+			refused := l.put(slices.Repeat([]parcel{{raw: raw}, {raw: raw, partition: 1}}, 4), out, nil)
+			var frames []int
+			for f, _ := l.take(true); f != nil; f, _ = l.take(true) {
+				frames = append(frames, f.packets)
+				equal(t, "bytes", len(*f.buf), 38*f.packets)
+			}
+			l.lost(0)
+			equal(t, name, frames, x.frames)
+			equal(t, "answers, and what is left", []int{len(refused) + len(out.list), len(l.slots.chunks), l.ahead, int(l.sent)}, []int{8, 0, 0, 0})
+		}
+	}
+}
+
+func TestAnswerReleasesAHeldFrame(t *testing.T) {
+	l, out := idleLink(func(*Config) {}), &resultRecord{}
+	for range 3 {
+		l.put([]parcel{{}}, out, nil)
+		l.take(false)
+	}
+	<-l.wake
+	equal(t, "error", l.answer(wire.AppendResult(nil, 1, &wire.ResultView{Sequence: 1}), &answers{}), nil)
+	if f, _ := l.take(false); f == nil || len(l.wake) == 0 {
+		t.Error("the frame is still held")
+	}
+	l.put([]parcel{{}}, out, nil)
+	if l.answer(wire.AppendResult(nil, 3, &wire.ResultView{Sequence: 1}), &answers{}) == nil {
+		t.Error("an answer to a packet that was not sent is accepted")
+	}
+	l.lost(0)
+	l.closed = true
+	equal(t, "refused and kept by a closed link", []int{len(l.put([]parcel{{}}, out, nil)), len(l.frames)}, []int{1, 0})
+}

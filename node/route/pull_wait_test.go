@@ -1,0 +1,86 @@
+package route
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+// pull starts a pull. The record gets the number of its packets, and its error.
+func (c *stubCluster) pull(ctx context.Context, cfg actors.PullConfig) (*record[any], []*stubSession) {
+	out := new(record[any])
+	go func() {
+		list, err := c.r.Delivery().Pull(ctx, cfg)
+		out.add(len(list), err)
+	}()
+	return out, c.subs()
+}
+
+func TestHowLongAPullWaits(t *testing.T) {
+	for _, x := range []struct {
+		packet, answered bool
+		want             time.Duration
+	}{{true, true, 0}, {false, true, time.Second}, {true, false, 2 * time.Second}, {false, false, 3 * time.Second}} {
+		withStubs(t, func(t *testing.T, c *stubCluster) {
+			cfg := actors.PullConfig{Group: "g", Worker: "w", Variant: "v", LeaseMs: 9, Max: 30, WaitMs: 1000}
+			out, subs := c.pull(t.Context(), cfg)
+			equal(t, "config", subs[1].cfg, actors.SessionConfig{Group: "g", Worker: "w", Variant: "v", LeaseMs: 9, Ask: true, Existing: true})
+			equal(t, "worker", subs[0].cfg.Self, cfg.Self())
+			for _, s := range subs {
+				s.asks.expect(t, "an even share", 10)
+			}
+			n := 0
+			if x.packet {
+				n++
+				subs[1].say(0, false, deliveryOf(c.repos[1], 1))
+			}
+			for i := 0; x.answered && i < 3; i++ {
+				subs[i].say(30, false)
+			}
+			if x.want > 0 {
+				elapse(x.want - 1)
+				out.expect(t, "returned early")
+				elapse(1)
+			}
+			out.expect(t, fmt.Sprint(x), n, nil)
+			subs[1].calls.expect(t, "calls", "drain", "close")
+		})
+	}
+}
+
+func TestCanceledPullKeepsItsPackets(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.b.again.Store(1)
+		c.a.again.Store(1)
+		ctx, cancel := context.WithCancel(t.Context())
+		out, subs := c.pull(ctx, actors.PullConfig{Max: 1024, WaitMs: 60_000})
+		subs[1].say(0, false, deliveryOf(c.repos[1], 1))
+		subs[2].asks.expect(t, "asked beside redeliveries")
+		out.expect(t, "returned before the second redelivery")
+		cancel()
+		out.expect(t, "canceled", 1, nil)
+	})
+}
+
+func TestPullReleasesWhatDoesNotFit(t *testing.T) {
+	for most, size := range map[uint32]int{1: 1, 0: 1600 << 10} {
+		withStubs(t, func(t *testing.T, c *stubCluster) {
+			out, subs := c.pull(t.Context(), actors.PullConfig{Max: most})
+			list := []actors.Delivery{deliveryOf(c.repos[1], 1), deliveryOf(c.repos[1], 2)}
+			for i := range list {
+				list[i].Packet = wire.AppendPacket(nil, &wire.PacketFields{RepoID: c.repos[1], Content: make([]byte, size)})
+			}
+			subs[1].say(0, false, list...)
+			out.expect(t, "pulled", 1, nil)
+			calls := slices.DeleteFunc(subs[1].calls.take(), func(v any) bool { return v == "drain" })
+			equal(t, "released", calls, []any{actors.Settlement{Repo: c.repos[1], Seq: 2, Token: 50, Outcome: actors.OutcomeRelease}})
+			subs[1].answers.one(t)(nil)
+			subs[1].calls.expect(t, "after the last answer", "close")
+		})
+	}
+}

@@ -1,0 +1,207 @@
+package route
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// atEitherLeader runs a test for a repository that this node leads, and for one that another node leads.
+func atEitherLeader(t *testing.T, test func(t *testing.T, c *stubCluster, leader *stubNode, repo string)) {
+	for p, name := range []string{"local", "remote"} {
+		t.Run(name, func(t *testing.T) {
+			withStubs(t, func(t *testing.T, c *stubCluster) { test(t, c, []*stubNode{c.a, c.b}[p], c.repos[p]) })
+		})
+	}
+}
+
+// forwards checks that a call reaches the leader with args, that the leader's reply or refusal comes back whole, and that
+// the call is refused while there is no leader.
+func forwards[T any](c *stubCluster, leader *stubNode, want T, call func() (T, error), args ...any) {
+	t := c.t
+	t.Helper()
+	leader.replies.add(want, refusalWith(actors.CodeNotFound))
+	got, err := call()
+	equal(t, "error", err, nil)
+	equal(t, "reply", got, want)
+	leader.calls.expect(t, "arguments", args...)
+	_, err = call()
+	equal[error](t, "refusal", err, refusalWith(actors.CodeNotFound))
+	leader.calls.take()
+	c.suspects.expect(t, "suspected leaders")
+	c.lead("", "", "c")
+	_, err = call()
+	equal[error](t, "without a leader", err, refusedLeaderless)
+	c.lead("a", "b", "c")
+}
+
+func TestReadsKeepEveryField(t *testing.T) {
+	atEitherLeader(t, func(t *testing.T, c *stubCluster, n *stubNode, repo string) {
+		d, ctx := c.r.Delivery(), t.Context()
+		info := filled[*actors.PacketInfo]()
+		info.Stored.Packet = packetOf(repo)
+		for _, name := range []actors.PacketName{{Seq: 3}, {ID: "4", OrNumber: true}} {
+			forwards(c, n, info, func() (*actors.PacketInfo, error) { return d.Lookup(ctx, repo, name) }, repo, name)
+			result := filled[*actors.PacketResult]()
+			q := actors.ResultQuery{Repo: repo, Group: "g", Seq: name.Seq, ID: name.ID, OrNumber: name.OrNumber, WaitMs: 30, Empty: true}
+			for _, r := range []*actors.PacketResult{result, {Seq: 1, State: "done"}, {Seq: 1, State: "done", Kept: true, Result: []byte{}}} {
+				forwards(c, n, r, func() (*actors.PacketResult, error) { return d.Result(ctx, q) }, q)
+			}
+		}
+		forwards(c, n, []actors.StoredPacket{*info.Stored, *info.Stored}, func() ([]actors.StoredPacket, error) {
+			list, head, err := d.ReadPackets(ctx, repo, 5, 6)
+			equal(t, "head is passed on", err != nil || head == 99, true)
+			return list, err
+		}, repo, repository.Seq(5), uint32(6))
+
+		state := &actors.RepositoryInfo{Partition: 2, Parked: true, Full: true, Groups: append(filled[[]actors.GroupCursor](), actors.GroupCursor{})}
+		state.Head, state.Backlog, state.BacklogBytes = 3, 4, 5
+		forwards(c, n, state, func() (*actors.RepositoryInfo, error) { return d.Repository(ctx, repo) }, repo)
+		forwards(c, n, true, func() (bool, error) { return c.r.Relay().Unpark(ctx, repo) }, repo)
+		equal(t, "parked", c.r.Relay().Parked(repo), n == c.a)
+	})
+}
+
+func TestDeadLetterCallsKeepEveryField(t *testing.T) {
+	atEitherLeader(t, func(t *testing.T, c *stubCluster, n *stubNode, repo string) {
+		q := filled[actors.DeadQuery]()
+		q.Repo, q.Reason, q.Limit, q.Cursor = repo, "expired", 1000, fmt.Sprint(c.r.partitionOf([]byte(repo)), ".x")
+		x := actors.DeadLetter{PacketID: "id", Packet: packetOf(repo)}
+		x.Repo, x.Seq, x.RedriveOf, x.Attempts, x.AtMs = repo, 2, 3, 4, 5
+		x.Reason, x.Failures = repository.ReasonOf("expired"), filled[[]repository.Failure]()
+		forwards(c, n, deadPage{[]actors.DeadLetter{x}, "2.y"}, func() (p deadPage, err error) {
+			p.dead, p.next, err = c.r.Delivery().DeadLetters(t.Context(), q)
+			return p, err
+		}, q)
+		q.Packets, q.Limit = false, 7
+		for _, action := range []repository.DeadAction{repository.DeadDiscard, repository.DeadRedrive} {
+			for seq, next := range map[repository.Seq]string{0: "2.y", 9: ""} {
+				o := actors.DeadOrder{Action: action, DeadQuery: q, Seq: seq}
+				forwards(c, n, actors.DeadDone{Looked: 7, Count: 5, Next: next}, func() (actors.DeadDone, error) {
+					return c.r.Delivery().EndDead(t.Context(), o)
+				}, o)
+			}
+		}
+	})
+}
+
+func TestDeadLetterPagesSpanPartitions(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.lead("a", "a", "c")
+		d := c.r.Delivery()
+		large, small := []actors.DeadLetter{{Packet: make([]byte, 4<<20)}}, make([]actors.DeadLetter, 50)
+		for name, x := range map[string]struct {
+			pages []any
+			n     int
+			next  string
+		}{
+			"the default limit":  {[]any{deadPage{small, "1."}, deadPage{small, "2."}}, 100, "2."},
+			"too many bytes":     {[]any{deadPage{small, "1."}, deadPage{large, "2."}}, 50, "1."},
+			"one large letter":   {[]any{deadPage{nil, "1."}, deadPage{large, ""}}, 1, ""},
+			"no progress":        {[]any{deadPage{small, "0.x"}, deadPage{nil, "0.y"}}, 50, "0.y"},
+			"a cursor goes back": {[]any{deadPage{nil, "1."}, deadPage{small, "0."}}, 50, "0."},
+		} {
+			c.a.replies.add(x.pages...)
+			dead, next, err := d.DeadLetters(t.Context(), actors.DeadQuery{Group: "g"})
+			equal(t, name, []any{len(dead), next, err, len(c.a.calls.take())}, []any{x.n, x.next, nil, 2})
+		}
+		for _, q := range []actors.DeadQuery{{Cursor: "3."}, {Cursor: "-1."}, {Cursor: "x"}, {Cursor: "0.", Repo: c.repos[1]}} {
+			var why *actors.Refusal
+			if _, _, err := d.DeadLetters(t.Context(), q); !errors.As(err, &why) || why.Field != "cursor" {
+				t.Errorf("%+v: %v", q, err)
+			}
+		}
+		for since, until := range map[int64]int64{0: 5000, 6000: 6000} {
+			c.a.replies.add(actors.DeadDone{Looked: 4, Count: 1, Next: "1."}, actors.DeadDone{Looked: 996, Count: 2, Next: "1.x"})
+			done, _ := d.EndDead(t.Context(), actors.DeadOrder{DeadQuery: actors.DeadQuery{Limit: 1000, SinceMs: since}})
+			equal(t, "sums", done, actors.DeadDone{Looked: 1000, Count: 3, Next: "1.x"})
+			c.a.calls.expect(t, "orders",
+				actors.DeadOrder{DeadQuery: actors.DeadQuery{Limit: 1000, Cursor: "0.", SinceMs: since, UntilMs: until}},
+				actors.DeadOrder{DeadQuery: actors.DeadQuery{Limit: 996, Cursor: "1.", SinceMs: since, UntilMs: until}})
+		}
+	})
+}
+
+func TestResultIsAwaitedInParts(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		pending := &actors.PacketResult{State: actors.ResultPending}
+		query := func(ms uint32, empty bool) actors.ResultQuery {
+			return actors.ResultQuery{Repo: c.repos[1], Group: "g", Seq: 1, WaitMs: ms, Empty: empty}
+		}
+		c.b.replies.add(pending, refusalWith(actors.CodeUnavailable), &actors.Refusal{Code: actors.CodeUnknown}, pending)
+		got, err := c.r.Delivery().Result(t.Context(), query(7000, false))
+		equal(t, "answer", []any{got, err}, []any{pending, nil})
+		c.b.calls.expect(t, "waits", query(5000, false), query(2000, true), query(1930, true), query(1910, true))
+		c.suspects.expect(t, "suspected leaders", "b1")
+
+		c.change(func() { c.leaders[1], c.lost = "", true })
+		begin := time.Now()
+		_, err = c.r.Delivery().Result(t.Context(), query(7000, false))
+		equal(t, "a lost partition", []any{err, time.Since(begin)}, []any{refusedLost, 7 * time.Second})
+	})
+}
+
+func TestListsAreSplitByLeader(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.lead("a", "b", "")
+		d, stale := c.r.Delivery(), refusalWith(actors.CodeStaleLease)
+		var list []actors.Settlement
+		var leases []actors.LeaseRef
+		for i, p := range []int{2, 1, 0, 1} {
+			s := filled[actors.Settlement]()
+			s.Repo, s.Outcome, s.Token = c.repos[p], actors.OutcomeRetry, repository.Token(10+i)
+			list, leases = append(list, s), append(leases, actors.LeaseRef{Repo: s.Repo, Token: s.Token})
+		}
+		away, missing := refusalWith(actors.CodeUnavailable), &actors.Refusal{Code: actors.CodeNotFound}
+		c.a.replies.add(away, away)
+		c.b.replies.add([]actors.SettlementOutcome{{}, {Index: 1, Refusal: stale}}, []actors.RenewOutcome{{ExpiresMs: 77}, {Index: 1, Refusal: stale}})
+		settled, err1 := d.Settle(t.Context(), "g", list)
+		renewed, err2 := d.Renew(t.Context(), "g", leases)
+		if err1 != nil || err2 != nil {
+			t.Fatal(err1, err2)
+		}
+		c.a.calls.expect(t, "at a", "g", list[2:3], "g", leases[2:3])
+		c.b.calls.expect(t, "at b", "g", []actors.Settlement{list[1], list[3]}, "g", []actors.LeaseRef{leases[1], leases[3]})
+		for i, why := range []*actors.Refusal{refusedLeaderless, nil, refusedRepeat, stale} {
+			s := list[i]
+			equal(t, "settlement", settled[i], actors.SettlementOutcome{Index: i, Repo: s.Repo, Seq: s.Seq, Refusal: why})
+			equal(t, "renewal", renewed[i], actors.RenewOutcome{Index: i, Repo: s.Repo, Token: s.Token, Refusal: why, ExpiresMs: []int64{0, 77, 0, 0}[i]})
+		}
+		c.a.replies.add(missing, away)
+		c.b.replies.add(away, missing)
+		_, err1 = d.Settle(t.Context(), "g", list)
+		_, err2 = d.Renew(t.Context(), "g", leases)
+		equal(t, "a final refusal fails the call", []error{err1, err2}, []error{missing, missing})
+	})
+}
+
+func TestLeaderDecidesAnOpenSpelling(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		const open, taken, closed = repository.SpellingOpen, repository.SpellingTaken, repository.SpellingClosed
+		for _, x := range []struct{ here, there, want, err any }{
+			{taken, closed, taken, nil},
+			{closed, taken, closed, nil},
+			{open, taken, taken, nil},
+			{open, open, open, nil},
+			{io.EOF, closed, closed, nil},
+			{open, io.EOF, open, refusedRepeat},
+		} {
+			c.a.replies.add(x.here)
+			c.b.replies.add(x.there)
+			got, err := c.r.Spelling(t.Context(), c.repos[1])
+			equal(t, fmt.Sprint(x), []any{got, err}, []any{x.want, x.err})
+			c.b.replies.take()
+		}
+		c.lead("a", "", "c")
+		c.a.replies.add(io.EOF, open)
+		for p, want := range []error{io.EOF, refusedLeaderless} {
+			_, err := c.r.Spelling(t.Context(), c.repos[p])
+			equal(t, "nobody knows", err, want)
+		}
+	})
+}

@@ -1,0 +1,391 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/codec"
+	"github.com/waystation/waystation/messages/wire"
+	"github.com/waystation/waystation/node/api"
+	"github.com/waystation/waystation/node/peers"
+)
+
+// stubCluster is the router of node a, connected in memory to the peer services of b and c. The relays and deliveries of
+// all three are stubs. At first, node i leads partition i.
+type stubCluster struct {
+	t       *testing.T
+	r       *Router
+	metrics *prometheus.Registry
+	a, b, c *stubNode
+	repos   [3]string // one of each partition
+	wires   wires
+
+	mu       sync.Mutex
+	leaders  [3]string // empty: none
+	others   []Node
+	lost     bool
+	level    uint32
+	suspects record[string]
+}
+
+// withStubs runs a test in a synctest bubble.
+func withStubs(t *testing.T, test func(*testing.T, *stubCluster)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		cfg := DefaultConfig()
+		cfg.Partitions = 3
+		c := &stubCluster{t: t, a: &stubNode{}, b: &stubNode{}, c: &stubNode{}, leaders: [3]string{"a", "b", "c"}, metrics: prometheus.NewRegistry()}
+		c.others = []Node{{"b", "b:1", "b:2"}, {"c", "c:1", "c:2"}}
+		ports := map[string]*bufconn.Listener{"b:1": c.b.serve(t, cfg, "b"), "c:1": c.c.serve(t, cfg, "c")}
+		pool := peers.NewPoolOver(nil, func(ctx context.Context, _, addr string) (net.Conn, error) {
+			conn, err := ports[addr].DialContext(ctx)
+			if err == nil {
+				c.wires.mu.Lock()
+				defer c.wires.mu.Unlock()
+				c.wires.open = append(c.wires.open, conn)
+			}
+			return conn, err
+		})
+		defer pool.Close()
+		var err error
+		if c.r, err = New(cfg, c.a, c.a, c, pool, slog.New(slog.DiscardHandler), c.metrics); err != nil {
+			t.Fatal(err)
+		}
+		defer c.r.Stop(context.Background())
+		for i := 0; slices.Contains(c.repos[:], ""); i++ {
+			c.repos[c.r.partitionOf(fmt.Append(nil, "r", i))] = fmt.Sprint("r", i)
+		}
+		synctest.Wait()
+		test(t, c)
+		synctest.Wait()
+		equal(t, "sessions that still follow the table", len(c.r.followers), 0)
+	})
+}
+
+func equal[T any](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%s:\n got %+v\nwant %+v", what, got, want)
+	}
+}
+
+// elapse advances the bubble's clock.
+func elapse(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+// record collects what other goroutines of a bubble report.
+type record[T any] struct {
+	mu   sync.Mutex
+	list []T
+}
+
+func (r *record[T]) add(v ...T) { r.addAll(v) }
+
+func (r *record[T]) addAll(v []T) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.list = append(r.list, v...)
+}
+
+// take waits until the bubble is idle, and returns what was added since the last call.
+func (r *record[T]) take() (list []T) {
+	synctest.Wait()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	list, r.list = r.list, nil
+	return list
+}
+
+func (r *record[T]) expect(t *testing.T, what string, want ...T) {
+	t.Helper()
+	equal(t, what, r.take(), want)
+}
+
+func (r *record[T]) one(t *testing.T) T {
+	t.Helper()
+	list := r.take()
+	if len(list) != 1 {
+		t.Fatalf("got %+v, want exactly one", list)
+	}
+	return list[0]
+}
+
+func (c *stubCluster) change(f func()) {
+	c.mu.Lock()
+	f()
+	c.mu.Unlock()
+	c.r.refresh()
+	synctest.Wait()
+}
+
+func (c *stubCluster) lead(p0, p1, p2 string) { c.change(func() { c.leaders = [3]string{p0, p1, p2} }) }
+
+func (c *stubCluster) Leader(p repository.PartitionID) (Leader, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return Leader{Node: c.leaders[p], Local: c.leaders[p] == "a", Term: 1}, c.leaders[p] != ""
+}
+
+func (c *stubCluster) Lost(repository.PartitionID) bool { return c.lost }
+func (c *stubCluster) Level() uint32                    { return c.level }
+func (c *stubCluster) Self() Node                       { return Node{ID: "a", GRPCAddr: "a:2"} }
+func (c *stubCluster) Nodes() []Node                    { return c.others }
+func (c *stubCluster) Changed() <-chan struct{}         { return nil }
+
+func (c *stubCluster) Suspect(p repository.PartitionID, node string) {
+	c.suspects.add(fmt.Sprint(node, p))
+}
+
+// stubNode records the arguments of calls, and answers with the replies that a test has queued.
+type stubNode struct {
+	calls    record[any]
+	replies  record[any]
+	sessions record[*stubSession]
+	offered  record[func(actors.PublishResult)] // each answers one packet
+	again    atomic.Int32                       // what new sessions redeliver
+}
+
+func (n *stubNode) serve(t *testing.T, cfg Config, id string) *bufconn.Listener {
+	l, server := bufconn.Listen(1<<16), grpc.NewServer(append(ServerOptions(cfg.Limits), peers.ForNode(id)...)...)
+	health := api.NewHealth(func() error { return nil })
+	health.Ready()
+	service := (&Router{cfg: cfg, relay: n, delivery: n, buffers: codec.NewPool()}).Register(server, nil, health)
+	go server.Serve(l)
+	t.Cleanup(service.Wait)
+	t.Cleanup(server.Stop)
+	return l
+}
+
+func reply[T any](n *stubNode, args ...any) (v T, err error) {
+	n.calls.add(args...)
+	n.replies.mu.Lock()
+	defer n.replies.mu.Unlock()
+	if len(n.replies.list) == 0 {
+		return v, errors.New("unexpected call")
+	}
+	next := n.replies.list[0]
+	n.replies.list = n.replies.list[1:]
+	if err, ok := next.(error); ok {
+		return v, err
+	}
+	return next.(T), nil
+}
+
+func (n *stubNode) Offer(f *actors.Frame, sink actors.Sink) {
+	for i := range f.Packets {
+		index := f.First + uint64(i)
+		if f.Indexes != nil {
+			index = f.Indexes[i]
+		}
+		n.offered.add(func(r actors.PublishResult) {
+			r.Index = index
+			sink.Results([]actors.PublishResult{r})
+		})
+	}
+	if f.Release != nil {
+		f.Release()
+	}
+}
+
+func (n *stubNode) Parked(string) bool { return true }
+func (n *stubNode) LogTimeMs() int64   { return 5000 }
+
+func (n *stubNode) Unpark(_ context.Context, repo string) (bool, error) { return reply[bool](n, repo) }
+
+func (n *stubNode) Spelling(repo string) (repository.Spelling, error) {
+	return reply[repository.Spelling](n, repo)
+}
+
+func (n *stubNode) Pull(_ context.Context, cfg actors.PullConfig) ([]actors.Delivery, error) {
+	return reply[[]actors.Delivery](n, cfg)
+}
+
+func (n *stubNode) Settle(_ context.Context, group string, list []actors.Settlement) ([]actors.SettlementOutcome, error) {
+	return reply[[]actors.SettlementOutcome](n, group, list)
+}
+
+func (n *stubNode) Renew(_ context.Context, group string, list []actors.LeaseRef) ([]actors.RenewOutcome, error) {
+	return reply[[]actors.RenewOutcome](n, group, list)
+}
+
+func (n *stubNode) Lookup(_ context.Context, repo string, name actors.PacketName) (*actors.PacketInfo, error) {
+	return reply[*actors.PacketInfo](n, repo, name)
+}
+
+func (n *stubNode) ReadPackets(_ context.Context, repo string, from repository.Seq, limit uint32) ([]actors.StoredPacket, repository.Seq, error) {
+	list, err := reply[[]actors.StoredPacket](n, repo, from, limit)
+	return list, 99, err
+}
+
+func (n *stubNode) Repository(_ context.Context, repo string) (*actors.RepositoryInfo, error) {
+	return reply[*actors.RepositoryInfo](n, repo)
+}
+
+type deadPage struct {
+	dead []actors.DeadLetter
+	next string
+}
+
+func (n *stubNode) DeadLetters(_ context.Context, q actors.DeadQuery) ([]actors.DeadLetter, string, error) {
+	page, err := reply[deadPage](n, q)
+	return page.dead, page.next, err
+}
+
+func (n *stubNode) EndDead(_ context.Context, o actors.DeadOrder) (actors.DeadDone, error) {
+	return reply[actors.DeadDone](n, o)
+}
+
+func (n *stubNode) Result(_ context.Context, q actors.ResultQuery) (*actors.PacketResult, error) {
+	r, err := reply[*actors.PacketResult](n, q)
+	if err == nil && r.State == actors.ResultPending {
+		time.Sleep(time.Duration(q.WaitMs) * time.Millisecond)
+	}
+	return r, err
+}
+
+func (n *stubNode) Open(_ context.Context, cfg actors.SessionConfig) (api.Session, error) {
+	s := &stubSession{cfg: cfg, again: int(n.again.Load()), ready: make(chan struct{}, 1), done: make(chan struct{})}
+	n.sessions.add(s)
+	return s, nil
+}
+
+// stubSession is a node's own session. It says only what a test has it say.
+type stubSession struct {
+	cfg         actors.SessionConfig
+	again       int
+	ready, done chan struct{}
+	err         error
+
+	asks    record[uint32]
+	calls   record[any]
+	answers record[func(*actors.Refusal)] // each answers one settlement or renewal
+
+	mu       sync.Mutex
+	queue    []actors.Delivery
+	returned int
+	has      bool
+}
+
+// say delivers packets, returns credit, and reports whether more packets are ready.
+func (s *stubSession) say(returned int, ready bool, list ...actors.Delivery) {
+	s.mu.Lock()
+	s.queue, s.returned, s.has = append(s.queue, list...), s.returned+returned, ready
+	s.mu.Unlock()
+	signal(s.ready)
+	if s.cfg.Notify != nil {
+		s.cfg.Notify()
+	}
+	synctest.Wait()
+}
+
+func (s *stubSession) Take(limit int, dst []actors.Delivery) []actors.Delivery {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n := min(limit, len(s.queue))
+	dst, s.queue = append(dst, s.queue[:n]...), s.queue[n:]
+	return dst
+}
+
+func (s *stubSession) Notes() (returned int, ready bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	returned, ready, s.returned, s.has = s.returned, s.has, 0, false
+	return returned, ready
+}
+
+func (s *stubSession) Settle(list []actors.Settlement, done func([]actors.SettlementOutcome)) {
+	for i, x := range list {
+		s.calls.add(x)
+		s.answers.add(func(why *actors.Refusal) {
+			done([]actors.SettlementOutcome{{Index: i, Repo: x.Repo, Seq: x.Seq, Refusal: why}})
+		})
+	}
+}
+
+func (s *stubSession) Renew(list []actors.LeaseRef, done func([]actors.RenewOutcome)) {
+	for i, x := range list {
+		s.calls.add(x)
+		s.answers.add(func(why *actors.Refusal) {
+			done([]actors.RenewOutcome{{Index: i, Repo: x.Repo, Token: x.Token, ExpiresMs: 77, Refusal: why}})
+		})
+	}
+}
+
+func (s *stubSession) End(why *actors.Refusal) {
+	s.err = why
+	close(s.done)
+}
+
+func (s *stubSession) Ready() <-chan struct{}        { return s.ready }
+func (s *stubSession) Done() <-chan struct{}         { return s.done }
+func (s *stubSession) Err() error                    { return s.err }
+func (s *stubSession) Held() int                     { return 0 }
+func (s *stubSession) Pending() bool                 { return false }
+func (s *stubSession) Returnable() bool              { return true }
+func (s *stubSession) Sticky() bool                  { return false }
+func (s *stubSession) Redelivered() int              { return s.again }
+func (s *stubSession) Ask(n uint32)                  { s.asks.add(n) }
+func (s *stubSession) SetCredit(uint32)              { s.calls.add("heartbeat") }
+func (s *stubSession) Return(list []actors.LeaseRef) { s.calls.add(list) }
+func (s *stubSession) Drain()                        { s.calls.add("drain") }
+func (s *stubSession) Release()                      { s.calls.add("release") }
+func (s *stubSession) Close()                        { s.calls.add("close") }
+
+// filled returns a T in which every exported field has a value of its own, so that a conversion cannot drop or swap any.
+func filled[T any]() (v T) {
+	fillValue(reflect.ValueOf(&v).Elem(), new(int))
+	return v
+}
+
+func fillValue(v reflect.Value, n *int) {
+	*n++
+	switch v.Kind() {
+	case reflect.Struct:
+		for i := range v.NumField() {
+			if v.Field(i).CanSet() {
+				fillValue(v.Field(i), n)
+			}
+		}
+	case reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		fillValue(v.Elem(), n)
+	case reflect.Slice:
+		v.Set(reflect.MakeSlice(v.Type(), 2, 2))
+		fallthrough
+	case reflect.Array:
+		for i := range v.Len() {
+			fillValue(v.Index(i), n)
+		}
+	case reflect.String:
+		v.SetString(fmt.Sprint("s", *n))
+	case reflect.Bool:
+		v.SetBool(true)
+	case reflect.Func, reflect.Map:
+	default:
+		v.Set(reflect.ValueOf(*n).Convert(v.Type()))
+	}
+}
+
+func packetOf(repo string) []byte { return wire.AppendPacket(nil, &wire.PacketFields{RepoID: repo}) }
+
+func refusalWith(code string) *actors.Refusal {
+	return &actors.Refusal{Code: code, Field: "f", Message: "m", RetryAfter: 70 * time.Millisecond}
+}
