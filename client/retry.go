@@ -45,7 +45,7 @@ func (p RetryPolicy) validate() error {
 // wait returns the wait before try number failures+1; atLeast is the server's.
 func (p RetryPolicy) wait(failures int, atLeast time.Duration) time.Duration {
 	d := p.Max
-	if shift := max(failures-1, 0); shift < 30 && p.Min<<shift < p.Max {
+	if shift := max(failures-1, 0); shift < 30 && p.Min <= p.Max>>shift {
 		d = p.Min << shift
 	}
 	r := rand.Float64()
