@@ -176,15 +176,17 @@ func (l *link) load(p repository.PartitionID) int {
 }
 
 // abandon answers what is in flight to a partition as unknown: another node leads
-// it, and this one has had its time.
+// it, and this one has had its time. That includes packets whose frame is still
+// queued: the frame is sent later, when the node may lead again.
 func (l *link) abandon(p repository.PartitionID) {
 	var out answers
 	l.mu.Lock()
-	l.slots.drain(func(ordinal uint64, s *slot) bool {
+	l.slots.drain(func(_ uint64, s *slot) bool {
 		if s.partition != p {
 			return false
 		}
-		l.refuse(&out, ordinal, s)
+		out.add(s.sink, actors.PublishResult{Index: s.index, Refusal: refusedUnknown})
+		l.release(s)
 		return true
 	})
 	l.mu.Unlock()

@@ -1,0 +1,18 @@
+package route
+
+import (
+	"testing"
+
+	"github.com/waystation/waystation/actors"
+)
+
+// An abandoned packet stays in its frame, and the node accepts it if it leads again when the frame arrives.
+func TestAbandonedPacketThatIsStillQueuedIsUnknown(t *testing.T) {
+	l, out := idleLink(func(*Config) {}), &resultRecord{}
+	l.put([]parcel{{raw: packetOf("r")}}, out, nil)
+	l.abandon(0)
+	if f, _ := l.take(true); f != nil {
+		equal(t, "answer to a packet that is sent afterwards", out.list[0].Refusal.Code, actors.CodeUnknown)
+	}
+	equal(t, "load", l.flying[0], load{})
+}
