@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/member"
 )
@@ -105,4 +106,9 @@ func TestOnlyAFullDiskIsAwaited(t *testing.T) {
 		awaitRoom(t.Context(), dir, 0, func(string) (int64, bool) { free++; return free, true }, noLog())
 		equal(t, "room without a reserve", free, 16*mib)
 	})
+}
+
+func TestVoterExactlyAtItsReserveHasRoom(t *testing.T) {
+	b := brakes{headroom: func(n identity.NodeID) (int64, bool) { return -int64(n[0]), true }}
+	equal(t, "full", []bool{b.full([]identity.NodeID{{0}}), b.full([]identity.NodeID{{0}, {1}})}, []bool{false, true})
 }

@@ -1,15 +1,19 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/memstore"
 )
 
 func servedGroups(m *repository.Machine) (text string) {
@@ -166,4 +170,26 @@ func TestFeatureLevelRisesInOrder(t *testing.T) {
 	for state := meta.NodeJoining; state <= meta.NodeRemoved; state++ {
 		equal(t, "an old node that is "+state.String(), allKnow(&meta.View{Nodes: []meta.Node{{State: state}}}, 5), state == meta.NodeRemoved)
 	}
+}
+
+func TestWorkersWaitForTheOneThatMakesTheirGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, err := meta.Open(storage.NewState(memstore.New(), noLog()))
+		must(t, err)
+		g := newGroups(nil, store, nil, nil, noLog())
+		g.caughtUp = func() bool { return false }
+		var all sync.WaitGroup
+		for _, x := range []struct {
+			limit time.Duration
+			want  error
+		}{{time.Minute, refusedBehind}, {time.Second, context.DeadlineExceeded}, {time.Hour, refusedBehind}} { // the last one takes over from the first
+			all.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), x.limit)
+				defer cancel()
+				equal(t, x.limit.String(), errorOf(g.EnsureGroup(ctx, "a")), x.want)
+			})
+			synctest.Wait()
+		}
+		all.Wait()
+	})
 }
