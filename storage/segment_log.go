@@ -243,6 +243,9 @@ func (l *segmentLog) closeFiles() error {
 	for _, s := range all {
 		errs = append(errs, s.release())
 	}
+	for _, x := range l.leaving {
+		errs = append(errs, x.segment.release())
+	}
 	errs = append(errs, l.witness.close())
 	if err := errors.Join(errs...); err != nil {
 		return l.faults.set(fmt.Errorf("close: %w", err))
