@@ -1,0 +1,126 @@
+package storage
+
+import (
+	"errors"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// TestDurableSteps checks the order of writes and syncs, and that each failing step ends its sequence with an error.
+func TestDurableSteps(t *testing.T) {
+	s, _ := openSpiedState(t, vfs.NewMem())
+	for want, run := range map[string]func(FS) error{
+		"create d/f.tmp, write d/f.tmp, sync d/f.tmp, rename d/f.tmp, sync d": func(fs FS) error { return writeAtomic(fs, "d", "f", "x") },
+		"create d/e.tmp, write d/e.tmp, write d/e.tmp, sync d/e.tmp, rename d/e.tmp, sync d": func(fs FS) error {
+			_, err := ExportFile(fs, "d/e", s, nil, nil)
+			return err
+		},
+		"sync d/a, sync d": func(fs FS) error { return mkdirDurable(fs, "d/a/b") },
+		"sync d":           func(fs FS) error { return checkFormat(fs, "d", "log", 2, 2) },
+		"remove d/1/SEALED, sync d/1, remove d/1, sync d": func(fs FS) error { return removeStage(fs, "d/1") },
+	} {
+		disk := func() *spyFS {
+			fs := newSpyFS(t)
+			noError(t, fs.MkdirAll("d/1", 0o755))
+			write(t, fs, "d/1/SEALED", nil)
+			write(t, fs, "d/FORMAT", []byte("waystation log 2\n"))
+			return fs
+		}
+		fs := disk()
+		equal(t, "steps", fs.changes(func() { noError(t, run(fs)) }), want)
+		for step := range strings.SplitSeq(want, ", ") {
+			fs, failed := disk(), false
+			fs.on(func(op, name string) error {
+				if failed && op != "close" && (op != "remove" || name != "d/e.tmp") {
+					t.Errorf("%s %s follows the failure of %s", op, name, step)
+				}
+				if op+" "+name == step {
+					failed = true
+					return syscall.EIO
+				}
+				return nil
+			})
+			isError(t, step, run(fs), syscall.EIO)
+		}
+	}
+}
+
+func TestWitness(t *testing.T) {
+	fs := newSpyFS(t)
+	w, err := openWitness(fs, "")
+	noError(t, err)
+	equal(t, "a new number", fs.changes(func() { noError(t, w.saw(5)) }), "write SYNCED")
+	equal(t, "old numbers", fs.changes(func() { noError(t, errors.Join(w.saw(5), w.saw(4))) }), "")
+	equal(t, "two flushes", fs.changes(func() { w.sync(7); w.sync(7) }), "write SYNCED, sync SYNCED")
+	fs.fail("write", syscall.EIO)
+	isError(t, "a failed write", w.saw(9), syscall.EIO)
+	noError(t, w.close())
+	w, err = openWitness(fs, "")
+	noError(t, err)
+	isError(t, "the last batch is lost", w.check("state", 7), ErrCorrupt)
+	noError(t, errors.Join(w.check("state", 8), w.close()))
+	fs.fail("read", syscall.EIO)
+	_, err = openWitness(fs, "")
+	isError(t, "a failed read", err, syscall.EIO)
+}
+
+func TestStateWitnessesFlushesAndInstalls(t *testing.T) {
+	s, kv := openSpiedState(t, newSpyFS(t))
+	witnessed := func(what string) {
+		next, err := kv.next()
+		noError(t, err)
+		equal(t, what, kv.witness.synced, next-1)
+	}
+	noError(t, errors.Join(setKey(s, "aa1", 1), setKey(s, "aa2", 1), s.drain(nil, nil)))
+	kv.committed(1) // a slower commit reports last
+	noError(t, s.Flush())
+	witnessed("flush")
+	noError(t, errors.Join(fill(t, s, 1, 1).Seal(), s.Install(1, []byte("g"), []byte("h"))))
+	witnessed("install")
+	b := kv.NewBatch(0)
+	b.Delete([]byte("aa1"))
+	noError(t, b.Commit(true))
+	witnessed("synced commit")
+}
+
+func TestStagesLeaveNothingBehind(t *testing.T) {
+	fs := newSpyFS(t)
+	s, kv := openSpiedState(t, fs)
+	old, st := fill(t, s, 1, 1), fill(t, s, 1, 2)
+	equal(t, "amount", Amount{st.Keys(), st.Bytes()}, Amount{2, 20_014})
+	isError(t, "the same key again", st.Add([]byte("g000001"), nil), ErrOrder)
+	noError(t, st.Seal())
+	equal(t, "open stages", len(kv.stages.open), 0)
+	for _, err := range []error{old.Add([]byte("z"), nil), old.Seal(), old.Discard(), st.Add([]byte("z"), nil), st.Seal()} {
+		isError(t, "a stage that has ended", err, ErrClosed)
+	}
+	isError(t, "a key at the upper bound", s.Install(1, []byte("g"), []byte("g000001")), ErrRange)
+	isError(t, "a key below the lower bound", s.Install(1, []byte("g000001"), []byte("h")), ErrRange)
+	noError(t, s.Install(1, []byte("g000000"), []byte("g000002")))
+	sealed := fill(t, s, 2, 1)
+	noError(t, errors.Join(sealed.Seal(), sealed.Discard(), fill(t, s, 3, 1).Discard()))
+	names, err := fs.List("state/stage")
+	noError(t, err)
+	equal(t, "stages left", len(names)+len(kv.stages.open)+len(kv.stages.sealed), 0)
+	open := fill(t, s, 4, 1)
+	noError(t, s.Close())
+	isError(t, "a stage of a closed state", open.Seal(), ErrClosed)
+	equal(t, "disk bytes of a closed state", s.DiskBytes(), 0)
+}
+
+func TestLockIsHeldWhileItsOwnerFileExists(t *testing.T) {
+	fs := newSpyFS(t)
+	fs.fail("write", syscall.EIO)
+	_, err := LockDir(fs, "d")
+	isError(t, "the owner cannot be written", err, syscall.EIO)
+	fs.hook.Store(nil)
+	l, err := LockDir(fs, "d")
+	noError(t, err)
+	fs.on(func(string, string) error { _, err = fs.Lock("d/LOCK"); return nil })
+	noError(t, l.Close())
+	equal(t, "locked while the owner is removed", err != nil, true)
+	equal(t, "a second Close", fs.changes(func() { noError(t, l.Close()) }), "")
+}

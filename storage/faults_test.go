@@ -1,0 +1,149 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+func TestOnlyTheFirstFaultOfAnOpenStoreIsFatal(t *testing.T) {
+	var told []error
+	fatal := func(err error) { told = append(told, err) }
+	f := &faults{log: quiet, fatal: fatal}
+	f.Fatalf("while opening")
+	isError(t, "arm", f.arm(), ErrSync)
+	f = &faults{log: quiet, fatal: fatal}
+	f.background(pebble.ErrCancelledCompaction)
+	noError(t, f.arm())
+	f.background(syscall.EIO)
+	isError(t, "a second fault", f.set(io.EOF), syscall.EIO)
+	isError(t, "a later error", f.or(io.EOF), syscall.EIO)
+	equal(t, "fatal errors", told, []error{f.get()})
+	f = &faults{log: quiet}
+	f.background(pebble.ErrCorruption)
+	isError(t, "damage without a watcher", f.get(), ErrCorrupt)
+}
+
+func TestDiskIsDeadAfterAFailure(t *testing.T) {
+	use := func(fs FS) {
+		f, err := fs.Create("d/MANIFEST-1", vfs.WriteCategoryUnspecified)
+		noError(t, err)
+		_, first := f.Write([]byte("x"))
+		_, second := f.WriteAt([]byte("y"), 0)
+		noError(t, errors.Join(first, second, f.Close(), fs.Rename("d/MANIFEST-1", "d/b"), syncDir(fs, "d"), fs.Remove("d/b")))
+	}
+	for _, op := range []string{"create", "write", "close", "rename", "sync"} {
+		disk := newSpyFS(t)
+		noError(t, disk.MkdirAll("d", 0o755))
+		fs := &faultFS{FS: disk, faults: &faults{log: quiet}}
+		f, err := fs.Create("d/MANIFEST-0", vfs.WriteCategoryUnspecified)
+		noError(t, err)
+		equal(t, "two syncs of a manifest", disk.changes(func() { noError(t, errors.Join(f.Sync(), f.Sync(), f.Close())) }),
+			"sync d/MANIFEST-0, sync d, sync d/MANIFEST-0")
+		disk.fail(op, syscall.EIO)
+		use(fs)
+		isError(t, op, fs.faults.get(), syscall.EIO)
+		equal(t, "changes after a failed "+op, disk.changes(func() { use(fs) }), "")
+	}
+}
+
+func TestStateRefusesCallsAfterAFault(t *testing.T) {
+	s, kv := openSpiedState(t, newSpyFS(t))
+	noError(t, errors.Join(setKey(s, "aaa", 1), s.Flush(), fill(t, s, 1, 1).Seal()))
+	st, near, snap, part := fill(t, s, 2, 1), s.Near(), s.Snapshot(), s.SnapshotRange([]byte("a"), []byte("b"))
+	durable, done := s.Durable()
+	_ = kv.faults.set(syscall.EIO)
+	for _, r := range []Reader{s, near, snap, part, durable} {
+		_, err := r.Get([]byte("aaa"))
+		isError(t, fmt.Sprintf("%T.Get", r), err, ErrSync)
+		isError(t, fmt.Sprintf("%T.Scan", r), r.Scan([]byte("aaa"), []byte("aab"), func(_, _ []byte) bool { return true }), ErrSync)
+	}
+	_, err := durable.Get([]byte("absent"))
+	done()
+	noError(t, errors.Join(near.Close(), snap.Close(), part.Close()))
+	for i, err := range []error{
+		err, setKey(s, "aab", 1), s.Flush(), st.Add([]byte("z"), nil), st.Seal(), s.Install(1, []byte("g"), []byte("h")), s.DropStage(9), s.Close(),
+	} {
+		isError(t, fmt.Sprint("call ", i), err, ErrSync)
+	}
+}
+
+func TestWatcherReportsAGroupOnceUntilItIsHealed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var told []GroupID
+		f := &faults{log: quiet}
+		w := newWatcher(&StateConfig{Damaged: func(d Damage) { told = append(told, d.Group) }, Groups: func() []GroupRange { return nil }}, "", f)
+		f.watch, w.fs = w, vfs.NewMem()
+		write(t, w.fs, "a", nil)
+		table := damagedTable{path: "a", background: true}
+		for range 2 {
+			for _, g := range []GroupID{1, 2, 1} {
+				w.report(g, table)
+			}
+			begin := time.Now()
+			w.saw(&pebble.DataCorruptionInfo{Path: "a"}, false, nil)
+			equal(t, "pause of a reader of a known table", time.Since(begin), 50*time.Millisecond)
+			w.look(t.Context(), nil, w.reading, table)
+			w.compactions.failed()
+			w.healed(1)
+			equal(t, "failures after healing", w.compactions.failures, 0)
+		}
+		equal(t, "reports", told, []GroupID{1, 2, 1})
+		equal(t, "events", len(w.events), 0)
+		for range 100 {
+			f.background(pebble.ErrCorruption) // must not block
+		}
+		equal(t, "met in the background", (<-w.events).background, true)
+		w.look(t.Context(), nil, w.reading, damagedTable{path: "a"})
+		w.look(t.Context(), nil, w.reading, damagedTable{path: "removed", background: true})
+		noError(t, f.get())
+		w.look(t.Context(), nil, w.reading, table)
+		isError(t, "a compaction meets damage of no group", f.get(), ErrCorrupt)
+	})
+}
+
+func TestGroupsOfADamagedTable(t *testing.T) {
+	w := &watcher{groups: func() []GroupRange { return []GroupRange{{1, []byte("b"), []byte("d")}, {2, []byte("d"), []byte("f")}} }}
+	for keys, want := range map[string]string{"aa": "0 []", "ab": "1 []", "bc": "1 [1]", "bd": "2 []", "de": "1 [2]", "df": "1 []", "fg": "0 []"} {
+		table := damagedTable{lower: []byte(keys[:1]), upper: []byte(keys[1:])}
+		groups := w.overlapping(table)
+		equal(t, keys, fmt.Sprint(len(groups), onlyGroup(groups, table)), want)
+	}
+}
+
+func TestCompactionPausesGrowAndEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCompactions()
+		end := (&faults{watch: &watcher{compactions: c}}).listener().CompactionEnd
+		for range 2 {
+			for i, want := 0, time.Second; i < 70; i, want = i+1, min(2*want, time.Minute) {
+				end(pebble.CompactionInfo{Err: pebble.ErrCorruption})
+				end(pebble.CompactionInfo{Err: pebble.ErrCancelledCompaction})
+				equal(t, "pause", time.Until(c.until), want)
+			}
+			end(pebble.CompactionInfo{})
+		}
+	})
+}
+
+// reluctantCompactor has work waiting and does not start it.
+type reluctantCompactor struct{ *compactor }
+
+func (reluctantCompactor) Schedule(pebble.CompactionGrantHandle) bool { return false }
+
+func TestUnusedCompactionGrantIsReturned(t *testing.T) {
+	c := newCompactions()
+	for _, waiting := range []bool{true, false} {
+		c.db = reluctantCompactor{&compactor{allowed: 1, waiting: waiting}}
+		equal(t, "begun", c.begin(), false)
+		equal(t, "running", c.running, 0)
+		equal(t, "will try again", c.refused.Load(), waiting)
+	}
+}

@@ -1,0 +1,239 @@
+package storage
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// modelGroup is a naive model of one group's log.
+type modelGroup struct {
+	id        GroupID
+	truncated Position
+	entries   []Entry
+	hard      HardState
+	replica   ReplicaID
+	install   *Install
+}
+
+func (m *modelGroup) last() uint64 { return m.truncated.Index + uint64(len(m.entries)) }
+
+// change makes one random change to both the model and the batch.
+func (m *modelGroup) change(r *rand.Rand, b *LogBatch, noise []byte) {
+	term, at := r.Uint64N(1000), r.IntN(len(m.entries)+1)
+	switch r.IntN(20) {
+	case 0:
+		m.entries = m.entries[:at]
+		b.DeleteFrom(m.id, m.last()+1, m.last()+r.Uint64N(9))
+	case 1, 2, 3:
+		if at > 0 {
+			m.truncated, m.entries = Position{m.entries[at-1].Index, m.entries[at-1].Term}, m.entries[at:]
+		}
+		b.Truncate(m.id, m.truncated)
+	case 4:
+		m.truncated, m.entries, m.replica = Position{m.last() + 2, term}, nil, m.replica+1
+		b.PutReplica(ReplicaMeta{m.id, m.replica, ReplicaLive, m.truncated})
+	case 5:
+		m.truncated, m.entries = Position{m.truncated.Index + uint64(at) + 1, term}, nil
+		m.hard, m.install = HardState{term, 1, 2}, nil
+		b.Reset(m.id, m.truncated, m.hard)
+	case 6:
+		*m = modelGroup{id: m.id, replica: m.replica}
+		b.DropGroup(m.id)
+	case 7:
+		m.hard = HardState{term, term + 1, term + 2}
+		b.SetHardState(m.id, m.hard)
+	case 8:
+		m.install = &Install{m.id, 9, Position{term + 5, term}}
+		b.PutInstall(*m.install)
+	case 9:
+		m.install = nil
+		b.DropInstall(m.id)
+	case 10, 11:
+		m.entries = m.entries[:at]
+		fallthrough
+	default:
+		from := len(m.entries)
+		for range 1 + r.IntN(3) {
+			size := []int{0, 1, 50, 900, 8127, 8128, 8129, 16256}[r.IntN(8)]
+			m.entries = append(m.entries, Entry{m.last() + 1, term, uint8(r.IntN(3)), noise[r.IntN(1000):][:size]})
+		}
+		b.Append(m.id, m.entries[from:])
+	}
+}
+
+func (m *modelGroup) compare(t *testing.T, r *rand.Rand, l *Log) {
+	t.Helper()
+	noError(t, l.Damaged(m.id))
+	first, last := l.Bounds(m.id)
+	equal(t, "bounds", [2]uint64{first, last}, [2]uint64{m.truncated.Index + 1, m.last()})
+	equal(t, "truncation", l.Truncated(m.id), m.truncated)
+	hard, err := l.HardState(m.id)
+	noError(t, err)
+	equal(t, "hard state", hard, m.hard)
+	term, err := l.Term(m.id, first-1)
+	noError(t, err)
+	equal(t, "term of the truncation", term, m.truncated.Term)
+	_, err = l.Entries(m.id, first-1, last+1, 1)
+	isError(t, "before the first entry", err, ErrCompacted)
+	_, err = l.Entries(m.id, first, last+2, 1)
+	isError(t, "behind the last entry", err, ErrUnavailable)
+	size := 0
+	for _, e := range m.entries {
+		size += len(e.Data) + 42*max(1, (len(e.Data)+8127)/8128)
+		term, err := l.Term(m.id, e.Index)
+		noError(t, err)
+		equal(t, "term", term, e.Term)
+	}
+	equal(t, "bytes", l.Bytes(m.id), int64(size))
+	if len(m.entries) == 0 {
+		return
+	}
+	all, err := l.Entries(m.id, first, last+1, 1<<30)
+	noError(t, err)
+	equal(t, "entries match", reflect.DeepEqual(all, m.entries), true)
+	e := m.entries[r.IntN(len(m.entries))]
+	for _, off := range []int{r.IntN(len(e.Data) + 1), len(e.Data)} {
+		got, err := l.ReadAt(m.id, e.Index, off, len(e.Data)-off, nil)
+		noError(t, err)
+		equal(t, "ReadAt matches", bytes.Equal(got, e.Data[off:]), true)
+		_, err = l.ReadAt(m.id, e.Index, off, len(e.Data)-off+1, nil)
+		isError(t, "one byte too many", err, ErrRange)
+	}
+	got, err := l.Salvage(m.id, e.Index)
+	noError(t, err)
+	equal(t, "Salvage matches", bytes.Equal(got, e.Data), true)
+}
+
+func compareLog(t *testing.T, r *rand.Rand, l *Log, groups []*modelGroup) {
+	t.Helper()
+	var replicas []ReplicaMeta
+	var installs []Install
+	for _, m := range groups {
+		m.compare(t, r, l)
+		if m.replica != 0 {
+			replicas = append(replicas, ReplicaMeta{m.id, m.replica, ReplicaLive, m.truncated})
+		}
+		if m.install != nil {
+			installs = append(installs, *m.install)
+		}
+	}
+	gotReplicas, err := l.Replicas()
+	noError(t, err)
+	equal(t, "replicas", gotReplicas, replicas)
+	gotInstalls, err := l.Installs()
+	noError(t, err)
+	equal(t, "installs", gotInstalls, installs)
+}
+
+// auditIndex recounts every counter of the index.
+func auditIndex(t *testing.T, x *segmentIndex) {
+	t.Helper()
+	want := newSegmentIndex()
+	for g, e := range x.entries {
+		equal(t, "a group without entries is remembered", len(e.places) == 0, false)
+		for _, p := range e.places {
+			if p.segment != 0 {
+				want.usage(p.segment).bytes += storedBytes(int(p.size))
+				want.usage(p.segment).groups[g]++
+				want.live += storedBytes(int(p.size))
+			}
+		}
+	}
+	for key, s := range x.smalls {
+		equal(t, "a note on earlier frames is kept as a record", key[0] == prefixNear, false)
+		want.usage(s.segment).smalls++
+	}
+	for n, u := range x.segments {
+		want.usage(n).touched = u.touched
+		equal(t, "usage of a segment", u, want.usage(n))
+	}
+	equal(t, "index", x.segments, want.segments)
+	equal(t, "live bytes", x.live, want.live)
+}
+
+// auditLog compares an idle log's counters, references and lists with the disk.
+func auditLog(t *testing.T, log *Log, fs *spyFS) {
+	t.Helper()
+	l := log.kv.(*segmentLog)
+	auditIndex(t, l.index)
+	for n := range l.index.segments {
+		equal(t, "a retired segment is in the index", n < l.oldest(), false)
+	}
+	open, files, size := slices.Clone(l.segments), []string{"FORMAT", "SYNCED"}, int64(0)
+	for _, x := range l.leaving {
+		open = append(open, x.segment)
+	}
+	for _, s := range open {
+		equal(t, "users of a segment", s.users.Load(), 1)
+		files, size = append(files, fs.PathBase(s.path)), size+s.end.Load()
+	}
+	for _, s := range l.spares {
+		equal(t, "a spare is too small", s.size < l.target/2, false)
+		files, size = append(files, fs.PathBase(s.path)), size+s.size
+	}
+	names, err := fs.List("log")
+	noError(t, err)
+	slices.Sort(names)
+	slices.Sort(files)
+	equal(t, "files", names, files)
+	equal(t, "disk bytes", log.DiskBytes(), size)
+	equal(t, "open files", fs.open.Load(), int64(len(open)+1))
+	equal(t, "too many spares", len(l.spares) > 3, false)
+	for _, b := range l.chunks.slots {
+		if b != nil && b.users.Load() != 1 {
+			t.Fatalf("a cached chunk has %d users", b.users.Load())
+		}
+	}
+	for _, b := range l.free.list {
+		equal(t, "content of a free batch", b.Len()+len(b.smalls), 0)
+	}
+}
+
+func openSpiedLog(t *testing.T, fs FS) *Log {
+	t.Helper()
+	c := damageConfig(fs)
+	c.nonce = nil // fixed nonces would repeat after a restart
+	l, err := OpenLog(c)
+	noError(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
+// TestLogAgainstModel mixes all operations within batches, with restarts and power cuts between them.
+func TestLogAgainstModel(t *testing.T) {
+	noise := noiseOf(1, 20_000)
+	for seed := range uint64(3) {
+		r, fs := rand.New(rand.NewPCG(seed, 1)), newSpyFS(t)
+		groups := []*modelGroup{{id: 0}, {id: 1}, {id: 2}, {id: ^GroupID(0)}}
+		l := openSpiedLog(t, fs)
+		for step := range 250 {
+			b, m := l.NewBatch(), groups[r.IntN(2+step/50%3)] // idle groups have their entries carried
+			for range 1 + r.IntN(6) {
+				m.change(r, b, noise)
+			}
+			durable := b.Len() > 0 && r.IntN(3) > 0
+			noError(t, b.Commit(durable))
+			if kv := l.kv.(*segmentLog); durable {
+				equal(t, "witnessed frame", kv.witness.seq, kv.seq)
+			}
+			switch r.IntN(30) {
+			case 0:
+				noError(t, l.Close())
+				l, durable = openSpiedLog(t, fs), true
+			case 1:
+				noError(t, l.MakeRoom())
+				equal(t, "bytes kept after MakeRoom", l.kv.(*segmentLog).spared, 0)
+			}
+			compareLog(t, r, l, groups)
+			auditLog(t, l, fs)
+			if durable && step%8 == 0 {
+				compareLog(t, r, openSpiedLog(t, fs.CrashClone(vfs.CrashCloneCfg{})), groups)
+			}
+		}
+	}
+}

@@ -1,0 +1,106 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+func TestOpenWaitsForDescriptors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := newSpyFS(t)
+		fs := &patientFS{FS: disk, log: quiet}
+		for _, open := range []func() (vfs.File, error){
+			func() (vfs.File, error) { return fs.Open("f") },
+			func() (vfs.File, error) { return fs.OpenDir("") },
+			func() (vfs.File, error) { return fs.Create("f", "") },
+			func() (vfs.File, error) { return fs.OpenReadWrite("f", "") },
+		} {
+			for cause, ms := range map[error]int64{syscall.EMFILE: 4270, syscall.ENFILE: 4270, syscall.EINTR: 4270, syscall.EIO: 0} {
+				disk.on(func(string, string) error { return cause })
+				begin := time.Now()
+				_, err := open()
+				isError(t, "open", err, cause)
+				equal(t, "milliseconds waited for "+cause.Error(), time.Since(begin).Milliseconds(), ms)
+			}
+		}
+	})
+}
+
+func TestInterruptedSyncIsRepeated(t *testing.T) {
+	disk, syncs := newSpyFS(t), 0
+	l := openSpiedLog(t, disk)
+	disk.on(func(op, _ string) error {
+		if op == "sync" {
+			if syncs++; syncs%3 != 0 {
+				return syscall.EINTR
+			}
+		}
+		return nil
+	})
+	appendSized(t, l, 1, 1, 1)
+	fs := &faultFS{FS: disk, faults: &faults{log: quiet}}
+	noError(t, errors.Join(syncDir(fs, "log"), fs.faults.get()))
+	equal(t, "syncs", syncs, 6)
+}
+
+// holedFile has 10,000 bytes of ones. Reads that touch its second block fail, and spoil their buffer.
+type holedFile struct {
+	vfs.File
+	err error
+}
+
+func (f holedFile) ReadAt(p []byte, off int64) (int, error) {
+	n, err := bytes.NewReader(bytes.Repeat([]byte{1}, 10_000)).ReadAt(p, off)
+	if off < 8192 && off+int64(len(p)) > 4096 {
+		return 0, f.err
+	}
+	return n, err
+}
+
+func TestUnreadableBlock(t *testing.T) {
+	lost := sectorErrors[0]
+	for _, c := range []struct {
+		name, op          string // op of the disk's trial that fails
+		read, trial, want error
+	}{
+		{"1.seg", "", lost, nil, io.EOF},
+		{"1.sst", "create", lost, syscall.ENOSPC, io.EOF},
+		{"SYNCED", "write", lost, syscall.EDQUOT, io.EOF},
+		{"MANIFEST-1", "", lost, nil, ErrCorrupt},
+		{"1.seg", "", syscall.ENOMEM, nil, syscall.ENOMEM},
+		{"1.seg", "create", lost, lost, lost},
+		{"1.seg", "write", lost, lost, lost},
+		{"1.seg", "sync", lost, lost, lost},
+		{"1.seg", "open", lost, lost, lost},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			disk := newSpyFS(t)
+			disk.fail(c.op, c.trial)
+			f := &patientFile{File: holedFile{err: c.read}, fs: &patientFS{FS: disk, log: quiet}, name: c.name}
+			begin, p := time.Now(), make([]byte, 20_000)
+			for range 2 { // a block that is known to be lost is not waited for again
+				n, err := f.ReadAt(p, 100)
+				isError(t, fmt.Sprint(c), err, c.want)
+				equal(t, "time for retries", time.Since(begin), 105*time.Millisecond)
+				_, stat := disk.Stat("TRIAL")
+				isError(t, "the trial's file", stat, os.ErrNotExist)
+				if !errors.Is(err, io.EOF) {
+					equal(t, "lost blocks", len(f.lost), 0)
+					return
+				}
+				equal(t, "length, first zero, zeros", []int{n, bytes.IndexByte(p, 0), bytes.Count(p[:n], []byte{0})}, []int{9900, 3996, 4096})
+				equal(t, "lost", []bool{lostIn(f, 0, 4096), lostIn(f, 0, 4097), lostIn(f, 8191, 1), lostIn(f, 8192, 1)}, []bool{false, true, true, false})
+				equal(t, "another block is known", f.knows([]int64{4096, 8192}), false)
+			}
+		})
+	}
+}

@@ -1,0 +1,178 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"syscall"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// appendSized commits n entries of a size, each in a batch of its own.
+func appendSized(t *testing.T, l *Log, g GroupID, n, size int) {
+	t.Helper()
+	for range n {
+		_, last := l.Bounds(g)
+		commitLog(t, l, func(b *LogBatch) { b.Append(g, []Entry{{Index: last + 1, Term: 1, Data: noiseOf(last+1, size)}}) })
+	}
+}
+
+func TestSparesAreKeptAndReused(t *testing.T) {
+	fs := newSpyFS(t)
+	l := openSpiedLog(t, fs)
+	kv := l.kv.(*segmentLog)
+	appendSized(t, l, 1, 6, 40_000)
+	_, read, err := kv.locate(1, 1)
+	noError(t, err)
+	commitLog(t, l, func(b *LogBatch) { b.Truncate(1, Position{5, 1}) })
+	equal(t, "spares before a later frame is synced", len(kv.spares), 0)
+	equal(t, "segment 1 is being read, and 5 is one spare too many", fs.changes(func() { appendSized(t, l, 1, 1, 1) }),
+		"write log/0000000006.seg, sync log/0000000006.seg, write log/SYNCED, remove log/0000000001.seg, remove log/0000000005.seg")
+	kv.unpin(read)
+	auditLog(t, l, fs)
+	equal(t, "rotation", fs.changes(func() { appendSized(t, l, 1, 1, 40_000) }),
+		"rename log/0000000004.seg, write log/0000000007.seg, sync log/0000000007.seg, sync log, "+
+			"write log/0000000007.seg, sync log/0000000007.seg, write log/SYNCED")
+	equal(t, "an empty batch", fs.changes(func() { commitLog(t, l, func(*LogBatch) {}) }), "")
+	noError(t, l.Close())
+	l = openSpiedLog(t, fs)
+	equal(t, "spares after a start that used one", len(l.kv.(*segmentLog).spares), 1)
+	auditLog(t, l, fs)
+}
+
+func TestSegmentStaysUntilItsDeletionIsDurable(t *testing.T) {
+	for name, change := range map[string]func(*LogBatch){
+		"entry":  func(b *LogBatch) { b.Append(1, []Entry{{Index: 1, Term: 1}}) },
+		"record": func(b *LogBatch) { b.SetHardState(1, HardState{Term: 1}) },
+	} {
+		l := openSpiedLog(t, newSpyFS(t))
+		kv := l.kv.(*segmentLog)
+		commitLog(t, l, change)
+		equal(t, name+": obsolete while alive", kv.obsolete(kv.active()), false)
+		b := l.NewBatch()
+		b.DropGroup(1)
+		noError(t, b.Commit(false))
+		equal(t, name+": obsolete before the sync", kv.obsolete(kv.active()), false)
+		noError(t, l.MakeRoom())
+		equal(t, name+": obsolete after the sync", kv.obsolete(kv.active()), true)
+	}
+}
+
+func TestLargeFrameUsesAnEmptySegment(t *testing.T) {
+	l := openSpiedLog(t, newSpyFS(t))
+	kv := l.kv.(*segmentLog)
+	appendSized(t, l, 1, 1, 100_000)
+	equal(t, "segments", len(kv.segments), 1)
+	equal(t, "allocated bytes", kv.active().allocated, 128<<10)
+	equal(t, "free batches", len(kv.free.list), 1)
+	b := kv.NewBatch(0)
+	b.Set(entryKeySize, 8<<20)
+	b.Discard()
+	equal(t, "free batches after a very large one", len(kv.free.list), 0)
+}
+
+func TestWhenSegmentsAreCrowded(t *testing.T) {
+	for _, c := range []struct {
+		segments, each, live int
+		want                 bool
+	}{
+		{3, 1000, 1000, false},
+		{3, 1000, 999, true},
+		{6, 1000, 3000, false},
+		{6, 1000, 2999, true},
+		{8, 1, 0, false},
+		{9, 1, 0, true},
+		{20, 1000, 20_000, false},
+	} {
+		l := &segmentLog{target: 1000, index: &segmentIndex{live: uint64(c.live)}}
+		for range c.segments {
+			l.segments = append(l.segments, &segment{})
+			l.active().end.Store(int64(c.each))
+		}
+		equal(t, fmt.Sprint(c), l.crowdedLocked(), c.want)
+	}
+}
+
+// A commit carries 256 KiB and twice its own size, rounded up to whole entries.
+func TestCarryIsBounded(t *testing.T) {
+	l := openSpiedLog(t, newSpyFS(t))
+	kv := l.kv.(*segmentLog)
+	commitLog(t, l, func(b *LogBatch) {
+		for i := range uint64(10) {
+			b.Append(1, []Entry{{Index: i + 1, Data: make([]byte, 100_000)}})
+		}
+	})
+	appendSized(t, l, 2, 2, 600_000)
+	commitLog(t, l, func(b *LogBatch) { b.DropGroup(2) })
+	equal(t, "entries in the first segment", len(kv.livingIn(1, 1)), 10)
+	appendSized(t, l, 2, 1, 1)
+	equal(t, "after a small commit", len(kv.livingIn(1, 1)), 7)
+	appendSized(t, l, 2, 1, 100_000)
+	equal(t, "after a large commit", len(kv.livingIn(1, 1)), 2)
+}
+
+// Whichever operation fails during a start, the start fails, closes its files and loses nothing.
+func TestLogStartFailsCleanly(t *testing.T) {
+	base := newSpyFS(t)
+	appendSized(t, openSpiedLog(t, base), 1, 3, 40_000)
+	for n := 1; ; n++ {
+		fs, seen, failed := newSpyFS(t), 0, ""
+		fs.MemFS = base.CrashClone(vfs.CrashCloneCfg{})
+		fs.on(func(op, name string) error {
+			if seen++; seen == n && op != "read" { // reads are retried
+				failed = op + " " + name
+				return syscall.EIO
+			}
+			return nil
+		})
+		l, err := OpenLog(damageConfig(fs))
+		fs.hook.Store(nil)
+		if failed != "" {
+			isError(t, failed, err, syscall.EIO)
+			l = openSpiedLog(t, fs)
+		} else {
+			noError(t, err)
+		}
+		_, err = l.Entries(1, 1, 4, 1<<20)
+		noError(t, errors.Join(err, l.Damaged(1), l.Close()))
+		if seen < n {
+			return
+		}
+	}
+}
+
+func TestFailedMakeRoomIsFinal(t *testing.T) {
+	for _, op := range []string{"write", "sync", "close"} {
+		fs := newSpyFS(t)
+		l := openSpiedLog(t, fs)
+		appendSized(t, l, 1, 3, 40_000)
+		commitLog(t, l, func(b *LogBatch) { b.Truncate(1, Position{2, 1}) })
+		fs.fail(op, syscall.EIO)
+		isError(t, op, l.MakeRoom(), ErrSync)
+		equal(t, "changes after the fault", fs.changes(func() {
+			_, entries := l.Entries(1, 3, 4, 1)
+			_, hard := l.HardState(1)
+			for i, err := range []error{entries, hard, l.Fault(), l.MakeRoom(), l.NewBatch().Commit(true), l.Close()} {
+				isError(t, fmt.Sprint(op, ", call ", i), err, ErrSync)
+			}
+		}), "")
+	}
+}
+
+func TestClosedLogRefusesCalls(t *testing.T) {
+	l := openSpiedLog(t, newSpyFS(t))
+	appendSized(t, l, 1, 1, 10)
+	noError(t, errors.Join(l.Close(), l.Close()))
+	_, err := l.ReadAt(1, 1, 0, 1, nil)
+	isError(t, "read", err, ErrClosed)
+	isError(t, "commit", l.NewBatch().Commit(true), ErrClosed)
+	isError(t, "MakeRoom", l.MakeRoom(), ErrClosed)
+}
+
+func TestSegmentNames(t *testing.T) {
+	for name, want := range map[string]bool{"0000000001.seg": true, "0000000000.seg": false, "1.seg": false, "0000000001": false, "4294967296.seg": false} {
+		_, ok := segmentNumber(name)
+		equal(t, name, ok, want)
+	}
+}

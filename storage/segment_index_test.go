@@ -1,0 +1,117 @@
+package storage
+
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"testing"
+)
+
+// Replay behind lost frames meets operations that do not follow from the index, which holds entries 5 to 7.
+func TestIndexReplaysIrregularOperations(t *testing.T) {
+	entry := func(kind byte, index uint64) frameOp { return frameOp{kind: kind, group: 1, index: index, size: 9} }
+	for name, c := range map[string]struct {
+		op                 frameOp
+		first, end, absent uint64
+		refused            bool
+	}{
+		"next":             {entry(opEntry, 8), 5, 9, 0, false},
+		"gap":              {entry(opEntry, 10), 5, 11, 8, false},
+		"overlap":          {entry(opEntry, 6), 5, 7, 0, true},
+		"before the first": {entry(opEntry, 3), 3, 4, 0, true},
+		"far ahead":        {entry(opEntry, 1<<23), 1 << 23, 1<<23 + 1, 0, true},
+		"carried":          {entry(opCarried, 6), 5, 8, 0, false},
+		"carried early":    {entry(opCarried, 3), 3, 8, 4, false},
+		"lost and empty":   {frameOp{kind: opLost, group: 1, index: 6}, 5, 8, 0, false},
+		"hole":             {frameOp{kind: opDeleteRange, key: entryKey(1, 6, 0), value: entryKey(1, 7, 0)}, 5, 8, 0, true},
+	} {
+		l := &segmentLog{index: newSegmentIndex(), log: quiet}
+		x := l.index
+		noError(t, x.apply(1, 100, &frame{seq: 1, ops: []frameOp{entry(opEntry, 5), entry(opEntry, 6), entry(opEntry, 7)}}))
+		l.replayFrame(&segment{header: segmentHeader{number: 2}}, &frame{seq: 2, ops: []frameOp{c.op, {kind: opEntry, group: 2, index: 1}}})
+		equal(t, name+": marked", len(x.smalls) == 1, c.refused)
+		e := x.entries[1]
+		absent, _ := e.absent()
+		equal(t, name, [3]uint64{e.first, e.end(), absent}, [3]uint64{c.first, c.end, c.absent})
+		_, found := x.find(1, absent)
+		equal(t, name+": an absent entry is found", found, false)
+		equal(t, name+": groups", x.groups(), []GroupID{1, 2})
+		l.missAbsent(2, 2)
+		_, marked := x.smalls[string(groupKey(1, fieldDamage))]
+		equal(t, name+": marked at the end", marked, c.refused || c.absent != 0)
+		auditIndex(t, x)
+	}
+}
+
+func TestFramesNameTheGroupsOfTheirSector(t *testing.T) {
+	var n nearFrames
+	entry := func(g GroupID) frameOp { return frameOp{kind: opEntry, group: g} }
+	for _, c := range []struct {
+		seq       uint64
+		off, body uint32
+		op        frameOp
+		from      uint64
+		want      []GroupID
+	}{
+		{1, 4096, 0, entry(1), 1, []GroupID{1}},
+		{2, 4200, 0, frameOp{kind: opSet, key: groupKey(2, fieldHardState)}, 1, []GroupID{1, 2}},
+		{3, 4400, 0, frameOp{kind: opDeleteRange, key: entryKey(3, 0, 0)}, 1, []GroupID{1, 2, 3}},
+		{4, 4600, 0, entry(1), 1, []GroupID{1, 2, 3}},
+		{5, 4800, 0, frameOp{kind: opSet, key: nodeKey([]byte("id"))}, 5, nil}, // of no group
+		{6, 5000, 0, entry(1), 6, nil},
+		{7, 8192, 0, entry(4), 7, []GroupID{4}}, // the next sector
+		{9, 8400, 0, entry(5), 9, []GroupID{5}}, // frame 8 is lost
+		{10, 8600, 5000, entry(6), 10, nil},     // its blocks are in two sectors
+	} {
+		n.note(&frame{seq: c.seq, off: c.off, block: 50, body: c.body, ops: []frameOp{c.op, {kind: opSet, key: []byte{prefixNear}}}})
+		op, ok := n.op(c.seq + 1)
+		equal(t, fmt.Sprint("a note behind frame ", c.seq), ok, c.want != nil)
+		next := frame{seq: c.seq + 1, ops: []frameOp{op}}
+		got, _ := next.near(c.from)
+		equal(t, fmt.Sprint("groups behind frame ", c.seq), got, c.want)
+		_, ok = next.near(c.from - 1)
+		equal(t, "the note covers an earlier frame", ok, false)
+		next.seq++
+		_, ok = next.near(c.from)
+		equal(t, "the note is valid in another frame", ok, false)
+		_, ok = n.op(c.seq + 2)
+		equal(t, "a note behind a gap", ok, false)
+	}
+}
+
+func TestTornOrDamaged(t *testing.T) {
+	flipped, torn, lost := flaw{explained: true}, flaw{}, flaw{unreadable: true}
+	equal(t, "sound",
+		[]bool{sound(nil), sound([]flaw{flipped}), sound([]flaw{torn, lost}), sound([]flaw{torn}), sound([]flaw{flipped, flipped})},
+		[]bool{true, true, true, false, false})
+	p := make([]byte, 600)
+	equal(t, "blank sectors",
+		[]bool{blankSector(p[:512], 512), blankSector(p, 424), blankSector(p, 423), blankSector(p[:511], 0)}, []bool{true, true, false, false})
+	for bit := range 64 {
+		a := binary.BigEndian.AppendUint64(nil, 1<<bit)
+		equal(t, "a bit of the data", flippedBit(crc32.Checksum(a, castagnoli)^crc32.Checksum(p[:8], castagnoli), 8), true)
+		equal(t, "a bit of the checksum", flippedBit(1<<(bit/2), 8), true)
+	}
+	equal(t, "no bit or two", flippedBit(0, 8) || flippedBit(3, 8), false)
+}
+
+func TestChunkIsBoundToItsPlace(t *testing.T) {
+	key := entryKey(1, 2, 0)
+	body := slices.Concat(key, make([]byte, chunkHeader))
+	b := append(binary.BigEndian.AppendUint32(nil, chunkCRC(7, 100, body)), body...)
+	v, err := openChunk(7, 100, b, key)
+	noError(t, err)
+	_, err = openChunk(8, 100, b, key)
+	isError(t, "another segment", err, errChecksum)
+	_, err = openChunk(7, 101, b, key)
+	isError(t, "another offset", err, errChecksum)
+	_, err = openChunk(7, 100, b, entryKey(1, 3, 0))
+	isError(t, "another key", err, errForeign)
+	_, err = parseChunk(key, append(v, 0))
+	isError(t, "more data than the header says", err, ErrCorrupt)
+	for _, size := range []int{23, 25} {
+		_, err = openRecord(key, make([]byte, size), 24)
+		isError(t, "a record of the wrong length", err, ErrCorrupt)
+	}
+}

@@ -1,0 +1,48 @@
+package storage
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// The log has segments with two frames each, an empty one that a restart left, and a last one.
+func TestAnySegmentHeaderIsRestored(t *testing.T) {
+	base := vfs.NewCrashableMem()
+	for _, n := range []int{6, 0, 2} {
+		l := openSpiedLog(t, base)
+		appendSized(t, l, 1, n, 25_000)
+		noError(t, l.Close())
+	}
+	for number := uint32(1); number <= 5; number++ {
+		for _, lost := range []int{4096, 8192} { // the header alone, or the start of the first frame too
+			fs := base.CrashClone(killed())
+			data, err := fs.UnsafeGetFileDataBuffer("log/" + segmentName(number))
+			noError(t, err)
+			want, _ := parseSegmentHeader(data)
+			clear(data[:min(lost, len(data))])
+			l := openSpiedLog(t, fs)
+			got := l.kv.(*segmentLog).segments[number-1].header
+			want.prevEnd = max(want.prevEnd, 4096) // the first segment has none before it
+			if number == 4 {
+				want.nonce = got.nonce // no frame has it
+			}
+			equal(t, fmt.Sprintf("segment %d without %d bytes", number, lost), got, want)
+			_, err = l.Entries(1, 1, 9, 1<<20)
+			whole := lost == 4096 || number == 4
+			equal(t, "readable, undamaged", []bool{err == nil, l.Damaged(1) == nil}, []bool{whole, whole})
+		}
+	}
+}
+
+func TestFramesOfAFilesEarlierUseAreIgnored(t *testing.T) {
+	for _, off := range []uint32{4096, 5000} {
+		f := frame{seq: 7, off: off}
+		v := segmentView{data: f.appendBlock(f.appendBlock(make([]byte, off), 9), 9)}
+		for least, want := range map[uint64]bool{7: true, 8: false} {
+			_, found := v.ownFrame(least)
+			equal(t, fmt.Sprint("frame 7 at ", off, ", least ", least), found, want)
+		}
+	}
+}

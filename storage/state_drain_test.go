@@ -1,0 +1,154 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// gatedKV is a store whose commits wait for their result.
+type gatedKV struct {
+	KV
+	results chan error
+	fault   atomic.Bool
+}
+
+type gatedBatch struct {
+	KVBatch
+	kv *gatedKV
+}
+
+func (g *gatedKV) NewBatch(int) KVBatch { return gatedBatch{kv: g} }
+func (g *gatedKV) Flush() error         { return nil }
+func (g *gatedKV) Close() error         { return nil }
+
+func (g *gatedKV) Fault() error {
+	if g.fault.Load() {
+		return ErrSync
+	}
+	return nil
+}
+
+func (gatedBatch) Set(k, v int) (key, value []byte) { return make([]byte, k), make([]byte, v) }
+func (b gatedBatch) Commit(bool) error              { return <-b.kv.results }
+
+func setKey(s *State, key string, size int) error {
+	b := s.NewBatch()
+	b.Set([]byte(key), make([]byte, size))
+	return b.Commit()
+}
+
+// drainingState returns a state with one drain under way, and one record in the buffer behind it.
+func drainingState(t *testing.T) (*State, *gatedKV) {
+	kv := &gatedKV{results: make(chan error)}
+	s := NewState(kv, quiet)
+	s.behind, s.live, s.pace.hurried = true, 2, true
+	noError(t, errors.Join(setKey(s, "aa1", 1), setKey(s, "aa2", 1), setKey(s, "aa3", 1)))
+	return s, kv
+}
+
+func TestFlushWaitsForBothTables(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, kv := drainingState(t)
+		done := make(chan error, 2)
+		for range 2 {
+			go func() { done <- s.Flush() }()
+		}
+		for range 2 {
+			synctest.Wait()
+			equal(t, "flushes that ended early", len(done), 0)
+			kv.results <- nil
+		}
+		noError(t, errors.Join(<-done, <-done))
+		auditState(t, s)
+		equal(t, "commits that flushes give way to", s.pace.commits.Load(), 3)
+	})
+}
+
+func TestFailedDrainFailsAllWaiters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, kv := drainingState(t)
+		calls := []func() error{
+			s.Flush,
+			func() error { return setKey(s, "aa4", 1) },
+			func() error { return setKey(s, "aa5", 200<<10) },
+			func() error { return setKey(s, "a", 1) },
+			func() error { return s.Install(1, nil, nil) },
+			func() error { return s.Compact(t.Context(), nil, nil) },
+		}
+		done := make(chan error, len(calls))
+		for _, call := range calls {
+			go func() { done <- call() }()
+		}
+		synctest.Wait()
+		equal(t, "calls that did not wait", len(done), 0)
+		kv.results <- ErrSync
+		for _, call := range calls {
+			isError(t, "a waiting call", <-done, ErrSync)
+			isError(t, "a later call", call(), ErrSync)
+		}
+		_, err := s.Get([]byte("aa1"))
+		noError(t, err)
+	})
+}
+
+func TestCloseWaitsForADrainUntilAFault(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, kv := drainingState(t)
+		done := make(chan error, 1)
+		go func() { done <- s.Close() }()
+		time.Sleep(time.Minute)
+		equal(t, "Close ended early", len(done), 0)
+		kv.fault.Store(true)
+		time.Sleep(3 * time.Second)
+		equal(t, "Close ended", len(done), 1)
+		isError(t, "Close", <-done, ErrSync)
+		isError(t, "a commit to another family", setKey(s, "bb1", 1), ErrSync)
+		close(kv.results)
+	})
+}
+
+func TestBufferLimits(t *testing.T) {
+	for _, c := range []struct {
+		records, gone, arena int
+		want                 bool
+	}{{9, 0, 0, false}, {10, 0, 0, true}, {39, 30, 0, false}, {40, 40, 0, true}, {1, 0, 1<<20 - 1, false}, {1, 0, 1 << 20, true}} {
+		x := table{records: make([]buffered, c.records), gone: c.gone, arena: make([]byte, c.arena)}
+		equal(t, fmt.Sprint(c), x.full(10), c.want)
+	}
+	kv := &gatedKV{results: make(chan error)}
+	close(kv.results)
+	s := NewState(kv, quiet)
+	for _, size := range []int{128<<10 - 3, 1, 128<<10 - 3} {
+		noError(t, setKey(s, "aaa", size))
+		equal(t, "buffered bytes of a value that is overwritten in place", s.buffers.bytes.Load(), 128<<10)
+	}
+	noError(t, setKey(s, "aaa", 128<<10-2))
+	equal(t, "buffered bytes after a large batch", s.buffers.bytes.Load(), 0)
+	equal(t, "free batches", len(s.batches.list), 1)
+	s.NewBatchSize(1 << 20).Discard()
+	equal(t, "free batches after a very large one", len(s.batches.list), 0)
+	for n := 2; n <= 65; n++ {
+		key := string([]byte{1, byte(n), 0})
+		noError(t, errors.Join(setKey(s, key, 1), s.drain(nil, nil)))
+		equal(t, fmt.Sprint("memory stays with buffers: ", n), s.buffers.get(familyOf([]byte(key))).spare != nil, n <= 64)
+	}
+	noError(t, setKey(s, "aab", 1))
+	b := s.buffers.get(familyOf([]byte("aa")))
+	b.free()
+	equal(t, "records after free", len(b.now.records), 1)
+}
+
+func TestFreeList(t *testing.T) {
+	var f freeList[int]
+	for i := range 5 {
+		equal(t, "kept", f.put(&i), i < 4)
+	}
+	equal(t, "items", []int{*f.get(), *f.get()}, []int{3, 2})
+	f.close()
+	equal(t, "kept after close", f.put(new(int)), false)
+	equal(t, "item after close", f.get(), nil)
+}
