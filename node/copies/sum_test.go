@@ -1,0 +1,154 @@
+package copies
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/memstore"
+)
+
+// localCopies leads group 0, which has 3 MiB and is read at 1 MiB a second. It needs a synctest bubble.
+func localCopies(t *testing.T) *Copies {
+	state := storage.NewState(memstore.New(), quiet)
+	store, err := meta.Open(state)
+	noError(t, err)
+	cfg := cluster.DefaultConfig()
+	cfg.Log, err = storage.NewLog(memstore.New(), quiet)
+	noError(t, err)
+	cfg.State, cfg.Logger, cfg.Registerer = state, quiet, prometheus.NewRegistry()
+	cfg.Clock, cfg.Fatal = func() int64 { return time.Now().UnixMilli() }, func(err error) { t.Error(err) }
+	e, err := cluster.Open(cfg)
+	noError(t, err)
+	noError(t, e.AddGroup(0, 1, store))
+	e.Start()
+	t.Cleanup(func() { noError(t, e.Stop(context.Background())) })
+	time.Sleep(5 * time.Second)
+	lower, _ := store.KeyRange()
+	b := state.NewBatch()
+	for i := range byte(3) {
+		b.Set(slices.Concat(lower, []byte{200, i}), make([]byte, 1<<20))
+	}
+	noError(t, b.Commit())
+	return New(Config{Engine: e, Meta: store, BytesPerSecond: 1 << 20, Logger: quiet})
+}
+
+func TestSumOfALocalReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := localCopies(t)
+		at, armed := c.cfg.Engine.Status(0).Applied, 0
+		sum := func(index uint64, limit time.Duration) *peerv1.VerifyResponse {
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			r, err := c.sum(ctx, 0, index, func() error { armed++; return nil })
+			noError(t, err)
+			return r
+		}
+		equal(t, "passed", proto.Equal(sum(at-1, time.Hour), &peerv1.VerifyResponse{Passed: true, Index: at}), true)
+		equal(t, "a read that is cut short", sum(at, time.Second).GetError(), "read replica: context deadline exceeded")
+		for range 10 { // more than may wait at once
+			equal(t, "an entry that is never reached", strings.HasPrefix(sum(at+1, time.Second).GetError(), "wait for entry"), true)
+		}
+		equal(t, "armed", armed, 11)
+		_, err := c.sum(t.Context(), 0, at, func() error { return io.ErrClosedPipe })
+		isError(t, "the caller is gone", err, io.ErrClosedPipe)
+		photo, err := c.cfg.Engine.WholePhoto(t.Context(), 0)
+		noError(t, err)
+		defer photo.Close()
+		want, err := storage.Checksum(t.Context(), photo.State, nil, nil, nil)
+		noError(t, err)
+
+		begin, exported := time.Now(), make(chan error)
+		go func() {
+			exported <- c.exportHere(t.Context(), 0, func(*waystationv1.ExportGroupResponse) error { return nil })
+		}()
+		r := sum(at, time.Hour)
+		noError(t, <-exported)
+		equal(t, "sum", []uint64{r.GetIndex(), r.GetChecksum(), r.GetRecords(), r.GetBytes()}, []uint64{at, want.CRC64, want.Keys, want.Bytes})
+		equal(t, "a sum and an export, paced and one after the other", time.Since(begin).Round(time.Second), 6*time.Second)
+	})
+}
+
+func TestLocalExportEndsAtAFailedPart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := localCopies(t)
+		for n := 1; ; n++ {
+			sent := 0
+			err := c.exportHere(t.Context(), 0, func(*waystationv1.ExportGroupResponse) error {
+				if sent++; sent == n {
+					return io.ErrClosedPipe
+				}
+				return nil
+			})
+			equal(t, "turns held", len(c.turn), 0)
+			if sent < n {
+				noError(t, err)
+				break
+			}
+			isError(t, fmt.Sprint("part ", n), err, io.ErrClosedPipe)
+			equal(t, "parts", sent, n)
+		}
+		equal(t, "another group", fmt.Sprint(c.exportHere(t.Context(), 1, nil)), "export group 1: this node does not lead it")
+		equal(t, "another group is settled", c.settled(t.Context(), 1) == nil, false)
+		noError(t, c.advance(t.Context(), 0, c.cfg.Engine.Status(0).Applied))
+		_, err := (&service{c: c}).Advance(t.Context(), &peerv1.AdvanceRequest{Group: 1, Index: 1})
+		equal(t, "advance of another group", status.Code(err), codes.Unavailable)
+	})
+}
+
+func TestReplicasStopWaitingWhenTheLeaderFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, v := localCopies(t), &waystationv1.VerifiedGroup{}
+		c.cfg.Nodes = &fakePeer{reports: func() map[identity.NodeID]*peerv1.ReportResponse { return nil }}
+		c.cfg.Meta.View().Replicas = []meta.Replica{{ID: 1, State: meta.ReplicaWanted}}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		begin := time.Now()
+		equal(t, "passed", c.compare(ctx, 0, identity.NodeID{9}, 1000, v), false)
+		equal(t, "one search for a leader", time.Since(begin), 10250*time.Millisecond)
+		equal(t, "errors", v.GetError() != "" && v.GetReplicas()[0].GetError() != "", true)
+		equal(t, "passed", c.compare(ctx, 0, identity.NodeID{9}, 0, v), true)
+		equal(t, "error left for the next try", v.GetError(), "")
+	})
+}
+
+func TestOnlyDamageGivesAReplicaUp(t *testing.T) {
+	for err, want := range map[error]bool{
+		storage.ErrCorrupt: true, cluster.ErrQuarantined: true, actors.ErrDamaged: true, actors.ErrGivenUp: true, &repository.CorruptError{}: true,
+		context.Canceled: false, cluster.ErrNoGroup: false,
+	} {
+		told := false
+		c := New(Config{Logger: quiet, Damaged: func(g storage.GroupID, _ error) bool { told = g == 3; return false }})
+		r := c.failed(3, fmt.Errorf("read: %w", err))
+		equal(t, r.GetError(), []bool{r.GetDamaged(), told}, []bool{want, want})
+	}
+}
+
+func TestPacerBehindItsRateStillEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		p := newPacer(ctx, 1<<20)
+		time.Sleep(time.Minute)
+		cancel()
+		noError(t, p.pace(1<<20-1))
+		isError(t, "after a MiB", p.pace(1), context.Canceled)
+	})
+}

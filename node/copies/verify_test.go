@@ -1,0 +1,145 @@
+package copies
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+func TestJudge(t *testing.T) {
+	// Replica a is the usual one; c, r and b differ from it in one field each; e has an error.
+	for replicas, want := range map[string]string{
+		"a": ".", "aaa": "...", "aac": "..x", "raa": "x..", "aba": ".x.", "ac": "xx", "aaccr": "xxxxx", "cee": "...", "ace": "xx.", "aacrb": "..xxx",
+	} {
+		v, got := &waystationv1.VerifiedGroup{}, ""
+		for _, r := range replicas {
+			v.Replicas = append(v.Replicas, map[rune]*waystationv1.VerifiedReplica{
+				'a': {}, 'c': {Checksum: 1}, 'r': {Records: 1}, 'b': {Bytes: 1}, 'e': {Error: "no"},
+			}[r])
+		}
+		judge(v)
+		for _, r := range v.GetReplicas() {
+			got += map[bool]string{false: ".", true: "x"}[r.GetDiffers()]
+		}
+		equal(t, replicas, got, want)
+	}
+}
+
+func TestLeaderHasTheHighestTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		begin := time.Now()
+		c := New(Config{Nodes: &fakePeer{reports: func() map[identity.NodeID]*peerv1.ReportResponse {
+			if time.Since(begin) < time.Second {
+				return nil
+			}
+			all := map[identity.NodeID]*peerv1.ReportResponse{}
+			for i, r := range []*peerv1.GroupReport{
+				{Group: 1, Leader: 1, Replica: 1, Term: 3, Applied: 90},
+				{Group: 1, Leader: 2, Replica: 2, Term: 4, Applied: 40},
+				{Group: 1, Leader: 2, Replica: 3, Term: 5},
+				{Group: 1, Leader: 4, Replica: 4, Term: 6, Error: "damaged"},
+				{Group: 2, Leader: 5, Replica: 5, Term: 7},
+			} {
+				all[identity.NodeID{byte(i)}] = &peerv1.ReportResponse{Groups: []*peerv1.GroupReport{r}}
+			}
+			return all
+		}}})
+		for range 100 { // the order of a map
+			n, applied, err := c.leader(t.Context(), 1)
+			equal(t, "leader", []any{n, applied, err}, []any{identity.NodeID{1}, uint64(40), nil})
+		}
+		for limit, want := range map[time.Duration]time.Duration{time.Hour: 10 * time.Second, time.Second: time.Second} {
+			from := time.Now()
+			r, err := c.Verify(t.Context(), limit)
+			noError(t, err)
+			equal(t, "wait for a leader", time.Since(from), want)
+			equal(t, "error", r.GetGroups()[0].GetError(), "no leader answers: context deadline exceeded")
+		}
+	})
+}
+
+func TestVerifyAimsFurtherAheadOfAFastReplica(t *testing.T) {
+	for _, at := range []uint64{102, 164, 1124, 8292, 9000} {
+		advanced := make(chan struct{})
+		p := &fakePeer{
+			verify: func(q *peerv1.VerifyRequest, s peerv1.Copies_VerifyServer) error {
+				if q.GetIndex() < at || q.GetGroup() != 2 {
+					return s.Send(&peerv1.VerifyResponse{Passed: true})
+				}
+				_ = s.Send(&peerv1.VerifyResponse{})
+				select {
+				case <-advanced:
+				case <-s.Context().Done():
+				}
+				return s.Send(&peerv1.VerifyResponse{Checksum: 1, Records: 2, Bytes: 3, Payloads: 4, Error: "bad", Damaged: true})
+			},
+			advance: func(q *peerv1.AdvanceRequest) error {
+				if q.GetGroup() == 2 && q.GetIndex() == at {
+					close(advanced)
+				}
+				return nil
+			},
+		}
+		got, err := p.copies(t).Verify(t.Context(), time.Minute)
+		noError(t, err)
+		last := &waystationv1.VerifiedGroup{Partition: 1, Index: at, Replicas: []*waystationv1.VerifiedReplica{
+			{Node: "one", NodeId: identity.NodeID{1}.String(), Replica: 7, Checksum: 1, Records: 2, Bytes: 3, Payloads: 4, Error: "bad", Damaged: true},
+		}}
+		if at == 9000 {
+			last.Index, last.Replicas, last.Error = 8292, nil, "a replica was too fast for the others at every try; try again with less load"
+		}
+		want := &waystationv1.VerifyClusterResponse{Groups: []*waystationv1.VerifiedGroup{{Meta: true, Index: 102}, {Index: 102}, last}}
+		if !proto.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	}
+}
+
+func TestVerifyMarksDifferentReplicas(t *testing.T) {
+	var sum atomic.Uint64
+	c := (&fakePeer{verify: func(q *peerv1.VerifyRequest, s peerv1.Copies_VerifyServer) error {
+		return s.Send(&peerv1.VerifyResponse{Index: q.GetIndex(), Checksum: sum.Add(1)})
+	}}).copies(t)
+	c.cfg.Meta.View().Replicas[1].State = meta.ReplicaLeaving
+	v := &waystationv1.VerifiedGroup{}
+	c.verify(t.Context(), 2, v)
+	equal(t, "both differ", v.GetReplicas()[0].GetDiffers() && v.GetReplicas()[1].GetDiffers(), true)
+}
+
+func TestReplicaWithoutAnAnswer(t *testing.T) {
+	c := (&fakePeer{verify: func(*peerv1.VerifyRequest, peerv1.Copies_VerifyServer) error { return nil }}).copies(t)
+	for node, want := range map[byte]string{1: "unexpected EOF", 9: "nobody knows"} {
+		a := &attempt{node: identity.NodeID{node}, armed: make(chan struct{})}
+		equal(t, want, strings.HasPrefix(c.ask(t.Context(), 2, 1, a).GetError(), want), true)
+		select {
+		case <-a.armed:
+		default:
+			t.Errorf("%s: the comparison still waits for the replica", want)
+		}
+	}
+}
+
+func TestWaitForArmedReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for after, want := range map[time.Duration]time.Duration{time.Second: 3 * time.Second, 8 * time.Second: 10 * time.Second} {
+			var list []*attempt
+			for at := after; at <= 3*after; at += after {
+				a := &attempt{armed: make(chan struct{})}
+				time.AfterFunc(at, func() { close(a.armed) })
+				list = append(list, a)
+			}
+			begin := time.Now()
+			New(Config{}).allArmed(t.Context(), list)
+			equal(t, "wait", time.Since(begin), want)
+		}
+	})
+}
