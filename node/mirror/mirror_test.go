@@ -1,0 +1,106 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/waystation/waystation/client"
+)
+
+func TestSameClusterIsRefused(t *testing.T) {
+	_, err := New(Config{SourceID: "a", TargetID: "a"})
+	equal(t, "refused", err != nil, true)
+}
+
+func TestPacketKeepsEveryField(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &Mirror{cfg: Config{SourceID: "src", TargetID: "dst"}}
+		d := &client.Delivery{
+			RepoID: "a/b", PacketID: "id", Priority: client.PriorityLow, Content: []byte("x"), ContentEncoding: client.EncodingZstd,
+			Metadata: map[string]string{"k": "v", Route: "far"}, Kind: "diff", Traceparent: "trace", CreatedAt: time.Unix(5, 0), ExpiresAt: time.Now().Add(time.Hour),
+		}
+		p, err := m.packet(t.Context(), d, "far")
+		noError(t, err)
+		equal(t, "packet", p, &client.Packet{
+			RepoID: "a/b", PacketID: "id", Priority: client.PriorityLow, Content: []byte("x"), ContentEncoding: client.EncodingZstd,
+			Metadata: map[string]string{"k": "v", "waystation-route": "far,src"}, Kind: "diff", Traceparent: "trace", CreatedAt: time.Unix(5, 0), TimeToLive: time.Hour,
+		})
+		equal(t, "route of the delivery", d.Metadata[Route], "far")
+		time.Sleep(time.Hour)
+		_, err = m.packet(t.Context(), d, "")
+		isError(t, "no time left, which the target would take for no limit", err, errExpired)
+	})
+}
+
+func TestReceiptsAreCountedAndWarnedOf(t *testing.T) {
+	for _, c := range []struct {
+		sequence uint64
+		receipt  client.Receipt
+		want     Stats
+		warnings int
+	}{
+		{1, client.Receipt{Sequence: 1}, Stats{Forwarded: 2}, 0},
+		{1<<40 + 1, client.Receipt{Sequence: 1}, Stats{Forwarded: 2}, 0},
+		{5, client.Receipt{Sequence: 2}, Stats{Forwarded: 2}, 0},
+		{2, client.Receipt{Sequence: 1}, Stats{Forwarded: 2, Incomplete: 2}, 1},
+		{2, client.Receipt{Sequence: 1, Duplicate: true, ContentDiffers: true}, Stats{Forwarded: 2, Duplicates: 2}, 2},
+	} {
+		var log strings.Builder
+		m := &Mirror{cfg: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
+		for range 2 {
+			m.took(&client.Delivery{Sequence: c.sequence}, &c.receipt)
+		}
+		equal(t, fmt.Sprint(c), m.Stats(), c.want)
+		equal(t, fmt.Sprint(c, ": warnings"), strings.Count(log.String(), "WARN"), c.warnings)
+		equal(t, "a timeout makes a dead letter", client.IsDead(m.refusal(&client.Delivery{}, context.DeadlineExceeded)), false)
+	}
+}
+
+func TestBatches(t *testing.T) {
+	target, _, stop := serve(t, t.TempDir())
+	cfg := Config{Target: target, SourceID: "src", TargetID: "dst", Logger: quiet}
+	// A letter for each packet: forwarded, skipped, expired, refused.
+	for letters, want := range map[string]Stats{
+		"ss": {Skipped: 2}, "sfsfs": {Forwarded: 2, Skipped: 3}, "fsef": {Forwarded: 1, Skipped: 1}, "e": {},
+		"sfsrsf": {Forwarded: 1, Skipped: 2, Refused: 1}, "re": {Refused: 1},
+	} {
+		var batch []*client.Delivery
+		for i, letter := range letters {
+			d := &client.Delivery{RepoID: "acme/" + letters, Sequence: uint64(i + 1), Content: []byte("x"), Metadata: map[string]string{Route: "dst2"}}
+			switch letter {
+			case 's':
+				d.Metadata[Route] = "a,dst,b"
+			case 'e':
+				d.ExpiresAt = time.Unix(1, 0)
+			case 'r':
+				d.PacketID = strings.Repeat("x", 5000)
+			}
+			batch = append(batch, d)
+		}
+		if strings.Index(letters, "f") > 0 {
+			want.Incomplete = 1
+		}
+		m := &Mirror{cfg: cfg}
+		done, err := m.handle(t.Context(), batch)
+		equal(t, letters, m.Stats(), want)
+		equal(t, letters+": done", done, int(want.Forwarded+want.Skipped))
+		equal(t, letters+": failed", err != nil, done < len(batch))
+		equal(t, letters+": dead", client.IsDead(err), want.Refused > 0)
+	}
+	m := &Mirror{cfg: cfg}
+	for repo, want := range map[string]string{"acme/api": "mirror/src/7", "acme/a\nb": "mirror/src/7", "acme/cafe\u0301": "mirror/src/7/bc850cff50bd61bb"} {
+		id, err := m.id(t.Context(), &client.Delivery{RepoID: repo, Sequence: 7})
+		noError(t, err)
+		equal(t, "id in "+repo, id, want)
+	}
+	stop()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, err := m.packet(ctx, &client.Delivery{RepoID: "acme/the\u0301"}, "")
+	equal(t, "an id is made without the target's answer", err == nil, false)
+}
