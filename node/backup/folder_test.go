@@ -1,0 +1,178 @@
+package backup_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/awaiting"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/node/member"
+	"github.com/waystation/waystation/node/server"
+	"github.com/waystation/waystation/storage"
+)
+
+// serve runs a node of its own cluster on a data folder.
+func serve(t *testing.T, dir string) (c *client.Client, addr string, stop func()) {
+	t.Helper()
+	cfg := config.Default()
+	cfg.Name, cfg.ClusterName, cfg.Partitions, cfg.DataDir, cfg.Limits.DiskReserve = "one", "backup-test", 2, dir, 0
+	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer, cfg.Join = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "none"
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	go func() { ended <- server.Run(ctx, cfg, io.Discard, quiet) }()
+	stop = sync.OnceFunc(func() {
+		if c != nil {
+			_ = c.Close()
+		}
+		cancel()
+		noError(t, <-ended)
+	})
+	t.Cleanup(stop)
+	awaiting.Until(t, time.Minute, 5*time.Millisecond, "the node", func() bool {
+		e, err := config.ReadEndpoints(dir)
+		if err == nil {
+			addr = e.Addresses.GRPC
+		}
+		return err == nil
+	})
+	c, err := client.Dial(ctx, addr, client.WithLogger(quiet))
+	noError(t, err)
+	return c, addr, stop
+}
+
+// folder is what a data folder holds.
+type folder struct {
+	id       identity.Identity
+	of       member.Belonging
+	view     *meta.View
+	replicas []storage.ReplicaMeta
+	hard     []storage.HardState
+	applied  []uint64
+	last     []uint64
+}
+
+func withLog(t *testing.T, dir string, use func(*storage.Log)) {
+	t.Helper()
+	cfg := storage.DefaultLogConfig(filepath.Join(dir, "log"))
+	cfg.Logger = quiet
+	log, err := storage.OpenLog(cfg)
+	noError(t, err)
+	defer log.Close()
+	use(log)
+}
+
+func inspect(t *testing.T, dir string) (f folder) {
+	t.Helper()
+	state, err := storage.OpenState(storage.DefaultStateConfig(filepath.Join(dir, "state")))
+	noError(t, err)
+	defer state.Close()
+	store, err := meta.Open(state)
+	noError(t, err)
+	f.view = store.View()
+	withLog(t, dir, func(log *storage.Log) {
+		f.id, err = identity.Load(log)
+		noError(t, err)
+		f.of, _, err = member.Load(log)
+		noError(t, err)
+		f.replicas, err = log.Replicas()
+		noError(t, err)
+		for g := range storage.GroupID(3) {
+			hard, err := log.HardState(g)
+			noError(t, err)
+			applied, _, err := store.Applied()
+			if g > 0 {
+				applied, _, err = actors.AppliedIn(state, repository.PartitionID(g-1))
+			}
+			noError(t, err)
+			_, last := log.Bounds(g)
+			f.hard, f.applied, f.last = append(f.hard, hard), append(f.applied, applied), append(f.last, last)
+		}
+	})
+	return f
+}
+
+// continues checks that log, state and map agree, a jump and a term behind the given positions.
+func (f folder) continues(t *testing.T, old folder, name string, from []storage.Position) {
+	t.Helper()
+	for g, at := range from {
+		at.Index, at.Term = at.Index+1<<40, at.Term+1
+		equal(t, "replica", f.replicas[g], storage.ReplicaMeta{Group: storage.GroupID(g), Replica: f.view.Replicas[g].ID, State: storage.ReplicaLive, Truncated: at})
+		equal(t, "hard state", f.hard[g], storage.HardState{Term: at.Term, Commit: at.Index})
+		equal(t, "applied", f.applied[g], at.Index)
+	}
+	equal(t, "membership", f.of, member.Belonging{
+		Cluster: f.view.Cluster.ID, Name: "backup-test", Partitions: 2, HashSeed: old.of.HashSeed, Replica: f.replicas[0].Replica, Node: name, Founder: true,
+	})
+	n, _ := f.view.Node(f.id.Node)
+	equal(t, "node", []any{n.Name, n.Boot, n.Life, n.Features, n.Version, n.ChangedMs > 0}, []any{name, f.id.Boot, f.id.Life, meta.Supported(), config.Version(), true})
+}
+
+func clone(t *testing.T, dir string) string {
+	t.Helper()
+	to := t.TempDir()
+	noError(t, os.CopyFS(to, os.DirFS(dir)))
+	return to
+}
+
+// exported is the parts of each group's export.
+type exported [3][]*waystationv1.ExportGroupResponse
+
+func (e exported) source(_ context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {
+	for _, part := range e[g] {
+		if err := each(part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stoppedNode returns the folder and the exports of a node with 16 packets.
+func stoppedNode(t *testing.T) (dir string, e exported) {
+	dir = t.TempDir()
+	c, addr, stop := serve(t, dir)
+	defer stop()
+	for i := range 16 {
+		_, err := c.Publish(t.Context(), &client.Packet{RepoID: fmt.Sprint("acme/r", i), Content: []byte("x")})
+		noError(t, err)
+	}
+	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	noError(t, err)
+	defer conn.Close()
+	for g := range e {
+		stream, err := waystationv1.NewWaystationClient(conn).ExportGroup(t.Context(), &waystationv1.ExportGroupRequest{Group: uint32(g)})
+		for err == nil {
+			var part *waystationv1.ExportGroupResponse
+			if part, err = stream.Recv(); err == nil {
+				e[g] = append(e[g], part)
+			}
+		}
+		isError(t, "export", err, io.EOF)
+	}
+	return dir, e
+}
+
+// TestFolders inspects what Restore and Recover make of one node. The subtests work on copies.
+func TestFolders(t *testing.T) {
+	dir, e := stoppedNode(t)
+	old := inspect(t, dir)
+	t.Run("restore", func(t *testing.T) { testRestore(t, old, e) })
+	t.Run("bad exports", func(t *testing.T) { testBadExports(t, e) })
+	t.Run("recover", func(t *testing.T) { testRecover(t, old, clone(t, dir)) })
+	t.Run("empty partition", func(t *testing.T) { testEmptyPartition(t, old, dir) })
+	t.Run("foreign folder", func(t *testing.T) { testForeignFolder(t, old, dir) })
+}

@@ -1,0 +1,64 @@
+package backup
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/storage"
+)
+
+func TestNothingIsLostOnlyWithBothMajorities(t *testing.T) {
+	type ids = []storage.ReplicaID
+	for _, c := range []struct {
+		voters, outgoing, all ids
+		safe                  bool
+	}{
+		{ids{1, 2, 3}, nil, ids{1, 2, 3}, true},
+		{ids{1, 3, 4}, nil, ids{1, 3, 4}, false},
+		{ids{1, 2, 3, 4}, nil, ids{1, 2, 3, 4}, false},
+		{ids{1, 2, 4}, ids{1, 2, 3}, ids{1, 2, 3, 4}, true},
+		{ids{1, 2, 3}, ids{1, 3, 4}, ids{1, 2, 3, 4}, false},
+		{ids{1, 3, 4}, ids{1, 2, 3}, ids{1, 2, 3, 4}, false},
+	} {
+		x := cluster.Copy{Conf: replica.Conf{Voters: c.voters, Outgoing: c.outgoing}, Last: storage.Position{Index: 9}}
+		want := "what was acknowledged behind entry 9, by c, d"
+		if c.safe {
+			want = "nothing: a majority of its voters is here"
+		}
+		if got := lost(x, map[storage.ReplicaID]bool{1: true, 2: true}, []string{"c", "d"}); got != want || !slices.Equal(voters(x), c.all) {
+			t.Errorf("%v: %q, voters %v", c, got, voters(x))
+		}
+	}
+}
+
+func TestPlanNamesMembersAndQuarantine(t *testing.T) {
+	v := &meta.View{}
+	for i, state := range []meta.NodeState{meta.NodeActive, meta.NodeJoining, meta.NodeActive, meta.NodeDraining, meta.NodeRemoved} {
+		v.Nodes = append(v.Nodes, meta.Node{ID: identity.NodeID{byte(i)}, Name: fmt.Sprint(i), State: state})
+	}
+	want := []Member{{"1", v.Nodes[1].ID.String()}, {"2", v.Nodes[2].ID.String()}, {"3", v.Nodes[3].ID.String()}}
+	if got := others(v, v.Nodes[0].ID); !slices.Equal(got, want) {
+		t.Errorf("given up: %v", got)
+	}
+	x := cluster.Copy{Quarantined: "why", Applied: 3, Commit: 4, Conf: replica.Conf{Voters: []storage.ReplicaID{7}}}
+	o := survivors{}.outcome(0, part{from: &survivor{}, copy: x}, v)
+	if !o.Meta || o.Partition != 0 || o.Quarantined != "why" || o.Applied != 3 || o.Committed != 4 || !slices.Equal(o.Absent, []string{"replica 7"}) {
+		t.Errorf("outcome: %+v", o)
+	}
+}
+
+func TestOverdueAddsPartitions(t *testing.T) {
+	var o Overdue
+	o.add(&repository.Overdue{RetentionMs: 1000, Packets: 1, Dead: 10})
+	o.add(&repository.Overdue{RetentionMs: 1000, Packets: 2, Dead: 20})
+	if o != (Overdue{time.Second, 3, 30}) {
+		t.Errorf("%+v", o)
+	}
+}

@@ -1,0 +1,99 @@
+package backup_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/node/backup"
+	"github.com/waystation/waystation/node/member"
+	"github.com/waystation/waystation/storage"
+)
+
+func (f folder) ends() (all []storage.Position) {
+	for g, last := range f.last {
+		all = append(all, storage.Position{Index: last, Term: f.hard[g].Term})
+	}
+	return all
+}
+
+func commit(t *testing.T, dir string, build func(*storage.LogBatch)) {
+	t.Helper()
+	withLog(t, dir, func(log *storage.Log) {
+		b := log.NewBatch()
+		build(b)
+		noError(t, b.Commit(true))
+	})
+}
+
+func testRecover(t *testing.T, old folder, dir string) {
+	// The node had joined, has started once more than the map knows, and has an uncommitted entry and a later term.
+	from := old.ends()
+	from[1] = storage.Position{Index: old.last[1] + 1, Term: 70}
+	old.id.Boot++
+	old.of.Founder = false
+	withLog(t, dir, func(log *storage.Log) {
+		noError(t, errors.Join(identity.Keep(log, old.id), member.Record(log, old.of)))
+	})
+	commit(t, dir, func(b *storage.LogBatch) {
+		b.Append(1, []storage.Entry{{Index: from[1].Index, Term: 60}})
+		b.SetHardState(1, storage.HardState{Term: 70, Commit: old.last[1]})
+	})
+	p, err := backup.Recover([]string{dir}, nil, time.Hour, quiet)
+	noError(t, err)
+	equal(t, "plan", p, &backup.Plan{
+		ClusterID: old.of.Cluster.String(), Cluster: "backup-test", Node: "one", Folder: dir, GivenUp: []backup.Member{},
+		Groups: p.Groups, Done: true, Before: p.Before, Overdue: backup.Overdue{Retention: time.Hour},
+	})
+	equal(t, "partition 0", p.Groups[1], backup.GroupOutcome{
+		From: dir, Applied: old.applied[1], Committed: old.last[1], Last: from[1].Index, Term: 60, LastHeard: p.Groups[1].LastHeard,
+		Voters: []string{"one"}, Absent: []string{}, Lost: "nothing: a majority of its voters is here",
+	})
+	f := inspect(t, dir)
+	f.continues(t, old, "one", from)
+	equal(t, "ids", []any{f.id, f.of.Cluster}, []any{old.id, old.of.Cluster})
+	equal(t, "operation", strings.Contains(fmt.Sprint(f.view.Operations), "recovered on node one"), true)
+	p, err = backup.Survey([]string{dir}, nil, quiet)
+	noError(t, err)
+	equal(t, "an empty log takes its time from the state", p.Groups[1].LastHeard != nil || p.Groups[2].LastHeard != nil, true)
+}
+
+func testEmptyPartition(t *testing.T, old folder, whole string) {
+	dir := clone(t, whole)
+	commit(t, dir, func(b *storage.LogBatch) {
+		b.Reset(2, storage.Position{Index: 5000, Term: 40}, storage.HardState{Term: 50, Commit: 5000})
+	})
+	_, err := backup.Survey([]string{dir}, nil, quiet)
+	isError(t, "the state is behind the log", err, backup.ErrNoCopy)
+	equal(t, "advice", strings.Contains(err.Error(), "--empty-partition 1 "), true)
+	p, err := backup.Survey([]string{dir, whole}, nil, quiet)
+	noError(t, err)
+	equal(t, "sources", []string{p.Groups[1].From, p.Groups[2].From}, []string{dir, whole})
+	_, err = backup.Recover([]string{dir}, []uint{2}, 0, quiet)
+	isError(t, "a partition too many", err, backup.ErrNoPartition)
+	p, err = backup.Recover([]string{dir}, []uint{1}, 0, quiet)
+	noError(t, err)
+	equal(t, "outcome", p.Groups[2], backup.GroupOutcome{Partition: 1, Voters: []string{}, Absent: []string{}, Lost: "everything: it begins anew, empty"})
+	inspect(t, dir).continues(t, old, "one", append(old.ends()[:2], storage.Position{Index: 5000, Term: 50}))
+}
+
+// Each refusal must release the folders for the next try.
+func testForeignFolder(t *testing.T, old folder, dir string) {
+	other := t.TempDir()
+	survey := func(want error, change func(*storage.Log) error) {
+		withLog(t, other, func(log *storage.Log) { noError(t, change(log)) })
+		_, err := backup.Survey([]string{dir, other}, nil, quiet)
+		isError(t, "Survey", err, want)
+	}
+	survey(backup.ErrNoFolder, func(log *storage.Log) error { return identity.Keep(log, old.id) })
+	foreign := []member.Belonging{old.of, old.of, old.of}
+	foreign[0].Cluster[0]++
+	foreign[1].Partitions++
+	foreign[2].HashSeed++
+	for _, b := range foreign {
+		survey(backup.ErrOther, func(log *storage.Log) error { return member.Record(log, b) })
+	}
+}

@@ -1,0 +1,108 @@
+package backup_test
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/backup"
+	"github.com/waystation/waystation/storage"
+)
+
+func testRestore(t *testing.T, old folder, e exported) {
+	dir, data := t.TempDir(), t.TempDir()
+	var said []backup.File
+	m, err := backup.Write(t.Context(), dir, 2, e.source, func(f backup.File) { said = append(said, f) })
+	noError(t, err)
+	equal(t, "partitions come first", said, []backup.File{m.Files[1], m.Files[2], m.Files[0]})
+	equal(t, "manifest", []any{m.ClusterID, m.Cluster, m.CreatedAt.IsZero()}, []any{fmt.Sprintf("%x", old.of.Cluster[:]), "backup-test", false})
+	var from []storage.Position
+	for g := range e {
+		h := e[g][0].GetHead()
+		equal(t, "head", []any{h.GetHashSeed(), h.GetTerm() > 0, h.GetIndex() > 0, len(h.GetConf()) > 0, h.GetLogTimeMs() > 0}, []any{old.of.HashSeed, true, true, true, g > 0})
+		from = append(from, storage.Position{Index: h.GetIndex(), Term: h.GetTerm()})
+	}
+	noError(t, os.MkdirAll(data+".restoring/log", 0o750))
+	_, err = backup.Restore(dir, data, "new", 0, quiet)
+	isError(t, "leftovers of an earlier try", err, backup.ErrNotEmpty)
+	noError(t, os.RemoveAll(data+".restoring"))
+	r, err := backup.Restore(dir, data+"/", "new", time.Hour, quiet)
+	noError(t, err)
+	equal(t, "overdue", r.Overdue, backup.Overdue{Retention: time.Hour})
+	f := inspect(t, data)
+	f.continues(t, old, "new", from)
+	equal(t, "an old id is kept", f.of.Cluster == old.of.Cluster || f.id.Node == old.id.Node, false)
+	for name, spoil := range map[string]func(*backup.Manifest){
+		"index":      func(m *backup.Manifest) { m.Files[0].Index++ },
+		"length":     func(m *backup.Manifest) { m.Files[2].Bytes++ },
+		"checksum":   func(m *backup.Manifest) { m.Files[0].SHA256 = m.Files[1].SHA256 },
+		"file name":  func(m *backup.Manifest) { m.Files[1].Name = "./" + m.Files[1].Name },
+		"file twice": func(m *backup.Manifest) { m.Files[2] = m.Files[1] },
+		"too few":    func(m *backup.Manifest) { m.Files = m.Files[:2] },
+		"too many":   func(m *backup.Manifest) { m.Partitions = 1 },
+		"meta alone": func(m *backup.Manifest) { m.Partitions, m.Files = 0, m.Files[:1] },
+	} {
+		bad := *m
+		bad.Files = slices.Clone(m.Files)
+		spoil(&bad)
+		text, err := json.Marshal(bad)
+		noError(t, errors.Join(err, os.WriteFile(filepath.Join(dir, "manifest.json"), text, 0o600)))
+		_, err = backup.Restore(dir, t.TempDir(), "new", 0, quiet)
+		isError(t, name, err, backup.ErrDamaged)
+	}
+}
+
+func testBadExports(t *testing.T, e exported) {
+	type parts = []*waystationv1.ExportGroupResponse
+	head := func(change func(*waystationv1.GroupHead)) parts {
+		first := proto.CloneOf(e[1][0])
+		change(first.GetHead())
+		return append(parts{first}, e[1][1:]...)
+	}
+	for name, c := range map[string]struct {
+		parts parts
+		want  error // ErrIncomplete: Write refuses it
+	}{
+		"nothing":         {nil, backup.ErrIncomplete},
+		"no head":         {e[1][1:], backup.ErrIncomplete},
+		"another group":   {e[2], backup.ErrIncomplete},
+		"more partitions": {head(func(h *waystationv1.GroupHead) { h.Partitions++ }), backup.ErrIncomplete},
+		"newer format":    {head(func(h *waystationv1.GroupHead) { h.Format++ }), backup.ErrFormat},
+		"older format":    {head(func(h *waystationv1.GroupHead) { h.Format-- }), backup.ErrFormat},
+		"no records":      {e[1][:1], io.ErrUnexpectedEOF},
+	} {
+		dir, data := t.TempDir(), t.TempDir()
+		_, err := backup.Write(t.Context(), dir, 2, exported{e[0], c.parts, e[2]}.source, func(backup.File) {})
+		equal(t, name+": Write fails", err != nil, errors.Is(c.want, backup.ErrIncomplete))
+		_, err = backup.Restore(dir, data, "new", 0, quiet)
+		isError(t, name, err, c.want)
+		left, err := filepath.Glob(data + "*/*")
+		noError(t, err)
+		equal(t, name+": files left", left, nil)
+	}
+}
+
+func TestWriteRetriesUntilCancelled(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	tries := 0
+	_, err := backup.Write(ctx, t.TempDir(), 1, func(ctx context.Context, _ uint32, _ func(*waystationv1.ExportGroupResponse) error) error {
+		if tries++; tries == 3 {
+			defer cancel()
+		}
+		return cmp.Or(ctx.Err(), backup.ErrAgain)
+	}, nil)
+	isError(t, "Write", err, backup.ErrAgain)
+	equal(t, "tries", tries, 3)
+}
