@@ -37,7 +37,8 @@ type survivor struct {
 }
 
 func openSurvivor(dir string, logger *slog.Logger) (_ *survivor, err error) {
-	if _, err := os.Stat(filepath.Join(dir, logDir)); err != nil {
+	// An interrupted swap may have moved the old log away; open puts the new one in its place.
+	if _, err := os.Stat(filepath.Join(dir, logDir)); err != nil && Interrupted(dir) == nil {
 		return nil, fmt.Errorf("%w: %s: %w: name the --data-dir of a node of the cluster", ErrNoFolder, dir, err)
 	}
 	s := &survivor{dir: dir}
