@@ -128,6 +128,12 @@ func (n *testNode) stop() {
 	if err := n.Stop(ctx); err != nil {
 		n.w.t.Error(err)
 	}
+	n.Transport.mu.Lock()
+	defer n.Transport.mu.Unlock()
+	if len(n.conns)+len(n.incoming)+len(n.pending) > 0 || n.queuedBytes() != 0 {
+		n.w.t.Errorf("node %d has after Stop: %d open, %d incoming and %d pending connections, %v queued bytes",
+			n.i, len(n.conns), len(n.incoming), len(n.pending), n.queuedBytes())
+	}
 }
 
 func (n *testNode) receive(g storage.GroupID, messages []*pb.Message) {

@@ -1,0 +1,33 @@
+package entrycache
+
+import (
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+func TestDroppedEntriesAreFreed(t *testing.T) {
+	c := New(10)
+	check := func(want int) {
+		t.Helper()
+		held := 0
+		for _, e := range c.ents[:cap(c.ents)] {
+			if e != nil {
+				held++
+			}
+		}
+		if held != want || c.Bytes() != int64(want) || cap(c.ents) > 256 {
+			t.Fatalf("%d entries of %d bytes in %d slots, want %d entries", held, c.Bytes(), cap(c.ents), want)
+		}
+	}
+	for i := 1; i <= 1000; i++ {
+		c.Put([]*pb.Entry{entry(uint64(i), 1, "x")})
+		check(min(i, 10))
+	}
+	c.Put([]*pb.Entry{entry(995, 2, "x")})
+	check(5)
+	c.Put([]*pb.Entry{entry(997, 2, "x")})
+	check(1)
+	c.Clear()
+	check(0)
+}

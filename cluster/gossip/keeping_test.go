@@ -1,0 +1,261 @@
+package gossip
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/cluster/identity"
+)
+
+// offline is node 1 without memberlist and without sockets, for a synctest bubble. It sends each address
+// that it dials to the channel. The addresses in answers reply to a hello; all others refuse.
+func offline(t *testing.T, answers map[uint16]*Gossip) (*Gossip, chan uint16) {
+	g := &Gossip{config: DefaultConfig(), log: slog.New(slog.DiscardHandler), lost: &lost{}, joinNow: make(chan struct{}, 1)}
+	g.config.Meta.Node, g.config.Registerer = node(1), prometheus.NewRegistry()
+	g.metrics, _ = newMetrics(g.config.Registerer)
+	g.members = newMembers(node(1), g.metrics)
+	g.d = &delegate{members: g.members, metrics: g.metrics, lost: g.lost, conflicts: make(chan pair, conflictQueue)}
+	g.random.seed(rand.NewChaCha8([32]byte{}))
+	g.ctx = t.Context()
+	dialled := make(chan uint16, 1000)
+	g.t = &transport{conns: map[*conn]struct{}{}, cut: func(string) bool { return false }}
+	g.t.dialer = func(_ context.Context, _, address string) (net.Conn, error) {
+		port := netip.MustParseAddrPort(address).Port()
+		dialled <- port
+		if answers[port] == nil {
+			return nil, syscall.ECONNREFUSED
+		}
+		here, there := net.Pipe()
+		go answers[port].answerHello(there)
+		return here, nil
+	}
+	g.members.put(memberAt(1, 1))
+	t.Cleanup(func() {
+		g.tasks.Wait()
+		equal(t, "streams and subscriptions left", "0 0 0", len(g.t.conns), g.t.inbound, len(g.members.subs))
+	})
+	return g, dialled
+}
+
+func memberAt(id byte, port uint16) Member {
+	return Member{Address: netip.AddrPortFrom(netip.IPv6Loopback(), port), Meta: Meta{Node: node(id)}}
+}
+
+func listed(m Member) *memberlist.Node {
+	record, _ := m.Encode()
+	return &memberlist.Node{Name: m.Node.String(), Addr: m.Address.Addr().AsSlice(), Port: m.Address.Port(), Meta: record}
+}
+
+func TestJoinLoopSchedule(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, dialled := offline(t, nil)
+		g.tasks.Go(g.keeping)
+		next := func(port uint16, ms ...int) {
+			t.Helper()
+			for _, n := range ms {
+				begin, want := time.Now(), time.Duration(n)*time.Millisecond
+				select {
+				case got := <-dialled:
+					if d := time.Since(begin); got != port || d < want/2 || d > want*3/2 {
+						t.Fatalf("port %d after %v, want port %d after about %v", got, d, port, want)
+					}
+				case <-time.After(time.Minute):
+					t.Fatalf("port %d is not dialled", port)
+				}
+				synctest.Wait()
+			}
+		}
+		for range 2 {
+			g.KeepJoining([]string{"[::1]:9", "[::1]:9"})
+			next(9, 0, 100, 200, 400, 800, 1600, 2000, 2000, 2000, 2000)
+		}
+		equal(t, "failed joins", "20", count(t, g, "joins_total", "error"))
+		g.lost.add(memberAt(3, 3))
+		g.members.put(memberAt(2, 2))
+		next(3, 2000, 3000, 3000)
+		g.d.NotifyLeave(listed(memberAt(2, 2)))
+		next(9, 100, 100, 200)
+		g.d.NotifyJoin(listed(memberAt(2, 2)))
+		g.insist()
+		next(2, 0)
+		next(2, slices.Repeat([]int{500}, insistTries-1)...)
+		next(3, 500, 3000)
+		for i := range byte(9) {
+			g.members.put(memberAt(10+i, uint16(10+i)))
+		}
+		g.push()
+		ports := map[uint16]bool{}
+		for len(dialled) > 0 {
+			ports[<-dialled] = true
+		}
+		equal(t, "members pushed to", "5", len(ports))
+	})
+}
+
+func TestConflictNeedsTwoAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		process := func(id, instance byte) *Gossip {
+			return &Gossip{config: Config{Meta: Meta{Node: node(id)}}, instance: [8]byte{instance}}
+		}
+		g, _ := offline(t, map[uint16]*Gossip{10: process(1, 0), 11: process(1, 1), 20: process(2, 2), 21: process(2, 3)})
+		g.tasks.Go(g.judging)
+		var got []any
+		g.config.OnConflict = func(c Conflict) { got = []any{c.Node[0], c.Mine, c.Here.Address.Port(), c.There.Address.Port()} }
+		judge := func(id byte, known, other uint16, want string) {
+			t.Helper()
+			got = nil
+			g.d.NotifyConflict(listed(memberAt(id, known)), listed(memberAt(id, other)))
+			synctest.Wait()
+			equal(t, "conflict, insists", want, got, g.insists.Swap(0) > 0)
+		}
+		judge(2, 20, 29, "[] false")
+		judge(2, 29, 20, "[] false")
+		judge(2, 20, 11, "[] false")
+		judge(1, 1, 19, "[] true")
+		judge(1, 1, 10, "[] true")
+		judge(1, 1, 11, "[1 true 1 11] false")
+		for range 2 {
+			judge(2, 20, 21, "[2 false 20 21] false")
+			time.Sleep(59 * time.Second)
+			judge(2, 20, 21, "[] false")
+			time.Sleep(time.Second)
+		}
+		equal(t, "conflicts", "3", count(t, g, "conflicts_total", ""))
+	})
+}
+
+func TestOnlyFailedMembersAreLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, _ := offline(t, nil)
+		leaving := memberAt(3, 3)
+		leaving.State = Leaving
+		for _, m := range []Member{memberAt(1, 1), memberAt(2, 2), leaving} {
+			g.d.NotifyJoin(listed(m))
+			g.d.NotifyUpdate(listed(m))
+			g.d.NotifyLeave(listed(m))
+			g.d.NotifyLeave(listed(m))
+		}
+		pick := func(n uint64) uint16 { at, _ := g.lost.pick(n); return at.Port() }
+		equal(t, "lost, changes", "1 2 6", len(g.lost.all), pick(0), count(t, g, "changes_total", ""))
+		g.lost.add(memberAt(2, 22))
+		equal(t, "lost again", "1 22", len(g.lost.all), pick(0))
+		for i := range byte(maxLost) {
+			g.lost.add(memberAt(100+i, uint16(100+i)))
+		}
+		equal(t, "the oldest is dropped", "64 100 163", len(g.lost.all), pick(0), pick(63))
+		time.Sleep(lostTime)
+		g.lost.add(leaving)
+		equal(t, "old ones expire", "1", len(g.lost.all))
+
+		for i := range maxMembers - 1 {
+			g.members.all[identity.NodeID{byte(i), byte(i >> 8)}] = Member{}
+		}
+		equal(t, "the last place", "<nil>", g.d.NotifyAlive(listed(leaving)))
+		g.members.all[leaving.Node] = leaving
+		equal(t, "a known and a new member", "<nil> more than 4096 members", g.d.NotifyAlive(listed(leaving)), g.d.NotifyAlive(listed(memberAt(4, 4))))
+	})
+}
+
+func TestStreamPlacesAreReturnedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, _ := offline(t, nil)
+		tr := g.t
+		refused := 0
+		tr.ctx, tr.streams, tr.answer, tr.refused = g.ctx, make(chan net.Conn), g.answerHello, func(string) { refused++ }
+		connect := func(first string) net.Conn {
+			here, there := net.Pipe()
+			tr.accept(there)
+			if first != "" {
+				io.WriteString(here, first)
+			}
+			return here
+		}
+		client := connect("m")
+		stream := <-tr.streams
+		connect("W")
+		for range maxStreams - 2 {
+			connect("")
+		}
+		surplus := connect("")
+		equal(t, "refused, closed", "1 true", refused, surplus.SetDeadline(time.Time{}) != nil)
+		tr.track(surplus, false).Close() // outbound streams need no place
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		equal(t, "places after the timeouts", "1", tr.inbound)
+		go func() { io.WriteString(client, "n"); client.Close() }()
+		got, err := io.ReadAll(stream)
+		equal(t, "memberlist's stream", "mn <nil>", string(got), err)
+		stream.Close()
+		stream.Close()
+	})
+}
+
+func TestLogBurstsStartAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		b := newBridge(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})), func(string) {})
+		for i, want := range []string{"20 20 23 0", "20 20 23 1", "20 20 23 1", "0 0 0 0"} {
+			if out.Reset(); i == 3 {
+				b.end()
+			}
+			for range 23 {
+				for _, line := range []string{"[ERR] e", "[INFO] i", "[DEBUG] d"} {
+					b.logger().Print(line)
+				}
+			}
+			n := func(s string) int { return strings.Count(out.String(), s) }
+			equal(t, "lines", want, n("text=e"), n("text=i"), n("text=d"), n("lines=6"))
+			time.Sleep(11 * time.Second)
+		}
+	})
+}
+
+func TestEachSideNeedsTheOthersFirstKey(t *testing.T) {
+	rings := []string{"", "a", "b", "ab", "ba"}
+	of := func(id byte, ring string) hello {
+		return hello{node: node(id), keys: prints(bytes.Split([]byte(ring), nil), nonce{})}
+	}
+	var fit []string
+	for _, a := range rings {
+		for _, b := range rings {
+			if compare(of(1, a), of(2, b)) == nil {
+				fit = append(fit, a+"/"+b)
+			}
+		}
+	}
+	equal(t, "rings that fit", "[/ a/a a/ab b/b b/ba ab/a ab/ab ab/ba ba/b ba/ab ba/ba]", fit)
+	equal(t, "fingerprints depend on the nonce", "false", slices.Equal(prints([][]byte{{1}}, nonce{1}), prints([][]byte{{1}}, nonce{2})))
+}
+
+func TestKeyFileErrorsAreReportedOnceEachTime(t *testing.T) {
+	path := keyFile(t, 1)
+	synctest.Test(t, func(t *testing.T) {
+		g, _ := offline(t, nil)
+		g.config.KeyFile = path
+		g.ring, _ = memberlist.NewKeyring(nil, bytes.Repeat([]byte{1}, 32))
+		g.tasks.Go(func() { g.rereading(time.Second) })
+		var got []string
+		for _, ring := range [][]byte{nil, {1}, nil, {1, 2}, {2, 1}, {2, 3}, {2}, {4}} {
+			writeKeys(t, path, ring...)
+			time.Sleep(3 * time.Second)
+			synctest.Wait()
+			got = append(got, fmt.Sprint(count(t, g, "key_reload_errors_total", ""), "/", count(t, g, "key_reloads_total", "")))
+		}
+		equal(t, "errors/reloads", "[1/0 1/0 2/0 2/1 2/2 2/3 2/4 3/4]", got)
+	})
+}

@@ -1,0 +1,43 @@
+package identity
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/memstore"
+)
+
+func TestKeptIdentityIsDurableAndNeverReplaced(t *testing.T) {
+	logOf := func(kv *memstore.Store) *storage.Log {
+		log, err := storage.NewLog(kv, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return log
+	}
+	want, random := Identity{Node: NodeID{1}, Boot: 2, Life: 3}, rand.NewChaCha8([32]byte{})
+	for seed := range uint64(8) {
+		kv := memstore.New()
+		if err := Keep(logOf(kv), want); err != nil {
+			t.Fatal(err)
+		}
+		kv = kv.Crash(seed)
+		log := logOf(kv)
+		if got, err := Load(log); got != want {
+			t.Fatalf("after a crash: %v, %v", got, err)
+		}
+		kv.FailSync(io.ErrShortWrite)
+		if _, err := Start(log, random); err == nil {
+			t.Error("started without a synced boot counter")
+		}
+	}
+	log := logOf(memstore.New())
+	Keep(log, Identity{Boot: 1})
+	if _, err := Start(log, random); !errors.Is(err, ErrRecord) {
+		t.Errorf("start with an unreadable record: %v", err)
+	}
+}

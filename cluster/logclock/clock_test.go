@@ -1,0 +1,26 @@
+package logclock
+
+import (
+	"testing"
+	"time"
+)
+
+func TestClockCountsInMilliseconds(t *testing.T) {
+	c := New(5000, func() time.Time { return time.UnixMilli(1000) })
+	for _, step := range [][2]int64{{0, 5000}, {7000, 7000}, {6000, 7000}} {
+		c.Raise(step[0])
+		if got := c.NowMs(); got != step[1] {
+			t.Errorf("raised to %d: %d, want %d", step[0], got, step[1])
+		}
+	}
+}
+
+func TestLagEndsWhenTheClockIsSetRight(t *testing.T) {
+	c := NewCore(0, 0)
+	for _, step := range [][2]time.Duration{{0, 0}, {Jump + 1, Jump + 1}, {Jump, 0}} {
+		c.Now(int64(step[0]), 0, Voters{})
+		if c.Lag() != step[1] {
+			t.Errorf("wall clock at %v: lag %v, want %v", step[0], c.Lag(), step[1])
+		}
+	}
+}

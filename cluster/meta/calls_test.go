@@ -1,0 +1,159 @@
+package meta
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/messages/envelope"
+	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/memstore"
+)
+
+func memoryStore(t *testing.T) *Store {
+	state := storage.NewState(memstore.New(), slog.New(slog.DiscardHandler))
+	t.Cleanup(func() { state.Close() })
+	s, err := Open(state)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// entryOf is a command that was proposed in term 6 at time 77.
+func entryOf(c Command, index, term uint64) storage.Entry {
+	data := Entry(c)
+	envelope.Envelope{Version: envelope.Version1, Kind: c.kind(), Term: 6, TimeMs: 77}.Put(data)
+	return storage.Entry{Index: index, Term: term, Data: data}
+}
+
+type proposeFunc func(term uint64, data []byte) (Result, error)
+
+func (f proposeFunc) Propose(_ storage.GroupID, term uint64, data []byte, done func(any, error)) {
+	done(f(term, data))
+}
+
+func TestCallsPassArgumentsAndRefusalsOn(t *testing.T) {
+	s, ctx, n := memoryStore(t), t.Context(), node(2, 3, 4)
+	s.LeaderStart(6)
+	var proposed []byte
+	c := NewCalls(s, proposeFunc(func(_ uint64, data []byte) (Result, error) { proposed = data; return Result{Err: ErrStale}, nil }), nil)
+	check := func(err error, want Command) {
+		t.Helper()
+		if !errors.Is(err, ErrStale) || !bytes.Equal(proposed, Entry(want)) {
+			t.Errorf("%T: %v, proposed %x", want, err, proposed)
+		}
+	}
+	second := func(_ any, err error) error { return err }
+	check(second(c.Init(ctx, *initCommand())), initCommand())
+	check(second(c.JoinNode(ctx, n)), &JoinNode{n})
+	check(c.StartNode(ctx, n), &StartNode{n})
+	check(c.SetNodeState(ctx, n.ID, NodeDraining), &SetNodeState{n.ID, NodeDraining})
+	check(c.SetMap(ctx, SetMap{Generation: 2}), &SetMap{Generation: 2})
+	check(c.ReportGroup(ctx, ReportGroup{Voters: ids(2)}), &ReportGroup{Voters: ids(2)})
+	check(c.ReplicaGone(ctx, 2, 3), &ReplicaGone{2, 3})
+	check(second(c.ReplaceReplica(ctx, 2, 3, strings.Repeat("ä", 200))), &ReplaceReplica{2, 3, strings.Repeat("ä", 127)})
+	check(c.RaiseFeature(ctx, 2), &RaiseFeature{2})
+	check(second(c.OpenProducer(ctx, "p")), &OpenProducer{"p"})
+	check(second(c.EnsureGroup(ctx, "g", []byte{1})), &EnsureGroup{"g", []byte{1}})
+	check(second(c.SetGroup(ctx, "g", 2, []byte{1})), &SetGroup{"g", 2, []byte{1}})
+	check(c.DropGroup(ctx, 2), &DropGroup{2})
+	equal(t, "an invalid command", "true", errors.Is(second(c.OpenProducer(ctx, "")), ErrInvalid))
+}
+
+func TestCallIsRepeatedInTheNextTerm(t *testing.T) {
+	for first, want := range map[error]string{cluster.ErrUnknown: "[6 7] 9", cluster.ErrNotLeader: "[6 7] 9", nil: "[6 7] 9", cluster.ErrStopped: "[6] 0"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := memoryStore(t)
+			s.LeaderStart(6)
+			var terms []uint64
+			c := NewCalls(s, proposeFunc(func(term uint64, _ []byte) (Result, error) {
+				if terms = append(terms, term); len(terms) == 1 {
+					return Result{Err: ErrVoid}, first
+				}
+				return Result{Epoch: 9}, nil
+			}), nil)
+			time.AfterFunc(time.Second, func() { s.LeaderStop(6) })
+			time.AfterFunc(2*time.Second, func() { s.LeaderStart(7) })
+			epoch, _ := c.OpenProducer(t.Context(), "p")
+			equal(t, fmt.Sprint("terms and epoch after ", first), want, terms, epoch)
+			terms = nil
+			_, err := c.HandleForwarded(t.Context(), kindDropGroup, (&DropGroup{}).append(nil), believe)
+			equal(t, "a forwarding node must try again", "true", err != nil)
+		})
+	}
+}
+
+func TestForwardingBacksOffUntilThisNodeLeads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, begin := memoryStore(t), time.Now()
+		var tries []int64
+		c := NewCalls(s, proposeFunc(func(uint64, []byte) (Result, error) { return Result{}, nil }), forwardFunc(func(context.Context, uint8, []byte) ([]byte, error) {
+			tries = append(tries, time.Since(begin).Milliseconds())
+			return nil, io.EOF
+		}))
+		time.AfterFunc(2*time.Second, func() { s.LeaderStart(6) })
+		err := c.RaiseFeature(t.Context(), 2)
+		equal(t, "tries", "[0 20 60 140 300 620 1120 1620] 2s <nil>", tries, time.Since(begin), err)
+	})
+}
+
+func TestChangesWaitUntilTheyAreSeen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, ctx := memoryStore(t), t.Context()
+		s.Apply(entryOf(initCommand(), 6, 6))
+		delay := 10 * time.Millisecond
+		c := NewCalls(s, nil, forwardFunc(func(_ context.Context, kind uint8, body []byte) ([]byte, error) {
+			cmd, _ := decodeCommand(kind, body)
+			out, err := s.apply(entryOf(cmd, 7, 6))
+			time.AfterFunc(delay/2, func() { s.publish(s.View()) })
+			time.AfterFunc(delay, func() { s.publish(out.View) })
+			return out.Result.append(nil), err
+		}))
+		begin := time.Now()
+		c.SetGroup(ctx, "g", 0, nil)
+		c.SetGroup(ctx, "g", 1, []byte{1})
+		c.DropGroup(ctx, 1)
+		c.SetNodeState(ctx, identity.NodeID{1}, NodeDraining)
+		equal(t, "four changes", "40ms", time.Since(begin))
+		delay = time.Hour
+		equal(t, "one that never arrives", "<nil> 1.04s", c.SetNodeState(ctx, identity.NodeID{1}, NodeActive), time.Since(begin))
+	})
+}
+
+func TestStoreRecordsEveryEntry(t *testing.T) {
+	s, views := memoryStore(t), 0
+	s.Watch(func(*View) { views++ })
+	check := func(want string) {
+		t.Helper()
+		index, conf, _ := s.Applied()
+		at, _ := s.Durable(s.state, index)
+		beyond, _ := s.Durable(s.state, index+1)
+		stored, err := readView(s.state)
+		equal(t, "index, configuration, views, stored groups", want+" true false <nil>", index, conf, views, len(stored.Groups), at, beyond, err)
+	}
+	result, _ := s.Apply(entryOf(initCommand(), 6, 7))
+	equal(t, "a command of another term", "true", errors.Is(result.(Result).Err, ErrVoid))
+	check("6 [] 1 0")
+	s.Apply(entryOf(initCommand(), 7, 6))
+	s.Apply(entryOf(&EnsureGroup{Name: "g"}, 8, 6))
+	s.ApplyConf(storage.Entry{Index: 9}, []byte{1})
+	check("9 [1] 3 1")
+	s.Apply(entryOf(&DropGroup{ID: 1}, 10, 6))
+	s.Apply(storage.Entry{Index: 11})
+	check("11 [1] 4 0")
+	equal(t, "ahead", "<nil> <nil> true", s.Ahead(storage.Entry{}), s.Ahead(entryOf(&EnsureGroup{Name: "g"}, 12, 6)), s.Ahead(storage.Entry{Data: []byte{1}}) != nil)
+	check("11 [1] 5 0")
+	s.Installed()
+	check("11 [1] 6 0")
+	equal(t, "log time", "77 77", s.View().Nodes[0].JoinedMs, s.View().Operations[0].TimeMs)
+}

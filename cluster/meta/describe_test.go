@@ -1,0 +1,23 @@
+package meta
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestDescribeOmitsWhatNodesRepeat(t *testing.T) {
+	var got []string
+	for _, c := range []Command{
+		&Init{}, &OpenProducer{}, &EnsureGroup{}, &JoinNode{}, &SetNodeState{}, &SetGroup{}, &DropGroup{},
+		&StartNode{}, &SetMap{}, &ReportGroup{}, &ReplicaGone{}, &ReplaceReplica{}, &RaiseFeature{},
+	} {
+		text, err := Describe(entryOf(c, 6, 6).Data)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if name, _, ok := strings.Cut(text, " {"); ok {
+			got = append(got, name)
+		}
+	}
+	equal(t, "described", "[Init OpenProducer EnsureGroup JoinNode SetNodeState SetGroup DropGroup]", got)
+}

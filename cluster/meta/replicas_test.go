@@ -1,0 +1,171 @@
+package meta
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/storage"
+)
+
+// viewOf makes group 0 at version 2 from words such as "2Vb". Each is a replica, numbered from 1: its node;
+// Voter or Learner; wanted, leaving, broken, erased or retired. Node 9 is removed.
+func viewOf(replicas string, reported ...storage.ReplicaID) *View {
+	v := &View{
+		Cluster:    Cluster{ID: ClusterID{1}, Partitions: 1, Generation: 2, NextReplica: 20},
+		Placements: []Placement{{Version: 2, Reported: 2, Term: 5, Settled: true, Voters: reported}},
+	}
+	for i := range byte(9) {
+		v.Nodes = append(v.Nodes, Node{ID: identity.NodeID{i + 1}, State: NodeActive})
+	}
+	v.Nodes[8].State = NodeRemoved
+	for i, w := range strings.Fields(replicas) {
+		v.Replicas = append(v.Replicas, Replica{
+			ID: storage.ReplicaID(i + 1), Node: identity.NodeID{w[0] - '0'}, Leader: len(w) > 3,
+			Role: Role(strings.IndexByte(" LV", w[1])), State: ReplicaState(strings.IndexByte(" wlber", w[2])),
+		})
+	}
+	return v
+}
+
+// wordsOf is the reverse of viewOf. A star marks the wanted leader.
+func wordsOf(v *View) string {
+	var words []string
+	for _, r := range v.Replicas {
+		words = append(words, fmt.Sprintf("%d%c%c%s", r.Node[0], " LV"[r.Role], " wlber"[r.State], "*"[:boolByte(r.Leader)]))
+	}
+	return strings.Join(words, " ")
+}
+
+func TestReplicaTransitions(t *testing.T) {
+	replace := func(id storage.ReplicaID) Command { return &ReplaceReplica{Replica: id} }
+	remove := &SetNodeState{Node: identity.NodeID{2}, State: NodeRemoved}
+	wish := func(id storage.ReplicaID, n byte) Command {
+		return &SetMap{Generation: 2, Groups: []GroupWish{{Replicas: []ReplicaWish{{id, identity.NodeID{n}, Voter, true}}}}}
+	}
+	for _, c := range []struct {
+		view *View
+		cmd  Command
+		want any // an error, or the replicas with the map's generation and the group's version
+	}{
+		{viewOf("1Vw* 2Vw 3Vw", 1, 2, 3), replace(1), "1Vb 2Vw 3Vw 1Vw* 3 3"},
+		{viewOf("1Vw 2Lw", 1), replace(2), "1Vw 2Lb 2Lw 3 3"},
+		{viewOf("1Vw 2Ll", 1), replace(2), "1Vw 2Lb 3 3"},
+		{viewOf("1Vw 2Vw 3Ve 3Vw", 1, 2, 3), replace(1), ErrLastCopies},
+		{viewOf("1Vw 2Vw 3Vb 3Vw", 1, 2, 3), replace(4), "1Vw 2Vw 3Vb 3Vb 3Vw 3 3"},
+		{viewOf("1Vw 2Vw 3Vw 4Lb", 1, 2, 3), replace(1), "1Vb 2Vw 3Vw 4Lb 1Vw 3 3"},
+		{viewOf("1Vw 2Lw", 1, 2), replace(2), ErrLastCopies},
+		{viewOf("1Vw 2Lw 2Lb 2Le 2Lr 3Lr", 1), replace(2), "1Vw 2Lb 2Lb 2Le 2Lr 3Lr 2Lw 3 3"},
+		{viewOf("1Vw 2Lw 2Lb 2Le 2Lr 2Lr", 1), replace(2), ErrTooMany},
+		{viewOf("1Ll 2Vl 3Vw*", 1, 2), replace(3), "1Vw* 2Vl 3Lw 3 3"},
+		{viewOf("1Vb 2Vw*", 1), replace(2), ErrLastCopies},
+		{viewOf("1Vw 2Vl", 1), replace(2), ErrLastCopies},
+		{viewOf("1Vw 2Vl 3Vl 4Vb 5Ve 6Lw 9Vl 9Vb 9Lw", 1), &ReportGroup{Version: 2, Term: 5, Voters: ids(1), Learners: ids(2)}, "1Vw 2Vl 3Vr 4Vr 6Lw 9Lw 2 2"},
+		{viewOf("1Vw 2Vl", 1), &ReportGroup{Version: 2, Term: 5, Voters: ids(1)}, "1Vw 2Vr 2 2"},
+		{viewOf("1Vw", 1), &ReportGroup{Version: 3, Term: 5, Voters: ids(1)}, ErrStale},
+		{viewOf("1Ve"), &ReplicaGone{Replica: 1}, "1Ve 2 2"},
+		{viewOf("1Vl"), &ReplicaGone{Replica: 1}, ErrState},
+		{viewOf("1Vw 2Lr 2Lb 2Lw 3Lr", 1), remove, "1Vw 2Le 2Lw 3Lr 3 2"},
+		{viewOf("1Vw 2Vw", 1, 2), remove, ErrLastCopies},
+		{viewOf("1Vw 2Vw 9Vw", 1, 2, 3), remove, ErrLastCopies},
+		{viewOf("1Vw 2Vw 3Vb", 1, 2, 3), remove, ErrLastCopies},
+		{viewOf("1Vb 2Lw", 1), remove, "1Vb 2Lw 3 2"},
+		{viewOf("1Vw* 2Ll 3Vb"), wish(2, 2), "1Vl 2Vw* 3Vb 3 3"},
+		{viewOf("1Vw*"), wish(0, 2), "1Vl 2Vw* 3 3"},
+		{viewOf("1Vw*"), wish(1, 1), "1Vw* 2 2"},
+		{viewOf("1Vw"), wish(1, 2), ErrNoReplica},
+		{viewOf("1Vr"), wish(1, 1), ErrNoReplica},
+		{viewOf("1Vr"), wish(0, 1), ErrMap},
+		{viewOf("1Vw"), wish(0, 9), ErrMap},
+	} {
+		out, _ := Apply(c.view, c.cmd, At{}, nil)
+		what := fmt.Sprintf("%T%v on %s (%v)", c.cmd, c.cmd, wordsOf(c.view), out.Result.Err)
+		if want, ok := c.want.(error); ok {
+			equal(t, what, "true", errors.Is(out.Result.Err, want))
+			continue
+		}
+		equal(t, what, c.want.(string)+" <nil>", wordsOf(out.View), out.View.Cluster.Generation, out.View.Placements[0].Version, out.Result.Err)
+	}
+}
+
+func TestReportOfOneDifferenceIsRecorded(t *testing.T) {
+	for _, change := range []func(*Placement){
+		func(p *Placement) { p.Term-- },
+		func(p *Placement) { p.Reported-- },
+		func(p *Placement) { p.Settled = false },
+		func(p *Placement) { p.Voters = nil },
+	} {
+		v := viewOf("1Vw", 1)
+		change(&v.Placements[0])
+		equal(t, "placement", "[{0 2 5 2 true [1]}]", applyReport(v, &ReportGroup{Version: 2, Term: 5, Voters: ids(1)}, At{}).View.Placements)
+	}
+	for _, c := range []ReportGroup{{Joint: true}, {Learners: ids(2)}} {
+		c.Version, c.Term, c.Voters = 2, 5, ids(1)
+		equal(t, "settled", "false", applyReport(viewOf("1Vw", 1), &c, At{}).View.Placements[0].Settled)
+	}
+}
+
+func TestRemovalDuringAMove(t *testing.T) {
+	for _, c := range []struct {
+		view *View
+		want string // whether node 2 may go: settled; moving; a new map after each of the two
+	}{
+		{viewOf("1Vw 2Vw 3Vw", 1, 2, 3), "true true true false"},
+		{viewOf("1Vw 2Vw 3Vw", 1), "true false false false"},
+		{viewOf("1Vw 2Vl 3Vl", 1, 2, 3), "true false false false"},
+		{viewOf("1Vw 2Ll", 1), "true true false false"},
+		{viewOf("1Vw 2Vr", 1), "true true true true"},
+	} {
+		var got []any
+		for i := range uint64(4) {
+			p := &c.view.Placements[0]
+			p.Settled, p.Version = i%2 == 0, 2+i/2
+			got = append(got, dispensable(c.view, c.view.Nodes[1]) == nil)
+		}
+		equal(t, wordsOf(c.view), c.want, got...)
+	}
+}
+
+func TestViewLookups(t *testing.T) {
+	v := viewOf("1Vl 1Vw* 1Vb 2Vw")
+	id, _ := v.ReplicaOn(0, identity.NodeID{1})
+	equal(t, "the newest running replica", "2", id)
+	equal(t, "doomed", "false true true false", v.Doomed(0, 1), v.Doomed(0, 3), v.Doomed(0, 19), v.Doomed(0, 20))
+	equal(t, "led by one", "true true false", v.LedByOne(), viewOf("1Vw* 1Vw*").LedByOne(), viewOf("1Vw* 2Vw*").LedByOne())
+}
+
+func TestRefoundKeepsHistory(t *testing.T) {
+	earlier, self := node(2, 1, 1), node(1, 1, 1)
+	earlier.State, earlier.ChangedMs, self.JoinedMs = NodeRemoved, 3, 2
+	old := []Record{
+		clusterRecord(Cluster{ID: ClusterID{1}, Partitions: 1, FeatureLevel: 5, Generation: 7}),
+		nodeRecord(earlier),
+		groupRecord(Group{ID: 1, Name: "a"}),
+		producerRecord(otherProducers, 4),
+		operationRecord(Operation{Seq: 8, Text: "old"}),
+	}
+	out, err := Refound(old, Refounding{Node: self, Applied: 50, NowMs: 9, Why: "new", Groups: []Group{{ID: 1, Name: "x"}, {ID: 2, Name: "a"}, {ID: 3, Name: "b"}, {ID: 4, Name: "b"}}})
+	s := memoryStore(t)
+	b := s.state.NewBatch()
+	for _, r := range out.Records {
+		b.Set(r.Key, r.Value)
+	}
+	if err := errors.Join(err, b.Commit(), s.Installed()); err != nil {
+		t.Fatal(err)
+	}
+	v := s.View()
+	applied, _, _ := s.Applied()
+	epoch, _ := s.epoch(otherProducers)
+	equal(t, "numbers", "5 8 50 4294967300 false", v.Cluster.FeatureLevel, v.Cluster.Generation, applied, epoch, v.Placements[1].Moving())
+	equal(t, "nodes", "2 9 3 []", v.Nodes[0].JoinedMs, v.Nodes[0].ChangedMs, v.Nodes[1].ChangedMs, out.Removed)
+	equal(t, "groups, operations", "[{1 a 0 []} {3 b 0 []}] [{8 0 old} {9 9 new}]", v.Groups, v.Operations)
+	for i := range old {
+		damaged := slices.Clone(old)
+		damaged[i].Value = damaged[i].Value[:3]
+		_, err := Refound(damaged, Refounding{Node: self})
+		equal(t, fmt.Sprint("damage in record ", i), "true", errors.Is(err, storage.ErrCorrupt))
+	}
+}

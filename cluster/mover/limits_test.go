@@ -1,0 +1,124 @@
+package mover
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/storage"
+)
+
+// inputOf is a group that replica 1 leads in term 6. Replica i lies on node i; 2 to 5 are active and caught up.
+func inputOf(voters []storage.ReplicaID, wanted ...storage.ReplicaID) *Input {
+	in := &Input{Self: 1, Term: 6, Commit: 100, Conf: replica.Conf{Voters: voters}}
+	in.View = &meta.View{Placements: []meta.Placement{{Term: 6, Settled: slices.Equal(voters, wanted)}}}
+	for id := storage.ReplicaID(1); id <= 5; id++ {
+		r := meta.Replica{ID: id, Node: identity.NodeID{byte(id)}, Role: meta.Voter, State: meta.ReplicaRetired}
+		if slices.Contains(wanted, id) {
+			r.State = meta.ReplicaWanted
+		}
+		in.View.Replicas = append(in.View.Replicas, r)
+		in.View.Nodes = append(in.View.Nodes, meta.Node{ID: r.Node, State: meta.NodeActive})
+		if id > 1 {
+			in.Progress = append(in.Progress, replica.Progress{Replica: id, Match: 100, Active: true})
+		}
+	}
+	return in
+}
+
+func replicas(ids ...storage.ReplicaID) []storage.ReplicaID { return ids }
+
+func TestLivenessLimits(t *testing.T) {
+	m, in := New(DefaultConfig()), inputOf(nil)
+	look := func(ms int, active bool, want string) {
+		t.Helper()
+		in.Now, in.Progress[0].Active = time.Duration(ms)*time.Millisecond, active
+		m.look(in)
+		equal(t, "lives, fresh, steady", want, m.lives(in, 2), m.fresh(in, 2), m.steady(in, 2))
+	}
+	look(0, true, "true true false")
+	look(999, true, "true true false")
+	look(1000, true, "true true true")
+	look(1500, false, "true true true")
+	look(1501, false, "true false false")
+	look(2500, false, "true false false")
+	look(2501, false, "false false false")
+	look(3000, true, "true true false")
+	look(5000, true, "true true false")
+	in.Term++
+	look(6000, true, "true true false")
+	in.Progress = in.Progress[1:]
+	look(6001, true, "false false false")
+	in.Progress[0].Match, in.Progress[1].Match, in.Progress[2].Snapshot = 68, 67, true
+	g := m.group(in)
+	equal(t, "caught up", "true false true false false", g.caughtUp(1), g.caughtUp(2), g.caughtUp(3), g.caughtUp(4), g.caughtUp(5))
+}
+
+func TestStepsAreRepeatedInTime(t *testing.T) {
+	m, in := New(DefaultConfig()), inputOf(replicas(1, 2, 3), 1, 2, 3)
+	m.cfg.Window = time.Hour
+	plan := func(ms int, want string, o Outcome) {
+		t.Helper()
+		in.Now = time.Duration(ms) * time.Millisecond
+		equal(t, "step", want, m.Plan(*in).Kind)
+		m.Done(in.Term, o)
+	}
+	in.View.Placements[0].Version = 1
+	plan(0, "report", Unknown)
+	plan(1, "report", NotMade)
+	plan(2, "report", Made)
+	plan(1001, "wait", NotMade)
+	plan(1001, "wait", Made)
+	plan(1002, "report", Made)
+	in.View.Placements[0].Reported, in.View.Replicas[1].Leader = 1, true
+	plan(2000, "transfer", Made)
+	plan(6999, "wait", Made)
+	plan(7000, "transfer", Made)
+	in.Term++
+	plan(7000, "wait", Made)
+	plan(8000, "transfer", Made)
+	in.Conf.Outgoing = replicas(1)
+	plan(9000, "wait", Made)
+	in.Term++
+	plan(10000, "wait", Made)
+	plan(14999, "wait", Made)
+	plan(15000, "change", NotMade)
+	plan(19999, "wait", Made)
+	plan(20000, "change", Made)
+	in.Conf.Outgoing, in.Conf.Learners = nil, replicas(4)
+	plan(21000, "report", Made)
+	in.View.Placements[0].Settled, in.View.Placements[0].Term = false, in.Term
+	plan(22000, "change", Unknown)
+	m.Done(in.Term-1, NotMade)
+	in.Conf.Learners = nil
+	plan(30000, "wait", Unknown)
+}
+
+func TestChoiceOfVotersAndLeader(t *testing.T) {
+	m, in := New(DefaultConfig()), inputOf(replicas(1, 2, 3, 4), 1, 2, 3)
+	in.Progress[0].Active, in.Progress[1].Match = false, 99
+	m.look(in)
+	in.Now = time.Second
+	m.look(in)
+	g := m.group(in)
+	equal(t, "old voters fill up, the living first", "[5 1 3 4 2]", g.pad(replicas(5), 5))
+	equal(t, "majority of the new voters", "true false", g.safe(replicas(1, 2, 3)), g.safe(replicas(1, 2)))
+	to := func(anyNode bool) storage.ReplicaID {
+		s, _ := m.group(in).handOver(replicas(1, 2, 5, 3, 4), anyNode)
+		return s.To
+	}
+	equal(t, "the furthest voter", "4", to(false))
+	in.View.Replicas[2].Leader = true
+	equal(t, "the wanted leader", "3", to(false))
+	in.View.Nodes[2].State = meta.NodeDraining
+	equal(t, "one that drains", "4 3 true", to(false), to(true), g.avoided(9))
+	for state, want := range map[meta.ReplicaState]string{meta.ReplicaLeaving: "true", meta.ReplicaBroken: "true", meta.ReplicaErased: "true", meta.ReplicaRetired: "false"} {
+		in.View.Replicas[4].State = state
+		equal(t, "meta must hear of one that is "+state.String(), want, g.unretired())
+	}
+	g.voters = replicas(1, 2)
+	equal(t, "no majority of the old voters", "false", g.safe(replicas(1)))
+}

@@ -1,0 +1,320 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"testing"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/waystation/waystation/cluster/entrycache"
+	"github.com/waystation/waystation/storage"
+)
+
+func messageTo(r *Replica, typ pb.MessageType, from, term, index, logTerm uint64) *pb.Message {
+	return &pb.Message{Type: &typ, To: new(uint64(r.cfg.ID)), From: &from, Term: &term, Index: &index, LogTerm: &logTerm}
+}
+
+// restarted is replica 1 of three in term 9. Its entries 6 to 10 are of the terms 6, 6, 7, 7, 8; 9 is committed and applied.
+func restarted(t *testing.T, change func(*Config)) *Replica {
+	t.Helper()
+	d := &disk{entries: map[uint64]storage.Entry{}, truncated: InitialPosition()}
+	d.write(&AppendJob{Entries: entriesOf(6, 6, 6, 7, 7, 8)})
+	c := DefaultConfig()
+	c.ID, c.Log, c.Cache = 1, d, entrycache.New(1<<20)
+	c.Start = Start{
+		Truncated: d.truncated, Last: d.last(), Applied: 9, HardState: storage.HardState{Term: 9, Commit: 9},
+		Conf: Conf{Voters: []storage.ReplicaID{1, 2, 3}}, Terms: Terms{{5, 5}, {6, 6}, {7, 8}, {8, 10}},
+	}
+	if change != nil {
+		change(&c)
+	}
+	r, err := New(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func TestOnlyPromisesAreRemembered(t *testing.T) {
+	r := restarted(t, func(c *Config) { c.Acked = []Acked{{2, 8, 20}, {4, 8, 1}} })
+	shown := r.Status().Acked
+	r.learn(messageTo(r, pb.MsgAppResp, 3, 9, 7, 0)) // not the leader
+	r.change.Leads = true
+	rejected := messageTo(r, pb.MsgAppResp, 3, 9, 7, 0)
+	rejected.Reject = new(true)
+	for _, m := range []*pb.Message{
+		rejected, messageTo(r, pb.MsgAppResp, 3, 8, 7, 0), messageTo(r, pb.MsgAppResp, 3, 10, 7, 0),
+		messageTo(r, pb.MsgHeartbeat, 3, 8, 0, 7), messageTo(r, pb.MsgHeartbeat, 3, 9, 7, 0), messageTo(r, pb.MsgVote, 3, 9, 7, 7),
+	} {
+		r.learn(m)
+	}
+	equal(t, "without promises", "[{2 8 20}]", r.Status().Acked)
+	r.learn(messageTo(r, pb.MsgAppResp, 2, 9, 7, 0))
+	r.learn(messageTo(r, pb.MsgAppResp, 2, 9, 6, 0))
+	r.learn(messageTo(r, pb.MsgHeartbeat, 3, 9, 0, 8))
+	equal(t, "now, and as shown before", "[{2 9 7} {3 9 8}] [{2 8 20}]", r.Status().Acked, shown)
+}
+
+func TestHeldReplicaWaitsAndLeaps(t *testing.T) {
+	r := restarted(t, func(c *Config) { c.Held, c.Begun = true, 3 })
+	for a, want := range map[Acked]string{{1, 9, 10}: "false", {1, 9, 11}: "true", {1, 8, 99}: "false", {1, 10, 1}: "true", {2, 10, 99}: "false"} {
+		equal(t, fmt.Sprint("rolled back behind ", a), want, errors.Is(r.Reminded(a), ErrRolledBack))
+	}
+	r.Tick(1)
+	equal(t, "held", "0 true true", r.ticks, errors.Is(r.Campaign(), errHeld), errors.Is(r.Step(messageTo(r, pb.MsgHeartbeat, 2, 9, 0, 0)), errHeld))
+	r.Admit()
+	r.Late(7)
+	r.Admit()
+	equal(t, "admitted", "<nil> 9", r.Reminded(Acked{1, 10, 1}), r.rn.BasicStatus().GetTerm())
+	r.Tick(1)
+	equal(t, "term before its election", "3145728", r.rn.BasicStatus().GetTerm())
+	for typ, want := range map[pb.MessageType]string{pb.MsgHeartbeat: "9", pb.MsgPreVote: "1048576", pb.MsgVote: "1048576", pb.MsgHup: "1048576"} {
+		r := restarted(t, func(c *Config) { c.Held = true })
+		r.Admit()
+		if typ == pb.MsgHup {
+			r.Campaign()
+		} else {
+			r.Step(messageTo(r, typ, 2, 9, 0, 0))
+		}
+		r.Tick(1)
+		equal(t, "term after "+typ.String(), want+" false", r.rn.BasicStatus().GetTerm(), r.unsure)
+	}
+	r = restarted(t, func(c *Config) { c.Held, c.Start.Conf = true, SoleVoter(1) })
+	r.Late(8)
+	equal(t, "alone, with entries that may add others", "false true", r.Held(), r.unsure)
+	r = restarted(t, func(c *Config) { c.Held, c.Start.Fresh = true, true })
+	equal(t, "new", "false false", r.Held(), r.unsure)
+	r = restarted(t, func(c *Config) {
+		c.Held, c.Start.Conf = true, Conf{Voters: []storage.ReplicaID{1}, Learners: []storage.ReplicaID{2}}
+	})
+	r.Admit()
+	equal(t, "an admitted sole voter", "StatePreCandidate", r.rn.BasicStatus().RaftState)
+}
+
+func TestFollowerTrustsOnlyItsLeader(t *testing.T) {
+	r := restarted(t, nil)
+	equal(t, "calm without a leader", "false", r.Calm())
+	beat := func(from, term, bound, commit uint64) error {
+		m := messageTo(r, pb.MsgHeartbeat, from, term, bound, 0)
+		m.Commit = &commit
+		return r.Step(m)
+	}
+	equal(t, "heartbeats", "<nil> <nil> true", beat(2, 9, 7, 10), beat(3, 8, 9, 99), errors.Is(beat(2, 9, 9, 11), ErrRolledBack))
+	r.Ready()
+	job := r.CommitJob()
+	equal(t, "the commit index is written once", "10 true true", job.HardState.Commit, job.Sync, r.CommitJob() == nil)
+	for _, c := range []struct {
+		upTo, floor uint64
+		want        string
+	}{{8, 0, "7 6 true"}, {8, 0, "0 0 false"}, {1, 99, "8 7 true"}, {99, 99, "9 7 true"}} {
+		job, ok, _ := r.Truncate(c.upTo, c.floor)
+		equal(t, "truncation", c.want, job.To.Index, job.To.Term, ok)
+	}
+	r.Gone(3)
+	equal(t, "calm, leader", "true 2", r.Calm(), r.rn.BasicStatus().Lead)
+	r.Late(99)
+	equal(t, "late ticks", "8 false", r.ticks, r.Calm())
+	equal(t, "snapshot without data", "true", errors.Is(r.Step(messageTo(r, pb.MsgSnap, 2, 9, 0, 0)), ErrSnapshot))
+	equal(t, "for another replica", "true", errors.Is(r.Step(&pb.Message{To: new(uint64(4))}), ErrMisdirected))
+}
+
+func contradiction(err error) string {
+	if c, ok := errors.AsType[*Contradicted](err); ok {
+		return fmt.Sprint(*c)
+	}
+	return "none"
+}
+
+func TestRefusalsAreCountedInARow(t *testing.T) {
+	r := restarted(t, nil)
+	step := func(index, term uint64, terms ...uint64) string {
+		m := messageTo(r, pb.MsgApp, 2, 11, index, term)
+		m.Entries = toRaft(entriesOf(index+1, terms...))
+		return contradiction(r.doubt(m))
+	}
+	for range 2 {
+		equal(t, "an uncommitted entry differs", "none", step(9, 7, 11))
+		for range maxRefusals {
+			equal(t, "refused", "none", step(9, 6))
+		}
+	}
+	m := r.outbox[0]
+	equal(t, "refusal", "2 1 11 9 true 7 6", m.GetTo(), m.GetFrom(), m.GetTerm(), m.GetIndex(), m.GetReject(), m.GetRejectHint(), m.GetLogTerm())
+	equal(t, "one too many", "{6 true 9 10 2 11}", step(9, 6))
+	equal(t, "the last committed entry differs", "{9 false 9 10 2 11}", step(7, 6, 7, 11))
+	equal(t, "the first entry differs", "{6 false 9 10 2 11}", step(5, 5, 11))
+	equal(t, "outside the committed log", "none none", step(10, 11), step(4, 1))
+	equal(t, "at the truncation", "{6 true 9 10 2 11}", step(5, 4))
+}
+
+func TestCompareWithAgreedTerms(t *testing.T) {
+	for _, own := range []Terms{{{5, 5}, {6, 6}, {7, 8}, {8, 10}}, {{8, 10}}} {
+		r := restarted(t, func(c *Config) { c.Start.Terms = own })
+		for _, c := range []struct {
+			to    uint64
+			terms Terms
+			want  string
+		}{
+			{20, nil, "none"},
+			{20, Terms{{6, 6}, {7, 8}, {11, 10}}, "none"},
+			{20, Terms{{6, 6}, {7, 8}, {11, 9}}, "{9 false 9 10 2 11}"},
+			{7, Terms{{6, 6}}, "none"},
+			{8, Terms{{6, 6}}, "{8 false 9 10 2 11}"},
+			{20, Terms{{11, 8}}, "{6 true 9 10 2 11}"},
+			{20, Terms{{7, 15}}, "none"},
+			{20, Terms{{6, 15}}, "{6 true 9 10 2 11}"},
+			{5, Terms{{4, 2}}, "{6 true 9 10 2 11}"},
+		} {
+			equal(t, fmt.Sprint(own, c), c.want, contradiction(r.Compare(Agreed{To: c.to, Terms: c.terms, By: 2, Term: 11})))
+		}
+	}
+	s := restarted(t, nil).Status()
+	equal(t, "agreed terms", "[{5 5} {6 6} {7 8}]", s.AgreedTerms())
+}
+
+func TestFormerVoterJudgesByCommittedEntries(t *testing.T) {
+	for name, c := range map[string]struct {
+		index, term uint64
+		change      func(*Config)
+		want        string
+	}{
+		"has the committed": {9, 7, func(*Config) {}, "10 8"},
+		"lacks one":         {8, 7, func(*Config) {}, "8 7"},
+		"older term":        {12, 6, func(*Config) {}, "12 6"},
+		"has more":          {12, 8, func(*Config) {}, "12 8"},
+		"still votes":       {9, 7, func(c *Config) { c.Start.Conf.Outgoing = []storage.ReplicaID{1} }, "9 7"},
+		"not all applied":   {9, 7, func(c *Config) { c.Start.Applied = 8 }, "9 7"},
+		"a change follows":  {9, 7, func(c *Config) { c.Log.(*disk).entries[10] = storage.Entry{Index: 10, Term: 8, Type: 2} }, "9 7"},
+	} {
+		r := restarted(t, func(cfg *Config) { cfg.Start.Conf = SoleVoter(2); c.change(cfg) })
+		r.Ready()
+		for _, typ := range []pb.MessageType{pb.MsgVote, pb.MsgPreVote} {
+			m := messageTo(r, typ, 2, 10, c.index, c.term)
+			r.judge(m)
+			equal(t, name, c.want, m.GetIndex(), m.GetLogTerm())
+		}
+	}
+}
+
+func TestLogThatAReplicaNeeds(t *testing.T) {
+	r := restarted(t, nil)
+	var got []uint64
+	for _, p := range []tracker.Progress{{State: tracker.StateSnapshot, PendingSnapshot: 8}, {Next: 9}, {Match: 4, Next: 6}, {Match: 4, Next: 7}, {Match: 5, Next: 6}, {Match: 7, Next: 11}} {
+		got = append(got, r.needs(&p))
+	}
+	equal(t, "needed behind", "[8 5 10 6 5 7]", got)
+	r.ReportSnapshot(2, true)
+	equal(t, "snapshot", "9 [{5 5} {6 6} {7 8}]", InstallOf(r.snapshot()).To.Index, InstallOf(r.snapshot()).Terms)
+	r.ticks = 20
+	r.ReportSnapshot(2, false)
+	for ticks, want := range map[uint64]string{29: "false", 30: "true"} {
+		r.ticks = ticks
+		equal(t, "snapshot after a failure", want, r.snapshot() != nil)
+	}
+}
+
+func TestLogViewForgetsWhatIsReplaced(t *testing.T) {
+	r := restarted(t, nil)
+	l := r.log
+	from, to := l.append(toRaft(entriesOf(10, 9)))
+	term, _ := l.Term(10)
+	ents, _ := l.Entries(8, 11, 1<<20)
+	equal(t, "stale range, term, entries from disk", "10 10 9 2", from, to, term, len(ents))
+	_, below := l.Entries(5, 7, 1)
+	_, above := l.Entries(8, 12, 1)
+	equal(t, "outside", "true true", errors.Is(below, raft.ErrCompacted), errors.Is(above, raft.ErrUnavailable))
+	equal(t, "truncated meanwhile", "true <nil>", errors.Is(l.readErr("read", 5, io.EOF), raft.ErrCompacted), r.Fault())
+	l.readErr("read", 6, storage.ErrCorrupt)
+	equal(t, "fault", "true", errors.Is(r.Fault(), storage.ErrCorrupt))
+	l.install(storage.Position{Index: 8, Term: 9})
+	equal(t, "installed", "0 9 8", l.cache.First(), r.Status().First, r.Status().Last)
+}
+
+func TestHeirsTakeTurns(t *testing.T) {
+	for group, want := range []string{"[1 5 13]", "[3 9 21]"} {
+		r := restarted(t, func(c *Config) { c.Group = storage.GroupID(group) })
+		r.change.Leader, r.ticks = 2, 100
+		r.Gone(2)
+		var turns []uint64
+		for waited := range uint64(25) {
+			if r.heir.turn(waited) {
+				turns = append(turns, waited)
+			}
+		}
+		equal(t, "turns", want, turns)
+		r.tick(10)
+		equal(t, "heir within the timeout", "true", r.heir != nil)
+		r.tick(1)
+		equal(t, "heir after it", "false", r.heir != nil)
+	}
+}
+
+func TestSuccessorAndEndOfLeadership(t *testing.T) {
+	r := three(t).nodes[1].core
+	term := r.Status().Term
+	r.Propose(term, []byte("a"))
+	r.Ready()
+	r.Step(messageTo(r, pb.MsgAppResp, 3, term, 7, 0))
+	m := messageTo(r, pb.MsgHeartbeat, 1, term, 0, 0)
+	r.post(m, &Jobs{})
+	equal(t, "a heartbeat promises only what is on disk", "6 6", m.GetIndex(), m.GetLogTerm())
+	r.ticks += 10
+	equal(t, "the most advanced", "3", r.Successor())
+	r.ticks++
+	equal(t, "nobody is active", "0", r.Successor())
+	r.hear(2)
+	equal(t, "the active one", "2", r.Successor())
+	equal(t, "change in another term", "true", errors.Is(r.ProposeConf(term-1, &pb.ConfChangeV2{}), ErrNotLeader))
+	r.hurries(messageTo(r, pb.MsgApp, 1, term, 6, 0))
+	r.hurries(messageTo(r, pb.MsgApp, 1, term, 7, 0))
+	r.Tick(0)
+	equal(t, "only the newest empty append waits", "1 7 false", len(r.late), r.late[0].GetIndex(), r.Calm())
+	r.anchor, r.held = 7, []uint64{1}
+	r.Step(messageTo(r, pb.MsgHeartbeat, 2, term+1, 0, 0))
+	r.Ready()
+	equal(t, "deposed", "0 0 [] [] []", r.termStart, r.anchor, r.held, r.late, r.Progress())
+}
+
+func TestVoteAndCommittedChangeAreSynced(t *testing.T) {
+	r := restarted(t, nil)
+	r.Step(messageTo(r, pb.MsgVote, 2, 9, 10, 8))
+	jobs, _ := r.Ready()
+	equal(t, "a vote in a known term", "true 2 0", jobs.Append.Sync, jobs.Append.HardState.Vote, len(jobs.Send))
+	for _, job := range []*AppendJob{nil, {}} {
+		r.hardDirty = true
+		jobs := Jobs{Append: job, Apply: &ApplyJob{Entries: []storage.Entry{{}, {Type: 2}}}}
+		r.keepCommit(&jobs)
+		equal(t, "a committed change", "true 9 false", jobs.Append.Sync, jobs.Append.HardState.Commit, r.hardDirty)
+	}
+}
+
+func TestRedoneInstallKeepsOnlyACurrentVote(t *testing.T) {
+	for term, want := range map[uint64]string{6: "7 0 20", 7: "7 2 20", 8: "8 2 20"} {
+		s, err := Reconcile(1, Found{
+			Recorded: true, Replica: 1, Applied: 20, Install: storage.Position{Index: 20, Term: 7}, HardState: storage.HardState{Term: term, Vote: 2},
+		})
+		equal(t, "hard state", want+" true false <nil>", s.HardState.Term, s.HardState.Vote, s.HardState.Commit, s.Redo, s.Drop, err)
+	}
+	for _, f := range []Found{{Applied: 1}, {HardState: storage.HardState{Vote: 1}}, {Last: storage.Position{Index: 1}}, {Recorded: true, Replica: 1}, {Recorded: true, Replica: 2, Conf: []byte{0xff}}} {
+		_, err := Reconcile(2, f)
+		equal(t, fmt.Sprintf("%+v is quarantined", f), "true", errors.Is(err, ErrQuarantined))
+	}
+}
+
+func TestConfsDifferInEachField(t *testing.T) {
+	one := []storage.ReplicaID{1}
+	confs := []Conf{{}, {Voters: one}, {Outgoing: one}, {Learners: one}, {LearnersNext: one}, {AutoLeave: true}}
+	for i, a := range confs {
+		for j, b := range confs {
+			equal(t, fmt.Sprint(a, " equals ", b), fmt.Sprint(i == j), a.Equal(b))
+		}
+		votes := i == 1 || i == 2
+		equal(t, a.String(), fmt.Sprint(votes, votes, votes || i == 3), a.Votes(1), a.losesVotes(SoleVoter(2)), a.Has(1))
+	}
+	r := restarted(t, func(c *Config) { c.Start.Conf = Conf{Voters: one, Outgoing: []storage.ReplicaID{1, 2}} })
+	equal(t, "sole voter during a change", "false", r.SoleVoter())
+}

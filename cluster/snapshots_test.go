@@ -1,0 +1,225 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/memstore"
+)
+
+// snapshotAt9 offers group 0 a snapshot that is announced for index 9, with the keys of group owner, applied to index.
+func (r *rig) snapshotAt9(term uint64, owner byte, index uint64, conf replica.Conf, tail string) error {
+	state := storage.NewState(memstore.New(), r.cfg.Logger)
+	defer state.Close()
+	sm := &tracedMachine{id: owner}
+	r.must(sm.store(state, index, conf.Marshal()))
+	var body bytes.Buffer
+	lower, upper := sm.KeyRange()
+	_, err := storage.ExportRange(&body, state, lower, upper)
+	r.must(err)
+	body.WriteString(tail)
+	m := raftMessage(pb.MsgSnap, 2, term, 0)
+	m.Snapshot = replica.SnapshotOf(storage.Position{Index: 9, Term: 6}, withLearner(), replica.Terms{{Term: 5, First: 5}, {Term: 6, First: 6}})
+	return r.ReceiveSnapshot(0, m, &body)
+}
+
+func withLearner() replica.Conf {
+	c := threeVoters()
+	c.Learners = []storage.ReplicaID{4}
+	return c
+}
+
+func TestInstallOrderAndEffects(t *testing.T) {
+	withRig(t, func(r *rig) {
+		g := r.follower()
+		g.extent.grow(5, 100)
+		g.confirms.add(9, []func(uint64, error){func(i uint64, err error) { r.answered("read", i, err) }}, g.applied.Load)
+		passed, err := r.ArmPhoto(0, 8)
+		r.must(err)
+		resume := r.blockAt("install")
+		go func() { r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), nil) }()
+		r.expect("sync", "install")
+		r.equal("marker", all(marker(r.cfg.Log, 0, 1)), all(storage.Position{Index: 9, Term: 6}, nil))
+		r.equal("marker of another replica", all(marker(r.cfg.Log, 0, 2)), all(storage.Position{}, nil))
+		_, err = r.WholePhoto(context.Background(), 0)
+		r.is(err, errInstalling)
+		for _, index := range []uint64{10, 11} {
+			m := raftMessage(pb.MsgApp, 2, 6, index-1)
+			m.LogTerm, m.Entries = m.Term, []*pb.Entry{{Index: &index, Term: m.Term}}
+			r.Receive(0, []*pb.Message{m})
+			r.expect() // later entries wait for the install
+		}
+		r.equal("early acknowledgements", len(r.messages(pb.MsgAppResp)), 0)
+		resume()
+		r.expect("sync", "reload", "read 9", "sync")
+		r.equal("acknowledgements", len(r.messages(pb.MsgAppResp)), 3)
+		r.equal("group", all(g.at.Index, g.at.Term, g.applied.Load(), g.conf, g.installing, g.extent.retained()), all(9, 6, 9, withLearner(), false, 0))
+		r.equal("log", all(r.cfg.Log.Bounds(0)), all(10, 11))
+		r.equal("terms", all(storedTerms(r.cfg.Log, 0)), "[[{5 5} {6 6}] <nil>]")
+		r.equal("installed, waiting", all(r.metric("snapshots_installed_total"), len(r.writer.waiting)), all(1, 0))
+		r.is(passed.err, ErrPassed)
+	})
+}
+
+func TestFailedInstallStopsTheReplica(t *testing.T) {
+	for _, c := range []struct {
+		at    string
+		err   error
+		index uint64
+		conf  replica.Conf
+		want  string
+	}{
+		{"install", errInjected, 9, withLearner(), "[sync install]"},
+		{"install", storage.ErrSync, 9, withLearner(), "[sync install fatal]"},
+		{"reload", errInjected, 9, withLearner(), "[sync install sync reload]"},
+		{"", ErrQuarantined, 8, withLearner(), "[sync install sync]"},
+		{"", ErrQuarantined, 10, withLearner(), "[sync install sync]"},
+		{"", ErrQuarantined, 9, threeVoters(), "[sync install sync]"},
+	} {
+		withRig(t, func(r *rig) {
+			r.follower()
+			r.failAt(c.at, c.err)
+			r.is(r.snapshotAt9(6, 0, c.index, c.conf, ""), c.err)
+			r.equal("events", r.take(), c.want)
+			r.is(r.Status(0).Err, c.err)
+			r.equal("acknowledgements", len(r.messages(pb.MsgAppResp)), 0)
+			r.equal("the writer has released the group", r.dying.Load() || len(r.writer.waiting) == 0, true)
+			r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrStopped)
+		})
+	}
+}
+
+func TestRefusedSnapshotIsNotStaged(t *testing.T) {
+	withRig(t, func(r *rig) {
+		g := r.follower()
+		refused := func(err error, text string) {
+			r.t.Helper()
+			r.expect()
+			if !strings.Contains(fmt.Sprint(err), text) || r.state.Staged(0) || r.Status(0).Err != nil {
+				r.t.Errorf("%v, want %q; staged: %v; replica: %v", err, text, r.state.Staged(0), r.Status(0).Err)
+			}
+		}
+		refused(r.snapshotAt9(5, 0, 9, withLearner(), ""), "not taken")
+		refused(r.snapshotAt9(6, 1, 9, withLearner(), ""), "another group's")
+		refused(r.ReceiveSnapshot(0, raftMessage(pb.MsgHeartbeat, 2, 7, 0), nil), "not taken")
+		refused(r.ReceiveSnapshot(0, &pb.Message{To: new(uint64(2))}, nil), "no replica")
+		refused(r.snapshotAt9(6, 0, 9, withLearner(), strings.Repeat("x", 2<<20)), "behind the end")
+		r.is(ended(iotest.ErrReader(errInjected)), errInjected)
+		r.receiving <- struct{}{}
+		r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrBusy)
+		<-r.receiving
+		g.leave()
+		r.equal("entered after leave", g.enter(), false)
+	})
+}
+
+// However sending ends, the log is released and the snapshot is no longer counted.
+func TestSnapshotSender(t *testing.T) {
+	for _, outcome := range []string{"sent", "broken", "deposed", "disk full", "state differs"} {
+		t.Run(outcome, func(t *testing.T) {
+			withRig(t, func(r *rig) {
+				var free atomic.Int64
+				free.Store(1)
+				r.cfg.Free = func() (int64, bool) { return free.Load(), true }
+				g := r.leader()
+				g.extent.grow(6, 100)
+				if outcome == "state differs" {
+					r.must(g.sm.(*tracedMachine).store(r.state, 7, nil))
+				}
+				result := make(chan error, 1)
+				r.on("send snapshot", func() error { return <-result })
+				m := raftMessage(pb.MsgAppResp, 3, 6, 5)
+				m.Reject = new(true)
+				r.Receive(0, []*pb.Message{m})
+				if sent := r.messages(pb.MsgSnap); len(sent) == 1 {
+					in := replica.InstallOf(sent[0].GetSnapshot())
+					r.equal("snapshot", all(in.To.Index, in.To.Term, in.Conf, in.Terms), "[6 6 voters [1 2 3] [{5 5} {6 6}]]")
+					r.equal("while sending", all(g.held.Load(), g.sends.Load(), g.photo.Load()), all(true, 1, 100))
+				}
+				switch outcome {
+				case "broken":
+					result <- errInjected
+				case "deposed":
+					r.deliver(pb.MsgHeartbeat, 2, 7, 0)
+				case "disk full":
+					free.Store(0)
+				}
+				close(result)
+				r.take()
+				r.equal("afterwards", all(g.held.Load(), g.sends.Load()), all(false, 0))
+				r.equal("counted", r.metric("snapshots_sent_total") == 1, outcome == "sent")
+				r.equal("stopped", r.Status(0).Err != nil, outcome == "state differs")
+				r.propose(6, 100)
+				r.deliver(pb.MsgHeartbeatResp, 3, 6, 0)
+				resumed := slices.ContainsFunc(r.messages(pb.MsgApp), func(m *pb.Message) bool { return m.GetTo() == 3 })
+				r.equal("appends follow the snapshot", resumed, outcome == "sent")
+			})
+		})
+	}
+}
+
+// The rig checks at the end that every snapshot of the state was closed.
+func TestPhotosAreBoundedAndReleased(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.cfg.Free = func() (int64, bool) { return 300_000, true }
+		g := r.leader()
+		arm := func(index uint64) *Shot {
+			s, err := r.ArmPhoto(0, index)
+			r.must(err)
+			return s
+		}
+		var shots []*Shot
+		for range maxShots {
+			shots = append(shots, arm(7))
+		}
+		_, err := r.ArmPhoto(0, 7)
+		r.is(err, ErrDropped)
+		shots[0].Close()
+		never := arm(99)
+		shots[1].Close()
+		r.propose(6, 100)
+		r.deliver(pb.MsgAppResp, 2, 6, 7)
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		p, err := shots[2].Wait(ctx)
+		r.must(err)
+		for _, s := range shots[2:] {
+			s.Close()
+		}
+		r.equal("open snapshots, waiting shots", all(r.readers, len(g.shots)), all(1, 1))
+		g.sm.(*tracedMachine).spill = func(upTo uint64, budget int) (uint64, int, error) {
+			r.equal("budget", budget, 150_000)
+			return upTo, 0, nil
+		}
+		whole, err := r.WholePhoto(ctx, 0)
+		r.must(err)
+		for _, p := range []*Photo{p, whole} {
+			r.equal("photo", all(p.At.Index, p.At.Term, p.Conf, p.Lower, p.Upper), "[7 6 voters [1 2 3] [0 0] [0 1]]")
+			p.Close()
+		}
+		over, end := context.WithCancel(ctx)
+		end()
+		_, err = r.WholePhoto(over, 0)
+		r.is(err, context.Canceled)
+		r.failAt("spill 7", storage.ErrNoRoom)
+		_, err = r.WholePhoto(ctx, 0)
+		r.is(err, storage.ErrNoRoom)
+		r.is(r.Status(0).Err, nil)
+		g.fail(errInjected)
+		_, err = never.Wait(ctx)
+		r.is(err, errInjected)
+		_, err = r.ArmPhoto(0, 7)
+		r.is(err, errInjected)
+	})
+}

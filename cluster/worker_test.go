@@ -1,0 +1,320 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/messages/envelope"
+	"github.com/waystation/waystation/storage"
+)
+
+// However a leadership ends, each open request is answered exactly once.
+func TestOpenRequestsAreAnswered(t *testing.T) {
+	for name, c := range map[string]struct {
+		end  func(r *rig)
+		want []string
+	}{
+		"deposed":     {func(r *rig) { r.deliver(pb.MsgHeartbeat, 2, 7, 0) }, []string{"read not leader"}},
+		"quorum lost": {func(*rig) { time.Sleep(3 * time.Second) }, []string{"read not leader"}},
+		"damaged":     {func(r *rig) { r.Damaged(storage.Damage{Err: errInjected}) }, []string{"read stopped"}},
+		"fatal":       {func(r *rig) { r.fatal(errInjected); r.fatal(errInjected) }, []string{"fatal", "read stopped"}},
+		"stopped":     {func(r *rig) { r.Stop(context.Background()) }, []string{"flush", "read stopped"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, func(r *rig) {
+				g := r.leader()
+				r.propose(6, 100)
+				r.addLearner()
+				r.read()
+				r.take()
+				c.end(r)
+				r.expectAnyOrder(append(c.want, "proposal unknown", "change unknown", "resign 6")...)
+				r.equal("waiters, rounds, holds", all(g.waiters.n.Load(), len(g.asked.rounds), r.holding.Load()), all(0, 0, 0))
+				if s := r.Status(0); name != "stopped" && (s.Leads || s.Opened || s.Leader == 1 || s.Progress != nil) {
+					r.t.Errorf("still leads: %+v", s)
+				}
+			})
+		})
+	}
+}
+
+func TestConfirmedReadWaitsForApply(t *testing.T) {
+	for _, fails := range []bool{false, true} {
+		withRig(t, func(r *rig) {
+			g := r.leader()
+			resume := r.blockAt("apply 7")
+			r.propose(6, 100)
+			r.deliver(pb.MsgAppResp, 2, 6, 7)
+			r.read()
+			r.confirmRead()
+			r.expect("sync", "apply 7")
+			r.equal("commit, applied, rounds", all(r.Status(0).Commit, r.Status(0).Applied, len(g.asked.rounds)), all(7, 6, 0))
+			_, err := r.ReadAt(0, 7, 0, 1, nil)
+			r.is(err, storage.ErrUnavailable)
+			want := []string{"proposal 7", "read 7"}
+			if fails {
+				g.fail(errInjected)
+				want = []string{"proposal unknown", "read stopped", "resign 6"}
+			}
+			resume()
+			r.expect(want...)
+			r.equal("confirmed reads left", len(g.confirms.list), 0)
+		})
+	}
+}
+
+func TestRefusedRequestsLeaveNothing(t *testing.T) {
+	withRig(t, func(r *rig) {
+		ask := func(answer string) {
+			r.t.Helper()
+			r.propose(6, 100)
+			r.addLearner()
+			r.read()
+			r.expectAnyOrder("proposal "+answer, "change "+answer, "read "+answer)
+		}
+		ask("no group")
+		g := r.follower()
+		ask("not leader")
+		r.is(r.TransferLeader(0, 2), ErrNotLeader)
+		r.propose(6, envelope.Size-1)
+		r.expect("proposal short")
+		r.equal("accepted proposals", r.metric("proposals_total"), 0)
+		g.fail(errInjected)
+		g.fail(ErrQuarantined)
+		ask("stopped")
+		r.is(r.Status(0).Err, errInjected)
+		r.equal("stopped, quarantined", all(r.metric("replicas_stopped_total"), r.metric("quarantined_replicas")), all(1, 0))
+	})
+}
+
+func TestLeaderStatusAndMetrics(t *testing.T) {
+	withRig(t, func(r *rig) {
+		var changes atomic.Int32
+		r.cfg.Changed = func(storage.GroupID) { changes.Add(1) }
+		r.cfg.FollowerCacheBytes = 1
+		g := r.leader()
+		r.propose(5, 100)
+		r.expect("proposal not leader")
+		r.propose(6, envelope.Size)
+		r.deliver(pb.MsgAppResp, 2, 6, 7)
+		r.expect("sync", "apply 7", "proposal 7")
+		data, err := r.ReadAt(0, 7, 0, envelope.Size, []byte{9})
+		r.must(err)
+		env, _, err := envelope.Parse(data[1:])
+		r.equal("envelope", all(env.Term, env.TimeMs, err), all(6, 77000, nil))
+		for _, span := range [][2]int{{-1, 1}, {1, -1}, {1, envelope.Size}} {
+			_, err = r.ReadAt(0, 7, span[0], span[1], nil)
+			r.is(err, storage.ErrRange)
+		}
+		time.Sleep(320 * time.Millisecond)
+		r.propose(6, 100)
+		r.take()
+		s := r.Status(0)
+		r.equal("status", all(s.Replica, s.Leader, s.Leads, s.Opened, s.Term, s.Commit, s.Applied, s.First, s.Last, s.Conf, s.Terms),
+			"[1 1 true true 6 7 7 6 8 voters [1 2 3] [{5 5} {6 6}]]")
+		r.equal("progress", s.Progress, "[{2 7 false true false} {3 0 false false true}]")
+		r.equal("sizes", all(s.LogBytes > 100, s.CacheBytes > 100, g.extent.retained()), all(true, true, envelope.Size))
+		r.equal("alone", all(r.Alone(0), r.Alone(9)), all(false, true))
+		for name, want := range map[string]int{
+			"proposals_total": 2, "entries_applied_total": 2, "apply_seconds": 2, "log_entries_total": 3, "log_sync_seconds": 4, "log_batch_bytes": 4,
+		} {
+			r.equal(name, r.metric(name), want)
+		}
+		r.equal("changes, oldest cached entry of a leader", all(changes.Load(), g.cache.First()), all(2, 6))
+		r.deliver(pb.MsgHeartbeat, 2, 7, 0)
+		r.equal("changes, oldest cached entry of a follower", all(changes.Load(), g.cache.First()), all(3, 8))
+	})
+}
+
+func TestInboxLimits(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.cfg.QueuedProposals, r.cfg.QueuedBytes = 3, 100
+		g := r.add(0)
+		for _, sizes := range [][]int{{1, 1, 1, 1}, {60, 40, 1}, {500, 1}, {50, 50, 1}} {
+			for _, size := range sizes {
+				r.propose(6, size)
+			}
+			r.expect("proposal dropped")
+			g.inbox.recycle(g.inbox.take())
+		}
+		for range maxReads + 1 {
+			r.read()
+		}
+		for range maxChanges + 1 {
+			r.addLearner()
+		}
+		r.expect("read dropped", "change dropped")
+		r.Receive(0, make([]*pb.Message, maxMessages-1))
+		r.Receive(0, make([]*pb.Message, 2))
+		r.Unreachable(0, 999) // ignored by a follower
+		g.leads.Store(6)
+		for i := range storage.ReplicaID(4 * maxLost) {
+			r.Unreachable(0, i/2)
+		}
+		in := g.inbox.take()
+		r.equal("messages, unreachable replicas", all(len(in.messages), len(in.lost), in.lost[:3]), all(maxMessages, maxLost, "[0 1 2]"))
+
+		r.propose(6, 100)
+		r.read()
+		r.addLearner()
+		g.confirms.add(9, []func(uint64, error){func(_ uint64, err error) { r.answered("confirmed", 0, err) }}, g.applied.Load)
+		snapshot := &incoming{done: make(chan error, 1)}
+		g.post(func(in *input) { in.snapshot = snapshot })
+		r.must(r.Stop(context.Background()))
+		r.expect("proposal stopped", "read stopped", "change stopped", "confirmed stopped", "flush")
+		r.is(<-snapshot.done, ErrStopped)
+	})
+}
+
+// Requests that the worker has already taken are answered once, also if a later step stops the replica.
+func TestReplicaStopsDuringAPass(t *testing.T) {
+	for _, early := range []bool{true, false} {
+		withRig(t, func(r *rig) {
+			r.cfg.Changed = func(storage.GroupID) { panic("on purpose") }
+			r.add(0)
+			r.propose(6, 100)
+			r.read()
+			r.addLearner()
+			m, answer := raftMessage(pb.MsgHeartbeat, 2, 5, 0), "not leader"
+			if early {
+				m.Commit, answer = new(uint64(6)), "stopped"
+			}
+			r.Receive(0, []*pb.Message{m})
+			r.Start()
+			r.expectAnyOrder("change "+answer, "proposal "+answer, "read "+answer)
+			err := r.Status(0).Err
+			r.equal("stopped, rolled back", all(err != nil, errors.Is(err, ErrRolledBack)), all(true, early))
+		})
+	}
+}
+
+func TestGateAndFlushes(t *testing.T) {
+	withRig(t, func(r *rig) {
+		var gate Gate
+		lived := func(_ storage.GroupID, id storage.ReplicaID) bool { return id == 2 }
+		gate.Together()()
+		gate.Receive(0, nil)
+		gate.Unreachable(0, 2)
+		gate.Gone(lived)
+		r.is(gate.ReceiveSnapshot(identity.NodeID{}, 0, nil, nil), errNoEngine)
+		gate.Open(r.Engine)
+		r.follower()
+		before, end := r.flushes, gate.Together()
+		for _, want := range []int{0, 1, 1, 2} {
+			gate.Receive(0, []*pb.Message{raftMessage(pb.MsgHeartbeat, 2, 6, 0)})
+			synctest.Wait()
+			r.equal("flushes of a busy worker", r.flushes-before, want)
+		}
+		end()
+		r.equal("flushes, holds", all(r.flushes-before, r.holding.Load()), all(3, 0))
+		gate.Gone(func(storage.GroupID, storage.ReplicaID) bool { return false })
+		synctest.Wait()
+		r.equal("leader after another process ended", r.Status(0).Leader, 2)
+		gate.Gone(lived)
+		synctest.Wait()
+		r.equal("leader after its process ended", r.Status(0).Leader, 0)
+	})
+}
+
+func TestSlowDiskLimits(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.cfg.ElectionTicks, r.cfg.SyncLimit = 1000, 2*time.Second
+		r.leader()
+		time.Sleep(3 * time.Second) // an idle writer is not stuck
+		r.take()
+		resume := r.blockAt("sync")
+		r.propose(6, 100)
+		r.deliver(pb.MsgAppResp, 2, 6, 7)
+		time.Sleep(time.Second)
+		r.equal("handovers at the limit", len(r.messages(pb.MsgTimeoutNow)), 0)
+		time.Sleep(time.Second)
+		r.equal("handovers beyond the limit", len(r.messages(pb.MsgTimeoutNow)), 1)
+		r.expect("sync")
+		time.Sleep(time.Second)
+		r.expectAnyOrder("fatal", "proposal unknown", "resign 6")
+		resume()
+		r.take()
+		r.must(r.Stop(context.Background()))
+		r.expect() // nothing is flushed after a fatal error
+	})
+}
+
+func TestTickWakesOnlyWhenDue(t *testing.T) {
+	withRig(t, func(r *rig) {
+		g := r.add(0)
+		for _, c := range []struct {
+			leads      uint64
+			calm, beat bool
+			want       int
+		}{{0, false, false, 1}, {0, true, true, 5}, {6, true, true, 1}, {6, true, false, 5}, {6, false, false, 1}} {
+			g.inbox.take()
+			g.leads.Store(c.leads)
+			g.calm.Store(c.calm)
+			for i := 0; i < 20 && !g.inbox.listed; i++ {
+				g.tick(c.beat)
+			}
+			r.equal(fmt.Sprintf("ticks of %+v", c), g.inbox.in.ticks, c.want)
+		}
+		r.ticker.dozing.Store(true)
+		g.calmed()
+		r.equal("a group without a leader wakes the ticker", all(len(r.ticker.hurried), r.ticker.doze()), all(1, false))
+		g.fail(errInjected)
+		r.equal("a stopped group lets it doze", r.ticker.doze(), true)
+	})
+}
+
+func TestAcknowledgementsAndCommitAreStored(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.cfg.ElectionTicks = 1000
+		r.leader()
+		time.Sleep(1500 * time.Millisecond)
+		r.take()
+		r.equal("hard state", all(r.cfg.Log.HardState(0)), all(storage.HardState{Term: 6, Vote: 1, Commit: 6}, nil))
+		r.equal("stored", all(StoredAcked(r.cfg.Log, 0)), "[[{2 6 6}] <nil>]")
+		r.equal("terms", all(storedTerms(r.cfg.Log, 0)), "[[{5 5} {6 6}] <nil>]")
+		time.Sleep(3 * time.Second)
+		r.expect() // nothing has changed
+		r.deliver(pb.MsgAppResp, 3, 6, 6)
+		r.must(r.Stop(context.Background()))
+		r.expect("resign 6", "sync", "flush")
+		r.equal("stored at Stop", all(StoredAcked(r.cfg.Log, 0)), "[[{2 6 6} {3 6 6}] <nil>]")
+	})
+}
+
+func TestLogWriterBatches(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.cfg.BatchBytes = 1000
+		g := r.add(0)
+		entry := func(index uint64, size int) logItem {
+			return logItem{group: g, job: &replica.AppendJob{Entries: []storage.Entry{{Index: index, Term: 5, Data: make([]byte, size)}}, Sync: true}}
+		}
+		empty := logItem{group: g, job: &replica.AppendJob{}}
+		for _, c := range []struct {
+			items []logItem
+			want  string
+		}{
+			{[]logItem{entry(6, 1), empty}, "[2 [sync]]"},
+			{[]logItem{empty, empty}, "[2 []]"},
+			{[]logItem{entry(7, 600), entry(8, 600), entry(9, 1)}, "[2 [sync]]"},
+			{[]logItem{entry(9, 1), {group: g, release: true}}, "[1 [sync]]"},
+			{[]logItem{{group: g, truncate: storage.Position{Index: 6, Term: 5}}, empty}, "[2 [write]]"},
+		} {
+			n, err := r.writer.write(c.items)
+			r.must(err)
+			r.equal("items written, commits", all(n, r.take()), c.want)
+		}
+		r.failAt("sync", errInjected)
+		r.writer.order(func(b *storage.LogBatch) { b.PutNode([]byte("k"), []byte("v")) }, func() { r.note("done") })
+		r.Start()
+		r.expect("sync", "fatal")
+	})
+}
