@@ -1,0 +1,84 @@
+package lease
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+func TestBatchGivesUpWhatIsNotSettled(t *testing.T) {
+	for before, want := range map[string]string{
+		"":                          "3 next: through 0, release",
+		"done 10":                   "2 next: through 10, release",
+		"done 20":                   "2 next: through 0, release",
+		"retry 30":                  "2 next: through 0, release",
+		"done 10\nretry 20":         "0 next: through 10, retry 20",
+		"done 10\ndone 20\ndone 30": "0 next: through 30, done",
+		"suspend\nresume 20":        "2 next: through 0, release",
+		"end":                       "0 next:",
+	} {
+		b := batchOf(3)
+		script(b, before)
+		equal(t, before, fmt.Sprint(b.GiveUp(), " ", script(b, "next")), want+"\n")
+	}
+}
+
+// The last line of each script, on a batch of which nothing was handed out.
+func TestBatchAfterInterruptions(t *testing.T) {
+	for lines, want := range map[string]string{
+		"hand,end":                            "end: 1 held, 2 unseen",
+		"end,hand":                            "hand:",
+		"end,lose 0,dead 10":                  "dead 10: over, 0 freed",
+		"suspend,hand":                        "hand:",
+		"suspend,rewind":                      "rewind: 0 held",
+		"suspend,resume 20,hand":              "hand: 20",
+		"suspend,resume 20,rewind,hand":       "hand: 20",
+		"suspend,resume 20,done 10":           "done 10: repeated, 0 freed",
+		"release,suspend,resume 10,hand":      "hand: 10",
+		"retry 30,release,next":               "next: through 0, release",
+		"retry 10,lose 0,next":                "next: through 0, retry 10",
+		"done 10,lose 0":                      "lose 0: 0 freed",
+		"hand,retry 10,next,failed,hand":      "hand:",
+		"hand,retry 10,next,failed,done 10":   "done 10: taken, 0 freed",
+		"hand,done 10,next,failed,retry 10":   "retry 10: taken, 2 freed",
+		"hand,done 10,next,failed,rewind,end": "end: 0 held, 3 unseen",
+		"done 30,retry 20,done 30":            "done 30: over, 0 freed",
+		"done 10,done 30,next,ended":          "ended: 10, #1 (10) ok, #2 (30) over",
+		"done 20,end,end":                     "end: 0 held, 0 unseen",
+	} {
+		b := &Batch[int]{}
+		b.Reset(granted(3))
+		if got := script(b, strings.ReplaceAll(lines, ",", "\n")); !strings.HasSuffix(got, "\n"+want+"\n") {
+			t.Errorf("got:\n%swant at the end: %s", got, want)
+		}
+	}
+}
+
+func TestOnlyTheLastStepIsCurrent(t *testing.T) {
+	b := batchOf(2)
+	script(b, "done 10")
+	old, _ := b.Next()
+	equal(t, "a part ends the lease", b.Ends(), false)
+	script(b, "suspend\nresume 10\ndone 10\ndone 20")
+	last, _ := b.Next()
+	equal(t, "old, last, ends", fmt.Sprint(b.Current(old.ID), b.Current(last.ID), b.Ends()), "false true true")
+	b.End(nil)
+	equal(t, "after the end", b.Current(last.ID) || b.Ends(), false)
+}
+
+func TestWhatAFailureCharges(t *testing.T) {
+	for o, settled := range map[Outcome]int{Retry: 2, Dead: 2, Release: 1} {
+		b := batchOf(3)
+		b.Inherit()
+		equal(t, "between its packets", script(b, "done 15\ndone 10"), "done 15: foreign, 0 freed\ndone 10: taken, 1 freed\n")
+		b.Settle(20, o, Why{Uncharged: true}, nil, 2)
+		s, _ := b.Next()
+		equal(t, "uncharged", s.Uncharged, o == Retry)
+		equal(t, "released", s.Kind == repository.SettleRelease, o == Release)
+		answers, items := b.Applied(true, nil)
+		equal(t, "answer", answers[1], Answer[int]{Ticket: 2, Seq: 20})
+		equal(t, "settled", len(items), settled)
+	}
+}
