@@ -71,6 +71,7 @@ type desk struct {
 	service *DeliveryService
 	groups  *testGroups
 	taps    []*tap
+	nudges  bool // see auditSessions
 }
 
 // deskSettings are what a test may change of a desk.
@@ -108,6 +109,7 @@ func deskOver(t testing.TB, state *storage.State, change func(*deskSettings)) *d
 		return service
 	})
 	t.Cleanup(d.stop)
+	d.audited(d.auditDelivery)
 	return d
 }
 

@@ -74,6 +74,7 @@ func startHarness(t testing.TB, state *storage.State, change func(*Config), list
 	}
 	h.awaitLeading()
 	t.Cleanup(h.close)
+	h.audited(h.auditRelay)
 	return h
 }
 
@@ -102,16 +103,25 @@ func (h *harness) close() {
 	}
 }
 
-// bubble runs f where time passes only when nothing else happens.
+// bubble runs f where time passes only when nothing else happens. Its relays and delivery services are audited
+// in calls of pass, and at the end.
 func bubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
-	synctest.Test(t, f)
+	synctest.Test(t, func(t *testing.T) {
+		audits, passes = []func(){}, 0
+		defer func() { audits = nil }()
+		f(t)
+		auditAll()
+	})
 }
 
 // pass lets d pass, and all that it brings. Only in a bubble.
 func pass(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
+	if passes++; passes <= 64 || passes%64 == 0 { // some tests pass many thousand times
+		auditAll()
+	}
 }
 
 // configure changes the settings that Apply goes by, in all partitions.

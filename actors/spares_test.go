@@ -68,6 +68,7 @@ func TestActorsThatMustNotBeUsedAgain(t *testing.T) {
 		}},
 		{"found, and not posted to yet", false, func(t *testing.T, h *harness) func() {
 			h.publish(position("r", "p", 1, 1, "x"))
+			audits = nil // an offer stays half done on purpose
 			if _, refusal := h.partition("r").actors.find(hashRepo(h.relay.cfg.HashSeed, []byte("r")), []byte("r")); refusal != nil {
 				t.Fatal(refusal)
 			}

@@ -17,6 +17,7 @@ type tap struct {
 	commands holding
 	grants   holding
 	spoil    func(data []byte, err error) ([]byte, error)
+	viewErr  error
 }
 
 // Barrier is the partition's, unless it is held.
@@ -114,4 +115,32 @@ func (p *tap) Grant(g *repository.Grant, done func(*repository.GrantResult, erro
 	if !kept {
 		p.Partition.Grant(g, done)
 	}
+}
+
+// failPayloads makes every read of a payload fail with err; nil ends that.
+func (p *tap) failPayloads(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.spoil = nil
+	if err != nil {
+		p.spoil = func([]byte, error) ([]byte, error) { return nil, err }
+	}
+}
+
+// failViews makes every read of the state fail with err; nil ends that.
+func (p *tap) failViews(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.viewErr = err
+}
+
+// View is the partition's, unless the test makes it fail.
+func (p *tap) View(f func(*repository.Machine) error) error {
+	p.mu.Lock()
+	err := p.viewErr
+	p.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return p.Partition.View(f)
 }

@@ -1,0 +1,133 @@
+package actors
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/storage"
+)
+
+// An entry takes settlements, then grants, then other commands, up to its bytes.
+func TestCommandsOfAnEntryAreBounded(t *testing.T) {
+	ten := make([]byte, 10)
+	for limit, want := range map[int][4]int{
+		94: {1, 0, 0, 94}, 95: {2, 0, 0, 188}, 188: {2, 0, 0, 188}, 189: {2, 1, 0, 272}, 356: {2, 2, 0, 356}, 420: {2, 2, 1, 420}, 999: {2, 2, 2, 484},
+	} {
+		p, e := &Partition{}, &entry{}
+		for range 2 {
+			p.orders.push(pendingOrder{})
+			p.grants.push(pendingGrant{grant: &repository.Grant{Repo: ten, Session: ten}})
+			p.settles.push(pendingSettle{settle: &repository.Settle{Repo: ten, Error: ten, Results: []repository.SettleResult{{Result: ten}}}})
+		}
+		used := p.takeCommands(e, limit)
+		equal(t, fmt.Sprint("limit ", limit), [4]int{len(e.settles), len(e.grants), len(e.orders), used}, want)
+	}
+}
+
+func TestWaitingCommandsAreBounded(t *testing.T) {
+	p, q := &Partition{}, queue[byte]{items: make([]byte, 65_535)}
+	equal(t, "without a leader", enqueue(p, &q, 0, false), refusedNotLeader)
+	p.term.Store(1)
+	equal(t, "the last", enqueue(p, &q, 0, false), nil)
+	equal(t, "one more", enqueue(p, &q, 0, false), refusedCommands)
+	p.draining = true
+	equal(t, "draining", enqueue(p, &q, 0, false), refusedStopping)
+}
+
+func TestRestingPartitionWakesForWhatIsUrgent(t *testing.T) {
+	settle, grant, order := func(p *Partition) { p.Settle(nil, nil) }, func(p *Partition) { p.Grant(nil, nil) }, func(p *Partition) { p.Command(nil, nil) }
+	for i, c := range []struct {
+		alone bool
+		add   func(*Partition)
+		n     int
+		wakes bool
+	}{{false, settle, 1, true}, {false, grant, 1, true}, {true, order, 1, true}, {true, settle, 63, false}, {true, grant, 63, false}, {true, grant, 64, true}} {
+		p := &Partition{resting: true, patient: c.alone, wake: make(chan struct{}, 1)}
+		p.relay = &Relay{started: time.Now(), cfg: Config{Alone: func(storage.GroupID) bool { return c.alone }}, metronome: &metronome{until: 1}}
+		p.term.Store(1)
+		p.loop.until = math.MaxInt64
+		for range c.n {
+			c.add(p)
+		}
+		equal(t, fmt.Sprint(i, ": woken"), len(p.wake) == 1, c.wakes)
+		equal(t, fmt.Sprint(i, ": rests on"), p.rests(true, c.n), !c.wakes)
+		equal(t, fmt.Sprint(i, ": beat forgotten"), p.loop.until == 0, c.wakes)
+		p.draining = true
+		equal(t, "rests while it drains", p.rests(true, c.n), false)
+	}
+}
+
+func TestMetronomeRingsForTheEarliest(t *testing.T) {
+	r := &Relay{started: time.Now()}
+	m := must(newMetronome(r))
+	r.loops.Add(1)
+	go m.run()
+	late, soon := &Partition{wake: make(chan struct{}, 1)}, &Partition{wake: make(chan struct{}, 1)}
+	for range 3 {
+		m.rest(late, time.Hour)
+		m.rest(late, 2*time.Hour)
+		m.mu.Lock()
+		equal(t, "resting, until", []any{len(m.resting), m.until}, []any{1, time.Hour})
+		m.mu.Unlock()
+		m.rest(soon, r.now()+time.Millisecond)
+		waitFor(t, soon.wake)
+		waitFor(t, late.wake)
+	}
+	equal(t, "close", m.alarm.Close(), nil)
+	r.loops.Wait()
+}
+
+func TestEntrySizeFollowsLoad(t *testing.T) {
+	r := &Relay{cfg: Config{EntryBytes: 1000, EntryPackets: 4096}}
+	p, other, followed := &Partition{relay: r}, &Partition{}, &Partition{}
+	r.partitions = []*Partition{p, other, followed}
+	for awake, want := range map[int]int{0: 4096, 16: 4096, 32: 2048, 5000: 64} {
+		p.loop.awake = awake
+		equal(t, fmt.Sprint("packets with groups: ", awake), p.entryPackets(), want)
+	}
+	p.term.Store(1)
+	other.term.Store(1)
+	other.waits.Store(2000)
+	followed.waits.Store(9000)
+	var flow intake.Flow[packetRef]
+	p.batcher.Push(&flow, packetRef{}, 1000)
+	equal(t, "one entry waits", p.entryBytes(), 1000)
+	p.batcher.Push(&flow, packetRef{}, 5000)
+	equal(t, "three quarters wait here", p.entryBytes(), 1500)
+}
+
+// However an entry fails, each kind of command and each packet is told whether it may have taken effect.
+func TestFailedEntryAnswersAll(t *testing.T) {
+	for how, code := range map[string]string{"dropped": CodeUnavailable, "void": CodeUnavailable, "lost": CodeUnknown} {
+		bubble(t, func(t *testing.T) {
+			h, sink, got := newHarness(t, nil), newSink(t), make(chan string, 3)
+			p, expire := h.partition("r"), func(e *repository.EntryBuilder) { e.AddExpire(1) }
+			h.proposer.hold(p.group, true)
+			p.Command(expire, func(*repository.Results, error) {})
+			pass(0)
+			p.Command(expire, func(_ *repository.Results, err error) { got <- verdictOf(err) })
+			p.Grant(&repository.Grant{Repo: []byte("r")}, func(_ *repository.GrantResult, err error) { got <- verdictOf(err) })
+			p.Settle(&repository.Settle{Repo: []byte("r")}, func(_ repository.SettleOutcome, err error) { got <- verdictOf(err) })
+			h.offer(sink, 0, plain("r", "x"))
+			pass(0)
+			h.proposer.dropNext(oneIf(how == "dropped"))
+			h.proposer.allow(p.group, 1)
+			pass(0)
+			switch how {
+			case "void":
+				h.proposer.mu.Lock()
+				h.proposer.logs[p.group].waiting[0].entry.Term++
+				h.proposer.mu.Unlock()
+				h.proposer.hold(p.group, false)
+			case "lost":
+				h.proposer.resign(p.group)
+			}
+			equal(t, how, []string{waitFor(t, got), waitFor(t, got), waitFor(t, got), sink.await(0).code()}, slices.Repeat([]string{code}, 4))
+		})
+	}
+}

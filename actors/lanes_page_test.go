@@ -1,0 +1,50 @@
+package actors
+
+import (
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+func TestFullPageGoesOnWithTheNextPriority(t *testing.T) {
+	for rank, want := range [][]byte{repository.RunnableAt(1), repository.RunnableAt(2), nil} {
+		r, w := repository.Rank(rank), &laneWindow{Window: lease.NewWindow(1), g: &consumers{variants: &variants{}}}
+		w.BeginPage()
+		next, full := w.fill([]repository.LaneEvent{{Repo: "r", Rank: r}}, []byte("more"))
+		w.EndPage(false, 0)
+		w.Take(r)
+		equal(t, "next, full, wants the rest", []any{next, full, w.wants(0)}, []any{want, true, true})
+	}
+}
+
+func TestGroupSentToRestIsPagedAgain(t *testing.T) {
+	w := &laneWindow{Window: lease.NewWindow(1)}
+	k := newKeeper(&DeliveryService{cfg: DeliveryConfig{NowMs: func() int64 { return 7 }}}, nil, 0)
+	k.windows[2] = w
+	equal(t, "unused", k.unused([]repository.GroupID{1, 2}), []repository.GroupID{1})
+	k.heed([]repository.GroupID{1, 2})
+	equal(t, "next page", w.NextMs(), 7)
+}
+
+// A grant that comes to nothing has its lane rest, and then asked for again.
+func TestLaneRestsAfterARefusedGrant(t *testing.T) {
+	for wait, code := range map[time.Duration]repository.Code{20 * time.Millisecond: repository.Void, 5 * time.Millisecond: repository.NotReady} {
+		atDesk(t, nil, func(t *testing.T, d *desk) {
+			d.send("r", 1)
+			a, k := d.asker("w"), d.service.keeper("r")
+			pass(0)
+			ws := &workset{d: d.service}
+			k.take(a.s.g, repository.RankNormal, 1, ws)
+			a.s.grant(ws, &ws.picks[0], nil, 0, 1000, false)
+			ws.grants[0].done(&repository.GrantResult{Code: code}, nil)
+			a.Close()
+			w := d.open(SessionConfig{})
+			pass(wait - time.Millisecond)
+			w.nothing()
+			pass(time.Millisecond)
+			equal(t, "afterwards", seqs(w.atOnce()), "[1]")
+		})
+	}
+}
