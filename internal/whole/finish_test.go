@@ -40,6 +40,7 @@ func (u *user) finish() {
 			break
 		}
 	}
+	u.checkEmpty("with all packets settled", emptyWhenIdle)
 	stop()
 	for range u.groups {
 		if err := <-ended; err != nil {
@@ -48,6 +49,10 @@ func (u *user) finish() {
 	}
 	for _, c := range clients {
 		c.Close()
+	}
+	u.checkEmpty("without clients", emptyWhenAlone)
+	if len(u.cluster.machines) == 1 {
+		u.checkEmpty("without clients", emptyOnOneNode)
 	}
 }
 

@@ -41,6 +41,7 @@ type life struct {
 	cancel context.CancelFunc
 	ended  chan error // has one place
 	card   *card
+	root   any         // of the node's objects
 	off    atomic.Bool // nothing more gets to the disk
 }
 
@@ -124,6 +125,7 @@ func (m *machine) start() {
 	m.running = l
 	network := &server.TrialNetwork{
 		Gossip: netip.MustParseAddrPort(cfg.Gossip), Peer: cfg.Peer, Dial: l.card.dial, Listen: l.card.listen, Packets: l.card.gossip,
+		Inspect: func(root any) { l.root = root },
 	}
 	go func() { l.ended <- server.RunOn(ctx, cfg, disk, network, io.Discard, m.logger) }()
 }

@@ -19,6 +19,9 @@ type TrialNetwork struct {
 	// where these are the machine's own; connections are limited and counted only there.
 	Listen  func(address string) (net.Listener, error)
 	Packets gossip.Listen
+	// Inspect, if set, gets the root of the node's objects before the node starts. A test may read them by reflection
+	// while all of the node's goroutines are blocked.
+	Inspect func(root any)
 }
 
 // listenFor returns what opens a port with so many connections, and some more for a moment.

@@ -41,6 +41,9 @@ func runWith(ctx context.Context, cfg config.Config, stdout io.Writer, logger *s
 		return fmt.Errorf("--data-dir %s: %w", cfg.DataDir, err)
 	}
 	r := &run{cfg: cfg, stdout: stdout, logger: logger, registry: prometheus.NewRegistry(), fatal: make(chan error, 1), hooks: h}
+	if h.Network != nil && h.Network.Inspect != nil {
+		h.Network.Inspect(r)
+	}
 	if h.ReplaceAfter > 0 {
 		r.cfg.ReplaceAfter = h.ReplaceAfter
 	}

@@ -1,0 +1,105 @@
+package whole
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing/synctest"
+	"time"
+)
+
+// A counter that is not decremented on one path, or an entry that is never deleted, breaks no promise until it reaches a
+// limit, long after a test has ended. So once all work is done, these fields must be zero or empty in every object.
+
+// emptyWhenIdle are fields of nodes, by type, while workers are connected and all packets are settled.
+var emptyWhenIdle = map[string]string{
+	"actors.Partition":     "held waits",
+	"actors.Relay":         "leaving",
+	"actors.asking":        "open returned",
+	"actors.keeper":        "renewals round",
+	"actors.laneWindow":    "backfilling total",
+	"actors.loopState":     "inFlight",
+	"actors.pace":          "sleepers",
+	"actors.queue":         "items",
+	"actors.registryShard": "blind parked",
+	"actors.session":       "inbox inflight reserved running withheld",
+	"actors.watches":       "byKey count",
+	"api.budget":           "used",
+	"api.unread":           "answers",
+	"cluster.Engine":       "receiving",
+	"cluster.confirms":     "list",
+	"cluster.group":        "held incoming installing sends",
+	"cluster.input":        "bytes proposals reads",
+	"cluster.logWriter":    "busy waiting",
+	"cluster.reads":        "rounds",
+	"cluster.sender":       "photos",
+	"cluster.waiters":      "list n",
+	"intake.Batcher":       "bytes packets",
+	"intake.Budget":        "holders used",
+	"lease.Deadlines":      "heap",
+	"lease.Window":         "lanes paging",
+	"replica.Replica":      "paused",
+	"repository.group":     "dead",
+	"repository.stats":     "bytes",
+	"route.load":           "bytes packets",
+	"route.slots":          "open",
+	"server.groups":        "making",
+	"storage.pebbleStages": "open",
+	"transport.Transport":  "pending",
+	"transport.fifo":       "bytes",
+}
+
+// emptyWhenAlone are further fields of nodes once all clients have left.
+var emptyWhenAlone = map[string]string{
+	"actors.consumers": "asking crew hungry",
+	"actors.keeper":    "windows",
+	"actors.member":    "connected passing",
+	"route.Router":     "followers",
+	"server.front":     "active",
+}
+
+// emptyOnOneNode are checked only where leaders do not move: a former leader keeps its leases until it leads again.
+var emptyOnOneNode = map[string]string{
+	"actors.consumers": "sessions",
+	"actors.keeper":    "leases",
+	"actors.member":    "sessions",
+}
+
+// checkEmpty wants each of the fields to be zero at some moment within five minutes: periodic work uses some of them.
+func (u *user) checkEmpty(when string, fields map[string]string) {
+	left := map[string]int64{}
+	for kind, names := range fields {
+		for name := range strings.FieldsSeq(names) {
+			left[kind+"."+name] = 0
+		}
+	}
+	for end := time.Now().Add(5 * time.Minute); len(left) > 0 && u.whole() && time.Now().Before(end); {
+		pass(7*time.Second + 377*time.Microsecond)
+		c := u.cluster.census()
+		for field := range left {
+			value, known := c.values[field]
+			if !known && c.types[field[:strings.LastIndex(field, ".")]] {
+				u.broken("there is no field %s: bring rest_test.go up to date", field)
+			}
+			if left[field] = value; value == 0 {
+				delete(left, field)
+			}
+		}
+	}
+	if !u.whole() {
+		return
+	}
+	for _, field := range slices.Sorted(maps.Keys(left)) {
+		u.broken("%s, %s stays at %d", when, field, left[field])
+	}
+}
+
+// census waits until all goroutines are blocked, and reads the objects of all nodes.
+func (c *cluster) census() *census {
+	synctest.Wait()
+	var roots []any
+	for _, m := range c.machines {
+		roots = append(roots, m.running.root)
+	}
+	return takeCensus(roots...)
+}
