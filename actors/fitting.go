@@ -1,5 +1,8 @@
 package actors
 
+// DefaultCredit is the credit of a worker that names neither a credit nor a batch size.
+const DefaultCredit = 32
+
 // DeliveryHead bounds what a delivery has in a message beside its packet, in bytes.
 const DeliveryHead = 96
 

@@ -40,7 +40,7 @@ func (w *worker) session() (ready bool, err error) {
 		Group: w.cfg.group, Worker: w.cfg.id, Name: w.cfg.name, LeaseMs: clampU32(int(w.cfg.lease.Milliseconds())),
 		MaxBatch: clampU32(w.cfg.maxBatch), Credit: credit,
 		Version: w.cfg.version, Weight: w.cfg.weight, Metadata: w.cfg.metadata, HeartbeatMs: clampU32(int(heartbeat.Milliseconds())),
-		Variant: w.cfg.variant,
+		Variant: w.cfg.variant, LargeMessages: true,
 	}}) // if that fails, the receiver learns why
 	var received error
 	broken := make(chan struct{})

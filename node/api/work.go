@@ -101,6 +101,9 @@ func (w *workStream) open() (*waystationv1.WorkRequest, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !o.GetLargeMessages() {
+		session = newSizeProbe(session, &cfg, func() { signal(w.wake) })
+	}
 	w.session, w.group, w.worker = session, o.GetGroup(), o.GetWorker()
 	return first, nil
 }
@@ -206,6 +209,9 @@ func (w *workStream) send() (bool, error) {
 	answers.Returnable = returnable
 	for list := taken; ; {
 		fit := actors.Fitting(list, messageBytes)
+		if fit == 1 && len(list[0].Packet) > messageBytes && len(answers.GetSettlements())+len(answers.GetRenewals()) > 0 {
+			fit = 0 // the answers go first, in a message that every client receives
+		}
 		if err := w.sendMessage(answers, n, list[:fit]); err != nil {
 			return false, err
 		}

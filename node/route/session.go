@@ -51,7 +51,7 @@ func (r *Router) open(ctx context.Context, cfg actors.SessionConfig) (*session, 
 		limit = int(cfg.MaxBatch)
 	}
 	if limit == 0 {
-		limit = defaultCredit
+		limit = actors.DefaultCredit
 	}
 	return r.openWith(ctx, cfg, limit)
 }
@@ -85,9 +85,6 @@ func (r *Router) openWith(ctx context.Context, cfg actors.SessionConfig, limit i
 	s.heard()
 	return s, nil
 }
-
-// defaultCredit is a group's batch, for a worker that names neither.
-const defaultCredit = 32
 
 func randomName() string {
 	var b [12]byte

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -110,5 +111,47 @@ func TestStockClientListsDeadLetters(t *testing.T) {
 	}
 	if seen != 4 {
 		t.Errorf("%d dead letters, want 4", seen)
+	}
+}
+
+// The stream of a stock client ends at a packet of 5 MiB. By then the worker has settled all other packets that it got.
+func TestStockStreamEndsWithNothingElseInHand(t *testing.T) {
+	n := start(t, dataDir(t))
+	const small = 12
+	for i := range small {
+		if i == small/2 {
+			n.publish("huge", strings.Repeat("x", 5<<20))
+		}
+		n.publish(fmt.Sprint("r", i), "x")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // shorter than a lease
+	defer cancel()
+	client := n.stock()
+	for settled, ended := 0, false; settled < small || !ended; {
+		stream, err := client.Work(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = stream.Send(&waystationv1.WorkRequest{Open: &waystationv1.WorkOpen{Group: "ci", Credit: 1000, LeaseMs: 600_000}})
+		for held := 0; settled < small || !ended; {
+			m, err := stream.Recv()
+			if status.Code(err) == codes.ResourceExhausted && held == 0 && !ended {
+				ended = true
+				break
+			}
+			if err != nil {
+				t.Fatalf("with %d packets in hand and %d settled: %v", held, settled, err)
+			}
+			for _, d := range m.GetDeliveries() {
+				if d.GetAttempt() != 1 {
+					t.Errorf("%s was charged: attempt %d", d.GetPacket().GetRepoId(), d.GetAttempt())
+				}
+				_ = stream.Send(&waystationv1.WorkRequest{Settlements: []*waystationv1.Settlement{{
+					RepoId: d.GetPacket().GetRepoId(), Sequence: d.GetSequence(), LeaseToken: d.GetLeaseToken(), Outcome: waystationv1.Outcome_DONE,
+				}}})
+			}
+			settled += len(m.GetSettlements())
+			held += len(m.GetDeliveries()) - len(m.GetSettlements())
+		}
 	}
 }

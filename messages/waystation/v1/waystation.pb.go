@@ -1154,7 +1154,10 @@ type WorkOpen struct {
 	Variant string `protobuf:"bytes,31,opt,name=variant,proto3" json:"variant,omitempty"`
 	// Name is what the worker is listed as, at most 128 bytes. Any number of workers may
 	// have the same. Empty: worker.
-	Name          string `protobuf:"bytes,32,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,32,opt,name=name,proto3" json:"name,omitempty"`
+	// LargeMessages says that the client receives messages of 16 MiB. Without it, the first
+	// packet above 4 MiB waits until the worker has settled its other packets.
+	LargeMessages bool `protobuf:"varint,33,opt,name=large_messages,json=largeMessages,proto3" json:"large_messages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1264,6 +1267,13 @@ func (x *WorkOpen) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *WorkOpen) GetLargeMessages() bool {
+	if x != nil {
+		return x.LargeMessages
+	}
+	return false
 }
 
 type WorkResponse struct {
@@ -6297,7 +6307,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\brenewals\x18\x03 \x03(\v2\x17.waystation.v1.LeaseRefR\brenewals\x12\x16\n" +
 	"\x06credit\x18\x04 \x01(\rR\x06credit\x12\x14\n" +
 	"\x05drain\x18\x05 \x01(\bR\x05drain\x121\n" +
-	"\areturns\x18\x06 \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\x8b\x03\n" +
+	"\areturns\x18\x06 \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\xb2\x03\n" +
 	"\bWorkOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -6309,7 +6319,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\bmetadata\x18\b \x03(\v2%.waystation.v1.WorkOpen.MetadataEntryR\bmetadata\x12!\n" +
 	"\fheartbeat_ms\x18\x1e \x01(\rR\vheartbeatMs\x12\x18\n" +
 	"\avariant\x18\x1f \x01(\tR\avariant\x12\x12\n" +
-	"\x04name\x18  \x01(\tR\x04name\x1a;\n" +
+	"\x04name\x18  \x01(\tR\x04name\x12%\n" +
+	"\x0elarge_messages\x18! \x01(\bR\rlargeMessages\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb0\x02\n" +

@@ -1,0 +1,241 @@
+package api
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/waystation/waystation/actors"
+)
+
+const (
+	// stockPacketBytes is the largest packet that a gRPC client with the default limit of 4 MiB receives.
+	stockPacketBytes = 4<<20 - actors.DeliveryHead
+	// longestProbeWait bounds how long a large packet waits for the worker to settle its other packets.
+	longestProbeWait = 30 * time.Second
+	// probeSurvived is how long a stream must outlive a large packet to show that its client received it.
+	probeSurvived = 5 * time.Second
+)
+
+type probeState int
+
+const (
+	probeUnused   probeState = iota // no large packet so far
+	probeWaiting                    // for the worker to settle its other packets
+	probeRenewing                   // the leases of the withheld packets
+	probeSent                       // the stream may end now
+	probePassed                     // the client receives large packets
+)
+
+// sizeProbe is the session of a worker that has not said whether it receives messages above 4 MiB. A client that does
+// not loses its stream at such a message, and cannot settle the other packets that it holds. So the first large packet
+// of a stream is sent alone: it is withheld, and the worker gets no new leases, until the worker has settled everything
+// else. Once the stream has survived the packet, sizeProbe passes all calls through.
+type sizeProbe struct {
+	Session
+	wake      func() // has Take called again
+	anonymous bool   // no other stream gets this worker's leases again
+
+	creditMu sync.Mutex // orders calls of Session.SetCredit; taken before mu
+	credit   uint32     // what the worker asked for
+	paused   bool
+
+	mu       sync.Mutex
+	state    probeState
+	until    time.Time         // the end of probeWaiting or probeSent
+	withheld []actors.Delivery // large packets, and the packets behind them under the same lease
+	renewing int               // leases whose renewal is not answered
+	settling int               // settlements that are not answered
+	timer    *time.Timer
+}
+
+func newSizeProbe(s Session, cfg *actors.SessionConfig, wake func()) *sizeProbe {
+	return &sizeProbe{
+		Session: s, wake: wake, anonymous: cfg.Worker == "" || cfg.Anonymous,
+		credit: cmp.Or(cfg.Credit, cfg.MaxBatch, actors.DefaultCredit),
+	}
+}
+
+// Take implements Session. One goroutine calls it, and only Take changes the state.
+func (p *sizeProbe) Take(limit int, dst []actors.Delivery) []actors.Delivery {
+	from := len(dst)
+	dst = p.Session.Take(limit, dst)
+	if p.state < probeSent {
+		dst = dst[:from+len(slices.DeleteFunc(dst[from:], p.withhold))]
+	}
+	switch p.state {
+	case probeUnused, probePassed:
+		return dst
+	case probeWaiting:
+		p.pause(true)
+		p.renewIfAlone()
+	case probeRenewing:
+		dst = append(dst, p.renewedPackets()...)
+	case probeSent:
+		p.passIfSurvived()
+	}
+	if p.state == probeUnused || p.state == probePassed {
+		p.pause(false)
+	}
+	p.timer.Reset(readyPoll) // nothing signals that the worker holds less
+	return dst
+}
+
+// withhold keeps d if it is large or follows a withheld packet, and reports whether it did.
+func (p *sizeProbe) withhold(d actors.Delivery) bool {
+	large := len(d.Packet) > stockPacketBytes
+	if !large && p.state == probeUnused {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !large && !slices.ContainsFunc(p.withheld, func(w actors.Delivery) bool { return leaseOf(&w) == leaseOf(&d) }) {
+		return false
+	}
+	if p.state == probeUnused {
+		p.state, p.until, p.timer = probeWaiting, time.Now().Add(longestProbeWait), time.AfterFunc(readyPoll, p.wake)
+	}
+	if half := time.Now().Add(time.Until(msTime(d.ExpiresMs)) / 2); half.Before(p.until) {
+		p.until = half
+	}
+	p.withheld = append(p.withheld, d)
+	return true
+}
+
+// renewIfAlone ends the waiting once the worker holds nothing else, or the time is up. The renewal gives the worker
+// the full lease. Redelivered packets get none: a client that reconnects after each would keep it from ever expiring.
+func (p *sizeProbe) renewIfAlone() {
+	held := p.Held()
+	p.mu.Lock()
+	if len(p.withheld) > 0 && held+p.settling > len(p.withheld) && time.Now().Before(p.until) {
+		p.mu.Unlock()
+		return
+	}
+	var list []actors.LeaseRef
+	for i := range p.withheld {
+		if d := &p.withheld[i]; !d.Redelivered && !slices.Contains(list, leaseOf(d)) {
+			list = append(list, leaseOf(d))
+		}
+	}
+	p.state, p.renewing = probeRenewing, len(list)
+	p.mu.Unlock()
+	if len(list) > 0 {
+		p.Renew(list, p.renewed)
+	}
+}
+
+func (p *sizeProbe) renewed(outcomes []actors.RenewOutcome) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.renewing -= len(outcomes)
+	for _, o := range outcomes {
+		lease := actors.LeaseRef{Repo: o.Repo, Token: o.Token}
+		if o.Refusal != nil && o.Refusal.Code == actors.CodeStaleLease {
+			p.forget(lease)
+		}
+		for i := range p.withheld {
+			if d := &p.withheld[i]; o.Refusal == nil && leaseOf(d) == lease {
+				d.ExpiresMs = o.ExpiresMs
+			}
+		}
+	}
+}
+
+// renewedPackets returns the withheld packets once all renewals are answered.
+func (p *sizeProbe) renewedPackets() (list []actors.Delivery) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.renewing > 0 {
+		return nil
+	}
+	list, p.withheld, p.state = p.withheld, nil, probeUnused
+	if slices.ContainsFunc(list, func(d actors.Delivery) bool { return len(d.Packet) > stockPacketBytes }) {
+		p.state, p.until = probeSent, time.Now().Add(probeSurvived)
+	}
+	return list
+}
+
+func (p *sizeProbe) passIfSurvived() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !time.Now().Before(p.until) {
+		p.state = probePassed
+	}
+}
+
+// pause stops new leases, or allows them again. A credit of 1 is used up by the large packet.
+func (p *sizeProbe) pause(yes bool) {
+	p.creditMu.Lock()
+	defer p.creditMu.Unlock()
+	switch {
+	case yes && !p.paused:
+		p.Session.SetCredit(1)
+	case !yes && p.paused:
+		p.Session.SetCredit(p.credit)
+	}
+	p.paused = yes
+}
+
+// SetCredit implements Session. During a pause it only counts as a heartbeat.
+func (p *sizeProbe) SetCredit(n uint32) {
+	p.creditMu.Lock()
+	defer p.creditMu.Unlock()
+	p.credit = cmp.Or(n, p.credit)
+	if p.paused {
+		n = 0
+	}
+	p.Session.SetCredit(n)
+}
+
+// Settle implements Session. The worker may have a withheld packet from an earlier stream, and a failure ends its lease.
+func (p *sizeProbe) Settle(list []actors.Settlement, done func([]actors.SettlementOutcome)) {
+	p.mu.Lock()
+	if p.state == probeSent {
+		p.until = time.Time{} // the stream lives
+	}
+	for _, s := range list {
+		p.withheld = slices.DeleteFunc(p.withheld, func(d actors.Delivery) bool {
+			return d.Repo == s.Repo && d.Token == s.Token && (d.Seq == s.Seq || s.Outcome != actors.OutcomeDone)
+		})
+	}
+	p.settling += len(list)
+	p.mu.Unlock()
+	p.Session.Settle(list, func(outcomes []actors.SettlementOutcome) {
+		done(outcomes)
+		p.mu.Lock()
+		p.settling -= len(outcomes)
+		p.mu.Unlock()
+	})
+}
+
+// Return implements Session.
+func (p *sizeProbe) Return(list []actors.LeaseRef) {
+	p.mu.Lock()
+	for _, lease := range list {
+		p.forget(lease)
+	}
+	p.mu.Unlock()
+	p.Session.Return(list)
+}
+
+// forget drops the withheld packets of a lease that has ended. The caller holds p.mu.
+func (p *sizeProbe) forget(lease actors.LeaseRef) {
+	p.withheld = slices.DeleteFunc(p.withheld, func(d actors.Delivery) bool { return leaseOf(&d) == lease })
+}
+
+// Close implements Session. Withheld packets go back uncharged, unless the worker can come back for them.
+func (p *sizeProbe) Close() {
+	p.mu.Lock()
+	unsent := actors.Releases(p.withheld)
+	p.mu.Unlock()
+	if p.anonymous && len(unsent) > 0 {
+		p.Drain() // or this session would get them again
+		p.Session.Settle(unsent, func([]actors.SettlementOutcome) {})
+	}
+	p.Session.Close()
+}
+
+func leaseOf(d *actors.Delivery) actors.LeaseRef {
+	return actors.LeaseRef{Repo: d.Repo, Token: d.Token}
+}

@@ -1,0 +1,129 @@
+package api
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// probed is a worker with a credit of 8 and leases of 10 s. It holds a1 and b1; b2 is large, and b3 follows it.
+type probed struct {
+	*sizeProbe
+	t       *testing.T
+	session *fakeSession
+	refusal *actors.Refusal // of renewals
+	last    []actors.Delivery
+}
+
+type renewingSession struct {
+	*fakeSession
+	p *probed
+}
+
+func (s renewingSession) Renew(list []actors.LeaseRef, done func([]actors.RenewOutcome)) {
+	for _, l := range list {
+		s.renewed++
+		done([]actors.RenewOutcome{{Repo: l.Repo, Token: l.Token, ExpiresMs: time.Now().UnixMilli() + 10_000, Refusal: s.p.refusal}})
+	}
+}
+
+func sizedDelivery(repo string, seq repository.Seq, size int, redelivered bool) actors.Delivery {
+	return actors.Delivery{Repo: repo, Seq: seq, Token: 9, Packet: make([]byte, size), ExpiresMs: time.Now().UnixMilli() + 10_000, Redelivered: redelivered}
+}
+
+func newProbed(t *testing.T, worker string, again bool) *probed {
+	p := &probed{t: t, session: newFakeSession()}
+	p.sizeProbe = newSizeProbe(renewingSession{p.session, p}, &actors.SessionConfig{Worker: worker, Credit: 8}, func() {})
+	p.session.put(sizedDelivery("b", 1, 1, again), sizedDelivery("b", 2, 4<<20, again), sizedDelivery("b", 3, 1, again), sizedDelivery("a", 1, 4<<20-100, again))
+	p.gets("b1 a1 ", 1)
+	return p
+}
+
+// gets checks which packets are sent now, and the session's credit afterwards.
+func (p *probed) gets(want string, credit uint32) {
+	p.t.Helper()
+	got := ""
+	p.last = p.Take(100, p.Take(100, p.Take(100, nil)))
+	for _, d := range p.last {
+		got += fmt.Sprintf("%s%d ", d.Repo, uint64(d.Seq))
+	}
+	if got != want || p.session.credit != credit {
+		p.t.Fatalf("got %q with credit %d, want %q with %d", got, p.session.credit, want, credit)
+	}
+}
+
+func (p *probed) settles(repo string, seq repository.Seq, outcome actors.Outcome) {
+	p.Settle([]actors.Settlement{{Repo: repo, Seq: seq, Token: 9, Outcome: outcome}}, func([]actors.SettlementOutcome) {})
+}
+
+func TestFirstLargePacketIsSentAlone(t *testing.T) {
+	for name, test := range map[string]func(*testing.T){
+		"once the others are settled, and only the first": func(t *testing.T) {
+			p := newProbed(t, "", false)
+			p.SetCredit(20)
+			p.settles("a", 1, actors.OutcomeDone)
+			p.gets("", 1)
+			p.settles("b", 1, actors.OutcomeDone)
+			p.gets("b2 b3 ", 1)
+			p.settles("b", 2, actors.OutcomeDone)
+			p.gets("", 20)
+			p.session.put(sizedDelivery("c", 1, 5<<20, false))
+			p.gets("c1 ", 20)
+		},
+		"after half a lease at the latest, with a full lease": func(t *testing.T) {
+			p := newProbed(t, "", false)
+			time.Sleep(4999 * time.Millisecond)
+			p.gets("", 1)
+			time.Sleep(time.Millisecond)
+			p.gets("b2 b3 ", 1)
+			if left := time.Until(msTime(p.last[0].ExpiresMs)); left != 10*time.Second {
+				t.Errorf("%v of the lease are left", left)
+			}
+			time.Sleep(5 * time.Second)
+			p.gets("", 8)
+		},
+		"not behind a failure": func(t *testing.T) {
+			p := newProbed(t, "", false)
+			p.settles("b", 1, actors.OutcomeRetry)
+			p.gets("", 8)
+			p.session.put(sizedDelivery("c", 1, 5<<20, false))
+			p.gets("", 1)
+		},
+		"not under a lease that was returned": func(t *testing.T) {
+			p := newProbed(t, "", false)
+			p.Return([]actors.LeaseRef{{Repo: "b", Token: 9}})
+			p.gets("", 8)
+		},
+		"not under a lease that is lost": func(t *testing.T) {
+			p := newProbed(t, "", false)
+			p.refusal = &actors.Refusal{Code: actors.CodeStaleLease}
+			time.Sleep(5 * time.Second)
+			p.gets("", 8)
+		},
+		"a redelivered packet is not renewed, and not sent once it is settled": func(t *testing.T) {
+			p := newProbed(t, "w", true)
+			p.settles("a", 1, actors.OutcomeDone)
+			p.settles("b", 1, actors.OutcomeDone)
+			p.settles("b", 2, actors.OutcomeDone)
+			p.gets("b3 ", 8)
+			if p.session.renewed != 0 {
+				t.Error("renewed")
+			}
+		},
+		"it is released when a worker leaves that cannot come back": func(t *testing.T) {
+			for worker, want := range map[string]int{"": 2, "w": 0} {
+				p := newProbed(t, worker, false)
+				p.Close()
+				if p.session.settled != want || !p.session.closed {
+					t.Errorf("worker %q: %d released, want %d; closed: %v", worker, p.session.settled, want, p.session.closed)
+				}
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+	}
+}
