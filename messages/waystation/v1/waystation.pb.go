@@ -1158,6 +1158,9 @@ type WorkOpen struct {
 	// LargeMessages says that the client receives messages of 16 MiB. Without it, the first
 	// packet above 4 MiB waits until the worker has settled its other packets.
 	LargeMessages bool `protobuf:"varint,33,opt,name=large_messages,json=largeMessages,proto3" json:"large_messages,omitempty"`
+	// ExistingGroup: if there is no such group, the stream ends with NOT_FOUND and none is made.
+	// Older nodes ignore this field.
+	ExistingGroup bool `protobuf:"varint,34,opt,name=existing_group,json=existingGroup,proto3" json:"existing_group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1272,6 +1275,13 @@ func (x *WorkOpen) GetName() string {
 func (x *WorkOpen) GetLargeMessages() bool {
 	if x != nil {
 		return x.LargeMessages
+	}
+	return false
+}
+
+func (x *WorkOpen) GetExistingGroup() bool {
+	if x != nil {
+		return x.ExistingGroup
 	}
 	return false
 }
@@ -1394,7 +1404,10 @@ type Delivery struct {
 	RedriveOf uint64 `protobuf:"varint,9,opt,name=redrive_of,json=redriveOf,proto3" json:"redrive_of,omitempty"`
 	// Suspect: each attempt before ended without a word of its worker, which the packet may
 	// have killed. Begin nothing else at the same moment.
-	Suspect       bool `protobuf:"varint,10,opt,name=suspect,proto3" json:"suspect,omitempty"`
+	Suspect bool `protobuf:"varint,10,opt,name=suspect,proto3" json:"suspect,omitempty"`
+	// FirstSequence is the number under which a redriven packet was published. It stays the
+	// same through all redrives. 0: that number is redrive_of or, without one, sequence.
+	FirstSequence uint64 `protobuf:"varint,11,opt,name=first_sequence,json=firstSequence,proto3" json:"first_sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1497,6 +1510,13 @@ func (x *Delivery) GetSuspect() bool {
 		return x.Suspect
 	}
 	return false
+}
+
+func (x *Delivery) GetFirstSequence() uint64 {
+	if x != nil {
+		return x.FirstSequence
+	}
+	return 0
 }
 
 type Settlement struct {
@@ -1606,10 +1626,12 @@ func (x *Settlement) GetUncharged() bool {
 }
 
 type SettlementResult struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	RepoId        string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
-	Sequence      uint64                 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	Error         *Error                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	RepoId   string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	Sequence uint64                 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	Error    *Error                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	// Dead: this settlement made the packet a dead letter.
+	Dead          bool `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1663,6 +1685,13 @@ func (x *SettlementResult) GetError() *Error {
 		return x.Error
 	}
 	return nil
+}
+
+func (x *SettlementResult) GetDead() bool {
+	if x != nil {
+		return x.Dead
+	}
+	return false
 }
 
 type LeaseRef struct {
@@ -3313,7 +3342,15 @@ type GroupCursor struct {
 	Rate float64 `protobuf:"fixed64,9,opt,name=rate,proto3" json:"rate,omitempty"`
 	// Blocked by is the number of the dead letter that holds the repository for a
 	// group whose order policy is block; 0: none.
-	BlockedBy     uint64 `protobuf:"varint,10,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
+	BlockedBy uint64      `protobuf:"varint,10,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
+	Status    *LaneStatus `protobuf:"bytes,11,opt,name=status,proto3" json:"status,omitempty"`
+	// DeadLetters counts the group's dead letters of this repository.
+	DeadLetters uint64 `protobuf:"varint,12,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	// WaitingCapped and DeadLettersCapped: counting stopped at a limit, and there are more.
+	WaitingCapped     bool `protobuf:"varint,13,opt,name=waiting_capped,json=waitingCapped,proto3" json:"waiting_capped,omitempty"`
+	DeadLettersCapped bool `protobuf:"varint,14,opt,name=dead_letters_capped,json=deadLettersCapped,proto3" json:"dead_letters_capped,omitempty"`
+	// LastError is the last failure of the packet that is next, or that holds the repository.
+	LastError     string `protobuf:"bytes,15,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3418,6 +3455,122 @@ func (x *GroupCursor) GetBlockedBy() uint64 {
 	return 0
 }
 
+func (x *GroupCursor) GetStatus() *LaneStatus {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+func (x *GroupCursor) GetDeadLetters() uint64 {
+	if x != nil {
+		return x.DeadLetters
+	}
+	return 0
+}
+
+func (x *GroupCursor) GetWaitingCapped() bool {
+	if x != nil {
+		return x.WaitingCapped
+	}
+	return false
+}
+
+func (x *GroupCursor) GetDeadLettersCapped() bool {
+	if x != nil {
+		return x.DeadLettersCapped
+	}
+	return false
+}
+
+func (x *GroupCursor) GetLastError() string {
+	if x != nil {
+		return x.LastError
+	}
+	return ""
+}
+
+// LaneStatus says why a group's packets of a repository move or do not.
+type LaneStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Reason is a stable word for programs; docs/troubleshooting.md lists them.
+	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Text says it for people.
+	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	// Since when it is so, and until when; absent where that is not known.
+	Since *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
+	Until *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=until,proto3" json:"until,omitempty"`
+	// Remedy is the command that helps; empty if none is needed.
+	Remedy        string `protobuf:"bytes,5,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LaneStatus) Reset() {
+	*x = LaneStatus{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LaneStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LaneStatus) ProtoMessage() {}
+
+func (x *LaneStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LaneStatus.ProtoReflect.Descriptor instead.
+func (*LaneStatus) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *LaneStatus) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *LaneStatus) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *LaneStatus) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *LaneStatus) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+func (x *LaneStatus) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
 // Cursors are the last settled sequence numbers by priority.
 type Cursors struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3430,7 +3583,7 @@ type Cursors struct {
 
 func (x *Cursors) Reset() {
 	*x = Cursors{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[46]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3442,7 +3595,7 @@ func (x *Cursors) String() string {
 func (*Cursors) ProtoMessage() {}
 
 func (x *Cursors) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[46]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3455,7 +3608,7 @@ func (x *Cursors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cursors.ProtoReflect.Descriptor instead.
 func (*Cursors) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{46}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Cursors) GetHigh() uint64 {
@@ -3498,7 +3651,7 @@ type ListDeadLettersRequest struct {
 
 func (x *ListDeadLettersRequest) Reset() {
 	*x = ListDeadLettersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[47]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3510,7 +3663,7 @@ func (x *ListDeadLettersRequest) String() string {
 func (*ListDeadLettersRequest) ProtoMessage() {}
 
 func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[47]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3523,7 +3676,7 @@ func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{47}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListDeadLettersRequest) GetGroup() string {
@@ -3593,7 +3746,7 @@ type ListDeadLettersResponse struct {
 
 func (x *ListDeadLettersResponse) Reset() {
 	*x = ListDeadLettersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[48]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3605,7 +3758,7 @@ func (x *ListDeadLettersResponse) String() string {
 func (*ListDeadLettersResponse) ProtoMessage() {}
 
 func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[48]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3618,7 +3771,7 @@ func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{48}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListDeadLettersResponse) GetDead() []*DeadLetter {
@@ -3650,14 +3803,19 @@ type DeadLetter struct {
 	// RedriveOf is the dead letter that it was before it was redriven; 0: none.
 	RedriveOf uint64 `protobuf:"varint,9,opt,name=redrive_of,json=redriveOf,proto3" json:"redrive_of,omitempty"`
 	// Packet is there if it was asked for and is still kept. Nodes of older builds leave it out.
-	Packet        *CodePacket `protobuf:"bytes,10,opt,name=packet,proto3" json:"packet,omitempty"`
+	Packet *CodePacket `protobuf:"bytes,10,opt,name=packet,proto3" json:"packet,omitempty"`
+	// FirstSequence is as in Delivery.
+	FirstSequence uint64 `protobuf:"varint,11,opt,name=first_sequence,json=firstSequence,proto3" json:"first_sequence,omitempty"`
+	// Worker and WorkerVersion name the worker of the last attempt; empty if there was none.
+	Worker        string `protobuf:"bytes,12,opt,name=worker,proto3" json:"worker,omitempty"`
+	WorkerVersion string `protobuf:"bytes,13,opt,name=worker_version,json=workerVersion,proto3" json:"worker_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[49]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3669,7 +3827,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[49]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3682,7 +3840,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{49}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DeadLetter) GetRepoId() string {
@@ -3755,20 +3913,44 @@ func (x *DeadLetter) GetPacket() *CodePacket {
 	return nil
 }
 
+func (x *DeadLetter) GetFirstSequence() uint64 {
+	if x != nil {
+		return x.FirstSequence
+	}
+	return 0
+}
+
+func (x *DeadLetter) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *DeadLetter) GetWorkerVersion() string {
+	if x != nil {
+		return x.WorkerVersion
+	}
+	return ""
+}
+
 // Failure is one attempt that failed.
 type Failure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	At    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
 	Error string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	// Silent: the lease ran out, and no worker said anything.
-	Silent        bool `protobuf:"varint,3,opt,name=silent,proto3" json:"silent,omitempty"`
+	Silent bool `protobuf:"varint,3,opt,name=silent,proto3" json:"silent,omitempty"`
+	// Worker and WorkerVersion name the worker that had the packet.
+	Worker        string `protobuf:"bytes,4,opt,name=worker,proto3" json:"worker,omitempty"`
+	WorkerVersion string `protobuf:"bytes,5,opt,name=worker_version,json=workerVersion,proto3" json:"worker_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[50]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3780,7 +3962,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[50]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3793,7 +3975,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{50}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Failure) GetAt() *timestamppb.Timestamp {
@@ -3815,6 +3997,20 @@ func (x *Failure) GetSilent() bool {
 		return x.Silent
 	}
 	return false
+}
+
+func (x *Failure) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *Failure) GetWorkerVersion() string {
+	if x != nil {
+		return x.WorkerVersion
+	}
+	return ""
 }
 
 type RedriveDeadLettersRequest struct {
@@ -3842,7 +4038,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[51]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3854,7 +4050,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[51]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3867,7 +4063,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{51}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RedriveDeadLettersRequest) GetGroup() string {
@@ -3946,7 +4142,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[52]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3958,7 +4154,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[52]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3971,7 +4167,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{52}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RedriveDeadLettersResponse) GetRedriven() uint64 {
@@ -4012,7 +4208,7 @@ type DiscardDeadLettersRequest struct {
 
 func (x *DiscardDeadLettersRequest) Reset() {
 	*x = DiscardDeadLettersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[53]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4024,7 +4220,7 @@ func (x *DiscardDeadLettersRequest) String() string {
 func (*DiscardDeadLettersRequest) ProtoMessage() {}
 
 func (x *DiscardDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[53]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4037,7 +4233,7 @@ func (x *DiscardDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DiscardDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{53}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DiscardDeadLettersRequest) GetGroup() string {
@@ -4107,7 +4303,7 @@ type DiscardDeadLettersResponse struct {
 
 func (x *DiscardDeadLettersResponse) Reset() {
 	*x = DiscardDeadLettersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[54]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4119,7 +4315,7 @@ func (x *DiscardDeadLettersResponse) String() string {
 func (*DiscardDeadLettersResponse) ProtoMessage() {}
 
 func (x *DiscardDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[54]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4132,7 +4328,7 @@ func (x *DiscardDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DiscardDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{54}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DiscardDeadLettersResponse) GetDiscarded() uint64 {
@@ -4216,7 +4412,7 @@ type GroupSettings struct {
 
 func (x *GroupSettings) Reset() {
 	*x = GroupSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[55]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4228,7 +4424,7 @@ func (x *GroupSettings) String() string {
 func (*GroupSettings) ProtoMessage() {}
 
 func (x *GroupSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[55]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4241,7 +4437,7 @@ func (x *GroupSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSettings.ProtoReflect.Descriptor instead.
 func (*GroupSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{55}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GroupSettings) GetStart() string {
@@ -4389,7 +4585,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[56]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4401,7 +4597,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[56]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4414,7 +4610,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{56}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Group) GetName() string {
@@ -4448,7 +4644,7 @@ type CreateGroupRequest struct {
 
 func (x *CreateGroupRequest) Reset() {
 	*x = CreateGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[57]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4460,7 +4656,7 @@ func (x *CreateGroupRequest) String() string {
 func (*CreateGroupRequest) ProtoMessage() {}
 
 func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[57]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4473,7 +4669,7 @@ func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupRequest.ProtoReflect.Descriptor instead.
 func (*CreateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{57}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CreateGroupRequest) GetName() string {
@@ -4499,7 +4695,7 @@ type CreateGroupResponse struct {
 
 func (x *CreateGroupResponse) Reset() {
 	*x = CreateGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[58]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4511,7 +4707,7 @@ func (x *CreateGroupResponse) String() string {
 func (*CreateGroupResponse) ProtoMessage() {}
 
 func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[58]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4524,7 +4720,7 @@ func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupResponse.ProtoReflect.Descriptor instead.
 func (*CreateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{58}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CreateGroupResponse) GetGroup() *Group {
@@ -4544,7 +4740,7 @@ type UpdateGroupRequest struct {
 
 func (x *UpdateGroupRequest) Reset() {
 	*x = UpdateGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[59]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4556,7 +4752,7 @@ func (x *UpdateGroupRequest) String() string {
 func (*UpdateGroupRequest) ProtoMessage() {}
 
 func (x *UpdateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[59]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4569,7 +4765,7 @@ func (x *UpdateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroupRequest.ProtoReflect.Descriptor instead.
 func (*UpdateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{59}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *UpdateGroupRequest) GetName() string {
@@ -4595,7 +4791,7 @@ type UpdateGroupResponse struct {
 
 func (x *UpdateGroupResponse) Reset() {
 	*x = UpdateGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[60]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4607,7 +4803,7 @@ func (x *UpdateGroupResponse) String() string {
 func (*UpdateGroupResponse) ProtoMessage() {}
 
 func (x *UpdateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[60]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4620,7 +4816,7 @@ func (x *UpdateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroupResponse.ProtoReflect.Descriptor instead.
 func (*UpdateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{60}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *UpdateGroupResponse) GetGroup() *Group {
@@ -4639,7 +4835,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[61]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4651,7 +4847,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[61]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4664,7 +4860,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{61}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DeleteGroupRequest) GetName() string {
@@ -4682,7 +4878,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[62]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4694,7 +4890,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[62]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4707,7 +4903,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{62}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{63}
 }
 
 type ListGroupsRequest struct {
@@ -4718,7 +4914,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[63]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4730,7 +4926,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[63]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4743,7 +4939,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{63}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{64}
 }
 
 type ListGroupsResponse struct {
@@ -4755,7 +4951,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[64]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4767,7 +4963,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[64]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4780,7 +4976,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{64}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*Group {
@@ -4798,7 +4994,7 @@ type DescribeClusterRequest struct {
 
 func (x *DescribeClusterRequest) Reset() {
 	*x = DescribeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[65]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4810,7 +5006,7 @@ func (x *DescribeClusterRequest) String() string {
 func (*DescribeClusterRequest) ProtoMessage() {}
 
 func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[65]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4823,7 +5019,7 @@ func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterRequest.ProtoReflect.Descriptor instead.
 func (*DescribeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{65}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{66}
 }
 
 type DescribeClusterResponse struct {
@@ -4839,14 +5035,16 @@ type DescribeClusterResponse struct {
 	// HashSeed decides, with the number of partitions, where a repository lies: of
 	// as many equal ranges of 64 bits as there are partitions, in the order of their
 	// ids, the one that xxHash64 of its id with this seed falls into.
-	HashSeed      uint64 `protobuf:"fixed64,7,opt,name=hash_seed,json=hashSeed,proto3" json:"hash_seed,omitempty"`
+	HashSeed uint64 `protobuf:"fixed64,7,opt,name=hash_seed,json=hashSeed,proto3" json:"hash_seed,omitempty"`
+	// Events are the latest incidents that the nodes report, oldest first.
+	Events        []*Event `protobuf:"bytes,8,rep,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeClusterResponse) Reset() {
 	*x = DescribeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[66]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4858,7 +5056,7 @@ func (x *DescribeClusterResponse) String() string {
 func (*DescribeClusterResponse) ProtoMessage() {}
 
 func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[66]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4871,7 +5069,7 @@ func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterResponse.ProtoReflect.Descriptor instead.
 func (*DescribeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{66}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DescribeClusterResponse) GetClusterId() string {
@@ -4923,6 +5121,94 @@ func (x *DescribeClusterResponse) GetHashSeed() uint64 {
 	return 0
 }
 
+func (x *DescribeClusterResponse) GetEvents() []*Event {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+// Event is an incident that an operator should know of.
+type Event struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	At    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
+	// Name is a stable word for programs; docs/monitoring.md lists them.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// Node is the name of the node that it happened to.
+	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
+	// Cause says what happened and why.
+	Cause string `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`
+	// Count is how often it happened in a row; at is the last time.
+	Count         uint32 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Event) Reset() {
+	*x = Event{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Event) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Event) ProtoMessage() {}
+
+func (x *Event) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Event.ProtoReflect.Descriptor instead.
+func (*Event) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{68}
+}
+
+func (x *Event) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *Event) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Event) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Event) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Event) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 // Operation is one change of the cluster's members or of its map.
 type Operation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4934,7 +5220,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[67]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4946,7 +5232,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[67]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4959,7 +5245,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{67}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Operation) GetAt() *timestamppb.Timestamp {
@@ -4988,7 +5274,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[68]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5000,7 +5286,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[68]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5013,7 +5299,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{68}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -5038,7 +5324,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[69]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5050,7 +5336,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[69]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5063,7 +5349,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{69}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{71}
 }
 
 type RemoveNodeRequest struct {
@@ -5076,7 +5362,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[70]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5088,7 +5374,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[70]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5101,7 +5387,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{70}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -5119,7 +5405,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[71]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5131,7 +5417,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[71]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5144,7 +5430,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{71}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{73}
 }
 
 type Node struct {
@@ -5164,7 +5450,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[72]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5176,7 +5462,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[72]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5189,7 +5475,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{72}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Node) GetId() string {
@@ -5260,7 +5546,7 @@ type Addresses struct {
 
 func (x *Addresses) Reset() {
 	*x = Addresses{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[73]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5272,7 +5558,7 @@ func (x *Addresses) String() string {
 func (*Addresses) ProtoMessage() {}
 
 func (x *Addresses) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[73]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5285,7 +5571,7 @@ func (x *Addresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Addresses.ProtoReflect.Descriptor instead.
 func (*Addresses) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{73}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Addresses) GetGrpc() string {
@@ -5337,7 +5623,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[74]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5349,7 +5635,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[74]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5362,7 +5648,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{74}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Partition) GetId() uint32 {
@@ -5431,7 +5717,7 @@ type VerifyClusterRequest struct {
 
 func (x *VerifyClusterRequest) Reset() {
 	*x = VerifyClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[75]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5443,7 +5729,7 @@ func (x *VerifyClusterRequest) String() string {
 func (*VerifyClusterRequest) ProtoMessage() {}
 
 func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[75]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5456,7 +5742,7 @@ func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*VerifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{75}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *VerifyClusterRequest) GetLimitMs() uint32 {
@@ -5476,7 +5762,7 @@ type VerifyClusterResponse struct {
 
 func (x *VerifyClusterResponse) Reset() {
 	*x = VerifyClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[76]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5488,7 +5774,7 @@ func (x *VerifyClusterResponse) String() string {
 func (*VerifyClusterResponse) ProtoMessage() {}
 
 func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[76]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5501,7 +5787,7 @@ func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterResponse.ProtoReflect.Descriptor instead.
 func (*VerifyClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{76}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *VerifyClusterResponse) GetGroups() []*VerifiedGroup {
@@ -5529,7 +5815,7 @@ type VerifiedGroup struct {
 
 func (x *VerifiedGroup) Reset() {
 	*x = VerifiedGroup{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[77]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5541,7 +5827,7 @@ func (x *VerifiedGroup) String() string {
 func (*VerifiedGroup) ProtoMessage() {}
 
 func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[77]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5554,7 +5840,7 @@ func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedGroup.ProtoReflect.Descriptor instead.
 func (*VerifiedGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{77}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *VerifiedGroup) GetMeta() bool {
@@ -5614,7 +5900,7 @@ type VerifiedReplica struct {
 
 func (x *VerifiedReplica) Reset() {
 	*x = VerifiedReplica{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[78]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5626,7 +5912,7 @@ func (x *VerifiedReplica) String() string {
 func (*VerifiedReplica) ProtoMessage() {}
 
 func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[78]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5639,7 +5925,7 @@ func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedReplica.ProtoReflect.Descriptor instead.
 func (*VerifiedReplica) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{78}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *VerifiedReplica) GetNode() string {
@@ -5722,7 +6008,7 @@ type ExportGroupRequest struct {
 
 func (x *ExportGroupRequest) Reset() {
 	*x = ExportGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[79]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5734,7 +6020,7 @@ func (x *ExportGroupRequest) String() string {
 func (*ExportGroupRequest) ProtoMessage() {}
 
 func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[79]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5747,7 +6033,7 @@ func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExportGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{79}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ExportGroupRequest) GetGroup() uint32 {
@@ -5768,7 +6054,7 @@ type ExportGroupResponse struct {
 
 func (x *ExportGroupResponse) Reset() {
 	*x = ExportGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[80]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5780,7 +6066,7 @@ func (x *ExportGroupResponse) String() string {
 func (*ExportGroupResponse) ProtoMessage() {}
 
 func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[80]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5793,7 +6079,7 @@ func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExportGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{80}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ExportGroupResponse) GetHead() *GroupHead {
@@ -5833,7 +6119,7 @@ type GroupHead struct {
 
 func (x *GroupHead) Reset() {
 	*x = GroupHead{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[81]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5845,7 +6131,7 @@ func (x *GroupHead) String() string {
 func (*GroupHead) ProtoMessage() {}
 
 func (x *GroupHead) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[81]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5858,7 +6144,7 @@ func (x *GroupHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHead.ProtoReflect.Descriptor instead.
 func (*GroupHead) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{81}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *GroupHead) GetClusterId() []byte {
@@ -5945,7 +6231,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[82]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5957,7 +6243,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[82]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5970,7 +6256,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{82}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ListWorkersRequest) GetGroup() string {
@@ -6009,7 +6295,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[83]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6021,7 +6307,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[83]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6034,7 +6320,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{83}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -6092,7 +6378,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[84]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6104,7 +6390,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[84]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6117,7 +6403,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{84}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Worker) GetGroup() string {
@@ -6307,7 +6593,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\brenewals\x18\x03 \x03(\v2\x17.waystation.v1.LeaseRefR\brenewals\x12\x16\n" +
 	"\x06credit\x18\x04 \x01(\rR\x06credit\x12\x14\n" +
 	"\x05drain\x18\x05 \x01(\bR\x05drain\x121\n" +
-	"\areturns\x18\x06 \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\xb2\x03\n" +
+	"\areturns\x18\x06 \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\xd9\x03\n" +
 	"\bWorkOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -6320,7 +6606,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\fheartbeat_ms\x18\x1e \x01(\rR\vheartbeatMs\x12\x18\n" +
 	"\avariant\x18\x1f \x01(\tR\avariant\x12\x12\n" +
 	"\x04name\x18  \x01(\tR\x04name\x12%\n" +
-	"\x0elarge_messages\x18! \x01(\bR\rlargeMessages\x1a;\n" +
+	"\x0elarge_messages\x18! \x01(\bR\rlargeMessages\x12%\n" +
+	"\x0eexisting_group\x18\" \x01(\bR\rexistingGroup\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb0\x02\n" +
@@ -6335,7 +6622,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"returnable\x18\x06 \x01(\bR\n" +
 	"returnable\x12\x1a\n" +
-	"\breturned\x18\a \x01(\rR\breturned\"\x8d\x03\n" +
+	"\breturned\x18\a \x01(\rR\breturned\"\xb4\x03\n" +
 	"\bDelivery\x121\n" +
 	"\x06packet\x18\x01 \x01(\v2\x19.waystation.v1.CodePacketR\x06packet\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x18\n" +
@@ -6350,7 +6637,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"redrive_of\x18\t \x01(\x04R\tredriveOf\x12\x18\n" +
 	"\asuspect\x18\n" +
-	" \x01(\bR\asuspect\"\x86\x02\n" +
+	" \x01(\bR\asuspect\x12%\n" +
+	"\x0efirst_sequence\x18\v \x01(\x04R\rfirstSequence\"\x86\x02\n" +
 	"\n" +
 	"Settlement\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
@@ -6361,11 +6649,12 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x05error\x18\x05 \x01(\tR\x05error\x12\x16\n" +
 	"\x06result\x18\x06 \x01(\fR\x06result\x12$\n" +
 	"\x0eretry_after_ms\x18\a \x01(\rR\fretryAfterMs\x12\x1c\n" +
-	"\tuncharged\x18\b \x01(\bR\tuncharged\"s\n" +
+	"\tuncharged\x18\b \x01(\bR\tuncharged\"\x87\x01\n" +
 	"\x10SettlementResult\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12*\n" +
-	"\x05error\x18\x03 \x01(\v2\x14.waystation.v1.ErrorR\x05error\"D\n" +
+	"\x05error\x18\x03 \x01(\v2\x14.waystation.v1.ErrorR\x05error\x12\x12\n" +
+	"\x04dead\x18\x04 \x01(\bR\x04dead\"D\n" +
 	"\bLeaseRef\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1f\n" +
 	"\vlease_token\x18\x02 \x01(\x04R\n" +
@@ -6481,7 +6770,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x17UnparkRepositoryRequest\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\"6\n" +
 	"\x18UnparkRepositoryResponse\x12\x1a\n" +
-	"\bunparked\x18\x01 \x01(\bR\bunparked\"\xed\x02\n" +
+	"\bunparked\x18\x01 \x01(\bR\bunparked\"\xb9\x04\n" +
 	"\vGroupCursor\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x120\n" +
 	"\acursors\x18\x02 \x01(\v2\x16.waystation.v1.CursorsR\acursors\x12=\n" +
@@ -6495,7 +6784,20 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04rate\x18\t \x01(\x01R\x04rate\x12\x1d\n" +
 	"\n" +
 	"blocked_by\x18\n" +
-	" \x01(\x04R\tblockedBy\"G\n" +
+	" \x01(\x04R\tblockedBy\x121\n" +
+	"\x06status\x18\v \x01(\v2\x19.waystation.v1.LaneStatusR\x06status\x12!\n" +
+	"\fdead_letters\x18\f \x01(\x04R\vdeadLetters\x12%\n" +
+	"\x0ewaiting_capped\x18\r \x01(\bR\rwaitingCapped\x12.\n" +
+	"\x13dead_letters_capped\x18\x0e \x01(\bR\x11deadLettersCapped\x12\x1d\n" +
+	"\n" +
+	"last_error\x18\x0f \x01(\tR\tlastError\"\xb4\x01\n" +
+	"\n" +
+	"LaneStatus\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x120\n" +
+	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
+	"\x05until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x16\n" +
+	"\x06remedy\x18\x05 \x01(\tR\x06remedy\"G\n" +
 	"\aCursors\x12\x12\n" +
 	"\x04high\x18\x01 \x01(\x04R\x04high\x12\x16\n" +
 	"\x06normal\x18\x02 \x01(\x04R\x06normal\x12\x10\n" +
@@ -6511,7 +6813,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\apackets\x18\b \x01(\bR\apackets\"`\n" +
 	"\x17ListDeadLettersResponse\x12-\n" +
 	"\x04dead\x18\x01 \x03(\v2\x19.waystation.v1.DeadLetterR\x04dead\x12\x16\n" +
-	"\x06cursor\x18\x02 \x01(\tR\x06cursor\"\xe3\x02\n" +
+	"\x06cursor\x18\x02 \x01(\tR\x06cursor\"\xc9\x03\n" +
 	"\n" +
 	"DeadLetter\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
@@ -6526,11 +6828,16 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"redrive_of\x18\t \x01(\x04R\tredriveOf\x121\n" +
 	"\x06packet\x18\n" +
-	" \x01(\v2\x19.waystation.v1.CodePacketR\x06packet\"c\n" +
+	" \x01(\v2\x19.waystation.v1.CodePacketR\x06packet\x12%\n" +
+	"\x0efirst_sequence\x18\v \x01(\x04R\rfirstSequence\x12\x16\n" +
+	"\x06worker\x18\f \x01(\tR\x06worker\x12%\n" +
+	"\x0eworker_version\x18\r \x01(\tR\rworkerVersion\"\xa2\x01\n" +
 	"\aFailure\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x16\n" +
-	"\x06silent\x18\x03 \x01(\bR\x06silent\"\xa4\x02\n" +
+	"\x06silent\x18\x03 \x01(\bR\x06silent\x12\x16\n" +
+	"\x06worker\x18\x04 \x01(\tR\x06worker\x12%\n" +
+	"\x0eworker_version\x18\x05 \x01(\tR\rworkerVersion\"\xa4\x02\n" +
 	"\x19RedriveDeadLettersRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x17\n" +
 	"\arepo_id\x18\x02 \x01(\tR\x06repoId\x12\x1a\n" +
@@ -6622,7 +6929,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x11ListGroupsRequest\"B\n" +
 	"\x12ListGroupsResponse\x12,\n" +
 	"\x06groups\x18\x01 \x03(\v2\x14.waystation.v1.GroupR\x06groups\"\x18\n" +
-	"\x16DescribeClusterRequest\"\xa0\x02\n" +
+	"\x16DescribeClusterRequest\"\xce\x02\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
@@ -6635,7 +6942,14 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"operations\x18\x05 \x03(\v2\x18.waystation.v1.OperationR\n" +
 	"operations\x12\x16\n" +
 	"\x06moving\x18\x06 \x01(\tR\x06moving\x12\x1b\n" +
-	"\thash_seed\x18\a \x01(\x06R\bhashSeed\"K\n" +
+	"\thash_seed\x18\a \x01(\x06R\bhashSeed\x12,\n" +
+	"\x06events\x18\b \x03(\v2\x14.waystation.v1.EventR\x06events\"\x87\x01\n" +
+	"\x05Event\x12*\n" +
+	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04node\x18\x03 \x01(\tR\x04node\x12\x14\n" +
+	"\x05cause\x18\x04 \x01(\tR\x05cause\x12\x14\n" +
+	"\x05count\x18\x05 \x01(\rR\x05count\"K\n" +
 	"\tOperation\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\":\n" +
@@ -6802,7 +7116,7 @@ func file_waystation_v1_waystation_proto_rawDescGZIP() []byte {
 }
 
 var file_waystation_v1_waystation_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 89)
+var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
 var file_waystation_v1_waystation_proto_goTypes = []any{
 	(Priority)(0),                      // 0: waystation.v1.Priority
 	(ContentEncoding)(0),               // 1: waystation.v1.ContentEncoding
@@ -6853,60 +7167,62 @@ var file_waystation_v1_waystation_proto_goTypes = []any{
 	(*UnparkRepositoryRequest)(nil),    // 46: waystation.v1.UnparkRepositoryRequest
 	(*UnparkRepositoryResponse)(nil),   // 47: waystation.v1.UnparkRepositoryResponse
 	(*GroupCursor)(nil),                // 48: waystation.v1.GroupCursor
-	(*Cursors)(nil),                    // 49: waystation.v1.Cursors
-	(*ListDeadLettersRequest)(nil),     // 50: waystation.v1.ListDeadLettersRequest
-	(*ListDeadLettersResponse)(nil),    // 51: waystation.v1.ListDeadLettersResponse
-	(*DeadLetter)(nil),                 // 52: waystation.v1.DeadLetter
-	(*Failure)(nil),                    // 53: waystation.v1.Failure
-	(*RedriveDeadLettersRequest)(nil),  // 54: waystation.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 55: waystation.v1.RedriveDeadLettersResponse
-	(*DiscardDeadLettersRequest)(nil),  // 56: waystation.v1.DiscardDeadLettersRequest
-	(*DiscardDeadLettersResponse)(nil), // 57: waystation.v1.DiscardDeadLettersResponse
-	(*GroupSettings)(nil),              // 58: waystation.v1.GroupSettings
-	(*Group)(nil),                      // 59: waystation.v1.Group
-	(*CreateGroupRequest)(nil),         // 60: waystation.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),        // 61: waystation.v1.CreateGroupResponse
-	(*UpdateGroupRequest)(nil),         // 62: waystation.v1.UpdateGroupRequest
-	(*UpdateGroupResponse)(nil),        // 63: waystation.v1.UpdateGroupResponse
-	(*DeleteGroupRequest)(nil),         // 64: waystation.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),        // 65: waystation.v1.DeleteGroupResponse
-	(*ListGroupsRequest)(nil),          // 66: waystation.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),         // 67: waystation.v1.ListGroupsResponse
-	(*DescribeClusterRequest)(nil),     // 68: waystation.v1.DescribeClusterRequest
-	(*DescribeClusterResponse)(nil),    // 69: waystation.v1.DescribeClusterResponse
-	(*Operation)(nil),                  // 70: waystation.v1.Operation
-	(*DrainNodeRequest)(nil),           // 71: waystation.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),          // 72: waystation.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),          // 73: waystation.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 74: waystation.v1.RemoveNodeResponse
-	(*Node)(nil),                       // 75: waystation.v1.Node
-	(*Addresses)(nil),                  // 76: waystation.v1.Addresses
-	(*Partition)(nil),                  // 77: waystation.v1.Partition
-	(*VerifyClusterRequest)(nil),       // 78: waystation.v1.VerifyClusterRequest
-	(*VerifyClusterResponse)(nil),      // 79: waystation.v1.VerifyClusterResponse
-	(*VerifiedGroup)(nil),              // 80: waystation.v1.VerifiedGroup
-	(*VerifiedReplica)(nil),            // 81: waystation.v1.VerifiedReplica
-	(*ExportGroupRequest)(nil),         // 82: waystation.v1.ExportGroupRequest
-	(*ExportGroupResponse)(nil),        // 83: waystation.v1.ExportGroupResponse
-	(*GroupHead)(nil),                  // 84: waystation.v1.GroupHead
-	(*ListWorkersRequest)(nil),         // 85: waystation.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),        // 86: waystation.v1.ListWorkersResponse
-	(*Worker)(nil),                     // 87: waystation.v1.Worker
-	nil,                                // 88: waystation.v1.CodePacket.MetadataEntry
-	nil,                                // 89: waystation.v1.WorkOpen.MetadataEntry
-	nil,                                // 90: waystation.v1.GroupSettings.KindResultTtlEntry
-	nil,                                // 91: waystation.v1.Worker.MetadataEntry
-	(*durationpb.Duration)(nil),        // 92: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 93: google.protobuf.Timestamp
+	(*LaneStatus)(nil),                 // 49: waystation.v1.LaneStatus
+	(*Cursors)(nil),                    // 50: waystation.v1.Cursors
+	(*ListDeadLettersRequest)(nil),     // 51: waystation.v1.ListDeadLettersRequest
+	(*ListDeadLettersResponse)(nil),    // 52: waystation.v1.ListDeadLettersResponse
+	(*DeadLetter)(nil),                 // 53: waystation.v1.DeadLetter
+	(*Failure)(nil),                    // 54: waystation.v1.Failure
+	(*RedriveDeadLettersRequest)(nil),  // 55: waystation.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 56: waystation.v1.RedriveDeadLettersResponse
+	(*DiscardDeadLettersRequest)(nil),  // 57: waystation.v1.DiscardDeadLettersRequest
+	(*DiscardDeadLettersResponse)(nil), // 58: waystation.v1.DiscardDeadLettersResponse
+	(*GroupSettings)(nil),              // 59: waystation.v1.GroupSettings
+	(*Group)(nil),                      // 60: waystation.v1.Group
+	(*CreateGroupRequest)(nil),         // 61: waystation.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),        // 62: waystation.v1.CreateGroupResponse
+	(*UpdateGroupRequest)(nil),         // 63: waystation.v1.UpdateGroupRequest
+	(*UpdateGroupResponse)(nil),        // 64: waystation.v1.UpdateGroupResponse
+	(*DeleteGroupRequest)(nil),         // 65: waystation.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),        // 66: waystation.v1.DeleteGroupResponse
+	(*ListGroupsRequest)(nil),          // 67: waystation.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),         // 68: waystation.v1.ListGroupsResponse
+	(*DescribeClusterRequest)(nil),     // 69: waystation.v1.DescribeClusterRequest
+	(*DescribeClusterResponse)(nil),    // 70: waystation.v1.DescribeClusterResponse
+	(*Event)(nil),                      // 71: waystation.v1.Event
+	(*Operation)(nil),                  // 72: waystation.v1.Operation
+	(*DrainNodeRequest)(nil),           // 73: waystation.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),          // 74: waystation.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),          // 75: waystation.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 76: waystation.v1.RemoveNodeResponse
+	(*Node)(nil),                       // 77: waystation.v1.Node
+	(*Addresses)(nil),                  // 78: waystation.v1.Addresses
+	(*Partition)(nil),                  // 79: waystation.v1.Partition
+	(*VerifyClusterRequest)(nil),       // 80: waystation.v1.VerifyClusterRequest
+	(*VerifyClusterResponse)(nil),      // 81: waystation.v1.VerifyClusterResponse
+	(*VerifiedGroup)(nil),              // 82: waystation.v1.VerifiedGroup
+	(*VerifiedReplica)(nil),            // 83: waystation.v1.VerifiedReplica
+	(*ExportGroupRequest)(nil),         // 84: waystation.v1.ExportGroupRequest
+	(*ExportGroupResponse)(nil),        // 85: waystation.v1.ExportGroupResponse
+	(*GroupHead)(nil),                  // 86: waystation.v1.GroupHead
+	(*ListWorkersRequest)(nil),         // 87: waystation.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),        // 88: waystation.v1.ListWorkersResponse
+	(*Worker)(nil),                     // 89: waystation.v1.Worker
+	nil,                                // 90: waystation.v1.CodePacket.MetadataEntry
+	nil,                                // 91: waystation.v1.WorkOpen.MetadataEntry
+	nil,                                // 92: waystation.v1.GroupSettings.KindResultTtlEntry
+	nil,                                // 93: waystation.v1.Worker.MetadataEntry
+	(*durationpb.Duration)(nil),        // 94: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 95: google.protobuf.Timestamp
 }
 var file_waystation_v1_waystation_proto_depIdxs = []int32{
-	88,  // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
+	90,  // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
 	3,   // 1: waystation.v1.CodePacket.position:type_name -> waystation.v1.Position
 	0,   // 2: waystation.v1.CodePacket.priority:type_name -> waystation.v1.Priority
 	1,   // 3: waystation.v1.CodePacket.content_encoding:type_name -> waystation.v1.ContentEncoding
-	92,  // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
-	92,  // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
-	93,  // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
+	94,  // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
+	94,  // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
+	95,  // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
 	4,   // 7: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
 	5,   // 8: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
 	4,   // 9: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
@@ -6920,16 +7236,16 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	19,  // 17: waystation.v1.WorkRequest.settlements:type_name -> waystation.v1.Settlement
 	21,  // 18: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
 	21,  // 19: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
-	89,  // 20: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
+	91,  // 20: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
 	18,  // 21: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
 	20,  // 22: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
 	22,  // 23: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
 	4,   // 24: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
-	93,  // 25: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
-	93,  // 26: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
+	95,  // 25: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
+	95,  // 26: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
 	2,   // 27: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
 	6,   // 28: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
-	93,  // 29: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
+	95,  // 29: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
 	6,   // 30: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
 	18,  // 31: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
 	19,  // 32: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
@@ -6940,111 +7256,116 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	5,   // 37: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
 	33,  // 38: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
 	33,  // 39: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
-	93,  // 40: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
+	95,  // 40: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
 	36,  // 41: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
 	37,  // 42: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
 	4,   // 43: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
-	93,  // 44: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
+	95,  // 44: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
 	36,  // 45: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
 	48,  // 46: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
-	49,  // 47: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
-	93,  // 48: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
-	93,  // 49: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
-	93,  // 50: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	93,  // 51: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	52,  // 52: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
-	93,  // 53: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
-	53,  // 54: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
-	4,   // 55: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
-	93,  // 56: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
-	93,  // 57: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	93,  // 58: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	93,  // 59: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	93,  // 60: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	92,  // 61: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
-	92,  // 62: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
-	92,  // 63: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
-	92,  // 64: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
-	92,  // 65: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
-	90,  // 66: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
-	58,  // 67: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
-	58,  // 68: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
-	59,  // 69: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
-	58,  // 70: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
-	59,  // 71: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
-	59,  // 72: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
-	75,  // 73: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
-	77,  // 74: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
-	70,  // 75: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
-	93,  // 76: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
-	76,  // 77: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
-	80,  // 78: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
-	81,  // 79: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
-	84,  // 80: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
-	87,  // 81: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
-	91,  // 82: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
-	93,  // 83: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
-	93,  // 84: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
-	92,  // 85: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
-	7,   // 86: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
-	9,   // 87: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
-	15,  // 88: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
-	23,  // 89: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
-	25,  // 90: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
-	27,  // 91: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
-	29,  // 92: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
-	31,  // 93: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
-	34,  // 94: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
-	38,  // 95: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
-	40,  // 96: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
-	42,  // 97: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
-	44,  // 98: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
-	46,  // 99: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
-	50,  // 100: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
-	54,  // 101: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
-	56,  // 102: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
-	60,  // 103: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
-	62,  // 104: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
-	64,  // 105: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
-	66,  // 106: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
-	85,  // 107: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
-	68,  // 108: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
-	71,  // 109: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
-	73,  // 110: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
-	78,  // 111: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
-	82,  // 112: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
-	8,   // 113: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
-	10,  // 114: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
-	17,  // 115: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
-	24,  // 116: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
-	26,  // 117: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
-	28,  // 118: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
-	30,  // 119: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
-	32,  // 120: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
-	35,  // 121: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
-	39,  // 122: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
-	41,  // 123: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
-	43,  // 124: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
-	45,  // 125: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
-	47,  // 126: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
-	51,  // 127: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
-	55,  // 128: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
-	57,  // 129: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
-	61,  // 130: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
-	63,  // 131: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
-	65,  // 132: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
-	67,  // 133: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
-	86,  // 134: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
-	69,  // 135: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
-	72,  // 136: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
-	74,  // 137: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
-	79,  // 138: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
-	83,  // 139: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
-	113, // [113:140] is the sub-list for method output_type
-	86,  // [86:113] is the sub-list for method input_type
-	86,  // [86:86] is the sub-list for extension type_name
-	86,  // [86:86] is the sub-list for extension extendee
-	0,   // [0:86] is the sub-list for field type_name
+	50,  // 47: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
+	95,  // 48: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
+	95,  // 49: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
+	49,  // 50: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
+	95,  // 51: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
+	95,  // 52: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
+	95,  // 53: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	95,  // 54: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	53,  // 55: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
+	95,  // 56: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
+	54,  // 57: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
+	4,   // 58: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
+	95,  // 59: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
+	95,  // 60: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	95,  // 61: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	95,  // 62: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	95,  // 63: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	94,  // 64: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
+	94,  // 65: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
+	94,  // 66: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
+	94,  // 67: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
+	94,  // 68: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
+	92,  // 69: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
+	59,  // 70: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
+	59,  // 71: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
+	60,  // 72: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
+	59,  // 73: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
+	60,  // 74: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
+	60,  // 75: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
+	77,  // 76: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
+	79,  // 77: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
+	72,  // 78: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
+	71,  // 79: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
+	95,  // 80: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
+	95,  // 81: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
+	78,  // 82: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
+	82,  // 83: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
+	83,  // 84: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
+	86,  // 85: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
+	89,  // 86: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
+	93,  // 87: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
+	95,  // 88: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
+	95,  // 89: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
+	94,  // 90: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
+	7,   // 91: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
+	9,   // 92: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
+	15,  // 93: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
+	23,  // 94: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
+	25,  // 95: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
+	27,  // 96: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
+	29,  // 97: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
+	31,  // 98: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
+	34,  // 99: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
+	38,  // 100: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
+	40,  // 101: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
+	42,  // 102: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
+	44,  // 103: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
+	46,  // 104: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
+	51,  // 105: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
+	55,  // 106: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
+	57,  // 107: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
+	61,  // 108: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
+	63,  // 109: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
+	65,  // 110: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
+	67,  // 111: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
+	87,  // 112: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
+	69,  // 113: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
+	73,  // 114: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
+	75,  // 115: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
+	80,  // 116: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
+	84,  // 117: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
+	8,   // 118: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
+	10,  // 119: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
+	17,  // 120: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
+	24,  // 121: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
+	26,  // 122: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
+	28,  // 123: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
+	30,  // 124: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
+	32,  // 125: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
+	35,  // 126: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
+	39,  // 127: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
+	41,  // 128: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
+	43,  // 129: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
+	45,  // 130: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
+	47,  // 131: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
+	52,  // 132: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
+	56,  // 133: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
+	58,  // 134: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
+	62,  // 135: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
+	64,  // 136: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
+	66,  // 137: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
+	68,  // 138: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
+	88,  // 139: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
+	70,  // 140: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
+	74,  // 141: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
+	76,  // 142: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
+	81,  // 143: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
+	85,  // 144: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
+	118, // [118:145] is the sub-list for method output_type
+	91,  // [91:118] is the sub-list for method input_type
+	91,  // [91:91] is the sub-list for extension type_name
+	91,  // [91:91] is the sub-list for extension extendee
+	0,   // [0:91] is the sub-list for field type_name
 }
 
 func init() { file_waystation_v1_waystation_proto_init() }
@@ -7054,14 +7375,14 @@ func file_waystation_v1_waystation_proto_init() {
 	}
 	file_waystation_v1_waystation_proto_msgTypes[1].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[30].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[55].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[56].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_v1_waystation_proto_rawDesc), len(file_waystation_v1_waystation_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   89,
+			NumMessages:   91,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

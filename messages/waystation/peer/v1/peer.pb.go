@@ -908,7 +908,9 @@ func (x *SpreadResponse) GetDone() []uint32 {
 type ReportRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Terms asks for GroupReport.terms.
-	Terms         bool `protobuf:"varint,1,opt,name=terms,proto3" json:"terms,omitempty"`
+	Terms bool `protobuf:"varint,1,opt,name=terms,proto3" json:"terms,omitempty"`
+	// Events asks for ReportResponse.events.
+	Events        bool `protobuf:"varint,2,opt,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -950,11 +952,19 @@ func (x *ReportRequest) GetTerms() bool {
 	return false
 }
 
+func (x *ReportRequest) GetEvents() bool {
+	if x != nil {
+		return x.Events
+	}
+	return false
+}
+
 type ReportResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	Groups        []*GroupReport         `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`
 	DiskFreeBytes int64                  `protobuf:"varint,3,opt,name=disk_free_bytes,json=diskFreeBytes,proto3" json:"disk_free_bytes,omitempty"`
+	Events        []*v1.Event            `protobuf:"bytes,4,rep,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1008,6 +1018,13 @@ func (x *ReportResponse) GetDiskFreeBytes() int64 {
 		return x.DiskFreeBytes
 	}
 	return 0
+}
+
+func (x *ReportResponse) GetEvents() []*v1.Event {
+	if x != nil {
+		return x.Events
+	}
+	return nil
 }
 
 // GroupReport is one raft group as one node sees it.
@@ -1451,7 +1468,10 @@ type DeliverOpen struct {
 	// Variant is as in waystation.v1.WorkOpen.
 	Variant string `protobuf:"bytes,30,opt,name=variant,proto3" json:"variant,omitempty"`
 	// Name is as in waystation.v1.WorkOpen.
-	Name          string `protobuf:"bytes,31,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,31,opt,name=name,proto3" json:"name,omitempty"`
+	// Version and ExistingGroup are as in waystation.v1.WorkOpen.
+	Version       string `protobuf:"bytes,32,opt,name=version,proto3" json:"version,omitempty"`
+	ExistingGroup bool   `protobuf:"varint,33,opt,name=existing_group,json=existingGroup,proto3" json:"existing_group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1540,6 +1560,20 @@ func (x *DeliverOpen) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *DeliverOpen) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *DeliverOpen) GetExistingGroup() bool {
+	if x != nil {
+		return x.ExistingGroup
+	}
+	return false
 }
 
 // DeliverSettlement has a number by which it is answered.
@@ -1786,7 +1820,9 @@ type DeliverOutcome struct {
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Error *v1.Error              `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	// ExpiresMs is when a renewed lease ends: Unix milliseconds.
-	ExpiresMs     int64 `protobuf:"varint,3,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
+	ExpiresMs int64 `protobuf:"varint,3,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
+	// Dead is as in waystation.v1.SettlementResult.
+	Dead          bool `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1840,6 +1876,13 @@ func (x *DeliverOutcome) GetExpiresMs() int64 {
 		return x.ExpiresMs
 	}
 	return 0
+}
+
+func (x *DeliverOutcome) GetDead() bool {
+	if x != nil {
+		return x.Dead
+	}
+	return false
 }
 
 type VerifyRequest struct {
@@ -2664,13 +2707,15 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x1a\n" +
 	"\bsettings\x18\x04 \x01(\fR\bsettings\"$\n" +
 	"\x0eSpreadResponse\x12\x12\n" +
-	"\x04done\x18\x01 \x03(\rR\x04done\"%\n" +
+	"\x04done\x18\x01 \x03(\rR\x04done\"=\n" +
 	"\rReportRequest\x12\x14\n" +
-	"\x05terms\x18\x01 \x01(\bR\x05terms\"\x87\x01\n" +
+	"\x05terms\x18\x01 \x01(\bR\x05terms\x12\x16\n" +
+	"\x06events\x18\x02 \x01(\bR\x06events\"\xb5\x01\n" +
 	"\x0eReportResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x127\n" +
 	"\x06groups\x18\x02 \x03(\v2\x1f.waystation.peer.v1.GroupReportR\x06groups\x12&\n" +
-	"\x0fdisk_free_bytes\x18\x03 \x01(\x03R\rdiskFreeBytes\"\x86\x03\n" +
+	"\x0fdisk_free_bytes\x18\x03 \x01(\x03R\rdiskFreeBytes\x12,\n" +
+	"\x06events\x18\x04 \x03(\v2\x14.waystation.v1.EventR\x06events\"\x86\x03\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x16\n" +
@@ -2705,7 +2750,7 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\brenewals\x18\x05 \x03(\v2\".waystation.peer.v1.DeliverRenewalR\brenewals\x12\x14\n" +
 	"\x05drain\x18\x06 \x01(\bR\x05drain\x12\x18\n" +
 	"\arelease\x18\a \x01(\bR\arelease\x121\n" +
-	"\areturns\x18\b \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\xd7\x01\n" +
+	"\areturns\x18\b \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\x98\x02\n" +
 	"\vDeliverOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -2714,7 +2759,9 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\tanonymous\x18\x05 \x01(\bR\tanonymous\x12\x16\n" +
 	"\x06weight\x18\a \x01(\rR\x06weight\x12\x18\n" +
 	"\avariant\x18\x1e \x01(\tR\avariant\x12\x12\n" +
-	"\x04name\x18\x1f \x01(\tR\x04name\"^\n" +
+	"\x04name\x18\x1f \x01(\tR\x04name\x12\x18\n" +
+	"\aversion\x18  \x01(\tR\aversion\x12%\n" +
+	"\x0eexisting_group\x18! \x01(\bR\rexistingGroup\"^\n" +
 	"\x11DeliverSettlement\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x129\n" +
 	"\n" +
@@ -2733,12 +2780,13 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\vsettlements\x18\x05 \x03(\v2\".waystation.peer.v1.DeliverOutcomeR\vsettlements\x12>\n" +
 	"\brenewals\x18\x06 \x03(\v2\".waystation.peer.v1.DeliverOutcomeR\brenewals\"1\n" +
 	"\rDeliverOpened\x12 \n" +
-	"\vredelivered\x18\x01 \x01(\rR\vredelivered\"k\n" +
+	"\vredelivered\x18\x01 \x01(\rR\vredelivered\"\x7f\n" +
 	"\x0eDeliverOutcome\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12*\n" +
 	"\x05error\x18\x02 \x01(\v2\x14.waystation.v1.ErrorR\x05error\x12\x1d\n" +
 	"\n" +
-	"expires_ms\x18\x03 \x01(\x03R\texpiresMs\";\n" +
+	"expires_ms\x18\x03 \x01(\x03R\texpiresMs\x12\x12\n" +
+	"\x04dead\x18\x04 \x01(\bR\x04dead\";\n" +
 	"\rVerifyRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\"\xd6\x01\n" +
@@ -2867,10 +2915,11 @@ var file_waystation_peer_v1_peer_proto_goTypes = []any{
 	(*KnownWorker)(nil),       // 35: waystation.peer.v1.KnownWorker
 	(*WorkerSelf)(nil),        // 36: waystation.peer.v1.WorkerSelf
 	nil,                       // 37: waystation.peer.v1.WorkerSelf.MetadataEntry
-	(*v1.LeaseRef)(nil),       // 38: waystation.v1.LeaseRef
-	(*v1.Settlement)(nil),     // 39: waystation.v1.Settlement
-	(*v1.Error)(nil),          // 40: waystation.v1.Error
-	(*v1.GroupHead)(nil),      // 41: waystation.v1.GroupHead
+	(*v1.Event)(nil),          // 38: waystation.v1.Event
+	(*v1.LeaseRef)(nil),       // 39: waystation.v1.LeaseRef
+	(*v1.Settlement)(nil),     // 40: waystation.v1.Settlement
+	(*v1.Error)(nil),          // 41: waystation.v1.Error
+	(*v1.GroupHead)(nil),      // 42: waystation.v1.GroupHead
 }
 var file_waystation_peer_v1_peer_proto_depIdxs = []int32{
 	4,  // 0: waystation.peer.v1.JoinRequest.node:type_name -> waystation.peer.v1.Node
@@ -2878,51 +2927,52 @@ var file_waystation_peer_v1_peer_proto_depIdxs = []int32{
 	10, // 2: waystation.peer.v1.SpreadRequest.fence:type_name -> waystation.peer.v1.Fence
 	11, // 3: waystation.peer.v1.SpreadRequest.group:type_name -> waystation.peer.v1.Group
 	15, // 4: waystation.peer.v1.ReportResponse.groups:type_name -> waystation.peer.v1.GroupReport
-	16, // 5: waystation.peer.v1.GroupReport.progress:type_name -> waystation.peer.v1.ReplicaProgress
-	20, // 6: waystation.peer.v1.DeliverRequest.open:type_name -> waystation.peer.v1.DeliverOpen
-	21, // 7: waystation.peer.v1.DeliverRequest.settlements:type_name -> waystation.peer.v1.DeliverSettlement
-	22, // 8: waystation.peer.v1.DeliverRequest.renewals:type_name -> waystation.peer.v1.DeliverRenewal
-	38, // 9: waystation.peer.v1.DeliverRequest.returns:type_name -> waystation.v1.LeaseRef
-	39, // 10: waystation.peer.v1.DeliverSettlement.settlement:type_name -> waystation.v1.Settlement
-	38, // 11: waystation.peer.v1.DeliverRenewal.lease:type_name -> waystation.v1.LeaseRef
-	24, // 12: waystation.peer.v1.DeliverResponse.opened:type_name -> waystation.peer.v1.DeliverOpened
-	25, // 13: waystation.peer.v1.DeliverResponse.settlements:type_name -> waystation.peer.v1.DeliverOutcome
-	25, // 14: waystation.peer.v1.DeliverResponse.renewals:type_name -> waystation.peer.v1.DeliverOutcome
-	40, // 15: waystation.peer.v1.DeliverOutcome.error:type_name -> waystation.v1.Error
-	41, // 16: waystation.peer.v1.ExportResponse.head:type_name -> waystation.v1.GroupHead
-	35, // 17: waystation.peer.v1.WorkersResponse.workers:type_name -> waystation.peer.v1.KnownWorker
-	34, // 18: waystation.peer.v1.WorkersResponse.idle:type_name -> waystation.peer.v1.IdleGroup
-	36, // 19: waystation.peer.v1.KnownWorker.self:type_name -> waystation.peer.v1.WorkerSelf
-	37, // 20: waystation.peer.v1.WorkerSelf.metadata:type_name -> waystation.peer.v1.WorkerSelf.MetadataEntry
-	2,  // 21: waystation.peer.v1.Peer.Info:input_type -> waystation.peer.v1.InfoRequest
-	0,  // 22: waystation.peer.v1.Peer.Promise:input_type -> waystation.peer.v1.PromiseRequest
-	5,  // 23: waystation.peer.v1.Peer.Join:input_type -> waystation.peer.v1.JoinRequest
-	7,  // 24: waystation.peer.v1.Peer.Propose:input_type -> waystation.peer.v1.ProposeRequest
-	9,  // 25: waystation.peer.v1.Peer.Spread:input_type -> waystation.peer.v1.SpreadRequest
-	13, // 26: waystation.peer.v1.Peer.Report:input_type -> waystation.peer.v1.ReportRequest
-	32, // 27: waystation.peer.v1.Peer.Workers:input_type -> waystation.peer.v1.WorkersRequest
-	19, // 28: waystation.peer.v1.Lanes.Deliver:input_type -> waystation.peer.v1.DeliverRequest
-	17, // 29: waystation.peer.v1.Lanes.Spelling:input_type -> waystation.peer.v1.SpellingRequest
-	26, // 30: waystation.peer.v1.Copies.Verify:input_type -> waystation.peer.v1.VerifyRequest
-	28, // 31: waystation.peer.v1.Copies.Advance:input_type -> waystation.peer.v1.AdvanceRequest
-	30, // 32: waystation.peer.v1.Copies.Export:input_type -> waystation.peer.v1.ExportRequest
-	3,  // 33: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
-	1,  // 34: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
-	6,  // 35: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
-	8,  // 36: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
-	12, // 37: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
-	14, // 38: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
-	33, // 39: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
-	23, // 40: waystation.peer.v1.Lanes.Deliver:output_type -> waystation.peer.v1.DeliverResponse
-	18, // 41: waystation.peer.v1.Lanes.Spelling:output_type -> waystation.peer.v1.SpellingResponse
-	27, // 42: waystation.peer.v1.Copies.Verify:output_type -> waystation.peer.v1.VerifyResponse
-	29, // 43: waystation.peer.v1.Copies.Advance:output_type -> waystation.peer.v1.AdvanceResponse
-	31, // 44: waystation.peer.v1.Copies.Export:output_type -> waystation.peer.v1.ExportResponse
-	33, // [33:45] is the sub-list for method output_type
-	21, // [21:33] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	38, // 5: waystation.peer.v1.ReportResponse.events:type_name -> waystation.v1.Event
+	16, // 6: waystation.peer.v1.GroupReport.progress:type_name -> waystation.peer.v1.ReplicaProgress
+	20, // 7: waystation.peer.v1.DeliverRequest.open:type_name -> waystation.peer.v1.DeliverOpen
+	21, // 8: waystation.peer.v1.DeliverRequest.settlements:type_name -> waystation.peer.v1.DeliverSettlement
+	22, // 9: waystation.peer.v1.DeliverRequest.renewals:type_name -> waystation.peer.v1.DeliverRenewal
+	39, // 10: waystation.peer.v1.DeliverRequest.returns:type_name -> waystation.v1.LeaseRef
+	40, // 11: waystation.peer.v1.DeliverSettlement.settlement:type_name -> waystation.v1.Settlement
+	39, // 12: waystation.peer.v1.DeliverRenewal.lease:type_name -> waystation.v1.LeaseRef
+	24, // 13: waystation.peer.v1.DeliverResponse.opened:type_name -> waystation.peer.v1.DeliverOpened
+	25, // 14: waystation.peer.v1.DeliverResponse.settlements:type_name -> waystation.peer.v1.DeliverOutcome
+	25, // 15: waystation.peer.v1.DeliverResponse.renewals:type_name -> waystation.peer.v1.DeliverOutcome
+	41, // 16: waystation.peer.v1.DeliverOutcome.error:type_name -> waystation.v1.Error
+	42, // 17: waystation.peer.v1.ExportResponse.head:type_name -> waystation.v1.GroupHead
+	35, // 18: waystation.peer.v1.WorkersResponse.workers:type_name -> waystation.peer.v1.KnownWorker
+	34, // 19: waystation.peer.v1.WorkersResponse.idle:type_name -> waystation.peer.v1.IdleGroup
+	36, // 20: waystation.peer.v1.KnownWorker.self:type_name -> waystation.peer.v1.WorkerSelf
+	37, // 21: waystation.peer.v1.WorkerSelf.metadata:type_name -> waystation.peer.v1.WorkerSelf.MetadataEntry
+	2,  // 22: waystation.peer.v1.Peer.Info:input_type -> waystation.peer.v1.InfoRequest
+	0,  // 23: waystation.peer.v1.Peer.Promise:input_type -> waystation.peer.v1.PromiseRequest
+	5,  // 24: waystation.peer.v1.Peer.Join:input_type -> waystation.peer.v1.JoinRequest
+	7,  // 25: waystation.peer.v1.Peer.Propose:input_type -> waystation.peer.v1.ProposeRequest
+	9,  // 26: waystation.peer.v1.Peer.Spread:input_type -> waystation.peer.v1.SpreadRequest
+	13, // 27: waystation.peer.v1.Peer.Report:input_type -> waystation.peer.v1.ReportRequest
+	32, // 28: waystation.peer.v1.Peer.Workers:input_type -> waystation.peer.v1.WorkersRequest
+	19, // 29: waystation.peer.v1.Lanes.Deliver:input_type -> waystation.peer.v1.DeliverRequest
+	17, // 30: waystation.peer.v1.Lanes.Spelling:input_type -> waystation.peer.v1.SpellingRequest
+	26, // 31: waystation.peer.v1.Copies.Verify:input_type -> waystation.peer.v1.VerifyRequest
+	28, // 32: waystation.peer.v1.Copies.Advance:input_type -> waystation.peer.v1.AdvanceRequest
+	30, // 33: waystation.peer.v1.Copies.Export:input_type -> waystation.peer.v1.ExportRequest
+	3,  // 34: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
+	1,  // 35: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
+	6,  // 36: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
+	8,  // 37: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
+	12, // 38: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
+	14, // 39: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
+	33, // 40: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
+	23, // 41: waystation.peer.v1.Lanes.Deliver:output_type -> waystation.peer.v1.DeliverResponse
+	18, // 42: waystation.peer.v1.Lanes.Spelling:output_type -> waystation.peer.v1.SpellingResponse
+	27, // 43: waystation.peer.v1.Copies.Verify:output_type -> waystation.peer.v1.VerifyResponse
+	29, // 44: waystation.peer.v1.Copies.Advance:output_type -> waystation.peer.v1.AdvanceResponse
+	31, // 45: waystation.peer.v1.Copies.Export:output_type -> waystation.peer.v1.ExportResponse
+	34, // [34:46] is the sub-list for method output_type
+	22, // [22:34] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_waystation_peer_v1_peer_proto_init() }
