@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// probed is a worker with a credit of 8 and leases of 10 s. It holds a1 and b1; b2 is large, and b3 follows it.
-type probed struct {
+// probedWorker is a worker with a credit of 8 and leases of 10 s. It holds a1 and b1; b2 is large, and b3 follows it.
+type probedWorker struct {
 	*sizeProbe
 	t       *testing.T
 	session *fakeSession
@@ -21,7 +21,7 @@ type probed struct {
 
 type renewingSession struct {
 	*fakeSession
-	p *probed
+	p *probedWorker
 }
 
 func (s renewingSession) Renew(list []actors.LeaseRef, done func([]actors.RenewOutcome)) {
@@ -31,12 +31,19 @@ func (s renewingSession) Renew(list []actors.LeaseRef, done func([]actors.RenewO
 	}
 }
 
+// SetCredit takes 0 for a heartbeat, as real sessions do.
+func (s renewingSession) SetCredit(n uint32) {
+	if n > 0 {
+		s.credit = n
+	}
+}
+
 func sizedDelivery(repo string, seq repository.Seq, size int, redelivered bool) actors.Delivery {
 	return actors.Delivery{Repo: repo, Seq: seq, Token: 9, Packet: make([]byte, size), ExpiresMs: time.Now().UnixMilli() + 10_000, Redelivered: redelivered}
 }
 
-func newProbed(t *testing.T, worker string, again bool) *probed {
-	p := &probed{t: t, session: newFakeSession()}
+func newProbed(t *testing.T, worker string, again bool) *probedWorker {
+	p := &probedWorker{t: t, session: newFakeSession()}
 	p.sizeProbe = newSizeProbe(renewingSession{p.session, p}, &actors.SessionConfig{Worker: worker, Credit: 8}, func() {})
 	p.session.put(sizedDelivery("b", 1, 1, again), sizedDelivery("b", 2, 4<<20, again), sizedDelivery("b", 3, 1, again), sizedDelivery("a", 1, 4<<20-100, again))
 	p.gets("b1 a1 ", 1)
@@ -44,7 +51,7 @@ func newProbed(t *testing.T, worker string, again bool) *probed {
 }
 
 // gets checks which packets are sent now, and the session's credit afterwards.
-func (p *probed) gets(want string, credit uint32) {
+func (p *probedWorker) gets(want string, credit uint32) {
 	p.t.Helper()
 	got := ""
 	p.last = p.Take(100, p.Take(100, p.Take(100, nil)))
@@ -56,7 +63,7 @@ func (p *probed) gets(want string, credit uint32) {
 	}
 }
 
-func (p *probed) settles(repo string, seq repository.Seq, outcome actors.Outcome) {
+func (p *probedWorker) settles(repo string, seq repository.Seq, outcome actors.Outcome) {
 	p.Settle([]actors.Settlement{{Repo: repo, Seq: seq, Token: 9, Outcome: outcome}}, func([]actors.SettlementOutcome) {})
 }
 
