@@ -124,6 +124,31 @@ type GroupCursor struct {
 	Waiting uint64
 	// BlockedBy is the number of the dead letter that holds the repository, where the group's order policy is block; 0: none.
 	BlockedBy uint64
+	// Worker has the lease, and gets at most Rate packets a second (0: no limit).
+	Worker string
+	Rate   float64
+	// Status says why the packets move or wait. Older nodes leave it and the fields below empty.
+	Status LaneStatus
+	// DeadLetters counts the group's dead letters of this repository.
+	DeadLetters uint64
+	// WaitingCapped and DeadLettersCapped: counting stopped at a limit, and there are more.
+	WaitingCapped, DeadLettersCapped bool
+	// LastError is the last failure of the packet that is next, or that holds the repository.
+	LastError string
+}
+
+// LaneStatus says why a group's packets of a repository move or wait.
+type LaneStatus struct {
+	// Reason is a stable word for programs; docs/troubleshooting.md lists them. Text is for people.
+	Reason, Text string
+	// Since and Until are zero where they are not known.
+	Since, Until time.Time
+	// Remedy is the command that helps; empty if none is needed.
+	Remedy string
+}
+
+func laneStatusFrom(s *waystationv1.LaneStatus) LaneStatus {
+	return LaneStatus{Reason: s.GetReason(), Text: s.GetText(), Since: timeFrom(s.GetSince()), Until: timeFrom(s.GetUntil()), Remedy: s.GetRemedy()}
 }
 
 // RepositoryInfo is the answer of Repository.
@@ -137,6 +162,8 @@ type RepositoryInfo struct {
 	Partition             uint32
 	// Parked: the repository's actor kept failing and is stopped for now. Dead letters with the reason parked are something else.
 	Parked bool
+	// Full: packets are refused until workers have caught up.
+	Full bool
 }
 
 // Repository returns a repository's head, backlog and cursors.
@@ -151,14 +178,16 @@ func (c *Client) Repository(ctx context.Context, repo string) (*RepositoryInfo, 
 	}
 	info := &RepositoryInfo{
 		RepoID: resp.GetRepoId(), Head: resp.GetHead(), Backlog: resp.GetBacklog(),
-		BacklogBytes: resp.GetBacklogBytes(), Partition: resp.GetPartition(), Parked: resp.GetParked(),
+		BacklogBytes: resp.GetBacklogBytes(), Partition: resp.GetPartition(), Parked: resp.GetParked(), Full: resp.GetFull(),
 	}
 	for _, g := range resp.GetGroups() {
 		info.Groups = append(info.Groups, GroupCursor{
 			Group: g.GetGroup(), High: g.GetCursors().GetHigh(), Normal: g.GetCursors().GetNormal(),
 			Low: g.GetCursors().GetLow(), LeasedUntil: timeFrom(g.GetLeasedUntil()), Attempts: g.GetAttempts(),
 			LeaseToken: g.GetLeaseToken(), ReadyAt: timeFrom(g.GetReadyAt()), Waiting: g.GetWaiting(),
-			BlockedBy: g.GetBlockedBy(),
+			BlockedBy: g.GetBlockedBy(), Worker: g.GetWorker(), Rate: g.GetRate(), Status: laneStatusFrom(g.GetStatus()),
+			DeadLetters: g.GetDeadLetters(), WaitingCapped: g.GetWaitingCapped(), DeadLettersCapped: g.GetDeadLettersCapped(),
+			LastError: g.GetLastError(),
 		})
 	}
 	return info, nil

@@ -45,16 +45,21 @@ func TestUnaryCallsKeepEveryField(t *testing.T) {
 			`packets`+storedText+` head:5`, []StoredPacket{packet}, uint64(5))
 		check(func() []any { return values(s.Groups(ctx)) }, "ListGroups", ``, `groups{name:"g"} groups{name:"h"}`, []string{"g", "h"})
 		check(func() []any { return values(s.Repository(ctx, "r")) }, "GetRepository", `repo_id:"r"`,
-			`repo_id:"r" head:1 backlog:2 backlog_bytes:3 partition:4 parked:true groups{} groups{group:"g" cursors{high:1 normal:2 low:3}
-			leased_until{seconds:4} attempts:5 lease_token:6 ready_at{seconds:7} waiting:8 blocked_by:9}`,
-			&RepositoryInfo{"r", 1, 2, 3, []GroupCursor{{}, {"g", 1, 2, 3, unix(4), 5, 6, unix(7), 8, 9}}, 4, true})
+			`repo_id:"r" head:1 backlog:2 backlog_bytes:3 partition:4 parked:true full:true groups{dead_letters_capped:true} groups{group:"g" cursors{high:1 normal:2 low:3}
+			leased_until{seconds:4} attempts:5 lease_token:6 ready_at{seconds:7} waiting:8 blocked_by:9 worker:"w" rate:10
+			status{reason:"a" text:"b" since{seconds:1} until{seconds:2} remedy:"c"} dead_letters:11 waiting_capped:true last_error:"e"}`,
+			&RepositoryInfo{"r", 1, 2, 3, []GroupCursor{
+				{DeadLettersCapped: true},
+				{"g", 1, 2, 3, unix(4), 5, 6, unix(7), 8, 9, "w", 10, LaneStatus{"a", "b", unix(1), unix(2), "c"}, 11, true, false, "e"},
+			}, 4, true, true})
 		check(func() []any { return values(s.Unpark(ctx, "r")) }, "UnparkRepository", `repo_id:"r"`, `unparked:true`, true)
 		check(func() []any { return values(s.DrainNode(ctx, "n")) }, "DrainNode", `node:"n"`, ``)
 		check(func() []any { return values(s.RemoveNode(ctx, "n")) }, "RemoveNode", `node:"n"`, ``)
 		check(func() []any { return values(s.Cluster(ctx)) }, "DescribeCluster", ``,
 			`cluster_id:"x" name:"y" hash_seed:9 partitions{id:1 leader:"a" voters:"b" learners:"c" applied:2 durable_copies:3}
-			nodes{id:"a" name:"b" state:"c" addresses{grpc:"d" http:"e" gossip:"f" peer:"g"} version:"h" zone:"i" leaders:1 replicas:2}`,
-			&ClusterInfo{"x", "y", []NodeInfo{{"a", "b", "c", "d", "e", "f", "g", "h", "i", 1, 2}}, []PartitionInfo{{1, "a", []string{"b"}, []string{"c"}, 2, 3}}, 9})
+			nodes{id:"a" name:"b" state:"c" addresses{grpc:"d" http:"e" gossip:"f" peer:"g"} version:"h" zone:"i" leaders:1 replicas:2}
+			events{at{seconds:1} name:"a" node:"b" cause:"c" count:2}`,
+			&ClusterInfo{"x", "y", []NodeInfo{{"a", "b", "c", "d", "e", "f", "g", "h", "i", 1, 2}}, []PartitionInfo{{1, "a", []string{"b"}, []string{"c"}, 2, 3}}, 9, []ClusterEvent{{unix(1), "a", "b", "c", 2}}})
 		check(func() []any { return values(s.Workers(ctx, "g")) }, "ListWorkers", `group:"g" limit:1000`,
 			`unanswered:"u" workers{group:"g" name:"a" id:"b" version:"c" weight:1 variant:"d" metadata{key:"k" value:"v"} node:"e"
 			since{seconds:2} last_heard{seconds:3} healthy:true held:4 done:5 failed:6 rate:7}`,
@@ -64,8 +69,8 @@ func TestUnaryCallsKeepEveryField(t *testing.T) {
 		const query = `group:"g" repo_id:"r" reason:"why" since{seconds:2} until{seconds:3} limit:4 cursor:"from"`
 		check(func() []any { return values(s.DeadLetters(ctx, q)) }, "ListDeadLetters", query,
 			`cursor:"next" dead{repo_id:"r" packet_id:"id" sequence:1 reason:"why" attempts:2 last_error:"e" at{seconds:3}
-			failures{at{seconds:4} error:"f" silent:true} redrive_of:5}`,
-			[]DeadLetter{{"r", "id", 1, "why", 2, "e", unix(3), []Failure{{unix(4), "f", true}}, 5}}, "next")
+			failures{at{seconds:4} error:"f" silent:true worker:"a" worker_version:"b"} redrive_of:5 first_sequence:6 worker:"c" worker_version:"d"}`,
+			[]DeadLetter{{"r", "id", 1, "why", 2, "e", unix(3), []Failure{{unix(4), "f", true, "a", "b"}}, 5, 6, "c", "d"}}, "next")
 		check(func() []any { return values(s.DeadLetters(ctx, DeadLetterQuery{Limit: -1})) }, "ListDeadLetters", ``, ``, []DeadLetter{}, "")
 		check(func() []any { return values(s.RedriveDeadLetters(ctx, q, 5)) }, "RedriveDeadLetters", query+` sequence:1 rate:5`, `redriven:6 cursor:"next"`, uint64(6), "next")
 		check(func() []any { return values(s.DiscardDeadLetters(ctx, q)) }, "DiscardDeadLetters", query+` sequence:1`, `discarded:6 cursor:"next"`, uint64(6), "next")

@@ -12,6 +12,9 @@ type call struct {
 	// barred, if set, is why the handler is not to be called: the packet is the
 	// fallback's.
 	barred error
+	// done is how many packets are done. rescued is the handler's error at the last of them, if the fallback did it.
+	done    int
+	rescued error
 }
 
 // admit lets a handler begin for up to most packets, or says 0: then none may begin

@@ -77,8 +77,10 @@ const waitOnce = 20 * time.Second
 // A packet that is a dead letter ends it with a *DeadError. When ctx ends, the packet
 // may be published or not, and runs if it is: call again, or see Result.
 func (c *Client) Call(ctx context.Context, p *Packet, group string) (*PacketResult, error) {
+	event := c.publishing(ctx, p)
 	sent, err := c.ready(p)
 	if err != nil {
+		c.published(event, Receipt{}, err)
 		return nil, fmt.Errorf("call %s: %w", p.RepoID, err)
 	}
 	req := &waystationv1.CallRequest{Packet: sent.proto(), Group: group}
@@ -94,6 +96,7 @@ func (c *Client) Call(ctx context.Context, p *Packet, group string) (*PacketResu
 			if err == nil {
 				x = resultFrom(resp.GetResult())
 				x.PacketID, x.ContentDiffers = resp.GetReceipt().GetPacketId(), resp.GetReceipt().GetContentDiffers()
+				c.published(event, Receipt{Sequence: resp.GetReceipt().GetSequence(), Duplicate: resp.GetReceipt().GetDuplicate()}, nil)
 			}
 			return err
 		}
@@ -107,6 +110,9 @@ func (c *Client) Call(ctx context.Context, p *Packet, group string) (*PacketResu
 		}
 		return err
 	}, func() bool { return x.State != ResultPending })
+	if x == nil {
+		c.published(event, Receipt{}, withoutReceipt(err))
+	}
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("call %s: %w", p.RepoID, err)
@@ -114,6 +120,14 @@ func (c *Client) Call(ctx context.Context, p *Packet, group string) (*PacketResu
 		return nil, fmt.Errorf("call %s: %w", p.RepoID, &DeadError{*x})
 	}
 	return x, nil
+}
+
+// withoutReceipt marks the outcome of a Call as unknown, unless the relay refused the packet.
+func withoutReceipt(err error) error {
+	if code := ErrorCode(err); code == CodeInvalidArgument || code == CodeNotFound || fatal(err) {
+		return err
+	}
+	return errors.Join(&Error{Code: CodeUnknown, Message: "no answer, the packet may have been accepted"}, err)
 }
 
 // Result returns what a worker of the group left with the packet of this number. A

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"time"
 
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -40,6 +41,20 @@ type ClusterInfo struct {
 	Partitions []PartitionInfo
 	// HashSeed decides where a repository lies, see the proto.
 	HashSeed uint64
+	// Events are the latest incidents that the nodes report, oldest first.
+	Events []ClusterEvent
+}
+
+// ClusterEvent is an incident that an operator should know of.
+type ClusterEvent struct {
+	At time.Time
+	// Name is a stable word for programs; docs/monitoring.md lists them.
+	Name string
+	// Node is the name of the affected node.
+	Node  string
+	Cause string
+	// Count is how often it happened in a row; At is the last time.
+	Count uint32
 }
 
 // Cluster returns the relay's nodes and partitions.
@@ -66,6 +81,9 @@ func (c *Client) Cluster(ctx context.Context) (*ClusterInfo, error) {
 			ID: p.GetId(), Leader: p.GetLeader(), Voters: p.GetVoters(), Learners: p.GetLearners(),
 			Applied: p.GetApplied(), DurableCopies: p.GetDurableCopies(),
 		})
+	}
+	for _, e := range resp.GetEvents() {
+		info.Events = append(info.Events, ClusterEvent{At: timeFrom(e.GetAt()), Name: e.GetName(), Node: e.GetNode(), Cause: e.GetCause(), Count: e.GetCount()})
 	}
 	return info, nil
 }

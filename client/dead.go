@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -24,6 +25,10 @@ type DeadLetter struct {
 	Failures []Failure
 	// RedriveOf is the dead letter that it was before it was redriven; 0: none.
 	RedriveOf uint64
+	// FirstSequence is the number under which the packet was published.
+	FirstSequence uint64
+	// Worker and WorkerVersion name the worker of the last attempt; empty if there was none, or the node is older.
+	Worker, WorkerVersion string
 }
 
 // Failure is one attempt that failed.
@@ -32,6 +37,8 @@ type Failure struct {
 	Error string
 	// Silent: the lease ran out, and no worker said anything.
 	Silent bool
+	// Worker and WorkerVersion name the worker that had the packet.
+	Worker, WorkerVersion string
 }
 
 // DeadLetterQuery names dead letters. Only Group is required.
@@ -70,9 +77,13 @@ func (c *Client) DeadLetters(ctx context.Context, q DeadLetterQuery) ([]DeadLett
 		dead[i] = DeadLetter{
 			RepoID: d.GetRepoId(), PacketID: d.GetPacketId(), Sequence: d.GetSequence(), Reason: d.GetReason(),
 			Attempts: d.GetAttempts(), LastError: d.GetLastError(), At: timeFrom(d.GetAt()), RedriveOf: d.GetRedriveOf(),
+			FirstSequence: cmp.Or(d.GetFirstSequence(), d.GetRedriveOf(), d.GetSequence()),
+			Worker:        d.GetWorker(), WorkerVersion: d.GetWorkerVersion(),
 		}
 		for _, f := range d.GetFailures() {
-			dead[i].Failures = append(dead[i].Failures, Failure{At: timeFrom(f.GetAt()), Error: f.GetError(), Silent: f.GetSilent()})
+			dead[i].Failures = append(dead[i].Failures, Failure{
+				At: timeFrom(f.GetAt()), Error: f.GetError(), Silent: f.GetSilent(), Worker: f.GetWorker(), WorkerVersion: f.GetWorkerVersion(),
+			})
 		}
 	}
 	return dead, resp.GetCursor(), nil

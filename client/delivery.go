@@ -39,6 +39,9 @@ type Delivery struct {
 	RedriveOf uint64
 	// Suspect: each attempt before ended without a word of its worker, which the packet may have killed.
 	Suspect bool
+	// FirstSequence is the number under which the packet was published. A redrive may change Sequence, but not
+	// FirstSequence: see Key.
+	FirstSequence uint64
 
 	result []byte
 	crc    uint32
@@ -49,7 +52,7 @@ type Delivery struct {
 
 // SetResult gives a result, at most 1 MiB, that is kept with the packet when the
 // handler returns nil. The slice must not be changed afterwards. It is not safe
-// for use from several goroutines.
+// for use from several goroutines. A larger result makes the packet a dead letter at once (ErrResultTooLarge).
 func (d *Delivery) SetResult(result []byte) { d.result = result }
 
 // Result returns what SetResult was last given, for handlers that call handlers.

@@ -50,6 +50,8 @@ var (
 	// ErrContentCorrupt is what a delivery is sent back with when its content
 	// does not match its checksum; its handler was not called.
 	ErrContentCorrupt = errors.New("content does not match its crc32c")
+	// ErrResultTooLarge is why a packet becomes a dead letter when its handler sets a result above 1 MiB.
+	ErrResultTooLarge = errors.New("the result is too large")
 )
 
 // Error is a refusal by the relay.

@@ -62,7 +62,7 @@ func (w *worker) guarded(ctx context.Context, c *call, batch []*Delivery) (done 
 	if second != nil {
 		return done, &fallbackError{first: err, second: second}
 	}
-	d.result = FallbackResult(err, d.result)
+	d.result, c.rescued = FallbackResult(err, d.result), err
 	return done + 1, nil
 }
 
@@ -136,6 +136,8 @@ func copies(batch []*Delivery) []*Delivery {
 	return out
 }
 
+var errPanic = errors.New("panic")
+
 // contained calls a handler, and makes sense of what it returns; a panic becomes an
 // error with its stack.
 func (w *worker) contained(ctx context.Context, h BatchHandler, batch []*Delivery) (done int, err error) {
@@ -144,7 +146,7 @@ func (w *worker) contained(ctx context.Context, h BatchHandler, batch []*Deliver
 			stack := debug.Stack()
 			w.c.cfg.logger.Error("handler panicked", "group", w.cfg.group, "repo", batch[0].RepoID,
 				"sequence", batch[0].Sequence, "panic", v, "stack", string(stack))
-			done, err = 0, fmt.Errorf("panic: %v\n\n%s", v, stack)
+			done, err = 0, fmt.Errorf("%w: %v\n\n%s", errPanic, v, stack)
 		}
 	}()
 	done, err = h(ctx, batch)

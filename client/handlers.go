@@ -140,17 +140,20 @@ func (w *worker) mayBegin() bool {
 // too when the handler ends its goroutine, as runtime.Goexit does.
 func (w *worker) handle(ctx context.Context, l *heldLane, c *call) {
 	w.mu.Unlock()
-	done, err := 0, errGoexit
+	err := errGoexit
 	defer func() {
 		w.judge(ctx, c, err) // if nobody did: the handler ended its goroutine
-		verdict := err
-		if w.interrupted(ctx, err) {
-			verdict = nil // the packet is given back
-		}
 		var one [1]settlement
-		list := settlements(one[:0], c.batch, done, verdict)
+		list := w.conclude(ctx, one[:0], c, err)
 		n, good := len(list), err == nil && list[len(list)-1].outcome == outcomeDone
 		w.mu.Lock()
+		if n > 0 && list[n-1].outcome != outcomeDone && l.stale(c.batch[n-1]) { // it will not be sent
+			e := list[n-1].event
+			list[n-1].event = nil
+			w.mu.Unlock()
+			w.report(e.answered(false, ErrLeaseLost))
+			w.mu.Lock()
+		}
 		w.running--
 		w.ended += n
 		w.pending += w.book.finish(l, list...)
@@ -172,7 +175,7 @@ func (w *worker) handle(ctx context.Context, l *heldLane, c *call) {
 			w.wake()
 		}
 	}()
-	done, err = w.call(ctx, c)
+	c.done, err = w.call(ctx, c)
 }
 
 var errGoexit = errors.New("handler ended its goroutine")
@@ -214,8 +217,8 @@ func settlements(dst []settlement, batch []*Delivery, done int, err error) []set
 
 // settle makes a settlement of what a handler returned.
 func settle(d *Delivery, err error) settlement {
-	if err == nil && len(d.result) > maxResult {
-		err = fmt.Errorf("result of %d bytes, at most %d", len(d.result), maxResult)
+	if err == nil {
+		err = checkResult(d)
 	}
 	switch {
 	case err == nil:
@@ -224,6 +227,14 @@ func settle(d *Delivery, err error) settlement {
 		return settlement{outcome: outcomeDead, message: message(err)}
 	}
 	return settlement{outcome: outcomeRetry, message: message(err), after: retryAfter(err), uncharged: isUncharged(err)}
+}
+
+// checkResult rejects a packet whose result is too large. Another attempt would repeat the work and fail again.
+func checkResult(d *Delivery) error {
+	if len(d.result) <= maxResult {
+		return nil
+	}
+	return Dead(fmt.Errorf("%w: %d bytes, at most %d: store it elsewhere, and set a reference as the result", ErrResultTooLarge, len(d.result), maxResult))
 }
 
 // message makes an error's text fit for a settlement.

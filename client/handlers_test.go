@@ -18,7 +18,7 @@ func TestOversizedResultEndsItsBatch(t *testing.T) {
 	for _, s := range settlements(nil, []*Delivery{{result: make([]byte, 1<<20)}, {result: make([]byte, 1<<20+1)}, {}, {}}, 3, io.EOF) {
 		got = append(got, s.outcome)
 	}
-	equal(t, "outcomes", got, []outcome{outcomeDone, outcomeRetry})
+	equal(t, "outcomes", got, []outcome{outcomeDone, outcomeDead})
 }
 
 func TestWrappedErrorsDecideTheSettlement(t *testing.T) {

@@ -80,6 +80,7 @@ type settlement struct {
 	after           time.Duration // with a retry: no attempt before
 	uncharged       bool          // with a retry: the attempt does not count
 	sent            bool
+	event           *WorkEvent // to report with the answer; nil: none
 }
 
 const (
@@ -227,10 +228,13 @@ func (b *book) finish(l *heldLane, list ...settlement) (open int) {
 	return open
 }
 
+// stale says whether a delivery's grant is over.
+func (l *heldLane) stale(d *Delivery) bool { return d.LeaseToken != l.token || l.lost }
+
 // end ends a delivery, and says whether it is to be settled.
 func (b *book) end(l *heldLane, d *Delivery, s settlement) bool {
 	s.sequence, s.token = d.Sequence, d.LeaseToken
-	stale := d.LeaseToken != l.token || l.lost
+	stale := l.stale(d)
 	if s.outcome != outcomeDone && !stale {
 		l.broken, l.queue = true, nil
 		b.close(l)
@@ -268,19 +272,19 @@ func (b *book) mark(l *heldLane) {
 	}
 }
 
-// settled takes the answer to a settlement, and returns its token.
-func (b *book) settled(now time.Duration, l *heldLane, sequence uint64, err *Error) (token uint64, ended bool) {
+// settled takes the answer to a settlement, and returns its token and, if the answer is final, its event.
+func (b *book) settled(now time.Duration, l *heldLane, sequence uint64, err *Error) (token uint64, event *WorkEvent, ended bool) {
 	at := slices.IndexFunc(l.settlements, func(s settlement) bool { return s.sequence == sequence && s.sent })
 	if at < 0 {
-		return 0, false
+		return 0, nil, false
 	}
 	s := &l.settlements[at]
-	token = s.token
+	token, event = s.token, s.event
 	if err != nil && err.Retriable() {
 		s.sent = false
 		l.again = max(l.again, now+max(err.RetryAfter, minTick))
 		b.mark(l)
-		return token, false
+		return token, nil, false
 	}
 	if err != nil && token == l.token {
 		b.lose(l)
@@ -288,7 +292,7 @@ func (b *book) settled(now time.Duration, l *heldLane, sequence uint64, err *Err
 	l.settlements = slices.Delete(l.settlements, at, at+1)
 	b.open--
 	b.drop(l)
-	return token, true
+	return token, event, true
 }
 
 // renewed takes the answer to a renewal, and returns when that was sent, if it prolonged the lease.

@@ -113,11 +113,9 @@ func WithoutPosition() Option { return func(c *config) { c.position = false } }
 // WithRetry sets how refusals and lost connections are retried.
 func WithRetry(p RetryPolicy) Option { return func(c *config) { c.retry = p } }
 
-// WithLogger sets the logger; nothing is logged by default.
+// WithLogger sets the logger; nothing is logged by default. Failed handlers and unreachable nodes are warnings;
+// dead letters, panics and handlers that do not return are errors.
 func WithLogger(l *slog.Logger) Option { return func(c *config) { c.logger = l } }
-
-// WithObserver has deliveries, settlements, refusals and more reported as they happen.
-func WithObserver(o Observer) Option { return func(c *config) { c.observer = o } }
 
 // WithTransportCredentials sets TLS; by default connections are in plain text,
 // as nodes on loopback expect.
@@ -128,24 +126,4 @@ func WithTransportCredentials(creds credentials.TransportCredentials) Option {
 // WithDialer replaces how a target is connected to, e.g. for a Unix socket.
 func WithDialer(dial func(ctx context.Context, target string) (net.Conn, error)) Option {
 	return func(c *config) { c.dialer = dial }
-}
-
-// Observer has hooks that see what happens as it happens. Each may be nil. They
-// are called from the client's goroutines, several at the same time, and must
-// not block.
-type Observer struct {
-	// OnDelivery is called before a delivery's handler.
-	OnDelivery func(d *Delivery, at time.Time)
-	// OnSettled is called once the relay has answered a settlement; err is nil
-	// when it was accepted.
-	OnSettled func(repo string, sequence, token uint64, err error, at time.Time)
-	// OnBreaker is called when a worker's circuit breaker changed; err is the handler's
-	// error that opened it.
-	OnBreaker func(group string, state BreakerState, err error, at time.Time)
-	// OnRefused is called when the relay refused a published packet for now: for load, or
-	// for want of a leader. The client sends it again, no sooner than err.RetryAfter says.
-	OnRefused func(repo string, err *Error, at time.Time)
-	// OnAbandoned is called when a handler did not return although its packet timed
-	// out (WithPacketTimeout): the worker went on, its goroutine is left behind.
-	OnAbandoned func(d *Delivery, at time.Time)
 }

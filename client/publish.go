@@ -16,17 +16,29 @@ import (
 // relay has said whether it is; a packet that is known not to be accepted gives
 // it back at once. Content and Metadata belong to the caller again in any case.
 func (c *Client) Publish(ctx context.Context, p *Packet) (Receipt, error) {
-	type outcome struct {
-		receipt Receipt
-		err     error
-	}
-	result := make(chan outcome, 1)
-	it := new(item)
-	err := c.hand(ctx, it, p, func(r Receipt, err error) { result <- outcome{r, err} })
+	event := c.publishing(ctx, p)
+	receipt, err := c.publish(ctx, p)
+	c.published(event, receipt, err)
 	if err != nil {
 		return Receipt{}, fmt.Errorf("publish to %q: %w", p.RepoID, err)
 	}
-	var o outcome
+	return receipt, nil
+}
+
+// publishResult is what a packet's callback was given.
+type publishResult struct {
+	receipt Receipt
+	err     error
+}
+
+func (c *Client) publish(ctx context.Context, p *Packet) (Receipt, error) {
+	result := make(chan publishResult, 1)
+	it := new(item)
+	err := c.hand(ctx, it, p, func(r Receipt, err error) { result <- publishResult{r, err} })
+	if err != nil {
+		return Receipt{}, err
+	}
+	var o publishResult
 	select {
 	case o = <-result:
 	case <-ctx.Done():
@@ -37,10 +49,7 @@ func (c *Client) Publish(ctx context.Context, p *Packet) (Receipt, error) {
 		}
 		o.err = errors.Join(context.Cause(ctx), known)
 	}
-	if o.err != nil {
-		return Receipt{}, fmt.Errorf("publish to %q: %w", p.RepoID, o.err)
-	}
-	return o.receipt, nil
+	return o.receipt, o.err
 }
 
 // PublishAsync hands p over and returns; it blocks while the window is full,
@@ -55,9 +64,14 @@ func (c *Client) Publish(ctx context.Context, p *Packet) (Receipt, error) {
 func (c *Client) PublishAsync(ctx context.Context, p *Packet, done func(Receipt, error)) error {
 	it := c.items.Get().(*item)
 	it.pooled = true
+	event := c.publishing(ctx, p)
+	if event != nil {
+		done = c.reporting(event, done)
+	}
 	if err := c.hand(ctx, it, p, done); err != nil {
 		it.reset()
 		c.items.Put(it)
+		c.published(event, Receipt{}, err)
 		return fmt.Errorf("publish to %q: %w", p.RepoID, err)
 	}
 	return nil

@@ -24,47 +24,69 @@ var errBehind = errors.New("a packet before it was not accepted")
 // It retries until ctx ends. Then some of the packets without a receipt may have been
 // accepted, as with Publish. The packets belong to the caller again in any case.
 func (c *Client) PublishBatch(ctx context.Context, packets []*Packet) ([]Receipt, error) {
-	type outcome struct {
-		receipt Receipt
-		err     error
-	}
-	b := &sentBatch{items: make([]item, len(packets))}
-	results := make([]chan outcome, 0, len(packets))
-	var unsent error
+	events := make([]*PublishEvent, len(packets))
 	for i, p := range packets {
-		if unsent = c.sameRepository(ctx, p.RepoID, packets[0].RepoID); unsent != nil {
-			break
-		}
-		result := make(chan outcome, 1)
-		b.items[i].batch = b
-		if unsent = c.hand(ctx, &b.items[i], p, func(r Receipt, err error) { result <- outcome{r, err} }); unsent != nil {
-			break
-		}
-		results = append(results, result)
+		events[i] = c.publishing(ctx, p)
 	}
-	receipts := make([]Receipt, 0, len(results))
+	receipts := make([]Receipt, 0, len(packets))
 	var err error
-	for i := 0; i < len(results) && err == nil; i++ {
-		select {
-		case o := <-results[i]:
-			if err = o.err; err == nil {
-				receipts = append(receipts, o.receipt)
-			}
-		case <-ctx.Done():
-			err = context.Cause(ctx)
+	for i, o := range c.publishBatch(ctx, packets) {
+		c.published(events[i], o.receipt, o.err)
+		switch {
+		case err != nil:
+		case o.err != nil:
+			err = fmt.Errorf("publish to %q: %w", packets[0].RepoID, o.err)
+		default:
+			receipts = append(receipts, o.receipt)
 		}
 	}
-	if err == nil && unsent == nil {
-		return receipts, nil
+	return receipts, err
+}
+
+// publishBatch returns what is known of each packet once all have receipts, one has failed, or ctx has ended.
+func (c *Client) publishBatch(ctx context.Context, packets []*Packet) []publishResult {
+	b := &sentBatch{items: make([]item, len(packets))}
+	pending, unsent := c.handBatch(ctx, b, packets)
+	out := make([]publishResult, len(packets))
+	for i := len(pending); i < len(out); i++ {
+		out[i].err, unsent = unsent, errBehind
 	}
-	for i := len(results) - 1; i >= len(receipts); i-- { // the last first: none may overtake
+	answered := 0
+	for waiting := true; waiting && answered < len(pending); {
+		select {
+		case out[answered] = <-pending[answered]:
+			waiting = out[answered].err == nil
+			answered++
+		case <-ctx.Done():
+			waiting = false
+		}
+	}
+	for i := len(pending) - 1; i >= answered; i-- { // the last first: none may overtake
 		it := &b.items[i]
-		_, _ = it.lane.home.abandon(it) // err says enough
+		if known, ended := it.lane.home.abandon(it); ended {
+			out[i] = <-pending[i]
+		} else {
+			out[i].err = errors.Join(context.Cause(ctx), known)
+		}
 	}
-	if err == nil {
-		err = unsent
+	return out
+}
+
+// handBatch hands packets over until one fails, and returns the channels of their results.
+func (c *Client) handBatch(ctx context.Context, b *sentBatch, packets []*Packet) ([]chan publishResult, error) {
+	pending := make([]chan publishResult, 0, len(packets))
+	for i, p := range packets {
+		if err := c.sameRepository(ctx, p.RepoID, packets[0].RepoID); err != nil {
+			return pending, err
+		}
+		result := make(chan publishResult, 1)
+		b.items[i].batch = b
+		if err := c.hand(ctx, &b.items[i], p, func(r Receipt, err error) { result <- publishResult{r, err} }); err != nil {
+			return pending, err
+		}
+		pending = append(pending, result)
 	}
-	return receipts, fmt.Errorf("publish to %q: %w", packets[0].RepoID, err)
+	return pending, nil
 }
 
 // behind ends what stands behind a packet of a batch that was not accepted. What has

@@ -169,7 +169,7 @@ func TestSettlementMessagesFitTheWire(t *testing.T) {
 		t.Errorf("a message of %d bytes, valid UTF-8: %v", len(s.message), utf8.ValidString(s.message))
 	}
 	big := &Delivery{result: make([]byte, maxResult+1)}
-	if s := settle(big, nil); s.outcome != outcomeRetry || len(s.result) > 0 {
+	if s := settle(big, nil); s.outcome != outcomeDead || len(s.result) > 0 {
 		t.Errorf("a result that is too large settles as %d", s.outcome)
 	}
 }

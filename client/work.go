@@ -158,6 +158,7 @@ func (w *worker) run(ctx context.Context) error {
 		w.rest(w.c.cfg.retry.reconnect(failures, err))
 	}
 	w.stop()
+	w.reportUnanswered()
 	return err
 }
 

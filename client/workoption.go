@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,6 +64,9 @@ func (c *workConfig) settle() {
 	}
 	c.id = workerID(c.name)
 }
+
+// listedName is the name under which the relay lists the worker.
+func (c *workConfig) listedName() string { return cmp.Or(c.name, c.id) }
 
 // workerID makes what the relay knows a worker by: its leases are its own, whoever else has its name. A process that is
 // started again is another worker.

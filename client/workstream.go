@@ -281,6 +281,7 @@ type answered struct {
 // take puts a response into the book, in the order: answers, then deliveries.
 func (w *worker) take(resp *workResponse) {
 	var told []answered
+	var events []*WorkEvent
 	observed := w.c.cfg.observer.OnSettled != nil
 	w.mu.Lock()
 	clock := time.Now()
@@ -297,7 +298,10 @@ func (w *worker) take(resp *workResponse) {
 			continue
 		}
 		repo := l.repo // before the lane is forgotten
-		token, ended := w.book.settled(now, l, a.sequence, a.err)
+		token, event, ended := w.book.settled(now, l, a.sequence, a.err)
+		if event != nil {
+			events = append(events, event.answered(a.dead, errorOf(a.err)))
+		}
 		switch {
 		case ended && observed:
 			told = append(told, answered{repo, a.sequence, token, errorOf(a.err)})
@@ -350,6 +354,9 @@ func (w *worker) take(resp *workResponse) {
 	}
 	w.book.unsure = false
 	w.mu.Unlock()
+	for _, e := range events {
+		w.report(e)
+	}
 	for _, a := range told {
 		w.c.cfg.observer.OnSettled(a.repo, a.sequence, a.token, a.err, time.Now())
 	}

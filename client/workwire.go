@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -31,6 +32,7 @@ type settlementResult struct {
 	repo     []byte
 	sequence uint64
 	err      *Error
+	dead     bool
 }
 
 type renewResult struct {
@@ -93,6 +95,8 @@ func (s *settlementResult) parse(message []byte) error {
 			s.sequence = v
 		case 3:
 			s.err, err = parseError(b)
+		case 4:
+			s.dead = v != 0
 		}
 		return err
 	})
@@ -138,12 +142,15 @@ func (d *received) parse(message []byte) error {
 			d.RedriveOf = v
 		case 10:
 			d.Suspect = v != 0
+		case 11:
+			d.FirstSequence = v
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
+	d.FirstSequence = cmp.Or(d.FirstSequence, d.RedriveOf, d.Sequence)
 	return d.parsePacket(packet)
 }
 

@@ -1,0 +1,79 @@
+package client
+
+import (
+	"context"
+	"time"
+)
+
+// PublishOutcome is how the publishing of a packet ended.
+type PublishOutcome string
+
+// The outcomes of publishing.
+const (
+	// PublishAccepted: the packet is stored.
+	PublishAccepted PublishOutcome = "accepted"
+	// PublishDuplicate: the packet was already stored; see Receipt.Duplicate.
+	PublishDuplicate PublishOutcome = "duplicate"
+	// PublishFailed: the packet is not stored.
+	PublishFailed PublishOutcome = "failed"
+	// PublishUnknown: the packet may be stored.
+	PublishUnknown PublishOutcome = "unknown"
+)
+
+// PublishEvent describes the publishing of one packet, for Observer.OnPublished.
+type PublishEvent struct {
+	// Context is the caller's, for its trace span and other values. It may have ended.
+	Context context.Context
+	// RepoID, PacketID, Kind and Traceparent are the packet's.
+	RepoID, PacketID, Kind, Traceparent string
+	// Bytes is the size of the content before the client compresses it.
+	Bytes   int
+	Outcome PublishOutcome
+	// Sequence is the packet's number; 0 with an error.
+	Sequence uint64
+	Err      error
+	// Start and Duration include the wait for room in the window and all retries. With Call, the receipt arrives
+	// together with the result or after 20 s.
+	Start    time.Time
+	Duration time.Duration
+}
+
+// publishing begins a packet's event. It returns nil if nobody observes publishing.
+func (c *Client) publishing(ctx context.Context, p *Packet) *PublishEvent {
+	if c.cfg.observer.OnPublished == nil {
+		return nil
+	}
+	return &PublishEvent{
+		Context: ctx, RepoID: p.RepoID, PacketID: p.PacketID, Kind: p.Kind, Traceparent: p.Traceparent,
+		Bytes: len(p.Content), Start: time.Now(),
+	}
+}
+
+// published completes and reports an event, which may be nil.
+func (c *Client) published(e *PublishEvent, r Receipt, err error) {
+	if e == nil {
+		return
+	}
+	e.Sequence, e.Err, e.Duration = r.Sequence, err, time.Since(e.Start)
+	switch {
+	case err == nil && r.Duplicate:
+		e.Outcome = PublishDuplicate
+	case err == nil:
+		e.Outcome = PublishAccepted
+	case ErrorCode(err) == CodeUnknown:
+		e.Outcome = PublishUnknown
+	default:
+		e.Outcome = PublishFailed
+	}
+	c.cfg.observer.OnPublished(*e)
+}
+
+// reporting returns a callback that reports e and then calls done, which may be nil.
+func (c *Client) reporting(e *PublishEvent, done func(Receipt, error)) func(Receipt, error) {
+	return func(r Receipt, err error) {
+		c.published(e, r, err)
+		if done != nil {
+			done(r, err)
+		}
+	}
+}
