@@ -32,7 +32,7 @@ type DeliveryConfig struct {
 	MaintainEvery time.Duration
 	// MaintainItems bounds what one entry of maintenance or backfill works on.
 	MaintainItems uint32
-	// SettleWait is how long a unary settlement waits for the packets before its
+	// SettleWait is the longest that a unary settlement waits for the packets before its
 	// own; then it is answered UNAVAILABLE, and takes effect with them.
 	SettleWait time.Duration
 	// HotResultBytes bounds the memory for results that were asked for lately.

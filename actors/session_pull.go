@@ -153,9 +153,9 @@ func (h *Session) finish() {
 }
 
 // Settle ends deliveries of a group, whichever session they were made to, and
-// returns an outcome for each. A settlement whose turn has not come when the
-// service's SettleWait is over is answered UNAVAILABLE; it takes effect with the
-// packets before it. It blocks until then, or until ctx ends.
+// returns an outcome for each. A settlement that waits for earlier packets of its
+// lease in vain (see orderWait) is answered UNAVAILABLE; it takes effect with them.
+// It blocks for the service's SettleWait at most, or until ctx ends.
 func (d *DeliveryService) Settle(ctx context.Context, group string, list []Settlement) ([]SettlementOutcome, error) {
 	g, err := d.known(group)
 	if err != nil {
@@ -165,9 +165,10 @@ func (d *DeliveryService) Settle(ctx context.Context, group string, list []Settl
 	g.settle(nil, list, func(part []SettlementOutcome) { answers <- part })
 	out := make([]SettlementOutcome, len(list))
 	for i := range list {
-		out[i] = SettlementOutcome{Index: i, Repo: list[i].Repo, Seq: list[i].Seq, Refusal: refusedEarly}
+		out[i] = SettlementOutcome{Index: i, Repo: list[i].Repo, Seq: list[i].Seq, Refusal: refusedSlow}
 	}
-	timer := time.NewTimer(d.cfg.SettleWait)
+	watch, start := orderWatch{g: g, list: list, out: out}, time.Now()
+	timer := time.NewTicker(orderCheck)
 	defer timer.Stop()
 	for n := 0; n < len(list); {
 		select {
@@ -177,7 +178,9 @@ func (d *DeliveryService) Settle(ctx context.Context, group string, list []Settl
 			}
 			n += len(part)
 		case <-timer.C:
-			return out, nil
+			if waited := time.Since(start); waited >= d.cfg.SettleWait || watch.stalled(waited) {
+				return watch.outcomes(), nil
+			}
 		case <-d.stopping:
 			return nil, refusedStopping
 		case <-ctx.Done():
@@ -185,12 +188,6 @@ func (d *DeliveryService) Settle(ctx context.Context, group string, list []Settl
 		}
 	}
 	return out, nil
-}
-
-// refusedEarly answers a settlement that waits for the packets before its own.
-var refusedEarly = &Refusal{
-	Code: CodeUnavailable, Field: "sequence", RetryAfter: time.Second,
-	Message: "packets before this one in its lease are not settled yet: it takes effect with them; settle in order, or settle again later",
 }
 
 // Renew prolongs leases of a group, whichever session holds them, and returns an

@@ -230,6 +230,16 @@ func (b *Batch[T]) Settle(seq repository.Seq, o Outcome, why Why, result []byte,
 	return b.take(at, ticket), freed
 }
 
+// UnsettledBefore is the first packet before seq that the worker has still to settle; 0 if there is none.
+func (b *Batch[T]) UnsettledBefore(seq repository.Seq) repository.Seq {
+	for i := b.through; i < b.stop && b.items[i].Seq < seq; i++ {
+		if !b.items[i].done {
+			return b.items[i].Seq
+		}
+	}
+	return 0
+}
+
 // said is what was settled of the item before; 0: nothing that still counts.
 func (b *Batch[T]) said(at int) Outcome {
 	switch {
