@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 	"unicode/utf8"
+
+	"github.com/waystation/waystation/messages/wire"
 )
 
 // The limits of API.md that no setting of a node changes. A packet beyond them
@@ -89,10 +91,13 @@ func checkText(field, s string, limit int) error {
 }
 
 func checkMetadata(m map[string]string) error {
-	if len(m) > maxMetadataPairs {
-		return invalid("metadata", fmt.Sprintf("%d pairs, at most %d", len(m), maxMetadataPairs))
+	pairs, total := len(m), 0
+	if route, ok := m[wire.RouteKey]; ok && wire.IsRoute(wire.RouteKey, route) { // it does not count
+		pairs, total = pairs-1, -len(wire.RouteKey)-len(route)
 	}
-	total := 0
+	if pairs > maxMetadataPairs {
+		return invalid("metadata", fmt.Sprintf("%d pairs, at most %d", pairs, maxMetadataPairs))
+	}
 	for k, v := range m {
 		total += len(k) + len(v)
 		if !utf8.ValidString(k) || !utf8.ValidString(v) {

@@ -63,11 +63,11 @@ func (p *Packet) validateLengths(l *Limits) *FieldError {
 		return tooLong("repo_id", len(p.Repo), l.RepoID)
 	case len(p.Content) > l.Content:
 		return tooLong("content", len(p.Content), l.Content)
-	case p.MetadataPairs > l.MetadataPairs:
+	case p.MetadataPairs > l.MetadataPairs && !p.fitsWithoutRoute(l):
 		return refuse("metadata", "has %d pairs, at most %d are allowed", p.MetadataPairs, l.MetadataPairs)
-	case p.MetadataBytes > l.MetadataBytes:
+	case p.MetadataBytes > l.MetadataBytes && !p.fitsWithoutRoute(l):
 		return tooLong("metadata", p.MetadataBytes, l.MetadataBytes)
-	case len(p.ID) > l.PacketID:
+	case len(p.ID) > l.PacketID && !isMirrorID(p.ID):
 		return tooLong("packet_id", len(p.ID), l.PacketID)
 	case len(p.Kind) > l.Kind:
 		return tooLong("kind", len(p.Kind), l.Kind)

@@ -25,7 +25,7 @@ func mirrorFlags(fs *pflag.FlagSet) *mirrorOptions {
 	fs.StringVar(&o.to, "to", "", "`address` of a node of the other cluster, or several with commas (required)")
 	fs.StringVar(&o.group, "group", "", "`group` whose cursors say how far the mirror is; made when there is none (default: one for each target cluster)")
 	fs.IntVar(&o.concurrency, "concurrency", 64, "repositories that are forwarded at the same time")
-	fs.BoolVar(&o.exitWhenDone, "exit-when-empty", false, "end once nothing is left to forward")
+	fs.BoolVar(&o.exitWhenDone, "exit-when-empty", false, "end once nothing is left to forward; exit code 1 if dead letters hold packets back")
 	return o
 }
 
@@ -78,7 +78,10 @@ func runMirror(ctx context.Context, s Streams, args []string) error {
 	if err != nil && drain.Err() == nil {
 		return fmt.Errorf("mirror: %w", err)
 	}
-	return mirrored(s, *output, m.Stats()) // which says what was refused, and so holds its lane up
+	if err := mirrored(s, *output, m.Stats()); err != nil {
+		return err
+	}
+	return r.verdict()
 }
 
 // patient never gives a packet up: whoever mirrors waits until the target is back.

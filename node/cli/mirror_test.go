@@ -120,9 +120,8 @@ func TestMirrorRefused(t *testing.T) {
 			}
 		}
 	}
-	if x := mirrorStats(t, "--addr", source, "--to", target, "--group", "m"); x.Forwarded != "2" || x.Refused != "1" {
-		t.Errorf("refused: %+v", x)
-	}
+	cli(t, "", "mirror", "--exit-when-empty", "--addr", source, "--to", target, "--group", "m").
+		says(t, 1, "forwarded: 2", "refused by it: 1", "2 packets left", "dead list --group m")
 	if r := cli(t, "", "dead", "list", "--addr", source, "--group", "m"); !strings.Contains(r.out, "content") || !strings.Contains(r.out, "rejected") {
 		t.Errorf("dead letters: %+v", r)
 	}
@@ -134,6 +133,22 @@ func TestMirrorRefused(t *testing.T) {
 	}
 	if got := arrived(t, target, "acme/api"); len(got) != 2 || !strings.HasPrefix(got[1], "b ") {
 		t.Errorf("arrived: %v", got)
+	}
+}
+
+// The route and the id that a mirror adds do not count towards the target's limits.
+func TestMirrorWithEqualLimits(t *testing.T) {
+	alone(t)
+	shortIDs := func(c *config.Config) { c.Limits.PacketIDBytes = 20 }
+	_, source, _ := startTarget(t, shortIDs)
+	_, target, _ := startTarget(t, shortIDs)
+	send := []string{"send", "--addr", source.Addresses.GRPC, "--repo", "acme/api"}
+	for i := range 64 { // 16 KiB in all
+		send = append(send, "--meta", fmt.Sprintf("k%02d=%s", i, strings.Repeat("v", 253)))
+	}
+	cli(t, "full", send...).says(t, 0)
+	if x := mirrorStats(t, "--addr", source.Addresses.GRPC, "--to", target.Addresses.GRPC); x.Forwarded != "1" {
+		t.Errorf("%+v", x)
 	}
 }
 

@@ -20,11 +20,12 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/messages/wire"
 )
 
 // Route is the metadata that names the clusters which a packet came through, with
 // commas between: two clusters that mirror each other do not send it round.
-const Route = "waystation-route"
+const Route = wire.RouteKey
 
 // Config is what a mirror works with.
 type Config struct {
@@ -171,7 +172,7 @@ func (m *Mirror) packet(ctx context.Context, d *client.Delivery, route string) (
 // id names a packet that has no id. Two repositories of the source whose names differ in their spelling only may be one
 // in the target: there each spelling has ids of its own, or one's packets would be taken for the other's.
 func (m *Mirror) id(ctx context.Context, d *client.Delivery) (string, error) {
-	id := fmt.Sprintf("mirror/%s/%d", m.cfg.SourceID, d.Sequence)
+	id := fmt.Sprintf("%s%s/%d", wire.MirrorIDPrefix, m.cfg.SourceID, d.Sequence)
 	name, err := m.cfg.Target.ResolveRepository(ctx, d.RepoID)
 	switch {
 	case client.ErrorCode(err) == client.CodeInvalidArgument: // refused with its reason when it is sent
