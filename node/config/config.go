@@ -66,8 +66,8 @@ type Limits struct {
 	DiskReserve    Bytes         // publishing stops when less is free
 }
 
-// Seed is what a new cluster starts with. In a cluster that exists, the settings
-// are in its own log, and these are ignored.
+// Seed is what a new cluster starts with; one that exists keeps its settings in its own log.
+// ResultRetention and the fields from MaxAttempts on are the defaults of each group made through this node.
 type Seed struct {
 	DedupWindow     time.Duration
 	Retention       time.Duration

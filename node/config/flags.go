@@ -19,6 +19,7 @@ func (c *Config) Groups() []FlagGroup {
 		{"Cluster", c.clusterFlags()},
 		{"Limits of this node", c.limitFlags()},
 		{"Settings of a new cluster (one that exists keeps its own)", c.seedFlags()},
+		{"Defaults of groups made through this node (one that exists keeps its own: see group set)", c.groupFlags()},
 	}
 }
 
@@ -89,9 +90,14 @@ func (c *Config) seedFlags() *pflag.FlagSet {
 	fs.Var(&s.RetentionBytes, "retention-bytes", "bytes retained of all repositories together; 0: no bound")
 	fs.DurationVar(&s.DeadRetention, "dead-retention", s.DeadRetention, "how long dead letters are kept")
 	fs.DurationVar(&s.ProducerIdle, "producer-idle", s.ProducerIdle, "how long an idle producer's position is kept")
-	fs.DurationVar(&s.ResultRetention, "result-retention", s.ResultRetention, "how long a worker's results are kept")
 	fs.Int64Var(&s.BacklogPackets, "backlog-packets", s.BacklogPackets, "`packets` retained of one repository")
 	fs.Var(&s.BacklogBytes, "backlog-bytes", "bytes retained of one repository")
+	return fs
+}
+
+func (c *Config) groupFlags() *pflag.FlagSet {
+	fs, s := newSet(), &c.Seed
+	fs.DurationVar(&s.ResultRetention, "result-retention", s.ResultRetention, "how long a worker's results are kept")
 	fs.IntVar(&s.MaxAttempts, "max-attempts", s.MaxAttempts, "attempts before a packet is a dead letter")
 	fs.DurationVar(&s.BackoffBase, "backoff-base", s.BackoffBase, "delay after the first failure; doubles")
 	fs.DurationVar(&s.BackoffMax, "backoff-max", s.BackoffMax, "longest delay after a failure")

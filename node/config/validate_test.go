@@ -28,7 +28,7 @@ func TestBoundsOfEveryNumber(t *testing.T) {
 	}
 	for flag, r := range map[string][2]int64{
 		"partitions": {1, 1024}, "bootstrap-expect": {1, 9}, "replication": {1, 5}, "max-content-bytes": {1, 8 << 20}, "max-repo-id-bytes": {1, 512},
-		"max-packet-id-bytes": {1, 256}, "max-metadata-pairs": {0, 64}, "max-metadata-bytes": {0, 16 << 10}, "max-frame-bytes": {4 << 10, 4 << 20},
+		"max-packet-id-bytes": {1, 256}, "max-metadata-pairs": {1, 64}, "max-metadata-bytes": {1, 16 << 10}, "max-frame-bytes": {4 << 10, 4 << 20},
 		"max-frame-packets": {1, 1024}, "mailbox-packets": {1, 1 << 20}, "mailbox-bytes": {64 << 10, 1 << 30}, "intake-bytes": {1 << 20, 1 << 40},
 		"max-actors": {1, 1e7}, "disk-reserve": {0, 1 << 50}, "retention-bytes": {64 << 20, 1 << 50}, "backlog-packets": {1, 1 << 40},
 		"backlog-bytes": {1 << 10, 1 << 50}, "max-attempts": {1, 1000}, "max-batch": {1, 1024},

@@ -236,9 +236,6 @@ func (n *node) found(ctx context.Context, b *member.Belonging) {
 	if b.Name != n.cfg.ClusterName {
 		n.logger.Warn("data folder belongs to a cluster of another name", slog.String("cluster", b.Name), slog.String("flag", n.cfg.ClusterName))
 	}
-	if n.cfg.Given("partitions") && int(b.Partitions) != n.cfg.Partitions {
-		n.logger.Warn("the number of partitions is fixed when a cluster is made", slog.Int("partitions", int(b.Partitions)), slog.Int("flag", n.cfg.Partitions))
-	}
 }
 
 func (n *node) startActors(b *member.Belonging, x *parts) (err error) {
@@ -376,12 +373,13 @@ const tendEvery = time.Second
 func (n *node) tend(ctx context.Context, founder bool) {
 	tick := time.NewTimer(cadence.Until(time.Now(), tendEvery))
 	defer tick.Stop()
-	trouble := ""
+	trouble, compared := "", false
 	for {
 		trouble = n.noteTrouble(trouble)
 		limited, cancel := context.WithTimeout(ctx, startLimit)
 		v := n.meta.View()
 		err := configure(limited, n.relay.Partitions(), founder && v.Made(), &n.cfg.Seed, v.Cluster.FeatureLevel)
+		compared = compared || n.noteIgnoredFlags()
 		if err == nil {
 			err = n.groups.restore(limited)
 		}
