@@ -194,12 +194,9 @@ func (r *run) dial(ctx context.Context) (err error) {
 	r.worker = &worker{names: r.names, probe: &probe{direct: r.direct, group: r.names.group}}
 	ctx, cancel := context.WithTimeoutCause(ctx, connectTimeout, fmt.Errorf("no answer within %v", connectTimeout))
 	defer cancel()
-	// The slots bound what is in flight, resends included: the client never has to.
-	r.sending, err = client.Dial(ctx, r.cfg.Targets, client.WithConnections(r.o.Connections),
-		client.WithWindow(2*r.o.Window), client.WithWindowBytes(2*maxInFlight), client.WithProducer(r.names.producer()),
-		client.WithObserver(client.Observer{OnRefused: r.refusals.note}))
+	r.sending, err = r.dialSender(ctx)
 	switch {
-	case err != nil && strings.Contains(err.Error(), "HTTP/1.1 header"): // gRPC has no code for it
+	case speaksHTTP(err):
 		return fmt.Errorf("--target %s: HTTP is spoken there; want the node's gRPC address, at port 7400 by default", r.cfg.Targets)
 	case err != nil:
 		return fmt.Errorf("connect: %w", err)
@@ -220,7 +217,37 @@ func (r *run) dial(ctx context.Context) (err error) {
 	return nil
 }
 
-const connectTimeout = 5 * time.Second
+// dialSender tries until ctx ends: a target that was started together with the load test may not listen yet.
+func (r *run) dialSender(ctx context.Context) (*client.Client, error) {
+	var refused error
+	for {
+		// The slots bound what is in flight, resends included: the client never has to.
+		c, err := client.Dial(ctx, r.cfg.Targets, client.WithConnections(r.o.Connections),
+			client.WithWindow(2*r.o.Window), client.WithWindowBytes(2*maxInFlight), client.WithProducer(r.names.producer()),
+			client.WithObserver(client.Observer{OnRefused: r.refusals.note}))
+		switch {
+		case err != nil && ctx.Err() != nil && refused != nil:
+			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), refused)
+		case ctx.Err() != nil, client.ErrorCode(err) != client.CodeUnavailable, speaksHTTP(err):
+			return c, err
+		}
+		refused = err
+		select {
+		case <-time.After(connectPause):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// speaksHTTP reports whether an HTTP/1.1 server answered. gRPC has no code for that.
+func speaksHTTP(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "HTTP/1.1 header")
+}
+
+const (
+	connectTimeout = 5 * time.Second
+	connectPause   = 100 * time.Millisecond
+)
 
 func (r *run) newResends(window int) {
 	r.resends = newResendQueue(window)
