@@ -1,2 +1,3 @@
-// Package docs has no code: its scripts run what the documents show.
+// Package docs checks the documentation. Its scripts run the shell blocks of the pages, and its tests compare what
+// the pages say with the program.
 package docs

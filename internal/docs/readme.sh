@@ -39,29 +39,7 @@ git ls-files -z --cached --others --exclude-standard | tar --null -T - -cf - 2>/
 cd "$tree"
 
 page=README.md
-block() { # NAME: the fenced block after its marker on the page
-	awk -v want="<!-- run: $1 -->" '
-		$0 == want { on = 1; next }
-		on && /^```/ { if (inside) exit; inside = 1; next }
-		on && inside { print }' "$page"
-}
-
-expect() { # NAME PATTERN...
-	local name=$1 out
-	shift
-	echo "-- $page: $name"
-	block "$name" > "block-$name.sh"
-	[ -s "block-$name.sh" ] || { echo "$page has no block $name" >&2; exit 1; }
-	if ! out=$(timeout 120 bash -euo pipefail "block-$name.sh" 2>&1 < /dev/null); then
-		echo "$out"
-		echo "the block $name of $page failed" >&2
-		exit 1
-	fi
-	echo "$out"
-	for pattern in "$@"; do
-		grep -Eq -- "$pattern" <<< "$out" || { echo "the block $name of $page did not print /$pattern/" >&2; exit 1; }
-	done
-}
+. internal/docs/blocks.sh
 
 grep -qx 'go run ./node' README.md && grep -qx 'go test ./...' README.md ||
 	{ echo "the README's two commands are gone" >&2; exit 1; }
@@ -69,8 +47,8 @@ grep -qx 'go run ./node' README.md && grep -qx 'go test ./...' README.md ||
 # The copy is compiled here, without a limit: what is waited for below are nodes.
 go run ./node version > /dev/null
 
-start() { # LOG: one more node
-	go run ./node > "$1" 2>&1 &
+start() { # BLOCK LOG: one more node
+	bash -c "exec $(block "$1")" > "$2" 2>&1 &
 	nodes+=($!)
 }
 
@@ -80,7 +58,7 @@ fail() { # WHAT
 	exit 1
 }
 
-start node.log
+start node node.log
 for _ in $(seq 300); do
 	curl -sf http://127.0.0.1:7401/readyz > /dev/null && break
 	kill -0 "${nodes[0]}" 2>/dev/null || fail "the node ended"
@@ -105,8 +83,8 @@ page=docs/webhooks.md
 expect github '"packet_id": *"72d3162e' 'a genuine ping of octocat/hello'
 page=README.md
 
-start node2.log
-start node3.log
+start another node2.log
+start another node3.log
 expect three 'durable copies *3'
 expect kill '^acme/after 1$' 'up +127'
 [ -d waystation-data-2 ] && [ -d waystation-data-3 ] || fail "the second and third node have no folders of their own"

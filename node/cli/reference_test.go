@@ -25,7 +25,8 @@ What ` + "`--help`" + ` says, of every command; a test holds this page against t
 ` + "`bin/waystation`" + `, which ` + "`make build`" + ` makes. How to use them: [operations](operations.md). The load test has a ` + "`--help`" + `
 of its own: ` + "`go run ./loadtest --help`" + `.
 
-Exit codes of a command: 0 good, 1 the answer is no, 2 usage, 3 no node could be reached. ` + "`WAYSTATION_ADDR`" + ` stands for
+Exit codes of a command: 0 success, 1 refused or failed, 2 usage, 3 no node could be reached ([details](operations.md#exit-codes));
+` + "`go run`" + ` turns every code but 0 into 1. ` + "`WAYSTATION_ADDR`" + ` stands for
 ` + "`--addr`" + ` where that is not given. With ` + "`--output json`" + ` a command prints JSON objects, a line each, for programs.
 
 `)
