@@ -22,6 +22,7 @@ var table = map[string][]string{
 	"actors":             {"actors", "storage", "messages", "internal/alarm", "internal/cadence", "internal/hashtable", "internal/invariant", "internal/prefetch"},
 	"cluster":            {"cluster", "storage", "messages", "internal/cadence", "internal/invariant"},
 	"client":             {"client", "messages", "internal/hashtable", "internal/prefetch"},
+	"client/clienttest":  {"client", "node/config", "node/server"},
 	"node":               {"node", "actors", "cluster", "storage", "client", "messages", "internal/cadence", "internal/days", "internal/host", "internal/invariant"},
 	"loadtest":           {"loadtest", "client", "messages", "internal/alarm", "internal/freeport", "internal/host", "internal/prefetch"},
 	"internal/sim":       {"internal/sim", "actors", "cluster", "storage", "messages", "internal/invariant"},

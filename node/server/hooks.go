@@ -33,6 +33,8 @@ type hooks struct {
 	ReplaceAfter time.Duration
 	// Running is told of the node's engine, once it runs.
 	Running func(*cluster.Engine)
+	// Embedded is set for a node inside another program, and is called once the node serves: see RunEmbedded.
+	Embedded func()
 }
 
 // level is the feature level that the node brings a cluster to.

@@ -136,6 +136,9 @@ func (r *run) run(ctx context.Context) error {
 	r.front.open(open.grpc, api.NewGRPC(calls, s.arriving()), r.pages(calls, s))
 	r.node.member.SetState(gossip.Serving)
 	r.health.Ready()
+	if r.hooks.Embedded != nil {
+		return r.waitEmbedded(ctx)
+	}
 	if err := r.announce(); err != nil {
 		r.front.cut()
 		return errors.Join(err, r.stopNode(5*time.Second))
@@ -147,6 +150,10 @@ func (r *run) run(ctx context.Context) error {
 func (r *run) sizes() sizes {
 	plan, bound := r.cfg.Memory(os.LookupEnv)
 	s := sizes{memory: int64(plan), files: filesLeft(host.OpenFiles())}
+	if r.hooks.Embedded != nil { // the heap belongs to the program around the node
+		r.growth = new(host.Pages)
+		return s
+	}
 	if bound {
 		debug.SetMemoryLimit(s.heap() + s.headroom())
 	}

@@ -1,0 +1,135 @@
+// Package clienttest runs a relay inside a test, for programs that use the client package.
+//
+// The relay is a real node with its data in memory, so order, deduplication, leases, retries, dead letters, redrives,
+// groups and results are those of a cluster. One default differs: the back-off after a first failure is 10 ms instead
+// of 1 s. Client.CreateGroup and Client.UpdateGroup set another one.
+//
+// Each relay is separate from all others and from the nodes on the machine, so tests may run in parallel. A relay opens
+// no port unless WithLoopback is given, and has no HTTP API. It also runs in a bubble of testing/synctest, where delays
+// and leases pass without waiting.
+//
+// Importing this package links the node into the test binary, and registers gzip and deflate with gRPC.
+package clienttest
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/node/server"
+)
+
+// Option configures a Relay.
+type Option func(*options)
+
+type options struct {
+	loopback bool
+	logger   *slog.Logger
+	seed     config.Seed
+}
+
+// WithLoopback makes the relay listen on a free port of 127.0.0.1, for code that takes only an address and for other
+// processes. It does not work in a bubble of testing/synctest.
+func WithLoopback() Option { return func(o *options) { o.loopback = true } }
+
+// WithLogger sets the node's logger; nothing is logged by default.
+func WithLogger(l *slog.Logger) Option { return func(o *options) { o.logger = l } }
+
+// Relay is a running relay. It is safe for use from several goroutines.
+type Relay struct {
+	addr  string
+	dial  func(context.Context) (net.Conn, error)
+	stop  context.CancelFunc
+	ended chan struct{}
+	err   error // of the node, once ended is closed
+}
+
+// New starts an empty relay, which is closed when the test ends.
+func New(tb testing.TB, opts ...Option) *Relay {
+	tb.Helper()
+	r, err := Start(opts...)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() {
+		if err := r.Close(); err != nil {
+			tb.Errorf("close the test relay: %v", err)
+		}
+	})
+	return r
+}
+
+// Start is New for examples and TestMain. It blocks until the relay serves. The caller must call Close.
+func Start(opts ...Option) (*Relay, error) {
+	o := options{seed: config.Default().Seed}
+	o.seed.BackoffBase = 10 * time.Millisecond
+	for _, set := range opts {
+		set(&o)
+	}
+	if o.logger == nil {
+		o.logger = slog.New(slog.DiscardHandler)
+	}
+	l, dial, err := listen(o.loopback)
+	if err != nil {
+		return nil, fmt.Errorf("start a test relay: %w", err)
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	r := &Relay{addr: l.Addr().String(), dial: dial, stop: stop, ended: make(chan struct{})}
+	ready := make(chan struct{})
+	go func() {
+		defer close(r.ended)
+		defer l.Close()
+		r.err = server.RunEmbedded(ctx, l, o.seed, o.logger, func() { close(ready) })
+	}()
+	select {
+	case <-ready:
+		return r, nil
+	case <-r.ended:
+		return nil, fmt.Errorf("start a test relay: %w", r.Close())
+	}
+}
+
+func listen(loopback bool) (net.Listener, func(context.Context) (net.Conn, error), error) {
+	const addr = "127.0.0.1:0"
+	if !loopback {
+		l := server.NewMemoryListener(netip.MustParseAddrPort(addr)) // port 0: a client without DialOption reaches nobody
+		return l, l.DialContext, nil
+	}
+	l, err := net.Listen("tcp", addr)
+	return l, func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())
+	}, err
+}
+
+// Client returns a client of the relay, which is closed when the test ends.
+func (r *Relay) Client(tb testing.TB, opts ...client.Option) *client.Client {
+	tb.Helper()
+	c, err := client.Dial(tb.Context(), r.addr, append([]client.Option{r.DialOption()}, opts...)...)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() { _ = c.Close() }) // it has no error to return
+	return c
+}
+
+// Addr is the target for client.Dial. Without WithLoopback it works only together with DialOption.
+func (r *Relay) Addr() string { return r.addr }
+
+// DialOption connects a client to this relay, whatever targets client.Dial is given.
+func (r *Relay) DialOption() client.Option {
+	return client.WithDialer(func(ctx context.Context, _ string) (net.Conn, error) { return r.dial(ctx) })
+}
+
+// Close stops the relay and drops its data. Clients that are still open see an outage. It blocks until the node has
+// ended, and may be called again.
+func (r *Relay) Close() error {
+	r.stop()
+	<-r.ended
+	return r.err
+}
