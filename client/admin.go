@@ -49,23 +49,6 @@ func (c *Client) LookupID(ctx context.Context, repo, packetID string) (*PacketIn
 	return c.lookup(ctx, &waystationv1.LookupPacketRequest{RepoId: repo, PacketId: packetID})
 }
 
-// Groups returns the names of the consumer groups.
-func (c *Client) Groups(ctx context.Context) ([]string, error) {
-	var resp *waystationv1.ListGroupsResponse
-	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
-		resp, err = s.ListGroups(ctx, &waystationv1.ListGroupsRequest{})
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("list groups: %w", err)
-	}
-	names := make([]string, len(resp.GetGroups()))
-	for i, g := range resp.GetGroups() {
-		names[i] = g.GetName()
-	}
-	return names, nil
-}
-
 func (c *Client) lookup(ctx context.Context, req *waystationv1.LookupPacketRequest) (*PacketInfo, error) {
 	var resp *waystationv1.LookupPacketResponse
 	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {

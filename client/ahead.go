@@ -103,11 +103,12 @@ func (w *worker) useful() int {
 // appendReturns writes the leases that go back, and says when to look again.
 func (w *worker) appendReturns(b []byte, now time.Duration) ([]byte, time.Duration) {
 	a := &w.ahead
-	if !a.returnable || w.leaving || w.runnable.n == 0 && !w.draining {
-		return b, maxTick
-	}
+	// Even if nothing waits now: a delivery that arrives before a.look does not wake the sender.
 	if now < a.look && !w.draining { // the relay may send them again at once
 		return b, a.look - now
+	}
+	if !a.returnable || w.leaving || w.runnable.n == 0 && !w.draining {
+		return b, maxTick
 	}
 	a.look = now + waitLook
 	busy, ends := w.running >= w.places(), w.draining || w.shut() > 0

@@ -42,3 +42,16 @@ func TestSuspectPacketsBeginAlone(t *testing.T) {
 		})
 	}
 }
+
+func TestRepositoryThatArrivesBetweenTwoChecksGoesBackOnTime(t *testing.T) {
+	withScript(t, "a:1", func(_ *testing.T, s *scripted) {
+		w := s.worker(WithConcurrency(1))
+		w.send(grantOf("x", 1), grantOf("y", 1), `returnable:true`)
+		w.starts("x").finish(nil)
+		w.starts("y")
+		w.says(doneOf("x", 1))
+		w.send(answerOf("x", 1), grantOf("z", 1))
+		elapse(1250 * time.Millisecond)
+		w.says(returnOf("z"))
+	})
+}

@@ -180,7 +180,7 @@ func (c *Client) patiently(ctx context.Context, do func(context.Context, waystat
 		}
 		failures++
 		if err := pause(ctx, c.cfg.retry.wait(failures, e.RetryAfter)); err != nil {
-			return err
+			return afterFailure(err, e)
 		}
 	}
 }

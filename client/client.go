@@ -45,7 +45,7 @@ type Client struct {
 // several need not hope that the first one is there. Connections are made when they are needed, so that
 // Dial does not block and a relay that is away is no error of it; WaitReady
 // says whether one can be reached. With WithProducer it asks the cluster for an
-// epoch, and does block until it has it or ctx ends. ctx has no part in what
+// epoch, and does block until it has it, ctx ends, or three tries at each target have failed. ctx has no part in what
 // comes after Dial.
 func Dial(ctx context.Context, targets string, opts ...Option) (*Client, error) {
 	cfg := defaultConfig()
@@ -55,6 +55,7 @@ func Dial(ctx context.Context, targets string, opts ...Option) (*Client, error) 
 	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("dial %s: %w", targets, err)
 	}
+	cfg.warnOfUnits()
 	pool := codec.NewPool()
 	links, err := newLinks(targets, &cfg, pool)
 	if err != nil {
@@ -135,15 +136,21 @@ func (c *Client) WaitReady(ctx context.Context) error {
 // doing it again does no harm, until ctx ends or three tries a target failed.
 func (c *Client) call(ctx context.Context, do func(context.Context, waystationv1.WaystationClient) error) error {
 	l := c.links[int(c.turn.Add(1))%len(c.links)]
+	var last error
 	for try := 1; ; try++ {
 		conn, target, err := l.conn()
 		if err != nil {
 			return err
 		}
 		err = fromStatus(ctx, do(ctx, waystationv1.NewWaystationClient(conn)))
-		if err == nil || ctx.Err() != nil {
-			return err
+		if err == nil {
+			return nil
 		}
+		if ctx.Err() != nil {
+			return afterFailure(err, last)
+		}
+		err = unreachable(l.address(target), err)
+		last = err
 		if c.ctx.Err() != nil {
 			return ErrClosed
 		}
@@ -153,7 +160,7 @@ func (c *Client) call(ctx context.Context, do func(context.Context, waystationv1
 		}
 		c.leave(l, target, err)
 		if err := pause(ctx, c.cfg.retry.wait(try, e.RetryAfter)); err != nil {
-			return err
+			return afterFailure(err, last)
 		}
 	}
 }

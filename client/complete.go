@@ -30,7 +30,9 @@ func (p *publisher) complete(done []completion) {
 	}
 	p.mu.Lock()
 	for i := range done {
-		p.leave(done[i].it.flock)
+		if f := done[i].it.flock; f != nil {
+			p.leave(f)
+		}
 	}
 	p.mu.Unlock()
 	for i := range done {
@@ -87,6 +89,8 @@ func (p *publisher) abandon(it *item) (known error, ended bool) {
 	} else {
 		known = it.outcome(true)
 		it.keep()
+		p.leave(it.flock) // Flush does not wait for it either
+		it.flock = nil
 	}
 	p.mu.Unlock()
 	p.encode.Unlock()

@@ -41,7 +41,8 @@ type Failure struct {
 	Worker, WorkerVersion string
 }
 
-// DeadLetterQuery names dead letters. Only Group is required.
+// DeadLetterQuery names dead letters. Only Group is required. An empty field matches everything: a query with only
+// Group names all of the group's dead letters.
 type DeadLetterQuery struct {
 	Group  string
 	RepoID string
@@ -94,6 +95,9 @@ func (c *Client) DeadLetters(ctx context.Context, q DeadLetterQuery) ([]DeadLett
 // (0: as fast as it goes). It blocks until all are done, or as many as q.Limit, and
 // returns how many were, and the cursor to go on with where there are more. After an
 // error it is not known how many were; the same call again does the rest.
+//
+// With only q.Group it redrives all of the group's dead letters, and with q.Sequence 0 all of the repository's.
+// RedriveDeadLetter redrives exactly one.
 func (c *Client) RedriveDeadLetters(ctx context.Context, q DeadLetterQuery, perSecond int) (redriven uint64, cursor string, err error) {
 	req := &waystationv1.RedriveDeadLettersRequest{
 		Group: q.Group, RepoId: q.RepoID, Sequence: q.Sequence, Reason: q.Reason, Limit: clampU32(q.Limit), Cursor: q.Cursor,
@@ -112,6 +116,9 @@ func (c *Client) RedriveDeadLetters(ctx context.Context, q DeadLetterQuery, perS
 
 // DiscardDeadLetters deletes the dead letters that q names; a lane that one of them
 // holds goes on. What it returns is as with RedriveDeadLetters.
+//
+// With only q.Group it deletes ALL of the group's dead letters, as `dead discard --all` does, and with q.Sequence 0 all of
+// the repository's. That cannot be undone. DiscardDeadLetter deletes exactly one.
 func (c *Client) DiscardDeadLetters(ctx context.Context, q DeadLetterQuery) (discarded uint64, cursor string, err error) {
 	req := &waystationv1.DiscardDeadLettersRequest{
 		Group: q.Group, RepoId: q.RepoID, Sequence: q.Sequence, Reason: q.Reason, Limit: clampU32(q.Limit), Cursor: q.Cursor,
@@ -126,6 +133,35 @@ func (c *Client) DiscardDeadLetters(ctx context.Context, q DeadLetterQuery) (dis
 		return 0, "", fmt.Errorf("discard dead letters of %s: %w", q.Group, err)
 	}
 	return resp.GetDiscarded(), resp.GetCursor(), nil
+}
+
+// RedriveDeadLetter redrives one dead letter. An empty repo or a sequence of 0 is INVALID_ARGUMENT. The code is NOT_FOUND
+// if there is no such dead letter, which may also mean that the answer to this call's first try was lost.
+func (c *Client) RedriveDeadLetter(ctx context.Context, group, repo string, sequence uint64) error {
+	return oneDeadLetter("redrive", DeadLetterQuery{Group: group, RepoID: repo, Sequence: sequence},
+		func(q DeadLetterQuery) (uint64, string, error) { return c.RedriveDeadLetters(ctx, q, 0) })
+}
+
+// DiscardDeadLetter deletes one dead letter. Its errors are those of RedriveDeadLetter.
+func (c *Client) DiscardDeadLetter(ctx context.Context, group, repo string, sequence uint64) error {
+	return oneDeadLetter("discard", DeadLetterQuery{Group: group, RepoID: repo, Sequence: sequence},
+		func(q DeadLetterQuery) (uint64, string, error) { return c.DiscardDeadLetters(ctx, q) })
+}
+
+func oneDeadLetter(verb string, q DeadLetterQuery, do func(DeadLetterQuery) (uint64, string, error)) error {
+	var refusal error
+	switch {
+	case q.RepoID == "":
+		refusal = invalid("repo_id", "is empty")
+	case q.Sequence == 0:
+		refusal = invalid("sequence", "is 0, but packets are numbered from 1")
+	default:
+		if n, _, err := do(q); err != nil || n > 0 {
+			return err
+		}
+		refusal = &Error{Code: CodeNotFound, Field: "sequence", Message: "there is no such dead letter: DeadLetters lists them"}
+	}
+	return fmt.Errorf("%s dead letter %d of %q in group %q: %w", verb, q.Sequence, q.RepoID, q.Group, refusal)
 }
 
 func stampOf(t time.Time) *timestamppb.Timestamp {

@@ -42,14 +42,15 @@
 // longer be held, the handler's context ends with the cause ErrLeaseLost.
 //
 // WorkBatch does the same with a BatchHandler, which gets several packets of one
-// repository at once.
+// repository at once. AllOrNothing makes one for a transaction.
 //
 // WithPacketTimeout and WithFallback protect a worker from what it calls;
 // WithCircuitBreaker, WithRateLimit and WithAdaptiveConcurrency protect that from the
 // worker. Packets that wait in a worker, for whatever reason, keep their leases.
 //
 // A handler may run twice for one packet (its settlement may be lost with the
-// connection or the process). What it writes to other systems should carry
+// connection or the process). Delivery.Key recognises the packet, also after a
+// redrive. What a handler writes to other systems should also carry
 // Delivery.LeaseToken, which grows with each grant of a repository: a paused
 // worker that outlived its lease is then refused there.
 //
@@ -57,4 +58,9 @@
 //
 // What the relay refuses is an *Error with a code; errors.As finds it. What the
 // caller's context ends is an error that wraps the context's.
+//
+// # Logs, metrics and tests
+//
+// The client is silent without WithLogger. WithObserver adds hooks for metrics and
+// traces. Package clienttest runs a relay inside a test.
 package client

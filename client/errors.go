@@ -40,6 +40,9 @@ const (
 var (
 	// ErrClosed is returned by every call on a closed client.
 	ErrClosed = errors.New("client is closed")
+	// ErrWindowFull is part of the error when the caller's context ended while a packet waited for room in the window
+	// (WithWindow). The packet was not sent, and the code is RESOURCE_EXHAUSTED.
+	ErrWindowFull = errors.New("the window is full")
 	// ErrLeaseLost is the cause of a handler's context once its lease can no
 	// longer be held: another worker may have the packet.
 	ErrLeaseLost = errors.New("lease lost")

@@ -5,21 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"slices"
 	"time"
 
 	"github.com/waystation/waystation/client"
-	"github.com/waystation/waystation/client/internal/fakerelay"
+	"github.com/waystation/waystation/client/clienttest"
 )
 
 // The examples talk to a relay in memory, so that they run as tests. A program
 // dials a node, such as "127.0.0.1:7400".
 
 func Example() {
-	relay := fakerelay.Start() // stands for: go run ./node
-	defer relay.Stop()
+	relay, err := clienttest.Start() // stands for: go run ./node
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer relay.Close()
 	ctx := context.Background()
 
-	c, err := client.Dial(ctx, "127.0.0.1:7400", client.WithDialer(relay.Dial))
+	c, err := client.Dial(ctx, relay.Addr(), relay.DialOption())
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -44,11 +48,14 @@ func Example() {
 }
 
 func ExampleClient_Publish() {
-	relay := fakerelay.Start()
-	defer relay.Stop()
+	relay, err := clienttest.Start()
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer relay.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	c, err := client.Dial(ctx, "127.0.0.1:7400", client.WithDialer(relay.Dial))
+	c, err := client.Dial(ctx, relay.Addr(), relay.DialOption())
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -81,10 +88,13 @@ func ExampleClient_Publish() {
 }
 
 func ExampleClient_PublishAsync() {
-	relay := fakerelay.Start()
-	defer relay.Stop()
+	relay, err := clienttest.Start()
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer relay.Close()
 	ctx := context.Background()
-	c, err := client.Dial(ctx, "127.0.0.1:7400", client.WithDialer(relay.Dial))
+	c, err := client.Dial(ctx, relay.Addr(), relay.DialOption())
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -114,10 +124,13 @@ func ExampleClient_PublishAsync() {
 }
 
 func ExampleClient_Work() {
-	relay := fakerelay.Start()
-	defer relay.Stop()
+	relay, err := clienttest.Start()
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer relay.Close()
 	ctx := context.Background()
-	c, err := client.Dial(ctx, "127.0.0.1:7400", client.WithDialer(relay.Dial))
+	c, err := client.Dial(ctx, relay.Addr(), relay.DialOption())
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -143,23 +156,30 @@ func ExampleClient_Work() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	for _, s := range relay.Settled() {
-		fmt.Printf("%d %v: %s%s\n", s.GetSequence(), s.GetOutcome(), s.GetResult(), s.GetError())
+	for sequence := range uint64(2) {
+		r, err := c.Result(ctx, "acme/api", sequence+1, "indexer")
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Printf("%d %s: %s%s\n", r.Sequence, r.State, r.Value, r.LastError)
 	}
 	// Output:
-	// 1 DONE: 1 file
-	// 2 DEAD: not a diff
+	// 1 done: 1 file
+	// 2 dead: not a diff
 }
 
 // A worker that needs a while to load says so before it takes packets, begins with
 // few of them, gives none more than a minute, and has a simpler way when its own
 // does not do.
 func ExampleWithFallback() {
-	relay := fakerelay.Start()
-	defer relay.Stop()
+	relay, err := clienttest.Start()
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer relay.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	c, err := client.Dial(ctx, "127.0.0.1:7400", client.WithDialer(relay.Dial))
+	c, err := client.Dial(ctx, relay.Addr(), relay.DialOption())
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -183,22 +203,29 @@ func ExampleWithFallback() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	for _, s := range relay.Settled() {
-		fmt.Printf("%d %v: %s\n", s.GetSequence(), s.GetOutcome(), s.GetResult())
+	for sequence := range uint64(1) {
+		r, err := c.Result(ctx, "acme/api", sequence+1, "reviewers")
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Printf("%d %s: %s%s\n", r.Sequence, r.State, r.Value, r.LastError)
 	}
 	// Output:
 	// model loaded
-	// 1 DONE: {"fallback_used":true,"primary_error":"out of memory","result":"looks fine"}
+	// 1 done: {"fallback_used":true,"primary_error":"out of memory","result":"looks fine"}
 }
 
 // A model server that is away: after two failures in a row the worker takes no packets
 // for a while, then tries one.
 func ExampleWithCircuitBreaker() {
-	relay := fakerelay.Start()
-	defer relay.Stop()
+	relay, err := clienttest.Start()
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer relay.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	c, err := client.Dial(ctx, "127.0.0.1:7400", client.WithDialer(relay.Dial), client.WithObserver(client.Observer{
+	c, err := client.Dial(ctx, relay.Addr(), relay.DialOption(), client.WithObserver(client.Observer{
 		OnBreaker: func(_ string, state client.BreakerState, _ error, _ time.Time) { fmt.Println("the breaker is", state) },
 	}))
 	if err != nil {
@@ -230,11 +257,14 @@ func ExampleWithCircuitBreaker() {
 // A worker for a service that takes 50 requests a second, and at a time as many as it
 // answers quickly.
 func ExampleWithAdaptiveConcurrency() {
-	relay := fakerelay.Start()
-	defer relay.Stop()
+	relay, err := clienttest.Start()
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer relay.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	c, err := client.Dial(ctx, "127.0.0.1:7400", client.WithDialer(relay.Dial))
+	c, err := client.Dial(ctx, relay.Addr(), relay.DialOption())
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -255,11 +285,14 @@ func ExampleWithAdaptiveConcurrency() {
 
 // A handler that writes all packets of a repository that wait in one transaction.
 func ExampleClient_WorkBatch() {
-	relay := fakerelay.Start()
-	defer relay.Stop()
+	relay, err := clienttest.Start()
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer relay.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	c, err := client.Dial(ctx, "127.0.0.1:7400", client.WithDialer(relay.Dial))
+	c, err := client.Dial(ctx, relay.Addr(), relay.DialOption())
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -272,25 +305,33 @@ func ExampleClient_WorkBatch() {
 		log.Fatal(err)
 	}
 
-	err = c.WorkBatch(ctx, "indexer", func(_ context.Context, batch []*client.Delivery) (int, error) {
-		for i, d := range batch {
+	var table []string // stands for a database
+	err = c.WorkBatch(ctx, "indexer", client.AllOrNothing(func(_ context.Context, batch []*client.Delivery) error {
+		tx := slices.Clone(table) // begin
+		for _, d := range batch {
 			if string(d.Content) == "not a diff" {
-				return i, client.Dead(errors.New("not a diff")) // those before it are done
+				return client.Dead(errors.New("not a diff")) // roll back: the others are tried again without it
+			}
+			if !slices.Contains(tx, d.Key()) { // a packet may be delivered twice
+				tx = append(tx, d.Key())
 			}
 		}
-		return len(batch), nil
-	}, client.WithMaxPackets(4), client.WithPacketTimeout(time.Minute))
+		table = tx // with database/sql: return tx.Commit()
+		return nil
+	}), client.WithMaxPackets(4), client.WithPacketTimeout(time.Minute))
 	if err != nil {
 		log.Fatal(err)
 	}
-	for _, s := range relay.Settled() {
-		fmt.Printf("%d is %v: %q\n", s.GetSequence(), s.GetOutcome(), s.GetError())
+	fmt.Println("indexed:", table)
+	for d, err := range c.AllDeadLetters(ctx, client.DeadLetterQuery{Group: "indexer"}) {
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println("dead:", d.Key(), d.LastError)
 	}
 	// Output:
-	// 1 is DONE: ""
-	// 2 is DONE: ""
-	// 3 is DEAD: "not a diff"
-	// 4 is DONE: ""
+	// indexed: [acme/api#1 acme/api#2 acme/api#4]
+	// dead: acme/api#3 not a diff
 }
 
 // index stands for the work. What it writes elsewhere carries the token, so that

@@ -18,7 +18,7 @@ var ErrPacketTimeout = errors.New("packet timed out")
 // packet is tried again after the group's back-off. What a handler does after that
 // has no effect on the packet; its goroutine goes on until it returns, Work does not
 // wait for it, and Observer.OnAbandoned is told of it. It must not use the delivery's
-// memory for anything but reading. 0, the default: no limit.
+// memory for anything but reading. 0, the default: no limit. Work refuses other values below 1 ms.
 func WithPacketTimeout(d time.Duration) WorkOption {
 	return func(c *workConfig) { c.timeout = d }
 }
@@ -150,5 +150,9 @@ func (w *worker) contained(ctx context.Context, h BatchHandler, batch []*Deliver
 		}
 	}()
 	done, err = h(ctx, batch)
+	if err != nil && done == len(batch) && done > 1 {
+		w.c.cfg.logger.Warn("batch handler returned an error with all packets done: only the last one fails; use AllOrNothing for a transaction",
+			"group", w.cfg.group, "repo", batch[0].RepoID, "from", batch[0].Sequence, "to", batch[done-1].Sequence)
+	}
 	return check(len(batch), done, err)
 }

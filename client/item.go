@@ -4,6 +4,7 @@ import (
 	"hash/crc32"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/waystation/waystation/messages/wire"
@@ -56,19 +57,23 @@ func (it *item) keep() {
 	it.fields.Metadata = maps.Clone(it.fields.Metadata)
 }
 
-// outcome is the error of an item that ended without an answer of its own.
+// outcome is the error of an item that ended without an answer of its own. The caller holds the publisher's mutex.
 func (it *item) outcome(maybe bool) error {
+	if it.last != nil && !maybe {
+		return it.last
+	}
 	var last string
-	if it.last != nil {
-		if !maybe {
-			return it.last
-		}
+	if cause := it.lane.home.disconnected(); cause != "" {
+		last = ": " + strings.TrimPrefix(cause, CodeUnavailable+": ")
+	} else if it.last != nil {
 		last = ": " + it.last.Error()
+	} else if p := it.lane.home; p.refusedLane == it.lane {
+		last = ": an earlier packet was refused: " + p.lastRefusal.Error()
 	}
 	if maybe {
 		return &Error{Code: CodeUnknown, Message: "no answer, the packet may have been accepted" + last}
 	}
-	return &Error{Code: CodeUnavailable, Message: "not sent"}
+	return &Error{Code: CodeUnavailable, Message: "not sent" + last}
 }
 
 // reset makes an item fit for the pool.

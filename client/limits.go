@@ -72,6 +72,8 @@ func (p *Packet) checkScalars() error {
 		return invalid("content_encoding", fmt.Sprintf("%d is none of identity, gzip, zstd", p.ContentEncoding))
 	case p.TimeToLive < 0:
 		return invalid("time_to_live", "is negative")
+	case lacksUnit(p.TimeToLive):
+		return invalid("time_to_live", fmt.Sprintf("%v is below 1ms; %s", p.TimeToLive, unitHint))
 	case p.DeliverAfter < 0:
 		return invalid("deliver_after", "is negative")
 	case p.TimeToLive > 0 && p.DeliverAfter >= p.TimeToLive.Truncate(time.Millisecond):

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/waystation/waystation/messages/codec"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // link is a set of connections, one to each target: calls and workers use one
@@ -130,6 +131,13 @@ func (l *link) connect(addr string) (*grpc.ClientConn, error) {
 	return c, nil
 }
 
+// address returns the target with an index.
+func (l *link) address(target int) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.targets[target]
+}
+
 // named says whether the caller gave an address.
 func (l *link) named(addr string) bool { return slices.Contains(l.given, addr) }
 
@@ -153,6 +161,7 @@ func (l *link) close() {
 
 // waitReady blocks until the link is connected to one of its targets.
 func (l *link) waitReady(ctx context.Context, retry RetryPolicy) error {
+	var last error
 	for try := 1; ; try++ {
 		conn, target, err := l.conn()
 		if err != nil {
@@ -164,14 +173,25 @@ func (l *link) waitReady(ctx context.Context, retry RetryPolicy) error {
 			}
 			conn.Connect()
 			if !conn.WaitForStateChange(ctx, state) {
-				return fmt.Errorf("connect %s: %w", strings.Join(l.known(), ","), context.Cause(ctx))
+				return fmt.Errorf("connect %s: %w", strings.Join(l.known(), ","), afterFailure(context.Cause(ctx), last))
 			}
+		}
+		if err := connectError(ctx, conn); err != nil && ctx.Err() == nil {
+			last = unreachable(l.address(target), err)
 		}
 		l.failed(target)
 		if err := pause(ctx, retry.wait(try, 0)); err != nil {
-			return fmt.Errorf("connect %s: %w", strings.Join(l.known(), ","), err)
+			return fmt.Errorf("connect %s: %w", strings.Join(l.known(), ","), afterFailure(err, last))
 		}
 	}
+}
+
+// connectError returns why a connection has failed. gRPC reveals that only as the error of a call.
+func connectError(ctx context.Context, conn *grpc.ClientConn) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // it fails at once, unless the connection has just recovered
+	defer cancel()
+	_, err := waystationv1.NewWaystationClient(conn).DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
+	return fromStatus(ctx, err)
 }
 
 // pause waits for d, or returns the cause of ctx's end.

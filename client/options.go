@@ -102,6 +102,9 @@ func WithMaxFrame(packets, bytes int) Option {
 // WithProducer sends under a stable producer name, 1 to 128 bytes, in place of
 // a random one. Dial then asks the cluster for the name's next epoch; any other
 // process that still sends under the name is refused as FENCED from then on.
+//
+// It does not deduplicate across restarts: each Dial begins a new epoch, so a packet that a restarted program sends again
+// is a new packet. Set Packet.PacketID for that.
 func WithProducer(name string) Option { return func(c *config) { c.producer = name } }
 
 // WithoutPosition sends packets without a producer position. Order then holds
@@ -111,7 +114,7 @@ func WithProducer(name string) Option { return func(c *config) { c.producer = na
 func WithoutPosition() Option { return func(c *config) { c.position = false } }
 
 // WithRetry sets how refusals and lost connections are retried.
-func WithRetry(p RetryPolicy) Option { return func(c *config) { c.retry = p } }
+func WithRetry(p RetryPolicy) Option { return func(c *config) { c.retry = p.withDefaults() } }
 
 // WithLogger sets the logger; nothing is logged by default. Failed handlers and unreachable nodes are warnings;
 // dead letters, panics and handlers that do not return are errors.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"errors"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +30,7 @@ type pipe struct {
 	up       bool      // and a stream
 	rest     time.Time // begin no other one before
 	failures int       // streams in a row that brought nothing
+	outage   outage
 	// cluster and node are what the other end says that it is: "" when it did not
 	// yet, or is too old to. known says that it once did.
 	cluster, node string
@@ -136,12 +138,12 @@ func (s *pipe) ended(answered bool, err error) {
 	if p.c.ctx.Err() != nil {
 		return // all ends, and knows why
 	}
-	p.c.cfg.logger.Info("publish stream ended", "address", s.addr, "error", err)
 	p.mu.Lock()
 	if answered {
 		s.failures = 0
 	}
 	s.failures++
+	p.failure = err
 	s.rest = time.Now().Add(s.pause(err))
 	s.running, s.up, s.idle, s.cluster, s.node = false, false, false, "", ""
 	p.renode()
@@ -152,8 +154,13 @@ func (s *pipe) ended(answered bool, err error) {
 	done = s.lost(fatal(err) && !answered, done)
 	p.replace()
 	alone := p.anyUp() == nil
+	level := slog.LevelInfo
+	if alone {
+		level = s.outage.level(s.failures)
+	}
 	p.wake()
 	p.mu.Unlock()
+	p.c.cfg.logger.Log(p.c.ctx, level, "publish stream ended", "address", s.addr, "error", err)
 	p.complete(done)
 	if fatal(err) && alone {
 		p.refuseAll(err)

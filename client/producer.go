@@ -21,6 +21,12 @@ type epochs struct {
 	stopped bool
 }
 
+// epochWait is a lane that waits for an epoch, and the step that asked for it.
+type epochWait struct {
+	lane *lane
+	step order.Step
+}
+
 // openProducer asks the cluster for the next epoch of the client's name.
 func (c *Client) openProducer(ctx context.Context) error {
 	return c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
@@ -54,16 +60,17 @@ func (p *publisher) nextEpoch(l *lane, st order.Step) bool {
 		l.SetEpoch(l.Epoch() + 1)
 		return true
 	}
+	underway := p.c.epochs.underway() // before newest is read: the epoch may arrive in between
 	if newest := p.c.epochs.newest.Load(); newest > l.Epoch() {
 		l.SetEpoch(newest)
 		return true
 	}
 	// What fences may be an epoch that this very client is asking for.
-	if st.Fenced && !p.c.epochs.underway() {
+	if st.Fenced && !underway {
 		l.Stop()
 		return false
 	}
-	p.waiting = append(p.waiting, l)
+	p.waiting = append(p.waiting, epochWait{l, st})
 	p.c.askEpoch()
 	return false
 }
@@ -87,7 +94,7 @@ func (c *Client) askEpoch() {
 		e.asking = false
 		e.mu.Unlock()
 		for _, p := range c.shards {
-			p.epochCame(e.newest.Load())
+			p.epochCame()
 		}
 	})
 }
@@ -107,15 +114,16 @@ func (e *epochs) wait() {
 	e.askers.Wait()
 }
 
-// epochCame lets the lanes go on that wait for an epoch.
-func (p *publisher) epochCame(epoch uint64) {
+// epochCame lets the lanes go on that wait for an epoch. A lane may already have used the new epoch, which is visible
+// before this call: it then asks for another one.
+func (p *publisher) epochCame() {
 	p.mu.Lock()
 	waiting := p.waiting
 	p.waiting = nil
 	var done []completion
-	for _, l := range waiting {
-		l.SetEpoch(epoch)
-		done = p.advance(l, done)
+	for _, w := range waiting {
+		p.nextEpoch(w.lane, w.step)
+		done = p.advance(w.lane, done)
 	}
 	p.nudgeAll()
 	p.mu.Unlock()

@@ -93,7 +93,7 @@ func (c *Client) hand(ctx context.Context, it *item, p *Packet, done func(Receip
 		it.since = time.Now()
 	}
 	if err := c.window.acquire(ctx, it.cost); err != nil {
-		return err
+		return c.windowError(err)
 	}
 	hash := hashtable.HashString(p.RepoID)
 	if err := c.shards[hash%uint64(len(c.shards))].push(it, hash); err != nil {
@@ -104,14 +104,15 @@ func (c *Client) hand(ctx context.Context, it *item, p *Packet, done func(Receip
 }
 
 // Flush blocks until every packet that was handed over before has its receipt or
-// error and its callback has returned, or until ctx ends.
+// error and its callback has returned, or until ctx ends. It does not wait for packets whose Publish or
+// PublishBatch has already returned an error.
 func (c *Client) Flush(ctx context.Context) error {
 	for _, p := range c.shards {
 		for _, done := range p.flocks() {
 			select {
 			case <-done:
 			case <-ctx.Done():
-				return fmt.Errorf("flush: %w", context.Cause(ctx))
+				return fmt.Errorf("flush: %w: packets wait for receipts: %s", context.Cause(ctx), c.delayCause())
 			}
 		}
 	}

@@ -105,3 +105,23 @@ func TestPublishContextEndsBeforeTheFirstTry(t *testing.T) {
 		t.Errorf("the window's only place: %v", err)
 	}
 }
+
+func TestFlushDoesNotWaitForAbandonedPackets(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		flush := func() []any { return values(s.Flush(t.Context())) }
+		ctx, cancel := context.WithCancel(t.Context())
+		background(func() []any { return values(s.Publish(ctx, &Packet{RepoID: "x"})) })
+		background(func() []any { return values(s.PublishBatch(ctx, []*Packet{{RepoID: "y"}})) })
+		out := background(flush)
+		out.expect(t, "while the callers wait")
+		cancel()
+		out.expect(t, "after they gave up", nil)
+		s.publish("z")
+		out = background(flush)
+		r := s.next("a:1", 0)
+		r.send(receiptFor(0), receiptFor(1))
+		out.expect(t, "after the receipts of abandoned packets")
+		r.send(receiptFor(2))
+		out.expect(t, "after the last receipt", nil)
+	})
+}

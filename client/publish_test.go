@@ -175,9 +175,7 @@ func TestPublishContentIsTheCallersAgainWhenItsContextEnds(t *testing.T) {
 	}
 	clear(content)
 	close(resume)
-	if err := c.Flush(within(t)); err != nil {
-		t.Fatal(err)
-	}
+	await(t, func() bool { return len(r.Packets("a")) > 0 })
 	if stored := r.Packets("a"); len(stored) != 1 || string(stored[0].Packet().GetContent()) != "what was handed over" || calls.Load() != 1 {
 		t.Errorf("%d stored after %d calls, want what was handed over, once", len(stored), calls.Load())
 	}

@@ -50,10 +50,15 @@ type publisher struct {
 	open    int     // packets that have not ended
 	base    uint64
 	flock   *flock
-	sealed  []*flock // and unfinished
-	waiting []*lane  // for an epoch from the cluster
+	sealed  []*flock    // and unfinished
+	waiting []epochWait // for an epoch from the cluster
 	closed  bool
 	isolate bool // one packet at a time: a stream ended with INVALID_ARGUMENT
+
+	// For error messages.
+	failure     error  // why the last stream ended
+	refusedLane *lane  // refused last, and without a receipt since; nil: none
+	lastRefusal *Error // of refusedLane
 
 	atlas   *atlas
 	pipes   map[string]*pipe // by address
@@ -240,12 +245,18 @@ func (s *pipe) answer(r *result, done []completion) []completion {
 	case it == nil:
 	case over && r.err == nil:
 		l.busy = false
+		if p.refusedLane == l {
+			p.refusedLane = nil
+		}
 		done = append(done, p.finish(it, r.receipt(l.repo, it.fields.PacketID), nil))
 	case over:
 		done = append(done, p.finish(it, Receipt{}, r.err))
 		done = p.behind(it, done)
 	default:
 		it.last = r.err
+		if r.err.Code == CodeResourceExhausted || r.err.Code == CodeUnavailable {
+			p.refusedLane, p.lastRefusal = l, r.err
+		}
 		s.noteRefusal(l.repo, r.err)
 		l.busy = l.busy || r.err.Code == CodeResourceExhausted
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -10,6 +11,8 @@ import (
 // RetryPolicy says how long to wait before another try. The n-th wait is drawn
 // from Min·2ⁿ ± Jitter, at most Max; a delay that the server asks for is never
 // undercut.
+//
+// A Min or Max of 0 gets its default. So does a Jitter of 0, unless both Min and Max are set.
 type RetryPolicy struct {
 	// Min is the first wait (10 ms).
 	Min time.Duration
@@ -27,6 +30,17 @@ type RetryPolicy struct {
 // DefaultRetryPolicy returns the values given at RetryPolicy's fields.
 func DefaultRetryPolicy() RetryPolicy {
 	return RetryPolicy{Min: 10 * time.Millisecond, Max: 2 * time.Second, Jitter: 0.3}
+}
+
+func (p RetryPolicy) withDefaults() RetryPolicy {
+	if p.Min != 0 && p.Max != 0 {
+		return p
+	}
+	d := DefaultRetryPolicy()
+	p.Max = cmp.Or(p.Max, max(d.Max, p.Min))
+	p.Min = cmp.Or(p.Min, min(d.Min, p.Max))
+	p.Jitter = cmp.Or(p.Jitter, d.Jitter)
+	return p
 }
 
 func (p RetryPolicy) validate() error {

@@ -43,7 +43,7 @@ var (
 // run serves one stream from its beginning to its end.
 func (s *pipe) run() {
 	answered, err := s.stream()
-	s.ended(answered, err)
+	s.ended(answered, unreachable(s.addr, err))
 }
 
 // stream opens a stream and sends on it until it breaks. It says whether any

@@ -34,6 +34,13 @@ func newWindow(packets int, bytes int64) *window {
 // cost is what a packet of n bytes takes: a single one fits in any case.
 func (w *window) cost(n int) int64 { return min(int64(n), w.bytes) }
 
+// used is the room that is taken.
+func (w *window) used() (packets int, bytes int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.packets - w.free.packets, w.bytes - w.free.bytes
+}
+
 // acquire takes room for one packet, and blocks until there is some.
 func (w *window) acquire(ctx context.Context, bytes int64) error {
 	w.mu.Lock()

@@ -126,7 +126,7 @@ func TestRetryWaits(t *testing.T) {
 }
 
 func TestBadOptionsAreAllNamed(t *testing.T) {
-	_, err := Dial(within(t), "localhost:1", WithWindow(0), WithMaxFrame(0, 0), WithRetry(RetryPolicy{}), WithLogger(nil), WithoutPosition(), WithProducer("x"))
+	_, err := Dial(within(t), "localhost:1", WithWindow(0), WithMaxFrame(0, 0), WithRetry(RetryPolicy{Min: -1}), WithLogger(nil), WithoutPosition(), WithProducer("x"))
 	for _, word := range []string{"window", "frame", "retry", "logger", "producer"} {
 		if err == nil || !strings.Contains(err.Error(), word) {
 			t.Errorf("error does not name the %s: %v", word, err)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Work calls h for the packets of group, which is created if it does not exist,
+// Work calls h for the packets of group, which is created if it does not exist (but see WithExistingGroup),
 // until ctx ends. It then drains: no handler begins any more, those that run are
 // waited for, and their settlements are answered; what was delivered and not
 // begun goes back to the relay. After that, and at the end that WithMaxPackets or
@@ -17,7 +17,8 @@ import (
 // Each Work call has one stream, on one of the client's connections; calls are
 // spread over them. A lost stream is opened again while handlers run on; Work
 // returns an error only if the relay refuses the worker for good, if the client
-// is closed (ErrClosed), or if settlements had no answer at the end of a drain.
+// is closed (ErrClosed), or if settlements had no answer at the end of a drain. If ctx ends after
+// failed tries and no node has ever answered, as with a wrong address, the error wraps both ctx's and the last failure.
 func (c *Client) Work(ctx context.Context, group string, h Handler, opts ...WorkOption) error {
 	return c.work(ctx, group, each(h), opts)
 }
@@ -39,6 +40,10 @@ func (c *Client) work(ctx context.Context, group string, h BatchHandler, opts []
 	c.workers.Add(1)
 	c.mu.Unlock()
 	defer c.workers.Done()
+	if h == nil {
+		return fmt.Errorf("work %s: the handler is nil", group)
+	}
+	cfg.warnOfUnits(c.cfg.logger)
 	w := newWorker(ctx, c, cfg, h)
 	err := w.warmUp(ctx)
 	if err == nil {
@@ -83,6 +88,7 @@ type worker struct {
 	timeout  *time.Timer   // of the drain
 	quiet    time.Duration // when the drain had only answers to wait for; 0: not yet
 	ready    bool
+	served   bool // a node has answered, on any stream
 	ramp     ramp
 	active   time.Duration // when there was last something to do
 
@@ -133,7 +139,8 @@ func (w *worker) run(ctx context.Context) error {
 	defer w.end(nil)
 	defer context.AfterFunc(ctx, w.drain)()
 	defer context.AfterFunc(w.c.ctx, func() { w.end(ErrClosed) })()
-	var err error
+	var err, last error
+	var down outage
 	for failures := 1; ; failures++ {
 		if !w.pause() {
 			_, err = w.verdict(false, nil)
@@ -154,11 +161,15 @@ func (w *worker) run(ctx context.Context) error {
 		if errors.Is(err, errRested) || errors.Is(err, errAnew) {
 			continue
 		}
-		w.c.cfg.logger.Info("work stream ended", "group", w.cfg.group, "worker", w.cfg.id, "error", err, "failures", failures)
+		last = err
+		w.c.cfg.logger.Log(ctx, down.level(failures), "work stream ended", "group", w.cfg.group, "worker", w.cfg.id, "error", err, "failures", failures)
 		w.rest(w.c.cfg.retry.reconnect(failures, err))
 	}
 	w.stop()
 	w.reportUnanswered()
+	if err == nil {
+		return w.neverServed(last)
+	}
 	return err
 }
 

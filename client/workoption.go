@@ -34,6 +34,7 @@ type workConfig struct {
 	fallback         Handler
 	fallbackFor      func(error) bool
 	slowStart        bool
+	existing         bool // the group must exist
 	breaker          *CircuitBreaker
 	pace             *pace
 	adaptive         bool
@@ -99,6 +100,7 @@ func (c *workConfig) validate() error {
 	fault(len(c.variant) > maxVariant || !utf8.ValidString(c.variant), "variant: %q, at most %d bytes of UTF-8", c.variant, maxVariant)
 	fault(c.fallbackFor == nil, "fallback for: is nil")
 	fault(c.timeout < 0, "packet timeout: %v is negative", c.timeout)
+	fault(lacksUnit(c.timeout), "packet timeout: %v is below 1ms; %s", c.timeout, unitHint)
 	errs = append(errs, checkWorkerMetadata(c.metadata))
 	errs = append(errs, c.breaker.validate(), c.pace.validate())
 	fault(c.adaptive && (c.leastConcurrency < 1 || c.leastConcurrency > c.concurrency),
@@ -133,6 +135,9 @@ func WithWorkerName(name string) WorkOption { return func(c *workConfig) { c.nam
 func WithMaxPackets(n int) WorkOption { return func(c *workConfig) { c.maxPackets = n } }
 
 // WithExitWhenEmpty ends Work once there has been nothing to do for idle.
+//
+// The worker does not see packets that wait for a back-off, for their DeliverAfter, or for the lease of a worker that died.
+// To leave none behind, idle must be longer than the lease plus the longest back-off, and than any delay; or use WithExitIf.
 func WithExitWhenEmpty(idle time.Duration) WorkOption {
 	return func(c *workConfig) { c.exitEmpty, c.idle = true, idle }
 }

@@ -27,11 +27,16 @@ func (w *worker) session() (ready bool, err error) {
 	defer func() {
 		if !errors.Is(err, errDrained) && !errors.Is(err, errRested) && !errors.Is(err, errAnew) {
 			w.c.leave(w.link, target, err)
+			err = unreachable(w.link.address(target), err)
 		}
 	}()
 	ctx, cancel := context.WithCancelCause(w.c.ctx)
 	defer cancel(nil)
-	s, err := waystationv1.NewWaystationClient(conn).Work(ctx)
+	node := waystationv1.NewWaystationClient(conn)
+	if err := w.checkGroup(ctx, node); err != nil {
+		return false, err
+	}
+	s, err := node.Work(ctx)
 	if err != nil {
 		return false, fromStatus(ctx, err)
 	}
@@ -40,7 +45,7 @@ func (w *worker) session() (ready bool, err error) {
 		Group: w.cfg.group, Worker: w.cfg.id, Name: w.cfg.name, LeaseMs: clampU32(int(w.cfg.lease.Milliseconds())),
 		MaxBatch: clampU32(w.cfg.maxBatch), Credit: credit,
 		Version: w.cfg.version, Weight: w.cfg.weight, Metadata: w.cfg.metadata, HeartbeatMs: clampU32(int(heartbeat.Milliseconds())),
-		Variant: w.cfg.variant, LargeMessages: true,
+		Variant: w.cfg.variant, LargeMessages: true, ExistingGroup: w.cfg.existing,
 	}}) // if that fails, the receiver learns why
 	var received error
 	broken := make(chan struct{})
@@ -287,7 +292,7 @@ func (w *worker) take(resp *workResponse) {
 	clock := time.Now()
 	now := clock.Sub(w.zero)
 	tick := w.book.tick
-	w.ready = w.ready || resp.ready
+	w.ready, w.served = w.ready || resp.ready, true
 	if resp.ready || len(resp.deliveries) > 0 {
 		w.active = now
 	}

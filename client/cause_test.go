@@ -1,0 +1,137 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+)
+
+// warnings records the log from level Warn on.
+type warnings struct{ record[string] }
+
+func (w *warnings) Write(b []byte) (int, error) {
+	w.add(string(b))
+	return len(b), nil
+}
+
+func (w *warnings) option() Option {
+	return WithLogger(slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn})))
+}
+
+func mentions(t *testing.T, text string, words ...string) {
+	t.Helper()
+	for _, word := range words {
+		if !strings.Contains(text, word) {
+			t.Errorf("%q is missing in: %s", word, text)
+		}
+	}
+}
+
+// timesOut runs a call that must last until its deadline, and returns its error.
+func timesOut(t *testing.T, d time.Duration, call func(context.Context) []any) error {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	defer cancel()
+	out := call(ctx)
+	err, _ := out[len(out)-1].(error)
+	if !errors.Is(err, context.DeadlineExceeded) {
+		t.Fatalf("got %v, want the deadline's error", err)
+	}
+	return err
+}
+
+func succeed(context.Context, *Delivery) error { return nil }
+
+func TestErrorsNameTheUnreachableAddress(t *testing.T) {
+	withScript(t, "gone:1", func(t *testing.T, s *scripted) {
+		p := &Packet{RepoID: "r"}
+		for _, call := range []func(context.Context) []any{
+			func(ctx context.Context) []any { return values(s.Publish(ctx, p)) },
+			func(ctx context.Context) []any { return values(s.PublishBatch(ctx, []*Packet{p, p})) },
+			func(ctx context.Context) []any { return values(s.Call(ctx, p, "g")) },
+			func(ctx context.Context) []any { return values(s.Groups(ctx)) },
+			func(ctx context.Context) []any { return values(s.WaitReady(ctx)) },
+			func(ctx context.Context) []any { return values(s.Work(ctx, "g", succeed)) },
+			func(ctx context.Context) []any { return values(s.PublishAsync(ctx, p, nil), s.Flush(ctx)) },
+			func(ctx context.Context) []any { return values(s.PublishAsync(ctx, p, nil)) },
+		} {
+			mentions(t, timesOut(t, 250*time.Millisecond, call).Error(), "cannot reach gone:1", "closed network connection")
+		}
+	}, WithWindow(1))
+}
+
+func TestErrorNamesAnHTTPPort(t *testing.T) {
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	addr := server.Listener.Addr().String()
+	c, err := Dial(t.Context(), addr)
+	equal(t, "dial", err, nil)
+	defer c.Close()
+	_, err = c.Groups(within(t))
+	mentions(t, err.Error(), addr, "gRPC port")
+}
+
+func TestFullWindowNamesItsCause(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		publish := func(ctx context.Context) []any { return values(s.Publish(ctx, &Packet{RepoID: "other"})) }
+		s.publish("busy")
+		err := timesOut(t, time.Second, publish)
+		equal(t, "kind", values(errors.Is(err, ErrWindowFull), ErrorCode(err)), values(true, CodeResourceExhausted))
+		mentions(t, err.Error(), "WithWindow is 1", "has not answered")
+		s.next("a:1", 0).send(`results{error{code:"RESOURCE_EXHAUSTED" message:"backlog" retry_after_ms:9000}}`)
+		mentions(t, timesOut(t, time.Second, publish).Error(), `"busy"`, "backlog")
+	}, WithWindow(1))
+}
+
+func TestLastingOutageIsAWarning(t *testing.T) {
+	var log warnings
+	withScript(t, "gone:1", func(t *testing.T, s *scripted) {
+		s.publish("r")
+		timesOut(t, 45*time.Second, func(ctx context.Context) []any { return values(s.Work(ctx, "g", succeed)) })
+		text := strings.Join(log.take(), "")
+		equal(t, "warnings", values(strings.Count(text, "work stream"), strings.Count(text, "publish stream")), values(2, 2))
+	}, log.option())
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		w := s.worker()
+		w.reconnect()
+		log.expect(t, "warnings after one reconnect")
+		w.end(codes.Unavailable)
+		w.stop()
+		elapse(2 * time.Second)
+		w.result.expect(t, "a worker that was served ends without an error", nil)
+	}, log.option())
+}
+
+func TestNilHandlerTakesNoPackets(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		ctx := within(t)
+		for _, err := range []error{s.Work(ctx, "g", nil), s.WorkBatch(ctx, "g", nil), s.WorkBatch(ctx, "g", AllOrNothing(nil))} {
+			mentions(t, err.Error(), "handler is nil")
+		}
+		s.calls.expect(t, "streams")
+	})
+}
+
+func TestDurationsWithoutAUnitAreLogged(t *testing.T) {
+	var log warnings
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		s.worker(WithDrainTimeout(30), WithExitWhenEmpty(30), WithCircuitBreaker(CircuitBreaker{Rest: 30}))
+		mentions(t, strings.Join(log.take(), ""), "GiveUpAfter", "WithDrainTimeout", "WithExitWhenEmpty", "CircuitBreaker.Rest")
+	}, log.option(), WithRetry(RetryPolicy{GiveUpAfter: 30}))
+}
+
+func TestErrorWithAWholeBatchDoneIsLogged(t *testing.T) {
+	var log warnings
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		go s.WorkBatch(t.Context(), "g", func(_ context.Context, batch []*Delivery) (int, error) { return len(batch), errors.New("commit") })
+		s.next("a:1", 0).send(grantOf("r", 1), grantOf("r", 2))
+		mentions(t, strings.Join(log.take(), ""), "AllOrNothing", "from=1 to=2")
+	}, log.option())
+}

@@ -1,0 +1,42 @@
+package client
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+// WithExistingGroup makes Work fail with the code NOT_FOUND if its group does not exist. Without it, a mistyped name
+// creates a group, for which the relay then keeps every packet.
+func WithExistingGroup() WorkOption { return func(c *workConfig) { c.existing = true } }
+
+const (
+	// groupLag is how long a node may take to learn of a group that was just created at another node.
+	groupLag = 250 * time.Millisecond
+	// groupCheckLimit bounds checkGroup.
+	groupCheckLimit = 5 * time.Second
+)
+
+// checkGroup looks for the group before a stream is opened, because older nodes ignore WorkOpen.existing_group.
+func (w *worker) checkGroup(ctx context.Context, s waystationv1.WaystationClient) error {
+	if !w.cfg.existing {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, groupCheckLimit)
+	defer cancel()
+	for _, wait := range []time.Duration{0, groupLag} {
+		if err := pause(ctx, wait); err != nil {
+			return err
+		}
+		resp, err := s.ListGroups(ctx, &waystationv1.ListGroupsRequest{})
+		if err != nil {
+			return fromStatus(ctx, err)
+		}
+		if slices.ContainsFunc(resp.GetGroups(), func(g *waystationv1.Group) bool { return g.GetName() == w.cfg.group }) {
+			return nil
+		}
+	}
+	return noGroup(w.cfg.group)
+}

@@ -1,0 +1,121 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+// ErrGroupExists is the error of CreateGroup when the name is taken.
+var ErrGroupExists = errors.New("the group exists")
+
+// GroupInfo is a consumer group.
+type GroupInfo struct {
+	Name string
+	// Version counts the changes of its settings, from 1.
+	Version  uint32
+	Settings GroupSettings
+	// VariantStopped says why the variant was stopped; empty if it was not. Changing a setting of the variant starts it again.
+	VariantStopped string
+}
+
+func groupFrom(g *waystationv1.Group) *GroupInfo {
+	s := g.GetSettings()
+	return &GroupInfo{Name: g.GetName(), Version: g.GetVersion(), Settings: settingsFrom(s), VariantStopped: s.GetVariantStopped()}
+}
+
+// ListGroups returns the consumer groups with their settings, by name.
+func (c *Client) ListGroups(ctx context.Context) ([]GroupInfo, error) {
+	var resp *waystationv1.ListGroupsResponse
+	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
+		resp, err = s.ListGroups(ctx, &waystationv1.ListGroupsRequest{})
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list groups: %w", err)
+	}
+	groups := make([]GroupInfo, len(resp.GetGroups()))
+	for i, g := range resp.GetGroups() {
+		groups[i] = *groupFrom(g)
+	}
+	return groups, nil
+}
+
+// Groups returns the names of the consumer groups.
+func (c *Client) Groups(ctx context.Context) ([]string, error) {
+	groups, err := c.ListGroups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	names := make([]string, len(groups))
+	for i := range groups {
+		names[i] = groups[i].Name
+	}
+	return names, nil
+}
+
+// Group returns one consumer group, or an error with the code NOT_FOUND.
+func (c *Client) Group(ctx context.Context, name string) (*GroupInfo, error) {
+	groups, err := c.ListGroups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for i := range groups {
+		if groups[i].Name == name {
+			return &groups[i], nil
+		}
+	}
+	return nil, noGroup(name)
+}
+
+func noGroup(name string) error {
+	return &Error{Code: CodeNotFound, Field: "group", Message: fmt.Sprintf("there is no group %q: check the name with `group list`, or create the group first", name)}
+}
+
+// CreateGroup makes a consumer group; nil settings get the cluster's defaults. If the name is taken, nothing changes and
+// the error is ErrGroupExists. That may also be the error when the answer to this call's first try was lost.
+func (c *Client) CreateGroup(ctx context.Context, name string, settings GroupSettings) (*GroupInfo, error) {
+	var resp *waystationv1.CreateGroupResponse
+	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
+		resp, err = s.CreateGroup(ctx, &waystationv1.CreateGroupRequest{Name: name, Settings: settings.proto()})
+		return err
+	})
+	// Nodes have no code for a taken name.
+	if e, ok := errors.AsType[*Error](err); ok && e.Field == "group" && strings.Contains(e.Message, "there is one of this name") {
+		err = fmt.Errorf("%w: %w", ErrGroupExists, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("create group %q: %w", name, err)
+	}
+	return groupFrom(resp.GetGroup()), nil
+}
+
+// UpdateGroup changes the settings that are not nil, and blocks until every partition applies them. Without such a group
+// the error has the code NOT_FOUND.
+func (c *Client) UpdateGroup(ctx context.Context, name string, settings GroupSettings) (*GroupInfo, error) {
+	var resp *waystationv1.UpdateGroupResponse
+	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
+		resp, err = s.UpdateGroup(ctx, &waystationv1.UpdateGroupRequest{Name: name, Settings: settings.proto()})
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("update group %q: %w", name, err)
+	}
+	return groupFrom(resp.GetGroup()), nil
+}
+
+// DeleteGroup deletes a group, its dead letters and results, and the packets that only it had still to settle. Its Work
+// calls end with the code NOT_FOUND, which is also this call's code if there is no such group.
+func (c *Client) DeleteGroup(ctx context.Context, name string) error {
+	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
+		_, err := s.DeleteGroup(ctx, &waystationv1.DeleteGroupRequest{Name: name})
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("delete group %q: %w", name, err)
+	}
+	return nil
+}

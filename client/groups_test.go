@@ -1,0 +1,43 @@
+package client
+
+import (
+	"testing"
+	"time"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+func TestGroupSettingsKeepEveryField(t *testing.T) {
+	const text = `start:"a" max_attempts:1 backoff_base{seconds:2} backoff_max{seconds:3} lease{seconds:4} max_batch:5 order_policy:"b"
+		time_to_live{} strategy:"c" rate_limit:0 worker_rate:6 worker_rate_min:7 result_ttl{seconds:8} kind_result_ttl{key:"k" value{seconds:9}}
+		variant:"d" variant_share:10 variant_match:"e" variant_max_failures:11`
+	seconds := func(n int) *time.Duration { return new(time.Duration(n) * time.Second) }
+	settings := GroupSettings{
+		new("a"), new(1), seconds(2), seconds(3), seconds(4), new(5), new("b"), seconds(0), new("c"), new(0), new(6), new(7), seconds(8),
+		map[string]time.Duration{"k": 9 * time.Second},
+		new("d"), new(10), new("e"), new(11),
+	}
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		out := background(func() []any { return values(s.CreateGroup(t.Context(), "g", settings)) })
+		s.next("a:1", 0).expect(`name:"g" settings{`+text+`}`).send(`group{name:"g" version:2 settings{`, text, `variant_stopped:"why"}}`)
+		out.expect(t, "group", &GroupInfo{"g", 2, settings, "why"}, nil)
+		background(func() []any { return values(s.UpdateGroup(t.Context(), "g", GroupSettings{})) })
+		s.next("a:1", 0).expect(`name:"g" settings{}`)
+	})
+}
+
+func TestExistingGroupIsCheckedForOlderNodes(t *testing.T) {
+	for _, name := range []string{"g", "G"} {
+		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+			out := background(func() []any { return values(s.Work(t.Context(), "g", succeed, WithExistingGroup())) })
+			s.next("a:1", 0).send(``)
+			s.next("a:1", 250*time.Millisecond).send(`groups{name:"` + name + `"}`)
+			if name == "g" {
+				equal(t, "existing_group", s.next("a:1", 0).received().(*waystationv1.WorkRequest).GetOpen().GetExistingGroup(), true)
+				return
+			}
+			equal(t, "code", ErrorCode(lastError(out)), CodeNotFound)
+			s.calls.expect(t, "streams")
+		})
+	}
+}

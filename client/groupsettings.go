@@ -1,0 +1,110 @@
+package client
+
+import (
+	"math"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+// GroupSettings are the settings of a consumer group. A nil field means the cluster's default in CreateGroup, and no
+// change in UpdateGroup:
+//
+//	client.GroupSettings{MaxAttempts: new(3), OrderPolicy: new("block"), Lease: new(time.Minute)}
+type GroupSettings struct {
+	// Start is where the group begins: "earliest", "latest", or a time in RFC 3339. It cannot be changed.
+	Start *string
+	// MaxAttempts is after how many failures a packet is a dead letter: 1 to 1,000.
+	MaxAttempts *int
+	// BackoffBase is the delay after the first failure. It doubles with each further one, up to BackoffMax: 1 ms to 24 h.
+	BackoffBase, BackoffMax *time.Duration
+	// Lease is how long a worker may hold a repository without a renewal: 1 s to 1 h.
+	Lease *time.Duration
+	// MaxBatch is how many packets of one repository a worker gets at once: 1 to 1,024.
+	MaxBatch *int
+	// OrderPolicy is what a dead letter does to its repository: "skip", "block" or "park".
+	OrderPolicy *string
+	// TimeToLive applies to packets without one of their own: 1 s to 365 days; 0: none.
+	TimeToLive *time.Duration
+	// Strategy chooses among waiting workers: "least-loaded", "round-robin", "random", "weighted" or "sticky".
+	Strategy *string
+	// RateLimit is packets a second for all workers together, and WorkerRate for each one; 0: no limit. A slow or failing
+	// worker gets fewer than WorkerRate, but at least WorkerRateMin.
+	RateLimit, WorkerRate, WorkerRateMin *int
+	// ResultTTL is how long results are kept: 1 s to 7 days.
+	ResultTTL *time.Duration
+	// KindResultTTL replaces ResultTTL for packets of these kinds. 0 removes a kind; kinds that are not named stay.
+	KindResultTTL map[string]time.Duration
+	// Variant names the workers (WithVariant) that get a part of the repositories; empty: none.
+	Variant *string
+	// VariantShare is that part, in hundredths of a percent: 500 is 5 %.
+	VariantShare *int
+	// VariantMatch, as "name=value", sends a repository to the variant from its first packet with that metadata on.
+	VariantMatch *string
+	// VariantMaxFailures is the share of failures that stops the variant, in hundredths of a percent; 0: never.
+	VariantMaxFailures *int
+}
+
+func (s *GroupSettings) proto() *waystationv1.GroupSettings {
+	out := &waystationv1.GroupSettings{
+		Start: s.Start, MaxAttempts: numberOf(s.MaxAttempts), BackoffBase: durationOf(s.BackoffBase), BackoffMax: durationOf(s.BackoffMax),
+		Lease: durationOf(s.Lease), MaxBatch: numberOf(s.MaxBatch), OrderPolicy: s.OrderPolicy, TimeToLive: durationOf(s.TimeToLive),
+		Strategy: s.Strategy, RateLimit: numberOf(s.RateLimit), WorkerRate: numberOf(s.WorkerRate), WorkerRateMin: numberOf(s.WorkerRateMin),
+		ResultTtl: durationOf(s.ResultTTL), KindResultTtl: map[string]*durationpb.Duration{},
+		Variant: s.Variant, VariantShare: numberOf(s.VariantShare), VariantMatch: s.VariantMatch, VariantMaxFailures: numberOf(s.VariantMaxFailures),
+	}
+	for kind, d := range s.KindResultTTL {
+		out.KindResultTtl[kind] = durationpb.New(d)
+	}
+	return out
+}
+
+func settingsFrom(s *waystationv1.GroupSettings) GroupSettings {
+	if s == nil {
+		return GroupSettings{}
+	}
+	out := GroupSettings{
+		Start: s.Start, MaxAttempts: numberFrom(s.MaxAttempts), BackoffBase: durationFrom(s.BackoffBase), BackoffMax: durationFrom(s.BackoffMax),
+		Lease: durationFrom(s.Lease), MaxBatch: numberFrom(s.MaxBatch), OrderPolicy: s.OrderPolicy, TimeToLive: durationFrom(s.TimeToLive),
+		Strategy: s.Strategy, RateLimit: numberFrom(s.RateLimit), WorkerRate: numberFrom(s.WorkerRate), WorkerRateMin: numberFrom(s.WorkerRateMin),
+		ResultTTL: durationFrom(s.ResultTtl), KindResultTTL: map[string]time.Duration{},
+		Variant: s.Variant, VariantShare: numberFrom(s.VariantShare), VariantMatch: s.VariantMatch, VariantMaxFailures: numberFrom(s.VariantMaxFailures),
+	}
+	for kind, d := range s.KindResultTtl {
+		out.KindResultTTL[kind] = d.AsDuration()
+	}
+	return out
+}
+
+func numberOf(n *int) *uint32 {
+	switch {
+	case n == nil:
+		return nil
+	case *n < 0: // the node refuses this and names the range; 0 would remove a limit
+		return new(uint32(math.MaxUint32))
+	}
+	return new(clampU32(*n))
+}
+
+func numberFrom(n *uint32) *int {
+	if n == nil {
+		return nil
+	}
+	return new(int(*n))
+}
+
+func durationOf(d *time.Duration) *durationpb.Duration {
+	if d == nil {
+		return nil
+	}
+	return durationpb.New(*d)
+}
+
+func durationFrom(d *durationpb.Duration) *time.Duration {
+	if d == nil {
+		return nil
+	}
+	return new(d.AsDuration())
+}

@@ -1,0 +1,14 @@
+package client
+
+import "testing"
+
+func TestKeyIsTheFirstNumber(t *testing.T) {
+	for fields, want := range map[string]string{``: "r#9", `redrive_of:5`: "r#5", `redrive_of:5 first_sequence:2`: "r#2"} {
+		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+			w := s.worker()
+			w.send(grantOf("r", 9, fields))
+			d := w.starts("r")
+			equal(t, fields, values(d.Key(), packetKey("r", d.FirstSequence)), values(want, want))
+		})
+	}
+}

@@ -1,0 +1,141 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestEveryHookOfEveryObserverIsCalled(t *testing.T) {
+	for field := range reflect.TypeFor[Observer]().Fields() {
+		var cfg config
+		var called []int
+		for i := range 2 {
+			var o Observer
+			reflect.ValueOf(&o).Elem().FieldByIndex(field.Index).Set(reflect.MakeFunc(field.Type, func([]reflect.Value) []reflect.Value {
+				called = append(called, i)
+				return nil
+			}))
+			WithObserver(o)(&cfg)
+			WithObserver(Observer{})(&cfg)
+		}
+		var args []reflect.Value
+		for in := range field.Type.Ins() {
+			args = append(args, reflect.Zero(in))
+		}
+		reflect.ValueOf(cfg.observer).FieldByIndex(field.Index).Call(args)
+		equal(t, field.Name, called, []int{0, 1})
+	}
+}
+
+func TestAttemptsAreReportedAndLogged(t *testing.T) {
+	const failed, dead = `msg="handler failed"`, `msg="packet became a dead letter"`
+	for _, x := range []struct {
+		err       error
+		answer    string
+		outcome   WorkOutcome
+		settleErr error
+		logged    []string
+	}{
+		{nil, ``, WorkDone, nil, nil},
+		{io.EOF, ``, WorkRetry, nil, []string{failed}},
+		{io.EOF, `dead:true`, WorkDead, nil, []string{failed, dead}},
+		{Dead(io.EOF), ``, WorkDead, nil, []string{failed, dead}},
+		{Dead(io.EOF), `error{code:"STALE_LEASE"}`, WorkUnsettled, &Error{Code: CodeStaleLease}, []string{failed, "settlement refused"}},
+	} {
+		var events record[WorkEvent]
+		var log warnings
+		for _, hook := range []func(WorkEvent){nil, func(e WorkEvent) { events.add(e) }} {
+			withScript(t, "a:1", func(t *testing.T, s *scripted) {
+				w := s.worker(WithWorkerName("n"))
+				w.send(grantOf("r", 1))
+				h, start := w.starts("r"), time.Now()
+				elapse(time.Second)
+				h.finish(x.err)
+				w.send(answerOf("r", 1, `error{code:"UNAVAILABLE"}`))
+				elapse(time.Second)
+				events.expect(t, "before the final answer")
+				w.send(answerOf("r", 1, x.answer))
+				if hook != nil {
+					events.expect(t, "event", WorkEvent{"g", "n", h.Delivery, x.outcome, x.err, x.settleErr, start, time.Second})
+				}
+				lines := log.take()
+				equal(t, "lines", len(lines), len(x.logged))
+				for i, line := range lines {
+					mentions(t, line, x.logged[i], "group=g", "repo=r sequence=1", "error=")
+				}
+			}, log.option(), WithObserver(Observer{OnWorked: hook}))
+		}
+	}
+}
+
+func TestUnusualAttemptsAreReportedOnce(t *testing.T) {
+	answer := func(w *scriptedWorker) { w.send(answerOf("r", 1)) }
+	for _, x := range []struct {
+		opts    []WorkOption
+		run     func(*scriptedWorker, *handling)
+		outcome WorkOutcome
+		cause   error
+	}{
+		{nil, func(w *scriptedWorker, h *handling) { w.stop(); h.finish(context.Canceled) }, WorkInterrupted, context.Canceled},
+		{nil, func(_ *scriptedWorker, h *handling) { elapse(time.Minute); h.finish(io.EOF) }, WorkUnsettled, ErrLeaseLost},
+		{nil, func(_ *scriptedWorker, h *handling) { h.finish(nil) }, WorkUnsettled, errUnanswered},
+		{nil, func(w *scriptedWorker, h *handling) { h.SetResult(make([]byte, 1<<20+1)); h.finish(nil); answer(w) }, WorkDead, ErrResultTooLarge},
+		{[]WorkOption{WithFallback(succeed)}, func(w *scriptedWorker, h *handling) { h.finish(io.EOF); answer(w) }, WorkDone, io.EOF},
+		{[]WorkOption{WithPacketTimeout(time.Second)}, func(w *scriptedWorker, _ *handling) { elapse(2 * time.Second); answer(w) }, WorkRetry, ErrPacketTimeout},
+	} {
+		var events record[WorkEvent]
+		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+			w := s.worker(x.opts...)
+			w.send(grantOf("r", 1))
+			x.run(w, w.starts("r"))
+			s.Close()
+			e := events.one(t)
+			equal(t, x.cause.Error(), values(e.Outcome, errors.Is(errors.Join(e.Err, e.SettleErr), x.cause)), values(x.outcome, true))
+		}, WithObserver(Observer{OnWorked: func(e WorkEvent) { events.add(e) }}))
+	}
+}
+
+func TestEachPublishedPacketIsReportedOnce(t *testing.T) {
+	var events record[PublishEvent]
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		expect := func(want string) {
+			t.Helper()
+			var got []string
+			for _, e := range events.take() {
+				got = append(got, fmt.Sprint(e.Outcome, " ", e.Sequence))
+			}
+			equal(t, "events", strings.Join(got, ", "), want)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		start, p, bad := time.Now(), fullPacket(), &Packet{RepoID: "r", Priority: 9}
+		background(func() []any { return values(s.Publish(ctx, p)) })
+		elapse(time.Second)
+		r := s.next("a:1", 0)
+		r.send(receiptFor(0))
+		events.expect(t, "event", PublishEvent{ctx, "r", "id", "kind", "trace", 9, PublishAccepted, 1, nil, start, time.Second})
+		s.publish("r")
+		r.send(`results{index:1 receipt{sequence:2 duplicate:true}}`)
+		expect("duplicate 2")
+		s.Publish(ctx, bad)
+		s.PublishAsync(ctx, bad, nil)
+		s.Call(ctx, bad, "g")
+		expect("failed 0, failed 0, failed 0")
+		background(func() []any { return values(s.Call(ctx, p, "g")) })
+		s.next("a:1", 0).send(`receipt{sequence:3} result{state:"dead"}`)
+		expect("accepted 3")
+		s.Call(within(t), p, "g")
+		expect("unknown 0")
+		background(func() []any { return values(s.PublishBatch(ctx, []*Packet{p, p, bad, p})) })
+		r.send(receiptFor(2))
+		cancel()
+		expect("accepted 1, unknown 0, failed 0, failed 0")
+		s.Close()
+		expect("")
+	}, WithObserver(Observer{OnPublished: func(e PublishEvent) { events.add(e) }}))
+}
