@@ -30,11 +30,12 @@ func TestCommandsOfAnEntryAreBounded(t *testing.T) {
 }
 
 func TestWaitingCommandsAreBounded(t *testing.T) {
-	p, q := &Partition{}, queue[byte]{items: make([]byte, 65_535)}
+	p, q := &Partition{relay: &Relay{metrics: newMetrics()}}, queue[byte]{items: make([]byte, 65_535)}
 	equal(t, "without a leader", enqueue(p, &q, 0, false), refusedNotLeader)
 	p.term.Store(1)
 	equal(t, "the last", enqueue(p, &q, 0, false), nil)
 	equal(t, "one more", enqueue(p, &q, 0, false), refusedCommands)
+	equal(t, "counted", p.relay.Overloads(), []Overload{{"commands", 1, refusedCommands.Message}})
 	p.draining = true
 	equal(t, "draining", enqueue(p, &q, 0, false), refusedStopping)
 }

@@ -13,10 +13,10 @@ const (
 	mostBehindKept = 1024
 )
 
-// behind is the group that a repository's backlog waits for.
+// behind is the message that names the group which a repository's backlog waits for.
 type behind struct {
-	group string
-	until time.Duration
+	message string
+	until   time.Duration
 }
 
 // refuseBacklog is the refusal of packets for which a repository's backlog has no room. It names the group that has to
@@ -25,9 +25,10 @@ func (p *Partition) refuseBacklog(repo []byte, now, wait time.Duration) *Refusal
 	r := refusedBacklog.after(wait)
 	known, ok := p.loop.behind[string(repo)]
 	if !ok || now >= known.until {
-		known = behind{until: now + behindFor}
-		err := p.View(func(m *repository.Machine) (err error) {
-			known.group, err = m.Behind(repo)
+		known = behind{message: r.Message, until: now + behindFor}
+		err := p.View(func(m *repository.Machine) error {
+			group, err := m.Behind(repo)
+			known.message = backlogMessage(repo, group, m.Config())
 			return err
 		})
 		if err != nil {
@@ -38,11 +39,17 @@ func (p *Partition) refuseBacklog(repo []byte, now, wait time.Duration) *Refusal
 		}
 		p.loop.behind[string(repo)] = known
 	}
-	if known.group != "" {
-		r.Message = fmt.Sprintf("the repository's backlog is full: it waits for group %q, which has settled the least of it. "+
-			"Send again when the group's workers have caught up; if nobody works for it, delete the group", known.group)
-	}
+	r.Message = known.message
 	return r
+}
+
+func backlogMessage(repo []byte, group string, c repository.Config) string {
+	full := fmt.Sprintf("%s: the repository's backlog is full (the cluster has --backlog-packets %d, --backlog-bytes %d)", repo, c.BacklogPackets, c.BacklogBytes)
+	if group == "" {
+		return full + ": no group has worked it off. Start a worker, then send again"
+	}
+	return fmt.Sprintf("%s: it waits for group %q, which has settled the least of it. "+
+		"Send again when the group's workers have caught up; if nobody works for it, delete the group", full, group)
 }
 
 // Behind is the group that has the most to settle in the partition; empty: none has anything.

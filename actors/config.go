@@ -61,6 +61,10 @@ type Config struct {
 	// Alone says that a group has no other replica, so that its entries cost little;
 	// nil: none has. It must not block.
 	Alone func(g storage.GroupID) bool
+	// Groups lists the cluster's consumer groups, so that each has its metrics on every node. It may be nil.
+	Groups func() []string
+	// StandsIn says that a partition has no leader, and that this node reports its depth from its own replica; nil: never.
+	StandsIn func(g storage.GroupID) bool
 	// NotProposed says that an error of the Proposer means: certainly not
 	// proposed. All others mean that the outcome is unknown; nil: all do.
 	NotProposed func(error) bool

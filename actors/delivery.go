@@ -43,6 +43,8 @@ type DeliveryConfig struct {
 	// that run, and returns once that is decided. why is shown with the group's
 	// settings. nil: a variant that fails is stopped on this node alone.
 	StopVariant func(ctx context.Context, group string, run uint64, why string) error
+	// Groups lists the cluster's consumer groups, so that each has its metrics on every node. It may be nil.
+	Groups func() []string
 	// NowMs is the log's time source in Unix milliseconds; nil: the wall clock.
 	NowMs func() int64
 	// Mono is the monotonic clock by which leases expire. It should not count pauses of this process, in which
@@ -243,6 +245,7 @@ func NewDelivery(cfg DeliveryConfig, partitions []LanePartition, hash func(repo 
 		stopping: make(chan struct{}),
 	}
 	d.roster = newRoster(d.mono)
+	d.roster.groups = cfg.Groups
 	var err error
 	if d.packer, err = newPacker(); err != nil {
 		return nil, err

@@ -29,6 +29,7 @@ func (c *demandCollector) Describe(ch chan<- *prometheus.Desc) {
 // Collect sends each group's demand.
 func (c *demandCollector) Collect(ch chan<- prometheus.Metric) {
 	now, later, next := c.d.demand()
+	addZeros(now, c.d.cfg.Groups)
 	for group, n := range now {
 		ch <- prometheus.MustNewConstMetric(c.desc, prometheus.GaugeValue, float64(n), group)
 		ch <- prometheus.MustNewConstMetric(c.later, prometheus.GaugeValue, float64(later[group]), group)

@@ -12,7 +12,7 @@ type metrics struct {
 	batchPackets    prometheus.Histogram
 	publishDuration *durations
 	refusals        *prometheus.CounterVec
-	byReason        map[string]prometheus.Counter
+	byReason        map[string]*reasonCount
 	deduplicated    prometheus.Counter
 	restarts        prometheus.Counter
 	dead            *prometheus.CounterVec
@@ -27,9 +27,9 @@ func newMetrics() *metrics {
 		}),
 		publishDuration: newDurations("waystation_publish_duration_seconds", "From a packet's arrival to its receipt."),
 		refusals: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "waystation_refusals_total", Help: "Packets that were refused, by reason.",
+			Name: "waystation_refusals_total", Help: "Packets and requests that were refused, by reason.",
 		}, []string{"reason"}),
-		byReason: make(map[string]prometheus.Counter),
+		byReason: make(map[string]*reasonCount),
 		kinds:    newKinds(),
 		deduplicated: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "waystation_deduplicated_total", Help: "Packets that were sent again and got their first receipt.",
@@ -44,17 +44,12 @@ func newMetrics() *metrics {
 	for _, reason := range []string{
 		reasonInvalid, reasonMailbox, reasonBudget, reasonInFlight, reasonBacklog, reasonGap, reasonFenced,
 		reasonProducer, reasonTooOld, reasonUnknown, reasonNotLeader, reasonActors, reasonParked, reasonPanic,
-		reasonStopping, reasonInternal, reasonDisk, reasonHold,
+		reasonStopping, reasonInternal, reasonDisk, reasonHold, reasonCommands, reasonCallers,
+		ReasonHTTPMemory, ReasonGRPCMemory, ReasonAnswerMemory, ReasonForwarding,
 	} {
-		m.byReason[reason] = m.refusals.WithLabelValues(reason)
+		m.byReason[reason] = &reasonCount{metric: m.refusals.WithLabelValues(reason)}
 	}
 	return m
-}
-
-func (m *metrics) refused(r *Refusal, n int) {
-	if c, ok := m.byReason[r.reason]; ok {
-		c.Add(float64(n))
-	}
 }
 
 // register registers all collectors, or none.
@@ -94,10 +89,24 @@ func (r *Relay) register(reg prometheus.Registerer) error {
 // not unknown.
 func (r *Relay) depths() map[string][repository.Ranks]uint64 {
 	all := r.Depths()
+	addZeros(all, r.cfg.Groups)
 	if len(all) == 0 {
 		all = map[string][repository.Ranks]uint64{"": {}}
 	}
 	return all
+}
+
+// addZeros gives every group a value: an alert on 0 does not fire for a series that is absent. groups may be nil.
+func addZeros[V any](values map[string]V, groups func() []string) {
+	if groups == nil {
+		return
+	}
+	var zero V
+	for _, name := range groups() {
+		if _, ok := values[name]; !ok {
+			values[name] = zero
+		}
+	}
 }
 
 // deadCollector has each group's dead letters by all reasons, none of them too: who watches for the first one needs
@@ -117,7 +126,7 @@ func (c deadCollector) Collect(ch chan<- prometheus.Metric) {
 	c.CounterVec.Collect(ch)
 }
 
-// depthCollector sums what waits over the partitions that this node leads, when
+// depthCollector sums what waits over the partitions that this node leads or stands in for, when
 // somebody asks.
 type depthCollector struct {
 	relay *Relay

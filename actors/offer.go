@@ -109,7 +109,7 @@ func (in *inbound) post(o *offer) {
 			}
 			refusal = why
 		} else {
-			refusal = refusedMailbox.after(r.retryDrained(x))
+			refusal = refusedMailbox.about(x.repo, r.retryDrained(x))
 		}
 		in.refuseRest(o.head, refusal)
 		r.intake.release(x, o.bytes)
@@ -171,7 +171,7 @@ func (b *intakeBudget) reserveSome(in *inbound, o *offer) {
 		at = in.next[at]
 	}
 	wait := b.budget.RetryAfter(&o.resident.holding, o.bytes-bytes, in.relay.now(), b.bytes.Load())
-	in.refuseRest(at, refusedBudget.after(wait))
+	in.refuseRest(at, refusedBudget.about(o.resident.repo, wait))
 	o.count, o.bytes, o.tail = count, bytes, last
 	if last != end {
 		in.next[last] = end

@@ -177,7 +177,7 @@ func (p *Partition) signal() {
 const maxPending = 1 << 16
 
 var refusedCommands = &Refusal{
-	Code: CodeResourceExhausted, RetryAfter: retrySoon, reason: reasonBudget,
+	Code: CodeResourceExhausted, RetryAfter: retrySoon, reason: reasonCommands,
 	Message: "the partition has too many commands waiting; try again",
 }
 
@@ -230,7 +230,7 @@ func enqueue[T any](p *Partition, q *queue[T], v T, urgent bool) *Refusal {
 	}
 	if q.len() >= maxPending {
 		p.mu.Unlock()
-		return refusedCommands
+		return p.relay.metrics.counted(refusedCommands)
 	}
 	q.push(v)
 	p.notifyLocked(urgent || !p.patient)

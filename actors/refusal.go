@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/waystation/waystation/actors/intake"
@@ -45,6 +46,8 @@ const (
 	reasonInternal  = "internal"
 	reasonDisk      = "disk"
 	reasonHold      = "snapshot"
+	reasonCommands  = "commands"
+	reasonCallers   = "callers"
 )
 
 // Refusal is why a packet, a settlement or a call was not accepted. Refusals are
@@ -85,6 +88,13 @@ func (r *Refusal) after(d time.Duration) *Refusal {
 	return &c
 }
 
+// about returns r with another delay, and with the repository's name before its message.
+func (r *Refusal) about(repo []byte, d time.Duration) *Refusal {
+	c := r.after(d)
+	c.Message = string(repo) + ": " + r.Message
+	return c
+}
+
 // retrySoon is the delay of a refusal that has no queue to compute one from: an
 // election, or an actor that comes back.
 const retrySoon = 100 * time.Millisecond
@@ -116,15 +126,15 @@ var (
 	}
 	refusedActors = &Refusal{
 		Code: CodeResourceExhausted, RetryAfter: time.Second, reason: reasonActors,
-		Message: "too many repositories are active at once; send again later",
+		Message: "too many repositories are active at once (--max-actors, --memory-limit); send again later",
 	}
 	refusedMailbox = &Refusal{
 		Code: CodeResourceExhausted, RetryAfter: retrySoon, reason: reasonMailbox,
-		Message: "the repository's mailbox is full; send again later",
+		Message: "the repository's mailbox is full (--mailbox-packets, --mailbox-bytes); send again later",
 	}
 	refusedBudget = &Refusal{
 		Code: CodeResourceExhausted, RetryAfter: retrySoon, reason: reasonBudget,
-		Message: "the node's intake budget has no room for more of this repository; send again later",
+		Message: "the node's intake budget has no room for more of this repository (--intake-bytes); send again later",
 	}
 	refusedInFlight = &Refusal{
 		Code: CodeResourceExhausted, RetryAfter: retrySoon, reason: reasonInFlight,
@@ -153,11 +163,14 @@ var (
 )
 
 // RefusalDisk is for packets that a voter of their partition has no room for. behind is the group that has the most to
-// settle; empty: none has anything.
-func RefusalDisk(after time.Duration, behind string) *Refusal {
+// settle; empty: none has anything. nodes are the names of the voters that lack room.
+func RefusalDisk(after time.Duration, behind string, nodes ...string) *Refusal {
 	r := &Refusal{
 		Code: CodeResourceExhausted, RetryAfter: after, reason: reasonDisk,
 		Message: "the disk of a node that keeps this partition is nearly full: packets are refused until workers or retention have made room, or --disk-reserve is lowered",
+	}
+	if len(nodes) > 0 {
+		r.Message += "; nodes under their reserve: " + strings.Join(nodes, ", ")
 	}
 	if behind != "" {
 		r.Message += fmt.Sprintf("; group %q has the most still to settle: if nobody works for it, delete it", behind)

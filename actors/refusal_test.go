@@ -79,6 +79,7 @@ func TestFullBacklogNamesTheSlowestGroup(t *testing.T) {
 			}
 		}
 		names(`"g"`)
+		names("r: the repository's backlog is full (the cluster has --backlog-packets 2,")
 		w := d.open(SessionConfig{})
 		w.allDone(w.take(2))
 		names(`"g"`) // remembered
@@ -108,5 +109,20 @@ func TestOnlyOldRepositoriesKeepOddNames(t *testing.T) {
 		equal(t, "new name", d.publish(plain(late, "x"))[0].refusal, refusedSpelling)
 		equal(t, "old name", must(d.relay.Spelling(old)), repository.SpellingTaken)
 		equal(t, "new name", must(d.relay.Spelling(late)), repository.SpellingClosed)
+	})
+}
+
+func TestOverloadNamesRepositoryAndFlag(t *testing.T) {
+	atDesk(t, func(s *deskSettings) { s.relay.MailboxPackets = 1 }, func(t *testing.T, d *desk) {
+		busy := make(chan struct{})
+		d.relay.onPacket = func(string, any) { <-busy }
+		sink := newSink(t)
+		d.offer(sink, 0, plain("r", "x"))
+		d.offer(sink, 1, plain("r", "x"))
+		close(busy)
+		d.publish(plain("", "invalid, which is no overload"))
+		const want = "r: the repository's mailbox is full (--mailbox-packets, --mailbox-bytes); send again later"
+		equal(t, "refusal", sink.await(1).refusal.Message, want)
+		equal(t, "overloads", d.relay.Overloads(), []Overload{{"mailbox", 1, want}})
 	})
 }

@@ -194,10 +194,11 @@ func (r *Relay) alone(g storage.GroupID) bool { return r.cfg.Alone == nil || r.c
 
 // Depths sums what waits by group name and priority, in the partitions that this
 // node leads.
+// It includes partitions without a leader for which this node stands in.
 func (r *Relay) Depths() map[string][repository.Ranks]uint64 {
 	sum := make(map[string][repository.Ranks]uint64)
 	for _, p := range r.partitions {
-		if _, ok := p.Leading(); !ok {
+		if _, ok := p.Leading(); !ok && (r.cfg.StandsIn == nil || !r.cfg.StandsIn(p.Group())) {
 			continue
 		}
 		_ = p.View(func(m *repository.Machine) error { // the callback has no error

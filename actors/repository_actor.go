@@ -195,7 +195,7 @@ func (t *turn) judge() {
 		a.filter.Attach(v.Flight, p.CRC, w)
 		t.leave(p)
 	case intake.Busy:
-		t.settle(in.result(i, refusedInFlight.after(a.r.partition.relay.retryDrained(a.r))))
+		t.settle(in.result(i, refusedInFlight.about(a.r.repo, a.r.partition.relay.retryDrained(a.r))))
 	case intake.Answer:
 		res := in.result(i, refusalOf(v.Result.Code, v.Result.Expected))
 		if res.Refusal == nil {

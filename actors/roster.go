@@ -74,9 +74,10 @@ func (w *WorkerSelf) check() error {
 // those that hold or held leases in partitions that it leads. No other lock is taken
 // under its own.
 type roster struct {
-	limit int
-	mono  func() time.Duration
-	desc  *prometheus.Desc
+	limit  int
+	mono   func() time.Duration
+	desc   *prometheus.Desc
+	groups func() []string // see DeliveryConfig.Groups
 
 	mu    sync.Mutex
 	known map[workerKey]*member
@@ -115,6 +116,7 @@ func (r *roster) Describe(ch chan<- *prometheus.Desc) { ch <- r.desc }
 // Collect counts the workers that are connected to this node.
 func (r *roster) Collect(ch chan<- prometheus.Metric) {
 	groups := map[string]int{}
+	addZeros(groups, r.groups)
 	r.mu.Lock()
 	for _, m := range r.known {
 		if m.connected > 0 {

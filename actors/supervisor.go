@@ -1,11 +1,15 @@
 package actors
 
 import (
+	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
+
+	"github.com/waystation/waystation/internal/event"
 )
 
 // supervisor restarts failed repository actors after min·2ⁿ with a cap and
@@ -36,7 +40,8 @@ func (s *supervisor) HandleFailure(_ *actor.ActorSystem, sup actor.Supervisor, c
 	if ok && failures >= cfg.ParkAfter {
 		r := f.resident
 		s.relay.logger.Error("repository stopped: its actor keeps failing",
-			"repository", string(r.repo), "failures", failures)
+			slog.String("repository", string(r.repo)), slog.Int("failures", failures),
+			event.RepositoryStopped.Of(string(r.repo), fmt.Sprintf("the actor of repository %q panicked %d times: its packets are refused until `repo R --unpark`", r.repo, failures)))
 		r.partition.actors.park(r)
 		return
 	}

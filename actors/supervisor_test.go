@@ -98,6 +98,7 @@ func TestParkedStaysParked(t *testing.T) {
 		if a := sink.await(1); a.code() != CodeUnavailable || a.refusal.RetryAfter < 10*time.Second {
 			t.Errorf("behind the failure: %+v", a.refusal)
 		}
+		equal(t, "event", strings.Contains(h.log.String(), `event=repository_stopped cause="the actor of repository \"bad\"`), true)
 		g := h.partition("bad").Group()
 		h.proposer.resign(g)
 		h.proposer.lead(g)

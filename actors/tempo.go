@@ -181,6 +181,9 @@ func (c *tempoCollector) Collect(ch chan<- prometheus.Metric) {
 		if g.cfg.Load().WorkerRate == 0 {
 			continue
 		}
+		for _, cause := range []string{"slow", "failures"} {
+			c.d.metrics.slowed.WithLabelValues(g.cfg.Load().Name, cause) // an alert on growth needs the 0 before
+		}
 		sum := 0.0
 		g.mu.Lock()
 		for _, s := range g.sessions {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -254,6 +255,7 @@ func TestFailingVariantIsStopped(t *testing.T) {
 		if why := <-stopped; why != "g 7: 21 of 81 settlements failed" {
 			t.Errorf("stopped: %s", why)
 		}
+		equal(t, "event", strings.Contains(d.log.String(), `event=variant_stopped cause="variant \"canary\" of group \"g\": 21 of 81`), true)
 		d.send("again", 1)
 		stable.allDone(stable.want(1, "[1]"))
 		canary.nothing()

@@ -3,11 +3,13 @@ package actors
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/event"
 )
 
 // trialSettlements is over how many settlements, that this node saw, a variant's
@@ -119,7 +121,8 @@ func (s *session) judge(settled int, kind repository.SettleKind, attempt uint32,
 // the group's settings say so.
 func (v *variants) stop(cfg *repository.Variant, why string) {
 	d, group := v.g.d, v.g.cfg.Load().Name
-	d.log.Warn("variant stopped", "group", group, "variant", cfg.Name, "cause", why)
+	d.log.Warn("variant stopped", slog.String("group", group), slog.String("variant", cfg.Name),
+		event.VariantStopped.Of(group, fmt.Sprintf("variant %q of group %q: %s; the stable workers get its repositories", cfg.Name, group, why)))
 	d.metrics.stops.WithLabelValues(group).Inc()
 	run := cfg.Run
 	d.spawn(func() {
@@ -176,6 +179,7 @@ func (v *variants) countsOf(varied bool) *variantCounts {
 }
 
 func (m *deliveryMetrics) variant(group, name string) *variantCounts {
+	m.stops.WithLabelValues(group) // an alert on growth needs the 0 before
 	return &variantCounts{
 		done: m.varied.WithLabelValues(group, name, "done"), failed: m.varied.WithLabelValues(group, name, "failed"),
 		processed: m.variedProcess.of(group, name),

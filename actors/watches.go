@@ -11,7 +11,7 @@ import (
 const maxWatches = 1 << 14
 
 var refusedWatches = &Refusal{
-	Code: CodeResourceExhausted, RetryAfter: retrySoon, reason: reasonBudget,
+	Code: CodeResourceExhausted, RetryAfter: retrySoon, reason: reasonCallers,
 	Message: "too many wait for packets of the partition; call again later, under the same id",
 }
 
@@ -50,7 +50,7 @@ func (p *Partition) Watch(g repository.GroupID, repo string, rank repository.Ran
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if int(x.count.Load()) >= maxWatches {
-		return nil, refusedWatches
+		return nil, p.relay.metrics.counted(refusedWatches)
 	}
 	if p.term.Load() == 0 { // looked at under mu: endAll comes after it is cleared
 		return nil, refusedNotLeader

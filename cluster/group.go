@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 
@@ -245,7 +246,8 @@ func (g *group) fail(err error) {
 		e.cfg.Logger.Info("replica removed", "group", g.id, "replica", g.replica, "applied", g.applied.Load())
 	} else {
 		e.metrics.replicasFailed.Inc()
-		e.cfg.Logger.Error("replica stopped", "group", g.id, "replica", g.replica, "applied", g.applied.Load(), "err", err)
+		e.cfg.Logger.Error("replica stopped", slog.Any("group", g.id), slog.Any("replica", g.replica), slog.Uint64("applied", g.applied.Load()),
+			slog.Any("err", err), StopEvent(g.id, err))
 	}
 	if term := g.leads.Swap(0); term != 0 {
 		e.applier.lost(g, term)

@@ -4,7 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"log/slog"
 
+	"github.com/waystation/waystation/internal/event"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -39,6 +41,18 @@ func quarantine(err error) error {
 		return fmt.Errorf("%w: %w", ErrQuarantined, err)
 	}
 	return err
+}
+
+// StopEvent marks a log line as the event that group g's replica does not run because of err.
+func StopEvent(g storage.GroupID, err error) slog.Attr {
+	name, subject := event.ReplicaStopped, "cluster state"
+	if errors.Is(quarantine(err), ErrQuarantined) {
+		name = event.ReplicaQuarantined
+	}
+	if g > 0 {
+		subject = fmt.Sprintf("partition %d", g-1)
+	}
+	return name.Of(subject, subject+": "+err.Error())
 }
 
 // maxQuarantineReason bounds the text that is kept of a quarantine, in bytes.

@@ -2,11 +2,13 @@ package cluster
 
 import (
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/event"
 )
 
 // ticker drives the clocks of all groups and watches the log writer.
@@ -22,6 +24,8 @@ type ticker struct {
 	count   atomic.Uint64
 	dozing  atomic.Bool
 	hurried chan struct{} // a group wants each tick again, one place
+
+	quietUntil time.Duration // a slow disk is not logged again before this awake time
 }
 
 func newTicker(e *Engine) *ticker {
@@ -44,7 +48,7 @@ func (t *ticker) loop() {
 		case <-timer.C:
 		}
 		if paused := t.engine.awake.beat(); paused > longPause {
-			t.engine.cfg.Logger.Warn("this process was paused, with its host or by a signal", "for", paused.Round(time.Millisecond))
+			t.logPause(paused)
 		}
 		t.watch()
 		for range ticks { // not more after a stall: that was no time for anybody
@@ -59,8 +63,14 @@ func (t *ticker) loop() {
 	}
 }
 
-// longPause is worth a line of the log.
-const longPause = 5 * time.Second
+// longPause is worth a line of the log: the other nodes have elected new leaders by then.
+const longPause = 2 * time.Second
+
+func (t *ticker) logPause(paused time.Duration) {
+	gap := (paused + t.engine.awake.limit).Round(time.Second)
+	t.engine.cfg.Logger.Warn("this process was paused, with its host or by a signal", slog.Duration("for", paused.Round(time.Millisecond)),
+		event.NodePaused.Because(fmt.Sprintf("the process did not run for %v: it was stopped by a signal, or its host was suspended or overloaded", gap)))
+}
 
 // doze says whether nothing waits for the next tick by itself.
 func (t *ticker) doze() bool {
@@ -120,7 +130,7 @@ func (t *ticker) pass() {
 func (t *ticker) watch() {
 	d := t.engine.writer.stuck()
 	if d > t.engine.cfg.HandoverAfter {
-		t.handOver()
+		t.logSlowDisk(d, t.handOver())
 	}
 	if d > t.engine.cfg.SyncLimit {
 		t.engine.fatal(fmt.Errorf("fsync hung: the raft log has been writing for %s, the limit is %s",
@@ -130,12 +140,31 @@ func (t *ticker) watch() {
 
 // handOver asks the most advanced of each group's other voters to take over.
 // The others have what this node proposed: it is sent before it is written.
-func (t *ticker) handOver() {
+// It returns the number of these groups.
+func (t *ticker) handOver() (groups int) {
 	for _, g := range t.engine.list() {
 		if g.leads.Load() != 0 && !g.status.Load().SoleVoter {
 			g.post(func(in *input) { in.handover = true })
+			groups++
 		}
 	}
+	return groups
+}
+
+// logSlowDiskEvery is the least time between two log lines about a slow disk.
+const logSlowDiskEvery = 10 * time.Second
+
+func (t *ticker) logSlowDisk(stuck time.Duration, handedOver int) {
+	now := t.engine.awake.now()
+	if now < t.quietUntil {
+		return
+	}
+	t.quietUntil = now + logSlowDiskEvery
+	subject, cause := "", fmt.Sprintf("a write to the log has not finished after %v", stuck.Round(10*time.Millisecond))
+	if handedOver > 0 { // a subject of its own, so that later slow writes do not replace it
+		subject, cause = "handover", cause+": the node hands its leaderships over"
+	}
+	t.engine.cfg.Logger.Warn("the disk is slow", slog.Int("leaderships", handedOver), event.DiskSlow.Of(subject, cause))
 }
 
 // tick lets one tick pass. The only replica of a group, when it leads, has

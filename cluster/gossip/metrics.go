@@ -29,6 +29,13 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 		keyLoads:  prometheus.NewCounter(prometheus.CounterOpts(opts("key_reloads_total", "Times that other keys were taken from the key file."))),
 		keyErrors: prometheus.NewCounter(prometheus.CounterOpts(opts("key_reload_errors_total", "Times that a changed key file could not be used."))),
 	}
+	// An alert on growth needs the 0 before.
+	for _, result := range []string{"ok", "error"} {
+		m.joins.WithLabelValues(result)
+	}
+	for _, reason := range []string{"member", "malformed", "label", "key", "streams"} {
+		m.refused.WithLabelValues(reason)
+	}
 	for _, c := range m.all() {
 		if err := r.Register(c); err != nil {
 			m.unregister(r)

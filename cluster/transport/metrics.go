@@ -69,6 +69,9 @@ func newMetrics(r prometheus.Registerer, peers, queued func() float64) (*metrics
 		peers:  gauge("connected_peers", "Peers that this node has a connection to.", peers),
 		queued: gauge("queued_bytes", "Bytes of raft messages that wait for all peers.", queued),
 	}
+	for _, reason := range []string{dropFull, dropDown, dropBroken, dropUnknown, dropLarge, dropForeign} {
+		m.dropped.WithLabelValues(reason) // an alert on growth needs the 0 before
+	}
 	for _, c := range m.all() {
 		if err := r.Register(c); err != nil {
 			m.unregister(r)

@@ -29,13 +29,14 @@ const (
 type answers struct {
 	turns     *Turns
 	budget    *budget
+	overloads overloadCounter
 	collected atomic.Int64 // when, in Unix nanoseconds
 }
 
 // BoundAnswers has packets that are asked for, and not yet read by their clients, take about so many bytes at most. It
 // is to be called before the first call; without it there is no bound.
 func (c *Calls) BoundAnswers(bytes int64, reads int) {
-	c.answers = &answers{turns: NewTurns(reads), budget: newBudget(bytes)}
+	c.answers = &answers{turns: NewTurns(reads), budget: newBudget(bytes), overloads: c.overloads}
 }
 
 // read reads an answer in turn, and waits until there is room for copies of it. The room is given back by give, and at
@@ -89,10 +90,7 @@ func (a *answers) full(n int64) error {
 	if last := a.collected.Load(); now-last > int64(collectEvery) && a.collected.CompareAndSwap(last, now) {
 		go runtime.GC()
 	}
-	return &callError{
-		Code: actors.CodeResourceExhausted, RetryAfter: a.budget.retry(n),
-		Message: "the node holds as much for clients that wait for packets or results as it may; ask again later",
-	}
+	return a.overloads.refuse(actors.ReasonAnswerMemory, "clients that wait for packets or results", a.budget, n)
 }
 
 // heldAnswer lives as long as somebody may still give its room back: a connection that breaks forgets to.

@@ -72,15 +72,16 @@ type Cluster interface {
 
 // Calls are the calls of the API, behind both transports.
 type Calls struct {
-	relay    Relay
-	delivery Delivery
-	cluster  Cluster
-	health   *Health
-	limits   wire.Limits
-	unread   unread
-	log      *slog.Logger
-	answers  *answers // nil: no bound
-	claims   contested
+	relay     Relay
+	delivery  Delivery
+	cluster   Cluster
+	health    *Health
+	limits    wire.Limits
+	unread    unread
+	log       *slog.Logger
+	answers   *answers // nil: no bound
+	claims    contested
+	overloads overloadCounter
 
 	// Memory that workers' streams use again: of *[]actors.Delivery, and of the messages that these
 	// make, *[]byte.

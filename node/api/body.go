@@ -73,10 +73,7 @@ func (h *HTTP) readBody(w http.ResponseWriter, r *http.Request, limit int64, fie
 		size = limit
 	}
 	if !h.bodies.take(size) {
-		return nil, nil, &callError{
-			Code: actors.CodeResourceExhausted, RetryAfter: h.bodies.retry(size),
-			Message: "the node is taking in as much over HTTP as it may hold; send again later",
-		}
+		return nil, nil, h.calls.overloads.refuse(actors.ReasonHTTPMemory, "HTTP request bodies", h.bodies, size)
 	}
 	body, err = h.readPaced(w, r, limit)
 	if int64(len(body)) > limit {

@@ -109,7 +109,8 @@ func TestAnswers(t *testing.T) {
 		{"GET", "/v1/groups/cd", "", 404, `{"error":{"code":"NOT_FOUND","field":"group","message":"there is no such group","retry_after_ms":"0"}}`},
 		{"GET", "/v1/cluster", "", 200, `{"cluster_id":"c1","name":"waystation","nodes":[{"id":"n1","name":"vm","state":"up",
 			"addresses":{"grpc":"127.0.0.1:7400","http":"127.0.0.1:7401"},"version":"1","zone":"","leaders":1,"replicas":1}],
-			"partitions":[{"id":0,"leader":"n1","voters":["n1"],"learners":[],"applied":"5","durable_copies":1}]}`},
+			"partitions":[{"id":0,"leader":"n1","voters":["n1"],"learners":[],"applied":"5","durable_copies":1}],
+			"update":{"safe":false,"reason":"1 of 1 partitions have fewer than 3 copies: they pause while their node restarts, and keep their packets"}}`},
 		{"GET", "/healthz", "", 200, `{"status":"ok"}`},
 		{"GET", "/readyz", "", 200, `{"status":"ok"}`},
 	} {

@@ -44,6 +44,16 @@ type ClusterJSON struct {
 	Partitions []jsonPartition `json:"partitions"`
 	Moving     string          `json:"moving,omitempty"`
 	Operations []jsonOperation `json:"operations,omitempty"`
+	Events     []jsonEvent     `json:"events,omitempty"`
+	Update     UpdateSafety    `json:"update"`
+}
+
+type jsonEvent struct {
+	At    string `json:"at"`
+	Name  string `json:"name"`
+	Node  string `json:"node"`
+	Cause string `json:"cause"`
+	Count uint32 `json:"count"`
 }
 
 type jsonOperation struct {
@@ -54,7 +64,7 @@ type jsonOperation struct {
 // DescribeJSON is what GET /v1/cluster answers.
 func DescribeJSON(resp *waystationv1.DescribeClusterResponse) ClusterJSON {
 	out := ClusterJSON{
-		ClusterID: resp.GetClusterId(), Name: resp.GetName(),
+		ClusterID: resp.GetClusterId(), Name: resp.GetName(), Update: SafeToUpdate(resp),
 		Nodes: make([]jsonNode, 0, len(resp.GetNodes())), Partitions: make([]jsonPartition, 0, len(resp.GetPartitions())),
 	}
 	for _, n := range resp.GetNodes() {
@@ -74,6 +84,11 @@ func DescribeJSON(resp *waystationv1.DescribeClusterResponse) ClusterJSON {
 	out.Moving = resp.GetMoving()
 	for _, o := range resp.GetOperations() {
 		out.Operations = append(out.Operations, jsonOperation{At: o.GetAt().AsTime().Format(time.RFC3339Nano), Text: o.GetText()})
+	}
+	for _, e := range resp.GetEvents() {
+		out.Events = append(out.Events, jsonEvent{
+			At: e.GetAt().AsTime().Format(time.RFC3339Nano), Name: e.GetName(), Node: e.GetNode(), Cause: e.GetCause(), Count: e.GetCount(),
+		})
 	}
 	return out
 }

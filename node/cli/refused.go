@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"time"
 
@@ -38,5 +39,6 @@ func (r *refusals) note(repo string, err *client.Error, at time.Time) {
 		return
 	}
 	r.said = true
-	fmt.Fprintf(r.notes, "waystation: %s: %s takes no packets for now, trying again: %s\n", r.name, printable(repo), printable(err.Message))
+	why := strings.TrimPrefix(err.Message, repo+": ")
+	fmt.Fprintf(r.notes, "waystation: %s: %s takes no packets for now, trying again: %s\n", r.name, printable(repo), printable(why))
 }

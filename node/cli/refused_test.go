@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/node/config"
 )
 
 // TestRefusalsAreSaid: once for each time of more than a moment in which the relay takes nothing.
@@ -25,9 +26,22 @@ func TestRefusalsAreSaid(t *testing.T) {
 		{10*time.Minute + 3*time.Second, 0, 2},  // that lasts
 		{10*time.Minute + 3500*time.Millisecond, 0, 2},
 	} {
-		r.note("acme/api", &client.Error{Message: "the backlog is full", RetryAfter: x.delay}, begin.Add(x.after))
+		r.note("acme/api", &client.Error{Message: "acme/api: the backlog is full", RetryAfter: x.delay}, begin.Add(x.after))
 		if got := strings.Count(notes.String(), "acme/api takes no packets for now, trying again: the backlog is full\n"); got != x.said {
 			t.Fatalf("after %v said %d times, want %d: %s", x.after, got, x.said, notes.String())
 		}
 	}
+}
+
+func TestCallNamesAFullBacklog(t *testing.T) {
+	alone(t)
+	t.Chdir(t.TempDir())
+	cfg := config.Default()
+	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
+	cfg.Name, cfg.Join, cfg.Partitions, cfg.Limits.DiskReserve, cfg.Seed.BacklogPackets = "test", "none", 1, 0, 1
+	e, _ := serve(t, cfg)
+	addr := "--addr=" + e.Addresses.GRPC
+	cli(t, "", "group", "create", "g", addr).says(t, exitGood)
+	cli(t, "x", "send", "--repo", "r", addr).says(t, exitGood)
+	cli(t, "x", "call", "--repo", "r", "--group", "g", "--wait", "100ms", addr).says(t, exitNo, "backlog is full")
 }

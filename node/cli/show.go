@@ -165,6 +165,10 @@ func printStatus(w io.Writer, r *waystationv1.DescribeClusterResponse) error {
 		fmt.Fprintf(w, "partitions\t%d, %d without a leader\n", len(r.GetPartitions()), leaderless(r))
 		if len(r.GetPartitions()) > 0 {
 			fmt.Fprintf(w, "durable copies\t%d\n", leastCopies(r))
+			fmt.Fprintf(w, "safe to update\t%s\n", updateAnswer(r))
+		}
+		if names := recentEvents(r.GetEvents(), time.Now()); names != "" {
+			fmt.Fprintf(w, "last hour\t%s: see `nodes`\n", names)
 		}
 		for _, p := range r.GetPartitions() {
 			if took := time.Duration(p.GetBusyMs()) * time.Millisecond; took >= slowCommand {

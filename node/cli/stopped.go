@@ -72,6 +72,9 @@ func whyWaiting(ctx context.Context, s Streams, addr, repo, group string) string
 	if err != nil {
 		return unknown
 	}
+	if r.GetFull() {
+		return fmt.Sprintf("the repository's backlog is full, so the packet may have been refused: `repo %s` shows which group keeps it", shellWord(repo))
+	}
 	for _, g := range r.GetGroups() {
 		switch {
 		case g.GetGroup() != group || g.GetWaiting() == 0:

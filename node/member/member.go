@@ -23,6 +23,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/transport"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/peers"
 	"github.com/waystation/waystation/storage"
@@ -92,6 +93,8 @@ type Work struct {
 	Resign func() bool
 	// Trouble says what is wrong with this node, though it serves; empty if nothing is.
 	Trouble func() string
+	// Events returns the latest events that this node has recorded; nil: none.
+	Events func() []*waystationv1.Event
 	// SetAside keeps what a replica of this node has and its group has forgotten, see
 	// cluster.Engine.Missing. It is called before the replica is deleted, again while
 	// it fails.
@@ -349,6 +352,19 @@ func (m *Member) Transport() cluster.Transport { return m.transport }
 // Headroom is what another node said last of its own, false if it was not heard of
 // for a while.
 func (m *Member) Headroom(n identity.NodeID) (bytes int64, ok bool) { return m.transport.Headroom(n) }
+
+// NameOf is a node's name as meta or gossip knows it, or "". It takes no lock, so the logger may call it.
+func (m *Member) NameOf(id identity.NodeID) string {
+	if n, ok := m.view().Node(id); ok {
+		return n.Name
+	}
+	for _, x := range m.gossip.Members() {
+		if x.Node == id {
+			return x.Name
+		}
+	}
+	return ""
+}
 
 // Pool has connections to the other nodes' peer ports.
 func (m *Member) Pool() *peers.Pool { return m.pool }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/waystation/waystation/cluster"
@@ -125,8 +126,8 @@ func (m *Member) wanted(p *Parts, r meta.Replica) {
 		if live, err := m.recorded(r); err == nil && !live && !m.admitted.Load() {
 			return // others may know that it has been here: see admitReplicas
 		}
-		if err := m.add(p, r.Group, r.ID); err != nil && m.ctx.Err() == nil {
-			m.log.Error("replica does not start", "group", r.Group, "replica", r.ID, "err", err)
+		if err := m.add(p, r.Group, r.ID); err != nil && m.ctx.Err() == nil && !errors.Is(err, cluster.ErrQuarantined) { // the engine logs a quarantine
+			m.log.Error("replica does not start", slog.Any("group", r.Group), slog.Any("replica", r.ID), slog.Any("err", err), cluster.StopEvent(r.Group, err))
 		}
 	case st.Replica == r.ID && errors.Is(st.Err, cluster.ErrQuarantined) && m.announced.Load():
 		if err := p.SetAside(r.Group); err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // Reports asks all nodes at once what their replicas do, this one too. Who does
@@ -16,6 +17,22 @@ func (m *Member) Reports(ctx context.Context) map[identity.NodeID]*peerv1.Report
 	return askAll(ctx, m, m.report(), func(ctx context.Context, p peerv1.PeerClient) (*peerv1.ReportResponse, error) {
 		return p.Report(ctx, &peerv1.ReportRequest{})
 	})
+}
+
+// ReportsWithEvents is Reports with each node's latest events. Nodes of older versions send none.
+func (m *Member) ReportsWithEvents(ctx context.Context) map[identity.NodeID]*peerv1.ReportResponse {
+	own := m.report()
+	own.Events = m.parts.Load().events()
+	return askAll(ctx, m, own, func(ctx context.Context, p peerv1.PeerClient) (*peerv1.ReportResponse, error) {
+		return p.Report(ctx, &peerv1.ReportRequest{Events: true})
+	})
+}
+
+func (w *Work) events() []*waystationv1.Event {
+	if w.Events == nil {
+		return nil
+	}
+	return w.Events()
 }
 
 // Workers asks all nodes at once which workers they know, this one too. Who does not

@@ -38,7 +38,7 @@ func (m *Member) Run(w Work) {
 		m.ring()
 		m.Changed(meta.MetaGroup)
 	})
-	for _, loop := range []func(){m.announce, m.watchSeeds, m.keepReplicas, m.follow, m.move, m.draw} {
+	for _, loop := range []func(){m.announce, m.watchSeeds, m.keepReplicas, m.follow, m.move, m.draw, m.watchOutages} {
 		m.tasks.Go(loop)
 	}
 }

@@ -155,6 +155,9 @@ func (s *service) Report(_ context.Context, q *peerv1.ReportRequest) (*peerv1.Re
 		return nil, err
 	}
 	out := s.m.report()
+	if q.GetEvents() {
+		out.Events = p.events()
+	}
 	if q.GetTerms() {
 		for _, r := range out.GetGroups() {
 			if st := p.Engine.Status(storage.GroupID(r.GetGroup())); st.Err == nil {

@@ -34,6 +34,8 @@ type Config struct {
 	AnswerTimeout time.Duration
 	// CallTimeout bounds a forwarded call, beyond what its caller allows.
 	CallTimeout time.Duration
+	// CountOverload is told of packets that are refused for lack of credit. It must not block, and may be nil.
+	CountOverload func(reason, message string, n int)
 }
 
 // DefaultConfig returns the settings for a new cluster in one place.

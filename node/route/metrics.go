@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/actors"
 )
 
 // metrics counts what passes.
@@ -34,4 +36,18 @@ func (r *Router) unanswered() (n int) {
 		l.mu.Unlock()
 	}
 	return n
+}
+
+// countRefused counts packets that the router itself has refused.
+func (r *Router) countRefused(refused []actors.PublishResult) {
+	r.metrics.refused.Add(float64(len(refused)))
+	full := 0
+	for i := range refused {
+		if refused[i].Refusal.Code == actors.CodeResourceExhausted {
+			full++
+		}
+	}
+	if full > 0 && r.cfg.CountOverload != nil {
+		r.cfg.CountOverload(actors.ReasonForwarding, refusedCredit.Message, full)
+	}
 }

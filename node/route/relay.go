@@ -128,7 +128,7 @@ func (r *Router) places(f *actors.Frame, n int) []uint64 {
 // go of the frame, or hands on what is left of it.
 func (r *Router) finish(f *actors.Frame, sink actors.Sink, kept int, places []uint64, refused []actors.PublishResult) {
 	if len(refused) > 0 {
-		r.metrics.refused.Add(float64(len(refused)))
+		r.countRefused(refused)
 		sink.Results(refused)
 	}
 	if kept > 0 {

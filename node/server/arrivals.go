@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 
+	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/node/api"
 )
 
@@ -38,12 +39,13 @@ const (
 // messages that stop in their midst. So there is a most, for one connection, which may have a thousand streams, and for all:
 // whoever would go beyond it is ended, before the node is and all others with it.
 type arrivals struct {
-	limit  int64
-	most   int64
-	large  int64 // the largest message
-	held   atomic.Int64
-	turns  *api.Turns
-	logger *slog.Logger
+	limit   int64
+	most    int64
+	large   int64 // the largest message
+	held    atomic.Int64
+	turns   *api.Turns
+	logger  *slog.Logger
+	refused func(reason, message string, n int) // nil: not counted
 }
 
 var errCrammed = errors.New("the connection has begun more than the node has memory for, or does not go on")
@@ -111,7 +113,10 @@ func (a *arrival) came(n int) bool {
 	case now.Sub(a.last) > arrivalPause:
 		why = "it stopped in the midst of a large message"
 	case a.part > a.all.most || a.all.held.Load() > a.all.most && !a.turn.Load().Lasts():
-		why = "large messages that are not whole take half of this node's memory; send fewer at a time, or give it more"
+		why = "large messages that are not whole take half of this node's memory; send fewer at a time, or raise --memory-limit"
+		if a.all.refused != nil {
+			a.all.refused(actors.ReasonGRPCMemory, why, 1)
+		}
 	default:
 		return true
 	}

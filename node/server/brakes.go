@@ -33,6 +33,8 @@ type brakes struct {
 	headroom func(n identity.NodeID) (bytes int64, known bool)
 	// strain is how near the log kept for a snapshot is to its limit, 0 to 1.
 	strain func(g storage.GroupID) float64
+	// name is for refusals; nil: they name no node.
+	name identity.Names
 }
 
 // watch looks until ctx ends.
@@ -59,7 +61,7 @@ func (b *brakes) look() {
 // why is what a partition's packets are refused for, nil for nothing.
 func (b *brakes) why(g storage.GroupID) func() *actors.Refusal {
 	if b.full(b.voters(g)) {
-		r := actors.RefusalDisk(diskRetry, b.behind(g))
+		r := actors.RefusalDisk(diskRetry, b.behind(g), b.lowNodes(g)...)
 		return func() *actors.Refusal { return r }
 	}
 	strain := b.strain(g)
@@ -72,6 +74,16 @@ func (b *brakes) why(g storage.GroupID) func() *actors.Refusal {
 		}
 		return nil
 	}
+}
+
+// lowNodes names a group's voters that are under their disks' reserves.
+func (b *brakes) lowNodes(g storage.GroupID) (names []string) {
+	for _, n := range b.voters(g) {
+		if left, known := b.headroom(n); known && left < 0 && b.name != nil {
+			names = append(names, b.name(n))
+		}
+	}
+	return names
 }
 
 // behind is the consumer group that has the most to settle in a partition.

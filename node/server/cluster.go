@@ -59,12 +59,20 @@ func (c *clusterView) quorum() error {
 
 // Verify implements api.Cluster.
 func (c *clusterView) Verify(ctx context.Context, limit time.Duration) (*waystationv1.VerifyClusterResponse, error) {
-	return c.node.copies.Verify(ctx, limit)
+	names := c.node.events.names()
+	out, err := c.node.copies.Verify(ctx, limit)
+	for _, g := range out.GetGroups() {
+		g.Error = names.Text(g.GetError())
+		for _, r := range g.GetReplicas() {
+			r.Error = names.Text(r.GetError())
+		}
+	}
+	return out, names.Wrap(err)
 }
 
 // Export implements api.Cluster.
 func (c *clusterView) Export(ctx context.Context, group uint32, send func(*waystationv1.ExportGroupResponse) error) error {
-	return c.node.copies.Export(ctx, storage.GroupID(group), send)
+	return c.node.events.names().Wrap(c.node.copies.Export(ctx, storage.GroupID(group), send))
 }
 
 // Drain implements api.Cluster.
@@ -73,12 +81,12 @@ func (c *clusterView) Drain(ctx context.Context, node string, undo bool) error {
 	if undo {
 		state = meta.NodeActive
 	}
-	return c.setState(ctx, node, state)
+	return c.node.events.names().Wrap(c.setState(ctx, node, state))
 }
 
 // Remove implements api.Cluster.
 func (c *clusterView) Remove(ctx context.Context, node string) error {
-	return c.setState(ctx, node, meta.NodeRemoved)
+	return c.node.events.names().Wrap(c.setState(ctx, node, meta.NodeRemoved))
 }
 
 func (c *clusterView) setState(ctx context.Context, node string, state meta.NodeState) error {

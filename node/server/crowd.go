@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/node/api"
 )
 
@@ -171,4 +173,17 @@ func (p *ports) measure(reg prometheus.Registerer) error {
 		}, func() float64 { return float64(c.refused.Load()) })))
 	}
 	return errors.Join(errs...)
+}
+
+// overloads lists the ports that have refused connections.
+func (p *ports) overloads() (list []actors.Overload) {
+	for name, l := range map[string]net.Listener{"grpc": p.grpc, "http": p.http, "peer": p.peer} {
+		if c, ok := l.(*crowd); ok && c.refused.Load() > 0 {
+			list = append(list, actors.Overload{
+				Reason: name + "_connections", Total: uint64(c.refused.Load()),
+				Message: fmt.Sprintf("the port is at its limit of %d connections; close some, or raise --memory-limit and `ulimit -n`", c.most),
+			})
+		}
+	}
+	return list
 }

@@ -25,7 +25,7 @@ func (c *clusterView) Describe(ctx context.Context) *waystationv1.DescribeCluste
 	ctx, cancel := context.WithTimeout(ctx, reportLimit)
 	defer cancel()
 	view := c.node.meta.View()
-	reports := c.node.member.Reports(ctx)
+	reports := c.node.member.ReportsWithEvents(ctx)
 	out := &waystationv1.DescribeClusterResponse{ClusterId: view.Cluster.ID.String(), Name: view.Cluster.Name, HashSeed: view.Cluster.HashSeed}
 	nodes := map[identity.NodeID]*waystationv1.Node{}
 	for _, n := range view.Nodes {
@@ -43,6 +43,7 @@ func (c *clusterView) Describe(ctx context.Context) *waystationv1.DescribeCluste
 	for _, o := range view.Operations {
 		out.Operations = append(out.Operations, &waystationv1.Operation{At: timestamppb.New(time.UnixMilli(o.TimeMs)), Text: o.Text})
 	}
+	out.Events = mergeEvents(reports)
 	out.Moving = c.describe(0, meta.MetaGroup, view, reports, nil).GetMoving()
 	for _, p := range c.partitions {
 		out.Partitions = append(out.Partitions, c.describe(uint32(p.ID()), p.Group(), view, reports, nodes))

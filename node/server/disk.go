@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -11,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/event"
 	"github.com/waystation/waystation/node/member"
 )
 
@@ -47,7 +49,10 @@ func newDisk(dir string, reserve int64, measure func(string) (int64, bool), logg
 	free := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "waystation_disk_free_bytes", Help: "Free space where the data folder is; -1 where it cannot be measured.",
 	}, func() float64 { return float64(d.free.Load()) })
-	if err := reg.Register(free); err != nil {
+	reserved := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "waystation_disk_reserve_bytes", Help: "This node's --disk-reserve: publishing stops when a majority of voters has less free.",
+	}, func() float64 { return float64(reserve) })
+	if err := errors.Join(reg.Register(free), reg.Register(reserved)); err != nil {
 		return nil, err
 	}
 	d.look()
@@ -92,11 +97,23 @@ func (d *disk) look() {
 	low, hard := free < d.reserve, free < d.reserve/hardShare
 	if wasLow, wasHard := d.low.Swap(low), d.hard.Swap(hard); low != wasLow || hard != wasHard {
 		d.logger.Warn("disk space", slog.Int64("free_bytes", free), slog.Int64("reserve_bytes", d.reserve), slog.Int64("free_inodes", freeInodes(d.dir)),
-			slog.Bool("publishing_stopped", low), slog.Bool("acknowledging_stopped", hard))
+			slog.Bool("publishing_stopped", low), slog.Bool("acknowledging_stopped", hard), d.event(free))
 	}
 	if err := d.keepBallast(free); err != nil {
 		d.logger.Warn("no ballast: the disk may fill up to its last byte", slog.Any("error", err))
 	}
+}
+
+// event describes the state that the disk has just entered.
+func (d *disk) event(free int64) slog.Attr {
+	space := fmt.Sprintf("%d MiB are free in %s, and --disk-reserve is %d MiB", free/mib, d.dir, d.reserve/mib)
+	switch {
+	case d.hard.Load():
+		return event.DiskFull.Because(space + ": the node acknowledges nothing and hands its leaderships over; make room")
+	case d.low.Load():
+		return event.DiskLow.Because(space + ": packets are refused unless a majority of voters has room; make room")
+	}
+	return event.DiskOK.Because(space)
 }
 
 // told is the headroom that the other nodes hear of.

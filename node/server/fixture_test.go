@@ -77,6 +77,7 @@ type fixture struct {
 	ctx    context.Context
 	view   *clusterView
 	banner chan struct{}
+	run    *run
 }
 
 // Write takes the banner.
@@ -109,7 +110,7 @@ func newFixture(t *testing.T, h hooks) *fixture {
 	case <-over:
 		t.Fatal("the node did not start")
 	}
-	f.node, f.view = r.node, r.view
+	f.node, f.view, f.run = r.node, r.view, r
 	f.tending()
 	f.tasks.Wait()
 	return f

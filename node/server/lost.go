@@ -21,6 +21,7 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/internal/event"
 	"github.com/waystation/waystation/messages/envelope"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/storage"
@@ -83,14 +84,16 @@ func (n *node) setAside(g storage.GroupID) error {
 	}
 	if len(x.unread) > 0 {
 		log.Error("ACKNOWLEDGED PACKETS ARE LOST: the cluster has forgotten these entries, and this node, which had them, cannot read them whole: "+
-			"have the packets sent again that were accepted between the others", slog.Any("entries", x.unread), slog.Any("err", x.why))
+			"have the packets sent again that were accepted between the others", slog.Any("entries", x.unread), slog.Any("err", x.why),
+			event.PacketsLost.Of(x.what()+", unreadable", fmt.Sprintf("%s: the cluster has forgotten %d entries that this node cannot read: see its log", x.what(), len(x.unread))))
 	}
 	switch {
 	case x.file == "":
 		log.Error("the cluster has forgotten acknowledged entries, because a node came back with an old data folder: there are no packets among them")
 	case x.packets+x.others > 0:
 		log.Error("THE CLUSTER HAS LOST ACKNOWLEDGED PACKETS, because a node came back with an old data folder: this node has kept them; "+
-			"send them again with `waystation dead import --same-ids FILE`, then remove the file", slog.String("file", x.file))
+			"send them again with `waystation dead import --same-ids FILE`, then remove the file", slog.String("file", x.file),
+			event.PacketsLost.Of(x.file, fmt.Sprintf("%s: a node came back with an old data folder; %d acknowledged packets are kept in %s", x.what(), x.packets, x.file)))
 	}
 	return nil
 }

@@ -31,6 +31,7 @@ import (
 type node struct {
 	cfg      *config.Config
 	logger   *slog.Logger
+	events   *events
 	stores   *stores
 	clock    *logclock.Clock
 	member   *member.Member
@@ -77,6 +78,8 @@ type parts struct {
 	reg     prometheus.Registerer
 	fatal   func(error)
 	hooks   hooks
+	events  *events
+	ports   *ports
 	// view is the cluster for the calls of other nodes, peerHealth what they see of
 	// this node: one that drains still serves them.
 	view       func(*node) api.Cluster
@@ -86,7 +89,7 @@ type parts struct {
 // openNode makes the parts and starts them; they are ready when it returns. What
 // it has opened is closed again if it fails.
 func openNode(ctx context.Context, x parts) (_ *node, err error) {
-	n := &node{cfg: x.cfg, logger: x.logger, changed: make(chan struct{}, 1), level: x.hooks.level()}
+	n := &node{cfg: x.cfg, logger: x.logger, events: x.events, changed: make(chan struct{}, 1), level: x.hooks.level()}
 	releaseBallast(x.cfg.DataDir, int64(x.cfg.Limits.DiskReserve), x.hooks.measure(), x.logger)
 	if n.disk, err = newDisk(x.cfg.DataDir, int64(x.cfg.Limits.DiskReserve), x.hooks.measure(), x.logger, x.reg); err != nil {
 		return nil, errors.Join(err, x.member.Listener.Close(), x.founder.close(nil))
@@ -125,9 +128,11 @@ func openNode(ctx context.Context, x parts) (_ *node, err error) {
 		return nil, errors.Join(err, x.member.Listener.Close())
 	}
 	x.member.View = n.meta.View
+	n.events.useNames(func(id identity.NodeID) string { known, _ := n.meta.View().Node(id); return known.Name })
 	if n.member, err = member.Open(x.member); err != nil {
 		return nil, err
 	}
+	n.events.useNames(n.member.NameOf)
 	n.clock.Follow(n.member.Clocks)
 	if err = n.member.Alone(ctx, n.meta.View()); err != nil {
 		return nil, err
@@ -145,6 +150,9 @@ func openNode(ctx context.Context, x parts) (_ *node, err error) {
 	if err = n.startRouter(&b, &x); err != nil {
 		return nil, err
 	}
+	if err = n.registerMetrics(x.reg); err != nil {
+		return nil, err
+	}
 	n.copies = copies.New(copies.Config{
 		Self: n.stores.id.Node, Nodes: n.member, Engine: n.engine, Meta: n.meta, Calls: n.calls, Partitions: n.relay.Partitions(),
 		Damaged: n.stores.giveUp, BytesPerSecond: copies.DefaultBytesPerSecond, Logger: n.logger,
@@ -154,7 +162,7 @@ func openNode(ctx context.Context, x parts) (_ *node, err error) {
 			n.peers = n.router.Register(s, x.view(n), x.peerHealth)
 			n.copies.Register(s)
 		},
-		Machine: n.machine, Spread: n.spread.here, Workers: n.knownWorkers, DiskFree: n.disk.free.Load,
+		Machine: n.machine, Spread: n.spread.here, Workers: n.knownWorkers, DiskFree: n.disk.free.Load, Events: n.latestEvents,
 		Resign: func() bool { return n.resigned.Load() || n.clock.Off() || n.disk.full() }, Trouble: n.trouble, SetAside: n.setAside,
 	})
 	n.meta.Watch(func(*meta.View) { n.ring() })
@@ -167,6 +175,8 @@ func openNode(ctx context.Context, x parts) (_ *node, err error) {
 	}
 	n.tasks.Go(func() { n.tend(tending, b.Founder) })
 	n.startBrakes(tending, x.hooks)
+	overloads := func() []actors.Overload { return append(n.relay.Overloads(), x.ports.overloads()...) }
+	n.tasks.Go(func() { watchRefusals(tending, n.logger, overloads) })
 	n.tasks.Go(func() { x.secured.watch(tending) })
 	if err = x.founder.announce(n.member); err != nil {
 		return nil, err
@@ -242,6 +252,7 @@ func (n *node) startActors(b *member.Belonging, x *parts) (err error) {
 	c := actors.DefaultConfig()
 	c.Partitions, c.HashSeed = int(b.Partitions), b.HashSeed
 	c.NotProposed, c.Damaged, c.Alone, c.NowMs = notProposed, n.stores.giveUp, n.engine.Alone, n.clock.NowMs
+	c.Groups, c.StandsIn = n.groupNames, n.member.StandsIn
 	x.sizes.relay(&c, &n.cfg.Limits)
 	if n.relay, err = actors.NewRelay(c, n.engine, n.stores.state, n.logger, x.reg); err != nil {
 		return err
@@ -261,7 +272,7 @@ func (n *node) startActors(b *member.Belonging, x *parts) (err error) {
 	}
 	d := actors.DefaultDeliveryConfig()
 	d.NowMs, d.Mono = n.clock.NowMs, n.engine.Awake
-	d.StopVariant = n.groups.stopVariant
+	d.StopVariant, d.Groups = n.groups.stopVariant, n.groupNames
 	x.sizes.delivery(&d)
 	if n.delivery, err = actors.NewDelivery(d, partitions, n.relay.PartitionOf, n.groups, n.logger, x.reg); err != nil {
 		return err
@@ -275,7 +286,7 @@ func (n *node) startActors(b *member.Belonging, x *parts) (err error) {
 func (n *node) startRouter(b *member.Belonging, x *parts) (err error) {
 	c := route.DefaultConfig()
 	c.Partitions, c.HashSeed, c.Limits = int(b.Partitions), b.HashSeed, limits(&n.cfg.Limits)
-	c.ClusterID = b.Cluster.String()
+	c.ClusterID, c.CountOverload = b.Cluster.String(), n.relay.CountOverload
 	c.FrameBytes = min(c.FrameBytes, c.Limits.FrameBytes)
 	view := routing{member: n.member, self: n.stores.id.Node, view: n.meta.View, lost: n.lost}
 	n.router, err = route.New(c, n.relay, delivery{n.delivery}, view, n.member.Pool(), n.logger, x.reg)
@@ -289,7 +300,7 @@ func (n *node) startBrakes(ctx context.Context, h hooks) {
 	if h.Strain != nil {
 		strain = func(storage.GroupID) float64 { return h.Strain() }
 	}
-	n.brakes = &brakes{partitions: n.relay.Partitions(), voters: n.votersOf, headroom: n.headroom, strain: strain}
+	n.brakes = &brakes{partitions: n.relay.Partitions(), voters: n.votersOf, headroom: n.headroom, strain: strain, name: n.member.NameOf}
 	spill := newSpillReclaimer(n.stores.state, n.relay.Partitions(), n.disk.free.Load, n.logger)
 	n.disk.makeRoom = func() { n.engine.MakeRoom(); spill.ring() }
 	n.tasks.Go(func() { spill.watch(ctx) })

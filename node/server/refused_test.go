@@ -157,6 +157,7 @@ func TestWrongClock(t *testing.T) {
 	if !strings.HasPrefix(own, "clock off by ") || !strings.Contains(own, "h") {
 		t.Errorf("it says of itself: %q", own)
 	}
+	await(t, "the event", func() bool { return strings.Contains(wrong.said.String(), "event=clock_off") })
 	wrong.publish("acme/api", "x")
 }
 

@@ -58,7 +58,7 @@ func runWith(ctx context.Context, cfg config.Config, stdout io.Writer, logger *s
 	if err := backup.Interrupted(dir); err != nil {
 		return errors.Join(err, lock.Close())
 	}
-	return ended(dir, errors.Join(r.run(ctx), lock.Close()))
+	return ended(dir, errors.Join(r.events.names().Wrap(r.run(ctx)), lock.Close()))
 }
 
 // dirError says what to do about a data folder that cannot be taken, where that is not said.
@@ -82,6 +82,7 @@ type run struct {
 	fatal     chan error // one place
 	abort     func()     // ends a start that is under way
 	hooks     hooks
+	events    events
 	health    *api.Health
 	front     *front
 	founder   *founder
@@ -94,6 +95,7 @@ type run struct {
 }
 
 func (r *run) run(ctx context.Context) error {
+	r.logger = r.events.logger(r.logger)
 	starting, abort := context.WithCancel(ctx)
 	var growing sync.WaitGroup
 	defer growing.Wait()
@@ -130,9 +132,12 @@ func (r *run) run(ctx context.Context) error {
 	r.describe()
 	names := naming.New(r.node.router.Spelling, r.cfg.Limits.RepoIDBytes)
 	calls := api.NewCalls(names.Relay(r.node.router.Relay()), names.Delivery(r.node.router.Delivery()), r.view, r.health, limits(&r.cfg.Limits))
+	calls.CountOverloads(r.node.relay.CountOverload)
 	calls.BoundAnswers(s.answers(), s.arriving())
 	calls.LogTo(r.logger)
-	open.count(newArrivals(s, r.logger))
+	arriving := newArrivals(s, r.logger)
+	arriving.refused = r.node.relay.CountOverload
+	open.count(arriving)
 	r.front.open(open.grpc, api.NewGRPC(calls, s.arriving()), r.pages(calls, s))
 	r.node.member.SetState(gossip.Serving)
 	r.health.Ready()
@@ -205,7 +210,7 @@ func (r *run) parts(open *ports, s sizes) (parts, error) {
 			Format:    r.hooks.Format, Wall: func() int64 { return r.hooks.wall()().UnixNano() },
 			TLS: secured.config(), ServerOptions: peerOptions(limits(&r.cfg.Limits), s.message()),
 		},
-		logger: r.logger, reg: r.registry, fatal: r.fail, hooks: r.hooks,
+		logger: r.logger, reg: r.registry, fatal: r.fail, hooks: r.hooks, events: &r.events, ports: open,
 		view: func(n *node) api.Cluster { return r.viewOf(n) }, peerHealth: r.peerHealth(),
 	}
 	if n := r.hooks.Network; n != nil {

@@ -81,7 +81,10 @@ func (s *spreader) round(ctx context.Context, q *peerv1.SpreadRequest, done map[
 		wait.Go(func() { note(s.here(ctx, q)) })
 	}
 	for n := range others {
-		wait.Go(func() { note(s.there(ctx, n, q)) })
+		wait.Go(func() {
+			list, err := s.there(ctx, n, q)
+			note(list, identity.Names(s.member.NameOf).Wrap(err))
+		})
 	}
 	wait.Wait()
 	return errors.Join(errs...)

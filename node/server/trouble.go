@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/event"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -85,9 +86,10 @@ func (n *node) noteTrouble(said string) string {
 	now := n.clockTrouble()
 	switch {
 	case now != "" && said == "":
-		n.logger.Error("this node hands its leaderships over: set its clock", slog.String("trouble", now))
+		n.logger.Error("this node hands its leaderships over: set its clock", slog.String("trouble", now),
+			event.ClockOff.Because(now+" from the median of the voters: the node leads nothing until its clock is set"))
 	case now == "" && said != "":
-		n.logger.Info("this node may lead again", slog.String("was", said))
+		n.logger.Info("this node may lead again", slog.String("was", said), event.ClockOK.Because("the clock agrees with the other nodes again"))
 	}
 	return now
 }

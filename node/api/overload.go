@@ -1,0 +1,23 @@
+package api
+
+import (
+	"fmt"
+
+	"github.com/waystation/waystation/actors"
+)
+
+// overloadCounter counts requests that are refused for lack of memory. It may be nil.
+type overloadCounter func(reason, message string, n int)
+
+// CountOverloads has count called for each request that is refused for lack of memory. It must be called before
+// BoundAnswers and the first call, and count must not block.
+func (c *Calls) CountOverloads(count func(reason, message string, n int)) { c.overloads = count }
+
+// refuse counts and returns the refusal of so many bytes that do not fit into b, the memory for purpose.
+func (count overloadCounter) refuse(reason, purpose string, b *budget, bytes int64) error {
+	message := fmt.Sprintf("the node's memory for %s is full (%d MiB, a share of --memory-limit); try again later, or fewer at a time", purpose, b.limit>>20)
+	if count != nil {
+		count(reason, message, 1)
+	}
+	return &callError{Code: actors.CodeResourceExhausted, RetryAfter: b.retry(bytes), Message: message}
+}

@@ -1,0 +1,33 @@
+package api
+
+import (
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/encoding/prototext"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+func TestSafeToUpdate(t *testing.T) {
+	const well = `nodes{name:"a" state:"up"} partitions{leader:"a" voters:["a","b","c"] durable_copies:3} `
+	for _, x := range [][2]string{
+		{well, "one node at a time"},
+		{"", "no partitions yet"},
+		{well + `nodes{name:"b" state:"disk full"}`, "node b: disk full"},
+		{well + strings.Repeat(`nodes{name:"b" state:"down"}`, 5), "node b: down; 2 more not up"},
+		{well + `partitions{}`, "1 of 2 partitions have no leader"},
+		{well + `partitions{leader:"a" voters:["a","b","c","d","e"] durable_copies:3}`, "1 of 2 partitions lack a copy"},
+		{well + `partitions{leader:"a" voters:"a" durable_copies:1}`, "fewer than 3 copies"},
+		{well + `partitions{leader:"a" durable_copies:3 moving:"x"}`, "moving"},
+		{well + `moving:"x"`, "moving"},
+	} {
+		var r waystationv1.DescribeClusterResponse
+		if err := prototext.Unmarshal([]byte(x[0]), &r); err != nil {
+			t.Fatal(err)
+		}
+		if got := DescribeJSON(&r).Update; got.Safe != (x[0] == well) || !strings.Contains(got.Reason, x[1]) {
+			t.Errorf("%s: %+v, want %q", x[0], got, x[1])
+		}
+	}
+}

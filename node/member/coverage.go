@@ -1,0 +1,63 @@
+package member
+
+import (
+	"slices"
+
+	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/transport"
+	"github.com/waystation/waystation/storage"
+)
+
+// StandsIn says whether this node reports the metrics of a group that has no leader. Among the voters that reach each
+// other, the one with the lowest replica id does, so that a sum over the nodes counts the group once.
+func (m *Member) StandsIn(g storage.GroupID) bool {
+	st := m.parts.Load().Engine.Status(g)
+	return standsIn(&st, func(r storage.ReplicaID) bool {
+		n, ok := m.resolve(g, r)
+		return ok && slices.ContainsFunc(m.transport.Peers(), func(p transport.PeerStatus) bool {
+			return p.Node == n && p.Connected && heardLately(&p)
+		})
+	})
+}
+
+func standsIn(st *cluster.Status, reachable func(storage.ReplicaID) bool) bool {
+	if st.Err != nil || st.Conf.Empty() || st.Leader != 0 && st.Leader != st.Replica && reachable(st.Leader) {
+		return false
+	}
+	for _, r := range slices.Concat(voting(&st.Conf), st.Conf.Learners) {
+		if r == st.Replica || st.Leader == st.Replica { // a new leader does not serve at once
+			return true
+		}
+		if reachable(r) {
+			return false
+		}
+	}
+	return false
+}
+
+// LacksCopy says whether this node reports a group as having fewer durable copies than it should have voters: as its
+// leader, or as the stand-in for a missing leader.
+func (m *Member) LacksCopy(g storage.GroupID) bool {
+	p := m.parts.Load()
+	st := p.Engine.Status(g)
+	if !st.Leads {
+		return m.StandsIn(g)
+	}
+	return lacksCopy(&st, m.acked.index(g, st.Term, st.Commit), p.Meta.View().Wish(g))
+}
+
+func lacksCopy(st *cluster.Status, acked uint64, wish []meta.Replica) bool {
+	have, want := 1, 0
+	for _, x := range st.Progress {
+		if x.Replica != st.Replica && !x.Learner && x.Active && x.Match >= acked {
+			have++
+		}
+	}
+	for _, r := range wish {
+		if r.Role == meta.Voter {
+			want++
+		}
+	}
+	return have < max(want, len(st.Conf.Voters))
+}

@@ -1,0 +1,105 @@
+package member
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/transport"
+	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/event"
+)
+
+// outageAfter is how long a node must be silent, or a partition without a leader, for that to be an event. An election
+// takes less.
+const outageAfter = 5 * time.Second
+
+// outages logs when nodes and leaders go missing, and when they are back. Its times are those of Engine.Awake: a node
+// that was paused must not blame the others for the silence.
+type outages struct {
+	log    *slog.Logger
+	self   string
+	nodes  map[identity.NodeID]outage
+	leader outage
+}
+
+// outage is one condition that is reported once it has lasted.
+type outage struct {
+	since            time.Duration
+	active, reported bool
+}
+
+// step says whether the condition has now lasted for limit, or has ended after that.
+func (o *outage) step(active bool, now, limit time.Duration) (began, ended bool) {
+	if active && !o.active {
+		o.since = now
+	}
+	was := o.reported
+	o.active, o.reported = active, active && now-o.since >= limit
+	return o.reported && !was, was && !o.reported
+}
+
+func (m *Member) watchOutages() {
+	p := m.parts.Load()
+	o := outages{log: m.log, self: m.cfg.Settings.Name}
+	for m.sleep(cadence.Until(time.Now(), lookAgain)) {
+		v, now := p.Meta.View(), p.Engine.Awake()
+		unreachable := o.checkNodes(v, m.transport.Peers(), now)
+		o.checkLeaders(m.picture(p, v).leaderless, int(v.Cluster.Partitions), unreachable, now)
+	}
+}
+
+// checkNodes returns the names of the members that are silent.
+func (o *outages) checkNodes(v *meta.View, peers []transport.PeerStatus, now time.Duration) (unreachable []string) {
+	next := make(map[identity.NodeID]outage, len(peers))
+	for i := range peers {
+		p := &peers[i]
+		n, ok := v.Node(p.Node)
+		if !ok || n.State == meta.NodeRemoved {
+			continue
+		}
+		x, before := o.nodes[n.ID], downAfter // the silence has lasted so long when it is first seen
+		if p.Heard < 0 {
+			before = 0
+		}
+		began, ended := x.step(!heardLately(p), now, outageAfter-before)
+		lasted := (now - x.since + before).Round(time.Second)
+		switch {
+		case began:
+			cause := fmt.Sprintf("%s has heard nothing from it for %v", o.self, lasted)
+			if p.Err != nil {
+				cause += ": " + p.Err.Error()
+			}
+			o.log.Warn("node is unreachable", slog.String("node", n.Name), event.NodeUnreachable.OfNode(n.Name, cause))
+		case ended:
+			o.log.Info("node is reachable again", slog.String("node", n.Name),
+				event.NodeReachable.OfNode(n.Name, fmt.Sprintf("%s hears from it again after about %v", o.self, lasted)))
+		}
+		if next[n.ID] = x; x.active {
+			unreachable = append(unreachable, n.Name)
+		}
+	}
+	o.nodes = next
+	slices.Sort(unreachable)
+	return unreachable
+}
+
+func (o *outages) checkLeaders(leaderless, partitions int, unreachable []string, now time.Duration) {
+	switch began, ended := o.leader.step(leaderless > 0, now, outageAfter); {
+	case began:
+		cause := fmt.Sprintf("it knows no leader for %d of %d partitions", leaderless, partitions)
+		if len(unreachable) > 0 {
+			cause += ", and cannot reach " + strings.Join(unreachable, ", ")
+		}
+		o.log.Warn("partitions have no leader", event.NoLeader.Because(cause))
+	case ended:
+		o.log.Info("all partitions have a leader again",
+			event.LeadersOK.Because(fmt.Sprintf("all partitions have a leader again after about %v", (now-o.leader.since).Round(time.Second))))
+	}
+}
+
+func heardLately(p *transport.PeerStatus) bool { return p.Heard >= 0 && p.Heard < downAfter }

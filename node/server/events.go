@@ -1,0 +1,79 @@
+package server
+
+import (
+	"cmp"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/event"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+// events records the events in a node's log, and has the log call nodes by their names.
+type events struct {
+	journal event.Journal
+	source  atomic.Pointer[identity.Names] // nil until the data folder is open
+}
+
+// logger returns the logger that all parts of the node use.
+func (e *events) logger(to *slog.Logger) *slog.Logger {
+	return slog.New(e.journal.Handler(to.Handler(), e.names().Text))
+}
+
+func (e *events) useNames(names identity.Names) { e.source.Store(&names) }
+
+func (e *events) names() identity.Names {
+	return func(id identity.NodeID) string {
+		if names := e.source.Load(); names != nil {
+			return (*names)(id)
+		}
+		return ""
+	}
+}
+
+// latestEvents are the events that this node has recorded.
+func (n *node) latestEvents() (list []*waystationv1.Event) {
+	for _, e := range n.events.journal.Latest() {
+		list = append(list, &waystationv1.Event{
+			At: timestamppb.New(e.At), Name: string(e.Name), Node: cmp.Or(e.Node, n.cfg.Name), Cause: e.Cause, Count: e.Count,
+		})
+	}
+	return list
+}
+
+// sameIncident is how far apart two nodes may notice the same event of a third one.
+const sameIncident = 10 * time.Second
+
+// mergeEvents returns the latest events of each kind that the nodes report, oldest first. An incident that several
+// nodes noticed is listed once.
+func mergeEvents(reports map[identity.NodeID]*peerv1.ReportResponse) (merged []*waystationv1.Event) {
+	type reported struct {
+		*waystationv1.Event
+		by identity.NodeID
+		at time.Time
+	}
+	var all []reported
+	for id, r := range reports {
+		for _, e := range r.GetEvents() {
+			all = append(all, reported{e, id, e.GetAt().AsTime()})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b reported) int { return cmp.Or(a.at.Compare(b.at), slices.Compare(a.by[:], b.by[:])) })
+	kept := map[string][]reported{}
+	for _, e := range slices.Backward(all) {
+		same := func(k reported) bool {
+			return k.by != e.by && k.GetNode() == e.GetNode() && k.at.Sub(e.at) <= sameIncident
+		}
+		if list := kept[e.GetName()]; len(list) < event.PerName && !slices.ContainsFunc(list, same) {
+			kept[e.GetName()], merged = append(list, e), append(merged, e.Event)
+		}
+	}
+	slices.Reverse(merged)
+	return merged
+}

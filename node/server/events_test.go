@@ -1,0 +1,119 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/event"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+func TestIncidentsAreDescribed(t *testing.T) {
+	t.Parallel()
+	var free atomic.Int64
+	f := newFixture(t, hooks{DiskFree: free.Load})
+	f.disk.reserve = 8 * mib
+	for _, left := range []int64{9, 7, 1, 9} {
+		free.Store(left * mib)
+		f.disk.look()
+		if why := f.brakes.why(1); left == 7 && !strings.Contains(why().Message, "under their reserve: self") {
+			t.Errorf("refused with %v", why())
+		}
+	}
+	f.noteTrouble("clock off by 3s")
+	f.quarantine(2)
+	f.logger.Warn("test", event.ReplicaStopped.Because("dial "+f.stores.id.Node.String()))
+	var got strings.Builder
+	for _, e := range f.view.Describe(f.ctx).GetEvents() {
+		fmt.Fprintln(&got, e.GetNode(), e.GetName(), e.GetCount(), e.GetCause())
+	}
+	for _, want := range []string{
+		"disk_low 1 7 MiB are free in " + f.cfg.DataDir + ", and --disk-reserve is 8 MiB", "disk_full 1 1 MiB", "disk_ok 1 9 MiB", "clock_ok 1",
+		"replica_quarantined 1 partition 1: ", "replica_stopped 1 dial self (",
+	} {
+		if !strings.Contains(got.String(), "self "+want) {
+			t.Errorf("no %q in\n%s", want, &got)
+		}
+	}
+}
+
+func TestEventsOfAllNodesAreMerged(t *testing.T) {
+	reports := nodeReports{{1}: {}, {2}: {}}
+	add := func(by byte, second int64, name, node string) {
+		r := reports[identity.NodeID{by}]
+		r.Events = append(r.Events, &waystationv1.Event{At: &timestamppb.Timestamp{Seconds: second}, Name: name, Node: node})
+	}
+	add(1, 1, "node_unreachable", "c")
+	add(2, 2, "node_unreachable", "c") // the same incident
+	add(1, 3, "node_unreachable", "d")
+	add(1, 50, "node_unreachable", "c")
+	for i := range int64(8) {
+		add(1, 60+2*i, "refused", "a")
+		add(2, 61+2*i, "refused", "b")
+	}
+	var got []int64
+	for _, e := range mergeEvents(reports) {
+		got = append(got, e.GetAt().GetSeconds())
+	}
+	equal(t, "seconds", got, []int64{2, 3, 50, 68, 69, 70, 71, 72, 73, 74, 75})
+}
+
+func TestEveryRefusalIsLoggedInFewLines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		port := &crowd{most: 7}
+		watchRefusals(ctx, slog.New(slog.NewTextHandler(&log, nil)), func() []actors.Overload {
+			port.refused.Store(min(port.refused.Load()+10, 42))
+			return (&ports{http: port, grpc: &crowd{}}).overloads()
+		})
+		want := `count=32 event=refused cause="http_connections, 42 since the node started: the port is at its limit of 7`
+		if got := log.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "count=10 ") || !strings.Contains(got, want) {
+			t.Errorf("logged %s", got)
+		}
+	})
+}
+
+// stalledBody calls itself when it is read, and then fails.
+type stalledBody func()
+
+func (b stalledBody) Read([]byte) (int, error) {
+	b()
+	return 0, context.Canceled
+}
+
+func TestHTTPRefusalForMemoryIsCounted(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, hooks{})
+	var refusal string
+	var post stalledBody
+	post = func() { // each request begins while those before it hold their memory
+		if refusal != "" {
+			return
+		}
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "http://127.0.0.1/v1/repos/r/packets", post)
+		r.Header.Set("Expect", "100-continue") // a refused body is not read
+		f.run.front.http.Handler.ServeHTTP(w, r)
+		if w.Code == http.StatusTooManyRequests {
+			refusal = w.Body.String()
+		}
+	}
+	post()
+	const want = "the node's memory for HTTP request bodies is full (16 MiB, a share of --memory-limit); try again later, or fewer at a time"
+	equal(t, refusal, strings.Contains(refusal, want), true)
+	equal(t, "for the log", f.relay.Overloads(), []actors.Overload{{Reason: "http_memory", Total: 1, Message: want}})
+	f.wantMetrics(`waystation_refusals_total{reason="http_memory"} 1`)
+}

@@ -1,0 +1,45 @@
+package server
+
+import (
+	"errors"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/internal/event"
+)
+
+// registerMetrics registers the metrics that need several parts of the node.
+func (n *node) registerMetrics(reg prometheus.Registerer) error {
+	var errs []error
+	partitions := func(name, help string, counts func(*actors.Partition) bool) {
+		errs = append(errs, reg.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() (sum float64) {
+			for _, p := range n.relay.Partitions() {
+				if counts(p) {
+					sum++
+				}
+			}
+			return sum
+		})))
+	}
+	partitions("waystation_cluster_led_partitions", "Partitions that this node leads.",
+		func(p *actors.Partition) bool { _, leads := p.Leading(); return leads })
+	partitions("waystation_cluster_leaderless_partitions", "Partitions of the cluster for which this node knows no leader.",
+		func(p *actors.Partition) bool { _, ok := n.member.Leader(uint16(p.ID())); return !ok })
+	partitions("waystation_cluster_under_replicated_partitions", "Partitions that lack a durable copy or a leader. One node counts each.",
+		func(p *actors.Partition) bool { return n.member.LacksCopy(p.Group()) || n.stranded(p) })
+	for _, name := range event.Names() {
+		errs = append(errs, reg.Register(prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "waystation_server_events_total", Help: "Events that this node recorded, by name.", ConstLabels: prometheus.Labels{"event": string(name)},
+		}, func() float64 { return float64(n.events.journal.Total(name)) })))
+	}
+	return errors.Join(errs...)
+}
+
+// groupNames lists the cluster's consumer groups.
+func (n *node) groupNames() (names []string) {
+	for _, g := range n.meta.View().Groups {
+		names = append(names, g.Name)
+	}
+	return names
+}

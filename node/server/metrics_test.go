@@ -1,0 +1,68 @@
+package server
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+func (f *fixture) scrape() string {
+	w := httptest.NewRecorder()
+	f.run.front.http.Handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://127.0.0.1/metrics", http.NoBody))
+	return w.Body.String()
+}
+
+func (f *fixture) wantMetrics(lines ...string) {
+	f.t.Helper()
+	page := f.scrape()
+	for _, line := range lines {
+		equal(f.t, line, strings.Contains(page, "\n"+line+"\n"), true)
+	}
+}
+
+// captured returns the distinct texts of a pattern's first group, sorted.
+func captured(pattern, text string) (list []string) {
+	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
+		list = append(list, m[1])
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+func TestMonitoringPageListsWhatANodeHas(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, hooks{})
+	file, err := os.ReadFile("../../docs/monitoring.md")
+	must(t, err)
+	page := string(file)
+	section := func(title string) string { return captured(`(?s)\n## `+title+`\n(.*?)\n## `, page)[0] }
+	descs := make(chan *prometheus.Desc)
+	go func() { f.run.registry.Describe(descs); close(descs) }()
+	var registered strings.Builder
+	for d := range descs {
+		registered.WriteString(d.String())
+	}
+	equal(t, "metrics", captured(`(waystation_\w+)`, page), captured(`fqName: "(waystation_\w+)`, registered.String()))
+	equal(t, "events", captured("\n\\| `(\\w+)` ", section("Events")), captured(`events_total{event="(\w+)"`, f.scrape()))
+	reasons := slices.DeleteFunc(captured("`(\\w+)`", section("Refusals")), func(word string) bool { return word == "refused" })
+	equal(t, "reasons", reasons, captured(`refusals_total{reason="(\w+)"`, f.scrape()))
+}
+
+func TestSeriesExistAtZero(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, hooks{})
+	f.record("g", 0) // no partition that this node leads has the group
+	f.wantMetrics(
+		`waystation_actors_workers{group="g"} 0`, `waystation_queue_depth{group="g",priority="low"} 0`,
+		`waystation_actors_demand_repositories{group="g"} 0`, `waystation_actors_delayed_partitions{group="g"} 0`,
+		`waystation_dead_letters_total{group="g",reason="attempts"} 0`, `waystation_transport_messages_dropped_total{reason="full"} 0`,
+		`waystation_gossip_refused_total{reason="key"} 0`, `waystation_server_events_total{event="variant_stopped"} 0`,
+		"waystation_cluster_under_replicated_partitions 0", "waystation_cluster_leaderless_partitions 0", "waystation_cluster_led_partitions 2",
+	)
+}
