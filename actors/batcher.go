@@ -310,7 +310,7 @@ func (p *Partition) takeCommands(e *entry, limit int) (used int) {
 	}
 	for p.settles.len() == 0 && p.grants.len() > 0 && used < limit {
 		g := p.grants.pop()
-		used += commandSize + len(g.grant.Repo) + len(g.grant.Session)
+		used += commandSize + len(g.grant.Repo) + len(g.grant.Session) + g.grant.Worker.Size()
 		e.grants = append(e.grants, g)
 	}
 	for p.settles.len() == 0 && p.grants.len() == 0 && p.orders.len() > 0 && used < limit {
@@ -355,6 +355,9 @@ func (e *entry) size() int {
 	n := envelope.Size + commandSize + e.bytes + (len(e.settles)+len(e.grants)+len(e.orders))*2*commandSize
 	for i := range e.groups {
 		n += len(e.groups[i].resident.repo)
+	}
+	for i := range e.grants {
+		n += e.grants[i].grant.Worker.Size()
 	}
 	for i := range e.settles {
 		for j := range e.settles[i].settle.Results {

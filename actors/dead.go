@@ -35,9 +35,9 @@ type DeadLetter struct {
 func (x *DeadLetter) Size() int { return x.textSize() + len(x.PacketID) + len(x.Packet) }
 
 func (x *DeadLetter) textSize() int {
-	n := 128 + len(x.Repo) + len(x.Error())
+	n := 128 + len(x.Repo) + len(x.Error()) + len(x.Worker().Name) + len(x.Worker().Version)
 	for i := range x.Failures {
-		n += 24 + len(x.Failures[i].Error)
+		n += 30 + len(x.Failures[i].Error) + x.Failures[i].Worker.Size()
 	}
 	return n
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -45,6 +46,9 @@ type DeliveryConfig struct {
 	StopVariant func(ctx context.Context, group string, run uint64, why string) error
 	// Groups lists the cluster's consumer groups, so that each has its metrics on every node. It may be nil.
 	Groups func() []string
+	// Workers returns the workers of all nodes by group, to explain why a repository waits. The result is not changed.
+	// nil: only this node's sessions are considered.
+	Workers func(ctx context.Context) map[string][]diagnosis.Worker
 	// NowMs is the log's time source in Unix milliseconds; nil: the wall clock.
 	NowMs func() int64
 	// Mono is the monotonic clock by which leases expire. It should not count pauses of this process, in which
@@ -110,6 +114,7 @@ type LanePartition interface {
 	Payload(ref repository.Ref, dst []byte) ([]byte, error)
 	Watch(g repository.GroupID, repo string, rank repository.Rank, seq repository.Seq) (*Watch, error)
 	Unwatch(w *Watch)
+	Parked(repo string) bool
 }
 
 // Delivery is one packet under a lease, as a worker gets it.
@@ -129,6 +134,8 @@ type Delivery struct {
 	Redelivered bool
 	// RedriveOf is the dead letter that it was before it was redriven; 0: none.
 	RedriveOf repository.Seq
+	// FirstSeq is the number under which a redriven packet was published; 0: it was never redriven.
+	FirstSeq repository.Seq
 	// Suspect: each attempt before ended without a word of its worker.
 	Suspect bool
 	// Packet is the packet's protobuf bytes as sent. The receiver owns them.
@@ -174,6 +181,8 @@ type SettlementOutcome struct {
 	Seq   repository.Seq
 	// Refusal is why it did not take effect; nil: it did, durably.
 	Refusal *Refusal
+	// Dead says that the settlement made the packet a dead letter.
+	Dead bool
 }
 
 // LeaseRef names a lease.

@@ -36,6 +36,8 @@ type consumers struct {
 	asking  atomic.Int32 // attached sessions without credit of their own
 	usedMs  atomic.Int64 // when a session was last there, on the monotonic clock
 
+	pulledAt atomic.Int64 // when a stable worker without a name last left: nanoseconds on the monotonic clock; 0: never
+
 	delivered *durations // from acceptance to the worker
 	processed *durations // from there to its settlement
 

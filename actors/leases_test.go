@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/storage"
 )
@@ -58,7 +59,7 @@ func TestSettlementAfterItsLeaseIsRecognised(t *testing.T) {
 			x := done(&d.pull(PullConfig{Group: "g"})[0])
 			x.Outcome = o
 			for range 2 {
-				equal(t, fmt.Sprint("outcome ", o), must(d.service.Settle(t.Context(), "g", []Settlement{x})), []SettlementOutcome{{Repo: "r", Seq: 1}})
+				equal(t, fmt.Sprint("outcome ", o), must(d.service.Settle(t.Context(), "g", []Settlement{x})), []SettlementOutcome{{Repo: "r", Seq: 1, Dead: o == OutcomeDead}})
 				pass(0)
 			}
 		})
@@ -167,9 +168,9 @@ func TestKeeperIgnoresThePast(t *testing.T) {
 		k.rearm(old)
 		_, why := k.prolonged(&renewal{l: old})
 		equal(t, "renewal", why, refusedStale)
-		c := GroupCursor{Token: old.token}
-		k.describe(1, "r", &c)
-		equal(t, "description", c, GroupCursor{Token: old.token})
+		f := diagnosis.Facts{Repo: "r"}
+		f.Group.ID, f.Lane.Token = 1, old.token
+		equal(t, "description", k.cursor(&f), GroupCursor{Token: old.token})
 		d.service.Expect(d.partition("r"), term-1, []Arrival{{[]byte("x"), 1}}, nil)
 		pass(0)
 

@@ -78,6 +78,16 @@ func (p *pace) ready(s *session) bool {
 	return false
 }
 
+// exhausted says whether the limit holds packets back at the moment.
+func (p *pace) exhausted() bool {
+	if p.limit.Load() == 0 {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.sleepers) > 0 || p.tokens(time.Now()) <= 0
+}
+
 // give returns what was taken and not granted.
 func (p *pace) give(n int) {
 	if n <= 0 || p.limit.Load() == 0 {

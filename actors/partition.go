@@ -126,6 +126,9 @@ func (p *Partition) View(f func(m *repository.Machine) error) error {
 	return f(p.machine)
 }
 
+// Parked says whether the repository's actor kept failing and is stopped.
+func (p *Partition) Parked(repo string) bool { return p.relay.Parked(repo) }
+
 // Leading is the term in which this node leads the partition and takes commands.
 func (p *Partition) Leading() (term uint64, ok bool) {
 	term = p.term.Load()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 	"unicode/utf8"
 
 	"github.com/waystation/waystation/actors/repository"
@@ -42,32 +41,6 @@ type PacketInfo struct {
 	// Stored is nil when the content is no longer kept.
 	Stored *StoredPacket
 	Groups []PacketState
-}
-
-// GroupCursor is where a group stands in a repository.
-type GroupCursor struct {
-	Group         string
-	Cursors       [repository.Ranks]repository.Seq
-	LeasedUntilMs int64 // wall clock; 0: no lease
-	Attempts      uint32
-	Token         repository.Token
-	ReadyMs       int64          // log time; 0: now, or nothing waits
-	Waiting       uint64         // at least
-	Worker        string         // that has the lease
-	Rate          float64        // packets a second that it gets at most; 0: as many as it takes
-	BlockedBy     repository.Seq // the dead letter that holds the lane; 0: none
-}
-
-// RepositoryInfo describes a repository.
-type RepositoryInfo struct {
-	repository.RepoInfo
-	Partition repository.PartitionID
-	Groups    []GroupCursor
-	// Parked says that the repository's actor kept failing and is stopped, where
-	// another node told so; of this node's the Relay knows.
-	Parked bool
-	// Full says that the backlog is as large as it may be: packets are refused.
-	Full bool
 }
 
 // barrier returns once what was committed before the call is applied here.
@@ -271,71 +244,4 @@ func (d *DeliveryService) ReadPackets(ctx context.Context, repo string, from rep
 		}
 	}
 	return packets, head, nil
-}
-
-// Repository describes a repository. It blocks for a quorum round.
-func (d *DeliveryService) Repository(ctx context.Context, repo string) (*RepositoryInfo, error) {
-	info := &RepositoryInfo{}
-	var ids []repository.GroupID
-	p, err := d.read(ctx, repo, func(m *repository.Machine) error {
-		head, ok, err := m.Repo(bytesOf(repo))
-		if err != nil {
-			return err
-		}
-		if !ok {
-			return &Refusal{Code: CodeNotFound, Field: "repo_id", Message: "nothing was ever accepted for this repository"}
-		}
-		info.RepoInfo = head
-		cfg := m.Config()
-		info.Full = head.Backlog >= cfg.BacklogPackets || head.BacklogBytes >= cfg.BacklogBytes
-		for _, g := range m.Groups() {
-			c, err := cursorOf(m, &g, repo, d.cfg.NowMs())
-			if err != nil {
-				return err
-			}
-			info.Groups = append(info.Groups, c)
-			ids = append(ids, g.ID)
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	info.Partition = p.ID()
-	k := d.keeper(repo)
-	for i := range info.Groups {
-		if c := &info.Groups[i]; c.Token != 0 {
-			k.describe(ids[i], repo, c)
-		}
-	}
-	return info, nil
-}
-
-func cursorOf(m *repository.Machine, g *repository.GroupConfig, repo string, now int64) (GroupCursor, error) {
-	lane, err := m.Lane(g.ID, bytesOf(repo))
-	if err != nil {
-		return GroupCursor{}, err
-	}
-	c := GroupCursor{
-		Group: g.Name, Cursors: lane.Cursors, Attempts: lane.Attempts, Token: lane.Token, ReadyMs: lane.ReadyMs,
-		BlockedBy: lane.Blocked,
-	}
-	if c.ReadyMs <= now { // the log's time stands still while nothing happens
-		c.ReadyMs = 0
-	}
-	c.Waiting, err = m.Waits(g.ID, bytesOf(repo), maxRead)
-	return c, err
-}
-
-// describe adds who has a lane's lease, and when the leader takes it away.
-func (k *keeper) describe(g repository.GroupID, repo string, c *GroupCursor) {
-	k.mu.Lock()
-	l := k.leases[laneKey{g, repo}]
-	if l == nil || l.token != c.Token {
-		k.mu.Unlock()
-		return
-	}
-	c.LeasedUntilMs = time.Now().Add(l.deadline.At() - k.d.mono()).UnixMilli()
-	k.mu.Unlock()
-	c.Worker, c.Rate = l.s.shown(), l.s.rate()
 }

@@ -86,9 +86,9 @@ func TestFullBacklogNamesTheSlowestGroup(t *testing.T) {
 		pass(5 * time.Second)
 		names(`"h"`)
 		size := must(d.service.Repository(t.Context(), "r")).BacklogBytes
-		for _, room := range []uint64{0, 1} {
+		for _, room := range []uint64{0, size/2 - 1, size / 2} { // it has two packets
 			d.configure(func(c *repository.Config) { c.BacklogBytes = size + room })
-			equal(t, "full of bytes", must(d.service.Repository(t.Context(), "r")).Full, room == 0)
+			equal(t, "full of bytes", must(d.service.Repository(t.Context(), "r")).Full, room < size/2)
 		}
 	})
 	p := must(newPartition(&Relay{}, 0, newState()))

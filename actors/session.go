@@ -12,6 +12,7 @@ import (
 	"unsafe"
 
 	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/reponame"
 )
 
@@ -23,6 +24,8 @@ type SessionConfig struct {
 	Worker string
 	// Name is what the worker is listed as; others may have the same. Empty: Worker.
 	Name string
+	// Version of the worker's program. It is recorded with its leases and failures.
+	Version string
 	// LeaseMs is 1,000 to 43,200,000; 0: the group's.
 	LeaseMs uint32
 	// MaxBatch packets of one repository in one grant; 0: the group's.
@@ -37,6 +40,8 @@ type SessionConfig struct {
 	Ask bool
 	// Existing says that the group is not to be made: whoever asks has seen it.
 	Existing bool
+	// MustExist is the same at the worker's request, who may have mistyped the name.
+	MustExist bool
 	// Anonymous says that nobody comes back under Worker, as with an empty one.
 	Anonymous bool
 	// Self is what the worker says of itself; nil if it is connected to another node.
@@ -63,8 +68,8 @@ type session struct {
 	name    string
 	named   bool // by the worker, who may come back
 	refs    atomic.Int32
-	variant atomic.Pointer[string] // that it works for; nil: it is a stable one
-	label   atomic.Pointer[string] // SessionConfig.Name; nil: the session's name
+	variant atomic.Pointer[string]            // that it works for; nil: it is a stable one
+	label   atomic.Pointer[repository.Worker] // name and version as in SessionConfig; nil: it has neither
 	member  *member
 	turn    atomic.Uint32 // of the partitions, in which lanes are looked for
 
@@ -110,8 +115,8 @@ func (d *DeliveryService) attach(ctx context.Context, cfg SessionConfig, pull bo
 	if err := cfg.check(); err != nil {
 		return nil, 0, err
 	}
-	if cfg.Existing {
-		if why := d.source.Missing(cfg.Group); why != nil && why.Code == CodeNotFound {
+	if cfg.Existing || cfg.MustExist {
+		if why := d.source.Missing(cfg.Group); why != nil && why.Code == CodeNotFound && cfg.Existing {
 			return nil, 0, refusedDeleted
 		} else if why != nil {
 			return nil, 0, why
@@ -251,8 +256,8 @@ func (s *session) attach(h *Session, cfg *SessionConfig) (redelivered int) {
 		s.g.d.roster.connect(s.member, cfg.Self, cfg.Variant)
 	}
 	s.vary(h, cfg.Variant)
-	if cfg.Name != "" {
-		s.label.Store(&cfg.Name)
+	if cfg.Name != "" || cfg.Version != "" {
+		s.label.Store(&repository.Worker{Name: cfg.Name, Version: cfg.Version})
 	}
 	now := s.g.d.mono()
 	s.mu.Lock()
@@ -297,8 +302,8 @@ func (s *session) attach(h *Session, cfg *SessionConfig) (redelivered int) {
 
 // shown is what the session's worker is listed as.
 func (s *session) shown() string {
-	if label := s.label.Load(); label != nil {
-		return *label
+	if label := s.label.Load(); label != nil && label.Name != "" {
+		return label.Name
 	}
 	return s.name
 }
@@ -325,6 +330,9 @@ func (s *session) detach(h *Session, why *Refusal) {
 	s.mu.Unlock()
 	s.g.crewChanged()
 	s.g.leave(s)
+	if !s.named && !s.varied() {
+		s.g.pulledAt.Store(max(int64(s.g.d.mono()), 1))
+	}
 	if s.attached() { // again, meanwhile: then it was the new one that waited
 		s.poke()
 	}

@@ -352,7 +352,7 @@ func (s *session) order(ws *workset, p *pick, by *Session, n int, leaseMs uint32
 	op.s, op.k, op.w, op.lane, op.term, op.reserved = s, p.k, p.w, p.lane, p.term, n
 	op.atMs = time.Now().UnixMilli()
 	op.cmd = repository.Grant{
-		Group: s.g.id, Repo: bytesOf(p.lane.Repo), Session: bytesOf(s.name),
+		Group: s.g.id, Repo: bytesOf(p.lane.Repo), Session: bytesOf(s.name), Worker: s.label.Load(),
 		MaxItems: uint32(n), MaxBytes: s.g.d.cfg.GrantBytes, LeaseMs: leaseMs, InTurn: inTurn,
 	}
 	ws.grants = append(ws.grants, op)

@@ -203,10 +203,13 @@ func (k *keeper) absent() *Refusal {
 // settleLate is for a token that is no open lease's: only Apply knows whether it
 // says again what ended the lease, which is fine, or is stale.
 func (g *consumers) settleLate(ws *workset, s *session, k *keeper, x *Settlement, t ticket) {
-	live := false
+	live, buried := false, false
 	err := k.p.View(func(m *repository.Machine) error {
 		info, err := m.Lane(g.id, bytesOf(x.Repo))
 		live = info.Token == x.Token
+		if err == nil && (x.Outcome == OutcomeRetry || x.Outcome == OutcomeDead) {
+			_, buried, err = m.Dead(g.id, bytesOf(x.Repo), x.Seq)
+		}
 		return err
 	})
 	switch {
@@ -219,7 +222,7 @@ func (g *consumers) settleLate(ws *workset, s *session, k *keeper, x *Settlement
 		return
 	}
 	op := g.d.newSettle()
-	op.s, op.k, op.late, op.repo, op.seq = s, k, t, x.Repo, x.Seq
+	op.s, op.k, op.late, op.repo, op.seq, op.buried = s, k, t, x.Repo, x.Seq, buried
 	op.cmd = repository.Settle{Group: g.id, Repo: bytesOf(x.Repo), Token: x.Token}
 	switch x.Outcome {
 	case OutcomeDone:

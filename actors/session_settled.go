@@ -13,6 +13,7 @@ type settleOp struct {
 	l      *openLease // nil for a late one
 	step   uint32
 	expire bool
+	buried bool // a late one repeats the failure of a packet that is a dead letter
 	late   ticket
 	repo   string
 	seq    repository.Seq
@@ -51,6 +52,9 @@ func (op *settleOp) finish(ws *workset) {
 	switch {
 	case op.l == nil:
 		ws.refuse(op.late, op.repo, op.seq, op.refusal())
+		if op.buried {
+			ws.markDead(len(ws.replies)-1, op.seq)
+		}
 	case op.expire:
 		op.finishExpiry()
 	default:
@@ -174,7 +178,11 @@ func (op *settleOp) applied(ws *workset) (n int, t tally) {
 	l := op.l
 	answers, settled := l.batch.Applied(op.out.Ended, ws.answers[:0])
 	ws.answers = answers
+	from := len(ws.replies)
 	ws.answer(l, refusedOver)
+	if op.out.Dead {
+		ws.markDead(from, op.cmd.Failed)
+	}
 	n = len(settled)
 	now := l.k.d.mono()
 	for i := range settled {
@@ -208,6 +216,14 @@ func (op *settleOp) applied(ws *workset) (n int, t tally) {
 // refuse notes the answer to a settlement; nil: it took effect.
 func (ws *workset) refuse(t ticket, repo string, seq repository.Seq, why *Refusal) {
 	ws.replies = append(ws.replies, reply{t.call, SettlementOutcome{Index: int(t.index), Repo: repo, Seq: seq, Refusal: why}})
+}
+
+// markDead adds to the replies from an index on that a packet became a dead letter.
+func (ws *workset) markDead(from int, seq repository.Seq) {
+	for i := from; i < len(ws.replies); i++ {
+		out := &ws.replies[i].out
+		out.Dead = out.Seq == seq && out.Refusal == nil
+	}
 }
 
 // answer notes ws.answers: those that are over are refused with why, or as

@@ -64,8 +64,8 @@ func (h *Session) take(limit, most int, dst []Delivery) []Delivery {
 		dst = append(dst, Delivery{
 			Repo: x.l.repo, Seq: x.item.Seq, Token: x.l.token, Attempt: x.attempt, LeaseMs: x.l.leaseMs,
 			ExpiresMs: x.expiresMs, AcceptedMs: x.item.AcceptedMs, Redelivered: x.redelivered, RedriveOf: x.item.RedriveOf,
-			Suspect: x.at == 0 && x.l.suspect,
-			Packet:  data[n:len(data):len(data)],
+			Suspect: x.at == 0 && x.l.suspect, FirstSeq: x.item.FirstSeq,
+			Packet: data[n:len(data):len(data)],
 		})
 		t.add(time.Duration(nowMs-x.item.AcceptedMs) * time.Millisecond)
 	}

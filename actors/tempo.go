@@ -98,6 +98,14 @@ func (t *tempo) ready(s *session) bool {
 	return false
 }
 
+// exhausted says whether the worker's rate holds packets back at the moment.
+func (t *tempo) exhausted(s *session) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n, ok := t.tokens(s, time.Now())
+	return ok && (n <= 0 || t.sleeper != nil)
+}
+
 func (t *tempo) give(s *session, n int) {
 	if n <= 0 || s.g.cfg.Load().WorkerRate == 0 {
 		return

@@ -16,8 +16,8 @@ const (
 	logFormat   = 2
 	StateFormat = 6 // also of the entries, and of what exports and backups carry
 
-	// stateRaised is what the mark of a state is raised to, see RaiseState. Its records are laid out as those of 6.
-	stateRaised = 8
+	// stateRaised is what the mark of a state is raised to, see RaiseState. Records of 6 are read as they are.
+	stateRaised = 9
 )
 
 const formatFile = "FORMAT"

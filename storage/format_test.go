@@ -71,8 +71,8 @@ func TestFormatRefused(t *testing.T) {
 func TestStateRaised(t *testing.T) {
 	fs := vfs.NewMem()
 	cfg := smallState(fs)
-	for _, want := range []string{"waystation state 6\n", "waystation state 8\n", "waystation state 7\n", "waystation state 8\n"} {
-		if want == "waystation state 7\n" {
+	for _, want := range []string{"waystation state 6\n", "waystation state 9\n", "waystation state 7\n", "waystation state 8\n", "waystation state 9\n"} {
+		if want == "waystation state 7\n" || want == "waystation state 8\n" {
 			writeFile(t, fs, cfg.Dir+"/FORMAT", want)
 		}
 		s, err := storage.OpenState(cfg)
@@ -118,7 +118,7 @@ func TestStateRaisedThoughASyncFailed(t *testing.T) {
 	if err := storage.RaiseState(disk, cfg.Dir); err != nil {
 		t.Fatal(err)
 	}
-	if got := readFile(t, disk.CrashClone(vfs.CrashCloneCfg{}), cfg.Dir+"/FORMAT"); got != "waystation state 8\n" {
+	if got := readFile(t, disk.CrashClone(vfs.CrashCloneCfg{}), cfg.Dir+"/FORMAT"); got != "waystation state 9\n" {
 		t.Errorf("after a loss of power the folder is marked %q", got)
 	}
 }

@@ -35,6 +35,14 @@ func (m *Machine) formerOf(dead *deadRecord) []Seq {
 	return list
 }
 
+// firstSeq is the number under which a redriven packet was published; 0 for a packet that was never redriven.
+func firstSeq(of Seq, former []Seq) Seq {
+	if n := len(former); n > 0 {
+		return former[n-1]
+	}
+	return of
+}
+
 // appendHistory ends a record with what few packets have: the numbers that they had before, if they were redriven more
 // than once, and their delivery time. Builds that know no delivery times here ignore them.
 func appendHistory(b []byte, former []Seq, readyMs int64) []byte {

@@ -69,6 +69,8 @@ type Grant struct {
 	// InTurn lets the lower priorities of the repository have their turns now and then,
 	// too. It costs nothing where only one waits.
 	InTurn bool
+	// Worker is recorded with the lease from Level7 on; nil: it is known by Session alone.
+	Worker *Worker
 }
 
 // SettleKind is what a settlement says of the packet that ends its prefix.
@@ -236,6 +238,9 @@ func (e *EntryBuilder) AddGrant(g *Grant) {
 	b = binary.AppendUvarint(b, uint64(g.MaxItems))
 	b = binary.AppendUvarint(b, uint64(g.MaxBytes))
 	e.b = binary.AppendUvarint(b, uint64(g.LeaseMs))
+	if g.Worker != nil {
+		e.b = g.Worker.append(e.b)
+	}
 	e.end()
 }
 

@@ -35,7 +35,7 @@ const (
 // DefaultConfig is the contract's defaults.
 func DefaultConfig() Config {
 	return Config{
-		Version: 1, FeatureLevel: Level6,
+		Version: 1, FeatureLevel: Level7,
 		DedupWindowMs: hour, RetentionMs: 7 * day, DeadRetentionMs: 30 * day, ProducerIdleMs: 7 * day,
 		BacklogPackets: 1_000_000, BacklogBytes: 1 << 30, ResultTTLMs: hour, ProducerWindowItems: 1024,
 	}

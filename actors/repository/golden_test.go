@@ -67,6 +67,9 @@ func goldenRecords() []golden {
 	delayedDead, delayed := d, redriven
 	delayedDead.readyMs, delayed.readyMs, delayed.former = 1_700_000_009_000, 1_700_000_009_000, []Seq{4, 3}
 	renewedLane := lane{cursors: [Ranks]Seq{4, 5, 6}, again: [Ranks]uint64{RankLow: 2}, delayed: 1, renewed: [Ranks]renewed{RankHigh: {5, 1_700_000_000_000}, RankLow: {7, 1_700_000_000_123}}}
+	named, namedDead := l, d
+	named.worker, named.leasedMs = &Worker{"ci", "v7"}, 1_700_000_003_000
+	namedDead.failures = failures{{AtMs: 1_700_000_000_500, Silent: true, Error: "lease expired", Worker: *named.worker}}
 	cfg := DefaultConfig()
 	cfg.FeatureLevel = 1 // as the released build wrote it
 	clone := func(b []byte) []byte { return append([]byte(nil), b...) }
@@ -77,6 +80,8 @@ func goldenRecords() []golden {
 		{"value/repository-inline", lone.append(nil)},
 		{"value/run", x.append(nil)},
 		{"value/lane", l.append(nil)},
+		{"value/lane-worker", named.append(nil)},
+		{"value/dead-worker", namedDead.append(nil)},
 		{"value/lane-rare", rare.append(nil)},
 		{"value/lane-matched", matched.append(nil)},
 		{"value/group-settings-variant", varied.Append(nil)},
@@ -202,6 +207,7 @@ func TestRecordsRoundTrip(t *testing.T) {
 		"value/group-deleted":           func() record { return &group{} },
 		"value/group-start-time":        func() record { return &group{} },
 		"value/dead":                    func() record { return &deadRecord{} },
+		"value/dead-worker":             func() record { return &deadRecord{} },
 		"value/lane-rare":               func() record { return &lane{} },
 		"value/lane-turn":               func() record { return &lane{} },
 		"value/redriven":                func() record { return &again{} },

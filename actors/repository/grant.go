@@ -10,6 +10,7 @@ func (m *Machine) grant(body []byte, inTurn bool) error {
 	d := decoder{b: body}
 	gid, name, session := GroupID(d.uvarint()), d.bytes(), d.bytes()
 	maxItems, maxBytes, leaseMs := d.limit(), d.uvarint(), d.uvarint()
+	worker := m.grantee(&d)
 	if d.err != nil {
 		return fmt.Errorf("decode grant: %w", d.err)
 	}
@@ -24,7 +25,7 @@ func (m *Machine) grant(body []byte, inTurn bool) error {
 		leaseMs = g.cfg.LeaseMs
 	}
 	maxItems = max(int(min(uint64(maxItems), g.cfg.MaxBatch)), 1)
-	res, err := m.grantLane(g, name, session, uint32(leaseMs), maxItems, maxBytes, inTurn)
+	res, err := m.grantLane(g, name, session, worker, uint32(leaseMs), maxItems, maxBytes, inTurn)
 	if err != nil {
 		return err
 	}
@@ -32,7 +33,7 @@ func (m *Machine) grant(body []byte, inTurn bool) error {
 	return nil
 }
 
-func (m *Machine) grantLane(g *group, name, session []byte, leaseMs uint32, maxItems int, maxBytes uint64, inTurn bool) (GrantResult, error) {
+func (m *Machine) grantLane(g *group, name, session []byte, worker *Worker, leaseMs uint32, maxItems int, maxBytes uint64, inTurn bool) (GrantResult, error) {
 	r, err := m.loadRepo(name)
 	if err != nil {
 		return GrantResult{}, err
@@ -68,6 +69,9 @@ func (m *Machine) grantLane(g *group, name, session []byte, leaseMs uint32, maxI
 		if len(m.picked) > 0 {
 			l.took(mixed && inTurn)
 			m.lease(g, r, l, rank, session, leaseMs, &res)
+			if worker != nil {
+				l.worker, l.leasedMs = worker, m.logTimeMs
+			}
 			break
 		}
 		if readyMs > 0 && (res.Code != NotReady || readyMs < res.ReadyMs) {
@@ -170,7 +174,7 @@ func (m *Machine) pickMixed(g *group, r *repo, l *lane, rank Rank, maxItems int,
 }
 
 func (x *headOf) granted() GrantedItem {
-	return GrantedItem{Seq: x.item.seq, Ref: x.ref, AcceptedMs: x.acceptedMs, RedriveOf: x.of}
+	return GrantedItem{Seq: x.item.seq, Ref: x.ref, AcceptedMs: x.acceptedMs, RedriveOf: x.of, FirstSeq: firstSeq(x.of, x.former)}
 }
 
 // lease writes the grant of m.picked.

@@ -17,6 +17,24 @@ type Failure struct {
 	// Silent says that the lease ran out: no worker said anything.
 	Silent bool
 	Error  string
+	// Worker had the packet. It is empty for failures below Level7.
+	Worker Worker
+}
+
+// Flags of a stored failure.
+const (
+	failureSilent = 1 << 0
+	failureWorker = 1 << 1
+)
+
+func (x *Failure) flags() (flags byte) {
+	if x.Silent {
+		flags |= failureSilent
+	}
+	if x.Worker != (Worker{}) {
+		flags |= failureWorker
+	}
+	return flags
 }
 
 // failures are the last attempts that failed, oldest first.
@@ -37,13 +55,16 @@ func (f failures) add(x Failure) failures {
 	return append(f[:len(f):len(f)], x)
 }
 
-// last is the newest one's text.
-func (f failures) last() string {
+// newest is the last failure, or the zero value.
+func (f failures) newest() Failure {
 	if len(f) == 0 {
-		return ""
+		return Failure{}
 	}
-	return f[len(f)-1].Error
+	return f[len(f)-1]
 }
+
+// last is the newest one's text.
+func (f failures) last() string { return f.newest().Error }
 
 // silent says whether no worker ever said what was wrong: the packet may be what
 // kills them.
@@ -62,12 +83,12 @@ func (f failures) append(b []byte) []byte {
 	for i := range f {
 		x := &f[i]
 		b = binary.AppendVarint(b, x.AtMs-at)
-		if at = x.AtMs; x.Silent {
-			b = append(b, 1)
-		} else {
-			b = append(b, 0)
+		at = x.AtMs
+		flags := x.flags()
+		b = appendBytes(append(b, flags), x.Error)
+		if flags&failureWorker != 0 {
+			b = x.Worker.append(b)
 		}
-		b = appendBytes(b, x.Error)
 	}
 	return b
 }
@@ -81,7 +102,12 @@ func (f *failures) decode(d *decoder) {
 	}
 	for ; n > 0 && d.err == nil; n-- {
 		at += d.varint()
-		*f = append(*f, Failure{AtMs: at, Silent: d.byte() != 0, Error: string(d.bytes())})
+		flags := d.byte()
+		x := Failure{AtMs: at, Silent: flags&failureSilent != 0, Error: string(d.bytes())}
+		if flags&failureWorker != 0 {
+			x.Worker = d.worker()
+		}
+		*f = append(*f, x)
 	}
 }
 

@@ -330,9 +330,8 @@ func (c *census) checkLanes() {
 					c.t.Fatalf("lane %d %q %v: cursor %d of %d, and %d wait", g.cfg.ID, name, rank, l.cursors[rank], r.ranks[rank].last, n)
 				}
 			}
-			const few = 3
-			if n, err := c.m.Waits(g.cfg.ID, []byte(name), few); err != nil || n != all && (n < few || n > all) {
-				c.t.Fatalf("lane %d %q: %d wait, %v; recounted %d", g.cfg.ID, name, n, err, all)
+			if x, err := counted(c.m, g.cfg.ID, []byte(name)); err != nil || x.Count.Waiting != all || (x.Next.Seq == 0) != (all == 0) {
+				c.t.Fatalf("lane %d %q: %+v, %v; recounted %d", g.cfg.ID, name, x, err, all)
 			}
 			if l.parkTo != 0 {
 				c.note(tableParking|0x80, mark{g: g.cfg.ID, name: name})

@@ -26,6 +26,9 @@ type lane struct {
 	delayed uint64        // redriven packets whose delivery time was still to come
 	renewed [Ranks]renewed
 
+	worker   *Worker // of the lease; nil: there is none, or it was granted below Level7
+	leasedMs int64   // log time of the grant, if worker is set
+
 	turn byte // of its priorities: see ranks
 
 	blockedIn Rank

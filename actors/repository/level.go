@@ -9,8 +9,14 @@ const LevelCorrected = 5 // meta.FeatureCorrected
 // rules stand behind [Machine.level6].
 const Level6 = 6 // meta.Feature6
 
+// Level7 is the level from which on leases and failures record their worker.
+const Level7 = 7 // meta.Feature7
+
 // corrected says whether all replicas of the partition know the corrected rules.
 func (m *Machine) corrected() bool { return m.cfg.FeatureLevel >= LevelCorrected }
 
 // level6 says whether all replicas of the partition know the rules of level 6.
 func (m *Machine) level6() bool { return m.cfg.FeatureLevel >= Level6 }
+
+// level7 says whether all replicas of the partition know the rules of level 7.
+func (m *Machine) level7() bool { return m.cfg.FeatureLevel >= Level7 }

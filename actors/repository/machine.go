@@ -64,6 +64,8 @@ type Machine struct {
 	known    screen // of the repositories that have a record
 	producer string // the name that was kept last
 
+	lastWorker *Worker // of the last grant
+
 	filterBytes int // see Options
 
 	strangers bool // some that was published last was for repositories that were not in the cache, and had no room there

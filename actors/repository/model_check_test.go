@@ -76,7 +76,7 @@ func (m *model) checkGrant(r *modelRepo, g GroupID, n, size int, inTurn bool, go
 		m.t.Fatalf("entry %d grants %q to %d: got %+v, want %+v with %d items", m.index(), r.name, g, got, want, len(items))
 	}
 	for i, p := range items {
-		if got.Items[i].Seq != p.seq || got.Items[i].RedriveOf != p.of || got.Items[i].AcceptedMs != p.acceptAt {
+		if got.Items[i].Seq != p.seq || got.Items[i].RedriveOf != p.of || got.Items[i].FirstSeq != p.first || got.Items[i].AcceptedMs != p.acceptAt {
 			m.t.Fatalf("entry %d grants %q to %d: item %d is %+v, want %+v", m.index(), r.name, g, i, got.Items[i], p)
 		}
 		for _, rep := range m.replicas {

@@ -1,6 +1,7 @@
 package repository
 
 import (
+	"cmp"
 	"fmt"
 )
 
@@ -153,11 +154,20 @@ func (m *model) grant(r *modelRepo, g GroupID, n int) command {
 	if m.rng.IntN(4) == 0 { // contents have some 10 bytes
 		size = m.rng.IntN(60)
 	}
+	var said *Worker
+	worker := Worker{Name: fmt.Sprintf("w%d", g)}
+	if k := m.index() % 5; k > 0 {
+		said = &Worker{Name: []string{"", "ci"}[k%2], Version: fmt.Sprint("v", k/3)}
+		worker = Worker{cmp.Or(said.Name, worker.Name), said.Version}
+	}
 	build := func(e *EntryBuilder) {
-		e.AddGrant(&Grant{Group: g, Repo: []byte(r.name), Session: fmt.Appendf(nil, "w%d", g), MaxItems: uint32(n), MaxBytes: uint32(size), InTurn: inTurn})
+		e.AddGrant(&Grant{Group: g, Repo: []byte(r.name), Session: fmt.Appendf(nil, "w%d", g), MaxItems: uint32(n), MaxBytes: uint32(size), InTurn: inTurn, Worker: said})
 	}
 	return command{build, func(res *Results) {
 		m.checkGrant(r, g, n, size, inTurn, &res.Grants[0])
+		if res.Grants[0].Code == OK {
+			r.lanes[g].worker, r.lanes[g].since = worker, m.now
+		}
 		res.Grants = res.Grants[1:]
 	}}
 }

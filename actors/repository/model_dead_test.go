@@ -213,6 +213,7 @@ func (m *model) redrive(g GroupID, r *modelRepo, p *modelPacket) {
 	x := &modelPacket{
 		repo: r.name, seq: Seq(len(r.packets) + 1), rank: p.rank, content: p.content, index: m.index(),
 		acceptAt: m.now, readyAt: max(m.now, p.readyAt), only: g, of: p.seq, retireAt: m.now + modelRetention, id: p.id, crc: p.crc,
+		first: cmp.Or(p.first, p.seq),
 	}
 	r.packets = append(r.packets, x)
 	m.due = append(m.due, modelDue{x.retireAt, x})
@@ -231,7 +232,8 @@ func (m *model) checkDead(dead map[GroupID]map[deadKey]DeadLetter) {
 			for seq, want := range l.dead {
 				n++
 				got, ok := dead[g][deadKey{r.name, seq}]
-				if !ok || got.Reason != want.reason || got.AtMs != want.at || got.Attempts != want.attempts || len(got.Failures) != want.failures || got.RedriveOf != r.packets[seq-1].of {
+				if !ok || got.Reason != want.reason || got.AtMs != want.at || got.Attempts != want.attempts || len(got.Failures) != want.failures || got.RedriveOf != r.packets[seq-1].of ||
+					got.FirstSeq != r.packets[seq-1].first || got.Worker() != want.worker {
 					m.t.Fatalf("entry %d: dead letter %q/%d of group %d is %+v, want %+v", m.index(), r.name, seq, g, got, want)
 				}
 			}
@@ -247,8 +249,11 @@ func (m *model) checkDead(dead map[GroupID]map[deadKey]DeadLetter) {
 }
 
 func (m *model) checkHolds(g GroupID, r *modelRepo, l *modelLane) {
-	info, err := m.first().Lane(g, []byte(r.name))
+	info, err := counted(m.first(), g, []byte(r.name))
 	if err != nil || info.Blocked != l.blocked || info.Parking != (l.parkTo != 0) {
 		m.t.Fatalf("entry %d: lane %q of group %d: %+v, %v; want it held by %d, parking up to %d", m.index(), r.name, g, info, err, l.blocked, l.parkTo)
+	}
+	if info.Count.Dead != uint64(len(l.dead)) || l.lease != 0 && (info.Holder != l.worker || info.LeasedMs != l.since || info.Progress != (l.done != 0)) {
+		m.t.Fatalf("entry %d: lane %q of group %d: %+v, want %+v", m.index(), r.name, g, info, l)
 	}
 }

@@ -192,7 +192,7 @@ func (m *model) bury(r *modelRepo, l *modelLane, p *modelPacket, reason Reason) 
 func (m *model) mourn(l *modelLane, p *modelPacket, reason Reason) {
 	x := modelDead{reason: reason, at: m.now}
 	if h := l.heads[p.rank]; h.seq == p.seq {
-		x.attempts, x.failures = h.attempts, min(h.failures, 10)
+		x.attempts, x.failures, x.worker = h.attempts, min(h.failures, 10), h.worker
 	}
 	l.dead[p.seq] = x
 }
@@ -465,6 +465,7 @@ func (m *model) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	}
 	h.silent = (h.silent || h.failures == 0) && !s.Kind.fails()
 	h.failures++
+	h.worker = l.worker
 	if s.Kind.fails() {
 		l.over[0].failed = s.Failed
 	}

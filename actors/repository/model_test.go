@@ -34,6 +34,7 @@ type modelPacket struct {
 	// Of one that was redriven:
 	only     GroupID // whose alone it is
 	of       Seq
+	first    Seq
 	retireAt int64
 }
 
@@ -48,7 +49,8 @@ type modelHead struct {
 	attempts  uint32
 	notBefore int64
 	failures  int
-	silent    bool // all of them
+	silent    bool   // all of them
+	worker    Worker // of the last one
 }
 
 type modelDead struct {
@@ -56,6 +58,7 @@ type modelDead struct {
 	at       int64
 	attempts uint32
 	failures int // that are kept
+	worker   Worker
 }
 
 type modelLane struct {
@@ -64,6 +67,8 @@ type modelLane struct {
 	blocked Seq // a dead letter that waits all the same
 	parkTo  Seq
 	lease   Token
+	worker  Worker
+	since   int64
 	rank    Rank
 	last    Seq // of what was granted
 	done    Seq // the last of it that is done

@@ -15,13 +15,18 @@ type DeadLetter struct {
 	AtMs     int64
 	// RedriveOf is the dead letter that it was before it was redriven; 0: it never was.
 	RedriveOf Seq
-	Ref       Ref
+	// FirstSeq is the number under which it was published, if it was redriven.
+	FirstSeq Seq
+	Ref      Ref
 	// AcceptedMs is the packet's own time, not the dead letter's.
 	AcceptedMs int64
 }
 
 // Error is what the last attempt failed with.
 func (x *DeadLetter) Error() string { return failures(x.Failures).last() }
+
+// Worker had the packet at its last failure; empty if there was none.
+func (x *DeadLetter) Worker() Worker { return failures(x.Failures).newest().Worker }
 
 // Cursor is where DeadLetters goes on behind the dead letter.
 func (x *DeadLetter) Cursor() []byte {
@@ -90,6 +95,7 @@ func decodeDead(id, v []byte) (DeadLetter, bool) {
 	return DeadLetter{
 		Repo: string(name), Seq: Seq(binary.BigEndian.Uint64(rest)), Reason: x.reason,
 		Attempts: x.attempts, Failures: x.failures, AtMs: x.atMs, RedriveOf: x.of, Ref: x.ref, AcceptedMs: x.accepted,
+		FirstSeq: firstSeq(x.of, x.former),
 	}, true
 }
 

@@ -99,6 +99,6 @@ func everyQuery(repo []byte, g GroupID, seq Seq) map[string]func(*Machine) error
 		"Settled":     func(m *Machine) error { return last(m.Settled(m.Applied(), false)) },
 		"Spelling":    func(m *Machine) error { return last(m.Spelling(repo)) },
 		"Standing":    func(m *Machine) error { return last(m.Standing(g, repo, seq)) },
-		"Waits":       func(m *Machine) error { return last(m.Waits(g, repo, 9)) },
+		"Count":       func(m *Machine) error { return last(counted(m, g, repo)) },
 	}
 }

@@ -243,3 +243,19 @@ func TestContentDiffersEachTime(t *testing.T) {
 	}
 	c.compare()
 }
+
+func TestFirstNumberOutlivesRedrives(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.publish("a", 1)
+	for round := range Seq(40) {
+		g := c.mustGrant(1, "a", 1)
+		item := g.Items[0]
+		c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Kind: SettleDead, Failed: item.Seq}))
+		x, _, err := c.first().Dead(1, []byte("a"), round+1)
+		if want := min(round, 1); err != nil || item.FirstSeq != want || x.FirstSeq != want {
+			t.Fatalf("after %d redrives: delivery %+v, dead letter %+v, %v", round, item, x, err)
+		}
+		c.do(func(e *EntryBuilder) { e.AddDead(DeadRedrive, &DeadFilter{Group: 1}, 1) })
+	}
+}

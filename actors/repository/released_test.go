@@ -16,12 +16,13 @@ import (
 // rolling update nodes of both builds apply the same log: at the older one's feature level they must come to the same state.
 //
 // Each file has logs of the model test's first seeds. Of each log: every entry as its length (uvarint) and its bytes, after
-// every sixteenth the first 8 bytes of the state's digest, and a 0 at the end.
+// every sixteenth the first 8 bytes of the state's digest, and a 0 at the end. The grants that 70e6dce applied end
+// with a worker, as those of a newer leader do.
 func TestReleasedEntries(t *testing.T) {
 	for _, c := range []struct {
 		commit string
 		level  uint64
-	}{{"0b6c216", 1}, {"7800f5e", LevelCorrected}} {
+	}{{"0b6c216", 1}, {"7800f5e", LevelCorrected}, {"70e6dce", Level6}} {
 		t.Run(c.commit, func(t *testing.T) { compareReleased(t, "testdata/released-"+c.commit+".gz", c.level) })
 	}
 }

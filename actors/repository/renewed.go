@@ -52,9 +52,10 @@ func (m *Machine) retains(l *lane, rank Rank, seq Seq) int64 {
 const (
 	endDelayed = 1 << 0
 	endRenewed = 1 << 1 // shifted by the rank
+	endWorker  = 1 << 4
 )
 
-// appendEnd ends a lane's record with what hardly any lane has.
+// appendEnd ends a lane's record with its optional parts.
 func (l *lane) appendEnd(b []byte) []byte {
 	flags := byte(0)
 	if l.delayed != 0 {
@@ -64,6 +65,9 @@ func (l *lane) appendEnd(b []byte) []byte {
 		if l.renewed[k].seq != 0 {
 			flags |= endRenewed << k
 		}
+	}
+	if l.worker != nil {
+		flags |= endWorker
 	}
 	if flags == 0 {
 		return b
@@ -77,6 +81,9 @@ func (l *lane) appendEnd(b []byte) []byte {
 			b = binary.AppendUvarint(b, uint64(x.seq))
 			b = binary.AppendUvarint(b, uint64(x.atMs))
 		}
+	}
+	if l.worker != nil {
+		b = binary.AppendUvarint(l.worker.append(b), uint64(l.leasedMs))
 	}
 	return b
 }
@@ -93,5 +100,9 @@ func (l *lane) decodeEnd(d *decoder) {
 		if flags&(endRenewed<<k) != 0 {
 			l.renewed[k] = renewed{Seq(d.uvarint()), int64(d.uvarint())}
 		}
+	}
+	if flags&endWorker != 0 {
+		w := d.worker()
+		l.worker, l.leasedMs = &w, int64(d.uvarint())
 	}
 }

@@ -37,6 +37,7 @@ type GrantedItem struct {
 	Ref        Ref
 	AcceptedMs int64 // log time
 	RedriveOf  Seq   // the dead letter that it was; 0: it was published
+	FirstSeq   Seq   // the number under which a redriven packet was published; 0: Seq
 }
 
 // GrantResult is the outcome of one grant.

@@ -106,7 +106,8 @@ func (k SettleKind) fails() bool { return k == SettleRetry || k == SettleDead }
 
 // endLease ends the lane's lease as the settlement says.
 func (m *Machine) endLease(g *group, r *repo, l *lane, s *Settle) (dead bool, err error) {
-	rank, token := l.rank, l.token
+	rank, token, worker := l.rank, l.token, l.leaseholder()
+	l.worker, l.leasedMs = nil, 0
 	l.ended.add(ended{token: token, kind: s.Kind, through: min(l.cursors[rank], l.last)})
 	complete := l.cursors[rank] >= l.last
 	l.token, l.leaseMs, l.dirty = 0, 0, true
@@ -123,6 +124,9 @@ func (m *Machine) endLease(g *group, r *repo, l *lane, s *Settle) (dead bool, er
 		return false, err
 	}
 	why := Failure{AtMs: m.logTimeMs, Silent: true, Error: "lease expired"}
+	if m.level7() {
+		why.Worker = worker
+	}
 	if s.Kind.fails() {
 		l.ended[0].failed = s.Failed
 		why.Silent, why.Error = false, errorText(s.Error)

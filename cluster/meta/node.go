@@ -79,10 +79,13 @@ const (
 	// Feature6 is that of a cluster whose partitions follow the rules of level 6
 	// (actors/repository, Level6).
 	Feature6 = 6
+	// Feature7 is that of a cluster whose partitions record the workers of leases and failures
+	// (actors/repository, Level7).
+	Feature7 = 7
 )
 
 // Supported are the levels that this program runs at.
-func Supported() Features { return Features{Min: FeatureFirst, Max: Feature6} }
+func Supported() Features { return Features{Min: FeatureFirst, Max: Feature7} }
 
 // Has says whether the program runs at level.
 func (f Features) Has(level uint32) bool { return f.Min <= level && level <= f.Max }

@@ -64,7 +64,7 @@ var libraries = map[string][]string{
 }
 
 // cores are deterministic: no goroutine, clock, randomness, lock or IO.
-var cores = []string{"actors/repository", "actors/intake", "actors/lease", "cluster/replica", "cluster/placement", "cluster/mover", "cluster/discovery/expect"}
+var cores = []string{"actors/repository", "actors/intake", "actors/lease", "actors/diagnosis", "cluster/replica", "cluster/placement", "cluster/mover", "cluster/discovery/expect"}
 
 // impure imports, and why a core must not have them.
 var impure = map[string]string{

@@ -116,7 +116,7 @@ EOF
 cat "$work"/packet-* | diff - "$work/got.txt" || fail "packets are gone, or out of order"
 "$new" verify > /dev/null || fail "the replicas differ after the corrected rules are in force"
 for n in 0 1 2; do end "$n"; done
-! timeout 30 "$old" --data-dir "$work/data-0" --join none > "$work/refused.txt" 2>&1 && grep -q 'state format 8, this program knows up to [67]' "$work/refused.txt" ||
+! timeout 30 "$old" --data-dir "$work/data-0" --join none > "$work/refused.txt" 2>&1 && grep -q 'state format 9, this program knows up to [678]' "$work/refused.txt" ||
 	fail "the released build took a folder that follows the corrected rules: $(cat "$work/refused.txt")"
 
 echo "-- the backup of $released, restored with this build"

@@ -12,8 +12,8 @@ type DeliveryView struct {
 	LeaseExpiresMs, AcceptedMs int64
 	// Redelivered is as in Delivery.
 	Redelivered bool
-	// RedriveOf is as in Delivery; 0: left out.
-	RedriveOf uint64
+	// RedriveOf and FirstSequence are as in Delivery; 0: left out.
+	RedriveOf, FirstSequence uint64
 	// Suspect is as in Delivery.
 	Suspect bool
 	// AddCRC writes CRC as the packet's content_crc32c, for a sender who gave
@@ -50,7 +50,7 @@ func AppendDeliveryHead(b []byte, d *DeliveryView) []byte {
 	expires, accepted := timestamp(d.LeaseExpiresMs), timestamp(d.AcceptedMs)
 	size := sizeUint(d.Sequence) + sizeUint(uint64(d.Attempt)) + sizeUint(d.LeaseToken) +
 		sizeUint(uint64(d.LeaseMs)) + sizeTime(expires) + sizeBool(d.Redelivered) + sizeTime(accepted) + sizeUint(d.RedriveOf) + sizeBool(d.Suspect) +
-		sizeLen(sizeEmbedded(d.Packet, d.AddCRC))
+		sizeUint(d.FirstSequence) + sizeLen(sizeEmbedded(d.Packet, d.AddCRC))
 	b = appendLen(b, 1<<3|byte(bytes), size)
 	b = appendUint(b, 2<<3|byte(varint), d.Sequence)
 	b = appendUint(b, 3<<3|byte(varint), uint64(d.Attempt))
@@ -61,6 +61,7 @@ func AppendDeliveryHead(b []byte, d *DeliveryView) []byte {
 	b = appendTime(b, 8<<3|byte(bytes), accepted)
 	b = appendUint(b, 9<<3|byte(varint), d.RedriveOf)
 	b = appendBool(b, 10<<3|byte(varint), d.Suspect)
+	b = appendUint(b, 11<<3|byte(varint), d.FirstSequence)
 	return appendPacketHead(b, d.Packet, d.AddCRC, d.CRC)
 }
 

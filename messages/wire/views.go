@@ -29,6 +29,8 @@ func (d *DeliveryView) Parse(message []byte) error {
 			d.RedriveOf = s.value
 		case 10<<3 | varint:
 			d.Suspect = s.value != 0
+		case 11<<3 | varint:
+			d.FirstSequence = s.value
 		}
 	}
 	if !ok || s.bad {

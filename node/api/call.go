@@ -144,7 +144,9 @@ func (c *Calls) meetGroup(ctx context.Context, name string, patience time.Durati
 			return nil
 		}
 		if time.Since(begun) >= patience {
-			return &callError{Code: actors.CodeNotFound, Field: "group", Message: "there is no such group: its first worker makes it, or `group create`; nothing was published"}
+			why := NoGroup(name, GroupNames(list))
+			why.Message += "; a group is made by its first worker, or by `group create`; nothing was published"
+			return refused(why)
 		}
 		select {
 		case <-time.After(groupLook):

@@ -29,7 +29,7 @@ func (c *Calls) deadLetters(ctx context.Context, q *waystationv1.ListDeadLetters
 		out.Dead[i] = &waystationv1.DeadLetter{
 			RepoId: x.Repo, Sequence: uint64(x.Seq), PacketId: x.PacketID, Reason: x.Reason.String(),
 			Attempts: x.Attempts, LastError: x.Error(), At: msStamp(x.AtMs), RedriveOf: uint64(x.RedriveOf),
-			Failures: failures(x.Failures),
+			Failures: failures(x.Failures), FirstSequence: uint64(x.FirstSeq), Worker: x.Worker().Name, WorkerVersion: x.Worker().Version,
 		}
 		if x.Packet == nil {
 			continue
@@ -45,7 +45,8 @@ func (c *Calls) deadLetters(ctx context.Context, q *waystationv1.ListDeadLetters
 func failures(list []repository.Failure) []*waystationv1.Failure {
 	out := make([]*waystationv1.Failure, len(list))
 	for i := range list {
-		out[i] = &waystationv1.Failure{At: msStamp(list[i].AtMs), Error: list[i].Error, Silent: list[i].Silent}
+		x := &list[i]
+		out[i] = &waystationv1.Failure{At: msStamp(x.AtMs), Error: x.Error, Silent: x.Silent, Worker: x.Worker.Name, WorkerVersion: x.Worker.Version}
 	}
 	return out
 }

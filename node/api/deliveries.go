@@ -72,6 +72,6 @@ func deliveryView(d *actors.Delivery) wire.DeliveryView {
 	return wire.DeliveryView{
 		Packet: d.Packet, Sequence: uint64(d.Seq), LeaseToken: uint64(d.Token), Attempt: d.Attempt, LeaseMs: d.LeaseMs,
 		LeaseExpiresMs: d.ExpiresMs, AcceptedMs: d.AcceptedMs, Redelivered: d.Redelivered, RedriveOf: uint64(d.RedriveOf),
-		Suspect: d.Suspect,
+		Suspect: d.Suspect, FirstSequence: uint64(d.FirstSeq),
 	}
 }

@@ -56,7 +56,7 @@ func TestAnswers(t *testing.T) {
 			"groups":[{"group":"ci","state":"dead","attempts":5,"reason":"attempts","last_error":"exit 1"}]}`},
 		{"GET", "/v1/repos/acme/api/packets?from=7&limit=1", "", 200, `{"packets":[{` + packetGolden + `}],"head":"9"}`},
 		{"POST", "/v1/groups/ci/pull", `{"max":32,"wait_ms":10000,"lease_ms":30000,"worker":"ci-7"}`, 200, `{"deliveries":[{` + packetGolden + `,
-			"attempt":2,"lease_token":"11","lease_ms":30000,"lease_expires_at":"2026-09-21T14:13:50Z","redelivered":true}]}`},
+			"attempt":2,"lease_token":"11","lease_ms":30000,"lease_expires_at":"2026-09-21T14:13:50Z","redelivered":true,"first_sequence":"7","suspect":false}]}`},
 		{
 			"POST", "/v1/groups/ci/settle", `{"settlements":[{"repo_id":"a","sequence":1,"lease_token":"11","outcome":"done"},{"repo_id":"b","sequence":"2","lease_token":5,"outcome":"retry","error":"e"}]}`, 200,
 			`{"results":[{"repo_id":"a","sequence":"1"},{"repo_id":"b","sequence":"2","error":{"code":"STALE_LEASE","field":"lease_token","message":"the lease is over","retry_after_ms":"0"}}]}`,
@@ -72,7 +72,7 @@ func TestAnswers(t *testing.T) {
 		},
 		{"POST", "/v1/groups/ci/settle", `{}`, 200, `{"results":[]}`},
 		{"GET", "/v1/groups/ci/dead?repo=r&reason=attempts&limit=5&cursor=c", "", 200, `{"dead":[{"repo_id":"acme/api","sequence":"7","packet_id":"p1",
-			"reason":"attempts","attempts":5,"last_error":"exit 1","at":"2026-09-21T14:13:20Z","redrive_of":"3","failures":[
+			"reason":"attempts","attempts":5,"last_error":"exit 1","at":"2026-09-21T14:13:20Z","redrive_of":"3","first_sequence":"3","failures":[
 			{"at":"2026-09-21T14:13:19Z","error":"lease expired","silent":true},{"at":"2026-09-21T14:13:20Z","error":"exit 1","silent":false}]}],"cursor":"next:crattempts"}`},
 		{"GET", "/v1/groups/ci/dead?since=yesterday", "", 400, `{"error":{"code":"INVALID_ARGUMENT","field":"since","message":"\"yesterday\": want a time such as \"2026-01-31T12:00:00Z\"","retry_after_ms":"0"}}`},
 		{
@@ -106,7 +106,7 @@ func TestAnswers(t *testing.T) {
 		{"POST", "/v1/groups/ci", `{"name":"cd"}`, 400, `{"error":{"code":"INVALID_ARGUMENT","field":"name","message":"is not a field that this call knows","retry_after_ms":"0"}}`},
 		{"GET", "/v1/groups", "", 200, `{"groups":[{"name":"ci","version":3,"start":"","max_attempts":5,"backoff_base":"0s","backoff_max":"0s","lease":"0s","max_batch":0,"order_policy":"skip","strategy":"","time_to_live":"0s","result_ttl":"0s"}]}`},
 		{"GET", "/v1/groups/ci", "", 200, `{"name":"ci","version":3,"start":"","max_attempts":5,"backoff_base":"0s","backoff_max":"0s","lease":"0s","max_batch":0,"order_policy":"skip","strategy":"","time_to_live":"0s","result_ttl":"0s"}`},
-		{"GET", "/v1/groups/cd", "", 404, `{"error":{"code":"NOT_FOUND","field":"group","message":"there is no such group","retry_after_ms":"0"}}`},
+		{"GET", "/v1/groups/cd", "", 404, `{"error":{"code":"NOT_FOUND","field":"group","message":"there is no such group: see ` + "`group list`" + `","retry_after_ms":"0"}}`},
 		{"GET", "/v1/cluster", "", 200, `{"cluster_id":"c1","name":"waystation","nodes":[{"id":"n1","name":"vm","state":"up",
 			"addresses":{"grpc":"127.0.0.1:7400","http":"127.0.0.1:7401"},"version":"1","zone":"","leaders":1,"replicas":1}],
 			"partitions":[{"id":0,"leader":"n1","voters":["n1"],"learners":[],"applied":"5","durable_copies":1}],

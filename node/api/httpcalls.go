@@ -55,8 +55,14 @@ func moment(values url.Values, name string) (*timestamppb.Timestamp, error) {
 
 func (h *HTTP) pull(w http.ResponseWriter, r *http.Request, p params) error {
 	req := &waystationv1.PullRequest{Group: p.group}
-	if err := h.request(w, r, func(in *jsonReader) { in.pull(req) }); err != nil {
+	existing := false
+	if err := h.request(w, r, func(in *jsonReader) { existing = in.pull(req) }); err != nil {
 		return err
+	}
+	if existing {
+		if _, err := h.calls.groupNamed(p.group); err != nil {
+			return err
+		}
 	}
 	raw, err := h.calls.pull(r.Context(), req)
 	if err != nil {
@@ -92,7 +98,7 @@ func (h *HTTP) settle(w http.ResponseWriter, r *http.Request, p params) error {
 		results[places[i]] = x
 	}
 	writeResults(h, w, results, func(x *waystationv1.SettlementResult) jsonSettled {
-		return jsonSettled{RepoID: x.GetRepoId(), Sequence: x.GetSequence(), Error: errorJSON(x.GetError())}
+		return jsonSettled{RepoID: x.GetRepoId(), Sequence: x.GetSequence(), Error: errorJSON(x.GetError()), Dead: x.GetDead()}
 	})
 	return nil
 }

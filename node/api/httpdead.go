@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"net/http"
 	"time"
 
@@ -126,14 +127,20 @@ type jsonDead struct {
 	At        string `json:"at"`
 	// RedriveOf is the dead letter that it was before it was redriven.
 	RedriveOf uint64 `json:"redrive_of,string,omitempty"`
+	// FirstSequence is the number under which it was published.
+	FirstSequence uint64 `json:"first_sequence,string"`
+	Worker        string `json:"worker,omitempty"`
+	WorkerVersion string `json:"worker_version,omitempty"`
 	// Failures are the last attempts, oldest first.
 	Failures []jsonFailure `json:"failures"`
 }
 
 type jsonFailure struct {
-	At     string `json:"at"`
-	Error  string `json:"error"`
-	Silent bool   `json:"silent"`
+	At            string `json:"at"`
+	Error         string `json:"error"`
+	Silent        bool   `json:"silent"`
+	Worker        string `json:"worker,omitempty"`
+	WorkerVersion string `json:"worker_version,omitempty"`
 }
 
 // DeadJSON is one page of a group's dead letters.
@@ -149,11 +156,14 @@ func DeadLettersJSON(resp *waystationv1.ListDeadLettersResponse) DeadJSON {
 		out.Dead = append(out.Dead, jsonDead{
 			RepoID: d.GetRepoId(), Sequence: d.GetSequence(), PacketID: d.GetPacketId(), Reason: d.GetReason(),
 			Attempts: d.GetAttempts(), LastError: d.GetLastError(), At: stamp(d.GetAt()), RedriveOf: d.GetRedriveOf(),
+			FirstSequence: cmp.Or(d.GetFirstSequence(), d.GetRedriveOf(), d.GetSequence()), Worker: d.GetWorker(), WorkerVersion: d.GetWorkerVersion(),
 			Failures: make([]jsonFailure, 0, len(d.GetFailures())),
 		})
 		x := &out.Dead[len(out.Dead)-1]
 		for _, f := range d.GetFailures() {
-			x.Failures = append(x.Failures, jsonFailure{At: stamp(f.GetAt()), Error: f.GetError(), Silent: f.GetSilent()})
+			x.Failures = append(x.Failures, jsonFailure{
+				At: stamp(f.GetAt()), Error: f.GetError(), Silent: f.GetSilent(), Worker: f.GetWorker(), WorkerVersion: f.GetWorkerVersion(),
+			})
 		}
 	}
 	return out

@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/waystation/waystation/actors"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -57,17 +56,12 @@ func (h *HTTP) listGroups(w http.ResponseWriter, r *http.Request, _ params) erro
 }
 
 func (h *HTTP) group(w http.ResponseWriter, r *http.Request, p params) error {
-	list, err := h.calls.cluster.Groups()
+	g, err := h.calls.groupNamed(p.group)
 	if err != nil {
 		return err
 	}
-	for _, g := range list {
-		if g.GetName() == p.group {
-			h.write(w, http.StatusOK, GroupJSON(g))
-			return nil
-		}
-	}
-	return &callError{Code: actors.CodeNotFound, Field: "group", Message: "there is no such group"}
+	h.write(w, http.StatusOK, GroupJSON(g))
+	return nil
 }
 
 // group reads a group's settings, and its name where that is not in the path.

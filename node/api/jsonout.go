@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -106,6 +107,9 @@ type jsonDelivery struct {
 	Redelivered    bool   `json:"redelivered"`
 	// RedriveOf is the dead letter that it was before it was redriven.
 	RedriveOf uint64 `json:"redrive_of,string,omitempty"`
+	// FirstSequence is the number under which it was published.
+	FirstSequence uint64 `json:"first_sequence,string"`
+	Suspect       bool   `json:"suspect"`
 }
 
 type jsonPull struct {
@@ -119,6 +123,7 @@ func pullJSON(resp *waystationv1.PullResponse) jsonPull {
 			jsonPacket: packetJSON(d.GetPacket(), d.GetSequence(), d.GetAcceptedAt()),
 			Attempt:    d.GetAttempt(), LeaseToken: d.GetLeaseToken(), LeaseMs: d.GetLeaseMs(),
 			LeaseExpiresAt: stamp(d.GetLeaseExpiresAt()), Redelivered: d.GetRedelivered(), RedriveOf: d.GetRedriveOf(),
+			FirstSequence: cmp.Or(d.GetFirstSequence(), d.GetRedriveOf(), d.GetSequence()), Suspect: d.GetSuspect(),
 		})
 	}
 	return out
@@ -128,6 +133,7 @@ type jsonSettled struct {
 	RepoID   string     `json:"repo_id"`
 	Sequence uint64     `json:"sequence,string"`
 	Error    *jsonError `json:"error,omitempty"`
+	Dead     bool       `json:"dead,omitempty"`
 }
 
 type jsonRenewed struct {
@@ -213,7 +219,20 @@ type jsonGroup struct {
 	Worker      string      `json:"worker,omitempty"`
 	Rate        float64     `json:"rate,omitempty"`
 	// BlockedBy is the dead letter that holds the repository for the group.
-	BlockedBy uint64 `json:"blocked_by,omitempty,string"`
+	BlockedBy         uint64          `json:"blocked_by,omitempty,string"`
+	DeadLetters       *uint64         `json:"dead_letters,string,omitempty"` // absent, like Status, if an older node leads
+	WaitingCapped     bool            `json:"waiting_capped,omitempty"`
+	DeadLettersCapped bool            `json:"dead_letters_capped,omitempty"`
+	LastError         string          `json:"last_error,omitempty"`
+	Status            *jsonLaneStatus `json:"status,omitempty"`
+}
+
+type jsonLaneStatus struct {
+	Reason string `json:"reason"`
+	Text   string `json:"text"`
+	Since  string `json:"since,omitempty"`
+	Until  string `json:"until,omitempty"`
+	Remedy string `json:"remedy,omitempty"`
 }
 
 // RepositoryJSON is a repository's head, backlog and cursors.
@@ -248,7 +267,12 @@ func RepoJSON(resp *waystationv1.GetRepositoryResponse) RepositoryJSON {
 		j := jsonGroup{
 			Group: g.GetGroup(), Attempts: g.GetAttempts(), LeaseToken: g.GetLeaseToken(),
 			ReadyAt: stamp(g.GetReadyAt()), Waiting: g.GetWaiting(), Worker: g.GetWorker(), Rate: g.GetRate(), BlockedBy: g.GetBlockedBy(),
-			Cursors: jsonCursors{High: g.GetCursors().GetHigh(), Normal: g.GetCursors().GetNormal(), Low: g.GetCursors().GetLow()},
+			Cursors:       jsonCursors{High: g.GetCursors().GetHigh(), Normal: g.GetCursors().GetNormal(), Low: g.GetCursors().GetLow()},
+			WaitingCapped: g.GetWaitingCapped(), DeadLettersCapped: g.GetDeadLettersCapped(), LastError: g.GetLastError(),
+		}
+		if s := g.GetStatus(); s != nil {
+			j.DeadLetters = &g.DeadLetters
+			j.Status = &jsonLaneStatus{Reason: s.GetReason(), Text: s.GetText(), Since: stamp(s.GetSince()), Until: stamp(s.GetUntil()), Remedy: s.GetRemedy()}
 		}
 		if t := stamp(g.GetLeasedUntil()); t != "" {
 			j.LeasedUntil = &t

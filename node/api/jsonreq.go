@@ -105,7 +105,7 @@ func (r *jsonReader) packets(l *wire.Limits) (packets []wire.PacketFields, fault
 	return packets, faults
 }
 
-func (r *jsonReader) pull(req *waystationv1.PullRequest) {
+func (r *jsonReader) pull(req *waystationv1.PullRequest) (existingGroup bool) {
 	r.object(func(key string) {
 		switch key {
 		case "max":
@@ -118,10 +118,13 @@ func (r *jsonReader) pull(req *waystationv1.PullRequest) {
 			req.Worker = r.text()
 		case "variant":
 			req.Variant = r.text()
+		case "existing_group":
+			existingGroup = r.bool()
 		default:
 			r.unknown()
 		}
 	})
+	return existingGroup
 }
 
 // settle reads {"settlements":[…]}. faults are those of single ones, by their places.

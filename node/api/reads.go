@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/codec"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -84,6 +85,8 @@ func (c *Calls) repository(ctx context.Context, q *waystationv1.GetRepositoryReq
 			Group: g.Group, Attempts: g.Attempts, LeaseToken: uint64(g.Token), Waiting: g.Waiting,
 			LeasedUntil: msStamp(g.LeasedUntilMs), ReadyAt: msStamp(g.ReadyMs),
 			Worker: g.Worker, Rate: g.Rate, BlockedBy: uint64(g.BlockedBy),
+			DeadLetters: g.DeadLetters, WaitingCapped: g.WaitingCapped, DeadLettersCapped: g.DeadCapped,
+			LastError: g.LastError, Status: laneStatus(&g.Status),
 			Cursors: &waystationv1.Cursors{
 				High:   uint64(g.Cursors[repository.RankHigh]),
 				Normal: uint64(g.Cursors[repository.RankNormal]),
@@ -92,6 +95,14 @@ func (c *Calls) repository(ctx context.Context, q *waystationv1.GetRepositoryReq
 		})
 	}
 	return out, nil
+}
+
+// laneStatus is nil if the partition's leader runs an older build, which reports none.
+func laneStatus(s *diagnosis.Status) *waystationv1.LaneStatus {
+	if s.Reason == "" {
+		return nil
+	}
+	return &waystationv1.LaneStatus{Reason: string(s.Reason), Text: s.Text, Since: msStamp(s.SinceMs), Until: msStamp(s.UntilMs), Remedy: s.Remedy}
 }
 
 func (c *Calls) resolve(ctx context.Context, q *waystationv1.ResolveRepositoryRequest) (*waystationv1.ResolveRepositoryResponse, error) {

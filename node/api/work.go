@@ -91,7 +91,7 @@ func (w *workStream) open() (*waystationv1.WorkRequest, error) {
 	}
 	cfg := actors.SessionConfig{
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Credit: credit,
-		Variant: o.GetVariant(), Weight: o.GetWeight(),
+		Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(), MustExist: o.GetExistingGroup(),
 		Self: &actors.WorkerSelf{
 			Name: o.GetName(), Version: o.GetVersion(), Weight: o.GetWeight(), Metadata: o.GetMetadata(), HeartbeatMs: o.GetHeartbeatMs(),
 		},
@@ -410,7 +410,7 @@ func settlementResult(o *actors.SettlementOutcome) *waystationv1.SettlementResul
 }
 
 func fillSettlement(r *waystationv1.SettlementResult, o *actors.SettlementOutcome) {
-	r.RepoId, r.Sequence = o.Repo, uint64(o.Seq)
+	r.RepoId, r.Sequence, r.Dead = o.Repo, uint64(o.Seq), o.Dead
 	if o.Refusal != nil {
 		r.Error = refused(o.Refusal).proto()
 	}

@@ -59,10 +59,10 @@ func runDeadList(ctx context.Context, s Streams, args []string) error {
 		return printJSON(s.Out, api.DeadLettersJSON(answer))
 	}
 	return table(s.Out, func(w io.Writer) {
-		fmt.Fprintf(w, "REPOSITORY\tSEQUENCE\tREASON\tATTEMPTS\tAT\tLAST ERROR\n")
+		fmt.Fprintf(w, "REPOSITORY\tSEQUENCE\tREASON\tATTEMPTS\tAT\tWORKER\tVERSION\tLAST ERROR\n")
 		for _, d := range answer.GetDead() {
-			fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%s\t%s\n", printable(d.GetRepoId()), d.GetSequence(), d.GetReason(), d.GetAttempts(),
-				d.GetAt().AsTime().Local().Format(time.DateTime), preview([]byte(d.GetLastError()), 80))
+			fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%s\t%s\t%s\t%s\n", printable(d.GetRepoId()), d.GetSequence(), d.GetReason(), d.GetAttempts(),
+				d.GetAt().AsTime().Local().Format(time.DateTime), orDash(d.GetWorker()), orDash(d.GetWorkerVersion()), preview([]byte(d.GetLastError()), 80))
 		}
 		if answer.GetCursor() != "" {
 			fmt.Fprintf(w, "\nmore with --cursor %s\n", answer.GetCursor())

@@ -41,12 +41,18 @@ type deadLine struct {
 	Attempts  uint32        `json:"attempts,omitempty"`
 	At        time.Time     `json:"at,omitzero"`
 	Failures  []failureLine `json:"failures,omitempty"`
+
+	FirstSequence uint64 `json:"first_sequence,string,omitempty"`
+	Worker        string `json:"worker,omitempty"`
+	WorkerVersion string `json:"worker_version,omitempty"`
 }
 
 type failureLine struct {
-	At     time.Time `json:"at"`
-	Error  string    `json:"error"`
-	Silent bool      `json:"silent,omitempty"`
+	At            time.Time `json:"at"`
+	Error         string    `json:"error"`
+	Silent        bool      `json:"silent,omitempty"`
+	Worker        string    `json:"worker,omitempty"`
+	WorkerVersion string    `json:"worker_version,omitempty"`
 }
 
 // mostLine bounds a line of such a file: the largest packet in base64, and the rest.
@@ -172,9 +178,10 @@ func (x *deadExport) one(ctx context.Context, w io.Writer, d *waystationv1.DeadL
 		Priority: p.Priority.String(), Kind: p.Kind, CreatedAt: p.CreatedAt, Traceparent: p.Traceparent,
 		ClusterID: x.cluster, Group: x.req.GetGroup(), Sequence: d.GetSequence(), Reason: d.GetReason(),
 		Attempts: d.GetAttempts(), At: d.GetAt().AsTime(),
+		FirstSequence: d.GetFirstSequence(), Worker: d.GetWorker(), WorkerVersion: d.GetWorkerVersion(),
 	}
 	for _, f := range d.GetFailures() {
-		line.Failures = append(line.Failures, failureLine{f.GetAt().AsTime(), f.GetError(), f.GetSilent()})
+		line.Failures = append(line.Failures, failureLine{f.GetAt().AsTime(), f.GetError(), f.GetSilent(), f.GetWorker(), f.GetWorkerVersion()})
 	}
 	x.written++
 	return printJSON(w, line)

@@ -287,12 +287,13 @@ func runGroupShow(ctx context.Context, s Streams, args []string) error {
 		return err
 	}
 	defer n.close()
-	g, err := groupNamed(ctx, n, fs.Arg(0))
+	answer, err := call(ctx, n, n.ListGroups, &waystationv1.ListGroupsRequest{})
 	if err != nil {
 		return err
 	}
+	g := groupOf(answer.GetGroups(), fs.Arg(0))
 	if g == nil {
-		return fmt.Errorf("there is no group %q: see `group list`", fs.Arg(0))
+		return fmt.Errorf("%q: %s", fs.Arg(0), api.NoGroup(fs.Arg(0), api.GroupNames(answer.GetGroups())).Message)
 	}
 	return showGroup(s, *output, g)
 }

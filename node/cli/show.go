@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/waystation/waystation/messages/shell"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/api"
 	"github.com/waystation/waystation/node/config"
@@ -183,52 +184,6 @@ func printStatus(w io.Writer, r *waystationv1.DescribeClusterResponse) error {
 	})
 }
 
-func runRepo(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("repo")
-	addrFlag(fs)
-	again := fs.Bool("unpark", false, "have a repository take packets again that the node has stopped, because its actor kept failing; the answer is no if it is not stopped. For packets that a group with --order-policy park set aside, see dead redrive")
-	n, repo, err := lookAt(ctx, s, fs, args, "repo R [flags]", "one repository, as in: repo acme/api")
-	if err != nil {
-		return helped(err)
-	}
-	defer n.close()
-	if *again {
-		return unpark(ctx, s, n, repo, *output)
-	}
-	answer, err := call(ctx, n, n.GetRepository, &waystationv1.GetRepositoryRequest{RepoId: repo})
-	if err != nil {
-		return err
-	}
-	if *output == "json" {
-		return printJSON(s.Out, api.RepoJSON(answer))
-	}
-	return table(s.Out, func(w io.Writer) {
-		fmt.Fprintf(w, "repository\t%s\n", printable(answer.GetRepoId()))
-		fmt.Fprintf(w, "head\t%d\n", answer.GetHead())
-		fmt.Fprintf(w, "backlog\t%d packets, %d bytes\n", answer.GetBacklog(), answer.GetBacklogBytes())
-		fmt.Fprintf(w, "partition\t%d\n", answer.GetPartition())
-		if answer.GetParked() {
-			fmt.Fprintf(w, "stopped\tits actor kept failing: see the node's log, and --unpark\n")
-		}
-		if answer.GetFull() {
-			fmt.Fprintf(w, "full\tpackets are refused until workers have caught up\n")
-		}
-		if len(answer.GetGroups()) > 0 {
-			fmt.Fprintf(w, "\nGROUP\tWAITING\tHIGH\tNORMAL\tLOW\tATTEMPTS\tLEASED UNTIL\tWORKER\tRATE\tNOT BEFORE\n")
-		}
-		for _, g := range answer.GetGroups() {
-			c := g.GetCursors()
-			fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n", printable(g.GetGroup()), g.GetWaiting(), c.GetHigh(), c.GetNormal(), c.GetLow(),
-				g.GetAttempts(), localTime(g.GetLeasedUntil()), orDash(printable(g.GetWorker())), perSecond(g.GetRate()), localTime(g.GetReadyAt()))
-		}
-		for _, g := range answer.GetGroups() {
-			if seq := g.GetBlockedBy(); seq != 0 {
-				fmt.Fprintf(w, "\n%s\n", blocked(repo, g.GetGroup(), seq))
-			}
-		}
-	})
-}
-
 // localTime is for a person at this machine; a dash for no time.
 func localTime(t *timestamppb.Timestamp) string {
 	if t == nil {
@@ -261,10 +216,4 @@ func preview(content []byte, most int) string {
 }
 
 // shellWord is s as a word of a command that can be copied into a shell.
-func shellWord(s string) string {
-	s = printable(s)
-	if s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_./:@%+=,-") == "" {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
+func shellWord(s string) string { return shell.Word(s) }

@@ -31,10 +31,10 @@ func TestNothingHappensIsExplained(t *testing.T) {
 		cli(t, "bad", "send", "--repo", "acme/api").says(t, exitGood)
 		cli(t, "", "work", "--group", "block", "--max", "1", "--", "/bin/false").says(t, exitGood)
 		cli(t, "question", "call", "--repo", "acme/api", "--group", "block", "--wait", "300ms").
-			says(t, exitNo, "packets wait behind dead letter 1", "--sequence 1")
+			says(t, exitNo, "held by dead letter 1", "--sequence 1")
 	})
 	t.Run("a call that nobody answers", func(t *testing.T) {
-		cli(t, "question", "call", "--repo", "acme/web", "--group", "idle", "--wait", "300ms").says(t, exitNo, "no worker of group idle has taken the packet")
+		cli(t, "question", "call", "--repo", "acme/web", "--group", "idle", "--wait", "300ms").says(t, exitNo, "idle: no_worker", "work --group idle")
 	})
 	t.Run("a dead letter that was redriven", func(t *testing.T) {
 		redrive := []string{"dead", "redrive", "--group", "block", "--repo", "acme/api", "--sequence", "1"}
@@ -49,7 +49,7 @@ func TestNothingHappensIsExplained(t *testing.T) {
 	t.Run("a delivery time", func(t *testing.T) {
 		cli(t, "later", "send", "--repo", "acme/later", "--deliver-after", "1h").says(t, exitGood)
 		cli(t, "behind", "send", "--repo", "acme/later").says(t, exitGood)
-		cli(t, "q", "call", "--repo", "acme/later", "--group", "idle", "--wait", "300ms").says(t, exitNo, "waits until")
+		cli(t, "q", "call", "--repo", "acme/later", "--group", "idle", "--wait", "300ms").says(t, exitNo, "a delay of 1h")
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		var errs written.Text

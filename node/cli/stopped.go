@@ -10,7 +10,7 @@ import (
 
 // blocked says what a repository waits for where its group's order policy is block.
 func blocked(repo, group string, seq uint64) string {
-	name := fmt.Sprintf("--group %s --repo %s --sequence %d", printable(group), printable(repo), seq)
+	name := fmt.Sprintf("--group %s --repo %s --sequence %d", shellWord(group), shellWord(repo), seq)
 	return fmt.Sprintf("%s: packets wait behind dead letter %d (--order-policy block), until `dead redrive %s` or `dead discard %s`", printable(group), seq, name, name)
 }
 
@@ -54,7 +54,7 @@ func setAside(ctx context.Context, s Streams, n *node, repo string) error {
 		}
 		if len(dead.GetDead()) > 0 {
 			fmt.Fprintf(s.Out, "%s: a dead letter had its later packets set aside as dead letters (--order-policy park): `dead redrive --group %s --repo %s` has them delivered\n",
-				printable(g.GetName()), printable(g.GetName()), printable(repo))
+				printable(g.GetName()), shellWord(g.GetName()), shellWord(repo))
 		}
 	}
 	return nil
@@ -78,12 +78,12 @@ func whyWaiting(ctx context.Context, s Streams, addr, repo, group string) string
 	for _, g := range r.GetGroups() {
 		switch {
 		case g.GetGroup() != group || g.GetWaiting() == 0:
-		case g.GetBlockedBy() != 0:
-			return blocked(repo, group, g.GetBlockedBy())
+		case g.GetStatus() != nil || g.GetBlockedBy() != 0:
+			return laneLine(repo, g)
 		case g.GetReadyAt() != nil:
 			return fmt.Sprintf("the repository waits until %s for a delivery time or the end of a back-off", localTime(g.GetReadyAt()))
 		case g.GetLeasedUntil() == nil:
-			return fmt.Sprintf("no worker of group %s has taken the packet: see `workers --group %s`", printable(group), printable(group))
+			return fmt.Sprintf("no worker of group %s has taken the packet: see `workers --group %s`", printable(group), shellWord(group))
 		}
 	}
 	return unknown

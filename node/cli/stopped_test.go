@@ -23,7 +23,7 @@ func TestHeldRepository(t *testing.T) {
 		cli(t, "", "work", "--group", policy, "--max", "1", "--", "/bin/false").says(t, exitGood)
 	}
 	r := cli(t, "", "repo", "acme/api")
-	r.says(t, exitGood, "block: packets wait behind dead letter 1", "dead redrive --group block --repo acme/api --sequence 1")
+	r.says(t, exitGood, "block: blocked since", "held by dead letter 1", "dead redrive --group block --repo acme/api --sequence 1")
 	cli(t, "", "repo", "acme/api", "--output", "json").says(t, exitGood, `"blocked_by":"1"`)
 	c, err := client.Dial(t.Context(), e.Addresses.GRPC)
 	if err != nil {
@@ -39,7 +39,7 @@ func TestHeldRepository(t *testing.T) {
 	})
 	cli(t, "", "repo", "acme/api", "--unpark").says(t, exitNo, "not stopped", "dead redrive --group park --repo acme/api")
 	cli(t, "", "dead", "discard", "--group", "block", "--repo", "acme/api", "--sequence", "1").says(t, exitGood, "discarded: 1")
-	if r := cli(t, "", "repo", "acme/api"); r.code != exitGood || strings.Contains(r.out, "wait behind") {
+	if r := cli(t, "", "repo", "acme/api"); r.code != exitGood || strings.Contains(r.out, "held by") {
 		t.Errorf("no dead letter holds it any more: %+v", r)
 	}
 }

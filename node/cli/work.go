@@ -36,6 +36,7 @@ type workOptions struct {
 	group, name                string
 	concurrency, max, maxBatch int
 	lease                      time.Duration
+	existingGroup              bool
 	exitWhenEmpty              bool
 	forward                    forwardOptions
 	weight                     uint32
@@ -54,6 +55,7 @@ type workOptions struct {
 func workFlags(fs *pflag.FlagSet) *workOptions {
 	o := &workOptions{}
 	fs.StringVar(&o.group, "group", "", "`group` to work for; made when there is none (required)")
+	fs.BoolVar(&o.existingGroup, "existing-group", false, "end with exit code 1 if there is no such group, instead of making it")
 	fs.IntVar(&o.concurrency, "concurrency", 1, "commands, or requests, that run at the same time, each for another repository")
 	fs.IntVar(&o.max, "max", 0, "end after so many packets; 0: never")
 	fs.BoolVar(&o.exitWhenEmpty, "exit-when-empty", false, "end once nothing is left to do")
@@ -78,6 +80,9 @@ func workFlags(fs *pflag.FlagSet) *workOptions {
 func (o *workOptions) client() []client.WorkOption {
 	opts := []client.WorkOption{client.WithConcurrency(o.concurrency), client.WithMaxPackets(o.max), client.WithLease(o.lease), client.WithCredit(o.credit), client.WithDrainTimeout(o.drain)}
 	opts = append(opts, client.WithWorkerVersion(config.Version()), client.WithWorkerWeight(o.weight), client.WithWorkerMetadata(o.meta), client.WithVariant(o.variant))
+	if o.existingGroup {
+		opts = append(opts, client.WithExistingGroup())
+	}
 	if o.slowStart {
 		opts = append(opts, client.WithSlowStart())
 	}
@@ -101,7 +106,9 @@ func (o *workOptions) client() []client.WorkOption {
 
 // work works until ctx ends, or as --max and --exit-when-empty say.
 func (o *workOptions) work(ctx context.Context, notes io.Writer, c *client.Client, h client.Handler, more ...client.WorkOption) error {
-	noteNewGroup(ctx, notes, c, o.group)
+	if !o.existingGroup {
+		noteNewGroup(ctx, notes, c, o.group)
+	}
 	opts := append(o.client(), more...)
 	var r *rest
 	if o.exitWhenEmpty {
@@ -109,23 +116,23 @@ func (o *workOptions) work(ctx context.Context, notes io.Writer, c *client.Clien
 		defer r.follow(ctx)()
 		opts = append(opts, client.WithExitWhenEmpty(whenEmpty), client.WithExitIf(r.over))
 	}
-	if o.forward.to.Fallback == "" { // else what fails is not the end of it
-		h = (&failureNotes{notes: notes}).of(h)
-	}
 	if err := c.Work(ctx, o.group, h, opts...); err != nil && ctx.Err() == nil {
+		if o.existingGroup {
+			err = suggestGroup(ctx, c, o.group, err)
+		}
 		return fmt.Errorf("work: %w", err)
 	}
 	return r.verdict()
 }
 
-// observer says when the worker takes no packets for a while, or gives them to the
+// observer says why packets fail, when the worker takes no packets for a while, or gives them to the
 // fallback, and when it is as before.
 func (o *workOptions) observer(notes io.Writer) client.Observer {
 	away, back := "takes no packets", "takes packets again"
 	if o.forward.to.Fallback != "" {
 		away, back = "gives all packets to the fallback", "gives packets to the service again"
 	}
-	return client.Observer{OnBreaker: func(_ string, state client.BreakerState, err error, _ time.Time) {
+	return client.Observer{OnWorked: (&failureNotes{notes: notes}).worked, OnBreaker: func(_ string, state client.BreakerState, err error, _ time.Time) {
 		switch state {
 		case client.BreakerOpen:
 			fmt.Fprintf(notes, "waystation: %s for %v, as one after the other fails: %v\n", away, o.breakerRest, err)
@@ -287,6 +294,7 @@ func (w *worker) environment(d *client.Delivery) ([]string, error) {
 	return append(env,
 		"WAYSTATION_REPO="+d.RepoID,
 		fmt.Sprintf("WAYSTATION_SEQUENCE=%d", d.Sequence),
+		"WAYSTATION_PACKET_KEY="+d.Key(),
 		"WAYSTATION_PACKET_ID="+d.PacketID,
 		fmt.Sprintf("WAYSTATION_ATTEMPT=%d", d.Attempt),
 		fmt.Sprintf("WAYSTATION_LEASE_TOKEN=%d", d.LeaseToken),

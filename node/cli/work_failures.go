@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -15,43 +13,43 @@ import (
 // failuresEvery is how often a line says that packets fail.
 const failuresEvery = time.Second
 
-// failureNotes say why packets fail: else who watches a worker sees nothing of it.
+// failureNotes report why packets fail: each dead letter, and other failures once in failuresEvery.
 type failureNotes struct {
 	notes io.Writer
 
 	mu     sync.Mutex
 	said   time.Time
-	passed int // over without a line since then
+	passed int // failures without a line since then
 }
 
-// of is a handler whose failures are told.
-func (f *failureNotes) of(h client.Handler) client.Handler {
-	return func(ctx context.Context, d *client.Delivery) error {
-		err := h(ctx, d)
-		if err != nil && ctx.Err() == nil && !errors.Is(err, context.Canceled) { // else it was interrupted
-			f.tell(d, err)
-		}
-		return err
+// worked is the client's OnWorked.
+func (f *failureNotes) worked(e client.WorkEvent) {
+	if e.Err == nil || e.Outcome == client.WorkDone || e.Outcome == client.WorkInterrupted {
+		return
+	}
+	d := e.Delivery
+	why, _, _ := strings.Cut(strings.TrimSpace(e.Err.Error()), "\n")
+	if line := f.line(&e, printable(why)); line != "" {
+		fmt.Fprintf(f.notes, "waystation: %s #%d %s\n", printable(d.RepoID), d.Sequence, line)
 	}
 }
 
-func (f *failureNotes) tell(d *client.Delivery, err error) {
+func (f *failureNotes) line(e *client.WorkEvent, why string) string {
+	d := e.Delivery
+	if e.Outcome == client.WorkDead {
+		return fmt.Sprintf("is a dead letter now: %s; that was attempt %d. To try again: `dead redrive --group %s --repo %s --sequence %d`",
+			why, d.Attempt, shellWord(e.Group), shellWord(d.RepoID), d.Sequence)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if time.Since(f.said) < failuresEvery {
 		f.passed++
-		return
+		return ""
 	}
-	f.said = time.Now()
-	what := fmt.Sprintf("failed at attempt %d", d.Attempt)
-	if client.IsDead(err) {
-		what = "is a dead letter now"
-	}
-	why, _, _ := strings.Cut(strings.TrimSpace(err.Error()), "\n")
-	others := ""
+	line := fmt.Sprintf("failed at attempt %d: %s", d.Attempt, why)
 	if f.passed > 0 {
-		others = fmt.Sprintf("; %d others failed since the last such line", f.passed)
-		f.passed = 0
+		line += fmt.Sprintf("; %d others failed since the last such line", f.passed)
 	}
-	fmt.Fprintf(f.notes, "waystation: %s #%d %s: %s%s\n", printable(d.RepoID), d.Sequence, what, printable(why), others)
+	f.said, f.passed = time.Now(), 0
+	return line
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/node/api"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -21,6 +22,16 @@ func noteNewGroup(ctx context.Context, notes io.Writer, c *client.Client, group 
 	}
 	fmt.Fprintf(notes, "waystation: group %s is new: packets are kept until it has settled them\n", printable(group))
 	if near := config.Nearest(group, names); near != "" {
-		fmt.Fprintf(notes, "waystation: did you mean %s? Then end this worker, and delete the new group: `group delete %s`\n", printable(near), shellWord(group))
+		fmt.Fprintf(notes, "waystation: did you mean %s? Then end this worker, and delete the new group: `group delete %s --yes`\n", printable(near), shellWord(group))
 	}
+}
+
+// suggestGroup replaces a worker's error if its group does not exist.
+func suggestGroup(ctx context.Context, c *client.Client, group string, cause error) error {
+	ctx, cancel := context.WithTimeout(ctx, knockRemote)
+	defer cancel()
+	if names, err := c.Groups(ctx); err == nil && !slices.Contains(names, group) {
+		return fmt.Errorf("%q: %s", group, api.NoGroup(group, names).Message)
+	}
+	return cause
 }

@@ -14,5 +14,15 @@ func TestWorkSaysThatItsGroupIsNew(t *testing.T) {
 	if r := work("reviewers"); r.code != 0 || strings.Contains(r.err, "new") {
 		t.Errorf("the second worker: %+v", r)
 	}
-	work("reviwers").says(t, 0, "group reviwers is new", "did you mean reviewers?", "`group delete reviwers`")
+	cli(t, "", "work", "--group", "reviwers", "--existing-group", "--", "true").says(t, exitNo, `did you mean "reviewers"?`)
+	work("reviwers").says(t, 0, "group reviwers is new", "did you mean reviewers?", "`group delete reviwers --yes`")
+}
+
+func TestWorkSaysThatItsLastFailureMadeADeadLetter(t *testing.T) {
+	startNode(t)
+	cli(t, "", "group", "create", "g", "--max-attempts", "2", "--backoff-base", "1ms").says(t, exitGood)
+	cli(t, "x", "send", "--repo", "r").says(t, exitGood)
+	cli(t, "", "work", "--group", "g", "--existing-group", "--worker", "ci-4", "--max", "2", "--", "false").
+		says(t, exitGood, "r #1 failed at attempt 1", "r #1 is a dead letter now", "that was attempt 2")
+	cli(t, "", "dead", "list", "--group", "g").says(t, exitGood, "ci-4")
 }

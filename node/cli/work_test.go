@@ -77,10 +77,10 @@ func TestEnvironmentHasEveryField(t *testing.T) {
 	w := &worker{group: "g"}
 	t.Setenv("WAYSTATION_REPO", "of an outer worker")
 	env, err := w.environment(&client.Delivery{
-		RepoID: "r", PacketID: "i", Sequence: 1, Attempt: 2, LeaseToken: 3, Kind: "k\x00", Priority: client.PriorityLow, ContentEncoding: client.EncodingGzip,
+		RepoID: "r", PacketID: "i", Sequence: 9, FirstSequence: 1, Attempt: 2, LeaseToken: 3, Kind: "k\x00", Priority: client.PriorityLow, ContentEncoding: client.EncodingGzip,
 	})
 	env = (&exec.Cmd{Env: env}).Environ()
-	for want := range strings.FieldsSeq("REPO=r PACKET_ID=i SEQUENCE=1 ATTEMPT=2 LEASE_TOKEN=3 KIND=k PRIORITY=low CONTENT_ENCODING=gzip METADATA_JSON={} GROUP=g") {
+	for want := range strings.FieldsSeq("REPO=r PACKET_ID=i SEQUENCE=9 PACKET_KEY=r#1 ATTEMPT=2 LEASE_TOKEN=3 KIND=k PRIORITY=low CONTENT_ENCODING=gzip METADATA_JSON={} GROUP=g") {
 		if !slices.Contains(env, "WAYSTATION_"+want) {
 			t.Errorf("%s is missing: %v", want, err)
 		}
@@ -99,24 +99,20 @@ func TestFailureNotesOnceASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var notes strings.Builder
 		f, bad := &failureNotes{notes: &notes}, errors.New("bad\nmore")
-		fail := func(ctx context.Context, after time.Duration, err error) {
+		fail := func(after time.Duration, outcome client.WorkOutcome) {
 			time.Sleep(after)
-			h := f.of(func(context.Context, *client.Delivery) error { return err })
-			if got := h(ctx, &client.Delivery{RepoID: "r", Sequence: 1, Attempt: 2}); !errors.Is(got, err) {
-				t.Errorf("%v became %v", err, got)
-			}
+			f.worked(client.WorkEvent{Group: "g h", Outcome: outcome, Err: bad, Delivery: &client.Delivery{RepoID: "r", Sequence: 1, Attempt: 2}})
 		}
-		ctx, cancel := context.WithCancel(t.Context())
-		for _, err := range []error{nil, context.Canceled, bad, bad} {
-			fail(ctx, 0, err)
+		for _, outcome := range []client.WorkOutcome{client.WorkDone, client.WorkInterrupted, client.WorkRetry, client.WorkUnsettled} {
+			fail(0, outcome)
 		}
-		fail(ctx, time.Second-1, bad)
-		fail(ctx, 1, bad)
-		fail(ctx, time.Second, bad)
-		cancel()
-		fail(ctx, time.Second, bad)
+		fail(time.Second-1, client.WorkRetry)
+		fail(1, client.WorkRetry)
+		fail(time.Second, client.WorkRetry)
+		fail(0, client.WorkDead)
+		const dead = "waystation: r #1 is a dead letter now: bad; that was attempt 2. To try again: `dead redrive --group 'g h' --repo r --sequence 1`\n"
 		const line = "waystation: r #1 failed at attempt 2: bad"
-		if notes.String() != line+"\n"+line+"; 2 others failed since the last such line\n"+line+"\n" {
+		if notes.String() != line+"\n"+line+"; 2 others failed since the last such line\n"+line+"\n"+dead {
 			t.Error(notes.String())
 		}
 	})

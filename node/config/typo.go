@@ -110,7 +110,7 @@ func Swallowed(flags *pflag.FlagSet, args []string, f *pflag.Flag, value string)
 }
 
 // ofWork are the variables that `work` sets for its commands, and those that this program sets for itself.
-var ofWork = regexp.MustCompile(`^WAYSTATION_(REPO|SEQUENCE|PACKET_ID|ATTEMPT|LEASE_TOKEN|METADATA_JSON|META_.*|GROUP|KIND|PRIORITY|CONTENT_ENCODING|BEGUN_AGAIN)$`)
+var ofWork = regexp.MustCompile(`^WAYSTATION_(REPO|SEQUENCE|PACKET_ID|PACKET_KEY|ATTEMPT|LEASE_TOKEN|METADATA_JSON|META_.*|GROUP|KIND|PRIORITY|CONTENT_ENCODING|BEGUN_AGAIN)$`)
 
 // ofKubernetes are the variables, as NAME=value, that Kubernetes sets in each container for a service whose name begins with
 // waystation.

@@ -36,6 +36,7 @@ func (c *Config) request(ctx context.Context, url string, d *client.Delivery, no
 		h.Set("Content-Encoding", strings.ToLower(d.ContentEncoding.String()))
 	}
 	h.Set("Idempotency-Key", id)
+	h.Set("Packet-Key", escape(d.Key())) // without the prefix: older relays refuse a Waystation- header that they do not know
 	h.Set("Waystation-Repo", escape(d.RepoID))
 	h.Set("Waystation-Sequence", strconv.FormatUint(d.Sequence, 10))
 	h.Set("Waystation-Attempt", strconv.FormatUint(uint64(d.Attempt), 10))

@@ -35,6 +35,7 @@ func TestRequest(t *testing.T) {
 		"Content-Type": "application/octet-stream", "Content-Encoding": "gzip", "Idempotency-Key": id,
 		"Waystation-Repo": "acme/gr%C3%B6%C3%9Fe%0D%0AX: y", "Waystation-Sequence": "7", "Waystation-Packet-Id": "push-1",
 		"Waystation-Attempt": "2", "Waystation-Group": "ci", "Waystation-Priority": "high", "Waystation-Kind": "model", "Waystation-Lease-Token": "9",
+		"Packet-Key":            "acme/gr%C3%B6%C3%9Fe%0D%0AX: y#3",
 		"Waystation-Redrive-Of": "3", "Waystation-Meta-Branch": "50%25%20", "Traceparent": d.Traceparent, "Webhook-Signature": "", "X": "", "Evil": "",
 	} {
 		if v := got.Header.Get(name); v != want {

@@ -111,7 +111,7 @@ func (x routedDelivery) Settle(ctx context.Context, group string, list []actors.
 			return err
 		}
 		for i, at := range p.indexes[:min(len(got), len(p.indexes))] {
-			out[at].Refusal = got[i].Refusal
+			out[at].Refusal, out[at].Dead = got[i].Refusal, got[i].Dead
 		}
 		return nil
 	})
@@ -135,7 +135,7 @@ func (r *Router) settleAt(ctx context.Context, group string, p *part[actors.Sett
 	}
 	out := make([]actors.SettlementOutcome, len(a.GetResults()))
 	for i, s := range a.GetResults() {
-		out[i].Refusal = refusalOf(s.GetError())
+		out[i].Refusal, out[i].Dead = refusalOf(s.GetError()), s.GetDead()
 	}
 	return out, nil
 }

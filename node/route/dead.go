@@ -130,8 +130,12 @@ func (r *Router) deadAt(ctx context.Context, p repository.PartitionID, q actors.
 		x := &list[i]
 		x.Repo, x.Seq, x.PacketID, x.RedriveOf = d.GetRepoId(), repository.Seq(d.GetSequence()), d.GetPacketId(), repository.Seq(d.GetRedriveOf())
 		x.Reason, x.Attempts, x.AtMs = repository.ReasonOf(d.GetReason()), d.GetAttempts(), stampMs(d.GetAt())
+		x.FirstSeq = repository.Seq(d.GetFirstSequence())
 		for _, f := range d.GetFailures() {
-			x.Failures = append(x.Failures, repository.Failure{AtMs: stampMs(f.GetAt()), Silent: f.GetSilent(), Error: f.GetError()})
+			x.Failures = append(x.Failures, repository.Failure{
+				AtMs: stampMs(f.GetAt()), Silent: f.GetSilent(), Error: f.GetError(),
+				Worker: repository.Worker{Name: f.GetWorker(), Version: f.GetWorkerVersion()},
+			})
 		}
 		if d.GetPacket() != nil {
 			if x.Packet, err = proto.Marshal(d.GetPacket()); err != nil {

@@ -57,7 +57,7 @@ func (v *Service) deliver(_ any, stream grpc.ServerStream) error {
 	}
 	session, err := v.r.openLocal(stream.Context(), actors.SessionConfig{
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Anonymous: o.GetAnonymous(), Ask: true,
-		Existing: true, Variant: o.GetVariant(), Weight: o.GetWeight(),
+		Existing: true, Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(), MustExist: o.GetExistingGroup(),
 	})
 	if err != nil {
 		return statusOf(err)
@@ -174,7 +174,7 @@ func (d *deliverStream) send() (bool, error) {
 		b = wire.AppendDelivery(b, &wire.DeliveryView{
 			Packet: x.Packet, Sequence: uint64(x.Seq), LeaseToken: uint64(x.Token), Attempt: x.Attempt, LeaseMs: x.LeaseMs,
 			LeaseExpiresMs: x.ExpiresMs, AcceptedMs: x.AcceptedMs, Redelivered: x.Redelivered, RedriveOf: uint64(x.RedriveOf),
-			Suspect: x.Suspect,
+			Suspect: x.Suspect, FirstSequence: uint64(x.FirstSeq),
 		})
 	}
 	*buf = b
@@ -221,7 +221,7 @@ func (d *deliverStream) carryOut(q *peerv1.DeliverRequest) {
 			d.mu.Lock()
 			for i := range out {
 				o := &outcomes[i]
-				o.Id, o.Error = list[out[i].Index].GetId(), errorProto(out[i].Refusal)
+				o.Id, o.Error, o.Dead = list[out[i].Index].GetId(), errorProto(out[i].Refusal), out[i].Dead
 				d.settled = append(d.settled, o)
 			}
 			d.mu.Unlock()

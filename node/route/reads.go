@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
@@ -119,6 +120,8 @@ func (x routedDelivery) Repository(ctx context.Context, repo string) (*actors.Re
 			Group: g.GetGroup(), Attempts: g.GetAttempts(), Token: repository.Token(g.GetLeaseToken()), Waiting: g.GetWaiting(),
 			LeasedUntilMs: stampMs(g.GetLeasedUntil()), ReadyMs: stampMs(g.GetReadyAt()),
 			Worker: g.GetWorker(), Rate: g.GetRate(), BlockedBy: repository.Seq(g.GetBlockedBy()),
+			DeadLetters: g.GetDeadLetters(), WaitingCapped: g.GetWaitingCapped(), DeadCapped: g.GetDeadLettersCapped(),
+			LastError: g.GetLastError(), Status: laneStatus(g.GetStatus()),
 		}
 		c.Cursors[repository.RankHigh] = repository.Seq(g.GetCursors().GetHigh())
 		c.Cursors[repository.RankNormal] = repository.Seq(g.GetCursors().GetNormal())
@@ -126,6 +129,13 @@ func (x routedDelivery) Repository(ctx context.Context, repo string) (*actors.Re
 		info.Groups = append(info.Groups, c)
 	}
 	return info, nil
+}
+
+func laneStatus(s *waystationv1.LaneStatus) diagnosis.Status {
+	return diagnosis.Status{
+		Reason: diagnosis.Reason(s.GetReason()), Text: s.GetText(), Remedy: s.GetRemedy(),
+		SinceMs: stampMs(s.GetSince()), UntilMs: stampMs(s.GetUntil()),
+	}
 }
 
 // stampOf is a time of milliseconds; nil for 0, which is none.

@@ -72,7 +72,7 @@ func TestDeadLetterCallsKeepEveryField(t *testing.T) {
 		q := filled[actors.DeadQuery]()
 		q.Repo, q.Reason, q.Limit, q.Cursor = repo, "expired", 1000, fmt.Sprint(c.r.partitionOf([]byte(repo)), ".x")
 		x := actors.DeadLetter{PacketID: "id", Packet: packetOf(repo)}
-		x.Repo, x.Seq, x.RedriveOf, x.Attempts, x.AtMs = repo, 2, 3, 4, 5
+		x.Repo, x.Seq, x.RedriveOf, x.Attempts, x.AtMs, x.FirstSeq = repo, 2, 3, 4, 5, 6
 		x.Reason, x.Failures = repository.ReasonOf("expired"), filled[[]repository.Failure]()
 		forwards(c, n, deadPage{[]actors.DeadLetter{x}, "2.y"}, func() (p deadPage, err error) {
 			p.dead, p.next, err = c.r.Delivery().DeadLetters(t.Context(), q)
@@ -159,7 +159,7 @@ func TestListsAreSplitByLeader(t *testing.T) {
 		}
 		away, missing := refusalWith(actors.CodeUnavailable), &actors.Refusal{Code: actors.CodeNotFound}
 		c.a.replies.add(away, away)
-		c.b.replies.add([]actors.SettlementOutcome{{}, {Index: 1, Refusal: stale}}, []actors.RenewOutcome{{ExpiresMs: 77}, {Index: 1, Refusal: stale}})
+		c.b.replies.add([]actors.SettlementOutcome{{Dead: true}, {Index: 1, Refusal: stale}}, []actors.RenewOutcome{{ExpiresMs: 77}, {Index: 1, Refusal: stale}})
 		settled, err1 := d.Settle(t.Context(), "g", list)
 		renewed, err2 := d.Renew(t.Context(), "g", leases)
 		if err1 != nil || err2 != nil {
@@ -169,7 +169,7 @@ func TestListsAreSplitByLeader(t *testing.T) {
 		c.b.calls.expect(t, "at b", "g", []actors.Settlement{list[1], list[3]}, "g", []actors.LeaseRef{leases[1], leases[3]})
 		for i, why := range []*actors.Refusal{refusedLeaderless, nil, refusedRepeat, stale} {
 			s := list[i]
-			equal(t, "settlement", settled[i], actors.SettlementOutcome{Index: i, Repo: s.Repo, Seq: s.Seq, Refusal: why})
+			equal(t, "settlement", settled[i], actors.SettlementOutcome{Index: i, Repo: s.Repo, Seq: s.Seq, Refusal: why, Dead: i == 1})
 			equal(t, "renewal", renewed[i], actors.RenewOutcome{Index: i, Repo: s.Repo, Token: s.Token, Refusal: why, ExpiresMs: []int64{0, 77, 0, 0}[i]})
 		}
 		c.a.replies.add(missing, away)

@@ -17,6 +17,14 @@ type settling struct {
 	call   *settleCall
 	at     *sub // that it was sent to; nil: none
 	begun  time.Time
+	dead   bool // the answer says that it made a dead letter
+}
+
+// settleAnswer is a leader's answer to the settlement of that number.
+type settleAnswer struct {
+	number  uint64
+	refusal *actors.Refusal
+	dead    bool
 }
 
 // settleCall is one call of Settle.
@@ -131,34 +139,34 @@ func (s *session) settleHere(list []*settling) {
 		what[i] = x.what
 	}
 	s.local.Settle(what, func(out []actors.SettlementOutcome) {
-		numbers := make([]uint64, len(out))
-		refusals := make([]*actors.Refusal, len(out))
+		answers := make([]settleAnswer, len(out))
 		for i := range out {
-			numbers[i], refusals[i] = list[out[i].Index].number, out[i].Refusal
+			answers[i] = settleAnswer{list[out[i].Index].number, out[i].Refusal, out[i].Dead}
 		}
-		s.settled(nil, numbers, refusals)
+		s.settled(nil, answers)
 	})
 }
 
 // settled takes answers to settlements from a sub-session; nil: this node's own.
-func (s *session) settled(from *sub, numbers []uint64, refusals []*actors.Refusal) {
-	over, why := make([]*settling, 0, len(numbers)), make([]*actors.Refusal, 0, len(numbers))
+func (s *session) settled(from *sub, answers []settleAnswer) {
+	over, why := make([]*settling, 0, len(answers)), make([]*actors.Refusal, 0, len(answers))
 	s.mu.Lock()
-	for i, number := range numbers {
-		x := s.open[number]
+	for _, a := range answers {
+		x := s.open[a.number]
 		if x == nil {
 			continue // answered by another leader
 		}
-		if passes(refusals[i]) {
+		if passes(a.refusal) {
 			if x.at == from || from == nil && x.at == s.order[0] {
 				x.at = nil
 				s.later()
 			}
 			continue
 		}
-		s.close(x, refusals[i])
+		s.close(x, a.refusal)
+		x.dead = a.dead
 		over = append(over, x)
-		why = append(why, refusals[i])
+		why = append(why, a.refusal)
 	}
 	s.lend()
 	s.mu.Unlock()
@@ -198,7 +206,7 @@ func (s *session) unsettled() (list []*settling) {
 func answerEach(list []*settling, why []*actors.Refusal) {
 	out := make([]actors.SettlementOutcome, 0, len(list))
 	for i, x := range list {
-		out = append(out, actors.SettlementOutcome{Index: x.index, Repo: x.what.Repo, Seq: x.what.Seq, Refusal: why[i]})
+		out = append(out, actors.SettlementOutcome{Index: x.index, Repo: x.what.Repo, Seq: x.what.Seq, Refusal: why[i], Dead: x.dead})
 		if i+1 == len(list) || list[i+1].call != x.call {
 			x.call.answer(slices.Clip(out))
 			out = out[len(out):]

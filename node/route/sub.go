@@ -173,7 +173,7 @@ func (x *sub) stream() (opened bool, err error) {
 	c := &x.s.cfg
 	err = st.SendMsg(&peerv1.DeliverRequest{Open: &peerv1.DeliverOpen{
 		Group: c.Group, Worker: c.Worker, Name: c.Name, LeaseMs: c.LeaseMs, MaxBatch: c.MaxBatch, Anonymous: c.Anonymous,
-		Variant: c.Variant, Weight: c.Weight,
+		Variant: c.Variant, Weight: c.Weight, Version: c.Version, ExistingGroup: c.MustExist,
 	}})
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, err
@@ -304,11 +304,11 @@ func (x *sub) take(a *peerv1.DeliverResponse) error {
 		}
 	}
 	if n := len(a.GetSettlements()); n > 0 {
-		numbers, refusals := make([]uint64, n), make([]*actors.Refusal, n)
+		answers := make([]settleAnswer, n)
 		for i, o := range a.GetSettlements() {
-			numbers[i], refusals[i] = o.GetId(), refusalOf(o.GetError())
+			answers[i] = settleAnswer{o.GetId(), refusalOf(o.GetError()), o.GetDead()}
 		}
-		s.settled(x, numbers, refusals)
+		s.settled(x, answers)
 	}
 	return nil
 }
@@ -332,7 +332,7 @@ func deliveries(raw [][]byte) ([]actors.Delivery, error) {
 		list[i] = actors.Delivery{
 			Repo: repo, Seq: repository.Seq(v.Sequence), Token: repository.Token(v.LeaseToken), Attempt: v.Attempt, LeaseMs: v.LeaseMs,
 			ExpiresMs: v.LeaseExpiresMs, AcceptedMs: v.AcceptedMs, Redelivered: v.Redelivered, RedriveOf: repository.Seq(v.RedriveOf),
-			Suspect: v.Suspect, Packet: v.Packet,
+			Suspect: v.Suspect, FirstSeq: repository.Seq(v.FirstSequence), Packet: v.Packet,
 		}
 	}
 	return list, nil

@@ -77,6 +77,8 @@ func TestThreeNodesBecomeACluster(t *testing.T) {
 	pins(t, first, second, third)
 	workersAnywhere(t, second, third)
 	variantAnywhere(t, second, third)
+	statusAnywhere(t, "near", first, second)
+	statusAnywhere(t, "far", second, third)
 }
 
 // variantAnywhere: a variant's worker gets its repositories from all nodes, whichever it

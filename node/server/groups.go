@@ -13,6 +13,7 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/node/api"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -57,15 +58,23 @@ func (g *groups) Missing(name string) *actors.Refusal {
 	if _, ok := g.store.View().Group(name); ok {
 		return nil
 	}
-	return g.none()
+	return g.none(name)
 }
 
 // none is the answer for a group that this node does not find.
-func (g *groups) none() *actors.Refusal {
+func (g *groups) none(name string) *actors.Refusal {
 	if !g.caughtUp() {
 		return refusedBehind
 	}
-	return refusedNoGroup
+	return api.NoGroup(name, namesOfGroups(g.store.View()))
+}
+
+func namesOfGroups(v *meta.View) []string {
+	names := make([]string, len(v.Groups))
+	for i := range v.Groups {
+		names[i] = v.Groups[i].Name
+	}
+	return names
 }
 
 // EnsureGroup returns the group, and makes it if there is none. Who comes while
@@ -125,11 +134,7 @@ func (g *groups) noteNew(name string) {
 	if _, ok := v.Group(name); ok {
 		return
 	}
-	names := make([]string, len(v.Groups))
-	for i := range v.Groups {
-		names[i] = v.Groups[i].Name
-	}
-	if near := config.Nearest(name, names); near != "" {
+	if near := config.Nearest(name, namesOfGroups(v)); near != "" {
 		g.logger.Warn("a worker makes a new group whose name is like another group's: if it is misspelt, delete the group, as it holds all packets",
 			slog.String("group", name), slog.String("like", near))
 		return

@@ -25,7 +25,7 @@ func (g *groups) remove(ctx context.Context, name string) error {
 	}
 	record, ok := g.store.View().Group(name)
 	if !ok {
-		return g.none()
+		return g.none(name)
 	}
 	if err := g.calls.DropGroup(ctx, record.ID); err != nil {
 		if errors.Is(err, meta.ErrNoGroup) {

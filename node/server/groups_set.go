@@ -52,7 +52,7 @@ func (g *groups) update(ctx context.Context, name string, s *waystationv1.GroupS
 	for {
 		record, ok := g.store.View().Group(name)
 		if !ok {
-			return nil, g.none()
+			return nil, g.none(name)
 		}
 		cfg, err := groupOf(record)
 		if err != nil {

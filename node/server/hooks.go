@@ -38,7 +38,7 @@ type hooks struct {
 }
 
 // level is the feature level that the node brings a cluster to.
-func (h hooks) level() uint32 { return cmp.Or(h.Level, meta.Feature6) }
+func (h hooks) level() uint32 { return cmp.Or(h.Level, meta.Feature7) }
 
 // measure is how free space is found out.
 func (h hooks) measure() func(string) (int64, bool) {

@@ -273,6 +273,7 @@ func (n *node) startActors(b *member.Belonging, x *parts) (err error) {
 	d := actors.DefaultDeliveryConfig()
 	d.NowMs, d.Mono = n.clock.NowMs, n.engine.Awake
 	d.StopVariant, d.Groups = n.groups.stopVariant, n.groupNames
+	d.Workers = (&workerCensus{node: n}).workers
 	x.sizes.delivery(&d)
 	if n.delivery, err = actors.NewDelivery(d, partitions, n.relay.PartitionOf, n.groups, n.logger, x.reg); err != nil {
 		return err

@@ -46,7 +46,7 @@ func (n *node) knownWorkers(q *peerv1.WorkersRequest) *peerv1.WorkersResponse {
 func (c *clusterView) Workers(ctx context.Context, q *waystationv1.ListWorkersRequest) (*waystationv1.ListWorkersResponse, error) {
 	view := c.node.meta.View()
 	if _, ok := view.Group(q.GetGroup()); !ok && q.GetGroup() != "" {
-		return nil, c.node.groups.none()
+		return nil, c.node.groups.none(q.GetGroup())
 	}
 	if q.GetLimit() > mostWorkers {
 		return nil, &actors.Refusal{Code: actors.CodeInvalidArgument, Field: "limit", Message: "must be at most 1,000"}

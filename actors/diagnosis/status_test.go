@@ -1,0 +1,93 @@
+package diagnosis
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+func TestStatus(t *testing.T) {
+	type change = func(*Facts)
+	ci := repository.Worker{Name: "ci-4", Version: "7"}
+	bad := repository.Failure{AtMs: 20, Error: "schema\nunknown\n", Worker: ci}
+	with := func(w ...Worker) change { return func(f *Facts) { f.Workers = w } }
+	full := func(group string) change { return func(f *Facts) { f.Full, f.Slowest = true, group } }
+	failed := func(n uint32, until int64) change {
+		return func(f *Facts) { f.Lane.Next.Attempts, f.Lane.Next.RetryMs, f.Lane.Next.Failure = n, until, bad }
+	}
+	var (
+		empty = func(f *Facts) { f.Lane.Next.Seq = 0 }
+		dead  = func(f *Facts) {
+			f.Lane.Count.Dead = 3
+			f.Lane.Letter = repository.DeadLetter{Seq: 1, AtMs: 20, Reason: repository.ReasonAttempts, Failures: []repository.Failure{{}, bad}}
+		}
+		leased  = func(f *Facts) { f.Lane.Token, f.Lane.Holder, f.Lane.LeasedMs, f.LeasedUntilMs = 1, ci, 30, 900 }
+		canary  = func(f *Facts) { f.Group.Variant.Name, f.InVariant, f.VariantServes = "canary", true, true }
+		halted  = func(f *Facts) { f.Group.Variant.Stopped, f.VariantServes = "it\x1bfails", false }
+		stopped = func(f *Facts) { f.Stopped = true }
+		limited = func(f *Facts) { f.GroupLimited, f.Group.RateLimit = true, 5 }
+		free    = Worker{Connected: true, HeartbeatMs: 1000, SilentMs: 2999}
+		hung    = Worker{Connected: true, HeartbeatMs: 1000, SilentMs: 3000}
+		killed  = Worker{Known: true, HeartbeatMs: 1000, Held: 1}
+		varied  = Worker{Connected: true, Variant: "canary"}
+	)
+	const work, workers = " work --group g -- CMD", " workers --group g"
+	reference, err := os.ReadFile("../../docs/troubleshooting.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		changes    []change
+		want, text string // reason, since, until and remedy; a part of the text
+	}{
+		{[]change{empty}, "idle 0 0 ", "nothing waits"},
+		{[]change{dead, failed(5, 200), func(f *Facts) { f.Lane.Blocked = 1 }}, "blocked 20 0 dead redrive --group g --repo '-a b' --sequence 1", `dead letter 1 (attempts: "schema\nunknown" at ci-4 version 7)`},
+		{[]change{func(f *Facts) { f.Lane.Parking = true }}, "parked 0 0 dead list --group g --repo '-a b'", "being parked"},
+		{[]change{empty, dead, func(f *Facts) { f.Lane.Count.Parked = 2 }}, "parked 20 0 dead redrive --group g --repo '-a b'", "2 packets are parked"},
+		{[]change{empty, dead}, "dead_letters 20 0 dead list --group g --repo '-a b'", "3 packets were given up"},
+		{[]change{leased}, "leased 30 900" + workers, "leased by ci-4 version 7, nothing settled"},
+		{[]change{leased, with(killed)}, "leased 30 900" + workers, "disconnected"},
+		{[]change{leased, with(hung)}, "leased 30 900" + workers, "silent for 3s"},
+		{[]change{leased, failed(3, 25)}, "leased 30 900" + workers, "failed 2 of 5"},
+		{[]change{leased, limited}, "leased 30 900" + workers, "rate limit"},
+		{[]change{failed(3, 101)}, "backoff 20 101" + workers, `failed 3 of 5 attempts, last with "schema`},
+		{[]change{failed(0, 101)}, "backoff 20 101" + workers, "without an attempt charged"},
+		{[]change{failed(3, 100)}, "no_worker 100 0" + work, "failed 3 of 5"},
+		{[]change{func(f *Facts) { f.Lane.Next.DeliverMs = 23_400_010 }}, "delayed 10 23400010 ", "a delay of 6h30m"},
+		{[]change{limited, with(killed, Worker{Known: true, SilentMs: 30_000})}, "no_worker 10 0" + work, "no worker"},
+		{[]change{with(varied)}, "no_worker 10 0" + work, "no stable worker"},
+		{[]change{canary, with(free)}, "no_worker 10 0 work --group g --variant canary -- CMD", "have left"},
+		{[]change{canary, halted, with(varied)}, "variant_stopped 10 0" + work, "stopped (it\uFFFDfails)"},
+		{[]change{canary, halted, empty}, "idle 0 0 ", "stable workers get this repository"},
+		{[]change{with(hung)}, "unresponsive 10 0" + workers, "1 worker is"},
+		{[]change{with(free), limited}, "rate_limited 10 0 group set g --rate-limit 10", "5/s"},
+		{[]change{with(free), func(f *Facts) { f.WorkerLimited, f.Group.WorkerRate = true, 2 }}, "rate_limited 10 0 group set g --worker-rate 4", "2/s"},
+		{[]change{with(Worker{Held: 2, SilentMs: 99_000}, varied, hung)}, "workers_busy 10 0" + work, "(1)"},
+		{[]change{with(Worker{Known: true, SilentMs: 29_999})}, "ready 10 0" + workers, "next pull"},
+		{[]change{with(free, Worker{Held: 2})}, "ready 10 0" + workers, "1 of 2 workers"},
+		{[]change{empty, stopped}, "stopped 0 0 repo --unpark -- '-a b'", "refused"},
+		{[]change{stopped}, "no_worker 10 0" + work, "refused"},
+		{[]change{empty, full("slow")}, "backlog_full 0 0 workers --group slow", `waits for group "slow"`},
+		{[]change{empty, full("")}, "backlog_full 0 0 ", "retention"},
+		{[]change{full("g")}, "no_worker 10 0" + work, "waits for this group"},
+	} {
+		f := &Facts{NowMs: 100, Repo: "-a b", Group: repository.DefaultGroupConfig("g")}
+		f.Lane.Next = repository.NextPacket{Seq: 4, AcceptedMs: 10}
+		for _, change := range c.changes {
+			change(f)
+		}
+		if !f.NeedsWorkers() {
+			f.Workers = nil
+		}
+		s := Of(f)
+		if fmt.Sprintf("%s %d %d %s", s.Reason, s.SinceMs, s.UntilMs, s.Remedy) != c.want || !strings.Contains(s.Text, c.text) {
+			t.Errorf("got %+v, want %q with %q", s, c.want, c.text)
+		}
+		if !strings.Contains(string(reference), "| `"+string(s.Reason)+"` |") {
+			t.Errorf("docs/troubleshooting.md lacks %s", s.Reason)
+		}
+	}
+}

@@ -1,0 +1,32 @@
+package repository
+
+import "testing"
+
+// counted is a lane's detail, counted to the end in the smallest steps.
+func counted(m *Machine, g GroupID, repo []byte) (LaneDetail, error) {
+	x, err := m.LaneDetail(g, repo, m.LogTime())
+	for err == nil && !x.Count.Done() {
+		err = m.Count(&x.Count, 2)
+	}
+	return x, err
+}
+
+// A group is in the middle of a backlog that another group keeps. Two priorities alternate, so the numbers have gaps.
+func TestCountTakesBoundedSteps(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil, nil))
+	for range 100 {
+		c.do(publishOf("a", prioritized(RankNormal), prioritized(RankLow)))
+	}
+	g := c.mustGrant(1, "a", 30)
+	c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Through: g.Items[29].Seq}))
+	x, err := c.first().LaneDetail(1, []byte("a"), c.now)
+	steps := 0
+	for ; err == nil && !x.Count.Done(); steps++ {
+		err = c.first().Count(&x.Count, 10)
+		c.do(publishOf("a", prioritized(RankNormal))) // later packets do not prolong it
+	}
+	if err != nil || x.Count.Waiting != 170 || steps != 7 {
+		t.Errorf("%d packets in %d steps, %v; want 170 in 7", x.Count.Waiting, steps, err)
+	}
+}

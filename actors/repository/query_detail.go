@@ -1,0 +1,94 @@
+package repository
+
+// LaneDetail is what the replicated state knows about why a lane moves or waits. Times are log time.
+type LaneDetail struct {
+	LaneInfo
+	// Next is the packet that is leased, holds the lane, or will be delivered first. Its Seq is 0 if nothing waits.
+	Next NextPacket
+	// Holder has the lease, since LeasedMs. Below Level7 only its session is known, and LeasedMs is 0.
+	Holder   Worker
+	LeasedMs int64
+	// Progress says that a part of the lease is settled.
+	Progress bool
+	// Letter is the dead letter that holds the lane, or else the lane's first one. Its Seq is 0 if there is none.
+	Letter DeadLetter
+	// Count is begun: see [Machine.Count].
+	Count LaneCount
+}
+
+// NextPacket is the first unsettled packet of a priority.
+type NextPacket struct {
+	Seq        Seq
+	AcceptedMs int64
+	DeliverMs  int64 // its delivery time; 0: it has no delay
+	RetryMs    int64 // the end of its back-off; 0: it has not failed
+	RunnableMs int64 // its time in the runnable index; 0: it is not there
+	Attempts   uint32
+	Failure    Failure // the last one, if RetryMs is set
+}
+
+// LaneDetail describes a group's lane at a log time. It reads a few records more than [Machine.Lane].
+func (m *Machine) LaneDetail(id GroupID, repo []byte, now int64) (x LaneDetail, err error) {
+	g := m.group(id)
+	if x.LaneInfo, err = m.Lane(id, repo); err != nil || g == nil {
+		return x, err
+	}
+	r, err := m.loadRepo(repo)
+	if err != nil {
+		return x, err
+	}
+	defer m.repos.trim()
+	l, err := m.loadLane(g, r)
+	if err != nil {
+		return x, err
+	}
+	if x.Next, err = m.nextPacket(g, r, l, now); err != nil {
+		return x, err
+	}
+	if l.token != 0 {
+		x.Holder, x.LeasedMs, x.Progress = l.leaseholder(), l.leasedMs, l.heads[l.rank].seq != x.Next.Seq
+	}
+	x.Count = m.beginCount(g, r, l)
+	if l.blocked != 0 {
+		x.Letter, _, err = m.Dead(id, repo, l.blocked)
+	} else if g.dead > 0 {
+		var first []DeadLetter
+		if first, _, err = m.DeadLetters(id, repo, nil, 1); len(first) > 0 {
+			x.Letter = first[0]
+		}
+	}
+	return x, err
+}
+
+func (m *Machine) nextPacket(g *group, r *repo, l *lane, now int64) (next NextPacket, err error) {
+	switch failed, backsOff := l.holder(now); {
+	case l.token != 0:
+		return m.firstIn(g, r, l, l.rank)
+	case l.blocked != 0:
+		return m.firstIn(g, r, l, l.blockedIn)
+	case backsOff:
+		return m.firstIn(g, r, l, failed)
+	}
+	for rank := range Rank(Ranks) {
+		if !waits(r, l, rank) {
+			continue
+		}
+		x, err := m.firstIn(g, r, l, rank)
+		if err != nil || x.DeliverMs <= now {
+			return x, err
+		}
+		if next.Seq == 0 || x.DeliverMs < next.DeliverMs {
+			next = x
+		}
+	}
+	return next, nil
+}
+
+func (m *Machine) firstIn(g *group, r *repo, l *lane, rank Rank) (NextPacket, error) {
+	x, err := m.nextOf(g, r, l, rank, l.cursors[rank])
+	h := l.heads[rank].of(x.item.seq)
+	return NextPacket{
+		Seq: x.item.seq, AcceptedMs: x.acceptedMs, DeliverMs: x.item.readyMs, RetryMs: h.notBeforeMs, RunnableMs: l.index[rank],
+		Attempts: h.attempts, Failure: h.failures.newest(),
+	}, err
+}

@@ -1,0 +1,42 @@
+package repository
+
+import "cmp"
+
+// Worker is how a worker describes itself. Grants and lanes share one by pointer, and never change it.
+type Worker struct{ Name, Version string }
+
+// Size is the length of both texts, in bytes; 0 for nil.
+func (w *Worker) Size() int {
+	if w == nil {
+		return 0
+	}
+	return len(w.Name) + len(w.Version)
+}
+
+func (w *Worker) append(b []byte) []byte { return appendBytes(appendBytes(b, w.Name), w.Version) }
+
+func (d *decoder) worker() Worker { return Worker{Name: string(d.bytes()), Version: string(d.bytes())} }
+
+// grantee reads the worker at the end of a grant. Below [Level7] it returns nil, as older builds ignore these bytes.
+// Consecutive grants are usually for the same worker, and then nothing is allocated.
+func (m *Machine) grantee(d *decoder) *Worker {
+	if !m.level7() {
+		return nil
+	}
+	var name, version []byte
+	if d.more() {
+		name, version = d.bytes(), d.bytes()
+	}
+	if w := m.lastWorker; w == nil || w.Name != string(name) || w.Version != string(version) {
+		m.lastWorker = &Worker{string(name), string(version)}
+	}
+	return m.lastWorker
+}
+
+// leaseholder is the worker of the lane's lease. One without a name is known by its session.
+func (l *lane) leaseholder() Worker {
+	if l.worker == nil {
+		return Worker{Name: l.session}
+	}
+	return Worker{cmp.Or(l.worker.Name, l.session), l.worker.Version}
+}

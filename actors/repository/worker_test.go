@@ -1,0 +1,22 @@
+package repository
+
+import "testing"
+
+// A lease expires after a restart, and perhaps after the feature level rose.
+func TestExpiredLeaseNamesItsWorker(t *testing.T) {
+	for levels, want := range map[[2]uint64]Worker{{6, 6}: {}, {6, 7}: {Name: "session"}, {7, 7}: {"ci-4", "v2"}} {
+		c := newCluster(t)
+		c.do(settings(func(c *Config) { c.FeatureLevel = levels[0] }, func(g *GroupConfig) { g.MaxAttempts = 1 }))
+		c.publish("a", 1)
+		token := c.do(func(e *EntryBuilder) {
+			e.AddGrant(&Grant{Group: 1, Repo: []byte("a"), Session: []byte("session"), Worker: &Worker{"ci-4", "v2"}})
+		}).Grants[0].Token
+		c.do(settings(func(c *Config) { c.Version, c.FeatureLevel = 2, levels[1] }))
+		c.replicas[0].restart()
+		c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: token, Kind: SettleExpire}))
+		if x, _, err := c.first().Dead(1, []byte("a"), 1); err != nil || x.Worker() != want || x.Reason != ReasonPoison || !x.Failures[0].Silent {
+			t.Errorf("levels %v: %+v, %v; want worker %v", levels, x, err, want)
+		}
+		c.compare()
+	}
+}

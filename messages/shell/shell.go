@@ -1,0 +1,29 @@
+// Package shell quotes names for the commands that messages suggest.
+package shell
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+)
+
+const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_./:@%+=,-"
+
+// Word returns s as one word of a POSIX shell. The result has no control characters: these are escaped in $'…'.
+func Word(s string) string {
+	if s != "" && strings.Trim(s, safe) == "" {
+		return s
+	}
+	if !strings.ContainsFunc(s, unicode.IsControl) {
+		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	}
+	b := []byte("$'")
+	for _, c := range []byte(s) {
+		if strings.IndexByte(safe, c) >= 0 {
+			b = append(b, c)
+		} else {
+			b = fmt.Appendf(b, `\%03o`, c)
+		}
+	}
+	return string(b) + "'"
+}

@@ -1,0 +1,42 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/waystation/waystation/actors"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/config"
+)
+
+// NoGroup returns a new refusal for a name that none of the groups has. It suggests the group that was probably meant.
+func NoGroup(name string, groups []string) *actors.Refusal {
+	remedy := "see `group list`"
+	if actors.CheckGroup(name) == nil { // bounds the cost of comparing
+		if near := config.Nearest(name, groups); near != "" {
+			remedy = fmt.Sprintf("did you mean %q? See `group list`", near)
+		}
+	}
+	return &actors.Refusal{Code: actors.CodeNotFound, Field: "group", Message: "there is no such group: " + remedy}
+}
+
+// GroupNames lists the names of groups.
+func GroupNames(groups []*waystationv1.Group) []string {
+	names := make([]string, len(groups))
+	for i, g := range groups {
+		names[i] = g.GetName()
+	}
+	return names
+}
+
+func (c *Calls) groupNamed(name string) (*waystationv1.Group, error) {
+	groups, err := c.cluster.Groups()
+	if err != nil {
+		return nil, err
+	}
+	names := GroupNames(groups)
+	if at := slices.Index(names, name); at >= 0 {
+		return groups[at], nil
+	}
+	return nil, refused(NoGroup(name, names))
+}

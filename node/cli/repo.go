@@ -1,0 +1,106 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/api"
+)
+
+func runRepo(ctx context.Context, s Streams, args []string) error {
+	fs, output := flags("repo")
+	addrFlag(fs)
+	again := fs.Bool("unpark", false, "have a repository take packets again that the node has stopped, because its actor kept failing; the answer is no if it is not stopped. For packets that a group with --order-policy park set aside, see dead redrive")
+	n, repo, err := lookAt(ctx, s, fs, args, "repo R [flags]", "one repository, as in: repo acme/api")
+	if err != nil {
+		return helped(err)
+	}
+	defer n.close()
+	if *again {
+		return unpark(ctx, s, n, repo, *output)
+	}
+	answer, err := call(ctx, n, n.GetRepository, &waystationv1.GetRepositoryRequest{RepoId: repo})
+	if err != nil {
+		return err
+	}
+	if *output == "json" {
+		return printJSON(s.Out, api.RepoJSON(answer))
+	}
+	return printRepo(s.Out, answer)
+}
+
+func printRepo(w io.Writer, answer *waystationv1.GetRepositoryResponse) error {
+	return table(w, func(w io.Writer) {
+		fmt.Fprintf(w, "repository\t%s\n", printable(answer.GetRepoId()))
+		fmt.Fprintf(w, "head\t%d\n", answer.GetHead())
+		fmt.Fprintf(w, "backlog\t%d packets, %d bytes\n", answer.GetBacklog(), answer.GetBacklogBytes())
+		fmt.Fprintf(w, "partition\t%d\n", answer.GetPartition())
+		if answer.GetParked() {
+			fmt.Fprintf(w, "stopped\tits actor kept failing: see the node's log, and --unpark\n")
+		}
+		if answer.GetFull() {
+			fmt.Fprintf(w, "full\tpackets are refused until workers have caught up\n")
+		}
+		if len(answer.GetGroups()) == 0 {
+			fmt.Fprintf(w, "groups\tnone: packets wait for the first worker. Try `work --group G -- CMD`\n")
+		} else {
+			fmt.Fprintf(w, "\nGROUP\tWAITING\tHIGH\tNORMAL\tLOW\tATTEMPTS\tLEASED UNTIL\tWORKER\tRATE\tNOT BEFORE\tDEAD\n")
+		}
+		for _, g := range answer.GetGroups() {
+			c := g.GetCursors()
+			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\t%s\n", printable(g.GetGroup()), atLeast(g.GetWaiting(), g.GetWaitingCapped()),
+				c.GetHigh(), c.GetNormal(), c.GetLow(),
+				g.GetAttempts(), localTime(g.GetLeasedUntil()), orDash(printable(g.GetWorker())), perSecond(g.GetRate()), localTime(g.GetReadyAt()), deadCount(g))
+		}
+		gap := "\n"
+		for _, g := range answer.GetGroups() {
+			if line := laneLine(answer.GetRepoId(), g); line != "" {
+				fmt.Fprintln(w, gap+line)
+				gap = ""
+			}
+		}
+	})
+}
+
+// laneLine says why a group's packets move or wait, since when, and which command helps. It may be empty for the answer
+// of an older node.
+func laneLine(repo string, g *waystationv1.GroupCursor) string {
+	s := g.GetStatus()
+	if s == nil {
+		if seq := g.GetBlockedBy(); seq != 0 {
+			return blocked(repo, g.GetGroup(), seq)
+		}
+		return ""
+	}
+	head := []string{g.GetGroup() + ":", s.GetReason()}
+	if s.GetSince() != nil {
+		head = append(head, "since", localTime(s.GetSince()))
+	}
+	if s.GetUntil() != nil {
+		head = append(head, "until", localTime(s.GetUntil()))
+	}
+	line := strings.Join(head, " ") + ": " + s.GetText()
+	if s.GetRemedy() != "" {
+		line += ". Try `" + s.GetRemedy() + "`"
+	}
+	return printable(line)
+}
+
+// atLeast is a count, with a plus if counting stopped early.
+func atLeast(n uint64, capped bool) string {
+	if capped {
+		return strconv.FormatUint(n, 10) + "+"
+	}
+	return strconv.FormatUint(n, 10)
+}
+
+func deadCount(g *waystationv1.GroupCursor) string {
+	if g.GetStatus() == nil { // an older node does not count them
+		return "-"
+	}
+	return atLeast(g.GetDeadLetters(), g.GetDeadLettersCapped())
+}
