@@ -441,9 +441,14 @@ func (w *laneWindow) fill(lanes []repository.LaneEvent, next []byte) (_ []byte, 
 // unseen in a small index, and nobody waits for the end of a long one. It wakes all
 // who wait for that. The lanes themselves were published before.
 func (w *laneWindow) paged() {
-	if !w.warm.Swap(true) {
-		w.g.wake(1 << 30)
+	if w.warm.Load() {
+		return
 	}
+	// An event may have published lanes and not woken anybody yet. A pull that then finds the window warm and its
+	// session idle would return nothing.
+	w.g.wake(int(w.g.ready.Load()))
+	w.warm.Store(true)
+	w.g.wake(1 << 30)
 }
 
 // backfill has lanes indexed from before the group, or its rest, when the window runs low; or steadily, as nothing that
