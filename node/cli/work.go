@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -33,7 +34,7 @@ const (
 )
 
 type workOptions struct {
-	group, name                string
+	group, name, version       string
 	concurrency, max, maxBatch int
 	lease                      time.Duration
 	existingGroup              bool
@@ -60,6 +61,7 @@ func workFlags(fs *pflag.FlagSet) *workOptions {
 	fs.IntVar(&o.max, "max", 0, "end after so many packets; 0: never")
 	fs.BoolVar(&o.exitWhenEmpty, "exit-when-empty", false, "end once nothing is left to do")
 	fs.StringVar(&o.name, "worker", "", "`name` that workers lists; others may have the same (default: random)")
+	fs.StringVar(&o.version, "worker-version", "", "`version` of the command or service, which workers and dead letters show (default: this program's)")
 	fs.DurationVar(&o.lease, "lease", 0, "how soon another takes over when this one dies (default: the group's)")
 	fs.IntVar(&o.credit, "credit", 0, "`packets` to hold at the same time at most, those that wait for a command included (default: 4 for each of --concurrency)")
 	fs.IntVar(&o.maxBatch, "max-batch", 0, "`packets` of one repository under one lease (default: the group's)")
@@ -79,7 +81,7 @@ func workFlags(fs *pflag.FlagSet) *workOptions {
 
 func (o *workOptions) client() []client.WorkOption {
 	opts := []client.WorkOption{client.WithConcurrency(o.concurrency), client.WithMaxPackets(o.max), client.WithLease(o.lease), client.WithCredit(o.credit), client.WithDrainTimeout(o.drain)}
-	opts = append(opts, client.WithWorkerVersion(config.Version()), client.WithWorkerWeight(o.weight), client.WithWorkerMetadata(o.meta), client.WithVariant(o.variant))
+	opts = append(opts, client.WithWorkerVersion(cmp.Or(o.version, config.Version())), client.WithWorkerWeight(o.weight), client.WithWorkerMetadata(o.meta), client.WithVariant(o.variant))
 	if o.existingGroup {
 		opts = append(opts, client.WithExistingGroup())
 	}

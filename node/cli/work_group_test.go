@@ -22,7 +22,7 @@ func TestWorkSaysThatItsLastFailureMadeADeadLetter(t *testing.T) {
 	startNode(t)
 	cli(t, "", "group", "create", "g", "--max-attempts", "2", "--backoff-base", "1ms").says(t, exitGood)
 	cli(t, "x", "send", "--repo", "r").says(t, exitGood)
-	cli(t, "", "work", "--group", "g", "--existing-group", "--worker", "ci-4", "--max", "2", "--", "false").
+	cli(t, "", "work", "--group", "g", "--existing-group", "--worker", "ci-4", "--worker-version", "v7.1", "--max", "2", "--", "false").
 		says(t, exitGood, "r #1 failed at attempt 1", "r #1 is a dead letter now", "that was attempt 2")
-	cli(t, "", "dead", "list", "--group", "g").says(t, exitGood, "ci-4")
+	cli(t, "", "dead", "list", "--group", "g").says(t, exitGood, "ci-4", "v7.1")
 }
