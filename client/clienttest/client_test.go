@@ -52,6 +52,26 @@ func TestAllOrNothingLosesNoPacket(t *testing.T) {
 	})
 }
 
+func TestKeySurvivesRetriesAndRedrives(t *testing.T) {
+	var outcomes []client.WorkOutcome
+	withRelay(t, 1, func(ctx context.Context, t *testing.T, c *client.Client) {
+		must(c.CreateGroup(ctx, "g", client.GroupSettings{MaxAttempts: new(2)}))
+		var keys []string
+		for range 3 {
+			equal(t, "work", c.Work(ctx, "g", func(_ context.Context, d *client.Delivery) error {
+				keys = append(keys, d.Key())
+				return io.EOF
+			}, client.WithMaxPackets(2)), nil)
+			for d, err := range c.AllDeadLetters(ctx, client.DeadLetterQuery{Group: "g"}) {
+				keys = append(keys, must(d, err).Key())
+				equal(t, "redrive", c.RedriveDeadLetter(ctx, "g", d.RepoID, d.Sequence), nil)
+			}
+		}
+		equal(t, "keys", keys, slices.Repeat([]string{"r#1"}, 9))
+		equal(t, "outcomes", outcomes, slices.Repeat([]client.WorkOutcome{client.WorkRetry, client.WorkDead}, 3))
+	}, client.WithObserver(client.Observer{OnWorked: func(e client.WorkEvent) { outcomes = append(outcomes, e.Outcome) }}))
+}
+
 func TestCallsForOneDeadLetterTouchNoOther(t *testing.T) {
 	withRelay(t, 7, func(ctx context.Context, t *testing.T, c *client.Client) {
 		equal(t, "work", c.Work(ctx, "g", reject, client.WithMaxPackets(7)), nil)
