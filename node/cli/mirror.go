@@ -81,7 +81,21 @@ func runMirror(ctx context.Context, s Streams, args []string) error {
 	if err := mirrored(s, *output, m.Stats()); err != nil {
 		return err
 	}
-	return r.verdict()
+	return mirrorVerdict(r, m.Stats())
+}
+
+// mirrorVerdict fails a mirror that ended by itself and has not forwarded everything. Its own count of refusals
+// decides where the nodes could not be asked what is left.
+func mirrorVerdict(r *rest, x mirror.Stats) error {
+	if err := r.verdict(); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ended && x.Refused > 0 {
+		return fmt.Errorf("mirror: the target refused %d packets: see `dead list` for the group %s", x.Refused, printable(r.group))
+	}
+	return nil
 }
 
 // patient never gives a packet up: whoever mirrors waits until the target is back.

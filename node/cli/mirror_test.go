@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/internal/awaiting"
 	"github.com/waystation/waystation/internal/written"
 	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/node/mirror"
 )
 
 // startTarget runs a second cluster's node beside startNode's. It can come back where it was.
@@ -133,6 +134,14 @@ func TestMirrorRefused(t *testing.T) {
 	}
 	if got := arrived(t, target, "acme/api"); len(got) != 2 || !strings.HasPrefix(got[1], "b ") {
 		t.Errorf("arrived: %v", got)
+	}
+}
+
+func TestMirrorFailsOnRefusalsWithoutMetrics(t *testing.T) {
+	for _, byItself := range []bool{false, true} {
+		if err := mirrorVerdict(&rest{ended: byItself}, mirror.Stats{Refused: 1}); (err != nil) != byItself {
+			t.Errorf("ended by itself: %t: %v", byItself, err)
+		}
 	}
 }
 
