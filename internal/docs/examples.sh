@@ -52,7 +52,7 @@ expect restarts
 rm -r waystation-data
 
 page=docs/operations.md
-start plain
+WAYSTATION_BACKLOG_PACKETS=5 start plain
 
 page=docs/results.md
 expect call '^ *3$'
@@ -65,6 +65,9 @@ expect publish '"packet_id": *"4711"'
 waystation work --group ci --max 1 -- sh -c 'echo schema v7 unknown >&2; exit 65'
 
 page=docs/operations.md
+expect not-processed '^ci: blocked since .*held by dead letter .*schema v7 unknown.*dead redrive --group ci'
+exit_code=1 expect no-result 'is a dead letter'
+expect safe '^safe to update +no: 6 of 6 partitions have fewer than 3 copies'
 expect dead-files
 waystation backup backup-1
 expect restore-longer
@@ -80,6 +83,10 @@ waystation send --repo acme/mirrored change.diff
 timeout 120 bash -c "$(block mirror | sed "s/10.0.0.7:7400/$WAYSTATION_ADDR/; s/10.1.0.7:7400/$to/") --exit-when-empty"
 waystation tail --addr "$to" acme/mirrored | grep 'fix the parser' || fail "the mirror's packet did not arrive"
 stop "$target"
+
+for _ in {1..6}; do curl -s -d x http://127.0.0.1:7401/v1/repos/acme/full/packets; done
+await sh -c 'waystation nodes | grep refused'
+expect slow '^EVENTS' 'refused +backlog.*acme/full.*--backlog-packets 5.*waits for group'
 stop "$node"
 
 expect retention
