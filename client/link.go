@@ -171,6 +171,9 @@ func (l *link) waitReady(ctx context.Context, retry RetryPolicy) error {
 			if state == connectivity.Ready {
 				return nil
 			}
+			if state == connectivity.Shutdown {
+				return ErrClosed
+			}
 			conn.Connect()
 			if !conn.WaitForStateChange(ctx, state) {
 				return fmt.Errorf("connect %s: %w", strings.Join(l.known(), ","), afterFailure(context.Cause(ctx), last))
