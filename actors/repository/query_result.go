@@ -78,14 +78,22 @@ func (m *Machine) deadOnce(g *group, repo []byte, seq Seq) (x DeadLetter, ok boo
 	prefix := bytes.Clone(appendU32(m.key(tableDead), uint32(g.cfg.ID)))
 	lower := bytes.Clone(m.keyDead(g.cfg.ID, string(repo), seq+1))
 	looked := 0
+	var failed error
 	err = m.scanDead(m.base.Scan, g.cfg.ID, lower, keyAfter(lower[:len(lower)-8]), func(k, v []byte) bool {
 		var dead deadRecord
-		if dead.decode(v) == nil && (dead.of == seq || slices.Contains(dead.former, seq)) {
+		if err := dead.decode(v); err != nil {
+			failed = &CorruptError{bytes.Clone(k), err.Error()}
+			return false
+		}
+		if dead.of == seq || slices.Contains(dead.former, seq) {
 			x, ok = decodeDead(k[len(prefix):], v)
 		}
 		looked++
 		return !ok && looked < maxRedriven
 	})
+	if failed != nil {
+		err = failed
+	}
 	return x, ok, err
 }
 
