@@ -1,0 +1,109 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+)
+
+func TestWorkWaitsForHandlersHoweverItEnds(t *testing.T) {
+	for _, x := range []struct {
+		code  codes.Code // OK: the client is closed
+		cause error
+	}{{codes.OK, ErrClosed}, {codes.NotFound, ErrLeaseLost}, {codes.PermissionDenied, ErrDrainTimeout}} {
+		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			var started record[context.Context]
+			release := make(chan struct{})
+			out := background(func() []any {
+				return values(s.Work(ctx, "g", func(ctx context.Context, _ *Delivery) error {
+					started.add(ctx)
+					<-release
+					return nil
+				}, WithDrainTimeout(10*time.Second)))
+			})
+			r := s.next("a:1", 0)
+			r.send(grantOf("r", 1), grantOf("r", 2))
+			handler, closed := started.one(t), new(record[any])
+			if x.code == codes.PermissionDenied {
+				stop()
+				elapse(time.Second)
+			}
+			if x.code == codes.OK {
+				closed = background(func() []any { return values(s.Close()) })
+			} else {
+				r.end(x.code)
+			}
+			elapse(20 * time.Second)
+			equal(t, "cause", context.Cause(handler), x.cause)
+			out.expect(t, "Work returned before its handler")
+			closed.expect(t, "Close returned before the handler")
+			close(release)
+			equal(t, "Work failed", lastError(out) != nil, true)
+			started.expect(t, "handlers after the end")
+		})
+	}
+}
+
+func TestCloseWaitsForCallbacksAndEndsConnections(t *testing.T) {
+	for _, answered := range []bool{false, true} {
+		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+			release, p := make(chan struct{}), &Packet{RepoID: "r"}
+			equal(t, "publish", s.PublishAsync(t.Context(), p, func(Receipt, error) { <-release }), nil)
+			if r := s.next("a:1", 0); answered {
+				r.send(`results{receipt{sequence:1}}`)
+			}
+			equal(t, "Flush ends with its context", errors.Is(s.Flush(within(t)), context.DeadlineExceeded), true)
+			closed := background(func() []any { return values(s.Close()) })
+			closed.expect(t, "Close returned before the callback")
+			close(release)
+			closed.expect(t, "Close", nil)
+			equal(t, "connection", s.links[0].conns["a:1"].GetState(), connectivity.Shutdown)
+			equal(t, "a packet that had room before Close", s.shards[0].push(new(item), 0), ErrClosed)
+		})
+	}
+}
+
+func TestCloseEndsTheRequestForAnEpoch(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		s.askEpoch()
+		for _, ms := range []int64{0, 100, 200} {
+			s.next("a:1", millis(ms)).end(codes.PermissionDenied)
+		}
+		release := make(chan struct{})
+		s.epochs.askers.Go(func() { <-release })
+		closed := background(func() []any { return values(s.Close()) })
+		closed.expect(t, "Close returned before the request")
+		close(release)
+		closed.expect(t, "Close", nil)
+	})
+}
+
+// A connection that stayed open would keep the bubble from ending.
+func TestDialWithoutAnEpochLeavesNothingOpen(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		out := background(func() []any { return values(Dial(t.Context(), "a:1", WithDialer(s.cfg.dialer), WithProducer("p"))) })
+		s.next("a:1", 0).expect(`producer:"p"`).end(codes.PermissionDenied)
+		equal(t, "code", ErrorCode(lastError(out)), CodePermissionDenied)
+	})
+}
+
+func TestCanceledWaiterKeepsNoRoom(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		for range 50 { // the cancellation races with the release
+			equal(t, "room", s.window.acquire(within(t), 5), nil)
+			ctx, cancel := context.WithCancel(t.Context())
+			out := background(func() []any { return values(s.window.acquire(ctx, 7)) })
+			cancel()
+			s.window.release(1, 5)
+			if lastError(out) == nil {
+				s.window.release(1, 7)
+			}
+		}
+	}, WithWindow(1))
+}
