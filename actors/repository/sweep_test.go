@@ -1,0 +1,128 @@
+package repository
+
+import (
+	"fmt"
+	"testing"
+)
+
+func sweepOf(limit uint32) func(*EntryBuilder) { return func(e *EntryBuilder) { e.AddSweep(limit) } }
+
+// A sweep by bytes takes at most 64 packets of one repository. With 16 groups or more, a packet counts double.
+func TestSweepLimits(t *testing.T) {
+	for _, x := range []struct {
+		bytes  uint64 // 0: by age
+		groups int
+		limit  uint32
+		left   []uint64
+		worked int
+	}{
+		{120, 0, 999, []uint64{36, 84}, 80},
+		{1, 1, 999, []uint64{36, 36}, 128},
+		{1, 1, 70, []uint64{36, 94}, 70},
+		{1, 1, 10, []uint64{90, 100}, 10},
+		{1, 16, 10, []uint64{95, 100}, 10},
+		{199, 1, 10, []uint64{99, 100}, 1},
+		{200, 1, 10, []uint64{100, 100}, 0},
+		{0, 1, 110, []uint64{0, 90}, 110},
+		{0, 15, 10, []uint64{90, 100}, 10},
+		{0, 16, 10, []uint64{95, 100}, 10},
+		{0, 16, 1, []uint64{99, 100}, 2},
+	} {
+		c := newCluster(t)
+		c.do(settings(func(c *Config) { c.RetentionBytes = x.bytes }, make([]func(*GroupConfig), x.groups)...))
+		c.publishRun("a", 100)
+		c.now += hour
+		c.publishRun("b", 100)
+		if x.bytes == 0 {
+			c.now += 7 * day
+		}
+		equal(t, fmt.Sprint(x, " worked"), c.do(sweepOf(x.limit)).Worked, x.worked)
+		equal(t, fmt.Sprint(x, " left"), c.backlogs("a", "b"), x.left)
+	}
+}
+
+func TestSweepEndsRedrivenPacketsFirst(t *testing.T) {
+	for level, dead := range map[uint64][]uint64{LevelCorrected - 1: {4}, LevelCorrected: {2, 4}} {
+		c := newCluster(t)
+		c.do(settings(func(c *Config) { c.FeatureLevel = level }, nil))
+		c.publish("a", 3)
+		for range 3 {
+			c.fail(1, "a")
+		}
+		c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
+		c.publish("a", 1)
+		c.now += 8 * day
+		for _, want := range dead {
+			c.do(sweepOf(2))
+			waiting, got := c.depth(1)
+			equal(t, fmt.Sprint("dead and waiting at level ", level), []uint64{got, waiting[RankNormal]}, []uint64{want, 4 - want})
+		}
+	}
+}
+
+func TestExpiryLimitCountsGroups(t *testing.T) {
+	for groups, left := range map[int]uint64{15: 4, 16: 6} {
+		c := newCluster(t)
+		c.do(settings(nil, make([]func(*GroupConfig), groups)...))
+		for range 9 {
+			c.do(publishOf("a", prioritized(RankNormal, func(p *PublishItem) { p.TTLMs = second })))
+		}
+		c.now += second
+		equal(t, "a full command", c.do(func(e *EntryBuilder) { e.AddExpire(5) }).Worked >= 5, true)
+		equal(t, "left", c.backlogs("a"), []uint64{left})
+	}
+}
+
+func TestHousekeepingLimit(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil))
+	for i := range byte(5) {
+		c.do(func(e *EntryBuilder) { e.AddFence([]byte{'a' + i}, 2) })
+	}
+	c.now += 7*day - 1
+	for _, want := range []int{0, 2, 2, 1, 0} {
+		equal(t, "fences dropped", c.do(func(e *EntryBuilder) { e.AddHousekeep(2) }).Worked, want)
+		c.now++
+	}
+	equal(t, "fences in memory", len(c.first().fences)+len(c.first().fenceAge), 0)
+}
+
+// Maintenance that reaches a deleted group's records before the removal does releases their payloads.
+func TestMaintenanceOvertakesRemoval(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, func(g *GroupConfig) { g.OrderPolicy = OrderPark }))
+	c.publishRun("a", 20)
+	c.fail(1, "a")
+	c.endDead(DeadRedrive, DeadFilter{Group: 1}, 2)
+	left := func(what string, want ...int) {
+		t.Helper()
+		equal(t, what, c.records(tableParking, tableAgain, tableDead, tablePayload), want)
+	}
+	c.do(dropOf(1))
+	left("deleted", 1, 2, 15, 17)
+	equal(t, "worked", c.do(func(e *EntryBuilder) { e.AddPark(9) }).Worked, 1)
+	left("parked", 0, 2, 15, 17)
+	c.now += 31 * day
+	c.do(func(e *EntryBuilder) { e.AddExpire(99) })
+	left("expired", 0, 0, 15, 15)
+	c.do(sweepOf(99))
+	left("swept", 0, 0, 0, 0)
+	c.removeAll(3)
+	equal(t, "records of the group", len(c.keysOf(1)), 0)
+}
+
+func TestRemovalCoversResultsOfEveryBucket(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(func(c *Config) { c.ResultTTLMs = day }, nil, nil))
+	for range 3 {
+		c.publish("a", 3)
+		for i := range GroupID(6) {
+			c.finish(1+i%2, "", "result")
+		}
+		c.now += 8 * hour
+	}
+	equal(t, "buckets", len(c.first().buckets), 3)
+	c.do(dropOf(1))
+	c.removeAll(2)
+	equal(t, "results by group", []int{c.keysOf(1)[tableResult], c.keysOf(2)[tableResult]}, []int{0, 9})
+}
