@@ -1,0 +1,23 @@
+package backup
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// On Linux the null device accepts writes and refuses fsync.
+func TestRecoveryIsNotCompleteBeforeItsMarkIsSynced(t *testing.T) {
+	dir := t.TempDir()
+	made := filepath.Join(dir, recoveringDir)
+	if err := errors.Join(os.Mkdir(made, 0o700), os.Symlink(os.DevNull, filepath.Join(made, completeFile+".tmp"))); err != nil {
+		t.Fatal(err)
+	}
+	if err := complete(dir, beforeDir+"1"); err == nil || Interrupted(dir) != nil {
+		t.Errorf("complete: %v; afterwards: %v", err, Interrupted(dir))
+	}
+	if syncDir(os.DevNull) == nil {
+		t.Error("syncDir hides a failed fsync")
+	}
+}

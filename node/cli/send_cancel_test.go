@@ -1,0 +1,38 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/client"
+)
+
+func TestCanceledSendDoesNotWaitForReceipts(t *testing.T) {
+	c, err := client.Dial(t.Context(), startScripted(t).addr, client.WithRetry(retryWithin(time.Minute))) // the node sends no receipts
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	s, stopped := &sender{client: c, out: io.Discard, notes: io.Discard}, make(chan struct{})
+	packet := item{"a", func() (client.Packet, error) { return client.Packet{RepoID: "r"}, nil }}
+	err = s.run(ctx, func(yield func(item) bool) {
+		defer close(stopped)
+		for yield(packet) {
+			cancel()
+		}
+	})
+	if !errors.Is(err, context.Canceled) {
+		t.Fatalf("canceled: %v", err)
+	}
+	<-stopped
+	_ = c.Close() // the first packet is still unanswered
+	if s.run(t.Context(), slices.Values([]item{packet})) == nil {
+		t.Error("a packet that the client refuses counts as sent")
+	}
+}

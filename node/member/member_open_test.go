@@ -1,0 +1,75 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+)
+
+func TestTakenGossipPort(t *testing.T) {
+	taken := loopbackListener(t)
+	defer taken.Close()
+	for _, free := range []bool{false, true} {
+		cfg := newFixture(t, 1).cfg
+		cfg.Listener, cfg.FreeGossip, cfg.Settings.Gossip = loopbackListener(t), free, taken.Addr().String()
+		m, err := Open(cfg)
+		equal(t, fmt.Sprint("opened: ", err), err == nil, free)
+		if err == nil {
+			equal(t, "address", m.Addresses().Gossip, fmt.Sprint("127.0.0.1:", m.GossipPort()))
+			m.Stop(t.Context())
+		}
+		wantError(t, "peer port", cfg.Listener.Close(), net.ErrClosed)
+	}
+}
+
+func TestAdvertisedHostGetsTheGossipPort(t *testing.T) {
+	f := newFixture(t, 1)
+	f.cfg.Settings.Advertise = "127.0.0.9" // never dialed
+	f.open()
+	equal(t, "address", f.Addresses().Gossip, fmt.Sprint("127.0.0.9:", f.GossipPort()))
+}
+
+func TestStopWaitsForTheLoops(t *testing.T) {
+	f := newFixture(t, 1).open()
+	var ended atomic.Bool
+	f.tasks.Go(func() {
+		<-f.ctx.Done()
+		<-time.After(200 * time.Millisecond)
+		ended.Store(true)
+	})
+	f.Stop(t.Context())
+	equal(t, "ended", ended.Load(), true)
+}
+
+func TestFoundingEndsWithItsFirstOutcome(t *testing.T) {
+	for _, want := range []error{ErrRefused, context.Canceled} {
+		f := newFixture(t, 1)
+		f.cfg.Settings.BootstrapExpect = 3
+		f.open()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		f.tasks.Go(func() {
+			_, made, err := f.agree(ctx)
+			equal(t, "made", made, false)
+			f.fatal <- err
+		})
+		eventually(t, "the founding", func() bool { return f.founders.Load() != nil })
+		_, err := (&service{m: f.Member}).Promise(ctx, &peerv1.PromiseRequest{})
+		equal(t, "empty promise", status.Code(err), codes.InvalidArgument)
+		if errors.Is(want, ErrRefused) {
+			put(f.founders.Load().fail, errInjected)
+		} else {
+			cancel()
+		}
+		wantError(t, "agree", <-f.fatal, want)
+		cancel()
+	}
+}

@@ -1,0 +1,208 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/node/backup"
+	"github.com/waystation/waystation/node/config"
+)
+
+// watchedRun is a node that has not started yet. It counts the locks of its stores.
+type watchedRun struct {
+	*run
+	vfs.FS
+	locks    atomic.Int32
+	onBanner func() error
+}
+
+type closerFunc func() error
+
+func (f closerFunc) Close() error { return f() }
+
+func (w *watchedRun) Lock(name string) (io.Closer, error) {
+	lock, err := w.FS.Lock(name)
+	if err != nil {
+		return nil, err
+	}
+	w.locks.Add(1)
+	return closerFunc(func() error { w.locks.Add(-1); return lock.Close() }), nil
+}
+
+func (w *watchedRun) Write(b []byte) (int, error) { return len(b), w.onBanner() }
+
+func newWatchedRun(t *testing.T) *watchedRun {
+	cfg := config.Default()
+	cfg.Name, cfg.ClusterName, cfg.Join, cfg.Partitions = "self", "lifecycle", "none", 1
+	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
+	cfg.DataDir, cfg.MemoryLimit, cfg.Limits.DiskReserve, cfg.DrainTimeout = t.TempDir(), 256*config.MiB, 0, 2*time.Minute
+	w := &watchedRun{FS: vfs.NewMem(), onBanner: func() error { return errInjected }}
+	w.run = &run{cfg: cfg, stdout: w, logger: noLog(), registry: prometheus.NewRegistry(), fatal: make(chan error, 1), hooks: hooks{Disk: w}}
+	w.founder = &founder{cfg: &w.cfg}
+	return w
+}
+
+// finish runs the node to its end, and checks that its ports and stores are closed.
+func (w *watchedRun) finish(ctx context.Context, t *testing.T) error {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	err := w.run.run(ctx)
+	equal(t, "timed out", errors.Is(ctx.Err(), context.DeadlineExceeded), false)
+	equal(t, "open stores", w.locks.Load(), 0)
+	for _, l := range []net.Listener{w.open.grpc, w.open.http, w.open.peer} {
+		equal(t, "port closed", errors.Is(l.Close(), net.ErrClosed), true)
+	}
+	return err
+}
+
+// failingRegistry refuses the metrics whose names have a prefix.
+type failingRegistry struct {
+	prometheus.Registerer
+	prefix string
+}
+
+func (r failingRegistry) Register(c prometheus.Collector) (err error) {
+	all := make(chan *prometheus.Desc, 1000)
+	c.Describe(all)
+	close(all)
+	for d := range all {
+		if strings.Contains(d.String(), `"waystation_`+r.prefix) {
+			err = errInjected
+		}
+	}
+	return err
+}
+
+// Each part fails in turn, because its metrics cannot be registered. TestMain finds the goroutines that are left.
+func TestFailedPartClosesTheEarlierOnes(t *testing.T) {
+	t.Parallel()
+	for _, part := range []string{"disk", "lost", "storage", "transport", "gossip", "cluster", "actors", "delivery", "route"} {
+		w, s := newWatchedRun(t), sizes{memory: 256 * mib, files: 1000}
+		open, err := listen(t.Context(), &w.cfg, s, w.founder, nil)
+		must(t, err)
+		x, err := w.parts(open, s)
+		must(t, err)
+		x.reg = failingRegistry{w.registry, part}
+		x.member.Registerer = x.reg
+		n, err := openNode(t.Context(), x)
+		if err == nil {
+			must(t, n.stop(t.Context()))
+		}
+		equal(t, part+": fails, stores closed, peer port closed",
+			[]bool{errors.Is(err, errInjected), w.locks.Load() == 0, errors.Is(open.peer.Close(), net.ErrClosed)}, []bool{true, true, true})
+		open.close()
+	}
+}
+
+func TestInterruptedStart(t *testing.T) {
+	t.Parallel()
+	for _, cause := range []error{errInjected, nil} { // nil: a signal
+		w := newWatchedRun(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		w.hooks.Running = func(e *cluster.Engine) {
+			must(t, e.Stop(ctx)) // the start cannot succeed any more
+			if cause == nil {
+				cancel()
+			} else {
+				w.fail(cause)
+			}
+		}
+		if err := w.finish(ctx, t); !errors.Is(err, cause) {
+			t.Errorf("got %v, want %v", err, cause)
+		}
+		cancel()
+	}
+}
+
+func TestUnwritableBannerEndsTheNode(t *testing.T) {
+	t.Parallel()
+	equal(t, "cause", errors.Is(newWatchedRun(t).finish(t.Context(), t), errInjected), true)
+}
+
+func (w *watchedRun) refusesWork() bool {
+	select {
+	case <-w.health.Draining():
+		return true
+	default:
+		return false
+	}
+}
+
+func TestFailedPortEndsTheNode(t *testing.T) {
+	t.Parallel()
+	w := newWatchedRun(t)
+	w.onBanner = func() error { w.front.failed <- errInjected; return nil }
+	equal(t, "cause", errors.Is(w.finish(t.Context(), t), errInjected), true)
+	equal(t, "state, refuses work", []any{w.health.State(), w.refusesWork()}, []any{"down", true})
+	equal(t, "endpoints removed", os.IsNotExist(errorOf(os.Stat(filepath.Join(w.cfg.DataDir, config.EndpointsFile)))), true)
+}
+
+func TestDrainGoesFromTheOutsideIn(t *testing.T) {
+	t.Parallel()
+	w := newWatchedRun(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var steps []string
+	note := func() {
+		steps = append(steps, fmt.Sprint(w.health.State(), " ", w.view.Describe(t.Context()).GetNodes()[0].GetState(),
+			" resigned=", w.node.resigned.Load(), " refuses=", w.refusesWork()))
+	}
+	w.onBanner = func() error {
+		n, stopTasks := w.node, w.node.tending
+		// The drain logs when it begins and after the handover.
+		w.logger = slog.New(slog.NewTextHandler(&watchedRun{onBanner: func() error {
+			if w.locks.Load() > 0 {
+				note()
+			}
+			return nil
+		}}, nil))
+		n.tending = func() {
+			note()
+			equal(t, "the API closes before the parts stop", errors.Is(w.open.http.Close(), net.ErrClosed), true)
+			stopTasks()
+			n.tasks.Go(func() {
+				<-time.After(200 * time.Millisecond)
+				equal(t, "stores are open while a task runs", w.locks.Load() > 0, true)
+			})
+		}
+		cancel()
+		return nil
+	}
+	must(t, w.finish(ctx, t))
+	w.node.tasks.Wait()
+	equal(t, "steps", slices.Compact(steps), []string{
+		"up up resigned=false refuses=false", "draining draining resigned=true refuses=false", "draining draining resigned=true refuses=true",
+	})
+}
+
+func TestInterruptedRecoveryKeepsTheNodeFromStarting(t *testing.T) {
+	w := newWatchedRun(t)
+	must(t, os.MkdirAll(filepath.Join(w.cfg.DataDir, "recovering", "COMPLETE"), 0o700))
+	err := runWith(t.Context(), w.cfg, w, noLog(), w.hooks)
+	equal(t, "interrupted, unlocked", []bool{errors.Is(err, backup.ErrInterrupted), w.locks.Load() == 0}, []bool{true, true})
+}
+
+func TestFullDiskIsMarkedForARestart(t *testing.T) {
+	t.Parallel()
+	w := newWatchedRun(t)
+	w.onBanner = func() error { return syscall.ENOSPC }
+	full, ok := errors.AsType[*fullError](runWith(t.Context(), w.cfg, w, noLog(), w.hooks))
+	equal(t, "marked, unlocked", []bool{ok && full.dir == w.cfg.DataDir, w.locks.Load() == 0}, []bool{true, true})
+}
