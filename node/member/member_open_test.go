@@ -73,3 +73,22 @@ func TestFoundingEndsWithItsFirstOutcome(t *testing.T) {
 		cancel()
 	}
 }
+
+func TestCanceledJoinRecordsNoCluster(t *testing.T) {
+	for _, nodes := range []int{0, 3} {
+		f := newFixture(t, 1)
+		f.cfg.Settings.BootstrapExpect = nodes
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		_, err := f.open().Belong(ctx, nil, false)
+		wantError(t, "Belong", err, context.Canceled)
+		equal(t, "cluster", f.Belonging(), nil)
+	}
+}
+
+func TestNodesOfTheSameMachineAreSeeds(t *testing.T) {
+	f, other := newFixture(t, 2).among(2), newFixture(t, 1).among(2).open()
+	f.cfg.Near = func(context.Context) []string { return other.seed() }
+	f.open().keepJoining(nil)
+	eventually(t, "gossip", func() bool { _, ok := f.address(nodeID(1)); return ok })
+}

@@ -1,0 +1,37 @@
+package member
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/storage"
+)
+
+func TestReplicaOfAnEarlierStartIsDeleted(t *testing.T) {
+	stored, mapped := storage.ReplicaMeta{Group: 1, Replica: 5, State: storage.ReplicaLive}, meta.Replica{Group: 1, ID: 5}
+	for name, remove := range map[string]func(*fixture) error{
+		"erase":   func(f *fixture) error { return f.erase(f.p, f.current(), mapped) },
+		"forsake": func(f *fixture) error { return f.forsake(f.p, stored) },
+	} {
+		f, _ := learner(t)
+		b := f.cfg.Log.NewBatch()
+		b.PutReplica(stored)
+		must(t, b.Commit(true))
+		must(t, remove(f))
+		live, err := f.recorded(mapped)
+		must(t, err)
+		equal(t, name+": still in the log", live, false)
+	}
+}
+
+func TestRemovedNodeLearnsItWhenItAsksForItsReplica(t *testing.T) {
+	f, other := newFixture(t, 2).among(2).open(), newFixture(t, 1).among(2).open().lead()
+	other.serve(other.p)
+	f.meet(other)
+	other.removeNode(2)
+	eventually(t, "a refusal", func() bool {
+		_, err := f.metaReplica()
+		return errors.Is(err, ErrRefused) && !errors.Is(err, meta.ErrCopy)
+	})
+}

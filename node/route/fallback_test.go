@@ -1,0 +1,96 @@
+package route
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/codec"
+	"github.com/waystation/waystation/node/peers"
+)
+
+func TestFrameKeepsItsPacketsWhenItGrows(t *testing.T) {
+	l := &link{r: &Router{cfg: DefaultConfig(), buffers: codec.NewPoisonedPool()}}
+	var got, want []byte
+	for i := range 1000 {
+		raw := bytes.Repeat([]byte{byte(i)}, 100)
+		l.encode(raw)
+		want = append(append(want, 0x0a, 100), raw...)
+	}
+	for _, f := range l.frames {
+		got = append(got, *f.buf...)
+	}
+	equal(t, "intact", bytes.Equal(got, want), true)
+}
+
+func TestInterleavedAnswersReachTheirOwnSinks(t *testing.T) {
+	var out answers
+	for range 2 {
+		var sinks [3]resultRecord
+		for i := range uint64(6) {
+			out.add(&sinks[i%3], actors.PublishResult{Index: i})
+		}
+		equal(t, "calls", len(out.list), 3)
+		out.give()
+		for i := range uint64(3) {
+			equal(t, "results", sinks[i].list, []actors.PublishResult{{Index: i}, {Index: i + 3}})
+		}
+	}
+}
+
+func TestBookIgnoresUnexpectedAnswers(t *testing.T) {
+	var b book
+	b.init()
+	b.take(&actors.Delivery{Repo: "r", Seq: 1, Token: 7, LeaseMs: 60_000}, time.Now())
+	lease := leaseKey{"r", 7}
+	for _, k := range []deliveryKey{{lease, 1}, {lease, 2}, {leaseKey{"r", 8}, 1}} {
+		b.settled(k, true)
+		b.unsettled(k)
+		equal(t, "held, waiting", fmt.Sprint(b.held, b.of(lease).waiting), "1 0")
+	}
+	b.forget(b.of(lease))
+	equal(t, "forgotten lease", b.of(lease), nil)
+}
+
+func TestEmptyPullReturnsWhyItEnded(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		ctx, cancel := context.WithCancel(t.Context())
+		out, _ := c.pull(ctx, actors.PullConfig{WaitMs: 60_000})
+		cancel()
+		out.expect(t, "canceled", 0, context.Canceled)
+		out, subs := c.pull(t.Context(), actors.PullConfig{WaitMs: 60_000})
+		subs[0].End(refusalWith(actors.CodeNotFound))
+		subs[0].cfg.Notify()
+		out.expect(t, "group deleted", 0, refusalWith(actors.CodeNotFound))
+	})
+}
+
+func TestStopEndsTheWaitForAResult(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.lead("a", "b", "")
+		begin := time.Now()
+		time.AfterFunc(time.Second, func() { _ = c.r.Stop(t.Context()) })
+		_, err := c.r.Delivery().Result(t.Context(), actors.ResultQuery{Repo: c.repos[2], WaitMs: 60_000})
+		equal(t, "failed, after", []any{err != nil, time.Since(begin)}, []any{true, time.Second})
+	})
+}
+
+func TestOlderLeaderAcceptsAnySpelling(t *testing.T) {
+	l, older := bufconn.Listen(1<<16), grpc.NewServer()
+	go older.Serve(l)
+	defer older.Stop()
+	r := &Router{cfg: DefaultConfig(), callOption: grpc.EmptyCallOption{}}
+	r.cfg.CallTimeout = time.Minute
+	r.conns = peers.NewPoolOver(nil, func(ctx context.Context, _, _ string) (net.Conn, error) { return l.DialContext(ctx) })
+	defer r.conns.Close()
+	got, err := r.spellingAt(t.Context(), place{node: "b", addr: "b:1"}, "Name")
+	equal(t, "spelling", []any{got, err}, []any{repository.SpellingOpen, nil})
+}
