@@ -1,0 +1,83 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/objstorage"
+	"github.com/cockroachdb/pebble/v2/sstable/blob"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+func TestBlobFilesAreCheckedOnOpen(t *testing.T) {
+	var object objstorage.MemObj
+	w := blob.NewFileWriter(1, &object, blob.FileWriterOptions{})
+	w.AddValue([]byte("value"))
+	_, err := w.Close()
+	noError(t, err)
+	disk, data := newSpyFS(t), object.Data()
+	write(t, disk.MemFS, "whole.blob", data)
+	write(t, disk.MemFS, "short.blob", data[:len(data)-1])
+	fs := &faultFS{FS: disk, faults: &faults{log: quiet}}
+	for name, want := range map[string]error{"whole.blob": nil, "short.blob": ErrCorrupt, "absent.blob": ErrCorrupt, "absent.sst": os.ErrNotExist} {
+		f, err := fs.Open(name)
+		isError(t, name, err, want)
+		if err == nil {
+			noError(t, f.Close())
+		}
+	}
+	disk.fail("open", syscall.EMFILE)
+	_, err = fs.Open("whole.blob")
+	equal(t, "no descriptors, damage", []bool{errors.Is(err, syscall.EMFILE), errors.Is(err, ErrCorrupt)}, []bool{true, false})
+}
+
+func TestLogWithoutNeededSegmentsIsRefused(t *testing.T) {
+	base := vfs.NewCrashableMem()
+	l := openSpiedLog(t, base)
+	appendSized(t, l, 1, 4, 40_000)
+	noError(t, l.Close())
+	for _, numbers := range [][]uint32{{2}, {3}, {2, 3}, {1, 2, 3, 4}} {
+		for _, zeroed := range []bool{false, true} {
+			fs := newSpyFS(t)
+			fs.MemFS = base.CrashClone(killed())
+			for _, n := range numbers {
+				noError(t, fs.Remove("log/"+segmentName(n)))
+				if zeroed {
+					write(t, fs.MemFS, "log/"+segmentName(n), make([]byte, 50_000))
+				}
+			}
+			_, err := OpenLog(damageConfig(fs))
+			isError(t, fmt.Sprint("segments ", numbers, ", zeroed: ", zeroed), err, ErrCorrupt)
+		}
+	}
+}
+
+func TestOpenWithAnInvalidSettingChangesNothing(t *testing.T) {
+	fs := vfs.NewMem()
+	for name, spoil := range map[string]func(*StateConfig){
+		"groups":         func(c *StateConfig) { c.Groups = nil },
+		"damaged":        func(c *StateConfig) { c.Damaged = nil },
+		"cache":          func(c *StateConfig) { c.CacheBytes = 1<<20 - 1 },
+		"small memtable": func(c *StateConfig) { c.MemTableBytes = 64<<10 - 1 },
+		"large memtable": func(c *StateConfig) { c.MemTableBytes = 1<<30 + 1 },
+		"memtables":      func(c *StateConfig) { c.MemTables = 1 },
+	} {
+		c := (&patient{}).config(fs)
+		c.MemTables, c.MemTableBytes = 2, 1<<30
+		noError(t, c.Validate())
+		spoil(&c)
+		_, err := OpenState(c)
+		equal(t, name+" is refused", err != nil, true)
+	}
+	for _, size := range []int64{64<<10 - 1, 1<<30 + 1} {
+		c := damageConfig(fs)
+		c.SegmentBytes = size
+		_, err := OpenLog(c)
+		equal(t, "the segment size is refused", err != nil, true)
+	}
+	_, err := fs.Stat("log")
+	isError(t, "folder", err, os.ErrNotExist)
+}

@@ -1,0 +1,153 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// probed is a healthy database whose cuts and watcher read a copy of its only table. A test can damage
+// the copy without Pebble noticing it first. The watcher's loop does not run.
+type probed struct {
+	*pebbleKV
+	w     *watcher
+	disk  *spyFS
+	table damagedTable
+	told  []GroupID
+}
+
+func newProbed(t *testing.T, base *vfs.MemFS) *probed {
+	t.Helper()
+	kv := openHurt(t, &patient{}, base.CrashClone(killed())).kv.(*pebbleKV)
+	p := &probed{disk: newSpyFS(t)}
+	p.disk.MemFS = base.CrashClone(killed())
+	cfg := (&patient{}).config(p.disk)
+	cfg.Damaged = func(d Damage) { p.told = append(p.told, d.Group) }
+	f := &faults{log: quiet}
+	p.w = newWatcher(&cfg, kv.dir, f)
+	f.watch, p.w.fs, p.w.reading = p.w, p.disk, kv.reading
+	p.pebbleKV = &pebbleKV{db: kv.db, dir: kv.dir, readFS: p.disk, reading: kv.reading, faults: f}
+	tables, err := liveTables(kv.db, p.disk, kv.dir)
+	noError(t, err)
+	p.table = tables[0]
+	return p
+}
+
+// cutGroup returns the range of groups that a cut of g covers.
+func (p *probed) cutGroup(g GroupID) (string, error) {
+	l, u, err := p.cut(context.Background(), hurtRange(g).Lower, hurtRange(g).Upper)
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("%d-%d", l[1], u[1]-1), nil
+}
+
+func TestCutProbesAndReportsItsNeighbour(t *testing.T) {
+	base := writtenState(t, 500)
+	data, err := base.UnsafeGetFileDataBuffer(findFile(t, base, ".sst"))
+	noError(t, err)
+	at := bytes.Index(data, hurtValue(2, 0)[40:60]) // in the block that also has the end of group 1
+	for g, other := range map[GroupID]GroupID{1: 2, 2: 1} {
+		p := newProbed(t, base)
+		flip(t, p.disk.MemFS, p.table.path, 8*at)
+		_, ok := p.w.neighbour(t.Context(), p.table, hurtRange(g).Lower, hurtRange(g).Upper, g == 1)
+		equal(t, "the healthy neighbour is cut", ok, false)
+		groups, err := p.cutGroup(g)
+		noError(t, err)
+		equal(t, "cut", groups, "1-2")
+		equal(t, "reported", p.told, []GroupID{other})
+		p.faults.watch = nil
+		_, err = p.cutGroup(g)
+		isError(t, "without a watcher", err, ErrCorrupt)
+	}
+}
+
+func TestCutRetriesOnlyForVanishedTables(t *testing.T) {
+	p := newProbed(t, writtenState(t, 500))
+	p.w.reported[0], p.w.reported[2] = true, true
+	for _, c := range []struct {
+		op        string
+		times     int
+		err, want error
+	}{
+		{"open", 15, os.ErrNotExist, nil},
+		{"open", 16, os.ErrNotExist, os.ErrNotExist},
+		{"open", 1, syscall.EMFILE, syscall.EMFILE},
+		{"read", 1, syscall.ENOMEM, syscall.ENOMEM},
+	} {
+		p.disk.on(func(op, _ string) error {
+			if op != c.op || c.times == 0 {
+				return nil
+			}
+			c.times--
+			return c.err
+		})
+		groups, err := p.cutGroup(1)
+		isError(t, c.op, err, c.want)
+		equal(t, "only the group is cut", groups == "1-1", c.want == nil)
+	}
+}
+
+func TestCutReadsOnlyTablesThatItSplits(t *testing.T) {
+	p := newProbed(t, writtenState(t, 10))
+	p.disk.fail("open", syscall.EMFILE)
+	first, last := string(p.table.lower), string(hurtKey(3, 9))
+	for bounds, read := range map[[2]string]bool{
+		{"", first}: false, {"", first + "\x00"}: true,
+		{last, "z"}: true, {last + "\x00", "z"}: false,
+		{first, last}: true, {first, last + "\x00"}: false, {first + "\x00", "z"}: true,
+	} {
+		_, _, err := p.cut(t.Context(), []byte(bounds[0]), []byte(bounds[1]))
+		equal(t, fmt.Sprintf("%q", bounds), err != nil, read)
+	}
+}
+
+func TestWatcherSearchesAllTablesForUnnamedDamage(t *testing.T) {
+	base := writtenState(t, 500)
+	for _, background := range []bool{false, true} {
+		for _, state := range []string{"damaged", "healthy", "gone", "closing"} {
+			p := newProbed(t, base)
+			ctx, cancel := context.WithCancel(t.Context())
+			var want []GroupID
+			switch state {
+			case "damaged":
+				flip(t, p.disk.MemFS, p.table.path, 8*(fileSize(t, base, p.table.path)*5/8))
+				want = []GroupID{2}
+			case "gone":
+				p.disk.fail("open", os.ErrNotExist)
+			case "closing":
+				cancel()
+			}
+			p.w.look(ctx, p.db, p.reading, damagedTable{background: background, err: ErrCorrupt})
+			cancel()
+			equal(t, state+": reported", p.told, want)
+			equal(t, state+": fault", p.faults.get() != nil, background && state == "healthy")
+		}
+	}
+}
+
+func TestWatcherNeverBlocksReadersAndCloseWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		resume, closed := make(chan struct{}), make(chan struct{}, 1)
+		w := newWatcher(&StateConfig{Groups: func() []GroupRange { <-resume; return nil }}, "", &faults{log: quiet})
+		w.close() // before start
+		for range 100 {
+			w.saw(&pebble.DataCorruptionInfo{Path: "a"}, true, nil)
+		}
+		w.start(nil, vfs.NewMem(), w.reading)
+		synctest.Wait()
+		go func() { w.close(); closed <- struct{}{} }()
+		synctest.Wait()
+		early := len(closed)
+		close(resume)
+		<-closed
+		equal(t, "closed during a probe", early, 0)
+	})
+}

@@ -1,0 +1,107 @@
+package storage
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// diskSegment is a segment on the real disk. Its direct file is an ordinary one, opened with flag, so that
+// the tests do not depend on the file system's support for direct IO.
+func diskSegment(t *testing.T, content []byte, flag int) *segment {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "f")
+	noError(t, os.WriteFile(path, content, 0o600))
+	file, err := vfs.Default.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
+	noError(t, err)
+	direct, err := os.OpenFile(path, flag, 0)
+	noError(t, err)
+	s := openSegment(path, segmentHeader{}, file)
+	s.direct = &directFile{direct}
+	t.Cleanup(func() {
+		noError(t, s.release())
+		isError(t, "the direct file after release", direct.Close(), os.ErrClosed)
+	})
+	return s
+}
+
+func contentOf(t *testing.T, s *segment) []byte {
+	t.Helper()
+	b, err := os.ReadFile(s.path)
+	noError(t, err)
+	return b
+}
+
+func TestPrepareZeroesOnlyUnusedBlocks(t *testing.T) {
+	const k = 1 << 10
+	for name, c := range map[string]struct{ prepared, allocated, off, end, from, to int64 }{
+		"at a block":             {0, 512 * k, 4 * k, 5 * k, 4 * k, 260 * k},
+		"within a block":         {0, 512 * k, 4*k + 1, 5 * k, 8 * k, 264 * k},
+		"prepared":               {16 * k, 512 * k, 4 * k, 16 * k, 0, 0},
+		"one byte more":          {16 * k, 512 * k, 4 * k, 16*k + 1, 16 * k, 272 * k},
+		"largest small frame":    {0, 512 * k, 4 * k, 68 * k, 4 * k, 260 * k},
+		"large frame":            {0, 512 * k, 4 * k, 68*k + 1, 0, 0},
+		"little is allocated":    {0, 12 * k, 4 * k, 5 * k, 4 * k, 12 * k},
+		"in the last block":      {0, 8 * k, 5 * k, 6 * k, 0, 0},
+		"in a partly used block": {0, 7 * k, 5 * k, 6 * k, 0, 0},
+	} {
+		want := bytes.Repeat([]byte{1}, 300*k)
+		s := diskSegment(t, want, os.O_WRONLY)
+		s.prepared, s.allocated = c.prepared, c.allocated
+		noError(t, s.prepare(c.off, c.end))
+		clear(want[c.from:c.to])
+		equal(t, name+": content matches", bytes.Equal(contentOf(t, s), want), true)
+		equal(t, name+": prepared", s.prepared, max(c.prepared, c.to))
+	}
+}
+
+type preallocations struct {
+	vfs.File
+	ranges [][2]int64
+}
+
+func (p *preallocations) Preallocate(off, n int64) error {
+	p.ranges = append(p.ranges, [2]int64{off, n})
+	return syscall.ENOSPC
+}
+
+func TestFailedDirectWriteIsNotRepeated(t *testing.T) {
+	s := diskSegment(t, nil, os.O_RDONLY)
+	p := &preallocations{File: s.file}
+	s.file = p
+	s.allocate(16384, 8192)
+	equal(t, "allocation falls back", p.ranges, [][2]int64{{0, 8192}, {8192, 8192}})
+	equal(t, "prepare fails", s.prepare(0, 100) != nil, true)
+	for _, may := range []bool{true, false} {
+		w := &writeThrough{segment: s, may: may}
+		_, err := w.WriteAt(zeros[:blockSize], 0)
+		equal(t, "failed, durable", []bool{err != nil, w.durable}, []bool{true, false})
+	}
+	equal(t, "bytes written", len(contentOf(t, s)), 0)
+}
+
+func TestRefusedDurableWriteFallsBack(t *testing.T) {
+	s := diskSegment(t, nil, os.O_WRONLY)
+	noError(t, s.direct.Close())
+	s.direct = openDirect(s.path, s.file)
+	w := &writeThrough{segment: s, may: true}
+	n, err := w.WriteAt([]byte("unaligned"), 1)
+	noError(t, err)
+	equal(t, "bytes", n, 9)
+	equal(t, "content", string(contentOf(t, s)), "\x00unaligned")
+	equal(t, "durable though written through the cache", w.durable && s.direct == nil, false)
+	equal(t, "a file that cannot be opened", openDirect(s.path+"x", s.file), nil)
+}
+
+func TestFreeSpaceOfAFolder(t *testing.T) {
+	dir := t.TempDir()
+	free, err := FreeSpace(dir)
+	noError(t, err)
+	equal(t, "there is space", free > 0, true)
+	_, err = FreeSpace(filepath.Join(dir, "absent"))
+	isError(t, "absent folder", err, os.ErrNotExist)
+}
