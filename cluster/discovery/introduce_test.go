@@ -1,0 +1,54 @@
+package discovery
+
+import (
+	"context"
+	"errors"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/waystation/waystation/cluster/meta"
+)
+
+func TestAnnouncedNodeIsFoundAndItsCopyRefused(t *testing.T) {
+	h := &Home{dir: t.TempDir(), host: "here"}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	d, err := h.Decide(t.Context(), "c", Self{Node: nodeID(1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := Entry{Cluster: "c", ClusterID: meta.ClusterID{1}.String(), NodeID: nodeID(1).String(), DataDir: "a", Gossip: l.Addr().String()}
+	equal(t, "first node", "bootstrap <nil>", d.Choice, d.Done(&e))
+	e.DataDir = "b"
+	equal(t, "a copy is refused", "true", errors.Is(h.Introduce(t.Context(), e), ErrCopied))
+	e.NodeID = nodeID(2).String()
+	equal(t, "another node, twice", "<nil> <nil>", h.Introduce(t.Context(), e), h.Introduce(t.Context(), e))
+	over, cancel := context.WithCancel(t.Context())
+	cancel()
+	equal(t, "cancelled", "true", errors.Is(h.Introduce(over, e), context.Canceled)) // no entry is taken for stale
+	found, err := h.Entries(t.Context(), "c")
+	if err != nil || len(found) != 2 {
+		t.Fatal(found, err)
+	}
+	equal(t, "folders", "a b", found[0].DataDir, found[1].DataDir)
+}
+
+func TestDecideRetriesUntilTheFirstNodeGivesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, begin := &Home{dir: t.TempDir(), host: "here"}, time.Now()
+		for i, want := range []string{"bootstrap 0s", "bootstrap 150ms"} {
+			d, err := h.Decide(t.Context(), "c", Self{Node: nodeID(i + 1)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			equal(t, "choice, time", want, d.Choice, time.Since(begin))
+			time.AfterFunc(120*time.Millisecond, func() { d.Done(nil) })
+		}
+		time.Sleep(time.Second)
+	})
+}

@@ -1,0 +1,106 @@
+package cluster
+
+import (
+	"context"
+	"io"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/storage"
+)
+
+// megabytes is a state of group 0 with 100 records of 1 MiB.
+type megabytes struct{ storage.Reader }
+
+func (megabytes) Scan(_, _ []byte, visit func(k, v []byte) bool) error {
+	value := make([]byte, 1<<20)
+	for i := range byte(100) {
+		if !visit([]byte{0, 0, i}, value) {
+			break
+		}
+	}
+	return nil
+}
+
+type countingReader struct {
+	io.Reader
+	n int
+}
+
+func (c *countingReader) Read(b []byte) (int, error) {
+	n, err := c.Reader.Read(b)
+	c.n += n
+	return n, err
+}
+
+func TestFreeSpaceIsCheckedWhileASnapshotArrives(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.follower()
+		in, out := io.Pipe()
+		defer in.Close()
+		go func() {
+			_, err := storage.ExportRange(out, megabytes{}, []byte{0, 0}, []byte{0, 1})
+			out.CloseWithError(err)
+		}()
+		body := &countingReader{Reader: in}
+		var checks []int
+		r.cfg.Room = func(need int64) error {
+			r.equal("bytes asked for", need, 32<<20)
+			if checks = append(checks, body.n>>20); len(checks) >= 3 {
+				return storage.ErrNoRoom
+			}
+			return nil
+		}
+		m := raftMessage(pb.MsgSnap, 2, 6, 0)
+		m.Snapshot = replica.SnapshotOf(storage.Position{Index: 9, Term: 6}, threeVoters(), nil)
+		r.is(r.ReceiveSnapshot(0, m, body), storage.ErrNoRoom)
+		r.equal("MiB read at each check", checks, "[0 32 64]")
+		r.equal("staged, failure", all(r.state.Staged(0), r.Status(0).Err), all(false, nil))
+		r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), storage.ErrNoRoom)
+		r.expect()
+	})
+}
+
+func TestSnapshotWaitsForItsTurn(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.follower()
+		r.cfg.SnapshotWait = 70 * time.Millisecond
+		r.receiving <- struct{}{}
+		begin := time.Now()
+		r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrBusy)
+		r.equal("waited", time.Since(begin), "70ms")
+		time.AfterFunc(69*time.Millisecond, func() { <-r.receiving })
+		r.must(r.snapshotAt9(6, 0, 9, withLearner(), ""))
+		r.receiving <- struct{}{}
+		time.AfterFunc(time.Millisecond, func() { r.Stop(context.Background()) })
+		r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrStopped)
+		r.is(r.room(), ErrStopped)
+		<-r.receiving
+	})
+}
+
+func TestGatePassesNothingUntilOpened(t *testing.T) {
+	withRig(t, func(r *rig) {
+		g := r.add(0)
+		var gate Gate
+		held := r.holding.Load() // by the group, which waits for its worker
+		for opened, want := range []error{errNoEngine, ErrSnapshot} {
+			m := raftMessage(pb.MsgHeartbeat, 2, 6, 0)
+			g.leads.Store(6)
+			end := gate.Together()
+			gate.Receive(0, []*pb.Message{m})
+			gate.Unreachable(0, 3)
+			gate.Gone(func(storage.GroupID, storage.ReplicaID) bool { return true })
+			r.equal("holds, messages, losses", all(r.holding.Load()-held, len(g.inbox.in.messages), len(g.inbox.in.lost)), all(opened, opened, opened))
+			r.is(gate.ReceiveSnapshot(identity.NodeID{}, 0, m, nil), want)
+			gate.Open(r.Engine)
+			end()
+			r.equal("holds", r.holding.Load(), held)
+		}
+		g.leads.Store(0)
+	})
+}

@@ -1,0 +1,90 @@
+package transport
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+)
+
+func TestMostEntriesInAMessage(t *testing.T) {
+	for decoder, tail := range map[string]string{"own": "", "protobuf": "\xf8\x07\x01"} { // an unknown field
+		for n, want := range map[int]error{131072: nil, 131073: errFrame} {
+			var c messageCell
+			err := decodeMessage(&c, append(bytes.Repeat([]byte{7<<3 | 2, 0}, n), tail...), true)
+			if !errors.Is(err, want) || err == nil && len(c.m.Entries) != n {
+				t.Errorf("%s decoder, %d entries: got %d, %v", decoder, n, len(c.m.Entries), err)
+			}
+		}
+	}
+}
+
+// offer sends an empty snapshot and returns where its outcome arrives.
+func (n *testNode) offer(m *pb.Message) chan error {
+	done := make(chan error, 2)
+	n.SendSnapshot(7, m, func(io.Writer) error { return nil }, func(err error) { done <- err })
+	return done
+}
+
+func TestLargestSnapshotHeader(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		a, b := w.piped(1, nil), w.piped(2, nil)
+		m := message(pb.MsgSnap, 1, 2, 0)
+		m.Context = make([]byte, 4<<20)
+		m.Context = m.Context[:8<<20-4-proto.Size(m)]
+		equal(t, "4 MiB", "<nil>", <-a.offer(m))
+		m.Context = append(m.Context, 0)
+		equal(t, "the sender refuses one byte more", "true", strings.Contains(fmt.Sprint(<-a.offer(m)), "header of 4194305 bytes"))
+		equal(t, "failures", "1 0", a.metric("snapshots_failed_total"), b.metric("snapshots_failed_total"))
+
+		conn, _, err := a.dial(t.Context(), nodeID(2), LaneSnapshot)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer a.hang(conn)
+		head := make([]byte, headerSize)
+		putHeader(head, frameSnapHeader, 4<<20+1)
+		conn.Write(head)
+		_, answer, err := readFrame(conn, nil, 1<<10)
+		equal(t, "the receiver refuses one byte more", "true <nil>", bytes.Contains(answer, []byte("4194304 are the most")), err)
+	})
+}
+
+// unstarted is the configuration of a node without sockets.
+func unstarted(w *world) Config {
+	c := w.config(1, &testNode{registry: prometheus.NewRegistry()})
+	c.Listener = newGRPCListener(nil, 1)
+	return c
+}
+
+func TestEachSettingIsValidated(t *testing.T) {
+	base, defaults := unstarted(newWorld(t)), reflect.ValueOf(DefaultConfig())
+	for _, f := range reflect.VisibleFields(defaults.Type()) {
+		required := strings.Contains(" Self Listener Resolve Address Receive ReceiveSnapshot Logger Registerer ", " "+f.Name+" ") ||
+			!defaults.FieldByIndex(f.Index).IsZero() && f.Name != "SnapshotBytesPerSecond"
+		c := base
+		reflect.ValueOf(&c).Elem().FieldByIndex(f.Index).SetZero()
+		equal(t, f.Name+" is required", fmt.Sprint(required), c.Validate() != nil)
+	}
+	for over := range 2 {
+		for name, change := range map[string]func(*Config){
+			"name":     func(c *Config) { c.Name = strings.Repeat("n", maxName+over) },
+			"frame":    func(c *Config) { c.FrameBytes = 240<<20 + over },
+			"timeout":  func(c *Config) { c.Keepalive = c.Timeout - 1 + time.Duration(over) },
+			"back-off": func(c *Config) { c.BackoffMin = c.BackoffMax + time.Duration(over) },
+			"rate":     func(c *Config) { c.SnapshotBytesPerSecond = -int64(over) },
+		} {
+			c := base
+			change(&c)
+			equal(t, name+" is valid", fmt.Sprint(over == 0), c.Validate() == nil)
+		}
+	}
+}
