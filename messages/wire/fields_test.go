@@ -1,0 +1,95 @@
+package wire
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"testing"
+)
+
+// unknownField has the number 127, which no message uses.
+const unknownField = "\xfa\x07\x01x"
+
+func TestEveryResultFieldSurvives(t *testing.T) {
+	want := []ResultView{
+		{Repo: []byte("r"), ID: []byte("i"), Sequence: 1, Duplicate: true, ContentDiffers: true, DeadGroup: "g", DeadSequence: 2},
+		{Code: "c", Field: "f", Message: "m", RetryAfterMs: 3, Expected: 4, Leader: "l"},
+		{Repo: []byte("s")},
+	}
+	var b []byte
+	for i := range want {
+		b = AppendResult(append(b, unknownField...), uint64(i), &want[i])
+	}
+	got := make([]ResultView, len(want))
+	err := WalkResults(b, func(i uint64, r *ResultView) bool { got[i] = *r; return true })
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v, %v; want %+v", got, err, want)
+	}
+}
+
+func TestReusedDeliveryViewHasEveryField(t *testing.T) {
+	packet := AppendPacket(nil, &PacketFields{RepoID: "r"})
+	var got DeliveryView
+	for _, want := range []DeliveryView{
+		{Packet: packet, Sequence: 1, Attempt: 2, LeaseToken: 3, LeaseMs: 4, LeaseExpiresMs: 5005, AcceptedMs: 6006, RedriveOf: 7, Suspect: true},
+		{Packet: packet, Redelivered: true},
+	} {
+		if err := WalkFirst(AppendDelivery([]byte(unknownField), &want), got.Parse); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%+v, %v; want %+v", got, err, want)
+		}
+	}
+}
+
+func TestSingleFieldReaders(t *testing.T) {
+	const message = "\x0a\x01a\x10\x01\x0a\x01b\x10\x02\x18\x03"
+	for tail, want := range map[string]string{"": `"b" false 2 false`, "\x0a\x05": `"" true 0 true`} {
+		repo, repoErr := RepoOf([]byte(message + tail))
+		n, err := UintField([]byte(message+tail), 2)
+		if got := fmt.Sprintf("%q %v %d %v", repo, repoErr != nil, n, err != nil); got != want {
+			t.Errorf("tail %q: %s, want %s", tail, got, want)
+		}
+	}
+	calls, stop := 0, errors.New("stop")
+	if err := WalkFirst([]byte(message), func([]byte) error { calls++; return stop }); !errors.Is(err, stop) || calls != 1 {
+		t.Errorf("%d visits, %v", calls, err)
+	}
+}
+
+func TestOptionalFieldsHideNoFault(t *testing.T) {
+	options := []func(*Packet){
+		func(p *Packet) { p.HasPosition, p.Producer, p.Epoch, p.Sequence = true, []byte("p"), 1, 1 },
+		func(p *Packet) { p.TTLMs = 2 },
+		func(p *Packet) { p.DeliverAfterMs = 1 },
+		func(p *Packet) { p.CreatedAtMs = 1 },
+		func(p *Packet) { p.ID = []byte("i") },
+		func(p *Packet) { p.Priority, p.Encoding = 2, 2 },
+		func(p *Packet) { p.HasCRC = true },
+	}
+	limits := DefaultLimits()
+	for field, spoil := range map[string]func(*Packet){
+		"kind":             func(p *Packet) { p.Kind = make([]byte, 65) },
+		"position.epoch":   func(p *Packet) { options[0](p); p.Epoch = 0 },
+		"time_to_live":     func(p *Packet) { p.TTLMs = -1 },
+		"deliver_after":    func(p *Packet) { p.DeliverAfterMs = -1 },
+		"created_at":       func(p *Packet) { p.CreatedAtMs = -1 },
+		"priority":         func(p *Packet) { p.Priority = 3 },
+		"content_encoding": func(p *Packet) { p.Encoding = 3 },
+		"content_crc32c":   func(p *Packet) { p.HasCRC, p.CRC = true, 1 },
+	} {
+		for set := range 1 << len(options) {
+			p := Packet{Repo: []byte("r")}
+			for i, option := range options {
+				if set>>i&1 == 1 {
+					option(&p)
+				}
+			}
+			if err := p.Validate(&limits); err != nil {
+				t.Fatalf("options %b: %v", set, err)
+			}
+			spoil(&p)
+			if err, ok := errors.AsType[*FieldError](p.Validate(&limits)); !ok || err.Field != field {
+				t.Fatalf("options %b: %v, want a fault in %s", set, err, field)
+			}
+		}
+	}
+}
