@@ -14,7 +14,7 @@ import (
 func blocksRun(t *testing.T) map[string]bool {
 	t.Helper()
 	used := make(map[string]bool)
-	for _, script := range matches(`(?m)^bash (internal/docs/\S+)$`, read(t, ".ci/run")) {
+	for _, script := range matches(`(?m)^bash (internal/docs/\S+)`, read(t, ".ci/run")) {
 		current := "docs/" + strings.TrimSuffix(path.Base(script), ".sh") + ".md"
 		for line := range strings.Lines(read(t, script)) {
 			if name, ok := strings.CutPrefix(line, "page="); ok {
