@@ -124,7 +124,10 @@ func (p *Partition) deliver(e *entry, failure intake.Failure, decided []reposito
 			}
 			res := out.next(s.sink)
 			fillResult(res, g.resident.repo, e.ids[s.id:s.end:s.end], s.index, &o)
-			p.exhume(res)
+			if res.Duplicate {
+				p.exhume(res)
+				p.relay.noteReusedID(res)
+			}
 			if res.Refusal == refusedBacklog {
 				if backlog == nil {
 					g.resident.room.accepted += accepted

@@ -101,7 +101,8 @@ func (info *RepositoryInfo) readHead(m *repository.Machine, repo string) error {
 		return err
 	}
 	if !ok {
-		return &Refusal{Code: CodeNotFound, Field: "repo_id", Message: "nothing was ever accepted for this repository"}
+		return &Refusal{Code: CodeNotFound, Field: "repo_id", Message: "nothing was ever accepted for this repository; " +
+			"compare the name with the sender's receipt: case, slashes and a .git ending count"}
 	}
 	// The limit in bytes is hardly ever reached exactly: the backlog is full once an average packet does not fit.
 	cfg, average := m.Config(), head.BacklogBytes/max(head.Backlog, 1)

@@ -139,3 +139,13 @@ func TestWaitingIsExact(t *testing.T) {
 		}
 	})
 }
+
+func TestUnknownRepositoryPointsToSpelling(t *testing.T) {
+	atDesk(t, nil, func(t *testing.T, d *desk) {
+		d.send("Acme/API", 1)
+		_, err := d.service.Repository(t.Context(), "acme/api")
+		if r := refusalIn(err); r == nil || r.Code != CodeNotFound || !strings.Contains(r.Message, "case") {
+			t.Errorf("got %v", err)
+		}
+	})
+}

@@ -58,6 +58,7 @@ type Relay struct {
 	gone        atomic.Int64 // actors that ever went
 	leaving     atomic.Int64 // actors that were asked to go and have not answered
 	spares      spares
+	reused      reusedIDs
 	ages        ages
 	entry       struct { // for repositories that found too many active
 		sync.Mutex

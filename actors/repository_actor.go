@@ -120,6 +120,7 @@ func (a *repositoryActor) answer(w waiter, o intake.Outcome) {
 	if res.Refusal == nil {
 		res.Seq, res.Duplicate, res.ContentDiffers = o.Result.Seq, true, o.Result.ContentDiffers
 		m.deduplicated.Inc()
+		a.r.partition.relay.noteReusedID(&res)
 	} else {
 		m.refused(res.Refusal, 1)
 	}
@@ -201,6 +202,7 @@ func (t *turn) judge() {
 		if res.Refusal == nil {
 			res.Seq, res.Duplicate, res.ContentDiffers = v.Result.Seq, true, v.Result.ContentDiffers
 			a.r.partition.exhume(&res)
+			a.r.partition.relay.noteReusedID(&res)
 		}
 		if code := v.Result.Code; code == repository.Gap || code == repository.UnknownProducer {
 			t.doubt(res)

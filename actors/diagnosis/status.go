@@ -64,7 +64,11 @@ func (f *Facts) failed(charged uint32) string {
 	if charged == 0 {
 		often = "without an attempt charged"
 	}
-	return fmt.Sprintf("packet %d failed %s, last with %s", next.Seq, often, failure(&next.Failure))
+	text := fmt.Sprintf("packet %d failed %s, last with %s", next.Seq, often, failure(&next.Failure))
+	if next.Failure.Silent {
+		text += fmt.Sprintf(": the worker died, lost its connection or did not renew in time (the group's --lease is %s)", span(int64(f.Group.LeaseMs)))
+	}
+	return text
 }
 
 func (f *Facts) leased() Status {
@@ -117,7 +121,7 @@ func (f *Facts) empty() Status {
 	case f.Full:
 		return Status{Reason: BacklogFull, Text: f.fullBacklog(), Remedy: "workers --group " + shell.Word(f.Slowest)}
 	case first.Seq == 0:
-		return Status{Reason: Idle, Text: "nothing waits"}
+		return Status{Reason: Idle, Text: "nothing waits" + skipped(f.Group.Start)}
 	case count.Parked > 0:
 		return Status{
 			Reason: Parked, SinceMs: first.AtMs, Remedy: f.dead("redrive"),
@@ -126,8 +130,32 @@ func (f *Facts) empty() Status {
 	}
 	return Status{
 		Reason: DeadLetters, SinceMs: first.AtMs, Remedy: f.dead("list"),
-		Text: fmt.Sprintf("nothing waits, but %s given up, first %s", plural(count.Dead, "packet was", "packets were"), letter(first)),
+		Text: fmt.Sprintf("nothing waits, but %s given up, first %s%s", plural(count.Dead, "packet was", "packets were"), letter(first), f.expiry()),
 	}
+}
+
+// skipped says which packets a group never gets because of its start. Its cursors look as if it had settled them.
+func skipped(start repository.Start) string {
+	switch start {
+	case repository.StartLatest:
+		return "; the group skips packets from before it was made (--start latest)"
+	case repository.StartTime:
+		return "; the group skips packets from before its --start time"
+	default:
+		return ""
+	}
+}
+
+// expiry says where a time to live is set, if the first dead letter expired. The group's may have changed since.
+func (f *Facts) expiry() string {
+	if f.Lane.Letter.Reason != repository.ReasonExpired {
+		return ""
+	}
+	group := "none"
+	if ms := f.Group.TimeToLiveMs; ms != 0 {
+		group = span(int64(ms))
+	}
+	return ": its time to live passed, which is the sender's --ttl, or else the group's --time-to-live (now " + group + ")"
 }
 
 // staff counts the workers that are present.
@@ -178,14 +206,14 @@ func (f *Facts) runnable() Status {
 	case n.connected == 0:
 		s.Text = "waits for the next pull of a worker" + of
 	default:
-		s.Text = fmt.Sprintf("waits to be taken: %d of %d workers%s hold no packets; if this lasts, they have paused, as with an open breaker",
+		s.Text = fmt.Sprintf("waits to be taken: %d of %d workers%s hold no packets; if this lasts, read their logs",
 			n.able-n.busy, n.able, of)
 	}
 	return s
 }
 
 func (f *Facts) unstaffed(n staff, variant string) Status {
-	s := Status{Reason: NoWorker, Text: "no worker is connected or has pulled lately", Remedy: f.work(variant)}
+	s := Status{Reason: NoWorker, Text: "no worker is connected or has pulled lately (one with an open breaker disconnects: see its log)", Remedy: f.work(variant)}
 	switch v := &f.Group.Variant; {
 	case n.hung > 0:
 		s.Reason, s.Remedy = Unresponsive, f.workers()

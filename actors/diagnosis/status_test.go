@@ -27,6 +27,7 @@ func TestStatus(t *testing.T) {
 		leased  = func(f *Facts) { f.Lane.Token, f.Lane.Holder, f.Lane.LeasedMs, f.LeasedUntilMs = 1, ci, 30, 900 }
 		canary  = func(f *Facts) { f.Group.Variant.Name, f.InVariant, f.VariantServes = "canary", true, true }
 		halted  = func(f *Facts) { f.Group.Variant.Stopped, f.VariantServes = "it\x1bfails", false }
+		expired = func(f *Facts) { f.Lane.Letter.Reason = repository.ReasonExpired }
 		stopped = func(f *Facts) { f.Stopped = true }
 		limited = func(f *Facts) { f.GroupLimited, f.Group.RateLimit = true, 5 }
 		free    = Worker{Connected: true, HeartbeatMs: 1000, SilentMs: 2999}
@@ -44,6 +45,12 @@ func TestStatus(t *testing.T) {
 		want, text string // reason, since, until and remedy; a part of the text
 	}{
 		{[]change{empty}, "idle 0 0 ", "nothing waits"},
+		{[]change{empty, func(f *Facts) { f.Group.Start = repository.StartLatest }}, "idle 0 0 ", "before it was made (--start latest)"},
+		{[]change{empty, func(f *Facts) { f.Group.Start = repository.StartTime }}, "idle 0 0 ", "before its --start time"},
+		{[]change{empty, dead, expired}, "dead_letters 20 0 dead list --group g --repo '-a b'", "--ttl, or else the group's --time-to-live (now none)"},
+		{[]change{empty, dead, expired, func(f *Facts) { f.Group.TimeToLiveMs = 60_000 }}, "dead_letters 20 0 dead list --group g --repo '-a b'", "(now 1m)"},
+		{[]change{failed(1, 101), func(f *Facts) { f.Lane.Next.Failure.Silent = true }}, "backoff 20 101" + workers, "renew in time (the group's --lease is 30s)"},
+		{nil, "no_worker 10 0" + work, "open breaker"},
 		{[]change{dead, failed(5, 200), func(f *Facts) { f.Lane.Blocked = 1 }}, "blocked 20 0 dead redrive --group g --repo '-a b' --sequence 1", `dead letter 1 (attempts: "schema\nunknown" at ci-4 version 7)`},
 		{[]change{func(f *Facts) { f.Lane.Parking = true }}, "parked 0 0 dead list --group g --repo '-a b'", "being parked"},
 		{[]change{empty, dead, func(f *Facts) { f.Lane.Count.Parked = 2 }}, "parked 20 0 dead redrive --group g --repo '-a b'", "2 packets are parked"},

@@ -32,13 +32,14 @@ const (
 	Refused            Name = "refused"
 	RepositoryStopped  Name = "repository_stopped"
 	VariantStopped     Name = "variant_stopped"
+	IDReused           Name = "id_reused"
 )
 
 // Names lists all kinds.
 func Names() []Name {
 	return []Name{
 		NodePaused, NodeUnreachable, NodeReachable, NoLeader, LeadersOK, DiskSlow, DiskLow, DiskFull, DiskOK, ClockOff, ClockOK,
-		ReplicaQuarantined, ReplicaStopped, PacketsLost, Refused, RepositoryStopped, VariantStopped,
+		ReplicaQuarantined, ReplicaStopped, PacketsLost, Refused, RepositoryStopped, VariantStopped, IDReused,
 	}
 }
 
