@@ -1,0 +1,88 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+// obstruct puts a folder that is not empty at path. Not even root can read or replace it as a file.
+func obstruct(t *testing.T, path string) {
+	t.Helper()
+	if err := errors.Join(os.RemoveAll(path), os.MkdirAll(filepath.Join(path, "x"), 0o750)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func headsOnly(_ context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {
+	return each(&waystationv1.ExportGroupResponse{Head: &waystationv1.GroupHead{Group: g, Partitions: 1}})
+}
+
+func TestWriteReportsFilesItCannotWrite(t *testing.T) {
+	for _, name := range []string{"manifest.json", "manifest.json.tmp", "group-00000.wsb"} {
+		dir := t.TempDir()
+		m, err := Write(t.Context(), dir, 1, headsOnly, func(File) { obstruct(t, filepath.Join(dir, name)) })
+		if _, unread := Read(dir); m != nil || err == nil || unread == nil {
+			t.Errorf("%s: Write: %v, Read: %v", name, err, unread)
+		}
+	}
+}
+
+func TestUnreadableBackupIsNotCalledDamaged(t *testing.T) {
+	for _, name := range []string{"manifest.json", "group-00000.wsb", "group-00001.wsb"} {
+		dir, data := t.TempDir(), filepath.Join(t.TempDir(), "new")
+		if _, err := Write(t.Context(), dir, 1, headsOnly, func(File) {}); err != nil {
+			t.Fatal(err)
+		}
+		obstruct(t, filepath.Join(dir, name))
+		_, err := Restore(dir, data, "n", 0, slog.New(slog.DiscardHandler))
+		if _, ok := errors.AsType[*fs.PathError](err); !ok || errors.Is(err, ErrDamaged) || exists(data) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestFailedSwapKeepsTheNewLog(t *testing.T) {
+	for _, name := range []string{"recovering/COMPLETE.tmp", "recovering/COMPLETE", "before-recovery-1/state", "before-recovery-1/log"} {
+		dir := t.TempDir()
+		for _, path := range []string{"log", "state", "recovering/log", "recovering/state", name} {
+			obstruct(t, filepath.Join(dir, path))
+		}
+		err := complete(dir, "before-recovery-1")
+		if (err != nil) != (filepath.Dir(name) == "recovering") {
+			t.Errorf("%s: complete: %v", name, err)
+		}
+		if filepath.Ext(name) == ".tmp" {
+			continue // no mark was written, so there is no swap to finish
+		}
+		if err := finish(dir); err == nil || errors.Is(err, ErrDamaged) || Interrupted(dir) == nil || !exists(filepath.Join(dir, "recovering", "log")) {
+			t.Errorf("%s: finish: %v", name, err)
+		}
+	}
+}
+
+func TestFolderThatFailsToOpenIsReleased(t *testing.T) {
+	for _, name := range []string{"log", "state"} {
+		dir, logger := t.TempDir(), slog.New(slog.DiscardHandler)
+		path := filepath.Join(dir, name)
+		if err := os.WriteFile(path, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_ = os.Mkdir(filepath.Join(dir, "log"), 0o750) // unless the file is there
+		if _, err := Recover([]string{dir}, nil, 0, logger); err == nil || errors.Is(err, ErrNoFolder) {
+			t.Errorf("%s is a file: %v", name, err)
+		}
+		if err := errors.Join(os.Remove(path), os.Mkdir(path, 0o750)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Survey([]string{dir}, nil, logger); !errors.Is(err, ErrNoFolder) {
+			t.Errorf("%s is empty: %v", name, err)
+		}
+	}
+}
