@@ -480,7 +480,7 @@ func (k *keeper) backfill(w *laneWindow, steadily bool) {
 		}
 		k.mu.Lock()
 		w.backfilling, w.backfilled = false, w.backfilled || err == nil
-		w.Later(again)
+		w.Postpone(again)
 		k.mu.Unlock()
 		k.poke()
 	})

@@ -48,3 +48,19 @@ func TestLaneRestsAfterARefusedGrant(t *testing.T) {
 		})
 	}
 }
+
+func TestFailedBackfillWaitsBeforeItsRetry(t *testing.T) {
+	atDesk(t, nil, func(t *testing.T, d *desk) {
+		d.send("r", 1)
+		d.group("late", nil)
+		p := d.tap("r")
+		p.mu.Lock()
+		p.refuse = 5
+		p.mu.Unlock()
+		w := d.open(SessionConfig{Group: "late"})
+		pass(150 * time.Millisecond)
+		w.nothing()
+		pass(350 * time.Millisecond)
+		equal(t, "after five retries", seqs(w.atOnce()), "[1]")
+	})
+}

@@ -18,6 +18,7 @@ type tap struct {
 	grants   holding
 	spoil    func(data []byte, err error) ([]byte, error)
 	viewErr  error
+	refuse   int // commands that are still to be refused
 }
 
 // Barrier is the partition's, unless it is held.
@@ -97,9 +98,15 @@ func (p *tap) holdCommands() (release func()) { return p.hold(&p.commands) }
 // holdGrants lets no grant reach the partition.
 func (p *tap) holdGrants() (release func()) { return p.hold(&p.grants) }
 
-// Command is the partition's, unless it is held.
+// Command is the partition's, unless it is held or refused.
 func (p *tap) Command(add func(*repository.EntryBuilder), done func(*repository.Results, error)) {
 	p.mu.Lock()
+	if p.refuse > 0 {
+		p.refuse--
+		p.mu.Unlock()
+		done(nil, refusedCommands)
+		return
+	}
 	kept := p.commands.keep(func() { p.Partition.Command(add, done) })
 	p.mu.Unlock()
 	if !kept {

@@ -256,6 +256,12 @@ func (w *Window) WantsPage(nowMs int64) bool {
 	return w.nextMs != 0 && w.nextMs <= nowMs || w.hidden && w.Low()
 }
 
+// Postpone asks for a page at atMs. Until the next page, lanes that the index lacks are no reason for an earlier one.
+func (w *Window) Postpone(atMs int64) {
+	w.hidden = false
+	w.Later(atMs)
+}
+
 // Low says whether the window has less than a quarter of what one priority may hold.
 func (w *Window) Low() bool {
 	n := 0
