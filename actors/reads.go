@@ -142,14 +142,12 @@ func (d *DeliveryService) Lookup(ctx context.Context, repo string, name PacketNa
 		if err != nil {
 			return err
 		}
-		item := (*repository.StoredItem)(nil)
 		if len(items) > 0 && items[0].Seq == info.Seq {
-			item = &items[0]
-			ref, accepted, kept = item.Ref, item.AcceptedMs, true
+			ref, accepted, kept = items[0].Ref, items[0].AcceptedMs, true
 		}
-		info.Groups, err = d.states(m, repo, info.Seq, item, func(dead *repository.DeadLetter) {
+		info.Groups, err = d.states(m, repo, info.Seq, func(r repository.Ref, acceptedMs int64) {
 			if !kept {
-				ref, accepted, kept = dead.Ref, dead.AcceptedMs, true
+				ref, accepted, kept = r, acceptedMs, true
 			}
 		})
 		return err
@@ -165,34 +163,36 @@ func (d *DeliveryService) Lookup(ctx context.Context, repo string, name PacketNa
 	return info, nil
 }
 
-// states lists what each group made of a packet; item is nil when it is not
-// retained.
-func (d *DeliveryService) states(m *repository.Machine, repo string, seq repository.Seq, item *repository.StoredItem, dead func(*repository.DeadLetter)) ([]PacketState, error) {
+// states lists what each group made of a packet, and follows it through redrives. It calls found for each dead letter
+// or redriven packet that keeps the content.
+func (d *DeliveryService) states(m *repository.Machine, repo string, seq repository.Seq, found func(ref repository.Ref, acceptedMs int64)) ([]PacketState, error) {
 	var out []PacketState
 	for _, g := range m.Groups() {
 		x := PacketState{Group: g.Name, State: "done"}
-		letter, isDead, err := m.Dead(g.ID, bytesOf(repo), seq)
+		at, err := m.Standing(g.ID, bytesOf(repo), seq)
 		if err != nil {
 			return nil, err
 		}
-		lane, err := m.Lane(g.ID, bytesOf(repo))
-		if err != nil {
-			return nil, err
-		}
-		switch {
-		case isDead:
-			dead(&letter)
+		switch letter := &at.Dead; at.State {
+		case repository.StateDead:
+			found(letter.Ref, letter.AcceptedMs)
 			x.State, x.Attempts, x.Reason, x.LastError = "dead", letter.Attempts, letter.Reason.String(), letter.Error()
-		case item != nil && seq > lane.Cursors[item.Rank]:
+		case repository.StateWaiting:
+			if at.Ref != (repository.Ref{}) {
+				found(at.Ref, at.AcceptedMs)
+			}
+			lane, err := m.Lane(g.ID, bytesOf(repo))
+			if err != nil {
+				return nil, err
+			}
 			x.State = "waiting"
-			if lane.Token != 0 && lane.Rank == item.Rank && seq <= lane.Last {
+			if lane.Token != 0 && lane.Rank == at.Rank && at.Seq <= lane.Last {
 				x.State = "leased"
 			}
-			if lane.HeadSeq == seq {
+			if lane.HeadSeq == at.Seq {
 				x.Attempts, x.LastError = lane.Attempts, lane.LastError
 			}
-		}
-		if x.State == "done" {
+		default:
 			kept, ok, err := m.ResultOf(g.ID, bytesOf(repo), seq, d.cfg.NowMs())
 			if err == nil && ok {
 				x.Result, err = d.packer.unpack(&kept)

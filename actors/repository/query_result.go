@@ -22,6 +22,9 @@ type Standing struct {
 	Rank  Rank // of what waits
 	Seq   Seq  // whose it is: another one where the packet was redriven
 	Dead  DeadLetter
+	// Ref and AcceptedMs are set for a redriven packet that waits.
+	Ref        Ref
+	AcceptedMs int64
 }
 
 // maxRedriven bounds how many redriven packets, or dead letters, of a lane are looked
@@ -100,13 +103,13 @@ func (m *Machine) deadOnce(g *group, repo []byte, seq Seq) (x DeadLetter, ok boo
 // standsAgain says whether x is one of a lane's redriven packets of a priority, or was
 // before it was redriven.
 func (m *Machine) standsAgain(g *group, r *repo, l *lane, rank Rank, x *Standing) (found bool, err error) {
-	list, err := m.redriven(g, r, rank, l.cursors[rank], maxRedriven)
+	list, err := m.redriven(g, r, rank, max(l.cursors[rank], x.Seq-1), maxRedriven) // a redrive never lowers a number
 	if err != nil {
 		return false, err
 	}
 	for i := range list {
 		if y := &list[i]; y.seq == x.Seq || y.of == x.Seq || slices.Contains(y.former, x.Seq) {
-			x.State, x.Rank, x.Seq = StateWaiting, rank, list[i].seq
+			*x = Standing{State: StateWaiting, Rank: rank, Seq: y.seq, Ref: y.ref, AcceptedMs: y.acceptedMs}
 			return true, nil
 		}
 	}
