@@ -73,6 +73,7 @@ func TestEveryLogReadErrorIsReturned(t *testing.T) {
 		"add": func(r *rig, _ *flakyStore, sm *tracedMachine) error {
 			if err := r.AddGroup(0, 1, sm); err != nil {
 				r.equal("the replica runs", r.Status(0).Err == nil, false)
+				r.equal("an intact replica is quarantined", errors.Is(err, ErrQuarantined), false)
 				return err
 			}
 			_, err := r.Missing(0)
