@@ -174,6 +174,7 @@ func (s *sender) run(ctx context.Context, items iter.Seq[item]) error {
 	var refused atomic.Bool
 	var next string // the first that was not sent, and how many
 	unsent := 0
+	var canceled error // read once the queue is closed
 	go func() {
 		defer close(queue)
 		for it := range items {
@@ -188,6 +189,7 @@ func (s *sender) run(ctx context.Context, items iter.Seq[item]) error {
 			select {
 			case queue <- done:
 			case <-ctx.Done():
+				canceled = ctx.Err()
 				return
 			}
 		}
@@ -203,6 +205,9 @@ func (s *sender) run(ctx context.Context, items iter.Seq[item]) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+	}
+	if canceled != nil {
+		return canceled
 	}
 	if unsent > 0 {
 		failed = append(failed, fmt.Errorf("not sent after that: %d, from %s on: send them again", unsent, next))

@@ -36,3 +36,15 @@ func TestCanceledSendDoesNotWaitForReceipts(t *testing.T) {
 		t.Error("a packet that the client refuses counts as sent")
 	}
 }
+
+func TestSendCanceledBetweenPacketsFails(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	s := &sender{out: io.Discard, notes: io.Discard}
+	packet := item{"a", func() (client.Packet, error) { return client.Packet{}, context.Canceled }}
+	for range 64 { // select chooses at random
+		if s.run(ctx, slices.Values([]item{packet})) == nil {
+			t.Fatal("no error, though the packet was not sent")
+		}
+	}
+}
