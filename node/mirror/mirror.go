@@ -162,7 +162,7 @@ func (m *Mirror) packet(ctx context.Context, d *client.Delivery, route string) (
 		}
 	}
 	if !d.ExpiresAt.IsZero() {
-		if p.TimeToLive = time.Until(d.ExpiresAt); p.TimeToLive <= 0 {
+		if p.TimeToLive = time.Until(d.ExpiresAt); p.TimeToLive < time.Millisecond {
 			return nil, errExpired // it is the source's to bury, when it is asked for again
 		}
 	}

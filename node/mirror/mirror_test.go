@@ -31,7 +31,10 @@ func TestPacketKeepsEveryField(t *testing.T) {
 			Metadata: map[string]string{"k": "v", "waystation-route": "far,src"}, Kind: "diff", Traceparent: "trace", CreatedAt: time.Unix(5, 0), TimeToLive: time.Hour,
 		})
 		equal(t, "route of the delivery", d.Metadata[Route], "far")
-		time.Sleep(time.Hour)
+		time.Sleep(time.Hour - time.Microsecond)
+		_, err = m.packet(t.Context(), d, "")
+		isError(t, "less than a millisecond left, which the client refuses", err, errExpired)
+		time.Sleep(time.Microsecond)
 		_, err = m.packet(t.Context(), d, "")
 		isError(t, "no time left, which the target would take for no limit", err, errExpired)
 	})
