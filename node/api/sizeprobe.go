@@ -103,6 +103,12 @@ func (p *sizeProbe) withhold(d actors.Delivery) bool {
 	return true
 }
 
+// withholds reports whether packets wait to be sent. The stream is not ready until then: a worker may exit once it is
+// ready and holds nothing. Only the goroutine that calls Take calls it. p may be nil.
+func (p *sizeProbe) withholds() bool {
+	return p != nil && (p.state == probeWaiting || p.state == probeRenewing)
+}
+
 // renewIfAlone ends the waiting once the worker holds nothing else, or the time is up. The renewal gives the worker
 // the full lease. Redelivered packets get none: a client that reconnects after each would keep it from ever expiring.
 func (p *sizeProbe) renewIfAlone() {

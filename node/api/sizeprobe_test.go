@@ -6,8 +6,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/wire"
 )
 
 // probedWorker is a worker with a credit of 8 and leases of 10 s. It holds a1 and b1; b2 is large, and b3 follows it.
@@ -132,5 +135,26 @@ func TestFirstLargePacketIsSentAlone(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+	}
+}
+
+// A worker that exits when it is ready and holds nothing would never get the packet.
+func TestWorkIsNotReadyWhileAPacketIsWithheld(t *testing.T) {
+	f, _, c := grpcFixture(t)
+	large := aDelivery()
+	large.Packet = wire.AppendPacket(nil, &wire.PacketFields{RepoID: "r", Content: make([]byte, 4<<20)})
+	large.Redelivered = true // needs no renewal
+	f.delivery.session.put(large)
+	s, err := c.Work(t.Context(), grpc.MaxCallRecvMsgSize(16<<20))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Send(opening()); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []int{1, 0} {
+		if resp, err := s.Recv(); err != nil || len(resp.GetDeliveries()) != want || resp.GetReady() != (want == 0) {
+			t.Fatalf("%d deliveries, want %d; ready: %v; %v", len(resp.GetDeliveries()), want, resp.GetReady(), err)
+		}
 	}
 }

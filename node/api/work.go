@@ -33,6 +33,7 @@ type workStream struct {
 	calls   *Calls
 	stream  grpc.ServerStream
 	session Session
+	probe   *sizeProbe // wraps the session; nil if the worker receives large messages
 	group   string
 	worker  string
 	large   bool // the last message is larger than stock clients take; of the handler's goroutine
@@ -102,7 +103,8 @@ func (w *workStream) open() (*waystationv1.WorkRequest, error) {
 		return nil, err
 	}
 	if !o.GetLargeMessages() {
-		session = newSizeProbe(session, &cfg, func() { signal(w.wake) })
+		w.probe = newSizeProbe(session, &cfg, func() { signal(w.wake) })
+		session = w.probe
 	}
 	w.session, w.group, w.worker = session, o.GetGroup(), o.GetWorker()
 	return first, nil
@@ -120,7 +122,7 @@ func (w *workStream) serve() error {
 		if err != nil {
 			return err
 		}
-		if !told && !pending {
+		if !told && !pending && !w.probe.withholds() {
 			told = true
 			look.Stop()
 			if err := w.stream.SendMsg(&waystationv1.WorkResponse{Ready: true}); err != nil {
