@@ -184,6 +184,7 @@ func TestWatchesAreBounded(t *testing.T) {
 			list = append(list, w)
 		}
 		want(t, "one too many", d.ask(ResultQuery{Seq: 1, WaitMs: 20_000}), "RESOURCE_EXHAUSTED ")
+		equal(t, "counted", d.relay.Overloads(), []Overload{{Reason: "callers", Total: 1, Message: refusedWatches.Message}})
 		for _, w := range list {
 			p.Unwatch(w)
 			p.Unwatch(w)

@@ -16,7 +16,10 @@ import (
 func TestAnswersAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 1 << 20
-		a := &answers{turns: NewTurns(4), budget: newBudget(2 * size)}
+		c, counted := &Calls{}, map[string]int{}
+		c.CountOverloads(func(reason, _ string, n int) { counted[reason] += n })
+		c.BoundAnswers(2*size, 4)
+		a := c.answers
 		var held []func() // what the garbage collector takes counts no more
 		defer func() { runtime.KeepAlive(held) }()
 		read := func(n int) (func(), error) {
@@ -48,6 +51,9 @@ func TestAnswersAreBounded(t *testing.T) {
 		}()
 		if _, err := read(size); err != nil {
 			t.Errorf("once another one was read: %v", err)
+		}
+		if len(counted) != 1 || counted["answer_memory"] != 1 {
+			t.Errorf("refusals: %v, want one for answer_memory", counted)
 		}
 		if used := a.budget.used.Load(); used != 2*size {
 			t.Errorf("%d bytes are counted", used)

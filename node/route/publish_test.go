@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -236,7 +237,14 @@ func TestFormerLeaderThatHangs(t *testing.T) {
 }
 
 func TestCreditIsBounded(t *testing.T) {
-	c := newTrio(t, func(s *settings) { s.route.CreditPackets = 10 })
+	var counted atomic.Int64
+	c := newTrio(t, func(s *settings) {
+		s.route.CreditPackets = 10
+		s.route.CountOverload = func(reason, _ string, n int) {
+			equal(t, "reason", reason, "forwarding")
+			counted.Add(int64(n))
+		}
+	})
 	repo := c.repoIn(1, 0)
 	c.w.hold(1, true)
 	s := newSink(t)
@@ -248,6 +256,7 @@ func TestCreditIsBounded(t *testing.T) {
 			t.Errorf("packet %d: %+v", 10+i, a.refusal)
 		}
 	}
+	equal(t, "refusals", counted.Load(), 15)
 	// Another partition of the same node is not held up.
 	if a := c.nodes[0].publish(t, wire.PacketFields{RepoID: c.repoIn(4, 0), Content: []byte("x")})[0]; a.code() != "OK" {
 		t.Errorf("another partition: %v", a.refusal)

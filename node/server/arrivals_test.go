@@ -172,6 +172,8 @@ func TestArrivalsEndWhoStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := testArrivals(mib, 1)
 		all.most = 4 * mib
+		counted := map[string]int{}
+		all.refused = func(reason, _ string, n int) { counted[reason] += n }
 		a, b, ping := &arrival{all: all}, &arrival{all: all}, chatter-1
 		if !a.came(2*mib) || !a.came(ping) {
 			t.Fatal("it was ended at once")
@@ -191,6 +193,7 @@ func TestArrivalsEndWhoStops(t *testing.T) {
 		if a.came(ping) {
 			t.Error("it may stop for ever")
 		}
+		equal(t, "refusals, without the connection that stalled", counted, map[string]int{"grpc_memory": 1})
 		b.over(true)
 		a.torn()
 		if held := all.held.Load(); held > mib+chatter {

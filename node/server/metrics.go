@@ -37,9 +37,4 @@ func (n *node) registerMetrics(reg prometheus.Registerer) error {
 }
 
 // groupNames lists the cluster's consumer groups.
-func (n *node) groupNames() (names []string) {
-	for _, g := range n.meta.View().Groups {
-		names = append(names, g.Name)
-	}
-	return names
-}
+func (n *node) groupNames() []string { return namesOfGroups(n.meta.View()) }

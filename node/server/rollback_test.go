@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -139,6 +140,11 @@ func TestForgottenPacketsAreKept(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join(dirs[0], "lost", "partition-*"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("files: %v, %v", files, err)
+	}
+	if events := first.describe().GetEvents(); !slices.ContainsFunc(events, func(e *waystationv1.Event) bool {
+		return e.GetName() == "packets_lost" && e.GetNode() == "test" && strings.Contains(e.GetCause(), filepath.Join("lost", "partition-"))
+	}) {
+		t.Errorf("no event packets_lost names a file: %v", events)
 	}
 	var said bytes.Buffer
 	for _, file := range files {
