@@ -1,0 +1,61 @@
+package discovery
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+)
+
+func putJSON(t *testing.T, path string, v any) {
+	t.Helper()
+	b, err := json.Marshal(v)
+	if err := errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, b, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The gossip port answers throughout, as when another node has taken it: only the process id tells that the node ended.
+func TestEndedProcessIsNoRunningNode(t *testing.T) {
+	ended := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^$")
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err := errors.Join(err, ended.Run()); err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	for pid, runs := range map[int]bool{os.Getpid(): true, ended.Process.Pid: false, 0: false} {
+		h := &Home{dir: t.TempDir(), host: "here"}
+		e := Entry{PID: pid, Host: "here", Cluster: "c", NodeID: nodeID(1).String(), Gossip: l.Addr().String()}
+		name := e.NodeID + ".json"
+		entry, listed, claim := filepath.Join(h.nodes("c"), name), filepath.Join(h.running(), name), filepath.Join(h.claims(), "ports-1.json")
+		putJSON(t, entry, e)
+		putJSON(t, listed, e)
+		putJSON(t, claim, claimRecord{PID: pid, Host: "here", Addrs: []string{"localhost:1"}})
+		want := fmt.Sprint(runs, runs, runs)
+		equal(t, "served, claimed, listed", want, h.Serves(e.Gossip), h.Serves("localhost:1"), len(h.Running()) == 1)
+		found, err := h.Entries(t.Context(), "c")
+		equal(t, "found", fmt.Sprint(runs, nil), len(found) == 1, err)
+		equal(t, "files kept", want, Exists(entry), Exists(listed), Exists(claim))
+	}
+}
+
+func TestEntryThatCannotBeChangedIsAnError(t *testing.T) {
+	h, e := &Home{dir: t.TempDir()}, Entry{Cluster: "c", NodeID: nodeID(1).String()}
+	for _, dir := range []string{h.nodes("c"), h.running()} {
+		putJSON(t, filepath.Join(dir, e.NodeID+".json", "file"), nil) // a folder has the entry's name
+	}
+	putJSON(t, h.claims(), nil)
+	_, claim := h.Claim(nil)
+	for name, err := range map[string]error{
+		"write": h.Write(e), "list": h.List(e), "remove": h.Remove("c", nodeID(1)), "unlist": h.Unlist(e.NodeID),
+		"claim": claim, "release": (&Claim{path: h.running()}).Close(), "bad node id": h.Write(Entry{Cluster: "c", NodeID: "x"}),
+	} {
+		equal(t, name+" fails", "true", err != nil)
+	}
+	left, err := filepath.Glob(filepath.Join(h.nodes("c"), "*.tmp"))
+	equal(t, "temporary files", "[] <nil>", left, err)
+}

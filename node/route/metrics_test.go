@@ -1,0 +1,22 @@
+package route
+
+import (
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/actors"
+)
+
+func TestOnlyLackOfCreditCountsAsOverload(t *testing.T) {
+	r := &Router{}
+	equal(t, "registration", r.metrics.register(prometheus.NewRegistry(), r), nil)
+	refused := []actors.PublishResult{{Refusal: refusedCredit}, {Refusal: refusedCredit}, {Refusal: refusalWith(actors.CodeUnavailable)}}
+	r.countRefused(refused) // the callback is optional
+	var got []any
+	r.cfg.CountOverload = func(reason, _ string, n int) { got = append(got, reason, n) }
+	for i := range refused {
+		r.countRefused(refused[i:])
+	}
+	equal(t, "overloads", got, []any{"forwarding", 2, "forwarding", 1})
+}
