@@ -23,7 +23,7 @@ func TestSettlingOutOfOrderNamesTheMissingPacket(t *testing.T) {
 		d, b := pullOneLease(t, 4)
 		start := time.Now()
 		out, err := d.service.Settle(t.Context(), "g", []Settlement{done(&b[2]), done(&b[0]), dead(&b[3], "no")})
-		if err != nil || out[1].Refusal != nil || time.Since(start) > 1200*time.Millisecond {
+		if err != nil || out[1].Refusal != nil || time.Since(start) != 5*time.Second {
 			t.Fatalf("after %v: %+v, %v", time.Since(start), out, err)
 		}
 		for _, r := range []*Refusal{out[0].Refusal, out[2].Refusal} {

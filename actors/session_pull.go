@@ -153,9 +153,9 @@ func (h *Session) finish() {
 }
 
 // Settle ends deliveries of a group, whichever session they were made to, and
-// returns an outcome for each. A settlement that waits for earlier packets of its
-// lease in vain (see orderWait) is answered UNAVAILABLE; it takes effect with them.
-// It blocks for the service's SettleWait at most, or until ctx ends.
+// returns an outcome for each. A settlement waits for those of earlier packets of its
+// lease, since a worker may settle from several threads. After the service's SettleWait
+// it is answered UNAVAILABLE, and still takes effect with them. It also returns when ctx ends.
 func (d *DeliveryService) Settle(ctx context.Context, group string, list []Settlement) ([]SettlementOutcome, error) {
 	g, err := d.known(group)
 	if err != nil {
@@ -167,8 +167,7 @@ func (d *DeliveryService) Settle(ctx context.Context, group string, list []Settl
 	for i := range list {
 		out[i] = SettlementOutcome{Index: i, Repo: list[i].Repo, Seq: list[i].Seq, Refusal: refusedSlow}
 	}
-	watch, start := orderWatch{g: g, list: list, out: out}, time.Now()
-	timer := time.NewTicker(orderCheck)
+	timer := time.NewTimer(d.cfg.SettleWait)
 	defer timer.Stop()
 	for n := 0; n < len(list); {
 		select {
@@ -178,9 +177,7 @@ func (d *DeliveryService) Settle(ctx context.Context, group string, list []Settl
 			}
 			n += len(part)
 		case <-timer.C:
-			if waited := time.Since(start); waited >= d.cfg.SettleWait || watch.stalled(waited) {
-				return watch.outcomes(), nil
-			}
+			return g.nameAwaited(list, out), nil
 		case <-d.stopping:
 			return nil, refusedStopping
 		case <-ctx.Done():

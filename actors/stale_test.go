@@ -92,7 +92,7 @@ func TestUnarySettlements(t *testing.T) {
 		if err != nil || len(out) != 2 || out[0].Refusal == nil || out[0].Refusal.Code != CodeUnavailable || out[1].Seq != 3 {
 			t.Fatalf("settled before their turn: %+v, %v", out, err)
 		}
-		if waited := time.Since(start); waited != 1100*time.Millisecond {
+		if waited := time.Since(start); waited != d.service.cfg.SettleWait {
 			t.Errorf("answered after %v", waited)
 		}
 		if out, err := d.service.Settle(context.Background(), "g", []Settlement{done(&b[0])}); err != nil || out[0].Refusal != nil {
