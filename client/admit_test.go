@@ -15,7 +15,7 @@ func TestAdaptiveDecisions(t *testing.T) {
 	for _, x := range []struct {
 		why           string
 		calls, failed int
-		seconds       time.Duration
+		seconds       int
 		allUsed       bool
 		limit         int
 	}{
@@ -33,7 +33,7 @@ func TestAdaptiveDecisions(t *testing.T) {
 		{"the least", 5, 5, 1, true, 4},
 	} {
 		begin, before := now, a.limit
-		now += x.seconds * time.Second
+		now += time.Duration(x.seconds) * time.Second
 		a.allWereUsed = a.allWereUsed || x.allUsed
 		for i := range x.calls {
 			equal(t, x.why, a.ended(begin, now, i < x.failed), i == x.calls-1 && x.limit != before)
