@@ -57,7 +57,7 @@ func (v *Service) deliver(_ any, stream grpc.ServerStream) error {
 	}
 	session, err := v.r.openLocal(stream.Context(), actors.SessionConfig{
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Anonymous: o.GetAnonymous(), Ask: true,
-		Existing: true, Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(), MustExist: o.GetExistingGroup(),
+		Existing: true, Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(),
 	})
 	if err != nil {
 		return statusOf(err)

@@ -98,7 +98,7 @@ func TestSessionConfigReachesEveryNode(t *testing.T) {
 		own := subs[0].cfg
 		own.Notify, cfg.Ask, cfg.Credit = nil, true, 0
 		equal(t, "here", own, cfg)
-		cfg.Existing, cfg.Self = true, nil
+		cfg.Existing, cfg.MustExist, cfg.Self = true, false, nil
 		equal(t, "at another node", subs[1].cfg, cfg)
 		for batch, credit := range map[uint32]uint32{0: 32, 5: 5} {
 			s, subs = c.session(actors.SessionConfig{MaxBatch: batch})

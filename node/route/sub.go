@@ -173,7 +173,7 @@ func (x *sub) stream() (opened bool, err error) {
 	c := &x.s.cfg
 	err = st.SendMsg(&peerv1.DeliverRequest{Open: &peerv1.DeliverOpen{
 		Group: c.Group, Worker: c.Worker, Name: c.Name, LeaseMs: c.LeaseMs, MaxBatch: c.MaxBatch, Anonymous: c.Anonymous,
-		Variant: c.Variant, Weight: c.Weight, Version: c.Version, ExistingGroup: c.MustExist,
+		Variant: c.Variant, Weight: c.Weight, Version: c.Version,
 	}})
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, err

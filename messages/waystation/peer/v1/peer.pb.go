@@ -1469,9 +1469,8 @@ type DeliverOpen struct {
 	Variant string `protobuf:"bytes,30,opt,name=variant,proto3" json:"variant,omitempty"`
 	// Name is as in waystation.v1.WorkOpen.
 	Name string `protobuf:"bytes,31,opt,name=name,proto3" json:"name,omitempty"`
-	// Version and ExistingGroup are as in waystation.v1.WorkOpen.
+	// Version is as in waystation.v1.WorkOpen.
 	Version       string `protobuf:"bytes,32,opt,name=version,proto3" json:"version,omitempty"`
-	ExistingGroup bool   `protobuf:"varint,33,opt,name=existing_group,json=existingGroup,proto3" json:"existing_group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1567,13 +1566,6 @@ func (x *DeliverOpen) GetVersion() string {
 		return x.Version
 	}
 	return ""
-}
-
-func (x *DeliverOpen) GetExistingGroup() bool {
-	if x != nil {
-		return x.ExistingGroup
-	}
-	return false
 }
 
 // DeliverSettlement has a number by which it is answered.
@@ -2750,7 +2742,7 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\brenewals\x18\x05 \x03(\v2\".waystation.peer.v1.DeliverRenewalR\brenewals\x12\x14\n" +
 	"\x05drain\x18\x06 \x01(\bR\x05drain\x12\x18\n" +
 	"\arelease\x18\a \x01(\bR\arelease\x121\n" +
-	"\areturns\x18\b \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\x98\x02\n" +
+	"\areturns\x18\b \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\xf1\x01\n" +
 	"\vDeliverOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -2760,8 +2752,7 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\x06weight\x18\a \x01(\rR\x06weight\x12\x18\n" +
 	"\avariant\x18\x1e \x01(\tR\avariant\x12\x12\n" +
 	"\x04name\x18\x1f \x01(\tR\x04name\x12\x18\n" +
-	"\aversion\x18  \x01(\tR\aversion\x12%\n" +
-	"\x0eexisting_group\x18! \x01(\bR\rexistingGroup\"^\n" +
+	"\aversion\x18  \x01(\tR\aversion\"^\n" +
 	"\x11DeliverSettlement\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x129\n" +
 	"\n" +
