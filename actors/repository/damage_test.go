@@ -68,7 +68,7 @@ func damageEachRecord(t *testing.T, what string, rep *replica, keyOnly []byte, c
 }
 
 func TestEveryDamagedRecordIsReported(t *testing.T) {
-	keyOnly := map[string][]byte{"Apply": {tableRepo, tableDead, tableRun}, "New": {tableRepo}, "DeadLetters": {tableDead}}
+	keyOnly := map[string][]byte{"Apply": {tableRepo, tableDead, tableRun}, "New": {tableRepo}}
 	for seed := range uint64(2) {
 		x, rep := newModel(t, seed), newReplica(t, Options{})
 		for range 300 {

@@ -103,9 +103,14 @@ func (m *Machine) countDead(c *LaneCount, limit int) error {
 	_, upper := deadRange(cloneKey(appendU32(m.key(tableDead), uint32(c.group))), c.repo, nil)
 	lower := c.deadFrom
 	c.deadFrom = nil
-	return m.scanDead(m.base.Scan, c.group, lower, upper, func(k, v []byte) bool {
+	var failed error
+	err := m.scanDead(m.base.Scan, c.group, lower, upper, func(k, v []byte) bool {
+		if len(v) < 2 || v[0] != version1 { // only the reason is needed: the failures behind it may take kilobytes
+			failed = &CorruptError{bytes.Clone(k), "dead letter without a known version and a reason"}
+			return false
+		}
 		c.Dead++
-		if len(v) > 1 && Reason(v[1]) == ReasonParked {
+		if Reason(v[1]) == ReasonParked {
 			c.Parked++
 		}
 		if limit--; limit <= 0 {
@@ -113,4 +118,5 @@ func (m *Machine) countDead(c *LaneCount, limit int) error {
 		}
 		return limit > 0
 	})
+	return cmp.Or(failed, err)
 }

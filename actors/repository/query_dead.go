@@ -75,7 +75,7 @@ func (m *Machine) DeadLetters(id GroupID, repo, cursor []byte, limit int) (dead 
 		}
 		dead = append(dead, x)
 		next = append(next[:0], k[len(prefix):]...)
-		return true
+		return len(dead) != limit
 	})
 	if failed != nil {
 		return dead, nil, failed
