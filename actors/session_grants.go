@@ -143,6 +143,9 @@ func (op *grantOp) finish(ws *workset) {
 		s.credit.Release(n)
 		s.unspent(op.by, n)
 	case h != nil && h != op.by: // the worker came back since, and may have been elsewhere
+		l.mu.Lock()
+		l.redelivered = s.asking.on // the ask that it came of ended with the old handle
+		l.mu.Unlock()
 		back.add(l, nil)
 	default:
 		s.queue = append(s.queue, l)
@@ -196,6 +199,10 @@ func (s *session) unlink(l *openLease) bool {
 // fill asks for grants until the session's credit or the lanes are used up. The
 // grants are in ws then.
 func (s *session) fill(ws *workset) {
+	// The handle may close between reserving credit and asking for the grant. Without a reference the session would be
+	// forgotten then, and a worker that reconnects would not find the lease.
+	s.refs.Add(1)
+	defer s.drop()
 	turn := int(s.turn.Add(1))
 	ws.favour(s)
 	for {

@@ -55,6 +55,9 @@ func (v *Service) deliver(_ any, stream grpc.ServerStream) error {
 	if o == nil {
 		return status.Error(codes.InvalidArgument, "open: is missing")
 	}
+	if err := stream.Context().Err(); err != nil { // a broken stream must not take the session from its successor
+		return err
+	}
 	session, err := v.r.openLocal(stream.Context(), actors.SessionConfig{
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Anonymous: o.GetAnonymous(), Ask: true,
 		Existing: true, Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(),
