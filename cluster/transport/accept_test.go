@@ -1,0 +1,37 @@
+package transport
+
+import (
+	"net"
+	"testing"
+	"testing/synctest"
+)
+
+func TestLaneIsFreeAfterABreakDuringTheHello(t *testing.T) {
+	for _, lane := range []Lane{LaneRaft, LaneSnapshot} {
+		inBubble(t, func(t *testing.T, w *world) {
+			n := w.piped(1, nil)
+			h := n.helloFrom(2)
+			h.Lane = lane
+			greet := func() net.Conn {
+				c, err := n.cfg.Dial(t.Context(), "", "pipe1")
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(func() { _ = c.Close() })
+				if err := writeBlock(c, magic[:], h.append(nil)); err != nil {
+					t.Fatal(err)
+				}
+				return c
+			}
+			_ = greet().Close() // before the answer is read
+			synctest.Wait()
+			b, err := readBlock(greet())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, refused, err := parseAnswer(b); refused != nil || err != nil {
+				t.Errorf("%s lane: refusal %v, error %v", lane, refused, err)
+			}
+		})
+	}
+}
