@@ -119,8 +119,6 @@ type keeper struct {
 	grown  []growth // the partition's own goroutine's, as is early
 	early  []*laneWindow
 
-	pagedInRow int // calls of look that left a window wanting a page; the goroutine's own
-
 	mu       sync.Mutex
 	term     uint64 // led by this node; 0: not
 	serving  bool   // and its leases are known

@@ -75,10 +75,6 @@ func (k *keeper) retire() {
 	answerRenewals(waiting, func(*renewal) (int64, *Refusal) { return 0, why })
 }
 
-// mostPagesInRow is how often look repeats at once. After that it rests between pages, so that a window which no page
-// satisfies does not keep a core busy.
-const mostPagesInRow = 64
-
 // look reads pages of the index where windows want them, and returns when to look
 // again, at next at the latest.
 func (k *keeper) look(next time.Duration) time.Duration {
@@ -99,15 +95,9 @@ func (k *keeper) look(next time.Duration) time.Duration {
 	k.wanted = list[:0]
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	inRow := k.pagedInRow
-	k.pagedInRow = 0
 	for _, w := range k.windows {
 		if w.wants(nowMs) { // what was read was taken meanwhile
-			rest := time.Duration(0)
-			if k.pagedInRow = inRow + 1; inRow >= mostPagesInRow {
-				rest = time.Millisecond
-			}
-			next = min(next, now+rest)
+			next = now
 		}
 		if at := w.NextMs(); at != 0 && !w.backfilling {
 			next = min(next, now+time.Duration(max(at-nowMs, 0))*time.Millisecond)
