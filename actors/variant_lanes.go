@@ -130,6 +130,7 @@ func (k *keeper) takeAside(g *consumers, turn, n int, ws *workset) {
 	if w == nil || !k.serving {
 		return
 	}
+	wanted := n
 	for n > 0 {
 		repo, rank, ok := w.aside.pop(turn)
 		if !ok {
@@ -145,7 +146,11 @@ func (k *keeper) takeAside(g *consumers, turn, n int, ws *workset) {
 	}
 	if w.aside.left && len(w.aside.names)*4 < k.d.cfg.WindowLanes {
 		w.aside.left = false
-		w.Later(k.d.cfg.NowMs())
+		atMs := k.d.cfg.NowMs()
+		if n == wanted { // all were being granted: a page right now would find the same lanes again
+			atMs++
+		}
+		w.Later(atMs)
 		k.poke()
 	}
 	w.publish()
