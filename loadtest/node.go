@@ -18,6 +18,7 @@ import (
 	"github.com/waystation/waystation/loadtest/options"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/server"
+	"github.com/waystation/waystation/node/trial"
 )
 
 // runNode is this program as one of its own nodes: the only place that knows
@@ -32,7 +33,7 @@ func runNode(arg string, stdin io.Reader, stdout, stderr io.Writer) int {
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer cancel()
 	// Each life of a node loses something else.
-	disk, err := server.NewTrialDisk(spec.DataDir, spec.Lossy, spec.Seed<<16+uint64(os.Getpid()))
+	disk, err := trial.NewDisk(spec.DataDir, spec.Lossy, spec.Seed<<16+uint64(os.Getpid()))
 	if err != nil {
 		fmt.Fprintf(stderr, "node: %v\n", err)
 		return exitFailed
@@ -46,7 +47,7 @@ func runNode(arg string, stdin io.Reader, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "node: %v\n", err)
 		return exitUsage
 	}
-	if err := server.RunOn(ctx, settings(&spec), disk, network, stdout, slog.New(slog.NewTextHandler(stderr, nil))); err != nil {
+	if err := trial.Run(ctx, settings(&spec), disk, network, stdout, slog.New(slog.NewTextHandler(stderr, nil))); err != nil {
 		fmt.Fprintf(stderr, "node: %v\n", err)
 		return exitFailed
 	}
@@ -59,7 +60,7 @@ func prefill(ctx context.Context, nodes *fleet.Fleet, o *options.Options, stderr
 	start, err := nodes.Rest(ctx, func(dataDir string) error {
 		cfg := config.Default()
 		cfg.DataDir = dataDir
-		written, err := server.FillIDs(cfg, o.PrefillIDs, o.Repos)
+		written, err := trial.FillIDs(cfg, o.PrefillIDs, o.Repos)
 		fmt.Fprintf(stderr, "%d ids written in %v\n", written, time.Since(begin).Round(time.Second))
 		return err
 	})
@@ -70,7 +71,7 @@ func prefill(ctx context.Context, nodes *fleet.Fleet, o *options.Options, stderr
 }
 
 // network is a node's way to the others; nil: straight.
-func network(spec *fleet.Spec) (*server.TrialNetwork, error) {
+func network(spec *fleet.Spec) (*server.Network, error) {
 	d := spec.Detour
 	if d == nil {
 		return nil, nil
@@ -79,7 +80,7 @@ func network(spec *fleet.Spec) (*server.TrialNetwork, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read spec: %w", err)
 	}
-	return &server.TrialNetwork{Gossip: gossip, Peer: d.Peer, Dial: d.Dial}, nil
+	return &server.Network{Gossip: gossip, Peer: d.Peer, Dial: d.Dial}, nil
 }
 
 // settings are a node's, as its spec says.

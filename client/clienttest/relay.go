@@ -22,7 +22,7 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/node/config"
-	"github.com/waystation/waystation/node/server"
+	"github.com/waystation/waystation/node/embedded"
 )
 
 // Option configures a Relay.
@@ -85,7 +85,7 @@ func Start(opts ...Option) (*Relay, error) {
 	go func() {
 		defer close(r.ended)
 		defer l.Close()
-		r.err = server.RunEmbedded(ctx, l, o.seed, o.logger, func() { close(ready) })
+		r.err = embedded.Run(ctx, l, o.seed, o.logger, func() { close(ready) })
 	}()
 	select {
 	case <-ready:
@@ -98,7 +98,7 @@ func Start(opts ...Option) (*Relay, error) {
 func listen(loopback bool) (net.Listener, func(context.Context) (net.Conn, error), error) {
 	const addr = "127.0.0.1:0"
 	if !loopback {
-		l := server.NewMemoryListener(netip.MustParseAddrPort(addr)) // port 0: a client without DialOption reaches nobody
+		l := embedded.NewListener(netip.MustParseAddrPort(addr)) // port 0: a client without DialOption reaches nobody
 		return l, l.DialContext, nil
 	}
 	l, err := net.Listen("tcp", addr)

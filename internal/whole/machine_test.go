@@ -18,6 +18,7 @@ import (
 
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/server"
+	"github.com/waystation/waystation/node/trial"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -123,15 +124,15 @@ func (m *machine) start() {
 		m.t.Fatal(err)
 	}
 	m.running = l
-	network := &server.TrialNetwork{
+	network := &server.Network{
 		Gossip: netip.MustParseAddrPort(cfg.Gossip), Peer: cfg.Peer, Dial: l.card.dial, Listen: l.card.listen, Packets: l.card.gossip,
 		Inspect: func(root any) { l.root = root },
 	}
-	go func() { l.ended <- server.RunOn(ctx, cfg, disk, network, io.Discard, m.logger) }()
+	go func() { l.ended <- trial.Run(ctx, cfg, disk, network, io.Discard, m.logger) }()
 }
 
 // open returns the disk for a life. What it does not sync is lost with it, but for a part.
-func (m *machine) open(l *life) (*server.TrialDisk, error) {
+func (m *machine) open(l *life) (*trial.Disk, error) {
 	gone := errors.New("the power is off")
 	durable := errorfs.Wrap(m.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if l.off.Load() && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
@@ -140,7 +141,7 @@ func (m *machine) open(l *life) (*server.TrialDisk, error) {
 		return nil
 	}))
 	disk, err := storage.NewLossyFS(storage.LossyConfig{FS: durable, Dir: m.dir, Seed: m.rng.Uint64(), Through: m.rng.IntN(101)})
-	return server.TrialDiskOver(disk), err
+	return trial.DiskOver(disk), err
 }
 
 // kill ends the node as a loss of power does: from one moment on it reaches nobody, and nothing gets to its disk.

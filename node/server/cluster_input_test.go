@@ -10,7 +10,7 @@ import (
 
 func TestProducerAndNodeNames(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	for name, want := range map[string]string{"": "producer", "\xff": "producer", strings.Repeat("p", 129): "producer", strings.Repeat("p", 128): ""} {
 		equal(t, "producer "+name, refusedField(errorOf(f.view.OpenProducer(f.ctx, name))), want)
 	}

@@ -265,7 +265,7 @@ func refusalWith(t *testing.T, hooks server.Hooks, flags ...string) error {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	return server.RunWith(ctx, c, io.Discard, slog.New(slog.DiscardHandler), hooks)
+	return server.RunWithHooks(ctx, c, io.Discard, slog.New(slog.DiscardHandler), hooks)
 }
 
 // TestNamesOfOneMachine: a node that nobody named finds a name of its own, and

@@ -93,7 +93,7 @@ func TestWhichNodesMayLeave(t *testing.T) {
 
 func TestClusterListsItsMembersAndWorkers(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	gone := f.join("gone", meta.Supported())
 	eventually(t, "removal by id", func() bool { return f.view.Remove(f.ctx, gone.String()) == nil })
 	f.join("zed", meta.Supported())

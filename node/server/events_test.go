@@ -23,7 +23,7 @@ import (
 func TestIncidentsAreDescribed(t *testing.T) {
 	t.Parallel()
 	var free atomic.Int64
-	f := newFixture(t, hooks{DiskFree: free.Load})
+	f := newFixture(t, Hooks{DiskFree: free.Load})
 	f.disk.reserve = 8 * mib
 	for _, left := range []int64{9, 7, 1, 9} {
 		free.Store(left * mib)
@@ -97,7 +97,7 @@ func (b stalledBody) Read([]byte) (int, error) {
 
 func TestHTTPRefusalForMemoryIsCounted(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	var refusal string
 	var post stalledBody
 	post = func() { // each request begins while those before it hold their memory

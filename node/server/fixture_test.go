@@ -86,7 +86,7 @@ func (f *fixture) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func newFixture(t *testing.T, h hooks) *fixture {
+func newFixture(t *testing.T, h Hooks) *fixture {
 	t.Helper()
 	cfg := config.Default()
 	cfg.Name, cfg.Zone, cfg.ClusterName, cfg.Join, cfg.Partitions = "self", "rack", "fixture", "none", 2

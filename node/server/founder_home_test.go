@@ -14,7 +14,7 @@ import (
 
 func TestNodeIsListedOnItsMachineUntilItCloses(t *testing.T) {
 	t.Parallel()
-	n := newFixture(t, hooks{})
+	n := newFixture(t, Hooks{})
 	home, err := discovery.OpenHome(filepath.Join(t.TempDir(), "home"))
 	must(t, err)
 	f, at, self := &founder{cfg: n.cfg, home: home}, n.member.Addresses(), n.stores.id.Node

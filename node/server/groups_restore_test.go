@@ -25,7 +25,7 @@ func servedGroups(m *repository.Machine) (text string) {
 
 func TestPartitionsFollowTheGroupsInMeta(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	g := f.groups
 	var changes int
 	forgotten := map[repository.GroupID]bool{}
@@ -82,7 +82,7 @@ func TestPartitionsFollowTheGroupsInMeta(t *testing.T) {
 
 func TestConcurrentGroupChanges(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	var all sync.WaitGroup
 	changes := []string{`"max_attempts":7`, `"max_batch":8`, `"lease":"9s"`, `"rate_limit":10`}
 	for _, change := range changes {
@@ -114,7 +114,7 @@ func TestConcurrentGroupChanges(t *testing.T) {
 
 func TestUnusedGroupsAreCheckedAtIntervals(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	add := func(name string, age time.Duration) {
 		c, err := f.groups.EnsureGroup(f.ctx, name)
 		must(t, err)
@@ -138,7 +138,7 @@ func TestUnusedGroupsAreCheckedAtIntervals(t *testing.T) {
 
 func TestFeatureLevelRisesInOrder(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{Level: 2})
+	f := newFixture(t, Hooks{Level: 2})
 	check := func(level uint32, partitions string) {
 		t.Helper()
 		equal(t, "level", f.meta.View().Cluster.FeatureLevel, level)

@@ -2,15 +2,20 @@ package server
 
 import (
 	"cmp"
+	"context"
+	"net"
+	"net/netip"
 	"time"
 
 	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/storage"
 )
 
-// hooks are what only tests change in a node; the zero value changes nothing.
-type hooks struct {
+// Hooks replace parts of a node's environment, for tests and for packages trial and embedded. The
+// zero value replaces nothing, and the waystation binary sets none.
+type Hooks struct {
 	// Ahead is by how much the node's clock is ahead of the machine's.
 	Ahead time.Duration
 	// Level is the feature level at which a cluster is founded, and to which it is raised without being asked; 0: the
@@ -23,7 +28,7 @@ type hooks struct {
 	// Disk is what the stores lie on; nil: the machine's own.
 	Disk storage.FS
 	// Network is what the other nodes are reached through; nil: the machine's own.
-	Network *TrialNetwork
+	Network *Network
 	// DiskFree is what is free where the data folder is, in bytes; nil: the truth.
 	DiskFree func() int64
 	// Strain is how near a log that is kept for a snapshot is to its limit; nil: the
@@ -33,15 +38,15 @@ type hooks struct {
 	ReplaceAfter time.Duration
 	// Running is told of the node's engine, once it runs.
 	Running func(*cluster.Engine)
-	// Embedded is set for a node inside another program, and is called once the node serves: see RunEmbedded.
+	// Embedded is set for a node inside another program, and is called once the node serves: see package embedded.
 	Embedded func()
 }
 
 // level is the feature level that the node brings a cluster to.
-func (h hooks) level() uint32 { return cmp.Or(h.Level, meta.Feature7) }
+func (h Hooks) level() uint32 { return cmp.Or(h.Level, meta.Feature7) }
 
 // measure is how free space is found out.
-func (h hooks) measure() func(string) (int64, bool) {
+func (h Hooks) measure() func(string) (int64, bool) {
 	if h.DiskFree == nil {
 		return diskFree
 	}
@@ -49,9 +54,40 @@ func (h hooks) measure() func(string) (int64, bool) {
 }
 
 // wall is the node's clock.
-func (h hooks) wall() func() time.Time {
+func (h Hooks) wall() func() time.Time {
 	if h.Ahead == 0 {
 		return time.Now
 	}
 	return func() time.Time { return time.Now().Add(h.Ahead) }
+}
+
+// Network replaces the network between nodes, with proxies or with a network in memory.
+type Network struct {
+	// Gossip and Peer are the addresses that this node advertises to the other nodes.
+	Gossip netip.AddrPort
+	Peer   string
+	// Dial connects to another node.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Listen opens the gRPC, HTTP and peer ports, and Packets opens the gossip port. If they are nil,
+	// the node opens real ports. Connections are limited and counted only on real ports.
+	Listen  func(address string) (net.Listener, error)
+	Packets gossip.Listen
+	// Inspect, if set, receives the root of the node's objects before the node starts. A test may read
+	// them by reflection while all of the node's goroutines are blocked.
+	Inspect func(root any)
+}
+
+// listenFor returns the function that opens a port with a connection limit and a few extra
+// connections for health probes. n may be nil.
+func (n *Network) listenFor(most, more int) func(address string) (net.Listener, error) {
+	if n != nil && n.Listen != nil {
+		return n.Listen
+	}
+	return func(address string) (net.Listener, error) {
+		l, err := listenTCP(address)
+		if err != nil {
+			return nil, err
+		}
+		return newCrowd(l, most, more), nil
+	}
 }

@@ -53,7 +53,7 @@ func newWatchedRun(t *testing.T) *watchedRun {
 	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	cfg.DataDir, cfg.MemoryLimit, cfg.Limits.DiskReserve, cfg.DrainTimeout = t.TempDir(), 256*config.MiB, 0, 2*time.Minute
 	w := &watchedRun{FS: vfs.NewMem(), onBanner: func() error { return errInjected }}
-	w.run = &run{cfg: cfg, stdout: w, logger: noLog(), registry: prometheus.NewRegistry(), fatal: make(chan error, 1), hooks: hooks{Disk: w}}
+	w.run = &run{cfg: cfg, stdout: w, logger: noLog(), registry: prometheus.NewRegistry(), fatal: make(chan error, 1), hooks: Hooks{Disk: w}}
 	w.founder = &founder{cfg: &w.cfg}
 	return w
 }
@@ -195,7 +195,7 @@ func TestDrainGoesFromTheOutsideIn(t *testing.T) {
 func TestInterruptedRecoveryKeepsTheNodeFromStarting(t *testing.T) {
 	w := newWatchedRun(t)
 	must(t, os.MkdirAll(filepath.Join(w.cfg.DataDir, "recovering", "COMPLETE"), 0o700))
-	err := runWith(t.Context(), w.cfg, w, noLog(), w.hooks)
+	err := RunWithHooks(t.Context(), w.cfg, w, noLog(), w.hooks)
 	equal(t, "interrupted, unlocked", []bool{errors.Is(err, backup.ErrInterrupted), w.locks.Load() == 0}, []bool{true, true})
 }
 
@@ -203,6 +203,6 @@ func TestFullDiskIsMarkedForARestart(t *testing.T) {
 	t.Parallel()
 	w := newWatchedRun(t)
 	w.onBanner = func() error { return syscall.ENOSPC }
-	full, ok := errors.AsType[*fullError](runWith(t.Context(), w.cfg, w, noLog(), w.hooks))
+	full, ok := errors.AsType[*fullError](RunWithHooks(t.Context(), w.cfg, w, noLog(), w.hooks))
 	equal(t, "marked, unlocked", []bool{ok && full.dir == w.cfg.DataDir, w.locks.Load() == 0}, []bool{true, true})
 }

@@ -27,7 +27,7 @@ func (p *ports) close() {
 
 // listen opens the node's ports. What takes one is named where it is known. On
 // this machine a second node whose flags say nothing takes free ones.
-func listen(ctx context.Context, cfg *config.Config, s sizes, f *founder, n *TrialNetwork) (p *ports, err error) {
+func listen(ctx context.Context, cfg *config.Config, s sizes, f *founder, n *Network) (p *ports, err error) {
 	p = &ports{}
 	defer func() {
 		if err != nil {

@@ -37,7 +37,7 @@ func captured(pattern, text string) (list []string) {
 
 func TestMonitoringPageListsWhatANodeHas(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	file, err := os.ReadFile("../../docs/monitoring.md")
 	must(t, err)
 	page := string(file)
@@ -56,7 +56,7 @@ func TestMonitoringPageListsWhatANodeHas(t *testing.T) {
 
 func TestSeriesExistAtZero(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	f.record("g", 0) // no partition that this node leads has the group
 	f.wantMetrics(
 		`waystation_actors_workers{group="g"} 0`, `waystation_queue_depth{group="g",priority="low"} 0`,

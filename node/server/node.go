@@ -77,7 +77,7 @@ type parts struct {
 	logger  *slog.Logger
 	reg     prometheus.Registerer
 	fatal   func(error)
-	hooks   hooks
+	hooks   Hooks
 	events  *events
 	ports   *ports
 	// view is the cluster for the calls of other nodes, peerHealth what they see of
@@ -296,7 +296,7 @@ func (n *node) startRouter(b *member.Belonging, x *parts) (err error) {
 
 // startBrakes watches the disks, this node's and the others', and what is kept for
 // snapshots.
-func (n *node) startBrakes(ctx context.Context, h hooks) {
+func (n *node) startBrakes(ctx context.Context, h Hooks) {
 	strain := n.engine.Strain
 	if h.Strain != nil {
 		strain = func(storage.GroupID) float64 { return h.Strain() }

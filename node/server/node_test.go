@@ -114,7 +114,7 @@ func launch(t testing.TB, dir string, hooks server.Hooks, change ...func(*config
 	ctx, cancel := context.WithCancel(context.Background())
 	n := &node{t: t, dir: dir, cancel: cancel, ended: make(chan error, 1)}
 	log := slog.New(slog.NewTextHandler(io.MultiWriter(testWriter{t}, &n.said), &slog.HandlerOptions{Level: slog.LevelWarn}))
-	go func() { n.ended <- server.RunWith(ctx, cfg, &n.banner, log, hooks) }()
+	go func() { n.ended <- server.RunWithHooks(ctx, cfg, &n.banner, log, hooks) }()
 	t.Cleanup(n.stop)
 	return n
 }

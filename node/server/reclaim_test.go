@@ -15,7 +15,7 @@ import (
 
 func TestSpillIsCompactedWhenWorthItAndThereIsRoom(t *testing.T) {
 	t.Parallel()
-	f, c := newFixture(t, hooks{}), storage.DefaultStateConfig("state")
+	f, c := newFixture(t, Hooks{}), storage.DefaultStateConfig("state")
 	c.FS, c.Logger = vfs.NewMem(), noLog()
 	state, err := storage.OpenState(c)
 	must(t, err)

@@ -165,7 +165,7 @@ func TestTooManyGroupsAreRefused(t *testing.T) {
 
 func TestFoundingIsRepeated(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	store, err := meta.Open(storage.NewState(memstore.New(), noLog()))
 	must(t, err)
 	store.LeaderStart(1)
@@ -178,7 +178,7 @@ func TestFoundingIsRepeated(t *testing.T) {
 
 func TestSpreadingWaitsForALeader(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	p, _ := directPartition(t)
 	rounds := 0
 	s := &spreader{member: f.member, partitions: []*actors.Partition{p}, deleted: f.spread.deleted, stranded: func(*actors.Partition) bool {
@@ -194,7 +194,7 @@ func TestSpreadingWaitsForALeader(t *testing.T) {
 
 func TestMaintenanceIsRepeatedWithoutASignal(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	n := &node{
 		cfg: f.cfg, logger: noLog(), stores: f.stores, clock: f.clock, member: f.member, meta: f.meta, calls: f.calls,
 		engine: f.engine, relay: f.relay, groups: f.groups, disk: f.disk, level: f.level, raised: true,

@@ -31,11 +31,11 @@ import (
 // drained, or until it cannot go on: then the error says why, and what to do.
 // The banner goes to stdout once the node serves, everything else to logger.
 func Run(ctx context.Context, cfg config.Config, stdout io.Writer, logger *slog.Logger) error {
-	return runWith(ctx, cfg, stdout, logger, hooks{})
+	return RunWithHooks(ctx, cfg, stdout, logger, Hooks{})
 }
 
-// runWith is Run with hooks.
-func runWith(ctx context.Context, cfg config.Config, stdout io.Writer, logger *slog.Logger, h hooks) error {
+// RunWithHooks is Run with parts of the node's environment replaced.
+func RunWithHooks(ctx context.Context, cfg config.Config, stdout io.Writer, logger *slog.Logger, h Hooks) error {
 	dir, err := filepath.Abs(cfg.DataDir)
 	if err != nil {
 		return fmt.Errorf("--data-dir %s: %w", cfg.DataDir, err)
@@ -81,7 +81,7 @@ type run struct {
 	registry  *prometheus.Registry
 	fatal     chan error // one place
 	abort     func()     // ends a start that is under way
-	hooks     hooks
+	hooks     Hooks
 	events    events
 	health    *api.Health
 	front     *front
@@ -275,6 +275,19 @@ func (r *run) wait(ctx context.Context) error {
 	case err := <-r.front.failed:
 		return r.die(err)
 	}
+}
+
+// waitEmbedded replaces announce and wait in an embedded node: it prints no banner and stops without a drain.
+func (r *run) waitEmbedded(ctx context.Context) (err error) {
+	r.hooks.Embedded()
+	select {
+	case <-ctx.Done():
+	case err = <-r.fatal:
+	case err = <-r.front.failed:
+	}
+	r.health.Drain()
+	r.front.cut()
+	return errors.Join(err, r.stopNode(time.Minute))
 }
 
 // drain stops the node in order: nobody is sent here any more, others lead what

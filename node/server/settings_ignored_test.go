@@ -32,7 +32,7 @@ func TestFixedFlagsShowBothValues(t *testing.T) {
 
 func TestOnlyGivenFlagsThatDifferAreLogged(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	for args, want := range map[string][]string{
 		"": nil, "--partitions=2": nil, "--partitions=3 --backlog-packets=77777": {"backlog-packets", "partitions"},
 	} {

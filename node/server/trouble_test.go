@@ -19,7 +19,7 @@ import (
 
 func TestNodeServesBesideAQuarantinedPartition(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	must(t, f.view.quorum())
 	equal(t, "key ranges", len(f.ranges()), 3)
 	equal(t, "the only copy is given up", f.stores.giveUp(1, storage.ErrCorrupt), false)
@@ -79,7 +79,7 @@ func TestWhichProposalsCertainlyFailed(t *testing.T) {
 
 func TestNewLeaderRaisesTheClockAndWakesTheNode(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	var raised int64
 	l := &listener{delivery: f.delivery, raise: func(at int64) { raised = at }, changed: make(chan struct{}, 1)}
 	p := f.relay.Partitions()[0]

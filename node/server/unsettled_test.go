@@ -19,7 +19,7 @@ func (f *fixture) restarted() *node {
 
 func TestRestartWaitsForTheClusterState(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	ended, cancel := context.WithCancel(f.ctx)
 	cancel()
 	must(t, f.settle(ended))
@@ -40,7 +40,7 @@ func TestRestartWaitsForTheClusterState(t *testing.T) {
 
 func TestStartWaitsForGroupsAndNamesMissingNodes(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	ended, cancel := context.WithCancel(f.ctx)
 	cancel()
 	f.record("a", 0)

@@ -12,7 +12,7 @@ import (
 
 func TestCensusListsEveryWorkerOnce(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	want := map[string]diagnosis.Worker{}
 	for i := range 1002 { // more than a page
 		cfg := actors.SessionConfig{Group: "g", Worker: fmt.Sprint("w", i), Ask: true}
@@ -41,7 +41,7 @@ func TestCensusListsEveryWorkerOnce(t *testing.T) {
 
 func TestOnlyARecentLateCensusIsReused(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, hooks{})
+	f := newFixture(t, Hooks{})
 	c := &workerCensus{node: f.node}
 	ended, cancel := context.WithCancel(f.ctx)
 	cancel()

@@ -1,4 +1,4 @@
-package server
+package trial
 
 import (
 	"errors"
@@ -11,9 +11,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// FillIDs has the data folder of a load test's own node, which does not run, know that many packet
-// ids that nobody sent, over repos repositories, as if they had come within the last 50 minutes. It
-// returns how many were written: none where there were ids already.
+// FillIDs writes ids made-up packet ids, spread over repos repositories, into the data folder of a
+// stopped node, as if they had arrived within the last 50 minutes. It returns the number written,
+// which is 0 if the folder already had ids.
 func FillIDs(cfg config.Config, ids, repos int) (written int, err error) {
 	lock, err := storage.LockDir(nil, cfg.DataDir)
 	if err != nil {

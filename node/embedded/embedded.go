@@ -1,4 +1,6 @@
-package server
+// Package embedded runs a single node inside another program, with its data and its network in
+// memory. Package clienttest is built on it; the waystation binary does not link it.
+package embedded
 
 import (
 	"context"
@@ -9,19 +11,19 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"time"
 
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/node/server"
 	"github.com/waystation/waystation/storage/memfs"
 )
 
-// RunEmbedded runs a cluster of one node inside another program, until ctx ends. It calls ready once it serves gRPC
+// Run runs a cluster of one node inside another program, until ctx ends. It calls ready once it serves gRPC
 // on l, whose address must be a TCP address. The node keeps its data in memory, opens no port or connection, and leaves
 // the settings of the Go runtime alone. It ends without a drain.
-func RunEmbedded(ctx context.Context, l net.Listener, seed config.Seed, logger *slog.Logger, ready func()) error {
+func Run(ctx context.Context, l net.Listener, seed config.Seed, logger *slog.Logger, ready func()) error {
 	dir, err := os.MkdirTemp("", "waystation-embedded-") // empty, so that the node finds no other node's files
 	if err != nil {
 		return fmt.Errorf("make a temporary folder: %w", err)
@@ -32,7 +34,7 @@ func RunEmbedded(ctx context.Context, l net.Listener, seed config.Seed, logger *
 	cfg.HTTP, cfg.Gossip, cfg.Peer = "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3" // never opened
 	cfg.MemoryLimit, cfg.Partitions = 512*config.MiB, 2
 	cfg.Limits.DiskReserve, cfg.Limits.Linger = 0, 0
-	network := &TrialNetwork{
+	network := &server.Network{
 		Gossip: netip.MustParseAddrPort(cfg.Gossip), Peer: cfg.Peer, Packets: gossip.Isolated,
 		Dial: func(context.Context, string, string) (net.Conn, error) {
 			return nil, errors.New("an embedded node connects to no other node")
@@ -41,40 +43,27 @@ func RunEmbedded(ctx context.Context, l net.Listener, seed config.Seed, logger *
 			if address == cfg.Listen {
 				return l, nil
 			}
-			return NewMemoryListener(netip.MustParseAddrPort(address)), nil
+			return NewListener(netip.MustParseAddrPort(address)), nil
 		},
 	}
 	if err = cfg.Validate(); err == nil {
-		err = runWith(ctx, cfg, io.Discard, logger, hooks{
+		err = server.RunWithHooks(ctx, cfg, io.Discard, logger, server.Hooks{
 			Disk: memfs.New(), DiskFree: func() int64 { return 1 << 40 }, Network: network, Embedded: ready,
 		})
 	}
 	return errors.Join(err, os.RemoveAll(dir))
 }
 
-// waitEmbedded takes the place of announce and wait in an embedded node.
-func (r *run) waitEmbedded(ctx context.Context) (err error) {
-	r.hooks.Embedded()
-	select {
-	case <-ctx.Done():
-	case err = <-r.fatal:
-	case err = <-r.front.failed:
-	}
-	r.health.Drain()
-	r.front.cut()
-	return errors.Join(err, r.stopNode(time.Minute))
-}
-
-// MemoryListener is a listener that only its own DialContext can reach.
-type MemoryListener struct {
+// Listener is an in-memory listener that only its own DialContext can reach.
+type Listener struct {
 	*bufconn.Listener
 	at netip.AddrPort
 }
 
-// NewMemoryListener returns a listener that reports at as its address.
-func NewMemoryListener(at netip.AddrPort) *MemoryListener {
-	return &MemoryListener{bufconn.Listen(256 * kib), at}
+// NewListener returns a listener that reports at as its address.
+func NewListener(at netip.AddrPort) *Listener {
+	return &Listener{bufconn.Listen(256 << 10), at}
 }
 
 // Addr implements net.Listener.
-func (l *MemoryListener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.at) }
+func (l *Listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.at) }
