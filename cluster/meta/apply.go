@@ -33,9 +33,9 @@ type At struct {
 	TimeMs int64
 }
 
-// otherProducers is the name under which stands the epoch that all names without
+// unknownProducers is the name under which stands the epoch that all names without
 // a record may have had: a cluster that went on from a copy may have lost theirs.
-const otherProducers = ""
+const unknownProducers = ""
 
 // Apply computes what c does to v. epoch gives the epoch that a producer's
 // name has, 0 if it has none. Apply is pure; an error comes from epoch alone.
@@ -57,17 +57,17 @@ func Apply(v *View, c Command, at At, epoch func(name string) (uint64, error)) (
 	case *SetNodeState:
 		return applyNodeState(v, c, at), nil
 	case *SetMap:
-		return applyMap(v, c, at), nil
+		return applySetMap(v, c, at), nil
 	case *ReportGroup:
 		return applyReport(v, c, at), nil
 	case *ReplicaGone:
-		return applyGone(v, c, at), nil
+		return applyReplicaGone(v, c, at), nil
 	case *ReplaceReplica:
 		return applyReplace(v, c, at), nil
 	case *RaiseFeature:
-		return applyFeature(v, c, at), nil
+		return applyRaiseFeature(v, c, at), nil
 	case *EnsureGroup:
-		return applyGroup(v, c, at), nil
+		return applyEnsureGroup(v, c, at), nil
 	case *SetGroup:
 		return applySetGroup(v, c, at), nil
 	case *DropGroup:
@@ -76,12 +76,12 @@ func Apply(v *View, c Command, at At, epoch func(name string) (uint64, error)) (
 		last, err := epoch(c.Name)
 		known := last > 0
 		if err == nil && !known {
-			last, err = epoch(otherProducers)
+			last, err = epoch(unknownProducers)
 		}
 		if err != nil {
 			return Outcome{}, err
 		}
-		return applyProducer(v, c.Name, last+1, known), nil
+		return applyOpenProducer(v, c.Name, last+1, known), nil
 	default:
 		return Outcome{}, fmt.Errorf("%w: %T", ErrCommand, c)
 	}
@@ -99,7 +99,7 @@ func applyInit(v *View, c *Init, at At) Outcome {
 		}
 		return unchanged(v, Result{})
 	}
-	ch := begin(v, at)
+	ch := newStateChange(v, at)
 	ch.next.Cluster = Cluster{
 		ID: c.Cluster, Name: c.Name, Partitions: c.Partitions, HashSeed: c.HashSeed,
 		FeatureLevel: c.FeatureLevel, NextReplica: FirstReplica, NextGroup: 1, Generation: 1,
@@ -114,11 +114,11 @@ func applyInit(v *View, c *Init, at At) Outcome {
 	n.State, n.JoinedMs, n.ChangedMs = NodeActive, at.TimeMs, at.TimeMs
 	ch.putNode(n)
 	ch.putCluster()
-	ch.note("cluster %s made by node %s, %d partitions", c.Name, n.Name, c.Partitions)
-	return ch.done(Result{})
+	ch.logOperation("cluster %s made by node %s, %d partitions", c.Name, n.Name, c.Partitions)
+	return ch.finish(Result{})
 }
 
-func applyProducer(v *View, name string, epoch uint64, known bool) Outcome {
+func applyOpenProducer(v *View, name string, epoch uint64, known bool) Outcome {
 	out := Outcome{View: v, Records: []Record{producerRecord(name, epoch)}, Result: Result{Epoch: epoch}}
 	if known {
 		return out
@@ -132,11 +132,11 @@ func applyProducer(v *View, name string, epoch uint64, known bool) Outcome {
 	return out
 }
 
-func applyGroup(v *View, c *EnsureGroup, at At) Outcome {
+func applyEnsureGroup(v *View, c *EnsureGroup, at At) Outcome {
 	if g, ok := v.Group(c.Name); ok {
 		return unchanged(v, Result{Group: g})
 	}
-	return makeGroup(v, c.Name, c.Settings, at)
+	return createGroup(v, c.Name, c.Settings, at)
 }
 
 func applySetGroup(v *View, c *SetGroup, at At) Outcome {
@@ -149,22 +149,22 @@ func applySetGroup(v *View, c *SetGroup, at At) Outcome {
 	case !ok && c.Version != 0:
 		return refused(v, fmt.Errorf("%w: %s", ErrNoGroup, c.Name))
 	case !ok:
-		return makeGroup(v, c.Name, c.Settings, at)
+		return createGroup(v, c.Name, c.Settings, at)
 	case g.Version != c.Version:
 		return refused(v, fmt.Errorf("%w: %s is at version %d, not %d", ErrGroupChanged, c.Name, g.Version, c.Version))
 	}
 	g.Version++
 	g.Settings = slices.Clone(c.Settings)
-	ch := begin(v, at)
+	ch := newStateChange(v, at)
 	ch.next.Groups = slices.Clone(v.Groups)
 	for i := range ch.next.Groups {
 		if ch.next.Groups[i].ID == g.ID {
 			ch.next.Groups[i] = g
 		}
 	}
-	ch.record(groupRecord(g))
-	ch.note("consumer group %s changed", c.Name)
-	return ch.done(Result{Group: g})
+	ch.addRecord(groupRecord(g))
+	ch.logOperation("consumer group %s changed", c.Name)
+	return ch.finish(Result{Group: g})
 }
 
 func applyDropGroup(v *View, c *DropGroup, at At) Outcome {
@@ -175,29 +175,29 @@ func applyDropGroup(v *View, c *DropGroup, at At) Outcome {
 	case i < 0:
 		return refused(v, fmt.Errorf("%w: number %d", ErrNoGroup, c.ID))
 	}
-	ch := begin(v, at)
+	ch := newStateChange(v, at)
 	g := v.Groups[i]
 	ch.next.Groups = slices.Delete(slices.Clone(v.Groups), i, i+1)
-	ch.record(Record{Key: groupRecord(g).Key})
-	ch.note("consumer group %s deleted", g.Name)
-	return ch.done(Result{Group: g})
+	ch.addRecord(Record{Key: groupRecord(g).Key})
+	ch.logOperation("consumer group %s deleted", g.Name)
+	return ch.finish(Result{Group: g})
 }
 
-func makeGroup(v *View, name string, settings []byte, at At) Outcome {
+func createGroup(v *View, name string, settings []byte, at At) Outcome {
 	if len(v.Groups) >= MaxGroups {
 		return refused(v, fmt.Errorf("%w groups: %d", ErrTooMany, MaxGroups))
 	}
 	g := Group{ID: v.Cluster.NextGroup, Name: name, Version: 1, Settings: slices.Clone(settings)}
-	ch := begin(v, at)
+	ch := newStateChange(v, at)
 	ch.next.Cluster.NextGroup++
 	ch.next.Groups = append(slices.Clone(v.Groups), g)
-	ch.record(groupRecord(g))
+	ch.addRecord(groupRecord(g))
 	ch.putCluster()
-	ch.note("consumer group %s made", name)
-	return ch.done(Result{Group: g})
+	ch.logOperation("consumer group %s made", name)
+	return ch.finish(Result{Group: g})
 }
 
-func applyFeature(v *View, c *RaiseFeature, at At) Outcome {
+func applyRaiseFeature(v *View, c *RaiseFeature, at At) Outcome {
 	if c.Level <= v.Cluster.FeatureLevel {
 		return unchanged(v, Result{})
 	}
@@ -207,9 +207,9 @@ func applyFeature(v *View, c *RaiseFeature, at At) Outcome {
 				ErrFeature, c.Level, n.Name, n.Features.Min, n.Features.Max))
 		}
 	}
-	ch := begin(v, at)
+	ch := newStateChange(v, at)
 	ch.next.Cluster.FeatureLevel = c.Level
 	ch.putCluster()
-	ch.note("feature level raised to %d", c.Level)
-	return ch.done(Result{})
+	ch.logOperation("feature level raised to %d", c.Level)
+	return ch.finish(Result{})
 }

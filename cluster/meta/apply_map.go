@@ -8,20 +8,20 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// applyMap sets the wish of groups. A group whose wish stays as it is keeps its
+// applySetMap sets the wish of groups. A group whose wish stays as it is keeps its
 // version.
-func applyMap(v *View, c *SetMap, at At) Outcome {
+func applySetMap(v *View, c *SetMap, at At) Outcome {
 	if c.Generation != v.Cluster.Generation {
 		return refused(v, fmt.Errorf("%w: it is of generation %d, not %d", ErrStale, v.Cluster.Generation, c.Generation))
 	}
-	ch := begin(v, at)
+	ch := newStateChange(v, at)
 	ch.next.Cluster.Generation++
 	changed := 0
 	for _, g := range c.Groups {
-		if err := placeable(v, &g); err != nil {
+		if err := checkPlacement(v, &g); err != nil {
 			return refused(v, fmt.Errorf("group %d: %w", g.Group, err))
 		}
-		if ch.setGroup(v, &g) {
+		if ch.setDesiredReplicas(v, &g) {
 			changed++
 		}
 	}
@@ -29,12 +29,12 @@ func applyMap(v *View, c *SetMap, at At) Outcome {
 		return unchanged(v, Result{})
 	}
 	ch.putCluster()
-	ch.note("map %d, groups changed: %d: %s", ch.next.Cluster.Generation, changed, c.Why)
-	return ch.done(Result{})
+	ch.logOperation("map %d, groups changed: %d: %s", ch.next.Cluster.Generation, changed, c.Why)
+	return ch.finish(Result{})
 }
 
-// placeable says why a group cannot have a wish.
-func placeable(v *View, g *GroupWish) error {
+// checkPlacement says why a group cannot have a wish.
+func checkPlacement(v *View, g *GroupWish) error {
 	if g.Group > PartitionGroup(v.Cluster.Partitions-1) {
 		return fmt.Errorf("%w: there is no such group", ErrMap)
 	}
@@ -61,9 +61,9 @@ func placeable(v *View, g *GroupWish) error {
 	return nil
 }
 
-// setGroup brings one group's replicas to what is wished, and says whether that
+// setDesiredReplicas brings one group's replicas to what is wished, and says whether that
 // changed anything.
-func (c *change) setGroup(v *View, g *GroupWish) bool {
+func (c *stateChange) setDesiredReplicas(v *View, g *GroupWish) bool {
 	changed := false
 	for _, r := range v.GroupReplicas(g.Group) {
 		i := slices.IndexFunc(g.Replicas, func(w ReplicaWish) bool { return w.Replica == r.ID })
@@ -87,7 +87,7 @@ func (c *change) setGroup(v *View, g *GroupWish) bool {
 		}
 	}
 	if changed {
-		c.wish(g.Group)
+		c.bumpPlacementVersion(g.Group)
 	}
 	return changed
 }
@@ -104,21 +104,21 @@ func applyReport(v *View, c *ReportGroup, at At) Outcome {
 	}
 	next := p
 	next.Term, next.Reported, next.Voters = c.Term, c.Version, slices.Clone(c.Voters)
-	next.Settled = !c.Joint && settled(v, c)
-	ch := begin(v, at)
-	ch.retire(v, c)
+	next.Settled = !c.Joint && matchesMap(v, c)
+	ch := newStateChange(v, at)
+	ch.retireReplicas(v, c)
 	if len(ch.records) == 0 && p.Term == next.Term && p.Reported == next.Reported && p.Settled == next.Settled && slices.Equal(p.Voters, next.Voters) {
 		return unchanged(v, Result{})
 	}
 	ch.putPlacement(next)
 	if next.Settled && p.Moving() {
-		ch.note("group %d is as the map of generation %d wants it: voters %v, learners %v", c.Group, c.Version, c.Voters, c.Learners)
+		ch.logOperation("group %d is as the map of generation %d wants it: voters %v, learners %v", c.Group, c.Version, c.Voters, c.Learners)
 	}
-	return ch.done(Result{})
+	return ch.finish(Result{})
 }
 
-// settled says whether a report's members are those of the wish.
-func settled(v *View, c *ReportGroup) bool {
+// matchesMap says whether a report's members are those of the wish.
+func matchesMap(v *View, c *ReportGroup) bool {
 	var voters, learners []storage.ReplicaID
 	for _, r := range v.Wish(c.Group) {
 		if r.Role == Voter {
@@ -130,8 +130,8 @@ func settled(v *View, c *ReportGroup) bool {
 	return slices.Equal(voters, c.Voters) && slices.Equal(learners, c.Learners)
 }
 
-// retire gives up what left the map and is no member any more.
-func (c *change) retire(v *View, report *ReportGroup) {
+// retireReplicas gives up what left the map and is no member any more.
+func (c *stateChange) retireReplicas(v *View, report *ReportGroup) {
 	for _, r := range v.GroupReplicas(report.Group) {
 		if slices.Contains(report.Voters, r.ID) || slices.Contains(report.Learners, r.ID) {
 			continue
@@ -147,9 +147,9 @@ func (c *change) retire(v *View, report *ReportGroup) {
 	}
 }
 
-func applyGone(v *View, c *ReplicaGone, at At) Outcome {
+func applyReplicaGone(v *View, c *ReplicaGone, at At) Outcome {
 	r, ok := v.Replica(c.Group, c.Replica)
-	ch := begin(v, at)
+	ch := newStateChange(v, at)
 	switch {
 	case !ok || r.State == ReplicaErased:
 		return unchanged(v, Result{})
@@ -161,7 +161,7 @@ func applyGone(v *View, c *ReplicaGone, at At) Outcome {
 	default:
 		return refused(v, fmt.Errorf("%w: replica %d of group %d is %s: it may not be gone", ErrState, r.ID, r.Group, r.State))
 	}
-	return ch.done(Result{})
+	return ch.finish(Result{})
 }
 
 func applyReplace(v *View, c *ReplaceReplica, at At) Outcome {
@@ -173,13 +173,13 @@ func applyReplace(v *View, c *ReplaceReplica, at At) Outcome {
 		successor, _ := v.ReplicaOn(r.Group, r.Node)
 		return unchanged(v, Result{Replica: successor})
 	}
-	if err := expendable(v, r); err != nil {
-		if out, ok := takeBack(v, r, at); ok {
+	if err := checkReplaceable(v, r); err != nil {
+		if out, ok := revertPromotion(v, r, at); ok {
 			return out
 		}
 		return refused(v, err)
 	}
-	ch := begin(v, at)
+	ch := newStateChange(v, at)
 	broken := r
 	broken.State, broken.Leader = ReplicaBroken, false
 	ch.putReplica(broken)
@@ -188,24 +188,24 @@ func applyReplace(v *View, c *ReplaceReplica, at At) Outcome {
 	if r.State == ReplicaWanted {
 		successor = ch.newReplica(Replica{Group: r.Group, Node: r.Node, Role: r.Role, Leader: r.Leader})
 	}
-	ch.wish(r.Group)
+	ch.bumpPlacementVersion(r.Group)
 	ch.putCluster()
 	n, _ := v.Node(r.Node)
-	ch.note("replica %d of group %d on node %s is replaced by %d: %s", r.ID, r.Group, n.Name, successor, c.Why)
-	return ch.done(Result{Replica: successor})
+	ch.logOperation("replica %d of group %d on node %s is replaced by %d: %s", r.ID, r.Group, n.Name, successor, c.Why)
+	return ch.finish(Result{Replica: successor})
 }
 
-// expendable says why replica r may not be given up: its data may be what makes
+// checkReplaceable says why replica r may not be given up: its data may be what makes
 // up a majority, both as the map wants the group and as it was reported last.
 // In the map a successor counts as one with those before it on its node.
-func expendable(v *View, r Replica) error {
+func checkReplaceable(v *View, r Replica) error {
 	p, _ := v.Placement(r.Group)
-	wanted, lostReported, ending := 0, 0, 0
+	wanted, lostReported, awaitingDeletion := 0, 0, 0
 	var lostNodes []identity.NodeID
 	for _, o := range v.GroupReplicas(r.Group) {
 		lost := o.ID == r.ID || o.State == ReplicaBroken || o.State == ReplicaErased
 		if o.Node == r.Node && !o.State.Runs() {
-			ending++
+			awaitingDeletion++
 		}
 		if o.Role == Voter && o.State == ReplicaWanted {
 			wanted++
@@ -218,8 +218,8 @@ func expendable(v *View, r Replica) error {
 		}
 	}
 	switch {
-	case ending >= maxBroken:
-		return fmt.Errorf("%w replicas of group %d to be deleted on node %s: %d", ErrTooMany, r.Group, r.Node, ending)
+	case awaitingDeletion >= maxBroken:
+		return fmt.Errorf("%w replicas of group %d to be deleted on node %s: %d", ErrTooMany, r.Group, r.Node, awaitingDeletion)
 	case r.Role == Voter && len(lostNodes) > (wanted-1)/2,
 		slices.Contains(p.Voters, r.ID) && lostReported > (len(p.Voters)-1)/2:
 		return fmt.Errorf("%w: replica %d of group %d is needed", ErrLastCopies, r.ID, r.Group)

@@ -14,7 +14,7 @@ import (
 func ids(n ...storage.ReplicaID) []storage.ReplicaID { return n }
 
 // grown is a cluster of three active nodes, partition 0 (group 1) on all.
-func grown(t *testing.T) *runner {
+func grown(t *testing.T) *commandRunner {
 	r := newRunner(t)
 	r.must(initCommand())
 	for n := byte(2); n <= 3; n++ {
@@ -28,7 +28,7 @@ func grown(t *testing.T) *runner {
 }
 
 // wish is the present wish of group 1, to be changed.
-func (r *runner) wish() GroupWish {
+func (r *commandRunner) wish() GroupWish {
 	g := GroupWish{Group: 1}
 	for _, w := range r.view.Wish(1) {
 		g.Replicas = append(g.Replicas, ReplicaWish{w.ID, w.Node, w.Role, w.Leader})
@@ -36,16 +36,16 @@ func (r *runner) wish() GroupWish {
 	return g
 }
 
-func (r *runner) set(g GroupWish) error {
+func (r *commandRunner) set(g GroupWish) error {
 	return r.apply(&SetMap{r.view.Cluster.Generation, []GroupWish{g}, "test"}).Err
 }
 
-func (r *runner) report(term uint64, voters, learners []storage.ReplicaID) error {
+func (r *commandRunner) report(term uint64, voters, learners []storage.ReplicaID) error {
 	p, _ := r.view.Placement(1)
 	return r.apply(&ReportGroup{Group: 1, Version: p.Version, Term: term, Voters: voters, Learners: learners}).Err
 }
 
-func (r *runner) states() string {
+func (r *commandRunner) states() string {
 	var out []string
 	for _, x := range r.view.GroupReplicas(1) {
 		out = append(out, fmt.Sprintf("%d@%c %s %s", x.ID, 'a'+x.Node[0]-1, x.Role, x.State))

@@ -15,26 +15,26 @@ func applyJoin(v *View, c *JoinNode, at At) Outcome {
 		}
 		return out
 	}
-	if err := admits(v, c.Node); err != nil {
+	if err := checkAdmission(v, c.Node); err != nil {
 		return refused(v, err)
 	}
 	if members := len(v.NodesIn(NodeJoining, NodeActive, NodeDraining)); members >= MaxNodes {
 		return refused(v, fmt.Errorf("%w nodes: %d", ErrTooMany, MaxNodes))
 	}
-	ch := begin(v, at)
+	ch := newStateChange(v, at)
 	n := c.Node
 	n.State, n.JoinedMs, n.ChangedMs = NodeJoining, at.TimeMs, at.TimeMs
 	ch.putNode(n)
 	ch.next.Cluster.Generation++
 	id := ch.newReplica(Replica{Group: MetaGroup, Node: n.ID, Role: Learner})
-	ch.wish(MetaGroup)
+	ch.bumpPlacementVersion(MetaGroup)
 	ch.putCluster()
-	ch.note("node %s joins from %s, version %s, zone %q", n.Name, n.Addresses.Peer, n.Version, n.Zone)
-	return ch.done(Result{Replica: id})
+	ch.logOperation("node %s joins from %s, version %s, zone %q", n.Name, n.Addresses.Peer, n.Version, n.Zone)
+	return ch.finish(Result{Replica: id})
 }
 
-// admits says why the cluster cannot have a node as it describes itself.
-func admits(v *View, n Node) error {
+// checkAdmission says why the cluster cannot have a node as it describes itself.
+func checkAdmission(v *View, n Node) error {
 	if other, taken := v.NodeByName(n.Name); taken && other.ID != n.ID {
 		return fmt.Errorf("%w: %q is node %s", ErrNameTaken, n.Name, other.ID)
 	}
@@ -49,10 +49,10 @@ func admits(v *View, n Node) error {
 // one under a counter that is not higher comes from a folder that branched off.
 func applyStart(v *View, c *StartNode, at At) Outcome {
 	old, known := v.Node(c.Node.ID)
-	if err := startable(old, known, c.Node); err != nil {
+	if err := checkStart(old, known, c.Node); err != nil {
 		return refused(v, err)
 	}
-	if err := admits(v, c.Node); err != nil {
+	if err := checkAdmission(v, c.Node); err != nil {
 		return refused(v, err)
 	}
 	n := c.Node
@@ -60,18 +60,18 @@ func applyStart(v *View, c *StartNode, at At) Outcome {
 	if n == old {
 		return unchanged(v, Result{})
 	}
-	ch := begin(v, at)
+	ch := newStateChange(v, at)
 	ch.putNode(n)
 	switch {
 	case n.Name != old.Name:
-		ch.note("node %s is now called %s; start %d, version %s", old.Name, n.Name, n.Boot, n.Version)
+		ch.logOperation("node %s is now called %s; start %d, version %s", old.Name, n.Name, n.Boot, n.Version)
 	case n.Life != old.Life:
-		ch.note("node %s started, start %d, version %s", n.Name, n.Boot, n.Version)
+		ch.logOperation("node %s started, start %d, version %s", n.Name, n.Boot, n.Version)
 	}
-	return ch.done(Result{})
+	return ch.finish(Result{})
 }
 
-func startable(old Node, known bool, n Node) error {
+func checkStart(old Node, known bool, n Node) error {
 	switch {
 	case !known:
 		return fmt.Errorf("%w: %s (%s)", ErrNoNode, n.Name, n.ID)
@@ -92,50 +92,50 @@ func applyNodeState(v *View, c *SetNodeState, at At) Outcome {
 		return refused(v, fmt.Errorf("%w: %s", ErrNoNode, c.Node))
 	case n.State == c.State:
 		return unchanged(v, Result{})
-	case !n.State.leadsTo(c.State):
+	case !n.State.canBecome(c.State):
 		return refused(v, fmt.Errorf("%w: node %s is %s", ErrState, n.Name, n.State))
 	}
 	if c.State == NodeRemoved {
-		if err := dispensable(v, n); err != nil {
+		if err := checkRemovable(v, n); err != nil {
 			return refused(v, err)
 		}
 	}
-	ch := begin(v, at)
+	ch := newStateChange(v, at)
 	before := n.State
 	n.State, n.ChangedMs = c.State, at.TimeMs
 	ch.putNode(n)
-	ch.note("node %s is %s, was %s", n.Name, n.State, before)
+	ch.logOperation("node %s is %s, was %s", n.Name, n.State, before)
 	if n.State == NodeRemoved {
 		// A map that was drawn before is stale: it counts on this node, and could make
 		// it the only voter of a group.
 		ch.next.Cluster.Generation++
 		ch.putCluster()
-		ch.bury(n)
+		ch.cleanUpRemovedNode(n)
 	}
-	return ch.done(Result{})
+	return ch.finish(Result{})
 }
 
-// dispensable says why node n may not be removed: from then on nobody talks to it,
+// checkRemovable says why node n may not be removed: from then on nobody talks to it,
 // and the voters that are left of some group could be no majority. It is to be
 // drained first.
-func dispensable(v *View, n Node) error {
+func checkRemovable(v *View, n Node) error {
 	for _, p := range v.Placements {
-		if !majorityWithout(v, n, &p) {
+		if !hasMajorityWithout(v, n, &p) {
 			return fmt.Errorf("%w: node %s has copies of group %d that are needed", ErrLastCopies, n.Name, p.Group)
 		}
 	}
 	return nil
 }
 
-// majorityWithout says whether the group has a majority without n, whoever its
+// hasMajorityWithout says whether the group has a majority without n, whoever its
 // voters are by now: those that were reported last, if the group was settled, and
 // else anything between them and what the map wants, or wanted in a version that
 // nobody has reported under. A group that was on its way when it reported may be on
 // it still while the map wants something else by now; how few voters it was to have
 // is not known any more, and may have been one.
-func majorityWithout(v *View, n Node, p *Placement) bool {
-	least, wanted := len(p.Voters), 0
-	mine, gone := false, 0
+func hasMajorityWithout(v *View, n Node, p *Placement) bool {
+	minVoters, wanted := len(p.Voters), 0
+	votesOnNode, unavailable := false, 0
 	for _, r := range v.GroupReplicas(p.Group) {
 		inMap := r.State == ReplicaWanted && r.Role == Voter
 		if inMap {
@@ -146,22 +146,22 @@ func majorityWithout(v *View, n Node, p *Placement) bool {
 			votes = votes || inMap || p.Reported != p.Version && r.State.Runs()
 		}
 		if on, _ := v.Node(r.Node); votes && (r.Node == n.ID || on.State == NodeRemoved || !r.State.Runs()) {
-			mine = mine || r.Node == n.ID
-			gone++
+			votesOnNode = votesOnNode || r.Node == n.ID
+			unavailable++
 		}
 	}
 	if p.Moving() {
-		least = min(least, wanted)
+		minVoters = min(minVoters, wanted)
 	}
 	if p.Reported != p.Version && !p.Settled {
-		least = min(least, 1)
+		minVoters = min(minVoters, 1)
 	}
-	return !mine || gone <= (least-1)/2
+	return !votesOnNode || unavailable <= (minVoters-1)/2
 }
 
-// bury forgets what a removed node would have to confirm, and the oldest of the
+// cleanUpRemovedNode forgets what a removed node would have to confirm, and the oldest of the
 // removed nodes if there are too many.
-func (c *change) bury(n Node) {
+func (c *stateChange) cleanUpRemovedNode(n Node) {
 	for _, r := range c.next.ReplicasOn(n.ID) {
 		switch r.State {
 		case ReplicaRetired:

@@ -116,7 +116,7 @@ func TestNodeStates(t *testing.T) {
 }
 
 // reportMeta has the meta group report that it is as the map wants it.
-func (r *runner) reportMeta() {
+func (r *commandRunner) reportMeta() {
 	p, _ := r.view.Placement(MetaGroup)
 	report := &ReportGroup{Group: MetaGroup, Version: p.Version, Term: max(p.Term, 5)}
 	for _, w := range r.view.Wish(MetaGroup) {
@@ -276,7 +276,7 @@ func TestNodesAreBounded(t *testing.T) {
 
 func TestOperationTexts(t *testing.T) {
 	for in, want := range map[string]string{"ab": "ab", "aäb": "aä", "\xffa": "?a", "aaä": "aa"} {
-		if got := cut(in, 3); got != want {
+		if got := truncateUTF8(in, 3); got != want {
 			t.Errorf("%q was cut to %q, want %q", in, got, want)
 		}
 	}

@@ -2,13 +2,13 @@ package meta
 
 import "slices"
 
-// takeBack deals with a replica that is damaged and cannot be given up because the
+// revertPromotion deals with a replica that is damaged and cannot be given up because the
 // map wants it for a voter, which it was not when its group reported last. It may
 // have become one since; or it never will, and the group waits for it for ever. So
 // the map wants the reported voters again, and r as a learner: the group's leader
 // reports under the new version who votes before it changes anything, and after
 // that it is known whether r is needed.
-func takeBack(v *View, r Replica, at At) (Outcome, bool) {
+func revertPromotion(v *View, r Replica, at At) (Outcome, bool) {
 	p, _ := v.Placement(r.Group)
 	voters := p.Voters[:max(0, len(p.Voters)-1+len(p.Voters)%2)]
 	if r.State != ReplicaWanted || r.Role != Voter || len(voters) == 0 || slices.Contains(p.Voters, r.ID) {
@@ -19,7 +19,7 @@ func takeBack(v *View, r Replica, at At) (Outcome, bool) {
 			return Outcome{}, false
 		}
 	}
-	ch := begin(v, at)
+	ch := newStateChange(v, at)
 	for _, x := range v.GroupReplicas(r.Group) {
 		next := x
 		switch {
@@ -34,8 +34,8 @@ func takeBack(v *View, r Replica, at At) (Outcome, bool) {
 		}
 	}
 	ch.next.Cluster.Generation++
-	ch.wish(r.Group)
+	ch.bumpPlacementVersion(r.Group)
 	ch.putCluster()
-	ch.note("replica %d of group %d is damaged before it votes: voters %v are wanted again", r.ID, r.Group, voters)
-	return ch.done(Result{}), true
+	ch.logOperation("replica %d of group %d is damaged before it votes: voters %v are wanted again", r.ID, r.Group, voters)
+	return ch.finish(Result{}), true
 }

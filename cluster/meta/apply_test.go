@@ -28,7 +28,7 @@ func initCommand() *Init {
 }
 
 // run applies commands to an empty view, with the producers in a map.
-type runner struct {
+type commandRunner struct {
 	t      *testing.T
 	view   *View
 	epochs map[string]uint64
@@ -37,11 +37,11 @@ type runner struct {
 	forged bool // the view was changed by hand, not by records
 }
 
-func newRunner(t *testing.T) *runner {
-	return &runner{t: t, view: &View{}, epochs: map[string]uint64{}, stored: map[string][]byte{}}
+func newRunner(t *testing.T) *commandRunner {
+	return &commandRunner{t: t, view: &View{}, epochs: map[string]uint64{}, stored: map[string][]byte{}}
 }
 
-func (r *runner) apply(c Command) Result {
+func (r *commandRunner) apply(c Command) Result {
 	r.t.Helper()
 	r.nowMs++
 	before := r.view
@@ -76,7 +76,7 @@ func clone(v *View) *View {
 }
 
 // store keeps the records, and sees that they say what the view does.
-func (r *runner) store(records []Record) {
+func (r *commandRunner) store(records []Record) {
 	r.t.Helper()
 	for _, rec := range records {
 		if rec.Value == nil {
@@ -133,7 +133,7 @@ func orNil[T any](s []T) []T {
 	return s
 }
 
-func (r *runner) must(c Command) Result {
+func (r *commandRunner) must(c Command) Result {
 	r.t.Helper()
 	res := r.apply(c)
 	if res.Err != nil {
@@ -386,8 +386,8 @@ func commands() []Command {
 }
 
 func TestCommandsComeBack(t *testing.T) {
-	if len(commands()) != len(readers()) {
-		t.Fatalf("%d kinds of commands, %d are tried", len(readers()), len(commands()))
+	if len(commands()) != len(commandDecoders()) {
+		t.Fatalf("%d kinds of commands, %d are tried", len(commandDecoders()), len(commands()))
 	}
 	for _, c := range commands() {
 		got, err := decodeCommand(c.kind(), c.append(nil))
@@ -407,7 +407,7 @@ func TestCommandsComeBack(t *testing.T) {
 }
 
 func TestResultsComeBack(t *testing.T) {
-	for i, known := range codes() {
+	for i, known := range codedErrors() {
 		r := Result{Err: fmt.Errorf("%w: and why", known)}
 		got, err := parseResult(r.append(nil))
 		if err != nil || !errors.Is(got.Err, known) || got.Err.Error() != r.Err.Error() {

@@ -35,20 +35,20 @@ type Forwarder interface {
 // may be ahead of this node's view; what people change (SetNodeState, SetGroup and
 // DropGroup) this node has heard of before the call returns, if it hears of anything.
 type Calls struct {
-	store    *Store
-	proposer Proposer
-	forward  Forwarder
+	store     *Store
+	proposer  Proposer
+	forwarder Forwarder
 }
 
 // NewCalls returns calls on store's group through p. Without a forwarder they
 // wait until this node leads.
 func NewCalls(store *Store, p Proposer, f Forwarder) *Calls {
-	return &Calls{store: store, proposer: p, forward: f}
+	return &Calls{store: store, proposer: p, forwarder: f}
 }
 
 // Init makes the cluster, or finds it made. ErrMade says that it is another one.
 func (c *Calls) Init(ctx context.Context, i Init) (*View, error) {
-	if _, err := c.call(ctx, &i); err != nil {
+	if _, err := c.execute(ctx, &i); err != nil {
 		return nil, fmt.Errorf("make cluster: %w", err)
 	}
 	return c.store.View(), nil
@@ -58,7 +58,7 @@ func (c *Calls) Init(ctx context.Context, i Init) (*View, error) {
 // member for the node that asks. ErrNameTaken, ErrRemoved, ErrCopy, ErrFeature
 // and ErrTooMany say why it may not join.
 func (c *Calls) JoinNode(ctx context.Context, n Node) (storage.ReplicaID, error) {
-	r, err := c.call(ctx, &JoinNode{Node: n})
+	r, err := c.execute(ctx, &JoinNode{Node: n})
 	if err != nil {
 		return 0, fmt.Errorf("join node %s: %w", n.Name, err)
 	}
@@ -67,10 +67,10 @@ func (c *Calls) JoinNode(ctx context.Context, n Node) (storage.ReplicaID, error)
 
 // SetNodeState activates, drains, undrains or removes a node.
 func (c *Calls) SetNodeState(ctx context.Context, n identity.NodeID, s NodeState) error {
-	if _, err := c.call(ctx, &SetNodeState{Node: n, State: s}); err != nil {
+	if _, err := c.execute(ctx, &SetNodeState{Node: n, State: s}); err != nil {
 		return fmt.Errorf("set node %s %s: %w", n, s, err)
 	}
-	c.heard(ctx, func(v *View) bool {
+	c.awaitLocalView(ctx, func(v *View) bool {
 		have, ok := v.Node(n)
 		return !ok || have.State == s || have.State == NodeRemoved
 	})
@@ -81,7 +81,7 @@ func (c *Calls) SetNodeState(ctx context.Context, n identity.NodeID, s NodeState
 // with ErrStale. After an unknown outcome that is what a change that was made
 // is answered with: look at the map.
 func (c *Calls) SetMap(ctx context.Context, m SetMap) error {
-	if _, err := c.call(ctx, &m); err != nil {
+	if _, err := c.execute(ctx, &m); err != nil {
 		return fmt.Errorf("set map: %w", err)
 	}
 	return nil
@@ -90,7 +90,7 @@ func (c *Calls) SetMap(ctx context.Context, m SetMap) error {
 // ReportGroup reports a group's members. ErrStale says that the reporter's view
 // of the map, or its leadership, is over.
 func (c *Calls) ReportGroup(ctx context.Context, r ReportGroup) error {
-	if _, err := c.call(ctx, &r); err != nil {
+	if _, err := c.execute(ctx, &r); err != nil {
 		return fmt.Errorf("report group %d: %w", r.Group, err)
 	}
 	return nil
@@ -98,7 +98,7 @@ func (c *Calls) ReportGroup(ctx context.Context, r ReportGroup) error {
 
 // ReplicaGone reports that this node has deleted a replica.
 func (c *Calls) ReplicaGone(ctx context.Context, g storage.GroupID, r storage.ReplicaID) error {
-	if _, err := c.call(ctx, &ReplicaGone{Group: g, Replica: r}); err != nil {
+	if _, err := c.execute(ctx, &ReplicaGone{Group: g, Replica: r}); err != nil {
 		return fmt.Errorf("report replica %d of group %d gone: %w", r, g, err)
 	}
 	return nil
@@ -109,7 +109,7 @@ func (c *Calls) ReplicaGone(ctx context.Context, g storage.GroupID, r storage.Re
 // and has to be taken out of the map's voters first. ErrLastCopies says that it
 // must be kept.
 func (c *Calls) ReplaceReplica(ctx context.Context, g storage.GroupID, r storage.ReplicaID, why string) (storage.ReplicaID, error) {
-	res, err := c.call(ctx, &ReplaceReplica{Group: g, Replica: r, Why: cut(why, maxWhy)})
+	res, err := c.execute(ctx, &ReplaceReplica{Group: g, Replica: r, Why: truncateUTF8(why, maxReasonBytes)})
 	if err != nil {
 		return 0, fmt.Errorf("replace replica %d of group %d: %w", r, g, err)
 	}
@@ -119,7 +119,7 @@ func (c *Calls) ReplaceReplica(ctx context.Context, g storage.GroupID, r storage
 // RaiseFeature raises the feature level. ErrFeature names a node that does not
 // run at it.
 func (c *Calls) RaiseFeature(ctx context.Context, level uint32) error {
-	if _, err := c.call(ctx, &RaiseFeature{Level: level}); err != nil {
+	if _, err := c.execute(ctx, &RaiseFeature{Level: level}); err != nil {
 		return fmt.Errorf("raise feature level: %w", err)
 	}
 	return nil
@@ -128,7 +128,7 @@ func (c *Calls) RaiseFeature(ctx context.Context, level uint32) error {
 // StartNode records a start. ErrCopy says that the data folder may not be used,
 // ErrRemoved that the node is a member no longer.
 func (c *Calls) StartNode(ctx context.Context, n Node) error {
-	if _, err := c.call(ctx, &StartNode{Node: n}); err != nil {
+	if _, err := c.execute(ctx, &StartNode{Node: n}); err != nil {
 		return fmt.Errorf("record start of node %s: %w", n.ID, err)
 	}
 	return nil
@@ -136,7 +136,7 @@ func (c *Calls) StartNode(ctx context.Context, n Node) error {
 
 // OpenProducer gives a producer name its next epoch, from 1.
 func (c *Calls) OpenProducer(ctx context.Context, name string) (epoch uint64, err error) {
-	r, err := c.call(ctx, &OpenProducer{Name: name})
+	r, err := c.execute(ctx, &OpenProducer{Name: name})
 	if err != nil {
 		return 0, fmt.Errorf("open producer: %w", err)
 	}
@@ -149,7 +149,7 @@ func (c *Calls) EnsureGroup(ctx context.Context, name string, settings []byte) (
 	if g, ok := c.store.View().Group(name); ok {
 		return g, nil
 	}
-	r, err := c.call(ctx, &EnsureGroup{Name: name, Settings: settings})
+	r, err := c.execute(ctx, &EnsureGroup{Name: name, Settings: settings})
 	if err != nil {
 		return Group{}, fmt.Errorf("ensure group: %w", err)
 	}
@@ -160,11 +160,11 @@ func (c *Calls) EnsureGroup(ctx context.Context, name string, settings []byte) (
 // one that is at that version; ErrGroupThere, ErrNoGroup or ErrGroupChanged where
 // that is not so. It copies settings.
 func (c *Calls) SetGroup(ctx context.Context, name string, version uint32, settings []byte) (Group, error) {
-	r, err := c.call(ctx, &SetGroup{Name: name, Version: version, Settings: settings})
+	r, err := c.execute(ctx, &SetGroup{Name: name, Version: version, Settings: settings})
 	if err != nil {
 		return Group{}, fmt.Errorf("set group: %w", err)
 	}
-	c.heard(ctx, func(v *View) bool {
+	c.awaitLocalView(ctx, func(v *View) bool {
 		have, _ := v.Group(name)
 		return have.ID == r.Group.ID && have.Version >= r.Group.Version || v.GroupDeleted(r.Group.ID)
 	})
@@ -174,35 +174,35 @@ func (c *Calls) SetGroup(ctx context.Context, name string, version uint32, setti
 // DropGroup deletes the consumer group of that id; ErrNoGroup says that there never
 // was one.
 func (c *Calls) DropGroup(ctx context.Context, id uint32) error {
-	if _, err := c.call(ctx, &DropGroup{ID: id}); err != nil {
+	if _, err := c.execute(ctx, &DropGroup{ID: id}); err != nil {
 		return fmt.Errorf("delete group: %w", err)
 	}
-	c.heard(ctx, func(v *View) bool { return v.GroupDeleted(id) })
+	c.awaitLocalView(ctx, func(v *View) bool { return v.GroupDeleted(id) })
 	return nil
 }
 
-// hearing is how long a change waits for this node to hear of it. One that was removed
+// localApplyTimeout is how long a change waits for this node to hear of it. One that was removed
 // never does.
-const hearing = time.Second
+const localApplyTimeout = time.Second
 
-// heard waits until this node's view is as ok says, once a change was made: where another
+// awaitLocalView waits until this node's view is as ok says, once a change was made: where another
 // node leads, that one is ahead, and who asks here next must find what was done.
-func (c *Calls) heard(ctx context.Context, ok func(*View) bool) {
-	limited, cancel := context.WithTimeout(ctx, hearing)
+func (c *Calls) awaitLocalView(ctx context.Context, ok func(*View) bool) {
+	limited, cancel := context.WithTimeout(ctx, localApplyTimeout)
 	defer cancel()
 	c.store.Await(limited, ok)
 }
 
-// call proposes until the outcome is known.
-func (c *Calls) call(ctx context.Context, cmd Command) (Result, error) {
+// execute proposes until the outcome is known.
+func (c *Calls) execute(ctx context.Context, cmd Command) (Result, error) {
 	if err := cmd.validate(); err != nil {
 		return Result{}, err
 	}
-	pause := firstPause
+	delay := minRetryDelay
 	for {
 		term, changed := c.store.Leading()
 		if term == 0 {
-			r, done, err := c.elsewhere(ctx, cmd, changed, &pause)
+			r, done, err := c.forwardToLeader(ctx, cmd, changed, &delay)
 			if done || err != nil {
 				return r, cmp.Or(err, r.Err)
 			}
@@ -217,14 +217,14 @@ func (c *Calls) call(ctx context.Context, cmd Command) (Result, error) {
 		}
 		// The term is over; the store learns it in a moment, if it has not.
 		if now, _ := c.store.Leading(); now == term {
-			if err := await(ctx, changed); err != nil {
+			if err := awaitLeaderChange(ctx, changed); err != nil {
 				return Result{}, err
 			}
 		}
 	}
 }
 
-func await(ctx context.Context, changed <-chan struct{}) error {
+func awaitLeaderChange(ctx context.Context, changed <-chan struct{}) error {
 	select {
 	case <-changed:
 		return nil
@@ -235,12 +235,12 @@ func await(ctx context.Context, changed <-chan struct{}) error {
 
 func (c *Calls) propose(ctx context.Context, term uint64, cmd Command) (Result, error) {
 	data := Entry(cmd)
-	type answer struct {
+	type proposalResult struct {
 		result any
 		err    error
 	}
-	answered := make(chan answer, 1)
-	c.proposer.Propose(MetaGroup, term, data, func(result any, err error) { answered <- answer{result, err} })
+	answered := make(chan proposalResult, 1)
+	c.proposer.Propose(MetaGroup, term, data, func(result any, err error) { answered <- proposalResult{result, err} })
 	select {
 	case a := <-answered:
 		r, _ := a.result.(Result)

@@ -114,7 +114,7 @@ func TestChangesWaitUntilTheyAreSeen(t *testing.T) {
 		delay := 10 * time.Millisecond
 		c := NewCalls(s, nil, forwardFunc(func(_ context.Context, kind uint8, body []byte) ([]byte, error) {
 			cmd, _ := decodeCommand(kind, body)
-			out, err := s.apply(entryOf(cmd, 7, 6))
+			out, err := s.computeOutcome(entryOf(cmd, 7, 6))
 			time.AfterFunc(delay/2, func() { s.publish(s.View()) })
 			time.AfterFunc(delay, func() { s.publish(out.View) })
 			return out.Result.append(nil), err

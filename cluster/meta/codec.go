@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-var errBroken = errors.New("broken encoding")
+var errMalformed = errors.New("broken encoding")
 
 const version1 = 1
 
@@ -22,22 +22,22 @@ func appendBytes(b, v []byte) []byte {
 
 // decoder reads what was appended. After a fault it returns zeros; end tells.
 type decoder struct {
-	b   []byte
-	bad bool
+	b      []byte
+	failed bool
 }
 
-// decode begins behind the version, which must be the one that is known.
-func decode(b []byte) *decoder {
+// newDecoder begins behind the version, which must be the one that is known.
+func newDecoder(b []byte) *decoder {
 	d := &decoder{b: b}
 	if d.u8() != version1 {
-		d.bad = true
+		d.failed = true
 	}
 	return d
 }
 
 func (d *decoder) take(n int) []byte {
-	if d.bad || n > len(d.b) {
-		d.bad = true
+	if d.failed || n > len(d.b) {
+		d.failed = true
 		return nil
 	}
 	v := d.b[:n]
@@ -52,16 +52,16 @@ func (d *decoder) u8() byte {
 	return 0
 }
 
-// oneOf reads a byte that lies within from and to.
-func (d *decoder) oneOf(from, to byte) byte {
+// u8InRange reads a byte that lies within from and to.
+func (d *decoder) u8InRange(from, to byte) byte {
 	v := d.u8()
 	if v < from || v > to {
-		d.bad = true
+		d.failed = true
 	}
 	return v
 }
 
-func (d *decoder) bool() bool { return d.oneOf(0, 1) == 1 }
+func (d *decoder) bool() bool { return d.u8InRange(0, 1) == 1 }
 
 func boolByte(b bool) byte {
 	if b {
@@ -102,16 +102,16 @@ func (d *decoder) name() string { return string(d.take(int(d.u8()))) }
 func (d *decoder) bytes() []byte {
 	n := d.u32()
 	if int64(n) > int64(len(d.b)) {
-		d.bad = true
+		d.failed = true
 		return nil
 	}
 	return append([]byte{}, d.take(int(n))...)
 }
 
-// end says whether everything was there and nothing more.
-func (d *decoder) end() error {
-	if d.bad || len(d.b) > 0 {
-		return errBroken
+// finish says whether everything was there and nothing more.
+func (d *decoder) finish() error {
+	if d.failed || len(d.b) > 0 {
+		return errMalformed
 	}
 	return nil
 }

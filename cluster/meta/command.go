@@ -137,8 +137,8 @@ func Entry(c Command) []byte {
 	return c.append(data)
 }
 
-// readers decode the body of each kind of command.
-func readers() map[uint8]func(d *decoder) Command {
+// commandDecoders decode the body of each kind of command.
+func commandDecoders() map[uint8]func(d *decoder) Command {
 	return map[uint8]func(d *decoder) Command{
 		kindInit: func(d *decoder) Command {
 			c := &Init{Cluster: d.id(), Name: d.name(), Partitions: d.u16(), HashSeed: d.u64(), FeatureLevel: d.u32()}
@@ -162,13 +162,13 @@ func readers() map[uint8]func(d *decoder) Command {
 
 // decodeCommand reads the body of an entry of the given kind.
 func decodeCommand(kind uint8, body []byte) (Command, error) {
-	read, ok := readers()[kind]
+	read, ok := commandDecoders()[kind]
 	if !ok {
 		return nil, fmt.Errorf("%w: kind %d", ErrCommand, kind)
 	}
-	d := decode(body)
+	d := newDecoder(body)
 	c := read(d)
-	if err := d.end(); err != nil {
+	if err := d.finish(); err != nil {
 		return nil, fmt.Errorf("%w: kind %d: %w", ErrCommand, kind, err)
 	}
 	return c, nil
@@ -196,10 +196,10 @@ func (c *OpenProducer) validate() error {
 	return nil
 }
 
-func (c *EnsureGroup) validate() error { return validGroup(c.Name, c.Settings) }
-func (c *SetGroup) validate() error    { return validGroup(c.Name, c.Settings) }
+func (c *EnsureGroup) validate() error { return validateGroup(c.Name, c.Settings) }
+func (c *SetGroup) validate() error    { return validateGroup(c.Name, c.Settings) }
 
-func validGroup(name string, settings []byte) error {
+func validateGroup(name string, settings []byte) error {
 	switch {
 	case len(name) < 1 || len(name) > maxGroupName:
 		return fmt.Errorf("%w: group: must be 1 to %d bytes", ErrInvalid, maxGroupName)

@@ -76,10 +76,10 @@ type ReplaceReplica struct {
 const (
 	// MaxVoters is how many replicas of a group may vote.
 	MaxVoters = 5
-	// maxWishes bounds what one SetMap may name; a larger map is set in parts.
-	maxWishes  = 4096
-	maxWhy     = 255
-	maxMembers = 1024
+	// maxDesiredReplicas bounds what one SetMap may name; a larger map is set in parts.
+	maxDesiredReplicas = 4096
+	maxReasonBytes     = 255
+	maxMembers         = 1024
 )
 
 func (c *SetMap) kind() uint8         { return kindSetMap }
@@ -107,7 +107,7 @@ func readSetMap(d *decoder) Command {
 	for range d.u16() {
 		g := GroupWish{Group: storage.GroupID(d.u32())}
 		for range d.u16() {
-			if d.bad {
+			if d.failed {
 				return c
 			}
 			r := ReplicaWish{Replica: storage.ReplicaID(d.u64()), Node: d.id(), Role: Role(d.u8()), Leader: d.bool()}
@@ -151,8 +151,8 @@ func readReplaceReplica(d *decoder) Command {
 }
 
 func (c *SetMap) validate() error {
-	if len(c.Why) > maxWhy {
-		return fmt.Errorf("%w: reason: must be at most %d bytes", ErrInvalid, maxWhy)
+	if len(c.Why) > maxReasonBytes {
+		return fmt.Errorf("%w: reason: must be at most %d bytes", ErrInvalid, maxReasonBytes)
 	}
 	total := 0
 	for i, g := range c.Groups {
@@ -164,8 +164,8 @@ func (c *SetMap) validate() error {
 		}
 		total += len(g.Replicas)
 	}
-	if total > maxWishes || len(c.Groups) > maxWishes {
-		return fmt.Errorf("%w: %d replicas in one change, at most %d", ErrMap, total, maxWishes)
+	if total > maxDesiredReplicas || len(c.Groups) > maxDesiredReplicas {
+		return fmt.Errorf("%w: %d replicas in one change, at most %d", ErrMap, total, maxDesiredReplicas)
 	}
 	return nil
 }
@@ -207,8 +207,8 @@ func (c *ReportGroup) validate() error {
 func (c *ReplicaGone) validate() error { return nil }
 
 func (c *ReplaceReplica) validate() error {
-	if len(c.Why) > maxWhy {
-		return fmt.Errorf("%w: reason: must be at most %d bytes", ErrInvalid, maxWhy)
+	if len(c.Why) > maxReasonBytes {
+		return fmt.Errorf("%w: reason: must be at most %d bytes", ErrInvalid, maxReasonBytes)
 	}
 	return nil
 }

@@ -48,9 +48,9 @@ var (
 	ErrInvalid = errors.New("invalid command")
 )
 
-// codes number the refusals in an encoded Result: the number is the place in
+// codedErrors number the refusals in an encoded Result: the number is the place in
 // the list, from 1. It grows at its end only.
-func codes() []error {
+func codedErrors() []error {
 	return []error{
 		ErrNotMade, ErrMade, ErrCopy, ErrTooMany, ErrNameTaken, ErrRemoved, ErrNoNode, ErrFeature, ErrState,
 		ErrStale, ErrMap, ErrNoReplica, ErrLastCopies, ErrVoid, ErrInvalid, ErrCommand,
@@ -65,7 +65,7 @@ func codeOf(err error) uint8 {
 	if err == nil {
 		return 0
 	}
-	for i, known := range codes() {
+	for i, known := range codedErrors() {
 		if errors.Is(err, known) {
 			return uint8(i + 1)
 		}
@@ -73,22 +73,22 @@ func codeOf(err error) uint8 {
 	return codeOther
 }
 
-// refusal is an error that came from another node: the words that were used
+// remoteError is an error that came from another node: the words that were used
 // there, and what they were about.
-type refusal struct {
-	text string
-	is   error
+type remoteError struct {
+	text     string
+	sentinel error
 }
 
-func (r *refusal) Error() string { return r.text }
-func (r *refusal) Unwrap() error { return r.is }
+func (r *remoteError) Error() string { return r.text }
+func (r *remoteError) Unwrap() error { return r.sentinel }
 
 func errorOf(code uint8, text string) error {
 	if code == 0 {
 		return nil
 	}
-	if known := codes(); int(code) <= len(known) {
-		return &refusal{text, known[code-1]}
+	if known := codedErrors(); int(code) <= len(known) {
+		return &remoteError{text, known[code-1]}
 	}
 	return errors.New(text)
 }

@@ -11,26 +11,26 @@ import (
 
 // Who leads may be unknown for an election: tries come faster first.
 const (
-	firstPause = 20 * time.Millisecond
-	maxPause   = 500 * time.Millisecond
+	minRetryDelay = 20 * time.Millisecond
+	maxRetryDelay = 500 * time.Millisecond
 )
 
-// elsewhere has the node that leads carry cmd out. Unless done, it is to be
+// forwardToLeader has the node that leads carry cmd out. Unless done, it is to be
 // tried again, here if this node leads by then.
-func (c *Calls) elsewhere(ctx context.Context, cmd Command, changed <-chan struct{}, pause *time.Duration) (r Result, done bool, err error) {
-	if c.forward == nil {
-		return Result{}, false, await(ctx, changed)
+func (c *Calls) forwardToLeader(ctx context.Context, cmd Command, changed <-chan struct{}, delay *time.Duration) (r Result, done bool, err error) {
+	if c.forwarder == nil {
+		return Result{}, false, awaitLeaderChange(ctx, changed)
 	}
-	b, err := c.forward.Forward(ctx, cmd.kind(), cmd.append(nil))
+	b, err := c.forwarder.Forward(ctx, cmd.kind(), cmd.append(nil))
 	if err == nil {
 		if r, err = parseResult(b); err != nil {
 			return Result{}, false, fmt.Errorf("read forwarded result: %w", err)
 		}
 		return r, true, nil
 	}
-	timer := time.NewTimer(*pause)
+	timer := time.NewTimer(*delay)
 	defer timer.Stop()
-	*pause = min(2**pause, maxPause)
+	*delay = min(2**delay, maxRetryDelay)
 	select {
 	case <-changed:
 	case <-timer.C:
@@ -46,12 +46,12 @@ func (c *Calls) elsewhere(ctx context.Context, cmd Command, changed <-chan struc
 // is not known or that there is none; the other node tries again. body is not
 // kept. vouch may refuse what a command says of a node: itself says that the node
 // sends it, and else one that it asked to be taken in by.
-func (c *Calls) HandleForwarded(ctx context.Context, kind uint8, body []byte, vouch func(n Node, itself bool) error) ([]byte, error) {
+func (c *Calls) HandleForwarded(ctx context.Context, kind uint8, body []byte, verify func(n Node, fromSelf bool) error) ([]byte, error) {
 	cmd, refusal := readCommand(kind, body)
 	if cmd == nil {
 		return refusal, nil
 	}
-	if err := present(cmd, vouch); err != nil {
+	if err := verifyCommandNode(cmd, verify); err != nil {
 		r := Result{Err: fmt.Errorf("%w: %w", ErrInvalid, err)}
 		return r.append(nil), nil
 	}
@@ -69,13 +69,13 @@ func (c *Calls) HandleForwarded(ctx context.Context, kind uint8, body []byte, vo
 	return r.append(nil), nil
 }
 
-// present has vouch judge the node that a command speaks of, if it does.
-func present(cmd Command, vouch func(n Node, itself bool) error) error {
+// verifyCommandNode has vouch judge the node that a command speaks of, if it does.
+func verifyCommandNode(cmd Command, verify func(n Node, fromSelf bool) error) error {
 	switch c := cmd.(type) {
 	case *JoinNode:
-		return vouch(c.Node, false)
+		return verify(c.Node, false)
 	case *StartNode:
-		return vouch(c.Node, true)
+		return verify(c.Node, true)
 	}
 	return nil
 }

@@ -25,16 +25,16 @@ func follower(t *testing.T, f Forwarder) *Calls {
 	return NewCalls(store, nil, f)
 }
 
-// forwarder carries to a leader, and breaks down on the way as told: before
+// lossyForwarder carries to a leader, and breaks down on the way as told: before
 // the command arrives, or before its result does.
-type forwarder struct {
+type lossyForwarder struct {
 	to           *Calls
 	tries        atomic.Int64
 	lose, forget int64
 	lastKind     uint8
 }
 
-func (f *forwarder) Forward(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
+func (f *lossyForwarder) Forward(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
 	n := f.tries.Add(1)
 	f.lastKind = kind
 	if n <= f.lose {
@@ -84,7 +84,7 @@ func TestForwardedCalls(t *testing.T) {
 	if _, err := leader.calls.Init(leader.ctx, *initCommand()); err != nil {
 		t.Fatal(err)
 	}
-	f := &forwarder{to: leader.calls, lose: 2, forget: 2}
+	f := &lossyForwarder{to: leader.calls, lose: 2, forget: 2}
 	calls := follower(t, f)
 	// Carried five times, applied three times: the node has joined once.
 	id, err := calls.JoinNode(leader.ctx, node(2, 1, 2))

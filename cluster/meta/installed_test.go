@@ -58,7 +58,7 @@ func TestInstalledStateIsWhole(t *testing.T) {
 	if seen.Cluster != f.store.View().Cluster || len(seen.Nodes) != len(f.store.View().Nodes) {
 		t.Fatalf("%+v", seen)
 	}
-	if epoch, err := other.epoch("p"); err != nil || epoch == 0 {
+	if epoch, err := other.producerEpoch("p"); err != nil || epoch == 0 {
 		t.Fatalf("epoch %d: %v", epoch, err)
 	}
 

@@ -42,8 +42,8 @@ func (s NodeState) String() string {
 	}
 }
 
-// leadsTo says whether a node may be brought from s to next.
-func (s NodeState) leadsTo(next NodeState) bool {
+// canBecome says whether a node may be brought from s to next.
+func (s NodeState) canBecome(next NodeState) bool {
 	switch next {
 	case NodeActive, NodeDraining:
 		return s != NodeRemoved
@@ -170,18 +170,18 @@ func nodeRecord(n Node) Record {
 	b = append(b, byte(n.State))
 	b = binary.BigEndian.AppendUint64(b, uint64(n.JoinedMs))
 	b = binary.BigEndian.AppendUint64(b, uint64(n.ChangedMs))
-	return Record{append(key(tableNode), n.ID[:]...), b}
+	return Record{append(tablePrefix(tableNode), n.ID[:]...), b}
 }
 
 func parseNode(k, b []byte) (Node, error) {
 	var id identity.NodeID
-	if len(k) != len(key(tableNode))+len(id) {
-		return Node{}, errBroken
+	if len(k) != len(tablePrefix(tableNode))+len(id) {
+		return Node{}, errMalformed
 	}
 	copy(id[:], k[3:])
-	d := decode(b)
+	d := newDecoder(b)
 	n := d.node(id)
-	n.State = NodeState(d.oneOf(byte(NodeJoining), byte(NodeRemoved)))
+	n.State = NodeState(d.u8InRange(byte(NodeJoining), byte(NodeRemoved)))
 	n.JoinedMs, n.ChangedMs = int64(d.u64()), int64(d.u64())
-	return n, d.end()
+	return n, d.finish()
 }

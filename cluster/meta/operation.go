@@ -19,8 +19,8 @@ const MaxOperations = 1000
 
 const maxOperationText = 500
 
-// cut returns at most n bytes of s, in whole runes, and all of it valid.
-func cut(s string, n int) string {
+// truncateUTF8 returns at most n bytes of s, in whole runes, and all of it valid.
+func truncateUTF8(s string, n int) string {
 	s = strings.ToValidUTF8(s, "?")
 	if len(s) <= n {
 		return s
@@ -31,7 +31,9 @@ func cut(s string, n int) string {
 	return s[:n]
 }
 
-func operationKey(seq uint64) []byte { return binary.BigEndian.AppendUint64(key(tableOperation), seq) }
+func operationKey(seq uint64) []byte {
+	return binary.BigEndian.AppendUint64(tablePrefix(tableOperation), seq)
+}
 
 func operationRecord(o Operation) Record {
 	b := binary.BigEndian.AppendUint64([]byte{version1}, uint64(o.TimeMs))
@@ -39,10 +41,10 @@ func operationRecord(o Operation) Record {
 }
 
 func parseOperation(k, b []byte) (Operation, error) {
-	if len(k) != len(key(tableOperation))+8 {
-		return Operation{}, errBroken
+	if len(k) != len(tablePrefix(tableOperation))+8 {
+		return Operation{}, errMalformed
 	}
-	d := decode(b)
+	d := newDecoder(b)
 	o := Operation{Seq: binary.BigEndian.Uint64(k[3:]), TimeMs: int64(d.u64()), Text: string(d.bytes())}
-	return o, d.end()
+	return o, d.finish()
 }

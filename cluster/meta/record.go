@@ -21,24 +21,24 @@ const (
 	tableConf = 15
 )
 
-// key begins a key of a table. ff ff is no partition's number.
-func key(table byte) []byte { return []byte{0xff, 0xff, table} }
+// tablePrefix begins a tablePrefix of a table. ff ff is no partition's number.
+func tablePrefix(table byte) []byte { return []byte{0xff, 0xff, table} }
 
 // tableEnd is the first key behind a table.
-func tableEnd(table byte) []byte { return key(table + 1) }
+func tableEnd(table byte) []byte { return tablePrefix(table + 1) }
 
 // Record is a key and its value in the state; without a value, the key is
 // deleted.
 type Record struct{ Key, Value []byte }
 
 func appliedRecord(index uint64) Record {
-	return Record{key(tableApplied), binary.BigEndian.AppendUint64([]byte{version1}, index)}
+	return Record{tablePrefix(tableApplied), binary.BigEndian.AppendUint64([]byte{version1}, index)}
 }
 
 func parseApplied(b []byte) (uint64, error) {
-	d := decode(b)
+	d := newDecoder(b)
 	index := d.u64()
-	return index, d.end()
+	return index, d.finish()
 }
 
 func clusterRecord(c Cluster) Record {
@@ -50,42 +50,42 @@ func clusterRecord(c Cluster) Record {
 	b = binary.BigEndian.AppendUint64(b, uint64(c.NextReplica))
 	b = binary.BigEndian.AppendUint32(b, c.NextGroup)
 	b = binary.BigEndian.AppendUint32(b, c.Producers)
-	return Record{key(tableCluster), binary.BigEndian.AppendUint64(b, c.Generation)}
+	return Record{tablePrefix(tableCluster), binary.BigEndian.AppendUint64(b, c.Generation)}
 }
 
 func parseCluster(b []byte) (Cluster, error) {
-	d := decode(b)
+	d := newDecoder(b)
 	c := Cluster{
 		ID: d.id(), Name: d.name(), Partitions: d.u16(), HashSeed: d.u64(), FeatureLevel: d.u32(),
 		NextReplica: storage.ReplicaID(d.u64()), NextGroup: d.u32(), Producers: d.u32(),
 		Generation: d.u64(),
 	}
-	return c, d.end()
+	return c, d.finish()
 }
 
-func producerKey(name string) []byte { return append(key(tableProducer), name...) }
+func producerKey(name string) []byte { return append(tablePrefix(tableProducer), name...) }
 
 func producerRecord(name string, epoch uint64) Record {
 	return Record{producerKey(name), binary.BigEndian.AppendUint64([]byte{version1}, epoch)}
 }
 
 func parseProducer(b []byte) (uint64, error) {
-	d := decode(b)
+	d := newDecoder(b)
 	epoch := d.u64()
-	return epoch, d.end()
+	return epoch, d.finish()
 }
 
 func groupRecord(g Group) Record {
 	b := appendName([]byte{version1}, g.Name)
 	b = binary.BigEndian.AppendUint32(b, g.Version)
-	return Record{binary.BigEndian.AppendUint32(key(tableGroup), g.ID), appendBytes(b, g.Settings)}
+	return Record{binary.BigEndian.AppendUint32(tablePrefix(tableGroup), g.ID), appendBytes(b, g.Settings)}
 }
 
 func parseGroup(k, b []byte) (Group, error) {
-	if len(k) != len(key(tableGroup))+4 {
-		return Group{}, errBroken
+	if len(k) != len(tablePrefix(tableGroup))+4 {
+		return Group{}, errMalformed
 	}
-	d := decode(b)
+	d := newDecoder(b)
 	g := Group{ID: binary.BigEndian.Uint32(k[3:]), Name: d.name(), Version: d.u32(), Settings: d.bytes()}
-	return g, d.end()
+	return g, d.finish()
 }

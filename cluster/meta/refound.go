@@ -29,9 +29,9 @@ type Refounding struct {
 // What the records may lack was given out all the same. So the numbers go on this
 // far behind them: no cluster gives out as many between two refoundings.
 const (
-	jumpReplica = 1 << 32
-	jumpGroup   = 1 << 16
-	jumpEpoch   = 1 << 32
+	replicaIDGap = 1 << 32
+	groupIDGap   = 1 << 16
+	epochGap     = 1 << 32
 )
 
 // Refounded is what Refound makes.
@@ -47,9 +47,9 @@ type Refounded struct {
 // Refound makes the records of a cluster that goes on from old, in the order of
 // their keys: with its groups, producers, partitions and hash seed.
 func Refound(old []Record, how Refounding) (Refounded, error) {
-	b := refounder{how: how}
+	b := recordRewriter{options: how}
 	for _, r := range old {
-		if err := b.take(r); err != nil {
+		if err := b.rewrite(r); err != nil {
 			return Refounded{}, err
 		}
 	}
@@ -60,13 +60,13 @@ func Refound(old []Record, how Refounding) (Refounded, error) {
 	if !how.Cluster.IsZero() {
 		c.ID = how.Cluster
 	}
-	c.NextReplica += jumpReplica
-	c.NextGroup += jumpGroup
+	c.NextReplica += replicaIDGap
+	c.NextGroup += groupIDGap
 	c.Generation++
 	c.FeatureLevel = max(c.FeatureLevel, FeatureNumbers)
-	b.groups()
-	b.put(producerRecord(otherProducers, b.epoch+jumpEpoch))
-	b.replicas()
+	b.addMissingGroups()
+	b.put(producerRecord(unknownProducers, b.unknownProducerEpoch+epochGap))
+	b.addReplicas()
 	n := how.Node
 	n.State, n.ChangedMs = NodeActive, how.NowMs
 	if n.JoinedMs == 0 {
@@ -76,7 +76,7 @@ func Refound(old []Record, how Refounding) (Refounded, error) {
 		return Refounded{}, err
 	}
 	if how.Why != "" {
-		b.put(operationRecord(Operation{Seq: b.operation + 1, TimeMs: how.NowMs, Text: cut(how.Why, maxOperationText)}))
+		b.put(operationRecord(Operation{Seq: b.lastOperation + 1, TimeMs: how.NowMs, Text: truncateUTF8(how.Why, maxOperationText)}))
 	}
 	b.put(nodeRecord(n))
 	b.put(clusterRecord(*c))
@@ -85,20 +85,20 @@ func Refound(old []Record, how Refounding) (Refounded, error) {
 	return b.out, nil
 }
 
-type refounder struct {
-	how       Refounding
-	out       Refounded
-	known     []Group
-	epoch     uint64 // of producers whose names are not known
-	operation uint64 // the last one
+type recordRewriter struct {
+	options              Refounding
+	out                  Refounded
+	groupsSeen           []Group
+	unknownProducerEpoch uint64 // of producers whose names are not known
+	lastOperation        uint64 // the last one
 }
 
-func (b *refounder) put(r Record) { b.out.Records = append(b.out.Records, r) }
+func (b *recordRewriter) put(r Record) { b.out.Records = append(b.out.Records, r) }
 
-// take keeps what stays of an old record.
-func (b *refounder) take(r Record) (err error) {
+// rewrite keeps what stays of an old record.
+func (b *recordRewriter) rewrite(r Record) (err error) {
 	if len(r.Key) < 3 {
-		return errBroken
+		return errMalformed
 	}
 	switch r.Key[2] {
 	case tableCluster:
@@ -106,65 +106,65 @@ func (b *refounder) take(r Record) (err error) {
 	case tableGroup:
 		var g Group
 		g, err = parseGroup(r.Key, r.Value)
-		b.known = append(b.known, g)
+		b.groupsSeen = append(b.groupsSeen, g)
 		b.put(r)
 	case tableProducer:
-		err = b.producer(r)
+		err = b.rewriteProducer(r)
 	case tableNode:
-		err = b.node(r)
+		err = b.rewriteNode(r)
 	case tableOperation:
 		var o Operation
-		if o, err = parseOperation(r.Key, r.Value); b.how.Cluster.IsZero() {
-			b.operation = max(b.operation, o.Seq)
+		if o, err = parseOperation(r.Key, r.Value); b.options.Cluster.IsZero() {
+			b.lastOperation = max(b.lastOperation, o.Seq)
 			b.put(r)
 		}
 	}
-	return corrupt(r.Key, "record", err)
+	return wrapCorrupt(r.Key, "record", err)
 }
 
-func (b *refounder) producer(r Record) error {
+func (b *recordRewriter) rewriteProducer(r Record) error {
 	name := string(r.Key[3:])
 	epoch, err := parseProducer(r.Value)
-	if name == otherProducers {
-		b.epoch = epoch
+	if name == unknownProducers {
+		b.unknownProducerEpoch = epoch
 		return err
 	}
-	b.put(producerRecord(name, epoch+jumpEpoch))
+	b.put(producerRecord(name, epoch+epochGap))
 	return err
 }
 
-// node removes a node of a cluster that stays the same one.
-func (b *refounder) node(r Record) error {
+// rewriteNode removes a rewriteNode of a cluster that stays the same one.
+func (b *recordRewriter) rewriteNode(r Record) error {
 	n, err := parseNode(r.Key, r.Value)
-	if err != nil || n.ID == b.how.Node.ID || !b.how.Cluster.IsZero() {
+	if err != nil || n.ID == b.options.Node.ID || !b.options.Cluster.IsZero() {
 		return err
 	}
 	if n.State != NodeRemoved {
 		b.out.Removed = append(b.out.Removed, n)
-		n.State, n.ChangedMs = NodeRemoved, b.how.NowMs
+		n.State, n.ChangedMs = NodeRemoved, b.options.NowMs
 	}
 	b.put(nodeRecord(n))
 	return nil
 }
 
-// groups adds those that partitions know and the records do not.
-func (b *refounder) groups() {
-	for _, g := range b.how.Groups {
+// addMissingGroups adds those that partitions know and the records do not.
+func (b *recordRewriter) addMissingGroups() {
+	for _, g := range b.options.Groups {
 		same := func(x Group) bool { return x.ID == g.ID || x.Name == g.Name }
-		if !slices.ContainsFunc(b.known, same) {
-			b.known = append(b.known, g)
+		if !slices.ContainsFunc(b.groupsSeen, same) {
+			b.groupsSeen = append(b.groupsSeen, g)
 			b.put(groupRecord(g))
 		}
 	}
 }
 
-func (b *refounder) replicas() {
+func (b *recordRewriter) addReplicas() {
 	c := &b.out.Cluster
 	for g := MetaGroup; g <= PartitionGroup(c.Partitions-1); g++ {
 		r := c.NextReplica
 		c.NextReplica++
 		b.out.Replicas = append(b.out.Replicas, r)
-		b.put(replicaRecord(Replica{ID: r, Group: g, Node: b.how.Node.ID, Role: Voter, Leader: true, State: ReplicaWanted}))
+		b.put(replicaRecord(Replica{ID: r, Group: g, Node: b.options.Node.ID, Role: Voter, Leader: true, State: ReplicaWanted}))
 		b.put(placementRecord(Placement{Group: g, Version: c.Generation, Reported: c.Generation, Settled: true, Voters: []storage.ReplicaID{r}}))
 	}
 }

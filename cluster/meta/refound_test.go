@@ -7,7 +7,7 @@ import (
 )
 
 // records are what a runner's state holds.
-func (r *runner) records() (out []Record) {
+func (r *commandRunner) records() (out []Record) {
 	for k, v := range r.stored {
 		out = append(out, Record{Key: []byte(k), Value: v})
 	}
@@ -15,7 +15,7 @@ func (r *runner) records() (out []Record) {
 }
 
 // refounded is a runner on what Refound made.
-func refounded(t *testing.T, old *runner, how Refounding) (*runner, Refounded) {
+func refounded(t *testing.T, old *commandRunner, how Refounding) (*commandRunner, Refounded) {
 	t.Helper()
 	made, err := Refound(old.records(), how)
 	if err != nil {
@@ -73,7 +73,7 @@ func TestRefoundNeverGivesOutAgain(t *testing.T) {
 		t.Errorf("made: %+v", made)
 	}
 	for _, id := range made.Replicas {
-		if id < r.view.Cluster.NextReplica+jumpReplica {
+		if id < r.view.Cluster.NextReplica+replicaIDGap {
 			t.Errorf("replica %d, %d was the next", id, r.view.Cluster.NextReplica)
 		}
 	}
@@ -84,7 +84,7 @@ func TestRefoundNeverGivesOutAgain(t *testing.T) {
 		t.Errorf("a new group has id %d", g.ID)
 	}
 	known, unknown := same.must(&OpenProducer{"ci"}).Epoch, same.must(&OpenProducer{"lost"}).Epoch
-	if known <= jumpEpoch || unknown <= jumpEpoch {
+	if known <= epochGap || unknown <= epochGap {
 		t.Errorf("epochs %d, %d", known, unknown)
 	}
 	if n := same.view.Cluster.Producers; n != r.view.Cluster.Producers+1 {

@@ -123,7 +123,7 @@ func TestRemovalDuringAMove(t *testing.T) {
 		for i := range uint64(4) {
 			p := &c.view.Placements[0]
 			p.Settled, p.Version = i%2 == 0, 2+i/2
-			got = append(got, dispensable(c.view, c.view.Nodes[1]) == nil)
+			got = append(got, checkRemovable(c.view, c.view.Nodes[1]) == nil)
 		}
 		equal(t, wordsOf(c.view), c.want, got...)
 	}
@@ -144,7 +144,7 @@ func TestRefoundKeepsHistory(t *testing.T) {
 		clusterRecord(Cluster{ID: ClusterID{1}, Partitions: 1, FeatureLevel: 5, Generation: 7}),
 		nodeRecord(earlier),
 		groupRecord(Group{ID: 1, Name: "a"}),
-		producerRecord(otherProducers, 4),
+		producerRecord(unknownProducers, 4),
 		operationRecord(Operation{Seq: 8, Text: "old"}),
 	}
 	out, err := Refound(old, Refounding{Node: self, Applied: 50, NowMs: 9, Why: "new", Groups: []Group{{ID: 1, Name: "x"}, {ID: 2, Name: "a"}, {ID: 3, Name: "b"}, {ID: 4, Name: "b"}}})
@@ -158,7 +158,7 @@ func TestRefoundKeepsHistory(t *testing.T) {
 	}
 	v := s.View()
 	applied, _, _ := s.Applied()
-	epoch, _ := s.epoch(otherProducers)
+	epoch, _ := s.producerEpoch(unknownProducers)
 	equal(t, "numbers", "5 8 50 4294967300 false", v.Cluster.FeatureLevel, v.Cluster.Generation, applied, epoch, v.Placements[1].Moving())
 	equal(t, "nodes", "2 9 3 []", v.Nodes[0].JoinedMs, v.Nodes[0].ChangedMs, v.Nodes[1].ChangedMs, out.Removed)
 	equal(t, "groups, operations", "[{1 a 0 []} {3 b 0 []}] [{8 0 old} {9 9 new}]", v.Groups, v.Operations)

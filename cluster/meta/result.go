@@ -12,7 +12,7 @@ import (
 func (r *Result) append(b []byte) []byte {
 	text := ""
 	if r.Err != nil {
-		text = cut(r.Err.Error(), maxResultText)
+		text = truncateUTF8(r.Err.Error(), maxResultText)
 	}
 	b = append(b, version1, codeOf(r.Err))
 	b = appendBytes(b, []byte(text))
@@ -25,9 +25,9 @@ func (r *Result) append(b []byte) []byte {
 const maxResultText = 4096
 
 func parseResult(b []byte) (Result, error) {
-	d := decode(b)
+	d := newDecoder(b)
 	code, text := d.u8(), string(d.bytes())
 	r := Result{Err: errorOf(code, text), Epoch: d.u64(), Replica: storage.ReplicaID(d.u64())}
 	r.Group = Group{ID: d.u32(), Name: d.name(), Version: d.u32(), Settings: d.bytes()}
-	return r, d.end()
+	return r, d.finish()
 }

@@ -17,17 +17,17 @@ type Store struct {
 	state *storage.State
 	view  atomic.Pointer[View]
 
-	mu      sync.Mutex
-	term    uint64 // in which this node leads, or 0
-	turn    chan struct{}
-	news    chan struct{} // closed with the next view
-	watches []func(*View)
+	mu          sync.Mutex
+	term        uint64 // in which this node leads, or 0
+	termChanged chan struct{}
+	viewChanged chan struct{} // closed with the next view
+	watchers    []func(*View)
 }
 
 // Open reads meta's state. A record that cannot be read is a
 // *storage.CorruptError.
 func Open(state *storage.State) (*Store, error) {
-	s := &Store{state: state, turn: make(chan struct{}), news: make(chan struct{})}
+	s := &Store{state: state, termChanged: make(chan struct{}), viewChanged: make(chan struct{})}
 	if _, err := readApplied(state); err != nil {
 		return nil, fmt.Errorf("open meta: %w", err)
 	}
@@ -47,7 +47,7 @@ func (s *Store) View() *View { return s.view.Load() }
 // short. It is called with the present one before Watch returns.
 func (s *Store) Watch(f func(*View)) {
 	s.mu.Lock()
-	s.watches = append(s.watches, f)
+	s.watchers = append(s.watchers, f)
 	s.mu.Unlock()
 	f(s.View())
 }
@@ -57,7 +57,7 @@ func (s *Store) Watch(f func(*View)) {
 func (s *Store) Leading() (term uint64, changed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.term, s.turn
+	return s.term, s.termChanged
 }
 
 // Applied implements cluster.StateMachine.
@@ -78,7 +78,7 @@ func (s *Store) ApplyConf(e storage.Entry, conf []byte) error {
 	b := s.state.NewBatch()
 	r := appliedRecord(e.Index)
 	b.Set(r.Key, r.Value)
-	b.Set(key(tableConf), conf)
+	b.Set(tablePrefix(tableConf), conf)
 	if err := b.Commit(); err != nil {
 		return fmt.Errorf("apply meta entry %d: %w", e.Index, err)
 	}
@@ -105,7 +105,7 @@ func (s *Store) Apply(e storage.Entry) (any, error) {
 	var result any
 	if len(e.Data) > 0 {
 		var err error
-		if out, err = s.apply(e); err != nil {
+		if out, err = s.computeOutcome(e); err != nil {
 			return nil, err
 		}
 		result = out.Result
@@ -133,14 +133,14 @@ func (s *Store) Ahead(e storage.Entry) error {
 	if len(e.Data) == 0 {
 		return nil
 	}
-	out, err := s.apply(e)
+	out, err := s.computeOutcome(e)
 	if err == nil {
 		s.publish(out.View)
 	}
 	return err
 }
 
-func (s *Store) apply(e storage.Entry) (Outcome, error) {
+func (s *Store) computeOutcome(e storage.Entry) (Outcome, error) {
 	env, body, err := envelope.Parse(e.Data)
 	if err != nil {
 		return Outcome{}, fmt.Errorf("apply meta entry %d: %w", e.Index, err)
@@ -154,17 +154,17 @@ func (s *Store) apply(e storage.Entry) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, fmt.Errorf("apply meta entry %d: %w", e.Index, err)
 	}
-	return Apply(s.View(), c, At{TimeMs: env.TimeMs}, s.epoch)
+	return Apply(s.View(), c, At{TimeMs: env.TimeMs}, s.producerEpoch)
 }
 
 func (s *Store) publish(v *View) {
 	s.view.Store(v)
 	s.mu.Lock()
-	watches := s.watches
-	close(s.news)
-	s.news = make(chan struct{})
+	watchers := s.watchers
+	close(s.viewChanged)
+	s.viewChanged = make(chan struct{})
 	s.mu.Unlock()
-	for _, f := range watches {
+	for _, f := range watchers {
 		f(v)
 	}
 }
@@ -173,13 +173,13 @@ func (s *Store) publish(v *View) {
 func (s *Store) Await(ctx context.Context, ok func(*View) bool) {
 	for {
 		s.mu.Lock()
-		news := s.news // before the view is looked at: what comes after it is not missed
+		changed := s.viewChanged // before the view is looked at: what comes after it is not missed
 		s.mu.Unlock()
 		if ok(s.View()) {
 			return
 		}
 		select {
-		case <-news:
+		case <-changed:
 		case <-ctx.Done():
 			return
 		}
@@ -204,20 +204,20 @@ func (s *Store) Durable(r storage.Reader, upTo uint64) (bool, error) {
 }
 
 // LeaderStart implements cluster.StateMachine.
-func (s *Store) LeaderStart(term uint64) { s.lead(term) }
+func (s *Store) LeaderStart(term uint64) { s.setLeaderTerm(term) }
 
 // LeaderStop implements cluster.StateMachine.
-func (s *Store) LeaderStop(uint64) { s.lead(0) }
+func (s *Store) LeaderStop(uint64) { s.setLeaderTerm(0) }
 
-func (s *Store) lead(term uint64) {
+func (s *Store) setLeaderTerm(term uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.term = term
-	close(s.turn)
-	s.turn = make(chan struct{})
+	close(s.termChanged)
+	s.termChanged = make(chan struct{})
 }
 
-func (s *Store) epoch(name string) (uint64, error) {
+func (s *Store) producerEpoch(name string) (uint64, error) {
 	k := producerKey(name)
 	v, err := s.state.Get(k)
 	if errors.Is(err, storage.ErrNotFound) {
@@ -227,5 +227,5 @@ func (s *Store) epoch(name string) (uint64, error) {
 		return 0, fmt.Errorf("read producer: %w", err)
 	}
 	epoch, err := parseProducer(v)
-	return epoch, corrupt(k, "producer", err)
+	return epoch, wrapCorrupt(k, "producer", err)
 }

@@ -172,7 +172,7 @@ func TestDamagedRecord(t *testing.T) {
 		b := state.NewBatch()
 		r := clusterRecord(Cluster{ID: ClusterID{1}})
 		b.Set(r.Key, r.Value)
-		b.Set(key(table), []byte{version1, 0xff})
+		b.Set(tablePrefix(table), []byte{version1, 0xff})
 		if err := b.Commit(); err != nil {
 			t.Fatal(err)
 		}

@@ -107,18 +107,18 @@ func replicaRecord(r Replica) Record {
 }
 
 func replicaKey(id storage.ReplicaID) []byte {
-	return binary.BigEndian.AppendUint64(key(tableReplica), uint64(id))
+	return binary.BigEndian.AppendUint64(tablePrefix(tableReplica), uint64(id))
 }
 
 func parseReplica(k, b []byte) (Replica, error) {
-	if len(k) != len(key(tableReplica))+8 {
-		return Replica{}, errBroken
+	if len(k) != len(tablePrefix(tableReplica))+8 {
+		return Replica{}, errMalformed
 	}
-	d := decode(b)
+	d := newDecoder(b)
 	r := Replica{ID: storage.ReplicaID(binary.BigEndian.Uint64(k[3:])), Group: storage.GroupID(d.u32()), Node: d.id()}
-	r.Role, r.Leader = Role(d.oneOf(byte(Learner), byte(Voter))), d.bool()
-	r.State = ReplicaState(d.oneOf(byte(ReplicaWanted), byte(ReplicaRetired)))
-	return r, d.end()
+	r.Role, r.Leader = Role(d.u8InRange(byte(Learner), byte(Voter))), d.bool()
+	r.State = ReplicaState(d.u8InRange(byte(ReplicaWanted), byte(ReplicaRetired)))
+	return r, d.finish()
 }
 
 func placementRecord(p Placement) Record {
@@ -126,19 +126,19 @@ func placementRecord(p Placement) Record {
 	b = binary.BigEndian.AppendUint64(b, p.Term)
 	b = binary.BigEndian.AppendUint64(b, p.Reported)
 	b = appendReplicas(append(b, boolByte(p.Settled)), p.Voters)
-	return Record{binary.BigEndian.AppendUint32(key(tablePlacement), uint32(p.Group)), b}
+	return Record{binary.BigEndian.AppendUint32(tablePrefix(tablePlacement), uint32(p.Group)), b}
 }
 
 func parsePlacement(k, b []byte) (Placement, error) {
-	if len(k) != len(key(tablePlacement))+4 {
-		return Placement{}, errBroken
+	if len(k) != len(tablePrefix(tablePlacement))+4 {
+		return Placement{}, errMalformed
 	}
-	d := decode(b)
+	d := newDecoder(b)
 	p := Placement{
 		Group: storage.GroupID(binary.BigEndian.Uint32(k[3:])), Version: d.u64(), Term: d.u64(), Reported: d.u64(),
 		Settled: d.bool(), Voters: d.replicas(),
 	}
-	return p, d.end()
+	return p, d.finish()
 }
 
 func appendReplicas(b []byte, ids []storage.ReplicaID) []byte {
@@ -152,7 +152,7 @@ func appendReplicas(b []byte, ids []storage.ReplicaID) []byte {
 func (d *decoder) replicas() []storage.ReplicaID {
 	n := int(d.u16())
 	if n == 0 || n*8 > len(d.b) {
-		d.bad = d.bad || n > 0
+		d.failed = d.failed || n > 0
 		return nil
 	}
 	ids := make([]storage.ReplicaID, n)
