@@ -61,12 +61,12 @@ type Config struct {
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 
-	// cut says that nothing reaches an address: a network partition in tests.
-	cut func(addr string) bool
-	// tune changes memberlist's timers in tests, reread how often the key file is
+	// isBlocked says that nothing reaches an address: a network partition in tests.
+	isBlocked func(addr string) bool
+	// tuneMemberlist changes memberlist's timers in tests, reread how often the key file is
 	// looked at.
-	tune   func(*memberlist.Config)
-	reread time.Duration
+	tuneMemberlist  func(*memberlist.Config)
+	keyPollOverride time.Duration
 }
 
 // Listen opens the port on which packets and streams arrive, with a bind address's IP and port.
@@ -130,32 +130,32 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-func (c Config) keysAgain() time.Duration {
-	if c.reread > 0 {
-		return c.reread
+func (c Config) keyPollInterval() time.Duration {
+	if c.keyPollOverride > 0 {
+		return c.keyPollOverride
 	}
-	return keysAgain
+	return defaultKeyPollInterval
 }
 
-// pace is what the package's own loop goes by.
-type pace struct {
-	first, most time.Duration // between tries while alone
-	insist      time.Duration // between pushes while others hold an earlier life to be alive
-	lost        time.Duration // between tries to reach members that failed
+// joinIntervals is what the package's own loop goes by.
+type joinIntervals struct {
+	minBackoff, maxBackoff time.Duration // between tries while alone
+	reannounce             time.Duration // between pushes while others hold an earlier life to be alive
+	retryFailed            time.Duration // between tries to reach members that failed
 }
 
-func (c Config) pace() pace {
+func (c Config) joinIntervals() joinIntervals {
 	switch c.Profile {
 	case LAN:
-		return pace{500 * time.Millisecond, 15 * time.Second, 2 * time.Second, 30 * time.Second}
+		return joinIntervals{500 * time.Millisecond, 15 * time.Second, 2 * time.Second, 30 * time.Second}
 	case WAN:
-		return pace{time.Second, 30 * time.Second, 10 * time.Second, time.Minute}
+		return joinIntervals{time.Second, 30 * time.Second, 10 * time.Second, time.Minute}
 	}
-	return pace{100 * time.Millisecond, 2 * time.Second, 500 * time.Millisecond, 3 * time.Second}
+	return joinIntervals{100 * time.Millisecond, 2 * time.Second, 500 * time.Millisecond, 3 * time.Second}
 }
 
-// timers is memberlist's configuration for the profile.
-func (c Config) timers() *memberlist.Config {
+// profileConfig is memberlist's configuration for the profile.
+func (c Config) profileConfig() *memberlist.Config {
 	switch c.Profile {
 	case LAN:
 		return memberlist.DefaultLANConfig()
@@ -175,9 +175,9 @@ func (c Config) timers() *memberlist.Config {
 	return m
 }
 
-// memberlist is the configuration for the library.
-func (c Config) memberlist(t *transport, d *delegate, ring *memberlist.Keyring) *memberlist.Config {
-	m := c.timers()
+// memberlistConfig is the configuration for the library.
+func (c Config) memberlistConfig(t *transport, d *delegate, ring *memberlist.Keyring) *memberlist.Config {
+	m := c.profileConfig()
 	m.Name = c.Meta.Node.String()
 	m.Label = c.Cluster
 	m.Transport = t
@@ -191,8 +191,8 @@ func (c Config) memberlist(t *transport, d *delegate, ring *memberlist.Keyring) 
 	// A node that comes back under another address takes its name over as soon as
 	// the old address is known to be dead; by default it never could.
 	m.DeadNodeReclaimTime = time.Nanosecond
-	if c.tune != nil {
-		c.tune(m)
+	if c.tuneMemberlist != nil {
+		c.tuneMemberlist(m)
 	}
 	return m
 }

@@ -18,40 +18,40 @@ type Conflict struct {
 	Here, There Member
 }
 
-// judging looks into names at two addresses. Most are nodes that were started
+// conflictLoop looks into names at two addresses. Most are nodes that were started
 // again under another address while their old life is still held to be alive;
 // so both addresses are asked, and only two answers are a conflict.
-func (g *Gossip) judging() {
-	told := map[[2]netip.AddrPort]time.Time{}
+func (g *Gossip) conflictLoop() {
+	reportedAt := map[[2]netip.AddrPort]time.Time{}
 	for {
 		select {
 		case <-g.ctx.Done():
 			return
-		case p := <-g.d.conflicts:
-			g.judge(p, told)
+		case p := <-g.delegate.conflicts:
+			g.checkConflict(p, reportedAt)
 		}
 	}
 }
 
-// tellAgain is the time between two reports of the same conflict.
-const tellAgain = time.Minute
+// conflictReportInterval is the time between two reports of the same conflict.
+const conflictReportInterval = time.Minute
 
-func (g *Gossip) judge(p pair, told map[[2]netip.AddrPort]time.Time) {
+func (g *Gossip) checkConflict(p addressConflict, reportedAt map[[2]netip.AddrPort]time.Time) {
 	mine := p.known.Node == g.config.Meta.Node
-	if !g.runs(p.other) || !mine && !g.runs(p.known) {
+	if !g.isRunningElsewhere(p.other) || !mine && !g.isRunningElsewhere(p.known) {
 		if mine {
-			g.insist()
+			g.startReannouncing()
 		}
 		return
 	}
 	where := [2]netip.AddrPort{p.known.Address, p.other.Address}
-	if at, ok := told[where]; ok && time.Since(at) < tellAgain {
+	if at, ok := reportedAt[where]; ok && time.Since(at) < conflictReportInterval {
 		return
 	}
-	if len(told) >= maxLost {
-		clear(told)
+	if len(reportedAt) >= maxFailedMembers {
+		clear(reportedAt)
 	}
-	told[where] = time.Now()
+	reportedAt[where] = time.Now()
 	g.metrics.conflicts.Inc()
 	g.log.Error("two processes run with one node id: a data folder was copied",
 		"node", p.known.Node, "here", where[0], "there", where[1])
@@ -60,44 +60,44 @@ func (g *Gossip) judge(p pair, told map[[2]netip.AddrPort]time.Time) {
 	}
 }
 
-// judgeTimeout bounds the wait for the answer of one address. Taking somebody for
+// conflictProbeTimeout bounds the wait for the answer of one address. Taking somebody for
 // gone who is slow is no harm: what is a conflict comes again.
-const judgeTimeout = 2 * time.Second
+const conflictProbeTimeout = 2 * time.Second
 
-// runs says that a process with m's node id, and not this one, answers at m's
+// isRunningElsewhere says that a process with m's node id, and not this one, answers at m's
 // address.
-func (g *Gossip) runs(m Member) bool {
-	ctx, cancel := context.WithTimeout(g.ctx, judgeTimeout)
+func (g *Gossip) isRunningElsewhere(m Member) bool {
+	ctx, cancel := context.WithTimeout(g.ctx, conflictProbeTimeout)
 	defer cancel()
-	n, err := g.nonce()
+	n, err := g.newNonce()
 	if err != nil {
 		return false
 	}
-	h, err := g.t.ask(ctx, m.Address.String(), n)
+	h, err := g.transport.requestHello(ctx, m.Address.String(), n)
 	return err == nil && h.node == m.Node && h.instance != g.instance
 }
 
-// insistTries pushes are more than fit into the time until a node that fell
+// reannounceCount pushes are more than fit into the time until a node that fell
 // silent is held to be dead.
-const insistTries = 20
+const reannounceCount = 20
 
-// insist makes the loop tell the others of this life of the node again and again:
+// startReannouncing makes the loop tell the others of this life of the node again and again:
 // they refuse it as long as they hold the earlier one to be alive, and nothing
 // says when that ends.
-func (g *Gossip) insist() {
-	g.insists.Store(insistTries)
-	g.wake()
+func (g *Gossip) startReannouncing() {
+	g.reannouncesLeft.Store(reannounceCount)
+	g.wakeJoinLoop()
 }
 
-// push exchanges members with those who are there, a few at most.
-func (g *Gossip) push() {
-	const most = 5
+// reannounce exchanges members with those who are there, a few at most.
+func (g *Gossip) reannounce() {
+	const maxMembersPerRound = 5
 	others := slices.DeleteFunc(slices.Clone(g.Members()), func(m Member) bool { return m.Self })
 	if len(others) == 0 {
 		return
 	}
 	from := int(g.random.uint64() % uint64(len(others)))
-	for i := range min(most, len(others)) {
+	for i := range min(maxMembersPerRound, len(others)) {
 		at := others[(from+i)%len(others)].Address
 		ctx, cancel := context.WithTimeout(g.ctx, joinTimeout)
 		if err := g.joinOne(ctx, at); err != nil {

@@ -12,18 +12,18 @@ import (
 // with its locks held: nothing here waits or calls back.
 type delegate struct {
 	record    atomic.Pointer[[]byte] // this node's encoded Meta
-	members   *members
+	members   *memberTable
 	metrics   *metrics
-	lost      *lost
-	conflicts chan pair
+	failed    *failedMembers
+	conflicts chan addressConflict
 }
 
-// conflictQueue bounds the conflicts that wait to be looked into. One that is
+// conflictQueueSize bounds the conflicts that wait to be looked into. One that is
 // dropped comes again as long as it lasts.
-const conflictQueue = 16
+const conflictQueueSize = 16
 
-// pair is a name at two addresses.
-type pair struct{ known, other Member }
+// addressConflict is a name at two addresses.
+type addressConflict struct{ known, other Member }
 
 var (
 	_ memberlist.Delegate         = (*delegate)(nil)
@@ -32,7 +32,7 @@ var (
 	_ memberlist.AliveDelegate    = (*delegate)(nil)
 )
 
-func member(n *memberlist.Node) (Member, error) {
+func parseMember(n *memberlist.Node) (Member, error) {
 	m, err := DecodeMeta(n.Meta)
 	if err != nil {
 		return Member{}, err
@@ -49,12 +49,12 @@ func member(n *memberlist.Node) (Member, error) {
 
 // NotifyAlive refuses members whose record cannot be read.
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
-	m, err := member(n)
-	if err == nil && !d.members.room(m.Node) {
+	m, err := parseMember(n)
+	if err == nil && !d.members.hasRoomFor(m.Node) {
 		err = fmt.Errorf("more than %d members", maxMembers)
 	}
 	if err != nil {
-		d.metrics.refuse("member")
+		d.metrics.countRefusal("member")
 	}
 	return err
 }
@@ -64,41 +64,41 @@ func (d *delegate) NotifyJoin(n *memberlist.Node) { d.NotifyUpdate(n) }
 
 // NotifyUpdate notes what a member tells of itself.
 func (d *delegate) NotifyUpdate(n *memberlist.Node) {
-	m, err := member(n)
+	m, err := parseMember(n)
 	if err != nil {
-		d.metrics.refuse("member")
+		d.metrics.countRefusal("member")
 		return
 	}
-	d.lost.found(m.Node)
+	d.failed.remove(m.Node)
 	d.members.put(m)
 }
 
 // NotifyLeave notes that a member failed or left.
 func (d *delegate) NotifyLeave(n *memberlist.Node) {
-	m, err := member(n)
+	m, err := parseMember(n)
 	if err != nil {
 		return
 	}
 	d.members.remove(m.Node, func(was Member) {
 		if !was.Self && was.State != Leaving {
-			d.lost.add(was)
+			d.failed.add(was)
 		}
 	})
 }
 
 // NotifyConflict passes a name at two addresses on.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
-	known, err := member(existing)
+	known, err := parseMember(existing)
 	if err != nil {
 		return
 	}
-	next, err := member(other)
+	next, err := parseMember(other)
 	if err != nil {
-		d.metrics.refuse("member")
+		d.metrics.countRefusal("member")
 		return
 	}
 	select {
-	case d.conflicts <- pair{known, next}:
+	case d.conflicts <- addressConflict{known, next}:
 	default:
 	}
 }

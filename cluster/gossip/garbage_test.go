@@ -49,7 +49,7 @@ func labelled(b []byte) []byte {
 
 // Garbage on the port is counted, and the members go on as if nothing was.
 func TestGarbage(t *testing.T) {
-	for name, option := range map[string]option{"plain": func(*Config) {}, "with a key": keys(keyFile(t, 1))} {
+	for name, option := range map[string]configOption{"plain": func(*Config) {}, "with a key": keys(keyFile(t, 1))} {
 		t.Run(name, func(t *testing.T) {
 			a, b := start(t, 1, option), start(t, 2, option)
 			join(t, b, a)
@@ -109,7 +109,7 @@ func TestForeignRecordIsRefused(t *testing.T) {
 	a := start(t, 1)
 	c := memberlist.DefaultLocalConfig()
 	c.Name, c.Label, c.BindAddr, c.BindPort = "stranger", "test", "127.0.0.1", 0
-	c.Logger = newBridge(slog.New(slog.DiscardHandler), func(string) {}).logger()
+	c.Logger = newLogAdapter(slog.New(slog.DiscardHandler), func(string) {}).logger()
 	stranger, err := memberlist.Create(c)
 	if err != nil {
 		t.Fatal(err)
@@ -178,9 +178,9 @@ func TestStopWithASilentPeer(t *testing.T) {
 func TestLogLines(t *testing.T) {
 	var out bytes.Buffer
 	refused := map[string]int{}
-	b := newBridge(slog.New(slog.NewTextHandler(&out, nil)), func(reason string) { refused[reason]++ })
+	b := newLogAdapter(slog.New(slog.NewTextHandler(&out, nil)), func(reason string) { refused[reason]++ })
 	l := b.logger()
-	for range 3 * noteBurst {
+	for range 3 * logBurst {
 		l.Printf("[ERR] memberlist: Decrypt packet failed: %v", io.EOF)
 	}
 	l.Printf("[DEBUG] memberlist: nobody wants to know")
@@ -188,16 +188,16 @@ func TestLogLines(t *testing.T) {
 	l.Printf("no level at all")
 	l.Printf("[ERR] memberlist: discarding stream with unacceptable label %q", "x")
 	text := out.String()
-	if n := strings.Count(text, "Decrypt packet failed"); n != noteBurst {
-		t.Errorf("%d lines passed, want %d", n, noteBurst)
+	if n := strings.Count(text, "Decrypt packet failed"); n != logBurst {
+		t.Errorf("%d lines passed, want %d", n, logBurst)
 	}
 	if strings.Contains(text, "nobody") || !strings.Contains(text, "level=INFO") || strings.Contains(text, "memberlist: ") {
 		t.Error(text)
 	}
-	if refused["key"] != 3*noteBurst || refused["label"] != 1 || len(refused) != 2 {
+	if refused["key"] != 3*logBurst || refused["label"] != 1 || len(refused) != 2 {
 		t.Errorf("counted: %v", refused)
 	}
-	b.end()
+	b.close()
 	l.Printf("[ERR] memberlist: too late")
 	if strings.Contains(out.String(), "too late") {
 		t.Error("a line after the end")
@@ -223,7 +223,7 @@ func FuzzDecodeMeta(f *testing.F) {
 }
 
 func FuzzHello(f *testing.F) {
-	h := hello{node: node(1), label: "x", keys: []fingerprint{{1}, {2}}}
+	h := helloResponse{node: node(1), label: "x", keys: []fingerprint{{1}, {2}}}
 	f.Add(h.append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		h, ok := parseHello(b)
@@ -234,7 +234,7 @@ func FuzzHello(f *testing.F) {
 			t.Fatalf("%x came back as %x", b, got)
 		}
 		framed := binary.BigEndian.AppendUint16([]byte(helloMagic), uint16(len(b)))
-		if len(b) <= helloMost {
+		if len(b) <= maxHelloBytes {
 			if _, err := readHello(bytes.NewReader(append(framed, b...))); err != nil {
 				t.Fatal(err)
 			}

@@ -17,37 +17,37 @@ import (
 // Gossip is this node among the members. Its methods may be called from any
 // goroutine.
 type Gossip struct {
-	config   Config
-	log      *slog.Logger
-	metrics  *metrics
-	instance [8]byte
-	bridge   *bridge
-	t        *transport
-	list     *memberlist.Memberlist
-	d        *delegate
-	members  *members
-	lost     *lost
+	config     Config
+	log        *slog.Logger
+	metrics    *metrics
+	instance   [8]byte
+	logAdapter *logAdapter
+	transport  *transport
+	list       *memberlist.Memberlist
+	delegate   *delegate
+	members    *memberTable
+	failed     *failedMembers
 
-	ring     *memberlist.Keyring // nil without a key file
-	ringLock sync.Mutex          // one reload at a time
+	keyring   *memberlist.Keyring // nil without a key file
+	keyringMu sync.Mutex          // one reload at a time
 
 	ctx    context.Context // ends with Stop
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 
-	seeds   atomic.Pointer[func(context.Context) []string]
-	insists atomic.Int32  // how often the others are still to be told of this life
-	joinNow chan struct{} // the seeds changed, or insists
-	renew   chan struct{} // the record changed
-	own     chan struct{} // full while this node's own entry is changed: one change at a time
-	random  source
+	seeds           atomic.Pointer[func(context.Context) []string]
+	reannouncesLeft atomic.Int32  // how often the others are still to be told of this life
+	joinNow         chan struct{} // the seeds changed, or insists
+	metaChanged     chan struct{} // the record changed
+	updateSem       chan struct{} // full while this node's own entry is changed: one change at a time
+	random          randomSource
 
-	life    sync.Mutex // guards the two flags; never held while waiting
-	left    bool
-	stopped bool
-	leaving sync.WaitGroup
-	ended   chan struct{} // closed when Stop is through
-	err     error         // of Stop, once ended is closed
+	lifecycleMu sync.Mutex // guards the two flags; never held while waiting
+	left        bool
+	stopped     bool
+	leaving     sync.WaitGroup
+	stopDone    chan struct{} // closed when Stop is through
+	stopErr     error         // of Stop, once ended is closed
 }
 
 // noWait is for memberlist's waits that nobody here needs; zero means for ever.
@@ -60,9 +60,9 @@ func Start(c Config) (*Gossip, error) {
 		return nil, fmt.Errorf("start gossip: %w", err)
 	}
 	g := &Gossip{
-		config: c, log: c.Logger, lost: &lost{},
-		joinNow: make(chan struct{}, 1), renew: make(chan struct{}, 1), own: make(chan struct{}, 1),
-		ended: make(chan struct{}),
+		config: c, log: c.Logger, failed: &failedMembers{},
+		joinNow: make(chan struct{}, 1), metaChanged: make(chan struct{}, 1), updateSem: make(chan struct{}, 1),
+		stopDone: make(chan struct{}),
 	}
 	if _, err := io.ReadFull(c.Random, g.instance[:]); err != nil {
 		return nil, fmt.Errorf("start gossip: draw instance: %w", err)
@@ -75,7 +75,7 @@ func Start(c Config) (*Gossip, error) {
 		if err != nil {
 			return nil, fmt.Errorf("start gossip: %w", err)
 		}
-		if g.ring, err = memberlist.NewKeyring(keys, keys[0]); err != nil {
+		if g.keyring, err = memberlist.NewKeyring(keys, keys[0]); err != nil {
 			return nil, fmt.Errorf("start gossip: %w", err)
 		}
 	}
@@ -83,52 +83,52 @@ func Start(c Config) (*Gossip, error) {
 	if g.metrics, err = newMetrics(c.Registerer); err != nil {
 		return nil, fmt.Errorf("start gossip: %w", err)
 	}
-	if err := g.open(); err != nil {
+	if err := g.startMemberlist(); err != nil {
 		g.metrics.unregister(c.Registerer)
 		return nil, fmt.Errorf("start gossip: %w", err)
 	}
-	g.tasks.Go(g.renewing)
-	g.tasks.Go(g.judging)
-	g.tasks.Go(g.keeping)
-	if g.ring != nil {
-		g.tasks.Go(func() { g.rereading(c.keysAgain()) })
+	g.tasks.Go(g.metaUpdateLoop)
+	g.tasks.Go(g.conflictLoop)
+	g.tasks.Go(g.joinLoop)
+	if g.keyring != nil {
+		g.tasks.Go(func() { g.keyReloadLoop(c.keyPollInterval()) })
 	}
 	return g, nil
 }
 
-// open starts memberlist on a transport of its own.
-func (g *Gossip) open() error {
-	g.bridge = newBridge(g.log, g.metrics.refuse)
-	logger := g.bridge.logger()
-	g.members = newMembers(g.config.Meta.Node, g.metrics)
-	g.d = &delegate{members: g.members, metrics: g.metrics, lost: g.lost, conflicts: make(chan pair, conflictQueue)}
+// startMemberlist starts memberlist on a transport of its own.
+func (g *Gossip) startMemberlist() error {
+	g.logAdapter = newLogAdapter(g.log, g.metrics.countRefusal)
+	logger := g.logAdapter.logger()
+	g.members = newMemberTable(g.config.Meta.Node, g.metrics)
+	g.delegate = &delegate{members: g.members, metrics: g.metrics, failed: g.failed, conflicts: make(chan addressConflict, conflictQueueSize)}
 	record, err := g.config.Meta.Encode()
 	if err != nil {
 		return err
 	}
-	g.d.record.Store(&record)
-	if g.t, err = newTransport(g.config, logger, g.metrics.refuse); err != nil {
+	g.delegate.record.Store(&record)
+	if g.transport, err = newTransport(g.config, logger, g.metrics.countRefusal); err != nil {
 		return err
 	}
-	config := g.config.memberlist(g.t, g.d, g.ring)
+	config := g.config.memberlistConfig(g.transport, g.delegate, g.keyring)
 	config.Logger = logger
-	g.t.start(g.answerHello)
+	g.transport.start(g.answerHello)
 	if g.list, err = memberlist.Create(config); err != nil {
-		return errors.Join(err, g.t.Shutdown())
+		return errors.Join(err, g.transport.Shutdown())
 	}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	return nil
 }
 
 // Address is what others reach this node's gossip under, with its real port.
-func (g *Gossip) Address() netip.AddrPort { return g.t.advertise }
+func (g *Gossip) Address() netip.AddrPort { return g.transport.advertise }
 
 // Port is the port that is listened on.
-func (g *Gossip) Port() int { return g.t.port }
+func (g *Gossip) Port() int { return g.transport.port }
 
 // Members returns who is there, this node too, by node id. The slice is shared:
 // it must not be changed, and is never changed by anybody else.
-func (g *Gossip) Members() []Member { return g.members.now() }
+func (g *Gossip) Members() []Member { return g.members.list() }
 
 // Subscribe tells of changes, and never holds gossip up.
 func (g *Gossip) Subscribe() *Subscription { return g.members.subscribe() }
@@ -143,32 +143,32 @@ func (g *Gossip) UpdateMeta(m Meta) error {
 	if err != nil {
 		return fmt.Errorf("update member record: %w", err)
 	}
-	g.d.record.Store(&record)
+	g.delegate.record.Store(&record)
 	select {
-	case g.renew <- struct{}{}:
+	case g.metaChanged <- struct{}{}:
 	default:
 	}
 	return nil
 }
 
-// renewing hands new records to memberlist, which takes its locks for that.
-func (g *Gossip) renewing() {
+// metaUpdateLoop hands new records to memberlist, which takes its locks for that.
+func (g *Gossip) metaUpdateLoop() {
 	for {
 		select {
-		case <-g.renew:
-			_ = g.update(noWait) // its one error is that it did not wait
+		case <-g.metaChanged:
+			_ = g.broadcastMeta(noWait) // its one error is that it did not wait
 		case <-g.ctx.Done():
 			return
 		}
 	}
 }
 
-// update tells the others this node's record, and waits until they were told or
+// broadcastMeta tells the others this node's record, and waits until they were told or
 // until timeout. memberlist reads the entry of its own node without a lock there,
-// while another update writes it: hence one at a time.
-func (g *Gossip) update(timeout time.Duration) error {
-	g.own <- struct{}{} // no lock: the holder waits for the network
-	defer func() { <-g.own }()
+// while another broadcastMeta writes it: hence one at a time.
+func (g *Gossip) broadcastMeta(timeout time.Duration) error {
+	g.updateSem <- struct{}{} // no lock: the holder waits for the network
+	defer func() { <-g.updateSem }()
 	return g.list.UpdateNode(timeout)
 }
 
@@ -177,14 +177,14 @@ func (g *Gossip) update(timeout time.Duration) error {
 // node stays a listener until Stop. A second call does nothing.
 func (g *Gossip) Leave(ctx context.Context, timeout time.Duration) error {
 	done := make(chan error, 1)
-	g.life.Lock()
+	g.lifecycleMu.Lock()
 	if g.stopped || g.left {
-		g.life.Unlock()
+		g.lifecycleMu.Unlock()
 		return nil
 	}
 	g.left = true
 	g.leaving.Go(func() { done <- g.leave(timeout) })
-	g.life.Unlock()
+	g.lifecycleMu.Unlock()
 	select {
 	case err := <-done:
 		return err
@@ -194,18 +194,18 @@ func (g *Gossip) Leave(ctx context.Context, timeout time.Duration) error {
 }
 
 func (g *Gossip) leave(timeout time.Duration) error {
-	m, err := DecodeMeta(*g.d.record.Load())
+	m, err := DecodeMeta(*g.delegate.record.Load())
 	if err != nil {
 		return fmt.Errorf("leave gossip: %w", err)
 	}
 	m.State = Leaving
 	if record, err := m.Encode(); err == nil {
-		g.d.record.Store(&record)
+		g.delegate.record.Store(&record)
 	}
 	begun := time.Now()
 	// memberlist's own word of it drops the record from what is still to be sent,
 	// so the record, by which others tell a leave from a failure, goes first.
-	if err := g.update(max(timeout/2, time.Millisecond)); err != nil {
+	if err := g.broadcastMeta(max(timeout/2, time.Millisecond)); err != nil {
 		g.log.Debug("the others may not hear why this node is gone", "error", err)
 	}
 	if err := g.list.Leave(max(timeout-time.Since(begun), time.Millisecond)); err != nil {
@@ -218,22 +218,22 @@ func (g *Gossip) leave(timeout time.Duration) error {
 // It waits for what the package started; timers within memberlist end within one
 // probe interval. A second call waits for the first.
 func (g *Gossip) Stop() error {
-	g.life.Lock()
+	g.lifecycleMu.Lock()
 	again := g.stopped
 	g.stopped = true
-	g.life.Unlock()
+	g.lifecycleMu.Unlock()
 	if again {
-		<-g.ended
-		return g.err
+		<-g.stopDone
+		return g.stopErr
 	}
 	g.cancel()
 	g.leaving.Wait() // memberlist panics when it is to leave after its end
 	if err := g.list.Shutdown(); err != nil {
-		g.err = fmt.Errorf("stop gossip: %w", err)
+		g.stopErr = fmt.Errorf("stop gossip: %w", err)
 	}
-	g.bridge.end()
+	g.logAdapter.close()
 	g.tasks.Wait()
 	g.metrics.unregister(g.config.Registerer)
-	close(g.ended)
-	return g.err
+	close(g.stopDone)
+	return g.stopErr
 }

@@ -68,7 +68,7 @@ func TestFailureAndLeave(t *testing.T) {
 	}
 	sees(t, a, 1, 3)
 	sees(t, c, 1, 3)
-	if at, ok := a.lost.pick(0); !ok || at != b.Address() {
+	if at, ok := a.failed.pickAddress(0); !ok || at != b.Address() {
 		t.Errorf("the failed member is not looked for: %v", at)
 	}
 	for range 2 {
@@ -78,7 +78,7 @@ func TestFailureAndLeave(t *testing.T) {
 	}
 	sees(t, a, 1)
 	for n := range uint64(2) {
-		if at, ok := a.lost.pick(n); ok && at == c.Address() {
+		if at, ok := a.failed.pickAddress(n); ok && at == c.Address() {
 			t.Error("who left is looked for")
 		}
 	}
@@ -91,7 +91,7 @@ func TestFailureAndLeave(t *testing.T) {
 // also when the others have not found out yet that it was gone.
 // It tells them itself: the next full exchange may be a minute away.
 func TestBackUnderAnotherPort(t *testing.T) {
-	alone := func(c *Config) { c.tune = func(m *memberlist.Config) { m.PushPullInterval = time.Hour } }
+	alone := func(c *Config) { c.tuneMemberlist = func(m *memberlist.Config) { m.PushPullInterval = time.Hour } }
 	a, b, c := start(t, 1, alone), start(t, 2, alone), start(t, 3, alone, lasting(t))
 	join(t, b, a)
 	join(t, c, a)
@@ -170,7 +170,7 @@ func TestStartAgainOnTheSamePort(t *testing.T) {
 
 func TestConfigRefusals(t *testing.T) {
 	for name, c := range map[string]struct {
-		change option
+		change configOption
 		want   error
 		text   string
 	}{
@@ -207,8 +207,10 @@ func TestMetaTooLargeIsRefusedLater(t *testing.T) {
 
 // A split that lasts until memberlist has forgotten the other half must heal.
 func TestPartitionHeals(t *testing.T) {
-	forget := func(c *Config) { c.tune = func(m *memberlist.Config) { m.GossipToTheDeadTime = time.Millisecond } }
-	var n network
+	forget := func(c *Config) {
+		c.tuneMemberlist = func(m *memberlist.Config) { m.GossipToTheDeadTime = time.Millisecond }
+	}
+	var n partitionableNetwork
 	var all []*Gossip
 	for id := byte(1); id <= 4; id++ {
 		all = append(all, on(t, &n, id, forget))

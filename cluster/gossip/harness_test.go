@@ -22,13 +22,13 @@ import (
 
 const patience = 60 * time.Second
 
-// network cuts addresses off from each other.
-type network struct {
+// partitionableNetwork cuts addresses off from each other.
+type partitionableNetwork struct {
 	mu     sync.Mutex
 	island map[string]int // by gossip address; those that are missing are on 0
 }
 
-func (n *network) set(g *Gossip, island int) {
+func (n *partitionableNetwork) set(g *Gossip, island int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.island == nil {
@@ -38,12 +38,12 @@ func (n *network) set(g *Gossip, island int) {
 }
 
 // on starts g's node on the network.
-func on(t *testing.T, n *network, id byte, options ...option) *Gossip {
+func on(t *testing.T, n *partitionableNetwork, id byte, options ...configOption) *Gossip {
 	t.Helper()
 	var self atomic.Pointer[string]
 	self.Store(new(string))
 	g := start(t, id, append(options, func(c *Config) {
-		c.cut = func(to string) bool {
+		c.isBlocked = func(to string) bool {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			return n.island[*self.Load()] != n.island[to]
@@ -56,9 +56,9 @@ func on(t *testing.T, n *network, id byte, options ...option) *Gossip {
 
 func node(b byte) identity.NodeID { return identity.NodeID{b, 15: 1} }
 
-type option func(*Config)
+type configOption func(*Config)
 
-func start(t *testing.T, id byte, options ...option) *Gossip {
+func start(t *testing.T, id byte, options ...configOption) *Gossip {
 	t.Helper()
 	g, err := tryStart(t, id, options...)
 	if err != nil {
@@ -67,7 +67,7 @@ func start(t *testing.T, id byte, options ...option) *Gossip {
 	return g
 }
 
-func tryStart(t *testing.T, id byte, options ...option) (*Gossip, error) {
+func tryStart(t *testing.T, id byte, options ...configOption) (*Gossip, error) {
 	t.Helper()
 	c := DefaultConfig()
 	c.Cluster, c.Registerer, c.Logger = "test", prometheus.NewRegistry(), slog.New(slog.DiscardHandler)
@@ -158,7 +158,7 @@ func putFile(t *testing.T, path, text string) {
 }
 
 // lasting binds to a port that nobody gets while it is free between two lives.
-func lasting(t *testing.T) option {
+func lasting(t *testing.T) configOption {
 	t.Helper()
 	at, err := freeport.Addr()
 	if err != nil {
@@ -167,11 +167,11 @@ func lasting(t *testing.T) option {
 	return bind(netip.MustParseAddrPort(at))
 }
 
-func keys(path string) option { return func(c *Config) { c.KeyFile = path } }
+func keys(path string) configOption { return func(c *Config) { c.KeyFile = path } }
 
-func bind(at netip.AddrPort) option { return func(c *Config) { c.Bind = at } }
+func bind(at netip.AddrPort) configOption { return func(c *Config) { c.Bind = at } }
 
-func cluster(name string) option { return func(c *Config) { c.Cluster = name } }
+func cluster(name string) configOption { return func(c *Config) { c.Cluster = name } }
 
 // count reads one of g's counters; label is the value of its one label, or empty.
 func count(t *testing.T, g *Gossip, name, label string) float64 {

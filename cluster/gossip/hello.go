@@ -22,27 +22,27 @@ import (
 //
 // No message of memberlist begins with the magic's first byte.
 const (
-	helloMagic   = "WSGH"
-	helloVersion = 1
-	nonceBytes   = 16
-	printBytes   = 16
-	helloMost    = 4096
-	helloTimeout = 5 * time.Second
+	helloMagic       = "WSGH"
+	helloVersion     = 1
+	nonceBytes       = 16
+	fingerprintBytes = 16
+	maxHelloBytes    = 4096
+	helloTimeout     = 5 * time.Second
 )
 
 type nonce [nonceBytes]byte
 
-type fingerprint [printBytes]byte
+type fingerprint [fingerprintBytes]byte
 
-// hello is what a node answers.
-type hello struct {
+// helloResponse is what a node answers.
+type helloResponse struct {
 	node     identity.NodeID
 	instance [8]byte // random in each start, so that a node knows itself
 	label    string
 	keys     []fingerprint
 }
 
-func prints(keys [][]byte, n nonce) []fingerprint {
+func fingerprints(keys [][]byte, n nonce) []fingerprint {
 	out := make([]fingerprint, 0, len(keys))
 	for _, k := range keys {
 		mac := hmac.New(sha256.New, k)
@@ -53,7 +53,7 @@ func prints(keys [][]byte, n nonce) []fingerprint {
 	return out
 }
 
-func (h hello) append(b []byte) []byte {
+func (h helloResponse) append(b []byte) []byte {
 	b = append(b, helloVersion)
 	b = append(b, h.node[:]...)
 	b = append(b, h.instance[:]...)
@@ -66,8 +66,8 @@ func (h hello) append(b []byte) []byte {
 	return b
 }
 
-func parseHello(b []byte) (hello, bool) {
-	var h hello
+func parseHello(b []byte) (helloResponse, bool) {
+	var h helloResponse
 	take := func(n int) []byte {
 		if n > len(b) {
 			b = nil
@@ -79,63 +79,63 @@ func parseHello(b []byte) (hello, bool) {
 	}
 	whole := len(b) >= 1+16+8+1
 	if !whole || take(1)[0] < helloVersion {
-		return hello{}, false
+		return helloResponse{}, false
 	}
 	copy(h.node[:], take(16))
 	copy(h.instance[:], take(8))
 	n := int(take(1)[0])
 	if n+1 > len(b) {
-		return hello{}, false
+		return helloResponse{}, false
 	}
 	h.label = string(take(n))
 	n = int(take(1)[0])
-	if n > 2*maxKeys || n*printBytes > len(b) {
-		return hello{}, false
+	if n > 2*maxKeys || n*fingerprintBytes > len(b) {
+		return helloResponse{}, false
 	}
 	for range n {
-		h.keys = append(h.keys, fingerprint(take(printBytes)))
+		h.keys = append(h.keys, fingerprint(take(fingerprintBytes)))
 	}
 	return h, !h.node.IsZero()
 }
 
-// ask says hello to addr. A stranger's answer is ErrForeign.
-func (t *transport) ask(ctx context.Context, addr string, n nonce) (hello, error) {
+// requestHello says hello to addr. A stranger's answer is ErrForeign.
+func (t *transport) requestHello(ctx context.Context, addr string, n nonce) (helloResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
 	c, err := t.dial(ctx, addr)
 	if err != nil {
-		return hello{}, err
+		return helloResponse{}, err
 	}
 	defer c.Close()
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	request := append([]byte(helloMagic), helloVersion)
 	if _, err := c.Write(append(request, n[:]...)); err != nil {
-		return hello{}, err
+		return helloResponse{}, err
 	}
 	h, err := readHello(c)
 	if err != nil && ctx.Err() != nil {
-		return hello{}, fmt.Errorf("%w: connected, but there was no answer", ctx.Err())
+		return helloResponse{}, fmt.Errorf("%w: connected, but there was no answer", ctx.Err())
 	}
 	return h, err
 }
 
-func readHello(r io.Reader) (hello, error) {
+func readHello(r io.Reader) (helloResponse, error) {
 	var head [len(helloMagic) + 2]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return hello{}, fmt.Errorf("%w: %w", ErrForeign, err)
+		return helloResponse{}, fmt.Errorf("%w: %w", ErrForeign, err)
 	}
 	size := int(binary.BigEndian.Uint16(head[len(helloMagic):]))
-	if !bytes.HasPrefix(head[:], []byte(helloMagic)) || size > helloMost {
-		return hello{}, fmt.Errorf("%w: it answered %q", ErrForeign, head[:])
+	if !bytes.HasPrefix(head[:], []byte(helloMagic)) || size > maxHelloBytes {
+		return helloResponse{}, fmt.Errorf("%w: it answered %q", ErrForeign, head[:])
 	}
 	body := make([]byte, size)
 	if _, err := io.ReadFull(r, body); err != nil {
-		return hello{}, fmt.Errorf("%w: %w", ErrForeign, err)
+		return helloResponse{}, fmt.Errorf("%w: %w", ErrForeign, err)
 	}
 	h, ok := parseHello(body)
 	if !ok {
-		return hello{}, fmt.Errorf("%w: its hello cannot be read", ErrForeign)
+		return helloResponse{}, fmt.Errorf("%w: its hello cannot be read", ErrForeign)
 	}
 	return h, nil
 }
@@ -146,18 +146,18 @@ func (g *Gossip) answerHello(c net.Conn) {
 	var request [len(helloMagic) + 1 + nonceBytes]byte
 	_, err := io.ReadFull(c, request[:])
 	if err != nil || string(request[:len(helloMagic)]) != helloMagic || request[len(helloMagic)] < helloVersion {
-		g.metrics.refuse("malformed")
+		g.metrics.countRefusal("malformed")
 		return
 	}
-	body := g.hello(nonce(request[len(helloMagic)+1:])).append(nil)
+	body := g.ownHello(nonce(request[len(helloMagic)+1:])).append(nil)
 	out := binary.BigEndian.AppendUint16([]byte(helloMagic), uint16(len(body)))
 	_, _ = c.Write(append(out, body...)) // who asked and did not wait gets nothing
 }
 
-func (g *Gossip) hello(n nonce) hello {
-	h := hello{node: g.config.Meta.Node, instance: g.instance, label: g.config.Cluster}
-	if g.ring != nil {
-		h.keys = prints(g.ring.GetKeys(), n)
+func (g *Gossip) ownHello(n nonce) helloResponse {
+	h := helloResponse{node: g.config.Meta.Node, instance: g.instance, label: g.config.Cluster}
+	if g.keyring != nil {
+		h.keys = fingerprints(g.keyring.GetKeys(), n)
 	}
 	return h
 }

@@ -26,8 +26,8 @@ func TestSettingsOfEachProfile(t *testing.T) {
 		for _, keys := range []string{"", "keys"} {
 			c := validConfig()
 			c.Profile, c.KeyFile = profile, keys
-			p := c.pace()
-			equal(t, string(profile), want+" <nil>", c.timers().ProbeInterval, p.first, p.most, p.insist, p.lost, c.Validate())
+			p := c.joinIntervals()
+			equal(t, string(profile), want+" <nil>", c.profileConfig().ProbeInterval, p.minBackoff, p.maxBackoff, p.reannounce, p.retryFailed, c.Validate())
 			for _, name := range strings.Fields("Cluster Bind Meta Profile Resolver Random Logger Registerer") {
 				without := c
 				reflect.ValueOf(&without).Elem().FieldByName(name).SetZero()
@@ -53,7 +53,7 @@ func TestLargestKeyFile(t *testing.T) {
 func TestHelloLengthsAndVersions(t *testing.T) {
 	valid := func(b []byte) bool { _, ok := parseHello(b); return ok }
 	for _, keys := range []int{0, 32, 33} {
-		b := append(hello{node: node(1), label: "abc", keys: make([]fingerprint, keys)}.append(nil), 0)
+		b := append(helloResponse{node: node(1), label: "abc", keys: make([]fingerprint, keys)}.append(nil), 0)
 		for n := range len(b) + 1 {
 			equal(t, fmt.Sprint(keys, " keys, bytes: ", n), fmt.Sprint(keys <= 32 && n >= len(b)-1), valid(b[:n:n]))
 		}
@@ -62,13 +62,13 @@ func TestHelloLengthsAndVersions(t *testing.T) {
 			equal(t, fmt.Sprint("version ", version), fmt.Sprint(keys <= 32 && version > 0), valid(b))
 		}
 	}
-	equal(t, "without a node", "false", valid(hello{}.append(nil)))
+	equal(t, "without a node", "false", valid(helloResponse{}.append(nil)))
 }
 
 func TestInvalidMembersChangeNothing(t *testing.T) {
 	g, _ := offline(t, nil)
 	good := listed(memberAt(2, 2))
-	g.d.NotifyJoin(good)
+	g.delegate.NotifyJoin(good)
 	before := fmt.Sprint(g.Members())
 	for name, spoil := range map[string]func(*memberlist.Node){
 		"name":    func(n *memberlist.Node) { n.Name = node(3).String() },
@@ -77,14 +77,14 @@ func TestInvalidMembersChangeNothing(t *testing.T) {
 	} {
 		bad := listed(memberAt(2, 3))
 		spoil(bad)
-		g.d.NotifyUpdate(bad)
-		g.d.NotifyLeave(bad)
-		g.d.NotifyConflict(good, bad)
-		g.d.NotifyConflict(bad, good)
-		equal(t, name, before+" 0 true", g.Members(), len(g.d.conflicts), g.d.NotifyAlive(bad) != nil)
+		g.delegate.NotifyUpdate(bad)
+		g.delegate.NotifyLeave(bad)
+		g.delegate.NotifyConflict(good, bad)
+		g.delegate.NotifyConflict(bad, good)
+		equal(t, name, before+" 0 true", g.Members(), len(g.delegate.conflicts), g.delegate.NotifyAlive(bad) != nil)
 	}
 	for range 20 {
-		g.d.NotifyConflict(good, good)
+		g.delegate.NotifyConflict(good, good)
 	}
-	equal(t, "queued conflicts", "16", len(g.d.conflicts))
+	equal(t, "queued conflicts", "16", len(g.delegate.conflicts))
 }

@@ -27,7 +27,7 @@ func (g *Gossip) Join(ctx context.Context, addresses []string) (int, error) {
 	for _, name := range addresses {
 		found, err := g.lookup(ctx, name)
 		if err != nil {
-			g.metrics.joined(err)
+			g.metrics.countJoin(err)
 			errs = append(errs, fmt.Errorf("join %s: %w", name, err))
 		}
 		for _, at := range found {
@@ -36,9 +36,9 @@ func (g *Gossip) Join(ctx context.Context, addresses []string) (int, error) {
 			}
 			seen[at] = true
 			err := g.joinOne(ctx, at)
-			g.metrics.joined(err)
+			g.metrics.countJoin(err)
 			if err != nil {
-				errs = append(errs, fmt.Errorf("join %s: %w", label(name, at), err))
+				errs = append(errs, fmt.Errorf("join %s: %w", describeAddress(name, at), err))
 				continue
 			}
 			reached++
@@ -47,20 +47,20 @@ func (g *Gossip) Join(ctx context.Context, addresses []string) (int, error) {
 	if reached > 0 {
 		return reached, nil
 	}
-	return 0, worst(errs)
+	return 0, combineJoinErrors(errs)
 }
 
-// label names an address as the user gave it, with what it was looked up to.
-func label(name string, at netip.AddrPort) string {
+// describeAddress names an address as the user gave it, with what it was looked up to.
+func describeAddress(name string, at netip.AddrPort) string {
 	if at.String() == name {
 		return name
 	}
 	return fmt.Sprintf("%s (%s)", name, at)
 }
 
-// worst leaves out that an address was this node, unless nothing else is known:
+// combineJoinErrors leaves out that an address was this node, unless nothing else is known:
 // a list that all nodes share names each of them.
-func worst(errs []error) error {
+func combineJoinErrors(errs []error) error {
 	others := slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return errors.Is(err, ErrSelf) })
 	if len(others) == 0 {
 		return errors.Join(errs...)
@@ -110,20 +110,20 @@ func splitPort(name string) (string, uint16, error) {
 }
 
 func (g *Gossip) joinOne(ctx context.Context, at netip.AddrPort) error {
-	if err := g.check(ctx, at); err != nil {
+	if err := g.checkPeer(ctx, at); err != nil {
 		return err
 	}
 	done := make(chan error, 1)
-	g.life.Lock()
+	g.lifecycleMu.Lock()
 	if g.stopped || g.left {
-		g.life.Unlock()
+		g.lifecycleMu.Unlock()
 		return ErrStopped
 	}
 	g.tasks.Go(func() {
 		_, err := g.list.Join([]string{at.String()})
 		done <- err
 	})
-	g.life.Unlock()
+	g.lifecycleMu.Unlock()
 	select {
 	case err := <-done:
 		return err
@@ -132,31 +132,31 @@ func (g *Gossip) joinOne(ctx context.Context, at netip.AddrPort) error {
 	}
 }
 
-// check asks who is at an address, and whether the two sides can talk.
-func (g *Gossip) check(ctx context.Context, at netip.AddrPort) error {
-	if at == g.t.advertise {
+// checkPeer asks who is at an address, and whether the two sides can talk.
+func (g *Gossip) checkPeer(ctx context.Context, at netip.AddrPort) error {
+	if at == g.transport.advertise {
 		return ErrSelf
 	}
-	n, err := g.nonce()
+	n, err := g.newNonce()
 	if err != nil {
 		return err
 	}
-	there, err := g.t.ask(ctx, at.String(), n)
+	there, err := g.transport.requestHello(ctx, at.String(), n)
 	if err != nil {
 		return err
 	}
-	return compare(g.hello(n), there)
+	return checkCompatible(g.ownHello(n), there)
 }
 
-func (g *Gossip) nonce() (n nonce, err error) {
+func (g *Gossip) newNonce() (n nonce, err error) {
 	if err = g.random.fill(n[:]); err != nil {
 		err = fmt.Errorf("draw nonce: %w", err)
 	}
 	return n, err
 }
 
-// compare says why here cannot talk with there.
-func compare(here, there hello) error {
+// checkCompatible says why here cannot talk with there.
+func checkCompatible(here, there helloResponse) error {
 	switch {
 	case here.node == there.node && here.instance == there.instance:
 		return ErrSelf
@@ -190,69 +190,69 @@ func (g *Gossip) KeepJoining(addresses []string) {
 // nothing is tried this time.
 func (g *Gossip) KeepJoiningFrom(source func(context.Context) []string) {
 	g.seeds.Store(&source)
-	g.wake()
+	g.wakeJoinLoop()
 }
 
-// wake makes the loop look at once.
-func (g *Gossip) wake() {
+// wakeJoinLoop makes the loop look at once.
+func (g *Gossip) wakeJoinLoop() {
 	select {
 	case g.joinNow <- struct{}{}:
 	default:
 	}
 }
 
-// keeping is the loop that joins: the seeds while alone, those who hold an
+// joinLoop is the loop that joins: the seeds while alone, those who hold an
 // earlier life of this node to be alive, and now and then where a member was that
 // failed.
-func (g *Gossip) keeping() {
-	p := g.config.pace()
+func (g *Gossip) joinLoop() {
+	p := g.config.joinIntervals()
 	changes := g.Subscribe()
 	defer changes.Close()
-	timer := time.NewTimer(g.random.jitter(p.lost))
+	timer := time.NewTimer(g.random.jitter(p.retryFailed))
 	defer timer.Stop()
-	delay, said, alone := p.first, "", true
+	delay, lastFailure, alone := p.minBackoff, "", true
 	for {
 		select {
 		case <-g.ctx.Done():
 			return
 		case <-g.joinNow:
-			delay, said = p.first, ""
+			delay, lastFailure = p.minBackoff, ""
 		case <-changes.C:
-			now := g.members.others() == 0
+			now := g.members.countOthers() == 0
 			if now == alone {
 				continue
 			}
 			if alone = now; alone {
-				timer.Reset(g.random.jitter(p.first))
+				timer.Reset(g.random.jitter(p.minBackoff))
 			}
 			continue
 		case <-timer.C:
 		}
-		next := p.lost
+		next := p.retryFailed
 		source := g.seeds.Load()
 		switch {
-		case g.members.others() > 0 && g.insists.Load() > 0:
-			g.insists.Add(-1)
-			g.push()
-			next = p.insist
-		case g.members.others() > 0 || source == nil:
-			delay, said = p.first, ""
-			g.seek()
+		case g.members.countOthers() > 0 && g.reannouncesLeft.Load() > 0:
+			g.reannouncesLeft.Add(-1)
+			g.reannounce()
+			next = p.reannounce
+		case g.members.countOthers() > 0 || source == nil:
+			delay, lastFailure = p.minBackoff, ""
+			g.retryFailedMember()
 		default:
-			said = g.tryJoin(*source, said)
-			next, delay = delay, min(2*delay, p.most)
+			lastFailure = g.tryJoin(*source, lastFailure)
+			next, delay = delay, min(2*delay, p.maxBackoff)
 		}
 		timer.Reset(g.random.jitter(next))
 	}
 }
 
 // tryJoin logs a failure when it is another one than the last, and returns it.
-func (g *Gossip) tryJoin(source func(context.Context) []string, said string) string {
+func (g *Gossip) tryJoin(source func(context.Context) []string, lastFailure string) string {
 	ctx, cancel := context.WithTimeout(g.ctx, joinTimeout)
 	defer cancel()
 	seeds := source(ctx)
 	if len(seeds) == 0 {
-		return said
+		return lastFailure
 	}
 	n, err := g.Join(ctx, seeds)
 	switch {
@@ -260,16 +260,16 @@ func (g *Gossip) tryJoin(source func(context.Context) []string, said string) str
 		g.log.Info("joined gossip", "addresses", seeds, "reached", n)
 		return ""
 	case g.ctx.Err() != nil:
-		return said
-	case err.Error() != said:
+		return lastFailure
+	case err.Error() != lastFailure:
 		g.log.Warn("no node was reached; trying on", "error", err)
 	}
 	return err.Error()
 }
 
-// seek tries where a member was that failed.
-func (g *Gossip) seek() {
-	at, ok := g.lost.pick(g.random.uint64())
+// retryFailedMember tries where a member was that failed.
+func (g *Gossip) retryFailedMember() {
+	at, ok := g.failed.pickAddress(g.random.uint64())
 	if !ok {
 		return
 	}

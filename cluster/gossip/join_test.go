@@ -36,7 +36,7 @@ func TestJoinSaysWhatIsWrong(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
-		here, there option
+		here, there configOption
 		want        error
 		text        string
 	}{
@@ -84,28 +84,28 @@ func TestJoinSaysWhatIsWrong(t *testing.T) {
 	}
 }
 
-// names is a resolver whose answers change.
-type names struct {
+// fakeResolver is a resolver whose answers change.
+type fakeResolver struct {
 	mu    sync.Mutex
 	at    []netip.Addr
 	err   error
 	asked int
 }
 
-func (n *names) LookupNetIP(context.Context, string, string) ([]netip.Addr, error) {
+func (n *fakeResolver) LookupNetIP(context.Context, string, string) ([]netip.Addr, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.asked++
 	return slices.Clone(n.at), n.err
 }
 
-func (n *names) set(err error, at ...netip.Addr) {
+func (n *fakeResolver) set(err error, at ...netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.at, n.err, n.asked = at, err, 0
 }
 
-func (n *names) tries() int {
+func (n *fakeResolver) tries() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.asked
@@ -113,7 +113,7 @@ func (n *names) tries() int {
 
 // Names are looked up at each try: what they point to may not be there yet.
 func TestKeepJoiningLooksNamesUpAgain(t *testing.T) {
-	var dns names
+	var dns fakeResolver
 	dns.set(errors.New("no such host"))
 	b := start(t, 2)
 	a := start(t, 1, func(c *Config) { c.Resolver = &dns })
@@ -131,7 +131,7 @@ func TestKeepJoiningLooksNamesUpAgain(t *testing.T) {
 
 // Who is alone again joins again, wherever the name points to by then.
 func TestKeepJoiningWhenAloneAgain(t *testing.T) {
-	var dns names
+	var dns fakeResolver
 	b := start(t, 2, lasting(t))
 	at := b.Address()
 	dns.set(nil, netip.MustParseAddr("127.0.0.1"))

@@ -25,16 +25,16 @@ import (
 // offline is node 1 without memberlist and without sockets, for a synctest bubble. It sends each address
 // that it dials to the channel. The addresses in answers reply to a hello; all others refuse.
 func offline(t *testing.T, answers map[uint16]*Gossip) (*Gossip, chan uint16) {
-	g := &Gossip{config: DefaultConfig(), log: slog.New(slog.DiscardHandler), lost: &lost{}, joinNow: make(chan struct{}, 1)}
+	g := &Gossip{config: DefaultConfig(), log: slog.New(slog.DiscardHandler), failed: &failedMembers{}, joinNow: make(chan struct{}, 1)}
 	g.config.Meta.Node, g.config.Registerer = node(1), prometheus.NewRegistry()
 	g.metrics, _ = newMetrics(g.config.Registerer)
-	g.members = newMembers(node(1), g.metrics)
-	g.d = &delegate{members: g.members, metrics: g.metrics, lost: g.lost, conflicts: make(chan pair, conflictQueue)}
+	g.members = newMemberTable(node(1), g.metrics)
+	g.delegate = &delegate{members: g.members, metrics: g.metrics, failed: g.failed, conflicts: make(chan addressConflict, conflictQueueSize)}
 	g.random.seed(rand.NewChaCha8([32]byte{}))
 	g.ctx = t.Context()
 	dialled := make(chan uint16, 1000)
-	g.t = &transport{conns: map[*conn]struct{}{}, cut: func(string) bool { return false }}
-	g.t.dialer = func(_ context.Context, _, address string) (net.Conn, error) {
+	g.transport = &transport{conns: map[*trackedConn]struct{}{}, isBlocked: func(string) bool { return false }}
+	g.transport.dialer = func(_ context.Context, _, address string) (net.Conn, error) {
 		port := netip.MustParseAddrPort(address).Port()
 		dialled <- port
 		if answers[port] == nil {
@@ -47,7 +47,7 @@ func offline(t *testing.T, answers map[uint16]*Gossip) (*Gossip, chan uint16) {
 	g.members.put(memberAt(1, 1))
 	t.Cleanup(func() {
 		g.tasks.Wait()
-		equal(t, "streams and subscriptions left", "0 0 0", len(g.t.conns), g.t.inbound, len(g.members.subs))
+		equal(t, "streams and subscriptions left", "0 0 0", len(g.transport.conns), g.transport.inbound, len(g.members.subs))
 	})
 	return g, dialled
 }
@@ -64,7 +64,7 @@ func listed(m Member) *memberlist.Node {
 func TestJoinLoopSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, dialled := offline(t, nil)
-		g.tasks.Go(g.keeping)
+		g.tasks.Go(g.joinLoop)
 		next := func(port uint16, ms ...int) {
 			t.Helper()
 			for _, n := range ms {
@@ -85,20 +85,20 @@ func TestJoinLoopSchedule(t *testing.T) {
 			next(9, 0, 100, 200, 400, 800, 1600, 2000, 2000, 2000, 2000)
 		}
 		equal(t, "failed joins", "20", count(t, g, "joins_total", "error"))
-		g.lost.add(memberAt(3, 3))
+		g.failed.add(memberAt(3, 3))
 		g.members.put(memberAt(2, 2))
 		next(3, 2000, 3000, 3000)
-		g.d.NotifyLeave(listed(memberAt(2, 2)))
+		g.delegate.NotifyLeave(listed(memberAt(2, 2)))
 		next(9, 100, 100, 200)
-		g.d.NotifyJoin(listed(memberAt(2, 2)))
-		g.insist()
+		g.delegate.NotifyJoin(listed(memberAt(2, 2)))
+		g.startReannouncing()
 		next(2, 0)
-		next(2, slices.Repeat([]int{500}, insistTries-1)...)
+		next(2, slices.Repeat([]int{500}, reannounceCount-1)...)
 		next(3, 500, 3000)
 		for i := range byte(9) {
 			g.members.put(memberAt(10+i, uint16(10+i)))
 		}
-		g.push()
+		g.reannounce()
 		ports := map[uint16]bool{}
 		for len(dialled) > 0 {
 			ports[<-dialled] = true
@@ -113,15 +113,15 @@ func TestConflictNeedsTwoAnswers(t *testing.T) {
 			return &Gossip{config: Config{Meta: Meta{Node: node(id)}}, instance: [8]byte{instance}}
 		}
 		g, _ := offline(t, map[uint16]*Gossip{10: process(1, 0), 11: process(1, 1), 20: process(2, 2), 21: process(2, 3)})
-		g.tasks.Go(g.judging)
+		g.tasks.Go(g.conflictLoop)
 		var got []any
 		g.config.OnConflict = func(c Conflict) { got = []any{c.Node[0], c.Mine, c.Here.Address.Port(), c.There.Address.Port()} }
 		judge := func(id byte, known, other uint16, want string) {
 			t.Helper()
 			got = nil
-			g.d.NotifyConflict(listed(memberAt(id, known)), listed(memberAt(id, other)))
+			g.delegate.NotifyConflict(listed(memberAt(id, known)), listed(memberAt(id, other)))
 			synctest.Wait()
-			equal(t, "conflict, insists", want, got, g.insists.Swap(0) > 0)
+			equal(t, "conflict, insists", want, got, g.reannouncesLeft.Swap(0) > 0)
 		}
 		judge(2, 20, 29, "[] false")
 		judge(2, 29, 20, "[] false")
@@ -145,38 +145,38 @@ func TestOnlyFailedMembersAreLost(t *testing.T) {
 		leaving := memberAt(3, 3)
 		leaving.State = Leaving
 		for _, m := range []Member{memberAt(1, 1), memberAt(2, 2), leaving} {
-			g.d.NotifyJoin(listed(m))
-			g.d.NotifyUpdate(listed(m))
-			g.d.NotifyLeave(listed(m))
-			g.d.NotifyLeave(listed(m))
+			g.delegate.NotifyJoin(listed(m))
+			g.delegate.NotifyUpdate(listed(m))
+			g.delegate.NotifyLeave(listed(m))
+			g.delegate.NotifyLeave(listed(m))
 		}
-		pick := func(n uint64) uint16 { at, _ := g.lost.pick(n); return at.Port() }
-		equal(t, "lost, changes", "1 2 6", len(g.lost.all), pick(0), count(t, g, "changes_total", ""))
-		g.lost.add(memberAt(2, 22))
-		equal(t, "lost again", "1 22", len(g.lost.all), pick(0))
-		for i := range byte(maxLost) {
-			g.lost.add(memberAt(100+i, uint16(100+i)))
+		pick := func(n uint64) uint16 { at, _ := g.failed.pickAddress(n); return at.Port() }
+		equal(t, "lost, changes", "1 2 6", len(g.failed.all), pick(0), count(t, g, "changes_total", ""))
+		g.failed.add(memberAt(2, 22))
+		equal(t, "lost again", "1 22", len(g.failed.all), pick(0))
+		for i := range byte(maxFailedMembers) {
+			g.failed.add(memberAt(100+i, uint16(100+i)))
 		}
-		equal(t, "the oldest is dropped", "64 100 163", len(g.lost.all), pick(0), pick(63))
-		time.Sleep(lostTime)
-		g.lost.add(leaving)
-		equal(t, "old ones expire", "1", len(g.lost.all))
+		equal(t, "the oldest is dropped", "64 100 163", len(g.failed.all), pick(0), pick(63))
+		time.Sleep(failedMemberTTL)
+		g.failed.add(leaving)
+		equal(t, "old ones expire", "1", len(g.failed.all))
 
 		for i := range maxMembers - 1 {
 			g.members.all[identity.NodeID{byte(i), byte(i >> 8)}] = Member{}
 		}
-		equal(t, "the last place", "<nil>", g.d.NotifyAlive(listed(leaving)))
+		equal(t, "the last place", "<nil>", g.delegate.NotifyAlive(listed(leaving)))
 		g.members.all[leaving.Node] = leaving
-		equal(t, "a known and a new member", "<nil> more than 4096 members", g.d.NotifyAlive(listed(leaving)), g.d.NotifyAlive(listed(memberAt(4, 4))))
+		equal(t, "a known and a new member", "<nil> more than 4096 members", g.delegate.NotifyAlive(listed(leaving)), g.delegate.NotifyAlive(listed(memberAt(4, 4))))
 	})
 }
 
 func TestStreamPlacesAreReturnedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := offline(t, nil)
-		tr := g.t
+		tr := g.transport
 		refused := 0
-		tr.ctx, tr.streams, tr.answer, tr.refused = g.ctx, make(chan net.Conn), g.answerHello, func(string) { refused++ }
+		tr.ctx, tr.streams, tr.answerHello, tr.countRefusal = g.ctx, make(chan net.Conn), g.answerHello, func(string) { refused++ }
 		connect := func(first string) net.Conn {
 			here, there := net.Pipe()
 			tr.accept(there)
@@ -208,10 +208,10 @@ func TestStreamPlacesAreReturnedOnce(t *testing.T) {
 func TestLogBurstsStartAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
-		b := newBridge(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})), func(string) {})
+		b := newLogAdapter(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})), func(string) {})
 		for i, want := range []string{"20 20 23 0", "20 20 23 1", "20 20 23 1", "0 0 0 0"} {
 			if out.Reset(); i == 3 {
-				b.end()
+				b.close()
 			}
 			for range 23 {
 				for _, line := range []string{"[ERR] e", "[INFO] i", "[DEBUG] d"} {
@@ -227,19 +227,19 @@ func TestLogBurstsStartAgain(t *testing.T) {
 
 func TestEachSideNeedsTheOthersFirstKey(t *testing.T) {
 	rings := []string{"", "a", "b", "ab", "ba"}
-	of := func(id byte, ring string) hello {
-		return hello{node: node(id), keys: prints(bytes.Split([]byte(ring), nil), nonce{})}
+	of := func(id byte, ring string) helloResponse {
+		return helloResponse{node: node(id), keys: fingerprints(bytes.Split([]byte(ring), nil), nonce{})}
 	}
 	var fit []string
 	for _, a := range rings {
 		for _, b := range rings {
-			if compare(of(1, a), of(2, b)) == nil {
+			if checkCompatible(of(1, a), of(2, b)) == nil {
 				fit = append(fit, a+"/"+b)
 			}
 		}
 	}
 	equal(t, "rings that fit", "[/ a/a a/ab b/b b/ba ab/a ab/ab ab/ba ba/b ba/ab ba/ba]", fit)
-	equal(t, "fingerprints depend on the nonce", "false", slices.Equal(prints([][]byte{{1}}, nonce{1}), prints([][]byte{{1}}, nonce{2})))
+	equal(t, "fingerprints depend on the nonce", "false", slices.Equal(fingerprints([][]byte{{1}}, nonce{1}), fingerprints([][]byte{{1}}, nonce{2})))
 }
 
 func TestKeyFileErrorsAreReportedOnceEachTime(t *testing.T) {
@@ -247,8 +247,8 @@ func TestKeyFileErrorsAreReportedOnceEachTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := offline(t, nil)
 		g.config.KeyFile = path
-		g.ring, _ = memberlist.NewKeyring(nil, bytes.Repeat([]byte{1}, 32))
-		g.tasks.Go(func() { g.rereading(time.Second) })
+		g.keyring, _ = memberlist.NewKeyring(nil, bytes.Repeat([]byte{1}, 32))
+		g.tasks.Go(func() { g.keyReloadLoop(time.Second) })
 		var got []string
 		for _, ring := range [][]byte{nil, {1}, nil, {1, 2}, {2, 1}, {2, 3}, {2}, {4}} {
 			writeKeys(t, path, ring...)

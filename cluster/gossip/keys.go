@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	keyFileBytes = 64 << 10
-	maxKeys      = 16
+	maxKeyFileBytes = 64 << 10
+	maxKeys         = 16
 )
 
 // LoadKeys reads a key file: one key a line in base64, of 16, 24 or 32 bytes;
@@ -31,12 +31,12 @@ func LoadKeys(path string) ([][]byte, error) {
 		return nil, fmt.Errorf("read gossip keys: %w", err)
 	}
 	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, keyFileBytes+1))
+	data, err := io.ReadAll(io.LimitReader(f, maxKeyFileBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("read gossip keys: %w", err)
 	}
-	if len(data) > keyFileBytes {
-		return nil, fmt.Errorf("read gossip keys: %s is larger than %d bytes", path, keyFileBytes)
+	if len(data) > maxKeyFileBytes {
+		return nil, fmt.Errorf("read gossip keys: %s is larger than %d bytes", path, maxKeyFileBytes)
 	}
 	keys, err := parseKeys(data)
 	if err != nil {
@@ -60,7 +60,7 @@ func parseKeys(data []byte) ([][]byte, error) {
 		if memberlist.ValidateKey(key) != nil {
 			return nil, fmt.Errorf("line %d: a key of %d bytes, want 16, 24 or 32", n, len(key))
 		}
-		if holds(keys, key) {
+		if containsKey(keys, key) {
 			return nil, fmt.Errorf("line %d repeats a key", n)
 		}
 		keys = append(keys, key)
@@ -77,7 +77,7 @@ func parseKeys(data []byte) ([][]byte, error) {
 	return keys, nil
 }
 
-func holds(keys [][]byte, key []byte) bool {
+func containsKey(keys [][]byte, key []byte) bool {
 	return slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) })
 }
 
@@ -87,25 +87,25 @@ func holds(keys [][]byte, key []byte) bool {
 // and reload it, three times: with the new key below the old one; with the new
 // one first; without the old one.
 func (g *Gossip) ReloadKeys() error {
-	if g.ring == nil {
+	if g.keyring == nil {
 		return errors.New("reload gossip keys: this node was started without a key file; start it again with one")
 	}
 	keys, err := LoadKeys(g.config.KeyFile)
 	if err != nil {
 		return err
 	}
-	g.ringLock.Lock()
-	defer g.ringLock.Unlock()
-	before := g.ring.GetKeys()
-	if !slices.ContainsFunc(keys, func(k []byte) bool { return holds(before, k) }) {
+	g.keyringMu.Lock()
+	defer g.keyringMu.Unlock()
+	before := g.keyring.GetKeys()
+	if !slices.ContainsFunc(keys, func(k []byte) bool { return containsKey(before, k) }) {
 		// Nobody that has the old keys could be read, or could read this node.
 		return fmt.Errorf("reload gossip keys: %s has none of the keys that are in use: keep the old one in it until every node has the new one", g.config.KeyFile)
 	}
-	if !holds(before, keys[0]) {
+	if !containsKey(before, keys[0]) {
 		g.log.Warn("the first gossip key is new here: nodes that don't have it yet can't read this one",
 			"file", g.config.KeyFile)
 	}
-	if err := setKeys(g.ring, keys); err != nil {
+	if err := setKeys(g.keyring, keys); err != nil {
 		return fmt.Errorf("reload gossip keys: %w", err)
 	}
 	g.metrics.keyLoads.Inc()
@@ -113,16 +113,16 @@ func (g *Gossip) ReloadKeys() error {
 	return nil
 }
 
-// keysAgain is how often the key file is looked at for other keys.
-const keysAgain = 2 * time.Second
+// defaultKeyPollInterval is how often the key file is looked at for other keys.
+const defaultKeyPollInterval = 2 * time.Second
 
-// rereading takes the keys of a file that changed, until Stop: so that keys are
+// keyReloadLoop takes the keys of a file that changed, until Stop: so that keys are
 // rotated by writing files alone, on systems without signals too, and where an
 // orchestrator replaces a mounted secret. What is wrong with a file is said once.
-func (g *Gossip) rereading(every time.Duration) {
+func (g *Gossip) keyReloadLoop(every time.Duration) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
-	said := ""
+	lastFailure := ""
 	for {
 		select {
 		case <-g.ctx.Done():
@@ -130,31 +130,31 @@ func (g *Gossip) rereading(every time.Duration) {
 		case <-tick.C:
 		}
 		keys, err := LoadKeys(g.config.KeyFile)
-		if err == nil && g.holdsJust(keys) {
-			said = ""
+		if err == nil && g.keyringEquals(keys) {
+			lastFailure = ""
 			continue
 		}
 		if err == nil {
 			err = g.ReloadKeys() // reads once more: it may be half written
 		}
 		if err == nil {
-			said = ""
+			lastFailure = ""
 			continue
 		}
-		if err.Error() != said {
-			said = err.Error()
+		if err.Error() != lastFailure {
+			lastFailure = err.Error()
 			g.metrics.keyErrors.Inc()
 			g.log.Error("the gossip keys stay as they were: mend the key file", "err", err)
 		}
 	}
 }
 
-// holdsJust says whether the ring has these keys, the first of them first, and no
+// keyringEquals says whether the ring has these keys, the first of them first, and no
 // other.
-func (g *Gossip) holdsJust(keys [][]byte) bool {
-	now := g.ring.GetKeys()
+func (g *Gossip) keyringEquals(keys [][]byte) bool {
+	now := g.keyring.GetKeys()
 	return len(now) == len(keys) && bytes.Equal(now[0], keys[0]) &&
-		!slices.ContainsFunc(keys, func(k []byte) bool { return !holds(now, k) })
+		!slices.ContainsFunc(keys, func(k []byte) bool { return !containsKey(now, k) })
 }
 
 // setKeys adds, chooses the first, drops: in this order.
@@ -173,7 +173,7 @@ func setKeys(ring *memberlist.Keyring, keys [][]byte) error {
 	}
 	for {
 		now := ring.GetKeys()
-		if !slices.ContainsFunc(now, func(k []byte) bool { return !holds(keys, k) }) {
+		if !slices.ContainsFunc(now, func(k []byte) bool { return !containsKey(keys, k) }) {
 			break
 		}
 		if err := ring.RemoveKey(now[len(now)-1]); err != nil {

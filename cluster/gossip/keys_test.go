@@ -137,7 +137,7 @@ func TestRotateKeysUnderWay(t *testing.T) {
 			told()
 		}
 	}
-	if got := all[0].ring.GetKeys(); len(got) != 1 || got[0][0] != 2 {
+	if got := all[0].keyring.GetKeys(); len(got) != 1 || got[0][0] != 2 {
 		t.Fatalf("keys at the end: %v", got)
 	}
 	late := start(t, 4, keys(keyFile(t, 1)))
@@ -163,7 +163,7 @@ func TestReloadKeepsTheOldKeysOnAnError(t *testing.T) {
 	if err := g.ReloadKeys(); err == nil {
 		t.Error("a missing file was taken")
 	}
-	if got := g.ring.GetKeys(); len(got) != 1 || got[0][0] != 1 {
+	if got := g.keyring.GetKeys(); len(got) != 1 || got[0][0] != 1 {
 		t.Fatalf("keys: %v", got)
 	}
 	if err := start(t, 2).ReloadKeys(); err == nil {
@@ -182,7 +182,7 @@ func TestWildcardWithAKey(t *testing.T) {
 	if at := g.Address(); at.Addr().String() != "192.0.2.7" || int(at.Port()) != g.Port() {
 		t.Fatalf("advertised %v, port %d", at, g.Port())
 	}
-	at, err := advertised(Config{Bind: netip.MustParseAddrPort("0.0.0.0:0")}, 5)
+	at, err := advertiseAddress(Config{Bind: netip.MustParseAddrPort("0.0.0.0:0")}, 5)
 	if err == nil && (at.Addr().IsUnspecified() || at.Port() != 5) {
 		t.Fatalf("wildcard advertises %v", at)
 	}
@@ -194,7 +194,7 @@ func TestWildcardWithAKey(t *testing.T) {
 // Files that change are enough: nobody calls ReloadKeys, and in between a file is
 // one that cannot be used.
 func TestKeysOfChangedFiles(t *testing.T) {
-	soon := func(c *Config) { c.reread = 20 * time.Millisecond }
+	soon := func(c *Config) { c.keyPollOverride = 20 * time.Millisecond }
 	files := []string{keyFile(t, 1), keyFile(t, 1)}
 	one, two := start(t, 1, keys(files[0]), soon), start(t, 2, keys(files[1]), soon)
 	join(t, two, one)

@@ -9,49 +9,49 @@ import (
 	"time"
 )
 
-// Of what memberlist logs, at most noteBurst lines of one level pass within
-// notePeriod: whoever throws garbage at the port must not fill the disk.
+// Of what memberlist logs, at most logBurst lines of one level pass within
+// logPeriod: whoever throws garbage at the port must not fill the disk.
 const (
-	noteBurst  = 20
-	notePeriod = 10 * time.Second
+	logBurst  = 20
+	logPeriod = 10 * time.Second
 )
 
-// bridge takes memberlist's log lines. They carry their level in brackets, and
+// logAdapter takes memberlist's log lines. They carry their level in brackets, and
 // are the only trace of what the library refuses: the counter lives of them.
-type bridge struct {
-	log     *slog.Logger
-	refused func(reason string)
+type logAdapter struct {
+	log          *slog.Logger
+	countRefusal func(reason string)
 
-	mu      sync.Mutex // held while a line is logged, as log.Logger's own lock is
-	ended   bool
-	since   time.Time
-	passed  map[slog.Level]int
-	dropped int
+	mu          sync.Mutex // held while a line is logged, as log.Logger's own lock is
+	closed      bool
+	periodStart time.Time
+	passed      map[slog.Level]int
+	dropped     int
 }
 
-func newBridge(l *slog.Logger, refused func(string)) *bridge {
-	return &bridge{log: l, refused: refused, passed: map[slog.Level]int{}}
+func newLogAdapter(l *slog.Logger, refused func(string)) *logAdapter {
+	return &logAdapter{log: l, countRefusal: refused, passed: map[slog.Level]int{}}
 }
 
-func (b *bridge) logger() *log.Logger { return log.New(b, "", 0) }
+func (b *logAdapter) logger() *log.Logger { return log.New(b, "", 0) }
 
-// end lets no line through any more: memberlist's timers outlive its Shutdown.
-func (b *bridge) end() {
+// close lets no line through any more: memberlist's timers outlive its Shutdown.
+func (b *logAdapter) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.ended = true
+	b.closed = true
 }
 
 // Write takes one line.
-func (b *bridge) Write(line []byte) (int, error) {
+func (b *logAdapter) Write(line []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.ended {
+	if b.closed {
 		return len(line), nil
 	}
 	level, text := splitLevel(strings.TrimSpace(string(line)))
-	if reason := refusal(level, text); reason != "" {
-		b.refused(reason)
+	if reason := refusalReason(level, text); reason != "" {
+		b.countRefusal(reason)
 	}
 	if b.log.Enabled(context.Background(), level) && b.allow(level) {
 		b.log.Log(context.Background(), level, "memberlist", "text", text)
@@ -76,9 +76,9 @@ func splitLevel(line string) (slog.Level, string) {
 	return slog.LevelWarn, text
 }
 
-// refusal says why memberlist refused what the line tells of, or nothing. The
+// refusalReason says why memberlist refused what the line tells of, or nothing. The
 // texts are those of the version that go.mod pins; a test holds them.
-func refusal(level slog.Level, text string) string {
+func refusalReason(level slog.Level, text string) string {
 	if level != slog.LevelWarn {
 		return ""
 	}
@@ -103,18 +103,18 @@ func refusal(level slog.Level, text string) string {
 	return ""
 }
 
-func (b *bridge) allow(level slog.Level) bool {
+func (b *logAdapter) allow(level slog.Level) bool {
 	if level < slog.LevelInfo {
 		return true // whoever asks for debug lines gets them all
 	}
-	if now := time.Now(); now.Sub(b.since) > notePeriod {
+	if now := time.Now(); now.Sub(b.periodStart) > logPeriod {
 		if b.dropped > 0 {
 			b.log.Warn("memberlist lines left out", "lines", b.dropped)
 		}
-		b.since, b.dropped = now, 0
+		b.periodStart, b.dropped = now, 0
 		clear(b.passed)
 	}
-	if b.passed[level] >= noteBurst {
+	if b.passed[level] >= logBurst {
 		b.dropped++
 		return false
 	}

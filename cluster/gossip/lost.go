@@ -9,52 +9,52 @@ import (
 )
 
 const (
-	maxLost  = 64
-	lostTime = 24 * time.Hour
+	maxFailedMembers = 64
+	failedMemberTTL  = 24 * time.Hour
 )
 
-// lost remembers where members were that failed. memberlist forgets the dead
+// failedMembers remembers where members were that failed. memberlist forgets the dead
 // within half a minute; two halves of a cluster that were apart for longer would
 // never look for each other again.
-type lost struct {
+type failedMembers struct {
 	mu  sync.Mutex
-	all []lostMember // oldest first
+	all []failedMember // oldest first
 }
 
-type lostMember struct {
-	node identity.NodeID
-	at   netip.AddrPort
-	when time.Time
+type failedMember struct {
+	node     identity.NodeID
+	address  netip.AddrPort
+	failedAt time.Time
 }
 
-func (l *lost) add(m Member) {
-	l.found(m.Node)
+func (l *failedMembers) add(m Member) {
+	l.remove(m.Node)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.all) == maxLost {
+	if len(l.all) == maxFailedMembers {
 		l.all = l.all[1:]
 	}
-	l.all = append(l.all, lostMember{m.Node, m.Address, time.Now()})
+	l.all = append(l.all, failedMember{m.Node, m.Address, time.Now()})
 }
 
-func (l *lost) found(n identity.NodeID) {
+func (l *failedMembers) remove(n identity.NodeID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	kept := l.all[:0]
 	for _, m := range l.all {
-		if m.node != n && time.Since(m.when) < lostTime {
+		if m.node != n && time.Since(m.failedAt) < failedMemberTTL {
 			kept = append(kept, m)
 		}
 	}
 	l.all = kept
 }
 
-// pick returns the address of one of them, chosen by n.
-func (l *lost) pick(n uint64) (netip.AddrPort, bool) {
+// pickAddress returns the address of one of them, chosen by n.
+func (l *failedMembers) pickAddress(n uint64) (netip.AddrPort, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.all) == 0 {
 		return netip.AddrPort{}, false
 	}
-	return l.all[n%uint64(len(l.all))].at, true
+	return l.all[n%uint64(len(l.all))].address, true
 }

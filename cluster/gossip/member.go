@@ -23,11 +23,11 @@ type Member struct {
 	Meta
 }
 
-// members is who is there. Writers are memberlist's callbacks, which hold its
+// memberTable is who is there. Writers are memberlist's callbacks, which hold its
 // lock: they never wait here for a reader.
-type members struct {
-	self identity.NodeID
-	m    *metrics
+type memberTable struct {
+	self    identity.NodeID
+	metrics *metrics
 
 	mu   sync.Mutex
 	all  map[identity.NodeID]Member
@@ -36,14 +36,14 @@ type members struct {
 	snapshot atomic.Pointer[[]Member]
 }
 
-func newMembers(self identity.NodeID, m *metrics) *members {
-	s := &members{self: self, m: m, all: map[identity.NodeID]Member{}, subs: map[*Subscription]struct{}{}}
+func newMemberTable(self identity.NodeID, m *metrics) *memberTable {
+	s := &memberTable{self: self, metrics: m, all: map[identity.NodeID]Member{}, subs: map[*Subscription]struct{}{}}
 	s.snapshot.Store(&[]Member{})
 	return s
 }
 
 // put notes a member that came or changed.
-func (s *members) put(m Member) {
+func (s *memberTable) put(m Member) {
 	m.Self = m.Node == s.self
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,7 +56,7 @@ func (s *members) put(m Member) {
 
 // remove notes a member that failed or left. note gets it as it was, before anybody
 // can see that it is gone.
-func (s *members) remove(n identity.NodeID, note func(was Member)) {
+func (s *memberTable) remove(n identity.NodeID, note func(was Member)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if was, ok := s.all[n]; ok {
@@ -66,8 +66,8 @@ func (s *members) remove(n identity.NodeID, note func(was Member)) {
 	}
 }
 
-// room says whether one more name may be learned.
-func (s *members) room(n identity.NodeID) bool {
+// hasRoomFor says whether one more name may be learned.
+func (s *memberTable) hasRoomFor(n identity.NodeID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, known := s.all[n]
@@ -75,22 +75,22 @@ func (s *members) room(n identity.NodeID) bool {
 }
 
 // publish is called with the lock held.
-func (s *members) publish() {
+func (s *memberTable) publish() {
 	now := slices.SortedFunc(maps.Values(s.all), func(a, b Member) int { return bytes.Compare(a.Node[:], b.Node[:]) })
 	s.snapshot.Store(&now)
-	s.m.members.Set(float64(len(now)))
-	s.m.changes.Inc()
+	s.metrics.members.Set(float64(len(now)))
+	s.metrics.changes.Inc()
 	for sub := range s.subs {
-		sub.ring()
+		sub.notify()
 	}
 }
 
-func (s *members) now() []Member { return *s.snapshot.Load() }
+func (s *memberTable) list() []Member { return *s.snapshot.Load() }
 
-// others counts the members that are not this node.
-func (s *members) others() int {
-	n := len(s.now())
-	if slices.ContainsFunc(s.now(), func(m Member) bool { return m.Self }) {
+// countOthers counts the members that are not this node.
+func (s *memberTable) countOthers() int {
+	n := len(s.list())
+	if slices.ContainsFunc(s.list(), func(m Member) bool { return m.Self }) {
 		n--
 	}
 	return n
@@ -101,31 +101,31 @@ func (s *members) others() int {
 type Subscription struct {
 	// C has a signal when something changed since the last one was read, and one
 	// from the start.
-	C    <-chan struct{}
-	bell chan struct{}
-	of   *members
+	C      <-chan struct{}
+	signal chan struct{}
+	table  *memberTable
 }
 
-func (s *members) subscribe() *Subscription {
-	bell := make(chan struct{}, 1)
-	sub := &Subscription{C: bell, bell: bell, of: s}
-	sub.ring()
+func (s *memberTable) subscribe() *Subscription {
+	signal := make(chan struct{}, 1)
+	sub := &Subscription{C: signal, signal: signal, table: s}
+	sub.notify()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.subs[sub] = struct{}{}
 	return sub
 }
 
-func (s *Subscription) ring() {
+func (s *Subscription) notify() {
 	select {
-	case s.bell <- struct{}{}:
+	case s.signal <- struct{}{}:
 	default:
 	}
 }
 
 // Close ends the subscription; C stays open and silent. Twice is fine.
 func (s *Subscription) Close() {
-	s.of.mu.Lock()
-	defer s.of.mu.Unlock()
-	delete(s.of.subs, s)
+	s.table.mu.Lock()
+	defer s.table.mu.Unlock()
+	delete(s.table.subs, s)
 }

@@ -89,40 +89,40 @@ func DecodeMeta(b []byte) (Meta, error) {
 	}
 	copy(m.Node[:], b[1:17])
 	copy(m.Cluster[:], b[17:33])
-	r := reader{rest: b[33:]}
-	m.Boot = r.number(1<<64 - 1)
-	m.State = State(r.number(1<<8 - 1))
-	m.Level = uint32(r.number(1<<32 - 1))
-	m.Expect = uint16(r.number(1<<16 - 1))
+	r := metaDecoder{rest: b[33:]}
+	m.Boot = r.uvarint(1<<64 - 1)
+	m.State = State(r.uvarint(1<<8 - 1))
+	m.Level = uint32(r.uvarint(1<<32 - 1))
+	m.Expect = uint16(r.uvarint(1<<16 - 1))
 	for _, s := range []*string{&m.Name, &m.Zone, &m.Version, &m.GRPC, &m.HTTP, &m.Peer} {
 		*s = r.text()
 	}
-	if r.bad || m.Node.IsZero() {
+	if r.failed || m.Node.IsZero() {
 		return Meta{}, fmt.Errorf("%w: cut short, or without a node id", ErrMeta)
 	}
 	return m, nil
 }
 
-// reader walks a record; bad is set by the first thing that does not fit.
-type reader struct {
-	rest []byte
-	bad  bool
+// metaDecoder walks a record; bad is set by the first thing that does not fit.
+type metaDecoder struct {
+	rest   []byte
+	failed bool
 }
 
-func (r *reader) number(most uint64) uint64 {
+func (r *metaDecoder) uvarint(limit uint64) uint64 {
 	n, size := binary.Uvarint(r.rest)
-	if r.bad || size <= 0 || n > most {
-		r.bad = true
+	if r.failed || size <= 0 || n > limit {
+		r.failed = true
 		return 0
 	}
 	r.rest = r.rest[size:]
 	return n
 }
 
-func (r *reader) text() string {
-	n := r.number(MetaBytes)
-	if r.bad || n > uint64(len(r.rest)) {
-		r.bad = true
+func (r *metaDecoder) text() string {
+	n := r.uvarint(MetaBytes)
+	if r.failed || n > uint64(len(r.rest)) {
+		r.failed = true
 		return ""
 	}
 	s := string(r.rest[:n])

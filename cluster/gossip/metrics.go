@@ -55,9 +55,9 @@ func (m *metrics) unregister(r prometheus.Registerer) {
 	}
 }
 
-func (m *metrics) refuse(reason string) { m.refused.WithLabelValues(reason).Inc() }
+func (m *metrics) countRefusal(reason string) { m.refused.WithLabelValues(reason).Inc() }
 
-func (m *metrics) joined(err error) {
+func (m *metrics) countJoin(err error) {
 	if err != nil {
 		m.joins.WithLabelValues("error").Inc()
 		return

@@ -49,7 +49,7 @@ func TestEveryStopWaitsForAllGoroutines(t *testing.T) {
 				t.Fatal(err)
 			}
 			resume, stopped := make(chan struct{}), make(chan error, 2)
-			[]func(func()){g.tasks.Go, g.leaving.Go, g.t.tasks.Go}[i](func() { <-resume })
+			[]func(func()){g.tasks.Go, g.leaving.Go, g.transport.tasks.Go}[i](func() { <-resume })
 			for range 2 {
 				go func() { stopped <- g.Stop() }()
 			}

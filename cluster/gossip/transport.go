@@ -19,8 +19,8 @@ const (
 	// maxStreams bounds the inbound streams that are open at one time; memberlist
 	// starts a goroutine for each, without a bound.
 	maxStreams = 256
-	// firstByte is how long an inbound stream may say nothing.
-	firstByte = 5 * time.Second
+	// firstByteTimeout is how long an inbound stream may say nothing.
+	firstByteTimeout = 5 * time.Second
 	// bindTries is for a free port that UDP has and TCP has not, or the other way.
 	bindTries = 10
 )
@@ -28,21 +28,21 @@ const (
 // transport is memberlist's network transport with what it lacks: a bound on
 // streams, an end that takes every connection with it, and the hello in front.
 type transport struct {
-	nt        Port
-	port      int
-	advertise netip.AddrPort
-	streams   chan net.Conn
-	answer    func(net.Conn)
-	cut       func(addr string) bool
-	refused   func(reason string)
-	dialer    func(ctx context.Context, network, address string) (net.Conn, error)
+	listener     Port
+	port         int
+	advertise    netip.AddrPort
+	streams      chan net.Conn
+	answerHello  func(net.Conn)
+	isBlocked    func(addr string) bool
+	countRefusal func(reason string)
+	dialer       func(ctx context.Context, network, address string) (net.Conn, error)
 
 	ctx    context.Context
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup // the pump and the streams that it looks at
 
 	mu      sync.Mutex
-	conns   map[*conn]struct{}
+	conns   map[*trackedConn]struct{}
 	inbound int
 	stopped bool
 }
@@ -61,17 +61,17 @@ func newTransport(c Config, logger *log.Logger, refused func(string)) (*transpor
 		return nil, fmt.Errorf("listen for gossip on %s: %w", c.Bind, err)
 	}
 	t := &transport{
-		nt: nt, port: nt.GetAutoBindPort(), streams: make(chan net.Conn),
-		cut: c.cut, refused: refused, conns: map[*conn]struct{}{},
+		listener: nt, port: nt.GetAutoBindPort(), streams: make(chan net.Conn),
+		isBlocked: c.isBlocked, countRefusal: refused, conns: map[*trackedConn]struct{}{},
 	}
 	if t.dialer = c.Dial; t.dialer == nil {
 		t.dialer = (&net.Dialer{}).DialContext
 	}
-	if t.cut == nil {
-		t.cut = func(string) bool { return false }
+	if t.isBlocked == nil {
+		t.isBlocked = func(string) bool { return false }
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	if t.advertise, err = advertised(c, t.port); err != nil {
+	if t.advertise, err = advertiseAddress(c, t.port); err != nil {
 		t.cancel()
 		return nil, errors.Join(err, nt.Shutdown())
 	}
@@ -88,8 +88,8 @@ func listen(at netip.AddrPort, logger *log.Logger) (*memberlist.NetTransport, er
 	}
 }
 
-// advertised is what others reach this node under.
-func advertised(c Config, port int) (netip.AddrPort, error) {
+// advertiseAddress is what others reach this node under.
+func advertiseAddress(c Config, port int) (netip.AddrPort, error) {
 	addr, p := c.Advertise.Addr(), c.Advertise.Port()
 	if p == 0 {
 		p = uint16(port)
@@ -120,7 +120,7 @@ func PrivateAddr() (netip.Addr, error) {
 }
 
 func bestAddr(all []net.Addr) (best netip.Addr) {
-	least := 4
+	bestRank := 4
 	for _, a := range all {
 		prefix, err := netip.ParsePrefix(a.String())
 		if err != nil || !prefix.Addr().IsGlobalUnicast() {
@@ -133,8 +133,8 @@ func bestAddr(all []net.Addr) (best netip.Addr) {
 		if !prefix.Addr().Is4() {
 			rank++
 		}
-		if rank < least {
-			best, least = prefix.Addr(), rank
+		if rank < bestRank {
+			best, bestRank = prefix.Addr(), rank
 		}
 	}
 	return best
@@ -143,11 +143,11 @@ func bestAddr(all []net.Addr) (best netip.Addr) {
 // start begins to look at inbound streams; answer is called for a hello and
 // closes its connection.
 func (t *transport) start(answer func(net.Conn)) {
-	t.answer = answer
+	t.answerHello = answer
 	t.tasks.Go(func() {
 		for {
 			select {
-			case c := <-t.nt.StreamCh():
+			case c := <-t.listener.StreamCh():
 				t.accept(c)
 			case <-t.ctx.Done():
 				return
@@ -159,23 +159,23 @@ func (t *transport) start(answer func(net.Conn)) {
 func (t *transport) accept(raw net.Conn) {
 	c := t.track(raw, true)
 	if c == nil {
-		t.refused("streams")
+		t.countRefusal("streams")
 		_ = raw.Close()
 		return
 	}
-	t.tasks.Go(func() { t.look(c) })
+	t.tasks.Go(func() { t.dispatch(c) })
 }
 
-// look reads the first byte: a hello is answered here, all else is memberlist's.
-func (t *transport) look(c *conn) {
-	_ = c.SetReadDeadline(time.Now().Add(firstByte))
+// dispatch reads the first byte: a hello is answered here, all else is memberlist's.
+func (t *transport) dispatch(c *trackedConn) {
+	_ = c.SetReadDeadline(time.Now().Add(firstByteTimeout))
 	first, err := c.reader.Peek(1)
 	if err != nil {
 		_ = c.Close()
 		return
 	}
 	if first[0] == helloMagic[0] {
-		t.answer(c)
+		t.answerHello(c)
 		_ = c.Close()
 		return
 	}
@@ -188,13 +188,13 @@ func (t *transport) look(c *conn) {
 }
 
 // track returns nil if the transport has ended, or has too many streams.
-func (t *transport) track(raw net.Conn, inbound bool) *conn {
+func (t *transport) track(raw net.Conn, inbound bool) *trackedConn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.stopped || inbound && t.inbound >= maxStreams {
 		return nil
 	}
-	c := &conn{Conn: raw, t: t, inbound: inbound, reader: bufio.NewReader(raw)}
+	c := &trackedConn{Conn: raw, transport: t, inbound: inbound, reader: bufio.NewReader(raw)}
 	t.conns[c] = struct{}{}
 	if inbound {
 		t.inbound++
@@ -202,7 +202,7 @@ func (t *transport) track(raw net.Conn, inbound bool) *conn {
 	return c
 }
 
-func (t *transport) forget(c *conn) {
+func (t *transport) untrack(c *trackedConn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, ok := t.conns[c]; !ok {
@@ -217,10 +217,10 @@ func (t *transport) forget(c *conn) {
 // Shutdown ends everything, once: listeners, streams, dials.
 func (t *transport) Shutdown() error {
 	t.mu.Lock()
-	again := t.stopped
+	alreadyStopped := t.stopped
 	t.stopped = true
 	t.mu.Unlock()
-	if again {
+	if alreadyStopped {
 		return nil
 	}
 	drained := make(chan struct{})
@@ -228,7 +228,7 @@ func (t *transport) Shutdown() error {
 	// Its listeners wait until somebody takes what they read, and where memberlist
 	// did not come up there is nobody.
 	drain.Go(func() { t.drain(drained) })
-	err := t.nt.Shutdown()
+	err := t.listener.Shutdown()
 	close(drained)
 	drain.Wait()
 	t.cancel()
@@ -244,8 +244,8 @@ func (t *transport) Shutdown() error {
 func (t *transport) drain(until <-chan struct{}) {
 	for {
 		select {
-		case <-t.nt.PacketCh():
-		case c := <-t.nt.StreamCh():
+		case <-t.listener.PacketCh():
+		case c := <-t.listener.StreamCh():
 			_ = c.Close()
 		case <-until:
 			return
@@ -265,14 +265,14 @@ func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 
 // WriteToAddress sends a packet.
 func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
-	if t.cut(a.Addr) {
+	if t.isBlocked(a.Addr) {
 		return time.Now(), nil
 	}
-	return t.nt.WriteToAddress(b, a)
+	return t.listener.WriteToAddress(b, a)
 }
 
 // PacketCh has the packets that came in.
-func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.nt.PacketCh() }
+func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.listener.PacketCh() }
 
 // StreamCh has the streams that came in and were no hello.
 func (t *transport) StreamCh() <-chan net.Conn { return t.streams }
@@ -290,7 +290,7 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 }
 
 func (t *transport) dial(ctx context.Context, addr string) (net.Conn, error) {
-	if t.cut(addr) {
+	if t.isBlocked(addr) {
 		return nil, fmt.Errorf("dial %s: cut off", addr)
 	}
 	raw, err := t.dialer(ctx, "tcp", addr)
@@ -305,19 +305,19 @@ func (t *transport) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return c, nil
 }
 
-// conn is a stream that the transport can close at its end.
-type conn struct {
+// trackedConn is a stream that the transport can close at its end.
+type trackedConn struct {
 	net.Conn
-	t       *transport
-	inbound bool
-	reader  *bufio.Reader
+	transport *transport
+	inbound   bool
+	reader    *bufio.Reader
 }
 
 // Read reads through the buffer that the first byte was looked at in.
-func (c *conn) Read(b []byte) (int, error) { return c.reader.Read(b) }
+func (c *trackedConn) Read(b []byte) (int, error) { return c.reader.Read(b) }
 
 // Close closes the stream; twice is fine.
-func (c *conn) Close() error {
-	c.t.forget(c)
+func (c *trackedConn) Close() error {
+	c.transport.untrack(c)
 	return c.Conn.Close()
 }
