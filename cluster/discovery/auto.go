@@ -60,7 +60,7 @@ type Decision struct {
 func (d *Decision) Done(e *Entry) error {
 	d.once.Do(func() {
 		if e != nil {
-			d.err = d.announce(*e)
+			d.err = d.writeEntry(*e)
 		}
 		if d.lock != nil {
 			d.err = errors.Join(d.err, d.lock.Close())
@@ -69,8 +69,8 @@ func (d *Decision) Done(e *Entry) error {
 	return d.err
 }
 
-func (d *Decision) announce(e Entry) error {
-	if d.Choice == Bootstrap && e.clusterOf().IsZero() {
+func (d *Decision) writeEntry(e Entry) error {
+	if d.Choice == Bootstrap && e.parsedClusterID().IsZero() {
 		return fmt.Errorf("announce the cluster: the entry has the cluster id %q", e.ClusterID)
 	}
 	return d.home.Write(e)
@@ -85,31 +85,31 @@ type Self struct {
 	DataDir string
 }
 
-// lookAgain is the time between two looks while another node is being first.
-const lookAgain = 50 * time.Millisecond
+// pollInterval is the time between two looks while another node is being first.
+const pollInterval = 50 * time.Millisecond
 
 // Decide says what a node without --join is to do. While another node is being
 // the first of this cluster name it waits, until ctx ends; should that node die
 // before there is a cluster, the next one is the first.
 func (h *Home) Decide(ctx context.Context, cluster string, self Self) (*Decision, error) {
-	tick := time.NewTicker(lookAgain)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	busy := fmt.Errorf("another node of this machine is making the cluster %q and does not come to an end", cluster)
 	why := busy
 	for {
-		d, err := h.look(ctx, cluster, self)
+		d, err := h.tryDecide(ctx, cluster, self)
 		switch {
 		case d != nil:
 			return d, nil
 		case err == nil:
 			why = busy
-		case errors.Is(err, errSilent):
+		case errors.Is(err, errUnresponsive):
 			why = err
 		case ctx.Err() == nil:
 			return nil, fmt.Errorf("decide how to start: %w", err)
 		}
-		if h.wait != nil {
-			h.wait()
+		if h.beforeWait != nil {
+			h.beforeWait()
 		}
 		select {
 		case <-ctx.Done():
@@ -119,19 +119,19 @@ func (h *Home) Decide(ctx context.Context, cluster string, self Self) (*Decision
 	}
 }
 
-// look decides, or returns nil if another node is being first.
-func (h *Home) look(ctx context.Context, cluster string, self Self) (*Decision, error) {
-	d, err := h.find(ctx, cluster, self)
+// tryDecide decides, or returns nil if another node is being first.
+func (h *Home) tryDecide(ctx context.Context, cluster string, self Self) (*Decision, error) {
+	d, err := h.findCluster(ctx, cluster, self)
 	if d != nil || err != nil {
 		return d, err
 	}
-	if err := private(h.of(cluster)); err != nil {
+	if err := ensurePrivateDir(h.clusterDir(cluster)); err != nil {
 		return nil, err
 	}
 	if h.beforeLock != nil {
 		h.beforeLock()
 	}
-	lock, err := storage.LockDir(nil, h.first(cluster))
+	lock, err := storage.LockDir(nil, h.bootstrapLockDir(cluster))
 	if errors.Is(err, storage.ErrLocked) {
 		return nil, nil
 	}
@@ -139,56 +139,56 @@ func (h *Home) look(ctx context.Context, cluster string, self Self) (*Decision, 
 		return nil, err
 	}
 	// Whoever had the lock may have made a cluster since the first look.
-	d, err = h.find(ctx, cluster, self)
+	d, err = h.findCluster(ctx, cluster, self)
 	if d == nil && err == nil {
 		return &Decision{Choice: Bootstrap, home: h, lock: lock}, nil
 	}
 	return d, errors.Join(err, lock.Close())
 }
 
-// find looks for a cluster that runs, or that this node belongs to; nil if there
+// findCluster looks for a cluster that runs, or that this node belongs to; nil if there
 // is none.
-func (h *Home) find(ctx context.Context, cluster string, self Self) (*Decision, error) {
+func (h *Home) findCluster(ctx context.Context, cluster string, self Self) (*Decision, error) {
 	all, silent, err := h.scan(ctx, cluster)
 	if err != nil {
 		return nil, err
 	}
-	if err := notTwice(all, self); err != nil {
+	if err := checkNoCopyRuns(all, self); err != nil {
 		return nil, err
 	}
-	made := slices.DeleteFunc(all, func(e Entry) bool { return e.clusterOf().IsZero() || e.NodeID == self.Node.String() })
+	clustered := slices.DeleteFunc(all, func(e Entry) bool { return e.parsedClusterID().IsZero() || e.NodeID == self.Node.String() })
 	if !self.Cluster.IsZero() {
-		return h.resume(made, cluster, self)
+		return h.decideResume(clustered, cluster, self)
 	}
-	if len(made) == 0 {
-		return nil, nobody(silent, self)
+	if len(clustered) == 0 {
+		return nil, checkUnresponsive(silent, self)
 	}
-	for _, e := range made[1:] {
-		if e.ClusterID != made[0].ClusterID {
+	for _, e := range clustered[1:] {
+		if e.ClusterID != clustered[0].ClusterID {
 			return nil, fmt.Errorf("%w: %q is %s in %s and %s in %s; name the one to join with --join %s, or choose a --cluster-name",
-				ErrSeveral, cluster, made[0].ClusterID, made[0].DataDir, e.ClusterID, e.DataDir, e.Gossip)
+				ErrSeveral, cluster, clustered[0].ClusterID, clustered[0].DataDir, e.ClusterID, e.DataDir, e.Gossip)
 		}
 	}
-	return &Decision{Choice: Join, Nodes: made, home: h}, nil
+	return &Decision{Choice: Join, Nodes: clustered, home: h}, nil
 }
 
-// errSilent says that a node of a cluster is there and does not answer: neither
+// errUnresponsive says that a node of a cluster is there and does not answer: neither
 // can it be joined, nor may there be another cluster beside it.
-var errSilent = errors.New("a node of this cluster name does not answer")
+var errUnresponsive = errors.New("a node of this cluster name does not answer")
 
-func nobody(silent []Entry, self Self) error {
+func checkUnresponsive(silent []Entry, self Self) error {
 	for _, e := range silent {
-		if e.NodeID != self.Node.String() && !e.clusterOf().IsZero() {
-			return fmt.Errorf("%w: process %d in %s, gossip at %s; end it, or choose a --cluster-name", errSilent, e.PID, e.DataDir, e.Gossip)
+		if e.NodeID != self.Node.String() && !e.parsedClusterID().IsZero() {
+			return fmt.Errorf("%w: process %d in %s, gossip at %s; end it, or choose a --cluster-name", errUnresponsive, e.PID, e.DataDir, e.Gossip)
 		}
 	}
 	return nil
 }
 
-func (h *Home) resume(made []Entry, cluster string, self Self) (*Decision, error) {
-	mine := slices.DeleteFunc(slices.Clone(made), func(e Entry) bool { return e.clusterOf() != self.Cluster })
-	if len(mine) == 0 && len(made) > 0 {
-		e := made[0]
+func (h *Home) decideResume(clustered []Entry, cluster string, self Self) (*Decision, error) {
+	mine := slices.DeleteFunc(slices.Clone(clustered), func(e Entry) bool { return e.parsedClusterID() != self.Cluster })
+	if len(mine) == 0 && len(clustered) > 0 {
+		e := clustered[0]
 		return nil, fmt.Errorf("%w: %s belongs to cluster %s, but a node of cluster %s runs under the name %q on this machine (%s, process %d); "+
 			"start this one with another --data-dir to join that cluster, or with --cluster-name or --join none to run beside it",
 			ErrOtherCluster, self.DataDir, self.Cluster, e.ClusterID, cluster, e.DataDir, e.PID)
@@ -196,9 +196,9 @@ func (h *Home) resume(made []Entry, cluster string, self Self) (*Decision, error
 	return &Decision{Choice: Resume, Nodes: mine, home: h}, nil
 }
 
-// notTwice finds a running process with this node's id: a copied data folder, as
+// checkNoCopyRuns finds a running process with this node's id: a copied data folder, as
 // the folder itself is locked by who uses it.
-func notTwice(all []Entry, self Self) error {
+func checkNoCopyRuns(all []Entry, self Self) error {
 	for _, e := range all {
 		if e.NodeID == self.Node.String() && e.DataDir != self.DataDir {
 			return fmt.Errorf("%w: %s and %s (process %d) both hold node %s; start this one with an empty --data-dir",

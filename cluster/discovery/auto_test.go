@@ -16,22 +16,22 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-type place struct {
+type testHome struct {
 	*testing.T
 	home *Home
 }
 
-func newPlace(t *testing.T) place {
+func newPlace(t *testing.T) testHome {
 	t.Helper()
 	h, err := OpenHome(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return place{t, h}
+	return testHome{t, h}
 }
 
 // runs writes the entry of a node that answers, in this process.
-func (p place) runs(n int, cluster meta.ClusterID) Entry {
+func (p testHome) runs(n int, cluster meta.ClusterID) Entry {
 	p.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -46,7 +46,7 @@ func (p place) runs(n int, cluster meta.ClusterID) Entry {
 	return e
 }
 
-func (p place) write(e Entry) {
+func (p testHome) write(e Entry) {
 	p.Helper()
 	if err := p.home.Write(e); err != nil {
 		p.Fatal(err)
@@ -54,10 +54,10 @@ func (p place) write(e Entry) {
 }
 
 // decides gives up at the first look that says to wait.
-func (p place) decides(self Self) (*Decision, error) {
+func (p testHome) decides(self Self) (*Decision, error) {
 	ctx, cancel := context.WithCancel(p.Context())
 	defer cancel()
-	p.home.wait = cancel
+	p.home.beforeWait = cancel
 	d, err := p.home.Decide(ctx, "c", self)
 	if err == nil {
 		p.Cleanup(func() { _ = d.Done(nil) })
@@ -150,7 +150,7 @@ func TestMadeBetweenLookAndLock(t *testing.T) {
 	if d, err := p.decides(self); err != nil || d.Choice != Join || len(d.Nodes) != 1 {
 		t.Fatal(d, err)
 	}
-	if l, err := storage.LockDir(nil, p.home.first("c")); err != nil || l.Close() != nil {
+	if l, err := storage.LockDir(nil, p.home.bootstrapLockDir("c")); err != nil || l.Close() != nil {
 		t.Fatal("the lock was kept:", err)
 	}
 }
@@ -165,9 +165,9 @@ func TestStaleEntries(t *testing.T) {
 	}
 	data := t.TempDir()
 	p.write(Entry{Cluster: "c", NodeID: nodeID(1).String(), ClusterID: meta.ClusterID{1}.String(), DataDir: data, Gossip: closed})
-	path := filepath.Join(p.home.nodes("c"), nodeID(2).String()+entrySuffix)
+	path := filepath.Join(p.home.nodesDir("c"), nodeID(2).String()+entrySuffix)
 	gone := `{"pid": 2147483600, "host": "` + p.home.host + `", "cluster": "c", "cluster_id": "` + meta.ClusterID{1}.String() + `", "gossip": "127.0.0.1:1"}`
-	for name, text := range map[string]string{path: gone, filepath.Join(p.home.nodes("c"), "broken.json"): "{"} {
+	for name, text := range map[string]string{path: gone, filepath.Join(p.home.nodesDir("c"), "broken.json"): "{"} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -191,7 +191,7 @@ func TestSilentNode(t *testing.T) {
 	}
 	e.Gossip = "127.0.0.1:1"
 	p.write(e)
-	if d, err := p.decides(self); !errors.Is(err, errSilent) || !strings.Contains(err.Error(), e.DataDir) {
+	if d, err := p.decides(self); !errors.Is(err, errUnresponsive) || !strings.Contains(err.Error(), e.DataDir) {
 		t.Fatal(d, err)
 	}
 	if err := lock.Close(); err != nil {
@@ -212,7 +212,7 @@ func TestRemoveIsForOnesOwn(t *testing.T) {
 		t.Error("Serves is wrong")
 	}
 	id, _ := identity.ParseNodeID(e.NodeID)
-	path := filepath.Join(p.home.nodes("c"), e.NodeID+entrySuffix)
+	path := filepath.Join(p.home.nodesDir("c"), e.NodeID+entrySuffix)
 	mine, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -253,7 +253,7 @@ func TestHomeIsPrivate(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", "")
 	t.Setenv("HOME", "")
 	t.Setenv("TMPDIR", t.TempDir())
-	if got := usualPlace(); !strings.Contains(got, "waystation") {
+	if got := defaultHomeDir(); !strings.Contains(got, "waystation") {
 		t.Errorf("without a home: %s", got)
 	}
 }

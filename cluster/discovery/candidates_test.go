@@ -31,21 +31,21 @@ func TestViewOf(t *testing.T) {
 	}
 }
 
-// expecting is a node with --bootstrap-expect as its wiring will be: real gossip,
+// bootstrappingNode is a node with --bootstrap-expect as its wiring will be: real gossip,
 // a real log, messages by function call.
-type expecting struct {
+type bootstrappingNode struct {
 	*testing.T
 	id   identity.NodeID
 	log  *storage.Log
 	g    *gossip.Gossip
-	all  map[identity.NodeID]*expecting
+	all  map[identity.NodeID]*bootstrappingNode
 	mu   sync.Mutex // guards what follows
 	m    *expect.Machine
 	made meta.ClusterID
 	own  bool
 }
 
-func (e *expecting) carryOut(out expect.Effects) []expect.Message {
+func (e *bootstrappingNode) carryOut(out expect.Effects) []expect.Message {
 	if out.Err != nil {
 		e.Error(out.Err)
 	}
@@ -64,7 +64,7 @@ func (e *expecting) carryOut(out expect.Effects) []expect.Message {
 }
 
 // do takes one input and sends what comes of it; no lock is held over a send.
-func (e *expecting) do(input func(*expect.Machine) expect.Effects) {
+func (e *bootstrappingNode) do(input func(*expect.Machine) expect.Effects) {
 	e.mu.Lock()
 	send := e.carryOut(input(e.m))
 	e.mu.Unlock()
@@ -77,7 +77,7 @@ func (e *expecting) do(input func(*expect.Machine) expect.Effects) {
 	}
 }
 
-func (e *expecting) cluster() (meta.ClusterID, bool) {
+func (e *bootstrappingNode) cluster() (meta.ClusterID, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.made, e.own
@@ -85,10 +85,10 @@ func (e *expecting) cluster() (meta.ClusterID, bool) {
 
 // Three nodes over real gossip: one makes the cluster, two join it.
 func TestExpectOverGossip(t *testing.T) {
-	all := map[identity.NodeID]*expecting{}
-	var list []*expecting
+	all := map[identity.NodeID]*bootstrappingNode{}
+	var list []*bootstrappingNode
 	for i := range 3 {
-		e := &expecting{T: t, id: nodeID(i), log: open(t, vfs.NewMem()), all: all}
+		e := &bootstrappingNode{T: t, id: nodeID(i), log: open(t, vfs.NewMem()), all: all}
 		e.m = expect.New(e.id, 3, nil)
 		c := gossip.DefaultConfig()
 		c.Cluster, c.Logger, c.Registerer = "c", slog.New(slog.DiscardHandler), prometheus.NewRegistry()

@@ -15,8 +15,8 @@ import (
 // Claim is what a node that starts says of the ports that it holds, before it
 // knows who it is: nodes that start beside it take others.
 type Claim struct {
-	path string
-	gone atomic.Bool
+	path   string
+	closed atomic.Bool
 }
 
 // Claim writes the addresses, host:port, that this process listens on. The claim
@@ -26,10 +26,10 @@ func (h *Home) Claim(addrs []string) (*Claim, error) {
 	if err != nil {
 		return nil, fmt.Errorf("claim ports: %w", err)
 	}
-	if err := private(h.claims()); err != nil {
+	if err := ensurePrivateDir(h.claimsDir()); err != nil {
 		return nil, fmt.Errorf("claim ports: %w", err)
 	}
-	f, err := os.CreateTemp(h.claims(), claimPrefix+"*.tmp")
+	f, err := os.CreateTemp(h.claimsDir(), claimPrefix+"*.tmp")
 	if err != nil {
 		return nil, fmt.Errorf("claim ports: %w", err)
 	}
@@ -46,7 +46,7 @@ func (h *Home) Claim(addrs []string) (*Claim, error) {
 
 // Close takes the claim back. Twice is fine.
 func (c *Claim) Close() error {
-	if c.gone.Swap(true) {
+	if c.closed.Swap(true) {
 		return nil
 	}
 	if err := os.Remove(c.path); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -66,7 +66,7 @@ func (h *Home) Introduce(ctx context.Context, e Entry) error {
 	if err != nil {
 		return fmt.Errorf("introduce node: %w", err)
 	}
-	if err := notTwice(all, Self{Node: id, DataDir: e.DataDir}); err != nil {
+	if err := checkNoCopyRuns(all, Self{Node: id, DataDir: e.DataDir}); err != nil {
 		return fmt.Errorf("introduce node: %w", err)
 	}
 	return h.Write(e)
@@ -80,12 +80,12 @@ type claimRecord struct {
 	Addrs []string `json:"addresses"`
 }
 
-func (h *Home) claims() string { return filepath.Join(h.dir, "starting") }
+func (h *Home) claimsDir() string { return filepath.Join(h.dir, "starting") }
 
-// claimed says whether a process that runs has claimed the address. Claims of
+// isClaimed says whether a process that runs has isClaimed the address. Claims of
 // those that are gone are cleared away.
-func (h *Home) claimed(addr string) bool {
-	paths, _ := filepath.Glob(filepath.Join(h.claims(), claimPrefix+"*"+entrySuffix)) // the pattern is in order
+func (h *Home) isClaimed(addr string) bool {
+	paths, _ := filepath.Glob(filepath.Join(h.claimsDir(), claimPrefix+"*"+entrySuffix)) // the pattern is in order
 	found := false
 	for _, path := range paths {
 		b, err := os.ReadFile(path)
@@ -93,7 +93,7 @@ func (h *Home) claimed(addr string) bool {
 		if err != nil || json.Unmarshal(b, &r) != nil || r.Host != h.host {
 			continue
 		}
-		if !alive(r.PID) {
+		if !processAlive(r.PID) {
 			_ = os.Remove(path) // the next one finds it again
 			continue
 		}

@@ -41,7 +41,7 @@ func TestClaimOfTheDead(t *testing.T) {
 	if _, err := h.Claim([]string{"127.0.0.1:7400"}); err != nil {
 		t.Fatal(err)
 	}
-	paths, err := filepath.Glob(filepath.Join(h.claims(), "*"))
+	paths, err := filepath.Glob(filepath.Join(h.claimsDir(), "*"))
 	if err != nil || len(paths) != 1 {
 		t.Fatal(paths, err)
 	}

@@ -38,9 +38,9 @@ type Entry struct {
 }
 
 const (
-	entrySuffix = ".json"
-	entryBytes  = 64 << 10
-	dialTimeout = 2 * time.Second
+	entrySuffix   = ".json"
+	maxEntryBytes = 64 << 10
+	dialTimeout   = 2 * time.Second
 )
 
 // Write puts a node's entry into the folder, in place of its earlier one. PID
@@ -54,7 +54,7 @@ func (h *Home) Write(e Entry) error {
 	if err != nil {
 		return fmt.Errorf("write node entry: %w", err)
 	}
-	dir := h.nodes(e.Cluster)
+	dir := h.nodesDir(e.Cluster)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("write node entry: %w", err)
 	}
@@ -71,7 +71,7 @@ func (h *Home) Write(e Entry) error {
 
 // Remove takes the node's entry away, if this process wrote it. Twice is fine.
 func (h *Home) Remove(cluster string, node identity.NodeID) error {
-	path := filepath.Join(h.nodes(cluster), node.String()+entrySuffix)
+	path := filepath.Join(h.nodesDir(cluster), node.String()+entrySuffix)
 	e, err := readEntry(path)
 	if errors.Is(err, os.ErrNotExist) || err == nil && (e.PID != os.Getpid() || e.Host != h.host) {
 		return nil
@@ -88,7 +88,7 @@ func readEntry(path string) (Entry, error) {
 		return Entry{}, err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, entryBytes))
+	b, err := io.ReadAll(io.LimitReader(f, maxEntryBytes))
 	if err != nil {
 		return Entry{}, err
 	}
@@ -110,7 +110,7 @@ func (h *Home) Entries(ctx context.Context, cluster string) ([]Entry, error) {
 // scan returns the nodes that answer, and those that don't though they hold their
 // data folder: they may be starting, ending, or stuck.
 func (h *Home) scan(ctx context.Context, cluster string) (answering, silent []Entry, err error) {
-	paths, err := filepath.Glob(filepath.Join(h.nodes(cluster), "*"+entrySuffix))
+	paths, err := filepath.Glob(filepath.Join(h.nodesDir(cluster), "*"+entrySuffix))
 	if err != nil {
 		return nil, nil, fmt.Errorf("list nodes: %w", err)
 	}
@@ -120,11 +120,11 @@ func (h *Home) scan(ctx context.Context, cluster string) (answering, silent []En
 			continue
 		}
 		switch {
-		case alive(e.PID) && answers(ctx, e.Gossip):
+		case processAlive(e.PID) && acceptsConnections(ctx, e.Gossip):
 			answering = append(answering, e)
 		case ctx.Err() != nil:
 			return nil, nil, ctx.Err()
-		case alive(e.PID) && held(e.DataDir):
+		case processAlive(e.PID) && isDataDirLocked(e.DataDir):
 			silent = append(silent, e)
 		default:
 			// Between the look and here, a new life may have written the file anew.
@@ -137,9 +137,9 @@ func (h *Home) scan(ctx context.Context, cluster string) (answering, silent []En
 	return answering, silent, ctx.Err()
 }
 
-// held says whether some process has a data folder. A process id may have passed
+// isDataDirLocked says whether some process has a data folder. A process id may have passed
 // to another program; the folder's lock cannot.
-func held(dir string) bool {
+func isDataDirLocked(dir string) bool {
 	if !Exists(filepath.Join(dir, "LOCK")) {
 		return false
 	}
@@ -154,13 +154,13 @@ func held(dir string) bool {
 // Serves says whether a running node of any cluster on this machine has the
 // address, or has claimed it. Two spellings of one loopback address are the same.
 func (h *Home) Serves(addr string) bool {
-	if h.claimed(addr) {
+	if h.isClaimed(addr) {
 		return true
 	}
 	paths, _ := filepath.Glob(filepath.Join(h.dir, "cluster-*", "nodes", "*"+entrySuffix))
 	for _, path := range paths {
 		e, err := readEntry(path)
-		if err != nil || e.Host != h.host || !alive(e.PID) {
+		if err != nil || e.Host != h.host || !processAlive(e.PID) {
 			continue
 		}
 		for _, a := range []string{e.GRPC, e.HTTP, e.Gossip, e.Peer} {
@@ -175,10 +175,10 @@ func (h *Home) Serves(addr string) bool {
 func sameAddr(a, b string) bool {
 	hostA, portA, errA := net.SplitHostPort(a)
 	hostB, portB, errB := net.SplitHostPort(b)
-	return errA == nil && errB == nil && portA == portB && plainHost(hostA) == plainHost(hostB)
+	return errA == nil && errB == nil && portA == portB && canonicalHost(hostA) == canonicalHost(hostB)
 }
 
-func plainHost(host string) string {
+func canonicalHost(host string) string {
 	ip := net.ParseIP(host)
 	if host == "localhost" || host == "" || ip != nil && (ip.IsLoopback() || ip.IsUnspecified()) {
 		return "loopback"
@@ -186,8 +186,8 @@ func plainHost(host string) string {
 	return host
 }
 
-// alive says whether a process runs. One that may not be asked does.
-func alive(pid int) bool {
+// processAlive says whether a process runs. One that may not be asked does.
+func processAlive(pid int) bool {
 	if pid <= 0 {
 		return false
 	}
@@ -203,7 +203,7 @@ func alive(pid int) bool {
 	return !errors.Is(err, os.ErrProcessDone) && !errors.Is(err, syscall.ESRCH)
 }
 
-func answers(ctx context.Context, addr string) bool {
+func acceptsConnections(ctx context.Context, addr string) bool {
 	d := net.Dialer{Timeout: dialTimeout}
 	c, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
@@ -213,8 +213,8 @@ func answers(ctx context.Context, addr string) bool {
 	return true
 }
 
-// clusterOf reads the entry's cluster id; zero if it has none.
-func (e Entry) clusterOf() meta.ClusterID {
+// parsedClusterID reads the entry's cluster id; zero if it has none.
+func (e Entry) parsedClusterID() meta.ClusterID {
 	id, err := ParseClusterID(e.ClusterID)
 	if err != nil {
 		return meta.ClusterID{}

@@ -31,7 +31,7 @@ func TestEndedProcessIsNoRunningNode(t *testing.T) {
 		h := &Home{dir: t.TempDir(), host: "here"}
 		e := Entry{PID: pid, Host: "here", Cluster: "c", NodeID: nodeID(1).String(), Gossip: l.Addr().String()}
 		name := e.NodeID + ".json"
-		entry, listed, claim := filepath.Join(h.nodes("c"), name), filepath.Join(h.running(), name), filepath.Join(h.claims(), "ports-1.json")
+		entry, listed, claim := filepath.Join(h.nodesDir("c"), name), filepath.Join(h.runningDir(), name), filepath.Join(h.claimsDir(), "ports-1.json")
 		putJSON(t, entry, e)
 		putJSON(t, listed, e)
 		putJSON(t, claim, claimRecord{PID: pid, Host: "here", Addrs: []string{"localhost:1"}})
@@ -45,17 +45,17 @@ func TestEndedProcessIsNoRunningNode(t *testing.T) {
 
 func TestEntryThatCannotBeChangedIsAnError(t *testing.T) {
 	h, e := &Home{dir: t.TempDir()}, Entry{Cluster: "c", NodeID: nodeID(1).String()}
-	for _, dir := range []string{h.nodes("c"), h.running()} {
+	for _, dir := range []string{h.nodesDir("c"), h.runningDir()} {
 		putJSON(t, filepath.Join(dir, e.NodeID+".json", "file"), nil) // a folder has the entry's name
 	}
-	putJSON(t, h.claims(), nil)
+	putJSON(t, h.claimsDir(), nil)
 	_, claim := h.Claim(nil)
 	for name, err := range map[string]error{
 		"write": h.Write(e), "list": h.List(e), "remove": h.Remove("c", nodeID(1)), "unlist": h.Unlist(e.NodeID),
-		"claim": claim, "release": (&Claim{path: h.running()}).Close(), "bad node id": h.Write(Entry{Cluster: "c", NodeID: "x"}),
+		"claim": claim, "release": (&Claim{path: h.runningDir()}).Close(), "bad node id": h.Write(Entry{Cluster: "c", NodeID: "x"}),
 	} {
 		equal(t, name+" fails", "true", err != nil)
 	}
-	left, err := filepath.Glob(filepath.Join(h.nodes("c"), "*.tmp"))
+	left, err := filepath.Glob(filepath.Join(h.nodesDir("c"), "*.tmp"))
 	equal(t, "temporary files", "[] <nil>", left, err)
 }

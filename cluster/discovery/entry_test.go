@@ -29,7 +29,7 @@ func TestEntriesOfAnotherHostAreLeftAlone(t *testing.T) {
 func TestOnlyOtherMembersDelayABootstrap(t *testing.T) {
 	self, made := Self{Node: nodeID(1), DataDir: "a"}, meta.ClusterID{1}.String()
 	own, other := Entry{NodeID: nodeID(1).String(), ClusterID: made, DataDir: "a"}, Entry{NodeID: nodeID(2).String()}
-	equal(t, "an earlier life, and a node without a cluster", "<nil> <nil>", nobody([]Entry{own, other}, self), notTwice([]Entry{own, other}, self))
+	equal(t, "an earlier life, and a node without a cluster", "<nil> <nil>", checkUnresponsive([]Entry{own, other}, self), checkNoCopyRuns([]Entry{own, other}, self))
 	own.DataDir, other.ClusterID = "b", made
-	equal(t, "a member, and a copy", "true true", errors.Is(nobody([]Entry{own, other}, self), errSilent), errors.Is(notTwice([]Entry{other, own}, self), ErrCopied))
+	equal(t, "a member, and a copy", "true true", errors.Is(checkUnresponsive([]Entry{own, other}, self), errUnresponsive), errors.Is(checkNoCopyRuns([]Entry{other, own}, self), ErrCopied))
 }

@@ -19,7 +19,7 @@ func FuzzEntry(f *testing.F) {
 	if err := h.Write(own); err != nil {
 		f.Fatal(err)
 	}
-	path := filepath.Join(h.nodes(own.Cluster), own.NodeID+entrySuffix)
+	path := filepath.Join(h.nodesDir(own.Cluster), own.NodeID+entrySuffix)
 	seed, err := os.ReadFile(path)
 	if err != nil {
 		f.Fatal(err)

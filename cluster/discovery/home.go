@@ -15,9 +15,9 @@ import (
 type Home struct {
 	dir  string
 	host string
-	// beforeLock is called in tests between the look and the lock, wait after each
+	// beforeLock is called in tests between the look and the lock, beforeWait after each
 	// look that says to look again.
-	beforeLock, wait func()
+	beforeLock, beforeWait func()
 }
 
 // OpenHome creates the folder if it is absent. An empty dir is the usual place:
@@ -33,24 +33,24 @@ func OpenHome(dir string) (*Home, error) {
 		return nil, fmt.Errorf("open the nodes' meeting place: %w", err)
 	}
 	if dir == "" {
-		dir = filepath.Join(usualPlace(), safe(host))
+		dir = filepath.Join(defaultHomeDir(), hostDirName(host))
 	}
 	h := &Home{dir: dir, host: host}
-	if err := private(dir); err != nil {
+	if err := ensurePrivateDir(dir); err != nil {
 		return nil, fmt.Errorf("open the nodes' meeting place: %w", err)
 	}
 	return h, nil
 }
 
-func usualPlace() string {
+func defaultHomeDir() string {
 	if cache, err := os.UserCacheDir(); err == nil && os.MkdirAll(filepath.Join(cache, "waystation"), 0o700) == nil {
 		return filepath.Join(cache, "waystation")
 	}
 	return filepath.Join(os.TempDir(), "waystation-"+strconv.Itoa(os.Getuid()))
 }
 
-// safe keeps a host name to one element of a path.
-func safe(host string) string {
+// hostDirName keeps a host name to one element of a path.
+func hostDirName(host string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '/' || r == '\\' || r == ':' || r < ' ' {
 			return '-'
@@ -59,8 +59,8 @@ func safe(host string) string {
 	}, "on-"+host)
 }
 
-// private creates a folder of the user's own, and refuses one that is not.
-func private(dir string) error {
+// ensurePrivateDir creates a folder of the user's own, and refuses one that is not.
+func ensurePrivateDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoHome, err)
 	}
@@ -77,12 +77,14 @@ func private(dir string) error {
 	return nil
 }
 
-// of returns a cluster name's part of the folder. Names may hold what paths can't.
-func (h *Home) of(cluster string) string {
+// clusterDir returns a cluster name's part clusterDir the folder. Names may hold what paths can't.
+func (h *Home) clusterDir(cluster string) string {
 	sum := sha256.Sum256([]byte(cluster))
 	return filepath.Join(h.dir, "cluster-"+hex.EncodeToString(sum[:8]))
 }
 
-func (h *Home) nodes(cluster string) string { return filepath.Join(h.of(cluster), "nodes") }
+func (h *Home) nodesDir(cluster string) string { return filepath.Join(h.clusterDir(cluster), "nodes") }
 
-func (h *Home) first(cluster string) string { return filepath.Join(h.of(cluster), "first") }
+func (h *Home) bootstrapLockDir(cluster string) string {
+	return filepath.Join(h.clusterDir(cluster), "first")
+}

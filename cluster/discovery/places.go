@@ -50,8 +50,8 @@ func Exists(path string) bool {
 	return err == nil
 }
 
-// portWait is how long a node that took a port has for telling of it.
-const portWait = 3 * time.Second
+// portClaimTimeout is how long a node that took a port has for telling of it.
+const portClaimTimeout = 3 * time.Second
 
 // PickPort listens on addr. If its port is taken by another node of this machine,
 // which ours says, and the user did not name the address (set), it listens on that of
@@ -59,16 +59,16 @@ const portWait = 3 * time.Second
 // ours is asked for a while: a node that just began has not said so yet.
 func PickPort[L any](ctx context.Context, addr, last string, set bool, ours func(addr string) bool, listen func(addr string) (L, error)) (L, error) {
 	l, err := listen(addr)
-	if err == nil || set || !inUse(err) {
+	if err == nil || set || !isAddrInUse(err) {
 		return l, err
 	}
 	host, port, splitErr := net.SplitHostPort(addr)
 	if splitErr != nil {
 		return l, errors.Join(err, splitErr)
 	}
-	ctx, cancel := context.WithTimeout(ctx, portWait)
+	ctx, cancel := context.WithTimeout(ctx, portClaimTimeout)
 	defer cancel()
-	tick := time.NewTicker(lookAgain)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for !ours(addr) {
 		select {
@@ -85,8 +85,8 @@ func PickPort[L any](ctx context.Context, addr, last string, set bool, ours func
 	return listen(net.JoinHostPort(host, strconv.Itoa(0)))
 }
 
-// inUse knows a taken port by its error; Windows has a number of its own for it.
-func inUse(err error) bool {
+// isAddrInUse knows a taken port by its error; Windows has a number of its own for it.
+func isAddrInUse(err error) bool {
 	const wsaAddrInUse = syscall.Errno(10048)
 	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, wsaAddrInUse)
 }

@@ -83,14 +83,14 @@ func childRun(dir, data string) error {
 	return home.Remove("test", node)
 }
 
-type process struct {
+type nodeProcess struct {
 	t    *testing.T
 	cmd  *exec.Cmd
 	in   *os.File
 	said chan string
 }
 
-func spawn(t *testing.T, home string) *process {
+func spawn(t *testing.T, home string) *nodeProcess {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
@@ -111,7 +111,7 @@ func spawn(t *testing.T, home string) *process {
 		t.Fatal(err)
 	}
 	_ = r.Close()
-	p := &process{t: t, cmd: cmd, in: w, said: make(chan string, 16)}
+	p := &nodeProcess{t: t, cmd: cmd, in: w, said: make(chan string, 16)}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -128,7 +128,7 @@ func spawn(t *testing.T, home string) *process {
 	return p
 }
 
-func (p *process) hear() string {
+func (p *nodeProcess) hear() string {
 	p.t.Helper()
 	select {
 	case s := <-p.said:
@@ -139,7 +139,7 @@ func (p *process) hear() string {
 	}
 }
 
-func (p *process) next() {
+func (p *nodeProcess) next() {
 	p.t.Helper()
 	if _, err := p.in.WriteString("\n"); err != nil {
 		p.t.Fatal(err)
@@ -147,10 +147,10 @@ func (p *process) next() {
 }
 
 // together starts n processes that decide at the same moment.
-func together(t *testing.T, n int) []*process {
+func together(t *testing.T, n int) []*nodeProcess {
 	t.Helper()
 	home := t.TempDir()
-	all := make([]*process, n)
+	all := make([]*nodeProcess, n)
 	for i := range all {
 		all[i] = spawn(t, home)
 	}
@@ -166,7 +166,7 @@ func together(t *testing.T, n int) []*process {
 }
 
 // first waits until one of them is the first node, and returns it and the others.
-func first(t *testing.T, all []*process) (*process, []*process) {
+func first(t *testing.T, all []*nodeProcess) (*nodeProcess, []*nodeProcess) {
 	t.Helper()
 	which := make(chan int, len(all))
 	stop := make(chan struct{})
@@ -200,10 +200,10 @@ func first(t *testing.T, all []*process) (*process, []*process) {
 	if t.Failed() {
 		t.FailNow()
 	}
-	return all[i], append(append([]*process(nil), all[:i]...), all[i+1:]...)
+	return all[i], append(append([]*nodeProcess(nil), all[:i]...), all[i+1:]...)
 }
 
-func joinAll(t *testing.T, made string, rest []*process) {
+func joinAll(t *testing.T, made string, rest []*nodeProcess) {
 	t.Helper()
 	id, ok := strings.CutPrefix(made, "made ")
 	if !ok {

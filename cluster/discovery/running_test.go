@@ -17,7 +17,7 @@ func TestListOfRunningNodes(t *testing.T) {
 	if err := h.List(Entry{NodeID: "a", GRPC: "127.0.0.1:1"}); err != nil {
 		t.Fatal(err)
 	}
-	gone := filepath.Join(h.running(), "b.json")
+	gone := filepath.Join(h.runningDir(), "b.json")
 	if err := os.WriteFile(gone, []byte(`{"pid":-1,"host":"`+h.host+`","node_id":"b"}`), 0o600); err != nil {
 		t.Fatal(err)
 	}

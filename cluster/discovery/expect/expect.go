@@ -36,11 +36,11 @@ type Proposal struct {
 // ProposalOf returns the one proposal that there is for these nodes.
 func ProposalOf(members []identity.NodeID) Proposal {
 	p := Proposal{Members: slices.SortedFunc(slices.Values(members), compareNodes)}
-	p.Cluster = p.id()
+	p.Cluster = p.deriveClusterID()
 	return p
 }
 
-func (p Proposal) id() (c meta.ClusterID) {
+func (p Proposal) deriveClusterID() (c meta.ClusterID) {
 	h := sha256.New()
 	h.Write([]byte("waystation cluster of"))
 	for _, n := range p.Members {
@@ -55,12 +55,12 @@ func (p Proposal) Equal(q Proposal) bool {
 	return p.Cluster == q.Cluster && slices.Equal(p.Members, q.Members)
 }
 
-func (p Proposal) has(n identity.NodeID) bool { return slices.Contains(p.Members, n) }
+func (p Proposal) hasMember(n identity.NodeID) bool { return slices.Contains(p.Members, n) }
 
-func (p Proposal) maker() identity.NodeID { return p.Members[0] }
+func (p Proposal) founder() identity.NodeID { return p.Members[0] }
 
 func (p Proposal) valid() bool {
-	if len(p.Members) == 0 || p.Members[0].IsZero() || p.Cluster != p.id() {
+	if len(p.Members) == 0 || p.Members[0].IsZero() || p.Cluster != p.deriveClusterID() {
 		return false
 	}
 	for i := range p.Members[1:] {
@@ -137,60 +137,60 @@ type Effects struct {
 // must choose. The maker's own promise comes last, so that until then it can
 // take up a list of its earlier life, or leave the matter to another maker.
 type Machine struct {
-	self identity.NodeID
-	n    int
+	self     identity.NodeID
+	expected int
 
-	record  *Proposal                // what this node has promised, durable
-	current *Proposal                // what it proposes as maker
-	got     map[identity.NodeID]bool // promises to current
-	view    View
-	made    bool // Make or Join was given out
-	err     error
+	promised     *Proposal                // what this node has promised, durable
+	proposed     *Proposal                // what it proposes as maker
+	promisesFrom map[identity.NodeID]bool // promises to current
+	view         View
+	decided      bool // Make or Join was given out
+	err          error
 }
 
 // New begins a life of the node. n is the number of nodes, record the
 // promise that an earlier life has left, or nil.
 func New(self identity.NodeID, n int, record *Proposal) *Machine {
-	e := &Machine{self: self, n: n, record: record}
-	if record != nil && record.maker() == self {
+	e := &Machine{self: self, expected: n, promised: record}
+	if record != nil && record.founder() == self {
 		e.propose(*record)
 	}
 	return e
 }
 
 func (e *Machine) propose(p Proposal) {
-	e.current = &p
-	e.got = map[identity.NodeID]bool{}
+	e.proposed = &p
+	e.promisesFrom = map[identity.NodeID]bool{}
 }
 
 // See takes what gossip shows now.
 func (e *Machine) See(v View) Effects {
 	e.view = v
-	if e.err != nil || e.made {
+	if e.err != nil || e.decided {
 		return Effects{Err: e.err}
 	}
 	if len(v.Made) > 0 {
-		return e.seeMade(v.Made)
+		return e.joinExisting(v.Made)
 	}
-	if e.record != nil || e.current != nil || len(v.Candidates) != e.n || !slices.Contains(v.Candidates, e.self) {
+	if e.promised != nil || e.proposed != nil || len(v.Candidates) != e.expected || !slices.Contains(v.Candidates, e.self) {
 		return Effects{}
 	}
 	p := ProposalOf(v.Candidates)
-	if p.maker() != e.self || !p.valid() {
+	if p.founder() != e.self || !p.valid() {
 		return Effects{}
 	}
 	e.propose(p)
 	return e.advance()
 }
 
-// seeMade joins what was made, which must be what this node has promised.
-func (e *Machine) seeMade(made []meta.ClusterID) Effects {
-	if e.record != nil {
-		if slices.Contains(made, e.record.Cluster) {
-			return e.join(e.record.Cluster)
+// joinExisting joins what was made, which must be what this node has promised.
+func (e *Machine) joinExisting(made []meta.ClusterID) Effects {
+	if e.promised != nil {
+		if slices.Contains(made, e.promised.Cluster) {
+			return e.join(e.promised.Cluster)
 		}
 		return e.fail("this node has promised to make cluster %s with %s, and there is cluster %s",
-			e.record.Cluster, nodes(e.record.Members), made[0])
+			e.promised.Cluster, formatNodes(e.promised.Members), made[0])
 	}
 	for _, m := range made[1:] {
 		if m != made[0] {
@@ -201,19 +201,19 @@ func (e *Machine) seeMade(made []meta.ClusterID) Effects {
 }
 
 func (e *Machine) join(c meta.ClusterID) Effects {
-	e.made = true
+	e.decided = true
 	return Effects{Join: c}
 }
 
 func (e *Machine) fail(format string, args ...any) Effects {
 	e.err = fmt.Errorf("%w: %s; if none of these nodes has data yet, stop them all, clear their data folders and start %d of them; otherwise join the one cluster with --join",
-		ErrApart, fmt.Sprintf(format, args...), e.n)
+		ErrApart, fmt.Sprintf(format, args...), e.expected)
 	return Effects{Err: e.err}
 }
 
 // Tick sends again what was not answered.
 func (e *Machine) Tick() Effects {
-	if e.err != nil || e.made || e.current == nil {
+	if e.err != nil || e.decided || e.proposed == nil {
 		return Effects{Err: e.err}
 	}
 	return e.advance()
@@ -230,39 +230,39 @@ func (e *Machine) Step(m Message) Effects {
 	case Propose:
 		return e.stepPropose(m)
 	case Promise:
-		if e.live() && m.Proposal.Equal(*e.current) && m.Proposal.has(m.From) {
-			e.got[m.From] = true
+		if e.awaitsPromises() && m.Proposal.Equal(*e.proposed) && m.Proposal.hasMember(m.From) {
+			e.promisesFrom[m.From] = true
 			return e.advance()
 		}
 	case Promised:
-		if e.live() && m.Proposal.has(m.From) {
+		if e.awaitsPromises() && m.Proposal.hasMember(m.From) {
 			return e.stepPromised(m)
 		}
 	}
 	return Effects{Err: e.err}
 }
 
-// live says that this node is a maker that still waits.
-func (e *Machine) live() bool { return e.err == nil && !e.made && e.current != nil }
+// awaitsPromises says that this node is a maker that still waits.
+func (e *Machine) awaitsPromises() bool { return e.err == nil && !e.decided && e.proposed != nil }
 
 func (e *Machine) stepPropose(m Message) Effects {
 	p := m.Proposal
-	if p.maker() != m.From || !p.has(e.self) || len(p.Members) != e.n {
+	if p.founder() != m.From || !p.hasMember(e.self) || len(p.Members) != e.expected {
 		return Effects{Err: e.err}
 	}
 	reply := Message{Kind: Promise, From: e.self, To: m.From, Proposal: p}
 	switch {
-	case e.record != nil && e.record.Equal(p):
+	case e.promised != nil && e.promised.Equal(p):
 		return Effects{Send: []Message{reply}, Err: e.err}
-	case e.record != nil:
-		reply.Kind, reply.Proposal = Promised, *e.record
+	case e.promised != nil:
+		reply.Kind, reply.Proposal = Promised, *e.promised
 		return Effects{Send: []Message{reply}, Err: e.err}
-	case e.err != nil || e.made || e.current != nil:
+	case e.err != nil || e.decided || e.proposed != nil:
 		// A maker that still waits for its own list takes no part in another one;
 		// nor does who has joined a cluster.
 		return Effects{Err: e.err}
 	}
-	e.record = &p
+	e.promised = &p
 	return Effects{Record: &p, Send: []Message{reply}}
 }
 
@@ -270,38 +270,38 @@ func (e *Machine) stepPropose(m Message) Effects {
 func (e *Machine) stepPromised(m Message) Effects {
 	q := m.Proposal
 	switch {
-	case q.Equal(*e.current):
+	case q.Equal(*e.proposed):
 		return Effects{} // an answer to an earlier life's question
-	case !q.has(e.self) || len(q.Members) != e.n:
-		return e.fail("node %s has promised to make cluster %s with %s, without this node", m.From, q.Cluster, nodes(q.Members))
-	case e.record != nil || len(e.got) > 0:
+	case !q.hasMember(e.self) || len(q.Members) != e.expected:
+		return e.fail("node %s has promised to make cluster %s with %s, without this node", m.From, q.Cluster, formatNodes(q.Members))
+	case e.promised != nil || len(e.promisesFrom) > 0:
 		return e.fail("node %s has promised to make cluster %s with %s, and others another one, %s with %s",
-			m.From, q.Cluster, nodes(q.Members), e.current.Cluster, nodes(e.current.Members))
-	case q.maker() == e.self: // an earlier life of this node proposed it
+			m.From, q.Cluster, formatNodes(q.Members), e.proposed.Cluster, formatNodes(e.proposed.Members))
+	case q.founder() == e.self: // an earlier life of this node proposed it
 		e.propose(q)
-		e.got[m.From] = true
+		e.promisesFrom[m.From] = true
 		return e.advance()
 	}
-	e.current, e.got = nil, nil // somebody else makes it, and will ask
+	e.proposed, e.promisesFrom = nil, nil // somebody else makes it, and will ask
 	return Effects{}
 }
 
 // advance makes the cluster if all have promised, and asks who has not.
 func (e *Machine) advance() Effects {
-	p := *e.current
+	p := *e.proposed
 	var out Effects
 	for _, n := range p.Members {
-		if n != e.self && !e.got[n] {
+		if n != e.self && !e.promisesFrom[n] {
 			out.Send = append(out.Send, Message{Kind: Propose, From: e.self, To: n, Proposal: p})
 		}
 	}
 	if len(out.Send) > 0 {
 		return out
 	}
-	if e.record == nil {
-		e.record, out.Record = &p, &p
+	if e.promised == nil {
+		e.promised, out.Record = &p, &p
 	}
-	e.made = true
+	e.decided = true
 	out.Make = &p
 	return out
 }
@@ -311,26 +311,26 @@ func (e *Machine) Status() string {
 	switch {
 	case e.err != nil:
 		return e.err.Error()
-	case e.made:
+	case e.decided:
 		return "there is a cluster"
-	case e.current != nil:
+	case e.proposed != nil:
 		var missing []identity.NodeID
-		for _, n := range e.current.Members {
-			if n != e.self && !e.got[n] {
+		for _, n := range e.proposed.Members {
+			if n != e.self && !e.promisesFrom[n] {
 				missing = append(missing, n)
 			}
 		}
-		return "waiting for the promise of " + nodes(missing)
-	case e.record != nil:
-		return fmt.Sprintf("waiting until node %s makes cluster %s", e.record.maker(), e.record.Cluster)
-	case len(e.view.Candidates) > e.n:
+		return "waiting for the promise of " + formatNodes(missing)
+	case e.promised != nil:
+		return fmt.Sprintf("waiting until node %s makes cluster %s", e.promised.founder(), e.promised.Cluster)
+	case len(e.view.Candidates) > e.expected:
 		return fmt.Sprintf("%d nodes were started with --bootstrap-expect %d: %s; stop those that are too many",
-			len(e.view.Candidates), e.n, nodes(e.view.Candidates))
+			len(e.view.Candidates), e.expected, formatNodes(e.view.Candidates))
 	}
-	return fmt.Sprintf("waiting for nodes: %d of %d are there", len(e.view.Candidates), e.n)
+	return fmt.Sprintf("waiting for nodes: %d of %d are there", len(e.view.Candidates), e.expected)
 }
 
-func nodes(list []identity.NodeID) string {
+func formatNodes(list []identity.NodeID) string {
 	out := make([]string, len(list))
 	for i, n := range list {
 		out[i] = n.String()

@@ -27,7 +27,7 @@ type modelNode struct {
 	pending *Proposal // told to make, and not there yet
 }
 
-type model struct {
+type clusterModel struct {
 	nodes   []modelNode
 	net     map[string]Message // all that was ever sent
 	made    []meta.ClusterID
@@ -38,35 +38,35 @@ const expected = 3
 
 func nodeID(i int) identity.NodeID { return identity.NodeID{byte(i + 1)} }
 
-func newModel(k, crashes int) *model {
-	m := &model{nodes: make([]modelNode, k), net: map[string]Message{}, crashes: crashes}
+func newModel(k, crashes int) *clusterModel {
+	m := &clusterModel{nodes: make([]modelNode, k), net: map[string]Message{}, crashes: crashes}
 	for i := range m.nodes {
 		m.nodes[i].e = New(nodeID(i), expected, nil)
 	}
 	return m
 }
 
-func (m *model) clone() *model {
-	c := &model{nodes: slices.Clone(m.nodes), net: maps.Clone(m.net), made: slices.Clone(m.made), crashes: m.crashes}
+func (m *clusterModel) clone() *clusterModel {
+	c := &clusterModel{nodes: slices.Clone(m.nodes), net: maps.Clone(m.net), made: slices.Clone(m.made), crashes: m.crashes}
 	for i := range c.nodes {
 		e := *c.nodes[i].e
-		e.got = maps.Clone(e.got)
+		e.promisesFrom = maps.Clone(e.promisesFrom)
 		c.nodes[i].e = &e
 	}
 	return c
 }
 
-// fault is where a node crashes while it carries effects out.
-type fault int
+// crashPoint is where a node crashes while it carries effects out.
+type crashPoint int
 
 const (
-	whole fault = iota
+	whole crashPoint = iota
 	beforeRecord
 	afterRecord
 	beforeMake
 )
 
-func (m *model) carryOut(i int, out Effects, f fault) {
+func (m *clusterModel) carryOut(i int, out Effects, f crashPoint) {
 	n := &m.nodes[i]
 	if f == beforeRecord {
 		m.crash(i)
@@ -100,7 +100,7 @@ func (m *model) carryOut(i int, out Effects, f fault) {
 	}
 }
 
-func (m *model) crash(i int) {
+func (m *clusterModel) crash(i int) {
 	m.crashes--
 	n := &m.nodes[i]
 	n.pending = nil
@@ -108,17 +108,17 @@ func (m *model) crash(i int) {
 }
 
 // key is equal for states that go on alike.
-func (m *model) key() string {
+func (m *clusterModel) key() string {
 	var b bytes.Buffer
 	for i := range m.nodes {
 		n := &m.nodes[i]
 		writeProposal(&b, n.record)
-		writeProposal(&b, n.e.current)
+		writeProposal(&b, n.e.proposed)
 		for j := range m.nodes {
-			b.WriteByte(map[bool]byte{true: 1}[n.e.got[nodeID(j)]])
+			b.WriteByte(map[bool]byte{true: 1}[n.e.promisesFrom[nodeID(j)]])
 		}
 		b.WriteByte(map[bool]byte{true: 1}[n.e.err != nil])
-		b.WriteByte(map[bool]byte{true: 1}[n.e.made])
+		b.WriteByte(map[bool]byte{true: 1}[n.e.decided])
 		b.Write(n.joined[:4])
 	}
 	for _, k := range slices.Sorted(maps.Keys(m.net)) {
@@ -143,7 +143,7 @@ func writeProposal(b *bytes.Buffer, p *Proposal) {
 
 // views are the ones that node i may have: any set of candidates of the expected
 // size that holds itself, all of them, or those with what was made.
-func (m *model) views(i int) []View {
+func (m *clusterModel) views(i int) []View {
 	var all []identity.NodeID
 	for j := range m.nodes {
 		all = append(all, nodeID(j))
@@ -163,7 +163,7 @@ func (m *model) views(i int) []View {
 }
 
 // next lists every state that may follow.
-func (m *model) next(visit func(*model, string)) {
+func (m *clusterModel) next(visit func(*clusterModel, string)) {
 	for i := range m.nodes {
 		if !m.nodes[i].joined.IsZero() {
 			continue // it has a cluster: it asks and answers no more
@@ -179,7 +179,7 @@ func (m *model) next(visit func(*model, string)) {
 			}
 		}
 		for _, input := range inputs {
-			for _, f := range []fault{whole, beforeRecord, afterRecord, beforeMake} {
+			for _, f := range []crashPoint{whole, beforeRecord, afterRecord, beforeMake} {
 				if f != whole && m.crashes == 0 {
 					continue
 				}
@@ -192,17 +192,17 @@ func (m *model) next(visit func(*model, string)) {
 }
 
 // explore visits every reachable state, and returns how many there are.
-func explore(t *testing.T, first *model, check func(*model) error) int {
+func explore(t *testing.T, first *clusterModel, check func(*clusterModel) error) int {
 	t.Helper()
 	seen := map[string]bool{first.key(): true}
-	queue := []*model{first}
+	queue := []*clusterModel{first}
 	for count := 0; len(queue) > 0; count++ {
 		m := queue[0]
 		queue = queue[1:]
 		if err := check(m); err != nil {
 			t.Fatalf("state %d: %v\n%s", count, err, m.describe())
 		}
-		m.next(func(c *model, _ string) {
+		m.next(func(c *clusterModel, _ string) {
 			if k := c.key(); !seen[k] {
 				seen[k] = true
 				queue = append(queue, c)
@@ -212,16 +212,16 @@ func explore(t *testing.T, first *model, check func(*model) error) int {
 	return len(seen)
 }
 
-func (m *model) describe() string {
+func (m *clusterModel) describe() string {
 	var b strings.Builder
 	for i, n := range m.nodes {
-		fmt.Fprintf(&b, "node %d: record %v current %v got %v err %v joined %v\n", i+1, n.record, n.e.current, n.e.got, n.e.err, n.joined)
+		fmt.Fprintf(&b, "node %d: record %v current %v got %v err %v joined %v\n", i+1, n.record, n.e.proposed, n.e.promisesFrom, n.e.err, n.joined)
 	}
 	return b.String()
 }
 
 // oneCluster is what must hold always: never two, and none without all promises.
-func oneCluster(m *model) error {
+func oneCluster(m *clusterModel) error {
 	if len(m.made) > 1 {
 		return errors.New("two clusters were made")
 	}
@@ -237,7 +237,7 @@ func oneCluster(m *model) error {
 		}
 	}
 	for i, n := range m.nodes {
-		if n.record != nil && !n.record.has(nodeID(i)) {
+		if n.record != nil && !n.record.hasMember(nodeID(i)) {
 			return fmt.Errorf("node %d promised without being named", i+1)
 		}
 	}
@@ -245,7 +245,7 @@ func oneCluster(m *model) error {
 }
 
 // finish lets a network without faults run, and says whether all got there.
-func (m *model) finish() error {
+func (m *clusterModel) finish() error {
 	c := m.clone()
 	c.crashes = 0
 	for range 20 {
@@ -276,7 +276,7 @@ func (m *model) finish() error {
 
 // Three nodes come to one cluster from wherever crashes and losses have led them.
 func TestThreeAlwaysAgree(t *testing.T) {
-	states := explore(t, newModel(3, 4), func(m *model) error {
+	states := explore(t, newModel(3, 4), func(m *clusterModel) error {
 		return errors.Join(oneCluster(m), m.finish())
 	})
 	if states < 100 {
@@ -292,7 +292,7 @@ func TestFourNeverMakeTwo(t *testing.T) {
 	if testing.Short() {
 		crashes = 0
 	}
-	states := explore(t, newModel(4, crashes), func(m *model) error {
+	states := explore(t, newModel(4, crashes), func(m *clusterModel) error {
 		made += len(m.made)
 		for _, n := range m.nodes {
 			if n.e.err != nil {
@@ -315,13 +315,13 @@ func TestFourNeverMakeTwo(t *testing.T) {
 func TestModelFindsASecondPromise(t *testing.T) {
 	found := false
 	m := newModel(4, 0)
-	seen, queue := map[string]bool{m.key(): true}, []*model{m}
+	seen, queue := map[string]bool{m.key(): true}, []*clusterModel{m}
 	for len(queue) > 0 && !found {
 		m := queue[0]
 		queue = queue[1:]
-		m.next(func(c *model, _ string) {
+		m.next(func(c *clusterModel, _ string) {
 			for i := range c.nodes {
-				c.nodes[i].e.record = nil // a promise that is forgotten
+				c.nodes[i].e.promised = nil // a promise that is forgotten
 			}
 			found = found || oneCluster(c) != nil
 			if k := c.key(); !seen[k] {
