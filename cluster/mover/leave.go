@@ -18,44 +18,44 @@ import (
 // Who takes over need not have lived for long, as in Plan: it is one that is
 // heard of now, and the alternative is an election.
 func (m *Mover) Leave(in Input) Step {
-	m.look(&in)
-	g := m.group(&in)
-	able, others := g.heirs()
+	m.observe(&in)
+	g := m.newPlanner(&in)
+	able, others := g.successors()
 	switch {
 	case !others:
 		return Step{Kind: None}
 	case len(able) == 0:
-		g.wait("nobody can take over the leadership")
-	case m.hasTried && in.Now-m.tried < m.cfg.Steady:
-		g.wait("its leadership is to move, and has not yet")
+		g.addWaitReason("nobody can take over the leadership")
+	case m.transferTried && in.Now-m.lastTransferAt < m.cfg.Steady:
+		g.addWaitReason("its leadership is to move, and has not yet")
 	default:
-		to := g.heir(able)
-		m.tried, m.hasTried = in.Now, true
-		return Step{Kind: Transfer, To: to, Text: fmt.Sprintf("%s: %s is to lead", g.name(), g.label(to)), Waits: g.waits}
+		to := g.chooseSuccessor(able)
+		m.lastTransferAt, m.transferTried = in.Now, true
+		return Step{Kind: Transfer, To: to, Text: fmt.Sprintf("%s: %s is to lead", g.name(), g.describeReplica(to)), Waits: g.waits}
 	}
 	return Step{Kind: Wait, Waits: g.waits}
 }
 
-// heirs are the voters that could lead at once; others says that there is one
+// successors are the voters that could lead at once; others says that there is one
 // besides this replica that should lead, now or in a while.
-func (g *group) heirs() (able []storage.ReplicaID, others bool) {
+func (g *groupPlanner) successors() (able []storage.ReplicaID, others bool) {
 	for _, id := range g.in.Conf.Voters { // one that is on its way out would lead without a vote
 		if id == g.in.Self || g.avoided(id) {
 			continue
 		}
 		others = true
-		if g.m.fresh(g.in, id) && g.caughtUp(id) {
+		if g.m.recentlyActive(g.in, id) && g.caughtUp(id) {
 			able = append(able, id)
 		} else {
-			g.waitFor(id)
+			g.explainNotReady(id)
 		}
 	}
 	return able, others
 }
 
-// heir is the one that the map wants, or any: a node that leaves gives its groups
+// chooseSuccessor is the one that the map wants, or any: a node that leaves gives its groups
 // to all others alike, or, where one node leads everything, to the same one.
-func (g *group) heir(able []storage.ReplicaID) storage.ReplicaID {
+func (g *groupPlanner) chooseSuccessor(able []storage.ReplicaID) storage.ReplicaID {
 	if i := slices.IndexFunc(able, g.shouldLead); i >= 0 {
 		return able[i]
 	}

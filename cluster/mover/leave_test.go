@@ -33,8 +33,8 @@ func TestHeirs(t *testing.T) {
 					able = append(able, r.ID)
 				}
 			}
-			g := &group{in: &Input{Group: id, View: v}}
-			n, _ := v.NodeOf(id, g.heir(able))
+			g := &groupPlanner{in: &Input{Group: id, View: v}}
+			n, _ := v.NodeOf(id, g.chooseSuccessor(able))
 			out[n]++
 		}
 		return out

@@ -36,8 +36,8 @@ func TestLivenessLimits(t *testing.T) {
 	look := func(ms int, active bool, want string) {
 		t.Helper()
 		in.Now, in.Progress[0].Active = time.Duration(ms)*time.Millisecond, active
-		m.look(in)
-		equal(t, "lives, fresh, steady", want, m.lives(in, 2), m.fresh(in, 2), m.steady(in, 2))
+		m.observe(in)
+		equal(t, "lives, fresh, steady", want, m.isAlive(in, 2), m.recentlyActive(in, 2), m.isStable(in, 2))
 	}
 	look(0, true, "true true false")
 	look(999, true, "true true false")
@@ -53,7 +53,7 @@ func TestLivenessLimits(t *testing.T) {
 	in.Progress = in.Progress[1:]
 	look(6001, true, "false false false")
 	in.Progress[0].Match, in.Progress[1].Match, in.Progress[2].Snapshot = 68, 67, true
-	g := m.group(in)
+	g := m.newPlanner(in)
 	equal(t, "caught up", "true false true false false", g.caughtUp(1), g.caughtUp(2), g.caughtUp(3), g.caughtUp(4), g.caughtUp(5))
 }
 
@@ -100,14 +100,14 @@ func TestStepsAreRepeatedInTime(t *testing.T) {
 func TestChoiceOfVotersAndLeader(t *testing.T) {
 	m, in := New(DefaultConfig()), inputOf(replicas(1, 2, 3, 4), 1, 2, 3)
 	in.Progress[0].Active, in.Progress[1].Match = false, 99
-	m.look(in)
+	m.observe(in)
 	in.Now = time.Second
-	m.look(in)
-	g := m.group(in)
-	equal(t, "old voters fill up, the living first", "[5 1 3 4 2]", g.pad(replicas(5), 5))
-	equal(t, "majority of the new voters", "true false", g.safe(replicas(1, 2, 3)), g.safe(replicas(1, 2)))
+	m.observe(in)
+	g := m.newPlanner(in)
+	equal(t, "old voters fill up, the living first", "[5 1 3 4 2]", g.resizeVoters(replicas(5), 5))
+	equal(t, "majority of the new voters", "true false", g.keepsMajority(replicas(1, 2, 3)), g.keepsMajority(replicas(1, 2)))
 	to := func(anyNode bool) storage.ReplicaID {
-		s, _ := m.group(in).handOver(replicas(1, 2, 5, 3, 4), anyNode)
+		s, _ := m.newPlanner(in).planTransferToBest(replicas(1, 2, 5, 3, 4), anyNode)
 		return s.To
 	}
 	equal(t, "the furthest voter", "4", to(false))
@@ -117,8 +117,8 @@ func TestChoiceOfVotersAndLeader(t *testing.T) {
 	equal(t, "one that drains", "4 3 true", to(false), to(true), g.avoided(9))
 	for state, want := range map[meta.ReplicaState]string{meta.ReplicaLeaving: "true", meta.ReplicaBroken: "true", meta.ReplicaErased: "true", meta.ReplicaRetired: "false"} {
 		in.View.Replicas[4].State = state
-		equal(t, "meta must hear of one that is "+state.String(), want, g.unretired())
+		equal(t, "meta must hear of one that is "+state.String(), want, g.hasUnretiredReplica())
 	}
 	g.voters = replicas(1, 2)
-	equal(t, "no majority of the old voters", "false", g.safe(replicas(1)))
+	equal(t, "no majority of the old voters", "false", g.keepsMajority(replicas(1)))
 }

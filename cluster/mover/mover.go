@@ -121,23 +121,23 @@ const (
 type Mover struct {
 	cfg  Config
 	term uint64
-	// seen is when a replica was last active, since when it has lived without a
+	// lastActive is when a replica was last active, aliveSince when it has lived without a
 	// break.
-	seen, since map[storage.ReplicaID]time.Duration
+	lastActive, aliveSince map[storage.ReplicaID]time.Duration
 
-	// doing is the step under way. A change that was made is so until it is seen
+	// pending is the step under way. A change that was made is so until it is seen
 	// in the configuration, which was before.
-	doing  Kind
-	made   bool
-	before replica.Conf
+	pending       Kind
+	changeApplied bool
+	confBefore    replica.Conf
 	// reported is the report that meta took last, at reportedAt.
 	reported   *meta.ReportGroup
 	reportedAt time.Duration
 
-	tried      time.Duration
-	hasTried   bool
-	jointSince time.Duration
-	joint      bool
+	lastTransferAt time.Duration
+	transferTried  bool
+	jointSince     time.Duration
+	joint          bool
 }
 
 // New returns a Mover that has seen nothing yet.
@@ -147,38 +147,38 @@ func New(c Config) *Mover { return &Mover{cfg: c} }
 // notices a new term by itself. After a step that is to be carried out, it
 // returns Wait until Done was called.
 func (m *Mover) Plan(in Input) Step {
-	m.look(&in)
+	m.observe(&in)
 	if len(in.View.Wish(in.Group)) == 0 {
 		return Step{Kind: None}
 	}
-	g := m.group(&in)
-	if m.busy(&in) {
+	g := m.newPlanner(&in)
+	if m.stepPending(&in) {
 		return Step{Kind: Wait, Waits: []string{g.name() + ": a step is under way"}}
 	}
 	if joint := in.Conf.Joint(); joint != m.joint {
 		m.joint, m.jointSince = joint, in.Now
 	}
-	step := g.step()
+	step := g.nextStep()
 	step.Waits = g.waits
 	if step.Kind == None && len(g.waits) > 0 {
 		step.Kind = Wait
 	}
-	m.begin(&in, &step)
+	m.markPending(&in, &step)
 	return step
 }
 
-func (m *Mover) begin(in *Input, s *Step) {
+func (m *Mover) markPending(in *Input, s *Step) {
 	switch s.Kind {
 	case Report:
 		m.reported, m.reportedAt = s.Report, in.Now
 	case Change:
-		m.before = in.Conf
+		m.confBefore = in.Conf
 	case Transfer:
-		m.tried, m.hasTried = in.Now, true
+		m.lastTransferAt, m.transferTried = in.Now, true
 	default:
 		return
 	}
-	m.doing, m.made = s.Kind, false
+	m.pending, m.changeApplied = s.Kind, false
 }
 
 // Done says what became of the step that Plan returned last, in that term. It
@@ -187,69 +187,69 @@ func (m *Mover) begin(in *Input, s *Step) {
 // say in its term who the members are.
 func (m *Mover) Done(term uint64, o Outcome) {
 	switch {
-	case term != m.term || m.doing == None:
-	case m.doing == Change && o == Made:
-		m.made = true
-	case m.doing == Change && o == Unknown:
+	case term != m.term || m.pending == None:
+	case m.pending == Change && o == Made:
+		m.changeApplied = true
+	case m.pending == Change && o == Unknown:
 		// Until the next term.
 	default:
-		if m.doing == Report && o != Made {
+		if m.pending == Report && o != Made {
 			m.reported = nil
 		}
-		m.doing = None
+		m.pending = None
 	}
 }
 
-// busy says that a step is under way.
-func (m *Mover) busy(in *Input) bool {
-	if m.doing == Change && m.made && !in.Conf.Equal(m.before) {
-		m.doing = None
+// stepPending says that a step is under way.
+func (m *Mover) stepPending(in *Input) bool {
+	if m.pending == Change && m.changeApplied && !in.Conf.Equal(m.confBefore) {
+		m.pending = None
 	}
-	return m.doing != None
+	return m.pending != None
 }
 
-// look notes who is active.
-func (m *Mover) look(in *Input) {
-	if in.Term != m.term || m.seen == nil {
+// observe notes who is active.
+func (m *Mover) observe(in *Input) {
+	if in.Term != m.term || m.lastActive == nil {
 		m.term = in.Term
-		m.seen, m.since = map[storage.ReplicaID]time.Duration{}, map[storage.ReplicaID]time.Duration{}
-		m.hasTried, m.joint, m.doing, m.reported = false, false, None, nil
+		m.lastActive, m.aliveSince = map[storage.ReplicaID]time.Duration{}, map[storage.ReplicaID]time.Duration{}
+		m.transferTried, m.joint, m.pending, m.reported = false, false, None, nil
 	}
 	for _, p := range in.Progress {
-		last, known := m.seen[p.Replica]
+		last, known := m.lastActive[p.Replica]
 		if !known || in.Now-last > m.cfg.Window {
-			delete(m.since, p.Replica)
+			delete(m.aliveSince, p.Replica)
 		}
 		if !p.Active {
 			continue
 		}
-		if _, lives := m.since[p.Replica]; !lives {
-			m.since[p.Replica] = in.Now
+		if _, lives := m.aliveSince[p.Replica]; !lives {
+			m.aliveSince[p.Replica] = in.Now
 		}
-		m.seen[p.Replica] = in.Now
+		m.lastActive[p.Replica] = in.Now
 	}
-	for id := range m.seen {
+	for id := range m.lastActive {
 		if !slices.ContainsFunc(in.Progress, func(p replica.Progress) bool { return p.Replica == id }) {
-			delete(m.seen, id)
-			delete(m.since, id)
+			delete(m.lastActive, id)
+			delete(m.aliveSince, id)
 		}
 	}
 }
 
-// lives says that a replica was seen active lately.
-func (m *Mover) lives(in *Input, id storage.ReplicaID) bool {
-	_, ok := m.since[id]
+// isAlive says that a replica was seen active lately.
+func (m *Mover) isAlive(in *Input, id storage.ReplicaID) bool {
+	_, ok := m.aliveSince[id]
 	return ok || id == in.Self
 }
 
-// fresh says that it was active just now: one look alone may miss it.
-func (m *Mover) fresh(in *Input, id storage.ReplicaID) bool {
-	seen, ok := m.seen[id]
+// recentlyActive says that it was active just now: one look alone may miss it.
+func (m *Mover) recentlyActive(in *Input, id storage.ReplicaID) bool {
+	seen, ok := m.lastActive[id]
 	return id == in.Self || ok && in.Now-seen <= m.cfg.Window/3
 }
 
-// steady says that it is, and has lived for a while.
-func (m *Mover) steady(in *Input, id storage.ReplicaID) bool {
-	since, ok := m.since[id]
-	return id == in.Self || ok && m.fresh(in, id) && in.Now-since >= m.cfg.Steady
+// isStable says that it is, and has lived for a while.
+func (m *Mover) isStable(in *Input, id storage.ReplicaID) bool {
+	since, ok := m.aliveSince[id]
+	return id == in.Self || ok && m.recentlyActive(in, id) && in.Now-since >= m.cfg.Steady
 }

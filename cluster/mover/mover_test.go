@@ -169,8 +169,8 @@ func TestKindsAndSizesInWords(t *testing.T) {
 		}
 	}
 	for n, want := range map[int64]string{2048: "2 KiB", 12 << 20: "12 MiB", 3 << 29: "1.5 GiB"} {
-		if size(n) != want {
-			t.Errorf("%d is %s", n, size(n))
+		if formatBytes(n) != want {
+			t.Errorf("%d is %s", n, formatBytes(n))
 		}
 	}
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// chaos is a toy whose nodes see meta late, whose reports arrive late and more
+// chaosGroup is a toy whose nodes see meta late, whose reports arrive late and more
 // than once, and whose deposed leaders go on for a while.
-type chaos struct {
-	*toy
+type chaosGroup struct {
+	*fakeRaftGroup
 	t       *testing.T
 	rng     *rand.Rand
 	did     map[string]int
@@ -24,18 +24,18 @@ type chaos struct {
 	views   map[identity.NodeID]*meta.View
 	pending *replica.Conf
 	reports []*meta.ReportGroup
-	zombies []toy
+	zombies []fakeRaftGroup
 	// erased were deleted after they were retired; broken ones are none of them.
 	erased map[storage.ReplicaID]bool
 }
 
-func newChaos(t *testing.T, seed uint64) *chaos {
+func newChaos(t *testing.T, seed uint64) *chaosGroup {
 	fail := func(format string, args ...any) {
 		t.Helper()
 		t.Fatalf("seed %d: "+format, append([]any{seed}, args...)...)
 	}
-	c := &chaos{
-		toy: newToy(fail), t: t, rng: rand.New(rand.NewPCG(seed, 1)), did: map[string]int{}, nodes: []string{"a", "b", "c", "d", "e", "f"},
+	c := &chaosGroup{
+		fakeRaftGroup: newToy(fail), t: t, rng: rand.New(rand.NewPCG(seed, 1)), did: map[string]int{}, nodes: []string{"a", "b", "c", "d", "e", "f"},
 		views: map[identity.NodeID]*meta.View{}, erased: map[storage.ReplicaID]bool{},
 	}
 	for _, n := range c.nodes[1:] {
@@ -46,19 +46,19 @@ func newChaos(t *testing.T, seed uint64) *chaos {
 	return c
 }
 
-func (c *chaos) sync() {
+func (c *chaosGroup) sync() {
 	for _, n := range c.nodes {
 		c.views[nodeID(n)] = c.view
 	}
 }
 
-func (c *chaos) node() string { return c.nodes[c.rng.IntN(len(c.nodes))] }
+func (c *chaosGroup) node() string { return c.nodes[c.rng.IntN(len(c.nodes))] }
 
-func (c *chaos) bool() bool { return c.rng.IntN(2) == 0 }
+func (c *chaosGroup) bool() bool { return c.rng.IntN(2) == 0 }
 
 // holds says that every configuration that is or may come next has a majority
 // among the living.
-func (c *chaos) holds() bool {
+func (c *chaosGroup) holds() bool {
 	for _, conf := range c.possible() {
 		if !c.hasQuorum(conf) || !c.hasQuorum(left(conf)) {
 			return false
@@ -68,28 +68,28 @@ func (c *chaos) holds() bool {
 }
 
 // possible are the configuration and the one that is proposed.
-func (c *chaos) possible() []replica.Conf {
+func (c *chaosGroup) possible() []replica.Conf {
 	if c.pending == nil {
 		return []replica.Conf{c.conf}
 	}
 	return []replica.Conf{c.conf, *c.pending}
 }
 
-func (c *chaos) check() {
+func (c *chaosGroup) check() {
 	if !c.holds() {
 		c.fatalf("no majority of %s lives", c.members())
 	}
 	for _, conf := range c.possible() {
 		for _, v := range slices.Concat(conf.Voters, conf.Outgoing) {
 			if c.erased[v] {
-				c.fatalf("replica %d votes in %s after it was deleted", v, describe(c.toy, conf))
+				c.fatalf("replica %d votes in %s after it was deleted", v, describe(c.fakeRaftGroup, conf))
 			}
 		}
 	}
 }
 
 // event does one thing at random.
-func (c *chaos) event() {
+func (c *chaosGroup) event() {
 	rare := []func(){c.setWish, c.setWish, c.quarantine, c.failNode, c.newLeader}
 	if c.rng.IntN(20) == 0 {
 		rare[c.rng.IntN(len(rare))]()
@@ -102,7 +102,7 @@ func (c *chaos) event() {
 	events[c.rng.IntN(len(events))]()
 }
 
-func (c *chaos) setWish() {
+func (c *chaosGroup) setWish() {
 	g := meta.GroupWish{Group: partition}
 	order := slices.Clone(c.nodes)
 	c.rng.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
@@ -120,7 +120,7 @@ func (c *chaos) setWish() {
 	_ = c.apply(&meta.SetMap{Generation: c.view.Cluster.Generation, Groups: []meta.GroupWish{g}})
 }
 
-func (c *chaos) quarantine() {
+func (c *chaosGroup) quarantine() {
 	id, ok := c.view.ReplicaOn(partition, nodeID(c.node()))
 	before := c.view
 	if !ok || c.apply(&meta.ReplaceReplica{Group: partition, Replica: id, Why: "test"}) != nil {
@@ -134,7 +134,7 @@ func (c *chaos) quarantine() {
 	c.electIfDead()
 }
 
-func (c *chaos) failNode() {
+func (c *chaosGroup) failNode() {
 	n := nodeID(c.node())
 	c.down[n] = true
 	if !c.holds() {
@@ -145,20 +145,20 @@ func (c *chaos) failNode() {
 	c.notice()
 }
 
-func (c *chaos) raiseNode() { c.down[nodeID(c.node())] = false }
-func (c *chaos) seeMeta()   { c.views[nodeID(c.node())] = c.view }
+func (c *chaosGroup) raiseNode() { c.down[nodeID(c.node())] = false }
+func (c *chaosGroup) seeMeta()   { c.views[nodeID(c.node())] = c.view }
 
 // notice lets so much time pass that the leader knows who is down.
-func (c *chaos) notice() {
+func (c *chaosGroup) notice() {
 	in := c.input(c.views[c.nodeOf(c.leader)])
 	for range 10 {
 		c.now += 200 * time.Millisecond
 		in.Now = c.now
-		c.mover.look(&in)
+		c.mover.observe(&in)
 	}
 }
 
-func (c *chaos) electIfDead() {
+func (c *chaosGroup) electIfDead() {
 	if !c.lives(c.leader) {
 		c.newLeader()
 	}
@@ -167,7 +167,7 @@ func (c *chaos) electIfDead() {
 
 // newLeader has a living voter lead. What was proposed is in its log or not; it
 // may end up as no member by that, and then gives up.
-func (c *chaos) newLeader() {
+func (c *chaosGroup) newLeader() {
 	c.depose()
 	c.settlePending(c.bool())
 	var able []storage.ReplicaID
@@ -184,15 +184,15 @@ func (c *chaos) newLeader() {
 }
 
 // depose remembers the leader as one that does not know that it is none.
-func (c *chaos) depose() {
-	c.zombies = append(c.zombies, *c.toy)
+func (c *chaosGroup) depose() {
+	c.zombies = append(c.zombies, *c.fakeRaftGroup)
 	if len(c.zombies) > 3 {
 		c.zombies = c.zombies[1:]
 	}
 }
 
 // advance commits something, on a majority.
-func (c *chaos) advance() {
+func (c *chaosGroup) advance() {
 	if c.pending != nil || !c.lives(c.leader) {
 		return
 	}
@@ -219,7 +219,7 @@ func (c *chaos) advance() {
 	c.commit100(have)
 }
 
-func (c *chaos) commit100(have []storage.ReplicaID) {
+func (c *chaosGroup) commit100(have []storage.ReplicaID) {
 	c.commit += 100
 	for _, id := range have {
 		c.match[id] = c.commit
@@ -228,7 +228,7 @@ func (c *chaos) commit100(have []storage.ReplicaID) {
 
 // settlePending decides about what was proposed, and tells the leader, unless it
 // is none any more.
-func (c *chaos) settlePending(kept bool) {
+func (c *chaosGroup) settlePending(kept bool) {
 	if c.pending == nil {
 		return
 	}
@@ -239,7 +239,7 @@ func (c *chaos) settlePending(kept bool) {
 	c.pending = nil
 }
 
-func (c *chaos) planLeader() {
+func (c *chaosGroup) planLeader() {
 	if !c.lives(c.leader) {
 		return
 	}
@@ -272,20 +272,20 @@ func (c *chaos) planLeader() {
 	}
 }
 
-func (c *chaos) decide() {
+func (c *chaosGroup) decide() {
 	if c.pending != nil && c.hasQuorum(*c.pending) {
 		c.settlePending(true)
 	}
 }
 
-func (c *chaos) leaveJoint() {
+func (c *chaosGroup) leaveJoint() {
 	if c.pending == nil {
 		c.leave()
 	}
 }
 
 // planZombie has a deposed leader, which does not know it yet, report.
-func (c *chaos) planZombie() {
+func (c *chaosGroup) planZombie() {
 	if len(c.zombies) == 0 {
 		return
 	}
@@ -304,7 +304,7 @@ func (c *chaos) planZombie() {
 }
 
 // deliver has meta take a report, some time after it was made, and maybe again.
-func (c *chaos) deliver() {
+func (c *chaosGroup) deliver() {
 	if len(c.reports) == 0 {
 		return
 	}
@@ -318,7 +318,7 @@ func (c *chaos) deliver() {
 }
 
 // eraseOne has a node delete what it may, as far as it knows.
-func (c *chaos) eraseOne() {
+func (c *chaosGroup) eraseOne() {
 	n := nodeID(c.node())
 	if c.down[n] {
 		return
@@ -337,7 +337,7 @@ func (c *chaos) eraseOne() {
 }
 
 // heal ends all faults and looks that the group comes to where the map wants it.
-func (c *chaos) heal() {
+func (c *chaosGroup) heal() {
 	c.down = map[identity.NodeID]bool{}
 	c.settlePending(true)
 	c.catchUp()
@@ -379,7 +379,7 @@ func (c *chaos) heal() {
 	}
 }
 
-func (c *chaos) eraseNode(n identity.NodeID) {
+func (c *chaosGroup) eraseNode(n identity.NodeID) {
 	for _, r := range c.view.ReplicasOn(n) {
 		if r.Group == partition && !r.State.Runs() {
 			c.gone[r.ID] = true

@@ -40,7 +40,7 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-func (t *toy) command(tt *testing.T, out *strings.Builder, f []string) {
+func (t *fakeRaftGroup) command(tt *testing.T, out *strings.Builder, f []string) {
 	tt.Helper()
 	switch f[0] {
 	case "join":
@@ -92,14 +92,14 @@ func (t *toy) command(tt *testing.T, out *strings.Builder, f []string) {
 			t.now += 200 * time.Millisecond
 			t.catchUp()
 			in := t.input(t.view)
-			t.mover.look(&in)
+			t.mover.observe(&in)
 		}
 	default:
 		tt.Fatalf("command %q", f[0])
 	}
 }
 
-func (t *toy) wish(parts []string) meta.GroupWish {
+func (t *fakeRaftGroup) wish(parts []string) meta.GroupWish {
 	g := meta.GroupWish{Group: partition}
 	for _, p := range parts {
 		name, role, _ := strings.Cut(p, "=")
@@ -114,7 +114,7 @@ func (t *toy) wish(parts []string) meta.GroupWish {
 }
 
 // look plans once and does the step.
-func (t *toy) look(out *strings.Builder) Kind {
+func (t *fakeRaftGroup) look(out *strings.Builder) Kind {
 	t.now += 200 * time.Millisecond
 	s := t.mover.Plan(t.input(t.view))
 	switch s.Kind {
@@ -147,7 +147,7 @@ func (t *toy) look(out *strings.Builder) Kind {
 }
 
 // resign has the leading node look for whom to hand over to.
-func (t *toy) resign(out *strings.Builder, inVain bool) {
+func (t *fakeRaftGroup) resign(out *strings.Builder, inVain bool) {
 	t.now += 10 * time.Millisecond
 	s := t.mover.Leave(t.input(t.view))
 	fmt.Fprintf(out, "%s\n", strings.TrimSuffix(s.Kind.String()+": "+s.Text, ": "))
@@ -162,7 +162,7 @@ func (t *toy) resign(out *strings.Builder, inVain bool) {
 
 // run looks until nothing has happened for as long as a Mover has patience,
 // and says what it waits for in the end.
-func (t *toy) run(out *strings.Builder) {
+func (t *fakeRaftGroup) run(out *strings.Builder) {
 	for quiet, looks := 0, 0; quiet < 40; quiet++ {
 		if looks++; looks > 500 {
 			t.fatalf("no end:\n%s", out)

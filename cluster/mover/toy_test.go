@@ -14,9 +14,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// toy is one group without a log: a configuration, a leader, and for each
+// fakeRaftGroup is one group without a log: a configuration, a leader, and for each
 // replica how far it is. Meta is real.
-type toy struct {
+type fakeRaftGroup struct {
 	fatalf func(format string, args ...any)
 	view   *meta.View
 	wallMs int64
@@ -40,8 +40,8 @@ const partition = storage.GroupID(1)
 
 func nodeID(name string) identity.NodeID { return identity.NodeID{name[0]} }
 
-func newToy(fatalf func(format string, args ...any)) *toy {
-	t := &toy{
+func newToy(fatalf func(format string, args ...any)) *fakeRaftGroup {
+	t := &fakeRaftGroup{
 		fatalf: fatalf, view: &meta.View{}, term: 5, commit: 100, match: map[storage.ReplicaID]uint64{},
 		behind: map[storage.ReplicaID]uint64{}, gone: map[storage.ReplicaID]bool{}, down: map[identity.NodeID]bool{},
 		mover: New(DefaultConfig()),
@@ -57,7 +57,7 @@ func member(name string) meta.Node {
 	return meta.Node{ID: nodeID(name), Name: name, Boot: 1, Features: meta.Features{Min: 1, Max: 1}}
 }
 
-func (t *toy) apply(c meta.Command) error {
+func (t *fakeRaftGroup) apply(c meta.Command) error {
 	t.wallMs++
 	out, err := meta.Apply(t.view, c, meta.At{TimeMs: t.wallMs}, nil)
 	if err != nil {
@@ -67,24 +67,24 @@ func (t *toy) apply(c meta.Command) error {
 	return out.Result.Err
 }
 
-func (t *toy) must(c meta.Command) {
+func (t *fakeRaftGroup) must(c meta.Command) {
 	if err := t.apply(c); err != nil {
 		t.fatalf("%T: %v", c, err)
 	}
 }
 
-func (t *toy) nodeOf(id storage.ReplicaID) identity.NodeID {
+func (t *fakeRaftGroup) nodeOf(id storage.ReplicaID) identity.NodeID {
 	n, _ := t.view.NodeOf(partition, id)
 	return n
 }
 
 // lives says that a replica runs: its node is up and has not deleted it.
-func (t *toy) lives(id storage.ReplicaID) bool {
+func (t *fakeRaftGroup) lives(id storage.ReplicaID) bool {
 	r, ok := t.view.Replica(partition, id)
 	return ok && !t.down[r.Node] && !t.gone[id] && r.State != meta.ReplicaBroken && r.State != meta.ReplicaErased
 }
 
-func (t *toy) quorum(voters []storage.ReplicaID) bool {
+func (t *fakeRaftGroup) quorum(voters []storage.ReplicaID) bool {
 	n := 0
 	for _, v := range voters {
 		if t.lives(v) {
@@ -94,10 +94,12 @@ func (t *toy) quorum(voters []storage.ReplicaID) bool {
 	return len(voters) == 0 || n > len(voters)/2
 }
 
-func (t *toy) hasQuorum(c replica.Conf) bool { return t.quorum(c.Voters) && t.quorum(c.Outgoing) }
+func (t *fakeRaftGroup) hasQuorum(c replica.Conf) bool {
+	return t.quorum(c.Voters) && t.quorum(c.Outgoing)
+}
 
 // caughtUp says that a majority lives and has all but a little.
-func (t *toy) caughtUp(voters []storage.ReplicaID) bool {
+func (t *fakeRaftGroup) caughtUp(voters []storage.ReplicaID) bool {
 	n := 0
 	for _, id := range voters {
 		if t.lives(id) && t.match[id]+DefaultConfig().MaxLag >= t.commit {
@@ -123,7 +125,7 @@ func everybody(c replica.Conf) []storage.ReplicaID {
 }
 
 // input is what the leader sees, with a view that may be old.
-func (t *toy) input(view *meta.View) Input {
+func (t *fakeRaftGroup) input(view *meta.View) Input {
 	in := Input{
 		Group: partition, View: view, Self: t.leader, Term: t.term, Conf: t.conf, Commit: t.commit,
 		Avoid: t.avoid, Now: t.now,
@@ -143,7 +145,7 @@ func (t *toy) input(view *meta.View) Input {
 }
 
 // propose carries a change out, and looks that it may be made.
-func (t *toy) propose(cc *pb.ConfChangeV2) {
+func (t *fakeRaftGroup) propose(cc *pb.ConfChangeV2) {
 	next, err := t.conf.Next(cc)
 	if err != nil {
 		t.fatalf("change %s of %s: %v", pb.ConfChangesToString(cc.GetChanges()), t.members(), err)
@@ -158,21 +160,21 @@ func (t *toy) propose(cc *pb.ConfChangeV2) {
 }
 
 // leave ends a joint configuration, as raft does by itself.
-func (t *toy) leave() {
+func (t *fakeRaftGroup) leave() {
 	if t.conf.Joint() && t.hasQuorum(t.conf) {
 		t.conf = left(t.conf)
 	}
 }
 
 // elect makes a replica the leader of the next term.
-func (t *toy) elect(id storage.ReplicaID) {
+func (t *fakeRaftGroup) elect(id storage.ReplicaID) {
 	t.term++
 	t.leader = id
 	t.mover = New(DefaultConfig())
 }
 
 // catchUp brings what lives and is not held back up to the commit index.
-func (t *toy) catchUp() {
+func (t *fakeRaftGroup) catchUp() {
 	for _, id := range everybody(t.conf) {
 		if t.lives(id) && t.behind[id] == 0 {
 			t.match[id] = t.commit
@@ -181,7 +183,7 @@ func (t *toy) catchUp() {
 }
 
 // erase has the nodes that are up delete what they may, and confirm it.
-func (t *toy) erase() {
+func (t *fakeRaftGroup) erase() {
 	for _, r := range t.view.GroupReplicas(partition) {
 		if !r.State.Runs() && !t.down[r.Node] {
 			t.gone[r.ID] = true
@@ -190,9 +192,9 @@ func (t *toy) erase() {
 	}
 }
 
-func (t *toy) members() string { return describe(t, t.conf) }
+func (t *fakeRaftGroup) members() string { return describe(t, t.conf) }
 
-func describe(t *toy, c replica.Conf) string {
+func describe(t *fakeRaftGroup, c replica.Conf) string {
 	list := func(what string, members []storage.ReplicaID) string {
 		if len(members) == 0 {
 			return ""
