@@ -62,18 +62,18 @@ func Next(in Input) Result {
 	if !in.View.Made() {
 		return Result{}
 	}
-	p := newPlan(in)
+	p := newPlanner(in)
 	targets := p.targets()
-	p.choose(targets)
-	p.balance(targets)
+	p.chooseGroupsToMove(targets)
+	p.assignLeaders(targets)
 	return p.result(targets)
 }
 
-// target is what one group is to have.
-type target struct {
+// groupTarget is what one group is to have.
+type groupTarget struct {
 	group   storage.GroupID
 	current []meta.Replica
-	wish    []meta.ReplicaWish
+	desired []meta.ReplicaWish
 	urgency int
 	// moving is what meta says; change that this step may change the group.
 	moving, change bool
@@ -88,22 +88,22 @@ const (
 )
 
 // targets computes where every group should be, meta first.
-func (p *plan) targets() []target {
-	out := make([]target, 0, int(p.view.Cluster.Partitions)+1)
+func (p *planner) targets() []groupTarget {
+	out := make([]groupTarget, 0, int(p.view.Cluster.Partitions)+1)
 	for g := meta.MetaGroup; g <= meta.PartitionGroup(p.view.Cluster.Partitions-1); g++ {
-		t := target{group: g, current: p.view.Wish(g)}
+		t := groupTarget{group: g, current: p.view.Wish(g)}
 		if place, ok := p.view.Placement(g); ok {
 			t.moving = place.Moving()
 		}
-		var nodes []choice
+		var nodes []assignment
 		if g == meta.MetaGroup {
 			nodes = p.placeMeta(t.current)
 		} else {
 			nodes = p.placePartition(g, t.current)
 		}
-		t.wish = keep(t.current)
-		if wish, ok := p.wish(g, nodes); ok {
-			t.wish = wish
+		t.desired = unchangedReplicas(t.current)
+		if wish, ok := p.desiredReplicas(g, nodes); ok {
+			t.desired = wish
 		}
 		t.urgency = p.urgency(&t)
 		out = append(out, t)
@@ -111,9 +111,9 @@ func (p *plan) targets() []target {
 	return out
 }
 
-// wish turns nodes into replicas: those that are there, and new ones. It is not
+// desiredReplicas turns nodes into replicas: those that are there, and new ones. It is not
 // possible while a node has yet to delete an older replica of the group.
-func (p *plan) wish(g storage.GroupID, nodes []choice) ([]meta.ReplicaWish, bool) {
+func (p *planner) desiredReplicas(g storage.GroupID, nodes []assignment) ([]meta.ReplicaWish, bool) {
 	out := make([]meta.ReplicaWish, 0, len(nodes))
 	for _, c := range nodes {
 		w := meta.ReplicaWish{Node: c.node.ID, Role: c.role}
@@ -124,11 +124,11 @@ func (p *plan) wish(g storage.GroupID, nodes []choice) ([]meta.ReplicaWish, bool
 				w.Replica, w.Leader = r.ID, r.Leader && c.role == meta.Voter
 			case w.Replica == 0:
 				// Its successor, if there is one, has a higher id and comes next.
-				w.Replica = blockedBy
+				w.Replica = blockedReplica
 			}
 		}
-		if w.Replica == blockedBy {
-			p.block(g, c.node, "must delete its older replica first")
+		if w.Replica == blockedReplica {
+			p.addBlocked(g, c.node, "must delete its older replica first")
 			return nil, false
 		}
 		out = append(out, w)
@@ -136,10 +136,10 @@ func (p *plan) wish(g storage.GroupID, nodes []choice) ([]meta.ReplicaWish, bool
 	return out, true
 }
 
-// blockedBy is no replica's id.
-const blockedBy = ^storage.ReplicaID(0)
+// blockedReplica is no replica's id.
+const blockedReplica = ^storage.ReplicaID(0)
 
-func keep(current []meta.Replica) []meta.ReplicaWish {
+func unchangedReplicas(current []meta.Replica) []meta.ReplicaWish {
 	out := make([]meta.ReplicaWish, len(current))
 	for i, r := range current {
 		out[i] = meta.ReplicaWish{Replica: r.ID, Node: r.Node, Role: r.Role, Leader: r.Leader}
@@ -147,28 +147,28 @@ func keep(current []meta.Replica) []meta.ReplicaWish {
 	return out
 }
 
-// moves says whether a wish changes more than who should lead.
-func (t *target) moves() bool {
-	if len(t.current) != len(t.wish) {
+// changesReplicas says whether a wish changes more than who should lead.
+func (t *groupTarget) changesReplicas() bool {
+	if len(t.current) != len(t.desired) {
 		return true
 	}
 	for _, r := range t.current {
-		if !slices.ContainsFunc(t.wish, func(w meta.ReplicaWish) bool { return w.Replica == r.ID && w.Role == r.Role }) {
+		if !slices.ContainsFunc(t.desired, func(w meta.ReplicaWish) bool { return w.Replica == r.ID && w.Role == r.Role }) {
 			return true
 		}
 	}
 	return false
 }
 
-// old says that the wish needs no new replica: it takes back what a move that
+// needsNoNewReplica says that the wish needs no new replica: it takes back what a move that
 // is under way has begun.
-func (t *target) old() bool {
-	return !slices.ContainsFunc(t.wish, func(w meta.ReplicaWish) bool { return w.Replica == 0 })
+func (t *groupTarget) needsNoNewReplica() bool {
+	return !slices.ContainsFunc(t.desired, func(w meta.ReplicaWish) bool { return w.Replica == 0 })
 }
 
-func (p *plan) urgency(t *target) int {
+func (p *planner) urgency(t *groupTarget) int {
 	stays := func(r meta.Replica) bool {
-		return slices.ContainsFunc(t.wish, func(w meta.ReplicaWish) bool { return w.Replica == r.ID && w.Role >= r.Role })
+		return slices.ContainsFunc(t.desired, func(w meta.ReplicaWish) bool { return w.Replica == r.ID && w.Role >= r.Role })
 	}
 	leaves := false
 	for _, r := range t.current {
@@ -183,7 +183,7 @@ func (p *plan) urgency(t *target) int {
 		}
 	}
 	switch {
-	case len(t.wish) > len(t.current) || voters(t.wish) > currentVoters(t.current):
+	case len(t.desired) > len(t.current) || desiredVoters(t.desired) > currentVoters(t.current):
 		return urgencyGrow
 	case leaves:
 		return urgencyLeave
@@ -191,20 +191,20 @@ func (p *plan) urgency(t *target) int {
 	return urgencyBalance
 }
 
-// choose says which groups change in this step.
-func (p *plan) choose(targets []target) {
-	order := make([]*target, len(targets))
+// chooseGroupsToMove says which groups change in this step.
+func (p *planner) chooseGroupsToMove(targets []groupTarget) {
+	order := make([]*groupTarget, len(targets))
 	for i := range targets {
 		order[i] = &targets[i]
 		if targets[i].moving {
 			p.moving++
 		}
 	}
-	slices.SortStableFunc(order, func(a, b *target) int { return cmp.Compare(a.urgency, b.urgency) })
+	slices.SortStableFunc(order, func(a, b *groupTarget) int { return cmp.Compare(a.urgency, b.urgency) })
 	for _, t := range order {
 		switch {
-		case !t.moves():
-		case t.moving && (t.urgency == urgencyLost || t.old()):
+		case !t.changesReplicas():
+		case t.moving && (t.urgency == urgencyLost || t.needsNoNewReplica()):
 			t.change = true
 		case t.moving || p.moving >= p.maxMoves:
 		default:
@@ -212,24 +212,24 @@ func (p *plan) choose(targets []target) {
 			p.moving++
 		}
 		if !t.change {
-			t.wish = keep(t.current)
+			t.desired = unchangedReplicas(t.current)
 		}
 	}
 }
 
-func (p *plan) result(targets []target) Result {
+func (p *planner) result(targets []groupTarget) Result {
 	r := Result{Blocked: p.blocked, Moving: p.moving}
 	total, leaders := 0, 0
 	var why []string
 	for i := range targets {
 		t := &targets[i]
-		if !t.change && slices.Equal(t.wish, keep(t.current)) {
+		if !t.change && slices.Equal(t.desired, unchangedReplicas(t.current)) {
 			continue
 		}
-		if total += len(t.wish); total > maxReplicas && len(r.Groups) > 0 {
+		if total += len(t.desired); total > maxReplicas && len(r.Groups) > 0 {
 			break
 		}
-		r.Groups = append(r.Groups, meta.GroupWish{Group: t.group, Replicas: t.wish})
+		r.Groups = append(r.Groups, meta.GroupWish{Group: t.group, Replicas: t.desired})
 		if t.change {
 			why = append(why, p.describe(t))
 		} else {
@@ -239,6 +239,6 @@ func (p *plan) result(targets []target) Result {
 	if leaders > 0 {
 		why = append(why, fmt.Sprintf("leaders to be changed: %d", leaders))
 	}
-	r.Why = join(why)
+	r.Why = joinReasons(why)
 	return r
 }

@@ -16,8 +16,8 @@ func TestUrgentMovesComeFirst(t *testing.T) {
 		v.Nodes = append(v.Nodes, meta.Node{ID: id(i), State: s})
 	}
 	for limit, want := range map[int]string{3: "[6 7]", 4: "[3 6 7]", 5: "[3 4 6 7]", 6: "[2 3 4 6 7]", 7: "[1 2 3 4 6 7]", 9: "[0 1 2 3 4 6 7]"} {
-		p := newPlan(Input{View: v, Lost: []identity.NodeID{id(3)}, MaxMoves: limit})
-		var targets []target
+		p := newPlanner(Input{View: v, Lost: []identity.NodeID{id(3)}, MaxMoves: limit})
+		var targets []groupTarget
 		for _, c := range []struct {
 			from   int
 			to     []storage.ReplicaID // 0 is a new replica
@@ -32,17 +32,17 @@ func TestUrgentMovesComeFirst(t *testing.T) {
 			{3, []storage.ReplicaID{0}, true},     // lost during its move
 			{0, []storage.ReplicaID{2}, true},     // takes its move back
 		} {
-			x := target{current: []meta.Replica{{ID: 1, Node: id(c.from), Role: meta.Learner}}, moving: c.moving}
+			x := groupTarget{current: []meta.Replica{{ID: 1, Node: id(c.from), Role: meta.Learner}}, moving: c.moving}
 			for _, r := range c.to {
-				x.wish = append(x.wish, meta.ReplicaWish{Replica: r, Role: meta.Learner})
+				x.desired = append(x.desired, meta.ReplicaWish{Replica: r, Role: meta.Learner})
 			}
 			x.urgency = p.urgency(&x)
 			targets = append(targets, x)
 		}
-		p.choose(targets)
+		p.chooseGroupsToMove(targets)
 		var chosen []int
 		for i, x := range targets {
-			if x.moves() {
+			if x.changesReplicas() {
 				chosen = append(chosen, i)
 			}
 		}
@@ -52,15 +52,15 @@ func TestUrgentMovesComeFirst(t *testing.T) {
 
 func TestStepFitsIntoACommand(t *testing.T) {
 	groups := func(sizes ...int) int {
-		var targets []target
+		var targets []groupTarget
 		for _, n := range sizes {
-			targets = append(targets, target{wish: make([]meta.ReplicaWish, n)})
+			targets = append(targets, groupTarget{desired: make([]meta.ReplicaWish, n)})
 		}
-		return len(new(plan).result(targets).Groups)
+		return len(new(planner).result(targets).Groups)
 	}
 	equal(t, "groups in a step", "2 1", groups(2999, 1, 1), groups(3001, 1))
 	long := strings.Repeat("x", 197)
-	equal(t, "reasons", long+"; a; and 2 more "+long+"ä", join([]string{long, "a", "b", "c"}), join([]string{long + "ää"}))
+	equal(t, "reasons", long+"; a; and 2 more "+long+"ä", joinReasons([]string{long, "a", "b", "c"}), joinReasons([]string{long + "ää"}))
 }
 
 func TestVotersAreChosenByHealthZoneAndAge(t *testing.T) {
@@ -76,12 +76,12 @@ func TestVotersAreChosenByHealthZoneAndAge(t *testing.T) {
 		{"aa", 1, 1, 1, "[1]"},
 		{"aa", -1, -1, 3, "[0]"},
 	} {
-		var picks []*node
+		var picks []*memberNode
 		for i, zone := range c.zones {
-			picks = append(picks, &node{Node: meta.Node{ID: id(9 - i), JoinedMs: int64(i), Zone: string(zone), State: meta.NodeActive}, lost: i == c.lost})
+			picks = append(picks, &memberNode{Node: meta.Node{ID: id(9 - i), JoinedMs: int64(i), Zone: string(zone), State: meta.NodeActive}, lost: i == c.lost})
 		}
 		var got []int64
-		for _, x := range new(plan).roles([]meta.Replica{{Node: id(9 - c.votes), Role: meta.Voter}}, picks, c.voters) {
+		for _, x := range new(planner).assignRoles([]meta.Replica{{Node: id(9 - c.votes), Role: meta.Voter}}, picks, c.voters) {
 			if x.role == meta.Voter {
 				got = append(got, x.node.JoinedMs)
 			}

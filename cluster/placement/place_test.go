@@ -11,10 +11,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// world is a cluster whose meta is real and whose groups do at once what the
+// testCluster is a cluster whose meta is real and whose groups do at once what the
 // map wants.
-type world struct {
-	t     fataler
+type testCluster struct {
+	t     fatalReporter
 	view  *meta.View
 	term  uint64
 	nowMs int64
@@ -23,26 +23,26 @@ type world struct {
 	in    Input
 }
 
-type fataler interface {
+type fatalReporter interface {
 	Helper()
 	Fatalf(format string, args ...any)
 }
 
 func id(n int) identity.NodeID { return identity.NodeID{byte(n), 1} }
 
-func newWorld(t fataler, partitions uint16, zone string) *world {
-	w := &world{t: t, view: &meta.View{}, in: Input{Replication: 3, MaxMoves: 1000}}
+func newWorld(t fatalReporter, partitions uint16, zone string) *testCluster {
+	w := &testCluster{t: t, view: &meta.View{}, in: Input{Replication: 3, MaxMoves: 1000}}
 	w.apply(&meta.Init{
 		Cluster: meta.ClusterID{1}, Name: "test", Partitions: partitions, FeatureLevel: 1, Node: w.member(1, zone),
 	})
 	return w
 }
 
-func (w *world) member(n int, zone string) meta.Node {
+func (w *testCluster) member(n int, zone string) meta.Node {
 	return meta.Node{ID: id(n), Name: fmt.Sprintf("n%d", n), Boot: 1, Zone: zone, Features: meta.Features{Min: 1, Max: 1}}
 }
 
-func (w *world) apply(c meta.Command) {
+func (w *testCluster) apply(c meta.Command) {
 	w.t.Helper()
 	w.nowMs++
 	out, err := meta.Apply(w.view, c, meta.At{TimeMs: w.nowMs}, nil)
@@ -52,22 +52,24 @@ func (w *world) apply(c meta.Command) {
 	w.view = out.View
 }
 
-func (w *world) join(n int, zone string) {
+func (w *testCluster) join(n int, zone string) {
 	w.t.Helper()
 	w.apply(&meta.JoinNode{Node: w.member(n, zone)})
 	w.set(n, meta.NodeActive)
 }
 
-func (w *world) set(n int, s meta.NodeState) { w.apply(&meta.SetNodeState{Node: id(n), State: s}) }
+func (w *testCluster) set(n int, s meta.NodeState) {
+	w.apply(&meta.SetNodeState{Node: id(n), State: s})
+}
 
-func (w *world) next() Result {
+func (w *testCluster) next() Result {
 	in := w.in
 	in.View, in.Lost, in.Unfit = w.view, w.lost, w.unfit
 	return Next(in)
 }
 
 // step makes one step, without settling it.
-func (w *world) step() Result {
+func (w *testCluster) step() Result {
 	w.t.Helper()
 	r := w.next()
 	if len(r.Groups) > 0 {
@@ -78,7 +80,7 @@ func (w *world) step() Result {
 
 // settle has every group report that it is as it should be, and every node
 // that what is to be deleted is.
-func (w *world) settle() {
+func (w *testCluster) settle() {
 	w.t.Helper()
 	w.term++
 	for _, p := range w.view.Placements {
@@ -100,7 +102,7 @@ func (w *world) settle() {
 }
 
 // run goes on until nothing changes, and says in how many steps.
-func (w *world) run() int {
+func (w *testCluster) run() int {
 	w.t.Helper()
 	for n := range 300 {
 		w.settle()
@@ -114,7 +116,7 @@ func (w *world) run() int {
 
 // on says where a group lies: voters, then learners in brackets, the leader
 // with a star.
-func (w *world) on(g storage.GroupID) string {
+func (w *testCluster) on(g storage.GroupID) string {
 	var vs, ls []string
 	for _, r := range w.view.Wish(g) {
 		s := fmt.Sprint(r.Node[0])
@@ -135,7 +137,7 @@ func (w *world) on(g storage.GroupID) string {
 	return strings.Join(vs, " ")
 }
 
-func (w *world) expect(what string, groups map[storage.GroupID]string) {
+func (w *testCluster) expect(what string, groups map[storage.GroupID]string) {
 	w.t.Helper()
 	for g, want := range groups {
 		got := strings.ReplaceAll(w.on(g), "*", "")
@@ -353,7 +355,7 @@ func TestUndrainedInTime(t *testing.T) {
 }
 
 // led counts what each node is to lead.
-func (w *world) led() map[byte]int {
+func (w *testCluster) led() map[byte]int {
 	m := map[byte]int{}
 	for _, r := range w.view.Replicas {
 		if r.Leader {

@@ -12,73 +12,73 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// node is a member with what the caller knows of it.
-type node struct {
+// memberNode is a member with what the caller knows of it.
+type memberNode struct {
 	meta.Node
 	lost, unfit bool
 	// load is how many partitions' replicas it was given so far.
 	load int
 }
 
-// stands says that the node may be given replicas.
-func (n *node) stands() bool { return n.State == meta.NodeActive && !n.lost }
+// eligible says that the node may be given replicas.
+func (n *memberNode) eligible() bool { return n.State == meta.NodeActive && !n.lost }
 
-// plan is the work on one step.
-type plan struct {
-	view        *meta.View
-	nodes       []*node // the oldest first
-	replication int
-	maxMoves    int
-	gather      bool
-	self        identity.NodeID
-	// asked is how many nodes nobody asked to go, lost ones too; standing are
+// planner is the work on one step.
+type planner struct {
+	view         *meta.View
+	nodes        []*memberNode // the oldest first
+	replication  int
+	maxMoves     int
+	singleLeader bool
+	self         identity.NodeID
+	// activeCount is how many nodes nobody activeCount to go, lost ones too; standing are
 	// those of them that may be given replicas.
-	asked    int
-	standing []*node
-	capacity int
+	activeCount   int
+	eligibleNodes []*memberNode
+	capacity      int
 
 	moving  int
 	blocked []Reason
 }
 
-func newPlan(in Input) *plan {
-	p := &plan{view: in.View, replication: max(1, in.Replication), maxMoves: max(1, in.MaxMoves), gather: in.Gather, self: in.Self}
+func newPlanner(in Input) *planner {
+	p := &planner{view: in.View, replication: max(1, in.Replication), maxMoves: max(1, in.MaxMoves), singleLeader: in.Gather, self: in.Self}
 	for _, n := range in.View.Nodes {
-		p.nodes = append(p.nodes, &node{
+		p.nodes = append(p.nodes, &memberNode{
 			Node: n, lost: slices.Contains(in.Lost, n.ID), unfit: slices.Contains(in.Unfit, n.ID),
 		})
 	}
 	slices.SortFunc(p.nodes, byAge)
 	for _, n := range p.nodes {
 		if n.State == meta.NodeActive {
-			p.asked++
+			p.activeCount++
 		}
-		if n.stands() {
-			p.standing = append(p.standing, n)
+		if n.eligible() {
+			p.eligibleNodes = append(p.eligibleNodes, n)
 		}
 	}
-	if len(p.standing) > 0 {
-		replicas := int(p.view.Cluster.Partitions) * min(p.replication, len(p.standing))
-		p.capacity = (replicas+len(p.standing)-1)/len(p.standing) + 1
+	if len(p.eligibleNodes) > 0 {
+		replicas := int(p.view.Cluster.Partitions) * min(p.replication, len(p.eligibleNodes))
+		p.capacity = (replicas+len(p.eligibleNodes)-1)/len(p.eligibleNodes) + 1
 	}
 	return p
 }
 
 // byAge has the oldest member first.
-func byAge(a, b *node) int {
+func byAge(a, b *memberNode) int {
 	return cmp.Or(cmp.Compare(a.JoinedMs, b.JoinedMs), bytes.Compare(a.ID[:], b.ID[:]))
 }
 
-func (p *plan) node(id identity.NodeID) *node {
-	i := slices.IndexFunc(p.nodes, func(n *node) bool { return n.ID == id })
+func (p *planner) node(id identity.NodeID) *memberNode {
+	i := slices.IndexFunc(p.nodes, func(n *memberNode) bool { return n.ID == id })
 	if i < 0 {
 		// Meta places on known nodes only; one that it forgot is gone for good.
-		return &node{Node: meta.Node{ID: id, Name: id.String(), State: meta.NodeRemoved}}
+		return &memberNode{Node: meta.Node{ID: id, Name: id.String(), State: meta.NodeRemoved}}
 	}
 	return p.nodes[i]
 }
 
-func (p *plan) block(g storage.GroupID, n *node, why string) {
+func (p *planner) addBlocked(g storage.GroupID, n *memberNode, why string) {
 	p.blocked = append(p.blocked, Reason{Group: g, Node: n.ID, Text: fmt.Sprintf("%s: node %s %s", groupName(g), n.Name, why)})
 }
 
@@ -90,10 +90,10 @@ func groupName(g storage.GroupID) string {
 }
 
 // describe says what a group gains and loses.
-func (p *plan) describe(t *target) string {
+func (p *planner) describe(t *groupTarget) string {
 	var b strings.Builder
 	b.WriteString(groupName(t.group))
-	for _, w := range t.wish {
+	for _, w := range t.desired {
 		i := slices.IndexFunc(t.current, func(r meta.Replica) bool { return r.ID == w.Replica })
 		switch {
 		case i < 0:
@@ -103,27 +103,27 @@ func (p *plan) describe(t *target) string {
 		}
 	}
 	for _, r := range t.current {
-		if !slices.ContainsFunc(t.wish, func(w meta.ReplicaWish) bool { return w.Replica == r.ID }) {
+		if !slices.ContainsFunc(t.desired, func(w meta.ReplicaWish) bool { return w.Replica == r.ID }) {
 			fmt.Fprintf(&b, " -%s", p.node(r.Node).Name)
 		}
 	}
 	return b.String()
 }
 
-// maxWhy is how long a reason may be, with room for what is left out.
-const maxWhy = 200
+// maxReasonBytes is how long a reason may be, with room for what is left out.
+const maxReasonBytes = 200
 
-func join(parts []string) string {
+func joinReasons(parts []string) string {
 	out := ""
 	for i, s := range parts {
 		if i > 0 {
 			s = "; " + s
 		}
-		if len(out)+len(s) > maxWhy {
+		if len(out)+len(s) > maxReasonBytes {
 			if rest := len(parts) - i; i > 0 {
 				return fmt.Sprintf("%s; and %d more", out, rest)
 			}
-			return strings.ToValidUTF8(s[:maxWhy], "")
+			return strings.ToValidUTF8(s[:maxReasonBytes], "")
 		}
 		out += s
 	}

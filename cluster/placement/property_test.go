@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-func (w *world) groups() []storage.GroupID {
+func (w *testCluster) groups() []storage.GroupID {
 	out := make([]storage.GroupID, len(w.view.Placements))
 	for i, p := range w.view.Placements {
 		out[i] = p.Group
@@ -83,7 +83,7 @@ func TestRandomClusters(t *testing.T) {
 	})
 }
 
-func (w *world) change(n int, s meta.NodeState) {
+func (w *testCluster) change(n int, s meta.NodeState) {
 	if node, _ := w.view.Node(id(n)); node.State == meta.NodeRemoved {
 		return
 	}
@@ -94,7 +94,7 @@ func (w *world) change(n int, s meta.NodeState) {
 }
 
 // needed says that meta refuses to remove a node.
-func (w *world) needed(n int) bool {
+func (w *testCluster) needed(n int) bool {
 	c := &meta.SetNodeState{Node: id(n), State: meta.NodeRemoved}
 	out, _ := meta.Apply(w.view, c, meta.At{}, nil)
 	return errors.Is(out.Result.Err, meta.ErrLastCopies)
@@ -108,7 +108,7 @@ func toggle(s []identity.NodeID, n identity.NodeID) []identity.NodeID {
 }
 
 // checkedStep makes a step and returns how many groups it changed.
-func (w *world) checkedStep(rt *rapid.T) int {
+func (w *testCluster) checkedStep(rt *rapid.T) int {
 	before := w.view
 	if again := w.next(); !reflect.DeepEqual(again, w.next()) {
 		rt.Fatalf("two answers to one question: %+v, %+v", again, w.next())
@@ -136,7 +136,7 @@ func (w *world) checkedStep(rt *rapid.T) int {
 }
 
 // checkPlaces holds the end against what is promised.
-func (w *world) checkPlaces(rt *rapid.T) {
+func (w *testCluster) checkPlaces(rt *rapid.T) {
 	blocked := w.next().Blocked
 	standing := slices.DeleteFunc(w.view.NodesIn(meta.NodeActive), func(n meta.Node) bool { return slices.Contains(w.lost, n.ID) })
 	zoneOf := func(id identity.NodeID) string { n, _ := w.view.Node(id); return n.Zone }
@@ -171,7 +171,7 @@ func (w *world) checkPlaces(rt *rapid.T) {
 
 // checkLeaders looks that one node leads everything if it is to and can, and else that no
 // leadership could be handed on to even them out.
-func (w *world) checkLeaders(rt *rapid.T) {
+func (w *testCluster) checkLeaders(rt *rapid.T) {
 	led := map[identity.NodeID]int{}
 	able := func(r meta.Replica) bool {
 		n, _ := w.view.Node(r.Node)
@@ -244,22 +244,22 @@ func TestANodeMovesItsShare(t *testing.T) {
 	}
 }
 
-type place struct {
+type replicaLocation struct {
 	group storage.GroupID
 	node  identity.NodeID
 }
 
-func places(v *meta.View) map[place]bool {
-	out := map[place]bool{}
+func places(v *meta.View) map[replicaLocation]bool {
+	out := map[replicaLocation]bool{}
 	for _, r := range v.Replicas {
 		if r.Group != meta.MetaGroup && r.State == meta.ReplicaWanted {
-			out[place{r.Group, r.Node}] = true
+			out[replicaLocation{r.Group, r.Node}] = true
 		}
 	}
 	return out
 }
 
-func common(a, b map[place]bool) (n int) {
+func common(a, b map[replicaLocation]bool) (n int) {
 	for p := range a {
 		if b[p] {
 			n++
