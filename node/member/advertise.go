@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// lookupLimit is how long a start waits for a name server, lookupAgain the time between two tries after it.
-	lookupLimit = 5 * time.Second
-	lookupAgain = 5 * time.Second
+	// lookupTimeout is how long a start waits for a name server, lookupAgain the time between two tries after it.
+	lookupTimeout       = 5 * time.Second
+	lookupRetryInterval = 5 * time.Second
 )
 
 // advertiser finds the IP address of --advertise, which gossip needs. All other addresses are names that the other nodes look up
@@ -26,14 +26,14 @@ type advertiser struct {
 	logger   *slog.Logger
 }
 
-// first returns the address that gossip starts with. Kubernetes may publish a pod's name only once the pod is ready: until the
+// initialAddress returns the address that gossip starts with. Kubernetes may publish a pod's name only once the pod is ready: until the
 // host is known, the address that this machine has on the network stands for it, and known is false.
-func (a *advertiser) first(ctx context.Context, bind netip.Addr) (at netip.Addr, known bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, lookupLimit)
+func (a *advertiser) initialAddress(ctx context.Context, bind netip.Addr) (at netip.Addr, known bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	found, err := a.lookup(ctx)
 	if err == nil {
-		slices.SortStableFunc(found, func(x, y netip.Addr) int { return cmp.Compare(unlike(x, bind), unlike(y, bind)) })
+		slices.SortStableFunc(found, func(x, y netip.Addr) int { return cmp.Compare(familyRank(x, bind), familyRank(y, bind)) })
 		return found[0], true, nil
 	}
 	at = bind
@@ -47,8 +47,8 @@ func (a *advertiser) first(ctx context.Context, bind netip.Addr) (at netip.Addr,
 	return at, false, nil
 }
 
-// unlike orders addresses: gossip that listens on IPv6 only can't be reached by IPv4, otherwise IPv4 comes first.
-func unlike(at, bind netip.Addr) int {
+// familyRank orders addresses: gossip that listens on IPv6 only can't be reached by IPv4, otherwise IPv4 comes first.
+func familyRank(at, bind netip.Addr) int {
 	if at.Is4() == (bind.Is4() || bind.IsUnspecified()) {
 		return 0
 	}
@@ -69,9 +69,9 @@ func (a *advertiser) lookup(ctx context.Context) ([]netip.Addr, error) {
 	return found, err
 }
 
-// follow looks the host up until it is known, and says so if it is another address than what the others were told.
-func (a *advertiser) follow(ctx context.Context, told netip.Addr) {
-	tick := time.NewTicker(lookupAgain)
+// retryLookup looks the host up until it is known, and says so if it is another address than what the others were told.
+func (a *advertiser) retryLookup(ctx context.Context, told netip.Addr) {
+	tick := time.NewTicker(lookupRetryInterval)
 	defer tick.Stop()
 	for {
 		select {

@@ -12,13 +12,13 @@ import (
 	"time"
 )
 
-// lateNames is a name server that knows a host from its third answer on.
-type lateNames struct {
+// lateResolver is a name server that knows a host from its third answer on.
+type lateResolver struct {
 	asked int
 	at    []netip.Addr
 }
 
-func (n *lateNames) LookupNetIP(context.Context, string, string) ([]netip.Addr, error) {
+func (n *lateResolver) LookupNetIP(context.Context, string, string) ([]netip.Addr, error) {
 	if n.asked++; n.asked < 3 {
 		return nil, errors.New("no such host")
 	}
@@ -33,15 +33,15 @@ func TestAdvertisedNameAppearsLater(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
-			a := advertiser{"node-0.example", &lateNames{at: []netip.Addr{netip.MustParseAddr("::ffff:" + found)}}, slog.New(slog.NewTextHandler(&log, nil))}
+			a := advertiser{"node-0.example", &lateResolver{at: []netip.Addr{netip.MustParseAddr("::ffff:" + found)}}, slog.New(slog.NewTextHandler(&log, nil))}
 			own := netip.MustParseAddr("10.0.0.7")
-			at, known, err := a.first(t.Context(), own)
+			at, known, err := a.initialAddress(t.Context(), own)
 			if at != own || known || err != nil || !strings.Contains(log.String(), "level=WARN") {
 				t.Fatalf("got %v, %v, %v, %s", at, known, err, &log)
 			}
 			begin := time.Now()
-			a.follow(t.Context(), at)
-			if took := time.Since(begin); took != 2*lookupAgain || !strings.Contains(log.String(), want) {
+			a.retryLookup(t.Context(), at)
+			if took := time.Since(begin); took != 2*lookupRetryInterval || !strings.Contains(log.String(), want) {
 				t.Errorf("%s: after %v: %s", found, took, &log)
 			}
 		})
@@ -57,8 +57,8 @@ func TestAdvertisedAddress(t *testing.T) {
 		{"node-0.example", "10.0.0.7", "10.0.0.7"},
 		{"node-0.example", "fd00::7", "fd00::7"},
 	} {
-		a := advertiser{x.host, &lateNames{asked: 2, at: both}, slog.New(slog.DiscardHandler)}
-		at, known, err := a.first(t.Context(), netip.MustParseAddr(x.bind))
+		a := advertiser{x.host, &lateResolver{asked: 2, at: both}, slog.New(slog.DiscardHandler)}
+		at, known, err := a.initialAddress(t.Context(), netip.MustParseAddr(x.bind))
 		if at.String() != x.want || !known || err != nil {
 			t.Errorf("%+v: got %v, %v, %v", x, at, known, err)
 		}

@@ -29,7 +29,7 @@ func TestWhoCannotLeadNow(t *testing.T) {
 	peers[5].Heard = -1
 	// 7 serves, as far as is known: gossip has lost it, raft has not.
 	want := []identity.NodeID{node(2), node(3), node(4), node(5), node(6)}
-	if got := unfit(members, peers); !slices.Equal(got, want) {
+	if got := unavailableNodes(members, peers); !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
 }
@@ -61,7 +61,7 @@ func TestWhoseClockIsAstray(t *testing.T) {
 	} {
 		var got []identity.NodeID
 		for _, n := range v.Nodes {
-			if astray(n.ID, v, func(n identity.NodeID) (int64, bool) { wall, ok := x.walls[n]; return wall, ok }) {
+			if isClockSkewed(n.ID, v, func(n identity.NodeID) (int64, bool) { wall, ok := x.walls[n]; return wall, ok }) {
 				got = append(got, n.ID)
 			}
 		}

@@ -24,20 +24,20 @@ import (
 var ErrRefused = errors.New("the cluster refuses this node")
 
 const (
-	// joinPause is the time between two rounds of asking, joinCall what one answer
+	// joinRetryInterval is the time between two rounds of asking, joinCall what one answer
 	// may take.
-	joinPause = 250 * time.Millisecond
-	joinCall  = 10 * time.Second
-	// joinNews is how often a node that waits says so.
-	joinNews = 10 * time.Second
+	joinRetryInterval = 250 * time.Millisecond
+	joinTimeout       = 10 * time.Second
+	// joinLogInterval is how often a node that waits says so.
+	joinLogInterval = 10 * time.Second
 )
 
 // Belong returns the cluster that this node is part of. For a new data folder it
 // founds one, or asks to be taken in until that is done or ctx ends; found says
 // how others are found. ErrRefused says that trying on is of no use.
 func (m *Member) Belong(ctx context.Context, seeds []string, found bool) (Belonging, error) {
-	if b := m.belonging.Load(); b != nil {
-		if err := m.foreign(ctx, seeds); err != nil {
+	if b := m.membership.Load(); b != nil {
+		if err := m.probeSeeds(ctx, seeds); err != nil {
 			return *b, err
 		}
 		m.keepJoining(seeds)
@@ -47,31 +47,31 @@ func (m *Member) Belong(ctx context.Context, seeds []string, found bool) (Belong
 	var err error
 	m.keepJoining(seeds)
 	if m.cfg.Settings.BootstrapExpect > 1 {
-		m.serveEarly()
-		if b, found, err = m.agree(ctx); err != nil {
+		m.serveBootstrap()
+		if b, found, err = m.bootstrapWithPeers(ctx); err != nil {
 			return b, err
 		}
 	} else if found {
-		b = m.founding()
+		b = m.newClusterMembership()
 	}
 	if !found {
-		if b, err = m.ask(ctx, seeds); err != nil {
+		if b, err = m.joinCluster(ctx, seeds); err != nil {
 			return b, err
 		}
 	}
 	b.Node = m.cfg.Settings.Name
-	if err := save(m.cfg.Log, b); err != nil {
+	if err := saveMembership(m.cfg.Log, b); err != nil {
 		return b, err
 	}
-	m.belonging.Store(&b)
+	m.membership.Store(&b)
 	if err := m.transport.SetCluster(b.Cluster); err != nil {
 		return b, err
 	}
 	return b, m.gossip.UpdateMeta(m.gossipMeta())
 }
 
-// founding draws a new cluster.
-func (m *Member) founding() Belonging {
+// newClusterMembership draws a new cluster.
+func (m *Member) newClusterMembership() Belonging {
 	var random [24]byte
 	_, _ = rand.Read(random[:]) // never fails, says its documentation
 	b := Belonging{
@@ -82,22 +82,22 @@ func (m *Member) founding() Belonging {
 	return b
 }
 
-// ask asks the members that gossip shows, one after the other, to be taken in.
-func (m *Member) ask(ctx context.Context, seeds []string) (Belonging, error) {
-	tick := time.NewTicker(joinPause)
+// joinCluster asks the members that gossip shows, one after the other, to be taken in.
+func (m *Member) joinCluster(ctx context.Context, seeds []string) (Belonging, error) {
+	tick := time.NewTicker(joinRetryInterval)
 	defer tick.Stop()
-	said, last := time.Time{}, error(nil)
-	vain := vain{since: time.Now()}
-	unsafe := vain
+	loggedAt, last := time.Time{}, error(nil)
+	seedFailures := joinFailures{since: time.Now()}
+	tlsFailures := seedFailures
 	for {
-		if err := m.inVain(ctx, &vain, seeds); err != nil {
+		if err := m.checkSeedsRefuse(ctx, &seedFailures, seeds); err != nil {
 			return Belonging{}, err
 		}
-		all := m.candidates(ctx, seeds)
+		all := m.joinCandidates(ctx, seeds)
 		for _, member := range all {
-			b, err := m.askOne(ctx, member)
-			if errors.Is(err, errNameTaken) && m.rename() {
-				b, err = m.askOne(ctx, member)
+			b, err := m.requestJoin(ctx, member)
+			if errors.Is(err, errNameTaken) && m.useNextDefaultName() {
+				b, err = m.requestJoin(ctx, member)
 			}
 			if err == nil || errors.Is(err, ErrRefused) && !errors.Is(err, errNameTaken) {
 				return b, err
@@ -107,32 +107,32 @@ func (m *Member) ask(ctx context.Context, seeds []string) (Belonging, error) {
 			}
 			last = fmt.Errorf("%s at %s: %w", member.Name, member.Peer, err)
 		}
-		if err := m.insecure(ctx, &unsafe, all, last); err != nil {
+		if err := m.checkTLSFailures(ctx, &tlsFailures, all, last); err != nil {
 			return Belonging{}, err
 		}
-		if time.Since(said) > joinNews {
-			said = time.Now()
-			m.log.Info("waiting to be taken into a cluster", "join", seeds, "last", errors.Join(last, vain.last, unsafe.last))
+		if time.Since(loggedAt) > joinLogInterval {
+			loggedAt = time.Now()
+			m.log.Info("waiting to be taken into a cluster", "join", seeds, "last", errors.Join(last, seedFailures.lastErr, tlsFailures.lastErr))
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			if last == nil {
-				last = errors.Join(errors.New("no node that is part of a cluster was seen"), vain.last)
+				last = errors.Join(errors.New("no node that is part of a cluster was seen"), seedFailures.lastErr)
 			}
-			return Belonging{}, fmt.Errorf("join %v: %w (%w)", seeds, ctx.Err(), errors.Join(last, unsafe.last))
+			return Belonging{}, fmt.Errorf("join %v: %w (%w)", seeds, ctx.Err(), errors.Join(last, tlsFailures.lastErr))
 		}
 	}
 }
 
-func (m *Member) askOne(ctx context.Context, member gossip.Member) (Belonging, error) {
+func (m *Member) requestJoin(ctx context.Context, member gossip.Member) (Belonging, error) {
 	peer, err := m.pool.Peer(member.Node.String(), member.Peer)
 	if err != nil {
 		return Belonging{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, joinCall)
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	answer, err := peer.Join(ctx, &peerv1.JoinRequest{Node: m.nodeProto(), ClusterName: m.cfg.Settings.ClusterName})
+	response, err := peer.Join(ctx, &peerv1.JoinRequest{Node: m.nodeProto(), ClusterName: m.cfg.Settings.ClusterName})
 	if err != nil {
 		switch status.Code(err) {
 		case codes.AlreadyExists:
@@ -143,10 +143,10 @@ func (m *Member) askOne(ctx context.Context, member gossip.Member) (Belonging, e
 		return Belonging{}, err
 	}
 	b := Belonging{
-		Name: answer.GetClusterName(), Partitions: uint16(answer.GetPartitions()), HashSeed: answer.GetHashSeed(),
-		Replica: storage.ReplicaID(answer.GetMetaReplica()),
+		Name: response.GetClusterName(), Partitions: uint16(response.GetPartitions()), HashSeed: response.GetHashSeed(),
+		Replica: storage.ReplicaID(response.GetMetaReplica()),
 	}
-	if copy(b.Cluster[:], answer.GetClusterId()) != len(b.Cluster) || b.Cluster.IsZero() || b.Replica == 0 || b.Partitions == 0 {
+	if copy(b.Cluster[:], response.GetClusterId()) != len(b.Cluster) || b.Cluster.IsZero() || b.Replica == 0 || b.Partitions == 0 {
 		return Belonging{}, fmt.Errorf("%s answered without a cluster", member.Name)
 	}
 	m.log.Info("taken into the cluster", "cluster", b.Cluster, "name", b.Name, "by", member.Name)
@@ -155,17 +155,17 @@ func (m *Member) askOne(ctx context.Context, member gossip.Member) (Belonging, e
 
 var errNameTaken = errors.New("name taken")
 
-// rename gives a node that nobody named the host's next name: a second node of a
+// useNextDefaultName gives a node that nobody named the host's next name: a second node of a
 // machine is host-2. It says false for a node that somebody named.
-func (m *Member) rename() bool {
+func (m *Member) useNextDefaultName() bool {
 	if m.cfg.Settings.Given("name") {
 		return false
 	}
-	m.renamed++
-	if m.renamed == 1 {
-		m.host = m.cfg.Settings.Name
+	m.renameCount++
+	if m.renameCount == 1 {
+		m.baseName = m.cfg.Settings.Name
 	}
-	m.cfg.Settings.Name = fmt.Sprintf("%s-%d", m.host, m.renamed+1)
+	m.cfg.Settings.Name = fmt.Sprintf("%s-%d", m.baseName, m.renameCount+1)
 	return true
 }
 
@@ -190,7 +190,7 @@ func (m *Member) nodeProto() *peerv1.Node {
 	}
 }
 
-func nodeOf(p *peerv1.Node) (meta.Node, error) {
+func nodeFromProto(p *peerv1.Node) (meta.Node, error) {
 	n := meta.Node{
 		Name: p.GetName(), Boot: p.GetBoot(), Life: p.GetLife(), Zone: p.GetZone(), Version: p.GetVersion(),
 		Addresses: meta.Addresses{GRPC: p.GetGrpcAddress(), HTTP: p.GetHttpAddress(), Peer: p.GetPeerAddress(), Gossip: p.GetGossipAddress()},

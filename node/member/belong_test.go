@@ -33,7 +33,7 @@ func TestJoiningTakesTheNextFreeName(t *testing.T) {
 	must(t, err)
 	want := Belonging{Cluster: meta.ClusterID{9}, Name: "member-test", Partitions: 2, HashSeed: 42, Replica: 5, Node: "n1-3"}
 	equal(t, "cluster", got, want)
-	eventually(t, "cluster in gossip", func() bool { return len(first.candidates(t.Context(), nil)) == 1 })
+	eventually(t, "cluster in gossip", func() bool { return len(first.joinCandidates(t.Context(), nil)) == 1 })
 	again := newFixture(t, 2)
 	again.cfg.Log = f.cfg.Log
 	got, err = again.open().Belong(t.Context(), nil, true)
@@ -45,7 +45,7 @@ func TestGivenNameIsKept(t *testing.T) {
 	settings, err := config.Load([]string{"--name=mine", "--gossip=127.0.0.1:0"}, func(string) (string, bool) { return "", false })
 	must(t, err)
 	f.cfg.Settings = &settings
-	equal(t, "renamed", f.open().rename(), false)
+	equal(t, "renamed", f.open().useNextDefaultName(), false)
 	equal(t, "name", f.Self().Name, "mine")
 }
 
@@ -55,7 +55,7 @@ func TestNoClusterWithoutARecord(t *testing.T) {
 	_, err := f.Belong(t.Context(), nil, true)
 	wantError(t, "found", err, errInjected)
 	equal(t, "cluster", f.Belonging(), nil)
-	if a, b := f.founding(), f.founding(); a.Cluster == b.Cluster || a.HashSeed == b.HashSeed {
+	if a, b := f.newClusterMembership(), f.newClusterMembership(); a.Cluster == b.Cluster || a.HashSeed == b.HashSeed {
 		t.Errorf("two clusters are alike: %+v, %+v", a, b)
 	}
 }
@@ -66,7 +66,7 @@ func TestWhichJoinAnswersAreFinal(t *testing.T) {
 	final := []codes.Code{codes.AlreadyExists, codes.FailedPrecondition, codes.PermissionDenied, codes.InvalidArgument, codes.ResourceExhausted}
 	for code := codes.Canceled; code <= codes.Unauthenticated; code++ {
 		peer.set(nil, status.Error(code, "no"))
-		_, err := f.askOne(t.Context(), to)
+		_, err := f.requestJoin(t.Context(), to)
 		equal(t, code.String(), []bool{err != nil, errors.Is(err, ErrRefused), errors.Is(err, errNameTaken)}, []bool{true, slices.Contains(final, code), code == codes.AlreadyExists})
 	}
 	for _, answer := range []*peerv1.JoinResponse{
@@ -76,7 +76,7 @@ func TestWhichJoinAnswersAreFinal(t *testing.T) {
 		{ClusterId: []byte{15: 1}, Partitions: 1},
 	} {
 		peer.set(answer, nil)
-		if _, err := f.askOne(t.Context(), to); err == nil || errors.Is(err, ErrRefused) {
+		if _, err := f.requestJoin(t.Context(), to); err == nil || errors.Is(err, ErrRefused) {
 			t.Errorf("%v: %v", answer, err)
 		}
 	}
@@ -86,21 +86,21 @@ func TestPromiseIsDurableBeforeItsEffects(t *testing.T) {
 	promise := expect.ProposalOf([]identity.NodeID{{1}, {2}, {3}})
 	for seed := range uint64(8) {
 		f := newFixture(t, 1)
-		x := &founders{made: make(chan expect.Proposal, 1), join: make(chan meta.ClusterID, 1), fail: make(chan error, 1)}
-		f.founders.Store(x)
+		x := &bootstrapState{create: make(chan expect.Proposal, 1), join: make(chan meta.ClusterID, 1), fail: make(chan error, 1)}
+		f.bootstrap.Store(x)
 		if seed == 0 {
 			f.disk.FailSync(errInjected)
 		}
-		sent := f.advance(func(*expect.Machine) expect.Effects {
+		sent := f.stepBootstrap(func(*expect.Machine) expect.Effects {
 			return expect.Effects{Record: &promise, Make: &promise, Join: promise.Cluster, Send: make([]expect.Message, 1)}
 		})
-		got := []int{len(sent), len(x.made), len(x.join), len(x.fail)}
+		got := []int{len(sent), len(x.create), len(x.join), len(x.fail)}
 		if seed == 0 {
 			equal(t, "effects without a record", got, []int{0, 0, 0, 1})
 			continue
 		}
 		equal(t, "effects", got, []int{1, 1, 1, 0})
-		f.advance(func(*expect.Machine) expect.Effects { return expect.Effects{Err: expect.ErrApart, Make: &promise} })
+		f.stepBootstrap(func(*expect.Machine) expect.Effects { return expect.Effects{Err: expect.ErrApart, Make: &promise} })
 		equal(t, "failures", len(x.fail), 1)
 		kept, err := discovery.LoadPromise(f.crash(seed))
 		must(t, err)
@@ -110,8 +110,8 @@ func TestPromiseIsDurableBeforeItsEffects(t *testing.T) {
 
 func TestConnectionWaitsForTheNextServer(t *testing.T) {
 	l := loopbackListener(t)
-	p, done := newPhases(l), make(chan struct{})
-	go p.pump(done)
+	p, done := newSharedListener(l), make(chan struct{})
+	go p.acceptLoop(done)
 	dial := func() net.Conn {
 		c, err := net.Dial("tcp", l.Addr().String())
 		must(t, err)
@@ -119,7 +119,7 @@ func TestConnectionWaitsForTheNextServer(t *testing.T) {
 		must(t, c.SetDeadline(time.Now().Add(time.Minute)))
 		return c
 	}
-	first, second := p.next(), p.next()
+	first, second := p.newServerListener(), p.newServerListener()
 	must(t, errors.Join(first.Close(), first.Close()))
 	dial()
 	_, err := first.Accept()

@@ -14,9 +14,9 @@ import (
 func (m *Member) StandsIn(g storage.GroupID) bool {
 	st := m.parts.Load().Engine.Status(g)
 	return standsIn(&st, func(r storage.ReplicaID) bool {
-		n, ok := m.resolve(g, r)
+		n, ok := m.nodeOfReplica(g, r)
 		return ok && slices.ContainsFunc(m.transport.Peers(), func(p transport.PeerStatus) bool {
-			return p.Node == n && p.Connected && heardLately(&p)
+			return p.Node == n && p.Connected && heardRecently(&p)
 		})
 	})
 }
@@ -25,7 +25,7 @@ func standsIn(st *cluster.Status, reachable func(storage.ReplicaID) bool) bool {
 	if st.Err != nil || st.Conf.Empty() || st.Leader != 0 && st.Leader != st.Replica && reachable(st.Leader) {
 		return false
 	}
-	for _, r := range slices.Concat(voting(&st.Conf), st.Conf.Learners) {
+	for _, r := range slices.Concat(allVoters(&st.Conf), st.Conf.Learners) {
 		if r == st.Replica || st.Leader == st.Replica { // a new leader does not serve at once
 			return true
 		}
@@ -44,7 +44,7 @@ func (m *Member) LacksCopy(g storage.GroupID) bool {
 	if !st.Leads {
 		return m.StandsIn(g)
 	}
-	return lacksCopy(&st, m.acked.index(g, st.Term, st.Commit), p.Meta.View().Wish(g))
+	return lacksCopy(&st, m.commits.expectedIndex(g, st.Term, st.Commit), p.Meta.View().Wish(g))
 }
 
 func lacksCopy(st *cluster.Status, acked uint64, wish []meta.Replica) bool {

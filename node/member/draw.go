@@ -16,27 +16,27 @@ import (
 )
 
 const (
-	// drawEvery is how often the leader of meta looks at the map.
-	drawEvery = 500 * time.Millisecond
+	// placementInterval is how often the leader of meta looks at the map.
+	placementInterval = 500 * time.Millisecond
 	// downAfter is when a node that is not heard of should lead nothing.
 	downAfter = 3 * time.Second
 )
 
-// draw draws the map, while this node leads meta.
-func (m *Member) draw() {
+// placementLoop draws the map, while this node leads meta.
+func (m *Member) placementLoop() {
 	p := m.parts.Load()
-	tick := time.NewTimer(cadence.Until(time.Now(), drawEvery))
+	tick := time.NewTimer(cadence.Until(time.Now(), placementInterval))
 	defer tick.Stop()
-	silent := silences{}
-	var own strain
+	silent := silenceTracker{}
+	var load cpuLoad
 	for {
 		if term, _ := p.Meta.Leading(); term != 0 {
-			m.drawOnce(p, silent, &own)
+			m.updatePlacement(p, silent, &load)
 		} else {
 			clear(silent) // a new leader gives everybody the whole time
-			own = strain{}
+			load = cpuLoad{}
 		}
-		tick.Reset(cadence.Until(time.Now(), drawEvery))
+		tick.Reset(cadence.Until(time.Now(), placementInterval))
 		select {
 		case <-tick.C:
 		case <-m.ctx.Done():
@@ -45,16 +45,16 @@ func (m *Member) draw() {
 	}
 }
 
-func (m *Member) drawOnce(p *Parts, silent silences, own *strain) {
+func (m *Member) updatePlacement(p *Parts, silent silenceTracker, load *cpuLoad) {
 	v := p.Meta.View()
 	in := placement.Input{View: v, Replication: m.cfg.Settings.Replication, MaxMoves: placement.DefaultMaxMoves}
-	now := m.begin.Add(p.Engine.Awake()) // in which this node was paused, nobody was silent or calm
-	in.Lost, in.Unfit = m.missing(v, silent, now)
-	in.Unfit = append(in.Unfit, m.ailing(v)...)
+	now := m.startedAt.Add(p.Engine.Awake()) // in which this node was paused, nobody was silent or calm
+	in.Lost, in.Unfit = m.lostAndUnfitNodes(v, silent, now)
+	in.Unfit = append(in.Unfit, m.unhealthyNodes(v)...)
 	if p.Resign() && m.Heirs() {
 		in.Unfit = append(in.Unfit, m.cfg.Identity.Node)
 	}
-	in.Self, in.Gather = m.cfg.Identity.Node, own.gather(v, now, host.CPUTime(), runtime.GOMAXPROCS(0))
+	in.Self, in.Gather = m.cfg.Identity.Node, load.wantsSingleLeader(v, now, host.CPUTime(), runtime.GOMAXPROCS(0))
 	r := placement.Next(in)
 	for _, b := range r.Blocked {
 		m.log.Debug("placement is blocked", "group", b.Group, "node", b.Node, "why", b.Text)
@@ -62,7 +62,7 @@ func (m *Member) drawOnce(p *Parts, silent silences, own *strain) {
 	if len(r.Groups) == 0 {
 		return
 	}
-	err := m.call(func(ctx context.Context) error {
+	err := m.callMeta(func(ctx context.Context) error {
 		return p.Calls.SetMap(ctx, meta.SetMap{Generation: v.Cluster.Generation, Groups: r.Groups, Why: r.Why})
 	})
 	switch {
@@ -73,9 +73,9 @@ func (m *Member) drawOnce(p *Parts, silent silences, own *strain) {
 	}
 }
 
-// missing says which nodes have not been heard of for so long that they are
+// lostAndUnfitNodes says which nodes have not been heard of for so long that they are
 // replaced, and which should not lead.
-func (m *Member) missing(v *meta.View, silent silences, now time.Time) (lost, unfit []identity.NodeID) {
+func (m *Member) lostAndUnfitNodes(v *meta.View, silent silenceTracker, now time.Time) (lost, unfit []identity.NodeID) {
 	here := map[identity.NodeID]gossip.State{}
 	for _, x := range m.gossip.Members() {
 		here[x.Node] = x.State
@@ -91,7 +91,7 @@ func (m *Member) missing(v *meta.View, silent silences, now time.Time) (lost, un
 			continue
 		}
 		ago, known := heard[n.ID]
-		quiet, gone := silent.look(n.ID, ago, known, now)
+		quiet, gone := silent.observe(n.ID, ago, known, now)
 		state, ok := here[n.ID]
 		switch {
 		case gone && quiet >= m.cfg.Settings.ReplaceAfter:
@@ -103,12 +103,12 @@ func (m *Member) missing(v *meta.View, silent silences, now time.Time) (lost, un
 	return lost, unfit
 }
 
-// silences are the times since when nodes are not heard of.
-type silences map[identity.NodeID]time.Time
+// silenceTracker are the times since when nodes are not heard of.
+type silenceTracker map[identity.NodeID]time.Time
 
-// look says whether a node is not heard of, and for how long. Its last message came ago, if any is known. Each silence
+// observe says whether a node is not heard of, and for how long. Its last message came ago, if any is known. Each silence
 // counts by itself.
-func (s silences) look(n identity.NodeID, ago time.Duration, known bool, now time.Time) (quiet time.Duration, gone bool) {
+func (s silenceTracker) observe(n identity.NodeID, ago time.Duration, known bool, now time.Time) (quiet time.Duration, gone bool) {
 	if known && ago < downAfter {
 		delete(s, n)
 		return 0, false
@@ -125,12 +125,12 @@ func (m *Member) Clocks() logclock.Voters {
 	if p == nil {
 		return logclock.Voters{}
 	}
-	return clocksBeside(m.cfg.Identity.Node, p.Meta.View(), m.transport.Clock)
+	return otherVoterClocks(m.cfg.Identity.Node, p.Meta.View(), m.transport.Clock)
 }
 
-// clocksBeside are the clocks that a node's own is to be held against: those of meta's
+// otherVoterClocks are the clocks that a node's own is to be held against: those of meta's
 // other voters, as far as wall knows them.
-func clocksBeside(n identity.NodeID, v *meta.View, wall func(identity.NodeID) (int64, bool)) (c logclock.Voters) {
+func otherVoterClocks(n identity.NodeID, v *meta.View, wall func(identity.NodeID) (int64, bool)) (c logclock.Voters) {
 	for _, r := range v.Wish(meta.MetaGroup) {
 		if r.Role != meta.Voter {
 			continue

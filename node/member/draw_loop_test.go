@@ -18,11 +18,11 @@ func TestNewLeadershipForgetsOldSilences(t *testing.T) {
 			f.settle(g)
 		}
 		synctest.Test(t, func(t *testing.T) {
-			m := &Member{cfg: f.cfg, log: f.log, gossip: f.gossip, transport: f.transport, ctx: t.Context(), begin: time.Now()}
+			m := &Member{cfg: f.cfg, log: f.log, gossip: f.gossip, transport: f.transport, ctx: t.Context(), startedAt: time.Now()}
 			p := *f.p
-			p.Resign = sync.OnceValue(func() bool { m.begin = m.begin.Add(time.Hour); return false }) // ends the first round
+			p.Resign = sync.OnceValue(func() bool { m.startedAt = m.startedAt.Add(time.Hour); return false }) // ends the first round
 			m.parts.Store(&p)
-			go m.draw()
+			go m.placementLoop()
 			synctest.Wait()
 			if interrupted {
 				p.Meta.LeaderStop(1)

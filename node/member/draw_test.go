@@ -9,7 +9,7 @@ import (
 
 // TestEachSilenceCountsByItself: a node that is not heard of for a moment now and then is there, however long ago the first time was.
 func TestEachSilenceCountsByItself(t *testing.T) {
-	s, n, other := silences{}, identity.NodeID{1}, identity.NodeID{2}
+	s, n, other := silenceTracker{}, identity.NodeID{1}, identity.NodeID{2}
 	begin := time.Now()
 	for hour := range 3 {
 		at := begin.Add(time.Duration(hour) * time.Hour)
@@ -25,11 +25,11 @@ func TestEachSilenceCountsByItself(t *testing.T) {
 			{9 * time.Second, 0, false, 7 * time.Second, true}, // the connection is forgotten
 			{10 * time.Second, 0, true, 0, false},
 		} {
-			if quiet, gone := s.look(n, x.ago, x.known, at.Add(x.after)); quiet != x.quiet || gone != x.gone {
+			if quiet, gone := s.observe(n, x.ago, x.known, at.Add(x.after)); quiet != x.quiet || gone != x.gone {
 				t.Errorf("hour %d, after %v: silent for %v, %t, want %v, %t", hour, x.after, quiet, gone, x.quiet, x.gone)
 			}
 		}
-		if quiet, _ := s.look(other, 0, false, at); quiet != time.Duration(hour)*time.Hour {
+		if quiet, _ := s.observe(other, 0, false, at); quiet != time.Duration(hour)*time.Hour {
 			t.Errorf("hour %d: a node that was never heard of is silent for %v", hour, quiet)
 		}
 	}

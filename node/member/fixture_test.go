@@ -102,9 +102,9 @@ func newFixture(t *testing.T, n byte) *fixture {
 	settings.Name, settings.ClusterName, settings.Gossip, settings.Zone = fmt.Sprint("n", n), "member-test", "127.0.0.1:0", "rack"
 	log, err := storage.NewLog(f.disk, logger)
 	must(t, err)
-	f.Member = &Member{log: logger, begin: time.Now(), bell: make(chan struct{}, 1), cfg: Config{
-		Settings: &settings, Identity: identity.Identity{Node: nodeID(n), Boot: 5, Life: 77}, Log: log, Format: format,
-		Logger: logger, Registerer: prometheus.NewRegistry(), Fatal: func(err error) { put(f.fatal, err) },
+	f.Member = &Member{log: logger, startedAt: time.Now(), mapChanged: make(chan struct{}, 1), cfg: Config{
+		Settings: &settings, Identity: identity.Identity{Node: nodeID(n), Boot: 5, Life: 77}, Log: log, Format: storageFormat,
+		Logger: logger, Registerer: prometheus.NewRegistry(), Fatal: func(err error) { trySend(f.fatal, err) },
 	}}
 	f.ctx, f.cancel = context.WithCancel(t.Context())
 	store := f.newStore()
@@ -171,8 +171,8 @@ func (f *fixture) in(nodes ...meta.Node) *fixture {
 		f.apply(&meta.JoinNode{Node: n})
 	}
 	b.Replica, _ = f.current().ReplicaOn(meta.MetaGroup, f.self().ID)
-	must(f.t, save(f.cfg.Log, b))
-	f.belonging.Store(&b)
+	must(f.t, saveMembership(f.cfg.Log, b))
+	f.membership.Store(&b)
 	return f
 }
 
@@ -246,7 +246,7 @@ func (f *fixture) open() *fixture {
 func (f *fixture) lead() *fixture {
 	f.t.Helper()
 	for g := range storage.GroupID(3) {
-		must(f.t, f.add(f.p, g, storage.ReplicaID(g)+1))
+		must(f.t, f.startReplica(f.p, g, storage.ReplicaID(g)+1))
 		eventually(f.t, "leading", func() bool {
 			st := f.p.Engine.Status(g)
 			return st.Opened && st.Applied == st.Last && st.Commit == st.Last
@@ -260,8 +260,8 @@ func (f *fixture) meet(other *fixture) {
 	f.t.Helper()
 	eventually(f.t, "gossip", func() bool {
 		_, err := f.gossip.Join(f.t.Context(), other.seed())
-		_, there := other.address(f.self().ID)
-		_, here := f.address(other.self().ID)
+		_, there := other.transportAddress(f.self().ID)
+		_, here := f.transportAddress(other.self().ID)
 		return err == nil && here && there
 	})
 }

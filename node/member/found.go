@@ -17,50 +17,50 @@ import (
 )
 
 const (
-	// agreeEvery is how often nodes that found a cluster together look at each
+	// bootstrapInterval is how often nodes that found a cluster together look at each
 	// other, promiseCall what one message may take.
-	agreeEvery  = 200 * time.Millisecond
-	promiseCall = 2 * time.Second
+	bootstrapInterval = 200 * time.Millisecond
+	promiseTimeout    = 2 * time.Second
 )
 
-// founders is this node among those that found a cluster together.
-type founders struct {
-	mu      sync.Mutex
-	machine *expect.Machine
-	unheard string // what was said last of certificates
+// bootstrapState is this node among those that found a cluster together.
+type bootstrapState struct {
+	mu           sync.Mutex
+	machine      *expect.Machine
+	lastTLSError string // what was said last of certificates
 
-	made chan expect.Proposal // one place: the cluster that this node is to make
-	join chan meta.ClusterID  // one place: the cluster to join
-	fail chan error           // one place
+	create chan expect.Proposal // one place: the cluster that this node is to make
+	join   chan meta.ClusterID  // one place: the cluster to join
+	fail   chan error           // one place
 }
 
-// agree founds a cluster with others, or returns false once there is one that
+// bootstrapWithPeers founds a cluster with others, or returns false once there is one that
 // this node is to be taken into.
-func (m *Member) agree(ctx context.Context) (b Belonging, made bool, err error) {
+func (m *Member) bootstrapWithPeers(ctx context.Context) (b Belonging, made bool, err error) {
 	record, err := discovery.LoadPromise(m.cfg.Log)
 	if err != nil {
 		return b, false, err
 	}
 	n := m.cfg.Settings.BootstrapExpect
-	f := &founders{
+	f := &bootstrapState{
 		machine: expect.New(m.cfg.Identity.Node, n, record),
-		made:    make(chan expect.Proposal, 1), join: make(chan meta.ClusterID, 1), fail: make(chan error, 1),
+		create:  make(chan expect.Proposal, 1), join: make(chan meta.ClusterID, 1), fail: make(chan error, 1),
 	}
-	m.founders.Store(f)
+	m.bootstrap.Store(f)
 	changes := m.gossip.Subscribe()
 	defer changes.Close()
-	tick := time.NewTicker(agreeEvery)
+	tick := time.NewTicker(bootstrapInterval)
 	defer tick.Stop()
-	said := ""
+	lastStatus := ""
 	for {
-		m.others(ctx, m.advance(func(x *expect.Machine) expect.Effects { return x.See(discovery.ViewOf(m.gossip.Members(), n)) }))
-		if now := f.status(); now != said {
-			said = now
+		m.sendBootstrapMessages(ctx, m.stepBootstrap(func(x *expect.Machine) expect.Effects { return x.See(discovery.ViewOf(m.gossip.Members(), n)) }))
+		if now := f.status(); now != lastStatus {
+			lastStatus = now
 			m.log.Info("founding a cluster with others", "nodes", n, "state", now)
 		}
 		select {
-		case p := <-f.made:
-			b := m.founding()
+		case p := <-f.create:
+			b := m.newClusterMembership()
 			b.Cluster = p.Cluster
 			return b, true, nil
 		case <-f.join:
@@ -69,76 +69,76 @@ func (m *Member) agree(ctx context.Context) (b Belonging, made bool, err error) 
 			return b, false, fmt.Errorf("%w: --bootstrap-expect %d: %w", ErrRefused, n, err)
 		case <-changes.C:
 		case <-tick.C:
-			m.others(ctx, m.advance((*expect.Machine).Tick))
+			m.sendBootstrapMessages(ctx, m.stepBootstrap((*expect.Machine).Tick))
 		case <-ctx.Done():
 			return b, false, fmt.Errorf("--bootstrap-expect %d: %w: %s", n, ctx.Err(), f.status())
 		}
 	}
 }
 
-func (f *founders) status() string {
+func (f *bootstrapState) status() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.machine.Status()
 }
 
-// advance makes one step and carries its effects out in their order: the promise
+// stepBootstrap makes one step and carries its effects out in their order: the promise
 // is durable before what follows from it is returned, to be sent, or made.
-func (m *Member) advance(step func(*expect.Machine) expect.Effects) []expect.Message {
-	f := m.founders.Load()
+func (m *Member) stepBootstrap(step func(*expect.Machine) expect.Effects) []expect.Message {
+	f := m.bootstrap.Load()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	e := step(f.machine)
 	if e.Record != nil {
 		if err := discovery.SavePromise(m.cfg.Log, *e.Record); err != nil {
-			put(f.fail, err)
+			trySend(f.fail, err)
 			return nil
 		}
 	}
 	if e.Make != nil {
-		put(f.made, *e.Make)
+		trySend(f.create, *e.Make)
 	}
 	if !e.Join.IsZero() {
-		put(f.join, e.Join)
+		trySend(f.join, e.Join)
 	}
 	if e.Err != nil {
-		put(f.fail, e.Err)
+		trySend(f.fail, e.Err)
 	}
 	return e.Send
 }
 
-// put fills a channel of one place, unless it is full.
-func put[T any](c chan T, x T) {
+// trySend fills a channel of one place, unless it is full.
+func trySend[T any](c chan T, x T) {
 	select {
 	case c <- x:
 	default:
 	}
 }
 
-// others sends messages, and takes what is answered. Losing them is no harm.
-func (m *Member) others(ctx context.Context, messages []expect.Message) {
-	ctx, cancel := context.WithTimeout(ctx, promiseCall)
+// sendBootstrapMessages sends messages, and takes what is answered. Losing them is no harm.
+func (m *Member) sendBootstrapMessages(ctx context.Context, messages []expect.Message) {
+	ctx, cancel := context.WithTimeout(ctx, promiseTimeout)
 	defer cancel()
 	var wait sync.WaitGroup
 	for _, x := range messages {
 		wait.Go(func() {
-			if err := m.say(ctx, x); err != nil {
-				m.unheard(ctx, x.To, err)
+			if err := m.sendBootstrapMessage(ctx, x); err != nil {
+				m.logBootstrapSendError(ctx, x.To, err)
 			}
 		})
 	}
 	wait.Wait()
 }
 
-// unheard tells of certificates that stand between nodes which found a cluster; all
+// logBootstrapSendError tells of certificates that stand between nodes which found a cluster; all
 // else passes.
-func (m *Member) unheard(ctx context.Context, n identity.NodeID, err error) {
-	if addr, ok := m.address(n); ok && ctx.Err() == nil {
+func (m *Member) logBootstrapSendError(ctx context.Context, n identity.NodeID, err error) {
+	if addr, ok := m.transportAddress(n); ok && ctx.Err() == nil {
 		if why := m.pool.Diagnose(ctx, addr); why != nil {
-			f := m.founders.Load()
+			f := m.bootstrap.Load()
 			f.mu.Lock()
-			again := f.unheard == why.Error()
-			f.unheard = why.Error()
+			again := f.lastTLSError == why.Error()
+			f.lastTLSError = why.Error()
 			f.mu.Unlock()
 			if !again {
 				m.log.Error("a node was not asked for its promise", "node", n, "err", why)
@@ -149,8 +149,8 @@ func (m *Member) unheard(ctx context.Context, n identity.NodeID, err error) {
 	m.log.Debug("a node was not asked for its promise", "node", n, "err", err)
 }
 
-func (m *Member) say(ctx context.Context, x expect.Message) error {
-	addr, ok := m.address(x.To)
+func (m *Member) sendBootstrapMessage(ctx context.Context, x expect.Message) error {
+	addr, ok := m.transportAddress(x.To)
 	if !ok {
 		return errNoAddress
 	}
@@ -158,24 +158,24 @@ func (m *Member) say(ctx context.Context, x expect.Message) error {
 	if err != nil {
 		return err
 	}
-	answer, err := peer.Promise(ctx, &peerv1.PromiseRequest{Message: x.Encode()})
+	response, err := peer.Promise(ctx, &peerv1.PromiseRequest{Message: x.Encode()})
 	if err != nil {
 		return err
 	}
-	for _, b := range answer.GetMessages() {
-		back, err := expect.ParseMessage(b)
+	for _, b := range response.GetMessages() {
+		reply, err := expect.ParseMessage(b)
 		if err != nil {
 			return err
 		}
 		// What follows is said at the next look.
-		_ = m.advance(func(e *expect.Machine) expect.Effects { return e.Step(back) })
+		_ = m.stepBootstrap(func(e *expect.Machine) expect.Effects { return e.Step(reply) })
 	}
 	return nil
 }
 
 // Promise implements peerv1.PeerServer.
-func (s *service) Promise(_ context.Context, q *peerv1.PromiseRequest) (*peerv1.PromiseResponse, error) {
-	if s.m.founders.Load() == nil {
+func (s *peerService) Promise(_ context.Context, q *peerv1.PromiseRequest) (*peerv1.PromiseResponse, error) {
+	if s.m.bootstrap.Load() == nil {
 		return nil, status.Error(codes.Unavailable, "this node does not found a cluster with others: see --bootstrap-expect")
 	}
 	x, err := expect.ParseMessage(q.GetMessage())
@@ -183,9 +183,9 @@ func (s *service) Promise(_ context.Context, q *peerv1.PromiseRequest) (*peerv1.
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
 	out := &peerv1.PromiseResponse{}
-	for _, back := range s.m.advance(func(e *expect.Machine) expect.Effects { return e.Step(x) }) {
-		if back.To == x.From {
-			out.Messages = append(out.Messages, back.Encode())
+	for _, reply := range s.m.stepBootstrap(func(e *expect.Machine) expect.Effects { return e.Step(x) }) {
+		if reply.To == x.From {
+			out.Messages = append(out.Messages, reply.Encode())
 		}
 	}
 	return out, nil

@@ -11,51 +11,51 @@ import (
 // talks to one (docs/adr/0031). It is also the one that draws the map, as it leads meta,
 // so that it knows by its own cores when leaderships are to be spread.
 const (
-	// busyCores is the part of its cores that is too much for one node, if it lasts. It is
+	// busyCPUShare is the part of its cores that is too much for one node, if it lasts. It is
 	// below a half, as Go counts two cores where a container may use one.
-	busyCores = 0.45
-	busyFor   = 2 * time.Second
-	// calmCores is so little, of a node that leads its share, that one of three could lead
+	busyCPUShare = 0.45
+	busyFor      = 2 * time.Second
+	// idleCPUShare is so little, of a node that leads its share, that one of three could lead
 	// everything and be far from busy.
-	calmCores = 0.1
-	calmFor   = time.Minute
+	idleCPUShare = 0.1
+	idleFor      = time.Minute
 )
 
-// strain is what drawing the map takes from this node's cores, look by look.
-type strain struct {
-	spread bool
-	since  time.Time     // the cores were beyond the limit since then; zero: they are not
-	at     time.Time     // of the last look; zero: there was none
-	used   time.Duration // CPU time until then
+// cpuLoad is what drawing the map takes from this node's cores, look by look.
+type cpuLoad struct {
+	spread      bool
+	beyondSince time.Time     // the cores were beyond the limit since then; zero: they are not
+	sampledAt   time.Time     // of the last look; zero: there was none
+	cpuTime     time.Duration // CPU time until then
 }
 
-// gather says whether one node is to lead everything. used is the CPU time of this
+// wantsSingleLeader says whether one node is to lead everything. used is the CPU time of this
 // process so far, 0 if that is not known.
-func (s *strain) gather(v *meta.View, now time.Time, used time.Duration, cores int) bool {
+func (s *cpuLoad) wantsSingleLeader(v *meta.View, now time.Time, used time.Duration, cores int) bool {
 	if used == 0 {
 		return false
 	}
-	if s.at.IsZero() {
-		*s = strain{spread: !v.LedByOne(), at: now, used: used}
+	if s.sampledAt.IsZero() {
+		*s = cpuLoad{spread: !v.LedByOne(), sampledAt: now, cpuTime: used}
 		return !s.spread
 	}
-	if now.Sub(s.at) < drawEvery/2 {
+	if now.Sub(s.sampledAt) < placementInterval/2 {
 		return !s.spread
 	}
-	part := float64(used-s.used) / float64(now.Sub(s.at)) / float64(cores)
-	beyond, lasting := part > busyCores, busyFor
+	share := float64(used-s.cpuTime) / float64(now.Sub(s.sampledAt)) / float64(cores)
+	beyond, lasting := share > busyCPUShare, busyFor
 	if s.spread {
-		beyond, lasting = part < calmCores, calmFor
+		beyond, lasting = share < idleCPUShare, idleFor
 	}
-	if beyond && s.since.IsZero() {
-		s.since = s.at
+	if beyond && s.beyondSince.IsZero() {
+		s.beyondSince = s.sampledAt
 	}
-	s.at, s.used = now, used
+	s.sampledAt, s.cpuTime = now, used
 	switch {
 	case !beyond:
-		s.since = time.Time{}
-	case now.Sub(s.since) >= lasting:
-		s.spread, s.since = !s.spread, time.Time{}
+		s.beyondSince = time.Time{}
+	case now.Sub(s.beyondSince) >= lasting:
+		s.spread, s.beyondSince = !s.spread, time.Time{}
 	}
 	return !s.spread
 }

@@ -10,12 +10,12 @@ import (
 
 // course has a strain see so much of two cores at each look, and answers when it changed
 // its mind, in looks from the first on.
-func course(s *strain, v *meta.View, start time.Time, from int, part float64, looks int) (changed []int) {
+func course(s *cpuLoad, v *meta.View, start time.Time, from int, part float64, looks int) (changed []int) {
 	const cores = 2
-	before, used := !s.spread, s.used
+	before, used := !s.spread, s.cpuTime
 	for i := range looks {
-		used += time.Duration(part * cores * float64(drawEvery))
-		if now := s.gather(v, start.Add(time.Duration(from+i)*drawEvery), used, cores); now != before {
+		used += time.Duration(part * cores * float64(placementInterval))
+		if now := s.wantsSingleLeader(v, start.Add(time.Duration(from+i)*placementInterval), used, cores); now != before {
 			changed, before = append(changed, i), now
 		}
 	}
@@ -34,8 +34,8 @@ func led(by ...byte) *meta.View {
 // gathered after a minute of hardly anything.
 func TestLeadersFollowTheStrain(t *testing.T) {
 	start := time.Now()
-	s := &strain{}
-	if !s.gather(led(1, 1), start, time.Second, 2) {
+	s := &cpuLoad{}
+	if !s.wantsSingleLeader(led(1, 1), start, time.Second, 2) {
 		t.Fatal("one node leads everything, and is not to go on")
 	}
 	at := 1
@@ -65,13 +65,13 @@ func TestLeadersFollowTheStrain(t *testing.T) {
 // Who begins to draw the map goes on with what it finds.
 func TestStrainBeginsWithTheMap(t *testing.T) {
 	now := time.Now()
-	if s := (&strain{}); s.gather(led(1, 2), now, time.Second, 2) {
+	if s := (&cpuLoad{}); s.wantsSingleLeader(led(1, 2), now, time.Second, 2) {
 		t.Error("several lead, and are to be gathered at once")
 	}
-	if s := (&strain{}); !s.gather(led(3), now, time.Second, 2) {
+	if s := (&cpuLoad{}); !s.wantsSingleLeader(led(3), now, time.Second, 2) {
 		t.Error("one leads, and is to give it up at once")
 	}
-	if s := (&strain{}); s.gather(led(3), now, 0, 2) {
+	if s := (&cpuLoad{}); s.wantsSingleLeader(led(3), now, 0, 2) {
 		t.Error("gathered, though nobody knows what it takes")
 	}
 }

@@ -13,12 +13,12 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// followEvery is how often the leaders are looked at, should no change have told.
-const followEvery = time.Second
+// leaderRefreshInterval is how often the leaders are looked at, should no change have told.
+const leaderRefreshInterval = time.Second
 
-// askEvery is how often the others are asked for leaders that this node does not
+// leaderQueryInterval is how often the others are asked for leaders that this node does not
 // hear of itself.
-const askEvery = 300 * time.Millisecond
+const leaderQueryInterval = 300 * time.Millisecond
 
 // leadership is a leader, zero if none is known, and the term in which it leads.
 type leadership struct {
@@ -26,29 +26,29 @@ type leadership struct {
 	term uint64
 }
 
-// whereabouts is where a node is reached, by nodes and by clients.
-type whereabouts struct {
+// nodeAddresses is where a node is reached, by nodes and by clients.
+type nodeAddresses struct {
 	node       identity.NodeID
 	peer, grpc string
 }
 
-// leaders is who leads the partitions and where the nodes are, as far as this node
+// leaderTable is who leads the partitions and where the nodes are, as far as this node
 // knows. Readers take what is there; the follower replaces it.
-type leaders struct {
-	mu      sync.Mutex
-	of      []leadership  // by partition
-	nodes   []whereabouts // in the order of meta's
-	changed chan struct{}
+type leaderTable struct {
+	mu         sync.Mutex
+	partitions []leadership    // by partition
+	nodes      []nodeAddresses // in the order of meta's
+	changed    chan struct{}
 }
 
 // set says whether anything is new.
-func (l *leaders) set(of []leadership, nodes []whereabouts) bool {
+func (l *leaderTable) set(partitions []leadership, nodes []nodeAddresses) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if slices.Equal(l.of, of) && slices.Equal(l.nodes, nodes) {
+	if slices.Equal(l.partitions, partitions) && slices.Equal(l.nodes, nodes) {
 		return false
 	}
-	l.of, l.nodes = slices.Clone(of), slices.Clone(nodes)
+	l.partitions, l.nodes = slices.Clone(partitions), slices.Clone(nodes)
 	if l.changed != nil {
 		close(l.changed)
 	}
@@ -67,10 +67,10 @@ func (m *Member) LeaderIn(partition uint16) (n identity.NodeID, term uint64, ok 
 	l := &m.leaders
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if int(partition) >= len(l.of) || l.of[partition].node.IsZero() {
+	if int(partition) >= len(l.partitions) || l.partitions[partition].node.IsZero() {
 		return n, 0, false
 	}
-	return l.of[partition].node, l.of[partition].term, true
+	return l.partitions[partition].node, l.partitions[partition].term, true
 }
 
 // LeadersChanged is closed when a partition has another leader than now, or a node is
@@ -85,41 +85,41 @@ func (m *Member) LeadersChanged() <-chan struct{} {
 	return l.changed
 }
 
-// follow keeps the table of leaders. Of groups without a replica here the others
+// leaderTableLoop keeps the table of leaders. Of groups without a replica here the others
 // are asked.
-func (m *Member) follow() {
+func (m *Member) leaderTableLoop() {
 	p := m.parts.Load()
-	timer := time.NewTimer(followEvery)
+	timer := time.NewTimer(leaderRefreshInterval)
 	defer timer.Stop()
-	var of []leadership
-	var nodes []whereabouts
-	told := map[storage.GroupID]leadership{}
-	asked, news := time.Now(), &news{}
+	var partitions []leadership
+	var nodes []nodeAddresses
+	reported := map[storage.GroupID]leadership{}
+	queriedAt, throttle := time.Now(), &summaryThrottle{}
 	for {
-		v, foreign := p.Meta.View(), false
-		of = of[:0]
+		v, hasRemoteGroups := p.Meta.View(), false
+		partitions = partitions[:0]
 		for i := range v.Cluster.Partitions {
 			g := meta.PartitionGroup(i)
 			n, here := m.leaderOf(p, v, g)
 			if !here {
-				n, foreign = told[g], true
+				n, hasRemoteGroups = reported[g], true
 			}
-			of = append(of, n)
+			partitions = append(partitions, n)
 		}
-		nodes = m.whereabouts(v, nodes[:0])
-		m.leaders.set(of, nodes)
-		m.tell(news, p, v)
-		if foreign && time.Since(asked) > askEvery {
-			told = m.askLeaders(v)
-			asked = time.Now()
+		nodes = m.appendNodeAddresses(v, nodes[:0])
+		m.leaders.set(partitions, nodes)
+		m.logSummary(throttle, p, v)
+		if hasRemoteGroups && time.Since(queriedAt) > leaderQueryInterval {
+			reported = m.queryLeaders(v)
+			queriedAt = time.Now()
 		}
-		wait := cadence.Until(time.Now(), followEvery)
-		if foreign {
-			wait = askEvery
+		wait := cadence.Until(time.Now(), leaderRefreshInterval)
+		if hasRemoteGroups {
+			wait = leaderQueryInterval
 		}
 		timer.Reset(wait)
 		select {
-		case <-m.leads:
+		case <-m.leaderChanged:
 		case <-timer.C:
 		case <-m.ctx.Done():
 			return
@@ -127,12 +127,12 @@ func (m *Member) follow() {
 	}
 }
 
-// whereabouts appends where each node is reached.
-func (m *Member) whereabouts(v *meta.View, to []whereabouts) []whereabouts {
+// appendNodeAddresses appends where each node is reached.
+func (m *Member) appendNodeAddresses(v *meta.View, to []nodeAddresses) []nodeAddresses {
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
 		addr, _ := m.PeerAddress(n.ID)
-		to = append(to, whereabouts{n.ID, addr, n.Addresses.GRPC})
+		to = append(to, nodeAddresses{n.ID, addr, n.Addresses.GRPC})
 	}
 	return to
 }
@@ -140,7 +140,7 @@ func (m *Member) whereabouts(v *meta.View, to []whereabouts) []whereabouts {
 // Changed has the leaders looked at: a group has another one. It does not block.
 func (m *Member) Changed(storage.GroupID) {
 	select {
-	case m.leads <- struct{}{}:
+	case m.leaderChanged <- struct{}{}:
 	default:
 	}
 }
@@ -158,9 +158,9 @@ func (m *Member) leaderOf(p *Parts, v *meta.View, g storage.GroupID) (l leadersh
 	return l, true
 }
 
-// askLeaders asks all nodes what they lead.
-func (m *Member) askLeaders(v *meta.View) map[storage.GroupID]leadership {
-	ctx, cancel := context.WithTimeout(m.ctx, askEvery)
+// queryLeaders asks all nodes what they lead.
+func (m *Member) queryLeaders(v *meta.View) map[storage.GroupID]leadership {
+	ctx, cancel := context.WithTimeout(m.ctx, leaderQueryInterval)
 	defer cancel()
 	return newestLeaders(v, m.Reports(ctx))
 }
@@ -168,14 +168,14 @@ func (m *Member) askLeaders(v *meta.View) map[storage.GroupID]leadership {
 // newestLeaders are the groups' leaders by what nodes report. Of several terms the newest counts: a former leader may not know
 // yet that there is another one.
 func newestLeaders(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse) map[storage.GroupID]leadership {
-	told := map[storage.GroupID]leadership{}
+	reported := map[storage.GroupID]leadership{}
 	for _, r := range reports {
 		for _, x := range r.GetGroups() {
 			g := storage.GroupID(x.GetGroup())
-			if n, ok := v.NodeOf(g, storage.ReplicaID(x.GetLeader())); ok && x.GetTerm() >= told[g].term {
-				told[g] = leadership{n, x.GetTerm()}
+			if n, ok := v.NodeOf(g, storage.ReplicaID(x.GetLeader())); ok && x.GetTerm() >= reported[g].term {
+				reported[g] = leadership{n, x.GetTerm()}
 			}
 		}
 	}
-	return told
+	return reported
 }

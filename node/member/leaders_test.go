@@ -14,7 +14,7 @@ import (
 func TestLeadersChanged(t *testing.T) {
 	var m Member
 	lead, moved := identity.NodeID{1}, identity.NodeID{2}
-	of, nodes := []leadership{{lead, 3}}, []whereabouts{{lead, "a:1", "a:2"}, {moved, "b:1", "b:2"}}
+	of, nodes := []leadership{{lead, 3}}, []nodeAddresses{{lead, "a:1", "a:2"}, {moved, "b:1", "b:2"}}
 	m.leaders.set(of, nodes)
 	for _, tc := range []struct {
 		name   string

@@ -107,77 +107,77 @@ type Work struct {
 
 // Member is this node among the others.
 type Member struct {
-	cfg       Config
-	log       *slog.Logger
-	transport *transport.Transport
-	gossip    *gossip.Gossip
-	pool      *peers.Pool
-	phases    *phases
-	server    *grpc.Server
-	early     *grpc.Server // while nodes found a cluster together
+	cfg             Config
+	log             *slog.Logger
+	transport       *transport.Transport
+	gossip          *gossip.Gossip
+	pool            *peers.Pool
+	listeners       *sharedListener
+	server          *grpc.Server
+	bootstrapServer *grpc.Server // while nodes found a cluster together
 
-	founders atomic.Pointer[founders]
+	bootstrap atomic.Pointer[bootstrapState]
 
-	belonging atomic.Pointer[Belonging]
-	seeds     atomic.Pointer[[]string] // what --join names
-	announced atomic.Bool              // meta has recorded this start
-	admitted  atomic.Bool              // the other nodes were asked what this one's replicas acknowledged
-	metaHeard atomic.Bool              // this node's replica of meta has heard of a leader since the start
-	parts     atomic.Pointer[Parts]
-	state     atomic.Uint32 // gossip.State
-	leaders   leaders
-	moves     moves
-	acked     acked
-	begin     time.Time
-	gate      cluster.Gate
-	reminders reminders
-	turn      atomic.Uint32 // which voter of meta is asked next
+	membership     atomic.Pointer[Belonging]
+	seeds          atomic.Pointer[[]string] // what --join names
+	startRecorded  atomic.Bool              // meta has recorded this start
+	admitted       atomic.Bool              // the other nodes were asked what this one's replicas acknowledged
+	metaLeaderSeen atomic.Bool              // this node's replica of meta has heard of a leader since the start
+	parts          atomic.Pointer[Parts]
+	state          atomic.Uint32 // gossip.State
+	leaders        leaderTable
+	movers         moverTable
+	commits        commitHistory
+	startedAt      time.Time
+	gate           cluster.Gate
+	peerAcks       peerAcks
+	nextMetaVoter  atomic.Uint32 // which voter of meta is asked next
 
-	ctx    context.Context // ends with Stop
-	cancel context.CancelFunc
-	tasks  sync.WaitGroup
-	bell   chan struct{} // the map may have changed
-	leads  chan struct{} // a leader may have changed
+	ctx           context.Context // ends with Stop
+	cancel        context.CancelFunc
+	tasks         sync.WaitGroup
+	mapChanged    chan struct{} // the map may have changed
+	leaderChanged chan struct{} // a leader may have changed
 	// resigning has the leaderships handed over at once.
 	resigning chan struct{}
-	stop      sync.Once
+	stopOnce  sync.Once
 
 	// Of keepReplicas alone: when the others were asked for this node's replica of meta, and whether the folder has no replica left that was
 	// replaced before this start.
-	metaAsked time.Time
-	tidied    bool
+	metaQueriedAt        time.Time
+	staleReplicasDeleted bool
 
-	host    string // the name before rename; Belong's alone, as is renamed
-	renamed int
+	baseName    string // the name before rename; Belong's alone, as is renamed
+	renameCount int
 }
 
 // Open listens to the other nodes.
 func Open(cfg Config) (*Member, error) {
 	m := &Member{
-		cfg: cfg, log: cfg.Logger, begin: time.Now(), pool: peers.NewPoolOver(cfg.TLS, cfg.Dial),
-		bell: make(chan struct{}, 1), leads: make(chan struct{}, 1), resigning: make(chan struct{}, 1),
+		cfg: cfg, log: cfg.Logger, startedAt: time.Now(), pool: peers.NewPoolOver(cfg.TLS, cfg.Dial),
+		mapChanged: make(chan struct{}, 1), leaderChanged: make(chan struct{}, 1), resigning: make(chan struct{}, 1),
 	}
 	if m.cfg.Format == 0 {
-		m.cfg.Format = format
+		m.cfg.Format = storageFormat
 	}
 	if m.cfg.Wall == nil {
 		m.cfg.Wall = func() int64 { return time.Now().UnixNano() }
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	b, found, err := load(cfg.Log)
+	b, found, err := loadMembership(cfg.Log)
 	if err != nil {
 		return nil, errors.Join(err, cfg.Listener.Close())
 	}
 	if found {
-		m.belonging.Store(&b)
+		m.membership.Store(&b)
 		if !cfg.Settings.Given("name") {
 			cfg.Settings.Name = b.Node
 		}
 	}
-	if err := m.listen(b.Cluster); err != nil {
+	if err := m.createTransport(b.Cluster); err != nil {
 		return nil, errors.Join(err, cfg.Listener.Close())
 	}
-	if err := m.chat(); err != nil {
+	if err := m.startGossip(); err != nil {
 		m.Stop(context.Background())
 		return nil, err
 	}
@@ -186,58 +186,58 @@ func Open(cfg Config) (*Member, error) {
 	return m, nil
 }
 
-// listen makes raft's streams, which carry nothing as long as there is no engine. Open
+// createTransport makes raft's streams, which carry nothing as long as there is no engine. Open
 // starts them.
-func (m *Member) listen(id meta.ClusterID) (err error) {
+func (m *Member) createTransport(id meta.ClusterID) (err error) {
 	c := transport.DefaultConfig()
 	c.Self, c.Boot, c.Life, c.Name = m.cfg.Identity.Node, m.cfg.Identity.Boot, m.cfg.Identity.Life, m.cfg.Settings.Name
 	c.Cluster, c.Feature, c.Format, c.Wall = id, featureLevel, m.cfg.Format, m.cfg.Wall
 	c.Listener, c.TLS, c.Dial = m.cfg.Listener, m.cfg.TLS, m.cfg.Dial
-	c.Resolve, c.Address, c.Admit = m.resolve, m.address, m.admit
+	c.Resolve, c.Address, c.Admit = m.nodeOfReplica, m.transportAddress, m.admitPeer
 	c.Receive, c.ReceiveSnapshot, c.Unreachable = m.gate.Receive, m.gate.ReceiveSnapshot, m.gate.Unreachable
-	c.Gone = m.gone
-	c.Acked, c.Met = m.knownAcked, m.met
+	c.Gone = m.onPeerExit
+	c.Acked, c.Met = m.ackedForHello, m.onHello
 	c.Together, c.Headroom = m.gate.Together, m.cfg.Headroom
 	c.Logger, c.Registerer = m.log, m.cfg.Registerer
 	if m.transport, err = transport.New(c); err != nil {
 		return err
 	}
-	m.phases = newPhases(m.transport.GRPCListener())
-	m.tasks.Go(func() { m.phases.pump(m.ctx.Done()) })
+	m.listeners = newSharedListener(m.transport.GRPCListener())
+	m.tasks.Go(func() { m.listeners.acceptLoop(m.ctx.Done()) })
 	return nil
 }
 
 var errStarting = errors.New("the node is starting")
 
 // featureLevel is the lowest that this build runs at, which is what nodes speak
-// that do not know their cluster's; format is its storage format.
+// that do not know their cluster's; storageFormat is its storage storageFormat.
 const (
-	featureLevel = meta.FeatureFirst
-	format       = storage.StateFormat
+	featureLevel  = meta.FeatureFirst
+	storageFormat = storage.StateFormat
 )
 
 // newServer makes a server of the peers' calls.
 func (m *Member) newServer() *grpc.Server {
-	return grpc.NewServer(slices.Concat(m.cfg.ServerOptions, peers.ForNode(m.cfg.Identity.Node.String()), []grpc.ServerOption{grpc.Creds(greeted{})})...)
+	return grpc.NewServer(slices.Concat(m.cfg.ServerOptions, peers.ForNode(m.cfg.Identity.Node.String()), []grpc.ServerOption{grpc.Creds(passthroughCredentials{})})...)
 }
 
-// serveEarly answers nodes that have no cluster yet: see found.go.
-func (m *Member) serveEarly() {
-	m.early = m.newServer()
-	peerv1.RegisterPeerServer(m.early, &service{m: m})
-	l := m.phases.next()
-	m.tasks.Go(func() { _ = m.early.Serve(l) }) // ends when the node serves, or stops
+// serveBootstrap answers nodes that have no cluster yet: see found.go.
+func (m *Member) serveBootstrap() {
+	m.bootstrapServer = m.newServer()
+	peerv1.RegisterPeerServer(m.bootstrapServer, &peerService{m: m})
+	l := m.listeners.newServerListener()
+	m.tasks.Go(func() { _ = m.bootstrapServer.Serve(l) }) // ends when the node serves, or stops
 }
 
 // serve answers the peers' calls. Connections that came before wait.
 func (m *Member) serve(p *Parts) {
-	if m.early != nil {
-		m.early.Stop()
+	if m.bootstrapServer != nil {
+		m.bootstrapServer.Stop()
 	}
 	m.server = m.newServer()
-	peerv1.RegisterPeerServer(m.server, &service{m: m})
+	peerv1.RegisterPeerServer(m.server, &peerService{m: m})
 	p.Services(m.server)
-	l := m.phases.next()
+	l := m.listeners.newServerListener()
 	m.tasks.Go(func() {
 		if err := m.server.Serve(l); err != nil && m.ctx.Err() == nil {
 			m.cfg.Fatal(fmt.Errorf("serve peers: %w", err))
@@ -245,15 +245,15 @@ func (m *Member) serve(p *Parts) {
 	})
 }
 
-// chat starts gossip.
-func (m *Member) chat() error {
+// startGossip starts gossip.
+func (m *Member) startGossip() error {
 	s := m.cfg.Settings
 	c := gossip.DefaultConfig()
 	c.Cluster, c.KeyFile = s.ClusterName, s.GossipKeyFile
-	if err := goodKeys(s); err != nil {
+	if err := checkKeyFile(s); err != nil {
 		return err
 	}
-	bind, err := addrPort(s.Gossip)
+	bind, err := resolveAddrPort(s.Gossip)
 	if err != nil {
 		return s.Wrong("gossip", s.Gossip, err)
 	}
@@ -263,12 +263,12 @@ func (m *Member) chat() error {
 	}
 	if s.Advertise != "" {
 		a := advertiser{s.Advertise, c.Resolver, m.log}
-		at, known, err := a.first(m.ctx, bind.Addr())
+		at, known, err := a.initialAddress(m.ctx, bind.Addr())
 		if err != nil {
 			return s.Wrong("advertise", s.Advertise, err)
 		}
 		if !known {
-			m.tasks.Go(func() { a.follow(m.ctx, at) })
+			m.tasks.Go(func() { a.retryLookup(m.ctx, at) })
 		}
 		c.Advertise = netip.AddrPortFrom(at, 0)
 	}
@@ -277,7 +277,7 @@ func (m *Member) chat() error {
 		c.Advertise = m.cfg.Gossip
 	}
 	c.Meta = m.gossipMeta()
-	c.OnConflict = m.conflict
+	c.OnConflict = m.onGossipConflict
 	c.Logger, c.Registerer = m.log, m.cfg.Registerer
 	m.gossip, err = gossip.Start(c)
 	if err != nil && m.cfg.FreeGossip && bind.Port() != 0 {
@@ -292,8 +292,8 @@ func (m *Member) chat() error {
 	return nil
 }
 
-// goodKeys looks whether the key file can be read, so that it is named if not, and not gossip.
-func goodKeys(s *config.Config) error {
+// checkKeyFile looks whether the key file can be read, so that it is named if not, and not gossip.
+func checkKeyFile(s *config.Config) error {
 	if s.GossipKeyFile == "" {
 		return nil
 	}
@@ -309,8 +309,8 @@ func goodKeys(s *config.Config) error {
 	return nil
 }
 
-// addrPort looks a host up, because gossip listens on an IP.
-func addrPort(addr string) (netip.AddrPort, error) {
+// resolveAddrPort looks a host up, because gossip listens on an IP.
+func resolveAddrPort(addr string) (netip.AddrPort, error) {
 	tcp, err := net.ResolveTCPAddr("tcp", addr)
 	if err != nil {
 		return netip.AddrPort{}, err
@@ -330,7 +330,7 @@ func (m *Member) gossipMeta() gossip.Meta {
 		Name: s.Name, Zone: s.Zone, Version: config.Version(),
 		GRPC: m.cfg.Addresses.GRPC, HTTP: m.cfg.Addresses.HTTP, Peer: m.cfg.Addresses.Peer,
 	}
-	if b := m.belonging.Load(); b != nil {
+	if b := m.membership.Load(); b != nil {
 		g.Cluster = b.Cluster
 	} else if s.BootstrapExpect > 1 {
 		g.Expect = uint16(s.BootstrapExpect)
@@ -370,7 +370,7 @@ func (m *Member) NameOf(id identity.NodeID) string {
 func (m *Member) Pool() *peers.Pool { return m.pool }
 
 // Belonging is the cluster of this node, nil while it has none.
-func (m *Member) Belonging() *Belonging { return m.belonging.Load() }
+func (m *Member) Belonging() *Belonging { return m.membership.Load() }
 
 // Addresses are where the others reach this node.
 func (m *Member) Addresses() meta.Addresses { return m.cfg.Addresses }
@@ -381,7 +381,7 @@ func (m *Member) GossipPort() int { return m.gossip.Port() }
 // Stop leaves gossip and ends everything that Open and Run began. The engine may
 // still run: its messages are lost from then on. A second call does nothing.
 func (m *Member) Stop(ctx context.Context) {
-	m.stop.Do(func() {
+	m.stopOnce.Do(func() {
 		if m.gossip != nil {
 			if err := m.gossip.Leave(ctx, time.Second); err != nil {
 				m.log.Debug("left gossip without a word", "err", err)
@@ -389,7 +389,7 @@ func (m *Member) Stop(ctx context.Context) {
 		}
 		m.cancel()
 		m.pool.Close()
-		for _, s := range []*grpc.Server{m.early, m.server} {
+		for _, s := range []*grpc.Server{m.bootstrapServer, m.server} {
 			if s != nil {
 				s.Stop()
 			}
@@ -406,8 +406,8 @@ func (m *Member) Stop(ctx context.Context) {
 	})
 }
 
-// resolve says on which node a replica lives.
-func (m *Member) resolve(g storage.GroupID, r storage.ReplicaID) (identity.NodeID, bool) {
+// nodeOfReplica says on which node a replica lives.
+func (m *Member) nodeOfReplica(g storage.GroupID, r storage.ReplicaID) (identity.NodeID, bool) {
 	p := m.parts.Load()
 	if p == nil {
 		return identity.NodeID{}, false
@@ -415,17 +415,17 @@ func (m *Member) resolve(g storage.GroupID, r storage.ReplicaID) (identity.NodeI
 	return p.Meta.View().NodeOf(g, r)
 }
 
-// gone has others lead what a node led whose process has ended.
-func (m *Member) gone(n identity.NodeID) {
+// onPeerExit has others lead what a node led whose process has ended.
+func (m *Member) onPeerExit(n identity.NodeID) {
 	m.gate.Gone(func(g storage.GroupID, r storage.ReplicaID) bool {
-		at, ok := m.resolve(g, r)
+		at, ok := m.nodeOfReplica(g, r)
 		return ok && at == n
 	})
 }
 
-// address is a node's peer port: gossip knows it first, meta has it for good. Who is
+// transportAddress is a node's peer port: gossip knows it first, meta has it for good. Who is
 // there says in its hello who it is, and proves it.
-func (m *Member) address(n identity.NodeID) (string, bool) {
+func (m *Member) transportAddress(n identity.NodeID) (string, bool) {
 	if m.gossip != nil {
 		for _, x := range m.gossip.Members() {
 			if x.Node == n && x.Peer != "" {
@@ -441,10 +441,10 @@ func (m *Member) address(n identity.NodeID) (string, bool) {
 	return "", false
 }
 
-// callee is address for calls, where nothing but the certificate says who is there:
+// rpcAddress is address for calls, where nothing but the certificate says who is there:
 // with TLS, what gossip says of the host does not count for a node that meta knows.
-func (m *Member) callee(n identity.NodeID) (string, bool) {
-	addr, ok := m.address(n)
+func (m *Member) rpcAddress(n identity.NodeID) (string, bool) {
+	addr, ok := m.transportAddress(n)
 	if host := m.hostOf(n); ok && m.cfg.TLS != nil && host != "" && withoutPort(addr) != host {
 		x, _ := m.parts.Load().Meta.View().Node(n)
 		return x.Addresses.Peer, true
@@ -452,9 +452,9 @@ func (m *Member) callee(n identity.NodeID) (string, bool) {
 	return addr, ok
 }
 
-// admit refuses nodes that meta knows to be gone, or elsewhere. Who is new to this
+// admitPeer refuses nodes that meta knows to be gone, or elsewhere. Who is new to this
 // node's view may be newer than it.
-func (m *Member) admit(h transport.Hello) error {
+func (m *Member) admitPeer(h transport.Hello) error {
 	if h.Format != m.cfg.Format {
 		return fmt.Errorf("%w: its storage format is %d, this node's %d: update the older one", transport.ErrIncompatible, h.Format, m.cfg.Format)
 	}
@@ -465,5 +465,5 @@ func (m *Member) admit(h transport.Hello) error {
 	if n, ok := p.Meta.View().Node(h.Node); ok && n.State == meta.NodeRemoved {
 		return fmt.Errorf("%w: node %s (%s): start it on an empty --data-dir to join anew", transport.ErrRemoved, n.Name, h.Node)
 	}
-	return m.vouch(leafOf(h.TLS), h.Node)
+	return m.verifyNode(peerCertificate(h.TLS), h.Node)
 }

@@ -57,15 +57,15 @@ func TestFoundingEndsWithItsFirstOutcome(t *testing.T) {
 		f.open()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		f.tasks.Go(func() {
-			_, made, err := f.agree(ctx)
+			_, made, err := f.bootstrapWithPeers(ctx)
 			equal(t, "made", made, false)
 			f.fatal <- err
 		})
-		eventually(t, "the founding", func() bool { return f.founders.Load() != nil })
-		_, err := (&service{m: f.Member}).Promise(ctx, &peerv1.PromiseRequest{})
+		eventually(t, "the founding", func() bool { return f.bootstrap.Load() != nil })
+		_, err := (&peerService{m: f.Member}).Promise(ctx, &peerv1.PromiseRequest{})
 		equal(t, "empty promise", status.Code(err), codes.InvalidArgument)
 		if errors.Is(want, ErrRefused) {
-			put(f.founders.Load().fail, errInjected)
+			trySend(f.bootstrap.Load().fail, errInjected)
 		} else {
 			cancel()
 		}
@@ -90,5 +90,5 @@ func TestNodesOfTheSameMachineAreSeeds(t *testing.T) {
 	f, other := newFixture(t, 2).among(2), newFixture(t, 1).among(2).open()
 	f.cfg.Near = func(context.Context) []string { return other.seed() }
 	f.open().keepJoining(nil)
-	eventually(t, "gossip", func() bool { _, ok := f.address(nodeID(1)); return ok })
+	eventually(t, "gossip", func() bool { _, ok := f.transportAddress(nodeID(1)); return ok })
 }

@@ -35,7 +35,7 @@ func TestMoverGetsTheWholeStatus(t *testing.T) {
 		f, avoid := newFixture(t, 1), []identity.NodeID{{7}}
 		st := cluster.Status{Group: 1, Replica: 2, Term: 3, Commit: 4, Conf: replica.Conf{Voters: []storage.ReplicaID{2}}, Progress: []replica.Progress{{Replica: 6}}}
 		time.Sleep(time.Second)
-		equal(t, "input", f.input(f.current(), &st, avoid), mover.Input{Group: 1, View: f.current(), Self: 2, Term: 3, Commit: 4, Conf: st.Conf, Progress: st.Progress, Avoid: avoid, Now: time.Second})
+		equal(t, "input", f.moverInput(f.current(), &st, avoid), mover.Input{Group: 1, View: f.current(), Self: 2, Term: 3, Commit: 4, Conf: st.Conf, Progress: st.Progress, Avoid: avoid, Now: time.Second})
 	})
 }
 
@@ -46,21 +46,21 @@ func TestSettledGroupIsPlannedAgainAfterAnyChange(t *testing.T) {
 		f.wish(1, meta.Learner)
 		st := cluster.Status{Group: 1, Replica: 2, Term: 3, Conf: replica.Conf{Voters: []storage.ReplicaID{2}}}
 		var avoid []identity.NodeID
-		x := f.moves.group(1)
+		x := f.movers.get(1)
 		planned := func() bool {
-			time.Sleep(moveEvery)
-			f.step(f.p, f.current(), &st, avoid)
+			time.Sleep(moveInterval)
+			f.stepMover(f.p, f.current(), &st, avoid)
 			f.tasks.Wait()
-			return x.at == time.Since(f.begin)
+			return x.plannedAt == time.Since(f.startedAt)
 		}
 		f.failures = 1
 		for range 20 {
 			planned()
 		}
 		at, _ := f.current().Placement(1)
-		equal(t, "moving, text, outcomes left", []any{at.Moving(), f.moving(1), len(x.ended)}, []any{false, "", 0})
+		equal(t, "moving, text, outcomes left", []any{at.Moving(), f.moveStatus(1), len(x.finished)}, []any{false, "", 0})
 		for i, change := range []func(){
-			func() { time.Sleep(stillEvery) },
+			func() { time.Sleep(idleMoveInterval) },
 			func() { avoid = append(avoid, nodeID(2)) },
 			func() { f.apply(&meta.JoinNode{Node: testNode(3, "")}) },
 		} {
@@ -75,29 +75,29 @@ func TestSettledGroupIsPlannedAgainAfterAnyChange(t *testing.T) {
 // A sole voter that resigns has no heir, and still takes the steps that can give it one.
 func TestResignedLeaderGoesOnMoving(t *testing.T) {
 	f := newFixture(t, 1).among(2).open().lead()
-	equal(t, "avoided", f.avoid(f.p), nil)
+	equal(t, "avoided", f.nodesToAvoid(f.p), nil)
 	f.p.Resign = func() bool { return true }
-	equal(t, "avoided after resigning", f.avoid(f.p), []identity.NodeID{{1}})
-	f.tasks.Go(f.move)
+	equal(t, "avoided after resigning", f.nodesToAvoid(f.p), []identity.NodeID{{1}})
+	f.tasks.Go(f.moverLoop)
 	eventually(t, "a learner", func() bool {
 		f.Resigned()
-		g := f.report().Groups[0]
+		g := f.localReport().Groups[0]
 		return slices.Equal(g.Learners, []uint64{4}) && slices.ContainsFunc(g.Progress, func(p *peerv1.ReplicaProgress) bool { return p.Replica == 4 && p.Learner })
 	})
 	equal(t, "heirs", f.Heirs(), false)
-	equal(t, "the commit index is noted", f.acked.index(0, f.p.Engine.Status(0).Term, 1000) < 1000, true)
+	equal(t, "the commit index is noted", f.commits.expectedIndex(0, f.p.Engine.Status(0).Term, 1000) < 1000, true)
 }
 
 func TestSilentNodeIsUnfitAndThenLost(t *testing.T) {
 	f := newFixture(t, 1).among(4).open()
 	f.apply(&meta.SetNodeState{Node: nodeID(3), State: meta.NodeActive}, &meta.SetNodeState{Node: nodeID(3), State: meta.NodeDraining})
 	f.removeNode(4)
-	silent, both := silences{}, []identity.NodeID{{2}, {3}}
+	silent, both := silenceTracker{}, []identity.NodeID{{2}, {3}}
 	for _, x := range []struct {
 		after       time.Duration
 		lost, unfit []identity.NodeID
 	}{{0, nil, nil}, {3*time.Second - 1, nil, nil}, {3 * time.Second, nil, both}, {10*time.Minute - 1, nil, both}, {10 * time.Minute, both, nil}} {
-		lost, unfit := f.missing(f.current(), silent, f.begin.Add(x.after))
+		lost, unfit := f.lostAndUnfitNodes(f.current(), silent, f.startedAt.Add(x.after))
 		equal(t, fmt.Sprint("lost after ", x.after), lost, x.lost)
 		equal(t, fmt.Sprint("unfit after ", x.after), unfit, x.unfit)
 	}
@@ -117,10 +117,10 @@ func TestAilingPeersGetNoLeadership(t *testing.T) {
 		f.transport.Connect(nodeID(n))
 	}
 	eventually(t, "the full and the draining node are avoided", func() bool {
-		_, unfit := f.missing(f.current(), silences{}, time.Now())
+		_, unfit := f.lostAndUnfitNodes(f.current(), silenceTracker{}, time.Now())
 		left, _ := f.Headroom(nodeID(3))
 		f.transport.Connect(nodeID(3))
-		return left == -1 && slices.Equal(unfit, []identity.NodeID{{4}}) && slices.Equal(f.ailing(f.current()), []identity.NodeID{{2}}) && slices.Equal(f.avoid(f.p), []identity.NodeID{{4}, {2}})
+		return left == -1 && slices.Equal(unfit, []identity.NodeID{{4}}) && slices.Equal(f.unhealthyNodes(f.current()), []identity.NodeID{{2}}) && slices.Equal(f.nodesToAvoid(f.p), []identity.NodeID{{4}, {2}})
 	})
 }
 
@@ -130,12 +130,14 @@ func TestLeadersOfPartitionsElsewhereAreAskedFor(t *testing.T) {
 	f.wish(2, meta.Learner, 2)
 	must(t, f.p.Engine.RemoveGroup(2))
 	changed := f.LeadersChanged()
-	f.tasks.Go(f.follow)
+	f.tasks.Go(f.leaderTableLoop)
 	eventually(t, "a leader", func() bool { return fmt.Sprint(f.LeaderIn(1)) == fmt.Sprint(nodeID(2), 8, true) })
 	equal(t, "woken", rung(changed), true)
 	equal(t, "own partition", fmt.Sprint(f.LeaderIn(0)), fmt.Sprint(nodeID(1), f.p.Engine.Status(1).Term, true))
 	_, ok := f.Leader(2)
 	equal(t, "partition beyond the last", ok, false)
 	peer.set(nil, errInjected)
-	eventually(t, "a silent leader is forgotten", func() bool { return f.picture(f.p, f.current()) == picture{led: 1, voters: 1, leaderless: 1} })
+	eventually(t, "a silent leader is forgotten", func() bool {
+		return f.summarizePartitions(f.p, f.current()) == partitionSummary{led: 1, voters: 1, leaderless: 1}
+	})
 }

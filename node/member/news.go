@@ -8,47 +8,47 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// picture is what a node has of the partitions, summed up for its log.
-type picture struct {
+// partitionSummary is what a node has of the partitions, summed up for its log.
+type partitionSummary struct {
 	// led here, voters and learners here, and without a leader anywhere.
 	led, voters, learners, leaderless int
 }
 
 const (
-	// newsQuiet is for how long a picture must stay the same to be told, newsMost
+	// summaryStableFor is for how long a picture must stay the same to be told, newsMost
 	// how long one that does not is kept back.
-	newsQuiet = time.Second
-	newsMost  = 10 * time.Second
+	summaryStableFor = time.Second
+	summaryMaxDelay  = 10 * time.Second
 )
 
-// news decides when a picture is worth a line of the log: not while replicas and
+// summaryThrottle decides when a picture is worth a line of the log: not while replicas and
 // leaderships move, and not without end.
-type news struct {
-	said, seen   picture
-	begin, since time.Time // when seen began to differ from said, and to be as it is
+type summaryThrottle struct {
+	logged, latest            partitionSummary
+	differsSince, stableSince time.Time // when seen began to differ from said, and to be as it is
 }
 
-// look says whether p is to be told now.
-func (n *news) look(p picture, now time.Time) bool {
-	if p == n.said {
-		n.begin = time.Time{}
+// shouldLog says whether p is to be told now.
+func (n *summaryThrottle) shouldLog(p partitionSummary, now time.Time) bool {
+	if p == n.logged {
+		n.differsSince = time.Time{}
 		return false
 	}
-	if n.begin.IsZero() {
-		n.begin = now
+	if n.differsSince.IsZero() {
+		n.differsSince = now
 	}
-	if p != n.seen || n.since.Before(n.begin) {
-		n.seen, n.since = p, now
+	if p != n.latest || n.stableSince.Before(n.differsSince) {
+		n.latest, n.stableSince = p, now
 	}
-	if now.Sub(n.since) < newsQuiet && now.Sub(n.begin) < newsMost {
+	if now.Sub(n.stableSince) < summaryStableFor && now.Sub(n.differsSince) < summaryMaxDelay {
 		return false
 	}
-	n.said, n.begin = p, time.Time{}
+	n.logged, n.differsSince = p, time.Time{}
 	return true
 }
 
-// picture is what this node has now.
-func (m *Member) picture(p *Parts, v *meta.View) (out picture) {
+// summarizePartitions is what this node has now.
+func (m *Member) summarizePartitions(p *Parts, v *meta.View) (out partitionSummary) {
 	for i := range v.Cluster.Partitions {
 		switch n, ok := m.Leader(i); {
 		case !ok:
@@ -67,10 +67,10 @@ func (m *Member) picture(p *Parts, v *meta.View) (out picture) {
 	return out
 }
 
-// tell logs the picture when it is news.
-func (m *Member) tell(n *news, p *Parts, v *meta.View) {
-	now := m.picture(p, v)
-	if !v.Made() || !n.look(now, time.Now()) {
+// logSummary logs the picture when it is news.
+func (m *Member) logSummary(n *summaryThrottle, p *Parts, v *meta.View) {
+	now := m.summarizePartitions(p, v)
+	if !v.Made() || !n.shouldLog(now, time.Now()) {
 		return
 	}
 	level := slog.LevelInfo

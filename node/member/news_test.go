@@ -6,17 +6,17 @@ import (
 )
 
 func TestWhatIsNews(t *testing.T) {
-	var n news
+	var n summaryThrottle
 	begin := time.Unix(1000, 0)
-	look := func(ms int, p picture, want bool) {
+	look := func(ms int, p partitionSummary, want bool) {
 		t.Helper()
-		if got := n.look(p, begin.Add(time.Duration(ms)*time.Millisecond)); got != want {
+		if got := n.shouldLog(p, begin.Add(time.Duration(ms)*time.Millisecond)); got != want {
 			t.Errorf("after %d ms, %+v: %v", ms, p, got)
 		}
 	}
-	one, two := picture{led: 1}, picture{led: 2}
-	look(0, picture{}, false) // nothing yet
-	look(100, one, false)     // it may go on
+	one, two := partitionSummary{led: 1}, partitionSummary{led: 2}
+	look(0, partitionSummary{}, false) // nothing yet
+	look(100, one, false)              // it may go on
 	look(600, one, false)
 	look(1200, one, true)
 	look(1300, one, false) // known
@@ -26,7 +26,7 @@ func TestWhatIsNews(t *testing.T) {
 	look(9100, two, false)
 	look(10200, two, true)
 	for ms := 20000; ms < 30000; ms += 500 { // it never rests
-		look(ms, picture{led: ms}, false)
+		look(ms, partitionSummary{led: ms}, false)
 	}
-	look(30000, picture{led: 7}, true)
+	look(30000, partitionSummary{led: 7}, true)
 }

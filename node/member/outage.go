@@ -18,9 +18,9 @@ import (
 // takes less.
 const outageAfter = 5 * time.Second
 
-// outages logs when nodes and leaders go missing, and when they are back. Its times are those of Engine.Awake: a node
+// outageMonitor logs when nodes and leaders go missing, and when they are back. Its times are those of Engine.Awake: a node
 // that was paused must not blame the others for the silence.
-type outages struct {
+type outageMonitor struct {
 	log    *slog.Logger
 	self   string
 	nodes  map[identity.NodeID]outage
@@ -33,8 +33,8 @@ type outage struct {
 	active, reported bool
 }
 
-// step says whether the condition has now lasted for limit, or has ended after that.
-func (o *outage) step(active bool, now, limit time.Duration) (began, ended bool) {
+// update says whether the condition has now lasted for limit, or has ended after that.
+func (o *outage) update(active bool, now, limit time.Duration) (began, ended bool) {
 	if active && !o.active {
 		o.since = now
 	}
@@ -45,16 +45,16 @@ func (o *outage) step(active bool, now, limit time.Duration) (began, ended bool)
 
 func (m *Member) watchOutages() {
 	p := m.parts.Load()
-	o := outages{log: m.log, self: m.cfg.Settings.Name}
-	for m.sleep(cadence.Until(time.Now(), lookAgain)) {
+	o := outageMonitor{log: m.log, self: m.cfg.Settings.Name}
+	for m.sleep(cadence.Until(time.Now(), reconcileInterval)) {
 		v, now := p.Meta.View(), p.Engine.Awake()
 		unreachable := o.checkNodes(v, m.transport.Peers(), now)
-		o.checkLeaders(m.picture(p, v).leaderless, int(v.Cluster.Partitions), unreachable, now)
+		o.checkLeaders(m.summarizePartitions(p, v).leaderless, int(v.Cluster.Partitions), unreachable, now)
 	}
 }
 
 // checkNodes returns the names of the members that are silent.
-func (o *outages) checkNodes(v *meta.View, peers []transport.PeerStatus, now time.Duration) (unreachable []string) {
+func (o *outageMonitor) checkNodes(v *meta.View, peers []transport.PeerStatus, now time.Duration) (unreachable []string) {
 	next := make(map[identity.NodeID]outage, len(peers))
 	for i := range peers {
 		p := &peers[i]
@@ -66,7 +66,7 @@ func (o *outages) checkNodes(v *meta.View, peers []transport.PeerStatus, now tim
 		if p.Heard < 0 {
 			before = 0
 		}
-		began, ended := x.step(!heardLately(p), now, outageAfter-before)
+		began, ended := x.update(!heardRecently(p), now, outageAfter-before)
 		lasted := (now - x.since + before).Round(time.Second)
 		switch {
 		case began:
@@ -88,8 +88,8 @@ func (o *outages) checkNodes(v *meta.View, peers []transport.PeerStatus, now tim
 	return unreachable
 }
 
-func (o *outages) checkLeaders(leaderless, partitions int, unreachable []string, now time.Duration) {
-	switch began, ended := o.leader.step(leaderless > 0, now, outageAfter); {
+func (o *outageMonitor) checkLeaders(leaderless, partitions int, unreachable []string, now time.Duration) {
+	switch began, ended := o.leader.update(leaderless > 0, now, outageAfter); {
 	case began:
 		cause := fmt.Sprintf("it knows no leader for %d of %d partitions", leaderless, partitions)
 		if len(unreachable) > 0 {
@@ -102,4 +102,4 @@ func (o *outages) checkLeaders(leaderless, partitions int, unreachable []string,
 	}
 }
 
-func heardLately(p *transport.PeerStatus) bool { return p.Heard >= 0 && p.Heard < downAfter }
+func heardRecently(p *transport.PeerStatus) bool { return p.Heard >= 0 && p.Heard < downAfter }

@@ -16,7 +16,7 @@ import (
 
 func TestOutagesAreEvents(t *testing.T) {
 	var j event.Journal
-	o := outages{log: slog.New(j.Handler(slog.DiscardHandler, strings.Clone)), self: "a"}
+	o := outageMonitor{log: slog.New(j.Handler(slog.DiscardHandler, strings.Clone)), self: "a"}
 	b, c := identity.NodeID{2}, identity.NodeID{3}
 	v := &meta.View{Nodes: []meta.Node{{ID: b, Name: "b", State: meta.NodeActive}, {ID: c, Name: "c", State: meta.NodeRemoved}}}
 	var now time.Duration

@@ -25,71 +25,71 @@ import (
 // meta's own replica it cannot, since the map comes through that replica: the other nodes are asked.
 
 const (
-	// metaPatience is how long a node that has started waits for a leader of meta before it asks the others for its replica,
+	// metaLeaderWait is how long a node that has started waits for a leader of meta before it asks the others for its replica,
 	// and between two times. metaAsk is what one answer may take.
-	metaPatience = 3 * time.Second
-	metaAsk      = 2 * time.Second
+	metaLeaderWait   = 3 * time.Second
+	peerQueryTimeout = 2 * time.Second
 )
 
-// findMeta replaces this node's replica of meta, if the other nodes count another one here.
-func (m *Member) findMeta(p *Parts) {
+// replaceStaleMetaReplica replaces this node's replica of meta, if the other nodes count another one here.
+func (m *Member) replaceStaleMetaReplica(p *Parts) {
 	st := p.Engine.Status(meta.MetaGroup)
 	if st.Leader != 0 {
-		m.metaHeard.Store(true)
+		m.metaLeaderSeen.Store(true)
 	}
-	if m.metaAsked.IsZero() {
-		m.metaAsked = m.begin
+	if m.metaQueriedAt.IsZero() {
+		m.metaQueriedAt = m.startedAt
 	}
-	if m.metaHeard.Load() || st.Err != nil || time.Since(m.metaAsked) < metaPatience {
+	if m.metaLeaderSeen.Load() || st.Err != nil || time.Since(m.metaQueriedAt) < metaLeaderWait {
 		return
 	}
-	theirs, err := m.metaReplica()
-	m.metaAsked = time.Now()
+	theirs, err := m.queryMetaReplica()
+	m.metaQueriedAt = time.Now()
 	own := m.Belonging().Replica
 	switch {
 	case errors.Is(err, ErrRefused):
-		m.refuse(err)
+		m.failRefused(err)
 		return
 	case err != nil || theirs <= own:
 		m.log.Debug("the other nodes know no newer replica of meta on this node", "own", own, "theirs", theirs, "err", err)
 		return
 	}
 	m.log.Warn("a copy of this data folder has run in its place, and its replica of the cluster's own state was replaced: this node gets a new one", "replica", own, "copy", theirs)
-	next, err := m.succeedCopy(p, meta.MetaGroup, theirs)
+	next, err := m.replaceCopiedReplica(p, meta.MetaGroup, theirs)
 	if err == nil {
-		err = m.succeedMeta(p, next)
+		err = m.switchMetaReplica(p, next)
 	}
 	if err != nil && m.ctx.Err() == nil {
 		m.log.Error("replica of the cluster's own state is not replaced yet", "replica", own, "copy", theirs, "err", err)
 	}
 }
 
-// succeedCopy has meta give this node another replica of a group instead of one that was in a copy of the data folder: that has acknowledged
+// replaceCopiedReplica has meta give this node another replica of a group instead of one that was in a copy of the data folder: that has acknowledged
 // entries which this folder lacks, so that nobody may vote under its id any more. First all is kept that only the replica in this folder has.
-func (m *Member) succeedCopy(p *Parts, g storage.GroupID, copied storage.ReplicaID) (next storage.ReplicaID, err error) {
-	if err := m.keepForgotten(p, g); err != nil {
+func (m *Member) replaceCopiedReplica(p *Parts, g storage.GroupID, copied storage.ReplicaID) (next storage.ReplicaID, err error) {
+	if err := m.saveForgottenEntries(p, g); err != nil {
 		return 0, err
 	}
-	err = m.call(func(ctx context.Context) error {
+	err = m.callMeta(func(ctx context.Context) error {
 		next, err = p.Calls.ReplaceReplica(ctx, g, copied, "it was in a copy of the data folder")
 		return err
 	})
 	if err == nil && next <= copied {
-		err = errAgain
+		err = errRetryReplace
 	}
 	return next, err
 }
 
-var errAgain = errors.New("meta has to change the group's voters first")
+var errRetryReplace = errors.New("meta has to change the group's voters first")
 
-// metaReplica asks the other nodes which replica of meta is on this node. That also records its start. ErrRefused says that
+// queryMetaReplica asks the other nodes which replica of meta is on this node. That also records its start. ErrRefused says that
 // the cluster will not have this node.
-func (m *Member) metaReplica() (id storage.ReplicaID, err error) {
-	ctx, cancel := context.WithTimeout(m.ctx, metaAsk)
+func (m *Member) queryMetaReplica() (id storage.ReplicaID, err error) {
+	ctx, cancel := context.WithTimeout(m.ctx, peerQueryTimeout)
 	defer cancel()
 	b := m.Belonging()
 	q := &peerv1.JoinRequest{Node: m.nodeProto(), ClusterName: b.Name, ClusterId: b.Cluster[:]}
-	for _, x := range m.candidates(ctx, nil) {
+	for _, x := range m.joinCandidates(ctx, nil) {
 		if x.Cluster != b.Cluster {
 			continue
 		}
@@ -98,14 +98,14 @@ func (m *Member) metaReplica() (id storage.ReplicaID, err error) {
 			err = errors.Join(err, callErr)
 			continue
 		}
-		answer, callErr := peer.Join(ctx, q)
+		response, callErr := peer.Join(ctx, q)
 		switch status.Code(callErr) {
 		case codes.OK:
-			return storage.ReplicaID(answer.GetMetaReplica()), nil
+			return storage.ReplicaID(response.GetMetaReplica()), nil
 		case codes.AlreadyExists, codes.FailedPrecondition:
 			text := status.Convert(callErr).Message()
 			if strings.Contains(text, meta.ErrCopy.Error()) {
-				return 0, fmt.Errorf("%w: %w", ErrRefused, &copied{text})
+				return 0, fmt.Errorf("%w: %w", ErrRefused, &remoteCopyError{text})
 			}
 			return 0, fmt.Errorf("%w: %s", ErrRefused, text)
 		}
@@ -114,18 +114,18 @@ func (m *Member) metaReplica() (id storage.ReplicaID, err error) {
 	return 0, err
 }
 
-// copied is a meta.ErrCopy in the words of another node.
-type copied struct{ text string }
+// remoteCopyError is a meta.ErrCopy in the words of another node.
+type remoteCopyError struct{ text string }
 
-func (c *copied) Error() string { return c.text }
-func (c *copied) Unwrap() error { return meta.ErrCopy }
+func (c *remoteCopyError) Error() string { return c.text }
+func (c *remoteCopyError) Unwrap() error { return meta.ErrCopy }
 
 // skippedStarts is by how much a node that was refused for a copy raises the counter of its starts: the copy may have been started many times, and the next start
 // of the original has to be a later one.
 const skippedStarts = 1000
 
-// refuse ends this node, since the cluster will not have it as it is.
-func (m *Member) refuse(why error) {
+// failRefused ends this node, since the cluster will not have it as it is.
+func (m *Member) failRefused(why error) {
 	if errors.Is(why, meta.ErrCopy) {
 		id := m.cfg.Identity
 		id.Boot += skippedStarts
@@ -136,11 +136,11 @@ func (m *Member) refuse(why error) {
 	m.cfg.Fatal(why)
 }
 
-// forsaken deletes the partitions' replicas that the folder still has and meta has given up while another folder ran in the place of this
+// deleteStaleReplicas deletes the partitions' replicas that the folder still has and meta has given up while another folder ran in the place of this
 // one: the map names them no more. It begins once meta has recorded this start, and is done once the map is as new as that. It returns the map as
 // it is afterwards.
-func (m *Member) forsaken(p *Parts, v *meta.View) *meta.View {
-	if m.tidied || !m.announced.Load() {
+func (m *Member) deleteStaleReplicas(p *Parts, v *meta.View) *meta.View {
+	if m.staleReplicasDeleted || !m.startRecorded.Load() {
 		return v
 	}
 	list, err := m.cfg.Log.Replicas()
@@ -159,17 +159,17 @@ func (m *Member) forsaken(p *Parts, v *meta.View) *meta.View {
 		if !v.Doomed(r.Group, r.Replica) {
 			continue // the map is too old to know it
 		}
-		if err := m.forsake(p, r); err != nil && m.ctx.Err() == nil {
+		if err := m.deleteStaleReplica(p, r); err != nil && m.ctx.Err() == nil {
 			m.log.Error("replica that was replaced is not deleted yet", "group", r.Group, "replica", r.Replica, "err", err)
 		}
 	}
-	if m.tidied = tidy; tidy {
+	if m.staleReplicasDeleted = tidy; tidy {
 		return v
 	}
 	return p.Meta.View()
 }
 
-func (m *Member) forsake(p *Parts, r storage.ReplicaMeta) error {
+func (m *Member) deleteStaleReplica(p *Parts, r storage.ReplicaMeta) error {
 	if errors.Is(p.Engine.Status(r.Group).Err, cluster.ErrNoGroup) {
 		// It has to run to be compared and deleted.
 		if err := p.Engine.JoinGroup(r.Group, r.Replica, p.Machine(r.Group)); err != nil && !errors.Is(err, cluster.ErrQuarantined) {
@@ -177,14 +177,14 @@ func (m *Member) forsake(p *Parts, r storage.ReplicaMeta) error {
 		}
 	}
 	if copied, ok := p.Meta.View().ReplicaOn(r.Group, m.cfg.Identity.Node); ok {
-		if _, err := m.succeedCopy(p, r.Group, copied); err != nil {
+		if _, err := m.replaceCopiedReplica(p, r.Group, copied); err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(m.ctx, metaAsk)
+		ctx, cancel := context.WithTimeout(m.ctx, peerQueryTimeout)
 		defer cancel()
 		p.Meta.Await(ctx, func(v *meta.View) bool { return v.Doomed(r.Group, copied) }) // else the copy's would be begun
 	}
-	return m.remove(p, r.Group)
+	return m.removeFromEngine(p, r.Group)
 }
 
 var errNotCompared = errors.New("no other node can say yet whether the cluster has forgotten entries that this replica has")
@@ -196,18 +196,18 @@ func (m *Member) compareWithGroup(p *Parts, g storage.GroupID) error {
 	if own.Err != nil {
 		return nil // it is damaged, or was compared
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, metaAsk)
+	ctx, cancel := context.WithTimeout(m.ctx, peerQueryTimeout)
 	defer cancel()
 	reports := askAll(ctx, m, nil, func(ctx context.Context, peer peerv1.PeerClient) (*peerv1.ReportResponse, error) {
 		return peer.Report(ctx, &peerv1.ReportRequest{Terms: true})
 	})
-	best, silent := newestOf(g, reports)
+	best, silent := newestReport(g, reports)
 	if best == nil {
 		others := slices.ContainsFunc(p.Meta.View().GroupReplicas(g), func(r meta.Replica) bool { return r.State.Runs() && r.Node != m.cfg.Identity.Node })
 		if silent || !others {
 			return nil // the other builds do not tell, or there is nobody
 		}
-		return m.undecided(p)
+		return m.retryComparison(p)
 	}
 	terms, err := replica.ParseTerms(best.GetTerms())
 	if err != nil {
@@ -218,22 +218,22 @@ func (m *Member) compareWithGroup(p *Parts, g storage.GroupID) error {
 		return err
 	}
 	if p.Engine.Status(g).Err == nil && agreed.To < own.Commit {
-		return m.undecided(p)
+		return m.retryComparison(p)
 	}
 	return nil
 }
 
-// undecided has the comparison made again, unless this node was removed: the others may talk to it no more.
-func (m *Member) undecided(p *Parts) error {
+// retryComparison has the comparison made again, unless this node was removed: the others may talk to it no more.
+func (m *Member) retryComparison(p *Parts) error {
 	if self, _ := p.Meta.View().Node(m.cfg.Identity.Node); self.State == meta.NodeRemoved {
 		return nil
 	}
 	return errNotCompared
 }
 
-// newestOf returns the report on group g that knows most of what is committed: of the highest term, as a node that has just come back may
+// newestReport returns the report on group g that knows most of what is committed: of the highest term, as a node that has just come back may
 // have more entries, and others. silent says that there are nodes of earlier builds, which do not tell.
-func newestOf(g storage.GroupID, reports map[identity.NodeID]*peerv1.ReportResponse) (best *peerv1.GroupReport, silent bool) {
+func newestReport(g storage.GroupID, reports map[identity.NodeID]*peerv1.ReportResponse) (best *peerv1.GroupReport, silent bool) {
 	for _, report := range reports {
 		for _, r := range report.GetGroups() {
 			switch {

@@ -36,7 +36,7 @@ func TestNewestOf(t *testing.T) {
 		for i, r := range x.nodes {
 			all[identity.NodeID{byte(i + 1)}] = r
 		}
-		if best, silent := newestOf(3, all); best.GetReplica() != x.best || silent != x.silent {
+		if best, silent := newestReport(3, all); best.GetReplica() != x.best || silent != x.silent {
 			t.Errorf("%s: replica %d, silent %v", name, best.GetReplica(), silent)
 		}
 	}

@@ -5,24 +5,24 @@ import (
 	"sync"
 )
 
-// phases give the peers' connections to one gRPC server after the other: a server
+// sharedListener give the peers' connections to one gRPC server after the other: a server
 // takes no more services once it serves, and closes its listener when it ends.
-type phases struct {
-	from  net.Listener
-	conns chan net.Conn
-	over  chan struct{} // closed when from is
+type sharedListener struct {
+	listener net.Listener
+	conns    chan net.Conn
+	closed   chan struct{} // closed when from is
 }
 
-func newPhases(from net.Listener) *phases {
-	return &phases{from: from, conns: make(chan net.Conn), over: make(chan struct{})}
+func newSharedListener(from net.Listener) *sharedListener {
+	return &sharedListener{listener: from, conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
-// pump hands connections on until the listener is closed. done ends the wait of
+// acceptLoop hands connections on until the listener is closed. done ends the wait of
 // one that nobody takes.
-func (p *phases) pump(done <-chan struct{}) {
-	defer close(p.over)
+func (p *sharedListener) acceptLoop(done <-chan struct{}) {
+	defer close(p.closed)
 	for {
-		c, err := p.from.Accept()
+		c, err := p.listener.Accept()
 		if err != nil {
 			return
 		}
@@ -34,36 +34,38 @@ func (p *phases) pump(done <-chan struct{}) {
 	}
 }
 
-// next is the listener of the next server.
-func (p *phases) next() net.Listener { return &phase{of: p, quit: make(chan struct{})} }
+// newServerListener is the listener of the newServerListener server.
+func (p *sharedListener) newServerListener() net.Listener {
+	return &serverListener{shared: p, quit: make(chan struct{})}
+}
 
-type phase struct {
-	of   *phases
-	once sync.Once
-	quit chan struct{}
+type serverListener struct {
+	shared *sharedListener
+	once   sync.Once
+	quit   chan struct{}
 }
 
 // Accept waits for a connection, until this phase or all of them end.
-func (p *phase) Accept() (net.Conn, error) {
+func (p *serverListener) Accept() (net.Conn, error) {
 	select {
 	case <-p.quit:
 		return nil, net.ErrClosed
 	default:
 	}
 	select {
-	case c := <-p.of.conns:
+	case c := <-p.shared.conns:
 		return c, nil
 	case <-p.quit:
-	case <-p.of.over:
+	case <-p.shared.closed:
 	}
 	return nil, net.ErrClosed
 }
 
 // Close ends this phase; the port stays open for the next one.
-func (p *phase) Close() error {
+func (p *serverListener) Close() error {
 	p.once.Do(func() { close(p.quit) })
 	return nil
 }
 
 // Addr is the peer port's.
-func (p *phase) Addr() net.Addr { return p.of.from.Addr() }
+func (p *serverListener) Addr() net.Addr { return p.shared.listener.Addr() }

@@ -26,9 +26,9 @@ type Belonging struct {
 	Founder bool
 }
 
-var errRecord = errors.New("membership record unreadable")
+var errMembershipRecord = errors.New("membership record unreadable")
 
-func recordKey() []byte { return []byte("membership") }
+func membershipKey() []byte { return []byte("membership") }
 
 const recordVersion = 1
 
@@ -50,34 +50,34 @@ func (b Belonging) append(out []byte) []byte {
 	return out
 }
 
-const recordHead = 1 + 16 + 2 + 8 + 8 + 1
+const recordHeaderBytes = 1 + 16 + 2 + 8 + 8 + 1
 
 func parseBelonging(data []byte) (Belonging, error) {
-	if len(data) < recordHead || data[0] != recordVersion {
-		return Belonging{}, fmt.Errorf("%w: %d bytes", errRecord, len(data))
+	if len(data) < recordHeaderBytes || data[0] != recordVersion {
+		return Belonging{}, fmt.Errorf("%w: %d bytes", errMembershipRecord, len(data))
 	}
 	b := Belonging{
 		Partitions: binary.BigEndian.Uint16(data[17:]), HashSeed: binary.BigEndian.Uint64(data[19:]),
 		Replica: storage.ReplicaID(binary.BigEndian.Uint64(data[27:])), Founder: data[35] == 1,
 	}
-	rest := data[recordHead:]
+	rest := data[recordHeaderBytes:]
 	for _, name := range []*string{&b.Name, &b.Node} {
 		if len(rest) == 0 || len(rest) < 1+int(rest[0]) {
-			return Belonging{}, fmt.Errorf("%w: cut short", errRecord)
+			return Belonging{}, fmt.Errorf("%w: cut short", errMembershipRecord)
 		}
 		end := 1 + int(rest[0]) // as a byte, 255 and 1 are 0
 		*name, rest = string(rest[1:end]), rest[end:]
 	}
 	copy(b.Cluster[:], data[1:17])
 	if b.Cluster.IsZero() || b.Partitions == 0 || b.Replica == 0 {
-		return Belonging{}, fmt.Errorf("%w: a zero that must not be", errRecord)
+		return Belonging{}, fmt.Errorf("%w: a zero that must not be", errMembershipRecord)
 	}
 	return b, nil
 }
 
-// load returns what the data folder remembers; found is false for a new one.
-func load(log *storage.Log) (b Belonging, found bool, err error) {
-	data, err := log.Node(recordKey())
+// loadMembership returns what the data folder remembers; found is false for a new one.
+func loadMembership(log *storage.Log) (b Belonging, found bool, err error) {
+	data, err := log.Node(membershipKey())
 	if errors.Is(err, storage.ErrNotFound) {
 		return Belonging{}, false, nil
 	}
@@ -90,9 +90,9 @@ func load(log *storage.Log) (b Belonging, found bool, err error) {
 	return b, true, nil
 }
 
-func save(log *storage.Log, b Belonging) error {
+func saveMembership(log *storage.Log, b Belonging) error {
 	batch := log.NewBatch()
-	batch.PutNode(recordKey(), b.append(nil))
+	batch.PutNode(membershipKey(), b.append(nil))
 	if err := batch.Commit(true); err != nil {
 		return fmt.Errorf("record membership: %w", err)
 	}
@@ -101,11 +101,11 @@ func save(log *storage.Log, b Belonging) error {
 
 // Record writes, with a sync, which cluster a data folder belongs to that no node
 // runs on yet.
-func Record(log *storage.Log, b Belonging) error { return save(log, b) }
+func Record(log *storage.Log, b Belonging) error { return saveMembership(log, b) }
 
 // Load returns which cluster a data folder belongs to that no node runs on; found
 // is false if to none yet.
-func Load(log *storage.Log) (b Belonging, found bool, err error) { return load(log) }
+func Load(log *storage.Log) (b Belonging, found bool, err error) { return loadMembership(log) }
 
 // BuryMeta ends, with a sync, a replica of the meta group that the node still has
 // though b names its successor: it stopped between the two. The successor begins

@@ -17,13 +17,13 @@ func TestRecordLayout(t *testing.T) {
 	equal(t, "bytes", hex.EncodeToString(data), "01"+"01000000000000000000000000000002"+"0304"+"0000000000000005"+"0000000000000006"+"01"+"026162"+"0163")
 	for n := range data {
 		_, err := parseBelonging(data[:n:n])
-		wantError(t, fmt.Sprint("cut at ", n), err, errRecord)
+		wantError(t, fmt.Sprint("cut at ", n), err, errMembershipRecord)
 	}
 	for name, at := range map[string][2]int{"version": {0, 1}, "cluster": {1, 17}, "partitions": {17, 19}, "replica": {27, 35}} {
 		bad := slices.Clone(data)
 		clear(bad[at[0]:at[1]])
 		_, err := parseBelonging(bad)
-		wantError(t, "zero "+name, err, errRecord)
+		wantError(t, "zero "+name, err, errMembershipRecord)
 	}
 }
 
@@ -43,7 +43,7 @@ func TestUnreadableRecordStopsTheStart(t *testing.T) {
 	must(t, Record(f.cfg.Log, Belonging{}))
 	f.cfg.Listener = loopbackListener(t)
 	_, err := Open(f.cfg)
-	wantError(t, "open", err, errRecord)
+	wantError(t, "open", err, errMembershipRecord)
 	wantError(t, "peer port", f.cfg.Listener.Close(), net.ErrClosed)
 }
 
@@ -57,7 +57,7 @@ func TestOnlyAnOlderMetaReplicaIsBuried(t *testing.T) {
 		must(t, BuryMeta(f.cfg.Log, &Belonging{Replica: successor}))
 		f.cfg.Log = f.crash(seed)
 		for r, want := range map[meta.Replica]bool{{ID: 5}: successor <= 5, {Group: 1, ID: 2}: true, {Group: 1, ID: 5}: false} {
-			live, err := f.recorded(r)
+			live, err := f.isLiveInLog(r)
 			must(t, err)
 			equal(t, fmt.Sprintf("successor %d: %+v is live", successor, r), live, want)
 		}

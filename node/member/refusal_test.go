@@ -32,7 +32,7 @@ func TestRefusalsSayWhatToDo(t *testing.T) {
 		if told := joinStatus(err); status.Code(told) != x.code || !strings.Contains(told.Error(), x.remedy) {
 			t.Errorf("%v: %v", x.cause, told)
 		}
-		refused := refusal(err)
+		refused := permanentRefusal(err)
 		if x.code == codes.Unavailable {
 			if refused != nil {
 				t.Errorf("%v is for good: %v", x.cause, refused)

@@ -21,22 +21,22 @@ import (
 // or that one could not be reached for askLimit.
 
 const (
-	// askLimit is how long a node that starts waits for those that it cannot reach.
-	askLimit = 2 * time.Second
-	// askPause is how often it looks.
-	askPause = 10 * time.Millisecond
+	// helloWait is how long a node that starts waits for those that it cannot reach.
+	helloWait = 2 * time.Second
+	// helloPollInterval is how often it looks.
+	helloPollInterval = 10 * time.Millisecond
 )
 
-// reminders are what other nodes know of this one's replicas.
-type reminders struct {
-	mu     sync.Mutex
-	met    map[identity.NodeID]bool
-	known  []replica.Acked // until there is an engine
-	engine *cluster.Engine
+// peerAcks are what other nodes know of this one's replicas.
+type peerAcks struct {
+	mu        sync.Mutex
+	helloFrom map[identity.NodeID]bool
+	pending   []replica.Acked // until there is an engine
+	engine    *cluster.Engine
 }
 
-// met takes what a peer knows.
-func (m *Member) met(h transport.Hello) {
+// onHello takes what a peer knows.
+func (m *Member) onHello(h transport.Hello) {
 	var known []replica.Acked
 	if h.Acked != "" { // older builds do not say
 		var err error
@@ -44,16 +44,16 @@ func (m *Member) met(h transport.Hello) {
 			m.log.Warn("unreadable message from a peer about what this node's replicas acknowledged: update the older build", "peer", h.Name, "err", err)
 		}
 	}
-	r := &m.reminders
+	r := &m.peerAcks
 	r.mu.Lock()
-	if r.met == nil {
-		r.met = map[identity.NodeID]bool{}
+	if r.helloFrom == nil {
+		r.helloFrom = map[identity.NodeID]bool{}
 	}
-	r.met[h.Node] = true
+	r.helloFrom[h.Node] = true
 	e := r.engine
 	if e == nil {
 		for _, a := range known {
-			r.known, _ = replica.MergeAcked(r.known, a)
+			r.pending, _ = replica.MergeAcked(r.pending, a)
 		}
 	}
 	r.mu.Unlock()
@@ -62,25 +62,25 @@ func (m *Member) met(h transport.Hello) {
 	}
 }
 
-// remind hands on to the engine what was said before there was one.
-func (m *Member) remind(e *cluster.Engine) {
-	r := &m.reminders
+// forwardPendingAcks hands on to the engine what was said before there was one.
+func (m *Member) forwardPendingAcks(e *cluster.Engine) {
+	r := &m.peerAcks
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e.Remind(r.known)
-	r.engine, r.known = e, nil
+	e.Remind(r.pending)
+	r.engine, r.pending = e, nil
 }
 
-// knownAcked is what this node tells another one in its hello: what it knows of the replicas on that node. A hello has room for those
+// ackedForHello is what this node tells another one in its hello: what it knows of the replicas on that node. A hello has room for those
 // of all partitions that a cluster may have, but not for the replicas of all nodes.
-func (m *Member) knownAcked(of identity.NodeID) string {
-	m.reminders.mu.Lock()
-	e := m.reminders.engine
-	m.reminders.mu.Unlock()
+func (m *Member) ackedForHello(of identity.NodeID) string {
+	m.peerAcks.mu.Lock()
+	e := m.peerAcks.engine
+	m.peerAcks.mu.Unlock()
 	var all []replica.Acked
 	if e != nil {
 		all = e.Acked()
-	} else if b := m.belonging.Load(); b != nil {
+	} else if b := m.membership.Load(); b != nil {
 		for g := range b.Partitions + 1 {
 			list, err := cluster.StoredAcked(m.cfg.Log, storage.GroupID(g))
 			if err != nil {
@@ -131,15 +131,15 @@ func (m *Member) view() *meta.View {
 
 // admitReplicas asks the other nodes, and then lets the replicas take part.
 func (m *Member) admitReplicas(e *cluster.Engine, store *meta.Store) {
-	tick := time.NewTicker(askPause)
+	tick := time.NewTicker(helloPollInterval)
 	defer tick.Stop()
 	begin, called := time.Now(), map[identity.NodeID]bool{}
 	for {
-		missing, known := m.unasked(e, store, called)
+		missing, known := m.nodesWithoutHello(e, store, called)
 		if known && len(missing) == 0 {
 			break
 		}
-		if time.Since(begin) > askLimit {
+		if time.Since(begin) > helloWait {
 			m.log.Warn("these nodes cannot be asked whether this data folder was rolled back: its replicas start without their answer", "nodes", missing)
 			break
 		}
@@ -151,13 +151,13 @@ func (m *Member) admitReplicas(e *cluster.Engine, store *meta.Store) {
 	}
 	e.Admit()
 	m.admitted.Store(true)
-	m.ring()
+	m.notifyMapChanged()
 }
 
-// unasked lists the nodes that have not said hello yet. known is false while the
+// nodesWithoutHello lists the nodes that have not said hello yet. known is false while the
 // state of the cluster is not as new as this node's log. called are those to which a
 // connection was asked for.
-func (m *Member) unasked(e *cluster.Engine, store *meta.Store, called map[identity.NodeID]bool) (names []string, known bool) {
+func (m *Member) nodesWithoutHello(e *cluster.Engine, store *meta.Store, called map[identity.NodeID]bool) (names []string, known bool) {
 	if st := e.Status(meta.MetaGroup); st.Err == nil && st.Applied < st.Commit {
 		return nil, false
 	}
@@ -169,9 +169,9 @@ func (m *Member) unasked(e *cluster.Engine, store *meta.Store, called map[identi
 			called[n.ID] = true
 			m.transport.Connect(n.ID)
 		}
-		m.reminders.mu.Lock()
-		met := m.reminders.met[n.ID]
-		m.reminders.mu.Unlock()
+		m.peerAcks.mu.Lock()
+		met := m.peerAcks.helloFrom[n.ID]
+		m.peerAcks.mu.Unlock()
 		if !met {
 			names = append(names, n.Name)
 		}

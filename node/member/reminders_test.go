@@ -44,9 +44,9 @@ func TestHelloOfManyPartitions(t *testing.T) {
 	}
 	var said written.Text
 	m := &Member{cfg: Config{Log: log, View: func() *meta.View { return view }}, log: slog.New(slog.NewTextHandler(&said, nil))}
-	m.belonging.Store(&Belonging{Partitions: partitions})
+	m.membership.Store(&Belonging{Partitions: partitions})
 	for id, own := range want {
-		text := m.knownAcked(id)
+		text := m.ackedForHello(id)
 		got, err := cluster.ParseAcked([]byte(text))
 		if err != nil || len(text) > transport.MaxAcked {
 			t.Fatalf("%d bytes: %v", len(text), err)
@@ -61,7 +61,7 @@ func TestHelloOfManyPartitions(t *testing.T) {
 		}
 	}
 	view = &meta.View{} // nothing is known yet: as much as there is room for, and the log says so
-	if text := m.knownAcked(identity.NodeID{1}); len(text) > transport.MaxAcked || len(text) < transport.MaxAcked*9/10 {
+	if text := m.ackedForHello(identity.NodeID{1}); len(text) > transport.MaxAcked || len(text) < transport.MaxAcked*9/10 {
 		t.Errorf("%d bytes", len(text))
 	}
 	if said.String() == "" {

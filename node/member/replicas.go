@@ -15,16 +15,16 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// keepReplicas runs what the map gives to this node, and deletes what it takes
+// reconcileLoop runs what the map gives to this node, and deletes what it takes
 // away: on meta's word only.
-func (m *Member) keepReplicas() {
-	tick := time.NewTimer(cadence.Until(time.Now(), lookAgain))
+func (m *Member) reconcileLoop() {
+	tick := time.NewTimer(cadence.Until(time.Now(), reconcileInterval))
 	defer tick.Stop()
 	for {
-		m.compare()
-		tick.Reset(cadence.Until(time.Now(), lookAgain))
+		m.reconcile()
+		tick.Reset(cadence.Until(time.Now(), reconcileInterval))
 		select {
-		case <-m.bell:
+		case <-m.mapChanged:
 		case <-tick.C:
 		case <-m.ctx.Done():
 			return
@@ -32,9 +32,9 @@ func (m *Member) keepReplicas() {
 	}
 }
 
-func (m *Member) compare() {
+func (m *Member) reconcile() {
 	p := m.parts.Load()
-	m.findMeta(p)
+	m.replaceStaleMetaReplica(p)
 	v := p.Meta.View()
 	if !v.Made() {
 		return
@@ -48,27 +48,27 @@ func (m *Member) compare() {
 			m.transport.Connect(n.ID)
 		}
 	}
-	m.removed(p, v)
-	m.incompatible(v)
+	m.failIfRemoved(p, v)
+	m.failIfIncompatible(v)
 	// What goes first makes room for what comes in its place.
-	v = m.forsaken(p, v)
+	v = m.deleteStaleReplicas(p, v)
 	for _, r := range v.ReplicasOn(m.cfg.Identity.Node) {
 		if !r.State.Runs() {
-			m.unwanted(p, v, r)
+			m.deleteAndReport(p, v, r)
 		}
 	}
 	for _, r := range v.ReplicasOn(m.cfg.Identity.Node) {
 		if r.State.Runs() {
-			m.wanted(p, r)
+			m.ensureReplica(p, r)
 		}
 	}
 }
 
-// removed ends a node that is a member no longer, once the map's replicas on it
+// failIfRemoved ends a node that is a member no longer, once the map's replicas on it
 // are gone; and one that the others refuse for that reason.
-func (m *Member) removed(p *Parts, v *meta.View) {
+func (m *Member) failIfRemoved(p *Parts, v *meta.View) {
 	self, _ := v.Node(m.cfg.Identity.Node)
-	m.replaced(self)
+	m.failIfSuperseded(self)
 	if self.State == meta.NodeRemoved && len(p.Engine.Groups()) <= 1 {
 		m.cfg.Fatal(errRemoved)
 		return
@@ -80,18 +80,18 @@ func (m *Member) removed(p *Parts, v *meta.View) {
 		}
 		// They have seen a copy that counted the same start: the next one has a number of its own.
 		r, refused := errors.AsType[*transport.Refusal](s.Err)
-		if refused && r.Theirs && errors.Is(r, transport.ErrCopied) && !m.announced.Load() {
-			m.refuse(refusal(fmt.Errorf("%w: %w", meta.ErrCopy, r)))
+		if refused && r.Theirs && errors.Is(r, transport.ErrCopied) && !m.startRecorded.Load() {
+			m.failRefused(permanentRefusal(fmt.Errorf("%w: %w", meta.ErrCopy, r)))
 			return
 		}
 	}
 }
 
-// incompatible ends a start that none of the others takes part in, because their
+// failIfIncompatible ends a start that none of the others takes part in, because their
 // build is another one than this node's. Once it was recorded, or as long as one of
 // them may be of its own build, time may change that.
-func (m *Member) incompatible(v *meta.View) {
-	if m.announced.Load() {
+func (m *Member) failIfIncompatible(v *meta.View) {
+	if m.startRecorded.Load() {
 		return
 	}
 	why := map[identity.NodeID]error{}
@@ -117,30 +117,30 @@ func (m *Member) incompatible(v *meta.View) {
 
 var errRemoved = errors.New("this node was removed from its cluster; to join again it needs an empty --data-dir")
 
-// wanted adds a replica that does not run, and reports one that cannot. It reports none before meta has recorded this start: the folder may
+// ensureReplica adds a replica that does not run, and reports one that cannot. It reports none before meta has recorded this start: the folder may
 // be a copy, whose replicas are well in the original.
-func (m *Member) wanted(p *Parts, r meta.Replica) {
+func (m *Member) ensureReplica(p *Parts, r meta.Replica) {
 	st := p.Engine.Status(r.Group)
 	switch {
 	case errors.Is(st.Err, cluster.ErrNoGroup):
-		if live, err := m.recorded(r); err == nil && !live && !m.admitted.Load() {
+		if live, err := m.isLiveInLog(r); err == nil && !live && !m.admitted.Load() {
 			return // others may know that it has been here: see admitReplicas
 		}
-		if err := m.add(p, r.Group, r.ID); err != nil && m.ctx.Err() == nil && !errors.Is(err, cluster.ErrQuarantined) { // the engine logs a quarantine
+		if err := m.startReplica(p, r.Group, r.ID); err != nil && m.ctx.Err() == nil && !errors.Is(err, cluster.ErrQuarantined) { // the engine logs a quarantine
 			m.log.Error("replica does not start", slog.Any("group", r.Group), slog.Any("replica", r.ID), slog.Any("err", err), cluster.StopEvent(r.Group, err))
 		}
-	case st.Replica == r.ID && errors.Is(st.Err, cluster.ErrQuarantined) && m.announced.Load():
+	case st.Replica == r.ID && errors.Is(st.Err, cluster.ErrQuarantined) && m.startRecorded.Load():
 		if err := p.SetAside(r.Group); err != nil {
 			m.log.Error("replica is not replaced yet", "group", r.Group, "replica", r.ID, "err", err)
 			return
 		}
-		m.replace(p, r, st.Err)
+		m.replaceQuarantined(p, r, st.Err)
 	}
 }
 
-// add begins a replica. The founder's first ones make their groups; all others
+// startReplica begins a replica. The founder's first ones make their groups; all others
 // are brought up by their leaders.
-func (m *Member) add(p *Parts, g storage.GroupID, id storage.ReplicaID) error {
+func (m *Member) startReplica(p *Parts, g storage.GroupID, id storage.ReplicaID) error {
 	b := m.Belonging()
 	if b.Founder && id <= meta.FirstReplica+storage.ReplicaID(b.Partitions) {
 		return p.Engine.AddGroup(g, id, p.Machine(g))
@@ -148,13 +148,13 @@ func (m *Member) add(p *Parts, g storage.GroupID, id storage.ReplicaID) error {
 	return p.Engine.JoinGroup(g, id, p.Machine(g))
 }
 
-// replace asks meta for a successor of a replica that is damaged. That of meta
+// replaceQuarantined asks meta for a successor of a replica that is damaged. That of meta
 // itself takes its place at once: this node will see no map before.
-func (m *Member) replace(p *Parts, r meta.Replica, why error) {
-	err := m.call(func(ctx context.Context) error {
+func (m *Member) replaceQuarantined(p *Parts, r meta.Replica, why error) {
+	err := m.callMeta(func(ctx context.Context) error {
 		next, err := p.Calls.ReplaceReplica(ctx, r.Group, r.ID, why.Error())
 		if err == nil && r.Group == meta.MetaGroup && next > r.ID {
-			err = m.succeedMeta(p, next)
+			err = m.switchMetaReplica(p, next)
 		}
 		return err
 	})
@@ -168,9 +168,9 @@ func (m *Member) replace(p *Parts, r meta.Replica, why error) {
 	}
 }
 
-// unwanted deletes a replica, and tells meta that it did.
-func (m *Member) unwanted(p *Parts, v *meta.View, r meta.Replica) {
-	if err := m.erase(p, v, r); err != nil {
+// deleteAndReport deletes a replica, and tells meta that it did.
+func (m *Member) deleteAndReport(p *Parts, v *meta.View, r meta.Replica) {
+	if err := m.deleteReplica(p, v, r); err != nil {
 		if m.ctx.Err() == nil {
 			m.log.Error("replica is not deleted", "group", r.Group, "replica", r.ID, "err", err)
 		}
@@ -179,74 +179,74 @@ func (m *Member) unwanted(p *Parts, v *meta.View, r meta.Replica) {
 	if r.State == meta.ReplicaErased {
 		return // said already
 	}
-	err := m.call(func(ctx context.Context) error { return p.Calls.ReplicaGone(ctx, r.Group, r.ID) })
+	err := m.callMeta(func(ctx context.Context) error { return p.Calls.ReplicaGone(ctx, r.Group, r.ID) })
 	if err != nil && m.ctx.Err() == nil {
 		m.log.Warn("meta was not told of a deleted replica", "group", r.Group, "replica", r.ID, "err", err)
 	}
 }
 
-func (m *Member) erase(p *Parts, v *meta.View, r meta.Replica) error {
+func (m *Member) deleteReplica(p *Parts, v *meta.View, r meta.Replica) error {
 	if p.Engine.Status(r.Group).Replica != r.ID {
-		live, err := m.recorded(r)
+		live, err := m.isLiveInLog(r)
 		if err != nil || !live {
 			return err
 		}
 		// It was not begun in this life of the node: begin it, to end it well.
-		if err := m.add(p, r.Group, r.ID); err != nil && !errors.Is(err, cluster.ErrQuarantined) {
+		if err := m.startReplica(p, r.Group, r.ID); err != nil && !errors.Is(err, cluster.ErrQuarantined) {
 			return err
 		}
 	}
 	if r.Group == meta.MetaGroup {
-		return m.eraseMeta(p, v)
+		return m.deleteMetaReplica(p, v)
 	}
-	return m.remove(p, r.Group)
+	return m.removeFromEngine(p, r.Group)
 }
 
-// remove deletes a replica, once all is kept that it alone has.
-func (m *Member) remove(p *Parts, g storage.GroupID) error {
-	if err := m.keepForgotten(p, g); err != nil {
+// removeFromEngine deletes a replica, once all is kept that it alone has.
+func (m *Member) removeFromEngine(p *Parts, g storage.GroupID) error {
+	if err := m.saveForgottenEntries(p, g); err != nil {
 		return err
 	}
 	return p.Engine.RemoveGroup(g)
 }
 
-// keepForgotten keeps what this node's replica of g has and its group has forgotten.
-func (m *Member) keepForgotten(p *Parts, g storage.GroupID) error {
+// saveForgottenEntries keeps what this node's replica of g has and its group has forgotten.
+func (m *Member) saveForgottenEntries(p *Parts, g storage.GroupID) error {
 	if err := m.compareWithGroup(p, g); err != nil {
 		return err
 	}
 	return p.SetAside(g)
 }
 
-// eraseMeta replaces this node's replica of meta in one go: with it goes what the
+// deleteMetaReplica replaces this node's replica of meta in one go: with it goes what the
 // node knows of the map.
-func (m *Member) eraseMeta(p *Parts, v *meta.View) error {
+func (m *Member) deleteMetaReplica(p *Parts, v *meta.View) error {
 	next, ok := v.ReplicaOn(meta.MetaGroup, m.cfg.Identity.Node)
 	if !ok {
 		return nil // removed from the cluster: the node ends, and keeps what it has
 	}
-	return m.succeedMeta(p, next)
+	return m.switchMetaReplica(p, next)
 }
 
-// succeedMeta has replica next take the place of this node's replica of meta.
-func (m *Member) succeedMeta(p *Parts, next storage.ReplicaID) error {
-	if err := m.keepForgotten(p, meta.MetaGroup); err != nil {
+// switchMetaReplica has replica next take the place of this node's replica of meta.
+func (m *Member) switchMetaReplica(p *Parts, next storage.ReplicaID) error {
+	if err := m.saveForgottenEntries(p, meta.MetaGroup); err != nil {
 		return err // from here on a start would delete it
 	}
 	b := *m.Belonging()
 	b.Replica = next
-	if err := save(m.cfg.Log, b); err != nil {
+	if err := saveMembership(m.cfg.Log, b); err != nil {
 		return err
 	}
-	m.belonging.Store(&b)
+	m.membership.Store(&b)
 	if err := p.Engine.RemoveGroup(meta.MetaGroup); err != nil {
 		return err
 	}
 	return p.Engine.JoinGroup(meta.MetaGroup, next, p.Meta)
 }
 
-// recorded says whether the log still has a replica.
-func (m *Member) recorded(r meta.Replica) (bool, error) {
+// isLiveInLog says whether the log still has a replica.
+func (m *Member) isLiveInLog(r meta.Replica) (bool, error) {
 	list, err := m.cfg.Log.Replicas()
 	if err != nil {
 		return false, fmt.Errorf("read replica records: %w", err)

@@ -11,15 +11,15 @@ import (
 func TestReplicaOfAnEarlierStartIsDeleted(t *testing.T) {
 	stored, mapped := storage.ReplicaMeta{Group: 1, Replica: 5, State: storage.ReplicaLive}, meta.Replica{Group: 1, ID: 5}
 	for name, remove := range map[string]func(*fixture) error{
-		"erase":   func(f *fixture) error { return f.erase(f.p, f.current(), mapped) },
-		"forsake": func(f *fixture) error { return f.forsake(f.p, stored) },
+		"erase":   func(f *fixture) error { return f.deleteReplica(f.p, f.current(), mapped) },
+		"forsake": func(f *fixture) error { return f.deleteStaleReplica(f.p, stored) },
 	} {
 		f, _ := learner(t)
 		b := f.cfg.Log.NewBatch()
 		b.PutReplica(stored)
 		must(t, b.Commit(true))
 		must(t, remove(f))
-		live, err := f.recorded(mapped)
+		live, err := f.isLiveInLog(mapped)
 		must(t, err)
 		equal(t, name+": still in the log", live, false)
 	}
@@ -31,7 +31,7 @@ func TestRemovedNodeLearnsItWhenItAsksForItsReplica(t *testing.T) {
 	f.meet(other)
 	other.removeNode(2)
 	eventually(t, "a refusal", func() bool {
-		_, err := f.metaReplica()
+		_, err := f.queryMetaReplica()
 		return errors.Is(err, ErrRefused) && !errors.Is(err, meta.ErrCopy)
 	})
 }

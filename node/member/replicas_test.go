@@ -19,8 +19,8 @@ func learner(t *testing.T) (*fixture, *stubPeer) {
 	f.wish(1, meta.Learner, 2)
 	f.settle(0)
 	f.settle(1)
-	f.metaHeard.Store(true)
-	must(t, f.add(f.p, 0, 4))
+	f.metaLeaderSeen.Store(true)
+	must(t, f.startReplica(f.p, 0, 4))
 	equal(t, "reports", len(f.Reports(t.Context())), 2)
 	return f, peer
 }
@@ -35,24 +35,24 @@ func (f *fixture) stateOf(g storage.GroupID, id storage.ReplicaID) meta.ReplicaS
 // compareUntil compares the map with the engine until replica id of g runs, or none if id is 0.
 func (f *fixture) compareUntil(g storage.GroupID, id storage.ReplicaID) {
 	f.t.Helper()
-	eventually(f.t, fmt.Sprint("replica ", id), func() bool { f.compare(); return f.running(g) == id })
+	eventually(f.t, fmt.Sprint("replica ", id), func() bool { f.reconcile(); return f.running(g) == id })
 }
 
 func TestReplicaFollowsTheMap(t *testing.T) {
 	f, peer := learner(t)
-	f.compare()
+	f.reconcile()
 	equal(t, "replica before the other nodes were asked", f.running(1), 0)
 	f.admitted.Store(true)
-	f.compare()
+	f.reconcile()
 	equal(t, "replica", f.running(1), 5)
 	equal(t, "voters of a replica that joins", len(f.p.Engine.Status(1).Conf.Voters), 0)
 	f.wish(1, meta.Learner)
-	f.compare()
+	f.reconcile()
 	equal(t, "replica while its group counts on it", f.running(1), 5)
 	f.settle(1)
 	kept := func(when string) {
 		t.Helper()
-		f.compare()
+		f.reconcile()
 		equal(t, "replica "+when, f.running(1), 5)
 		equal(t, "state "+when, f.stateOf(1, 5), meta.ReplicaRetired)
 	}
@@ -64,7 +64,7 @@ func TestReplicaFollowsTheMap(t *testing.T) {
 	peer.set(&peerv1.ReportResponse{Groups: []*peerv1.GroupReport{{Group: 1}}}, nil)
 	f.failures = 1
 	f.compareUntil(1, 0)
-	f.compare()
+	f.reconcile()
 	equal(t, "state once meta was told again", f.stateOf(1, 5), 0)
 	wantError(t, "ended", f.ended(), nil)
 }
@@ -73,25 +73,25 @@ func TestQuarantinedReplicaIsReplaced(t *testing.T) {
 	for g, old := range map[storage.GroupID]storage.ReplicaID{0: 4, 1: 5} {
 		f, _ := learner(t)
 		f.admitted.Store(true)
-		f.compare()
+		f.reconcile()
 		f.quarantine(g)
-		f.compare()
+		f.reconcile()
 		equal(t, "state before the start is recorded", f.stateOf(g, old), meta.ReplicaWanted)
-		f.announced.Store(true)
+		f.startRecorded.Store(true)
 		f.asideErr = errInjected
-		f.compare()
+		f.reconcile()
 		equal(t, "state while its packets cannot be set aside", f.stateOf(g, old), meta.ReplicaWanted)
 		f.asideErr = nil
-		f.compare()
+		f.reconcile()
 		if g != meta.MetaGroup {
-			f.compare()
+			f.reconcile()
 		}
 		equal(t, "successor", f.running(g), 6)
-		b, _, err := load(f.cfg.Log)
+		b, _, err := loadMembership(f.cfg.Log)
 		must(t, err)
 		equal(t, "recorded meta replica", b.Replica, f.running(0))
 		equal(t, "record in memory", *f.Belonging(), b)
-		f.compare()
+		f.reconcile()
 		equal(t, "old replica", f.stateOf(g, old), meta.ReplicaErased)
 		equal(t, "successor afterwards", f.running(g), 6)
 	}
@@ -101,13 +101,13 @@ func TestMetaReplicaStaysUntilItsSuccessorIsRecorded(t *testing.T) {
 	f, _ := learner(t)
 	f.quarantine(0)
 	f.asideErr = errInjected
-	wantError(t, "without setting aside", f.succeedMeta(f.p, 9), errInjected)
-	b, _, err := load(f.cfg.Log)
+	wantError(t, "without setting aside", f.switchMetaReplica(f.p, 9), errInjected)
+	b, _, err := loadMembership(f.cfg.Log)
 	must(t, err)
 	equal(t, "recorded", b.Replica, 4)
 	f.asideErr = nil
 	f.cfg.Log = failingLog(t) // the engine keeps its own
-	wantError(t, "without a record", f.succeedMeta(f.p, 9), errInjected)
+	wantError(t, "without a record", f.switchMetaReplica(f.p, 9), errInjected)
 	equal(t, "in memory", f.Belonging().Replica, 4)
 	equal(t, "running", f.running(0), 4)
 }
@@ -127,8 +127,8 @@ func TestMetaReplicaThatTheMapReplaced(t *testing.T) {
 
 func TestFounderMakesOnlyItsFirstReplicasVoters(t *testing.T) {
 	f := newFixture(t, 1).among(1).open()
-	must(t, f.add(f.p, 1, 4))
-	must(t, f.add(f.p, 2, 3))
+	must(t, f.startReplica(f.p, 1, 4))
+	must(t, f.startReplica(f.p, 2, 3))
 	eventually(t, "leading", func() bool { return f.p.Engine.Status(2).Leads })
 	equal(t, "voters of a later replica", len(f.p.Engine.Status(1).Conf.Voters), 0)
 	_, here := f.leaderOf(f.p, f.current(), 1)
@@ -137,64 +137,64 @@ func TestFounderMakesOnlyItsFirstReplicasVoters(t *testing.T) {
 
 func TestRemovedNodeEndsOnceItsReplicasAreGone(t *testing.T) {
 	f, peer := learner(t)
-	must(t, f.add(f.p, 1, 5))
+	must(t, f.startReplica(f.p, 1, 5))
 	f.removeNode(2)
-	f.removed(f.p, f.current())
+	f.failIfRemoved(f.p, f.current())
 	wantError(t, "with a replica", f.ended(), nil)
 	peer.set(nil, errInjected) // nobody talks to a removed node
-	must(t, f.remove(f.p, 1))
-	f.compare()
+	must(t, f.removeFromEngine(f.p, 1))
+	f.reconcile()
 	wantError(t, "without replicas", f.ended(), errRemoved)
 }
 
 func TestRemovedPeerIsForgotten(t *testing.T) {
 	peer := newStubPeer(t, &peerv1.ReportResponse{})
 	f := newFixture(t, 1).in(testNode(1, ""), testNode(2, peer.addr)).open()
-	f.compare()
+	f.reconcile()
 	equal(t, "peers", len(f.transport.Peers()), 1)
 	f.removeNode(2)
-	f.compare()
+	f.reconcile()
 	equal(t, "peers after the removal", len(f.transport.Peers()), 0)
 	equal(t, "reports after the removal", len(f.Reports(t.Context())), 1)
-	wantError(t, "hello", f.admit(transport.Hello{Node: nodeID(2), Format: format}), transport.ErrRemoved)
-	wantError(t, "hello of a new node", f.admit(transport.Hello{Node: nodeID(3), Format: format}), nil)
-	for _, other := range []uint32{format - 1, format + 1} {
-		wantError(t, "another format", f.admit(transport.Hello{Node: nodeID(3), Format: other}), transport.ErrIncompatible)
+	wantError(t, "hello", f.admitPeer(transport.Hello{Node: nodeID(2), Format: storageFormat}), transport.ErrRemoved)
+	wantError(t, "hello of a new node", f.admitPeer(transport.Hello{Node: nodeID(3), Format: storageFormat}), nil)
+	for _, other := range []uint32{storageFormat - 1, storageFormat + 1} {
+		wantError(t, "another format", f.admitPeer(transport.Hello{Node: nodeID(3), Format: other}), transport.ErrIncompatible)
 	}
 }
 
 // While a copy of the data folder ran, replica 5 was replaced by 6. The original must run neither.
 func TestReplicaOfACopyIsNeverStarted(t *testing.T) {
 	f, _ := learner(t)
-	must(t, f.add(f.p, 1, 5))
+	must(t, f.startReplica(f.p, 1, 5))
 	f.apply(&meta.ReplaceReplica{Group: 1, Replica: 5, Why: "test"}, &meta.ReplicaGone{Group: 1, Replica: 5})
 	f.settle(1)
 	f.admitted.Store(true)
-	f.compare()
+	f.reconcile()
 	equal(t, "before the start is recorded", f.running(1), 5)
-	f.announced.Store(true)
+	f.startRecorded.Store(true)
 	f.asideErr = errInjected
-	f.compare()
+	f.reconcile()
 	equal(t, "the copy's replica while packets cannot be set aside", f.stateOf(1, 6), meta.ReplicaWanted)
 	f.asideErr, f.failures = nil, 1
-	f.compare()
+	f.reconcile()
 	equal(t, "while meta fails", f.running(1), 5)
-	eventually(t, "a successor", func() bool { f.compare(); return f.running(1) != 5 })
+	eventually(t, "a successor", func() bool { f.reconcile(); return f.running(1) != 5 })
 	equal(t, "the successor is newer than the copy's", f.running(1) > 6, true)
 }
 
 func TestOldMapDeletesNothing(t *testing.T) {
 	f, _ := learner(t)
-	f.announced.Store(true)
+	f.startRecorded.Store(true)
 	old := *f.current()
 	old.Nodes = slices.Clone(old.Nodes)
 	old.Nodes[1].Life--
-	f.forsaken(f.p, &old)
-	equal(t, "done with a map from before this start", f.tidied, false)
-	must(t, f.add(f.p, 1, 99))
-	f.forsaken(f.p, f.current())
+	f.deleteStaleReplicas(f.p, &old)
+	equal(t, "done with a map from before this start", f.staleReplicasDeleted, false)
+	must(t, f.startReplica(f.p, 1, 99))
+	f.deleteStaleReplicas(f.p, f.current())
 	equal(t, "replica that is newer than the map", f.running(1), 99)
-	equal(t, "done with an unknown replica", f.tidied, false)
+	equal(t, "done with an unknown replica", f.staleReplicasDeleted, false)
 }
 
 func TestComparisonNeedsAllCommittedEntries(t *testing.T) {
@@ -219,22 +219,22 @@ func TestOtherNodesNameTheMetaReplica(t *testing.T) {
 	f, other := newFixture(t, 2).among(2).open(), newFixture(t, 1).among(2).open().lead()
 	other.serve(other.p)
 	f.meet(other)
-	must(t, f.add(f.p, 0, 4))
+	must(t, f.startReplica(f.p, 0, 4))
 	ask := func() {
-		f.metaAsked = time.Now().Add(-metaPatience)
-		f.findMeta(f.p)
+		f.metaQueriedAt = time.Now().Add(-metaLeaderWait)
+		f.replaceStaleMetaReplica(f.p)
 	}
 	begin := time.Now()
 	ask()
 	equal(t, "replica that the others count", f.running(0), 4)
-	equal(t, "the next question waits", f.metaAsked.Before(begin), false)
+	equal(t, "the next question waits", f.metaQueriedAt.Before(begin), false)
 	for _, x := range []*fixture{f, other} {
 		x.apply(&meta.ReplaceReplica{Group: 0, Replica: 4, Why: "test"})
 	}
-	f.metaHeard.Store(true)
+	f.metaLeaderSeen.Store(true)
 	ask()
 	equal(t, "replica that has heard of a leader", f.running(0), 4)
-	f.metaHeard.Store(false)
+	f.metaLeaderSeen.Store(false)
 	eventually(t, "a successor", func() bool { ask(); return f.running(0) != 4 })
 	equal(t, "the successor is newer than the copy's", f.running(0) > 5, true)
 	later := testNode(2, "")
@@ -242,6 +242,6 @@ func TestOtherNodesNameTheMetaReplica(t *testing.T) {
 	other.apply(&meta.StartNode{Node: later})
 	eventually(t, "a refusal", func() bool { ask(); return len(f.fatal) > 0 })
 	wantError(t, "ended", f.ended(), meta.ErrCopy)
-	other.findMeta(other.p)
-	equal(t, "the leader has heard of a leader", other.metaHeard.Load(), true)
+	other.replaceStaleMetaReplica(other.p)
+	equal(t, "the leader has heard of a leader", other.metaLeaderSeen.Load(), true)
 }

@@ -14,14 +14,14 @@ import (
 // Reports asks all nodes at once what their replicas do, this one too. Who does
 // not answer before ctx ends is missing.
 func (m *Member) Reports(ctx context.Context) map[identity.NodeID]*peerv1.ReportResponse {
-	return askAll(ctx, m, m.report(), func(ctx context.Context, p peerv1.PeerClient) (*peerv1.ReportResponse, error) {
+	return askAll(ctx, m, m.localReport(), func(ctx context.Context, p peerv1.PeerClient) (*peerv1.ReportResponse, error) {
 		return p.Report(ctx, &peerv1.ReportRequest{})
 	})
 }
 
 // ReportsWithEvents is Reports with each node's latest events. Nodes of older versions send none.
 func (m *Member) ReportsWithEvents(ctx context.Context) map[identity.NodeID]*peerv1.ReportResponse {
-	own := m.report()
+	own := m.localReport()
 	own.Events = m.parts.Load().events()
 	return askAll(ctx, m, own, func(ctx context.Context, p peerv1.PeerClient) (*peerv1.ReportResponse, error) {
 		return p.Report(ctx, &peerv1.ReportRequest{Events: true})
@@ -53,7 +53,7 @@ func askAll[A any](ctx context.Context, m *Member, own A, ask func(context.Conte
 			continue
 		}
 		wait.Go(func() {
-			peer, err := m.peerOf(n.ID)
+			peer, err := m.peerClient(n.ID)
 			if err == nil {
 				var a A
 				if a, err = ask(ctx, peer); err == nil {
@@ -70,8 +70,8 @@ func askAll[A any](ctx context.Context, m *Member, own A, ask func(context.Conte
 	return out
 }
 
-func (m *Member) peerOf(n identity.NodeID) (peerv1.PeerClient, error) {
-	addr, ok := m.callee(n)
+func (m *Member) peerClient(n identity.NodeID) (peerv1.PeerClient, error) {
+	addr, ok := m.rpcAddress(n)
 	if !ok {
 		return nil, fmt.Errorf("%w: %s", errNoAddress, n)
 	}

@@ -17,7 +17,7 @@ func TestEventsAreReportedOnlyOnRequest(t *testing.T) {
 	f.p.Events = func() []*waystationv1.Event { return []*waystationv1.Event{{Name: "disk_low"}} }
 	equal(t, "own events", len(f.ReportsWithEvents(t.Context())[nodeID(1)].GetEvents()), 1)
 	for _, asked := range []bool{false, true} {
-		r, err := (&service{m: f.Member}).Report(t.Context(), &peerv1.ReportRequest{Events: asked})
+		r, err := (&peerService{m: f.Member}).Report(t.Context(), &peerv1.ReportRequest{Events: asked})
 		must(t, err)
 		equal(t, "events for a peer", len(r.GetEvents()) == 1, asked)
 	}

@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// lookAgain is how often the map is compared with what runs, should no change
+	// reconcileInterval is how often the map is compared with what runs, should no change
 	// of it have been noticed; metaCall what one command may take.
-	lookAgain = time.Second
-	metaCall  = 5 * time.Second
-	// startPause is the time between two tries to record the start.
-	startPause = 200 * time.Millisecond
+	reconcileInterval = time.Second
+	metaTimeout       = 5 * time.Second
+	// startRetryInterval is the time between two tries to record the start.
+	startRetryInterval = 200 * time.Millisecond
 )
 
 // Attach lets raft's messages through, to and from where meta's view says: a
@@ -22,7 +22,7 @@ const (
 // the replica of the meta group already; it may not run yet.
 func (m *Member) Attach(e *cluster.Engine, store *meta.Store, calls *meta.Calls) {
 	m.parts.Store(&Parts{Engine: e, Meta: store, Calls: calls})
-	m.remind(e)
+	m.forwardPendingAcks(e)
 	m.gate.Open(e)
 	m.tasks.Go(func() { m.admitReplicas(e, store) })
 }
@@ -35,18 +35,18 @@ func (m *Member) Run(w Work) {
 	m.serve(&p)
 	m.keepJoining(*m.seeds.Load()) // from now on meta's word counts too
 	p.Meta.Watch(func(*meta.View) {
-		m.ring()
+		m.notifyMapChanged()
 		m.Changed(meta.MetaGroup)
 	})
-	for _, loop := range []func(){m.announce, m.watchSeeds, m.keepReplicas, m.follow, m.move, m.draw, m.watchOutages} {
+	for _, loop := range []func(){m.recordStart, m.watchSeeds, m.reconcileLoop, m.leaderTableLoop, m.moverLoop, m.placementLoop, m.watchOutages} {
 		m.tasks.Go(loop)
 	}
 }
 
-// ring has the map looked at.
-func (m *Member) ring() {
+// notifyMapChanged has the map looked at.
+func (m *Member) notifyMapChanged() {
 	select {
-	case m.bell <- struct{}{}:
+	case m.mapChanged <- struct{}{}:
 	default:
 	}
 }
@@ -63,34 +63,34 @@ func (m *Member) sleep(d time.Duration) bool {
 	}
 }
 
-// call makes one change of meta within its time.
-func (m *Member) call(f func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(m.ctx, metaCall)
+// callMeta makes one change of meta within its time.
+func (m *Member) callMeta(f func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(m.ctx, metaTimeout)
 	defer cancel()
 	return f(ctx)
 }
 
-// announce records this start with meta, and then that this node is active. As
+// recordStart records this start with meta, and then that this node is active. As
 // long as meta has no quorum it tries on: the replicas run without.
-func (m *Member) announce() {
+func (m *Member) recordStart() {
 	p := m.parts.Load()
 	for {
-		err := m.call(func(ctx context.Context) error { return p.Calls.StartNode(ctx, m.self()) })
-		refused := refusal(err)
+		err := m.callMeta(func(ctx context.Context) error { return p.Calls.StartNode(ctx, m.self()) })
+		refused := permanentRefusal(err)
 		switch {
 		case err == nil:
-			m.announced.Store(true)
-			m.ring()
+			m.startRecorded.Store(true)
+			m.notifyMapChanged()
 			m.activate()
 			return
 		case refused != nil:
-			m.refuse(refused)
+			m.failRefused(refused)
 			return
 		case m.ctx.Err() != nil:
 			return
 		}
 		m.log.Debug("start not recorded yet", "err", err)
-		if !m.sleep(startPause) {
+		if !m.sleep(startRetryInterval) {
 			return
 		}
 	}
@@ -104,10 +104,10 @@ func (m *Member) activate() {
 		if ok && n.State != meta.NodeJoining {
 			return
 		}
-		err := m.call(func(ctx context.Context) error {
+		err := m.callMeta(func(ctx context.Context) error {
 			return p.Calls.SetNodeState(ctx, m.cfg.Identity.Node, meta.NodeActive)
 		})
-		if err == nil || !m.sleep(startPause) {
+		if err == nil || !m.sleep(startRetryInterval) {
 			return
 		}
 	}

@@ -27,16 +27,16 @@ func TestStartIsRecordedDespiteFailures(t *testing.T) {
 				f.apply(&meta.SetNodeState{Node: nodeID(2), State: before})
 			}
 			f.cfg.Identity.Boot, f.failures = 6, 3
-			f.announce()
+			f.recordStart()
 			n := f.current().Nodes[1]
-			equal(t, "boot, state, announced, woken, ended", []any{n.Boot, n.State, f.announced.Load(), rung(f.bell), f.ended()}, []any{uint64(6), want, true, true, nil})
+			equal(t, "boot, state, announced, woken, ended", []any{n.Boot, n.State, f.startRecorded.Load(), rung(f.mapChanged), f.ended()}, []any{uint64(6), want, true, true, nil})
 		}
 		f := newFixture(t, 2).among(2)
 		f.failures = math.MaxInt
 		time.AfterFunc(time.Minute, f.cancel)
-		f.announce()
+		f.recordStart()
 		f.activate()
-		equal(t, "announced without a quorum", f.announced.Load(), false)
+		equal(t, "announced without a quorum", f.startRecorded.Load(), false)
 	})
 }
 
@@ -48,10 +48,10 @@ func TestRefusedStart(t *testing.T) {
 		if errors.Is(cause, meta.ErrRemoved) {
 			f.removeNode(2)
 		}
-		f.announce()
+		f.recordStart()
 		wantError(t, "ended", f.ended(), cause)
 		id, err := identity.Load(f.cfg.Log)
-		equal(t, "boot, announced", []any{id.Boot, f.announced.Load(), err}, []any{boot, false, nil})
+		equal(t, "boot, announced", []any{id.Boot, f.startRecorded.Load(), err}, []any{boot, false, nil})
 	}
 }
 
@@ -61,27 +61,27 @@ func TestReplicasWaitForEveryHello(t *testing.T) {
 	f.apply(&meta.SetNodeState{Node: nodeID(3), State: meta.NodeActive}, &meta.SetNodeState{Node: nodeID(3), State: meta.NodeDraining})
 	called := map[identity.NodeID]bool{}
 	for i, want := range []string{"[n2 n3 n4] true", "[n3 n4] true", "[n4] true"} {
-		equal(t, "unasked", fmt.Sprint(f.unasked(f.p.Engine, f.p.Meta, called)), want)
+		equal(t, "unasked", fmt.Sprint(f.nodesWithoutHello(f.p.Engine, f.p.Meta, called)), want)
 		acked := []replica.Acked{{Replica: 2, Term: 7, Index: uint64(10 + i%2)}}
-		f.met(transport.Hello{Node: nodeID(byte(i + 2)), Acked: string(cluster.AppendAcked(nil, acked))})
+		f.onHello(transport.Hello{Node: nodeID(byte(i + 2)), Acked: string(cluster.AppendAcked(nil, acked))})
 	}
 	equal(t, "nodes dialled", len(f.transport.Peers()), 3)
 	f.Attach(f.p.Engine, f.p.Meta, f.p.Calls)
-	eventually(t, "admission", func() bool { return f.admitted.Load() && rung(f.bell) })
+	eventually(t, "admission", func() bool { return f.admitted.Load() && rung(f.mapChanged) })
 }
 
 // A hello reaches the engine whether it arrives before or after the engine is attached.
 func TestHelloQuarantinesARolledBackReplica(t *testing.T) {
 	f := newFixture(t, 2).among(2).open()
 	hello := func(id storage.ReplicaID) {
-		f.met(transport.Hello{Node: nodeID(1), Acked: string(cluster.AppendAcked(nil, []replica.Acked{{Replica: id, Term: 7, Index: 100}}))})
+		f.onHello(transport.Hello{Node: nodeID(1), Acked: string(cluster.AppendAcked(nil, []replica.Acked{{Replica: id, Term: 7, Index: 100}}))})
 	}
 	hello(11)
 	hello(12)
-	f.remind(f.p.Engine)
+	f.forwardPendingAcks(f.p.Engine)
 	hello(13)
 	for g := storage.GroupID(1); g <= 3; g++ {
-		_ = f.add(f.p, g, storage.ReplicaID(10+g)) // the status has the error
+		_ = f.startReplica(f.p, g, storage.ReplicaID(10+g)) // the status has the error
 		eventually(t, "quarantine", func() bool { return errors.Is(f.p.Engine.Status(g).Err, cluster.ErrQuarantined) })
 	}
 }
@@ -89,16 +89,16 @@ func TestHelloQuarantinesARolledBackReplica(t *testing.T) {
 func TestSignalsWakeTheirLoops(t *testing.T) {
 	f := newFixture(t, 1).open()
 	for range 2 { // a second signal does not block
-		f.ring()
+		f.notifyMapChanged()
 		f.Changed(1)
 		f.Resigned()
 	}
-	equal(t, "signals", []bool{rung(f.bell), rung(f.leads), rung(f.resigning)}, []bool{true, true, true})
+	equal(t, "signals", []bool{rung(f.mapChanged), rung(f.leaderChanged), rung(f.resigning)}, []bool{true, true, true})
 	f.keepJoining(nil)
 	f.cancel()
 	f.Run(f.p.Work)
 	f.Stop(t.Context()) // no loop takes the signals any more
-	rung(f.bell)
+	rung(f.mapChanged)
 	f.among(1)
-	equal(t, "signals after a change of the map", []bool{rung(f.bell), rung(f.leads)}, []bool{true, true})
+	equal(t, "signals after a change of the map", []bool{rung(f.mapChanged), rung(f.leaderChanged)}, []bool{true, true})
 }

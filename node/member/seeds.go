@@ -24,14 +24,14 @@ func (m *Member) keepJoining(seeds []string) {
 		if m.cfg.Near != nil {
 			out = append(out, m.cfg.Near(ctx)...)
 		}
-		out = append(out, m.lastSeen()...)
+		out = append(out, m.knownGossipAddresses()...)
 		slices.Sort(out)
 		return slices.Compact(out)
 	})
 }
 
-// lastSeen is where the other members gossiped when they last told meta.
-func (m *Member) lastSeen() (out []string) {
+// knownGossipAddresses is where the other members gossiped when they last told meta.
+func (m *Member) knownGossipAddresses() (out []string) {
 	p := m.parts.Load()
 	if p == nil {
 		return nil
@@ -44,9 +44,9 @@ func (m *Member) lastSeen() (out []string) {
 	return out
 }
 
-// candidates are the members that may take this node in. Where clusters are seen
+// joinCandidates are the members that may take this node in. Where clusters are seen
 // that are not the same, only those that the flag names count.
-func (m *Member) candidates(ctx context.Context, seeds []string) (out []gossip.Member) {
+func (m *Member) joinCandidates(ctx context.Context, seeds []string) (out []gossip.Member) {
 	clusters := map[meta.ClusterID]bool{}
 	for _, x := range m.gossip.Members() {
 		if !x.Self && !x.Cluster.IsZero() && x.Peer != "" {
@@ -56,12 +56,12 @@ func (m *Member) candidates(ctx context.Context, seeds []string) (out []gossip.M
 	if len(clusters) < 2 || len(seeds) == 0 {
 		return out
 	}
-	named := lookUp(ctx, seeds)
+	named := resolveAll(ctx, seeds)
 	return slices.DeleteFunc(out, func(x gossip.Member) bool { return !named[x.Address] })
 }
 
-// lookUp resolves addresses; what cannot be resolved now is left out.
-func lookUp(ctx context.Context, addresses []string) map[netip.AddrPort]bool {
+// resolveAll resolves addresses; what cannot be resolved now is left out.
+func resolveAll(ctx context.Context, addresses []string) map[netip.AddrPort]bool {
 	out := map[netip.AddrPort]bool{}
 	for _, a := range addresses {
 		host, port, err := net.SplitHostPort(a)
@@ -84,75 +84,75 @@ func lookUp(ctx context.Context, addresses []string) map[netip.AddrPort]bool {
 }
 
 const (
-	// vainAfter is how long refusals of all addresses may last before a new node
+	// giveUpAfter is how long refusals of all addresses may last before a new node
 	// gives up: keys and names do not mend themselves. vainCall is what one try may
 	// take.
-	vainAfter = 3 * time.Second
-	vainCall  = 3 * time.Second
+	giveUpAfter      = 3 * time.Second
+	seedProbeTimeout = 3 * time.Second
 )
 
-// vain is what a node that nobody takes in has met with.
-type vain struct {
-	since, tried time.Time
-	last         error
+// joinFailures is what a node that nobody takes in has met with.
+type joinFailures struct {
+	since, lastProbe time.Time
+	lastErr          error
 }
 
-// inVain says why asking on is of no use: every address that this node was told
+// checkSeedsRefuse says why asking on is of no use: every address that this node was told
 // is itself, or refuses to talk with it.
-func (m *Member) inVain(ctx context.Context, v *vain, seeds []string) error {
+func (m *Member) checkSeedsRefuse(ctx context.Context, v *joinFailures, seeds []string) error {
 	if len(seeds) == 0 || len(m.gossip.Members()) > 1 {
-		v.since, v.last = time.Now(), nil
+		v.since, v.lastErr = time.Now(), nil
 		return nil
 	}
-	if time.Since(v.tried) < time.Second {
+	if time.Since(v.lastProbe) < time.Second {
 		return nil
 	}
-	v.tried = time.Now()
-	ctx, cancel := context.WithTimeout(ctx, vainCall)
+	v.lastProbe = time.Now()
+	ctx, cancel := context.WithTimeout(ctx, seedProbeTimeout)
 	defer cancel()
-	_, v.last = m.gossip.Join(ctx, seeds)
-	if !definite(v.last) {
+	_, v.lastErr = m.gossip.Join(ctx, seeds)
+	if !isPermanent(v.lastErr) {
 		v.since = time.Now()
 		return nil
 	}
-	if time.Since(v.since) < vainAfter {
+	if time.Since(v.since) < giveUpAfter {
 		return nil
 	}
-	return fmt.Errorf("%w: --join: %w%s", ErrRefused, v.last, remedy(v.last))
+	return fmt.Errorf("%w: --join: %w%s", ErrRefused, v.lastErr, joinRemedy(v.lastErr))
 }
 
-// insecure says why asking on is of no use: certificates have stood between this
+// checkTLSFailures says why asking on is of no use: certificates have stood between this
 // node and all that may take it in for a while. last is why the last one of them
 // did not.
-func (m *Member) insecure(ctx context.Context, v *vain, all []gossip.Member, last error) error {
+func (m *Member) checkTLSFailures(ctx context.Context, v *joinFailures, all []gossip.Member, last error) error {
 	if len(all) == 0 || last == nil {
-		v.since, v.last = time.Now(), nil
+		v.since, v.lastErr = time.Now(), nil
 		return nil
 	}
-	if time.Since(v.tried) < time.Second {
+	if time.Since(v.lastProbe) < time.Second {
 		return nil
 	}
-	v.tried = time.Now()
+	v.lastProbe = time.Now()
 	var errs []error
 	for _, x := range all {
 		err := m.pool.Diagnose(ctx, x.Peer)
 		if err == nil {
-			v.since, v.last = time.Now(), nil
+			v.since, v.lastErr = time.Now(), nil
 			return nil
 		}
 		errs = append(errs, err)
 	}
-	if v.last = errors.Join(errs...); time.Since(v.since) < vainAfter {
+	if v.lastErr = errors.Join(errs...); time.Since(v.since) < giveUpAfter {
 		return nil
 	}
-	return fmt.Errorf("%w: %w", ErrRefused, v.last)
+	return fmt.Errorf("%w: %w", ErrRefused, v.lastErr)
 }
 
-// definite says that time will not mend err.
-func definite(err error) bool {
+// isPermanent says that time will not mend err.
+func isPermanent(err error) bool {
 	if list, ok := err.(interface{ Unwrap() []error }); ok {
 		all := list.Unwrap()
-		return len(all) > 0 && !slices.ContainsFunc(all, func(err error) bool { return !definite(err) })
+		return len(all) > 0 && !slices.ContainsFunc(all, func(err error) bool { return !isPermanent(err) })
 	}
 	for _, x := range []error{gossip.ErrSelf, gossip.ErrLabel, gossip.ErrKey, gossip.ErrCopied} {
 		if errors.Is(err, x) {
@@ -162,8 +162,8 @@ func definite(err error) bool {
 	return false
 }
 
-// remedy is the flag to change, where err does not name it.
-func remedy(err error) string {
+// joinRemedy is the flag to change, where err does not name it.
+func joinRemedy(err error) string {
 	switch {
 	case errors.Is(err, gossip.ErrSelf):
 		return ": name another node's gossip address, or found a cluster with --join none"
@@ -173,17 +173,17 @@ func remedy(err error) string {
 	return ""
 }
 
-// joinLook is how long a node that starts again looks at those that it is to
+// rejoinTimeout is how long a node that starts again looks at those that it is to
 // join, before it goes on without.
-const joinLook = 2 * time.Second
+const rejoinTimeout = 2 * time.Second
 
-// foreign says that a node which is part of a cluster was told to join another
+// probeSeeds says that a node which is part of a cluster was told to join another
 // one. Who does not answer is looked at again by watchSeeds.
-func (m *Member) foreign(ctx context.Context, seeds []string) error {
+func (m *Member) probeSeeds(ctx context.Context, seeds []string) error {
 	if len(seeds) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, joinLook)
+	ctx, cancel := context.WithTimeout(ctx, rejoinTimeout)
 	defer cancel()
 	if _, err := m.gossip.Join(ctx, seeds); err != nil {
 		if errors.Is(err, gossip.ErrCopied) {
@@ -191,16 +191,16 @@ func (m *Member) foreign(ctx context.Context, seeds []string) error {
 		}
 		return nil // keepJoining says why, and tries on
 	}
-	return m.apart(ctx, seeds)
+	return m.checkSeedClusters(ctx, seeds)
 }
 
-// apart compares the clusters of the nodes that this one was told to join.
-func (m *Member) apart(ctx context.Context, seeds []string) error {
+// checkSeedClusters compares the clusters of the nodes that this one was told to join.
+func (m *Member) checkSeedClusters(ctx context.Context, seeds []string) error {
 	b, all := m.Belonging(), m.gossip.Members()
 	if b == nil || !slices.ContainsFunc(all, func(x gossip.Member) bool { return !x.Cluster.IsZero() && x.Cluster != b.Cluster }) {
 		return nil
 	}
-	named, s := lookUp(ctx, seeds), m.cfg.Settings
+	named, s := resolveAll(ctx, seeds), m.cfg.Settings
 	here := discovery.Party{
 		Node: m.cfg.Identity.Node, Life: m.cfg.Identity.Life, Name: s.Name, Cluster: b.Cluster, ClusterName: s.ClusterName,
 		Level: featureLevel, DataDir: s.DataDir,
@@ -222,7 +222,7 @@ func (m *Member) watchSeeds() {
 	changes := m.gossip.Subscribe()
 	defer changes.Close()
 	for {
-		if err := m.apart(m.ctx, *m.seeds.Load()); err != nil {
+		if err := m.checkSeedClusters(m.ctx, *m.seeds.Load()); err != nil {
 			m.cfg.Fatal(err)
 			return
 		}
@@ -242,33 +242,33 @@ func (m *Member) Alone(ctx context.Context, v *meta.View) error {
 	if !known || at == "" || at == m.cfg.Addresses.Gossip {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, joinLook)
+	ctx, cancel := context.WithTimeout(ctx, rejoinTimeout)
 	defer cancel()
 	if _, err := m.gossip.Join(ctx, []string{at}); errors.Is(err, gossip.ErrCopied) {
-		return m.copied(at, err)
+		return m.copyRunningError(at, err)
 	}
 	return nil
 }
 
-func (m *Member) copied(at string, err error) error {
+func (m *Member) copyRunningError(at string, err error) error {
 	return fmt.Errorf("%w: another process runs on a copy of this data folder (node %s), at %s: remove one of the two; a node that is to be new needs an empty --data-dir: %w",
 		ErrRefused, m.cfg.Identity.Node, at, err)
 }
 
-// conflict ends a node whose data folder runs a second time. The one that meta
+// onGossipConflict ends a node whose data folder runs a second time. The one that meta
 // has recorded stays: should that be the other one, meta's view tells.
-func (m *Member) conflict(c gossip.Conflict) {
+func (m *Member) onGossipConflict(c gossip.Conflict) {
 	m.log.Error("two nodes run on copies of one data folder", "node", c.Node, "one", c.Here.Address, "other", c.There.Address)
-	if c.Mine && !m.announced.Load() {
-		m.cfg.Fatal(m.copied(c.There.Address.String(), gossip.ErrCopied))
+	if c.Mine && !m.startRecorded.Load() {
+		m.cfg.Fatal(m.copyRunningError(c.There.Address.String(), gossip.ErrCopied))
 	}
 }
 
-// replaced ends a node after whose start another one was recorded.
-func (m *Member) replaced(self meta.Node) {
+// failIfSuperseded ends a node after whose start another one was recorded.
+func (m *Member) failIfSuperseded(self meta.Node) {
 	mine := m.cfg.Identity
-	if self.ID == (identity.NodeID{}) || !m.announced.Load() || self.Life == mine.Life || self.Boot < mine.Boot {
+	if self.ID == (identity.NodeID{}) || !m.startRecorded.Load() || self.Life == mine.Life || self.Boot < mine.Boot {
 		return
 	}
-	m.cfg.Fatal(m.copied(self.Addresses.Gossip, meta.ErrCopy))
+	m.cfg.Fatal(m.copyRunningError(self.Addresses.Gossip, meta.ErrCopy))
 }

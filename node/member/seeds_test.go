@@ -14,26 +14,30 @@ import (
 
 func TestWhichGossipErrorsAreFinal(t *testing.T) {
 	for _, err := range []error{gossip.ErrSelf, gossip.ErrLabel, gossip.ErrKey, gossip.ErrCopied} {
-		equal(t, err.Error(), []bool{definite(fmt.Errorf("a: %w", err)), definite(errors.Join(err, gossip.ErrKey)), definite(errors.Join(err, io.EOF))}, []bool{true, true, false})
+		equal(t, err.Error(), []bool{isPermanent(fmt.Errorf("a: %w", err)), isPermanent(errors.Join(err, gossip.ErrKey)), isPermanent(errors.Join(err, io.EOF))}, []bool{true, true, false})
 	}
-	equal(t, "success", definite(nil), false)
+	equal(t, "success", isPermanent(nil), false)
 }
 
 func TestOnlyLastingRefusalsEndAJoin(t *testing.T) {
 	f, other := newFixture(t, 1).open(), newFixture(t, 2).open()
 	old, ctx := time.Now().Add(-time.Hour), t.Context()
-	wantError(t, "a fresh refusal", f.inVain(ctx, &vain{since: time.Now().Add(time.Hour)}, f.seed()), nil)
-	eventually(t, "a lasting refusal", func() bool { return errors.Is(f.inVain(ctx, &vain{since: old}, f.seed()), ErrRefused) })
+	wantError(t, "a fresh refusal", f.checkSeedsRefuse(ctx, &joinFailures{since: time.Now().Add(time.Hour)}, f.seed()), nil)
+	eventually(t, "a lasting refusal", func() bool {
+		return errors.Is(f.checkSeedsRefuse(ctx, &joinFailures{since: old}, f.seed()), ErrRefused)
+	})
 	other.serve(other.p)
-	for i, try := range []func(*vain) error{
-		func(v *vain) error { return f.inVain(ctx, v, nil) },
-		func(v *vain) error { return f.inVain(ctx, v, other.seed()) },
-		func(v *vain) error { f.meet(other); return f.inVain(ctx, v, f.seed()) },
-		func(v *vain) error { return f.insecure(ctx, v, nil, io.EOF) },
-		func(v *vain) error { return f.insecure(ctx, v, other.gossip.Members(), nil) },
-		func(v *vain) error { return f.insecure(ctx, v, []gossip.Member{{Meta: other.gossipMeta()}}, io.EOF) },
+	for i, try := range []func(*joinFailures) error{
+		func(v *joinFailures) error { return f.checkSeedsRefuse(ctx, v, nil) },
+		func(v *joinFailures) error { return f.checkSeedsRefuse(ctx, v, other.seed()) },
+		func(v *joinFailures) error { f.meet(other); return f.checkSeedsRefuse(ctx, v, f.seed()) },
+		func(v *joinFailures) error { return f.checkTLSFailures(ctx, v, nil, io.EOF) },
+		func(v *joinFailures) error { return f.checkTLSFailures(ctx, v, other.gossip.Members(), nil) },
+		func(v *joinFailures) error {
+			return f.checkTLSFailures(ctx, v, []gossip.Member{{Meta: other.gossipMeta()}}, io.EOF)
+		},
 	} {
-		v := &vain{since: old}
+		v := &joinFailures{since: old}
 		must(t, try(v))
 		equal(t, fmt.Sprint("try ", i, " restarts the count"), v.since.After(old), true)
 	}
@@ -45,16 +49,16 @@ func TestOnlyNamedNodesDecideBetweenClusters(t *testing.T) {
 	_, err := b.Belong(ctx, nil, true)
 	must(t, err)
 	f.meet(a)
-	equal(t, "candidates of one cluster", len(f.candidates(ctx, b.seed())), 1)
-	equal(t, "candidates without a cluster", len(a.candidates(ctx, nil)), 0)
+	equal(t, "candidates of one cluster", len(f.joinCandidates(ctx, b.seed())), 1)
+	equal(t, "candidates without a cluster", len(a.joinCandidates(ctx, nil)), 0)
 	f.meet(b)
-	eventually(t, "both clusters", func() bool { return len(f.candidates(ctx, nil)) == 2 })
-	if got := f.candidates(ctx, append([]string{"no port"}, b.seed()...)); len(got) != 1 || got[0].Node != nodeID(2) {
+	eventually(t, "both clusters", func() bool { return len(f.joinCandidates(ctx, nil)) == 2 })
+	if got := f.joinCandidates(ctx, append([]string{"no port"}, b.seed()...)); len(got) != 1 || got[0].Node != nodeID(2) {
 		t.Errorf("candidates: %v", got)
 	}
 	f.among(3)
-	wantError(t, "seed of the same cluster", f.apart(ctx, a.seed()), nil)
-	wantError(t, "seed of another cluster", f.apart(ctx, b.seed()), ErrRefused)
+	wantError(t, "seed of the same cluster", f.checkSeedClusters(ctx, a.seed()), nil)
+	wantError(t, "seed of another cluster", f.checkSeedClusters(ctx, b.seed()), ErrRefused)
 	a.seeds.Store(new(b.seed()))
 	a.tasks.Go(a.watchSeeds)
 	a.meet(b)
@@ -71,19 +75,19 @@ func TestLastSeenAreTheOtherMembers(t *testing.T) {
 	f := newFixture(t, 1).in(nodes...)
 	f.apply(&meta.SetNodeState{Node: nodeID(3), State: meta.NodeActive}, &meta.SetNodeState{Node: nodeID(4), State: meta.NodeActive}, &meta.SetNodeState{Node: nodeID(4), State: meta.NodeDraining})
 	f.removeNode(5)
-	equal(t, "addresses", f.lastSeen(), []string{"joining", "active", "draining"})
+	equal(t, "addresses", f.knownGossipAddresses(), []string{"joining", "active", "draining"})
 }
 
 func TestWhichOfTwoCopiesEnds(t *testing.T) {
 	f := newFixture(t, 1)
 	for _, announced := range []bool{false, true} {
-		f.announced.Store(announced)
+		f.startRecorded.Store(announced)
 		for _, mine := range []bool{false, true} {
-			f.conflict(gossip.Conflict{Mine: mine})
+			f.onGossipConflict(gossip.Conflict{Mine: mine})
 			equal(t, fmt.Sprint("conflict ", announced, mine), errors.Is(f.ended(), ErrRefused), mine && !announced)
 		}
 		for start, later := range map[[2]uint64]bool{{5, 77}: false, {4, 1}: false, {5, 1}: true, {6, 1}: true} {
-			f.replaced(meta.Node{ID: nodeID(1), Boot: start[0], Life: start[1]})
+			f.failIfSuperseded(meta.Node{ID: nodeID(1), Boot: start[0], Life: start[1]})
 			equal(t, fmt.Sprint("recorded start ", announced, start), errors.Is(f.ended(), meta.ErrCopy), later && announced)
 		}
 	}
@@ -93,12 +97,12 @@ func TestStartEndsOnlyIfAllOthersAreIncompatible(t *testing.T) {
 	f, other := newFixture(t, 1).among(2).open(), newFixture(t, 2).among(2)
 	other.cfg.Format++
 	f.meet(other.open())
-	eventually(t, "the end", func() bool { f.compare(); return errors.Is(f.ended(), transport.ErrIncompatible) })
-	f.announced.Store(true)
-	f.incompatible(f.current())
+	eventually(t, "the end", func() bool { f.reconcile(); return errors.Is(f.ended(), transport.ErrIncompatible) })
+	f.startRecorded.Store(true)
+	f.failIfIncompatible(f.current())
 	wantError(t, "after the start was recorded", f.ended(), nil)
-	f.announced.Store(false)
+	f.startRecorded.Store(false)
 	f.apply(&meta.JoinNode{Node: testNode(3, "")})
-	f.incompatible(f.current())
+	f.failIfIncompatible(f.current())
 	wantError(t, "with a node that may be compatible", f.ended(), nil)
 }

@@ -19,16 +19,16 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// service answers the calls of other nodes.
-type service struct {
+// peerService answers the calls of other nodes.
+type peerService struct {
 	peerv1.UnimplementedPeerServer
 	m *Member
 }
 
 func versionText() string { return config.Version() }
 
-// ready returns the engine's side of the node, or why there is none yet.
-func (s *service) ready() (*Parts, error) {
+// attachedParts returns the engine's side of the node, or why there is none yet.
+func (s *peerService) attachedParts() (*Parts, error) {
 	if p := s.m.parts.Load(); p != nil {
 		return p, nil
 	}
@@ -36,7 +36,7 @@ func (s *service) ready() (*Parts, error) {
 }
 
 // Info implements peerv1.PeerServer.
-func (s *service) Info(context.Context, *peerv1.InfoRequest) (*peerv1.InfoResponse, error) {
+func (s *peerService) Info(context.Context, *peerv1.InfoRequest) (*peerv1.InfoResponse, error) {
 	id := s.m.cfg.Identity.Node
 	out := &peerv1.InfoResponse{
 		NodeId: id[:], NodeName: s.m.cfg.Settings.Name, Version: config.Version(), Format: s.m.cfg.Format,
@@ -49,13 +49,13 @@ func (s *service) Info(context.Context, *peerv1.InfoRequest) (*peerv1.InfoRespon
 }
 
 // Join implements peerv1.PeerServer.
-func (s *service) Join(ctx context.Context, q *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
-	p, err := s.ready()
+func (s *peerService) Join(ctx context.Context, q *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
+	p, err := s.attachedParts()
 	if err != nil {
 		return nil, err
 	}
 	b := s.m.Belonging()
-	n, err := nodeOf(q.GetNode())
+	n, err := nodeFromProto(q.GetNode())
 	switch {
 	case err != nil:
 		return nil, status.Error(codes.InvalidArgument, err.Error())
@@ -66,7 +66,7 @@ func (s *service) Join(ctx context.Context, q *peerv1.JoinRequest) (*peerv1.Join
 	case q.GetNode().GetFormat() != s.m.cfg.Format:
 		return nil, status.Errorf(codes.FailedPrecondition, "storage format %d does not go with %d here: update the older build", q.GetNode().GetFormat(), s.m.cfg.Format)
 	}
-	if err := s.m.vouchFor(caller(ctx), n, true); err != nil {
+	if err := s.m.verifyNodeRecord(callerCertificate(ctx), n, true); err != nil {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
 	}
 	replica, err := p.Calls.JoinNode(ctx, n)
@@ -80,7 +80,7 @@ func (s *service) Join(ctx context.Context, q *peerv1.JoinRequest) (*peerv1.Join
 
 // joinStatus tells a refusal from a failure that may pass.
 func joinStatus(err error) error {
-	refused := refusal(err)
+	refused := permanentRefusal(err)
 	switch {
 	case refused == nil:
 		return status.Error(codes.Unavailable, err.Error())
@@ -90,9 +90,9 @@ func joinStatus(err error) error {
 	return status.Error(codes.FailedPrecondition, refused.Error())
 }
 
-// refusal is err with what to do about it, if meta will never take this node as it
+// permanentRefusal is err with what to do about it, if meta will never take this node as it
 // is; else nil.
-func refusal(err error) error {
+func permanentRefusal(err error) error {
 	for cause, remedy := range map[error]string{
 		meta.ErrNameTaken: "give this one another --name",
 		meta.ErrRemoved:   "start it on an empty --data-dir",
@@ -112,13 +112,13 @@ func refusal(err error) error {
 }
 
 // Propose implements peerv1.PeerServer.
-func (s *service) Propose(ctx context.Context, q *peerv1.ProposeRequest) (*peerv1.ProposeResponse, error) {
-	p, err := s.ready()
+func (s *peerService) Propose(ctx context.Context, q *peerv1.ProposeRequest) (*peerv1.ProposeResponse, error) {
+	p, err := s.attachedParts()
 	if err != nil {
 		return nil, err
 	}
-	result, err := p.Calls.HandleForwarded(ctx, uint8(q.GetKind()), q.GetBody(), func(n meta.Node, itself bool) error {
-		return s.m.vouchFor(caller(ctx), n, itself)
+	result, err := p.Calls.HandleForwarded(ctx, uint8(q.GetKind()), q.GetBody(), func(n meta.Node, fromSelf bool) error {
+		return s.m.verifyNodeRecord(callerCertificate(ctx), n, fromSelf)
 	})
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
@@ -127,8 +127,8 @@ func (s *service) Propose(ctx context.Context, q *peerv1.ProposeRequest) (*peerv
 }
 
 // Spread implements peerv1.PeerServer.
-func (s *service) Spread(ctx context.Context, q *peerv1.SpreadRequest) (*peerv1.SpreadResponse, error) {
-	p, err := s.ready()
+func (s *peerService) Spread(ctx context.Context, q *peerv1.SpreadRequest) (*peerv1.SpreadResponse, error) {
+	p, err := s.attachedParts()
 	if err != nil {
 		return nil, err
 	}
@@ -140,8 +140,8 @@ func (s *service) Spread(ctx context.Context, q *peerv1.SpreadRequest) (*peerv1.
 }
 
 // Workers implements peerv1.PeerServer.
-func (s *service) Workers(_ context.Context, q *peerv1.WorkersRequest) (*peerv1.WorkersResponse, error) {
-	p, err := s.ready()
+func (s *peerService) Workers(_ context.Context, q *peerv1.WorkersRequest) (*peerv1.WorkersResponse, error) {
+	p, err := s.attachedParts()
 	if err != nil {
 		return nil, err
 	}
@@ -149,12 +149,12 @@ func (s *service) Workers(_ context.Context, q *peerv1.WorkersRequest) (*peerv1.
 }
 
 // Report implements peerv1.PeerServer.
-func (s *service) Report(_ context.Context, q *peerv1.ReportRequest) (*peerv1.ReportResponse, error) {
-	p, err := s.ready()
+func (s *peerService) Report(_ context.Context, q *peerv1.ReportRequest) (*peerv1.ReportResponse, error) {
+	p, err := s.attachedParts()
 	if err != nil {
 		return nil, err
 	}
-	out := s.m.report()
+	out := s.m.localReport()
 	if q.GetEvents() {
 		out.Events = p.events()
 	}
@@ -168,8 +168,8 @@ func (s *service) Report(_ context.Context, q *peerv1.ReportRequest) (*peerv1.Re
 	return out, nil
 }
 
-// report is what this node's replicas do.
-func (m *Member) report() *peerv1.ReportResponse {
+// localReport is what this node's replicas do.
+func (m *Member) localReport() *peerv1.ReportResponse {
 	p := m.parts.Load()
 	out := &peerv1.ReportResponse{State: gossip.State(m.state.Load()).String()}
 	if p.Trouble != nil && out.State == gossip.Serving.String() {
@@ -184,8 +184,8 @@ func (m *Member) report() *peerv1.ReportResponse {
 		st := p.Engine.Status(g)
 		r := &peerv1.GroupReport{
 			Group: uint32(g), Replica: uint64(st.Replica), Leader: uint64(st.Leader), Term: st.Term,
-			Commit: m.acked.index(g, st.Term, st.Commit), Applied: st.Applied,
-			Voters: numbers(voting(&st.Conf)), Learners: numbers(st.Conf.Learners), Moves: m.moving(g),
+			Commit: m.commits.expectedIndex(g, st.Term, st.Commit), Applied: st.Applied,
+			Voters: replicaIDsToProto(allVoters(&st.Conf)), Learners: replicaIDsToProto(st.Conf.Learners), Moves: m.moveStatus(g),
 			BusyMs: uint32(min(st.Busy.Milliseconds(), math.MaxUint32)),
 		}
 		if st.Leads && !st.Opened {
@@ -202,14 +202,14 @@ func (m *Member) report() *peerv1.ReportResponse {
 	return out
 }
 
-// voting are the voters, while they change those before as well: both have a say.
-func voting(c *replica.Conf) []storage.ReplicaID {
+// allVoters are the voters, while they change those before as well: both have a say.
+func allVoters(c *replica.Conf) []storage.ReplicaID {
 	all := slices.Concat(c.Voters, c.Outgoing)
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-func numbers(ids []storage.ReplicaID) []uint64 {
+func replicaIDsToProto(ids []storage.ReplicaID) []uint64 {
 	out := make([]uint64, len(ids))
 	for i, id := range ids {
 		out[i] = uint64(id)
@@ -228,15 +228,15 @@ func (m *Member) Forward(ctx context.Context, kind uint8, body []byte) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
-	peer, err := m.peerOf(n)
+	peer, err := m.peerClient(n)
 	if err != nil {
 		return nil, err
 	}
-	answer, err := peer.Propose(ctx, &peerv1.ProposeRequest{Kind: uint32(kind), Body: body})
+	response, err := peer.Propose(ctx, &peerv1.ProposeRequest{Kind: uint32(kind), Body: body})
 	if err != nil {
 		return nil, err
 	}
-	return answer.GetResult(), nil
+	return response.GetResult(), nil
 }
 
 var errNoLeader = errors.New("the meta group has no leader that this node knows of")
@@ -245,8 +245,8 @@ var errNoAddress = errors.New("nobody knows where the node is")
 
 func (m *Member) metaLeader(p *Parts) (n identity.NodeID, err error) {
 	st := p.Engine.Status(meta.MetaGroup)
-	if st.Err != nil || st.Leader == 0 && !m.metaHeard.Load() {
-		return m.metaVoter(p) // this node's replica may never hear of a leader: see findMeta
+	if st.Err != nil || st.Leader == 0 && !m.metaLeaderSeen.Load() {
+		return m.anyMetaVoter(p) // this node's replica may never hear of a leader: see findMeta
 	}
 	if st.Leader == 0 {
 		return n, errNoLeader
@@ -258,9 +258,9 @@ func (m *Member) metaLeader(p *Parts) (n identity.NodeID, err error) {
 	return n, nil
 }
 
-// metaVoter is one of those that vote in meta, another one at each call: for a node
+// anyMetaVoter is one of those that vote in meta, another one at each call: for a node
 // whose own replica stopped, and which hears of no leader.
-func (m *Member) metaVoter(p *Parts) (n identity.NodeID, err error) {
+func (m *Member) anyMetaVoter(p *Parts) (n identity.NodeID, err error) {
 	var voters []identity.NodeID
 	for _, r := range p.Meta.View().Wish(meta.MetaGroup) {
 		if r.Role == meta.Voter && r.Node != m.cfg.Identity.Node {
@@ -270,8 +270,8 @@ func (m *Member) metaVoter(p *Parts) (n identity.NodeID, err error) {
 	if len(voters) == 0 {
 		return n, errNoLeader
 	}
-	return voters[int(m.turn.Add(1))%len(voters)], nil
+	return voters[int(m.nextMetaVoter.Add(1))%len(voters)], nil
 }
 
 // PeerAddress is where another node's peer port is, as far as this one knows.
-func (m *Member) PeerAddress(n identity.NodeID) (string, bool) { return m.callee(n) }
+func (m *Member) PeerAddress(n identity.NodeID) (string, bool) { return m.rpcAddress(n) }

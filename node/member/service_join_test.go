@@ -10,7 +10,7 @@ import (
 )
 
 func TestJoinWithAClusterIDOfTheWrongLength(t *testing.T) {
-	s := &service{m: newFixture(t, 1).among(1).Member}
+	s := &peerService{m: newFixture(t, 1).among(1).Member}
 	for _, id := range [][]byte{{9}, {9, 14: 0}, {9, 16: 0}} {
 		q := &peerv1.JoinRequest{Node: newFixture(t, 2).nodeProto(), ClusterName: "member-test", ClusterId: id}
 		equal(t, fmt.Sprint(len(id), " bytes"), codeOf(s.Join(t.Context(), q)), codes.FailedPrecondition)

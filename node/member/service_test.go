@@ -23,7 +23,7 @@ import (
 func TestNodeDescribesItself(t *testing.T) {
 	f := newFixture(t, 1)
 	f.cfg.Addresses = meta.Addresses{GRPC: "g", HTTP: "h", Peer: "p", Gossip: "s"}
-	got, err := nodeOf(f.nodeProto())
+	got, err := nodeFromProto(f.nodeProto())
 	must(t, err)
 	equal(t, "node", got, meta.Node{ID: nodeID(1), Name: "n1", Boot: 5, Life: 77, Addresses: f.cfg.Addresses, Zone: "rack", Version: config.Version(), Features: meta.Supported()})
 	f.state.Store(uint32(gossip.Draining))
@@ -34,9 +34,9 @@ func TestNodeDescribesItself(t *testing.T) {
 	want.Expect, want.Cluster = 0, meta.ClusterID{9}
 	equal(t, "gossip of a member", f.among(1).gossipMeta(), want)
 	f.cfg.Settings.ClusterName = "renamed"
-	info, err := (&service{m: f.Member}).Info(t.Context(), nil)
+	info, err := (&peerService{m: f.Member}).Info(t.Context(), nil)
 	must(t, err)
-	equal(t, "info", info, &peerv1.InfoResponse{NodeId: got.ID[:], NodeName: "n1", Version: config.Version(), Format: format, ClusterName: "member-test", ClusterId: want.Cluster[:], Partitions: 2})
+	equal(t, "info", info, &peerv1.InfoResponse{NodeId: got.ID[:], NodeName: "n1", Version: config.Version(), Format: storageFormat, ClusterName: "member-test", ClusterId: want.Cluster[:], Partitions: 2})
 }
 
 func TestJoinRefusals(t *testing.T) {
@@ -57,7 +57,7 @@ func TestJoinRefusals(t *testing.T) {
 		f := newFixture(t, 1).among(1)
 		q := &peerv1.JoinRequest{Node: newFixture(t, 2).nodeProto(), ClusterName: "member-test"}
 		x.change(q)
-		_, err := (&service{m: f.Member}).Join(t.Context(), q)
+		_, err := (&peerService{m: f.Member}).Join(t.Context(), q)
 		equal(t, name, status.Code(err), x.want)
 		equal(t, name+": joined", len(f.current().Nodes) == 2, x.want == codes.OK)
 	}
@@ -66,7 +66,7 @@ func TestJoinRefusals(t *testing.T) {
 func codeOf[T any](_ T, err error) codes.Code { return status.Code(err) }
 
 func TestStartingNodeIsUnavailable(t *testing.T) {
-	s, ctx := &service{m: &Member{}}, t.Context()
+	s, ctx := &peerService{m: &Member{}}, t.Context()
 	for i, code := range []codes.Code{
 		codeOf(s.Join(ctx, nil)), codeOf(s.Propose(ctx, nil)), codeOf(s.Spread(ctx, nil)),
 		codeOf(s.Workers(ctx, nil)), codeOf(s.Report(ctx, nil)), codeOf(s.Promise(ctx, nil)),
@@ -82,14 +82,14 @@ func TestReportHasTheEnginesStatus(t *testing.T) {
 	f.p.Trouble, f.p.DiskFree = func() string { return "disk full" }, func() int64 { return 123 }
 	for state, want := range map[gossip.State]string{gossip.Starting: "starting", gossip.Serving: "disk full", gossip.Draining: "draining"} {
 		f.SetState(state)
-		equal(t, "state", f.report().GetState(), want)
+		equal(t, "state", f.localReport().GetState(), want)
 		eventually(t, "state in gossip", func() bool { return f.gossip.Members()[0].State == state })
 	}
 	st := f.p.Engine.Status(1)
-	f.acked.look(1, st.Term, st.Commit-1, 0)
-	f.moves.group(1).text = []string{"a", "b"}
+	f.commits.observe(1, st.Term, st.Commit-1, 0)
+	f.movers.get(1).status = []string{"a", "b"}
 	f.quarantine(2)
-	r, err := (&service{m: f.Member}).Report(t.Context(), &peerv1.ReportRequest{Terms: true})
+	r, err := (&peerService{m: f.Member}).Report(t.Context(), &peerv1.ReportRequest{Terms: true})
 	must(t, err)
 	equal(t, "free bytes", r.GetDiskFreeBytes(), 123)
 	equal(t, "group", r.Groups[1], &peerv1.GroupReport{
@@ -99,7 +99,7 @@ func TestReportHasTheEnginesStatus(t *testing.T) {
 	if g := r.Groups[2]; g.Error == "" || g.Terms != nil {
 		t.Errorf("quarantined group: %v", g)
 	}
-	equal(t, "voters during a change", voting(&replica.Conf{Voters: []storage.ReplicaID{2, 4}, Outgoing: []storage.ReplicaID{1, 2}}), []storage.ReplicaID{1, 2, 4})
+	equal(t, "voters during a change", allVoters(&replica.Conf{Voters: []storage.ReplicaID{2, 4}, Outgoing: []storage.ReplicaID{1, 2}}), []storage.ReplicaID{1, 2, 4})
 }
 
 func TestCommandsGoToEachVoterWithoutALeader(t *testing.T) {
@@ -115,10 +115,10 @@ func TestCommandsGoToEachVoterWithoutALeader(t *testing.T) {
 	}
 	equal(t, "one voter", asked(), map[identity.NodeID]int{{1}: 4})
 	f.wish(0, meta.Voter, 2, 3)
-	must(t, f.add(f.p, 0, 4))
+	must(t, f.startReplica(f.p, 0, 4))
 	both := map[identity.NodeID]int{{1}: 2, {3}: 2}
 	equal(t, "three voters", asked(), both)
-	f.metaHeard.Store(true)
+	f.metaLeaderSeen.Store(true)
 	equal(t, "during an election", len(asked()), 0)
 	f.quarantine(0)
 	equal(t, "with a quarantined replica", asked(), both)
@@ -142,13 +142,13 @@ func TestCertificateMustNameTheHosts(t *testing.T) {
 		{3, "new.test:1", "other.test", false, true},
 	} {
 		for _, f.cfg.TLS = range []*tls.Config{nil, {}} {
-			err := f.vouchFor(&x509.Certificate{DNSNames: strings.Fields(x.hosts)}, testNode(x.node, x.at), x.itself)
+			err := f.verifyNodeRecord(&x509.Certificate{DNSNames: strings.Fields(x.hosts)}, testNode(x.node, x.at), x.itself)
 			equal(t, fmt.Sprint(x), err == nil, x.ok || f.cfg.TLS == nil)
 		}
 	}
-	wantError(t, "hello without a certificate", f.admit(transport.Hello{Node: nodeID(2), Format: format}), errUnproven)
+	wantError(t, "hello without a certificate", f.admitPeer(transport.Hello{Node: nodeID(2), Format: storageFormat}), errWrongCertificate)
 	q := &peerv1.JoinRequest{Node: newFixture(t, 3).nodeProto(), ClusterName: "member-test"}
-	equal(t, "join without a certificate", codeOf((&service{m: f.Member}).Join(t.Context(), q)), codes.FailedPrecondition)
+	equal(t, "join without a certificate", codeOf((&peerService{m: f.Member}).Join(t.Context(), q)), codes.FailedPrecondition)
 }
 
 func TestGossipMovesANodeToAnotherHostOnlyWithoutTLS(t *testing.T) {
@@ -156,7 +156,7 @@ func TestGossipMovesANodeToAnotherHostOnlyWithoutTLS(t *testing.T) {
 	a.meet(b)
 	for recorded, secured := range map[string]string{"old.test:1": "old.test:1", "127.0.0.1:1": b.Addresses().Peer} {
 		f := newFixture(t, 1).in(testNode(1, ""), testNode(2, recorded)) // has no network, and dials nothing
-		at := func() string { return f.whereabouts(f.current(), nil)[1].peer }
+		at := func() string { return f.appendNodeAddresses(f.current(), nil)[1].peer }
 		equal(t, "without gossip", at(), recorded)
 		f.gossip = a.gossip
 		equal(t, "without TLS", at(), b.Addresses().Peer)

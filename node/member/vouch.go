@@ -21,9 +21,9 @@ import (
 // machine with a certificate of the cluster's, for itself, cannot be another one. A
 // node that moves to another host shows a certificate for both (ADR 0017).
 
-// errUnproven says that a certificate is not for the host of the node that its
+// errWrongCertificate says that a certificate is not for the host of the node that its
 // owner claims to be.
-var errUnproven = errors.New("the certificate is for another host")
+var errWrongCertificate = errors.New("the certificate is for another host")
 
 // hostOf is the host at which meta knows a node; "" if it does not know it.
 func (m *Member) hostOf(id identity.NodeID) string {
@@ -44,85 +44,85 @@ func withoutPort(address string) string {
 	return host
 }
 
-// vouch says what speaks against it that who shows a certificate is a node: that
+// verifyNode says what speaks against it that who shows a certificate is a node: that
 // meta knows the node at a host which the certificate is not for. Without TLS, and of
 // a node that meta does not know, nothing is known.
-func (m *Member) vouch(shows *x509.Certificate, id identity.NodeID) error {
+func (m *Member) verifyNode(cert *x509.Certificate, id identity.NodeID) error {
 	host := m.hostOf(id)
 	if m.cfg.TLS == nil || host == "" {
 		return nil
 	}
-	return names(shows, host, id)
+	return verifyHost(cert, host, id)
 }
 
-// names says whether a certificate is for a host.
-func names(shows *x509.Certificate, host string, id identity.NodeID) error {
-	if shows == nil {
-		return fmt.Errorf("%w: node %s is at %s, and there is none", errUnproven, id, host)
+// verifyHost says whether a certificate is for a host.
+func verifyHost(cert *x509.Certificate, host string, id identity.NodeID) error {
+	if cert == nil {
+		return fmt.Errorf("%w: node %s is at %s, and there is none", errWrongCertificate, id, host)
 	}
-	if err := shows.VerifyHostname(host); err != nil {
-		return fmt.Errorf("%w: node %s is at %s: if it moved, give it one for both hosts until it has started once: %w", errUnproven, id, host, err)
+	if err := cert.VerifyHostname(host); err != nil {
+		return fmt.Errorf("%w: node %s is at %s: if it moved, give it one for both hosts until it has started once: %w", errWrongCertificate, id, host, err)
 	}
 	return nil
 }
 
-// vouchFor judges a command of another node's that says where a node is. itself
+// verifyNodeRecord judges a command of another node's that says where a node is. itself
 // says that it comes from that node.
-func (m *Member) vouchFor(shows *x509.Certificate, n meta.Node, itself bool) error {
+func (m *Member) verifyNodeRecord(cert *x509.Certificate, n meta.Node, fromSelf bool) error {
 	host := withoutPort(n.Addresses.Peer)
 	switch was := m.hostOf(n.ID); {
 	case m.cfg.TLS == nil:
 		return nil
-	case itself:
-		if err := m.vouch(shows, n.ID); err != nil {
+	case fromSelf:
+		if err := m.verifyNode(cert, n.ID); err != nil {
 			return err
 		}
-		return names(shows, host, n.ID)
+		return verifyHost(cert, host, n.ID)
 	case was != "" && was != host:
-		return fmt.Errorf("%w: node %s is at %s, and another one says that it is at %s", errUnproven, n.ID, was, host)
+		return fmt.Errorf("%w: node %s is at %s, and another one says that it is at %s", errWrongCertificate, n.ID, was, host)
 	}
 	return nil
 }
 
-// leafOf is the certificate that a connection's other side has shown and proven to
+// peerCertificate is the certificate that a connection's other side has shown and proven to
 // be its own; nil without TLS.
-func leafOf(s *tls.ConnectionState) *x509.Certificate {
+func peerCertificate(s *tls.ConnectionState) *x509.Certificate {
 	if s == nil || len(s.PeerCertificates) == 0 {
 		return nil
 	}
 	return s.PeerCertificates[0]
 }
 
-// caller is the certificate of who called.
-func caller(ctx context.Context) *x509.Certificate {
+// callerCertificate is the certificate of who called.
+func callerCertificate(ctx context.Context) *x509.Certificate {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
 		return nil
 	}
-	if s, ok := p.AuthInfo.(shown); ok {
+	if s, ok := p.AuthInfo.(peerAuthInfo); ok {
 		return s.leaf
 	}
 	return nil
 }
 
-// shown is what a connection says of its other side.
-type shown struct {
+// peerAuthInfo is what a connection says of its other side.
+type peerAuthInfo struct {
 	credentials.CommonAuthInfo
 	leaf *x509.Certificate
 }
 
 // AuthType implements credentials.AuthInfo.
-func (shown) AuthType() string { return "shown" }
+func (peerAuthInfo) AuthType() string { return "shown" }
 
-// greeted has calls know who makes them: the transport has shaken hands already.
-type greeted struct{}
+// passthroughCredentials has calls know who makes them: the transport has shaken hands already.
+type passthroughCredentials struct{}
 
 // ServerHandshake implements credentials.TransportCredentials.
-func (greeted) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	s := shown{CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.NoSecurity}}
+func (passthroughCredentials) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	s := peerAuthInfo{CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.NoSecurity}}
 	if t, ok := c.(interface{ ConnectionState() tls.ConnectionState }); ok {
 		state := t.ConnectionState()
-		if s.leaf = leafOf(&state); s.leaf != nil {
+		if s.leaf = peerCertificate(&state); s.leaf != nil {
 			s.SecurityLevel = credentials.PrivacyAndIntegrity
 		}
 	}
@@ -130,17 +130,19 @@ func (greeted) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, erro
 }
 
 // ClientHandshake implements credentials.TransportCredentials; nobody dials with it.
-func (greeted) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (passthroughCredentials) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return nil, nil, errors.New("for servers only")
 }
 
 // Info implements credentials.TransportCredentials.
-func (greeted) Info() credentials.ProtocolInfo {
+func (passthroughCredentials) Info() credentials.ProtocolInfo {
 	return credentials.ProtocolInfo{SecurityProtocol: "shown"}
 }
 
 // Clone implements credentials.TransportCredentials.
-func (greeted) Clone() credentials.TransportCredentials { return greeted{} }
+func (passthroughCredentials) Clone() credentials.TransportCredentials {
+	return passthroughCredentials{}
+}
 
 // OverrideServerName implements credentials.TransportCredentials.
-func (greeted) OverrideServerName(string) error { return nil }
+func (passthroughCredentials) OverrideServerName(string) error { return nil }
