@@ -46,25 +46,25 @@ const DefaultBytesPerSecond = 64 << 20
 
 // Copies answers for one node. All methods may be called at the same time.
 type Copies struct {
-	cfg  Config
-	turn chan struct{} // one replica is read at a time
+	cfg     Config
+	readSem chan struct{} // one replica is read at a time
 }
 
 // New returns the Copies of a node.
 func New(cfg Config) *Copies {
-	return &Copies{cfg: cfg, turn: make(chan struct{}, 1)}
+	return &Copies{cfg: cfg, readSem: make(chan struct{}, 1)}
 }
 
 // Register answers other nodes.
 func (c *Copies) Register(s grpc.ServiceRegistrar) {
-	peerv1.RegisterCopiesServer(s, &service{c: c})
+	peerv1.RegisterCopiesServer(s, &peerService{c: c})
 }
 
-// begin waits for the turn to read a replica.
-func (c *Copies) begin(ctx context.Context) (end func(), err error) {
+// acquireRead waits for the turn to read a replica.
+func (c *Copies) acquireRead(ctx context.Context) (end func(), err error) {
 	select {
-	case c.turn <- struct{}{}:
-		return func() { <-c.turn }, nil
+	case c.readSem <- struct{}{}:
+		return func() { <-c.readSem }, nil
 	case <-ctx.Done():
 		return nil, fmt.Errorf("another replica is being read: %w", ctx.Err())
 	}
@@ -77,8 +77,8 @@ func (c *Copies) partition(g storage.GroupID) *actors.Partition {
 	return c.cfg.Partitions[g-1]
 }
 
-// damaged says whether an error means that this replica has lost something.
-func damaged(err error) bool {
+// isDamage says whether an error means that this replica has lost something.
+func isDamage(err error) bool {
 	var record *repository.CorruptError
 	return errors.Is(err, storage.ErrCorrupt) || errors.Is(err, cluster.ErrQuarantined) ||
 		errors.Is(err, actors.ErrDamaged) || errors.Is(err, actors.ErrGivenUp) || errors.As(err, &record)
@@ -86,8 +86,8 @@ func damaged(err error) bool {
 
 var errNoGroup = errors.New("there is no such group")
 
-// peer is another node's Copies.
-func (c *Copies) peer(n identity.NodeID) (peerv1.CopiesClient, error) {
+// peerClient is another node's Copies.
+func (c *Copies) peerClient(n identity.NodeID) (peerv1.CopiesClient, error) {
 	addr, ok := c.cfg.Nodes.PeerAddress(n)
 	if !ok {
 		return nil, fmt.Errorf("nobody knows where node %s is", n)

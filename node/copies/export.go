@@ -18,8 +18,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// exportChunk is the size of a part of an export, in bytes.
-const exportChunk = 256 << 10
+// exportChunkBytes is the size of a part of an export, in bytes.
+const exportChunkBytes = 256 << 10
 
 // Export sends a group's state with all payloads that it refers to, from the node
 // that leads it: head first, then the range stream in parts. send blocks as the
@@ -28,38 +28,38 @@ func (c *Copies) Export(ctx context.Context, g storage.GroupID, send func(*wayst
 	if int(g) > len(c.cfg.Partitions) {
 		return fmt.Errorf("export group %d: %w", g, errNoGroup)
 	}
-	leader, _, err := c.leader(ctx, g)
+	leader, _, err := c.findLeader(ctx, g)
 	if err != nil {
 		return fmt.Errorf("export group %d: %w", g, err)
 	}
 	sent, broken := false, error(nil)
-	err = follow(ctx, leader, func(n identity.NodeID) error {
+	err = retryOnLeader(ctx, leader, func(n identity.NodeID) error {
 		err := c.exportFrom(ctx, g, n, func(r *waystationv1.ExportGroupResponse) error {
 			sent = true
 			return send(r)
 		})
-		if sent || withoutRoom(err) { // nobody else could go on with it; each try would take more room
+		if sent || isDiskFull(err) { // nobody else could go on with it; each try would take more room
 			broken = err
 			return nil
 		}
 		return err
 	}, func() (identity.NodeID, error) {
-		n, _, err := c.leader(ctx, g)
+		n, _, err := c.findLeader(ctx, g)
 		return n, err
 	})
 	return errors.Join(broken, err)
 }
 
-// withoutRoom says that the leader's disk has too little for a copy, here or on another node.
-func withoutRoom(err error) bool {
+// isDiskFull says that the leader's disk has too little for a copy, here or on another node.
+func isDiskFull(err error) bool {
 	return errors.Is(err, storage.ErrNoRoom) || status.Code(err) == codes.ResourceExhausted
 }
 
 func (c *Copies) exportFrom(ctx context.Context, g storage.GroupID, n identity.NodeID, send func(*waystationv1.ExportGroupResponse) error) error {
 	if n == c.cfg.Self {
-		return c.exportHere(ctx, g, send)
+		return c.exportLocal(ctx, g, send)
 	}
-	peer, err := c.peer(n)
+	peer, err := c.peerClient(n)
 	if err != nil {
 		return fmt.Errorf("export group %d: %w", g, err)
 	}
@@ -81,28 +81,28 @@ func (c *Copies) exportFrom(ctx context.Context, g storage.GroupID, n identity.N
 	}
 }
 
-func (c *Copies) exportHere(ctx context.Context, g storage.GroupID, send func(*waystationv1.ExportGroupResponse) error) error {
+func (c *Copies) exportLocal(ctx context.Context, g storage.GroupID, send func(*waystationv1.ExportGroupResponse) error) error {
 	if !c.cfg.Engine.Status(g).Leads {
 		return fmt.Errorf("export group %d: this node does not lead it", g)
 	}
-	end, err := c.begin(ctx)
+	end, err := c.acquireRead(ctx)
 	if err != nil {
 		return err
 	}
 	defer end()
 	// What was acknowledged before the call is in the export.
-	if err := c.settled(ctx, g); err != nil {
+	if err := c.awaitReadIndex(ctx, g); err != nil {
 		return fmt.Errorf("export group %d: %w", g, err)
 	}
-	photo, err := c.cfg.Engine.WholePhoto(ctx, g)
+	snapshot, err := c.cfg.Engine.WholePhoto(ctx, g)
 	if err != nil {
 		return err
 	}
-	defer photo.Close()
+	defer snapshot.Close()
 	view := c.cfg.Meta.View()
 	head := &waystationv1.GroupHead{
 		ClusterId: slices.Clone(view.Cluster.ID[:]), ClusterName: view.Cluster.Name, Partitions: uint32(view.Cluster.Partitions),
-		HashSeed: view.Cluster.HashSeed, Group: uint32(g), Index: photo.At.Index, Term: photo.At.Term, Conf: photo.Conf.Marshal(),
+		HashSeed: view.Cluster.HashSeed, Group: uint32(g), Index: snapshot.At.Index, Term: snapshot.At.Term, Conf: snapshot.Conf.Marshal(),
 		Format: storage.StateFormat,
 	}
 	if p := c.partition(g); p != nil {
@@ -111,18 +111,18 @@ func (c *Copies) exportHere(ctx context.Context, g storage.GroupID, send func(*w
 	if err := send(&waystationv1.ExportGroupResponse{Head: head}); err != nil {
 		return err
 	}
-	out := bufio.NewWriterSize(partWriter{send, newPacer(ctx, c.cfg.BytesPerSecond)}, exportChunk)
-	if _, err := storage.ExportRange(out, photo.State, photo.Lower, photo.Upper); err != nil {
+	out := bufio.NewWriterSize(chunkWriter{send, newRateLimiter(ctx, c.cfg.BytesPerSecond)}, exportChunkBytes)
+	if _, err := storage.ExportRange(out, snapshot.State, snapshot.Lower, snapshot.Upper); err != nil {
 		if errors.Is(err, storage.ErrCorrupt) {
-			return errors.New(c.failed(g, err).GetError())
+			return errors.New(c.failureResponse(g, err).GetError())
 		}
 		return err
 	}
 	return out.Flush()
 }
 
-// settled returns once all that was acknowledged is applied here.
-func (c *Copies) settled(ctx context.Context, g storage.GroupID) error {
+// awaitReadIndex returns once all that was acknowledged is applied here.
+func (c *Copies) awaitReadIndex(ctx context.Context, g storage.GroupID) error {
 	done := make(chan error, 1)
 	c.cfg.Engine.ReadIndex(g, func(_ uint64, err error) { done <- err })
 	select {
@@ -133,14 +133,14 @@ func (c *Copies) settled(ctx context.Context, g storage.GroupID) error {
 	}
 }
 
-// partWriter sends what it is given.
-type partWriter struct {
-	send  func(*waystationv1.ExportGroupResponse) error
-	pacer *pacer
+// chunkWriter sends what it is given.
+type chunkWriter struct {
+	send    func(*waystationv1.ExportGroupResponse) error
+	limiter *rateLimiter
 }
 
-func (w partWriter) Write(b []byte) (int, error) {
-	if err := w.pacer.pace(len(b)); err != nil {
+func (w chunkWriter) Write(b []byte) (int, error) {
+	if err := w.limiter.wait(len(b)); err != nil {
 		return 0, err
 	}
 	if err := w.send(&waystationv1.ExportGroupResponse{Data: b}); err != nil {

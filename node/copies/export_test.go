@@ -45,7 +45,7 @@ func TestExportIsRepeatedOnlyBeforeItsFirstPart(t *testing.T) {
 		equal(t, name, got, strings.Repeat("2x", c.parts))
 		isError(t, "the receiver fails", node.Export(t.Context(), 2, func(*waystationv1.ExportGroupResponse) error { return io.ErrClosedPipe }), io.ErrClosedPipe)
 		isError(t, "a group too many", node.Export(t.Context(), 3, nil), errNoGroup)
-		isError(t, "a group too many", node.nudge(t.Context(), 3), errNoGroup)
+		isError(t, "a group too many", node.proposeNoOp(t.Context(), 3), errNoGroup)
 	}
-	equal(t, "no room on this node", withoutRoom(storage.ErrNoRoom), true)
+	equal(t, "no room on this node", isDiskFull(storage.ErrNoRoom), true)
 }

@@ -22,13 +22,13 @@ func TestFollowTheLeader(t *testing.T) {
 	}{
 		"it leads":        {leads: a, tries: 1},
 		"another one":     {leads: b, tries: 2},
-		"nobody":          {tries: followTries, want: elsewhere},
+		"nobody":          {tries: leaderRetries, want: elsewhere},
 		"nobody is heard": {lost: context.DeadlineExceeded, tries: 1, want: context.DeadlineExceeded},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				tries := 0
-				err := follow(t.Context(), a, func(n identity.NodeID) error {
+				err := retryOnLeader(t.Context(), a, func(n identity.NodeID) error {
 					if tries++; n == x.leads {
 						return nil
 					}

@@ -5,31 +5,31 @@ import (
 	"time"
 )
 
-// pacer holds a reader to a rate. One goroutine at a time.
-type pacer struct {
-	ctx   context.Context //nolint:containedctx // it lives as long as one call
-	rate  int             // bytes a second
-	begin time.Time
-	done  int64
-	// failed is why a scan was ended early.
-	failed error
+// rateLimiter holds a reader to a rate. One goroutine at a time.
+type rateLimiter struct {
+	ctx       context.Context //nolint:containedctx // it lives as long as one call
+	rate      int             // bytes a second
+	start     time.Time
+	bytesRead int64
+	// scanErr is why a scan was ended early.
+	scanErr error
 }
 
-func newPacer(ctx context.Context, rate int) *pacer {
-	return &pacer{ctx: ctx, rate: rate, begin: time.Now()}
+func newRateLimiter(ctx context.Context, rate int) *rateLimiter {
+	return &rateLimiter{ctx: ctx, rate: rate, start: time.Now()}
 }
 
-// pacerStep is what is read between two looks at the clock, in bytes.
-const pacerStep = 1 << 20
+// rateCheckBytes is what is read between two looks at the clock, in bytes.
+const rateCheckBytes = 1 << 20
 
-// pace counts bytes, and blocks if there were too many; it ends with ctx.
-func (p *pacer) pace(bytes int) error {
-	before := p.done / pacerStep
-	p.done += int64(bytes)
-	if p.done/pacerStep == before {
+// wait counts bytes, and blocks if there were too many; it ends with ctx.
+func (p *rateLimiter) wait(bytes int) error {
+	before := p.bytesRead / rateCheckBytes
+	p.bytesRead += int64(bytes)
+	if p.bytesRead/rateCheckBytes == before {
 		return nil
 	}
-	ahead := time.Duration(float64(p.done)/float64(p.rate)*float64(time.Second)) - time.Since(p.begin)
+	ahead := time.Duration(float64(p.bytesRead)/float64(p.rate)*float64(time.Second)) - time.Since(p.start)
 	if ahead <= 0 {
 		return p.ctx.Err()
 	}

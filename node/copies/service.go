@@ -16,15 +16,15 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// service answers the calls of other nodes.
-type service struct {
+// peerService answers the calls of other nodes.
+type peerService struct {
 	peerv1.UnimplementedCopiesServer
 	c *Copies
 }
 
 // Verify implements peerv1.CopiesServer.
-func (s *service) Verify(q *peerv1.VerifyRequest, stream grpc.ServerStreamingServer[peerv1.VerifyResponse]) error {
-	out, err := s.c.sum(stream.Context(), storage.GroupID(q.GetGroup()), q.GetIndex(), func() error {
+func (s *peerService) Verify(q *peerv1.VerifyRequest, stream grpc.ServerStreamingServer[peerv1.VerifyResponse]) error {
+	out, err := s.c.checksumAt(stream.Context(), storage.GroupID(q.GetGroup()), q.GetIndex(), func() error {
 		return stream.Send(&peerv1.VerifyResponse{})
 	})
 	if err != nil {
@@ -34,7 +34,7 @@ func (s *service) Verify(q *peerv1.VerifyRequest, stream grpc.ServerStreamingSer
 }
 
 // Advance implements peerv1.CopiesServer.
-func (s *service) Advance(ctx context.Context, q *peerv1.AdvanceRequest) (*peerv1.AdvanceResponse, error) {
+func (s *peerService) Advance(ctx context.Context, q *peerv1.AdvanceRequest) (*peerv1.AdvanceResponse, error) {
 	if err := s.c.advance(ctx, storage.GroupID(q.GetGroup()), q.GetIndex()); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
@@ -42,8 +42,8 @@ func (s *service) Advance(ctx context.Context, q *peerv1.AdvanceRequest) (*peerv
 }
 
 // Export implements peerv1.CopiesServer.
-func (s *service) Export(q *peerv1.ExportRequest, stream grpc.ServerStreamingServer[peerv1.ExportResponse]) error {
-	err := s.c.exportHere(stream.Context(), storage.GroupID(q.GetGroup()), func(r *waystationv1.ExportGroupResponse) error {
+func (s *peerService) Export(q *peerv1.ExportRequest, stream grpc.ServerStreamingServer[peerv1.ExportResponse]) error {
+	err := s.c.exportLocal(stream.Context(), storage.GroupID(q.GetGroup()), func(r *waystationv1.ExportGroupResponse) error {
 		return stream.Send(&peerv1.ExportResponse{Head: r.GetHead(), Data: r.GetData()})
 	})
 	if errors.Is(err, storage.ErrNoRoom) {
@@ -58,15 +58,15 @@ func (s *service) Export(q *peerv1.ExportRequest, stream grpc.ServerStreamingSer
 // advance proposes entries without effect until entry index is applied here.
 func (c *Copies) advance(ctx context.Context, g storage.GroupID, index uint64) error {
 	for c.cfg.Engine.Status(g).Applied < index {
-		if err := c.nudge(ctx, g); err != nil {
+		if err := c.proposeNoOp(ctx, g); err != nil {
 			return fmt.Errorf("advance group %d: %w", g, err)
 		}
 	}
 	return nil
 }
 
-// nudge has one entry applied that changes nothing, or what is due anyway.
-func (c *Copies) nudge(ctx context.Context, g storage.GroupID) error {
+// proposeNoOp has one entry applied that changes nothing, or what is due anyway.
+func (c *Copies) proposeNoOp(ctx context.Context, g storage.GroupID) error {
 	if g == meta.MetaGroup {
 		return c.cfg.Calls.RaiseFeature(ctx, c.cfg.Meta.View().Cluster.FeatureLevel)
 	}

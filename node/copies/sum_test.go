@@ -58,7 +58,7 @@ func TestSumOfALocalReplica(t *testing.T) {
 		sum := func(index uint64, limit time.Duration) *peerv1.VerifyResponse {
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			defer cancel()
-			r, err := c.sum(ctx, 0, index, func() error { armed++; return nil })
+			r, err := c.checksumAt(ctx, 0, index, func() error { armed++; return nil })
 			noError(t, err)
 			return r
 		}
@@ -68,7 +68,7 @@ func TestSumOfALocalReplica(t *testing.T) {
 			equal(t, "an entry that is never reached", strings.HasPrefix(sum(at+1, time.Second).GetError(), "wait for entry"), true)
 		}
 		equal(t, "armed", armed, 11)
-		_, err := c.sum(t.Context(), 0, at, func() error { return io.ErrClosedPipe })
+		_, err := c.checksumAt(t.Context(), 0, at, func() error { return io.ErrClosedPipe })
 		isError(t, "the caller is gone", err, io.ErrClosedPipe)
 		photo, err := c.cfg.Engine.WholePhoto(t.Context(), 0)
 		noError(t, err)
@@ -78,7 +78,7 @@ func TestSumOfALocalReplica(t *testing.T) {
 
 		begin, exported := time.Now(), make(chan error)
 		go func() {
-			exported <- c.exportHere(t.Context(), 0, func(*waystationv1.ExportGroupResponse) error { return nil })
+			exported <- c.exportLocal(t.Context(), 0, func(*waystationv1.ExportGroupResponse) error { return nil })
 		}()
 		r := sum(at, time.Hour)
 		noError(t, <-exported)
@@ -92,13 +92,13 @@ func TestLocalExportEndsAtAFailedPart(t *testing.T) {
 		c := localCopies(t)
 		for n := 1; ; n++ {
 			sent := 0
-			err := c.exportHere(t.Context(), 0, func(*waystationv1.ExportGroupResponse) error {
+			err := c.exportLocal(t.Context(), 0, func(*waystationv1.ExportGroupResponse) error {
 				if sent++; sent == n {
 					return io.ErrClosedPipe
 				}
 				return nil
 			})
-			equal(t, "turns held", len(c.turn), 0)
+			equal(t, "turns held", len(c.readSem), 0)
 			if sent < n {
 				noError(t, err)
 				break
@@ -106,10 +106,10 @@ func TestLocalExportEndsAtAFailedPart(t *testing.T) {
 			isError(t, fmt.Sprint("part ", n), err, io.ErrClosedPipe)
 			equal(t, "parts", sent, n)
 		}
-		equal(t, "another group", fmt.Sprint(c.exportHere(t.Context(), 1, nil)), "export group 1: this node does not lead it")
-		equal(t, "another group is settled", c.settled(t.Context(), 1) == nil, false)
+		equal(t, "another group", fmt.Sprint(c.exportLocal(t.Context(), 1, nil)), "export group 1: this node does not lead it")
+		equal(t, "another group is settled", c.awaitReadIndex(t.Context(), 1) == nil, false)
 		noError(t, c.advance(t.Context(), 0, c.cfg.Engine.Status(0).Applied))
-		_, err := (&service{c: c}).Advance(t.Context(), &peerv1.AdvanceRequest{Group: 1, Index: 1})
+		_, err := (&peerService{c: c}).Advance(t.Context(), &peerv1.AdvanceRequest{Group: 1, Index: 1})
 		equal(t, "advance of another group", status.Code(err), codes.Unavailable)
 	})
 }
@@ -122,10 +122,10 @@ func TestReplicasStopWaitingWhenTheLeaderFails(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		begin := time.Now()
-		equal(t, "passed", c.compare(ctx, 0, identity.NodeID{9}, 1000, v), false)
+		equal(t, "passed", c.compareAt(ctx, 0, identity.NodeID{9}, 1000, v), false)
 		equal(t, "one search for a leader", time.Since(begin), 10250*time.Millisecond)
 		equal(t, "errors", v.GetError() != "" && v.GetReplicas()[0].GetError() != "", true)
-		equal(t, "passed", c.compare(ctx, 0, identity.NodeID{9}, 0, v), true)
+		equal(t, "passed", c.compareAt(ctx, 0, identity.NodeID{9}, 0, v), true)
 		equal(t, "error left for the next try", v.GetError(), "")
 	})
 }
@@ -137,7 +137,7 @@ func TestOnlyDamageGivesAReplicaUp(t *testing.T) {
 	} {
 		told := false
 		c := New(Config{Logger: quiet, Damaged: func(g storage.GroupID, _ error) bool { told = g == 3; return false }})
-		r := c.failed(3, fmt.Errorf("read: %w", err))
+		r := c.failureResponse(3, fmt.Errorf("read: %w", err))
 		equal(t, r.GetError(), []bool{r.GetDamaged(), told}, []bool{want, want})
 	}
 }
@@ -145,10 +145,10 @@ func TestOnlyDamageGivesAReplicaUp(t *testing.T) {
 func TestPacerBehindItsRateStillEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		p := newPacer(ctx, 1<<20)
+		p := newRateLimiter(ctx, 1<<20)
 		time.Sleep(time.Minute)
 		cancel()
-		noError(t, p.pace(1<<20-1))
-		isError(t, "after a MiB", p.pace(1), context.Canceled)
+		noError(t, p.wait(1<<20-1))
+		isError(t, "after a MiB", p.wait(1), context.Canceled)
 	})
 }

@@ -15,12 +15,12 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ahead is how far beyond the leader's entry the one lies that is compared at, try
+// compareDistances is how far beyond the leader's entry the one lies that is compared at, try
 // by try. An idle group gets there by entries without effect.
-var ahead = [...]uint64{2, 64, 1024, 8192}
+var compareDistances = [...]uint64{2, 64, 1024, 8192}
 
-// armLimit is how long a node has to say that its replica waits for an entry.
-const armLimit = 10 * time.Second
+// armTimeout is how long a node has to say that its replica waits for an entry.
+const armTimeout = 10 * time.Second
 
 // Verify compares the replicas of all groups, one group after the other, within
 // limit. What could not be compared is named in the answer.
@@ -33,35 +33,35 @@ func (c *Copies) Verify(ctx context.Context, limit time.Duration) (*waystationv1
 		if g != meta.MetaGroup {
 			v.Partition = uint32(g) - 1
 		}
-		c.verify(ctx, g, v)
+		c.verifyGroup(ctx, g, v)
 		out.Groups = append(out.Groups, v)
 	}
 	return out, nil
 }
 
-// verify compares one group.
-func (c *Copies) verify(ctx context.Context, g storage.GroupID, v *waystationv1.VerifiedGroup) {
-	for try, distance := range ahead {
-		leader, applied, err := c.leader(ctx, g)
+// verifyGroup compares one group.
+func (c *Copies) verifyGroup(ctx context.Context, g storage.GroupID, v *waystationv1.VerifiedGroup) {
+	for try, distance := range compareDistances {
+		leader, applied, err := c.findLeader(ctx, g)
 		if err != nil {
 			v.Error = err.Error()
 			return
 		}
-		passed := c.compare(ctx, g, leader, applied+distance, v)
+		passed := c.compareAt(ctx, g, leader, applied+distance, v)
 		if !passed {
-			judge(v)
+			markDiffering(v)
 			return
 		}
-		if try == len(ahead)-1 {
+		if try == len(compareDistances)-1 {
 			v.Error = "a replica was too fast for the others at every try; try again with less load"
 		}
 	}
 }
 
-// leader is the node that leads a group, and what it has applied. A group that is
+// findLeader is the node that leads a group, and what it has applied. A group that is
 // without one for a moment gets time.
-func (c *Copies) leader(ctx context.Context, g storage.GroupID) (n identity.NodeID, applied uint64, err error) {
-	limited, cancel := context.WithTimeout(ctx, armLimit)
+func (c *Copies) findLeader(ctx context.Context, g storage.GroupID) (n identity.NodeID, applied uint64, err error) {
+	limited, cancel := context.WithTimeout(ctx, armTimeout)
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -88,28 +88,28 @@ func (c *Copies) leader(ctx context.Context, g storage.GroupID) (n identity.Node
 	}
 }
 
-// attempt is one replica's part in a comparison.
-type attempt struct {
-	out   *waystationv1.VerifiedReplica
-	node  identity.NodeID
-	armed chan struct{}
-	sum   *peerv1.VerifyResponse
+// replicaCheck is one replica's part in a comparison.
+type replicaCheck struct {
+	result   *waystationv1.VerifiedReplica
+	node     identity.NodeID
+	armed    chan struct{}
+	response *peerv1.VerifyResponse
 }
 
-// compare has all replicas of a group summed at index. It returns true, and
+// compareAt has all replicas of a group summed at index. It returns true, and
 // nothing in v, if one of them was past that.
-func (c *Copies) compare(ctx context.Context, g storage.GroupID, leader identity.NodeID, index uint64, v *waystationv1.VerifiedGroup) (passed bool) {
+func (c *Copies) compareAt(ctx context.Context, g storage.GroupID, leader identity.NodeID, index uint64, v *waystationv1.VerifiedGroup) (passed bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	list := c.replicas(g)
+	list := c.newReplicaChecks(g)
 	var wait sync.WaitGroup
 	defer wait.Wait()
 	defer cancel()
 	for _, a := range list {
-		wait.Go(func() { a.sum = c.ask(ctx, g, index, a) })
+		wait.Go(func() { a.response = c.requestChecksum(ctx, g, index, a) })
 	}
-	c.allArmed(ctx, list)
-	if err := c.push(ctx, g, leader, index); err != nil {
+	c.awaitArmed(ctx, list)
+	if err := c.advanceLeader(ctx, g, leader, index); err != nil {
 		v.Error = err.Error()
 	}
 	if v.GetError() != "" {
@@ -118,12 +118,12 @@ func (c *Copies) compare(ctx context.Context, g storage.GroupID, leader identity
 	wait.Wait()
 	v.Index, v.Replicas = index, nil
 	for _, a := range list {
-		if a.sum.GetPassed() {
+		if a.response.GetPassed() {
 			passed = true
 		}
-		a.out.Checksum, a.out.Records, a.out.Bytes, a.out.Payloads = a.sum.GetChecksum(), a.sum.GetRecords(), a.sum.GetBytes(), a.sum.GetPayloads()
-		a.out.Error, a.out.Damaged = a.sum.GetError(), a.sum.GetDamaged()
-		v.Replicas = append(v.Replicas, a.out)
+		a.result.Checksum, a.result.Records, a.result.Bytes, a.result.Payloads = a.response.GetChecksum(), a.response.GetRecords(), a.response.GetBytes(), a.response.GetPayloads()
+		a.result.Error, a.result.Damaged = a.response.GetError(), a.response.GetDamaged()
+		v.Replicas = append(v.Replicas, a.result)
 	}
 	if passed {
 		v.Replicas, v.Error = nil, ""
@@ -131,25 +131,25 @@ func (c *Copies) compare(ctx context.Context, g storage.GroupID, leader identity
 	return passed
 }
 
-// replicas are those that the map wants, each with its node's name.
-func (c *Copies) replicas(g storage.GroupID) (list []*attempt) {
+// newReplicaChecks are those that the map wants, each with its node's name.
+func (c *Copies) newReplicaChecks(g storage.GroupID) (list []*replicaCheck) {
 	view := c.cfg.Meta.View()
 	for _, r := range view.GroupReplicas(g) {
 		if !r.State.Runs() {
 			continue
 		}
 		n, _ := view.Node(r.Node)
-		list = append(list, &attempt{
+		list = append(list, &replicaCheck{
 			node: r.Node, armed: make(chan struct{}),
-			out: &waystationv1.VerifiedReplica{Node: n.Name, NodeId: r.Node.String(), Replica: uint64(r.ID)},
+			result: &waystationv1.VerifiedReplica{Node: n.Name, NodeId: r.Node.String(), Replica: uint64(r.ID)},
 		})
 	}
 	return list
 }
 
-// allArmed waits until every replica waits for the entry, or has answered.
-func (c *Copies) allArmed(ctx context.Context, list []*attempt) {
-	timer := time.NewTimer(armLimit)
+// awaitArmed waits until every replica waits for the entry, or has answered.
+func (c *Copies) awaitArmed(ctx context.Context, list []*replicaCheck) {
+	timer := time.NewTimer(armTimeout)
 	defer timer.Stop()
 	for _, a := range list {
 		select {
@@ -162,12 +162,12 @@ func (c *Copies) allArmed(ctx context.Context, list []*attempt) {
 	}
 }
 
-// push has the leader apply entries up to index, whoever that is by then.
-func (c *Copies) push(ctx context.Context, g storage.GroupID, leader identity.NodeID, index uint64) error {
-	err := follow(ctx, leader,
+// advanceLeader has the leader apply entries up to index, whoever that is by then.
+func (c *Copies) advanceLeader(ctx context.Context, g storage.GroupID, leader identity.NodeID, index uint64) error {
+	err := retryOnLeader(ctx, leader,
 		func(n identity.NodeID) error { return c.advanceAt(ctx, g, n, index) },
 		func() (identity.NodeID, error) {
-			n, _, err := c.leader(ctx, g)
+			n, _, err := c.findLeader(ctx, g)
 			return n, err
 		})
 	if err != nil {
@@ -180,7 +180,7 @@ func (c *Copies) advanceAt(ctx context.Context, g storage.GroupID, n identity.No
 	if n == c.cfg.Self {
 		return c.advance(ctx, g, index)
 	}
-	peer, err := c.peer(n)
+	peer, err := c.peerClient(n)
 	if err != nil {
 		return err
 	}
@@ -190,18 +190,18 @@ func (c *Copies) advanceAt(ctx context.Context, g storage.GroupID, n identity.No
 
 // How often a leader is looked for again, and after what time.
 const (
-	followTries = 20
-	followPause = 250 * time.Millisecond
+	leaderRetries    = 20
+	leaderRetryDelay = 250 * time.Millisecond
 )
 
-// follow calls do with the leader, and again with whoever leads by then: leaderships
+// retryOnLeader calls do with the leader, and again with whoever leads by then: leaderships
 // move, most of all while nodes come back.
-func follow(ctx context.Context, leader identity.NodeID, do func(identity.NodeID) error, find func() (identity.NodeID, error)) error {
-	tick := time.NewTicker(followPause)
+func retryOnLeader(ctx context.Context, leader identity.NodeID, do func(identity.NodeID) error, find func() (identity.NodeID, error)) error {
+	tick := time.NewTicker(leaderRetryDelay)
 	defer tick.Stop()
 	for try := 1; ; try++ {
 		err := do(leader)
-		if err == nil || try == followTries {
+		if err == nil || try == leaderRetries {
 			return err
 		}
 		select {
@@ -217,16 +217,16 @@ func follow(ctx context.Context, leader identity.NodeID, do func(identity.NodeID
 	}
 }
 
-// ask sums one replica, here or elsewhere. It closes a.armed.
-func (c *Copies) ask(ctx context.Context, g storage.GroupID, index uint64, a *attempt) *peerv1.VerifyResponse {
+// requestChecksum sums one replica, here or elsewhere. It closes a.armed.
+func (c *Copies) requestChecksum(ctx context.Context, g storage.GroupID, index uint64, a *replicaCheck) *peerv1.VerifyResponse {
 	armed := sync.OnceFunc(func() { close(a.armed) })
 	defer armed()
 	var out *peerv1.VerifyResponse
 	var err error
 	if a.node == c.cfg.Self {
-		out, err = c.sum(ctx, g, index, func() error { armed(); return nil })
+		out, err = c.checksumAt(ctx, g, index, func() error { armed(); return nil })
 	} else {
-		out, err = c.askPeer(ctx, g, index, a.node, armed)
+		out, err = c.requestPeerChecksum(ctx, g, index, a.node, armed)
 	}
 	if err != nil {
 		return &peerv1.VerifyResponse{Error: err.Error()}
@@ -234,8 +234,8 @@ func (c *Copies) ask(ctx context.Context, g storage.GroupID, index uint64, a *at
 	return out
 }
 
-func (c *Copies) askPeer(ctx context.Context, g storage.GroupID, index uint64, n identity.NodeID, armed func()) (*peerv1.VerifyResponse, error) {
-	peer, err := c.peer(n)
+func (c *Copies) requestPeerChecksum(ctx context.Context, g storage.GroupID, index uint64, n identity.NodeID, armed func()) (*peerv1.VerifyResponse, error) {
+	peer, err := c.peerClient(n)
 	if err != nil {
 		return nil, err
 	}
@@ -258,8 +258,8 @@ func (c *Copies) askPeer(ctx context.Context, g storage.GroupID, index uint64, n
 	}
 }
 
-// judge marks the replicas whose sum most others do not have.
-func judge(v *waystationv1.VerifiedGroup) {
+// markDiffering marks the replicas whose sum most others do not have.
+func markDiffering(v *waystationv1.VerifiedGroup) {
 	type sum struct{ checksum, records, bytes uint64 }
 	of := func(r *waystationv1.VerifiedReplica) sum { return sum{r.GetChecksum(), r.GetRecords(), r.GetBytes()} }
 	count, most := map[sum]int{}, 0

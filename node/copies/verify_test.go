@@ -26,7 +26,7 @@ func TestJudge(t *testing.T) {
 				'a': {}, 'c': {Checksum: 1}, 'r': {Records: 1}, 'b': {Bytes: 1}, 'e': {Error: "no"},
 			}[r])
 		}
-		judge(v)
+		markDiffering(v)
 		for _, r := range v.GetReplicas() {
 			got += map[bool]string{false: ".", true: "x"}[r.GetDiffers()]
 		}
@@ -54,7 +54,7 @@ func TestLeaderHasTheHighestTerm(t *testing.T) {
 			return all
 		}}})
 		for range 100 { // the order of a map
-			n, applied, err := c.leader(t.Context(), 1)
+			n, applied, err := c.findLeader(t.Context(), 1)
 			equal(t, "leader", []any{n, applied, err}, []any{identity.NodeID{1}, uint64(40), nil})
 		}
 		for limit, want := range map[time.Duration]time.Duration{time.Hour: 10 * time.Second, time.Second: time.Second} {
@@ -111,15 +111,15 @@ func TestVerifyMarksDifferentReplicas(t *testing.T) {
 	}}).copies(t)
 	c.cfg.Meta.View().Replicas[1].State = meta.ReplicaLeaving
 	v := &waystationv1.VerifiedGroup{}
-	c.verify(t.Context(), 2, v)
+	c.verifyGroup(t.Context(), 2, v)
 	equal(t, "both differ", v.GetReplicas()[0].GetDiffers() && v.GetReplicas()[1].GetDiffers(), true)
 }
 
 func TestReplicaWithoutAnAnswer(t *testing.T) {
 	c := (&fakePeer{verify: func(*peerv1.VerifyRequest, peerv1.Copies_VerifyServer) error { return nil }}).copies(t)
 	for node, want := range map[byte]string{1: "unexpected EOF", 9: "nobody knows"} {
-		a := &attempt{node: identity.NodeID{node}, armed: make(chan struct{})}
-		equal(t, want, strings.HasPrefix(c.ask(t.Context(), 2, 1, a).GetError(), want), true)
+		a := &replicaCheck{node: identity.NodeID{node}, armed: make(chan struct{})}
+		equal(t, want, strings.HasPrefix(c.requestChecksum(t.Context(), 2, 1, a).GetError(), want), true)
 		select {
 		case <-a.armed:
 		default:
@@ -131,14 +131,14 @@ func TestReplicaWithoutAnAnswer(t *testing.T) {
 func TestWaitForArmedReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for after, want := range map[time.Duration]time.Duration{time.Second: 3 * time.Second, 8 * time.Second: 10 * time.Second} {
-			var list []*attempt
+			var list []*replicaCheck
 			for at := after; at <= 3*after; at += after {
-				a := &attempt{armed: make(chan struct{})}
+				a := &replicaCheck{armed: make(chan struct{})}
 				time.AfterFunc(at, func() { close(a.armed) })
 				list = append(list, a)
 			}
 			begin := time.Now()
-			New(Config{}).allArmed(t.Context(), list)
+			New(Config{}).awaitArmed(t.Context(), list)
 			equal(t, "wait", time.Since(begin), want)
 		}
 	})
