@@ -13,8 +13,8 @@ import (
 // which would otherwise answer in the lost node's name.
 const addresseeKey = "waystation-node"
 
-// addressed makes every call of a connection name the node that it is for.
-func addressed(node string) []grpc.DialOption {
+// withAddressee makes every call of a connection name the node that it is for.
+func withAddressee(node string) []grpc.DialOption {
 	name := func(ctx context.Context) context.Context {
 		return metadata.AppendToOutgoingContext(ctx, addresseeKey, node)
 	}
@@ -31,7 +31,7 @@ func addressed(node string) []grpc.DialOption {
 // ForNode returns the options of a server that refuses calls for any node but this one, as UNAVAILABLE.
 // Calls that name no node are served: those of nodes that join, and of older builds.
 func ForNode(self string) []grpc.ServerOption {
-	judge := func(ctx context.Context) error {
+	check := func(ctx context.Context) error {
 		for _, node := range metadata.ValueFromIncomingContext(ctx, addresseeKey) {
 			if node != self {
 				return status.Errorf(codes.Unavailable, "node %s is no longer at this address: this is node %s", node, self)
@@ -41,13 +41,13 @@ func ForNode(self string) []grpc.ServerOption {
 	}
 	return []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-			if err := judge(ctx); err != nil {
+			if err := check(ctx); err != nil {
 				return nil, err
 			}
 			return handle(ctx, req)
 		}),
 		grpc.ChainStreamInterceptor(func(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-			if err := judge(stream.Context()); err != nil {
+			if err := check(stream.Context()); err != nil {
 				return err
 			}
 			return handle(srv, stream)

@@ -18,10 +18,10 @@ var ErrTLS = errors.New("TLS between the nodes")
 
 const (
 	diagnoseTimeout = 3 * time.Second
-	// preface begins an HTTP/2 connection; an empty SETTINGS frame belongs to it. A
+	// http2Preface begins an HTTP/2 connection; an empty SETTINGS frame belongs to it. A
 	// peer port answers it at once.
-	preface  = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00"
-	settings = 4
+	http2Preface      = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+	settingsFrameType = 4
 )
 
 // Diagnose looks why calls of the node at addr fail: ErrTLS if certificates are the
@@ -32,31 +32,31 @@ func (p *Pool) Diagnose(ctx context.Context, addr string) error {
 	if p.tls == nil {
 		// Without a certificate of its own the handshake goes through, as far as this
 		// side sees; what answers does not matter.
-		blind := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13, NextProtos: []string{"h2"}} //nolint:gosec // nothing is sent
-		if p.answers(ctx, addr, nil) == nil {
+		unverified := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13, NextProtos: []string{"h2"}} //nolint:gosec // nothing is sent
+		if p.probeGRPC(ctx, addr, nil) == nil {
 			return nil
 		}
-		if conn, err := p.open(ctx, addr, blind); err == nil {
+		if conn, err := p.connect(ctx, addr, unverified); err == nil {
 			_ = conn.Close() // nothing was sent
 			return fmt.Errorf("%w: the node at %s wants it and this one has none: give this one --peer-cert, --peer-key and --peer-ca", ErrTLS, addr)
 		}
 		return nil
 	}
-	err := p.answers(ctx, addr, p.tls)
+	err := p.probeGRPC(ctx, addr, p.tls)
 	if err == nil {
 		return nil
 	}
-	if why := certificate(err, addr); why != nil {
+	if why := explainCertificateError(err, addr); why != nil {
 		return why
 	}
-	if p.answers(ctx, addr, nil) == nil {
+	if p.probeGRPC(ctx, addr, nil) == nil {
 		return fmt.Errorf("%w: the node at %s has none: give it --peer-cert, --peer-key and --peer-ca too", ErrTLS, addr)
 	}
 	return nil
 }
 
-// certificate says whose certificate an error is about, if it is about one.
-func certificate(err error, addr string) error {
+// explainCertificateError says whose explainCertificateError an error is about, if it is about one.
+func explainCertificateError(err error, addr string) error {
 	var (
 		unknown x509.UnknownAuthorityError
 		name    x509.HostnameError
@@ -75,10 +75,10 @@ func certificate(err error, addr string) error {
 	return nil
 }
 
-// answers says whether a gRPC port answers at addr. In TLS 1.3 a server that refuses
+// probeGRPC says whether a gRPC port probeGRPC at addr. In TLS 1.3 a server that refuses
 // a certificate says so after the client's handshake only.
-func (p *Pool) answers(ctx context.Context, addr string, config *tls.Config) error {
-	conn, err := p.open(ctx, addr, config)
+func (p *Pool) probeGRPC(ctx context.Context, addr string, config *tls.Config) error {
+	conn, err := p.connect(ctx, addr, config)
 	if err != nil {
 		return err
 	}
@@ -86,21 +86,21 @@ func (p *Pool) answers(ctx context.Context, addr string, config *tls.Config) err
 	if until, ok := ctx.Deadline(); ok {
 		_ = conn.SetDeadline(until) // shows in what follows
 	}
-	if _, err := conn.Write([]byte(preface)); err != nil {
+	if _, err := conn.Write([]byte(http2Preface)); err != nil {
 		return err
 	}
 	var head [9]byte
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
 		return err
 	}
-	if head[3] != settings {
+	if head[3] != settingsFrameType {
 		return fmt.Errorf("it answered %q", head)
 	}
 	return nil
 }
 
-// open connects to addr, and shakes hands if config is not nil.
-func (p *Pool) open(ctx context.Context, addr string, config *tls.Config) (net.Conn, error) {
+// connect connects to addr, and shakes hands if config is not nil.
+func (p *Pool) connect(ctx context.Context, addr string, config *tls.Config) (net.Conn, error) {
 	raw, err := p.dial(ctx, "tcp", addr)
 	if err != nil || config == nil {
 		return raw, err

@@ -26,9 +26,9 @@ var ErrClosed = errors.New("connections to peers are closed")
 const (
 	bufferBytes = 128 << 10
 	windowBytes = 4 << 20
-	// messageBytes is the most that an answer may take: a packet with what is
+	// maxMessageBytes is the most that an answer may take: a packet with what is
 	// around it, or a page of them.
-	messageBytes = 64 << 20
+	maxMessageBytes = 64 << 20
 )
 
 // Pool keeps a connection to each node and address that was asked for. All methods may be
@@ -39,12 +39,12 @@ type Pool struct {
 	dial    Dial
 
 	mu     sync.Mutex
-	conns  map[target]*grpc.ClientConn
+	conns  map[connKey]*grpc.ClientConn
 	closed bool
 }
 
-// target is a node, empty if any will do, and its peer port.
-type target struct{ node, addr string }
+// connKey is a node, empty if any will do, and its peer port.
+type connKey struct{ node, addr string }
 
 // Dial connects to an address, as net.Dialer's DialContext does.
 type Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -67,14 +67,14 @@ func NewPoolOver(config *tls.Config, dial Dial) *Pool {
 	}
 	retry := backoff.DefaultConfig
 	retry.BaseDelay, retry.MaxDelay = 50*time.Millisecond, time.Second
-	return &Pool{tls: config, dial: dial, conns: map[target]*grpc.ClientConn{}, options: append(options,
+	return &Pool{tls: config, dial: dial, conns: map[connKey]*grpc.ClientConn{}, options: append(options,
 		grpc.WithNoProxy(), // HTTPS_PROXY leads out of the nodes' network; raft and gossip connect directly, too
 		grpc.WithTransportCredentials(creds),
 		grpc.WithReadBufferSize(bufferBytes), grpc.WithWriteBufferSize(bufferBytes),
 		grpc.WithInitialWindowSize(windowBytes), grpc.WithInitialConnWindowSize(windowBytes),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: retry, MinConnectTimeout: time.Second}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 3 * time.Second, PermitWithoutStream: true}),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(messageBytes)),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessageBytes)),
 	)}
 }
 
@@ -87,13 +87,13 @@ func (p *Pool) Conn(node, addr string) (*grpc.ClientConn, error) {
 	if p.closed {
 		return nil, ErrClosed
 	}
-	to := target{node, addr}
+	to := connKey{node, addr}
 	if c := p.conns[to]; c != nil {
 		return c, nil
 	}
 	options := p.options
 	if node != "" {
-		options = slices.Concat(options, addressed(node))
+		options = slices.Concat(options, withAddressee(node))
 	}
 	c, err := grpc.NewClient("passthrough:///"+addr, options...)
 	if err != nil {

@@ -19,12 +19,12 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-type node struct {
+type testServer struct {
 	peerv1.UnimplementedPeerServer
 	name string
 }
 
-func (n *node) Info(context.Context, *peerv1.InfoRequest) (*peerv1.InfoResponse, error) {
+func (n *testServer) Info(context.Context, *peerv1.InfoRequest) (*peerv1.InfoResponse, error) {
 	return &peerv1.InfoResponse{NodeName: n.name}, nil
 }
 
@@ -35,7 +35,7 @@ func serve(t *testing.T, name string, options ...grpc.ServerOption) string {
 		t.Fatal(err)
 	}
 	s := grpc.NewServer(options...)
-	peerv1.RegisterPeerServer(s, &node{name: name})
+	peerv1.RegisterPeerServer(s, &testServer{name: name})
 	healthv1.RegisterHealthServer(s, health.NewServer())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(l) }()
