@@ -27,7 +27,7 @@ func TestEveryFlippedBitOfAHeadIsFound(t *testing.T) {
 
 func TestDamagedCompletionMarkIsRefused(t *testing.T) {
 	for _, before := range []string{"", "log", beforeDir + "1/below"} {
-		if err := swap(t.TempDir(), before); !errors.Is(err, ErrDamaged) {
+		if err := swapDatabases(t.TempDir(), before); !errors.Is(err, ErrDamaged) {
 			t.Errorf("%q: %v", before, err)
 		}
 	}

@@ -54,14 +54,14 @@ func TestFailedSwapKeepsTheNewLog(t *testing.T) {
 		for _, path := range []string{"log", "state", "recovering/log", "recovering/state", name} {
 			obstruct(t, filepath.Join(dir, path))
 		}
-		err := complete(dir, "before-recovery-1")
+		err := markComplete(dir, "before-recovery-1")
 		if (err != nil) != (filepath.Dir(name) == "recovering") {
 			t.Errorf("%s: complete: %v", name, err)
 		}
 		if filepath.Ext(name) == ".tmp" {
 			continue // no mark was written, so there is no swap to finish
 		}
-		if err := finish(dir); err == nil || errors.Is(err, ErrDamaged) || Interrupted(dir) == nil || !exists(filepath.Join(dir, "recovering", "log")) {
+		if err := finishInterruptedSwap(dir); err == nil || errors.Is(err, ErrDamaged) || Interrupted(dir) == nil || !exists(filepath.Join(dir, "recovering", "log")) {
 			t.Errorf("%s: finish: %v", name, err)
 		}
 	}

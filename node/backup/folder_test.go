@@ -55,8 +55,8 @@ func serve(t *testing.T, dir string) (c *client.Client, addr string, stop func()
 	return c, addr, stop
 }
 
-// folder is what a data folder holds.
-type folder struct {
+// folderContents is what a data folderContents holds.
+type folderContents struct {
 	id       identity.Identity
 	of       member.Belonging
 	view     *meta.View
@@ -76,7 +76,7 @@ func withLog(t *testing.T, dir string, use func(*storage.Log)) {
 	use(log)
 }
 
-func inspect(t *testing.T, dir string) (f folder) {
+func inspect(t *testing.T, dir string) (f folderContents) {
 	t.Helper()
 	state, err := storage.OpenState(storage.DefaultStateConfig(filepath.Join(dir, "state")))
 	noError(t, err)
@@ -107,7 +107,7 @@ func inspect(t *testing.T, dir string) (f folder) {
 }
 
 // continues checks that log, state and map agree, a jump and a term behind the given positions.
-func (f folder) continues(t *testing.T, old folder, name string, from []storage.Position) {
+func (f folderContents) continues(t *testing.T, old folderContents, name string, from []storage.Position) {
 	t.Helper()
 	for g, at := range from {
 		at.Index, at.Term = at.Index+1<<40, at.Term+1
@@ -129,10 +129,10 @@ func clone(t *testing.T, dir string) string {
 	return to
 }
 
-// exported is the parts of each group's export.
-type exported [3][]*waystationv1.ExportGroupResponse
+// groupExports is the parts of each group's export.
+type groupExports [3][]*waystationv1.ExportGroupResponse
 
-func (e exported) source(_ context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {
+func (e groupExports) source(_ context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {
 	for _, part := range e[g] {
 		if err := each(part); err != nil {
 			return err
@@ -142,7 +142,7 @@ func (e exported) source(_ context.Context, g uint32, each func(*waystationv1.Ex
 }
 
 // stoppedNode returns the folder and the exports of a node with 16 packets.
-func stoppedNode(t *testing.T) (dir string, e exported) {
+func stoppedNode(t *testing.T) (dir string, e groupExports) {
 	dir = t.TempDir()
 	c, addr, stop := serve(t, dir)
 	defer stop()

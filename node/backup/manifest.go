@@ -74,8 +74,8 @@ func Read(dir string) (*Manifest, error) {
 
 func fileName(group uint32) string { return fmt.Sprintf("group-%05d.wsb", group) }
 
-// empty says whether a folder holds nothing, and makes it if there is none.
-func empty(dir string) error {
+// ensureEmptyDir says whether a folder holds nothing, and makes it if there is none.
+func ensureEmptyDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}

@@ -16,8 +16,8 @@ type Overdue struct {
 	Dead int `json:"expiring_dead_letters"`
 }
 
-// begin counts a partition's records. keep is how long packets are to be kept from now on; 0: as long as before.
-func begin(keep time.Duration) *repository.Overdue {
+// newOverdueCounter counts a partition's records. keep is how long packets are to be kept from now on; 0: as long as before.
+func newOverdueCounter(keep time.Duration) *repository.Overdue {
 	return &repository.Overdue{NowMs: time.Now().UnixMilli(), KeepMs: uint64(keep.Milliseconds())}
 }
 

@@ -76,17 +76,17 @@ func Survey(dirs []string, empty []uint, logger *slog.Logger) (*Plan, error) {
 	return p, nil
 }
 
-// part is the copy that a group goes on from.
-type part struct {
-	from *survivor
+// groupSource is the copy that a group goes on from.
+type groupSource struct {
+	from *survivingFolder
 	copy cluster.Copy
 	// empty says that there is none: the partition begins anew. Then copy is where
 	// all others are.
 	empty bool
 }
 
-// view is the cluster as of the end of its log.
-func (x part) view() (*meta.View, error) {
+// metaView is the cluster as of the end of its log.
+func (x groupSource) metaView() (*meta.View, error) {
 	store, err := meta.Open(x.from.state)
 	if err == nil {
 		err = x.copy.Each(x.from.log, func(e storage.Entry) error {
@@ -102,44 +102,44 @@ func (x part) view() (*meta.View, error) {
 	return store.View(), nil
 }
 
-func (all survivors) plan(empty []uint) (*Plan, []part, error) {
+func (all survivingFolders) plan(empty []uint) (*Plan, []groupSource, error) {
 	first := all[0]
 	for _, p := range empty {
-		if p >= uint(first.of.Partitions) {
-			return nil, nil, fmt.Errorf("%w: partition %d: there are %d", ErrNoPartition, p, first.of.Partitions)
+		if p >= uint(first.membership.Partitions) {
+			return nil, nil, fmt.Errorf("%w: partition %d: there are %d", ErrNoPartition, p, first.membership.Partitions)
 		}
 	}
-	p := &Plan{ClusterID: first.of.Cluster.String(), Cluster: first.of.Name, Node: first.of.Node, Folder: first.dir}
-	var parts []part
-	for g := range storage.GroupID(first.of.Partitions) + 1 {
+	p := &Plan{ClusterID: first.membership.Cluster.String(), Cluster: first.membership.Name, Node: first.membership.Node, Folder: first.dir}
+	var sources []groupSource
+	for g := range storage.GroupID(first.membership.Partitions) + 1 {
 		if g != meta.MetaGroup && slices.Contains(empty, uint(g-1)) {
-			parts = append(parts, part{from: first, empty: true})
+			sources = append(sources, groupSource{from: first, empty: true})
 			continue
 		}
-		from, c, err := all.find(g)
+		from, c, err := all.bestCopy(g)
 		if err != nil {
 			return nil, nil, err
 		}
-		parts = append(parts, part{from: from, copy: c})
+		sources = append(sources, groupSource{from: from, copy: c})
 	}
-	all.begin(parts)
-	view, err := parts[0].view()
+	all.positionEmptyPartitions(sources)
+	view, err := sources[0].metaView()
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", parts[0].from.dir, err)
+		return nil, nil, fmt.Errorf("%s: %w", sources[0].from.dir, err)
 	}
-	p.GivenUp = others(view, first.id.Node)
-	for i, x := range parts {
-		p.Groups = append(p.Groups, all.outcome(storage.GroupID(i), x, view))
+	p.GivenUp = otherMembers(view, first.id.Node)
+	for i, x := range sources {
+		p.Groups = append(p.Groups, all.groupOutcome(storage.GroupID(i), x, view))
 	}
-	return p, parts, nil
+	return p, sources, nil
 }
 
-// begin has the partitions that are empty go on behind whatever the others got to,
+// positionEmptyPartitions has the partitions that are empty go on behind whatever the others got to,
 // and the folders say of them. All groups of a cluster have jumped as often, so that
 // with the next jump this is above every index that they gave out.
-func (all survivors) begin(parts []part) {
+func (all survivingFolders) positionEmptyPartitions(sources []groupSource) {
 	var last storage.Position
-	for g, x := range parts {
+	for g, x := range sources {
 		last.Index, last.Term = max(last.Index, x.copy.Last.Index), max(last.Term, x.copy.Term)
 		for _, s := range all {
 			_, to := s.log.Bounds(storage.GroupID(g))
@@ -149,15 +149,15 @@ func (all survivors) begin(parts []part) {
 			}
 		}
 	}
-	for g := range parts {
-		if parts[g].empty {
-			parts[g].copy = cluster.Copy{Group: storage.GroupID(g), Last: last, Term: last.Term}
+	for g := range sources {
+		if sources[g].empty {
+			sources[g].copy = cluster.Copy{Group: storage.GroupID(g), Last: last, Term: last.Term}
 		}
 	}
 }
 
-// others are the members beside one.
-func others(v *meta.View, self identity.NodeID) []Member {
+// otherMembers are the members beside one.
+func otherMembers(v *meta.View, self identity.NodeID) []Member {
 	out := []Member{}
 	for _, n := range v.NodesIn(meta.NodeJoining, meta.NodeActive, meta.NodeDraining) {
 		if n.ID != self {
@@ -167,8 +167,8 @@ func others(v *meta.View, self identity.NodeID) []Member {
 	return out
 }
 
-// outcome says what becomes of a group.
-func (all survivors) outcome(g storage.GroupID, x part, view *meta.View) GroupOutcome {
+// groupOutcome says what becomes of a group.
+func (all survivingFolders) groupOutcome(g storage.GroupID, x groupSource, view *meta.View) GroupOutcome {
 	o := GroupOutcome{
 		Meta: g == meta.MetaGroup, From: x.from.dir, Applied: x.copy.Applied, Committed: x.copy.Commit, Last: x.copy.Last.Index, Term: x.copy.Last.Term,
 		Voters: []string{}, Absent: []string{},
@@ -203,7 +203,7 @@ func (all survivors) outcome(g storage.GroupID, x part, view *meta.View) GroupOu
 			o.Absent = append(o.Absent, name)
 		}
 	}
-	o.Lost = lost(x.copy, here, o.Absent)
+	o.Lost = describeLoss(x.copy, here, o.Absent)
 	return o
 }
 
@@ -213,9 +213,9 @@ func voters(c cluster.Copy) []storage.ReplicaID {
 	return slices.Compact(out)
 }
 
-// lost says what a majority may have acknowledged that the copy lacks: all that
+// describeLoss says what a majority may have acknowledged that the copy lacks: all that
 // came behind its last entry, unless a majority is here.
-func lost(c cluster.Copy, here map[storage.ReplicaID]bool, absent []string) string {
+func describeLoss(c cluster.Copy, here map[storage.ReplicaID]bool, absent []string) string {
 	majority := func(list []storage.ReplicaID) bool {
 		n := 0
 		for _, r := range list {

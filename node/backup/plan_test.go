@@ -32,7 +32,7 @@ func TestNothingIsLostOnlyWithBothMajorities(t *testing.T) {
 		if c.safe {
 			want = "nothing: a majority of its voters is here"
 		}
-		if got := lost(x, map[storage.ReplicaID]bool{1: true, 2: true}, []string{"c", "d"}); got != want || !slices.Equal(voters(x), c.all) {
+		if got := describeLoss(x, map[storage.ReplicaID]bool{1: true, 2: true}, []string{"c", "d"}); got != want || !slices.Equal(voters(x), c.all) {
 			t.Errorf("%v: %q, voters %v", c, got, voters(x))
 		}
 	}
@@ -44,11 +44,11 @@ func TestPlanNamesMembersAndQuarantine(t *testing.T) {
 		v.Nodes = append(v.Nodes, meta.Node{ID: identity.NodeID{byte(i)}, Name: fmt.Sprint(i), State: state})
 	}
 	want := []Member{{"1", v.Nodes[1].ID.String()}, {"2", v.Nodes[2].ID.String()}, {"3", v.Nodes[3].ID.String()}}
-	if got := others(v, v.Nodes[0].ID); !slices.Equal(got, want) {
+	if got := otherMembers(v, v.Nodes[0].ID); !slices.Equal(got, want) {
 		t.Errorf("given up: %v", got)
 	}
 	x := cluster.Copy{Quarantined: "why", Applied: 3, Commit: 4, Conf: replica.Conf{Voters: []storage.ReplicaID{7}}}
-	o := survivors{}.outcome(0, part{from: &survivor{}, copy: x}, v)
+	o := survivingFolders{}.groupOutcome(0, groupSource{from: &survivingFolder{}, copy: x}, v)
 	if !o.Meta || o.Partition != 0 || o.Quarantined != "why" || o.Applied != 3 || o.Committed != 4 || !slices.Equal(o.Absent, []string{"replica 7"}) {
 		t.Errorf("outcome: %+v", o)
 	}

@@ -48,8 +48,8 @@ func Recover(dirs []string, empty []uint, retention time.Duration, logger *slog.
 	return p, nil
 }
 
-func (all survivors) recover(empty []uint, retention time.Duration, logger *slog.Logger) (*Plan, error) {
-	p, parts, err := all.plan(empty)
+func (all survivingFolders) recover(empty []uint, retention time.Duration, logger *slog.Logger) (*Plan, error) {
+	p, sources, err := all.plan(empty)
 	if err != nil {
 		return nil, err
 	}
@@ -58,8 +58,8 @@ func (all survivors) recover(empty []uint, retention time.Duration, logger *slog
 	if err != nil {
 		return nil, err
 	}
-	r := &recovery{stores: to, first: first, parts: parts, retention: retention, logger: logger}
-	err = r.make()
+	r := &recovery{dataStores: to, first: first, sources: sources, retention: retention, logger: logger}
+	err = r.build()
 	if err = errors.Join(err, to.close()); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(filepath.Join(first.dir, recoveringDir)))
 	}
@@ -67,67 +67,67 @@ func (all survivors) recover(empty []uint, retention time.Duration, logger *slog
 		return nil, err
 	}
 	p.Before = filepath.Join(first.dir, beforeDir+time.Now().UTC().Format("20060102T150405.000Z"))
-	if err := complete(first.dir, filepath.Base(p.Before)); err != nil {
+	if err := markComplete(first.dir, filepath.Base(p.Before)); err != nil {
 		return nil, err
 	}
-	p.Done, p.GivenUp, p.Overdue = true, r.gone, r.overdue
-	return p, swap(first.dir, filepath.Base(p.Before))
+	p.Done, p.GivenUp, p.Overdue = true, r.removed, r.overdue
+	return p, swapDatabases(first.dir, filepath.Base(p.Before))
 }
 
 // recovery makes the new databases.
 type recovery struct {
-	*stores
-	first  *survivor
-	parts  []part
-	logger *slog.Logger
-	groups []meta.Group
-	gone   []Member
+	*dataStores
+	first   *survivingFolder
+	sources []groupSource
+	logger  *slog.Logger
+	groups  []meta.Group
+	removed []Member
 
 	retention time.Duration
 	overdue   Overdue
 }
 
-// make takes a copy of each group, brings it to its log's end, and moves it to an
+// build takes a copy of each group, brings it to its log's end, and moves it to an
 // index that was never given out.
-func (r *recovery) make() error {
-	for g := range r.parts {
-		if r.parts[g].empty {
+func (r *recovery) build() error {
+	for g := range r.sources {
+		if r.sources[g].empty {
 			continue
 		}
-		if err := r.take(storage.GroupID(g)); err != nil {
-			return fmt.Errorf("%s: take the copy of %s: %w", r.parts[g].from.dir, groupName(storage.GroupID(g)), err)
+		if err := r.copyState(storage.GroupID(g)); err != nil {
+			return fmt.Errorf("%s: take the copy of %s: %w", r.sources[g].from.dir, groupName(storage.GroupID(g)), err)
 		}
 	}
 	if err := r.replay(); err != nil {
 		return err
 	}
-	made, err := r.refound()
+	made, err := r.rewriteMeta()
 	if err != nil {
 		return err
 	}
-	for g := range r.parts[1:] {
-		if err := r.move(storage.GroupID(g)+1, made.Replicas[g+1]); err != nil {
+	for g := range r.sources[1:] {
+		if err := r.reposition(storage.GroupID(g)+1, made.Replicas[g+1]); err != nil {
 			return fmt.Errorf("move %s: %w", groupName(storage.GroupID(g)+1), err)
 		}
 	}
-	if err := r.putMeta(made, r.at(meta.MetaGroup)); err != nil {
+	if err := r.putMeta(made, r.newPosition(meta.MetaGroup)); err != nil {
 		return err
 	}
-	b := r.first.of
+	b := r.first.membership
 	b.Replica, b.Founder = made.Replicas[0], true
 	return errors.Join(identity.Keep(r.log, r.first.id), member.Record(r.log, b), r.state.Flush())
 }
 
-// at is where a group goes on.
-func (r *recovery) at(g storage.GroupID) storage.Position {
-	c := r.parts[g].copy
+// newPosition is where a group goes on.
+func (r *recovery) newPosition(g storage.GroupID) storage.Position {
+	c := r.sources[g].copy
 	return storage.Position{Index: c.Last.Index + Jump, Term: c.Term + 1}
 }
 
-// take puts a group's records into the new state as they are.
-func (r *recovery) take(g storage.GroupID) error {
-	from := r.parts[g].from.state
-	return r.stage(g, from, func(_, v []byte) ([]byte, bool) { return v, true }, func(stage *storage.Stage, lower, upper []byte) error {
+// copyState puts a group's records into the new state as they are.
+func (r *recovery) copyState(g storage.GroupID) error {
+	from := r.sources[g].from.state
+	return r.stageRecords(g, from, func(_, v []byte) ([]byte, bool) { return v, true }, func(stage *storage.Stage, lower, upper []byte) error {
 		if err := stage.Seal(); err != nil {
 			return err
 		}
@@ -135,20 +135,20 @@ func (r *recovery) take(g storage.GroupID) error {
 	})
 }
 
-// move has a group go on at another index, as a new replica.
-func (r *recovery) move(g storage.GroupID, id storage.ReplicaID) error {
-	at := r.at(g)
-	if r.parts[g].empty {
-		return r.anew(g, id, at)
+// reposition has a group go on at another index, as a new replica.
+func (r *recovery) reposition(g storage.GroupID, id storage.ReplicaID) error {
+	at := r.newPosition(g)
+	if r.sources[g].empty {
+		return r.createEmpty(g, id, at)
 	}
-	old, failed := begin(r.retention), error(nil)
+	old, failed := newOverdueCounter(r.retention), error(nil)
 	change := func(k, v []byte) ([]byte, bool) {
 		if failed == nil {
 			v, failed = old.Record(k, v)
 		}
 		return repository.Moved(k, v, at.Index)
 	}
-	return r.stage(g, r.state, change, func(stage *storage.Stage, lower, upper []byte) error {
+	return r.stageRecords(g, r.state, change, func(stage *storage.Stage, lower, upper []byte) error {
 		if failed != nil {
 			return errors.Join(failed, stage.Discard())
 		}
@@ -157,8 +157,8 @@ func (r *recovery) move(g storage.GroupID, id storage.ReplicaID) error {
 	})
 }
 
-// anew has a partition begin with nothing but its place in the log.
-func (r *recovery) anew(g storage.GroupID, id storage.ReplicaID, at storage.Position) error {
+// createEmpty has a partition begin with nothing but its place in the log.
+func (r *recovery) createEmpty(g storage.GroupID, id storage.ReplicaID, at storage.Position) error {
 	stage, err := r.state.NewStage(g)
 	if err != nil {
 		return err
@@ -166,20 +166,20 @@ func (r *recovery) anew(g storage.GroupID, id storage.ReplicaID, at storage.Posi
 	if err := stage.Add(repository.Anew(repository.PartitionID(g-1), at.Index)); err != nil {
 		return errors.Join(err, stage.Discard())
 	}
-	lower, upper := rangeOf(g)
+	lower, upper := keyRange(g)
 	return r.install(stage, storage.ReplicaMeta{Group: g, Replica: id, Truncated: at}, lower, upper)
 }
 
-// stage stages what change leaves of a group's records, and has end end that.
-func (r *recovery) stage(
+// stageRecords stages what change leaves of a group's records, and has end end that.
+func (r *recovery) stageRecords(
 	g storage.GroupID, from *storage.State, change func(k, v []byte) ([]byte, bool), end func(stage *storage.Stage, lower, upper []byte) error,
 ) error {
-	lower, upper := rangeOf(g)
-	photo := from.SnapshotRange(lower, upper)
+	lower, upper := keyRange(g)
+	snapshot := from.SnapshotRange(lower, upper)
 	stage, err := r.state.NewStage(g)
 	if err == nil {
 		added := error(nil)
-		err = photo.Scan(lower, upper, func(k, v []byte) bool {
+		err = snapshot.Scan(lower, upper, func(k, v []byte) bool {
 			if v, keep := change(k, v); keep {
 				added = stage.Add(k, v)
 			}
@@ -190,7 +190,7 @@ func (r *recovery) stage(
 			err = errors.Join(err, stage.Discard())
 		}
 	}
-	if err = errors.Join(err, photo.Close()); err != nil {
+	if err = errors.Join(err, snapshot.Close()); err != nil {
 		return err
 	}
 	return end(stage, lower, upper)
@@ -199,21 +199,21 @@ func (r *recovery) stage(
 // replay applies the logs, reads everything once, and notes the consumer groups.
 func (r *recovery) replay() error {
 	c := actors.DefaultConfig()
-	c.Partitions, c.HashSeed = int(r.first.of.Partitions), r.first.of.HashSeed
-	relay, err := actors.NewRelay(c, offline{}, r.state, r.logger, prometheus.NewRegistry())
+	c.Partitions, c.HashSeed = int(r.first.membership.Partitions), r.first.membership.HashSeed
+	relay, err := actors.NewRelay(c, offlineProposer{}, r.state, r.logger, prometheus.NewRegistry())
 	if err != nil {
 		return err
 	}
 	for _, p := range relay.Partitions() {
-		x := r.parts[p.Group()]
+		x := r.sources[p.Group()]
 		if x.empty {
 			continue
 		}
 		if err = x.copy.Replay(x.from.log, p); err == nil {
-			err = r.check(p)
+			err = r.checkPartition(p)
 		}
 		if err != nil {
-			err = fmt.Errorf("%s: %w: leave this folder out, if another one has %s, %s", x.from.dir, err, groupName(p.Group()), otherwise(p.Group()))
+			err = fmt.Errorf("%s: %w: leave this folder out, if another one has %s, %s", x.from.dir, err, groupName(p.Group()), noCopyRemedy(p.Group()))
 			break
 		}
 	}
@@ -222,8 +222,8 @@ func (r *recovery) replay() error {
 	return errors.Join(err, relay.Stop(limited))
 }
 
-// check reads every payload that a partition refers to.
-func (r *recovery) check(p *actors.Partition) error {
+// checkPartition reads every payload that a partition refers to.
+func (r *recovery) checkPartition(p *actors.Partition) error {
 	if _, err := p.Check(r.state, func(int) error { return nil }); err != nil {
 		return err
 	}
@@ -235,9 +235,9 @@ func (r *recovery) check(p *actors.Partition) error {
 	})
 }
 
-// refound makes the cluster's own records: the same cluster, with one node.
-func (r *recovery) refound() (meta.Refounded, error) {
-	x := r.parts[meta.MetaGroup]
+// rewriteMeta makes the cluster's own records: the same cluster, with one node.
+func (r *recovery) rewriteMeta() (meta.Refounded, error) {
+	x := r.sources[meta.MetaGroup]
 	store, err := meta.Open(r.state)
 	if err == nil {
 		err = x.copy.Replay(x.from.log, store)
@@ -246,7 +246,7 @@ func (r *recovery) refound() (meta.Refounded, error) {
 		return meta.Refounded{}, fmt.Errorf("%s: %w", x.from.dir, err)
 	}
 	var old []meta.Record
-	lower, upper := rangeOf(meta.MetaGroup)
+	lower, upper := keyRange(meta.MetaGroup)
 	err = r.state.Scan(lower, upper, func(k, v []byte) bool {
 		old = append(old, meta.Record{Key: slices.Clone(k), Value: slices.Clone(v)})
 		return true
@@ -256,41 +256,41 @@ func (r *recovery) refound() (meta.Refounded, error) {
 	}
 	node, known := store.View().Node(r.first.id.Node)
 	if !known {
-		node = meta.Node{ID: r.first.id.Node, Name: r.first.of.Node, Version: config.Version()}
+		node = meta.Node{ID: r.first.id.Node, Name: r.first.membership.Node, Version: config.Version()}
 	}
 	node.Features = meta.Supported()
 	node.Boot, node.Life = r.first.id.Boot, r.first.id.Life
-	r.gone = others(store.View(), node.ID)
+	r.removed = otherMembers(store.View(), node.ID)
 	var gone []string
-	for _, n := range r.gone {
+	for _, n := range r.removed {
 		gone = append(gone, n.Name)
 	}
 	return meta.Refound(old, meta.Refounding{
-		Node: node, Applied: r.at(meta.MetaGroup).Index, NowMs: time.Now().UnixMilli(), Groups: r.groups,
+		Node: node, Applied: r.newPosition(meta.MetaGroup).Index, NowMs: time.Now().UnixMilli(), Groups: r.groups,
 		Why: fmt.Sprintf("recovered on node %s, loss accepted; given up: %s", node.Name, strings.Join(gone, ", ")),
 	})
 }
 
-// offline is the replication of partitions that nothing is proposed to, and all of
+// offlineProposer is the replication of partitions that nothing is proposed to, and all of
 // whose payloads are spilled.
-type offline struct{}
+type offlineProposer struct{}
 
 var errOffline = errors.New("nothing is replicated while a data folder is recovered")
 
 // Propose implements actors.Proposer.
-func (offline) Propose(_ storage.GroupID, _ uint64, _ []byte, done func(any, error)) {
+func (offlineProposer) Propose(_ storage.GroupID, _ uint64, _ []byte, done func(any, error)) {
 	done(nil, errOffline)
 }
 
 // ReadIndex implements actors.Proposer.
-func (offline) ReadIndex(_ storage.GroupID, done func(uint64, error)) { done(0, errOffline) }
+func (offlineProposer) ReadIndex(_ storage.GroupID, done func(uint64, error)) { done(0, errOffline) }
 
 // ReadAt implements actors.Proposer.
-func (offline) ReadAt(_ storage.GroupID, _ uint64, _, _ int, dst []byte) ([]byte, error) {
+func (offlineProposer) ReadAt(_ storage.GroupID, _ uint64, _, _ int, dst []byte) ([]byte, error) {
 	return dst, storage.ErrCompacted
 }
 
 var (
-	_ actors.Proposer      = offline{}
+	_ actors.Proposer      = offlineProposer{}
 	_ cluster.StateMachine = (*actors.Partition)(nil)
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-func (f folder) ends() (all []storage.Position) {
+func (f folderContents) ends() (all []storage.Position) {
 	for g, last := range f.last {
 		all = append(all, storage.Position{Index: last, Term: f.hard[g].Term})
 	}
@@ -29,7 +29,7 @@ func commit(t *testing.T, dir string, build func(*storage.LogBatch)) {
 	})
 }
 
-func testRecover(t *testing.T, old folder, dir string) {
+func testRecover(t *testing.T, old folderContents, dir string) {
 	// The node had joined, has started once more than the map knows, and has an uncommitted entry and a later term.
 	from := old.ends()
 	from[1] = storage.Position{Index: old.last[1] + 1, Term: 70}
@@ -61,7 +61,7 @@ func testRecover(t *testing.T, old folder, dir string) {
 	equal(t, "an empty log takes its time from the state", p.Groups[1].LastHeard != nil || p.Groups[2].LastHeard != nil, true)
 }
 
-func testEmptyPartition(t *testing.T, old folder, whole string) {
+func testEmptyPartition(t *testing.T, old folderContents, whole string) {
 	dir := clone(t, whole)
 	commit(t, dir, func(b *storage.LogBatch) {
 		b.Reset(2, storage.Position{Index: 5000, Term: 40}, storage.HardState{Term: 50, Commit: 5000})
@@ -81,7 +81,7 @@ func testEmptyPartition(t *testing.T, old folder, whole string) {
 }
 
 // Each refusal must release the folders for the next try.
-func testForeignFolder(t *testing.T, old folder, dir string) {
+func testForeignFolder(t *testing.T, old folderContents, dir string) {
 	other := t.TempDir()
 	survey := func(want error, change func(*storage.Log) error) {
 		withLog(t, other, func(log *storage.Log) { noError(t, change(log)) })

@@ -45,16 +45,16 @@ func Restore(dir, dataDir, name string, retention time.Duration, logger *slog.Lo
 	var c Restored
 	m, err := Read(dir)
 	if err == nil {
-		err = check(dir, m)
+		err = verifyChecksums(dir, m)
 	}
 	if err != nil {
 		return c, fmt.Errorf("restore: %w", err)
 	}
-	if err = empty(dataDir); err != nil {
+	if err = ensureEmptyDir(dataDir); err != nil {
 		return c, fmt.Errorf("restore: --data-dir: %w", err)
 	}
 	temp := filepath.Clean(dataDir) + ".restoring"
-	if err = empty(temp); err != nil {
+	if err = ensureEmptyDir(temp); err != nil {
 		return c, fmt.Errorf("restore: %w: remove it, it is what an earlier try left", err)
 	}
 	c, err = restore(dir, temp, name, m, retention, logger)
@@ -67,8 +67,8 @@ func Restore(dir, dataDir, name string, retention time.Duration, logger *slog.Lo
 	return c, nil
 }
 
-// check reads all files once before anything is made of them.
-func check(dir string, m *Manifest) error {
+// verifyChecksums reads all files once before anything is made of them.
+func verifyChecksums(dir string, m *Manifest) error {
 	for _, f := range m.Files {
 		path := filepath.Join(dir, f.Name)
 		r, err := os.Open(path)
@@ -101,10 +101,10 @@ func restore(dir, dataDir, name string, m *Manifest, retention time.Duration, lo
 	if err != nil {
 		return c, err
 	}
-	t := &target{dir: dir, stores: to}
+	t := &restoreTarget{backupDir: dir, dataStores: to}
 	node := meta.Node{ID: id.Node, Name: name, Boot: id.Boot, Life: id.Life, Version: config.Version(), Features: meta.Supported()}
 	var replicas []storage.ReplicaID
-	c.Cluster, replicas, err = t.meta(m.Files[0], node)
+	c.Cluster, replicas, err = t.restoreMeta(m.Files[0], node)
 	if err != nil {
 		return c, err
 	}
@@ -112,8 +112,8 @@ func restore(dir, dataDir, name string, m *Manifest, retention time.Duration, lo
 		if int(f.Group) >= len(replicas) {
 			return c, fmt.Errorf("%w: %s is of no partition", ErrDamaged, f.Name)
 		}
-		old := begin(retention)
-		if err := t.partition(f, replicas[f.Group], old); err != nil {
+		old := newOverdueCounter(retention)
+		if err := t.restorePartition(f, replicas[f.Group], old); err != nil {
 			return c, err
 		}
 		c.add(old)
@@ -122,15 +122,15 @@ func restore(dir, dataDir, name string, m *Manifest, retention time.Duration, lo
 	return c, member.Record(log, b)
 }
 
-// target is the data folder that is being made of the backup in dir.
-type target struct {
-	*stores
-	dir string
+// restoreTarget is the data folder that is being made of the backup in dir.
+type restoreTarget struct {
+	*dataStores
+	backupDir string
 }
 
-// open returns a file's records.
-func (t *target) open(f File) (*os.File, *waystationv1.GroupHead, *storage.RangeReader, error) {
-	path := filepath.Join(t.dir, f.Name)
+// openFile returns a file's records.
+func (t *restoreTarget) openFile(f File) (*os.File, *waystationv1.GroupHead, *storage.RangeReader, error) {
+	path := filepath.Join(t.backupDir, f.Name)
 	r, err := os.Open(path)
 	if err != nil {
 		return nil, nil, nil, err
@@ -149,7 +149,7 @@ func (t *target) open(f File) (*os.File, *waystationv1.GroupHead, *storage.Range
 	return r, head, storage.NewRangeReader(in), nil
 }
 
-const maxHead = 1 << 20
+const maxHeadBytes = 1 << 20
 
 func readHead(r io.Reader) (*waystationv1.GroupHead, error) {
 	front := make([]byte, len(headMagic)+8)
@@ -157,7 +157,7 @@ func readHead(r io.Reader) (*waystationv1.GroupHead, error) {
 		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	size := binary.BigEndian.Uint32(front[len(headMagic):])
-	if string(front[:len(headMagic)]) != headMagic || size > maxHead {
+	if string(front[:len(headMagic)]) != headMagic || size > maxHeadBytes {
 		return nil, fmt.Errorf("%w: it begins with %q", ErrFormat, front[:len(headMagic)])
 	}
 	data := make([]byte, size)
@@ -171,9 +171,9 @@ func readHead(r io.Reader) (*waystationv1.GroupHead, error) {
 	return head, nil
 }
 
-// each visits a file's records.
-func (t *target) each(f File, visit func(head *waystationv1.GroupHead, k, v []byte) error) (*waystationv1.GroupHead, error) {
-	file, head, records, err := t.open(f)
+// forEachRecord visits a file's records.
+func (t *restoreTarget) forEachRecord(f File, visit func(head *waystationv1.GroupHead, k, v []byte) error) (*waystationv1.GroupHead, error) {
+	file, head, records, err := t.openFile(f)
 	if err != nil {
 		return nil, err
 	}
@@ -187,14 +187,14 @@ func (t *target) each(f File, visit func(head *waystationv1.GroupHead, k, v []by
 		err = nil
 	}
 	if err = errors.Join(err, file.Close()); err != nil {
-		return head, fmt.Errorf("%s: %w", filepath.Join(t.dir, f.Name), err)
+		return head, fmt.Errorf("%s: %w", filepath.Join(t.backupDir, f.Name), err)
 	}
 	return head, nil
 }
 
-func (t *target) meta(f File, n meta.Node) (c meta.Cluster, replicas []storage.ReplicaID, err error) {
+func (t *restoreTarget) restoreMeta(f File, n meta.Node) (c meta.Cluster, replicas []storage.ReplicaID, err error) {
 	var old []meta.Record
-	head, err := t.each(f, func(_ *waystationv1.GroupHead, k, v []byte) error {
+	head, err := t.forEachRecord(f, func(_ *waystationv1.GroupHead, k, v []byte) error {
 		old = append(old, meta.Record{Key: bytes.Clone(k), Value: bytes.Clone(v)})
 		return nil
 	})
@@ -207,22 +207,22 @@ func (t *target) meta(f File, n meta.Node) (c meta.Cluster, replicas []storage.R
 	if err != nil {
 		return c, nil, err
 	}
-	return made.Cluster, made.Replicas, t.putMeta(made, position(head))
+	return made.Cluster, made.Replicas, t.putMeta(made, restoredPosition(head))
 }
 
-// position is where the group of a file goes on.
-func position(head *waystationv1.GroupHead) storage.Position {
+// restoredPosition is where the group of a file goes on.
+func restoredPosition(head *waystationv1.GroupHead) storage.Position {
 	return storage.Position{Index: head.GetIndex() + Jump, Term: head.GetTerm() + 1}
 }
 
-func (t *target) partition(f File, replica storage.ReplicaID, old *repository.Overdue) error {
+func (t *restoreTarget) restorePartition(f File, replica storage.ReplicaID, old *repository.Overdue) error {
 	g := storage.GroupID(f.Group)
 	lower, upper := repository.KeyRange(repository.PartitionID(g - 1))
 	stage, err := t.state.NewStage(g)
 	if err != nil {
 		return err
 	}
-	head, err := t.each(f, func(head *waystationv1.GroupHead, k, v []byte) error {
+	head, err := t.forEachRecord(f, func(head *waystationv1.GroupHead, k, v []byte) error {
 		v, keep := repository.Moved(k, v, head.GetIndex()+Jump)
 		if !keep {
 			return nil
@@ -235,5 +235,5 @@ func (t *target) partition(f File, replica storage.ReplicaID, old *repository.Ov
 	if err != nil {
 		return err
 	}
-	return t.install(stage, storage.ReplicaMeta{Group: g, Replica: replica, Truncated: position(head)}, lower, upper)
+	return t.install(stage, storage.ReplicaMeta{Group: g, Replica: replica, Truncated: restoredPosition(head)}, lower, upper)
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-func testRestore(t *testing.T, old folder, e exported) {
+func testRestore(t *testing.T, old folderContents, e groupExports) {
 	dir, data := t.TempDir(), t.TempDir()
 	var said []backup.File
 	m, err := backup.Write(t.Context(), dir, 2, e.source, func(f backup.File) { said = append(said, f) })
@@ -63,7 +63,7 @@ func testRestore(t *testing.T, old folder, e exported) {
 	}
 }
 
-func testBadExports(t *testing.T, e exported) {
+func testBadExports(t *testing.T, e groupExports) {
 	type parts = []*waystationv1.ExportGroupResponse
 	head := func(change func(*waystationv1.GroupHead)) parts {
 		first := proto.CloneOf(e[1][0])
@@ -83,7 +83,7 @@ func testBadExports(t *testing.T, e exported) {
 		"no records":      {e[1][:1], io.ErrUnexpectedEOF},
 	} {
 		dir, data := t.TempDir(), t.TempDir()
-		_, err := backup.Write(t.Context(), dir, 2, exported{e[0], c.parts, e[2]}.source, func(backup.File) {})
+		_, err := backup.Write(t.Context(), dir, 2, groupExports{e[0], c.parts, e[2]}.source, func(backup.File) {})
 		equal(t, name+": Write fails", err != nil, errors.Is(c.want, backup.ErrIncomplete))
 		_, err = backup.Restore(dir, data, "new", 0, quiet)
 		isError(t, name, err, c.want)

@@ -9,13 +9,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// stores are the two databases of a data folder that no node runs on.
-type stores struct {
+// dataStores are the two databases of a data folder that no node runs on.
+type dataStores struct {
 	log   *storage.Log
 	state *storage.State
 }
 
-func openStores(dataDir string, logger *slog.Logger) (*stores, error) {
+func openStores(dataDir string, logger *slog.Logger) (*dataStores, error) {
 	logCfg := storage.DefaultLogConfig(filepath.Join(dataDir, "log"))
 	stateCfg := storage.DefaultStateConfig(filepath.Join(dataDir, "state"))
 	logCfg.Logger, stateCfg.Logger = logger, logger
@@ -27,13 +27,13 @@ func openStores(dataDir string, logger *slog.Logger) (*stores, error) {
 	if err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
-	return &stores{log: log, state: state}, nil
+	return &dataStores{log: log, state: state}, nil
 }
 
-func (s *stores) close() error { return errors.Join(s.state.Close(), s.log.Close()) }
+func (s *dataStores) close() error { return errors.Join(s.state.Close(), s.log.Close()) }
 
 // putMeta makes a replica of the cluster's own records.
-func (s *stores) putMeta(made meta.Refounded, at storage.Position) error {
+func (s *dataStores) putMeta(made meta.Refounded, at storage.Position) error {
 	stage, err := s.state.NewStage(meta.MetaGroup)
 	if err != nil {
 		return err
@@ -48,7 +48,7 @@ func (s *stores) putMeta(made meta.Refounded, at storage.Position) error {
 }
 
 // install makes a replica of what is staged: with an empty log behind it.
-func (s *stores) install(stage *storage.Stage, r storage.ReplicaMeta, lower, upper []byte) error {
+func (s *dataStores) install(stage *storage.Stage, r storage.ReplicaMeta, lower, upper []byte) error {
 	if err := stage.Seal(); err != nil {
 		return err
 	}

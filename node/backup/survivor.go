@@ -27,21 +27,21 @@ var (
 	ErrNoCopy = errors.New("no copy")
 )
 
-// survivor is the data folder of a node that does not run, locked.
-type survivor struct {
-	*stores
-	dir  string
-	lock *storage.DirLock
-	id   identity.Identity
-	of   member.Belonging
+// survivingFolder is the data folder of a node that does not run, locked.
+type survivingFolder struct {
+	*dataStores
+	dir        string
+	lock       *storage.DirLock
+	id         identity.Identity
+	membership member.Belonging
 }
 
-func openSurvivor(dir string, logger *slog.Logger) (_ *survivor, err error) {
+func openSurvivor(dir string, logger *slog.Logger) (_ *survivingFolder, err error) {
 	// An interrupted swap may have moved the old log away; open puts the new one in its place.
 	if _, err := os.Stat(filepath.Join(dir, logDir)); err != nil && Interrupted(dir) == nil {
 		return nil, fmt.Errorf("%w: %s: %w: name the --data-dir of a node of the cluster", ErrNoFolder, dir, err)
 	}
-	s := &survivor{dir: dir}
+	s := &survivingFolder{dir: dir}
 	if s.lock, err = storage.LockDir(nil, dir); err != nil {
 		return nil, err
 	}
@@ -51,36 +51,36 @@ func openSurvivor(dir string, logger *slog.Logger) (_ *survivor, err error) {
 	return s, nil
 }
 
-func (s *survivor) open(logger *slog.Logger) (err error) {
-	if err = finish(s.dir); err != nil {
+func (s *survivingFolder) open(logger *slog.Logger) (err error) {
+	if err = finishInterruptedSwap(s.dir); err != nil {
 		return err
 	}
-	if s.stores, err = openStores(s.dir, logger); err != nil {
+	if s.dataStores, err = openStores(s.dir, logger); err != nil {
 		return err
 	}
 	if s.id, err = identity.Load(s.log); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoFolder, err)
 	}
 	var found bool
-	if s.of, found, err = member.Load(s.log); err == nil && !found {
+	if s.membership, found, err = member.Load(s.log); err == nil && !found {
 		err = fmt.Errorf("%w: its node never was part of a cluster", ErrNoFolder)
 	}
 	return err
 }
 
-func (s *survivor) closeStores() error {
-	if s.stores == nil {
+func (s *survivingFolder) closeStores() error {
+	if s.dataStores == nil {
 		return nil
 	}
-	open := s.stores
-	s.stores = nil
+	open := s.dataStores
+	s.dataStores = nil
 	return open.close()
 }
 
-func (s *survivor) close() error { return errors.Join(s.closeStores(), s.lock.Close()) }
+func (s *survivingFolder) close() error { return errors.Join(s.closeStores(), s.lock.Close()) }
 
 // copyOf is what the folder holds of a group.
-func (s *survivor) copyOf(g storage.GroupID) (cluster.Copy, error) {
+func (s *survivingFolder) copyOf(g storage.GroupID) (cluster.Copy, error) {
 	if g == meta.MetaGroup {
 		return cluster.FindCopy(s.log, g, func() (uint64, []byte, error) { return (*meta.Store)(nil).AppliedIn(s.state) })
 	}
@@ -92,18 +92,18 @@ func (s *survivor) copyOf(g storage.GroupID) (cluster.Copy, error) {
 	return c, err
 }
 
-// rangeOf is where a group's keys lie.
-func rangeOf(g storage.GroupID) (lower, upper []byte) {
+// keyRange is where a group's keys lie.
+func keyRange(g storage.GroupID) (lower, upper []byte) {
 	if g == meta.MetaGroup {
 		return (*meta.Store)(nil).KeyRange()
 	}
 	return repository.KeyRange(repository.PartitionID(g - 1))
 }
 
-// survivors are the folders of one cluster, of which the first one's node goes on.
-type survivors []*survivor
+// survivingFolders are the folders of one cluster, of which the first one's node goes on.
+type survivingFolders []*survivingFolder
 
-func openSurvivors(dirs []string, logger *slog.Logger) (all survivors, err error) {
+func openSurvivors(dirs []string, logger *slog.Logger) (all survivingFolders, err error) {
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, all.close())
@@ -116,14 +116,14 @@ func openSurvivors(dirs []string, logger *slog.Logger) (all survivors, err error
 		}
 		all = append(all, s)
 		first := all[0]
-		if s.of.Cluster != first.of.Cluster || s.of.Partitions != first.of.Partitions || s.of.HashSeed != first.of.HashSeed {
-			return all, fmt.Errorf("%w: %s is of %s, %s of %s", ErrOther, first.dir, first.of.Cluster, s.dir, s.of.Cluster)
+		if s.membership.Cluster != first.membership.Cluster || s.membership.Partitions != first.membership.Partitions || s.membership.HashSeed != first.membership.HashSeed {
+			return all, fmt.Errorf("%w: %s is of %s, %s of %s", ErrOther, first.dir, first.membership.Cluster, s.dir, s.membership.Cluster)
 		}
 	}
 	return all, nil
 }
 
-func (all survivors) close() error {
+func (all survivingFolders) close() error {
 	var errs []error
 	for _, s := range all {
 		errs = append(errs, s.close())
@@ -131,8 +131,8 @@ func (all survivors) close() error {
 	return errors.Join(errs...)
 }
 
-// find is a group's copy that has most.
-func (all survivors) find(g storage.GroupID) (from *survivor, best cluster.Copy, err error) {
+// bestCopy is a group's copy that has most.
+func (all survivingFolders) bestCopy(g storage.GroupID) (from *survivingFolder, best cluster.Copy, err error) {
 	var errs []error
 	for _, s := range all {
 		c, err := s.copyOf(g)
@@ -144,13 +144,13 @@ func (all survivors) find(g storage.GroupID) (from *survivor, best cluster.Copy,
 		}
 	}
 	if from == nil {
-		return nil, best, fmt.Errorf("%w of %s in these folders: name more of them with --with, %s: %w", ErrNoCopy, groupName(g), otherwise(g), errors.Join(errs...))
+		return nil, best, fmt.Errorf("%w of %s in these folders: name more of them with --with, %s: %w", ErrNoCopy, groupName(g), noCopyRemedy(g), errors.Join(errs...))
 	}
 	return from, best, nil
 }
 
-// otherwise is what can be done about a group that no folder has a good copy of.
-func otherwise(g storage.GroupID) string {
+// noCopyRemedy is what can be done about a group that no folder has a good copy of.
+func noCopyRemedy(g storage.GroupID) string {
 	if g == meta.MetaGroup {
 		return "or restore a backup"
 	}

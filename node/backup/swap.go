@@ -32,8 +32,8 @@ func Interrupted(dataDir string) error {
 	return nil
 }
 
-// finish ends a swap that was begun, and removes what one left that was not.
-func finish(dataDir string) error {
+// finishInterruptedSwap ends a swap that was begun, and removes what one left that was not.
+func finishInterruptedSwap(dataDir string) error {
 	before, err := os.ReadFile(filepath.Join(dataDir, recoveringDir, completeFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return os.RemoveAll(filepath.Join(dataDir, recoveringDir))
@@ -41,11 +41,11 @@ func finish(dataDir string) error {
 	if err != nil {
 		return err
 	}
-	return swap(dataDir, strings.TrimSpace(string(before)))
+	return swapDatabases(dataDir, strings.TrimSpace(string(before)))
 }
 
-// complete says, durably, that the new databases are whole.
-func complete(dataDir, before string) error {
+// markComplete says, durably, that the new databases are whole.
+func markComplete(dataDir, before string) error {
 	dir := filepath.Join(dataDir, recoveringDir)
 	temp := filepath.Join(dir, completeFile+".tmp")
 	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
@@ -62,9 +62,9 @@ func complete(dataDir, before string) error {
 	return errors.Join(os.Rename(temp, filepath.Join(dir, completeFile)), syncDir(dir))
 }
 
-// swap puts the new databases into the place of the old ones, which go into the
+// swapDatabases puts the new databases into the place of the old ones, which go into the
 // folder before. It goes on where it broke off.
-func swap(dataDir, before string) error {
+func swapDatabases(dataDir, before string) error {
 	if before != filepath.Base(before) || !strings.HasPrefix(before, beforeDir) {
 		return fmt.Errorf("%w: %s says %q", ErrDamaged, filepath.Join(dataDir, recoveringDir, completeFile), before)
 	}
@@ -77,19 +77,19 @@ func swap(dataDir, before string) error {
 			continue
 		}
 		if exists(filepath.Join(dataDir, name)) {
-			if err := move(filepath.Join(dataDir, name), filepath.Join(old, name)); err != nil {
+			if err := renameDurably(filepath.Join(dataDir, name), filepath.Join(old, name)); err != nil {
 				return err
 			}
 		}
-		if err := move(filepath.Join(made, name), filepath.Join(dataDir, name)); err != nil {
+		if err := renameDurably(filepath.Join(made, name), filepath.Join(dataDir, name)); err != nil {
 			return err
 		}
 	}
 	return errors.Join(os.Remove(filepath.Join(made, completeFile)), os.Remove(made), syncDir(dataDir))
 }
 
-// move renames, durably.
-func move(from, to string) error {
+// renameDurably renames, durably.
+func renameDurably(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
 	}

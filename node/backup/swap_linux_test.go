@@ -14,7 +14,7 @@ func TestRecoveryIsNotCompleteBeforeItsMarkIsSynced(t *testing.T) {
 	if err := errors.Join(os.Mkdir(made, 0o700), os.Symlink(os.DevNull, filepath.Join(made, completeFile+".tmp"))); err != nil {
 		t.Fatal(err)
 	}
-	if err := complete(dir, beforeDir+"1"); err == nil || Interrupted(dir) != nil {
+	if err := markComplete(dir, beforeDir+"1"); err == nil || Interrupted(dir) != nil {
 		t.Errorf("complete: %v; afterwards: %v", err, Interrupted(dir))
 	}
 	if syncDir(os.DevNull) == nil {

@@ -22,7 +22,7 @@ func TestSwapGoesOn(t *testing.T) {
 		for _, f := range []string{logDir + "/old", stateDir + "/old", recoveringDir + "/log/new", recoveringDir + "/state/new"} {
 			write(t, filepath.Join(dir, f))
 		}
-		if err := errors.Join(complete(dir, before), os.MkdirAll(filepath.Join(dir, before), 0o750)); err != nil {
+		if err := errors.Join(markComplete(dir, before), os.MkdirAll(filepath.Join(dir, before), 0o750)); err != nil {
 			t.Fatal(err)
 		}
 		for _, s := range steps[:broke] {
@@ -33,7 +33,7 @@ func TestSwapGoesOn(t *testing.T) {
 		if err := Interrupted(dir); !errors.Is(err, ErrInterrupted) {
 			t.Errorf("after step %d a node may run: %v", broke, err)
 		}
-		if err := errors.Join(finish(dir), Interrupted(dir)); err != nil {
+		if err := errors.Join(finishInterruptedSwap(dir), Interrupted(dir)); err != nil {
 			t.Errorf("after step %d: %v", broke, err)
 		}
 		for _, f := range []string{logDir + "/new", stateDir + "/new", before + "/log/old", before + "/state/old"} {
@@ -48,7 +48,7 @@ func TestSwapGoesOn(t *testing.T) {
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, recoveringDir, logDir, "half"))
 	write(t, filepath.Join(dir, logDir, "old"))
-	if err := errors.Join(Interrupted(dir), finish(dir)); err != nil || exists(filepath.Join(dir, recoveringDir)) || !exists(filepath.Join(dir, logDir, "old")) {
+	if err := errors.Join(Interrupted(dir), finishInterruptedSwap(dir)); err != nil || exists(filepath.Join(dir, recoveringDir)) || !exists(filepath.Join(dir, logDir, "old")) {
 		t.Errorf("one that was not complete: %v", err)
 	}
 }

@@ -33,8 +33,8 @@ const headMagic = "wsbackup\x01"
 // Write makes a backup in dir, which must be empty. The partitions come first and
 // the cluster's own state last, so that it knows all that they know. said is told
 // of each group that is done.
-func Write(ctx context.Context, dir string, partitions int, from Source, said func(File)) (*Manifest, error) {
-	if err := empty(dir); err != nil {
+func Write(ctx context.Context, dir string, partitions int, from Source, onFile func(File)) (*Manifest, error) {
+	if err := ensureEmptyDir(dir); err != nil {
 		return nil, fmt.Errorf("back up: %w", err)
 	}
 	m := &Manifest{Format: Format, Partitions: partitions, CreatedAt: time.Now().UTC().Truncate(time.Second), Files: make([]File, partitions+1)}
@@ -54,7 +54,7 @@ func Write(ctx context.Context, dir string, partitions int, from Source, said fu
 		}
 		m.ClusterID, m.Cluster = hex.EncodeToString(head.GetClusterId()), head.GetClusterName()
 		m.Files[group] = f
-		said(f)
+		onFile(f)
 	}
 	data, err := json.MarshalIndent(m, "", "  ")
 	if err == nil {
@@ -83,14 +83,14 @@ func writeManifest(dir string, data []byte) error {
 	return errors.Join(os.Rename(temp, filepath.Join(dir, manifestName)), syncDir(dir))
 }
 
-// summed counts and sums what is written.
-type summed struct {
+// hashingWriter counts and sums what is written.
+type hashingWriter struct {
 	w     io.Writer
 	sum   hash.Hash
 	bytes int64
 }
 
-func (s *summed) Write(b []byte) (int, error) {
+func (s *hashingWriter) Write(b []byte) (int, error) {
 	n, err := s.w.Write(b)
 	_, _ = s.sum.Write(b[:n]) // a hash never fails
 	s.bytes += int64(n)
@@ -104,7 +104,7 @@ func writeGroup(ctx context.Context, dir string, group uint32, from Source) (Fil
 		return out, nil, err
 	}
 	buf := bufio.NewWriterSize(f, 1<<20)
-	w := &summed{w: buf, sum: sha256.New()}
+	w := &hashingWriter{w: buf, sum: sha256.New()}
 	var head *waystationv1.GroupHead
 	err = from(ctx, group, func(r *waystationv1.ExportGroupResponse) error {
 		if head == nil {

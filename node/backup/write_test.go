@@ -27,7 +27,7 @@ func TestWriteAgain(t *testing.T) {
 	if err != nil || tries != 3 {
 		t.Fatalf("after %d tries: %v", tries, err)
 	}
-	if err := check(dir, m); err != nil {
+	if err := verifyChecksums(dir, m); err != nil {
 		t.Error(err)
 	}
 	data, err := os.ReadFile(filepath.Join(dir, m.Files[1].Name))
