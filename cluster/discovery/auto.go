@@ -13,17 +13,17 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Choice is what Decide says.
+// Choice is how a node should start.
 type Choice int
 
 // The choices.
 const (
-	// Bootstrap: make a cluster, then call Done with its entry.
+	// Bootstrap means that this node creates the cluster, and then calls Done with its entry.
 	Bootstrap Choice = iota + 1
-	// Join: there is a cluster; its nodes' addresses are in Nodes.
+	// Join means that a cluster exists. Decision.Nodes has the addresses of its nodes.
 	Join
-	// Resume: this node's data belongs to a cluster already. Nodes has those of
-	// its nodes that run on this machine, which may be none.
+	// Resume means that this node's data folder already belongs to a cluster. Decision.Nodes has
+	// that cluster's other nodes on this machine, and may be empty.
 	Resume
 )
 
@@ -40,8 +40,8 @@ func (c Choice) String() string {
 	return fmt.Sprintf("choice %d", int(c))
 }
 
-// Decision is what a starting node is to do. Done must be called, whatever
-// becomes of it.
+// Decision tells a starting node what to do. The caller must always call Done, also after a
+// failure.
 type Decision struct {
 	Choice Choice
 	// Nodes are the running nodes of the cluster on this machine.
@@ -53,10 +53,9 @@ type Decision struct {
 	err  error
 }
 
-// Done gives the right to be first back. After a successful bootstrap it is
-// called with the node's entry, whose gossip port answers by then: it is written
-// before the next one may go on. After a failure it is called with nil. A second
-// call does nothing.
+// Done releases the bootstrap lock. After a successful bootstrap, pass the node's entry; its gossip
+// port must already accept connections. Done writes the entry before it releases the lock, so the
+// next node finds it. After a failure, pass nil. A second call does nothing.
 func (d *Decision) Done(e *Entry) error {
 	d.once.Do(func() {
 		if e != nil {
@@ -79,18 +78,19 @@ func (d *Decision) writeEntry(e Entry) error {
 // Self is the starting node.
 type Self struct {
 	Node identity.NodeID
-	// Cluster is what its data belongs to, or zero.
+	// Cluster is the cluster that the data folder belongs to, or zero.
 	Cluster meta.ClusterID
-	// DataDir is for the texts of errors.
+	// DataDir is the node's data folder. It is compared with the entries of running nodes and
+	// quoted in errors.
 	DataDir string
 }
 
-// pollInterval is the time between two looks while another node is being first.
+// pollInterval is the time between two checks while waiting for another node.
 const pollInterval = 50 * time.Millisecond
 
-// Decide says what a node without --join is to do. While another node is being
-// the first of this cluster name it waits, until ctx ends; should that node die
-// before there is a cluster, the next one is the first.
+// Decide chooses how a node without --join starts. While another node is creating a cluster of this
+// name, Decide blocks, until ctx ends. If that node dies before the cluster exists, one of the
+// waiting nodes creates it.
 func (h *Home) Decide(ctx context.Context, cluster string, self Self) (*Decision, error) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -119,7 +119,7 @@ func (h *Home) Decide(ctx context.Context, cluster string, self Self) (*Decision
 	}
 }
 
-// tryDecide decides, or returns nil if another node is being first.
+// tryDecide makes one attempt. It returns nil if another node holds the bootstrap lock.
 func (h *Home) tryDecide(ctx context.Context, cluster string, self Self) (*Decision, error) {
 	d, err := h.findCluster(ctx, cluster, self)
 	if d != nil || err != nil {
@@ -138,7 +138,7 @@ func (h *Home) tryDecide(ctx context.Context, cluster string, self Self) (*Decis
 	if err != nil {
 		return nil, err
 	}
-	// Whoever had the lock may have made a cluster since the first look.
+	// The previous lock holder may have created a cluster since the first check.
 	d, err = h.findCluster(ctx, cluster, self)
 	if d == nil && err == nil {
 		return &Decision{Choice: Bootstrap, home: h, lock: lock}, nil
@@ -146,8 +146,8 @@ func (h *Home) tryDecide(ctx context.Context, cluster string, self Self) (*Decis
 	return d, errors.Join(err, lock.Close())
 }
 
-// findCluster looks for a cluster that runs, or that this node belongs to; nil if there
-// is none.
+// findCluster returns a Join decision for a running cluster, or a Resume decision if this node
+// belongs to a cluster. Otherwise it returns nil.
 func (h *Home) findCluster(ctx context.Context, cluster string, self Self) (*Decision, error) {
 	all, silent, err := h.scan(ctx, cluster)
 	if err != nil {
@@ -172,8 +172,8 @@ func (h *Home) findCluster(ctx context.Context, cluster string, self Self) (*Dec
 	return &Decision{Choice: Join, Nodes: clustered, home: h}, nil
 }
 
-// errUnresponsive says that a node of a cluster is there and does not answer: neither
-// can it be joined, nor may there be another cluster beside it.
+// errUnresponsive means that a node of the cluster is running but does not answer. This node can
+// neither join it nor create a second cluster.
 var errUnresponsive = errors.New("a node of this cluster name does not answer")
 
 func checkUnresponsive(silent []Entry, self Self) error {
@@ -196,8 +196,8 @@ func (h *Home) decideResume(clustered []Entry, cluster string, self Self) (*Deci
 	return &Decision{Choice: Resume, Nodes: mine, home: h}, nil
 }
 
-// checkNoCopyRuns finds a running process with this node's id: a copied data folder, as
-// the folder itself is locked by who uses it.
+// checkNoCopyRuns returns ErrCopied if another running process has this node's id. That process
+// must use a copy of the data folder, because the folder itself is locked.
 func checkNoCopyRuns(all []Entry, self Self) error {
 	for _, e := range all {
 		if e.NodeID == self.Node.String() && e.DataDir != self.DataDir {

@@ -30,7 +30,7 @@ func newPlace(t *testing.T) testHome {
 	return testHome{t, h}
 }
 
-// runs writes the entry of a node that answers, in this process.
+// runs writes the entry of a node in this process whose gossip port answers.
 func (p testHome) runs(n int, cluster meta.ClusterID) Entry {
 	p.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -53,7 +53,7 @@ func (p testHome) write(e Entry) {
 	}
 }
 
-// decides gives up at the first look that says to wait.
+// decides calls Decide, and cancels it as soon as it would wait.
 func (p testHome) decides(self Self) (*Decision, error) {
 	ctx, cancel := context.WithCancel(p.Context())
 	defer cancel()
@@ -139,8 +139,8 @@ func TestOneIsFirstAndGivesItBack(t *testing.T) {
 	}
 }
 
-// Between the look that found nobody and the lock, another node may have made
-// the cluster and given the lock back.
+// Another node may create the cluster and release the lock between this node's first check and its
+// taking the lock.
 func TestMadeBetweenLookAndLock(t *testing.T) {
 	p := newPlace(t)
 	p.home.beforeLock = func() {
@@ -155,8 +155,8 @@ func TestMadeBetweenLookAndLock(t *testing.T) {
 	}
 }
 
-// Entries of nodes that are gone do no harm: no process, or a process id that
-// passed to a program which has neither the port nor the data folder.
+// Stale entries are harmless: those without a process, and those whose process id now belongs to a
+// program that has neither the port nor the data folder.
 func TestStaleEntries(t *testing.T) {
 	p := newPlace(t)
 	closed, err := freeport.Addr()

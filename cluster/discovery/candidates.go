@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/cluster/gossip"
 )
 
-// ViewOf is what gossip's members are to a node that expects n.
+// ViewOf converts gossip's members to the view of a node with --bootstrap-expect n.
 func ViewOf(members []gossip.Member, n int) expect.View {
 	var v expect.View
 	for _, m := range members {

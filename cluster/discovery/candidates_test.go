@@ -31,15 +31,15 @@ func TestViewOf(t *testing.T) {
 	}
 }
 
-// bootstrappingNode is a node with --bootstrap-expect as its wiring will be: real gossip,
-// a real log, messages by function call.
+// bootstrappingNode is a node with --bootstrap-expect. It has real gossip and a real log, and sends
+// messages by function call.
 type bootstrappingNode struct {
 	*testing.T
 	id   identity.NodeID
 	log  *storage.Log
 	g    *gossip.Gossip
 	all  map[identity.NodeID]*bootstrappingNode
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards the fields below
 	m    *expect.Machine
 	made meta.ClusterID
 	own  bool
@@ -63,7 +63,7 @@ func (e *bootstrappingNode) carryOut(out expect.Effects) []expect.Message {
 	return out.Send
 }
 
-// do takes one input and sends what comes of it; no lock is held over a send.
+// do processes one input and sends the resulting messages. No lock is held during a send.
 func (e *bootstrappingNode) do(input func(*expect.Machine) expect.Effects) {
 	e.mu.Lock()
 	send := e.carryOut(input(e.m))

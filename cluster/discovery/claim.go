@@ -12,15 +12,15 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// Claim is what a node that starts says of the ports that it holds, before it
-// knows who it is: nodes that start beside it take others.
+// Claim publishes the ports of a starting node that does not know its identity yet, so that nodes
+// starting at the same time pick other ports.
 type Claim struct {
 	path   string
 	closed atomic.Bool
 }
 
-// Claim writes the addresses, host:port, that this process listens on. The claim
-// ends with Close, and with the process.
+// Claim records the addresses (host:port) that this process listens on. The claim lasts until Close
+// or until the process exits.
 func (h *Home) Claim(addrs []string) (*Claim, error) {
 	b, err := json.Marshal(claimRecord{PID: os.Getpid(), Host: h.host, Addrs: addrs})
 	if err != nil {
@@ -44,7 +44,7 @@ func (h *Home) Claim(addrs []string) (*Claim, error) {
 	return c, nil
 }
 
-// Close takes the claim back. Twice is fine.
+// Close withdraws the claim. It may be called twice.
 func (c *Claim) Close() error {
 	if c.closed.Swap(true) {
 		return nil
@@ -55,8 +55,8 @@ func (c *Claim) Close() error {
 	return nil
 }
 
-// Introduce writes the entry of a node that starts, unless another process runs
-// with its identity: a copied data folder, ErrCopied.
+// Introduce writes the entry of a starting node. It returns ErrCopied if another process runs with
+// the same node id.
 func (h *Home) Introduce(ctx context.Context, e Entry) error {
 	all, err := h.Entries(ctx, e.Cluster)
 	if err != nil {
@@ -82,10 +82,10 @@ type claimRecord struct {
 
 func (h *Home) claimsDir() string { return filepath.Join(h.dir, "starting") }
 
-// isClaimed says whether a process that runs has isClaimed the address. Claims of
-// those that are gone are cleared away.
+// isClaimed reports whether a running process has claimed addr. It deletes the claims of processes
+// that have exited.
 func (h *Home) isClaimed(addr string) bool {
-	paths, _ := filepath.Glob(filepath.Join(h.claimsDir(), claimPrefix+"*"+entrySuffix)) // the pattern is in order
+	paths, _ := filepath.Glob(filepath.Join(h.claimsDir(), claimPrefix+"*"+entrySuffix)) // the pattern is valid
 	found := false
 	for _, path := range paths {
 		b, err := os.ReadFile(path)
@@ -94,7 +94,7 @@ func (h *Home) isClaimed(addr string) bool {
 			continue
 		}
 		if !processAlive(r.PID) {
-			_ = os.Remove(path) // the next one finds it again
+			_ = os.Remove(path) // on failure, the next call tries again
 			continue
 		}
 		for _, a := range r.Addrs {

@@ -32,7 +32,7 @@ func TestClaim(t *testing.T) {
 	}
 }
 
-// TestClaimOfTheDead: a claim ends with its process, however that ends.
+// A claim ends when its process exits, for any reason.
 func TestClaimOfTheDead(t *testing.T) {
 	h, err := OpenHome(t.TempDir())
 	if err != nil {

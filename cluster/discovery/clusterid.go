@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// ParseClusterID reads what meta.ClusterID's String wrote; the zero id is refused.
+// ParseClusterID parses the output of meta.ClusterID.String. It refuses the zero id.
 func ParseClusterID(s string) (meta.ClusterID, error) {
 	var id meta.ClusterID
 	b, err := hex.DecodeString(s)

@@ -1,25 +1,24 @@
-// Package discovery says how a first node comes to be, and how the others find
-// it. It makes no cluster itself: it tells the caller to make one, to join one,
-// or why neither is right.
+// Package discovery decides which node creates a cluster, and how the other nodes find it. It only
+// advises the caller: create a cluster, join one, or fail with a reason. Start reading at
+// [Home.Decide] in decide.go.
 //
 // # One machine
 //
-// Nodes of one user on one machine meet in a folder that they all know (Home).
-// Each running node has an entry there with its addresses. Being the first node
-// of a cluster name is an exclusive lock in that folder, held until the entry of
-// the new cluster is written: who waits for it finds the entry, and joins. The
-// lock ends with its process, however that ends. Entries whose process is gone,
-// or whose gossip port does not answer, are passed over and cleared away.
+// The nodes of one user on one machine share a well-known folder ([Home]). Each running node has a
+// file there with its addresses ([Entry]). The first node of a cluster name takes an exclusive
+// bootstrap lock in that folder, and holds it until it has written the entry of the new cluster. A
+// node that waited for the lock then finds the entry and joins. The operating system releases the
+// lock when its process exits for any reason. An entry is deleted if its process has exited, or if
+// it neither answers on its gossip port nor holds its data folder.
 //
 // # Several machines
 //
-// With --join there is nothing to decide. With --bootstrap-expect N, N nodes
-// that know each other by gossip make one cluster: every one of them promises
-// once, on disk, to one cluster id and one list of members, before anything
-// exists. Package expect decides; SavePromise is the disk.
+// With --join there is nothing to decide. With --bootstrap-expect N, N nodes that see each other
+// through gossip create one cluster. Before the cluster exists, each node durably promises, once,
+// to one cluster id and one member list. Package expect has the protocol, and [SavePromise] stores
+// the promise.
 //
 // # Refusals
 //
-// CheckJoin says what is wrong with a cluster that a node is told to join, with
-// the flag to change.
+// [CheckJoin] explains why a node cannot join a cluster, and names the flag to change.
 package discovery

@@ -20,11 +20,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Entry is what a running node tells the others of its machine.
+// Entry describes a running node to the other nodes on its machine. It is stored as a JSON file in
+// the Home.
 type Entry struct {
 	PID  int    `json:"pid"`
 	Host string `json:"host"`
-	// Cluster is the configured name; ClusterID is empty until there is a cluster.
+	// Cluster is the configured cluster name. ClusterID is empty until the node belongs to a
+	// cluster.
 	Cluster   string `json:"cluster"`
 	ClusterID string `json:"cluster_id"`
 	NodeID    string `json:"node_id"`
@@ -43,8 +45,8 @@ const (
 	dialTimeout   = 2 * time.Second
 )
 
-// Write puts a node's entry into the folder, in place of its earlier one. PID
-// and Host are filled in. It is removed by Remove, or taken for stale.
+// Write creates or replaces a node's entry, and fills in PID and Host. The entry stays until
+// Remove, or until another node finds it stale.
 func (h *Home) Write(e Entry) error {
 	if _, err := identity.ParseNodeID(e.NodeID); err != nil {
 		return fmt.Errorf("write node entry: %w", err)
@@ -69,7 +71,7 @@ func (h *Home) Write(e Entry) error {
 	return nil
 }
 
-// Remove takes the node's entry away, if this process wrote it. Twice is fine.
+// Remove deletes the node's entry if this process wrote it. It may be called twice.
 func (h *Home) Remove(cluster string, node identity.NodeID) error {
 	path := filepath.Join(h.nodesDir(cluster), node.String()+entrySuffix)
 	e, err := readEntry(path)
@@ -99,16 +101,15 @@ func readEntry(path string) (Entry, error) {
 	return e, nil
 }
 
-// Entries returns the nodes of a cluster name that run, by node id. Entries of
-// nodes that are gone are cleared away; what cannot be read, or does not answer
-// on its gossip port, is passed over.
+// Entries returns the running nodes of a cluster name, sorted by node id. It deletes stale entries,
+// and skips unreadable entries and nodes that do not answer on their gossip port.
 func (h *Home) Entries(ctx context.Context, cluster string) ([]Entry, error) {
 	all, _, err := h.scan(ctx, cluster)
 	return all, err
 }
 
-// scan returns the nodes that answer, and those that don't though they hold their
-// data folder: they may be starting, ending, or stuck.
+// scan returns the nodes that answer, and separately the nodes that hold their data folder but do
+// not answer. Those may be starting, stopping or stuck.
 func (h *Home) scan(ctx context.Context, cluster string) (answering, silent []Entry, err error) {
 	paths, err := filepath.Glob(filepath.Join(h.nodesDir(cluster), "*"+entrySuffix))
 	if err != nil {
@@ -127,7 +128,7 @@ func (h *Home) scan(ctx context.Context, cluster string) (answering, silent []En
 		case processAlive(e.PID) && isDataDirLocked(e.DataDir):
 			silent = append(silent, e)
 		default:
-			// Between the look and here, a new life may have written the file anew.
+			// The node may have restarted and rewritten the file since it was read.
 			if again, err := readEntry(path); err == nil && again == e {
 				_ = os.Remove(path)
 			}
@@ -137,8 +138,8 @@ func (h *Home) scan(ctx context.Context, cluster string) (answering, silent []En
 	return answering, silent, ctx.Err()
 }
 
-// isDataDirLocked says whether some process has a data folder. A process id may have passed
-// to another program; the folder's lock cannot.
+// isDataDirLocked reports whether any process holds the lock of a data folder. This is more
+// reliable than a process id, which another program may reuse.
 func isDataDirLocked(dir string) bool {
 	if !Exists(filepath.Join(dir, "LOCK")) {
 		return false
@@ -151,8 +152,8 @@ func isDataDirLocked(dir string) bool {
 	return false
 }
 
-// Serves says whether a running node of any cluster on this machine has the
-// address, or has claimed it. Two spellings of one loopback address are the same.
+// Serves reports whether a running node of any cluster on this machine uses or has claimed addr.
+// All spellings of the loopback address are equal.
 func (h *Home) Serves(addr string) bool {
 	if h.isClaimed(addr) {
 		return true
@@ -186,7 +187,8 @@ func canonicalHost(host string) string {
 	return host
 }
 
-// processAlive says whether a process runs. One that may not be asked does.
+// processAlive reports whether a process is running. A process that this user may not signal counts
+// as running.
 func processAlive(pid int) bool {
 	if pid <= 0 {
 		return false
@@ -197,7 +199,7 @@ func processAlive(pid int) bool {
 	}
 	defer func() { _ = p.Release() }()
 	if runtime.GOOS == "windows" {
-		return true // FindProcess has opened it
+		return true // on Windows, FindProcess succeeds only for an existing process
 	}
 	err = p.Signal(syscall.Signal(0))
 	return !errors.Is(err, os.ErrProcessDone) && !errors.Is(err, syscall.ESRCH)
@@ -213,7 +215,7 @@ func acceptsConnections(ctx context.Context, addr string) bool {
 	return true
 }
 
-// parsedClusterID reads the entry's cluster id; zero if it has none.
+// parsedClusterID returns the entry's cluster id, or zero if it has none.
 func (e Entry) parsedClusterID() meta.ClusterID {
 	id, err := ParseClusterID(e.ClusterID)
 	if err != nil {

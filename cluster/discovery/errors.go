@@ -3,28 +3,27 @@ package discovery
 import "errors"
 
 var (
-	// ErrSelf says that --join leads to this node itself.
+	// ErrSelf means that --join points to this node itself.
 	ErrSelf = errors.New("--join names this node itself")
-	// ErrCopied says that another process runs with this node's id.
+	// ErrCopied means that another process runs with this node's id.
 	ErrCopied = errors.New("another node runs with a copy of this data folder")
-	// ErrOtherCluster says that this node's data belongs to another cluster than
-	// the one it would join.
+	// ErrOtherCluster means that this node's data folder belongs to a different cluster than the
+	// one to join.
 	ErrOtherCluster = errors.New("the data folder belongs to another cluster")
-	// ErrOtherName says that a cluster has another name than the configured one.
+	// ErrOtherName means that the cluster's name differs from the configured one.
 	ErrOtherName = errors.New("another cluster name")
-	// ErrNoCluster says that a node is there and belongs to no cluster yet: try
-	// again later.
+	// ErrNoCluster means that the other node belongs to no cluster yet. A later retry may succeed.
 	ErrNoCluster = errors.New("no cluster there yet")
-	// ErrVersion says that this node's program is too old for the cluster.
+	// ErrVersion means that this node's program is too old for the cluster.
 	ErrVersion = errors.New("incompatible version")
-	// ErrFormat says that two nodes' data don't fit: partitions, hash, format.
+	// ErrFormat means that the two nodes differ in storage format or partition count.
 	ErrFormat = errors.New("incompatible format")
-	// ErrTakenName says that another node of the cluster has this node's name.
+	// ErrTakenName means that another node of the cluster has this node's name.
 	ErrTakenName = errors.New("node name is taken")
-	// ErrSeveral says that several clusters of one name run on this machine.
+	// ErrSeveral means that several clusters with the same name run on this machine.
 	ErrSeveral = errors.New("several clusters of this name run on this machine")
-	// ErrNoHome says that the folder in which the nodes of this machine meet can't be made.
+	// ErrNoHome means that the Home folder cannot be created.
 	ErrNoHome = errors.New("no folder can be made for it")
-	// ErrPortTaken says that a default port belongs to some other program.
+	// ErrPortTaken means that another program uses a default port.
 	ErrPortTaken = errors.New("port is taken by another program")
 )

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// FuzzEntry: whatever a node's entry holds, it is read or refused; what is read is
-// written and read the same.
+// FuzzEntry checks that any entry file is parsed or refused, and that a parsed entry survives a
+// round trip.
 func FuzzEntry(f *testing.F) {
 	h, err := OpenHome(f.TempDir())
 	if err != nil {
@@ -35,7 +35,7 @@ func FuzzEntry(f *testing.F) {
 		if err != nil {
 			return
 		}
-		e.NodeID, e.Cluster = own.NodeID, own.Cluster // they say where it is written
+		e.NodeID, e.Cluster = own.NodeID, own.Cluster // these fields determine the path
 		if err := h.Write(e); err != nil {
 			t.Fatal(err)
 		}
@@ -46,8 +46,8 @@ func FuzzEntry(f *testing.F) {
 	})
 }
 
-// FuzzClaim: whatever a claim holds, others can still ask for an address; the addresses
-// that are read from it can be claimed again.
+// FuzzClaim checks that no claim file breaks the lookup of an address, and that parsed addresses
+// can be claimed again.
 func FuzzClaim(f *testing.F) {
 	h, err := OpenHome(f.TempDir())
 	if err != nil {

@@ -11,22 +11,23 @@ import (
 	"strings"
 )
 
-// Home is the folder in which the nodes of one user on one machine meet.
+// Home is the shared folder through which the nodes of one user on one machine find each other.
 type Home struct {
 	dir  string
 	host string
-	// beforeLock is called in tests between the look and the lock, beforeWait after each
-	// look that says to look again.
+	// Test hooks: beforeLock runs between the first check and taking the bootstrap lock, and
+	// beforeWait runs before each wait in Decide.
 	beforeLock, beforeWait func()
 }
 
-// OpenHome creates the folder if it is absent. An empty dir is the usual place:
-// the user's cache folder, or without one a folder of the user's below the
-// system's temporary one. It is refused if others may write into it; ErrNoHome says that it can't be made.
+// OpenHome opens the folder dir, and creates it if necessary. An empty dir selects the default: a
+// folder in the user's cache folder or, without one, in the system's temporary folder. OpenHome
+// refuses a folder that other users can write to, and returns ErrNoHome if it cannot create the
+// folder.
 //
-// The cache folder is the same in every session of a user; XDG_RUNTIME_DIR is
-// not set in all of them and is cleared when the last one ends, while a node
-// runs on. It may lie on a network drive, so each machine has a folder in it.
+// The cache folder is the same in all of a user's login sessions. XDG_RUNTIME_DIR is not set in all
+// of them, and is cleared at the last logout even if a node still runs. The cache folder may be on
+// a network drive, so each machine has its own subfolder.
 func OpenHome(dir string) (*Home, error) {
 	host, err := os.Hostname()
 	if err != nil {
@@ -49,7 +50,7 @@ func defaultHomeDir() string {
 	return filepath.Join(os.TempDir(), "waystation-"+strconv.Itoa(os.Getuid()))
 }
 
-// hostDirName keeps a host name to one element of a path.
+// hostDirName turns a host name into a single path element.
 func hostDirName(host string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '/' || r == '\\' || r == ':' || r < ' ' {
@@ -59,7 +60,7 @@ func hostDirName(host string) string {
 	}, "on-"+host)
 }
 
-// ensurePrivateDir creates a folder of the user's own, and refuses one that is not.
+// ensurePrivateDir creates dir if necessary, and returns an error if other users can write to it.
 func ensurePrivateDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoHome, err)
@@ -77,7 +78,8 @@ func ensurePrivateDir(dir string) error {
 	return nil
 }
 
-// clusterDir returns a cluster name's part clusterDir the folder. Names may hold what paths can't.
+// clusterDir returns the subfolder of a cluster name. The name is hashed because it may contain
+// characters that are invalid in a path.
 func (h *Home) clusterDir(cluster string) string {
 	sum := sha256.Sum256([]byte(cluster))
 	return filepath.Join(h.dir, "cluster-"+hex.EncodeToString(sum[:8]))

@@ -14,15 +14,16 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// maxFolders bounds the data folders that are tried.
+// maxFolders limits the data folders that PickDataDir tries.
 const maxFolders = 64
 
-// PickDataDir chooses a data folder and takes it with lock, which creates and
-// locks it and fails with storage.ErrLocked where another process has it. If the
-// user named the folder (set), it is that one or an error. Otherwise, with
-// another node in it, it is the first of dir-2, dir-3, … that exists and is free,
-// so that a second node finds its own again; and else the first that does not
-// exist yet. exists says whether a folder is there.
+// PickDataDir chooses and locks a data folder. lock must create and lock a folder, and return
+// storage.ErrLocked if another process holds it. exists reports whether a folder exists.
+//
+// If the user named the folder (set is true), only dir is tried. Otherwise, if another node holds
+// dir, PickDataDir takes the first of dir-2, dir-3, … that exists and is unlocked, so that a
+// restarted second node finds its own folder. If there is none, it takes the first that does not
+// exist.
 func PickDataDir[L any](dir string, set bool, exists func(string) bool, lock func(string) (L, error)) (string, L, error) {
 	l, err := lock(dir)
 	if err == nil || set || !errors.Is(err, storage.ErrLocked) {
@@ -44,19 +45,22 @@ func PickDataDir[L any](dir string, set bool, exists func(string) bool, lock fun
 	return "", none, fmt.Errorf("pick a data folder: %s and %d more are in use; name one with --data-dir: %w", dir, maxFolders-1, err)
 }
 
-// Exists says whether a file or folder is there.
+// Exists reports whether a file or folder exists.
 func Exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
 }
 
-// portClaimTimeout is how long a node that took a port has for telling of it.
+// portClaimTimeout is how long PickPort waits for the node that took a port to publish its claim.
 const portClaimTimeout = 3 * time.Second
 
-// PickPort listens on addr. If its port is taken by another node of this machine,
-// which ours says, and the user did not name the address (set), it listens on that of
-// last, where clients and nodes may still look for this one, or else on a free one.
-// ours is asked for a while: a node that just began has not said so yet.
+// PickPort listens on addr. If the user did not name the address (set is false) and another node on
+// this machine uses the port, PickPort falls back to the port of last, where clients and nodes may
+// still expect this node, and then to any free port.
+//
+// ours reports whether a node on this machine uses an address. PickPort polls it for up to three
+// seconds, because a node that just started may not have published its claim yet, and then returns
+// ErrPortTaken.
 func PickPort[L any](ctx context.Context, addr, last string, set bool, ours func(addr string) bool, listen func(addr string) (L, error)) (L, error) {
 	l, err := listen(addr)
 	if err == nil || set || !isAddrInUse(err) {
@@ -85,7 +89,8 @@ func PickPort[L any](ctx context.Context, addr, last string, set bool, ours func
 	return listen(net.JoinHostPort(host, strconv.Itoa(0)))
 }
 
-// isAddrInUse knows a taken port by its error; Windows has a number of its own for it.
+// isAddrInUse reports whether err means that the port is taken. Windows has its own error number
+// for this.
 func isAddrInUse(err error) bool {
 	const wsaAddrInUse = syscall.Errno(10048)
 	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, wsaAddrInUse)

@@ -18,8 +18,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// The processes of these tests are this test binary; childHome says where they
-// meet. One prints what it decided and goes on at the next line of its input.
+// These tests run this test binary as child processes; childHome names their Home. A child prints
+// its decision, and continues at the next line of its input.
 const (
 	childHome = "WAYSTATION_TEST_HOME"
 	childData = "WAYSTATION_TEST_DATA"
@@ -218,8 +218,7 @@ func joinAll(t *testing.T, made string, rest []*nodeProcess) {
 
 const rounds = 20
 
-// Of nodes that start at the same moment one makes the cluster, and the others
-// wait for it and join it.
+// When nodes start at the same moment, one creates the cluster, and the others wait and join it.
 func TestStartedAtTheSameMoment(t *testing.T) {
 	for i := range rounds {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
@@ -230,7 +229,7 @@ func TestStartedAtTheSameMoment(t *testing.T) {
 	}
 }
 
-// The first one is killed while it makes the cluster: the next one is the first.
+// If the first node is killed while it creates the cluster, another node takes over.
 func TestFirstIsKilled(t *testing.T) {
 	for i := range rounds {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {

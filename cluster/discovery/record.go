@@ -8,10 +8,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// promiseKey is the promise's among the node's own records in `log`.
+// promiseKey is the key of the promise among the node's own records in the log.
 func promiseKey() []byte { return []byte("bootstrap promise") }
 
-// LoadPromise returns what this data folder has promised, or nil.
+// LoadPromise returns the proposal that this data folder has promised to, or nil.
 func LoadPromise(log *storage.Log) (*expect.Proposal, error) {
 	b, err := log.Node(promiseKey())
 	if errors.Is(err, storage.ErrNotFound) {
@@ -27,8 +27,8 @@ func LoadPromise(log *storage.Log) (*expect.Proposal, error) {
 	return &p, nil
 }
 
-// SavePromise makes a promise durable. A data folder makes one, once: another one
-// than it has made is an error.
+// SavePromise stores a promise durably. A data folder promises only once: saving a different
+// promise returns expect.ErrApart.
 func SavePromise(log *storage.Log, p expect.Proposal) error {
 	had, err := LoadPromise(log)
 	if err != nil {

@@ -8,33 +8,33 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// Party is one side of a join: this node, or the node at the address that it was
-// told to join, by what that answered.
+// Party describes one side of a join: this node, or the node that answered at a --join address.
 type Party struct {
 	Node identity.NodeID
-	// Life tells two processes with one node id apart.
+	// Life distinguishes two processes with the same node id.
 	Life uint64
-	// Name is the node's label.
+	// Name is the node's name.
 	Name string
-	// Cluster is zero for a node that belongs to none.
+	// Cluster is zero if the node belongs to no cluster.
 	Cluster     meta.ClusterID
 	ClusterName string
-	// Version is for texts. Level is the feature level that the program supports;
-	// of the other side, the one that the cluster runs at.
+	// Version is quoted in errors. For this node, Level is the feature level that the program
+	// supports. For the other side, it is the cluster's level.
 	Version string
 	Level   uint32
 	// Format is the storage format's version.
 	Format uint32
-	// Partitions is the cluster's number; of this node, what was set by flag, or 0.
+	// Partitions is the cluster's partition count. For this node it is the value of --partitions,
+	// or 0 if that is not set.
 	Partitions uint32
-	// Address is where the other side answered; DataDir is this side's.
+	// Address is set for the other side, DataDir for this node.
 	Address, DataDir string
-	// Names are the labels of the other side's nodes, by node.
+	// Names has the names of the other cluster's nodes.
 	Names map[identity.NodeID]string
 }
 
-// CheckJoin says why here cannot join the cluster of there, naming the flag to
-// change; nil if it can. ErrNoCluster is the only answer that time may change.
+// CheckJoin returns an error if the node here cannot join the cluster of there. The error names the
+// flag to change. Only ErrNoCluster is temporary.
 func CheckJoin(here, there Party) error {
 	if err := checkNode(here, there); err != nil {
 		return fmt.Errorf("join %s: %w", there.Address, err)
@@ -61,7 +61,7 @@ func CheckJoin(here, there Party) error {
 	return errors.Join(errs...)
 }
 
-// checkNode looks at who the other side is.
+// checkNode compares the node ids, cluster names and cluster ids of the two sides.
 func checkNode(here, there Party) error {
 	switch {
 	case there.Node == here.Node && there.Life == here.Life:

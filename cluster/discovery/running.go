@@ -9,11 +9,12 @@ import (
 	"strings"
 )
 
-// runningDir is where every node of this machine is listed for the command line, those too that look for no others
-// (--join none) and have no entry in their cluster's folder.
+// runningDir returns the folder that lists all running nodes of this machine for the command line.
+// It includes nodes with --join none, which have no entry in their cluster's folder.
 func (h *Home) runningDir() string { return filepath.Join(h.dir, "running") }
 
-// List lists a node that serves, in place of its earlier life. PID and Host are filled in.
+// List adds a serving node to the list of running nodes, or replaces its earlier entry. It fills in
+// PID and Host.
 func (h *Home) List(e Entry) error {
 	e.PID, e.Host = os.Getpid(), h.host
 	b, err := json.MarshalIndent(e, "", "  ")
@@ -31,7 +32,7 @@ func (h *Home) List(e Entry) error {
 	return nil
 }
 
-// Unlist removes a node of this process from the list.
+// Unlist removes a node from the list, if this process listed it.
 func (h *Home) Unlist(node string) error {
 	path := filepath.Join(h.runningDir(), node+entrySuffix)
 	e, err := readEntry(path)
@@ -44,9 +45,9 @@ func (h *Home) Unlist(node string) error {
 	return nil
 }
 
-// Running returns the listed nodes whose process runs, and removes the others from the list.
+// Running returns the listed nodes whose process is running, and removes the others from the list.
 func (h *Home) Running() (list []Entry) {
-	paths, _ := filepath.Glob(filepath.Join(h.runningDir(), "*"+entrySuffix)) // the pattern is sound
+	paths, _ := filepath.Glob(filepath.Join(h.runningDir(), "*"+entrySuffix)) // the pattern is valid
 	for _, path := range paths {
 		e, err := readEntry(path)
 		switch {
@@ -54,7 +55,7 @@ func (h *Home) Running() (list []Entry) {
 		case processAlive(e.PID):
 			list = append(list, e)
 		default:
-			_ = os.Remove(path) // it is looked at again next time
+			_ = os.Remove(path) // on failure, the next call tries again
 		}
 	}
 	return list

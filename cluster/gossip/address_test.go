@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// An address that names its interface is listened on, and not all addresses of the machine without a key.
+// An address with an interface zone must not make gossip listen on all addresses without a key.
 func TestAddressOfAnInterface(t *testing.T) {
 	if l, err := net.Listen("tcp", "[::1]:0"); err != nil {
 		t.Skip("this machine has no IPv6")

@@ -15,83 +15,85 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Profile names the topology that the timers are for.
+// Profile selects timers that suit a network topology.
 type Profile string
 
-// The profiles. Local is for one machine and finds a failure within a few
-// seconds; LAN and WAN are memberlist's own.
+// The profiles. Local is for one machine and detects a failure within a few seconds. LAN and WAN
+// use memberlist's defaults.
 const (
 	Local Profile = "local"
 	LAN   Profile = "lan"
 	WAN   Profile = "wan"
 )
 
-// DefaultPort is gossip's port where an address names none.
+// DefaultPort is the gossip port of an address that has no port.
 const DefaultPort = 7402
 
-// Config is what a Gossip needs.
+// Config configures a Gossip.
 type Config struct {
 	// Cluster is the configured cluster name, 1 to 255 bytes.
 	Cluster string
-	// Bind is the IP and port to listen on, for UDP and TCP alike. Port 0 takes a
-	// free one; Address tells which. A wildcard IP needs Advertise, or a private
-	// address on one of the machine's interfaces.
+	// Bind is the IP address and port to listen on, for both UDP and TCP. Port 0 picks a free port,
+	// which Gossip.Port returns. A wildcard IP needs Advertise, or a usable address on one of the
+	// machine's interfaces.
 	Bind netip.AddrPort
-	// Advertise is what others reach this node under; the zero value is Bind.
-	// Port 0 is the port that is listened on.
+	// Advertise is the address at which other nodes reach this node. The zero value means Bind.
+	// Port 0 means the listening port.
 	Advertise netip.AddrPort
-	// KeyFile holds the keys, or is empty: then nothing is encrypted, and Bind
-	// must be a loopback address. Its changes are taken within a few seconds.
+	// KeyFile is the path of the encryption keys. Changes to the file take effect within a few
+	// seconds. If it is empty, nothing is encrypted and Bind must be a loopback address.
 	KeyFile string
-	// Meta is what this node tells of itself at first. Its node id is required.
+	// Meta is this node's initial member record. Its node id is required.
 	Meta Meta
 	// Profile is Local, LAN or WAN.
 	Profile Profile
-	// OnConflict is told, from a goroutine of the package, when two running
-	// processes have the same node id. It may block, but not on Stop; it may be nil.
+	// OnConflict, if not nil, is called when two running processes have the same node id. It runs
+	// on a goroutine of this package. It may block, but must not wait for Stop.
 	OnConflict func(Conflict)
-	// Dial opens a stream to another node; nil: over the network as it is.
+	// Dial opens a stream to another node. Nil means net.Dialer.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Listen opens what gossip listens on; nil: Bind, on the machine's own network.
+	// Listen opens the gossip port. Nil means real UDP and TCP sockets on Bind.
 	Listen Listen
-	// Resolver looks names up, afresh at each try to join.
+	// Resolver resolves host names, again for each join attempt.
 	Resolver Resolver
 	// Random is crypto/rand.Reader, or a seeded source.
 	Random     io.Reader
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 
-	// isBlocked says that nothing reaches an address: a network partition in tests.
+	// isBlocked lets tests simulate a network partition: nothing is sent to an address for which it
+	// returns true.
 	isBlocked func(addr string) bool
-	// tuneMemberlist changes memberlist's timers in tests, reread how often the key file is
-	// looked at.
+	// Tests use tuneMemberlist to change memberlist's timers, and keyPollOverride to change how
+	// often the key file is read.
 	tuneMemberlist  func(*memberlist.Config)
 	keyPollOverride time.Duration
 }
 
-// Listen opens the port on which packets and streams arrive, with a bind address's IP and port.
+// Listen opens the port that receives packets and streams at a bind address.
 type Listen func(at netip.AddrPort) (Port, error)
 
-// Port is an open port. memberlist.NetTransport is one.
+// Port is an open gossip port. *memberlist.NetTransport implements it.
 type Port interface {
-	// PacketCh and StreamCh have what arrives until Shutdown.
+	// PacketCh and StreamCh deliver incoming packets and streams until Shutdown.
 	PacketCh() <-chan *memberlist.Packet
 	StreamCh() <-chan net.Conn
-	// WriteToAddress sends a packet, and returns when it was sent.
+	// WriteToAddress sends a packet and returns the time of sending.
 	WriteToAddress(b []byte, a memberlist.Address) (time.Time, error)
-	// GetAutoBindPort is the port's number.
+	// GetAutoBindPort returns the port number.
 	GetAutoBindPort() int
-	// Shutdown closes the port. It may wait until what has arrived is taken.
+	// Shutdown closes the port. It may block until pending packets and streams are read from the
+	// channels.
 	Shutdown() error
 }
 
-// Resolver turns a host name into addresses. net.Resolver is one.
+// Resolver resolves a host name to addresses. *net.Resolver implements it.
 type Resolver interface {
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
-// DefaultConfig is a Config for one machine, on a free port. Cluster, Meta,
-// Logger and Registerer are for the caller to set.
+// DefaultConfig returns a Config for one machine, on a free port. The caller must set Cluster,
+// Meta, Logger and Registerer.
 func DefaultConfig() Config {
 	return Config{
 		Bind:     netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), 0),
@@ -101,7 +103,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate returns all that is wrong with c.
+// Validate returns all errors in c, joined.
 func (c Config) Validate() error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
@@ -137,11 +139,11 @@ func (c Config) keyPollInterval() time.Duration {
 	return defaultKeyPollInterval
 }
 
-// joinIntervals is what the package's own loop goes by.
+// joinIntervals are the timings of joinLoop.
 type joinIntervals struct {
-	minBackoff, maxBackoff time.Duration // between tries while alone
-	reannounce             time.Duration // between pushes while others hold an earlier life to be alive
-	retryFailed            time.Duration // between tries to reach members that failed
+	minBackoff, maxBackoff time.Duration // between join attempts while this node is alone
+	reannounce             time.Duration // between announcements while others still list this node's old address
+	retryFailed            time.Duration // between attempts to reach failed members
 }
 
 func (c Config) joinIntervals() joinIntervals {
@@ -154,7 +156,7 @@ func (c Config) joinIntervals() joinIntervals {
 	return joinIntervals{100 * time.Millisecond, 2 * time.Second, 500 * time.Millisecond, 3 * time.Second}
 }
 
-// profileConfig is memberlist's configuration for the profile.
+// profileConfig returns memberlist's configuration with the timers of the profile.
 func (c Config) profileConfig() *memberlist.Config {
 	switch c.Profile {
 	case LAN:
@@ -163,10 +165,10 @@ func (c Config) profileConfig() *memberlist.Config {
 		return memberlist.DefaultWANConfig()
 	}
 	m := memberlist.DefaultLocalConfig()
-	// Two transmissions, its default, may both ride on pings to one node; the
-	// other nodes then hear nothing until the next full exchange.
+	// With the default of two transmissions, both may be piggybacked on pings to the same node. The
+	// other nodes would then miss the update until the next full state exchange.
 	m.RetransmitMult = 4
-	m.GossipInterval = 300 * time.Millisecond // a LAN's is 200 ms; each one wakes an idle node
+	m.GossipInterval = 300 * time.Millisecond // 200 ms on a LAN; each round wakes an idle node
 	m.ProbeInterval = 500 * time.Millisecond
 	m.ProbeTimeout = 250 * time.Millisecond
 	m.SuspicionMaxTimeoutMult = 3
@@ -175,7 +177,7 @@ func (c Config) profileConfig() *memberlist.Config {
 	return m
 }
 
-// memberlistConfig is the configuration for the library.
+// memberlistConfig returns the complete configuration for memberlist.
 func (c Config) memberlistConfig(t *transport, d *delegate, ring *memberlist.Keyring) *memberlist.Config {
 	m := c.profileConfig()
 	m.Name = c.Meta.Node.String()
@@ -186,10 +188,10 @@ func (c Config) memberlistConfig(t *transport, d *delegate, ring *memberlist.Key
 	m.AdvertiseAddr = t.advertise.Addr().String()
 	m.AdvertisePort = int(t.advertise.Port())
 	m.Keyring = ring
-	m.EnableCompression = false // a few hundred bytes each: not worth their while
+	m.EnableCompression = false // messages of a few hundred bytes are not worth compressing
 	m.Delegate, m.Events, m.Conflict, m.Alive = d, d, d, d
-	// A node that comes back under another address takes its name over as soon as
-	// the old address is known to be dead; by default it never could.
+	// Let a node that restarts at another address reclaim its name as soon as the old address is
+	// declared dead. By default it never could.
 	m.DeadNodeReclaimTime = time.Nanosecond
 	if c.tuneMemberlist != nil {
 		c.tuneMemberlist(m)

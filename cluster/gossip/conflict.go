@@ -9,18 +9,19 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// Conflict is one node id in two running processes: a copied data folder.
+// Conflict describes two running processes with the same node id, which means that a data folder
+// was copied.
 type Conflict struct {
 	Node identity.NodeID
-	// Mine says that this node is one of the two.
+	// Mine is true if this node is one of the two.
 	Mine bool
-	// Here is the one that was known, There the other.
+	// Here is the member that was known first, There is the other one.
 	Here, There Member
 }
 
-// conflictLoop looks into names at two addresses. Most are nodes that were started
-// again under another address while their old life is still held to be alive;
-// so both addresses are asked, and only two answers are a conflict.
+// conflictLoop checks node ids that memberlist has seen at two addresses. Usually the node has
+// restarted at another address, and its old address is not yet declared dead. So both addresses are
+// probed, and there is a conflict only if both answer.
 func (g *Gossip) conflictLoop() {
 	reportedAt := map[[2]netip.AddrPort]time.Time{}
 	for {
@@ -33,7 +34,7 @@ func (g *Gossip) conflictLoop() {
 	}
 }
 
-// conflictReportInterval is the time between two reports of the same conflict.
+// conflictReportInterval is the minimum time between two reports of the same conflict.
 const conflictReportInterval = time.Minute
 
 func (g *Gossip) checkConflict(p addressConflict, reportedAt map[[2]netip.AddrPort]time.Time) {
@@ -60,12 +61,11 @@ func (g *Gossip) checkConflict(p addressConflict, reportedAt map[[2]netip.AddrPo
 	}
 }
 
-// conflictProbeTimeout bounds the wait for the answer of one address. Taking somebody for
-// gone who is slow is no harm: what is a conflict comes again.
+// conflictProbeTimeout limits the wait for one address. Mistaking a slow process for a dead one is
+// harmless, because memberlist reports a real conflict again.
 const conflictProbeTimeout = 2 * time.Second
 
-// isRunningElsewhere says that a process with m's node id, and not this one, answers at m's
-// address.
+// isRunningElsewhere reports whether another process answers at m's address with m's node id.
 func (g *Gossip) isRunningElsewhere(m Member) bool {
 	ctx, cancel := context.WithTimeout(g.ctx, conflictProbeTimeout)
 	defer cancel()
@@ -77,19 +77,18 @@ func (g *Gossip) isRunningElsewhere(m Member) bool {
 	return err == nil && h.node == m.Node && h.instance != g.instance
 }
 
-// reannounceCount pushes are more than fit into the time until a node that fell
-// silent is held to be dead.
+// reannounceCount announcements take longer than the other nodes need to declare a silent node
+// dead.
 const reannounceCount = 20
 
-// startReannouncing makes the loop tell the others of this life of the node again and again:
-// they refuse it as long as they hold the earlier one to be alive, and nothing
-// says when that ends.
+// startReannouncing makes joinLoop announce this node repeatedly. The other nodes refuse its new
+// address as long as they consider the old one alive, and nothing signals when that ends.
 func (g *Gossip) startReannouncing() {
 	g.reannouncesLeft.Store(reannounceCount)
 	g.wakeJoinLoop()
 }
 
-// reannounce exchanges members with those who are there, a few at most.
+// reannounce exchanges member lists with up to five other members.
 func (g *Gossip) reannounce() {
 	const maxMembersPerRound = 5
 	others := slices.DeleteFunc(slices.Clone(g.Members()), func(m Member) bool { return m.Self })

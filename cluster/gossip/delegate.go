@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// delegate is what memberlist calls. It is called from memberlist's goroutines,
-// with its locks held: nothing here waits or calls back.
+// delegate implements memberlist's callbacks. They run on memberlist's goroutines with its locks
+// held, so they must not block or call memberlist.
 type delegate struct {
 	record    atomic.Pointer[[]byte] // this node's encoded Meta
 	members   *memberTable
@@ -18,11 +18,11 @@ type delegate struct {
 	conflicts chan addressConflict
 }
 
-// conflictQueueSize bounds the conflicts that wait to be looked into. One that is
-// dropped comes again as long as it lasts.
+// conflictQueueSize limits the conflicts that wait to be checked. Dropping one is safe: memberlist
+// reports it again as long as it lasts.
 const conflictQueueSize = 16
 
-// addressConflict is a name at two addresses.
+// addressConflict is one node id seen at two addresses.
 type addressConflict struct{ known, other Member }
 
 var (
@@ -47,7 +47,7 @@ func parseMember(n *memberlist.Node) (Member, error) {
 	return Member{Address: netip.AddrPortFrom(addr.Unmap(), n.Port), Meta: m}, nil
 }
 
-// NotifyAlive refuses members whose record cannot be read.
+// NotifyAlive refuses a member whose record is unreadable, or that would exceed maxMembers.
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	m, err := parseMember(n)
 	if err == nil && !d.members.hasRoomFor(m.Node) {
@@ -59,10 +59,10 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	return err
 }
 
-// NotifyJoin notes a member that came.
+// NotifyJoin records a new member.
 func (d *delegate) NotifyJoin(n *memberlist.Node) { d.NotifyUpdate(n) }
 
-// NotifyUpdate notes what a member tells of itself.
+// NotifyUpdate stores a member's current record.
 func (d *delegate) NotifyUpdate(n *memberlist.Node) {
 	m, err := parseMember(n)
 	if err != nil {
@@ -73,7 +73,7 @@ func (d *delegate) NotifyUpdate(n *memberlist.Node) {
 	d.members.put(m)
 }
 
-// NotifyLeave notes that a member failed or left.
+// NotifyLeave removes a member that failed or left.
 func (d *delegate) NotifyLeave(n *memberlist.Node) {
 	m, err := parseMember(n)
 	if err != nil {
@@ -86,7 +86,7 @@ func (d *delegate) NotifyLeave(n *memberlist.Node) {
 	})
 }
 
-// NotifyConflict passes a name at two addresses on.
+// NotifyConflict queues a node id that was seen at two addresses for conflictLoop.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 	known, err := parseMember(existing)
 	if err != nil {
@@ -106,14 +106,14 @@ func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 // NodeMeta returns this node's record.
 func (d *delegate) NodeMeta(int) []byte { return *d.record.Load() }
 
-// NotifyMsg is for messages that Waystation does not send.
+// NotifyMsg does nothing: Waystation sends no user messages.
 func (d *delegate) NotifyMsg([]byte) {}
 
-// GetBroadcasts has nothing to add to gossip.
+// GetBroadcasts returns nil: Waystation sends no user broadcasts.
 func (d *delegate) GetBroadcasts(int, int) [][]byte { return nil }
 
-// LocalState has nothing to add to a state exchange.
+// LocalState returns nil: Waystation adds nothing to a state exchange.
 func (d *delegate) LocalState(bool) []byte { return nil }
 
-// MergeRemoteState takes nothing from a state exchange.
+// MergeRemoteState does nothing: see LocalState.
 func (d *delegate) MergeRemoteState([]byte, bool) {}

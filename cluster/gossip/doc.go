@@ -1,25 +1,25 @@
-// Package gossip tells which nodes are there. It is SWIM over UDP and TCP, by
-// hashicorp/memberlist, which no other package knows.
+// Package gossip tracks which nodes are reachable. It runs SWIM over UDP and TCP with
+// hashicorp/memberlist, which no other package imports. Start reading at gossip.go.
 //
-// What it says is a hint and decides nothing: a member that is missing here may
-// be well, and one that is listed may be gone. Who belongs to the cluster stands
-// in meta; what a replica is, in its group's configuration.
+// Gossip is only a hint. A missing member may be healthy, and a listed member may be dead. Package
+// meta decides which nodes belong to the cluster, and each raft group's configuration decides the
+// role of a replica.
 //
-// A member's name is its node id, so that a node which comes back under another
-// address is the same member, and a copied data folder is seen as two processes
-// under one name. The configured cluster name is the label of every packet and
-// stream: members of two names never hear each other. A cluster's id is part of
-// what a member tells of itself; comparing it is for whoever reads it.
+// A member's name in memberlist is its node id. So a node that restarts at another address is the
+// same member, and a copied data folder shows up as two processes with one name. The configured
+// cluster name is the label of every packet and stream, so nodes with different cluster names never
+// see each other. The cluster id is part of each member's record (Meta); this package does not
+// compare it.
 //
 // # Joining
 //
-// memberlist answers another label, another key and a port that is not its own
-// with the same silence or with texts that name none of them. So a join asks
-// first, in one round trip on the same port, what is there: cluster name, node,
-// and whether the keys fit (fingerprints under a nonce of the asker). The answer
-// makes the error's text; it is no authentication, and needs none.
+// With a wrong label, a wrong key or a port of another program, memberlist stays silent or returns
+// an error that does not name the cause. So a join first sends a hello (hello.go): one round trip
+// on the same port that returns the cluster name, the node id, and fingerprints of the keys under
+// the sender's nonce. The response only serves to explain errors. It does not authenticate
+// anything, and does not need to.
 //
-// One loop, owned by the package, goes on joining: until another member is seen,
-// again when this one is alone, and now and then towards members that failed, so
-// that two halves find each other however long they were apart.
+// A background loop (join.go) keeps joining until another member is seen, and again whenever this
+// node is alone. It also periodically contacts failed members, so that two halves of a cluster find
+// each other after a long network partition.
 package gossip

@@ -2,7 +2,7 @@ package gossip
 
 import "testing"
 
-// FuzzKeys: what is accepted are keys, as many as there may be.
+// FuzzKeys checks that an accepted key file has only valid keys, and an allowed number of them.
 func FuzzKeys(f *testing.F) {
 	f.Add([]byte("# ours\nMDEyMzQ1Njc4OWFiY2RlZg==\n"))
 	f.Add([]byte("MDEyMzQ1Njc4OWFiY2RlZg==\r\nMDEyMzQ1Njc4OWFiY2RlZg=="))

@@ -18,8 +18,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// garbage makes what strangers send: noise, noise behind the right label, foreign
-// protocols, and messages of memberlist's kinds with nonsense in them.
+// garbage generates invalid input: noise, noise after the right label, other protocols, and
+// memberlist messages with invalid content.
 func garbage(rng *rand.Rand) []byte {
 	noise := make([]byte, 1+rng.IntN(600))
 	for i := range noise {
@@ -47,7 +47,7 @@ func labelled(b []byte) []byte {
 	return out
 }
 
-// Garbage on the port is counted, and the members go on as if nothing was.
+// Garbage on the port is counted, and does not affect the members.
 func TestGarbage(t *testing.T) {
 	for name, option := range map[string]configOption{"plain": func(*Config) {}, "with a key": keys(keyFile(t, 1))} {
 		t.Run(name, func(t *testing.T) {
@@ -242,7 +242,7 @@ func FuzzHello(f *testing.F) {
 	})
 }
 
-// What a later version appends to a record is passed over.
+// Fields that a later version appends to a record are ignored.
 func TestMetaOfALaterVersion(t *testing.T) {
 	m := Meta{Node: node(1), Name: "n"}
 	b, err := m.Encode()

@@ -14,8 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Gossip is this node among the members. Its methods may be called from any
-// goroutine.
+// Gossip is this node's participation in the gossip protocol. It is safe for concurrent use.
 type Gossip struct {
 	config     Config
 	log        *slog.Logger
@@ -29,32 +28,32 @@ type Gossip struct {
 	failed     *failedMembers
 
 	keyring   *memberlist.Keyring // nil without a key file
-	keyringMu sync.Mutex          // one reload at a time
+	keyringMu sync.Mutex          // serialises key reloads
 
-	ctx    context.Context // ends with Stop
+	ctx    context.Context // cancelled by Stop
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 
 	seeds           atomic.Pointer[func(context.Context) []string]
-	reannouncesLeft atomic.Int32  // how often the others are still to be told of this life
-	joinNow         chan struct{} // the seeds changed, or insists
-	metaChanged     chan struct{} // the record changed
-	updateSem       chan struct{} // full while this node's own entry is changed: one change at a time
+	reannouncesLeft atomic.Int32  // remaining announcements; see startReannouncing
+	joinNow         chan struct{} // wakes joinLoop: the seeds or reannouncesLeft changed
+	metaChanged     chan struct{} // wakes metaUpdateLoop
+	updateSem       chan struct{} // a semaphore that serialises broadcastMeta
 	random          randomSource
 
-	lifecycleMu sync.Mutex // guards the two flags; never held while waiting
+	lifecycleMu sync.Mutex // guards left and stopped; never held while blocking
 	left        bool
 	stopped     bool
 	leaving     sync.WaitGroup
-	stopDone    chan struct{} // closed when Stop is through
-	stopErr     error         // of Stop, once ended is closed
+	stopDone    chan struct{} // closed when Stop has finished
+	stopErr     error         // valid once stopDone is closed
 }
 
-// noWait is for memberlist's waits that nobody here needs; zero means for ever.
+// noWait is the timeout for memberlist calls that should not wait. Zero would mean forever.
 const noWait = time.Nanosecond
 
-// Start listens, and becomes a member of its own. Nobody else is known until a
-// join, of this node or of another with this one.
+// Start opens the gossip port. This node is the only member until it joins another node, or another
+// node joins it.
 func Start(c Config) (*Gossip, error) {
 	if err := c.Validate(); err != nil {
 		return nil, fmt.Errorf("start gossip: %w", err)
@@ -96,7 +95,7 @@ func Start(c Config) (*Gossip, error) {
 	return g, nil
 }
 
-// startMemberlist starts memberlist on a transport of its own.
+// startMemberlist creates the transport and starts memberlist on it.
 func (g *Gossip) startMemberlist() error {
 	g.logAdapter = newLogAdapter(g.log, g.metrics.countRefusal)
 	logger := g.logAdapter.logger()
@@ -120,21 +119,21 @@ func (g *Gossip) startMemberlist() error {
 	return nil
 }
 
-// Address is what others reach this node's gossip under, with its real port.
+// Address returns the advertised gossip address, with the actual port.
 func (g *Gossip) Address() netip.AddrPort { return g.transport.advertise }
 
-// Port is the port that is listened on.
+// Port returns the listening port.
 func (g *Gossip) Port() int { return g.transport.port }
 
-// Members returns who is there, this node too, by node id. The slice is shared:
-// it must not be changed, and is never changed by anybody else.
+// Members returns the live members, including this node, sorted by node id. The slice is shared and
+// immutable.
 func (g *Gossip) Members() []Member { return g.members.list() }
 
-// Subscribe tells of changes, and never holds gossip up.
+// Subscribe returns a subscription to member changes. A slow subscriber never blocks gossip.
 func (g *Gossip) Subscribe() *Subscription { return g.members.subscribe() }
 
-// UpdateMeta tells the others something new of this node. It does not wait for
-// them. The node id cannot change; ErrMeta if the record is too large.
+// UpdateMeta replaces this node's record and broadcasts it in the background. It returns ErrMeta if
+// the node id differs or the record is too large.
 func (g *Gossip) UpdateMeta(m Meta) error {
 	if m.Node != g.config.Meta.Node {
 		return fmt.Errorf("update member record: %w: the node id cannot change", ErrMeta)
@@ -151,30 +150,31 @@ func (g *Gossip) UpdateMeta(m Meta) error {
 	return nil
 }
 
-// metaUpdateLoop hands new records to memberlist, which takes its locks for that.
+// metaUpdateLoop passes new records to memberlist, so that UpdateMeta does not wait for
+// memberlist's locks.
 func (g *Gossip) metaUpdateLoop() {
 	for {
 		select {
 		case <-g.metaChanged:
-			_ = g.broadcastMeta(noWait) // its one error is that it did not wait
+			_ = g.broadcastMeta(noWait) // the only possible error is the timeout
 		case <-g.ctx.Done():
 			return
 		}
 	}
 }
 
-// broadcastMeta tells the others this node's record, and waits until they were told or
-// until timeout. memberlist reads the entry of its own node without a lock there,
-// while another broadcastMeta writes it: hence one at a time.
+// broadcastMeta broadcasts this node's record, and waits until it is sent or until timeout. Calls
+// are serialised because memberlist's UpdateNode reads the local node's state without a lock, while
+// a concurrent update writes it.
 func (g *Gossip) broadcastMeta(timeout time.Duration) error {
-	g.updateSem <- struct{}{} // no lock: the holder waits for the network
+	g.updateSem <- struct{}{} // not a mutex: the holder waits for the network
 	defer func() { <-g.updateSem }()
 	return g.list.UpdateNode(timeout)
 }
 
-// Leave tells the others that this node goes, so that none of them takes it for
-// failed. It waits until they were told, until timeout, or until ctx ends. The
-// node stays a listener until Stop. A second call does nothing.
+// Leave announces that this node is leaving, so that other nodes do not treat it as failed. It
+// blocks until the announcement is sent, until timeout, or until ctx ends. The port stays open
+// until Stop. A second call does nothing.
 func (g *Gossip) Leave(ctx context.Context, timeout time.Duration) error {
 	done := make(chan error, 1)
 	g.lifecycleMu.Lock()
@@ -203,8 +203,8 @@ func (g *Gossip) leave(timeout time.Duration) error {
 		g.delegate.record.Store(&record)
 	}
 	begun := time.Now()
-	// memberlist's own word of it drops the record from what is still to be sent,
-	// so the record, by which others tell a leave from a failure, goes first.
+	// Other nodes distinguish a leave from a failure by the state in the record. Send the record
+	// first, because memberlist's leave message removes it from the broadcast queue.
 	if err := g.broadcastMeta(max(timeout/2, time.Millisecond)); err != nil {
 		g.log.Debug("the others may not hear why this node is gone", "error", err)
 	}
@@ -214,9 +214,9 @@ func (g *Gossip) leave(timeout time.Duration) error {
 	return nil
 }
 
-// Stop ends gossip without a word to the others: call Leave before it for that.
-// It waits for what the package started; timers within memberlist end within one
-// probe interval. A second call waits for the first.
+// Stop ends gossip without notifying other nodes; call Leave first to notify them. It waits for
+// this package's goroutines. memberlist's own timers end within one probe interval. A second call
+// waits for the first.
 func (g *Gossip) Stop() error {
 	g.lifecycleMu.Lock()
 	again := g.stopped
@@ -227,7 +227,7 @@ func (g *Gossip) Stop() error {
 		return g.stopErr
 	}
 	g.cancel()
-	g.leaving.Wait() // memberlist panics when it is to leave after its end
+	g.leaving.Wait() // memberlist panics if Leave runs after Shutdown
 	if err := g.list.Shutdown(); err != nil {
 		g.stopErr = fmt.Errorf("stop gossip: %w", err)
 	}

@@ -54,8 +54,8 @@ func TestSubscriptionCoalesces(t *testing.T) {
 	}
 }
 
-// A node that ends without leaving is found out; one that leaves is gone at once,
-// and is not looked for.
+// A node that stops without leaving is detected as failed. A node that leaves disappears at once,
+// and is not contacted again.
 func TestFailureAndLeave(t *testing.T) {
 	a, b, c := start(t, 1), start(t, 2), start(t, 3)
 	join(t, b, a)
@@ -87,9 +87,9 @@ func TestFailureAndLeave(t *testing.T) {
 	}
 }
 
-// A node that was killed and comes back under another port is the same member,
-// also when the others have not found out yet that it was gone.
-// It tells them itself: the next full exchange may be a minute away.
+// A killed node that restarts on another port is the same member, even if the others have not
+// detected the failure yet. It must announce itself, because the next full state exchange may be a
+// minute away.
 func TestBackUnderAnotherPort(t *testing.T) {
 	alone := func(c *Config) { c.tuneMemberlist = func(m *memberlist.Config) { m.PushPullInterval = time.Hour } }
 	a, b, c := start(t, 1, alone), start(t, 2, alone), start(t, 3, alone, lasting(t))
@@ -132,8 +132,8 @@ func TestStopTwiceAndLeaveAfterIt(t *testing.T) {
 	}
 }
 
-// A node tells of its last record while it leaves: under the race detector this
-// finds two updates of memberlist at a time.
+// A node updates its record while it leaves. The race detector would report two concurrent
+// memberlist updates.
 func TestUpdateWhileLeaving(t *testing.T) {
 	for range 20 {
 		g := start(t, 1)
@@ -152,7 +152,7 @@ func TestUpdateWhileLeaving(t *testing.T) {
 	}
 }
 
-// Whoever stops gives its metrics and its port back.
+// Stop releases the metrics and the port.
 func TestStartAgainOnTheSamePort(t *testing.T) {
 	a := start(t, 1, lasting(t))
 	at, registry := a.Address(), a.config.Registerer

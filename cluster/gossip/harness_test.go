@@ -25,7 +25,7 @@ const patience = 60 * time.Second
 // partitionableNetwork cuts addresses off from each other.
 type partitionableNetwork struct {
 	mu     sync.Mutex
-	island map[string]int // by gossip address; those that are missing are on 0
+	island map[string]int // by gossip address; the default is island 0
 }
 
 func (n *partitionableNetwork) set(g *Gossip, island int) {
@@ -89,13 +89,13 @@ func tryStart(t *testing.T, id byte, options ...configOption) (*Gossip, error) {
 	return g, err
 }
 
-// await repeats look until it says yes.
+// await polls look until it returns true.
 func await(t *testing.T, what string, look func() bool) {
 	t.Helper()
 	awaiting.Until(t, patience, 5*time.Millisecond, what, look)
 }
 
-// ids lists who g sees.
+// ids lists the members that g sees.
 func ids(g *Gossip) []byte {
 	var out []byte
 	for _, m := range g.Members() {
@@ -145,7 +145,7 @@ func writeKeys(t *testing.T, path string, keys ...byte) {
 	putFile(t, path, strings.Join(lines, "\n")+"\n")
 }
 
-// putFile replaces a file in one step: nobody reads half of it.
+// putFile replaces a file atomically.
 func putFile(t *testing.T, path, text string) {
 	t.Helper()
 	next := path + ".next"
@@ -157,7 +157,7 @@ func putFile(t *testing.T, path, text string) {
 	}
 }
 
-// lasting binds to a port that nobody gets while it is free between two lives.
+// lasting binds to a port that stays reserved while the node restarts.
 func lasting(t *testing.T) configOption {
 	t.Helper()
 	at, err := freeport.Addr()

@@ -14,13 +14,14 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// A hello is the magic, a version and a nonce. Its answer is the magic, the
-// length u16 of what follows, and then: version u8, node id 16 bytes, instance
-// 8 bytes, label behind its length u8, the number of keys u8 and for each, the
-// one that encrypts first, 16 bytes of HMAC-SHA256(key, nonce). What a later
-// version appends is ignored.
+// A hello request is the magic, a version u8 and a nonce.
 //
-// No message of memberlist begins with the magic's first byte.
+// The response is the magic, the length u16 of the rest, and then: version u8, node id (16 bytes),
+// instance (8 bytes), label length u8, label, number of keys u8, and for each key 16 bytes of
+// HMAC-SHA256(key, nonce), the encryption key first. Bytes that a later version appends are
+// ignored.
+//
+// No memberlist message begins with the magic's first byte.
 const (
 	helloMagic       = "WSGH"
 	helloVersion     = 1
@@ -34,10 +35,10 @@ type nonce [nonceBytes]byte
 
 type fingerprint [fingerprintBytes]byte
 
-// helloResponse is what a node answers.
+// helloResponse identifies the process behind a gossip port.
 type helloResponse struct {
 	node     identity.NodeID
-	instance [8]byte // random in each start, so that a node knows itself
+	instance [8]byte // random for each start, so that a process recognises itself
 	label    string
 	keys     []fingerprint
 }
@@ -98,7 +99,7 @@ func parseHello(b []byte) (helloResponse, bool) {
 	return h, !h.node.IsZero()
 }
 
-// requestHello says hello to addr. A stranger's answer is ErrForeign.
+// requestHello sends a hello to addr. It returns ErrForeign if another program answers.
 func (t *transport) requestHello(ctx context.Context, addr string, n nonce) (helloResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
@@ -140,7 +141,7 @@ func readHello(r io.Reader) (helloResponse, error) {
 	return h, nil
 }
 
-// answerHello answers one hello; the transport closes the stream.
+// answerHello answers one hello request. The transport closes the stream.
 func (g *Gossip) answerHello(c net.Conn) {
 	_ = c.SetDeadline(time.Now().Add(helloTimeout))
 	var request [len(helloMagic) + 1 + nonceBytes]byte
@@ -151,7 +152,7 @@ func (g *Gossip) answerHello(c net.Conn) {
 	}
 	body := g.ownHello(nonce(request[len(helloMagic)+1:])).append(nil)
 	out := binary.BigEndian.AppendUint16([]byte(helloMagic), uint16(len(body)))
-	_, _ = c.Write(append(out, body...)) // who asked and did not wait gets nothing
+	_, _ = c.Write(append(out, body...)) // fails only if the sender did not wait
 }
 
 func (g *Gossip) ownHello(n nonce) helloResponse {

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Isolated is a Listen without a network: the port receives nothing, and drops what is sent.
+// Isolated is a Listen without a network. Its port receives nothing and drops every packet.
 func Isolated(at netip.AddrPort) (Port, error) { return isolatedPort(at.Port()), nil }
 
 type isolatedPort int

@@ -11,13 +11,12 @@ import (
 	"time"
 )
 
-// joinTimeout bounds one try to join all of a list.
+// joinTimeout limits one attempt to join a whole list of addresses.
 const joinTimeout = 30 * time.Second
 
-// Join looks the addresses up (host, or host:port) and exchanges members with
-// each one. It returns how many were reached; the error is nil if one was, and
-// else says of each address why not: ErrLabel, ErrKey, ErrForeign, ErrCopied,
-// ErrSelf (only where no address is another node), or the network's error.
+// Join resolves the addresses (host or host:port), exchanges member lists with each, and returns
+// how many it reached. If it reached none, the error joins the cause for each address: ErrLabel,
+// ErrKey, ErrForeign, ErrCopied, a network error, or ErrSelf (only if every address is this node).
 func (g *Gossip) Join(ctx context.Context, addresses []string) (int, error) {
 	if len(addresses) == 0 {
 		return 0, errors.New("join: no address")
@@ -50,7 +49,8 @@ func (g *Gossip) Join(ctx context.Context, addresses []string) (int, error) {
 	return 0, combineJoinErrors(errs)
 }
 
-// describeAddress names an address as the user gave it, with what it was looked up to.
+// describeAddress returns an address as the user wrote it, followed by the resolved address if that
+// differs.
 func describeAddress(name string, at netip.AddrPort) string {
 	if at.String() == name {
 		return name
@@ -58,8 +58,8 @@ func describeAddress(name string, at netip.AddrPort) string {
 	return fmt.Sprintf("%s (%s)", name, at)
 }
 
-// combineJoinErrors leaves out that an address was this node, unless nothing else is known:
-// a list that all nodes share names each of them.
+// combineJoinErrors joins errs, and omits ErrSelf unless there is no other error. A seed list that
+// all nodes share naturally contains this node.
 func combineJoinErrors(errs []error) error {
 	others := slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return errors.Is(err, ErrSelf) })
 	if len(others) == 0 {
@@ -132,7 +132,8 @@ func (g *Gossip) joinOne(ctx context.Context, at netip.AddrPort) error {
 	}
 }
 
-// checkPeer asks who is at an address, and whether the two sides can talk.
+// checkPeer sends a hello to an address, and returns an error if this node cannot gossip with the
+// process there.
 func (g *Gossip) checkPeer(ctx context.Context, at netip.AddrPort) error {
 	if at == g.transport.advertise {
 		return ErrSelf
@@ -155,7 +156,7 @@ func (g *Gossip) newNonce() (n nonce, err error) {
 	return n, err
 }
 
-// checkCompatible says why here cannot talk with there.
+// checkCompatible returns an error if the two processes cannot gossip with each other.
 func checkCompatible(here, there helloResponse) error {
 	switch {
 	case here.node == there.node && here.instance == there.instance:
@@ -176,24 +177,23 @@ func checkCompatible(here, there helloResponse) error {
 	return nil
 }
 
-// KeepJoining goes on joining the addresses, until another member is seen and
-// again whenever there is none, and returns at once. Names are looked up afresh
-// each time. A later call replaces the addresses; an empty list ends it.
+// KeepJoining joins the addresses in the background whenever this node is the only member. Names
+// are resolved for each attempt. A later call replaces the addresses, and an empty list stops the
+// attempts.
 func (g *Gossip) KeepJoining(addresses []string) {
 	list := slices.Clone(addresses)
 	g.KeepJoiningFrom(func(context.Context) []string { return list })
 }
 
-// KeepJoiningFrom is KeepJoining with addresses that source tells at each try,
-// such as those of the nodes that run on this machine now. It is called from a
-// goroutine of the package and returns when its context ends; with an empty list
-// nothing is tried this time.
+// KeepJoiningFrom is like KeepJoining, but calls source before each attempt to get the addresses,
+// for example those of the nodes now running on this machine. source runs on a goroutine of this
+// package and must return when its context ends. An empty list skips the attempt.
 func (g *Gossip) KeepJoiningFrom(source func(context.Context) []string) {
 	g.seeds.Store(&source)
 	g.wakeJoinLoop()
 }
 
-// wakeJoinLoop makes the loop look at once.
+// wakeJoinLoop makes joinLoop run at once.
 func (g *Gossip) wakeJoinLoop() {
 	select {
 	case g.joinNow <- struct{}{}:
@@ -201,9 +201,8 @@ func (g *Gossip) wakeJoinLoop() {
 	}
 }
 
-// joinLoop is the loop that joins: the seeds while alone, those who hold an
-// earlier life of this node to be alive, and now and then where a member was that
-// failed.
+// joinLoop joins the seeds while this node is alone. Otherwise it reannounces this node if other
+// members still list its old address, or periodically contacts a failed member.
 func (g *Gossip) joinLoop() {
 	p := g.config.joinIntervals()
 	changes := g.Subscribe()
@@ -246,7 +245,8 @@ func (g *Gossip) joinLoop() {
 	}
 }
 
-// tryJoin logs a failure when it is another one than the last, and returns it.
+// tryJoin makes one attempt to join the seeds. It logs a failure only if the text differs from
+// lastFailure, and returns the value for the next call.
 func (g *Gossip) tryJoin(source func(context.Context) []string, lastFailure string) string {
 	ctx, cancel := context.WithTimeout(g.ctx, joinTimeout)
 	defer cancel()
@@ -267,7 +267,7 @@ func (g *Gossip) tryJoin(source func(context.Context) []string, lastFailure stri
 	return err.Error()
 }
 
-// retryFailedMember tries where a member was that failed.
+// retryFailedMember tries to join one failed member at its last address.
 func (g *Gossip) retryFailedMember() {
 	at, ok := g.failed.pickAddress(g.random.uint64())
 	if !ok {

@@ -75,7 +75,7 @@ func TestJoinSaysWhatIsWrong(t *testing.T) {
 			t.Errorf("%s: %d, %v", name, n, err)
 		}
 	}
-	// A list that all nodes share holds oneself: that is no reason to complain.
+	// A shared seed list contains this node itself, which is not reported as an error.
 	if _, err := a.Join(t.Context(), []string{a.Address().String(), gone.Address().String()}); err == nil || errors.Is(err, ErrSelf) {
 		t.Errorf("itself and another: %v", err)
 	}
@@ -111,7 +111,7 @@ func (n *fakeResolver) tries() int {
 	return n.asked
 }
 
-// Names are looked up at each try: what they point to may not be there yet.
+// Names are resolved for each attempt, because their target may not exist yet.
 func TestKeepJoiningLooksNamesUpAgain(t *testing.T) {
 	var dns fakeResolver
 	dns.set(errors.New("no such host"))
@@ -129,7 +129,7 @@ func TestKeepJoiningLooksNamesUpAgain(t *testing.T) {
 	}
 }
 
-// Who is alone again joins again, wherever the name points to by then.
+// A node that is alone again rejoins at the name's current address.
 func TestKeepJoiningWhenAloneAgain(t *testing.T) {
 	var dns fakeResolver
 	b := start(t, 2, lasting(t))
@@ -147,7 +147,7 @@ func TestKeepJoiningWhenAloneAgain(t *testing.T) {
 	a.KeepJoining(nil)
 }
 
-// The addresses may be told anew at each try.
+// The source may return different addresses for each attempt.
 func TestKeepJoiningFromWhatIsThere(t *testing.T) {
 	a := start(t, 1)
 	var there atomic.Pointer[[]string]

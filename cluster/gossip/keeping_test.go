@@ -193,7 +193,7 @@ func TestStreamPlacesAreReturnedOnce(t *testing.T) {
 		}
 		surplus := connect("")
 		equal(t, "refused, closed", "1 true", refused, surplus.SetDeadline(time.Time{}) != nil)
-		tr.track(surplus, false).Close() // outbound streams need no place
+		tr.track(surplus, false).Close() // outbound streams do not count towards the limit
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		equal(t, "places after the timeouts", "1", tr.inbound)

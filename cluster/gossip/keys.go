@@ -22,9 +22,9 @@ const (
 	maxKeys         = 16
 )
 
-// LoadKeys reads a key file: one key a line in base64, of 16, 24 or 32 bytes;
-// empty lines and lines that begin with # are passed over. The first key
-// encrypts, every one decrypts. There is at least one, and no key twice.
+// LoadKeys reads a key file. Each line is one base64 key of 16, 24 or 32 bytes; empty lines and
+// lines that begin with # are ignored. The first key encrypts, and all keys decrypt. The file must
+// have at least one key and no duplicates.
 func LoadKeys(path string) ([][]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -55,7 +55,7 @@ func parseKeys(data []byte) ([][]byte, error) {
 		}
 		key, err := base64.StdEncoding.DecodeString(line)
 		if err != nil {
-			return nil, fmt.Errorf("line %d is not base64", n) // the line itself is a secret
+			return nil, fmt.Errorf("line %d is not base64", n) // do not quote the line: it is a secret
 		}
 		if memberlist.ValidateKey(key) != nil {
 			return nil, fmt.Errorf("line %d: a key of %d bytes, want 16, 24 or 32", n, len(key))
@@ -81,11 +81,11 @@ func containsKey(keys [][]byte, key []byte) bool {
 	return slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) })
 }
 
-// ReloadKeys reads the key file again and takes its keys, without a moment in
-// which a key that is in both files would not decrypt. On an error the old keys
-// stay. To rotate keys without losing a message, change the file of every node
-// and reload it, three times: with the new key below the old one; with the new
-// one first; without the old one.
+// ReloadKeys reads the key file again and installs its keys. A key that is in both the old and the
+// new file keeps decrypting during the reload. On an error the old keys stay in use.
+//
+// To rotate keys without losing a message, change and reload the file on every node three times:
+// add the new key below the old one, move the new key to the top, remove the old key.
 func (g *Gossip) ReloadKeys() error {
 	if g.keyring == nil {
 		return errors.New("reload gossip keys: this node was started without a key file; start it again with one")
@@ -98,7 +98,7 @@ func (g *Gossip) ReloadKeys() error {
 	defer g.keyringMu.Unlock()
 	before := g.keyring.GetKeys()
 	if !slices.ContainsFunc(keys, func(k []byte) bool { return containsKey(before, k) }) {
-		// Nobody that has the old keys could be read, or could read this node.
+		// This node could no longer talk to any node that has the old keys.
 		return fmt.Errorf("reload gossip keys: %s has none of the keys that are in use: keep the old one in it until every node has the new one", g.config.KeyFile)
 	}
 	if !containsKey(before, keys[0]) {
@@ -113,12 +113,12 @@ func (g *Gossip) ReloadKeys() error {
 	return nil
 }
 
-// defaultKeyPollInterval is how often the key file is looked at for other keys.
+// defaultKeyPollInterval is how often the key file is checked for changes.
 const defaultKeyPollInterval = 2 * time.Second
 
-// keyReloadLoop takes the keys of a file that changed, until Stop: so that keys are
-// rotated by writing files alone, on systems without signals too, and where an
-// orchestrator replaces a mounted secret. What is wrong with a file is said once.
+// keyReloadLoop reloads the key file whenever it changes, until Stop. Polling makes rotation work
+// on systems without signals, and when an orchestrator replaces a mounted secret. Each distinct
+// error is logged once.
 func (g *Gossip) keyReloadLoop(every time.Duration) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -135,7 +135,7 @@ func (g *Gossip) keyReloadLoop(every time.Duration) {
 			continue
 		}
 		if err == nil {
-			err = g.ReloadKeys() // reads once more: it may be half written
+			err = g.ReloadKeys() // reads the file again, which may now be half written
 		}
 		if err == nil {
 			lastFailure = ""
@@ -149,19 +149,19 @@ func (g *Gossip) keyReloadLoop(every time.Duration) {
 	}
 }
 
-// keyringEquals says whether the ring has these keys, the first of them first, and no
-// other.
+// keyringEquals reports whether the keyring has exactly these keys, with keys[0] as the encryption
+// key.
 func (g *Gossip) keyringEquals(keys [][]byte) bool {
 	now := g.keyring.GetKeys()
 	return len(now) == len(keys) && bytes.Equal(now[0], keys[0]) &&
 		!slices.ContainsFunc(keys, func(k []byte) bool { return !containsKey(now, k) })
 }
 
-// setKeys adds, chooses the first, drops: in this order.
+// setKeys adds the new keys, selects the encryption key and removes the old keys, in this order.
 //
-// memberlist's RemoveKey moves the keys behind the removed one within the slice
-// that readers are walking over. Removing the last key moves nothing; so what
-// stands behind an old key is taken off with it and put back.
+// memberlist's RemoveKey shifts the later keys within a slice that readers iterate over
+// concurrently. Removing the last key shifts nothing. So setKeys removes keys from the end until no
+// old key is left, and then adds the wanted ones again.
 func setKeys(ring *memberlist.Keyring, keys [][]byte) error {
 	for _, k := range keys {
 		if err := ring.AddKey(k); err != nil {

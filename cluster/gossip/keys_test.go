@@ -47,9 +47,8 @@ func many(n int) (out []string) {
 	return out
 }
 
-// Keys change while readers walk over them, as memberlist does for each packet.
-// A key that is in both files must be there at every moment in which it can be
-// the one that others encrypt with.
+// Keys change while readers iterate over them, as memberlist does for each packet. A key that is in
+// both files must be present whenever other nodes may encrypt with it.
 func TestSetKeysUnderReaders(t *testing.T) {
 	raw := func(ids ...byte) (out [][]byte) {
 		for _, id := range ids {
@@ -100,8 +99,7 @@ func TestSetKeysUnderReaders(t *testing.T) {
 	readers.Wait()
 }
 
-// The rotation that ReloadKeys' comment describes, with changes of records going
-// round all the while.
+// Rotates keys as the comment of ReloadKeys describes, while record updates are being gossiped.
 func TestRotateKeysUnderWay(t *testing.T) {
 	var all []*Gossip
 	var files []string
@@ -191,8 +189,8 @@ func TestWildcardWithAKey(t *testing.T) {
 	}
 }
 
-// Files that change are enough: nobody calls ReloadKeys, and in between a file is
-// one that cannot be used.
+// Changing the files is enough, without a call of ReloadKeys, even if a file is invalid for a
+// while.
 func TestKeysOfChangedFiles(t *testing.T) {
 	soon := func(c *Config) { c.keyPollOverride = 20 * time.Millisecond }
 	files := []string{keyFile(t, 1), keyFile(t, 1)}

@@ -9,20 +9,21 @@ import (
 	"time"
 )
 
-// Of what memberlist logs, at most logBurst lines of one level pass within
-// logPeriod: whoever throws garbage at the port must not fill the disk.
+// At most logBurst memberlist lines of each level are logged per logPeriod, so that garbage sent to
+// the port cannot fill the disk.
 const (
 	logBurst  = 20
 	logPeriod = 10 * time.Second
 )
 
-// logAdapter takes memberlist's log lines. They carry their level in brackets, and
-// are the only trace of what the library refuses: the counter lives of them.
+// logAdapter passes memberlist's log lines to slog. Each line starts with its level in brackets.
+// The lines are the only trace of input that memberlist refuses, so they also feed the refusal
+// counter.
 type logAdapter struct {
 	log          *slog.Logger
 	countRefusal func(reason string)
 
-	mu          sync.Mutex // held while a line is logged, as log.Logger's own lock is
+	mu          sync.Mutex // held while a line is logged, like log.Logger's own lock
 	closed      bool
 	periodStart time.Time
 	passed      map[slog.Level]int
@@ -35,14 +36,14 @@ func newLogAdapter(l *slog.Logger, refused func(string)) *logAdapter {
 
 func (b *logAdapter) logger() *log.Logger { return log.New(b, "", 0) }
 
-// close lets no line through any more: memberlist's timers outlive its Shutdown.
+// close discards all later lines. memberlist's timers still log after its Shutdown.
 func (b *logAdapter) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.closed = true
 }
 
-// Write takes one line.
+// Write logs one line.
 func (b *logAdapter) Write(line []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -59,8 +60,8 @@ func (b *logAdapter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// splitLevel takes the level off a line. memberlist's errors are warnings here:
-// they are about other nodes, or about strangers.
+// splitLevel splits a line into level and text. memberlist's errors become warnings, because they
+// describe other nodes or unknown senders.
 func splitLevel(line string) (slog.Level, string) {
 	tag, text, ok := strings.Cut(line, "] ")
 	if !ok || !strings.HasPrefix(tag, "[") {
@@ -76,8 +77,8 @@ func splitLevel(line string) (slog.Level, string) {
 	return slog.LevelWarn, text
 }
 
-// refusalReason says why memberlist refused what the line tells of, or nothing. The
-// texts are those of the version that go.mod pins; a test holds them.
+// refusalReason returns the metric label for a line that reports refused input, or "". The patterns
+// match the memberlist version in go.mod; a test checks them.
 func refusalReason(level slog.Level, text string) string {
 	if level != slog.LevelWarn {
 		return ""
@@ -105,7 +106,7 @@ func refusalReason(level slog.Level, text string) string {
 
 func (b *logAdapter) allow(level slog.Level) bool {
 	if level < slog.LevelInfo {
-		return true // whoever asks for debug lines gets them all
+		return true // debug lines are not rate-limited
 	}
 	if now := time.Now(); now.Sub(b.periodStart) > logPeriod {
 		if b.dropped > 0 {

@@ -13,9 +13,8 @@ const (
 	failedMemberTTL  = 24 * time.Hour
 )
 
-// failedMembers remembers where members were that failed. memberlist forgets the dead
-// within half a minute; two halves of a cluster that were apart for longer would
-// never look for each other again.
+// failedMembers remembers the addresses of failed members. memberlist forgets a dead member within
+// half a minute, so two halves of a cluster would never reconnect after a longer network partition.
 type failedMembers struct {
 	mu  sync.Mutex
 	all []failedMember // oldest first
@@ -49,7 +48,7 @@ func (l *failedMembers) remove(n identity.NodeID) {
 	l.all = kept
 }
 
-// pickAddress returns the address of one of them, chosen by n.
+// pickAddress returns the address of one failed member, selected by the random number n.
 func (l *failedMembers) pickAddress(n uint64) (netip.AddrPort, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

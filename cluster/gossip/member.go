@@ -11,20 +11,20 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// maxMembers bounds what strangers can make this node remember.
+// maxMembers limits the memory that unknown senders can make this node use.
 const maxMembers = 4096
 
 // Member is a node as gossip knows it.
 type Member struct {
-	// Address is where its gossip port is.
+	// Address is the member's gossip address.
 	Address netip.AddrPort
-	// Self says that it is this node.
+	// Self is true for this node.
 	Self bool
 	Meta
 }
 
-// memberTable is who is there. Writers are memberlist's callbacks, which hold its
-// lock: they never wait here for a reader.
+// memberTable holds the live members. Its writers are memberlist's callbacks, which hold
+// memberlist's lock, so they never wait for a reader.
 type memberTable struct {
 	self    identity.NodeID
 	metrics *metrics
@@ -42,7 +42,7 @@ func newMemberTable(self identity.NodeID, m *metrics) *memberTable {
 	return s
 }
 
-// put notes a member that came or changed.
+// put adds or updates a member.
 func (s *memberTable) put(m Member) {
 	m.Self = m.Node == s.self
 	s.mu.Lock()
@@ -54,8 +54,8 @@ func (s *memberTable) put(m Member) {
 	s.publish()
 }
 
-// remove notes a member that failed or left. note gets it as it was, before anybody
-// can see that it is gone.
+// remove deletes a member that failed or left. It calls note with the last record before any reader
+// can see the removal.
 func (s *memberTable) remove(n identity.NodeID, note func(was Member)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,7 +66,7 @@ func (s *memberTable) remove(n identity.NodeID, note func(was Member)) {
 	}
 }
 
-// hasRoomFor says whether one more name may be learned.
+// hasRoomFor reports whether n is already a member or can be added.
 func (s *memberTable) hasRoomFor(n identity.NodeID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,7 +74,7 @@ func (s *memberTable) hasRoomFor(n identity.NodeID) bool {
 	return known || len(s.all) < maxMembers
 }
 
-// publish is called with the lock held.
+// publish stores a new snapshot and notifies the subscribers. The caller holds mu.
 func (s *memberTable) publish() {
 	now := slices.SortedFunc(maps.Values(s.all), func(a, b Member) int { return bytes.Compare(a.Node[:], b.Node[:]) })
 	s.snapshot.Store(&now)
@@ -87,7 +87,7 @@ func (s *memberTable) publish() {
 
 func (s *memberTable) list() []Member { return *s.snapshot.Load() }
 
-// countOthers counts the members that are not this node.
+// countOthers returns the number of members other than this node.
 func (s *memberTable) countOthers() int {
 	n := len(s.list())
 	if slices.ContainsFunc(s.list(), func(m Member) bool { return m.Self }) {
@@ -96,11 +96,10 @@ func (s *memberTable) countOthers() int {
 	return n
 }
 
-// Subscription tells of changes. However many there were since the last look,
-// it is one signal: read it, then look at Members.
+// Subscription signals member changes. Several changes are coalesced into one signal: receive it,
+// then call Members.
 type Subscription struct {
-	// C has a signal when something changed since the last one was read, and one
-	// from the start.
+	// C is ready initially, and whenever the members have changed since the last receive.
 	C      <-chan struct{}
 	signal chan struct{}
 	table  *memberTable
@@ -123,7 +122,7 @@ func (s *Subscription) notify() {
 	}
 }
 
-// Close ends the subscription; C stays open and silent. Twice is fine.
+// Close ends the subscription. C is not closed. Close may be called twice.
 func (s *Subscription) Close() {
 	s.table.mu.Lock()
 	defer s.table.mu.Unlock()

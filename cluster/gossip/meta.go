@@ -8,10 +8,10 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// State is what a node says that it is doing.
+// State is the lifecycle state that a node announces.
 type State uint8
 
-// A node's states, in the order in which it passes them.
+// A node's states, in lifecycle order.
 const (
 	Starting State = iota
 	Serving
@@ -34,35 +34,33 @@ func (s State) String() string {
 	return fmt.Sprintf("state %d", uint8(s))
 }
 
-// Meta is what a node tells of itself. Its encoding has room for MetaBytes.
+// Meta is the member record that a node announces. Its encoding must fit in MetaBytes.
 type Meta struct {
 	Node identity.NodeID
-	// Cluster is zero while the node belongs to none.
+	// Cluster is zero until the node belongs to a cluster.
 	Cluster meta.ClusterID
 	// Boot counts the starts of the node's data folder.
-	Boot uint64
-	// State is what it is doing.
+	Boot  uint64
 	State State
 	// Level is the feature level that the node supports.
 	Level uint32
-	// Expect is the number of nodes that it waits for before it makes a cluster
-	// together with them (--bootstrap-expect), or zero.
+	// Expect is the node's --bootstrap-expect while it waits to create a cluster with other nodes,
+	// and otherwise zero.
 	Expect uint16
-	// Name, Zone and Version are labels for people; Zone is for placement too.
+	// Name, Zone and Version are for display. Placement also uses the zone.
 	Name, Zone, Version string
 	// GRPC, HTTP and Peer are host:port.
 	GRPC, HTTP, Peer string
 }
 
-// MetaBytes is the room for a node's record.
+// MetaBytes is the maximum size of an encoded Meta.
 const MetaBytes = 512
 
 const metaVersion = 1
 
-// Encode lays the record out: version u8, node id 16 bytes, cluster id 16 bytes,
-// boot, state, level, expect as uvarints, then each string behind its length.
-// What a later version appends is ignored by this one. ErrMeta if it is larger
-// than MetaBytes.
+// Encode encodes the record: version u8, node id (16 bytes), cluster id (16 bytes), boot, state,
+// level and expect as uvarints, then each string with a length prefix. Decoding ignores bytes that
+// a later version appends. Encode returns ErrMeta if the result exceeds MetaBytes.
 func (m Meta) Encode() ([]byte, error) {
 	b := make([]byte, 0, MetaBytes)
 	b = append(b, metaVersion)
@@ -81,7 +79,7 @@ func (m Meta) Encode() ([]byte, error) {
 	return b, nil
 }
 
-// DecodeMeta reads what Encode wrote, or ErrMeta. It keeps nothing of b.
+// DecodeMeta decodes the output of Encode, or returns ErrMeta. It does not keep b.
 func DecodeMeta(b []byte) (Meta, error) {
 	var m Meta
 	if len(b) < 33 || len(b) > MetaBytes || b[0] < metaVersion {
@@ -103,7 +101,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 	return m, nil
 }
 
-// metaDecoder walks a record; bad is set by the first thing that does not fit.
+// metaDecoder reads the fields of a record in order. The first invalid field sets failed.
 type metaDecoder struct {
 	rest   []byte
 	failed bool

@@ -29,7 +29,7 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 		keyLoads:  prometheus.NewCounter(prometheus.CounterOpts(opts("key_reloads_total", "Times that other keys were taken from the key file."))),
 		keyErrors: prometheus.NewCounter(prometheus.CounterOpts(opts("key_reload_errors_total", "Times that a changed key file could not be used."))),
 	}
-	// An alert on growth needs the 0 before.
+	// Export every series at 0, so that an alert can see its first increase.
 	for _, result := range []string{"ok", "error"} {
 		m.joins.WithLabelValues(result)
 	}

@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// randomSource is a random randomSource for several goroutines.
+// randomSource provides random numbers and is safe for concurrent use.
 type randomSource struct {
 	mu     sync.Mutex
 	reader io.Reader
-	rng    *rand.Rand // for what may be guessed
+	rng    *rand.Rand // for values that may be predictable
 }
 
 func (s *randomSource) seed(r io.Reader) error {
@@ -32,14 +32,13 @@ func (s *randomSource) uint64() uint64 {
 	return s.rng.Uint64()
 }
 
-// jitter returns between a half of d and one and a half of it.
+// jitter returns a random duration between 0.5 and 1.5 times d.
 func (s *randomSource) jitter(d time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return d/2 + time.Duration(s.rng.Int64N(int64(d)+1))
 }
 
-// fill fills b from the reader.
 func (s *randomSource) fill(b []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// maxStreams bounds the inbound streams that are open at one time; memberlist
-	// starts a goroutine for each, without a bound.
+	// maxStreams limits the open inbound streams. memberlist starts a goroutine for each stream and
+	// has no limit of its own.
 	maxStreams = 256
-	// firstByteTimeout is how long an inbound stream may say nothing.
+	// firstByteTimeout limits the wait for the first byte of an inbound stream.
 	firstByteTimeout = 5 * time.Second
-	// bindTries is for a free port that UDP has and TCP has not, or the other way.
+	// bindTries is the number of attempts to find a port that is free for both UDP and TCP.
 	bindTries = 10
 )
 
-// transport is memberlist's network transport with what it lacks: a bound on
-// streams, an end that takes every connection with it, and the hello in front.
+// transport wraps memberlist's network transport. It adds a limit on inbound streams, closes all
+// connections at shutdown, and answers hellos.
 type transport struct {
 	listener     Port
 	port         int
@@ -39,7 +39,7 @@ type transport struct {
 
 	ctx    context.Context
 	cancel context.CancelFunc
-	tasks  sync.WaitGroup // the pump and the streams that it looks at
+	tasks  sync.WaitGroup // the accept loop and the dispatch goroutines
 
 	mu      sync.Mutex
 	conns   map[*trackedConn]struct{}
@@ -49,7 +49,7 @@ type transport struct {
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
-// newTransport listens. Nothing is taken from the streams before start.
+// newTransport opens the port. No stream is accepted before start.
 func newTransport(c Config, logger *log.Logger, refused func(string)) (*transport, error) {
 	open := c.Listen
 	if open == nil {
@@ -88,7 +88,7 @@ func listen(at netip.AddrPort, logger *log.Logger) (*memberlist.NetTransport, er
 	}
 }
 
-// advertiseAddress is what others reach this node under.
+// advertiseAddress returns the address at which other nodes reach this node.
 func advertiseAddress(c Config, port int) (netip.AddrPort, error) {
 	addr, p := c.Advertise.Addr(), c.Advertise.Port()
 	if p == 0 {
@@ -106,8 +106,8 @@ func advertiseAddress(c Config, port int) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(addr.Unmap(), p), nil
 }
 
-// PrivateAddr is the address that a wildcard advertises if nothing else is said: the machine's first private one, else its first
-// public one, IPv4 before IPv6.
+// PrivateAddr returns the address to advertise for a wildcard bind address. It prefers the
+// machine's private addresses to its public ones, and then IPv4 to IPv6.
 func PrivateAddr() (netip.Addr, error) {
 	all, err := net.InterfaceAddrs()
 	if err != nil {
@@ -140,8 +140,8 @@ func bestAddr(all []net.Addr) (best netip.Addr) {
 	return best
 }
 
-// start begins to look at inbound streams; answer is called for a hello and
-// closes its connection.
+// start begins to accept inbound streams. It calls answer for each hello, and closes the connection
+// afterwards.
 func (t *transport) start(answer func(net.Conn)) {
 	t.answerHello = answer
 	t.tasks.Go(func() {
@@ -166,7 +166,8 @@ func (t *transport) accept(raw net.Conn) {
 	t.tasks.Go(func() { t.dispatch(c) })
 }
 
-// dispatch reads the first byte: a hello is answered here, all else is memberlist's.
+// dispatch peeks at the first byte of a stream. It answers a hello itself, and passes any other
+// stream to memberlist.
 func (t *transport) dispatch(c *trackedConn) {
 	_ = c.SetReadDeadline(time.Now().Add(firstByteTimeout))
 	first, err := c.reader.Peek(1)
@@ -187,7 +188,8 @@ func (t *transport) dispatch(c *trackedConn) {
 	}
 }
 
-// track returns nil if the transport has ended, or has too many streams.
+// track registers a connection. It returns nil after Shutdown, or if there are too many inbound
+// streams.
 func (t *transport) track(raw net.Conn, inbound bool) *trackedConn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -214,7 +216,7 @@ func (t *transport) untrack(c *trackedConn) {
 	}
 }
 
-// Shutdown ends everything, once: listeners, streams, dials.
+// Shutdown closes the listeners and all streams, and cancels dials. A second call does nothing.
 func (t *transport) Shutdown() error {
 	t.mu.Lock()
 	alreadyStopped := t.stopped
@@ -225,8 +227,8 @@ func (t *transport) Shutdown() error {
 	}
 	drained := make(chan struct{})
 	var drain sync.WaitGroup
-	// Its listeners wait until somebody takes what they read, and where memberlist
-	// did not come up there is nobody.
+	// The listeners block until their input is read, and there is no reader if memberlist failed to
+	// start.
 	drain.Go(func() { t.drain(drained) })
 	err := t.listener.Shutdown()
 	close(drained)
@@ -253,7 +255,7 @@ func (t *transport) drain(until <-chan struct{}) {
 	}
 }
 
-// FinalAdvertiseAddr returns what newTransport found out.
+// FinalAdvertiseAddr returns the address that newTransport determined.
 func (t *transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return net.IP(t.advertise.Addr().AsSlice()), int(t.advertise.Port()), nil
 }
@@ -271,10 +273,10 @@ func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, e
 	return t.listener.WriteToAddress(b, a)
 }
 
-// PacketCh has the packets that came in.
+// PacketCh delivers the incoming packets.
 func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.listener.PacketCh() }
 
-// StreamCh has the streams that came in and were no hello.
+// StreamCh delivers the incoming streams, except hellos.
 func (t *transport) StreamCh() <-chan net.Conn { return t.streams }
 
 // DialTimeout opens a stream; see memberlist.Transport.
@@ -305,7 +307,7 @@ func (t *transport) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return c, nil
 }
 
-// trackedConn is a stream that the transport can close at its end.
+// trackedConn is a stream that the transport closes at Shutdown.
 type trackedConn struct {
 	net.Conn
 	transport *transport
@@ -313,10 +315,10 @@ type trackedConn struct {
 	reader    *bufio.Reader
 }
 
-// Read reads through the buffer that the first byte was looked at in.
+// Read reads through the buffer that dispatch peeked into.
 func (c *trackedConn) Read(b []byte) (int, error) { return c.reader.Read(b) }
 
-// Close closes the stream; twice is fine.
+// Close closes the stream. It may be called twice.
 func (c *trackedConn) Close() error {
 	c.transport.untrack(c)
 	return c.Conn.Close()

@@ -7,38 +7,41 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Result is what a command came to. Err is a refusal, which is a result like
-// any other: all replicas refuse alike.
+// Result is the result of a command. Err is a refusal. A refusal is deterministic like any other
+// result: every replica refuses the same command.
 type Result struct {
 	Err error
-	// Epoch is OpenProducer's.
+	// Epoch is set by OpenProducer.
 	Epoch uint64
-	// Replica is the replica of meta that JoinNode gave, or the successor that
-	// ReplaceReplica made.
+	// Replica is the meta replica that JoinNode assigned, or the successor that ReplaceReplica
+	// created.
 	Replica storage.ReplicaID
-	// Group is EnsureGroup's and SetGroup's.
+	// Group is set by EnsureGroup, SetGroup and DropGroup.
 	Group Group
 }
 
-// Outcome is a result with what becomes of the state.
+// Outcome is everything that Apply computes: the next view, the records to store and the command's
+// result.
 type Outcome struct {
 	View    *View
 	Records []Record
 	Result  Result
 }
 
-// At is where and when a command is applied.
+// At is the context in which a command is applied.
 type At struct {
 	// TimeMs is log time, milliseconds since the Unix epoch.
 	TimeMs int64
 }
 
-// unknownProducers is the name under which stands the epoch that all names without
-// a record may have had: a cluster that went on from a copy may have lost theirs.
+// unknownProducers is the reserved producer name that stores the highest epoch that a name without
+// a record may have had. A recovered or restored cluster may have lost the records of some
+// producers.
 const unknownProducers = ""
 
-// Apply computes what c does to v. epoch gives the epoch that a producer's
-// name has, 0 if it has none. Apply is pure; an error comes from epoch alone.
+// Apply computes the effect of c on v. epoch returns the current epoch of a producer name, or 0 if
+// the name has none. Apply is deterministic and does not change v. It returns an error only if
+// epoch fails or the command's type is unknown.
 func Apply(v *View, c Command, at At, epoch func(name string) (uint64, error)) (Outcome, error) {
 	if err := c.validate(); err != nil {
 		return refused(v, err), nil
@@ -89,7 +92,7 @@ func Apply(v *View, c Command, at At, epoch func(name string) (uint64, error)) (
 
 func refused(v *View, err error) Outcome { return Outcome{View: v, Result: Result{Err: err}} }
 
-// unchanged is the outcome of what was done before.
+// unchanged is the outcome of a command that has already taken effect.
 func unchanged(v *View, r Result) Outcome { return Outcome{View: v, Result: r} }
 
 func applyInit(v *View, c *Init, at At) Outcome {
@@ -143,7 +146,7 @@ func applySetGroup(v *View, c *SetGroup, at At) Outcome {
 	g, ok := v.Group(c.Name)
 	switch {
 	case ok && g.Version == c.Version+1 && slices.Equal(g.Settings, c.Settings):
-		return unchanged(v, Result{Group: g}) // it was proposed again
+		return unchanged(v, Result{Group: g}) // a retry of a command that was already applied
 	case ok && c.Version == 0:
 		return refused(v, fmt.Errorf("%w: %s", ErrGroupThere, c.Name))
 	case !ok && c.Version != 0:
@@ -171,7 +174,7 @@ func applyDropGroup(v *View, c *DropGroup, at At) Outcome {
 	i := slices.IndexFunc(v.Groups, func(g Group) bool { return g.ID == c.ID })
 	switch {
 	case i < 0 && v.GroupDeleted(c.ID):
-		return unchanged(v, Result{}) // it was proposed again
+		return unchanged(v, Result{}) // a retry of a command that was already applied
 	case i < 0:
 		return refused(v, fmt.Errorf("%w: number %d", ErrNoGroup, c.ID))
 	}

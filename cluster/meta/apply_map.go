@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// applySetMap sets the wish of groups. A group whose wish stays as it is keeps its
-// version.
+// applySetMap sets the desired replicas of the listed groups. A group whose desired replicas do not
+// change keeps its version.
 func applySetMap(v *View, c *SetMap, at At) Outcome {
 	if c.Generation != v.Cluster.Generation {
 		return refused(v, fmt.Errorf("%w: it is of generation %d, not %d", ErrStale, v.Cluster.Generation, c.Generation))
@@ -33,7 +33,7 @@ func applySetMap(v *View, c *SetMap, at At) Outcome {
 	return ch.finish(Result{})
 }
 
-// checkPlacement says why a group cannot have a wish.
+// checkPlacement returns an error if the group cannot have the replicas in g.
 func checkPlacement(v *View, g *GroupWish) error {
 	if g.Group > PartitionGroup(v.Cluster.Partitions-1) {
 		return fmt.Errorf("%w: there is no such group", ErrMap)
@@ -61,8 +61,8 @@ func checkPlacement(v *View, g *GroupWish) error {
 	return nil
 }
 
-// setDesiredReplicas brings one group's replicas to what is wished, and says whether that
-// changed anything.
+// setDesiredReplicas updates one group's replica records to match g, and reports whether anything
+// changed.
 func (c *stateChange) setDesiredReplicas(v *View, g *GroupWish) bool {
 	changed := false
 	for _, r := range v.GroupReplicas(g.Group) {
@@ -117,7 +117,7 @@ func applyReport(v *View, c *ReportGroup, at At) Outcome {
 	return ch.finish(Result{})
 }
 
-// matchesMap says whether a report's members are those of the wish.
+// matchesMap reports whether the reported voters and learners are the desired ones.
 func matchesMap(v *View, c *ReportGroup) bool {
 	var voters, learners []storage.ReplicaID
 	for _, r := range v.Wish(c.Group) {
@@ -130,7 +130,8 @@ func matchesMap(v *View, c *ReportGroup) bool {
 	return slices.Equal(voters, c.Voters) && slices.Equal(learners, c.Learners)
 }
 
-// retireReplicas gives up what left the map and is no member any more.
+// retireReplicas retires the replicas that are neither in the map nor in the reported
+// configuration. It drops the record at once if no confirmation of the deletion is pending.
 func (c *stateChange) retireReplicas(v *View, report *ReportGroup) {
 	for _, r := range v.GroupReplicas(report.Group) {
 		if slices.Contains(report.Voters, r.ID) || slices.Contains(report.Learners, r.ID) {
@@ -195,9 +196,9 @@ func applyReplace(v *View, c *ReplaceReplica, at At) Outcome {
 	return ch.finish(Result{Replica: successor})
 }
 
-// checkReplaceable says why replica r may not be given up: its data may be what makes
-// up a majority, both as the map wants the group and as it was reported last.
-// In the map a successor counts as one with those before it on its node.
+// checkReplaceable returns an error if replica r must be kept because a majority may depend on its
+// data. It checks both the desired voters and the last reported voters. Among the desired voters, a
+// successor and its predecessors on the same node count as one.
 func checkReplaceable(v *View, r Replica) error {
 	p, _ := v.Placement(r.Group)
 	wanted, lostReported, awaitingDeletion := 0, 0, 0
@@ -227,5 +228,5 @@ func checkReplaceable(v *View, r Replica) error {
 	return nil
 }
 
-// maxBroken is how many replicas of a group may wait for their end on a node.
+// maxBroken limits the replicas of one group that may await deletion on one node.
 const maxBroken = 4

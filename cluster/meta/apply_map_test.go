@@ -27,7 +27,7 @@ func grown(t *testing.T) *commandRunner {
 	return r
 }
 
-// wish is the present wish of group 1, to be changed.
+// wish returns the current desired replicas of group 1, for the test to change.
 func (r *commandRunner) wish() GroupWish {
 	g := GroupWish{Group: 1}
 	for _, w := range r.view.Wish(1) {
@@ -158,7 +158,7 @@ func TestReportsOfAnotherVersionAreRefused(t *testing.T) {
 	if err := r.set(g); err != nil {
 		t.Fatal(err)
 	}
-	// A leader that does not know of the new wish says what is true of the old.
+	// A leader that has not seen the new map reports on the old version.
 	late := &ReportGroup{Group: 1, Version: old.Version, Term: 9, Voters: ids(2)}
 	if err := r.apply(late).Err; !errors.Is(err, ErrStale) {
 		t.Fatalf("%v", err)
@@ -200,7 +200,7 @@ func TestQuarantineReplacement(t *testing.T) {
 	if id, ok := r.view.ReplicaOn(1, identity.NodeID{2}); !ok || id != 10 {
 		t.Fatalf("node b runs %d", id)
 	}
-	// A second one: what is left would be no majority.
+	// Replacing a second one would leave no majority.
 	for _, id := range ids(2, 9) {
 		if err := r.apply(&ReplaceReplica{1, id, "too"}).Err; !errors.Is(err, ErrLastCopies) {
 			t.Fatalf("second quarantine: %v", err)
@@ -228,9 +228,8 @@ func TestQuarantineReplacement(t *testing.T) {
 	}
 }
 
-// The map wants b for the only voter, and b is damaged before it votes: the wish is
-// taken back, since nobody knows whether b votes by now; once it is known that it
-// does not, it is replaced.
+// The map wants b as the only voter, and b is damaged before it votes. The promotion is reverted,
+// because b may be a voter by now. Once a report shows that it is not, b is replaced.
 func TestADamagedVoterToBe(t *testing.T) {
 	for name, votes := range map[string]bool{"it did not vote": false, "it voted already": true} {
 		r := grown(t)
@@ -269,8 +268,8 @@ func TestADamagedVoterToBe(t *testing.T) {
 	}
 }
 
-// While a group grows, the map's three voters are one in fact: that one may not
-// go, the new ones may.
+// While a group grows to three voters, it still has only one. That voter may not be replaced, but
+// the new ones may.
 func TestTheReportedVotersCount(t *testing.T) {
 	r := grown(t)
 	if err := r.report(7, ids(2), ids(8, 9)); err != nil {

@@ -33,7 +33,8 @@ func applyJoin(v *View, c *JoinNode, at At) Outcome {
 	return ch.finish(Result{Replica: id})
 }
 
-// checkAdmission says why the cluster cannot have a node as it describes itself.
+// checkAdmission returns an error if n's name is taken, or if n does not support the cluster's
+// feature level.
 func checkAdmission(v *View, n Node) error {
 	if other, taken := v.NodeByName(n.Name); taken && other.ID != n.ID {
 		return fmt.Errorf("%w: %q is node %s", ErrNameTaken, n.Name, other.ID)
@@ -45,8 +46,8 @@ func checkAdmission(v *View, n Node) error {
 	return nil
 }
 
-// applyStart records a start. The same start may be reported twice; another
-// one under a counter that is not higher comes from a folder that branched off.
+// applyStart records a node's start. The same start may be reported twice. A different start whose
+// boot counter is not higher comes from a copy of the data folder, and is refused.
 func applyStart(v *View, c *StartNode, at At) Outcome {
 	old, known := v.Node(c.Node.ID)
 	if err := checkStart(old, known, c.Node); err != nil {
@@ -106,8 +107,8 @@ func applyNodeState(v *View, c *SetNodeState, at At) Outcome {
 	ch.putNode(n)
 	ch.logOperation("node %s is %s, was %s", n.Name, n.State, before)
 	if n.State == NodeRemoved {
-		// A map that was drawn before is stale: it counts on this node, and could make
-		// it the only voter of a group.
+		// Invalidate maps that were computed before the removal. They rely on this node, and could
+		// make it the only voter of a group.
 		ch.next.Cluster.Generation++
 		ch.putCluster()
 		ch.cleanUpRemovedNode(n)
@@ -115,9 +116,8 @@ func applyNodeState(v *View, c *SetNodeState, at At) Outcome {
 	return ch.finish(Result{})
 }
 
-// checkRemovable says why node n may not be removed: from then on nobody talks to it,
-// and the voters that are left of some group could be no majority. It is to be
-// drained first.
+// checkRemovable returns an error if some group could lose its majority when node n is removed,
+// because no node talks to a removed node. Such a node must be drained first.
 func checkRemovable(v *View, n Node) error {
 	for _, p := range v.Placements {
 		if !hasMajorityWithout(v, n, &p) {
@@ -127,12 +127,13 @@ func checkRemovable(v *View, n Node) error {
 	return nil
 }
 
-// hasMajorityWithout says whether the group has a majority without n, whoever its
-// voters are by now: those that were reported last, if the group was settled, and
-// else anything between them and what the map wants, or wanted in a version that
-// nobody has reported under. A group that was on its way when it reported may be on
-// it still while the map wants something else by now; how few voters it was to have
-// is not known any more, and may have been one.
+// hasMajorityWithout reports whether the group keeps a majority without n, for every voter set that
+// the group may have by now.
+//
+// If the group is not moving, its voters are the last reported ones. Otherwise they may be any set
+// between the reported voters and the desired voters of the current version, or of a version that
+// was never reported on. If the group was moving at its last report and the map has changed since,
+// the earlier target is no longer known, and may have been a single voter.
 func hasMajorityWithout(v *View, n Node, p *Placement) bool {
 	minVoters, wanted := len(p.Voters), 0
 	votesOnNode, unavailable := false, 0
@@ -159,8 +160,9 @@ func hasMajorityWithout(v *View, n Node, p *Placement) bool {
 	return !votesOnNode || unavailable <= (minVoters-1)/2
 }
 
-// cleanUpRemovedNode forgets what a removed node would have to confirm, and the oldest of the
-// removed nodes if there are too many.
+// cleanUpRemovedNode treats the deletions that the removed node n would have to confirm as done. If
+// there are more than MaxRemoved removed nodes, it drops the oldest one that has no replica
+// records.
 func (c *stateChange) cleanUpRemovedNode(n Node) {
 	for _, r := range c.next.ReplicasOn(n.ID) {
 		switch r.State {

@@ -115,7 +115,7 @@ func TestNodeStates(t *testing.T) {
 	}
 }
 
-// reportMeta has the meta group report that it is as the map wants it.
+// reportMeta reports that the meta group matches the map.
 func (r *commandRunner) reportMeta() {
 	p, _ := r.view.Placement(MetaGroup)
 	report := &ReportGroup{Group: MetaGroup, Version: p.Version, Term: max(p.Term, 5)}
@@ -129,7 +129,7 @@ func (r *commandRunner) reportMeta() {
 	r.must(report)
 }
 
-// A node without whose copies some group has no majority may not be removed.
+// A node may not be removed if some group would lose its majority.
 func TestANeededNodeIsNotRemoved(t *testing.T) {
 	r := grown(t)
 	a, b, c := identity.NodeID{1}, identity.NodeID{2}, identity.NodeID{3}
@@ -140,7 +140,7 @@ func TestANeededNodeIsNotRemoved(t *testing.T) {
 			t.Fatalf("%v: %v, want %v", n, err, want)
 		}
 	}
-	remove(a, ErrLastCopies) // the only voter of meta, and, as far as is known, of all else
+	remove(a, ErrLastCopies) // the only voter of meta, and the only known voter of the partitions
 	g := func(id storage.GroupID, wish ...ReplicaWish) {
 		r.must(&SetMap{r.view.Cluster.Generation, []GroupWish{{id, wish}}, ""})
 		p, _ := r.view.Placement(id)
@@ -150,9 +150,9 @@ func TestANeededNodeIsNotRemoved(t *testing.T) {
 		}
 		r.must(report)
 	}
-	remove(b, ErrLastCopies) // it is to vote beside a, and may do so by now
+	remove(b, ErrLastCopies) // a desired voter, which may already vote
 	g(1, r.wish().Replicas...)
-	remove(a, ErrLastCopies) // meta is still a's
+	remove(a, ErrLastCopies) // a is still meta's only voter
 	for id := MetaGroup; id <= PartitionGroup(r.view.Cluster.Partitions-1); id++ {
 		var wish []ReplicaWish
 		for _, n := range []identity.NodeID{a, b, c} {
@@ -163,14 +163,14 @@ func TestANeededNodeIsNotRemoved(t *testing.T) {
 	}
 	drawn := &SetMap{r.view.Cluster.Generation, []GroupWish{{1, r.wish().Replicas[:1]}}, ""}
 	remove(a, nil)           // b and c are a majority of three
-	remove(b, ErrLastCopies) // c alone is none
+	remove(b, ErrLastCopies) // c alone is no majority
 	if err := r.apply(drawn).Err; !errors.Is(err, ErrStale) {
 		t.Fatalf("a map from before, which makes a the only voter: %v", err)
 	}
 }
 
-// A group on its way to one voter goes on to it, though the map wants three again by
-// now, until its leader has seen that map and says so.
+// A group that is shrinking to one voter continues, even if the map wants three again, until its
+// leader has seen that map and reported.
 func TestANodeThatAnOlderMapCountsOnIsNotRemoved(t *testing.T) {
 	r := grown(t)
 	a := identity.NodeID{1}
@@ -245,7 +245,7 @@ func TestNodesAreBounded(t *testing.T) {
 	if err := r.apply(&JoinNode{numbered(MaxNodes)}).Err; !errors.Is(err, ErrTooMany) {
 		t.Fatalf("%v", err)
 	}
-	// Removed ones make room, and the oldest of them are forgotten one day.
+	// Removed nodes do not count towards the limit, and the oldest records are eventually dropped.
 	for i := range MaxRemoved + 10 {
 		n := numbered(i)
 		if i >= MaxNodes-1 {

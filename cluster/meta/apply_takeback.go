@@ -2,12 +2,13 @@ package meta
 
 import "slices"
 
-// revertPromotion deals with a replica that is damaged and cannot be given up because the
-// map wants it for a voter, which it was not when its group reported last. It may
-// have become one since; or it never will, and the group waits for it for ever. So
-// the map wants the reported voters again, and r as a learner: the group's leader
-// reports under the new version who votes before it changes anything, and after
-// that it is known whether r is needed.
+// revertPromotion handles a damaged replica r that cannot be replaced because the map wants it as a
+// voter, although it was no voter in the group's last report. It may have become a voter since. Or
+// it never will, and the group would wait for it forever.
+//
+// The map therefore returns to the reported voters, with r as a learner. The group's leader must
+// report its voters under the new version before it changes anything, and that report shows whether
+// r is needed. The result is false if this case does not apply.
 func revertPromotion(v *View, r Replica, at At) (Outcome, bool) {
 	p, _ := v.Placement(r.Group)
 	voters := p.Voters[:max(0, len(p.Voters)-1+len(p.Voters)%2)]

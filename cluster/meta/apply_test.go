@@ -27,14 +27,14 @@ func initCommand() *Init {
 	}
 }
 
-// run applies commands to an empty view, with the producers in a map.
+// commandRunner applies commands to an initially empty view, and keeps the producers in a map.
 type commandRunner struct {
 	t      *testing.T
 	view   *View
 	epochs map[string]uint64
 	nowMs  int64
 	stored map[string][]byte
-	forged bool // the view was changed by hand, not by records
+	forged bool // the test changed the view directly, without records
 }
 
 func newRunner(t *testing.T) *commandRunner {
@@ -75,7 +75,7 @@ func clone(v *View) *View {
 	return &next
 }
 
-// store keeps the records, and sees that they say what the view does.
+// store keeps the records, and checks that they match the view.
 func (r *commandRunner) store(records []Record) {
 	r.t.Helper()
 	for _, rec := range records {
@@ -214,7 +214,7 @@ func TestProducersAndGroups(t *testing.T) {
 	}
 }
 
-// A deleted group's id is never given again, and its name may be.
+// A deleted group's id is never reused, but its name may be.
 func TestGroupIsDeleted(t *testing.T) {
 	r := newRunner(t)
 	r.must(initCommand())
@@ -223,7 +223,7 @@ func TestGroupIsDeleted(t *testing.T) {
 	if err := r.apply(&DropGroup{b.ID + 1}).Err; !errors.Is(err, ErrNoGroup) {
 		t.Errorf("a group that there never was: %v", err)
 	}
-	for range 2 { // proposed again it is found to be done
+	for range 2 { // a retry changes nothing
 		r.must(&DropGroup{b.ID})
 	}
 	if _, ok := r.view.Group("b"); ok || !r.view.GroupDeleted(b.ID) || r.view.GroupDeleted(a.ID) || r.view.GroupDeleted(b.ID+1) {
@@ -310,7 +310,7 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// What is durable must be read by every later version as it is written here.
+// Every later version must be able to read these stored bytes.
 func TestGoldenBytes(t *testing.T) {
 	n := Node{
 		ID: identity.NodeID{0xaa}, Name: "no", Boot: 3, Life: 4, Addresses: Addresses{"g", "h", "p", "s"},

@@ -12,41 +12,40 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Proposer proposes entries. *cluster.Engine is one.
+// Proposer proposes raft entries. *cluster.Engine implements it.
 type Proposer interface {
 	Propose(g storage.GroupID, term uint64, data []byte, done func(result any, err error))
 }
 
-// Forwarder carries a command to the node that leads meta, whose
-// Calls.HandleForwarded answers it. It makes one try: any error says that the
-// outcome is not known, and the command is carried again, to whoever leads by
-// then. body is not kept.
+// Forwarder sends a command to the node that leads meta, where Calls.HandleForwarded executes it.
+// Forward makes one attempt. Any error means that the outcome is unknown, and Calls sends the
+// command again to the current leader. Forward does not keep body.
 type Forwarder interface {
 	Forward(ctx context.Context, kind uint8, body []byte) (result []byte, err error)
 }
 
-// Calls changes meta's state. Each call is carried out by the node that leads
-// the meta group, this one or, through the Forwarder, another. It waits for the
-// command's result and ends early with ctx's error. All may be called at the
-// same time.
+// Calls changes meta's state. The node that leads meta executes each command: this node, or another
+// one through the Forwarder. Each method blocks until the command has a result, or returns ctx's
+// error. Calls is safe for concurrent use.
 //
-// Every command may be proposed again when an outcome is unknown, and is; why
-// that is safe stands with each command. A result that came from another node
-// may be ahead of this node's view; what people change (SetNodeState, SetGroup and
-// DropGroup) this node has heard of before the call returns, if it hears of anything.
+// A command whose outcome is unknown is proposed again; each command type documents why that is
+// safe. A result from another node may be ahead of this node's view. For administrative changes
+// (SetNodeState, SetGroup and DropGroup) the method also waits, for up to a second, until this
+// node's view shows the change.
 type Calls struct {
 	store     *Store
 	proposer  Proposer
 	forwarder Forwarder
 }
 
-// NewCalls returns calls on store's group through p. Without a forwarder they
-// wait until this node leads.
+// NewCalls returns Calls that propose to store's group through p. If f is nil, calls wait until
+// this node leads meta.
 func NewCalls(store *Store, p Proposer, f Forwarder) *Calls {
 	return &Calls{store: store, proposer: p, forwarder: f}
 }
 
-// Init makes the cluster, or finds it made. ErrMade says that it is another one.
+// Init creates the cluster, and succeeds if the same cluster exists already. It returns ErrMade if
+// a different cluster exists.
 func (c *Calls) Init(ctx context.Context, i Init) (*View, error) {
 	if _, err := c.execute(ctx, &i); err != nil {
 		return nil, fmt.Errorf("make cluster: %w", err)
@@ -54,9 +53,9 @@ func (c *Calls) Init(ctx context.Context, i Init) (*View, error) {
 	return c.store.View(), nil
 }
 
-// JoinNode takes a node in and returns its replica of meta. It is called by a
-// member for the node that asks. ErrNameTaken, ErrRemoved, ErrCopy, ErrFeature
-// and ErrTooMany say why it may not join.
+// JoinNode adds a node to the cluster and returns the node's meta replica. A member calls it on
+// behalf of the joining node. It refuses with ErrNameTaken, ErrRemoved, ErrCopy, ErrFeature or
+// ErrTooMany.
 func (c *Calls) JoinNode(ctx context.Context, n Node) (storage.ReplicaID, error) {
 	r, err := c.execute(ctx, &JoinNode{Node: n})
 	if err != nil {
@@ -77,9 +76,9 @@ func (c *Calls) SetNodeState(ctx context.Context, n identity.NodeID, s NodeState
 	return nil
 }
 
-// SetMap changes the map if it is still of m's generation, and else is refused
-// with ErrStale. After an unknown outcome that is what a change that was made
-// is answered with: look at the map.
+// SetMap changes the placement map if the map still has m's generation, and otherwise returns
+// ErrStale. A retry after an unknown outcome also returns ErrStale although the change was made, so
+// the caller must read the map again.
 func (c *Calls) SetMap(ctx context.Context, m SetMap) error {
 	if _, err := c.execute(ctx, &m); err != nil {
 		return fmt.Errorf("set map: %w", err)
@@ -87,8 +86,8 @@ func (c *Calls) SetMap(ctx context.Context, m SetMap) error {
 	return nil
 }
 
-// ReportGroup reports a group's members. ErrStale says that the reporter's view
-// of the map, or its leadership, is over.
+// ReportGroup reports a raft group's configuration. It returns ErrStale if the reporter's map
+// version or term is outdated.
 func (c *Calls) ReportGroup(ctx context.Context, r ReportGroup) error {
 	if _, err := c.execute(ctx, &r); err != nil {
 		return fmt.Errorf("report group %d: %w", r.Group, err)
@@ -104,10 +103,9 @@ func (c *Calls) ReplicaGone(ctx context.Context, g storage.GroupID, r storage.Re
 	return nil
 }
 
-// ReplaceReplica reports a quarantined replica and returns the one that takes
-// its place; 0 if none needs to, or if it is to be reported again: it was to vote,
-// and has to be taken out of the map's voters first. ErrLastCopies says that it
-// must be kept.
+// ReplaceReplica reports a quarantined replica and returns its successor. It returns 0 if no
+// successor is needed. It also returns 0 if the replica first had to be taken out of the map's
+// voters; the caller must then report it again. ErrLastCopies means that the replica must be kept.
 func (c *Calls) ReplaceReplica(ctx context.Context, g storage.GroupID, r storage.ReplicaID, why string) (storage.ReplicaID, error) {
 	res, err := c.execute(ctx, &ReplaceReplica{Group: g, Replica: r, Why: truncateUTF8(why, maxReasonBytes)})
 	if err != nil {
@@ -116,8 +114,8 @@ func (c *Calls) ReplaceReplica(ctx context.Context, g storage.GroupID, r storage
 	return res.Replica, nil
 }
 
-// RaiseFeature raises the feature level. ErrFeature names a node that does not
-// run at it.
+// RaiseFeature raises the feature level. If a node does not support the level, it returns
+// ErrFeature with that node's name.
 func (c *Calls) RaiseFeature(ctx context.Context, level uint32) error {
 	if _, err := c.execute(ctx, &RaiseFeature{Level: level}); err != nil {
 		return fmt.Errorf("raise feature level: %w", err)
@@ -125,8 +123,8 @@ func (c *Calls) RaiseFeature(ctx context.Context, level uint32) error {
 	return nil
 }
 
-// StartNode records a start. ErrCopy says that the data folder may not be used,
-// ErrRemoved that the node is a member no longer.
+// StartNode records a node's start. It returns ErrCopy if the data folder must not be used, and
+// ErrRemoved if the node is no longer a member.
 func (c *Calls) StartNode(ctx context.Context, n Node) error {
 	if _, err := c.execute(ctx, &StartNode{Node: n}); err != nil {
 		return fmt.Errorf("record start of node %s: %w", n.ID, err)
@@ -134,7 +132,7 @@ func (c *Calls) StartNode(ctx context.Context, n Node) error {
 	return nil
 }
 
-// OpenProducer gives a producer name its next epoch, from 1.
+// OpenProducer returns the next epoch of a producer name. Epochs start at 1.
 func (c *Calls) OpenProducer(ctx context.Context, name string) (epoch uint64, err error) {
 	r, err := c.execute(ctx, &OpenProducer{Name: name})
 	if err != nil {
@@ -143,8 +141,8 @@ func (c *Calls) OpenProducer(ctx context.Context, name string) (epoch uint64, er
 	return r.Epoch, nil
 }
 
-// EnsureGroup returns the consumer group of that name, and makes it with
-// settings, which it copies, if there is none.
+// EnsureGroup returns the named consumer group. If the group does not exist, EnsureGroup creates it
+// with a copy of settings.
 func (c *Calls) EnsureGroup(ctx context.Context, name string, settings []byte) (Group, error) {
 	if g, ok := c.store.View().Group(name); ok {
 		return g, nil
@@ -156,9 +154,9 @@ func (c *Calls) EnsureGroup(ctx context.Context, name string, settings []byte) (
 	return r.Group, nil
 }
 
-// SetGroup makes a consumer group, where version is 0, or changes the settings of
-// one that is at that version; ErrGroupThere, ErrNoGroup or ErrGroupChanged where
-// that is not so. It copies settings.
+// SetGroup creates a consumer group if version is 0. Otherwise it changes the settings of a group
+// that has this version. It returns ErrGroupThere, ErrNoGroup or ErrGroupChanged if the
+// precondition fails. It copies settings.
 func (c *Calls) SetGroup(ctx context.Context, name string, version uint32, settings []byte) (Group, error) {
 	r, err := c.execute(ctx, &SetGroup{Name: name, Version: version, Settings: settings})
 	if err != nil {
@@ -171,8 +169,8 @@ func (c *Calls) SetGroup(ctx context.Context, name string, version uint32, setti
 	return r.Group, nil
 }
 
-// DropGroup deletes the consumer group of that id; ErrNoGroup says that there never
-// was one.
+// DropGroup deletes the consumer group with this id. It returns ErrNoGroup if the id was never
+// assigned.
 func (c *Calls) DropGroup(ctx context.Context, id uint32) error {
 	if _, err := c.execute(ctx, &DropGroup{ID: id}); err != nil {
 		return fmt.Errorf("delete group: %w", err)
@@ -181,19 +179,19 @@ func (c *Calls) DropGroup(ctx context.Context, id uint32) error {
 	return nil
 }
 
-// localApplyTimeout is how long a change waits for this node to hear of it. One that was removed
-// never does.
+// localApplyTimeout limits the wait for this node to apply a change. A removed node never applies
+// it.
 const localApplyTimeout = time.Second
 
-// awaitLocalView waits until this node's view is as ok says, once a change was made: where another
-// node leads, that one is ahead, and who asks here next must find what was done.
+// awaitLocalView waits until this node's view satisfies ok. A leader on another node applies a
+// change first, but the caller's next request to this node must see the change.
 func (c *Calls) awaitLocalView(ctx context.Context, ok func(*View) bool) {
 	limited, cancel := context.WithTimeout(ctx, localApplyTimeout)
 	defer cancel()
 	c.store.Await(limited, ok)
 }
 
-// execute proposes until the outcome is known.
+// execute proposes or forwards cmd until its outcome is known.
 func (c *Calls) execute(ctx context.Context, cmd Command) (Result, error) {
 	if err := cmd.validate(); err != nil {
 		return Result{}, err
@@ -215,7 +213,7 @@ func (c *Calls) execute(ctx context.Context, cmd Command) (Result, error) {
 		case err != nil && !errors.Is(err, cluster.ErrUnknown) && !errors.Is(err, cluster.ErrNotLeader):
 			return Result{}, err
 		}
-		// The term is over; the store learns it in a moment, if it has not.
+		// The term has ended. If the store does not know that yet, wait until it does.
 		if now, _ := c.store.Leading(); now == term {
 			if err := awaitLeaderChange(ctx, changed); err != nil {
 				return Result{}, err

@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// stateChange collects what a command does: a view of its own, made by copying what
-// is touched, and the records.
+// stateChange collects the effects of one command: the next view and the records to store. The next
+// view shares each slice with the previous view until it changes that slice.
 type stateChange struct {
 	next    View
 	atMs    int64
@@ -57,7 +57,7 @@ func (c *stateChange) dropReplica(r Replica) {
 	c.addRecord(Record{Key: replicaKey(r.ID)})
 }
 
-// newReplica gives out an id. The caller writes the cluster's record.
+// newReplica adds r under the next replica id. The caller must also call putCluster.
 func (c *stateChange) newReplica(r Replica) storage.ReplicaID {
 	r.ID, r.State = c.next.Cluster.NextReplica, ReplicaWanted
 	c.next.Cluster.NextReplica++
@@ -71,7 +71,7 @@ func (c *stateChange) putPlacement(p Placement) {
 	c.addRecord(placementRecord(p))
 }
 
-// bumpPlacementVersion says that the bumpPlacementVersion of group g is another one from this generation on.
+// bumpPlacementVersion records that the desired replicas of group g changed in this generation.
 func (c *stateChange) bumpPlacementVersion(g storage.GroupID) {
 	p, _ := c.next.Placement(g)
 	p.Group, p.Version = g, c.next.Cluster.Generation
@@ -80,7 +80,7 @@ func (c *stateChange) bumpPlacementVersion(g storage.GroupID) {
 
 func (c *stateChange) putCluster() { c.addRecord(clusterRecord(c.next.Cluster)) }
 
-// logOperation adds to the log of operations.
+// logOperation appends to the operations log, and drops the oldest operation if the log is full.
 func (c *stateChange) logOperation(format string, args ...any) {
 	cloneOnce(&c.next.Operations, &c.cloned.operations)
 	o := Operation{Seq: 1, TimeMs: c.atMs, Text: truncateUTF8(fmt.Sprintf(format, args...), maxOperationText)}
@@ -96,7 +96,7 @@ func (c *stateChange) logOperation(format string, args ...any) {
 	c.addRecord(operationRecord(o))
 }
 
-// cloneOnce makes a slice the change's, once.
+// cloneOnce clones *s before its first change, so that the previous view stays immutable.
 func cloneOnce[T any](s *[]T, owned *bool) {
 	if !*owned {
 		*s, *owned = slices.Clone(*s), true

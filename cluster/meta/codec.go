@@ -9,7 +9,7 @@ var errMalformed = errors.New("broken encoding")
 
 const version1 = 1
 
-// names are at most this long, so that a byte holds their length.
+// maxName is the longest name in bytes. A name's length is encoded in one byte.
 const maxName = 255
 
 func appendName(b []byte, s string) []byte {
@@ -20,13 +20,14 @@ func appendBytes(b, v []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(b, uint32(len(v))), v...)
 }
 
-// decoder reads what was appended. After a fault it returns zeros; end tells.
+// decoder reads encoded fields in order. After an error every read returns zero, and finish returns
+// the error.
 type decoder struct {
 	b      []byte
 	failed bool
 }
 
-// newDecoder begins behind the version, which must be the one that is known.
+// newDecoder reads the version byte of b. An unknown version is an error.
 func newDecoder(b []byte) *decoder {
 	d := &decoder{b: b}
 	if d.u8() != version1 {
@@ -52,7 +53,7 @@ func (d *decoder) u8() byte {
 	return 0
 }
 
-// u8InRange reads a byte that lies within from and to.
+// u8InRange reads a byte that must be between from and to, inclusive.
 func (d *decoder) u8InRange(from, to byte) byte {
 	v := d.u8()
 	if v < from || v > to {
@@ -98,7 +99,7 @@ func (d *decoder) id() (id [16]byte) {
 
 func (d *decoder) name() string { return string(d.take(int(d.u8()))) }
 
-// bytes returns a copy.
+// bytes reads a length-prefixed byte string and returns a copy.
 func (d *decoder) bytes() []byte {
 	n := d.u32()
 	if int64(n) > int64(len(d.b)) {
@@ -108,7 +109,7 @@ func (d *decoder) bytes() []byte {
 	return append([]byte{}, d.take(int(n))...)
 }
 
-// finish says whether everything was there and nothing more.
+// finish returns an error if a read failed or bytes are left over.
 func (d *decoder) finish() error {
 	if d.failed || len(d.b) > 0 {
 		return errMalformed

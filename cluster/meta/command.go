@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/messages/envelope"
 )
 
-// The kinds of commands. They are stored: never reuse one.
+// The command kinds. They are stored on disk: never reuse a value.
 const (
 	kindInit           = 1
 	kindStartNode      = 2
@@ -25,22 +25,21 @@ const (
 	kindDropGroup      = 13
 )
 
-// ErrCommand says that an entry holds a command that this version does not
-// know, or that it is damaged. The replica stops.
+// ErrCommand means that an entry holds a command that is damaged or unknown to this version. The
+// replica stops.
 var ErrCommand = errors.New("command unreadable")
 
 // Command is one change of meta's state.
 type Command interface {
 	kind() uint8
-	// append lays out the body, version first.
+	// append encodes the body, starting with its version.
 	append(b []byte) []byte
-	// validate says what a client did wrong; what it refuses must not be
-	// proposed.
+	// validate returns an error if the command is invalid regardless of the state. An invalid
+	// command must not be proposed.
 	validate() error
 }
 
-// Init makes the cluster, with its first node. Only the first one counts: to
-// make the same cluster again changes nothing.
+// Init creates the cluster with its first node. Repeating it for the same cluster changes nothing.
 type Init struct {
 	Cluster      ClusterID
 	Name         string
@@ -50,42 +49,41 @@ type Init struct {
 	Node         Node
 }
 
-// OpenProducer gives a producer name its next epoch. Proposed again it gives a
-// higher one: an epoch that nobody was given is skipped, which harms nobody.
+// OpenProducer assigns the next epoch to a producer name. A retry assigns a higher epoch and skips
+// one that no producer received, which is harmless.
 type OpenProducer struct{ Name string }
 
-// EnsureGroup makes a consumer group, unless it exists: the second time it is
-// only found.
+// EnsureGroup creates a consumer group unless it exists. A retry returns the existing group.
 type EnsureGroup struct {
 	Name     string
 	Settings []byte
 }
 
-// SetGroup makes a consumer group, where Version is 0, or changes the settings of
-// one that is at Version. Proposed again it is found to be done.
+// SetGroup creates a consumer group if Version is 0. Otherwise it changes the settings of a group
+// that has this Version. A retry is recognised and changes nothing.
 type SetGroup struct {
 	Name     string
 	Version  uint32
 	Settings []byte
 }
 
-// DropGroup deletes a consumer group by its id, which is never given again: that it
-// was given and that there is no such group says for ever that it was deleted. Proposed
-// again it is found to be done.
+// DropGroup deletes a consumer group by id. Ids are never reused, so an assigned id without a group
+// always identifies a deleted group. A retry changes nothing.
 type DropGroup struct{ ID uint32 }
 
-// RaiseFeature raises the feature level, once all nodes' programs run at it. A
-// level that is reached is not reached twice.
+// RaiseFeature raises the feature level, if all nodes support the new level. A retry changes
+// nothing.
 type RaiseFeature struct{ Level uint32 }
 
-// MaxPartitions leaves the numbers above for keys that are not partitions'.
+// MaxPartitions limits the number of partitions. Higher partition numbers are reserved as prefixes
+// for other keys.
 const MaxPartitions = 4096
 
 // MaxGroups is how many consumer groups a cluster may have.
 const MaxGroups = 1024
 
-// MaxProducers is how many named producers a cluster remembers: an epoch that
-// was forgotten could be given out again, so that none is ever dropped.
+// MaxProducers limits the named producers of a cluster. A producer's record is never dropped,
+// because its epochs could then be assigned again.
 const MaxProducers = 1_000_000
 
 const (
@@ -129,15 +127,15 @@ func (c *RaiseFeature) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(append(b, version1), c.Level)
 }
 
-// Entry lays a command out as an entry of the meta group: its body, behind an
-// envelope that has nothing but the kind. The rest of it is the proposer's.
+// Entry encodes a command as an entry of the meta group: an envelope followed by the body. It sets
+// only the envelope's kind; the proposer fills in the other fields.
 func Entry(c Command) []byte {
 	data := make([]byte, envelope.Size, envelope.Size+256)
 	envelope.Envelope{Kind: c.kind()}.Put(data)
 	return c.append(data)
 }
 
-// commandDecoders decode the body of each kind of command.
+// commandDecoders returns the body decoder for each command kind.
 func commandDecoders() map[uint8]func(d *decoder) Command {
 	return map[uint8]func(d *decoder) Command{
 		kindInit: func(d *decoder) Command {

@@ -9,45 +9,44 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// SetMap replaces the wish of the groups that it names, if the map is still of
-// the generation that it was computed from. Proposed again it finds a newer
-// generation and is refused with ErrStale: its proposer looks at the map and
-// computes anew, so that nothing is placed twice.
+// SetMap replaces the desired replicas of the listed groups, if the placement map still has the
+// Generation from which the command was computed. A retry finds a newer generation and is refused
+// with ErrStale. The proposer then reads the map and computes again, so no replica is placed twice.
 type SetMap struct {
 	Generation uint64
 	Groups     []GroupWish
-	// Why is for the log of operations.
+	// Why is the reason that is written to the operations log.
 	Why string
 }
 
-// GroupWish is all that a group is to have.
+// GroupWish lists all desired replicas of one raft group.
 type GroupWish struct {
 	Group    storage.GroupID
 	Replicas []ReplicaWish
 }
 
-// ReplicaWish is one replica that a group is to have. Replica is 0 for a new
-// one, which gets its id from Apply; else it names one that the group has.
+// ReplicaWish is one desired replica. Replica is the id of an existing replica of the group, or 0
+// for a new replica, whose id Apply assigns.
 type ReplicaWish struct {
 	Replica storage.ReplicaID
 	Node    identity.NodeID
 	Role    Role
-	// Leader says that the group should be led by this one, a voter.
+	// Leader marks the preferred leader, which must be a voter.
 	Leader bool
 }
 
-// ReportGroup is what a group's leader reports of its members: Voters are those
-// of both configurations while they are joint, Learners those that become
-// learners too.
+// ReportGroup is a leader's report of its raft group's configuration. In a joint configuration,
+// Voters has the voters of both halves, and Learners includes the replicas that are becoming
+// learners.
 //
-// It has two uses. What left the map and is no member is retired, so that its
-// node may delete it. And the leader learns that the wish it goes by is the
-// newest: no leader changes its group before meta has taken its report of that
-// version in its term. That keeps a replica from being retired by one leader
-// while another, on an older map, makes a voter of it: meta refuses reports of
-// other versions and of older terms.
+// A report has two purposes. First, meta retires the replicas that are neither in the map nor in
+// the configuration, so that their nodes may delete them. Second, the leader learns that its
+// version of the map is current: a leader changes its group only after meta has accepted its report
+// for that version in its term. Meta refuses reports for other versions and from older terms. So
+// one leader cannot retire a replica while another leader, with an older map, makes that replica a
+// voter.
 //
-// The same report twice changes nothing.
+// A retry changes nothing.
 type ReportGroup struct {
 	Group         storage.GroupID
 	Version, Term uint64
@@ -56,17 +55,15 @@ type ReportGroup struct {
 	Learners      []storage.ReplicaID
 }
 
-// ReplicaGone is a node's word that it has deleted a replica. To forget it a
-// second time changes nothing.
+// ReplicaGone is a node's confirmation that it has deleted a replica. A retry changes nothing.
 type ReplicaGone struct {
 	Group   storage.GroupID
 	Replica storage.ReplicaID
 }
 
-// ReplaceReplica reports that a replica was quarantined: another one under a new
-// id takes its place on the same node. A replica that is replaced already is
-// not replaced again; the result names its successor. One that the map wants for a
-// voter, and which may not be one yet, is not replaced at once: see takeBack.
+// ReplaceReplica reports a quarantined replica. A successor with a new id replaces it on the same
+// node. If the replica was already replaced, the result names the existing successor. A desired
+// voter that may not be a voter yet is not replaced at once: see revertPromotion.
 type ReplaceReplica struct {
 	Group   storage.GroupID
 	Replica storage.ReplicaID
@@ -76,7 +73,7 @@ type ReplaceReplica struct {
 const (
 	// MaxVoters is how many replicas of a group may vote.
 	MaxVoters = 5
-	// maxDesiredReplicas bounds what one SetMap may name; a larger map is set in parts.
+	// maxDesiredReplicas limits the replicas in one SetMap. A larger map needs several commands.
 	maxDesiredReplicas = 4096
 	maxReasonBytes     = 255
 	maxMembers         = 1024

@@ -6,19 +6,18 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// JoinNode takes a node in, as joining, and gives it a learner of meta. What
-// was already taken in under the same boot and life is only found; a node that
-// started again before it heard the answer is taken as a start.
+// JoinNode adds a node in the state NodeJoining and assigns it a learner of meta. A retry with the
+// same Boot and Life returns the same replica. If the node restarted before it received the result,
+// the command counts as a StartNode.
 //
-// The caller has checked that the node means this cluster.
+// The caller must have checked that the node wants to join this cluster.
 type JoinNode struct{ Node Node }
 
-// StartNode records that a member started, with what it now says of itself.
-// The same start reported again only updates that.
+// StartNode records a member's start and its current description. Repeating it for the same start
+// only updates the description.
 type StartNode struct{ Node Node }
 
-// SetNodeState activates, drains, undrains or removes a node. A state that is
-// reached is not reached twice.
+// SetNodeState activates, drains, undrains or removes a node. A retry changes nothing.
 type SetNodeState struct {
 	Node  identity.NodeID
 	State NodeState
@@ -27,9 +26,8 @@ type SetNodeState struct {
 // MaxNodes is how many members a cluster may have at a time.
 const MaxNodes = 256
 
-// MaxRemoved is how many removed nodes are remembered. The one that was removed
-// first is forgotten then, if no replica of it is: without a record it is still
-// refused as no member.
+// MaxRemoved limits the records of removed nodes. Beyond it, the oldest record without replicas is
+// dropped. That node is still refused, as a non-member.
 const MaxRemoved = 1024
 
 func (c *JoinNode) kind() uint8     { return kindJoinNode }

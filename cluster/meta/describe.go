@@ -7,8 +7,8 @@ import (
 	"github.com/waystation/waystation/messages/envelope"
 )
 
-// Describe returns in words what an entry of the meta group asks for, and nothing for
-// commands that nodes repeat by themselves, such as reports.
+// Describe returns a readable form of the command in an entry of the meta group. It returns "" for
+// commands that nodes repeat automatically, such as reports.
 func Describe(entry []byte) (string, error) {
 	env, body, err := envelope.Parse(entry)
 	if err != nil {

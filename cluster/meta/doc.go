@@ -1,57 +1,53 @@
-// Package meta is the meta group: the small replicated state of the cluster
-// itself. It holds the cluster's id and name, the number of partitions and the
-// hash seed, the nodes with their boot counters, the map of all replicas, the
-// epochs of named producers, the consumer groups, and a log of the operations.
+// Package meta implements the meta raft group, which stores the state of the cluster itself: its
+// id and name, the partition count and hash seed, the nodes with their boot counters, the placement
+// map, the epochs of named producers, the consumer groups, and a log of operations. Start reading
+// at view.go for the data, then apply.go.
 //
-// [Apply] is the deterministic core: a view and a command in, the next view,
-// the records to store and a result out. [Store] is the shell around it: a
-// cluster.StateMachine over storage.State. [Calls] has commands carried out, by
-// this node if it leads the group and else by the one that does, and waits for
-// their results.
+// [Apply] is the deterministic core. It takes a view and a command, and returns the next view, the
+// records to store and a result. [Store] is its shell: a cluster.StateMachine over storage.State.
+// [Calls] proposes commands, or forwards them to the node that leads meta, and waits for their
+// results.
 //
-// # The map
+// # The placement map
 //
-// The map is the wish: which replica of which group lies on which node, and
-// whether it is to vote. What a group is in fact its own raft configuration
-// says. The leader of each group compares the two and makes the steps (package
-// mover); the leader of meta alone writes new maps (package placement), each
-// only over the generation that it was computed from.
+// The placement map is the desired state: the node of each replica, and whether the replica should
+// vote. The actual state of a raft group is its own configuration. Each group's leader compares the
+// two and changes the configuration step by step (package mover). Only the leader of meta computes
+// new maps (package placement), and each new map is conditional on the generation that it was
+// computed from.
 //
-// A replica goes this way; every arrow is a command:
+// A replica passes through these states. Every arrow is a command:
 //
 //	(none) -SetMap, JoinNode-> wanted -SetMap-> leaving -ReportGroup-> retired -ReplicaGone-> (none)
 //	                           wanted <-SetMap- leaving
 //	        wanted, leaving -ReplaceReplica-> broken -ReplicaGone-> erased -ReportGroup-> (none)
 //	                                          broken -ReportGroup-> retired
 //
-// A wanted and a leaving one run; leaving ones may still be what makes up their
-// group's majority, so that they are deleted only once the group's leader
-// has reported a configuration without them. One that was quarantined is broken
-// at once: it will never vote again, and its node starts its successor in its
-// place. On a node that was removed nobody confirms a deletion; it is taken as
-// done. Ids are never given out twice.
+// Wanted and leaving replicas run. A group may still need a leaving replica for its majority, so
+// that replica is deleted only after the group's leader has reported a configuration without it. A
+// quarantined replica becomes broken at once: it never votes again, and its node starts a
+// successor. A removed node cannot confirm a deletion, so its deletions count as done. Replica ids
+// are never reused.
 //
-// A replica that is retired must never become a voter of its group again. A
-// leader on an older view of the map, in which it is wanted, could do that
-// while another one reports it out. So no leader changes its group before meta
-// took its report of the wish's present version in its term, and meta refuses
-// reports of any other version and of lower terms than it has seen: whoever
-// reported a replica out has a configuration that contains all that earlier
-// leaders changed, and later ones learn first that the replica is not wanted.
+// A retired replica must never become a voter again. Without a guard, a leader with an older map
+// could promote the replica while another leader reports that it is out. So a leader changes its
+// group only after meta has accepted its report for the current map version in its term, and meta
+// refuses reports for any other version and from lower terms than it has seen. The leader that
+// reports a replica as out therefore has all changes of earlier leaders in its configuration, and
+// every later leader first learns that the replica is unwanted.
 //
 // # Records in the state
 //
-// All keys of meta begin with ff ff, which as a partition number is never
-// used, then comes the table. Integers are big endian, strings and bytes carry
-// a length (u8 for names, u32 for settings and texts), lists of replicas a
-// count u16. Every value begins with a version, which is 1.
+// Every key begins with ff ff, which is never a partition number, followed by the table. Integers
+// are big endian. Strings and bytes have a length prefix (u8 for names, u32 for settings and texts),
+// and lists of replicas have a count u16. Every value begins with a version, which is 1.
 //
 //	table  key after it      value after the version
 //	    1                    applied index u64
 //	    2                    cluster: id 16, name, partitions u16, hash seed u64,
 //	                         feature level u32, next replica u64, next group u32,
 //	                         producers u32, map generation u64
-//	    3  node id 16        node: what it says of itself, state u8 (1 joining,
+//	    3  node id 16        node: description, state u8 (1 joining,
 //	                         2 active, 3 draining, 4 removed), joined i64,
 //	                         changed i64, both log time in ms
 //	    4  replica u64       replica: group u32, node id 16, role u8 (1 learner,
@@ -65,22 +61,22 @@
 //	   15                    the group's replicas, a raftpb.ConfState; no version;
 //	                         absent: they never changed
 //
-// What a node says of itself: name, boot u64, life u64; the gRPC, HTTP, peer and
+// A node description is: name, boot u64, life u64; the gRPC, HTTP, peer and
 // gossip addresses, zone, and program version, each as a name; the lowest and
-// the highest feature level that it runs at, u32 each.
+// the highest feature level that it supports, u32 each.
 //
 // # Commands
 //
-// An entry is an envelope, whose kind says which command it is, and the
+// An entry is an envelope, whose kind identifies the command, followed by the
 // command's body. Every body begins with a version, which is 1.
 //
 //	kind  command         body after the version
 //	   1  init            cluster id 16, name, partitions u16, hash seed u64,
-//	                      feature level u32, node id 16, what the node says
-//	   2  start node      node id 16, what the node says
+//	                      feature level u32, node id 16, node description
+//	   2  start node      node id 16, node description
 //	   3  open producer   name
 //	   4  ensure group    name, settings
-//	   5  join node       node id 16, what the node says
+//	   5  join node       node id 16, node description
 //	   6  set node state  node id 16, state u8
 //	   7  set map         generation u64, reason, groups u16, each: group u32,
 //	                      replicas u16, each: replica u64 (0 new), node id 16,
@@ -91,8 +87,7 @@
 //	  10  replace replica group u32, replica u64, reason
 //	  11  raise feature   level u32
 //
-// A kind or a version that is not known stops the replica: it is never
-// skipped. The settings of a consumer group are opaque here; package
-// actors/repository owns their layout. A result that travels to the node which
-// asked is laid out as [Result] says; it is never stored.
+// An unknown kind or version stops the replica; the entry is never skipped. The settings of a
+// consumer group are opaque here: package actors/repository defines their encoding. A [Result] is
+// encoded only to answer a forwarded command (result.go), and is never stored.
 package meta

@@ -3,53 +3,52 @@ package meta
 import "errors"
 
 var (
-	// ErrNotMade refuses a command before the cluster is made.
+	// ErrNotMade refuses any command but Init before the cluster is created.
 	ErrNotMade = errors.New("the cluster is not made yet")
-	// ErrMade refuses to make a cluster a second time, as another one.
+	// ErrMade refuses an Init for a different cluster than the existing one.
 	ErrMade = errors.New("the cluster is made already")
-	// ErrCopy refuses a node whose boot counter was used before: its data
-	// folder is a copy, or was put back from an old backup.
+	// ErrCopy refuses a node whose boot counter was used before. Its data folder is a copy, or was
+	// restored from an old backup.
 	ErrCopy = errors.New("data folder is a copy or was rolled back")
-	// ErrTooMany refuses what would exceed a limit.
+	// ErrTooMany refuses a command that would exceed a limit.
 	ErrTooMany = errors.New("too many")
-	// ErrNameTaken refuses a node's name that another one has.
+	// ErrNameTaken refuses a node whose name belongs to another member.
 	ErrNameTaken = errors.New("node name is taken")
-	// ErrRemoved refuses a node that was removed: it never comes back under its
-	// id, because the cluster went on without its votes.
+	// ErrRemoved refuses a removed node. It can never rejoin under its old id, because the cluster
+	// has continued without its votes.
 	ErrRemoved = errors.New("node was removed from the cluster")
 	// ErrNoNode refuses a node that never joined.
 	ErrNoNode = errors.New("node is not a member of the cluster")
-	// ErrFeature refuses a program that does not run at the cluster's feature
-	// level, and a level that some node's program does not run at.
+	// ErrFeature refuses a node that does not support the cluster's feature level, and a feature
+	// level that some node does not support.
 	ErrFeature = errors.New("incompatible feature level")
-	// ErrState refuses to bring a node into a state that its present one does
-	// not lead to.
+	// ErrState refuses a state transition that is not allowed.
 	ErrState = errors.New("node is in another state")
-	// ErrStale refuses what was decided on a map that has changed since, or by a
-	// leader that another one has followed.
+	// ErrStale refuses a command that is based on an outdated map, or that comes from a former
+	// leader.
 	ErrStale = errors.New("the map has changed meanwhile")
-	// ErrMap refuses a map that no cluster may have.
+	// ErrMap refuses an invalid placement map.
 	ErrMap = errors.New("invalid map")
-	// ErrNoReplica refuses what is said of a replica that meta does not know.
+	// ErrNoReplica refuses a command that names an unknown replica.
 	ErrNoReplica = errors.New("no such replica")
-	// ErrLastCopies refuses to give up a replica, or to remove a node, without
-	// which the rest is no majority.
+	// ErrLastCopies refuses to replace a replica or to remove a node if the remaining voters would
+	// not be a majority.
 	ErrLastCopies = errors.New("the other copies are no majority")
-	// ErrGroupThere refuses to make a consumer group whose name another one has.
+	// ErrGroupThere refuses to create a consumer group whose name is taken.
 	ErrGroupThere = errors.New("there is a group of that name")
-	// ErrNoGroup refuses to change a consumer group that there is not.
+	// ErrNoGroup refuses to change a consumer group that does not exist.
 	ErrNoGroup = errors.New("there is no such group")
-	// ErrGroupChanged refuses what was decided on settings that have changed since.
+	// ErrGroupChanged refuses a change that is based on outdated settings.
 	ErrGroupChanged = errors.New("the group's settings have changed meanwhile")
-	// ErrVoid is the result of a command that came into the log in another term
-	// than it was proposed in.
+	// ErrVoid is the result of a command that was appended in a different term than it was proposed
+	// in.
 	ErrVoid = errors.New("command of another term")
-	// ErrInvalid refuses a command that is wrong by itself.
+	// ErrInvalid refuses a command that is invalid regardless of the state.
 	ErrInvalid = errors.New("invalid command")
 )
 
-// codedErrors number the refusals in an encoded Result: the number is the place in
-// the list, from 1. It grows at its end only.
+// codedErrors lists the refusals that have a code in an encoded Result. The code is the index plus
+// 1 and is sent between nodes: only append to this list.
 func codedErrors() []error {
 	return []error{
 		ErrNotMade, ErrMade, ErrCopy, ErrTooMany, ErrNameTaken, ErrRemoved, ErrNoNode, ErrFeature, ErrState,
@@ -58,7 +57,7 @@ func codedErrors() []error {
 	}
 }
 
-// codeOther is a refusal that is none of the list.
+// codeOther is the code of any refusal that is not in codedErrors.
 const codeOther = 255
 
 func codeOf(err error) uint8 {
@@ -73,8 +72,8 @@ func codeOf(err error) uint8 {
 	return codeOther
 }
 
-// remoteError is an error that came from another node: the words that were used
-// there, and what they were about.
+// remoteError is a refusal received from another node: its original text, and the sentinel error
+// that it wrapped.
 type remoteError struct {
 	text     string
 	sentinel error

@@ -9,14 +9,15 @@ import (
 	"github.com/waystation/waystation/cluster"
 )
 
-// Who leads may be unknown for an election: tries come faster first.
+// The delay between forwarding attempts doubles from minRetryDelay to maxRetryDelay. It starts
+// short because the leader may be unknown for just one election.
 const (
 	minRetryDelay = 20 * time.Millisecond
 	maxRetryDelay = 500 * time.Millisecond
 )
 
-// forwardToLeader has the node that leads carry cmd out. Unless done, it is to be
-// tried again, here if this node leads by then.
+// forwardToLeader makes one attempt to have the leader execute cmd. If done is false and err is
+// nil, the caller must retry, locally if this node leads by then.
 func (c *Calls) forwardToLeader(ctx context.Context, cmd Command, changed <-chan struct{}, delay *time.Duration) (r Result, done bool, err error) {
 	if c.forwarder == nil {
 		return Result{}, false, awaitLeaderChange(ctx, changed)
@@ -40,12 +41,13 @@ func (c *Calls) forwardToLeader(ctx context.Context, cmd Command, changed <-chan
 	return Result{}, false, nil
 }
 
-// HandleForwarded carries out a command that another node forwards, and returns
-// the encoded result: a refusal is one too. It does not wait to lead and never
-// forwards. Any error, cluster.ErrNotLeader among them, says that the outcome
-// is not known or that there is none; the other node tries again. body is not
-// kept. vouch may refuse what a command says of a node: itself says that the node
-// sends it, and else one that it asked to be taken in by.
+// HandleForwarded executes a command that another node forwarded, and returns the encoded Result,
+// which may be a refusal. It never waits for leadership and never forwards. Any error, including
+// cluster.ErrNotLeader, means that the outcome is unknown or that the command was not executed, and
+// the sender retries. It does not keep body.
+//
+// verify may refuse the node description in a JoinNode or StartNode. fromSelf is true if the
+// described node sent the command, and false if a member sent it on behalf of a joining node.
 func (c *Calls) HandleForwarded(ctx context.Context, kind uint8, body []byte, verify func(n Node, fromSelf bool) error) ([]byte, error) {
 	cmd, refusal := readCommand(kind, body)
 	if cmd == nil {
@@ -69,7 +71,7 @@ func (c *Calls) HandleForwarded(ctx context.Context, kind uint8, body []byte, ve
 	return r.append(nil), nil
 }
 
-// verifyCommandNode has vouch judge the node that a command speaks of, if it does.
+// verifyCommandNode calls verify for the node that cmd describes, if there is one.
 func verifyCommandNode(cmd Command, verify func(n Node, fromSelf bool) error) error {
 	switch c := cmd.(type) {
 	case *JoinNode:
@@ -80,8 +82,8 @@ func verifyCommandNode(cmd Command, verify func(n Node, fromSelf bool) error) er
 	return nil
 }
 
-// readCommand reads and checks a command; without one there is a refusal, which
-// is a result.
+// readCommand decodes and validates a command. On failure it returns nil and the refusal as an
+// encoded Result.
 func readCommand(kind uint8, body []byte) (cmd Command, refusal []byte) {
 	cmd, err := decodeCommand(kind, body)
 	if err == nil {

@@ -25,8 +25,7 @@ func follower(t *testing.T, f Forwarder) *Calls {
 	return NewCalls(store, nil, f)
 }
 
-// lossyForwarder carries to a leader, and breaks down on the way as told: before
-// the command arrives, or before its result does.
+// lossyForwarder forwards to a leader, and can lose the command or its result.
 type lossyForwarder struct {
 	to           *Calls
 	tries        atomic.Int64
@@ -49,8 +48,8 @@ func (f *lossyForwarder) Forward(ctx context.Context, kind uint8, body []byte) (
 
 func believe(Node, bool) error { return nil }
 
-// What a command says of a node may be refused, for good; it comes from that node or
-// from another one.
+// The node description in a command can be refused permanently, whether that node or another one
+// sent it.
 func TestForwardedNodeIsVouchedFor(t *testing.T) {
 	leader := open(t, vfs.NewMem())
 	if _, err := leader.calls.Init(leader.ctx, *initCommand()); err != nil {
@@ -86,7 +85,7 @@ func TestForwardedCalls(t *testing.T) {
 	}
 	f := &lossyForwarder{to: leader.calls, lose: 2, forget: 2}
 	calls := follower(t, f)
-	// Carried five times, applied three times: the node has joined once.
+	// Forwarded five times and applied three times, but the node has joined once.
 	id, err := calls.JoinNode(leader.ctx, node(2, 1, 2))
 	if err != nil || id != 6 || f.tries.Load() != 5 || f.lastKind != kindJoinNode {
 		t.Fatalf("replica %d after %d tries: %v", id, f.tries.Load(), err)
@@ -106,8 +105,8 @@ func TestForwardedCalls(t *testing.T) {
 	}
 }
 
-// TestForwardedChangesAreSeenHere: whoever has a node change something, and asks it then,
-// finds the change, though another node made it and this one hears of it later.
+// After a change through one node, that node's view shows the change, although another node applied
+// it first.
 func TestForwardedChangesAreSeenHere(t *testing.T) {
 	leader := open(t, vfs.NewMem())
 	if _, err := leader.calls.Init(leader.ctx, *initCommand()); err != nil {

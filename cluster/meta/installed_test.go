@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// Meta's keys are all of its state: another node that installs them has the same
-// view, and tells who watches.
+// Meta's key range is its whole state: a node that installs it has the same view, and notifies its
+// watchers.
 func TestInstalledStateIsWhole(t *testing.T) {
 	f := open(t, vfs.NewMem())
 	if _, err := f.calls.Init(f.ctx, *initCommand()); err != nil {

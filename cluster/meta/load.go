@@ -7,7 +7,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// wrapCorrupt names a record that cannot be read; it is never skipped.
+// wrapCorrupt turns a parse error into a *storage.CorruptError that names the record. An unreadable
+// record is never skipped.
 func wrapCorrupt(key []byte, what string, err error) error {
 	if err == nil {
 		return nil
@@ -57,7 +58,7 @@ func readView(r storage.Reader) (*View, error) {
 	return v, err
 }
 
-// scanTable reads a table in the order of its keys, which is the order of the ids.
+// scanTable reads a table in key order, which is also id order.
 func scanTable[T any](r storage.Reader, table byte, what string, out *[]T, parse func(k, v []byte) (T, error)) error {
 	var bad error
 	err := r.Scan(tablePrefix(table), tableEnd(table), func(k, v []byte) bool {

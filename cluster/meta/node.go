@@ -8,21 +8,19 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// NodeState is where a node stands in its life as a member. The values are
-// stored: never reuse one.
+// NodeState is a node's membership state. The values are stored on disk: never reuse one.
 type NodeState uint8
 
-// A node joins, is active, may be drained and undrained, and may be removed
-// from anywhere, for good.
+// A node joins, becomes active, and may be drained and undrained. It may be removed from any state;
+// removal is final.
 const (
-	// NodeJoining holds a learner of meta, and nothing else yet.
+	// NodeJoining has only a learner of meta.
 	NodeJoining NodeState = 1
-	// NodeActive holds what the map gives it.
+	// NodeActive has the replicas that the placement map assigns to it.
 	NodeActive NodeState = 2
-	// NodeDraining gives its replicas and leaderships away as far as others can
-	// take them.
+	// NodeDraining hands its replicas and leaderships to other nodes, as far as they can take them.
 	NodeDraining NodeState = 3
-	// NodeRemoved is a member no longer and never will be again.
+	// NodeRemoved is no longer a member and cannot rejoin.
 	NodeRemoved NodeState = 4
 )
 
@@ -42,7 +40,7 @@ func (s NodeState) String() string {
 	}
 }
 
-// canBecome says whether a node may be brought from s to next.
+// canBecome reports whether the transition from s to next is allowed.
 func (s NodeState) canBecome(next NodeState) bool {
 	switch next {
 	case NodeActive, NodeDraining:
@@ -54,57 +52,56 @@ func (s NodeState) canBecome(next NodeState) bool {
 	}
 }
 
-// Addresses are where a node is reached, each as host:port; empty where it
-// does not listen.
+// Addresses are a node's addresses as host:port. An address is empty if the node does not listen on
+// it.
 type Addresses struct{ GRPC, HTTP, Peer, Gossip string }
 
-// Features are the levels that a node's program can run at, both included.
+// Features is the inclusive range of feature levels that a node's program supports.
 type Features struct{ Min, Max uint32 }
 
-// The feature levels. A cluster's is recorded: never give a number another meaning.
+// The feature levels. A cluster's level is stored on disk: never change the meaning of a number.
 const (
-	// FeatureFirst is what the first clusters were founded at.
+	// FeatureFirst is the lowest level.
 	FeatureFirst = 1
-	// FeatureNumbers is that of a cluster that was recovered or restored: sequence
-	// numbers lie above what the raft index says (actors/repository).
+	// FeatureNumbers is required by a recovered or restored cluster, whose sequence numbers are
+	// higher than the raft index implies (actors/repository).
 	FeatureNumbers = 2
-	// FeatureStartTime is that of a cluster with a consumer group that starts at a time.
+	// FeatureStartTime is required by a consumer group that starts at a given time.
 	FeatureStartTime = 3
-	// FeatureWorkerRate is that of a cluster with a consumer group that has a rate for
-	// each worker.
+	// FeatureWorkerRate is required by a consumer group with a per-worker rate limit.
 	FeatureWorkerRate = 4
-	// FeatureCorrected is that of a cluster whose partitions follow the corrected rules
-	// of Apply (actors/repository, LevelCorrected).
+	// FeatureCorrected makes partitions follow the corrected rules of Apply (actors/repository,
+	// LevelCorrected).
 	FeatureCorrected = 5
-	// Feature6 is that of a cluster whose partitions follow the rules of level 6
-	// (actors/repository, Level6).
+	// Feature6 makes partitions follow the rules of level 6 (actors/repository, Level6).
 	Feature6 = 6
-	// Feature7 is that of a cluster whose partitions record the workers of leases and failures
-	// (actors/repository, Level7).
+	// Feature7 makes partitions record the worker of each lease and failure (actors/repository,
+	// Level7).
 	Feature7 = 7
 )
 
-// Supported are the levels that this program runs at.
+// Supported returns the feature levels that this program supports.
 func Supported() Features { return Features{Min: FeatureFirst, Max: Feature7} }
 
-// Has says whether the program runs at level.
+// Has reports whether level is in the range.
 func (f Features) Has(level uint32) bool { return f.Min <= level && level <= f.Max }
 
-// Node is a data folder that belongs to the cluster, or did.
+// Node is the record of a current or former member. A node is identified by its data folder.
 type Node struct {
 	ID   identity.NodeID
 	Name string
-	// Boot is the counter of its last recorded start, Life that start's number.
+	// Boot is the boot counter of the last recorded start. Life is a number that identifies that
+	// start, so that two starts with the same counter differ.
 	Boot, Life uint64
 	Addresses  Addresses
-	// Zone is what fails together with the node's neighbours; empty is a zone too.
+	// Zone is the node's failure domain. The empty string is also a zone.
 	Zone string
-	// Version is what its program calls itself.
+	// Version is the version of the node's program.
 	Version  string
 	Features Features
 
-	// State, and the log times in milliseconds at which the node joined and came
-	// into that state, are Apply's: what a command says of them is ignored.
+	// Apply sets State, JoinedMs and ChangedMs, and ignores their values in a command. The times
+	// are log times in milliseconds: when the node joined, and when it entered State.
 	State               NodeState
 	JoinedMs, ChangedMs int64
 }
@@ -139,10 +136,10 @@ func (n *Node) validate() error {
 	return nil
 }
 
-// list is the order in which addresses are laid out.
+// list returns the addresses in encoding order.
 func (a *Addresses) list() []*string { return []*string{&a.GRPC, &a.HTTP, &a.Peer, &a.Gossip} }
 
-// appendNode lays out what a node says of itself, without its id.
+// appendNode encodes a node's description, without its id.
 func appendNode(b []byte, n Node) []byte {
 	b = appendName(b, n.Name)
 	b = binary.BigEndian.AppendUint64(b, n.Boot)

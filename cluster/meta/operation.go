@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// Operation is one change of the cluster, for people to read.
+// Operation is a line of the operations log: a readable record of one change to the cluster.
 type Operation struct {
 	// Seq counts the operations from 1; TimeMs is log time in milliseconds.
 	Seq    uint64
@@ -19,7 +19,7 @@ const MaxOperations = 1000
 
 const maxOperationText = 500
 
-// truncateUTF8 returns at most n bytes of s, in whole runes, and all of it valid.
+// truncateUTF8 returns s as valid UTF-8 of at most n bytes, cut at a rune boundary.
 func truncateUTF8(s string, n int) string {
 	s = strings.ToValidUTF8(s, "?")
 	if len(s) <= n {

@@ -6,7 +6,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// The tables of the state. They are stored: never reuse one.
+// The tables of the state. The values are stored on disk: never reuse one.
 const (
 	tableApplied  = 1
 	tableCluster  = 2
@@ -21,14 +21,13 @@ const (
 	tableConf = 15
 )
 
-// tablePrefix begins a tablePrefix of a table. ff ff is no partition's number.
+// tablePrefix returns the prefix of a table's keys. No partition has the number ff ff.
 func tablePrefix(table byte) []byte { return []byte{0xff, 0xff, table} }
 
-// tableEnd is the first key behind a table.
+// tableEnd returns the exclusive upper bound of a table's keys.
 func tableEnd(table byte) []byte { return tablePrefix(table + 1) }
 
-// Record is a key and its value in the state; without a value, the key is
-// deleted.
+// Record is a key and its value in the state. A nil Value deletes the key.
 type Record struct{ Key, Value []byte }
 
 func appliedRecord(index uint64) Record {

@@ -8,44 +8,45 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Refounding says how a cluster goes on from a copy of its records that may be
-// behind: as a cluster of one node.
+// Refounding describes how to restart a cluster with a single node, from a copy of its meta records
+// that may be outdated.
 type Refounding struct {
-	// Cluster is the id of the new cluster. Zero: it is the same cluster as before,
-	// and all of its nodes but Node are removed for good.
+	// Cluster is the id of the new cluster. If it is zero, the cluster keeps its id, and all nodes
+	// except Node are permanently removed.
 	Cluster ClusterID
-	// Node has the only replica of everything.
+	// Node gets the only replica of every raft group.
 	Node Node
-	// Applied is the index at which the records are.
+	// Applied is the applied index to store with the new records.
 	Applied uint64
 	// NowMs is the time in milliseconds since the Unix epoch.
 	NowMs int64
-	// Groups are those that partitions know; what the records lack of them is added.
+	// Groups are the consumer groups that the partitions know. Groups that are missing from the
+	// records are added.
 	Groups []Group
-	// Why is noted among the operations, unless it is empty.
+	// Why is written to the operations log, unless it is empty.
 	Why string
 }
 
-// What the records may lack was given out all the same. So the numbers go on this
-// far behind them: no cluster gives out as many between two refoundings.
+// Ids and epochs may have been assigned after the copy was made, so the counters skip ahead by
+// these gaps. No cluster assigns that many between two calls of Refound.
 const (
 	replicaIDGap = 1 << 32
 	groupIDGap   = 1 << 16
 	epochGap     = 1 << 32
 )
 
-// Refounded is what Refound makes.
+// Refounded is the result of Refound.
 type Refounded struct {
 	Cluster Cluster
 	Records []Record
-	// Replicas is the one of each group, by the group's number.
+	// Replicas has the single replica of each raft group, indexed by group id.
 	Replicas []storage.ReplicaID
-	// Removed are the nodes that were members until now.
+	// Removed lists the members that Refound removed.
 	Removed []Node
 }
 
-// Refound makes the records of a cluster that goes on from old, in the order of
-// their keys: with its groups, producers, partitions and hash seed.
+// Refound computes the meta records of a cluster that continues from the records old, sorted by
+// key. The consumer groups, producers, partition count and hash seed are kept.
 func Refound(old []Record, how Refounding) (Refounded, error) {
 	b := recordRewriter{options: how}
 	for _, r := range old {
@@ -89,13 +90,13 @@ type recordRewriter struct {
 	options              Refounding
 	out                  Refounded
 	groupsSeen           []Group
-	unknownProducerEpoch uint64 // of producers whose names are not known
-	lastOperation        uint64 // the last one
+	unknownProducerEpoch uint64 // the old epoch stored under unknownProducers
+	lastOperation        uint64 // the highest Seq among the kept operations
 }
 
 func (b *recordRewriter) put(r Record) { b.out.Records = append(b.out.Records, r) }
 
-// rewrite keeps what stays of an old record.
+// rewrite processes one old record, and keeps it if the new cluster needs it.
 func (b *recordRewriter) rewrite(r Record) (err error) {
 	if len(r.Key) < 3 {
 		return errMalformed
@@ -133,7 +134,8 @@ func (b *recordRewriter) rewriteProducer(r Record) error {
 	return err
 }
 
-// rewriteNode removes a rewriteNode of a cluster that stays the same one.
+// rewriteNode marks another node as removed if the cluster keeps its id. A new cluster keeps no old
+// node record.
 func (b *recordRewriter) rewriteNode(r Record) error {
 	n, err := parseNode(r.Key, r.Value)
 	if err != nil || n.ID == b.options.Node.ID || !b.options.Cluster.IsZero() {
@@ -147,7 +149,7 @@ func (b *recordRewriter) rewriteNode(r Record) error {
 	return nil
 }
 
-// addMissingGroups adds those that partitions know and the records do not.
+// addMissingGroups adds the consumer groups that only the partitions know.
 func (b *recordRewriter) addMissingGroups() {
 	for _, g := range b.options.Groups {
 		same := func(x Group) bool { return x.ID == g.ID || x.Name == g.Name }

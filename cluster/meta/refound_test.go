@@ -6,7 +6,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// records are what a runner's state holds.
+// records returns the runner's stored records.
 func (r *commandRunner) records() (out []Record) {
 	for k, v := range r.stored {
 		out = append(out, Record{Key: []byte(k), Value: v})
@@ -14,7 +14,7 @@ func (r *commandRunner) records() (out []Record) {
 	return out
 }
 
-// refounded is a runner on what Refound made.
+// refounded returns a runner on the output of Refound.
 func refounded(t *testing.T, old *commandRunner, how Refounding) (*commandRunner, Refounded) {
 	t.Helper()
 	made, err := Refound(old.records(), how)
@@ -54,9 +54,8 @@ func refounded(t *testing.T, old *commandRunner, how Refounding) (*commandRunner
 	return next, made
 }
 
-// TestRefoundNeverGivesOutAgain: what the records may lack, epochs, replicas and
-// groups that were given out behind them, is not given out a second time; and the
-// nodes that are given up never come back.
+// Epochs, replica ids and group ids that were assigned after the records were copied are not
+// assigned again, and removed nodes cannot rejoin.
 func TestRefoundNeverGivesOutAgain(t *testing.T) {
 	r := newRunner(t)
 	r.must(initCommand())

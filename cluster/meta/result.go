@@ -6,9 +6,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// append lays a result out, for the node that asked: version u8, refusal u8 (0
-// for none), text, epoch u64, replica u64, group id u32, name, version u32,
-// settings.
+// append encodes a result for the node that forwarded the command: version u8, refusal code u8 (0
+// for none), refusal text, epoch u64, replica u64, and the consumer group's id u32, name, version
+// u32 and settings.
 func (r *Result) append(b []byte) []byte {
 	text := ""
 	if r.Err != nil {

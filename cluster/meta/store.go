@@ -11,21 +11,20 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Store applies the meta group's entries to the state: the cluster's state
-// machine of group 0. View and Leading may be called from any goroutine.
+// Store is the cluster.StateMachine of the meta group (raft group 0). View and Leading may be
+// called from any goroutine.
 type Store struct {
 	state *storage.State
 	view  atomic.Pointer[View]
 
 	mu          sync.Mutex
-	term        uint64 // in which this node leads, or 0
+	term        uint64 // the term in which this node leads, or 0
 	termChanged chan struct{}
-	viewChanged chan struct{} // closed with the next view
+	viewChanged chan struct{} // closed when the next view is published
 	watchers    []func(*View)
 }
 
-// Open reads meta's state. A record that cannot be read is a
-// *storage.CorruptError.
+// Open loads meta's state. It returns a *storage.CorruptError for an unreadable record.
 func Open(state *storage.State) (*Store, error) {
 	s := &Store{state: state, termChanged: make(chan struct{}), viewChanged: make(chan struct{})}
 	if _, err := readApplied(state); err != nil {
@@ -39,12 +38,12 @@ func Open(state *storage.State) (*Store, error) {
 	return s, nil
 }
 
-// View returns the state as it is applied now. After a restart that may be
-// behind what was acknowledged before, until this node leads.
+// View returns the currently applied state. After a restart the view may lack changes that were
+// acknowledged earlier; it has them all once this node leads.
 func (s *Store) View() *View { return s.view.Load() }
 
-// Watch has f called, from the apply loop, with every new view; it must be
-// short. It is called with the present one before Watch returns.
+// Watch calls f with the current view before it returns, and then with every new view. The later
+// calls run on the apply loop, so f must return quickly.
 func (s *Store) Watch(f func(*View)) {
 	s.mu.Lock()
 	s.watchers = append(s.watchers, f)
@@ -85,7 +84,7 @@ func (s *Store) ApplyConf(e storage.Entry, conf []byte) error {
 	return nil
 }
 
-// KeyRange implements cluster.StateMachine: nothing comes behind meta's keys.
+// KeyRange implements cluster.StateMachine. Meta's keys sort after all other keys.
 func (s *Store) KeyRange() (lower, upper []byte) { return []byte{0xff, 0xff}, []byte{0xff, 0xff, 0xff} }
 
 // Installed implements cluster.StateMachine.
@@ -127,8 +126,8 @@ func (s *Store) Apply(e storage.Entry) (any, error) {
 	return result, nil
 }
 
-// Ahead applies an entry to the view alone: the state stays behind, so that no
-// entry may be applied to this Store any more.
+// Ahead applies an entry to the view only, and does not write the state. Apply must not be called
+// on this Store afterwards.
 func (s *Store) Ahead(e storage.Entry) error {
 	if len(e.Data) == 0 {
 		return nil
@@ -146,8 +145,8 @@ func (s *Store) computeOutcome(e storage.Entry) (Outcome, error) {
 		return Outcome{}, fmt.Errorf("apply meta entry %d: %w", e.Index, err)
 	}
 	if env.Term != e.Term {
-		// Proposed in another term than it came into the log: nobody waits for
-		// it, and its proposer was told that the outcome is unknown.
+		// The entry was appended in a different term than it was proposed in. Its proposer was told
+		// that the outcome is unknown, and no longer waits for it.
 		return refused(s.View(), ErrVoid), nil
 	}
 	c, err := decodeCommand(env.Kind, body)
@@ -169,11 +168,11 @@ func (s *Store) publish(v *View) {
 	}
 }
 
-// Await blocks until the view is as ok says, or ctx ends.
+// Await blocks until the view satisfies ok, or until ctx ends.
 func (s *Store) Await(ctx context.Context, ok func(*View) bool) {
 	for {
 		s.mu.Lock()
-		changed := s.viewChanged // before the view is looked at: what comes after it is not missed
+		changed := s.viewChanged // read before the view, so that no later change is missed
 		s.mu.Unlock()
 		if ok(s.View()) {
 			return

@@ -10,36 +10,35 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ClusterID names a cluster; it is drawn at random when the cluster is made.
+// ClusterID identifies a cluster. It is chosen when the cluster is created.
 type ClusterID [16]byte
 
 // String returns the id as 32 hexadecimal digits.
 func (c ClusterID) String() string { return hex.EncodeToString(c[:]) }
 
-// IsZero says that there is no id.
+// IsZero reports whether the id is unset.
 func (c ClusterID) IsZero() bool { return c == ClusterID{} }
 
-// Cluster is what is fixed when a cluster is made, and the counters from which
-// ids are given out.
+// Cluster holds the cluster's fixed parameters and the counters from which ids are assigned.
 type Cluster struct {
 	ID   ClusterID
 	Name string
-	// Partitions and HashSeed decide where a repository lies: they are part of
-	// the storage format and never change.
+	// Partitions and HashSeed determine the partition of a repository. They are part of the storage
+	// format and never change.
 	Partitions uint16
 	HashSeed   uint64
-	// FeatureLevel is what all nodes support.
+	// FeatureLevel is the level in use. All nodes support it.
 	FeatureLevel uint32
-	// NextReplica and NextGroup are the next ids; none is ever used again.
+	// NextReplica and NextGroup are the next ids to assign. Ids are never reused.
 	NextReplica storage.ReplicaID
 	NextGroup   uint32
 	// Producers counts the names that ever had an epoch.
 	Producers uint32
-	// Generation counts the changes of the map.
+	// Generation counts the changes of the placement map.
 	Generation uint64
 }
 
-// Group is a consumer group. Settings are the bytes of its configuration.
+// Group is a consumer group. Settings is its encoded configuration.
 type Group struct {
 	ID       uint32
 	Name     string
@@ -59,7 +58,7 @@ type View struct {
 	Operations []Operation
 }
 
-// Made says that the cluster exists.
+// Made reports whether the cluster has been created.
 func (v *View) Made() bool { return !v.Cluster.ID.IsZero() }
 
 // Node returns a node's record.
@@ -70,7 +69,7 @@ func (v *View) Node(id identity.NodeID) (Node, bool) {
 	return Node{}, false
 }
 
-// NodeByName returns the member of that name; one that was removed is none.
+// NodeByName returns the member with this name. It ignores removed nodes.
 func (v *View) NodeByName(name string) (Node, bool) {
 	for _, n := range v.Nodes {
 		if n.Name == name && n.State != NodeRemoved {
@@ -99,7 +98,7 @@ func (v *View) GroupReplicas(g storage.GroupID) []Replica {
 	return v.Replicas[from:to:to]
 }
 
-// Wish returns the replicas that the map wants group g to have.
+// Wish returns the desired replicas of group g, according to the placement map.
 func (v *View) Wish(g storage.GroupID) []Replica {
 	var out []Replica
 	for _, r := range v.GroupReplicas(g) {
@@ -110,9 +109,8 @@ func (v *View) Wish(g storage.GroupID) []Replica {
 	return out
 }
 
-// ReplicasOn returns the replicas on a node that meta still knows, whatever
-// their state: what State.Runs is true of is to run, the rest is to be deleted
-// and reported gone.
+// ReplicasOn returns all replica records of a node, in any state. The node must run those for which
+// State.Runs is true, and delete and report the others.
 func (v *View) ReplicasOn(n identity.NodeID) []Replica {
 	var out []Replica
 	for _, r := range v.Replicas {
@@ -123,12 +121,12 @@ func (v *View) ReplicasOn(n identity.NodeID) []Replica {
 	return out
 }
 
-// ReplicaOn returns the replica of group g that a node runs or is to run.
+// ReplicaOn returns the replica of group g that node n should run.
 func (v *View) ReplicaOn(g storage.GroupID, n identity.NodeID) (storage.ReplicaID, bool) {
 	id, ok := storage.ReplicaID(0), false
 	for _, r := range v.GroupReplicas(g) {
 		if r.Node == n && r.State.Runs() {
-			id, ok = r.ID, true // the newest, should one be leaving
+			id, ok = r.ID, true // the newest wins, in case an older one is leaving
 		}
 	}
 	return id, ok
@@ -142,9 +140,8 @@ func (v *View) Replica(g storage.GroupID, id storage.ReplicaID) (Replica, bool) 
 	return Replica{}, false
 }
 
-// Doomed says that meta has given replica id of group g up for good: whoever
-// has it deletes it. It is never true of a replica that this view is only too
-// old to know.
+// Doomed reports whether meta has permanently given up replica id of group g, so that its node must
+// delete it. It is false for a replica that is newer than this view.
 func (v *View) Doomed(g storage.GroupID, id storage.ReplicaID) bool {
 	if r, ok := v.Replica(g, id); ok {
 		return !r.State.Runs()
@@ -152,13 +149,13 @@ func (v *View) Doomed(g storage.GroupID, id storage.ReplicaID) bool {
 	return id < v.Cluster.NextReplica
 }
 
-// NodeOf returns the node that a replica of group g lies on.
+// NodeOf returns the node that hosts a replica of group g.
 func (v *View) NodeOf(g storage.GroupID, id storage.ReplicaID) (identity.NodeID, bool) {
 	r, ok := v.Replica(g, id)
 	return r.Node, ok
 }
 
-// LedByOne says that no two groups are to be led by different nodes.
+// LedByOne reports whether all preferred leaders are on the same node.
 func (v *View) LedByOne() bool {
 	var one identity.NodeID
 	for i := range v.Replicas {
@@ -174,7 +171,7 @@ func (v *View) LedByOne() bool {
 	return true
 }
 
-// Placement returns what meta knows of group g as a whole.
+// Placement returns the map version and last report of group g.
 func (v *View) Placement(g storage.GroupID) (Placement, bool) {
 	if i, ok := v.findPlacement(g); ok {
 		return v.Placements[i], true
@@ -192,8 +189,8 @@ func (v *View) Group(name string) (Group, bool) {
 	return Group{}, false
 }
 
-// GroupDeleted says that a consumer group had that id, and was deleted. It is never
-// true of one that this view is only too old to know.
+// GroupDeleted reports whether the consumer group with this id was deleted. It is false for a group
+// that is newer than this view.
 func (v *View) GroupDeleted(id uint32) bool {
 	_, there := slices.BinarySearchFunc(v.Groups, id, func(g Group, id uint32) int { return cmp.Compare(g.ID, id) })
 	return !there && id < v.Cluster.NextGroup
@@ -225,6 +222,6 @@ func PartitionGroup(p uint16) storage.GroupID { return storage.GroupID(p) + 1 }
 // MetaGroup is the raft group of meta itself.
 const MetaGroup storage.GroupID = 0
 
-// FirstReplica is the replica of meta on the node that makes the cluster: it
-// has to have an id before there is a meta that could give it one.
+// FirstReplica is the meta replica of the node that creates the cluster. Its id is fixed because
+// meta cannot assign ids before it exists.
 const FirstReplica storage.ReplicaID = 1

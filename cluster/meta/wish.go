@@ -8,14 +8,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Role is what the map wants a replica to be. The values are stored: never
-// reuse one.
+// Role is a replica's desired role. The values are stored on disk: never reuse one.
 type Role uint8
 
 const (
 	// Learner has all of the group's data and does not vote.
 	Learner Role = 1
-	// Voter votes; a new one is a learner first, until it has caught up.
+	// Voter counts towards the majority. A new voter is a learner until it has caught up.
 	Voter Role = 2
 )
 
@@ -31,22 +30,23 @@ func (r Role) String() string {
 	}
 }
 
-// ReplicaState is where a replica stands on its way. The values are stored:
-// never reuse one.
+// ReplicaState is a replica's lifecycle state; the package comment shows the transitions. The
+// values are stored on disk: never reuse one.
 type ReplicaState uint8
 
 const (
-	// ReplicaWanted is in the map.
+	// ReplicaWanted is in the placement map.
 	ReplicaWanted ReplicaState = 1
-	// ReplicaLeaving is in the map no longer; its group may still count on it, so
-	// that it runs on.
+	// ReplicaLeaving is no longer in the map. It keeps running because its group may still need it
+	// for a majority.
 	ReplicaLeaving ReplicaState = 2
-	// ReplicaBroken was quarantined: another one takes its place. Its data is
-	// worth nothing and may be deleted, though its group may still count it.
+	// ReplicaBroken was quarantined and is being replaced. Its data is useless and may be deleted,
+	// even while it is still in its group's configuration.
 	ReplicaBroken ReplicaState = 3
-	// ReplicaErased is broken, and its node has deleted it.
+	// ReplicaErased is a broken replica that its node has deleted.
 	ReplicaErased ReplicaState = 4
-	// ReplicaRetired is out of its group. Its node deletes it, and says so.
+	// ReplicaRetired has left its group's configuration. Its node deletes it and reports
+	// ReplicaGone.
 	ReplicaRetired ReplicaState = 5
 )
 
@@ -68,36 +68,35 @@ func (s ReplicaState) String() string {
 	}
 }
 
-// Runs says that the replica's node runs it; else it deletes it.
+// Runs reports whether a node must run a replica in this state. Otherwise the node must delete it.
 func (s ReplicaState) Runs() bool { return s == ReplicaWanted || s == ReplicaLeaving }
 
-// Replica says where a replica lies and what is wanted of it.
+// Replica is the record of one replica: its node, its desired role and its state.
 type Replica struct {
 	ID    storage.ReplicaID
 	Group storage.GroupID
 	Node  identity.NodeID
 	Role  Role
-	// Leader says that the group should be led by this one.
+	// Leader marks the group's preferred leader.
 	Leader bool
 	State  ReplicaState
 }
 
-// Placement is what meta knows of a group as a whole.
+// Placement is the map version and the last report of one raft group.
 type Placement struct {
 	Group storage.GroupID
-	// Version is the generation of the map that last changed the group's wish.
+	// Version is the map generation that last changed the group's desired replicas.
 	Version uint64
-	// Term and Reported are the last report's: the term of the leader that gave
-	// it, and the version that it had seen.
+	// Term is the term of the leader that sent the last report. Reported is the Version that this
+	// leader had seen.
 	Term, Reported uint64
-	// Settled says that the group was as the map wants it when it reported.
+	// Settled is true if the reported configuration matched the map.
 	Settled bool
-	// Voters are those that the last report counted, ascending.
+	// Voters are the voters in the last report, ascending.
 	Voters []storage.ReplicaID
 }
 
-// Moving says that the group is not yet as the map wants it, as far as meta
-// has heard.
+// Moving reports whether meta still waits for a report that the group matches the map.
 func (p *Placement) Moving() bool { return !p.Settled || p.Reported != p.Version }
 
 func replicaRecord(r Replica) Record {

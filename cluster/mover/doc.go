@@ -1,39 +1,36 @@
-// Package mover brings one raft group to where the map wants it. It runs where
-// the group's leader is: [Mover.Plan] is given what meta wants (the view), what
-// is so (the group's configuration), how far each replica is, and answers with
-// at most one step. The caller carries it out, says what became of it
-// ([Mover.Done]), and asks again, each 200 ms or so. The package has no clock
-// and no goroutine; a Mover keeps in mind when it saw which replica active, the
-// step that is under way, and when it last tried to hand the leadership over.
+// Package mover changes the configuration of one raft group until it matches the placement map.
+// Start reading at [Mover.Plan] in mover.go.
 //
-// A change is under way until it is seen in the configuration; one whose
-// outcome is not known, until the term is over. Else this leader could report
-// that a replica is out, while the next one finds the change that brings it in
-// in its log.
+// It runs on the group's leader. Plan receives meta's view (the desired state), the group's
+// configuration (the actual state) and the progress of each replica, and returns at most one step.
+// The caller executes the step, reports the outcome to [Mover.Done], and calls Plan again, a few
+// times a second. The package has no clock and no goroutine. A Mover remembers when each replica
+// was last active, the pending step, and the time of the last leadership transfer.
 //
-// # The steps, in this order
+// A configuration change stays pending until it shows in the configuration. If its outcome is
+// unknown, it stays pending until the term ends. Otherwise this leader could report that a replica
+// is out, while the next leader finds a change in its log that adds the replica.
 //
-//   - Report. Nothing is changed before meta has taken a report of the wish's
-//     present version in the leader's own term: package meta says why. What
-//     left the map and is out of the configuration is reported too, and that
-//     all is as it should be.
-//   - Add what is wanted and not there, as a learner, one at a time.
-//   - Change the voters, in one joint step: those that caught up come in, as
-//     many of those that should go leave. Not all of them need to be ready: one
-//     that never catches up holds up itself and nobody else. The number of voters
-//     stays odd.
-//   - Remove learners that are not wanted.
-//   - Hand the leadership over to the replica that should lead, or, if this one
-//     should not, to any.
+// # Steps, in order of precedence
 //
-// # What it never does
+//   - Report to meta. The leader changes nothing until meta has accepted its report for the
+//     current map version in the current term; package meta explains why. It also reports when
+//     an unwanted replica has left the configuration, and when the group matches the map.
+//   - Add each missing replica as a learner, one at a time.
+//   - Change the voters in one joint step: promote the learners that have caught up, and demote
+//     or remove as many unwanted voters. A learner that never catches up does not delay the
+//     others. The number of voters stays odd.
+//   - Remove unwanted learners.
+//   - Transfer the leadership to the preferred leader or, if this node should not lead, to any
+//     suitable voter.
 //
-// It makes no step after which fewer voters live than a majority, of the
-// old configuration or of the new one. It never takes itself out while it leads:
-// it hands over first, and where none of the next voters votes yet, it stays in
-// beside them until one of them leads. It never removes a voter to make room
-// for one that is not ready, however dead the old one may be.
+// # Safety rules
 //
-// A replica lives if it was seen active within Window. Raft clears that mark at
-// every election timeout, so that one look may always miss it.
+// No step leaves the old or the new configuration without a live majority. The leader never removes
+// itself: it transfers the leadership first, and if none of the next voters is a voter yet, it
+// stays a voter beside them until one of them leads. A voter, even a dead one, is never removed to
+// make room for a replica that is not ready.
+//
+// A replica is alive if it was seen active within Config.Window. Raft clears the active flag at
+// every election timeout, so any single observation may miss it.
 package mover

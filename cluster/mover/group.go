@@ -12,15 +12,16 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// groupPlanner is one look at a groupPlanner: the wish beside the fact.
+// groupPlanner computes one step from one Input, by comparing the desired replicas with the actual
+// configuration.
 type groupPlanner struct {
 	m  *Mover
 	in *Input
-	// desired is what the map wants; place what meta knows.
+	// desired and placement come from meta's view.
 	desired   []meta.Replica
 	placement meta.Placement
-	// voters and learners are the configuration's, ascending; while it is joint,
-	// voters are those of both halves, and nothing but to leave it is planned.
+	// voters and learners come from the configuration, ascending. In a joint configuration voters
+	// has both halves, and the planner only works on leaving that configuration.
 	voters, learners []storage.ReplicaID
 	waits            []string
 }
@@ -42,7 +43,7 @@ func (g *groupPlanner) name() string {
 	return fmt.Sprintf("partition %d", g.in.Group-1)
 }
 
-// describeReplica names a replica for people.
+// describeReplica returns a replica's id and node name for messages.
 func (g *groupPlanner) describeReplica(id storage.ReplicaID) string {
 	node := "an unknown node"
 	if n, ok := g.in.View.NodeOf(g.in.Group, id); ok {
@@ -60,7 +61,7 @@ func (g *groupPlanner) addWaitReason(format string, args ...any) {
 	}
 }
 
-// desiredIDs returns the ids that the map wants in a role.
+// desiredIDs returns the replicas that the map wants in a role.
 func (g *groupPlanner) desiredIDs(role meta.Role) []storage.ReplicaID {
 	var out []storage.ReplicaID
 	for _, r := range g.desired {
@@ -83,18 +84,18 @@ func (g *groupPlanner) progress(id storage.ReplicaID) (replica.Progress, bool) {
 	return g.in.Progress[i], true
 }
 
-// caughtUp says that a replica has all but what is on its way.
+// caughtUp reports whether a replica is at most MaxLag entries behind and needs no snapshot.
 func (g *groupPlanner) caughtUp(id storage.ReplicaID) bool {
 	p, ok := g.progress(id)
 	return id == g.in.Self || ok && !p.Snapshot && p.Match+g.m.cfg.MaxLag >= g.in.Commit
 }
 
-// ready says that a replica may be relied on from now on.
+// ready reports whether a replica may become a voter or the leader.
 func (g *groupPlanner) ready(id storage.ReplicaID) bool {
 	return g.caughtUp(id) && g.m.isStable(g.in, id)
 }
 
-// avoided says that a replica's node should not lead.
+// avoided reports whether a replica's node should not lead.
 func (g *groupPlanner) avoided(id storage.ReplicaID) bool {
 	on, ok := g.in.View.NodeOf(g.in.Group, id)
 	if !ok {
@@ -104,7 +105,7 @@ func (g *groupPlanner) avoided(id storage.ReplicaID) bool {
 	return n.State != meta.NodeActive || slices.Contains(g.in.Avoid, on)
 }
 
-// explainNotReady says what is missing of a replica that is not ready.
+// explainNotReady records why a replica is not ready.
 func (g *groupPlanner) explainNotReady(id storage.ReplicaID) {
 	p, ok := g.progress(id)
 	switch {
@@ -132,12 +133,13 @@ func formatBytes(n int64) string {
 	}
 }
 
-// matchesMap says that the configuration is what the map wants.
+// matchesMap reports whether the configuration has exactly the desired voters and learners.
 func (g *groupPlanner) matchesMap() bool {
 	return slices.Equal(g.voters, g.desiredIDs(meta.Voter)) && slices.Equal(g.learners, g.desiredIDs(meta.Learner))
 }
 
-// hasUnretiredReplica says that meta still counts on a replica that is out.
+// hasUnretiredReplica reports whether a replica has left both the map and the configuration, but
+// meta has not retired it yet.
 func (g *groupPlanner) hasUnretiredReplica() bool {
 	return slices.ContainsFunc(g.in.View.GroupReplicas(g.in.Group), func(r meta.Replica) bool {
 		left := r.State == meta.ReplicaLeaving || r.State == meta.ReplicaBroken || r.State == meta.ReplicaErased
@@ -145,7 +147,8 @@ func (g *groupPlanner) hasUnretiredReplica() bool {
 	})
 }
 
-// planReport says whether meta must hear of the group before anything else.
+// planReport returns true if meta needs a report before any other step. The step is empty while the
+// same report, sent recently, has not shown in the view.
 func (g *groupPlanner) planReport() (Step, bool) {
 	settled := g.matchesMap()
 	changed := g.placement.Reported != g.placement.Version || g.placement.Settled != settled || g.hasUnretiredReplica()
@@ -162,8 +165,9 @@ func (g *groupPlanner) planReport() (Step, bool) {
 	return Step{Kind: Report, Report: r, Text: g.name() + ": report to meta"}, true
 }
 
-// planLeaveJoint waits for raft, which leaves a joint configuration by itself, and helps
-// if it was kept from it.
+// planLeaveJoint waits for raft to leave a joint configuration automatically. If that has not
+// happened after Config.Retry, it proposes the change itself, or transfers the leadership if this
+// replica is an outgoing voter.
 func (g *groupPlanner) planLeaveJoint() Step {
 	if g.in.Now-g.m.jointSince < g.m.cfg.Retry {
 		g.addWaitReason("its voters are changing")
@@ -201,7 +205,7 @@ func (g *groupPlanner) nextStep() Step {
 	return Step{}
 }
 
-// planAddLearner brings in the first replica that is wanted and not there.
+// planAddLearner adds the first desired replica that is not in the configuration.
 func (g *groupPlanner) planAddLearner() (Step, bool) {
 	for _, r := range g.desired {
 		if !slices.Contains(g.voters, r.ID) && !slices.Contains(g.learners, r.ID) {
@@ -211,7 +215,7 @@ func (g *groupPlanner) planAddLearner() (Step, bool) {
 	return Step{}, false
 }
 
-// planRemoveLearner takes out the first learner that is not wanted.
+// planRemoveLearner removes the first learner that is not desired.
 func (g *groupPlanner) planRemoveLearner() (Step, bool) {
 	for _, id := range g.learners {
 		if !g.isDesired(id) {
@@ -226,8 +230,8 @@ func singleChange(t pb.ConfChangeType, id storage.ReplicaID) *pb.ConfChangeSingl
 	return &pb.ConfChangeSingle{Type: t.Enum(), NodeId: &n}
 }
 
-// changeStep makes a step of changes: more than one go through a joint
-// configuration, which raft leaves by itself.
+// changeStep builds a Change step. Raft applies several changes through a joint configuration,
+// which it leaves automatically.
 func (g *groupPlanner) changeStep(text string, changes ...*pb.ConfChangeSingle) Step {
 	return Step{
 		Kind: Change, Text: g.name() + ": " + text,

@@ -8,15 +8,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Leave returns to whom the leadership is to go from a node that should lead
-// nothing from now on, because it is about to stop or its clock is off: a
-// Transfer, Wait while nobody can take over, or None where there is nobody who
-// ever could. It does not wait for a step that is under way, nor for meta: a
-// transfer changes no configuration. It is called instead of Plan, and Done is
-// not called after it.
+// Leave plans the leadership transfer for a node that must stop leading, because it is about to
+// stop or its clock is skewed. It returns Transfer, Wait if no replica can take over yet, or None
+// if there is no candidate at all. Call it instead of Plan, and do not call Done for its step.
 //
-// Who takes over need not have lived for long, as in Plan: it is one that is
-// heard of now, and the alternative is an election.
+// Leave waits neither for a pending step nor for meta, because a transfer changes no configuration.
+// Unlike Plan, it accepts any successor that is active now, however briefly, because the
+// alternative is an election.
 func (m *Mover) Leave(in Input) Step {
 	m.observe(&in)
 	g := m.newPlanner(&in)
@@ -36,10 +34,10 @@ func (m *Mover) Leave(in Input) Step {
 	return Step{Kind: Wait, Waits: g.waits}
 }
 
-// successors are the voters that could lead at once; others says that there is one
-// besides this replica that should lead, now or in a while.
+// successors returns the voters that could lead at once. others is true if any other voter is a
+// candidate, now or later.
 func (g *groupPlanner) successors() (able []storage.ReplicaID, others bool) {
-	for _, id := range g.in.Conf.Voters { // one that is on its way out would lead without a vote
+	for _, id := range g.in.Conf.Voters { // not the outgoing voters: they would lead without a vote
 		if id == g.in.Self || g.avoided(id) {
 			continue
 		}
@@ -53,8 +51,9 @@ func (g *groupPlanner) successors() (able []storage.ReplicaID, others bool) {
 	return able, others
 }
 
-// chooseSuccessor is the one that the map wants, or any: a node that leaves gives its groups
-// to all others alike, or, where one node leads everything, to the same one.
+// chooseSuccessor returns the preferred leader if it is among able. Otherwise it spreads the groups
+// evenly over the other nodes or, if one node leads all groups, picks the same node for every
+// group.
 func (g *groupPlanner) chooseSuccessor(able []storage.ReplicaID) storage.ReplicaID {
 	if i := slices.IndexFunc(able, g.shouldLead); i >= 0 {
 		return able[i]

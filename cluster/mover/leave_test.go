@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// A node that led everything leaves it to one node, and a share to all others alike.
+// A node that led all groups hands them to one node. A node that led a share spreads it evenly.
 func TestHeirs(t *testing.T) {
 	const groups = 4
 	heirs := func(leaderOfLast byte) map[identity.NodeID]int {

@@ -13,18 +13,17 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Config is how patient a Mover is.
+// Config holds the timings and the lag limit of a Mover.
 type Config struct {
-	// Window is for how long a replica counts as living after it was seen
-	// active. It is more than an election timeout.
+	// Window is how long a replica counts as alive after it was seen active. It must exceed the
+	// election timeout.
 	Window time.Duration
-	// Steady is for how long a replica must have lived before it gets a vote or
-	// the leadership.
+	// Steady is how long a replica must be alive before it becomes a voter or the leader.
 	Steady time.Duration
-	// Retry is the time between two tries to hand the leadership over.
+	// Retry is the minimum time between two leadership transfers.
 	Retry time.Duration
-	// MaxLag is how many entries a replica may be behind the commit index and
-	// still count as caught up: what is on its way under load.
+	// MaxLag is how many entries a replica may be behind the commit index and still count as caught
+	// up. It allows for the entries in flight under load.
 	MaxLag uint64
 }
 
@@ -33,44 +32,43 @@ func DefaultConfig() Config {
 	return Config{Window: 1500 * time.Millisecond, Steady: time.Second, Retry: 5 * time.Second, MaxLag: 32}
 }
 
-// Input is a group as its leader sees it. Nothing of it is kept or changed.
+// Input is a raft group as its leader sees it. The Mover does not modify it.
 type Input struct {
 	Group storage.GroupID
-	// View is meta's state as this node has it.
+	// View is this node's view of meta.
 	View *meta.View
-	// Self is the leading replica, Term the term that it leads in. The first entry
-	// of Term must be applied: before, Conf may lack what an earlier leader changed.
+	// Self is the leader's replica and Term is its term. The first entry of Term must be applied,
+	// or Conf may lack changes of an earlier leader.
 	Self storage.ReplicaID
 	Term uint64
-	// Conf is the configuration that it has applied.
+	// Conf is the applied configuration.
 	Conf replica.Conf
 	// Commit is the commit index.
 	Commit uint64
-	// Progress is what the leader knows of the other replicas.
+	// Progress is the replication progress of the other replicas.
 	Progress []replica.Progress
-	// LogBytes, if there is one, says how much of the log comes behind an index.
+	// LogBytes, if not nil, returns the size of the log after an index.
 	LogBytes func(index uint64) int64
-	// Avoid are the nodes that should not lead, this one maybe among them, as far
-	// as is known here: their clock is off, or they are about to stop. Draining
-	// ones need not be named.
+	// Avoid lists the nodes that should not lead, for example because their clock is skewed or they
+	// are about to stop. It may include this node. Draining nodes need not be listed.
 	Avoid []identity.NodeID
-	// Now is the time since any fixed moment.
+	// Now is the time since an arbitrary fixed moment.
 	Now time.Duration
 }
 
-// Kind says what a step is.
+// Kind is the type of a Step.
 type Kind int
 
 const (
-	// None says that the group is as it should be.
+	// None means that the group matches the map.
 	None Kind = iota
-	// Wait says that it is not, and that nothing can be done now.
+	// Wait means that the group does not match the map, but no step is possible now.
 	Wait
-	// Report has Step.Report proposed to meta.
+	// Report asks the caller to propose Step.Report to meta.
 	Report
-	// Change has Step.Change proposed to the group, in Input.Term.
+	// Change asks the caller to propose Step.Change to the group, in Input.Term.
 	Change
-	// Transfer has the leadership handed to Step.To.
+	// Transfer asks the caller to transfer the leadership to Step.To.
 	Transfer
 )
 
@@ -92,27 +90,27 @@ func (k Kind) String() string {
 	}
 }
 
-// Step is what is to be done now.
+// Step is the next action for the caller.
 type Step struct {
 	Kind   Kind
 	Report *meta.ReportGroup
 	Change *pb.ConfChangeV2
 	To     storage.ReplicaID
-	// Text says what the step does.
+	// Text describes the step.
 	Text string
-	// Waits says what the group waits for, whatever the step: for people.
+	// Waits describes what the group is waiting for, for display. Any kind of step may have it.
 	Waits []string
 }
 
-// Outcome is what became of a step.
+// Outcome is the result of executing a step.
 type Outcome int
 
 const (
-	// Made says that it was done; a change is applied, or about to be.
+	// Made means that the step succeeded. A change is applied, or about to be.
 	Made Outcome = iota
-	// NotMade says that nothing was done, nor ever will be.
+	// NotMade means that the step had no effect and never will.
 	NotMade
-	// Unknown says that it may still be done.
+	// Unknown means that the step may still take effect.
 	Unknown
 )
 
@@ -121,16 +119,16 @@ const (
 type Mover struct {
 	cfg  Config
 	term uint64
-	// lastActive is when a replica was last active, aliveSince when it has lived without a
-	// break.
+	// lastActive is when each replica was last seen active. aliveSince is the start of its current
+	// uninterrupted period of being alive.
 	lastActive, aliveSince map[storage.ReplicaID]time.Duration
 
-	// pending is the step under way. A change that was made is so until it is seen
-	// in the configuration, which was before.
+	// pending is the kind of the step in progress. A successful change stays pending until the
+	// configuration differs from confBefore.
 	pending       Kind
 	changeApplied bool
 	confBefore    replica.Conf
-	// reported is the report that meta took last, at reportedAt.
+	// reported is the last report that was sent and has not failed; it was sent at reportedAt.
 	reported   *meta.ReportGroup
 	reportedAt time.Duration
 
@@ -143,9 +141,8 @@ type Mover struct {
 // New returns a Mover that has seen nothing yet.
 func New(c Config) *Mover { return &Mover{cfg: c} }
 
-// Plan returns the next step. It is called only while this replica leads; it
-// notices a new term by itself. After a step that is to be carried out, it
-// returns Wait until Done was called.
+// Plan returns the next step. Call it only while this replica leads; it detects a new term itself.
+// After it has returned a Report, Change or Transfer, it returns Wait until Done is called.
 func (m *Mover) Plan(in Input) Step {
 	m.observe(&in)
 	if len(in.View.Wish(in.Group)) == 0 {
@@ -181,17 +178,16 @@ func (m *Mover) markPending(in *Input, s *Step) {
 	m.pending, m.changeApplied = s.Kind, false
 }
 
-// Done says what became of the step that Plan returned last, in that term. It
-// is called once for each, however long it takes: a change whose outcome is not
-// known may still be made by the next leader, so that this one may never again
-// say in its term who the members are.
+// Done reports the outcome of the last step that Plan returned in term. Call it once for each step,
+// however long the step takes. After a change with an Unknown outcome, the Mover plans and reports
+// nothing more in this term, because the next leader may still commit the change.
 func (m *Mover) Done(term uint64, o Outcome) {
 	switch {
 	case term != m.term || m.pending == None:
 	case m.pending == Change && o == Made:
 		m.changeApplied = true
 	case m.pending == Change && o == Unknown:
-		// Until the next term.
+		// The step stays pending until the next term.
 	default:
 		if m.pending == Report && o != Made {
 			m.reported = nil
@@ -200,7 +196,7 @@ func (m *Mover) Done(term uint64, o Outcome) {
 	}
 }
 
-// stepPending says that a step is under way.
+// stepPending reports whether a step is still in progress.
 func (m *Mover) stepPending(in *Input) bool {
 	if m.pending == Change && m.changeApplied && !in.Conf.Equal(m.confBefore) {
 		m.pending = None
@@ -208,7 +204,7 @@ func (m *Mover) stepPending(in *Input) bool {
 	return m.pending != None
 }
 
-// observe notes who is active.
+// observe records which replicas are active, and resets the Mover in a new term.
 func (m *Mover) observe(in *Input) {
 	if in.Term != m.term || m.lastActive == nil {
 		m.term = in.Term
@@ -236,19 +232,20 @@ func (m *Mover) observe(in *Input) {
 	}
 }
 
-// isAlive says that a replica was seen active lately.
+// isAlive reports whether a replica was seen active within Config.Window.
 func (m *Mover) isAlive(in *Input, id storage.ReplicaID) bool {
 	_, ok := m.aliveSince[id]
 	return ok || id == in.Self
 }
 
-// recentlyActive says that it was active just now: one look alone may miss it.
+// recentlyActive reports whether a replica was seen active within a third of Config.Window. The
+// latest observation alone may miss an active replica.
 func (m *Mover) recentlyActive(in *Input, id storage.ReplicaID) bool {
 	seen, ok := m.lastActive[id]
 	return id == in.Self || ok && in.Now-seen <= m.cfg.Window/3
 }
 
-// isStable says that it is, and has lived for a while.
+// isStable reports whether a replica was recently active and has been alive for Config.Steady.
 func (m *Mover) isStable(in *Input, id storage.ReplicaID) bool {
 	since, ok := m.aliveSince[id]
 	return id == in.Self || ok && m.recentlyActive(in, id) && in.Now-since >= m.cfg.Steady

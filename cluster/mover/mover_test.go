@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Raft clears RecentActive at every election timeout: a look that always comes
-// just then must not take a replica for dead.
+// Raft clears RecentActive at every election timeout. Observations that always fall just after that
+// must not make a replica count as dead.
 func TestALookMayMissWhoIsActive(t *testing.T) {
 	y := newToy(t.Fatalf)
 	y.must(&meta.JoinNode{Node: member("b")})
@@ -39,8 +39,8 @@ func TestALookMayMissWhoIsActive(t *testing.T) {
 	t.Fatal("the leadership was never handed over")
 }
 
-// What is under way is waited for: a change until it is seen, or, when its
-// outcome is not known, until the term is over.
+// A change stays pending until it shows in the configuration or, if its outcome is unknown, until
+// the term ends.
 func TestOneStepAtATime(t *testing.T) {
 	y := newToy(t.Fatalf)
 	y.must(&meta.JoinNode{Node: member("b")})
@@ -59,7 +59,7 @@ func TestOneStepAtATime(t *testing.T) {
 	y.mover.Done(y.term, Unknown)
 	r := plan(Report).Report // a report may be repeated
 	y.mover.Done(y.term, Made)
-	plan(Wait) // meta took it; this view does not show it yet
+	plan(Wait) // meta accepted it, but this view does not show it yet
 	y.must(r)
 	plan(Change)
 	y.mover.Done(y.term-1, NotMade) // of an earlier term
@@ -85,8 +85,8 @@ func TestOneStepAtATime(t *testing.T) {
 	plan(Report)
 }
 
-// A node that leaves does not wait for what is under way: meta may be what it
-// would have to hand over first.
+// A leaving node does not wait for a pending step, which may depend on meta, whose leadership it
+// may have to hand over first.
 func TestLeavingWaitsForNoStep(t *testing.T) {
 	y := newToy(t.Fatalf)
 	for _, n := range []string{"b", "c"} {
@@ -110,8 +110,7 @@ func TestLeavingWaitsForNoStep(t *testing.T) {
 	}
 }
 
-// Raft leaves a joint configuration by itself; if it was kept from it, it is
-// told to after a while.
+// If raft does not leave a joint configuration automatically, the mover proposes it after a while.
 func TestAJointConfigurationIsLeft(t *testing.T) {
 	y := newToy(t.Fatalf)
 	y.conf = replica.Conf{Voters: []storage.ReplicaID{2}, Outgoing: []storage.ReplicaID{2, 7}, AutoLeave: true}
@@ -129,7 +128,7 @@ func TestAJointConfigurationIsLeft(t *testing.T) {
 	t.Fatal("it stays joint")
 }
 
-// Who is to vote no more hands over first: it would take itself out.
+// An outgoing voter transfers the leadership first, so that it does not remove itself.
 func TestAJointConfigurationIsNotLeftByWhoLeaves(t *testing.T) {
 	y := newToy(t.Fatalf)
 	y.conf = replica.Conf{Voters: []storage.ReplicaID{7}, Outgoing: []storage.ReplicaID{2, 7}, AutoLeave: true}

@@ -13,8 +13,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// chaosGroup is a toy whose nodes see meta late, whose reports arrive late and more
-// than once, and whose deposed leaders go on for a while.
+// chaosGroup is a fakeRaftGroup whose nodes see meta late, whose reports are delayed and
+// duplicated, and whose deposed leaders keep running for a while.
 type chaosGroup struct {
 	*fakeRaftGroup
 	t       *testing.T
@@ -25,7 +25,7 @@ type chaosGroup struct {
 	pending *replica.Conf
 	reports []*meta.ReportGroup
 	zombies []fakeRaftGroup
-	// erased were deleted after they were retired; broken ones are none of them.
+	// erased has the replicas that were deleted after retirement. It excludes broken ones.
 	erased map[storage.ReplicaID]bool
 }
 
@@ -56,8 +56,7 @@ func (c *chaosGroup) node() string { return c.nodes[c.rng.IntN(len(c.nodes))] }
 
 func (c *chaosGroup) bool() bool { return c.rng.IntN(2) == 0 }
 
-// holds says that every configuration that is or may come next has a majority
-// among the living.
+// holds reports whether the current and every possible next configuration have a live majority.
 func (c *chaosGroup) holds() bool {
 	for _, conf := range c.possible() {
 		if !c.hasQuorum(conf) || !c.hasQuorum(left(conf)) {
@@ -67,7 +66,7 @@ func (c *chaosGroup) holds() bool {
 	return true
 }
 
-// possible are the configuration and the one that is proposed.
+// possible returns the current and the proposed configuration.
 func (c *chaosGroup) possible() []replica.Conf {
 	if c.pending == nil {
 		return []replica.Conf{c.conf}
@@ -126,7 +125,7 @@ func (c *chaosGroup) quarantine() {
 	if !ok || c.apply(&meta.ReplaceReplica{Group: partition, Replica: id, Why: "test"}) != nil {
 		return
 	}
-	if !c.holds() { // meta cannot know who is down: such a break is a second one
+	if !c.holds() { // meta cannot know which nodes are down, so this would be a second fault
 		c.view = before
 		return
 	}
@@ -148,7 +147,7 @@ func (c *chaosGroup) failNode() {
 func (c *chaosGroup) raiseNode() { c.down[nodeID(c.node())] = false }
 func (c *chaosGroup) seeMeta()   { c.views[nodeID(c.node())] = c.view }
 
-// notice lets so much time pass that the leader knows who is down.
+// notice advances time until the leader knows which replicas are down.
 func (c *chaosGroup) notice() {
 	in := c.input(c.views[c.nodeOf(c.leader)])
 	for range 10 {
@@ -165,8 +164,8 @@ func (c *chaosGroup) electIfDead() {
 	c.notice()
 }
 
-// newLeader has a living voter lead. What was proposed is in its log or not; it
-// may end up as no member by that, and then gives up.
+// newLeader elects a live voter. The pending proposal may or may not be in its log. If that
+// proposal removes it, it steps down.
 func (c *chaosGroup) newLeader() {
 	c.depose()
 	c.settlePending(c.bool())
@@ -183,7 +182,7 @@ func (c *chaosGroup) newLeader() {
 	c.notice()
 }
 
-// depose remembers the leader as one that does not know that it is none.
+// depose keeps the leader as a zombie that does not know that it was deposed.
 func (c *chaosGroup) depose() {
 	c.zombies = append(c.zombies, *c.fakeRaftGroup)
 	if len(c.zombies) > 3 {
@@ -226,8 +225,8 @@ func (c *chaosGroup) commit100(have []storage.ReplicaID) {
 	}
 }
 
-// settlePending decides about what was proposed, and tells the leader, unless it
-// is none any more.
+// settlePending commits or drops the pending proposal, and notifies the leader unless it was
+// deposed.
 func (c *chaosGroup) settlePending(kept bool) {
 	if c.pending == nil {
 		return
@@ -295,7 +294,7 @@ func (c *chaosGroup) planZombie() {
 	if in.View == nil {
 		return
 	}
-	z.mover.Done(z.term, Unknown) // of what it proposed last
+	z.mover.Done(z.term, Unknown) // for its last proposal
 	if s := z.mover.Plan(in); s.Kind == Report {
 		c.did["zombie"]++
 		z.mover.Done(z.term, Made)
@@ -303,7 +302,7 @@ func (c *chaosGroup) planZombie() {
 	}
 }
 
-// deliver has meta take a report, some time after it was made, and maybe again.
+// deliver applies a delayed report to meta, possibly more than once.
 func (c *chaosGroup) deliver() {
 	if len(c.reports) == 0 {
 		return
@@ -317,7 +316,7 @@ func (c *chaosGroup) deliver() {
 	}
 }
 
-// eraseOne has a node delete what it may, as far as it knows.
+// eraseOne makes a node delete a replica that its own view allows it to delete.
 func (c *chaosGroup) eraseOne() {
 	n := nodeID(c.node())
 	if c.down[n] {
@@ -336,7 +335,7 @@ func (c *chaosGroup) eraseOne() {
 	}
 }
 
-// heal ends all faults and looks that the group comes to where the map wants it.
+// heal ends all faults, and checks that the group converges to the map.
 func (c *chaosGroup) heal() {
 	c.down = map[identity.NodeID]bool{}
 	c.settlePending(true)
@@ -391,8 +390,8 @@ func (c *chaosGroup) eraseNode(n identity.NodeID) {
 
 var histories = flag.Uint64("histories", 60, "how many random histories are tried")
 
-// Whatever happens, a majority lives, no deleted replica votes, and in the end
-// the group is where the map wants it.
+// In every history a majority stays alive, no deleted replica votes, and the group finally matches
+// the map.
 func TestRandomHistories(t *testing.T) {
 	did := map[string]int{}
 	for seed := range *histories {

@@ -146,7 +146,7 @@ func (t *fakeRaftGroup) look(out *strings.Builder) Kind {
 	return s.Kind
 }
 
-// resign has the leading node look for whom to hand over to.
+// resign makes the leader try to hand over its leadership.
 func (t *fakeRaftGroup) resign(out *strings.Builder, inVain bool) {
 	t.now += 10 * time.Millisecond
 	s := t.mover.Leave(t.input(t.view))
@@ -160,8 +160,8 @@ func (t *fakeRaftGroup) resign(out *strings.Builder, inVain bool) {
 	}
 }
 
-// run looks until nothing has happened for as long as a Mover has patience,
-// and says what it waits for in the end.
+// run plans until nothing has happened for longer than the Mover's timeouts, and prints the final
+// wait reasons.
 func (t *fakeRaftGroup) run(out *strings.Builder) {
 	for quiet, looks := 0, 0; quiet < 40; quiet++ {
 		if looks++; looks > 500 {

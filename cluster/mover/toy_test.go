@@ -14,8 +14,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// fakeRaftGroup is one group without a log: a configuration, a leader, and for each
-// replica how far it is. Meta is real.
+// fakeRaftGroup models one group without a log: a configuration, a leader, and each replica's
+// progress. Meta is real.
 type fakeRaftGroup struct {
 	fatalf func(format string, args ...any)
 	view   *meta.View
@@ -98,7 +98,7 @@ func (t *fakeRaftGroup) hasQuorum(c replica.Conf) bool {
 	return t.quorum(c.Voters) && t.quorum(c.Outgoing)
 }
 
-// caughtUp says that a majority lives and has all but a little.
+// caughtUp reports whether a majority is alive and nearly up to date.
 func (t *fakeRaftGroup) caughtUp(voters []storage.ReplicaID) bool {
 	n := 0
 	for _, id := range voters {
@@ -117,7 +117,7 @@ func left(c replica.Conf) replica.Conf {
 	return c
 }
 
-// everybody is all that belong to the group.
+// everybody returns all members of the configuration.
 func everybody(c replica.Conf) []storage.ReplicaID {
 	all := slices.Concat(c.Voters, c.Outgoing, c.Learners)
 	slices.Sort(all)
@@ -144,7 +144,7 @@ func (t *fakeRaftGroup) input(view *meta.View) Input {
 	return in
 }
 
-// propose carries a change out, and looks that it may be made.
+// propose checks that a change is allowed, and applies it.
 func (t *fakeRaftGroup) propose(cc *pb.ConfChangeV2) {
 	next, err := t.conf.Next(cc)
 	if err != nil {
@@ -173,7 +173,7 @@ func (t *fakeRaftGroup) elect(id storage.ReplicaID) {
 	t.mover = New(DefaultConfig())
 }
 
-// catchUp brings what lives and is not held back up to the commit index.
+// catchUp advances the live replicas that are not held back to the commit index.
 func (t *fakeRaftGroup) catchUp() {
 	for _, id := range everybody(t.conf) {
 		if t.lives(id) && t.behind[id] == 0 {
@@ -182,7 +182,7 @@ func (t *fakeRaftGroup) catchUp() {
 	}
 }
 
-// erase has the nodes that are up delete what they may, and confirm it.
+// erase makes the live nodes delete and confirm the replicas that meta has given up.
 func (t *fakeRaftGroup) erase() {
 	for _, r := range t.view.GroupReplicas(partition) {
 		if !r.State.Runs() && !t.down[r.Node] {

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// planVoterChange changes the voters as far as can be done now.
+// planVoterChange moves the voter set as close to the desired one as is safe now.
 func (g *groupPlanner) planVoterChange() (Step, bool) {
 	target := g.nextVoters()
 	if slices.Equal(target, g.voters) {
@@ -25,9 +25,9 @@ func (g *groupPlanner) planVoterChange() (Step, bool) {
 			}
 		}
 		if slices.ContainsFunc(target, func(id storage.ReplicaID) bool { return slices.Contains(g.voters, id) }) {
-			return Step{}, false // one of them will do, in a while
+			return Step{}, false // wait until one of them can take over
 		}
-		// None of the next voters can lead yet: be one of them until one can.
+		// None of the next voters can lead yet, so this replica stays a voter until one can.
 		target = insertSorted(target, g.in.Self)
 		if slices.Equal(target, g.voters) {
 			return Step{}, false
@@ -51,12 +51,12 @@ func insertSorted(s []storage.ReplicaID, id storage.ReplicaID) []storage.Replica
 	return s
 }
 
-// nextVoters returns the voters that the group can have now, ascending: the wanted
-// ones if all are ready, and else as many of them as keep the number odd and no
-// lower than it is or is to be, with old voters in the places of the others.
+// nextVoters returns the voters that the group can have now, ascending. If all desired voters are
+// ready, it returns them. Otherwise it returns as many of them as keep the count odd, filled up
+// with current voters. The count is never below both the current and the desired count.
 func (g *groupPlanner) nextVoters() []storage.ReplicaID {
 	wanted := g.desiredIDs(meta.Voter)
-	var able []storage.ReplicaID // those that vote first
+	var able []storage.ReplicaID // current voters first
 	for _, id := range wanted {
 		if slices.Contains(g.voters, id) {
 			able = append(able, id)
@@ -79,8 +79,8 @@ func (g *groupPlanner) nextVoters() []storage.ReplicaID {
 	return able
 }
 
-// resizeVoters cuts able to n, or fills it up with old voters: this replica first, then
-// living ones.
+// resizeVoters truncates able to n replicas, or fills it up with current voters: this replica
+// first, then live ones, then any.
 func (g *groupPlanner) resizeVoters(able []storage.ReplicaID, n int) []storage.ReplicaID {
 	if len(able) >= n {
 		return able[:n]
@@ -99,8 +99,8 @@ func (g *groupPlanner) resizeVoters(able []storage.ReplicaID, n int) []storage.R
 	return able
 }
 
-// keepsMajority says that after the change a majority of the new voters lives and has
-// caught up, and that a majority of the old ones lives to make it.
+// keepsMajority reports whether a majority of the current voters is alive to commit the change, and
+// a majority of target is active and has caught up.
 func (g *groupPlanner) keepsMajority(target []storage.ReplicaID) bool {
 	old, next := 0, 0
 	for _, id := range g.voters {
@@ -116,7 +116,7 @@ func (g *groupPlanner) keepsMajority(target []storage.ReplicaID) bool {
 	return old > len(g.voters)/2 && next > len(target)/2
 }
 
-// voterChangeStep makes target the voters: in one step, however many come and go.
+// voterChangeStep builds the single step that makes target the voter set.
 func (g *groupPlanner) voterChangeStep(target []storage.ReplicaID) Step {
 	var changes []*pb.ConfChangeSingle
 	var text []string
@@ -140,8 +140,8 @@ func (g *groupPlanner) voterChangeStep(target []storage.ReplicaID) Step {
 	return g.changeStep(strings.Join(text, ", "), changes...)
 }
 
-// planLeader hands the leadership to the replica that should have it, or, from a node
-// that should not planLeader, to any that may.
+// planLeader transfers the leadership to the preferred leader. If that is not possible and this
+// node should not lead, it transfers to any suitable voter.
 func (g *groupPlanner) planLeader() (Step, bool) {
 	for _, r := range g.desired {
 		if r.Leader && r.ID != g.in.Self && slices.Contains(g.voters, r.ID) && !g.avoided(r.ID) {
@@ -156,9 +156,8 @@ func (g *groupPlanner) planLeader() (Step, bool) {
 	return Step{}, false
 }
 
-// planTransferToBest transfers to the best of those that vote already: the one that
-// should lead, else the one that is furthest. Unless any will do, nodes that
-// should not lead are none.
+// planTransferToBest transfers the leadership to a ready voter in to: the preferred leader, or else
+// the one with the longest log. It skips avoided nodes unless anyNode is true.
 func (g *groupPlanner) planTransferToBest(to []storage.ReplicaID, anyNode bool) (Step, bool) {
 	var able []storage.ReplicaID
 	for _, id := range to {

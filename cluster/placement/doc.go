@@ -1,45 +1,43 @@
-// Package placement decides which node holds which replica. [Next] is pure: the
-// members and the map as meta has them, and what the caller knows of their
-// health, in; the next map out. It is called by the leader of meta, again and
-// again; each result is one step, proposed as a meta.SetMap over the generation
-// that it was computed from.
+// Package placement decides which node hosts which replica. Start reading at [Next] in next.go.
 //
-// # What it wants
+// Next is a pure function. It takes meta's members and placement map and the caller's knowledge of
+// node health, and returns the next change to the map. The leader of meta calls it periodically,
+// and proposes each result as a meta.SetMap that is conditional on the map generation.
 //
-// A partition has as many copies as replication says, or as there are nodes.
-// Voters are 1, 3 or 5 of them, the most that is; what is over is a learner. So
-// two nodes have a voter and a learner, and the voter stays where it was:
-// closing the second node does not stop the first.
+// # Target placement
 //
-// Nodes are ranked for each partition by rendezvous hashing: a node that comes
-// takes its share from all others, and nothing else moves; one that goes
-// leaves its share to all. Three things bend the ranking: zones that have fewer
-// copies of the partition come first; a node that has one replica more than an
-// even share is passed over while another one of its zone has room; and who
-// votes, where not all do, is who did before, the oldest first.
+// A partition has as many replicas as the replication setting, or one per node if there are fewer
+// nodes. The largest possible number out of 1, 3 and 5 are voters, and the rest are learners. So
+// two nodes have one voter and one learner. The voter stays on its node, so stopping the second
+// node does not stop the first.
 //
-// Meta has a learner on every node, and up to five voters among them,
-// whatever the replication.
+// Rendezvous hashing ranks the nodes for each partition. A new node takes its share from all other
+// nodes and nothing else moves; the share of a departing node is spread over all others. Three
+// rules override the ranking. Zones with fewer replicas of the partition come first. A node with
+// one replica more than an even share is skipped while another node in its zone has room. If not
+// all replicas vote, the current voters are preferred, and then the oldest nodes.
 //
-// Leaderships are gathered on one node or spread over all, as the caller says
-// (docs/adr/0031). They are spread wherever there are more nodes than copies: a node that
-// votes in each group is there by chance.
+// Meta has a replica on every node. Up to five of them are voters, regardless of the replication
+// setting.
 //
-// # What it never does
+// The caller chooses whether one node leads all groups or the leaderships are spread
+// (docs/adr/0031). They are always spread if there are more nodes than replicas per partition,
+// because then a node votes in every group only by chance.
 //
-// Voters get fewer only because somebody asked: by draining or removing nodes,
-// or by a lower replication. A node that fails, or that the caller gives up as
-// lost, is replaced where another node can take its place, and kept in the map
-// where none can. A node that drains, or was removed, was asked to go: where two
-// of three stay, they hold a voter and a learner, as a new cluster of two would.
-// It keeps only what the nodes that stay cannot take because they are lost, or
-// because there are none. Blocked says so.
+// # Safety rules
 //
-// # How fast
+// The number of voters shrinks only on request: when nodes are drained or removed, or the
+// replication is lowered. A node that the caller declares lost is replaced if another node can take
+// its replicas, and otherwise stays in the map.
 //
-// A group is moving from the change of its wish until its leader has reported
-// that it is done. At most MaxMoves groups move at a time; what is urgent
-// (replicas on lost and removed nodes) goes first. A group that moves is left
-// alone, unless a node that it counts on is lost or removed meanwhile, or what
-// it should have now is there already: the move is taken back then.
+// Draining or removing a node is such a request. If two of three nodes stay, they get one voter and
+// one learner, like a new cluster of two. The departing node keeps a replica only if the remaining
+// nodes are lost, or if no node remains. Result.Blocked reports these cases.
+//
+// # Rate of change
+//
+// A group is moving from the change of its desired replicas until its leader reports that it
+// matches the map. At most MaxMoves groups move at a time, and groups with replicas on lost or
+// removed nodes go first. A moving group is changed again in two cases only: a node that it relies
+// on is lost or removed, or its new target needs only existing replicas, which reverts the move.
 package placement

@@ -7,10 +7,10 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// assignLeaders says who should lead each group: one node, if they are to be gathered and
-// one may lead them all, else every node that may as many as the others, one more or
-// less. Who leads already goes on where it can. A group that moves is counted and left
-// as it is.
+// assignLeaders chooses the preferred leader of each group. If a single leader is requested and one
+// node can lead every group, that node gets them all. Otherwise the leaderships are spread so that
+// the counts of the candidates differ by at most one, where possible. Current leaders are kept
+// where possible. A moving group counts towards the balance but is not changed.
 func (p *planner) assignLeaders(targets []groupTarget) {
 	b := leaderBalancer{leaderCount: map[*memberNode]int{}}
 	for i := range targets {
@@ -41,7 +41,7 @@ func (p *planner) assignLeaders(targets []groupTarget) {
 	}
 }
 
-// groupLeadership is one group with who leads it and who could.
+// groupLeadership is one group's preferred leader and the nodes that could lead it.
 type groupLeadership struct {
 	target     *groupTarget
 	fixed      bool
@@ -49,7 +49,7 @@ type groupLeadership struct {
 	candidates []*memberNode
 }
 
-// assignable says that a leader may be chosen.
+// assignable reports whether the group's leader may be chosen in this step.
 func (l *groupLeadership) assignable() bool { return !l.fixed && len(l.candidates) > 0 }
 
 func (l *groupLeadership) writeToTarget() {
@@ -65,8 +65,8 @@ type leaderBalancer struct {
 	leaderCount map[*memberNode]int
 }
 
-// concentrate has one node lead all groups: self if that may, else the one that leads most of
-// them, and of equal ones the first. It answers false if there is none.
+// concentrate assigns all groups to one node that can lead them all. It prefers self, then the node
+// that leads the most groups, then the oldest node. It returns false if there is no such node.
 func (b *leaderBalancer) concentrate(nodes []*memberNode, self identity.NodeID) bool {
 	var one *memberNode
 	for _, n := range nodes {
@@ -98,7 +98,7 @@ func (b *leaderBalancer) spread(nodes []*memberNode) {
 	}
 }
 
-// assign finds a leader for a group that has none.
+// assign gives a group without a leader to the candidate that leads the fewest groups.
 func (b *leaderBalancer) assign(l *groupLeadership) {
 	if l.leader != nil || !l.assignable() {
 		return
@@ -107,8 +107,9 @@ func (b *leaderBalancer) assign(l *groupLeadership) {
 	b.leaderCount[l.leader]++
 }
 
-// shiftOneLeadership hands one leadership on from a node to one that leads at least two
-// fewer, over others in between if it must, and says whether it could.
+// shiftOneLeadership moves one leadership from a node to a node that leads at least two fewer
+// groups, through intermediate nodes if necessary (a breadth-first search). It reports whether it
+// succeeded.
 func (b *leaderBalancer) shiftOneLeadership(from *memberNode) bool {
 	type pathStep struct {
 		via  *groupLeadership

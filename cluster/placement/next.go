@@ -10,54 +10,54 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Input is what a step is computed from.
+// Input is the input of Next.
 type Input struct {
-	// View is meta's state; its nodes and its map count.
+	// View is meta's state. Next uses its nodes and its placement map.
 	View *meta.View
-	// Lost are the nodes that were down for so long that they are replaced.
+	// Lost lists the nodes that have been down long enough to be replaced.
 	Lost []identity.NodeID
-	// Unfit are nodes that should not lead: down, or their clock is off, or their disk is
-	// full. Lost and draining ones need not be named.
+	// Unfit lists the nodes that should not lead because they are down, their clock is skewed or
+	// their disk is full. Lost and draining nodes need not be listed.
 	Unfit []identity.NodeID
-	// Gather has one node lead all groups, if there are no more nodes than copies: Self if
-	// it may, who draws the map. Else leaderships are spread.
+	// Gather requests that one node leads all groups, if there are no more nodes than replicas per
+	// partition. Self, the node that computes the map, is preferred. Without Gather the leaderships
+	// are spread.
 	Gather bool
 	Self   identity.NodeID
-	// Replication is how many copies a partition is to have, at least 1.
+	// Replication is the desired number of replicas per partition, at least 1.
 	Replication int
 	// MaxMoves is how many groups may move at a time, at least 1.
 	MaxMoves int
 }
 
-// DefaultMaxMoves is few enough that moves don't take the machine from the
-// traffic.
+// DefaultMaxMoves is low enough that moves do not starve the regular traffic.
 const DefaultMaxMoves = 4
 
 // Result is the next step.
 type Result struct {
-	// Groups are the groups whose wish changes, with all that they are to have;
-	// empty if nothing is to be done now.
+	// Groups has the complete desired replicas of each group that changes. It is empty if there is
+	// nothing to do now.
 	Groups []meta.GroupWish
-	// Why sums the step up, for the log of operations.
+	// Why summarises the step for the operations log.
 	Why string
-	// Blocked says what stays as it is though it should not.
+	// Blocked lists the changes that are needed but impossible now.
 	Blocked []Reason
-	// Moving is how many groups move once the step is made.
+	// Moving is the number of moving groups after this step.
 	Moving int
 }
 
-// Reason says why a replica stays where it is, or, without a node, why there is
-// none.
+// Reason explains why a replica cannot leave Node or, if Node is zero, why a replica cannot be
+// placed.
 type Reason struct {
 	Group storage.GroupID
 	Node  identity.NodeID
 	Text  string
 }
 
-// maxReplicas bounds one step, so that it fits into one command.
+// maxReplicas limits the replicas in one step, so that it fits in one command.
 const maxReplicas = 3000
 
-// Next returns the next step from in. The view is not changed, nor kept.
+// Next returns the next change to the placement map. It neither modifies nor keeps the view.
 func Next(in Input) Result {
 	if !in.View.Made() {
 		return Result{}
@@ -69,13 +69,14 @@ func Next(in Input) Result {
 	return p.result(targets)
 }
 
-// groupTarget is what one group is to have.
+// groupTarget is the current and the desired replicas of one group.
 type groupTarget struct {
 	group   storage.GroupID
 	current []meta.Replica
 	desired []meta.ReplicaWish
 	urgency int
-	// moving is what meta says; change that this step may change the group.
+	// moving is true if meta has the group as moving. change is true if this step changes its
+	// replicas.
 	moving, change bool
 }
 
@@ -87,7 +88,7 @@ const (
 	urgencyBalance
 )
 
-// targets computes where every group should be, meta first.
+// targets computes the desired replicas of every group, meta first.
 func (p *planner) targets() []groupTarget {
 	out := make([]groupTarget, 0, int(p.view.Cluster.Partitions)+1)
 	for g := meta.MetaGroup; g <= meta.PartitionGroup(p.view.Cluster.Partitions-1); g++ {
@@ -111,8 +112,8 @@ func (p *planner) targets() []groupTarget {
 	return out
 }
 
-// desiredReplicas turns nodes into replicas: those that are there, and new ones. It is not
-// possible while a node has yet to delete an older replica of the group.
+// desiredReplicas maps node assignments to existing or new replicas. It returns false if one of the
+// nodes must first delete an older replica of the group.
 func (p *planner) desiredReplicas(g storage.GroupID, nodes []assignment) ([]meta.ReplicaWish, bool) {
 	out := make([]meta.ReplicaWish, 0, len(nodes))
 	for _, c := range nodes {
@@ -123,7 +124,7 @@ func (p *planner) desiredReplicas(g storage.GroupID, nodes []assignment) ([]meta
 			case r.State.Runs():
 				w.Replica, w.Leader = r.ID, r.Leader && c.role == meta.Voter
 			case w.Replica == 0:
-				// Its successor, if there is one, has a higher id and comes next.
+				// A successor has a higher id, so a later iteration overwrites this.
 				w.Replica = blockedReplica
 			}
 		}
@@ -136,7 +137,7 @@ func (p *planner) desiredReplicas(g storage.GroupID, nodes []assignment) ([]meta
 	return out, true
 }
 
-// blockedReplica is no replica's id.
+// blockedReplica is a marker that no real replica has as its id.
 const blockedReplica = ^storage.ReplicaID(0)
 
 func unchangedReplicas(current []meta.Replica) []meta.ReplicaWish {
@@ -147,7 +148,7 @@ func unchangedReplicas(current []meta.Replica) []meta.ReplicaWish {
 	return out
 }
 
-// changesReplicas says whether a wish changes more than who should lead.
+// changesReplicas reports whether the target changes more than the preferred leader.
 func (t *groupTarget) changesReplicas() bool {
 	if len(t.current) != len(t.desired) {
 		return true
@@ -160,8 +161,8 @@ func (t *groupTarget) changesReplicas() bool {
 	return false
 }
 
-// needsNoNewReplica says that the wish needs no new replica: it takes back what a move that
-// is under way has begun.
+// needsNoNewReplica reports whether all desired replicas exist. For a moving group, such a target
+// reverts the move.
 func (t *groupTarget) needsNoNewReplica() bool {
 	return !slices.ContainsFunc(t.desired, func(w meta.ReplicaWish) bool { return w.Replica == 0 })
 }
@@ -191,7 +192,7 @@ func (p *planner) urgency(t *groupTarget) int {
 	return urgencyBalance
 }
 
-// chooseGroupsToMove says which groups change in this step.
+// chooseGroupsToMove selects the groups that change in this step, the most urgent first.
 func (p *planner) chooseGroupsToMove(targets []groupTarget) {
 	order := make([]*groupTarget, len(targets))
 	for i := range targets {

@@ -12,13 +12,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// assignment is a node that is to hold a replica.
+// assignment is a node that should host a replica, and the replica's role.
 type assignment struct {
 	node *memberNode
 	role meta.Role
 }
 
-// voterCount is the most voters that n nodes can be: 1, 3 or 5; 0 for none.
+// voterCount returns the largest number of voters for n nodes: 1, 3 or 5, or 0 without nodes.
 func voterCount(n int) int {
 	if n < 1 {
 		return 0
@@ -44,7 +44,7 @@ func currentVoters(current []meta.Replica) (n int) {
 	return n
 }
 
-// placePartition returns who should hold a partition.
+// placePartition returns the nodes that should host a partition.
 func (p *planner) placePartition(g storage.GroupID, current []meta.Replica) []assignment {
 	if len(p.eligibleNodes) == 0 {
 		return p.keepInPlace(g, current)
@@ -59,7 +59,7 @@ func (p *planner) placePartition(g storage.GroupID, current []meta.Replica) []as
 	return p.assignRoles(current, picks, want)
 }
 
-// placeMeta returns who should hold meta: every member, of whom some vote.
+// placeMeta returns the nodes that should host meta: every member, some as voters.
 func (p *planner) placeMeta(current []meta.Replica) []assignment {
 	var out []assignment
 	if len(p.eligibleNodes) == 0 {
@@ -78,7 +78,7 @@ func (p *planner) placeMeta(current []meta.Replica) []assignment {
 	return out
 }
 
-// keepInPlace leaves a group where it is, because there is no node to move it to.
+// keepInPlace leaves a group on its current nodes, because no node is eligible.
 func (p *planner) keepInPlace(g storage.GroupID, current []meta.Replica) []assignment {
 	out := make([]assignment, len(current))
 	for i, r := range current {
@@ -88,8 +88,8 @@ func (p *planner) keepInPlace(g storage.GroupID, current []meta.Replica) []assig
 	return out
 }
 
-// pickNodes returns the n nodes that rank first for a group, with its zones pickNodes
-// and without any that has its share, as far as there are others.
+// pickNodes returns the best n eligible nodes for a group. It prefers zones with fewer picks, then
+// nodes within their capacity, then the highest rendezvous score.
 func (p *planner) pickNodes(g storage.GroupID, n int) []*memberNode {
 	rank := make(map[*memberNode]uint64, len(p.eligibleNodes))
 	for _, x := range p.eligibleNodes {
@@ -112,10 +112,10 @@ func (p *planner) pickNodes(g storage.GroupID, n int) []*memberNode {
 	return picks
 }
 
-// overload is by how much a node would be over its share with one more.
+// overload returns by how much one more replica would exceed the node's capacity.
 func (p *planner) overload(n *memberNode) int { return max(0, n.load+1-p.capacity) }
 
-// rendezvousScore is a node's rank for a group: the highest comes first.
+// rendezvousScore ranks a node for a group. The highest score wins.
 func rendezvousScore(n *memberNode, g storage.GroupID) uint64 {
 	var b [20]byte
 	copy(b[:], n.ID[:])
@@ -123,8 +123,8 @@ func rendezvousScore(n *memberNode, g storage.GroupID) uint64 {
 	return xxhash.Sum64(b[:])
 }
 
-// fillWithCurrentNodes adds those that hold the group now, where standing nodes are too few:
-// lost ones up to the copies, and up to the voters also those that should go.
+// fillWithCurrentNodes adds the group's current nodes to picks if there are too few eligible nodes:
+// lost nodes up to copies, then draining and removed nodes up to the number of voters.
 func (p *planner) fillWithCurrentNodes(g storage.GroupID, current []meta.Replica, picks []*memberNode, copies, want int) []*memberNode {
 	add := func(limit int, why string, is func(n *memberNode, r meta.Replica) bool) {
 		for _, voter := range []bool{true, false} {
@@ -155,7 +155,7 @@ func (p *planner) fillWithCurrentNodes(g storage.GroupID, current []meta.Replica
 	return picks
 }
 
-// assignRoles says who of the picks votes.
+// assignRoles chooses the voters among picks.
 func (p *planner) assignRoles(current []meta.Replica, picks []*memberNode, want int) []assignment {
 	want = voterCount(min(max(want, 1), len(picks)))
 	votes := func(n *memberNode) bool {
@@ -167,8 +167,8 @@ func (p *planner) assignRoles(current []meta.Replica, picks []*memberNode, want 
 	for len(chosen) < want {
 		best := slices.MinFunc(left, func(a, b *memberNode) int {
 			if want == 1 {
-				// The only voter has to be asked before it can be replaced. Of several
-				// that vote, one is left that is there now.
+				// A sole voter must take part in its own replacement, so prefer to keep it. When
+				// several voters shrink to one, prefer one that is healthy now.
 				keeps := func(n *memberNode) bool { return votes(n) && n.State == meta.NodeActive }
 				several := currentVoters(current) > 1
 				if c := cmp.Or(boolCompare(several && a.unfit, several && b.unfit), boolCompare(keeps(b), keeps(a))); c != 0 {

@@ -11,8 +11,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// testCluster is a cluster whose meta is real and whose groups do at once what the
-// map wants.
+// testCluster has a real meta, and groups that follow the map instantly.
 type testCluster struct {
 	t     fatalReporter
 	view  *meta.View
@@ -78,8 +77,7 @@ func (w *testCluster) step() Result {
 	return r
 }
 
-// settle has every group report that it is as it should be, and every node
-// that what is to be deleted is.
+// settle makes every group report that it matches the map, and every node confirm its deletions.
 func (w *testCluster) settle() {
 	w.t.Helper()
 	w.term++
@@ -101,7 +99,7 @@ func (w *testCluster) settle() {
 	}
 }
 
-// run goes on until nothing changes, and says in how many steps.
+// run steps until nothing changes, and returns the number of steps.
 func (w *testCluster) run() int {
 	w.t.Helper()
 	for n := range 300 {
@@ -216,7 +214,7 @@ func TestRemovalsOneByOne(t *testing.T) {
 	w.expect("the voter drains", with(all(4, "3"), "3 (2)"))
 }
 
-// Of three voters, one is left where a node is asked to go: one that is there.
+// When three voters shrink to one, the remaining voter is on a healthy node.
 func TestTheOneThatIsLeftIsThere(t *testing.T) {
 	w := newWorld(t, 4, "")
 	w.join(2, "")
@@ -346,7 +344,7 @@ func TestUndrainedInTime(t *testing.T) {
 	w.step()
 	for _, r := range before {
 		if r.Group == meta.MetaGroup {
-			continue // its voter moved on to a node that has all of it already
+			continue // its voter moved to a node that already has all the data
 		}
 		if now, ok := w.view.Replica(r.Group, r.ID); !ok || now.State != meta.ReplicaWanted || now.Role != r.Role {
 			t.Fatalf("replica %+v became %+v", r, now)
@@ -365,8 +363,7 @@ func (w *testCluster) led() map[byte]int {
 	return m
 }
 
-// One node leads everything as long as it may, and is not asked to give it back to who
-// led before.
+// One node leads all groups as long as it can, and does not hand them back to the previous leader.
 func TestLeadersAreGathered(t *testing.T) {
 	w := newWorld(t, 6, "")
 	w.in.Gather = true

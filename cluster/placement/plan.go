@@ -12,27 +12,27 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// memberNode is a member with what the caller knows of it.
+// memberNode is a node's record together with the health that the caller reported.
 type memberNode struct {
 	meta.Node
 	lost, unfit bool
-	// load is how many partitions' replicas it was given so far.
+	// load is the number of partition replicas assigned to the node so far.
 	load int
 }
 
-// eligible says that the node may be given replicas.
+// eligible reports whether the node may be assigned replicas.
 func (n *memberNode) eligible() bool { return n.State == meta.NodeActive && !n.lost }
 
-// planner is the work on one step.
+// planner holds the state of one call of Next.
 type planner struct {
 	view         *meta.View
-	nodes        []*memberNode // the oldest first
+	nodes        []*memberNode // oldest first
 	replication  int
 	maxMoves     int
 	singleLeader bool
 	self         identity.NodeID
-	// activeCount is how many nodes nobody activeCount to go, lost ones too; standing are
-	// those of them that may be given replicas.
+	// activeCount is the number of active nodes, including lost ones. eligibleNodes are the active
+	// nodes that are not lost.
 	activeCount   int
 	eligibleNodes []*memberNode
 	capacity      int
@@ -64,7 +64,7 @@ func newPlanner(in Input) *planner {
 	return p
 }
 
-// byAge has the oldest member first.
+// byAge orders nodes by join time, oldest first.
 func byAge(a, b *memberNode) int {
 	return cmp.Or(cmp.Compare(a.JoinedMs, b.JoinedMs), bytes.Compare(a.ID[:], b.ID[:]))
 }
@@ -72,7 +72,8 @@ func byAge(a, b *memberNode) int {
 func (p *planner) node(id identity.NodeID) *memberNode {
 	i := slices.IndexFunc(p.nodes, func(n *memberNode) bool { return n.ID == id })
 	if i < 0 {
-		// Meta places on known nodes only; one that it forgot is gone for good.
+		// Meta places replicas only on known nodes, so this is a removed node whose record was
+		// dropped.
 		return &memberNode{Node: meta.Node{ID: id, Name: id.String(), State: meta.NodeRemoved}}
 	}
 	return p.nodes[i]
@@ -89,7 +90,7 @@ func groupName(g storage.GroupID) string {
 	return fmt.Sprintf("partition %d", g-1)
 }
 
-// describe says what a group gains and loses.
+// describe lists the replicas that a group gains, loses or changes the role of.
 func (p *planner) describe(t *groupTarget) string {
 	var b strings.Builder
 	b.WriteString(groupName(t.group))
@@ -110,7 +111,7 @@ func (p *planner) describe(t *groupTarget) string {
 	return b.String()
 }
 
-// maxReasonBytes is how long a reason may be, with room for what is left out.
+// maxReasonBytes limits Result.Why, leaving room for the suffix "; and N more".
 const maxReasonBytes = 200
 
 func joinReasons(parts []string) string {

@@ -30,8 +30,8 @@ func votersOf(v *meta.View, g storage.GroupID) (out []meta.Replica) {
 	return out
 }
 
-// Whatever happens to the members, every step is one that meta takes, voters
-// get fewer only where somebody asked, and there is an end.
+// For any membership history, meta accepts every step, voters shrink only on request, and the map
+// converges.
 func TestRandomClusters(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		zones := rapid.SliceOfN(rapid.SampledFrom([]string{"", "x", "y", "z"}), 9, 9).Draw(rt, "zones")
@@ -135,7 +135,7 @@ func (w *testCluster) checkedStep(rt *rapid.T) int {
 	return len(r.Groups)
 }
 
-// checkPlaces holds the end against what is promised.
+// checkPlaces checks the final map against the rules in the package comment.
 func (w *testCluster) checkPlaces(rt *rapid.T) {
 	blocked := w.next().Blocked
 	standing := slices.DeleteFunc(w.view.NodesIn(meta.NodeActive), func(n meta.Node) bool { return slices.Contains(w.lost, n.ID) })
@@ -169,8 +169,8 @@ func (w *testCluster) checkPlaces(rt *rapid.T) {
 	}
 }
 
-// checkLeaders looks that one node leads everything if it is to and can, and else that no
-// leadership could be handed on to even them out.
+// checkLeaders checks that one node leads all groups if that is requested and possible, and
+// otherwise that no transfer could improve the balance.
 func (w *testCluster) checkLeaders(rt *rapid.T) {
 	led := map[identity.NodeID]int{}
 	able := func(r meta.Replica) bool {
@@ -210,8 +210,7 @@ func (w *testCluster) checkLeaders(rt *rapid.T) {
 	}
 }
 
-// One node more takes its share, and hardly anything else moves; the same when
-// it goes.
+// Adding or removing a node moves its share of the replicas, and little else.
 func TestANodeMovesItsShare(t *testing.T) {
 	for nodes := 3; nodes <= 8; nodes++ {
 		const partitions = 128

@@ -1,11 +1,12 @@
-// Package backup writes backups into folders, and makes data folders of them.
+// Package backup writes backups, restores them, and recovers a cluster that has lost its majority.
+// Start reading at [Write] in write.go, then [Restore] and [Recover].
 //
-// A backup has a file for each raft group and a manifest with their checksums,
-// which is written last: a folder without it is incomplete. Each file begins with
-// a head that says what it is of, and goes on with the storage's range stream.
+// A backup is a folder with one file for each raft group, and a manifest with their checksums. The
+// manifest is written last, so a folder without it is incomplete. Each file has a head that
+// identifies its cluster and group, followed by the storage's range stream.
 //
-// What Restore does with a backup, Recover does with the data folders of the nodes
-// that are left of a cluster: of each group it takes the copy that has most, brings
-// it to the end of its log, and moves it far beyond any index that was ever given
-// out. The cluster stays the same one, with one node; the others are removed.
+// Restore creates the data folder of a new single-node cluster from a backup. Recover does the same
+// from the data folders of the surviving nodes: for each group it takes the most complete copy,
+// applies its log to the end, and continues far above any index that was ever used. A recovered
+// cluster keeps its id; all nodes but one are removed.
 package backup

@@ -55,7 +55,7 @@ func serve(t *testing.T, dir string) (c *client.Client, addr string, stop func()
 	return c, addr, stop
 }
 
-// folderContents is what a data folderContents holds.
+// folderContents is the content of a data folder.
 type folderContents struct {
 	id       identity.Identity
 	of       member.Belonging
@@ -129,7 +129,7 @@ func clone(t *testing.T, dir string) string {
 	return to
 }
 
-// groupExports is the parts of each group's export.
+// groupExports holds the messages of each group's export.
 type groupExports [3][]*waystationv1.ExportGroupResponse
 
 func (e groupExports) source(_ context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {

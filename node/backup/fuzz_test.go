@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// FuzzHead: a backup's file may hold anything behind its checksum.
+// FuzzHead feeds arbitrary heads with a valid checksum.
 func FuzzHead(f *testing.F) {
 	f.Add([]byte{8, 1, 16, 2})
 	f.Add([]byte{})
@@ -33,8 +33,8 @@ func FuzzHead(f *testing.F) {
 	})
 }
 
-// FuzzManifest: whatever a manifest holds, it is read, or the fault names the folder;
-// what is read is written and read the same.
+// FuzzManifest checks that any manifest is parsed or refused with the folder's name, and that a
+// parsed manifest survives a round trip.
 func FuzzManifest(f *testing.F) {
 	dir := f.TempDir()
 	path := filepath.Join(dir, manifestName)

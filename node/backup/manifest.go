@@ -10,14 +10,13 @@ import (
 )
 
 var (
-	// ErrIncomplete says that a folder is no backup, or one that did not come to
-	// its end.
+	// ErrIncomplete means that a folder is not a backup, or that the backup was not finished.
 	ErrIncomplete = errors.New("not a complete backup")
-	// ErrDamaged says that a file is not as it was written.
+	// ErrDamaged means that a file has changed since it was written.
 	ErrDamaged = errors.New("backup is damaged")
-	// ErrFormat says that another version wrote the backup.
+	// ErrFormat means that the backup has a format that this version cannot read.
 	ErrFormat = errors.New("backup has another format")
-	// ErrNotEmpty says that a folder has something in it already.
+	// ErrNotEmpty means that a target folder is not empty.
 	ErrNotEmpty = errors.New("folder is not empty")
 )
 
@@ -26,7 +25,7 @@ const Format = 1
 
 const manifestName = "manifest.json"
 
-// Manifest says what a backup is of.
+// Manifest describes a backup. It is stored as manifest.json.
 type Manifest struct {
 	Format     int       `json:"format"`
 	ClusterID  string    `json:"cluster_id"`
@@ -36,7 +35,7 @@ type Manifest struct {
 	Files      []File    `json:"files"`
 }
 
-// File is one group's.
+// File describes the backup file of one raft group.
 type File struct {
 	Name   string `json:"name"`
 	Group  uint32 `json:"group"`
@@ -74,7 +73,7 @@ func Read(dir string) (*Manifest, error) {
 
 func fileName(group uint32) string { return fmt.Sprintf("group-%05d.wsb", group) }
 
-// ensureEmptyDir says whether a folder holds nothing, and makes it if there is none.
+// ensureEmptyDir creates dir if necessary, and returns ErrNotEmpty if it has any content.
 func ensureEmptyDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err

@@ -13,20 +13,21 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Plan says what a recovery does, and what may be lost by it.
+// Plan describes a recovery and the data that it may lose.
 type Plan struct {
 	ClusterID string `json:"cluster_id"`
 	Cluster   string `json:"cluster"`
-	// Node is the one that goes on, on Folder.
+	// Node is the node that continues, and Folder is its data folder.
 	Node   string `json:"node"`
 	Folder string `json:"folder"`
-	// GivenUp are the members that are removed for good.
+	// GivenUp lists the members that are permanently removed.
 	GivenUp []Member       `json:"given_up"`
 	Groups  []GroupOutcome `json:"groups"`
-	// Done says that it was done; Before is then where the old databases are.
+	// Done is true if the recovery was executed. Before is then the folder that holds the old
+	// databases.
 	Done   bool   `json:"done"`
 	Before string `json:"before,omitempty"`
-	// Overdue is known once it was done.
+	// Overdue is set only if Done is true.
 	Overdue
 }
 
@@ -36,31 +37,32 @@ type Member struct {
 	ID   string `json:"id"`
 }
 
-// GroupOutcome is what becomes of one partition, or of the cluster's own state.
+// GroupOutcome describes the recovery of one partition, or of meta.
 type GroupOutcome struct {
 	Meta      bool   `json:"meta,omitempty"`
 	Partition uint32 `json:"partition"`
-	// From is the folder whose copy is taken, empty if none is; Applied, Committed and Last are the
-	// entries that it has applied, knows to be committed, and holds.
+	// From is the folder whose copy is used, or empty if there is none. Applied, Committed and Last
+	// are that copy's applied index, commit index and last log index.
 	From      string `json:"from"`
 	Applied   uint64 `json:"applied,string"`
 	Committed uint64 `json:"committed,string"`
 	Last      uint64 `json:"last,string"`
 	Term      uint64 `json:"term,string"`
-	// LastHeard is about when this copy last heard of its leader; nil if nothing says.
+	// LastHeard is roughly when this copy last heard from its leader, or nil if that is unknown.
 	LastHeard *time.Time `json:"last_heard"`
-	// Voters are all that decided; Absent those of them that no named folder has.
+	// Voters lists the group's voters. Absent lists the voters whose replica is in none of the
+	// folders.
 	Voters []string `json:"voters"`
 	Absent []string `json:"absent"`
-	// Quarantined says what was found damaged in the copy before. It is taken where
-	// there is no other, if all of it can be read.
+	// Quarantined is the reason why the copy was quarantined, if it was. Such a copy is used only
+	// if there is no other one and it is fully readable.
 	Quarantined string `json:"quarantined,omitempty"`
-	// Lost says in words what may be lost.
+	// Lost describes the data that may be lost.
 	Lost string `json:"may_be_lost"`
 }
 
-// Survey says what Recover would do with the same folders. Nothing is changed, but
-// that the databases are opened, as a node's start does.
+// Survey returns the plan that Recover would execute for the same folders. It opens the databases
+// as a starting node does, and completes an interrupted recovery, but changes nothing else.
 func Survey(dirs []string, empty []uint, logger *slog.Logger) (*Plan, error) {
 	all, err := openSurvivors(dirs, logger)
 	if err != nil {
@@ -76,16 +78,16 @@ func Survey(dirs []string, empty []uint, logger *slog.Logger) (*Plan, error) {
 	return p, nil
 }
 
-// groupSource is the copy that a group goes on from.
+// groupSource is the copy from which a raft group is recovered.
 type groupSource struct {
 	from *survivingFolder
 	copy cluster.Copy
-	// empty says that there is none: the partition begins anew. Then copy is where
-	// all others are.
+	// empty is true if the partition restarts without data. copy then has only the highest index
+	// and term found in any group.
 	empty bool
 }
 
-// metaView is the cluster as of the end of its log.
+// metaView returns meta's view after applying this copy's whole log.
 func (x groupSource) metaView() (*meta.View, error) {
 	store, err := meta.Open(x.from.state)
 	if err == nil {
@@ -134,9 +136,9 @@ func (all survivingFolders) plan(empty []uint) (*Plan, []groupSource, error) {
 	return p, sources, nil
 }
 
-// positionEmptyPartitions has the partitions that are empty go on behind whatever the others got to,
-// and the folders say of them. All groups of a cluster have jumped as often, so that
-// with the next jump this is above every index that they gave out.
+// positionEmptyPartitions sets the position of each empty partition to the highest index and term
+// of any group in any folder. All groups of a cluster have had the same number of jumps, so after
+// the next Jump this is above every index that the partition ever used.
 func (all survivingFolders) positionEmptyPartitions(sources []groupSource) {
 	var last storage.Position
 	for g, x := range sources {
@@ -144,7 +146,7 @@ func (all survivingFolders) positionEmptyPartitions(sources []groupSource) {
 		for _, s := range all {
 			_, to := s.log.Bounds(storage.GroupID(g))
 			last.Index = max(last.Index, to)
-			if hard, err := s.log.HardState(storage.GroupID(g)); err == nil { // else it is what is damaged
+			if hard, err := s.log.HardState(storage.GroupID(g)); err == nil { // on an error, the hard state itself is damaged
 				last.Term = max(last.Term, hard.Term)
 			}
 		}
@@ -156,7 +158,7 @@ func (all survivingFolders) positionEmptyPartitions(sources []groupSource) {
 	}
 }
 
-// otherMembers are the members beside one.
+// otherMembers returns all members except self.
 func otherMembers(v *meta.View, self identity.NodeID) []Member {
 	out := []Member{}
 	for _, n := range v.NodesIn(meta.NodeJoining, meta.NodeActive, meta.NodeDraining) {
@@ -167,7 +169,7 @@ func otherMembers(v *meta.View, self identity.NodeID) []Member {
 	return out
 }
 
-// groupOutcome says what becomes of a group.
+// groupOutcome describes the recovery of one group.
 func (all survivingFolders) groupOutcome(g storage.GroupID, x groupSource, view *meta.View) GroupOutcome {
 	o := GroupOutcome{
 		Meta: g == meta.MetaGroup, From: x.from.dir, Applied: x.copy.Applied, Committed: x.copy.Commit, Last: x.copy.Last.Index, Term: x.copy.Last.Term,
@@ -213,8 +215,8 @@ func voters(c cluster.Copy) []storage.ReplicaID {
 	return slices.Compact(out)
 }
 
-// describeLoss says what a majority may have acknowledged that the copy lacks: all that
-// came behind its last entry, unless a majority is here.
+// describeLoss describes the acknowledged data that the copy may lack: everything after its last
+// entry, unless the folders hold a majority of the voters.
 func describeLoss(c cluster.Copy, here map[storage.ReplicaID]bool, absent []string) string {
 	majority := func(list []storage.ReplicaID) bool {
 		n := 0

@@ -23,16 +23,16 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Recover lets a cluster go on whose majority is lost for good: from the data
-// folders of nodes that do not run, the first of which is the one that goes on. Of
-// each group the copy is taken that has most. The node is then the only voter of
-// everything in the same cluster, all others are removed from it, and what the lost
-// ones alone had acknowledged is gone. All of it is made beside what is there, and
-// takes its place once it is whole; the old databases stay in the data folder. A
-// recovery that broke off is begun again, or ended, by the next one.
+// Recover restarts a cluster that has permanently lost its majority, from the data folders of
+// stopped nodes. The node of dirs[0] continues as the only voter of every group, in the same
+// cluster, and all other nodes are removed. Each group continues from its most complete copy. Data
+// that only the lost nodes had acknowledged is lost.
 //
-// The partitions in empty begin anew, with nothing: nobody has a copy of them that
-// can be read. retention is how long the cluster keeps packets from now on; 0: as long as before.
+// The new databases are built beside the old ones, and replace them only when complete. The old
+// databases stay in the data folder. The next call restarts or completes an interrupted recovery.
+//
+// The partitions in empty restart without data; use this if no readable copy exists. retention is
+// the cluster's new packet retention; 0 keeps the old one.
 func Recover(dirs []string, empty []uint, retention time.Duration, logger *slog.Logger) (*Plan, error) {
 	all, err := openSurvivors(dirs, logger)
 	if err != nil {
@@ -74,7 +74,7 @@ func (all survivingFolders) recover(empty []uint, retention time.Duration, logge
 	return p, swapDatabases(first.dir, filepath.Base(p.Before))
 }
 
-// recovery makes the new databases.
+// recovery builds the new databases.
 type recovery struct {
 	*dataStores
 	first   *survivingFolder
@@ -87,8 +87,8 @@ type recovery struct {
 	overdue   Overdue
 }
 
-// build takes a copy of each group, brings it to its log's end, and moves it to an
-// index that was never given out.
+// build copies each group's state, applies its log to the end, and moves the group to an index that
+// was never used.
 func (r *recovery) build() error {
 	for g := range r.sources {
 		if r.sources[g].empty {
@@ -118,13 +118,13 @@ func (r *recovery) build() error {
 	return errors.Join(identity.Keep(r.log, r.first.id), member.Record(r.log, b), r.state.Flush())
 }
 
-// newPosition is where a group goes on.
+// newPosition returns the index and term at which a group continues.
 func (r *recovery) newPosition(g storage.GroupID) storage.Position {
 	c := r.sources[g].copy
 	return storage.Position{Index: c.Last.Index + Jump, Term: c.Term + 1}
 }
 
-// copyState puts a group's records into the new state as they are.
+// copyState copies a group's records into the new state, unchanged.
 func (r *recovery) copyState(g storage.GroupID) error {
 	from := r.sources[g].from.state
 	return r.stageRecords(g, from, func(_, v []byte) ([]byte, bool) { return v, true }, func(stage *storage.Stage, lower, upper []byte) error {
@@ -135,7 +135,7 @@ func (r *recovery) copyState(g storage.GroupID) error {
 	})
 }
 
-// reposition has a group go on at another index, as a new replica.
+// reposition installs a partition as the new replica id at its new position.
 func (r *recovery) reposition(g storage.GroupID, id storage.ReplicaID) error {
 	at := r.newPosition(g)
 	if r.sources[g].empty {
@@ -157,7 +157,7 @@ func (r *recovery) reposition(g storage.GroupID, id storage.ReplicaID) error {
 	})
 }
 
-// createEmpty has a partition begin with nothing but its place in the log.
+// createEmpty installs a partition that has only its log position.
 func (r *recovery) createEmpty(g storage.GroupID, id storage.ReplicaID, at storage.Position) error {
 	stage, err := r.state.NewStage(g)
 	if err != nil {
@@ -170,7 +170,8 @@ func (r *recovery) createEmpty(g storage.GroupID, id storage.ReplicaID, at stora
 	return r.install(stage, storage.ReplicaMeta{Group: g, Replica: id, Truncated: at}, lower, upper)
 }
 
-// stageRecords stages what change leaves of a group's records, and has end end that.
+// stageRecords passes each record of a group through change, stages the records that change keeps,
+// and then calls end to install them.
 func (r *recovery) stageRecords(
 	g storage.GroupID, from *storage.State, change func(k, v []byte) ([]byte, bool), end func(stage *storage.Stage, lower, upper []byte) error,
 ) error {
@@ -196,7 +197,7 @@ func (r *recovery) stageRecords(
 	return end(stage, lower, upper)
 }
 
-// replay applies the logs, reads everything once, and notes the consumer groups.
+// replay applies the partitions' logs, verifies all payloads, and collects the consumer groups.
 func (r *recovery) replay() error {
 	c := actors.DefaultConfig()
 	c.Partitions, c.HashSeed = int(r.first.membership.Partitions), r.first.membership.HashSeed
@@ -222,7 +223,7 @@ func (r *recovery) replay() error {
 	return errors.Join(err, relay.Stop(limited))
 }
 
-// checkPartition reads every payload that a partition refers to.
+// checkPartition reads every payload that a partition refers to, and collects its consumer groups.
 func (r *recovery) checkPartition(p *actors.Partition) error {
 	if _, err := p.Check(r.state, func(int) error { return nil }); err != nil {
 		return err
@@ -235,7 +236,7 @@ func (r *recovery) checkPartition(p *actors.Partition) error {
 	})
 }
 
-// rewriteMeta makes the cluster's own records: the same cluster, with one node.
+// rewriteMeta computes the meta records of the same cluster with a single node.
 func (r *recovery) rewriteMeta() (meta.Refounded, error) {
 	x := r.sources[meta.MetaGroup]
 	store, err := meta.Open(r.state)
@@ -271,8 +272,8 @@ func (r *recovery) rewriteMeta() (meta.Refounded, error) {
 	})
 }
 
-// offlineProposer is the replication of partitions that nothing is proposed to, and all of
-// whose payloads are spilled.
+// offlineProposer is the actors.Proposer during a recovery. It refuses proposals and log reads: all
+// payloads are spilled.
 type offlineProposer struct{}
 
 var errOffline = errors.New("nothing is replicated while a data folder is recovered")

@@ -27,20 +27,19 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Jump is how far behind a group's last index a restored one goes on: no cluster
-// gives out as many, so that a token, a number or an index from before is never given
-// again.
+// Jump is added to a group's last index by a restore or a recovery. No cluster uses that many
+// indexes, so no earlier lease token, sequence or index is used again.
 const Jump = repository.Jump
 
-// Restored is what Restore made.
+// Restored is the result of Restore.
 type Restored struct {
 	meta.Cluster
 	Overdue
 }
 
-// Restore makes the data folder of a new cluster's only node out of the backup in
-// dir. The folder must be absent or empty; it appears only once it is whole.
-// retention is how long the new cluster keeps packets; 0: as long as the old one.
+// Restore creates the data folder of a new single-node cluster from the backup in dir. dataDir must
+// be absent or empty, and gets its content only when the restore is complete. retention is the new
+// cluster's packet retention; 0 keeps the old one.
 func Restore(dir, dataDir, name string, retention time.Duration, logger *slog.Logger) (Restored, error) {
 	var c Restored
 	m, err := Read(dir)
@@ -67,7 +66,7 @@ func Restore(dir, dataDir, name string, retention time.Duration, logger *slog.Lo
 	return c, nil
 }
 
-// verifyChecksums reads all files once before anything is made of them.
+// verifyChecksums checks the size and checksum of every file before anything is restored.
 func verifyChecksums(dir string, m *Manifest) error {
 	for _, f := range m.Files {
 		path := filepath.Join(dir, f.Name)
@@ -122,13 +121,13 @@ func restore(dir, dataDir, name string, m *Manifest, retention time.Duration, lo
 	return c, member.Record(log, b)
 }
 
-// restoreTarget is the data folder that is being made of the backup in dir.
+// restoreTarget is the data folder being built from the backup in backupDir.
 type restoreTarget struct {
 	*dataStores
 	backupDir string
 }
 
-// openFile returns a file's records.
+// openFile opens a backup file, checks its head, and returns a reader for its records.
 func (t *restoreTarget) openFile(f File) (*os.File, *waystationv1.GroupHead, *storage.RangeReader, error) {
 	path := filepath.Join(t.backupDir, f.Name)
 	r, err := os.Open(path)
@@ -171,7 +170,7 @@ func readHead(r io.Reader) (*waystationv1.GroupHead, error) {
 	return head, nil
 }
 
-// forEachRecord visits a file's records.
+// forEachRecord calls visit for each record of a backup file.
 func (t *restoreTarget) forEachRecord(f File, visit func(head *waystationv1.GroupHead, k, v []byte) error) (*waystationv1.GroupHead, error) {
 	file, head, records, err := t.openFile(f)
 	if err != nil {
@@ -183,7 +182,7 @@ func (t *restoreTarget) forEachRecord(f File, visit func(head *waystationv1.Grou
 			err = visit(head, k, v)
 		}
 	}
-	if err == io.EOF { //nolint:errorlint // it is bare at a whole end, and only there
+	if err == io.EOF { //nolint:errorlint // only a complete stream ends with an unwrapped io.EOF
 		err = nil
 	}
 	if err = errors.Join(err, file.Close()); err != nil {
@@ -202,7 +201,7 @@ func (t *restoreTarget) restoreMeta(f File, n meta.Node) (c meta.Cluster, replic
 		return c, nil, err
 	}
 	var id meta.ClusterID
-	_, _ = rand.Read(id[:]) // never fails, says its documentation
+	_, _ = rand.Read(id[:]) // documented never to fail
 	made, err := meta.Refound(old, meta.Refounding{Cluster: id, Node: n, Applied: head.GetIndex() + Jump, NowMs: time.Now().UnixMilli()})
 	if err != nil {
 		return c, nil, err
@@ -210,7 +209,7 @@ func (t *restoreTarget) restoreMeta(f File, n meta.Node) (c meta.Cluster, replic
 	return made.Cluster, made.Replicas, t.putMeta(made, restoredPosition(head))
 }
 
-// restoredPosition is where the group of a file goes on.
+// restoredPosition returns the index and term at which a restored group continues.
 func restoredPosition(head *waystationv1.GroupHead) storage.Position {
 	return storage.Position{Index: head.GetIndex() + Jump, Term: head.GetTerm() + 1}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// dataStores are the two databases of a data folder that no node runs on.
+// dataStores are the two databases of a data folder whose node is not running.
 type dataStores struct {
 	log   *storage.Log
 	state *storage.State
@@ -32,7 +32,7 @@ func openStores(dataDir string, logger *slog.Logger) (*dataStores, error) {
 
 func (s *dataStores) close() error { return errors.Join(s.state.Close(), s.log.Close()) }
 
-// putMeta makes a replica of the cluster's own records.
+// putMeta installs the new meta records as a replica.
 func (s *dataStores) putMeta(made meta.Refounded, at storage.Position) error {
 	stage, err := s.state.NewStage(meta.MetaGroup)
 	if err != nil {
@@ -47,7 +47,7 @@ func (s *dataStores) putMeta(made meta.Refounded, at storage.Position) error {
 	return s.install(stage, storage.ReplicaMeta{Group: meta.MetaGroup, Replica: made.Replicas[0], Truncated: at}, lower, upper)
 }
 
-// install makes a replica of what is staged: with an empty log behind it.
+// install turns the staged records into a live replica with an empty log.
 func (s *dataStores) install(stage *storage.Stage, r storage.ReplicaMeta, lower, upper []byte) error {
 	if err := stage.Seal(); err != nil {
 		return err

@@ -17,17 +17,17 @@ import (
 )
 
 var (
-	// ErrNoFolder says that a folder is no node's data folder.
+	// ErrNoFolder means that a folder is not a node's data folder.
 	ErrNoFolder = errors.New("not a data folder")
-	// ErrOther says that data folders are not of one cluster.
+	// ErrOther means that the data folders belong to different clusters.
 	ErrOther = errors.New("data folders are of different clusters")
-	// ErrNoPartition says that the cluster has no such partition.
+	// ErrNoPartition means that the cluster has no such partition.
 	ErrNoPartition = errors.New("no such partition")
-	// ErrNoCopy says that none of the folders has a group.
+	// ErrNoCopy means that none of the folders has a readable copy of a group.
 	ErrNoCopy = errors.New("no copy")
 )
 
-// survivingFolder is the data folder of a node that does not run, locked.
+// survivingFolder is the locked data folder of a stopped node.
 type survivingFolder struct {
 	*dataStores
 	dir        string
@@ -37,7 +37,7 @@ type survivingFolder struct {
 }
 
 func openSurvivor(dir string, logger *slog.Logger) (_ *survivingFolder, err error) {
-	// An interrupted swap may have moved the old log away; open puts the new one in its place.
+	// An interrupted swap may have moved the old log away. open then moves the new log into place.
 	if _, err := os.Stat(filepath.Join(dir, logDir)); err != nil && Interrupted(dir) == nil {
 		return nil, fmt.Errorf("%w: %s: %w: name the --data-dir of a node of the cluster", ErrNoFolder, dir, err)
 	}
@@ -79,20 +79,20 @@ func (s *survivingFolder) closeStores() error {
 
 func (s *survivingFolder) close() error { return errors.Join(s.closeStores(), s.lock.Close()) }
 
-// copyOf is what the folder holds of a group.
+// copyOf returns this folder's copy of a group.
 func (s *survivingFolder) copyOf(g storage.GroupID) (cluster.Copy, error) {
 	if g == meta.MetaGroup {
 		return cluster.FindCopy(s.log, g, func() (uint64, []byte, error) { return (*meta.Store)(nil).AppliedIn(s.state) })
 	}
 	part := repository.PartitionID(g - 1)
 	c, err := cluster.FindCopy(s.log, g, func() (uint64, []byte, error) { return actors.AppliedIn(s.state, part) })
-	if err == nil && c.TimeMs == 0 { // its log has nothing but changes of replicas and of leaders
+	if err == nil && c.TimeMs == 0 { // the log has only configuration and leader changes
 		c.TimeMs, err = actors.LogTimeIn(s.state, part)
 	}
 	return c, err
 }
 
-// keyRange is where a group's keys lie.
+// keyRange returns the bounds of a group's keys in the state.
 func keyRange(g storage.GroupID) (lower, upper []byte) {
 	if g == meta.MetaGroup {
 		return (*meta.Store)(nil).KeyRange()
@@ -100,7 +100,7 @@ func keyRange(g storage.GroupID) (lower, upper []byte) {
 	return repository.KeyRange(repository.PartitionID(g - 1))
 }
 
-// survivingFolders are the folders of one cluster, of which the first one's node goes on.
+// survivingFolders are data folders of one cluster. The node of the first folder continues.
 type survivingFolders []*survivingFolder
 
 func openSurvivors(dirs []string, logger *slog.Logger) (all survivingFolders, err error) {
@@ -131,7 +131,7 @@ func (all survivingFolders) close() error {
 	return errors.Join(errs...)
 }
 
-// bestCopy is a group's copy that has most.
+// bestCopy returns the most complete copy of a group.
 func (all survivingFolders) bestCopy(g storage.GroupID) (from *survivingFolder, best cluster.Copy, err error) {
 	var errs []error
 	for _, s := range all {
@@ -149,7 +149,7 @@ func (all survivingFolders) bestCopy(g storage.GroupID) (from *survivingFolder, 
 	return from, best, nil
 }
 
-// noCopyRemedy is what can be done about a group that no folder has a good copy of.
+// noCopyRemedy returns the advice for a group without a usable copy.
 func noCopyRemedy(g storage.GroupID) string {
 	if g == meta.MetaGroup {
 		return "or restore a backup"

@@ -12,19 +12,18 @@ const (
 	logDir   = "log"
 	stateDir = "state"
 
-	// recoveringDir is where, within a data folder, its new databases are made;
-	// completeFile in it says that they are whole, and where the old ones go.
+	// recoveringDir is the subfolder of a data folder in which the new databases are built.
+	// completeFile in it marks them as complete, and names the folder for the old databases.
 	recoveringDir = "recovering"
 	completeFile  = "COMPLETE"
 	beforeDir     = "before-recovery-"
 )
 
-// ErrInterrupted says that a recovery broke off between the old databases and the
-// new ones.
+// ErrInterrupted means that a recovery stopped while it was replacing the old databases.
 var ErrInterrupted = errors.New("a recovery of this data folder was interrupted")
 
-// Interrupted says, with ErrInterrupted, that no node may run on a data folder
-// before the recovery that was begun on it has come to its end.
+// Interrupted returns ErrInterrupted if a data folder has an unfinished recovery. No node may start
+// on the folder until the recovery is completed.
 func Interrupted(dataDir string) error {
 	if _, err := os.Stat(filepath.Join(dataDir, recoveringDir, completeFile)); err == nil {
 		return fmt.Errorf("%w: run `waystation recover --data-dir %s --accept-loss` again", ErrInterrupted, dataDir)
@@ -32,7 +31,8 @@ func Interrupted(dataDir string) error {
 	return nil
 }
 
-// finishInterruptedSwap ends a swap that was begun, and removes what one left that was not.
+// finishInterruptedSwap completes an interrupted swap. If the new databases were not complete, it
+// deletes them.
 func finishInterruptedSwap(dataDir string) error {
 	before, err := os.ReadFile(filepath.Join(dataDir, recoveringDir, completeFile))
 	if errors.Is(err, os.ErrNotExist) {
@@ -44,7 +44,7 @@ func finishInterruptedSwap(dataDir string) error {
 	return swapDatabases(dataDir, strings.TrimSpace(string(before)))
 }
 
-// markComplete says, durably, that the new databases are whole.
+// markComplete durably marks the new databases as complete.
 func markComplete(dataDir, before string) error {
 	dir := filepath.Join(dataDir, recoveringDir)
 	temp := filepath.Join(dir, completeFile+".tmp")
@@ -62,8 +62,8 @@ func markComplete(dataDir, before string) error {
 	return errors.Join(os.Rename(temp, filepath.Join(dir, completeFile)), syncDir(dir))
 }
 
-// swapDatabases puts the new databases into the place of the old ones, which go into the
-// folder before. It goes on where it broke off.
+// swapDatabases moves the old databases into the subfolder before, and the new ones into their
+// place. It can resume after an interruption.
 func swapDatabases(dataDir, before string) error {
 	if before != filepath.Base(before) || !strings.HasPrefix(before, beforeDir) {
 		return fmt.Errorf("%w: %s says %q", ErrDamaged, filepath.Join(dataDir, recoveringDir, completeFile), before)
@@ -88,7 +88,7 @@ func swapDatabases(dataDir, before string) error {
 	return errors.Join(os.Remove(filepath.Join(made, completeFile)), os.Remove(made), syncDir(dataDir))
 }
 
-// renameDurably renames, durably.
+// renameDurably renames a file or folder, and syncs both parent folders.
 func renameDurably(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err

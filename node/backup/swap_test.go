@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestSwapGoesOn: a swap that broke off anywhere comes to the same end, and no node
-// may run before; what was not complete is thrown away.
+// A swap that was interrupted at any point resumes to the same result, and no node may start before
+// that. Incomplete databases are deleted.
 func TestSwapGoesOn(t *testing.T) {
 	const before = beforeDir + "1"
 	steps := [][2]string{

@@ -21,18 +21,19 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Source streams the groups of a cluster: head first, then the range stream.
+// Source streams one raft group of a cluster: the head first, then the range stream.
 type Source func(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error
 
-// ErrAgain is a Source's error where the group is to be asked for once more from its beginning.
+// ErrAgain is returned by a Source to make Write request the group again from the start.
 var ErrAgain = errors.New("ask again")
 
-// headMagic begins each file; the head follows behind its length u32 and CRC32C u32.
+// headMagic starts each file. It is followed by the head's length u32, its CRC32C u32, and the
+// head.
 const headMagic = "wsbackup\x01"
 
-// Write makes a backup in dir, which must be empty. The partitions come first and
-// the cluster's own state last, so that it knows all that they know. said is told
-// of each group that is done.
+// Write creates a backup in dir, which must be absent or empty. It writes the partitions first and
+// meta last, so that meta knows everything that the partitions refer to. It calls onFile after each
+// group.
 func Write(ctx context.Context, dir string, partitions int, from Source, onFile func(File)) (*Manifest, error) {
 	if err := ensureEmptyDir(dir); err != nil {
 		return nil, fmt.Errorf("back up: %w", err)
@@ -76,14 +77,14 @@ func writeManifest(dir string, data []byte) error {
 	if err == nil {
 		err = f.Sync()
 	}
-	// The files' names first: the manifest says that they are there.
+	// Sync the folder first: the manifest must not be durable before the files that it lists.
 	if err = errors.Join(err, f.Close(), syncDir(dir)); err != nil {
 		return err
 	}
 	return errors.Join(os.Rename(temp, filepath.Join(dir, manifestName)), syncDir(dir))
 }
 
-// hashingWriter counts and sums what is written.
+// hashingWriter counts and hashes the bytes that it writes.
 type hashingWriter struct {
 	w     io.Writer
 	sum   hash.Hash

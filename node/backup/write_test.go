@@ -11,7 +11,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// TestWriteAgain: a group whose node ended half way is asked for again, and its file has nothing of the first try.
+// If a node stops in the middle of a group, the group is requested again, and its file has nothing
+// from the first attempt.
 func TestWriteAgain(t *testing.T) {
 	tries := 0
 	from := func(_ context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error {

@@ -18,14 +18,14 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Nodes knows where the others are. *member.Member is one.
+// Nodes gives access to the other nodes. *member.Member implements it.
 type Nodes interface {
 	PeerAddress(n identity.NodeID) (string, bool)
 	Pool() *peers.Pool
 	Reports(ctx context.Context) map[identity.NodeID]*peerv1.ReportResponse
 }
 
-// Config is what Copies are made from.
+// Config configures Copies.
 type Config struct {
 	Self       identity.NodeID
 	Nodes      Nodes
@@ -33,21 +33,20 @@ type Config struct {
 	Meta       *meta.Store
 	Calls      *meta.Calls
 	Partitions []*actors.Partition
-	// Damaged is told of a replica that cannot be read, and says whether it is
-	// given up.
+	// Damaged is called for a damaged replica, and reports whether the replica was quarantined.
 	Damaged func(g storage.GroupID, err error) bool
-	// BytesPerSecond bounds what is read of this node's replicas, all in all.
+	// BytesPerSecond limits the total rate at which this node's replicas are read.
 	BytesPerSecond int
 	Logger         *slog.Logger
 }
 
-// DefaultBytesPerSecond leaves most of a disk to the node's own work.
+// DefaultBytesPerSecond leaves most of a disk's bandwidth to regular traffic.
 const DefaultBytesPerSecond = 64 << 20
 
-// Copies answers for one node. All methods may be called at the same time.
+// Copies verifies and exports replicas on behalf of one node. It is safe for concurrent use.
 type Copies struct {
 	cfg     Config
-	readSem chan struct{} // one replica is read at a time
+	readSem chan struct{} // a semaphore: one replica is read at a time
 }
 
 // New returns the Copies of a node.
@@ -55,12 +54,12 @@ func New(cfg Config) *Copies {
 	return &Copies{cfg: cfg, readSem: make(chan struct{}, 1)}
 }
 
-// Register answers other nodes.
+// Register registers the service that other nodes call.
 func (c *Copies) Register(s grpc.ServiceRegistrar) {
 	peerv1.RegisterCopiesServer(s, &peerService{c: c})
 }
 
-// acquireRead waits for the turn to read a replica.
+// acquireRead blocks until no other replica is being read. The caller must call end afterwards.
 func (c *Copies) acquireRead(ctx context.Context) (end func(), err error) {
 	select {
 	case c.readSem <- struct{}{}:
@@ -77,7 +76,7 @@ func (c *Copies) partition(g storage.GroupID) *actors.Partition {
 	return c.cfg.Partitions[g-1]
 }
 
-// isDamage says whether an error means that this replica has lost something.
+// isDamage reports whether err means that the replica's data is damaged.
 func isDamage(err error) bool {
 	var record *repository.CorruptError
 	return errors.Is(err, storage.ErrCorrupt) || errors.Is(err, cluster.ErrQuarantined) ||
@@ -86,7 +85,7 @@ func isDamage(err error) bool {
 
 var errNoGroup = errors.New("there is no such group")
 
-// peerClient is another node's Copies.
+// peerClient returns a client for another node's Copies service.
 func (c *Copies) peerClient(n identity.NodeID) (peerv1.CopiesClient, error) {
 	addr, ok := c.cfg.Nodes.PeerAddress(n)
 	if !ok {

@@ -1,8 +1,8 @@
-// Package copies looks at replicas as a whole, on all nodes: it compares them
-// with each other, and streams one of them for a backup.
+// Package copies reads whole replicas across the cluster: it compares the replicas of each raft
+// group (verify.go, start there), and streams one replica for a backup (export.go).
 //
-// Replicas are compared right after the same entry. The node that is asked picks
-// one a little ahead of what is applied, has every replica wait for it, and lets
-// the leader propose entries without effect if no others come. A replica that was
-// too fast is no failure: the next try picks an entry further ahead.
+// Replicas are compared at the same applied index. The coordinating node picks an index slightly
+// ahead of the leader's, and arms every replica to take a snapshot there. The leader then proposes
+// no-op entries until the index is reached. If a replica was already past the index, the next
+// attempt picks an index further ahead.
 package copies

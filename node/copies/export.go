@@ -18,12 +18,12 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// exportChunkBytes is the size of a part of an export, in bytes.
+// exportChunkBytes is the size of the write buffer of an export.
 const exportChunkBytes = 256 << 10
 
-// Export sends a group's state with all payloads that it refers to, from the node
-// that leads it: head first, then the range stream in parts. send blocks as the
-// receiver does; the parts are valid during it only.
+// Export streams a raft group's state, with all payloads that it refers to, from the group's
+// leader. It sends the head first, and then the range stream in chunks. send may block to apply
+// backpressure. A chunk is valid only during the call of send.
 func (c *Copies) Export(ctx context.Context, g storage.GroupID, send func(*waystationv1.ExportGroupResponse) error) error {
 	if int(g) > len(c.cfg.Partitions) {
 		return fmt.Errorf("export group %d: %w", g, errNoGroup)
@@ -38,7 +38,7 @@ func (c *Copies) Export(ctx context.Context, g storage.GroupID, send func(*wayst
 			sent = true
 			return send(r)
 		})
-		if sent || isDiskFull(err) { // nobody else could go on with it; each try would take more room
+		if sent || isDiskFull(err) { // do not retry: another node cannot resume the stream, and each attempt takes more disk space
 			broken = err
 			return nil
 		}
@@ -50,7 +50,8 @@ func (c *Copies) Export(ctx context.Context, g storage.GroupID, send func(*wayst
 	return errors.Join(broken, err)
 }
 
-// isDiskFull says that the leader's disk has too little for a copy, here or on another node.
+// isDiskFull reports whether err means that the leader, local or remote, lacks the disk space for
+// an export.
 func isDiskFull(err error) bool {
 	return errors.Is(err, storage.ErrNoRoom) || status.Code(err) == codes.ResourceExhausted
 }
@@ -90,7 +91,7 @@ func (c *Copies) exportLocal(ctx context.Context, g storage.GroupID, send func(*
 		return err
 	}
 	defer end()
-	// What was acknowledged before the call is in the export.
+	// The export must contain everything that was acknowledged before this call.
 	if err := c.awaitReadIndex(ctx, g); err != nil {
 		return fmt.Errorf("export group %d: %w", g, err)
 	}
@@ -121,7 +122,7 @@ func (c *Copies) exportLocal(ctx context.Context, g storage.GroupID, send func(*
 	return out.Flush()
 }
 
-// awaitReadIndex returns once all that was acknowledged is applied here.
+// awaitReadIndex blocks until this node has applied all acknowledged entries.
 func (c *Copies) awaitReadIndex(ctx context.Context, g storage.GroupID) error {
 	done := make(chan error, 1)
 	c.cfg.Engine.ReadIndex(g, func(_ uint64, err error) { done <- err })
@@ -133,7 +134,7 @@ func (c *Copies) awaitReadIndex(ctx context.Context, g storage.GroupID) error {
 	}
 }
 
-// chunkWriter sends what it is given.
+// chunkWriter sends each write as one rate-limited message.
 type chunkWriter struct {
 	send    func(*waystationv1.ExportGroupResponse) error
 	limiter *rateLimiter

@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// A leadership that moves while a group is compared is followed; one that is gone
-// for good is an error, after some tries.
+// A comparison follows a leadership that moves. If the leader never returns, it fails after some
+// attempts.
 func TestFollowTheLeader(t *testing.T) {
 	elsewhere := errors.New("the partition has no leader on this node")
 	a, b := identity.NodeID{1}, identity.NodeID{2}

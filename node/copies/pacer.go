@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// rateLimiter holds a reader to a rate. One goroutine at a time.
+// rateLimiter limits the rate of one reader. It is not safe for concurrent use.
 type rateLimiter struct {
 	ctx       context.Context //nolint:containedctx // it lives as long as one call
-	rate      int             // bytes a second
+	rate      int             // bytes per second
 	start     time.Time
 	bytesRead int64
-	// scanErr is why a scan was ended early.
+	// scanErr is the error that ended a rateLimitedReader's scan early.
 	scanErr error
 }
 
@@ -19,10 +19,11 @@ func newRateLimiter(ctx context.Context, rate int) *rateLimiter {
 	return &rateLimiter{ctx: ctx, rate: rate, start: time.Now()}
 }
 
-// rateCheckBytes is what is read between two looks at the clock, in bytes.
+// rateCheckBytes is the number of bytes between two checks of the clock.
 const rateCheckBytes = 1 << 20
 
-// wait counts bytes, and blocks if there were too many; it ends with ctx.
+// wait counts bytes, and blocks while the reader is ahead of the rate. It returns ctx's error if
+// ctx ends.
 func (p *rateLimiter) wait(bytes int) error {
 	before := p.bytesRead / rateCheckBytes
 	p.bytesRead += int64(bytes)

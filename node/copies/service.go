@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// peerService answers the calls of other nodes.
+// peerService serves the calls of other nodes.
 type peerService struct {
 	peerv1.UnimplementedCopiesServer
 	c *Copies
@@ -55,7 +55,7 @@ func (s *peerService) Export(q *peerv1.ExportRequest, stream grpc.ServerStreamin
 	return nil
 }
 
-// advance proposes entries without effect until entry index is applied here.
+// advance proposes no-op entries until this node has applied index.
 func (c *Copies) advance(ctx context.Context, g storage.GroupID, index uint64) error {
 	for c.cfg.Engine.Status(g).Applied < index {
 		if err := c.proposeNoOp(ctx, g); err != nil {
@@ -65,7 +65,8 @@ func (c *Copies) advance(ctx context.Context, g storage.GroupID, index uint64) e
 	return nil
 }
 
-// proposeNoOp has one entry applied that changes nothing, or what is due anyway.
+// proposeNoOp proposes one entry and waits until it is applied. The entry changes nothing, except
+// that it may expire packets that are due anyway.
 func (c *Copies) proposeNoOp(ctx context.Context, g storage.GroupID) error {
 	if g == meta.MetaGroup {
 		return c.cfg.Calls.RaiseFeature(ctx, c.cfg.Meta.View().Cluster.FeatureLevel)

@@ -12,8 +12,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// checksumAt sums this node's replica of a group right after entry index, once armed was
-// told that it waits for it. The answer says what is wrong; an error is armed's.
+// checksumAt computes the checksum of this node's replica right after entry index is applied. It
+// calls armed once the replica is waiting for that entry. Failures are reported in the response;
+// the only error returned is that of armed.
 func (c *Copies) checksumAt(ctx context.Context, g storage.GroupID, index uint64, armed func() error) (*peerv1.VerifyResponse, error) {
 	armedSnapshot, err := c.cfg.Engine.ArmPhoto(g, index)
 	if errors.Is(err, cluster.ErrPassed) {
@@ -27,7 +28,7 @@ func (c *Copies) checksumAt(ctx context.Context, g storage.GroupID, index uint64
 		return nil, err
 	}
 	snapshot, err := armedSnapshot.Wait(ctx)
-	if errors.Is(err, cluster.ErrPassed) { // a snapshot took it further
+	if errors.Is(err, cluster.ErrPassed) { // a raft snapshot skipped the index
 		return &peerv1.VerifyResponse{Passed: true, Index: c.cfg.Engine.Status(g).Applied}, nil
 	}
 	if err != nil {
@@ -41,8 +42,8 @@ func (c *Copies) checksumAt(ctx context.Context, g storage.GroupID, index uint64
 	return out, nil
 }
 
-// failureResponse is the answer for a replica that cannot be read. One that is damaged is
-// given up, if there are others.
+// failureResponse builds the response for an unreadable replica. It passes a damaged replica to
+// Config.Damaged, which quarantines it if other replicas exist.
 func (c *Copies) failureResponse(g storage.GroupID, err error) *peerv1.VerifyResponse {
 	out := &peerv1.VerifyResponse{Error: err.Error(), Damaged: isDamage(err)}
 	if out.GetDamaged() {
@@ -79,7 +80,7 @@ func (c *Copies) checksumSnapshot(ctx context.Context, g storage.GroupID, snapsh
 	return out, nil
 }
 
-// rateLimitedReader reads at a pacer's rate.
+// rateLimitedReader limits the rate of a storage.Reader's scans.
 type rateLimitedReader struct {
 	storage.Reader
 	limiter *rateLimiter

@@ -15,15 +15,16 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// compareDistances is how far beyond the leader's entry the one lies that is compared at, try
-// by try. An idle group gets there by entries without effect.
+// compareDistances has, for each attempt, the distance from the leader's applied index to the index
+// of the comparison. An idle group reaches that index through no-op entries.
 var compareDistances = [...]uint64{2, 64, 1024, 8192}
 
-// armTimeout is how long a node has to say that its replica waits for an entry.
+// armTimeout limits the wait for a leader, and the wait for all replicas to confirm that they are
+// armed.
 const armTimeout = 10 * time.Second
 
-// Verify compares the replicas of all groups, one group after the other, within
-// limit. What could not be compared is named in the answer.
+// Verify compares the replicas of each raft group in turn, within limit. The response names the
+// groups and replicas that could not be compared.
 func (c *Copies) Verify(ctx context.Context, limit time.Duration) (*waystationv1.VerifyClusterResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -39,7 +40,7 @@ func (c *Copies) Verify(ctx context.Context, limit time.Duration) (*waystationv1
 	return out, nil
 }
 
-// verifyGroup compares one group.
+// verifyGroup compares the replicas of one group, and writes the result to v.
 func (c *Copies) verifyGroup(ctx context.Context, g storage.GroupID, v *waystationv1.VerifiedGroup) {
 	for try, distance := range compareDistances {
 		leader, applied, err := c.findLeader(ctx, g)
@@ -58,8 +59,8 @@ func (c *Copies) verifyGroup(ctx context.Context, g storage.GroupID, v *waystati
 	}
 }
 
-// findLeader is the node that leads a group, and what it has applied. A group that is
-// without one for a moment gets time.
+// findLeader returns the node that leads a group, and its applied index. It waits up to armTimeout
+// for a group without a leader.
 func (c *Copies) findLeader(ctx context.Context, g storage.GroupID) (n identity.NodeID, applied uint64, err error) {
 	limited, cancel := context.WithTimeout(ctx, armTimeout)
 	defer cancel()
@@ -88,7 +89,7 @@ func (c *Copies) findLeader(ctx context.Context, g storage.GroupID) (n identity.
 	}
 }
 
-// replicaCheck is one replica's part in a comparison.
+// replicaCheck is the state of one replica during a comparison.
 type replicaCheck struct {
 	result   *waystationv1.VerifiedReplica
 	node     identity.NodeID
@@ -96,8 +97,8 @@ type replicaCheck struct {
 	response *peerv1.VerifyResponse
 }
 
-// compareAt has all replicas of a group summed at index. It returns true, and
-// nothing in v, if one of them was past that.
+// compareAt collects the checksums of all replicas of a group at index. If a replica was already
+// past index, it returns true and leaves no replicas and no error in v.
 func (c *Copies) compareAt(ctx context.Context, g storage.GroupID, leader identity.NodeID, index uint64, v *waystationv1.VerifiedGroup) (passed bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -131,7 +132,7 @@ func (c *Copies) compareAt(ctx context.Context, g storage.GroupID, leader identi
 	return passed
 }
 
-// newReplicaChecks are those that the map wants, each with its node's name.
+// newReplicaChecks returns a replicaCheck for each replica of the group that should be running.
 func (c *Copies) newReplicaChecks(g storage.GroupID) (list []*replicaCheck) {
 	view := c.cfg.Meta.View()
 	for _, r := range view.GroupReplicas(g) {
@@ -147,7 +148,7 @@ func (c *Copies) newReplicaChecks(g storage.GroupID) (list []*replicaCheck) {
 	return list
 }
 
-// awaitArmed waits until every replica waits for the entry, or has answered.
+// awaitArmed waits, up to armTimeout, until every replica is armed or has responded.
 func (c *Copies) awaitArmed(ctx context.Context, list []*replicaCheck) {
 	timer := time.NewTimer(armTimeout)
 	defer timer.Stop()
@@ -162,7 +163,7 @@ func (c *Copies) awaitArmed(ctx context.Context, list []*replicaCheck) {
 	}
 }
 
-// advanceLeader has the leader apply entries up to index, whoever that is by then.
+// advanceLeader makes the group's current leader apply entries up to index.
 func (c *Copies) advanceLeader(ctx context.Context, g storage.GroupID, leader identity.NodeID, index uint64) error {
 	err := retryOnLeader(ctx, leader,
 		func(n identity.NodeID) error { return c.advanceAt(ctx, g, n, index) },
@@ -188,14 +189,14 @@ func (c *Copies) advanceAt(ctx context.Context, g storage.GroupID, n identity.No
 	return err
 }
 
-// How often a leader is looked for again, and after what time.
+// The number of attempts in retryOnLeader, and the delay between them.
 const (
 	leaderRetries    = 20
 	leaderRetryDelay = 250 * time.Millisecond
 )
 
-// retryOnLeader calls do with the leader, and again with whoever leads by then: leaderships
-// move, most of all while nodes come back.
+// retryOnLeader calls do with the leader, and after a failure retries with the leader that find
+// returns. Leaderships move often while nodes restart.
 func retryOnLeader(ctx context.Context, leader identity.NodeID, do func(identity.NodeID) error, find func() (identity.NodeID, error)) error {
 	tick := time.NewTicker(leaderRetryDelay)
 	defer tick.Stop()
@@ -217,7 +218,7 @@ func retryOnLeader(ctx context.Context, leader identity.NodeID, do func(identity
 	}
 }
 
-// requestChecksum sums one replica, here or elsewhere. It closes a.armed.
+// requestChecksum gets the checksum of one local or remote replica. It closes a.armed.
 func (c *Copies) requestChecksum(ctx context.Context, g storage.GroupID, index uint64, a *replicaCheck) *peerv1.VerifyResponse {
 	armed := sync.OnceFunc(func() { close(a.armed) })
 	defer armed()
@@ -258,7 +259,8 @@ func (c *Copies) requestPeerChecksum(ctx context.Context, g storage.GroupID, ind
 	}
 }
 
-// markDiffering marks the replicas whose sum most others do not have.
+// markDiffering marks the replicas whose checksum is not the most common one. In a tie it marks all
+// readable replicas.
 func markDiffering(v *waystationv1.VerifiedGroup) {
 	type sum struct{ checksum, records, bytes uint64 }
 	of := func(r *waystationv1.VerifiedReplica) sum { return sum{r.GetChecksum(), r.GetRecords(), r.GetBytes()} }

@@ -7,27 +7,26 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ackGracePeriod is the least time that a voter has to confirm what is acknowledged
-// before it counts as a copy less. Under load the slower ones of a majority always
-// lack what is on its way to them.
+// ackGracePeriod is the minimum time that a voter has to store a committed entry before it counts
+// as a missing copy. Under load, the slower voters always lack the entries in flight.
 const ackGracePeriod = 500 * time.Millisecond
 
-// commitHistory remembers, of each group that this node leads, what was committed a while
-// ago: what every voter that keeps up has on disk by now.
+// commitHistory remembers a slightly older commit index for each group that this node leads. Every
+// healthy voter has that index on disk by now.
 type commitHistory struct {
 	mu     sync.Mutex
 	groups map[storage.GroupID]*commitSamples
 }
 
-// commitSamples has two commit indexes of a term, the older one at least ackedAfter
-// old once the newer one is.
+// commitSamples holds two commit indexes of one term. They were sampled at least ackGracePeriod
+// apart, except at the start of the term.
 type commitSamples struct {
 	term         uint64
 	older, newer uint64
-	at           time.Duration // of newer
+	at           time.Duration // when newer was sampled
 }
 
-// observe notes the commit index of a leader at a moment.
+// observe records a leader's commit index at time now.
 func (a *commitHistory) observe(g storage.GroupID, term, commit uint64, now time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -36,7 +35,7 @@ func (a *commitHistory) observe(g storage.GroupID, term, commit uint64, now time
 		if a.groups == nil {
 			a.groups = map[storage.GroupID]*commitSamples{}
 		}
-		// Of what earlier leaders acknowledged nothing is known but that it is below.
+		// The indexes that earlier leaders acknowledged are unknown, but not above commit.
 		a.groups[g] = &commitSamples{term: term, older: commit, newer: commit, at: now}
 		return
 	}
@@ -45,8 +44,8 @@ func (a *commitHistory) observe(g storage.GroupID, term, commit uint64, now time
 	}
 }
 
-// expectedIndex is what the voters of a group should have: commit itself where nothing
-// else is known of the term.
+// expectedIndex returns the index that every voter of a group should have. Without a sample for the
+// term it returns commit.
 func (a *commitHistory) expectedIndex(g storage.GroupID, term, commit uint64) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -16,7 +16,7 @@ func TestWhatEveryVoterShouldHave(t *testing.T) {
 	}
 	want(5, 10, 10) // nothing is known yet
 	a.observe(1, 5, 100, at(0))
-	want(5, 130, 100) // what it opened with
+	want(5, 130, 100) // the first sample of the term
 	a.observe(1, 5, 200, at(200))
 	a.observe(1, 5, 300, at(600))
 	want(5, 310, 100) // 300 is too new
@@ -24,7 +24,7 @@ func TestWhatEveryVoterShouldHave(t *testing.T) {
 	want(5, 400, 100)
 	a.observe(1, 5, 500, at(1100))
 	want(5, 510, 300)
-	// Once nothing is committed any more, it is what is committed.
+	// When commits stop, the expected index reaches the commit index.
 	a.observe(1, 5, 500, at(1700))
 	a.observe(1, 5, 500, at(2300))
 	want(5, 500, 500)

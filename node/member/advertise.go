@@ -13,21 +13,23 @@ import (
 )
 
 const (
-	// lookupTimeout is how long a start waits for a name server, lookupAgain the time between two tries after it.
+	// lookupTimeout limits the DNS lookup at startup. lookupRetryInterval is the time between later
+	// attempts.
 	lookupTimeout       = 5 * time.Second
 	lookupRetryInterval = 5 * time.Second
 )
 
-// advertiser finds the IP address of --advertise, which gossip needs. All other addresses are names that the other nodes look up
-// each time they connect.
+// advertiser resolves --advertise to the IP address that gossip needs. All other addresses stay
+// host names, which the other nodes resolve each time they connect.
 type advertiser struct {
 	host     string
 	resolver gossip.Resolver
 	logger   *slog.Logger
 }
 
-// initialAddress returns the address that gossip starts with. Kubernetes may publish a pod's name only once the pod is ready: until the
-// host is known, the address that this machine has on the network stands for it, and known is false.
+// initialAddress returns the address that gossip advertises at startup. Kubernetes may publish a
+// pod's name only once the pod is ready. So if the lookup fails, it returns this machine's own
+// address, and known is false.
 func (a *advertiser) initialAddress(ctx context.Context, bind netip.Addr) (at netip.Addr, known bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
@@ -47,7 +49,8 @@ func (a *advertiser) initialAddress(ctx context.Context, bind netip.Addr) (at ne
 	return at, false, nil
 }
 
-// familyRank orders addresses: gossip that listens on IPv6 only can't be reached by IPv4, otherwise IPv4 comes first.
+// familyRank is 0 for the preferred address family and 1 for the other. IPv4 is preferred, unless
+// gossip listens on IPv6 only.
 func familyRank(at, bind netip.Addr) int {
 	if at.Is4() == (bind.Is4() || bind.IsUnspecified()) {
 		return 0
@@ -69,7 +72,8 @@ func (a *advertiser) lookup(ctx context.Context) ([]netip.Addr, error) {
 	return found, err
 }
 
-// retryLookup looks the host up until it is known, and says so if it is another address than what the others were told.
+// retryLookup repeats the lookup until it succeeds, and logs an error if the result does not
+// include the advertised address.
 func (a *advertiser) retryLookup(ctx context.Context, told netip.Addr) {
 	tick := time.NewTicker(lookupRetryInterval)
 	defer tick.Stop()

@@ -10,12 +10,12 @@ import (
 	"github.com/waystation/waystation/cluster/transport"
 )
 
-// silentAfter is for how long a node may be silent and still be given a
-// leadership. Heartbeats come every 100 ms.
+// silentAfter is how long a node may be silent and still receive a leadership. Heartbeats are sent
+// every 100 ms.
 const silentAfter = 400 * time.Millisecond
 
-// nodesToAvoid are the nodes that should be given no leadership now, as far as is known
-// here: this one if it is to lead nothing, and those that could not take over.
+// nodesToAvoid returns the nodes that should not receive a leadership now: unavailable and
+// unhealthy nodes, and this node if it is resigning.
 func (m *Member) nodesToAvoid(p *Parts) []identity.NodeID {
 	out := append(unavailableNodes(m.gossip.Members(), m.transport.Peers()), m.unhealthyNodes(p.Meta.View())...)
 	if p.Resign() {
@@ -24,8 +24,8 @@ func (m *Member) nodesToAvoid(p *Parts) []identity.NodeID {
 	return out
 }
 
-// unhealthyNodes are the other nodes that would give back each leadership at once, as their
-// clock is off or their disk is full.
+// unhealthyNodes returns the other nodes whose clock is skewed or whose disk is full. They would
+// hand any leadership back at once.
 func (m *Member) unhealthyNodes(v *meta.View) (out []identity.NodeID) {
 	wall := func(n identity.NodeID) (int64, bool) {
 		if n == m.cfg.Identity.Node {
@@ -42,16 +42,16 @@ func (m *Member) unhealthyNodes(v *meta.View) (out []identity.NodeID) {
 	return out
 }
 
-// isClockSkewed says that a node's clock is known, and further off the median of the voters' than
-// a leader's may be.
+// isClockSkewed reports whether a node's clock is known and further from the voters' median than is
+// allowed for a leader.
 func isClockSkewed(n identity.NodeID, v *meta.View, wall func(identity.NodeID) (int64, bool)) bool {
 	own, ok := wall(n)
 	return ok && otherVoterClocks(n, v, wall).Skew(own).Abs() > logclock.Limit
 }
 
-// unavailableNodes are the nodes that start or drain, and those that are not there at this
-// moment: a leadership that is handed to one of these stops its group for an
-// election timeout. Who gossip does not know may be well all the same.
+// unavailableNodes returns the nodes that are not serving, disconnected or silent. A leadership
+// transfer to such a node stalls the group for an election timeout. A node that is only missing
+// from gossip counts as available.
 func unavailableNodes(members []gossip.Member, peers []transport.PeerStatus) (out []identity.NodeID) {
 	states := map[identity.NodeID]gossip.State{}
 	for i := range members {

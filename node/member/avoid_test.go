@@ -34,8 +34,8 @@ func TestWhoCannotLeadNow(t *testing.T) {
 	}
 }
 
-// One of three clocks is off the median of them, and so is that of a node which does not
-// vote. Where there are too few to tell, nobody is accused.
+// A voter and a non-voter whose clocks are far from the voters' median are skewed. With too few
+// known clocks, no node is.
 func TestWhoseClockIsAstray(t *testing.T) {
 	node := func(b byte) identity.NodeID { return identity.NodeID{b} }
 	v := &meta.View{}

@@ -19,22 +19,21 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ErrRefused says that the cluster will not have this node as it is: trying
-// again would not help.
+// ErrRefused means that the cluster refuses this node as it is configured. Retrying does not help.
 var ErrRefused = errors.New("the cluster refuses this node")
 
 const (
-	// joinRetryInterval is the time between two rounds of asking, joinCall what one answer
-	// may take.
+	// joinRetryInterval is the time between two rounds of join requests. joinTimeout limits one
+	// request.
 	joinRetryInterval = 250 * time.Millisecond
 	joinTimeout       = 10 * time.Second
-	// joinLogInterval is how often a node that waits says so.
+	// joinLogInterval is how often a node logs that it is still waiting to join.
 	joinLogInterval = 10 * time.Second
 )
 
-// Belong returns the cluster that this node is part of. For a new data folder it
-// founds one, or asks to be taken in until that is done or ctx ends; found says
-// how others are found. ErrRefused says that trying on is of no use.
+// Belong returns this node's cluster membership. For a new data folder it creates a cluster if
+// found is true, and otherwise tries to join one through seeds until it succeeds or ctx ends. With
+// --bootstrap-expect, the nodes decide together and found is ignored. ErrRefused is permanent.
 func (m *Member) Belong(ctx context.Context, seeds []string, found bool) (Belonging, error) {
 	if b := m.membership.Load(); b != nil {
 		if err := m.probeSeeds(ctx, seeds); err != nil {
@@ -70,10 +69,11 @@ func (m *Member) Belong(ctx context.Context, seeds []string, found bool) (Belong
 	return b, m.gossip.UpdateMeta(m.gossipMeta())
 }
 
-// newClusterMembership draws a new cluster.
+// newClusterMembership returns the founder's membership in a new cluster with a random id and hash
+// seed.
 func (m *Member) newClusterMembership() Belonging {
 	var random [24]byte
-	_, _ = rand.Read(random[:]) // never fails, says its documentation
+	_, _ = rand.Read(random[:]) // documented never to fail
 	b := Belonging{
 		Name: m.cfg.Settings.ClusterName, Partitions: uint16(m.cfg.Settings.Partitions),
 		HashSeed: binary.BigEndian.Uint64(random[16:]), Replica: meta.FirstReplica, Founder: true,
@@ -82,7 +82,7 @@ func (m *Member) newClusterMembership() Belonging {
 	return b
 }
 
-// joinCluster asks the members that gossip shows, one after the other, to be taken in.
+// joinCluster sends join requests to the members that gossip shows, in turn, until one accepts.
 func (m *Member) joinCluster(ctx context.Context, seeds []string) (Belonging, error) {
 	tick := time.NewTicker(joinRetryInterval)
 	defer tick.Stop()
@@ -155,8 +155,8 @@ func (m *Member) requestJoin(ctx context.Context, member gossip.Member) (Belongi
 
 var errNameTaken = errors.New("name taken")
 
-// useNextDefaultName gives a node that nobody named the host's next name: a second node of a
-// machine is host-2. It says false for a node that somebody named.
+// useNextDefaultName gives the node the next default name: the second node on a machine is host-2.
+// It returns false if the user set --name.
 func (m *Member) useNextDefaultName() bool {
 	if m.cfg.Settings.Given("name") {
 		return false
@@ -169,7 +169,7 @@ func (m *Member) useNextDefaultName() bool {
 	return true
 }
 
-// self is this node as meta shall know it.
+// self returns the record that meta should store for this node.
 func (m *Member) self() meta.Node {
 	s := m.cfg.Settings
 	return meta.Node{
@@ -178,7 +178,7 @@ func (m *Member) self() meta.Node {
 	}
 }
 
-// Self is this node as meta shall know it.
+// Self returns the record that meta should store for this node.
 func (m *Member) Self() meta.Node { return m.self() }
 
 func (m *Member) nodeProto() *peerv1.Node {

@@ -9,8 +9,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// StandsIn says whether this node reports the metrics of a group that has no leader. Among the voters that reach each
-// other, the one with the lowest replica id does, so that a sum over the nodes counts the group once.
+// StandsIn reports whether this node exports the metrics of a group that has no leader. Among the
+// voters that can reach each other, the one with the lowest replica id does, so that a sum over all
+// nodes counts the group once.
 func (m *Member) StandsIn(g storage.GroupID) bool {
 	st := m.parts.Load().Engine.Status(g)
 	return standsIn(&st, func(r storage.ReplicaID) bool {
@@ -36,8 +37,8 @@ func standsIn(st *cluster.Status, reachable func(storage.ReplicaID) bool) bool {
 	return false
 }
 
-// LacksCopy says whether this node reports a group as having fewer durable copies than it should have voters: as its
-// leader, or as the stand-in for a missing leader.
+// LacksCopy reports whether a group has fewer durable copies than it should have voters. It is true
+// only on the group's leader, or on the stand-in for a missing leader.
 func (m *Member) LacksCopy(g storage.GroupID) bool {
 	p := m.parts.Load()
 	st := p.Engine.Status(g)

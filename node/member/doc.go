@@ -1,17 +1,25 @@
-// Package member makes a node part of a cluster, and keeps it one: it finds the
-// others, founds a cluster or joins one, runs the replicas that meta's map gives
-// to this node, moves the replicas of the groups that it leads, and, where meta
-// is led, draws the map.
+// Package member manages a node's cluster membership. It finds the other nodes, creates or joins a
+// cluster, and runs the replicas that the placement map assigns to this node. It also moves the
+// replicas of the groups that this node leads and, on meta's leader, updates the placement map.
+// Start reading at member.go, then run.go.
 //
-// # In order
+// # Startup order
 //
-//  1. [Open] listens to the other nodes: gossip, and the peer port with raft's
-//     streams and the peers' calls. Nothing is replicated yet.
-//  2. [Member.Belong] says which cluster this node belongs to: the one that its
-//     data folder remembers, one that it founds, or one that takes it in. What it
-//     says is synced in the data folder before it returns.
-//  3. The caller opens the engine on [Member.Transport], begins with the replica
-//     of the meta group, and attaches it: [Member.Attach].
-//  4. [Member.Run] does the rest until [Member.Stop]: it records the start, makes
-//     and removes replicas as the map changes, and follows leaders.
+//  1. [Open] starts gossip and opens the peer port, which carries raft streams and gRPC calls.
+//     Nothing is replicated yet.
+//  2. [Member.Belong] determines the cluster: the one recorded in the data folder, a new one, or
+//     one that accepts this node. It syncs the result to the data folder before it returns.
+//  3. The caller opens the engine on [Member.Transport], adds the replica of meta, and calls
+//     [Member.Attach].
+//  4. [Member.Run] starts the background loops, which run until [Member.Stop].
+//
+// # Background loops
+//
+//   - recordStart (run.go) records this start in meta and activates the node.
+//   - watchSeeds (conflicts.go) stops the node if a --join address belongs to another cluster.
+//   - reconcileLoop (replicas.go) starts and deletes local replicas to match the map.
+//   - leaderTableLoop (leaders.go) tracks the leader of each partition, for routing.
+//   - moverLoop (moves.go) runs package mover for each group that this node leads.
+//   - placementLoop (placement.go) runs package placement while this node leads meta.
+//   - watchOutages (outage.go) logs unreachable nodes and leaderless partitions.
 package member

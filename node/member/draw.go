@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// placementInterval is how often the leader of meta looks at the map.
+	// placementInterval is how often the leader of meta recomputes the placement map.
 	placementInterval = 500 * time.Millisecond
-	// downAfter is when a node that is not heard of should lead nothing.
+	// downAfter is the silence after which a node counts as down.
 	downAfter = 3 * time.Second
 )
 
-// placementLoop draws the map, while this node leads meta.
+// placementLoop updates the placement map while this node leads meta.
 func (m *Member) placementLoop() {
 	p := m.parts.Load()
 	tick := time.NewTimer(cadence.Until(time.Now(), placementInterval))
@@ -33,7 +33,7 @@ func (m *Member) placementLoop() {
 		if term, _ := p.Meta.Leading(); term != 0 {
 			m.updatePlacement(p, silent, &load)
 		} else {
-			clear(silent) // a new leader gives everybody the whole time
+			clear(silent) // a new leader restarts every node's silence timer
 			load = cpuLoad{}
 		}
 		tick.Reset(cadence.Until(time.Now(), placementInterval))
@@ -48,7 +48,7 @@ func (m *Member) placementLoop() {
 func (m *Member) updatePlacement(p *Parts, silent silenceTracker, load *cpuLoad) {
 	v := p.Meta.View()
 	in := placement.Input{View: v, Replication: m.cfg.Settings.Replication, MaxMoves: placement.DefaultMaxMoves}
-	now := m.startedAt.Add(p.Engine.Awake()) // in which this node was paused, nobody was silent or calm
+	now := m.startedAt.Add(p.Engine.Awake()) // excludes pauses of this process, which must not count as silence or idleness
 	in.Lost, in.Unfit = m.lostAndUnfitNodes(v, silent, now)
 	in.Unfit = append(in.Unfit, m.unhealthyNodes(v)...)
 	if p.Resign() && m.Heirs() {
@@ -73,8 +73,8 @@ func (m *Member) updatePlacement(p *Parts, silent silenceTracker, load *cpuLoad)
 	}
 }
 
-// lostAndUnfitNodes says which nodes have not been heard of for so long that they are
-// replaced, and which should not lead.
+// lostAndUnfitNodes returns the nodes that have been silent long enough to be replaced, and the
+// nodes that should not lead.
 func (m *Member) lostAndUnfitNodes(v *meta.View, silent silenceTracker, now time.Time) (lost, unfit []identity.NodeID) {
 	here := map[identity.NodeID]gossip.State{}
 	for _, x := range m.gossip.Members() {
@@ -103,11 +103,11 @@ func (m *Member) lostAndUnfitNodes(v *meta.View, silent silenceTracker, now time
 	return lost, unfit
 }
 
-// silenceTracker are the times since when nodes are not heard of.
+// silenceTracker records when each node was first seen to be silent.
 type silenceTracker map[identity.NodeID]time.Time
 
-// observe says whether a node is not heard of, and for how long. Its last message came ago, if any is known. Each silence
-// counts by itself.
+// observe reports whether a node is silent, and for how long. ago is the age of its last message,
+// and is valid if known is true. Separate periods of silence do not add up.
 func (s silenceTracker) observe(n identity.NodeID, ago time.Duration, known bool, now time.Time) (quiet time.Duration, gone bool) {
 	if known && ago < downAfter {
 		delete(s, n)
@@ -119,7 +119,7 @@ func (s silenceTracker) observe(n identity.NodeID, ago time.Duration, known bool
 	return now.Sub(s[n]), true
 }
 
-// Clocks are the other voters' wall clocks, as far as they are known.
+// Clocks returns the known wall clocks of meta's other voters.
 func (m *Member) Clocks() logclock.Voters {
 	p := m.parts.Load()
 	if p == nil {
@@ -128,8 +128,8 @@ func (m *Member) Clocks() logclock.Voters {
 	return otherVoterClocks(m.cfg.Identity.Node, p.Meta.View(), m.transport.Clock)
 }
 
-// otherVoterClocks are the clocks that a node's own is to be held against: those of meta's
-// other voters, as far as wall knows them.
+// otherVoterClocks returns the clocks to compare node n's clock with: those of meta's other voters,
+// as far as wall knows them.
 func otherVoterClocks(n identity.NodeID, v *meta.View, wall func(identity.NodeID) (int64, bool)) (c logclock.Voters) {
 	for _, r := range v.Wish(meta.MetaGroup) {
 		if r.Role != meta.Voter {

@@ -7,14 +7,14 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// TestEachSilenceCountsByItself: a node that is not heard of for a moment now and then is there, however long ago the first time was.
+// Short, separate silences do not add up, however long ago the first one was.
 func TestEachSilenceCountsByItself(t *testing.T) {
 	s, n, other := silenceTracker{}, identity.NodeID{1}, identity.NodeID{2}
 	begin := time.Now()
 	for hour := range 3 {
 		at := begin.Add(time.Duration(hour) * time.Hour)
 		for _, x := range []struct {
-			after, ago time.Duration // the look, and how long before it the last message came
+			after, ago time.Duration // the time of the observation, and the age of the last message
 			known      bool
 			quiet      time.Duration
 			gone       bool

@@ -176,7 +176,7 @@ func (f *fixture) in(nodes ...meta.Node) *fixture {
 	return f
 }
 
-// among is in for nodes 1 to count, which have no addresses.
+// among calls in with nodes 1 to count, which have no addresses.
 func (f *fixture) among(count byte) *fixture {
 	var nodes []meta.Node
 	for n := range count {

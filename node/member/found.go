@@ -17,25 +17,25 @@ import (
 )
 
 const (
-	// bootstrapInterval is how often nodes that found a cluster together look at each
-	// other, promiseCall what one message may take.
+	// bootstrapInterval is the tick of the --bootstrap-expect protocol. promiseTimeout limits one
+	// round of its messages.
 	bootstrapInterval = 200 * time.Millisecond
 	promiseTimeout    = 2 * time.Second
 )
 
-// bootstrapState is this node among those that found a cluster together.
+// bootstrapState is this node's state in the --bootstrap-expect protocol.
 type bootstrapState struct {
 	mu           sync.Mutex
 	machine      *expect.Machine
-	lastTLSError string // what was said last of certificates
+	lastTLSError string // the last TLS error that was logged
 
-	create chan expect.Proposal // one place: the cluster that this node is to make
-	join   chan meta.ClusterID  // one place: the cluster to join
-	fail   chan error           // one place
+	create chan expect.Proposal // capacity 1: the cluster that this node must create
+	join   chan meta.ClusterID  // capacity 1: the cluster to join
+	fail   chan error           // capacity 1
 }
 
-// bootstrapWithPeers founds a cluster with others, or returns false once there is one that
-// this node is to be taken into.
+// bootstrapWithPeers runs the --bootstrap-expect protocol. made is true if this node must create
+// the cluster, and false if it must join a cluster that another node created.
 func (m *Member) bootstrapWithPeers(ctx context.Context) (b Belonging, made bool, err error) {
 	record, err := discovery.LoadPromise(m.cfg.Log)
 	if err != nil {
@@ -82,8 +82,8 @@ func (f *bootstrapState) status() string {
 	return f.machine.Status()
 }
 
-// stepBootstrap makes one step and carries its effects out in their order: the promise
-// is durable before what follows from it is returned, to be sent, or made.
+// stepBootstrap runs one step of the protocol and executes its effects in order. It makes the
+// promise durable before it signals a decision or returns messages to send.
 func (m *Member) stepBootstrap(step func(*expect.Machine) expect.Effects) []expect.Message {
 	f := m.bootstrap.Load()
 	f.mu.Lock()
@@ -107,7 +107,7 @@ func (m *Member) stepBootstrap(step func(*expect.Machine) expect.Effects) []expe
 	return e.Send
 }
 
-// trySend fills a channel of one place, unless it is full.
+// trySend sends x unless the channel is full.
 func trySend[T any](c chan T, x T) {
 	select {
 	case c <- x:
@@ -115,7 +115,8 @@ func trySend[T any](c chan T, x T) {
 	}
 }
 
-// sendBootstrapMessages sends messages, and takes what is answered. Losing them is no harm.
+// sendBootstrapMessages sends the messages concurrently and processes the replies. Losing a message
+// is harmless.
 func (m *Member) sendBootstrapMessages(ctx context.Context, messages []expect.Message) {
 	ctx, cancel := context.WithTimeout(ctx, promiseTimeout)
 	defer cancel()
@@ -130,8 +131,8 @@ func (m *Member) sendBootstrapMessages(ctx context.Context, messages []expect.Me
 	wait.Wait()
 }
 
-// logBootstrapSendError tells of certificates that stand between nodes which found a cluster; all
-// else passes.
+// logBootstrapSendError logs a failed send. A TLS problem is logged as an error, once. Other
+// failures are temporary, and are logged at debug level.
 func (m *Member) logBootstrapSendError(ctx context.Context, n identity.NodeID, err error) {
 	if addr, ok := m.transportAddress(n); ok && ctx.Err() == nil {
 		if why := m.pool.Diagnose(ctx, addr); why != nil {
@@ -167,7 +168,7 @@ func (m *Member) sendBootstrapMessage(ctx context.Context, x expect.Message) err
 		if err != nil {
 			return err
 		}
-		// What follows is said at the next look.
+		// The next tick sends any messages that result from this step.
 		_ = m.stepBootstrap(func(e *expect.Machine) expect.Effects { return e.Step(reply) })
 	}
 	return nil

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// FuzzBelonging: what is read is what would be written.
+// FuzzBelonging checks that a parsed record survives a round trip.
 func FuzzBelonging(f *testing.F) {
 	some := Belonging{Name: "waystation", Node: "vm", Partitions: 16, HashSeed: 7, Replica: 1, Founder: true}
 	some.Cluster[0] = 1

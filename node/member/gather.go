@@ -6,31 +6,33 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// One node leads all groups while that is little work for it: what all partitions
-// propose at a moment then shares frames and syncs on each node, and whoever publishes
-// talks to one (docs/adr/0031). It is also the one that draws the map, as it leads meta,
-// so that it knows by its own cores when leaderships are to be spread.
+// One node leads all groups while its CPU load is low. The proposals of all partitions then share
+// frames and fsyncs on each node, and publishers talk to a single node (docs/adr/0031). That node
+// also leads meta and computes the placement map, so its own CPU load decides when to spread the
+// leaderships.
 const (
-	// busyCPUShare is the part of its cores that is too much for one node, if it lasts. It is
-	// below a half, as Go counts two cores where a container may use one.
+	// Leaderships are spread when the node uses more than busyCPUShare of its cores for busyFor.
+	// The share is below one half because Go counts two cores in a container that is limited to
+	// one.
 	busyCPUShare = 0.45
 	busyFor      = 2 * time.Second
-	// idleCPUShare is so little, of a node that leads its share, that one of three could lead
-	// everything and be far from busy.
+	// They return to one node when it uses less than idleCPUShare for idleFor. At that load, one
+	// node of three can lead everything and stay well below busyCPUShare.
 	idleCPUShare = 0.1
 	idleFor      = time.Minute
 )
 
-// cpuLoad is what drawing the map takes from this node's cores, look by look.
+// cpuLoad samples this process's CPU usage, to decide between a single leader and spread
+// leaderships.
 type cpuLoad struct {
 	spread      bool
-	beyondSince time.Time     // the cores were beyond the limit since then; zero: they are not
-	sampledAt   time.Time     // of the last look; zero: there was none
-	cpuTime     time.Duration // CPU time until then
+	beyondSince time.Time     // when the usage crossed the threshold; zero if it has not
+	sampledAt   time.Time     // zero before the first sample
+	cpuTime     time.Duration // total CPU time at sampledAt
 }
 
-// wantsSingleLeader says whether one node is to lead everything. used is the CPU time of this
-// process so far, 0 if that is not known.
+// wantsSingleLeader takes a sample, and reports whether one node should lead all groups. used is
+// the total CPU time of this process, or 0 if it is unknown.
 func (s *cpuLoad) wantsSingleLeader(v *meta.View, now time.Time, used time.Duration, cores int) bool {
 	if used == 0 {
 		return false

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// course has a strain see so much of two cores at each look, and answers when it changed
-// its mind, in looks from the first on.
+// course feeds a cpuLoad samples with the given share of two cores, and returns the number of the
+// sample at which its decision changed.
 func course(s *cpuLoad, v *meta.View, start time.Time, from int, part float64, looks int) (changed []int) {
 	const cores = 2
 	before, used := !s.spread, s.cpuTime
@@ -30,8 +30,7 @@ func led(by ...byte) *meta.View {
 	return v
 }
 
-// Leaderships are spread once one node has had too much to do for two seconds, and
-// gathered after a minute of hardly anything.
+// Leaderships are spread after two busy seconds, and return to one node after an idle minute.
 func TestLeadersFollowTheStrain(t *testing.T) {
 	start := time.Now()
 	s := &cpuLoad{}
@@ -43,7 +42,7 @@ func TestLeadersFollowTheStrain(t *testing.T) {
 		what  string
 		part  float64
 		looks int
-		want  int // changes its mind at this look; -1: never
+		want  int // the sample at which the decision changes; -1 for never
 	}{
 		{"a good deal to do", 0.4, 20, -1},
 		{"a burst of a second", 0.9, 2, -1},
@@ -62,7 +61,7 @@ func TestLeadersFollowTheStrain(t *testing.T) {
 	}
 }
 
-// Who begins to draw the map goes on with what it finds.
+// A new leader of meta starts from the leader distribution in the current map.
 func TestStrainBeginsWithTheMap(t *testing.T) {
 	now := time.Now()
 	if s := (&cpuLoad{}); s.wantsSingleLeader(led(1, 2), now, time.Second, 2) {

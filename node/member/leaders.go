@@ -13,35 +13,35 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// leaderRefreshInterval is how often the leaders are looked at, should no change have told.
+// leaderRefreshInterval is how often the leader table is refreshed without a notification.
 const leaderRefreshInterval = time.Second
 
-// leaderQueryInterval is how often the others are asked for leaders that this node does not
-// hear of itself.
+// leaderQueryInterval is how often other nodes are asked for the leaders of groups without a local
+// replica.
 const leaderQueryInterval = 300 * time.Millisecond
 
-// leadership is a leader, zero if none is known, and the term in which it leads.
+// leadership is a leader's node and term. The node is zero if the leader is unknown.
 type leadership struct {
 	node identity.NodeID
 	term uint64
 }
 
-// nodeAddresses is where a node is reached, by nodes and by clients.
+// nodeAddresses holds a node's addresses for other nodes (peer) and for clients (grpc).
 type nodeAddresses struct {
 	node       identity.NodeID
 	peer, grpc string
 }
 
-// leaderTable is who leads the partitions and where the nodes are, as far as this node
-// knows. Readers take what is there; the follower replaces it.
+// leaderTable holds the known partition leaders and node addresses. leaderTableLoop is its only
+// writer.
 type leaderTable struct {
 	mu         sync.Mutex
-	partitions []leadership    // by partition
-	nodes      []nodeAddresses // in the order of meta's
+	partitions []leadership    // indexed by partition
+	nodes      []nodeAddresses // in the order of meta's view
 	changed    chan struct{}
 }
 
-// set says whether anything is new.
+// set replaces the table, and reports whether it changed.
 func (l *leaderTable) set(partitions []leadership, nodes []nodeAddresses) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -62,7 +62,7 @@ func (m *Member) Leader(partition uint16) (identity.NodeID, bool) {
 	return n, ok
 }
 
-// LeaderIn is Leader with the term in which the node leads.
+// LeaderIn is like Leader, but also returns the leader's term.
 func (m *Member) LeaderIn(partition uint16) (n identity.NodeID, term uint64, ok bool) {
 	l := &m.leaders
 	l.mu.Lock()
@@ -73,8 +73,9 @@ func (m *Member) LeaderIn(partition uint16) (n identity.NodeID, term uint64, ok 
 	return l.partitions[partition].node, l.partitions[partition].term, true
 }
 
-// LeadersChanged is closed when a partition has another leader than now, or a node is
-// reached elsewhere: one that comes back can lead again before its new address is heard of.
+// LeadersChanged returns a channel that is closed when a partition's leader or a node's address
+// changes. Addresses count because a restarted node can become leader before its new address is
+// known.
 func (m *Member) LeadersChanged() <-chan struct{} {
 	l := &m.leaders
 	l.mu.Lock()
@@ -85,8 +86,8 @@ func (m *Member) LeadersChanged() <-chan struct{} {
 	return l.changed
 }
 
-// leaderTableLoop keeps the table of leaders. Of groups without a replica here the others
-// are asked.
+// leaderTableLoop keeps the leader table current. For groups without a local replica it queries the
+// other nodes.
 func (m *Member) leaderTableLoop() {
 	p := m.parts.Load()
 	timer := time.NewTimer(leaderRefreshInterval)
@@ -127,7 +128,7 @@ func (m *Member) leaderTableLoop() {
 	}
 }
 
-// appendNodeAddresses appends where each node is reached.
+// appendNodeAddresses appends the addresses of each node.
 func (m *Member) appendNodeAddresses(v *meta.View, to []nodeAddresses) []nodeAddresses {
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
@@ -137,7 +138,8 @@ func (m *Member) appendNodeAddresses(v *meta.View, to []nodeAddresses) []nodeAdd
 	return to
 }
 
-// Changed has the leaders looked at: a group has another one. It does not block.
+// Changed signals that a group has a new leader, and triggers a refresh of the leader table. It
+// does not block.
 func (m *Member) Changed(storage.GroupID) {
 	select {
 	case m.leaderChanged <- struct{}{}:
@@ -145,7 +147,8 @@ func (m *Member) Changed(storage.GroupID) {
 	}
 }
 
-// leaderOf says who leads a group of which this node has a replica.
+// leaderOf returns a group's leader according to the local replica. here is false if there is no
+// working local replica.
 func (m *Member) leaderOf(p *Parts, v *meta.View, g storage.GroupID) (l leadership, here bool) {
 	st := p.Engine.Status(g)
 	if st.Err != nil || st.Conf.Empty() {
@@ -158,15 +161,15 @@ func (m *Member) leaderOf(p *Parts, v *meta.View, g storage.GroupID) (l leadersh
 	return l, true
 }
 
-// queryLeaders asks all nodes what they lead.
+// queryLeaders asks all nodes for the leaders that they know.
 func (m *Member) queryLeaders(v *meta.View) map[storage.GroupID]leadership {
 	ctx, cancel := context.WithTimeout(m.ctx, leaderQueryInterval)
 	defer cancel()
 	return newestLeaders(v, m.Reports(ctx))
 }
 
-// newestLeaders are the groups' leaders by what nodes report. Of several terms the newest counts: a former leader may not know
-// yet that there is another one.
+// newestLeaders returns each group's leader according to the reports. The highest term wins,
+// because a former leader may not know yet that it was replaced.
 func newestLeaders(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse) map[storage.GroupID]leadership {
 	reported := map[storage.GroupID]leadership{}
 	for _, r := range reports {

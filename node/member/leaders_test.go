@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// A node that comes back at another address may lead again before that is heard of:
-// the address alone is news, too.
+// A node that restarts at another address may lead before the address is known, so an address
+// change alone must signal too.
 func TestLeadersChanged(t *testing.T) {
 	var m Member
 	lead, moved := identity.NodeID{1}, identity.NodeID{2}

@@ -29,50 +29,50 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// DiskFull is the headroom of a node that acknowledges nothing any more: it should not
+// DiskFull is the headroom of a node that can no longer acknowledge writes. Such a node should not
 // lead.
 const DiskFull = math.MinInt64
 
-// Config is what a Member is made from.
+// Config configures a Member.
 type Config struct {
 	Settings *config.Config
 	Identity identity.Identity
 	Log      *storage.Log
 	// Listener is the peer port. The member closes it.
 	Listener net.Listener
-	// Addresses are where others reach this node; Peer among them.
+	// Addresses are the addresses that this node advertises, including its peer address.
 	Addresses meta.Addresses
-	// TLS between the nodes, in both directions; nil for none.
+	// TLS secures both directions between nodes. Nil disables TLS.
 	TLS *tls.Config
-	// ServerOptions are for the peers' gRPC server.
+	// ServerOptions configure the gRPC server on the peer port.
 	ServerOptions []grpc.ServerOption
-	// Near returns where nodes of this machine gossip, nil if they are not looked
-	// for. FreeGossip has gossip take a free port where its own is taken.
+	// Near returns the gossip addresses of the other nodes on this machine; nil disables local
+	// discovery. FreeGossip lets gossip fall back to a free port if its configured port is taken.
 	Near       func(context.Context) []string
 	FreeGossip bool
-	// Dial connects to other nodes, and Gossip is what they are told instead of where
-	// gossip listens: for a network of a load test's own. Usually both are zero.
+	// Dial connects to other nodes, and Gossip overrides the advertised gossip address. The load
+	// test sets them for its simulated network; normally both are zero.
 	Dial   peers.Dial
 	Gossip netip.AddrPort
-	// Packets opens what gossip listens on; nil: the machine's own network.
+	// Packets opens the gossip port. Nil means real sockets.
 	Packets gossip.Listen
-	// Format is this build's storage format if zero, Wall the machine's clock in
-	// Unix nanoseconds if nil.
+	// Format is the storage format; zero means this build's. Wall returns the time in Unix
+	// nanoseconds; nil means the system clock.
 	Format uint32
 	Wall   func() int64
-	// View is the cluster as this node knows it, also before Attach; nil: it knows nothing.
+	// View returns this node's view of meta, also before Attach. Nil means an empty view.
 	View func() *meta.View
-	// Headroom is how many bytes may still be written until the disk's reserve
-	// begins, negative under it, DiskFull if nothing may be; nil: there is no end.
+	// Headroom returns the bytes that can be written before the disk reserve is reached. It is
+	// negative inside the reserve, and DiskFull if nothing can be written. Nil means unlimited.
 	Headroom func() int64
-	// Fatal is told, at most once, why the node may not go on.
+	// Fatal is called with the reason why the node must stop.
 	Fatal func(error)
 
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 }
 
-// Parts are the engine's side of the node.
+// Parts are the components that the Member receives through Attach and Run.
 type Parts struct {
 	Engine *cluster.Engine
 	Meta   *meta.Store
@@ -80,32 +80,33 @@ type Parts struct {
 	Work
 }
 
-// Work is what Run needs of the node.
+// Work holds the callbacks into the rest of the node that Run needs.
 type Work struct {
 	// Machine returns the state machine of a partition's group.
 	Machine func(storage.GroupID) cluster.StateMachine
-	// Spread brings a group or a fence into the partitions that this node leads,
-	// and returns which these are.
+	// Spread applies a consumer group change or a producer fence to the partitions that this node
+	// leads, and returns those partitions.
 	Spread func(context.Context, *peerv1.SpreadRequest) ([]uint32, error)
-	// Workers says which workers this node knows.
+	// Workers lists the workers that this node knows.
 	Workers func(*peerv1.WorkersRequest) *peerv1.WorkersResponse
-	// Resign says that this node should lead nothing: it drains, or its clock is off.
+	// Resign reports whether this node should give up all leaderships, for example because it is
+	// draining or its clock is skewed.
 	Resign func() bool
-	// Trouble says what is wrong with this node, though it serves; empty if nothing is.
+	// Trouble describes a problem of this node while it is serving, or returns "".
 	Trouble func() string
-	// Events returns the latest events that this node has recorded; nil: none.
+	// Events returns the latest events that this node has recorded. It may be nil.
 	Events func() []*waystationv1.Event
-	// SetAside keeps what a replica of this node has and its group has forgotten, see
-	// cluster.Engine.Missing. It is called before the replica is deleted, again while
-	// it fails.
+	// SetAside saves the entries that a local replica has but its group has lost; see
+	// cluster.Engine.Missing. It is called before the replica is deleted, and retried until it
+	// succeeds.
 	SetAside func(storage.GroupID) error
-	// DiskFree is the free space in bytes.
+	// DiskFree returns the free disk space in bytes.
 	DiskFree func() int64
-	// Services registers what else is served to peers, beside Peer itself.
+	// Services registers the other gRPC services of the peer port, besides Peer.
 	Services func(*grpc.Server)
 }
 
-// Member is this node among the others.
+// Member manages this node's membership in a cluster.
 type Member struct {
 	cfg             Config
 	log             *slog.Logger
@@ -114,15 +115,15 @@ type Member struct {
 	pool            *peers.Pool
 	listeners       *sharedListener
 	server          *grpc.Server
-	bootstrapServer *grpc.Server // while nodes found a cluster together
+	bootstrapServer *grpc.Server // serves the peer port during --bootstrap-expect
 
 	bootstrap atomic.Pointer[bootstrapState]
 
 	membership     atomic.Pointer[Belonging]
-	seeds          atomic.Pointer[[]string] // what --join names
+	seeds          atomic.Pointer[[]string] // the --join addresses
 	startRecorded  atomic.Bool              // meta has recorded this start
-	admitted       atomic.Bool              // the other nodes were asked what this one's replicas acknowledged
-	metaLeaderSeen atomic.Bool              // this node's replica of meta has heard of a leader since the start
+	admitted       atomic.Bool              // admitReplicas has finished
+	metaLeaderSeen atomic.Bool              // the local meta replica has seen a leader since this start
 	parts          atomic.Pointer[Parts]
 	state          atomic.Uint32 // gossip.State
 	leaders        leaderTable
@@ -131,27 +132,28 @@ type Member struct {
 	startedAt      time.Time
 	gate           cluster.Gate
 	peerAcks       peerAcks
-	nextMetaVoter  atomic.Uint32 // which voter of meta is asked next
+	nextMetaVoter  atomic.Uint32 // round-robin counter of anyMetaVoter
 
-	ctx           context.Context // ends with Stop
+	ctx           context.Context // cancelled by Stop
 	cancel        context.CancelFunc
 	tasks         sync.WaitGroup
-	mapChanged    chan struct{} // the map may have changed
-	leaderChanged chan struct{} // a leader may have changed
-	// resigning has the leaderships handed over at once.
+	mapChanged    chan struct{} // wakes reconcileLoop
+	leaderChanged chan struct{} // wakes leaderTableLoop
+	// resigning wakes moverLoop to hand over the leaderships at once.
 	resigning chan struct{}
 	stopOnce  sync.Once
 
-	// Of keepReplicas alone: when the others were asked for this node's replica of meta, and whether the folder has no replica left that was
-	// replaced before this start.
+	// Only reconcileLoop uses these. metaQueriedAt is when it last asked other nodes for this
+	// node's meta replica. staleReplicasDeleted is true once no replica that was replaced before
+	// this start is left.
 	metaQueriedAt        time.Time
 	staleReplicasDeleted bool
 
-	baseName    string // the name before rename; Belong's alone, as is renamed
+	baseName    string // the name before useNextDefaultName; only Belong uses it and renameCount
 	renameCount int
 }
 
-// Open listens to the other nodes.
+// Open starts gossip and accepts connections on the peer port.
 func Open(cfg Config) (*Member, error) {
 	m := &Member{
 		cfg: cfg, log: cfg.Logger, startedAt: time.Now(), pool: peers.NewPoolOver(cfg.TLS, cfg.Dial),
@@ -181,13 +183,13 @@ func Open(cfg Config) (*Member, error) {
 		m.Stop(context.Background())
 		return nil, err
 	}
-	// Only now: who connects is called back at the address that gossip knows.
+	// Start the transport last: it calls back a connecting node at the address that gossip knows.
 	m.transport.Start()
 	return m, nil
 }
 
-// createTransport makes raft's streams, which carry nothing as long as there is no engine. Open
-// starts them.
+// createTransport creates the raft transport, which Open starts. It carries no messages until
+// Attach.
 func (m *Member) createTransport(id meta.ClusterID) (err error) {
 	c := transport.DefaultConfig()
 	c.Self, c.Boot, c.Life, c.Name = m.cfg.Identity.Node, m.cfg.Identity.Boot, m.cfg.Identity.Life, m.cfg.Settings.Name
@@ -209,27 +211,27 @@ func (m *Member) createTransport(id meta.ClusterID) (err error) {
 
 var errStarting = errors.New("the node is starting")
 
-// featureLevel is the lowest that this build runs at, which is what nodes speak
-// that do not know their cluster's; storageFormat is its storage storageFormat.
+// featureLevel is the lowest level that this build supports. Nodes use it until they know their
+// cluster's level. storageFormat is this build's storage format.
 const (
 	featureLevel  = meta.FeatureFirst
 	storageFormat = storage.StateFormat
 )
 
-// newServer makes a server of the peers' calls.
+// newServer creates a gRPC server for the peer port.
 func (m *Member) newServer() *grpc.Server {
 	return grpc.NewServer(slices.Concat(m.cfg.ServerOptions, peers.ForNode(m.cfg.Identity.Node.String()), []grpc.ServerOption{grpc.Creds(passthroughCredentials{})})...)
 }
 
-// serveBootstrap answers nodes that have no cluster yet: see found.go.
+// serveBootstrap serves the peer port before the cluster exists; see bootstrap.go.
 func (m *Member) serveBootstrap() {
 	m.bootstrapServer = m.newServer()
 	peerv1.RegisterPeerServer(m.bootstrapServer, &peerService{m: m})
 	l := m.listeners.newServerListener()
-	m.tasks.Go(func() { _ = m.bootstrapServer.Serve(l) }) // ends when the node serves, or stops
+	m.tasks.Go(func() { _ = m.bootstrapServer.Serve(l) }) // ends with serve or Stop
 }
 
-// serve answers the peers' calls. Connections that came before wait.
+// serve starts the full gRPC server on the peer port. Earlier connections wait until then.
 func (m *Member) serve(p *Parts) {
 	if m.bootstrapServer != nil {
 		m.bootstrapServer.Stop()
@@ -245,7 +247,6 @@ func (m *Member) serve(p *Parts) {
 	})
 }
 
-// startGossip starts gossip.
 func (m *Member) startGossip() error {
 	s := m.cfg.Settings
 	c := gossip.DefaultConfig()
@@ -281,7 +282,7 @@ func (m *Member) startGossip() error {
 	c.Logger, c.Registerer = m.log, m.cfg.Registerer
 	m.gossip, err = gossip.Start(c)
 	if err != nil && m.cfg.FreeGossip && bind.Port() != 0 {
-		// Who started at the same moment has taken it since it was looked at.
+		// A node that started at the same time may have taken the port since it was checked.
 		c.Bind = netip.AddrPortFrom(bind.Addr(), 0)
 		m.gossip, err = gossip.Start(c)
 	}
@@ -292,7 +293,8 @@ func (m *Member) startGossip() error {
 	return nil
 }
 
-// checkKeyFile looks whether the key file can be read, so that it is named if not, and not gossip.
+// checkKeyFile loads the key file before gossip starts, so that an error names --gossip-key-file
+// and not --gossip.
 func checkKeyFile(s *config.Config) error {
 	if s.GossipKeyFile == "" {
 		return nil
@@ -309,7 +311,7 @@ func checkKeyFile(s *config.Config) error {
 	return nil
 }
 
-// resolveAddrPort looks a host up, because gossip listens on an IP.
+// resolveAddrPort resolves host:port, because gossip must listen on an IP address.
 func resolveAddrPort(addr string) (netip.AddrPort, error) {
 	tcp, err := net.ResolveTCPAddr("tcp", addr)
 	if err != nil {
@@ -322,7 +324,7 @@ func resolveAddrPort(addr string) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(at.Addr().Unmap(), at.Port()), nil
 }
 
-// gossipMeta is what this node tells of itself.
+// gossipMeta returns this node's gossip record.
 func (m *Member) gossipMeta() gossip.Meta {
 	s := m.cfg.Settings
 	g := gossip.Meta{
@@ -338,7 +340,7 @@ func (m *Member) gossipMeta() gossip.Meta {
 	return g
 }
 
-// SetState tells the others what this node is doing.
+// SetState announces this node's state through gossip.
 func (m *Member) SetState(s gossip.State) {
 	m.state.Store(uint32(s))
 	if err := m.gossip.UpdateMeta(m.gossipMeta()); err != nil {
@@ -346,14 +348,15 @@ func (m *Member) SetState(s gossip.State) {
 	}
 }
 
-// Transport carries raft's messages.
+// Transport returns the transport for raft messages.
 func (m *Member) Transport() cluster.Transport { return m.transport }
 
-// Headroom is what another node said last of its own, false if it was not heard of
-// for a while.
+// Headroom returns the disk headroom that another node last reported. ok is false if there is no
+// recent report.
 func (m *Member) Headroom(n identity.NodeID) (bytes int64, ok bool) { return m.transport.Headroom(n) }
 
-// NameOf is a node's name as meta or gossip knows it, or "". It takes no lock, so the logger may call it.
+// NameOf returns a node's name from meta or gossip, or "". It takes no lock, so the logger may call
+// it.
 func (m *Member) NameOf(id identity.NodeID) string {
 	if n, ok := m.view().Node(id); ok {
 		return n.Name
@@ -366,20 +369,20 @@ func (m *Member) NameOf(id identity.NodeID) string {
 	return ""
 }
 
-// Pool has connections to the other nodes' peer ports.
+// Pool returns the connections to the other nodes' peer ports.
 func (m *Member) Pool() *peers.Pool { return m.pool }
 
-// Belonging is the cluster of this node, nil while it has none.
+// Belonging returns this node's cluster membership, or nil if it has none yet.
 func (m *Member) Belonging() *Belonging { return m.membership.Load() }
 
-// Addresses are where the others reach this node.
+// Addresses returns the addresses that this node advertises.
 func (m *Member) Addresses() meta.Addresses { return m.cfg.Addresses }
 
-// GossipPort is the port on which this node's gossip listens.
+// GossipPort returns the port on which gossip listens.
 func (m *Member) GossipPort() int { return m.gossip.Port() }
 
-// Stop leaves gossip and ends everything that Open and Run began. The engine may
-// still run: its messages are lost from then on. A second call does nothing.
+// Stop leaves gossip and stops everything that Open and Run started. The engine may keep running,
+// but its messages are dropped. A second call does nothing.
 func (m *Member) Stop(ctx context.Context) {
 	m.stopOnce.Do(func() {
 		if m.gossip != nil {
@@ -406,7 +409,7 @@ func (m *Member) Stop(ctx context.Context) {
 	})
 }
 
-// nodeOfReplica says on which node a replica lives.
+// nodeOfReplica returns the node that hosts a replica.
 func (m *Member) nodeOfReplica(g storage.GroupID, r storage.ReplicaID) (identity.NodeID, bool) {
 	p := m.parts.Load()
 	if p == nil {
@@ -415,7 +418,8 @@ func (m *Member) nodeOfReplica(g storage.GroupID, r storage.ReplicaID) (identity
 	return p.Meta.View().NodeOf(g, r)
 }
 
-// onPeerExit has others lead what a node led whose process has ended.
+// onPeerExit is called when the process of node n has exited. It triggers elections in the groups
+// that n led.
 func (m *Member) onPeerExit(n identity.NodeID) {
 	m.gate.Gone(func(g storage.GroupID, r storage.ReplicaID) bool {
 		at, ok := m.nodeOfReplica(g, r)
@@ -423,8 +427,9 @@ func (m *Member) onPeerExit(n identity.NodeID) {
 	})
 }
 
-// transportAddress is a node's peer port: gossip knows it first, meta has it for good. Who is
-// there says in its hello who it is, and proves it.
+// transportAddress returns a node's peer address. It prefers gossip, which learns of a change
+// first, and falls back to meta's durable record. An untrusted address is safe here, because the
+// transport's hello verifies the node's identity.
 func (m *Member) transportAddress(n identity.NodeID) (string, bool) {
 	if m.gossip != nil {
 		for _, x := range m.gossip.Members() {
@@ -441,8 +446,8 @@ func (m *Member) transportAddress(n identity.NodeID) (string, bool) {
 	return "", false
 }
 
-// rpcAddress is address for calls, where nothing but the certificate says who is there:
-// with TLS, what gossip says of the host does not count for a node that meta knows.
+// rpcAddress returns a node's peer address for gRPC calls, where only the certificate identifies
+// the other side. So with TLS it ignores a gossip address whose host differs from meta's record.
 func (m *Member) rpcAddress(n identity.NodeID) (string, bool) {
 	addr, ok := m.transportAddress(n)
 	if host := m.hostOf(n); ok && m.cfg.TLS != nil && host != "" && withoutPort(addr) != host {
@@ -452,8 +457,9 @@ func (m *Member) rpcAddress(n identity.NodeID) (string, bool) {
 	return addr, ok
 }
 
-// admitPeer refuses nodes that meta knows to be gone, or elsewhere. Who is new to this
-// node's view may be newer than it.
+// admitPeer refuses a connection from a node that has another storage format, was removed, or has a
+// certificate for the wrong host. It accepts unknown nodes, because this node's view may be
+// outdated.
 func (m *Member) admitPeer(h transport.Hello) error {
 	if h.Format != m.cfg.Format {
 		return fmt.Errorf("%w: its storage format is %d, this node's %d: update the older one", transport.ErrIncompatible, h.Format, m.cfg.Format)

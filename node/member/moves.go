@@ -16,40 +16,39 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// moveInterval is how often the groups that this node leads are compared with the
-// map; handOverInterval the same for a node that is to lead nothing.
+// moveInterval is how often the groups that this node leads are compared with the placement map.
+// handOverInterval replaces it while the node is resigning.
 const (
-	moveInterval     = 300 * time.Millisecond // with every other heartbeat
+	moveInterval     = 300 * time.Millisecond // coincides with every other heartbeat
 	handOverInterval = 10 * time.Millisecond
 )
 
-// idleMoveInterval is the same for a group that was as the map wants it, as long as
-// map and term are the same: the mover forgets who lives if it sees nobody for
-// longer.
+// idleMoveInterval is the interval for a group that matched the map, while the map and the term
+// stay the same. With a longer interval the mover would forget which replicas are alive.
 const idleMoveInterval = time.Second
 
-// moverTable are the movers of the groups that this node leads, or has led.
+// moverTable holds the movers of the groups that this node leads or has led.
 type moverTable struct {
 	mu     sync.Mutex
 	groups map[storage.GroupID]*groupMover
 }
 
-// groupMover is one group's. The mover is the loop's alone.
+// groupMover is the mover of one group. Only moverLoop uses mover.
 type groupMover struct {
 	mover *mover.Mover
-	// What the last look saw, when, and whether there was nothing to do: the
-	// loop's alone.
+	// The inputs and the time of the last Plan, and whether it had nothing to do. Only moverLoop
+	// uses these.
 	view      *meta.View
 	term      uint64
 	avoid     []identity.NodeID
 	plannedAt time.Duration
 	idle      bool
 
-	finished []finishedStep // guarded by moves.mu: what the mover was not told yet
-	status   []string       // guarded by moves.mu: what it does, or waits for
+	finished []finishedStep // guarded by moverTable.mu: outcomes not yet passed to the mover
+	status   []string       // guarded by moverTable.mu: the current step and wait reasons
 }
 
-// finishedStep is what became of a step.
+// finishedStep is the outcome of an executed step.
 type finishedStep struct {
 	term    uint64
 	outcome mover.Outcome
@@ -76,7 +75,7 @@ func (m *Member) moverLoop() {
 	defer timer.Stop()
 	for {
 		v, avoid, resigns := p.Meta.View(), m.nodesToAvoid(p), p.Resign()
-		handingOver := resigns // quickly, unless there is a group that nobody can take
+		handingOver := resigns // use the short interval, unless some group has no successor
 		for _, g := range p.Engine.Groups() {
 			st := p.Engine.Status(g)
 			if st.Opened {
@@ -104,8 +103,8 @@ func (m *Member) moverLoop() {
 	}
 }
 
-// Resigned has the leaderships given away now that Work.Resign says so. It does
-// not block.
+// Resigned signals that Work.Resign now returns true, so that the handover of leaderships starts at
+// once. It does not block.
 func (m *Member) Resigned() {
 	select {
 	case m.resigning <- struct{}{}:
@@ -113,7 +112,7 @@ func (m *Member) Resigned() {
 	}
 }
 
-// Heirs says whether this node leads a group that another one could lead.
+// Heirs reports whether this node leads a group that another node could lead.
 func (m *Member) Heirs() bool {
 	p := m.parts.Load()
 	v, avoid := p.Meta.View(), m.nodesToAvoid(p)
@@ -131,8 +130,8 @@ func (m *Member) Heirs() bool {
 	return false
 }
 
-// handOver hands a group's leadership over, now or in a while. It answers false if there is
-// nobody who could take it.
+// handOver transfers a group's leadership, or waits for a successor to be ready. It returns false
+// if there is no possible successor.
 func (m *Member) handOver(p *Parts, v *meta.View, st *cluster.Status, avoid []identity.NodeID) bool {
 	x := m.movers.get(st.Group)
 	s := x.mover.Leave(m.moverInput(v, st, avoid))
@@ -197,8 +196,8 @@ func (m *Member) stepMover(p *Parts, v *meta.View, st *cluster.Status, avoid []i
 	m.tasks.Go(func() { m.executeStep(p, st.Group, term, s, done) })
 }
 
-// outcomeOf says what an error means of a step. Only of a change does it matter
-// whether it may still be made.
+// outcomeOf maps a step's error to an outcome. Only a configuration change needs the distinction
+// between NotMade and Unknown.
 func outcomeOf(k mover.Kind, err error) mover.Outcome {
 	switch {
 	case err == nil:
@@ -227,7 +226,7 @@ func (m *Member) executeStep(p *Parts, g storage.GroupID, term uint64, s mover.S
 	}
 }
 
-// moveStatus says what this node, as the leader of g, is about to change.
+// moveStatus describes the current step and wait reasons of group g, which this node leads.
 func (m *Member) moveStatus(g storage.GroupID) string {
 	m.movers.mu.Lock()
 	defer m.movers.mu.Unlock()

@@ -8,27 +8,28 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// partitionSummary is what a node has of the partitions, summed up for its log.
+// partitionSummary counts the partitions by this node's role in them, for the log.
 type partitionSummary struct {
-	// led here, voters and learners here, and without a leader anywhere.
+	// led, voters and learners count local replicas. leaderless counts the partitions without a
+	// known leader.
 	led, voters, learners, leaderless int
 }
 
 const (
-	// summaryStableFor is for how long a picture must stay the same to be told, newsMost
-	// how long one that does not is kept back.
+	// A changed summary is logged once it has been stable for summaryStableFor, and at the latest
+	// after summaryMaxDelay.
 	summaryStableFor = time.Second
 	summaryMaxDelay  = 10 * time.Second
 )
 
-// summaryThrottle decides when a picture is worth a line of the log: not while replicas and
-// leaderships move, and not without end.
+// summaryThrottle decides when to log the summary. It suppresses the intermediate states while
+// replicas and leaderships move.
 type summaryThrottle struct {
 	logged, latest            partitionSummary
-	differsSince, stableSince time.Time // when seen began to differ from said, and to be as it is
+	differsSince, stableSince time.Time // when latest began to differ from logged, and when it last changed
 }
 
-// shouldLog says whether p is to be told now.
+// shouldLog records p, and reports whether to log it now.
 func (n *summaryThrottle) shouldLog(p partitionSummary, now time.Time) bool {
 	if p == n.logged {
 		n.differsSince = time.Time{}
@@ -47,7 +48,7 @@ func (n *summaryThrottle) shouldLog(p partitionSummary, now time.Time) bool {
 	return true
 }
 
-// summarizePartitions is what this node has now.
+// summarizePartitions returns the current summary.
 func (m *Member) summarizePartitions(p *Parts, v *meta.View) (out partitionSummary) {
 	for i := range v.Cluster.Partitions {
 		switch n, ok := m.Leader(i); {
@@ -67,7 +68,7 @@ func (m *Member) summarizePartitions(p *Parts, v *meta.View) (out partitionSumma
 	return out
 }
 
-// logSummary logs the picture when it is news.
+// logSummary logs the summary if it has changed and the throttle allows it.
 func (m *Member) logSummary(n *summaryThrottle, p *Parts, v *meta.View) {
 	now := m.summarizePartitions(p, v)
 	if !v.Made() || !n.shouldLog(now, time.Now()) {

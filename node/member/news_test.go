@@ -16,16 +16,16 @@ func TestWhatIsNews(t *testing.T) {
 	}
 	one, two := partitionSummary{led: 1}, partitionSummary{led: 2}
 	look(0, partitionSummary{}, false) // nothing yet
-	look(100, one, false)              // it may go on
+	look(100, one, false)              // not stable yet
 	look(600, one, false)
 	look(1200, one, true)
-	look(1300, one, false) // known
+	look(1300, one, false) // already logged
 	look(5000, two, false)
-	look(5500, one, false) // back where it was: nothing happened
+	look(5500, one, false) // back to the logged state
 	look(9000, one, false)
 	look(9100, two, false)
 	look(10200, two, true)
-	for ms := 20000; ms < 30000; ms += 500 { // it never rests
+	for ms := 20000; ms < 30000; ms += 500 { // never stable
 		look(ms, partitionSummary{led: ms}, false)
 	}
 	look(30000, partitionSummary{led: 7}, true)

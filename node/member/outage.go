@@ -14,12 +14,12 @@ import (
 	"github.com/waystation/waystation/internal/event"
 )
 
-// outageAfter is how long a node must be silent, or a partition without a leader, for that to be an event. An election
-// takes less.
+// outageAfter is how long a node must be silent, or a partition leaderless, before an event is
+// logged. It is longer than an election.
 const outageAfter = 5 * time.Second
 
-// outageMonitor logs when nodes and leaders go missing, and when they are back. Its times are those of Engine.Awake: a node
-// that was paused must not blame the others for the silence.
+// outageMonitor logs when nodes or leaders disappear and return. It measures time with
+// Engine.Awake, so that a pause of this process does not count as silence of other nodes.
 type outageMonitor struct {
 	log    *slog.Logger
 	self   string
@@ -27,13 +27,14 @@ type outageMonitor struct {
 	leader outage
 }
 
-// outage is one condition that is reported once it has lasted.
+// outage tracks one condition that is reported only after it has lasted for some time.
 type outage struct {
 	since            time.Duration
 	active, reported bool
 }
 
-// update says whether the condition has now lasted for limit, or has ended after that.
+// update records the condition's state. began is true when the condition reaches the duration
+// limit, and ended is true when a reported condition ends.
 func (o *outage) update(active bool, now, limit time.Duration) (began, ended bool) {
 	if active && !o.active {
 		o.since = now
@@ -62,7 +63,7 @@ func (o *outageMonitor) checkNodes(v *meta.View, peers []transport.PeerStatus, n
 		if !ok || n.State == meta.NodeRemoved {
 			continue
 		}
-		x, before := o.nodes[n.ID], downAfter // the silence has lasted so long when it is first seen
+		x, before := o.nodes[n.ID], downAfter // a silence is first detected after downAfter
 		if p.Heard < 0 {
 			before = 0
 		}

@@ -20,18 +20,21 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// A copy of this data folder may have run in its place, and replicas may have been replaced there: meta then counts others on this node
-// than the folder has. No leader sends anything to those in the folder. For the partitions the map says which replicas follow them. Of
-// meta's own replica it cannot, since the map comes through that replica: the other nodes are asked.
+// This file handles an outdated data folder. A copy of the folder may have run as this node, and
+// replicas may have been replaced during that time. Meta then lists other replicas for this node
+// than the folder has, and no leader contacts the folder's replicas. For a partition, the placement
+// map names the successor. For meta's own replica it cannot, because the map arrives through that
+// replica, so this node asks the other nodes.
 
 const (
-	// metaLeaderWait is how long a node that has started waits for a leader of meta before it asks the others for its replica,
-	// and between two times. metaAsk is what one answer may take.
+	// metaLeaderWait is how long a started node waits for a meta leader before it asks other nodes
+	// for its meta replica, and the time between such queries. peerQueryTimeout limits one query.
 	metaLeaderWait   = 3 * time.Second
 	peerQueryTimeout = 2 * time.Second
 )
 
-// replaceStaleMetaReplica replaces this node's replica of meta, if the other nodes count another one here.
+// replaceStaleMetaReplica replaces the local meta replica if the other nodes list a newer one for
+// this node.
 func (m *Member) replaceStaleMetaReplica(p *Parts) {
 	st := p.Engine.Status(meta.MetaGroup)
 	if st.Leader != 0 {
@@ -64,8 +67,9 @@ func (m *Member) replaceStaleMetaReplica(p *Parts) {
 	}
 }
 
-// replaceCopiedReplica has meta give this node another replica of a group instead of one that was in a copy of the data folder: that has acknowledged
-// entries which this folder lacks, so that nobody may vote under its id any more. First all is kept that only the replica in this folder has.
+// replaceCopiedReplica asks meta for a successor of the replica copied, which ran in a copy of the
+// data folder. That replica has acknowledged entries that this folder lacks, so its id must never
+// vote again. Entries that only the local replica has are saved first.
 func (m *Member) replaceCopiedReplica(p *Parts, g storage.GroupID, copied storage.ReplicaID) (next storage.ReplicaID, err error) {
 	if err := m.saveForgottenEntries(p, g); err != nil {
 		return 0, err
@@ -82,8 +86,8 @@ func (m *Member) replaceCopiedReplica(p *Parts, g storage.GroupID, copied storag
 
 var errRetryReplace = errors.New("meta has to change the group's voters first")
 
-// queryMetaReplica asks the other nodes which replica of meta is on this node. That also records its start. ErrRefused says that
-// the cluster will not have this node.
+// queryMetaReplica asks the other nodes for the id of this node's meta replica. The request also
+// records this start. It returns ErrRefused if the cluster refuses this node.
 func (m *Member) queryMetaReplica() (id storage.ReplicaID, err error) {
 	ctx, cancel := context.WithTimeout(m.ctx, peerQueryTimeout)
 	defer cancel()
@@ -114,17 +118,17 @@ func (m *Member) queryMetaReplica() (id storage.ReplicaID, err error) {
 	return 0, err
 }
 
-// remoteCopyError is a meta.ErrCopy in the words of another node.
+// remoteCopyError is a meta.ErrCopy with the text that another node sent.
 type remoteCopyError struct{ text string }
 
 func (c *remoteCopyError) Error() string { return c.text }
 func (c *remoteCopyError) Unwrap() error { return meta.ErrCopy }
 
-// skippedStarts is by how much a node that was refused for a copy raises the counter of its starts: the copy may have been started many times, and the next start
-// of the original has to be a later one.
+// skippedStarts is added to the boot counter of a node that was refused as a copy. The copy may
+// have started many times, and the original's next start needs a higher counter.
 const skippedStarts = 1000
 
-// failRefused ends this node, since the cluster will not have it as it is.
+// failRefused stops this node because the cluster has refused it.
 func (m *Member) failRefused(why error) {
 	if errors.Is(why, meta.ErrCopy) {
 		id := m.cfg.Identity
@@ -136,9 +140,10 @@ func (m *Member) failRefused(why error) {
 	m.cfg.Fatal(why)
 }
 
-// deleteStaleReplicas deletes the partitions' replicas that the folder still has and meta has given up while another folder ran in the place of this
-// one: the map names them no more. It begins once meta has recorded this start, and is done once the map is as new as that. It returns the map as
-// it is afterwards.
+// deleteStaleReplicas deletes the local partition replicas that meta gave up while a copy of this
+// folder was running, and that are no longer in the map. It starts once meta has recorded this
+// start, and is finished once the local view includes that start and no such replica is left. It
+// returns the view to continue with.
 func (m *Member) deleteStaleReplicas(p *Parts, v *meta.View) *meta.View {
 	if m.staleReplicasDeleted || !m.startRecorded.Load() {
 		return v
@@ -157,7 +162,7 @@ func (m *Member) deleteStaleReplicas(p *Parts, v *meta.View) *meta.View {
 		}
 		tidy = false
 		if !v.Doomed(r.Group, r.Replica) {
-			continue // the map is too old to know it
+			continue // the replica is newer than this view
 		}
 		if err := m.deleteStaleReplica(p, r); err != nil && m.ctx.Err() == nil {
 			m.log.Error("replica that was replaced is not deleted yet", "group", r.Group, "replica", r.Replica, "err", err)
@@ -171,7 +176,7 @@ func (m *Member) deleteStaleReplicas(p *Parts, v *meta.View) *meta.View {
 
 func (m *Member) deleteStaleReplica(p *Parts, r storage.ReplicaMeta) error {
 	if errors.Is(p.Engine.Status(r.Group).Err, cluster.ErrNoGroup) {
-		// It has to run to be compared and deleted.
+		// The replica must be running to be compared and deleted.
 		if err := p.Engine.JoinGroup(r.Group, r.Replica, p.Machine(r.Group)); err != nil && !errors.Is(err, cluster.ErrQuarantined) {
 			return err
 		}
@@ -182,19 +187,20 @@ func (m *Member) deleteStaleReplica(p *Parts, r storage.ReplicaMeta) error {
 		}
 		ctx, cancel := context.WithTimeout(m.ctx, peerQueryTimeout)
 		defer cancel()
-		p.Meta.Await(ctx, func(v *meta.View) bool { return v.Doomed(r.Group, copied) }) // else the copy's would be begun
+		p.Meta.Await(ctx, func(v *meta.View) bool { return v.Doomed(r.Group, copied) }) // otherwise reconcile would start the copy's replica
 	}
 	return m.removeFromEngine(p, r.Group)
 }
 
 var errNotCompared = errors.New("no other node can say yet whether the cluster has forgotten entries that this replica has")
 
-// compareWithGroup finds out whether a replica that is about to be deleted has committed entries that its group has forgotten. As long as it
-// is a member, its leader's messages tell. But it may have been replaced while this node was down.
+// compareWithGroup checks whether a replica that is about to be deleted has committed entries that
+// its group has lost. A group member learns this from its leader's messages, but this replica may
+// have been replaced while the node was down.
 func (m *Member) compareWithGroup(p *Parts, g storage.GroupID) error {
 	own := p.Engine.Status(g)
 	if own.Err != nil {
-		return nil // it is damaged, or was compared
+		return nil // it is damaged, or was already compared
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, peerQueryTimeout)
 	defer cancel()
@@ -205,7 +211,7 @@ func (m *Member) compareWithGroup(p *Parts, g storage.GroupID) error {
 	if best == nil {
 		others := slices.ContainsFunc(p.Meta.View().GroupReplicas(g), func(r meta.Replica) bool { return r.State.Runs() && r.Node != m.cfg.Identity.Node })
 		if silent || !others {
-			return nil // the other builds do not tell, or there is nobody
+			return nil // the other nodes are too old to answer, or there is no other replica
 		}
 		return m.retryComparison(p)
 	}
@@ -223,7 +229,8 @@ func (m *Member) compareWithGroup(p *Parts, g storage.GroupID) error {
 	return nil
 }
 
-// retryComparison has the comparison made again, unless this node was removed: the others may talk to it no more.
+// retryComparison returns the error that makes the caller compare again later. It returns nil if
+// this node was removed, because the other nodes may no longer answer it.
 func (m *Member) retryComparison(p *Parts) error {
 	if self, _ := p.Meta.View().Node(m.cfg.Identity.Node); self.State == meta.NodeRemoved {
 		return nil
@@ -231,8 +238,9 @@ func (m *Member) retryComparison(p *Parts) error {
 	return errNotCompared
 }
 
-// newestReport returns the report on group g that knows most of what is committed: of the highest term, as a node that has just come back may
-// have more entries, and others. silent says that there are nodes of earlier builds, which do not tell.
+// newestReport returns the report on group g with the highest term, and within that term the
+// highest commit index. The term comes first because a node that just restarted may have more
+// entries, but different ones. silent is true if a node of an older version reported without terms.
 func newestReport(g storage.GroupID, reports map[identity.NodeID]*peerv1.ReportResponse) (best *peerv1.GroupReport, silent bool) {
 	for _, report := range reports {
 		for _, r := range report.GetGroups() {

@@ -7,8 +7,8 @@ import (
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 )
 
-// TestNewestOf: of what nodes say about a group, the report of the newest term counts, however many entries an older one has. Nodes of earlier
-// builds, which do not tell, are noticed.
+// The report with the highest term wins, however many entries an older one has. Nodes of older
+// versions, which send no terms, are detected.
 func TestNewestOf(t *testing.T) {
 	t.Parallel()
 	report := func(groups ...*peerv1.GroupReport) *peerv1.ReportResponse {

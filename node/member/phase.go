@@ -5,20 +5,21 @@ import (
 	"sync"
 )
 
-// sharedListener give the peers' connections to one gRPC server after the other: a server
-// takes no more services once it serves, and closes its listener when it ends.
+// sharedListener passes the peer port's connections to one gRPC server after another. It is needed
+// because a gRPC server accepts no new services once it serves, and closes its listener when it
+// stops.
 type sharedListener struct {
 	listener net.Listener
 	conns    chan net.Conn
-	closed   chan struct{} // closed when from is
+	closed   chan struct{} // closed when listener is closed
 }
 
 func newSharedListener(from net.Listener) *sharedListener {
 	return &sharedListener{listener: from, conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
-// acceptLoop hands connections on until the listener is closed. done ends the wait of
-// one that nobody takes.
+// acceptLoop passes on connections until the listener is closed. Once done is closed, it closes
+// connections that no server accepts.
 func (p *sharedListener) acceptLoop(done <-chan struct{}) {
 	defer close(p.closed)
 	for {
@@ -29,12 +30,12 @@ func (p *sharedListener) acceptLoop(done <-chan struct{}) {
 		select {
 		case p.conns <- c:
 		case <-done:
-			_ = c.Close() // nobody has heard of it
+			_ = c.Close() // no server has seen it
 		}
 	}
 }
 
-// newServerListener is the listener of the newServerListener server.
+// newServerListener returns the listener for the next server.
 func (p *sharedListener) newServerListener() net.Listener {
 	return &serverListener{shared: p, quit: make(chan struct{})}
 }
@@ -45,7 +46,7 @@ type serverListener struct {
 	quit   chan struct{}
 }
 
-// Accept waits for a connection, until this phase or all of them end.
+// Accept waits for a connection, until this listener or the shared one is closed.
 func (p *serverListener) Accept() (net.Conn, error) {
 	select {
 	case <-p.quit:
@@ -61,11 +62,11 @@ func (p *serverListener) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-// Close ends this phase; the port stays open for the next one.
+// Close closes this listener. The port stays open for the next server.
 func (p *serverListener) Close() error {
 	p.once.Do(func() { close(p.quit) })
 	return nil
 }
 
-// Addr is the peer port's.
+// Addr returns the address of the peer port.
 func (p *serverListener) Addr() net.Addr { return p.shared.listener.Addr() }

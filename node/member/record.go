@@ -9,20 +9,20 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Belonging says which cluster a data folder is part of. It is written, with a
-// sync, before the node has any replica, and never changes.
+// Belonging is the membership record of a data folder. It is synced to disk before the node has any
+// replica. Afterwards only Replica changes.
 type Belonging struct {
 	Cluster meta.ClusterID
 	Name    string
-	// Partitions and HashSeed are the cluster's, for its life.
+	// Partitions and HashSeed are fixed for the lifetime of the cluster.
 	Partitions uint16
 	HashSeed   uint64
-	// Replica is this node's first replica of the meta group.
+	// Replica is this node's replica of the meta group.
 	Replica storage.ReplicaID
-	// Node is this node's name, unless a flag gives it another.
+	// Node is this node's name, unless --name overrides it.
 	Node string
-	// Founder says that this node made the cluster, as its only voter: the first
-	// replica of each group was its own.
+	// Founder is true if this node created the cluster. It then hosted the first replica of each
+	// group, as the only voter.
 	Founder bool
 }
 
@@ -32,8 +32,8 @@ func membershipKey() []byte { return []byte("membership") }
 
 const recordVersion = 1
 
-// append lays the record out: version u8, cluster id 16, partitions u16, hash
-// seed u64, replica u64, founder u8, and two names, each behind its length u8.
+// append encodes the record: version u8, cluster id (16 bytes), partitions u16, hash seed u64,
+// replica u64, founder u8, and two names, each with a length prefix u8.
 func (b Belonging) append(out []byte) []byte {
 	out = append(append(out, recordVersion), b.Cluster[:]...)
 	out = binary.BigEndian.AppendUint16(out, b.Partitions)
@@ -65,7 +65,7 @@ func parseBelonging(data []byte) (Belonging, error) {
 		if len(rest) == 0 || len(rest) < 1+int(rest[0]) {
 			return Belonging{}, fmt.Errorf("%w: cut short", errMembershipRecord)
 		}
-		end := 1 + int(rest[0]) // as a byte, 255 and 1 are 0
+		end := 1 + int(rest[0]) // as an int: in a byte, 255 + 1 would overflow
 		*name, rest = string(rest[1:end]), rest[end:]
 	}
 	copy(b.Cluster[:], data[1:17])
@@ -75,7 +75,7 @@ func parseBelonging(data []byte) (Belonging, error) {
 	return b, nil
 }
 
-// loadMembership returns what the data folder remembers; found is false for a new one.
+// loadMembership reads the membership record. found is false for a new data folder.
 func loadMembership(log *storage.Log) (b Belonging, found bool, err error) {
 	data, err := log.Node(membershipKey())
 	if errors.Is(err, storage.ErrNotFound) {
@@ -99,17 +99,16 @@ func saveMembership(log *storage.Log, b Belonging) error {
 	return nil
 }
 
-// Record writes, with a sync, which cluster a data folder belongs to that no node
-// runs on yet.
+// Record writes and syncs the membership record of a data folder whose node is not running.
 func Record(log *storage.Log, b Belonging) error { return saveMembership(log, b) }
 
-// Load returns which cluster a data folder belongs to that no node runs on; found
-// is false if to none yet.
+// Load reads the membership record of a data folder whose node is not running. found is false if
+// the folder belongs to no cluster yet.
 func Load(log *storage.Log) (b Belonging, found bool, err error) { return loadMembership(log) }
 
-// BuryMeta ends, with a sync, a replica of the meta group that the node still has
-// though b names its successor: it stopped between the two. The successor begins
-// with nothing; what the old one left goes then.
+// BuryMeta writes a synced tombstone for an old meta replica that is still live although b names
+// its successor. This happens if the node stopped in the middle of the replacement. The successor
+// starts empty, and the old replica's data is deleted then.
 func BuryMeta(log *storage.Log, b *Belonging) error {
 	list, err := log.Replicas()
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// Whoever meta refuses is told what to do, where it asked and where it runs.
+// A node that meta refuses gets advice, both when it joins and when it restarts.
 func TestRefusalsSayWhatToDo(t *testing.T) {
 	for _, x := range []struct {
 		cause  error

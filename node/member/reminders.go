@@ -13,32 +13,31 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// A data folder may be older than what its node acknowledged: a virtual machine went
-// back to a snapshot, a disk image was restored. Its replicas would vote and count as
-// copies without what they have forgotten. So nodes remember what each other's replicas
-// acknowledged (cluster.Engine.Acked), and say it in the hello of each connection; a node
-// that starts lets its replicas take part only once it has a hello of each other node,
-// or that one could not be reached for askLimit.
+// This file detects a data folder that was rolled back, for example by restoring a VM snapshot or a
+// disk image. Its replicas would vote and count as copies although they have lost acknowledged
+// entries. So each node remembers what the other nodes' replicas have acknowledged
+// (cluster.Engine.Acked), and sends that in the hello of each connection. A starting node admits
+// its replicas only after it has a hello from every other node, or after helloWait.
 
 const (
-	// helloWait is how long a node that starts waits for those that it cannot reach.
+	// helloWait is how long a starting node waits for hellos from unreachable nodes.
 	helloWait = 2 * time.Second
-	// helloPollInterval is how often it looks.
+	// helloPollInterval is how often it checks for them.
 	helloPollInterval = 10 * time.Millisecond
 )
 
-// peerAcks are what other nodes know of this one's replicas.
+// peerAcks collects what other nodes know about the acknowledgements of this node's replicas.
 type peerAcks struct {
 	mu        sync.Mutex
 	helloFrom map[identity.NodeID]bool
-	pending   []replica.Acked // until there is an engine
+	pending   []replica.Acked // buffered until Attach sets engine
 	engine    *cluster.Engine
 }
 
-// onHello takes what a peer knows.
+// onHello passes the acknowledgements in a peer's hello to the engine, or buffers them.
 func (m *Member) onHello(h transport.Hello) {
 	var known []replica.Acked
-	if h.Acked != "" { // older builds do not say
+	if h.Acked != "" { // older versions send none
 		var err error
 		if known, err = cluster.ParseAcked([]byte(h.Acked)); err != nil {
 			m.log.Warn("unreadable message from a peer about what this node's replicas acknowledged: update the older build", "peer", h.Name, "err", err)
@@ -62,7 +61,7 @@ func (m *Member) onHello(h transport.Hello) {
 	}
 }
 
-// forwardPendingAcks hands on to the engine what was said before there was one.
+// forwardPendingAcks passes the buffered acknowledgements to the engine.
 func (m *Member) forwardPendingAcks(e *cluster.Engine) {
 	r := &m.peerAcks
 	r.mu.Lock()
@@ -71,8 +70,9 @@ func (m *Member) forwardPendingAcks(e *cluster.Engine) {
 	r.engine, r.pending = e, nil
 }
 
-// ackedForHello is what this node tells another one in its hello: what it knows of the replicas on that node. A hello has room for those
-// of all partitions that a cluster may have, but not for the replicas of all nodes.
+// ackedForHello encodes the known acknowledgements of node of's replicas, for the hello to that
+// node. A hello has room for one replica of each possible partition, but not for the replicas of
+// all nodes.
 func (m *Member) ackedForHello(of identity.NodeID) string {
 	m.peerAcks.mu.Lock()
 	e := m.peerAcks.engine
@@ -103,8 +103,8 @@ func (m *Member) ackedForHello(of identity.NodeID) string {
 	return string(text)
 }
 
-// ackedBy returns what was acknowledged by the replicas on a node, and behind it, what was by replicas that v does not know yet: they may
-// be on any node.
+// ackedBy returns the acknowledgements of the replicas on node n. It appends those of replicas that
+// v does not know yet, because they may be on any node.
 func ackedBy(v *meta.View, n identity.NodeID, all []replica.Acked) []replica.Acked {
 	nodes := make(map[storage.ReplicaID]identity.NodeID, len(v.Replicas))
 	for _, r := range v.Replicas {
@@ -121,7 +121,7 @@ func ackedBy(v *meta.View, n identity.NodeID, all []replica.Acked) []replica.Ack
 	return append(list, unknown...)
 }
 
-// view is the cluster as this node knows it.
+// view returns this node's view of meta, also before Attach.
 func (m *Member) view() *meta.View {
 	if m.cfg.View == nil {
 		return &meta.View{}
@@ -129,7 +129,8 @@ func (m *Member) view() *meta.View {
 	return m.cfg.View()
 }
 
-// admitReplicas asks the other nodes, and then lets the replicas take part.
+// admitReplicas waits for the other nodes' hellos, and then lets the local replicas take part in
+// raft.
 func (m *Member) admitReplicas(e *cluster.Engine, store *meta.Store) {
 	tick := time.NewTicker(helloPollInterval)
 	defer tick.Stop()
@@ -154,9 +155,9 @@ func (m *Member) admitReplicas(e *cluster.Engine, store *meta.Store) {
 	m.notifyMapChanged()
 }
 
-// nodesWithoutHello lists the nodes that have not said hello yet. known is false while the
-// state of the cluster is not as new as this node's log. called are those to which a
-// connection was asked for.
+// nodesWithoutHello returns the names of the members that have not sent a hello yet. known is false
+// while the local meta replica has not applied all committed entries. It connects to each member
+// once, and records that in called.
 func (m *Member) nodesWithoutHello(e *cluster.Engine, store *meta.Store, called map[identity.NodeID]bool) (names []string, known bool) {
 	if st := e.Status(meta.MetaGroup); st.Err == nil && st.Applied < st.Commit {
 		return nil, false

@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// TestHelloOfManyPartitions: a cluster of five nodes has as many partitions as there may be. Each node is told what all of its replicas
-// acknowledged, and those come first that are certainly its own.
+// With five nodes and the maximum number of partitions, each node's hello has the acknowledgements
+// of all its replicas. Replicas that are known to be on that node come first.
 func TestHelloOfManyPartitions(t *testing.T) {
 	const partitions, nodes, term = 1024, 5, 1_800_000_000 << 20 // as the first leader after a start takes it
 	log, err := storage.NewLog(memstore.New(), slog.New(slog.DiscardHandler))

@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// reconcileLoop runs what the map gives to this node, and deletes what it takes
-// away: on meta's word only.
+// reconcileLoop starts the replicas that the placement map assigns to this node, and deletes those
+// that meta has given up. It never deletes a replica on its own authority.
 func (m *Member) reconcileLoop() {
 	tick := time.NewTimer(cadence.Until(time.Now(), reconcileInterval))
 	defer tick.Stop()
@@ -50,7 +50,7 @@ func (m *Member) reconcile() {
 	}
 	m.failIfRemoved(p, v)
 	m.failIfIncompatible(v)
-	// What goes first makes room for what comes in its place.
+	// Delete first, because a successor needs the place of its predecessor.
 	v = m.deleteStaleReplicas(p, v)
 	for _, r := range v.ReplicasOn(m.cfg.Identity.Node) {
 		if !r.State.Runs() {
@@ -64,8 +64,8 @@ func (m *Member) reconcile() {
 	}
 }
 
-// failIfRemoved ends a node that is a member no longer, once the map's replicas on it
-// are gone; and one that the others refuse for that reason.
+// failIfRemoved stops a removed node once its partition replicas are deleted. It also stops a node
+// that its peers refuse as removed or as a copy.
 func (m *Member) failIfRemoved(p *Parts, v *meta.View) {
 	self, _ := v.Node(m.cfg.Identity.Node)
 	m.failIfSuperseded(self)
@@ -78,7 +78,8 @@ func (m *Member) failIfRemoved(p *Parts, v *meta.View) {
 			m.cfg.Fatal(fmt.Errorf("%w: %w", errRemoved, s.Err))
 			return
 		}
-		// They have seen a copy that counted the same start: the next one has a number of its own.
+		// The peers have seen a copy with the same boot counter. failRefused raises the counter for
+		// the next start.
 		r, refused := errors.AsType[*transport.Refusal](s.Err)
 		if refused && r.Theirs && errors.Is(r, transport.ErrCopied) && !m.startRecorded.Load() {
 			m.failRefused(permanentRefusal(fmt.Errorf("%w: %w", meta.ErrCopy, r)))
@@ -87,9 +88,8 @@ func (m *Member) failIfRemoved(p *Parts, v *meta.View) {
 	}
 }
 
-// failIfIncompatible ends a start that none of the others takes part in, because their
-// build is another one than this node's. Once it was recorded, or as long as one of
-// them may be of its own build, time may change that.
+// failIfIncompatible stops a starting node if all other members refuse it as an incompatible build.
+// It keeps waiting if meta has recorded this start, or if any member may be compatible.
 func (m *Member) failIfIncompatible(v *meta.View) {
 	if m.startRecorded.Load() {
 		return
@@ -117,14 +117,15 @@ func (m *Member) failIfIncompatible(v *meta.View) {
 
 var errRemoved = errors.New("this node was removed from its cluster; to join again it needs an empty --data-dir")
 
-// ensureReplica adds a replica that does not run, and reports one that cannot. It reports none before meta has recorded this start: the folder may
-// be a copy, whose replicas are well in the original.
+// ensureReplica starts a desired replica that is not running, or asks meta to replace a quarantined
+// one. It asks only after meta has recorded this start, because this folder may be a copy whose
+// original has healthy replicas.
 func (m *Member) ensureReplica(p *Parts, r meta.Replica) {
 	st := p.Engine.Status(r.Group)
 	switch {
 	case errors.Is(st.Err, cluster.ErrNoGroup):
 		if live, err := m.isLiveInLog(r); err == nil && !live && !m.admitted.Load() {
-			return // others may know that it has been here: see admitReplicas
+			return // peers may know that it was here before a rollback: wait for admitReplicas
 		}
 		if err := m.startReplica(p, r.Group, r.ID); err != nil && m.ctx.Err() == nil && !errors.Is(err, cluster.ErrQuarantined) { // the engine logs a quarantine
 			m.log.Error("replica does not start", slog.Any("group", r.Group), slog.Any("replica", r.ID), slog.Any("err", err), cluster.StopEvent(r.Group, err))
@@ -138,8 +139,8 @@ func (m *Member) ensureReplica(p *Parts, r meta.Replica) {
 	}
 }
 
-// startReplica begins a replica. The founder's first ones make their groups; all others
-// are brought up by their leaders.
+// startReplica starts a replica. The founder's first replicas create their groups. All other
+// replicas join, and catch up from their leaders.
 func (m *Member) startReplica(p *Parts, g storage.GroupID, id storage.ReplicaID) error {
 	b := m.Belonging()
 	if b.Founder && id <= meta.FirstReplica+storage.ReplicaID(b.Partitions) {
@@ -148,8 +149,8 @@ func (m *Member) startReplica(p *Parts, g storage.GroupID, id storage.ReplicaID)
 	return p.Engine.JoinGroup(g, id, p.Machine(g))
 }
 
-// replaceQuarantined asks meta for a successor of a replica that is damaged. That of meta
-// itself takes its place at once: this node will see no map before.
+// replaceQuarantined asks meta for a successor of a damaged replica. A successor of the meta
+// replica starts at once, because this node receives no map updates without it.
 func (m *Member) replaceQuarantined(p *Parts, r meta.Replica, why error) {
 	err := m.callMeta(func(ctx context.Context) error {
 		next, err := p.Calls.ReplaceReplica(ctx, r.Group, r.ID, why.Error())
@@ -168,7 +169,7 @@ func (m *Member) replaceQuarantined(p *Parts, r meta.Replica, why error) {
 	}
 }
 
-// deleteAndReport deletes a replica, and tells meta that it did.
+// deleteAndReport deletes a replica and reports the deletion to meta.
 func (m *Member) deleteAndReport(p *Parts, v *meta.View, r meta.Replica) {
 	if err := m.deleteReplica(p, v, r); err != nil {
 		if m.ctx.Err() == nil {
@@ -177,7 +178,7 @@ func (m *Member) deleteAndReport(p *Parts, v *meta.View, r meta.Replica) {
 		return
 	}
 	if r.State == meta.ReplicaErased {
-		return // said already
+		return // already reported
 	}
 	err := m.callMeta(func(ctx context.Context) error { return p.Calls.ReplicaGone(ctx, r.Group, r.ID) })
 	if err != nil && m.ctx.Err() == nil {
@@ -191,7 +192,8 @@ func (m *Member) deleteReplica(p *Parts, v *meta.View, r meta.Replica) error {
 		if err != nil || !live {
 			return err
 		}
-		// It was not begun in this life of the node: begin it, to end it well.
+		// The replica is not running in this process. Start it, so that the engine can delete it
+		// cleanly.
 		if err := m.startReplica(p, r.Group, r.ID); err != nil && !errors.Is(err, cluster.ErrQuarantined) {
 			return err
 		}
@@ -202,7 +204,7 @@ func (m *Member) deleteReplica(p *Parts, v *meta.View, r meta.Replica) error {
 	return m.removeFromEngine(p, r.Group)
 }
 
-// removeFromEngine deletes a replica, once all is kept that it alone has.
+// removeFromEngine deletes a replica after saving the entries that only it has.
 func (m *Member) removeFromEngine(p *Parts, g storage.GroupID) error {
 	if err := m.saveForgottenEntries(p, g); err != nil {
 		return err
@@ -210,7 +212,7 @@ func (m *Member) removeFromEngine(p *Parts, g storage.GroupID) error {
 	return p.Engine.RemoveGroup(g)
 }
 
-// saveForgottenEntries keeps what this node's replica of g has and its group has forgotten.
+// saveForgottenEntries saves the entries that the local replica of g has but its group has lost.
 func (m *Member) saveForgottenEntries(p *Parts, g storage.GroupID) error {
 	if err := m.compareWithGroup(p, g); err != nil {
 		return err
@@ -218,20 +220,20 @@ func (m *Member) saveForgottenEntries(p *Parts, g storage.GroupID) error {
 	return p.SetAside(g)
 }
 
-// deleteMetaReplica replaces this node's replica of meta in one go: with it goes what the
-// node knows of the map.
+// deleteMetaReplica deletes the local meta replica and starts its successor in one step, because
+// the deletion also discards this node's copy of the map.
 func (m *Member) deleteMetaReplica(p *Parts, v *meta.View) error {
 	next, ok := v.ReplicaOn(meta.MetaGroup, m.cfg.Identity.Node)
 	if !ok {
-		return nil // removed from the cluster: the node ends, and keeps what it has
+		return nil // the node was removed: it stops and keeps its data
 	}
 	return m.switchMetaReplica(p, next)
 }
 
-// switchMetaReplica has replica next take the place of this node's replica of meta.
+// switchMetaReplica replaces the local meta replica with the replica next.
 func (m *Member) switchMetaReplica(p *Parts, next storage.ReplicaID) error {
 	if err := m.saveForgottenEntries(p, meta.MetaGroup); err != nil {
-		return err // from here on a start would delete it
+		return err // do not save the record yet: with it, a restart would delete the old replica
 	}
 	b := *m.Belonging()
 	b.Replica = next
@@ -245,7 +247,7 @@ func (m *Member) switchMetaReplica(p *Parts, next storage.ReplicaID) error {
 	return p.Engine.JoinGroup(meta.MetaGroup, next, p.Meta)
 }
 
-// isLiveInLog says whether the log still has a replica.
+// isLiveInLog reports whether the log has a live record of the replica.
 func (m *Member) isLiveInLog(r meta.Replica) (bool, error) {
 	list, err := m.cfg.Log.Replicas()
 	if err != nil {

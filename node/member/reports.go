@@ -11,15 +11,16 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Reports asks all nodes at once what their replicas do, this one too. Who does
-// not answer before ctx ends is missing.
+// Reports returns the replica status of all nodes, including this one. It queries them
+// concurrently, and omits nodes that do not answer before ctx ends.
 func (m *Member) Reports(ctx context.Context) map[identity.NodeID]*peerv1.ReportResponse {
 	return askAll(ctx, m, m.localReport(), func(ctx context.Context, p peerv1.PeerClient) (*peerv1.ReportResponse, error) {
 		return p.Report(ctx, &peerv1.ReportRequest{})
 	})
 }
 
-// ReportsWithEvents is Reports with each node's latest events. Nodes of older versions send none.
+// ReportsWithEvents is like Reports, but includes each node's latest events. Older versions send no
+// events.
 func (m *Member) ReportsWithEvents(ctx context.Context) map[identity.NodeID]*peerv1.ReportResponse {
 	own := m.localReport()
 	own.Events = m.parts.Load().events()
@@ -35,15 +36,15 @@ func (w *Work) events() []*waystationv1.Event {
 	return w.Events()
 }
 
-// Workers asks all nodes at once which workers they know, this one too. Who does not
-// answer before ctx ends is missing.
+// Workers returns the workers that each node knows, including this node. It queries the nodes
+// concurrently, and omits those that do not answer before ctx ends.
 func (m *Member) Workers(ctx context.Context, q *peerv1.WorkersRequest) map[identity.NodeID]*peerv1.WorkersResponse {
 	return askAll(ctx, m, m.parts.Load().Workers(q), func(ctx context.Context, p peerv1.PeerClient) (*peerv1.WorkersResponse, error) {
 		return p.Workers(ctx, q)
 	})
 }
 
-// askAll asks all other nodes at once, and adds what this one says itself.
+// askAll calls ask for all other members concurrently, and adds own as this node's response.
 func askAll[A any](ctx context.Context, m *Member, own A, ask func(context.Context, peerv1.PeerClient) (A, error)) map[identity.NodeID]A {
 	out := map[identity.NodeID]A{m.cfg.Identity.Node: own}
 	var mu sync.Mutex

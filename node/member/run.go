@@ -9,17 +9,17 @@ import (
 )
 
 const (
-	// reconcileInterval is how often the map is compared with what runs, should no change
-	// of it have been noticed; metaCall what one command may take.
+	// reconcileInterval is how often the local replicas are compared with the map without a
+	// notification. metaTimeout limits one meta command.
 	reconcileInterval = time.Second
 	metaTimeout       = 5 * time.Second
-	// startRetryInterval is the time between two tries to record the start.
+	// startRetryInterval is the time between two attempts to record the start.
 	startRetryInterval = 200 * time.Millisecond
 )
 
-// Attach lets raft's messages through, to and from where meta's view says: a
-// node that comes back may need the others to learn what it knew. The engine has
-// the replica of the meta group already; it may not run yet.
+// Attach connects the transport to the engine, and routes raft messages by meta's view. It precedes
+// Run because a restarted node may need the other nodes to recover its state. The engine must
+// already have the meta replica, but need not be running.
 func (m *Member) Attach(e *cluster.Engine, store *meta.Store, calls *meta.Calls) {
 	m.parts.Store(&Parts{Engine: e, Meta: store, Calls: calls})
 	m.forwardPendingAcks(e)
@@ -27,13 +27,14 @@ func (m *Member) Attach(e *cluster.Engine, store *meta.Store, calls *meta.Calls)
 	m.tasks.Go(func() { m.admitReplicas(e, store) })
 }
 
-// Run takes up the work of a member, until Stop. The engine runs.
+// Run starts the peer server and the background loops, which run until Stop. It does not block. The
+// engine must be running.
 func (m *Member) Run(w Work) {
 	p := *m.parts.Load()
 	p.Work = w
 	m.parts.Store(&p)
 	m.serve(&p)
-	m.keepJoining(*m.seeds.Load()) // from now on meta's word counts too
+	m.keepJoining(*m.seeds.Load()) // from now on this includes the addresses in meta
 	p.Meta.Watch(func(*meta.View) {
 		m.notifyMapChanged()
 		m.Changed(meta.MetaGroup)
@@ -43,7 +44,7 @@ func (m *Member) Run(w Work) {
 	}
 }
 
-// notifyMapChanged has the map looked at.
+// notifyMapChanged wakes reconcileLoop.
 func (m *Member) notifyMapChanged() {
 	select {
 	case m.mapChanged <- struct{}{}:
@@ -51,7 +52,7 @@ func (m *Member) notifyMapChanged() {
 	}
 }
 
-// sleep waits, and returns false when the member stops.
+// sleep waits for d. It returns false if the member stops first.
 func (m *Member) sleep(d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -63,15 +64,15 @@ func (m *Member) sleep(d time.Duration) bool {
 	}
 }
 
-// callMeta makes one change of meta within its time.
+// callMeta runs one meta command with metaTimeout.
 func (m *Member) callMeta(f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(m.ctx, metaTimeout)
 	defer cancel()
 	return f(ctx)
 }
 
-// recordStart records this start with meta, and then that this node is active. As
-// long as meta has no quorum it tries on: the replicas run without.
+// recordStart records this start in meta, and then activates the node. It retries while meta has no
+// quorum; the replicas run in the meantime.
 func (m *Member) recordStart() {
 	p := m.parts.Load()
 	for {
@@ -96,7 +97,7 @@ func (m *Member) recordStart() {
 	}
 }
 
-// activate makes a node that joined one that is given replicas.
+// activate moves a joining node to NodeActive, so that it is assigned replicas.
 func (m *Member) activate() {
 	p := m.parts.Load()
 	for {

@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// keepJoining looks for others wherever they may be, as long as none is there:
-// where the flag says, on this machine, and where meta has last seen them.
+// keepJoining makes gossip look for other nodes whenever this node is alone: at the --join
+// addresses, on this machine, and at the addresses recorded in meta.
 func (m *Member) keepJoining(seeds []string) {
 	m.seeds.Store(&seeds)
 	m.gossip.KeepJoiningFrom(func(ctx context.Context) []string {
@@ -30,7 +30,7 @@ func (m *Member) keepJoining(seeds []string) {
 	})
 }
 
-// knownGossipAddresses is where the other members gossiped when they last told meta.
+// knownGossipAddresses returns the other members' gossip addresses from meta.
 func (m *Member) knownGossipAddresses() (out []string) {
 	p := m.parts.Load()
 	if p == nil {
@@ -44,8 +44,8 @@ func (m *Member) knownGossipAddresses() (out []string) {
 	return out
 }
 
-// joinCandidates are the members that may take this node in. Where clusters are seen
-// that are not the same, only those that the flag names count.
+// joinCandidates returns the members to send a join request to. If gossip shows several clusters,
+// it returns only the members at the --join addresses.
 func (m *Member) joinCandidates(ctx context.Context, seeds []string) (out []gossip.Member) {
 	clusters := map[meta.ClusterID]bool{}
 	for _, x := range m.gossip.Members() {
@@ -60,7 +60,7 @@ func (m *Member) joinCandidates(ctx context.Context, seeds []string) (out []goss
 	return slices.DeleteFunc(out, func(x gossip.Member) bool { return !named[x.Address] })
 }
 
-// resolveAll resolves addresses; what cannot be resolved now is left out.
+// resolveAll resolves addresses, and skips those that fail.
 func resolveAll(ctx context.Context, addresses []string) map[netip.AddrPort]bool {
 	out := map[netip.AddrPort]bool{}
 	for _, a := range addresses {
@@ -84,21 +84,20 @@ func resolveAll(ctx context.Context, addresses []string) map[netip.AddrPort]bool
 }
 
 const (
-	// giveUpAfter is how long refusals of all addresses may last before a new node
-	// gives up: keys and names do not mend themselves. vainCall is what one try may
-	// take.
+	// A new node gives up after all addresses have refused it for giveUpAfter, because wrong keys
+	// and names do not fix themselves. seedProbeTimeout limits one probe.
 	giveUpAfter      = 3 * time.Second
 	seedProbeTimeout = 3 * time.Second
 )
 
-// joinFailures is what a node that nobody takes in has met with.
+// joinFailures tracks an uninterrupted series of permanent join failures.
 type joinFailures struct {
 	since, lastProbe time.Time
 	lastErr          error
 }
 
-// checkSeedsRefuse says why asking on is of no use: every address that this node was told
-// is itself, or refuses to talk with it.
+// checkSeedsRefuse returns ErrRefused if, for giveUpAfter, every seed has been this node itself or
+// has refused to gossip with it.
 func (m *Member) checkSeedsRefuse(ctx context.Context, v *joinFailures, seeds []string) error {
 	if len(seeds) == 0 || len(m.gossip.Members()) > 1 {
 		v.since, v.lastErr = time.Now(), nil
@@ -121,9 +120,8 @@ func (m *Member) checkSeedsRefuse(ctx context.Context, v *joinFailures, seeds []
 	return fmt.Errorf("%w: --join: %w%s", ErrRefused, v.lastErr, joinRemedy(v.lastErr))
 }
 
-// checkTLSFailures says why asking on is of no use: certificates have stood between this
-// node and all that may take it in for a while. last is why the last one of them
-// did not.
+// checkTLSFailures returns ErrRefused if, for giveUpAfter, TLS settings have prevented the
+// connection to every candidate in all. last is the error of the latest join request.
 func (m *Member) checkTLSFailures(ctx context.Context, v *joinFailures, all []gossip.Member, last error) error {
 	if len(all) == 0 || last == nil {
 		v.since, v.lastErr = time.Now(), nil
@@ -148,7 +146,8 @@ func (m *Member) checkTLSFailures(ctx context.Context, v *joinFailures, all []go
 	return fmt.Errorf("%w: %w", ErrRefused, v.lastErr)
 }
 
-// isPermanent says that time will not mend err.
+// isPermanent reports whether a retry cannot fix err. For a joined error this must hold for every
+// part.
 func isPermanent(err error) bool {
 	if list, ok := err.(interface{ Unwrap() []error }); ok {
 		all := list.Unwrap()
@@ -162,7 +161,7 @@ func isPermanent(err error) bool {
 	return false
 }
 
-// joinRemedy is the flag to change, where err does not name it.
+// joinRemedy returns advice for the errors that do not already name a flag.
 func joinRemedy(err error) string {
 	switch {
 	case errors.Is(err, gossip.ErrSelf):
@@ -173,12 +172,12 @@ func joinRemedy(err error) string {
 	return ""
 }
 
-// rejoinTimeout is how long a node that starts again looks at those that it is to
-// join, before it goes on without.
+// rejoinTimeout limits how long a restarting node probes other nodes before it continues without
+// them.
 const rejoinTimeout = 2 * time.Second
 
-// probeSeeds says that a node which is part of a cluster was told to join another
-// one. Who does not answer is looked at again by watchSeeds.
+// probeSeeds returns ErrRefused if a restarting member's --join addresses belong to another
+// cluster, or to a copy of this node. watchSeeds checks the seeds that answer later.
 func (m *Member) probeSeeds(ctx context.Context, seeds []string) error {
 	if len(seeds) == 0 {
 		return nil
@@ -189,12 +188,12 @@ func (m *Member) probeSeeds(ctx context.Context, seeds []string) error {
 		if errors.Is(err, gossip.ErrCopied) {
 			return fmt.Errorf("%w: --join: %w", ErrRefused, err)
 		}
-		return nil // keepJoining says why, and tries on
+		return nil // the background join logs the error and retries
 	}
 	return m.checkSeedClusters(ctx, seeds)
 }
 
-// checkSeedClusters compares the clusters of the nodes that this one was told to join.
+// checkSeedClusters returns ErrRefused if a member at a --join address belongs to another cluster.
 func (m *Member) checkSeedClusters(ctx context.Context, seeds []string) error {
 	b, all := m.Belonging(), m.gossip.Members()
 	if b == nil || !slices.ContainsFunc(all, func(x gossip.Member) bool { return !x.Cluster.IsZero() && x.Cluster != b.Cluster }) {
@@ -217,7 +216,8 @@ func (m *Member) checkSeedClusters(ctx context.Context, seeds []string) error {
 	return nil
 }
 
-// watchSeeds looks at those that this node was told to join and that came later.
+// watchSeeds repeats checkSeedClusters whenever gossip's members change, and stops the node if it
+// fails.
 func (m *Member) watchSeeds() {
 	changes := m.gossip.Subscribe()
 	defer changes.Close()
@@ -234,8 +234,8 @@ func (m *Member) watchSeeds() {
 	}
 }
 
-// Alone says that no process runs with this node's identity where its last start
-// told meta that it is: otherwise one of the two is a copy.
+// Alone returns ErrRefused if another process with this node's id runs at the gossip address that
+// meta recorded for the last start. One of the two data folders is then a copy.
 func (m *Member) Alone(ctx context.Context, v *meta.View) error {
 	n, known := v.Node(m.cfg.Identity.Node)
 	at := n.Addresses.Gossip
@@ -255,8 +255,9 @@ func (m *Member) copyRunningError(at string, err error) error {
 		ErrRefused, m.cfg.Identity.Node, at, err)
 }
 
-// onGossipConflict ends a node whose data folder runs a second time. The one that meta
-// has recorded stays: should that be the other one, meta's view tells.
+// onGossipConflict handles two processes with one node id. If this node is one of them and meta has
+// not recorded its start, it stops. Otherwise it continues, and failIfSuperseded stops it if meta
+// records the other process.
 func (m *Member) onGossipConflict(c gossip.Conflict) {
 	m.log.Error("two nodes run on copies of one data folder", "node", c.Node, "one", c.Here.Address, "other", c.There.Address)
 	if c.Mine && !m.startRecorded.Load() {
@@ -264,7 +265,7 @@ func (m *Member) onGossipConflict(c gossip.Conflict) {
 	}
 }
 
-// failIfSuperseded ends a node after whose start another one was recorded.
+// failIfSuperseded stops this node if meta has recorded a later start with the same node id.
 func (m *Member) failIfSuperseded(self meta.Node) {
 	mine := m.cfg.Identity
 	if self.ID == (identity.NodeID{}) || !m.startRecorded.Load() || self.Life == mine.Life || self.Boot < mine.Boot {

@@ -19,7 +19,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// peerService answers the calls of other nodes.
+// peerService serves the calls of other nodes.
 type peerService struct {
 	peerv1.UnimplementedPeerServer
 	m *Member
@@ -27,7 +27,7 @@ type peerService struct {
 
 func versionText() string { return config.Version() }
 
-// attachedParts returns the engine's side of the node, or why there is none yet.
+// attachedParts returns the Parts, or UNAVAILABLE before Attach.
 func (s *peerService) attachedParts() (*Parts, error) {
 	if p := s.m.parts.Load(); p != nil {
 		return p, nil
@@ -78,7 +78,7 @@ func (s *peerService) Join(ctx context.Context, q *peerv1.JoinRequest) (*peerv1.
 	}, nil
 }
 
-// joinStatus tells a refusal from a failure that may pass.
+// joinStatus maps a join error to a gRPC status. A temporary failure is UNAVAILABLE.
 func joinStatus(err error) error {
 	refused := permanentRefusal(err)
 	switch {
@@ -90,8 +90,8 @@ func joinStatus(err error) error {
 	return status.Error(codes.FailedPrecondition, refused.Error())
 }
 
-// permanentRefusal is err with what to do about it, if meta will never take this node as it
-// is; else nil.
+// permanentRefusal returns err with advice if meta will never accept this node as it is configured.
+// Otherwise it returns nil.
 func permanentRefusal(err error) error {
 	for cause, remedy := range map[error]string{
 		meta.ErrNameTaken: "give this one another --name",
@@ -168,7 +168,7 @@ func (s *peerService) Report(_ context.Context, q *peerv1.ReportRequest) (*peerv
 	return out, nil
 }
 
-// localReport is what this node's replicas do.
+// localReport returns the status of this node's replicas.
 func (m *Member) localReport() *peerv1.ReportResponse {
 	p := m.parts.Load()
 	out := &peerv1.ReportResponse{State: gossip.State(m.state.Load()).String()}
@@ -189,7 +189,7 @@ func (m *Member) localReport() *peerv1.ReportResponse {
 			BusyMs: uint32(min(st.Busy.Milliseconds(), math.MaxUint32)),
 		}
 		if st.Leads && !st.Opened {
-			r.Commit = max(r.Commit, st.Last) // a new leader does not know yet how far the last one has committed
+			r.Commit = max(r.Commit, st.Last) // a new leader does not know its predecessor's commit index yet
 		}
 		if st.Err != nil {
 			r.Error = st.Err.Error()
@@ -202,7 +202,7 @@ func (m *Member) localReport() *peerv1.ReportResponse {
 	return out
 }
 
-// allVoters are the voters, while they change those before as well: both have a say.
+// allVoters returns the voters, including the outgoing voters of a joint configuration.
 func allVoters(c *replica.Conf) []storage.ReplicaID {
 	all := slices.Concat(c.Voters, c.Outgoing)
 	slices.Sort(all)
@@ -217,8 +217,8 @@ func replicaIDsToProto(ids []storage.ReplicaID) []uint64 {
 	return out
 }
 
-// Forward implements meta.Forwarder: it carries a command to the node that leads
-// the meta group, as far as this node knows.
+// Forward implements meta.Forwarder. It sends a command to the node that this node believes to lead
+// meta.
 func (m *Member) Forward(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
 	p := m.parts.Load()
 	if p == nil {
@@ -246,7 +246,7 @@ var errNoAddress = errors.New("nobody knows where the node is")
 func (m *Member) metaLeader(p *Parts) (n identity.NodeID, err error) {
 	st := p.Engine.Status(meta.MetaGroup)
 	if st.Err != nil || st.Leader == 0 && !m.metaLeaderSeen.Load() {
-		return m.anyMetaVoter(p) // this node's replica may never hear of a leader: see findMeta
+		return m.anyMetaVoter(p) // the local replica may never see a leader: see replaceStaleMetaReplica
 	}
 	if st.Leader == 0 {
 		return n, errNoLeader
@@ -258,8 +258,8 @@ func (m *Member) metaLeader(p *Parts) (n identity.NodeID, err error) {
 	return n, nil
 }
 
-// anyMetaVoter is one of those that vote in meta, another one at each call: for a node
-// whose own replica stopped, and which hears of no leader.
+// anyMetaVoter returns the other voters of meta in turn. It is used when the local meta replica has
+// stopped or has not seen a leader.
 func (m *Member) anyMetaVoter(p *Parts) (n identity.NodeID, err error) {
 	var voters []identity.NodeID
 	for _, r := range p.Meta.View().Wish(meta.MetaGroup) {
@@ -273,5 +273,5 @@ func (m *Member) anyMetaVoter(p *Parts) (n identity.NodeID, err error) {
 	return voters[int(m.nextMetaVoter.Add(1))%len(voters)], nil
 }
 
-// PeerAddress is where another node's peer port is, as far as this one knows.
+// PeerAddress returns the address for gRPC calls to another node, if it is known.
 func (m *Member) PeerAddress(n identity.NodeID) (string, bool) { return m.rpcAddress(n) }

@@ -15,17 +15,17 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// A node id is no secret: whoever is in the cluster knows all of them. With TLS
-// between the nodes one is believed only together with a certificate for the host
-// at which meta knows the node, which is what the others dial it under anyway. So a
-// machine with a certificate of the cluster's, for itself, cannot be another one. A
-// node that moves to another host shows a certificate for both (ADR 0017).
+// This file verifies the identity of peers. Node ids are not secret: every member knows all of
+// them. With TLS, a node id is accepted only with a certificate for the host that meta has recorded
+// for the node, which is also the host that other nodes dial. So a machine with its own valid
+// certificate cannot impersonate another node. A node that moves to another host needs a
+// certificate for both hosts (ADR 0017).
 
-// errWrongCertificate says that a certificate is not for the host of the node that its
-// owner claims to be.
+// errWrongCertificate means that a certificate is not valid for the host of the node that its owner
+// claims to be.
 var errWrongCertificate = errors.New("the certificate is for another host")
 
-// hostOf is the host at which meta knows a node; "" if it does not know it.
+// hostOf returns the host that meta has recorded for a node, or "" for an unknown node.
 func (m *Member) hostOf(id identity.NodeID) string {
 	if p := m.parts.Load(); p != nil {
 		if n, ok := p.Meta.View().Node(id); ok {
@@ -35,7 +35,7 @@ func (m *Member) hostOf(id identity.NodeID) string {
 	return ""
 }
 
-// withoutPort is an address without its port.
+// withoutPort returns the host part of an address.
 func withoutPort(address string) string {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
@@ -44,9 +44,8 @@ func withoutPort(address string) string {
 	return host
 }
 
-// verifyNode says what speaks against it that who shows a certificate is a node: that
-// meta knows the node at a host which the certificate is not for. Without TLS, and of
-// a node that meta does not know, nothing is known.
+// verifyNode returns an error if cert is not valid for the host that meta has recorded for node id.
+// It checks nothing without TLS, or for an unknown node.
 func (m *Member) verifyNode(cert *x509.Certificate, id identity.NodeID) error {
 	host := m.hostOf(id)
 	if m.cfg.TLS == nil || host == "" {
@@ -55,7 +54,7 @@ func (m *Member) verifyNode(cert *x509.Certificate, id identity.NodeID) error {
 	return verifyHost(cert, host, id)
 }
 
-// verifyHost says whether a certificate is for a host.
+// verifyHost returns an error if cert is not valid for host.
 func verifyHost(cert *x509.Certificate, host string, id identity.NodeID) error {
 	if cert == nil {
 		return fmt.Errorf("%w: node %s is at %s, and there is none", errWrongCertificate, id, host)
@@ -66,8 +65,9 @@ func verifyHost(cert *x509.Certificate, host string, id identity.NodeID) error {
 	return nil
 }
 
-// verifyNodeRecord judges a command of another node's that says where a node is. itself
-// says that it comes from that node.
+// verifyNodeRecord checks the peer address in a node record that arrived with a command. fromSelf
+// is true if that node sent the command; cert must then be valid for both its old and its new host.
+// Another node may not change the host.
 func (m *Member) verifyNodeRecord(cert *x509.Certificate, n meta.Node, fromSelf bool) error {
 	host := withoutPort(n.Addresses.Peer)
 	switch was := m.hostOf(n.ID); {
@@ -84,8 +84,8 @@ func (m *Member) verifyNodeRecord(cert *x509.Certificate, n meta.Node, fromSelf 
 	return nil
 }
 
-// peerCertificate is the certificate that a connection's other side has shown and proven to
-// be its own; nil without TLS.
+// peerCertificate returns the verified certificate of the other side of a connection, or nil
+// without TLS.
 func peerCertificate(s *tls.ConnectionState) *x509.Certificate {
 	if s == nil || len(s.PeerCertificates) == 0 {
 		return nil
@@ -93,7 +93,7 @@ func peerCertificate(s *tls.ConnectionState) *x509.Certificate {
 	return s.PeerCertificates[0]
 }
 
-// callerCertificate is the certificate of who called.
+// callerCertificate returns the certificate of a gRPC call's client, or nil.
 func callerCertificate(ctx context.Context) *x509.Certificate {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
@@ -105,7 +105,7 @@ func callerCertificate(ctx context.Context) *x509.Certificate {
 	return nil
 }
 
-// peerAuthInfo is what a connection says of its other side.
+// peerAuthInfo carries the client's certificate to gRPC handlers.
 type peerAuthInfo struct {
 	credentials.CommonAuthInfo
 	leaf *x509.Certificate
@@ -114,7 +114,8 @@ type peerAuthInfo struct {
 // AuthType implements credentials.AuthInfo.
 func (peerAuthInfo) AuthType() string { return "shown" }
 
-// passthroughCredentials has calls know who makes them: the transport has shaken hands already.
+// passthroughCredentials exposes the client's certificate to gRPC. It performs no handshake,
+// because the transport has already done that.
 type passthroughCredentials struct{}
 
 // ServerHandshake implements credentials.TransportCredentials.
@@ -129,7 +130,8 @@ func (passthroughCredentials) ServerHandshake(c net.Conn) (net.Conn, credentials
 	return c, s, nil
 }
 
-// ClientHandshake implements credentials.TransportCredentials; nobody dials with it.
+// ClientHandshake implements credentials.TransportCredentials. It always fails: the type is for
+// servers only.
 func (passthroughCredentials) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return nil, nil, errors.New("for servers only")
 }

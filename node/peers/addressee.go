@@ -9,11 +9,11 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// addresseeKey names the node that a call is for. A lost node's address may belong to a new node,
-// which would otherwise answer in the lost node's name.
+// addresseeKey is the gRPC metadata key that names the node that a call is meant for. A new node
+// may have taken over a lost node's address, and would otherwise answer in its place.
 const addresseeKey = "waystation-node"
 
-// withAddressee makes every call of a connection name the node that it is for.
+// withAddressee returns dial options that add the node's id to every call.
 func withAddressee(node string) []grpc.DialOption {
 	name := func(ctx context.Context) context.Context {
 		return metadata.AppendToOutgoingContext(ctx, addresseeKey, node)
@@ -28,8 +28,8 @@ func withAddressee(node string) []grpc.DialOption {
 	}
 }
 
-// ForNode returns the options of a server that refuses calls for any node but this one, as UNAVAILABLE.
-// Calls that name no node are served: those of nodes that join, and of older builds.
+// ForNode returns server options that refuse calls meant for another node with UNAVAILABLE. Calls
+// without an addressee are served; they come from joining nodes and from older versions.
 func ForNode(self string) []grpc.ServerOption {
 	check := func(ctx context.Context) error {
 		for _, node := range metadata.ValueFromIncomingContext(ctx, addresseeKey) {

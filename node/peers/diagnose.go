@@ -12,26 +12,25 @@ import (
 	"time"
 )
 
-// ErrTLS says that two nodes cannot talk because of their TLS settings: time does
-// not mend that.
+// ErrTLS means that two nodes cannot connect because of their TLS settings. Retrying does not help.
 var ErrTLS = errors.New("TLS between the nodes")
 
 const (
 	diagnoseTimeout = 3 * time.Second
-	// http2Preface begins an HTTP/2 connection; an empty SETTINGS frame belongs to it. A
-	// peer port answers it at once.
+	// http2Preface is the HTTP/2 client preface, including an empty SETTINGS frame. A peer port
+	// answers it at once.
 	http2Preface      = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00"
 	settingsFrameType = 4
 )
 
-// Diagnose looks why calls of the node at addr fail: ErrTLS if certificates are the
-// reason, naming the flag to look at, or nil. It blocks for a few seconds at most.
+// Diagnose probes why calls to the node at addr fail. If the TLS settings are the cause, it returns
+// ErrTLS with the flags to check, and otherwise nil. It blocks for at most three seconds.
 func (p *Pool) Diagnose(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, diagnoseTimeout)
 	defer cancel()
 	if p.tls == nil {
-		// Without a certificate of its own the handshake goes through, as far as this
-		// side sees; what answers does not matter.
+		// In TLS 1.3 the client's handshake succeeds without a client certificate. This probe only
+		// detects TLS, so the server's identity does not matter.
 		unverified := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13, NextProtos: []string{"h2"}} //nolint:gosec // nothing is sent
 		if p.probeGRPC(ctx, addr, nil) == nil {
 			return nil
@@ -55,7 +54,8 @@ func (p *Pool) Diagnose(ctx context.Context, addr string) error {
 	return nil
 }
 
-// explainCertificateError says whose explainCertificateError an error is about, if it is about one.
+// explainCertificateError returns an ErrTLS that says whose certificate is wrong, or nil if err is
+// not about a certificate.
 func explainCertificateError(err error, addr string) error {
 	var (
 		unknown x509.UnknownAuthorityError
@@ -69,14 +69,14 @@ func explainCertificateError(err error, addr string) error {
 		return fmt.Errorf("%w: the certificate of the node at %s is for another host: make its --peer-cert for that host, or set its --advertise: %w", ErrTLS, addr, err)
 	case errors.As(err, &invalid):
 		return fmt.Errorf("%w: the certificate of the node at %s does not hold: %w", ErrTLS, addr, err)
-	case strings.Contains(err.Error(), "remote error: tls"): // an alert has no other mark that can be seen here
+	case strings.Contains(err.Error(), "remote error: tls"): // a TLS alert has no exported error type
 		return fmt.Errorf("%w: the node at %s refuses this node's --peer-cert: its --peer-ca must have signed it: %w", ErrTLS, addr, err)
 	}
 	return nil
 }
 
-// probeGRPC says whether a gRPC port probeGRPC at addr. In TLS 1.3 a server that refuses
-// a certificate says so after the client's handshake only.
+// probeGRPC returns nil if a gRPC server answers at addr. It must read a reply, because in TLS 1.3
+// a server refuses a client certificate only after the client's handshake has finished.
 func (p *Pool) probeGRPC(ctx context.Context, addr string, config *tls.Config) error {
 	conn, err := p.connect(ctx, addr, config)
 	if err != nil {
@@ -84,7 +84,7 @@ func (p *Pool) probeGRPC(ctx context.Context, addr string, config *tls.Config) e
 	}
 	defer conn.Close()
 	if until, ok := ctx.Deadline(); ok {
-		_ = conn.SetDeadline(until) // shows in what follows
+		_ = conn.SetDeadline(until) // a failure shows in the next write
 	}
 	if _, err := conn.Write([]byte(http2Preface)); err != nil {
 		return err
@@ -99,7 +99,7 @@ func (p *Pool) probeGRPC(ctx context.Context, addr string, config *tls.Config) e
 	return nil
 }
 
-// connect connects to addr, and shakes hands if config is not nil.
+// connect dials addr, and performs a TLS handshake if config is not nil.
 func (p *Pool) connect(ctx context.Context, addr string, config *tls.Config) (net.Conn, error) {
 	raw, err := p.dial(ctx, "tcp", addr)
 	if err != nil || config == nil {

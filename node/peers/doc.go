@@ -1,3 +1,3 @@
-// Package peers keeps a node's gRPC connections to the other nodes of its
-// cluster: to their peer ports, beside raft's own streams.
+// Package peers keeps a node's gRPC connections to the peer ports of the other nodes. Raft messages
+// use separate streams (cluster/transport). Start reading at pool.go.
 package peers

@@ -19,20 +19,18 @@ import (
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 )
 
-// ErrClosed says that the pool is closed.
+// ErrClosed means that the pool is closed.
 var ErrClosed = errors.New("connections to peers are closed")
 
-// Buffers and windows as on the public port: they are worth 8 to 10 % there.
+// The buffer and flow-control window sizes match the public port, where they gain 8 to 10 %.
 const (
 	bufferBytes = 128 << 10
 	windowBytes = 4 << 20
-	// maxMessageBytes is the most that an answer may take: a packet with what is
-	// around it, or a page of them.
+	// maxMessageBytes limits a response: one packet with its metadata, or a page of packets.
 	maxMessageBytes = 64 << 20
 )
 
-// Pool keeps a connection to each node and address that was asked for. All methods may be
-// called at the same time.
+// Pool caches one connection for each pair of node and address. It is safe for concurrent use.
 type Pool struct {
 	options []grpc.DialOption
 	tls     *tls.Config
@@ -43,7 +41,7 @@ type Pool struct {
 	closed bool
 }
 
-// connKey is a node, empty if any will do, and its peer port.
+// connKey is a node id and its peer address. An empty node means any node at that address.
 type connKey struct{ node, addr string }
 
 // Dial connects to an address, as net.Dialer's DialContext does.
@@ -52,8 +50,7 @@ type Dial func(ctx context.Context, network, address string) (net.Conn, error)
 // NewPool returns an empty pool. config is nil for connections without TLS.
 func NewPool(config *tls.Config) *Pool { return NewPoolOver(config, nil) }
 
-// NewPoolOver is NewPool with connections that dial opens; nil: over the network
-// as it is.
+// NewPoolOver is like NewPool, but opens connections with dial. A nil dial means net.Dialer.
 func NewPoolOver(config *tls.Config, dial Dial) *Pool {
 	creds := insecure.NewCredentials()
 	if config != nil {
@@ -68,7 +65,7 @@ func NewPoolOver(config *tls.Config, dial Dial) *Pool {
 	retry := backoff.DefaultConfig
 	retry.BaseDelay, retry.MaxDelay = 50*time.Millisecond, time.Second
 	return &Pool{tls: config, dial: dial, conns: map[connKey]*grpc.ClientConn{}, options: append(options,
-		grpc.WithNoProxy(), // HTTPS_PROXY leads out of the nodes' network; raft and gossip connect directly, too
+		grpc.WithNoProxy(), // HTTPS_PROXY leads out of the cluster's network; raft and gossip also connect directly
 		grpc.WithTransportCredentials(creds),
 		grpc.WithReadBufferSize(bufferBytes), grpc.WithWriteBufferSize(bufferBytes),
 		grpc.WithInitialWindowSize(windowBytes), grpc.WithInitialConnWindowSize(windowBytes),
@@ -78,9 +75,9 @@ func NewPoolOver(config *tls.Config, dial Dial) *Pool {
 	)}
 }
 
-// Conn returns the connection to the peer port of a node at addr, which connects when it is
-// first used. Calls fail as UNAVAILABLE if another node answers there; node may be empty while
-// its id is not known. The connection is shared: only the pool closes it.
+// Conn returns the connection to a node's peer port at addr. It connects on first use. Calls fail
+// with UNAVAILABLE if a different node answers. node may be empty if the id is not known yet. The
+// connection is shared, and the caller must not close it.
 func (p *Pool) Conn(node, addr string) (*grpc.ClientConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -103,7 +100,7 @@ func (p *Pool) Conn(node, addr string) (*grpc.ClientConn, error) {
 	return c, nil
 }
 
-// Peer returns the calls of a node at addr, as Conn does.
+// Peer returns a Peer service client on the connection that Conn returns.
 func (p *Pool) Peer(node, addr string) (peerv1.PeerClient, error) {
 	c, err := p.Conn(node, addr)
 	if err != nil {
@@ -112,8 +109,8 @@ func (p *Pool) Peer(node, addr string) (peerv1.PeerClient, error) {
 	return peerv1.NewPeerClient(c), nil
 }
 
-// Keep closes the connections to addresses that are not in use any more. Calls on
-// them fail as UNAVAILABLE.
+// Keep closes the connections to all addresses that are not in addrs. Calls in progress on them
+// fail.
 func (p *Pool) Keep(addrs map[string]bool) {
 	p.mu.Lock()
 	var gone []*grpc.ClientConn
@@ -125,11 +122,11 @@ func (p *Pool) Keep(addrs map[string]bool) {
 	}
 	p.mu.Unlock()
 	for _, c := range gone {
-		_ = c.Close() // an error says that it was closed already
+		_ = c.Close() // fails only if it is already closed
 	}
 }
 
-// Close ends all connections, and what is called on them. A second call does nothing.
+// Close closes all connections and ends their calls. A second call does nothing.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	p.closed = true

@@ -10,8 +10,8 @@ import (
 
 const proxied = "WAYSTATION_TEST_PROXIED"
 
-// TestNodesUseNoProxy: HTTPS_PROXY, which the environment of a container may have for other things, does not come between two
-// nodes. The variable is read once in a process, so that the test is run again in one of its own.
+// HTTPS_PROXY, which a container may set for other purposes, is not used between nodes. A process
+// reads the variable only once, so the test runs itself in a child process.
 func TestNodesUseNoProxy(t *testing.T) {
 	if os.Getenv(proxied) == "" {
 		exe, err := os.Executable()
@@ -39,7 +39,7 @@ func TestNodesUseNoProxy(t *testing.T) {
 		}
 		return
 	}
-	// An address of this machine that no rule keeps from the proxy, as 127.0.0.1 would be.
+	// A local address that, unlike 127.0.0.1, is not exempt from the proxy.
 	addr := strings.Replace(serve(t, "a"), "127.0.0.1", "0.0.0.0", 1)
 	p := NewPool(nil)
 	defer p.Close()

@@ -8,16 +8,16 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// Most bounds --bootstrap-expect.
+// Most is the maximum value of --bootstrap-expect.
 const Most = 255
 
-// ErrRecord says that a record or a message cannot be read.
+// ErrRecord means that a stored promise or a message is unreadable.
 var ErrRecord = errors.New("bootstrap record unreadable")
 
 const recordVersion = 1
 
-// Encode lays a proposal out: version u8, cluster id 16 bytes, number of members
-// u8, their ids of 16 bytes, ascending.
+// Encode encodes a proposal: version u8, cluster id (16 bytes), number of members u8, and the
+// member ids (16 bytes each), ascending.
 func (p Proposal) Encode() []byte {
 	b := []byte{recordVersion}
 	b = append(b, p.Cluster[:]...)
@@ -28,7 +28,7 @@ func (p Proposal) Encode() []byte {
 	return b
 }
 
-// ParseProposal reads what Encode wrote, or ErrRecord. It keeps nothing of b.
+// ParseProposal decodes the output of Proposal.Encode, or returns ErrRecord. It does not keep b.
 func ParseProposal(b []byte) (Proposal, error) {
 	var p Proposal
 	const head = 1 + 16 + 1
@@ -45,8 +45,8 @@ func ParseProposal(b []byte) (Proposal, error) {
 	return p, nil
 }
 
-// Encode lays a message out: its kind u8, sender and receiver of 16 bytes, the
-// length u16 of the proposal, and the proposal.
+// Encode encodes a message: kind u8, sender and receiver (16 bytes each), the length u16 of the
+// proposal, and the proposal.
 func (m Message) Encode() []byte {
 	b := []byte{byte(m.Kind)}
 	b = append(b, m.From[:]...)
@@ -56,7 +56,7 @@ func (m Message) Encode() []byte {
 	return append(b, p...)
 }
 
-// ParseMessage reads what Encode wrote, or ErrRecord. It keeps nothing of b.
+// ParseMessage decodes the output of Message.Encode, or returns ErrRecord. It does not keep b.
 func ParseMessage(b []byte) (Message, error) {
 	const head = 1 + 16 + 16 + 2
 	if len(b) < head || b[0] < byte(Propose) || b[0] > byte(Promised) || int(binary.BigEndian.Uint16(b[head-2:])) != len(b)-head {

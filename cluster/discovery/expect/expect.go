@@ -1,13 +1,14 @@
-// Package expect is --bootstrap-expect: N nodes that know each other by gossip
-// and make one cluster. It is a state machine without clock, goroutine or IO.
+// Package expect implements --bootstrap-expect: N nodes that see each other through gossip agree to
+// create one cluster. It is a state machine without clock, goroutine or IO. Start reading at
+// [Machine] in expect.go.
 //
-// In: what gossip shows (See), messages of the other nodes (Step), and a tick now
-// and then (Tick). Out: Effects, which the caller carries out in their order; a
-// promise must be on disk before anything after it is sent or made.
+// Its inputs are gossip's view (See), messages from other nodes (Step) and a periodic tick (Tick).
+// Each returns [Effects], which the caller executes in field order. A promise must be durable
+// before the caller sends a message or creates the cluster.
 //
-// Each node promises once to one cluster id and one list of members. The member
-// with the smallest id asks the others, and makes the cluster when all of them
-// and itself have promised. The others join it when gossip shows it.
+// Each node promises once, to one cluster id and one member list. The member with the smallest id
+// is the founder. It asks the other members, and creates the cluster when all members, including
+// itself, have promised. The others join when gossip shows the cluster.
 package expect
 
 import (
@@ -22,18 +23,18 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// Proposal is a cluster that its members are to make: its id, and who they are.
-// The first of the members, which has the smallest id, makes it.
+// Proposal is the id and the members of a cluster to create. The first member, which has the
+// smallest id, is the founder.
 //
-// The id follows from the members, whose ids are random. Were it drawn, then a
-// maker that dies half way would come back with another proposal for the same
-// nodes, and find some promised to the first one and some to the second.
+// The cluster id is a hash of the member ids, which are random. With a random cluster id, a founder
+// that crashed halfway would restart with a second proposal for the same nodes, and their promises
+// could be split between the two.
 type Proposal struct {
 	Cluster meta.ClusterID
 	Members []identity.NodeID // ascending
 }
 
-// ProposalOf returns the one proposal that there is for these nodes.
+// ProposalOf returns the unique proposal for these nodes.
 func ProposalOf(members []identity.NodeID) Proposal {
 	p := Proposal{Members: slices.SortedFunc(slices.Values(members), compareNodes)}
 	p.Cluster = p.deriveClusterID()
@@ -50,7 +51,7 @@ func (p Proposal) deriveClusterID() (c meta.ClusterID) {
 	return c
 }
 
-// Equal says that p and q are the same.
+// Equal reports whether p and q are the same proposal.
 func (p Proposal) Equal(q Proposal) bool {
 	return p.Cluster == q.Cluster && slices.Equal(p.Members, q.Members)
 }
@@ -73,83 +74,81 @@ func (p Proposal) valid() bool {
 
 func compareNodes(a, b identity.NodeID) int { return bytes.Compare(a[:], b[:]) }
 
-// ErrApart says that nodes which were to make one cluster have promised
-// themselves to different ones.
+// ErrApart means that nodes that should form one cluster have promised to different clusters.
 var ErrApart = errors.New("nodes bootstrapped apart")
 
-// Kind is what a message says.
+// Kind is the type of a Message.
 type Kind uint8
 
-// The messages. Propose goes from the maker to the other members; the others
-// answer it.
+// The message kinds. The founder sends Propose to the other members, which reply with Promise or
+// Promised.
 const (
 	// Propose asks for a promise to the proposal.
 	Propose Kind = iota + 1
-	// Promise says that the sender has promised itself to the proposal.
+	// Promise confirms that the sender has promised to the proposal.
 	Promise
-	// Promised says that the sender had promised itself to this proposal, and not
-	// to the one that it was asked for.
+	// Promised refuses a Propose. It carries the different proposal that the sender promised to
+	// earlier.
 	Promised
 )
 
-// Message is what nodes say to each other. Any may be lost, repeated, late or
-// overtaken.
+// Message is a protocol message. Messages may be lost, duplicated, delayed or reordered.
 type Message struct {
 	Kind     Kind
 	From, To identity.NodeID
 	Proposal Proposal
 }
 
-// View is what gossip shows.
+// View is the part of gossip's member list that the Machine needs.
 type View struct {
-	// Candidates are the nodes that expect as many as this one and belong to no
-	// cluster; this one too.
+	// Candidates are the nodes, including this one, that have the same --bootstrap-expect and
+	// belong to no cluster.
 	Candidates []identity.NodeID
-	// Made are the clusters that members belong to.
+	// Made lists the existing clusters that members belong to.
 	Made []meta.ClusterID
 }
 
-// Effects is what the caller is to do, in the order of the fields: nothing may be
-// sent or made before Record is on disk.
+// Effects lists the caller's actions, in field order. Record must be durable before any later
+// action.
 type Effects struct {
 	// Record is the promise to make durable, or nil.
 	Record *Proposal
-	// Send are messages to send; losing them is no harm.
+	// Send has the messages to send. Losing them is harmless.
 	Send []Message
-	// Make is the cluster to make on this node. It may be asked for again after
-	// a crash, with the same id.
+	// Make is the cluster to create on this node, or nil. After a crash it may be returned again,
+	// with the same id.
 	Make *Proposal
 	// Join is the cluster to join, or zero.
 	Join meta.ClusterID
-	// Err says that the nodes cannot agree (ErrApart). It stays.
+	// Err wraps ErrApart if the nodes cannot agree. The error is permanent.
 	Err error
 }
 
-// Machine is one node of those. One goroutine at a time.
+// Machine is one node's state in the protocol. It is not safe for concurrent use.
 //
-// Why there are never two clusters whose members overlap: a cluster is made only
-// by its maker and only with the promises of all members, each on disk. Who is in
-// both lists has promised itself to one of them, once.
+// Safety: two clusters never share a member. Only the founder creates a cluster, and only with
+// durable promises from all members. A node that is in two member lists has promised to at most one
+// of them.
 //
-// N nodes always come to one: there is a single proposal for them, and asking
-// again is no harm. With more than N nodes, two lists may each have a promise,
-// or a list a member that is gone for good; then nothing is made, and a person
-// must choose. The maker's own promise comes last, so that until then it can
-// take up a list of its earlier life, or leave the matter to another maker.
+// Liveness: exactly N nodes always agree, because there is a single proposal for them and repeating
+// a request is harmless. With more than N nodes, two member lists may each hold a promise, or a
+// list may contain a node that never returns. Then no cluster is created, and an operator must
+// decide. The founder promises last, so that until then it can adopt a proposal from before its
+// restart, or yield to another founder.
 type Machine struct {
 	self     identity.NodeID
 	expected int
 
-	promised     *Proposal                // what this node has promised, durable
-	proposed     *Proposal                // what it proposes as maker
-	promisesFrom map[identity.NodeID]bool // promises to current
+	promised     *Proposal                // this node's durable promise, or nil
+	proposed     *Proposal                // this node's proposal as founder, or nil
+	promisesFrom map[identity.NodeID]bool // the members that have promised to proposed
 	view         View
-	decided      bool // Make or Join was given out
+	decided      bool // Effects.Make or Effects.Join was returned
 	err          error
 }
 
-// New begins a life of the node. n is the number of nodes, record the
-// promise that an earlier life has left, or nil.
+// New returns the Machine for one start of a node. n is the expected number of nodes. record is the
+// promise stored by an earlier start, or nil.
 func New(self identity.NodeID, n int, record *Proposal) *Machine {
 	e := &Machine{self: self, expected: n, promised: record}
 	if record != nil && record.founder() == self {
@@ -163,7 +162,7 @@ func (e *Machine) propose(p Proposal) {
 	e.promisesFrom = map[identity.NodeID]bool{}
 }
 
-// See takes what gossip shows now.
+// See processes gossip's current view.
 func (e *Machine) See(v View) Effects {
 	e.view = v
 	if e.err != nil || e.decided {
@@ -183,7 +182,8 @@ func (e *Machine) See(v View) Effects {
 	return e.advance()
 }
 
-// joinExisting joins what was made, which must be what this node has promised.
+// joinExisting joins an existing cluster. If this node has promised, it must be the promised
+// cluster.
 func (e *Machine) joinExisting(made []meta.ClusterID) Effects {
 	if e.promised != nil {
 		if slices.Contains(made, e.promised.Cluster) {
@@ -211,7 +211,7 @@ func (e *Machine) fail(format string, args ...any) Effects {
 	return Effects{Err: e.err}
 }
 
-// Tick sends again what was not answered.
+// Tick resends the unanswered requests.
 func (e *Machine) Tick() Effects {
 	if e.err != nil || e.decided || e.proposed == nil {
 		return Effects{Err: e.err}
@@ -219,9 +219,8 @@ func (e *Machine) Tick() Effects {
 	return e.advance()
 }
 
-// Step takes a message. One that is not for this node, or that cannot be, is
-// ignored. It may be called after the cluster was made: those who ask learn that
-// it was.
+// Step processes a message, and ignores one that is invalid or addressed to another node. It may be
+// called after the cluster was created, and then still answers with this node's promise.
 func (e *Machine) Step(m Message) Effects {
 	if m.To != e.self || m.From == e.self || !m.Proposal.valid() {
 		return Effects{Err: e.err}
@@ -242,7 +241,7 @@ func (e *Machine) Step(m Message) Effects {
 	return Effects{Err: e.err}
 }
 
-// awaitsPromises says that this node is a maker that still waits.
+// awaitsPromises reports whether this node is a founder that is still collecting promises.
 func (e *Machine) awaitsPromises() bool { return e.err == nil && !e.decided && e.proposed != nil }
 
 func (e *Machine) stepPropose(m Message) Effects {
@@ -258,35 +257,36 @@ func (e *Machine) stepPropose(m Message) Effects {
 		reply.Kind, reply.Proposal = Promised, *e.promised
 		return Effects{Send: []Message{reply}, Err: e.err}
 	case e.err != nil || e.decided || e.proposed != nil:
-		// A maker that still waits for its own list takes no part in another one;
-		// nor does who has joined a cluster.
+		// Do not promise while collecting promises for another list, after a failure, or after
+		// joining a cluster.
 		return Effects{Err: e.err}
 	}
 	e.promised = &p
 	return Effects{Record: &p, Send: []Message{reply}}
 }
 
-// stepPromised hears that somebody has promised itself elsewhere.
+// stepPromised handles the reply of a member that has promised to another proposal.
 func (e *Machine) stepPromised(m Message) Effects {
 	q := m.Proposal
 	switch {
 	case q.Equal(*e.proposed):
-		return Effects{} // an answer to an earlier life's question
+		return Effects{} // a reply to a request from before this node's restart
 	case !q.hasMember(e.self) || len(q.Members) != e.expected:
 		return e.fail("node %s has promised to make cluster %s with %s, without this node", m.From, q.Cluster, formatNodes(q.Members))
 	case e.promised != nil || len(e.promisesFrom) > 0:
 		return e.fail("node %s has promised to make cluster %s with %s, and others another one, %s with %s",
 			m.From, q.Cluster, formatNodes(q.Members), e.proposed.Cluster, formatNodes(e.proposed.Members))
-	case q.founder() == e.self: // an earlier life of this node proposed it
+	case q.founder() == e.self: // this node proposed it before its restart
 		e.propose(q)
 		e.promisesFrom[m.From] = true
 		return e.advance()
 	}
-	e.proposed, e.promisesFrom = nil, nil // somebody else makes it, and will ask
+	e.proposed, e.promisesFrom = nil, nil // another node is the founder, and will ask this one
 	return Effects{}
 }
 
-// advance makes the cluster if all have promised, and asks who has not.
+// advance asks the members that have not promised yet. When all have promised, it creates the
+// cluster.
 func (e *Machine) advance() Effects {
 	p := *e.proposed
 	var out Effects
@@ -306,7 +306,7 @@ func (e *Machine) advance() Effects {
 	return out
 }
 
-// Status says in words what the node waits for.
+// Status describes what the node is waiting for.
 func (e *Machine) Status() string {
 	switch {
 	case e.err != nil:

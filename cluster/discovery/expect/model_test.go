@@ -14,22 +14,21 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// The model: nodes 1 to k that expect three. Messages, once sent, may be
-// delivered at any time, any number of times, or never; a node may see any view
-// of gossip that holds itself; it may crash before its record is durable, after
-// that and before anything is sent, and before what it is to make is there.
-// Every state that can be reached with a few crashes is looked at once.
+// The model has nodes 1 to k, each of which expects three. A sent message may be delivered at any
+// time, any number of times, or never. A node may see any gossip view that contains itself. It may
+// crash before its promise is durable, between that and sending, or before it has created the
+// cluster. Every state that is reachable with a few crashes is visited once.
 
 type modelNode struct {
 	e       *Machine
 	record  *Proposal // durable
 	joined  meta.ClusterID
-	pending *Proposal // told to make, and not there yet
+	pending *Proposal // told to create this cluster, and has not yet
 }
 
 type clusterModel struct {
 	nodes   []modelNode
-	net     map[string]Message // all that was ever sent
+	net     map[string]Message // every message ever sent
 	made    []meta.ClusterID
 	crashes int
 }
@@ -56,7 +55,7 @@ func (m *clusterModel) clone() *clusterModel {
 	return c
 }
 
-// crashPoint is where a node crashes while it carries effects out.
+// crashPoint is where a node crashes while it executes effects.
 type crashPoint int
 
 const (
@@ -107,7 +106,7 @@ func (m *clusterModel) crash(i int) {
 	n.e = New(nodeID(i), expected, n.record)
 }
 
-// key is equal for states that go on alike.
+// key is equal for equivalent states.
 func (m *clusterModel) key() string {
 	var b bytes.Buffer
 	for i := range m.nodes {
@@ -141,8 +140,8 @@ func writeProposal(b *bytes.Buffer, p *Proposal) {
 	}
 }
 
-// views are the ones that node i may have: any set of candidates of the expected
-// size that holds itself, all of them, or those with what was made.
+// views returns the gossip views that node i may see: any set of candidates of the expected size
+// that contains it, all candidates, or a view with the created clusters.
 func (m *clusterModel) views(i int) []View {
 	var all []identity.NodeID
 	for j := range m.nodes {
@@ -166,7 +165,7 @@ func (m *clusterModel) views(i int) []View {
 func (m *clusterModel) next(visit func(*clusterModel, string)) {
 	for i := range m.nodes {
 		if !m.nodes[i].joined.IsZero() {
-			continue // it has a cluster: it asks and answers no more
+			continue // a node with a cluster no longer asks or answers
 		}
 		var inputs []func(*Machine) Effects
 		for _, v := range m.views(i) {
@@ -220,7 +219,7 @@ func (m *clusterModel) describe() string {
 	return b.String()
 }
 
-// oneCluster is what must hold always: never two, and none without all promises.
+// oneCluster checks the invariant: never two clusters, and no cluster without all promises.
 func oneCluster(m *clusterModel) error {
 	if len(m.made) > 1 {
 		return errors.New("two clusters were made")
@@ -244,7 +243,8 @@ func oneCluster(m *clusterModel) error {
 	return nil
 }
 
-// finish lets a network without faults run, and says whether all got there.
+// finish runs the network without faults, and returns an error unless every node ends in the
+// cluster.
 func (m *clusterModel) finish() error {
 	c := m.clone()
 	c.crashes = 0
@@ -274,7 +274,7 @@ func (m *clusterModel) finish() error {
 	return nil
 }
 
-// Three nodes come to one cluster from wherever crashes and losses have led them.
+// Three nodes agree on one cluster after any sequence of crashes and lost messages.
 func TestThreeAlwaysAgree(t *testing.T) {
 	states := explore(t, newModel(3, 4), func(m *clusterModel) error {
 		return errors.Join(oneCluster(m), m.finish())
@@ -285,8 +285,8 @@ func TestThreeAlwaysAgree(t *testing.T) {
 	t.Log(states, "states")
 }
 
-// Four nodes that expect three, each seeing any three or all four: two makers.
-// There may be none, but never two.
+// Four nodes expect three, and each sees any three or all four, so there can be two founders. They
+// may create no cluster, but never two.
 func TestFourNeverMakeTwo(t *testing.T) {
 	made, stuck, crashes := 0, 0, 1
 	if testing.Short() {
