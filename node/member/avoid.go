@@ -5,7 +5,6 @@ import (
 
 	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/identity"
-	"github.com/waystation/waystation/cluster/logclock"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/transport"
 )
@@ -40,13 +39,6 @@ func (m *Member) unhealthyNodes(v *meta.View) (out []identity.NodeID) {
 		}
 	}
 	return out
-}
-
-// isClockSkewed reports whether a node's clock is known and further from the voters' median than is
-// allowed for a leader.
-func isClockSkewed(n identity.NodeID, v *meta.View, wall func(identity.NodeID) (int64, bool)) bool {
-	own, ok := wall(n)
-	return ok && otherVoterClocks(n, v, wall).Skew(own).Abs() > logclock.Limit
 }
 
 // unavailableNodes returns the nodes that are not serving, disconnected or silent. A leadership

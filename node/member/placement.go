@@ -8,7 +8,6 @@ import (
 
 	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/identity"
-	"github.com/waystation/waystation/cluster/logclock"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/placement"
 	"github.com/waystation/waystation/internal/cadence"
@@ -117,31 +116,4 @@ func (s silenceTracker) observe(n identity.NodeID, ago time.Duration, known bool
 		s[n] = now
 	}
 	return now.Sub(s[n]), true
-}
-
-// Clocks returns the known wall clocks of meta's other voters.
-func (m *Member) Clocks() logclock.Voters {
-	p := m.parts.Load()
-	if p == nil {
-		return logclock.Voters{}
-	}
-	return otherVoterClocks(m.cfg.Identity.Node, p.Meta.View(), m.transport.Clock)
-}
-
-// otherVoterClocks returns the clocks to compare node n's clock with: those of meta's other voters,
-// as far as wall knows them.
-func otherVoterClocks(n identity.NodeID, v *meta.View, wall func(identity.NodeID) (int64, bool)) (c logclock.Voters) {
-	for _, r := range v.Wish(meta.MetaGroup) {
-		if r.Role != meta.Voter {
-			continue
-		}
-		c.Count++
-		if r.Node == n {
-			continue
-		}
-		if at, ok := wall(r.Node); ok {
-			c.Others = append(c.Others, at)
-		}
-	}
-	return c
 }

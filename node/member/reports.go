@@ -3,12 +3,17 @@ package member
 import (
 	"context"
 	"fmt"
+	"math"
+	"slices"
 	"sync"
 
+	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/replica"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/storage"
 )
 
 // Reports returns the replica status of all nodes, including this one. It queries them
@@ -77,4 +82,53 @@ func (m *Member) peerClient(n identity.NodeID) (peerv1.PeerClient, error) {
 		return nil, fmt.Errorf("%w: %s", errNoAddress, n)
 	}
 	return m.pool.Peer(n.String(), addr)
+}
+
+// localReport returns the status of this node's replicas.
+func (m *Member) localReport() *peerv1.ReportResponse {
+	p := m.parts.Load()
+	out := &peerv1.ReportResponse{State: gossip.State(m.state.Load()).String()}
+	if p.Trouble != nil && out.State == gossip.Serving.String() {
+		if t := p.Trouble(); t != "" {
+			out.State = t
+		}
+	}
+	if p.DiskFree != nil {
+		out.DiskFreeBytes = p.DiskFree()
+	}
+	for _, g := range p.Engine.Groups() {
+		st := p.Engine.Status(g)
+		r := &peerv1.GroupReport{
+			Group: uint32(g), Replica: uint64(st.Replica), Leader: uint64(st.Leader), Term: st.Term,
+			Commit: m.commits.expectedIndex(g, st.Term, st.Commit), Applied: st.Applied,
+			Voters: replicaIDsToProto(allVoters(&st.Conf)), Learners: replicaIDsToProto(st.Conf.Learners), Moves: m.moveStatus(g),
+			BusyMs: uint32(min(st.Busy.Milliseconds(), math.MaxUint32)),
+		}
+		if st.Leads && !st.Opened {
+			r.Commit = max(r.Commit, st.Last) // a new leader does not know its predecessor's commit index yet
+		}
+		if st.Err != nil {
+			r.Error = st.Err.Error()
+		}
+		for _, x := range st.Progress {
+			r.Progress = append(r.Progress, &peerv1.ReplicaProgress{Replica: uint64(x.Replica), Match: x.Match, Active: x.Active, Learner: x.Learner})
+		}
+		out.Groups = append(out.Groups, r)
+	}
+	return out
+}
+
+// allVoters returns the voters, including the outgoing voters of a joint configuration.
+func allVoters(c *replica.Conf) []storage.ReplicaID {
+	all := slices.Concat(c.Voters, c.Outgoing)
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+func replicaIDsToProto(ids []storage.ReplicaID) []uint64 {
+	out := make([]uint64, len(ids))
+	for i, id := range ids {
+		out[i] = uint64(id)
+	}
+	return out
 }

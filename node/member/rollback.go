@@ -121,14 +121,6 @@ func ackedBy(v *meta.View, n identity.NodeID, all []replica.Acked) []replica.Ack
 	return append(list, unknown...)
 }
 
-// view returns this node's view of meta, also before Attach.
-func (m *Member) view() *meta.View {
-	if m.cfg.View == nil {
-		return &meta.View{}
-	}
-	return m.cfg.View()
-}
-
 // admitReplicas waits for the other nodes' hellos, and then lets the local replicas take part in
 // raft.
 func (m *Member) admitReplicas(e *cluster.Engine, store *meta.Store) {

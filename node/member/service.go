@@ -4,16 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/waystation/waystation/cluster/gossip"
-	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
-	"github.com/waystation/waystation/cluster/replica"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/storage"
@@ -167,111 +163,3 @@ func (s *peerService) Report(_ context.Context, q *peerv1.ReportRequest) (*peerv
 	}
 	return out, nil
 }
-
-// localReport returns the status of this node's replicas.
-func (m *Member) localReport() *peerv1.ReportResponse {
-	p := m.parts.Load()
-	out := &peerv1.ReportResponse{State: gossip.State(m.state.Load()).String()}
-	if p.Trouble != nil && out.State == gossip.Serving.String() {
-		if t := p.Trouble(); t != "" {
-			out.State = t
-		}
-	}
-	if p.DiskFree != nil {
-		out.DiskFreeBytes = p.DiskFree()
-	}
-	for _, g := range p.Engine.Groups() {
-		st := p.Engine.Status(g)
-		r := &peerv1.GroupReport{
-			Group: uint32(g), Replica: uint64(st.Replica), Leader: uint64(st.Leader), Term: st.Term,
-			Commit: m.commits.expectedIndex(g, st.Term, st.Commit), Applied: st.Applied,
-			Voters: replicaIDsToProto(allVoters(&st.Conf)), Learners: replicaIDsToProto(st.Conf.Learners), Moves: m.moveStatus(g),
-			BusyMs: uint32(min(st.Busy.Milliseconds(), math.MaxUint32)),
-		}
-		if st.Leads && !st.Opened {
-			r.Commit = max(r.Commit, st.Last) // a new leader does not know its predecessor's commit index yet
-		}
-		if st.Err != nil {
-			r.Error = st.Err.Error()
-		}
-		for _, x := range st.Progress {
-			r.Progress = append(r.Progress, &peerv1.ReplicaProgress{Replica: uint64(x.Replica), Match: x.Match, Active: x.Active, Learner: x.Learner})
-		}
-		out.Groups = append(out.Groups, r)
-	}
-	return out
-}
-
-// allVoters returns the voters, including the outgoing voters of a joint configuration.
-func allVoters(c *replica.Conf) []storage.ReplicaID {
-	all := slices.Concat(c.Voters, c.Outgoing)
-	slices.Sort(all)
-	return slices.Compact(all)
-}
-
-func replicaIDsToProto(ids []storage.ReplicaID) []uint64 {
-	out := make([]uint64, len(ids))
-	for i, id := range ids {
-		out[i] = uint64(id)
-	}
-	return out
-}
-
-// Forward implements meta.Forwarder. It sends a command to the node that this node believes to lead
-// meta.
-func (m *Member) Forward(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
-	p := m.parts.Load()
-	if p == nil {
-		return nil, errStarting
-	}
-	n, err := m.metaLeader(p)
-	if err != nil {
-		return nil, err
-	}
-	peer, err := m.peerClient(n)
-	if err != nil {
-		return nil, err
-	}
-	response, err := peer.Propose(ctx, &peerv1.ProposeRequest{Kind: uint32(kind), Body: body})
-	if err != nil {
-		return nil, err
-	}
-	return response.GetResult(), nil
-}
-
-var errNoLeader = errors.New("the meta group has no leader that this node knows of")
-
-var errNoAddress = errors.New("nobody knows where the node is")
-
-func (m *Member) metaLeader(p *Parts) (n identity.NodeID, err error) {
-	st := p.Engine.Status(meta.MetaGroup)
-	if st.Err != nil || st.Leader == 0 && !m.metaLeaderSeen.Load() {
-		return m.anyMetaVoter(p) // the local replica may never see a leader: see replaceStaleMetaReplica
-	}
-	if st.Leader == 0 {
-		return n, errNoLeader
-	}
-	n, ok := p.Meta.View().NodeOf(meta.MetaGroup, st.Leader)
-	if !ok || n == m.cfg.Identity.Node {
-		return n, errNoLeader
-	}
-	return n, nil
-}
-
-// anyMetaVoter returns the other voters of meta in turn. It is used when the local meta replica has
-// stopped or has not seen a leader.
-func (m *Member) anyMetaVoter(p *Parts) (n identity.NodeID, err error) {
-	var voters []identity.NodeID
-	for _, r := range p.Meta.View().Wish(meta.MetaGroup) {
-		if r.Role == meta.Voter && r.Node != m.cfg.Identity.Node {
-			voters = append(voters, r.Node)
-		}
-	}
-	if len(voters) == 0 {
-		return n, errNoLeader
-	}
-	return voters[int(m.nextMetaVoter.Add(1))%len(voters)], nil
-}
-
-// PeerAddress returns the address for gRPC calls to another node, if it is known.
-func (m *Member) PeerAddress(n identity.NodeID) (string, bool) { return m.rpcAddress(n) }

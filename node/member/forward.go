@@ -1,0 +1,64 @@
+package member
+
+import (
+	"context"
+	"errors"
+
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+)
+
+var errNoLeader = errors.New("the meta group has no leader that this node knows of")
+
+// Forward implements meta.Forwarder. It sends a command to the node that this node believes to lead
+// meta.
+func (m *Member) Forward(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
+	p := m.parts.Load()
+	if p == nil {
+		return nil, errStarting
+	}
+	n, err := m.metaLeader(p)
+	if err != nil {
+		return nil, err
+	}
+	peer, err := m.peerClient(n)
+	if err != nil {
+		return nil, err
+	}
+	response, err := peer.Propose(ctx, &peerv1.ProposeRequest{Kind: uint32(kind), Body: body})
+	if err != nil {
+		return nil, err
+	}
+	return response.GetResult(), nil
+}
+
+func (m *Member) metaLeader(p *Parts) (n identity.NodeID, err error) {
+	st := p.Engine.Status(meta.MetaGroup)
+	if st.Err != nil || st.Leader == 0 && !m.metaLeaderSeen.Load() {
+		return m.anyMetaVoter(p) // the local replica may never see a leader: see replaceStaleMetaReplica
+	}
+	if st.Leader == 0 {
+		return n, errNoLeader
+	}
+	n, ok := p.Meta.View().NodeOf(meta.MetaGroup, st.Leader)
+	if !ok || n == m.cfg.Identity.Node {
+		return n, errNoLeader
+	}
+	return n, nil
+}
+
+// anyMetaVoter returns the other voters of meta in turn. It is used when the local meta replica has
+// stopped or has not seen a leader.
+func (m *Member) anyMetaVoter(p *Parts) (n identity.NodeID, err error) {
+	var voters []identity.NodeID
+	for _, r := range p.Meta.View().Wish(meta.MetaGroup) {
+		if r.Role == meta.Voter && r.Node != m.cfg.Identity.Node {
+			voters = append(voters, r.Node)
+		}
+	}
+	if len(voters) == 0 {
+		return n, errNoLeader
+	}
+	return voters[int(m.nextMetaVoter.Add(1))%len(voters)], nil
+}

@@ -1,0 +1,106 @@
+package member
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/transport"
+	"github.com/waystation/waystation/storage"
+)
+
+// createTransport creates the raft transport, which Open starts. It carries no messages until
+// Attach.
+func (m *Member) createTransport(id meta.ClusterID) (err error) {
+	c := transport.DefaultConfig()
+	c.Self, c.Boot, c.Life, c.Name = m.cfg.Identity.Node, m.cfg.Identity.Boot, m.cfg.Identity.Life, m.cfg.Settings.Name
+	c.Cluster, c.Feature, c.Format, c.Wall = id, featureLevel, m.cfg.Format, m.cfg.Wall
+	c.Listener, c.TLS, c.Dial = m.cfg.Listener, m.cfg.TLS, m.cfg.Dial
+	c.Resolve, c.Address, c.Admit = m.nodeOfReplica, m.transportAddress, m.admitPeer
+	c.Receive, c.ReceiveSnapshot, c.Unreachable = m.gate.Receive, m.gate.ReceiveSnapshot, m.gate.Unreachable
+	c.Gone = m.onPeerExit
+	c.Acked, c.Met = m.ackedForHello, m.onHello
+	c.Together, c.Headroom = m.gate.Together, m.cfg.Headroom
+	c.Logger, c.Registerer = m.log, m.cfg.Registerer
+	if m.transport, err = transport.New(c); err != nil {
+		return err
+	}
+	m.listeners = newSharedListener(m.transport.GRPCListener())
+	m.tasks.Go(func() { m.listeners.acceptLoop(m.ctx.Done()) })
+	return nil
+}
+
+// Transport returns the transport for raft messages.
+func (m *Member) Transport() cluster.Transport { return m.transport }
+
+// admitPeer refuses a connection from a node that has another storage format, was removed, or has a
+// certificate for the wrong host. It accepts unknown nodes, because this node's view may be
+// outdated.
+func (m *Member) admitPeer(h transport.Hello) error {
+	if h.Format != m.cfg.Format {
+		return fmt.Errorf("%w: its storage format is %d, this node's %d: update the older one", transport.ErrIncompatible, h.Format, m.cfg.Format)
+	}
+	p := m.parts.Load()
+	if p == nil {
+		return nil
+	}
+	if n, ok := p.Meta.View().Node(h.Node); ok && n.State == meta.NodeRemoved {
+		return fmt.Errorf("%w: node %s (%s): start it on an empty --data-dir to join anew", transport.ErrRemoved, n.Name, h.Node)
+	}
+	return m.verifyNode(peerCertificate(h.TLS), h.Node)
+}
+
+// nodeOfReplica returns the node that hosts a replica.
+func (m *Member) nodeOfReplica(g storage.GroupID, r storage.ReplicaID) (identity.NodeID, bool) {
+	p := m.parts.Load()
+	if p == nil {
+		return identity.NodeID{}, false
+	}
+	return p.Meta.View().NodeOf(g, r)
+}
+
+// onPeerExit is called when the process of node n has exited. It triggers elections in the groups
+// that n led.
+func (m *Member) onPeerExit(n identity.NodeID) {
+	m.gate.Gone(func(g storage.GroupID, r storage.ReplicaID) bool {
+		at, ok := m.nodeOfReplica(g, r)
+		return ok && at == n
+	})
+}
+
+// transportAddress returns a node's peer address. It prefers gossip, which learns of a change
+// first, and falls back to meta's durable record. An untrusted address is safe here, because the
+// transport's hello verifies the node's identity.
+func (m *Member) transportAddress(n identity.NodeID) (string, bool) {
+	if m.gossip != nil {
+		for _, x := range m.gossip.Members() {
+			if x.Node == n && x.Peer != "" {
+				return x.Peer, true
+			}
+		}
+	}
+	if p := m.parts.Load(); p != nil {
+		if x, ok := p.Meta.View().Node(n); ok && x.Addresses.Peer != "" {
+			return x.Addresses.Peer, true
+		}
+	}
+	return "", false
+}
+
+// rpcAddress returns a node's peer address for gRPC calls, where only the certificate identifies
+// the other side. So with TLS it ignores a gossip address whose host differs from meta's record.
+func (m *Member) rpcAddress(n identity.NodeID) (string, bool) {
+	addr, ok := m.transportAddress(n)
+	if host := m.hostOf(n); ok && m.cfg.TLS != nil && host != "" && withoutPort(addr) != host {
+		x, _ := m.parts.Load().Meta.View().Node(n)
+		return x.Addresses.Peer, true
+	}
+	return addr, ok
+}
+
+var errNoAddress = errors.New("nobody knows where the node is")
+
+// PeerAddress returns the address for gRPC calls to another node, if it is known.
+func (m *Member) PeerAddress(n identity.NodeID) (string, bool) { return m.rpcAddress(n) }
