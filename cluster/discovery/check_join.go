@@ -71,7 +71,7 @@ func checkNode(here, there Party) error {
 	case there.ClusterName != here.ClusterName:
 		return fmt.Errorf("%w: it is called %q there and %q here (--cluster-name)", ErrOtherName, there.ClusterName, here.ClusterName)
 	case there.Cluster.IsZero():
-		return fmt.Errorf("%w: node %s waits itself to join one, or for --bootstrap-expect", ErrNoCluster, there.Node)
+		return fmt.Errorf("%w: node %s is itself waiting to join one, or for --bootstrap-expect", ErrNoCluster, there.Node)
 	case !here.Cluster.IsZero() && here.Cluster != there.Cluster:
 		return fmt.Errorf("%w: %s belongs to cluster %s and that node to %s; two clusters are never merged: "+
 			"start with an empty --data-dir to join that one, or without --join to go on with this one",

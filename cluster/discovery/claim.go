@@ -50,7 +50,7 @@ func (c *Claim) Close() error {
 		return nil
 	}
 	if err := os.Remove(c.path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("take claim back: %w", err)
+		return fmt.Errorf("withdraw port claim: %w", err)
 	}
 	return nil
 }

@@ -94,7 +94,7 @@ const pollInterval = 50 * time.Millisecond
 func (h *Home) Decide(ctx context.Context, cluster string, self Self) (*Decision, error) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	busy := fmt.Errorf("another node of this machine is making the cluster %q and does not come to an end", cluster)
+	busy := fmt.Errorf("another node of this machine is creating the cluster %q and has not finished", cluster)
 	why := busy
 	for {
 		d, err := h.tryDecide(ctx, cluster, self)

@@ -119,7 +119,7 @@ func TestOneIsFirstAndGivesItBack(t *testing.T) {
 		t.Fatal(a, err)
 	}
 	other := Self{Node: nodeID(1), DataDir: "/other"}
-	if d, err := p.decides(other); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "making the cluster") {
+	if d, err := p.decides(other); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "creating the cluster") {
 		t.Fatalf("a second one: %v %v", d, err)
 	}
 	if d, err := p.home.Decide(t.Context(), "another name", other); err != nil || d.Choice != Bootstrap || d.Done(nil) != nil {

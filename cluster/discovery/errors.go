@@ -23,7 +23,7 @@ var (
 	// ErrSeveral means that several clusters with the same name run on this machine.
 	ErrSeveral = errors.New("several clusters of this name run on this machine")
 	// ErrNoHome means that the Home folder cannot be created.
-	ErrNoHome = errors.New("no folder can be made for it")
+	ErrNoHome = errors.New("the folder cannot be created")
 	// ErrPortTaken means that another program uses a default port.
 	ErrPortTaken = errors.New("port is taken by another program")
 )

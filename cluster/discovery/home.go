@@ -31,14 +31,14 @@ type Home struct {
 func OpenHome(dir string) (*Home, error) {
 	host, err := os.Hostname()
 	if err != nil {
-		return nil, fmt.Errorf("open the nodes' meeting place: %w", err)
+		return nil, fmt.Errorf("open the local discovery folder: %w", err)
 	}
 	if dir == "" {
 		dir = filepath.Join(defaultHomeDir(), hostDirName(host))
 	}
 	h := &Home{dir: dir, host: host}
 	if err := ensurePrivateDir(dir); err != nil {
-		return nil, fmt.Errorf("open the nodes' meeting place: %w", err)
+		return nil, fmt.Errorf("open the local discovery folder: %w", err)
 	}
 	return h, nil
 }

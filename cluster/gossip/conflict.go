@@ -100,7 +100,7 @@ func (g *Gossip) reannounce() {
 		at := others[(from+i)%len(others)].Address
 		ctx, cancel := context.WithTimeout(g.ctx, joinTimeout)
 		if err := g.joinOne(ctx, at); err != nil {
-			g.log.Debug("a member was not told of the new address", "address", at, "error", err)
+			g.log.Debug("cannot announce the new address to a member", "address", at, "error", err)
 		}
 		cancel()
 	}

@@ -206,7 +206,7 @@ func (g *Gossip) leave(timeout time.Duration) error {
 	// Other nodes distinguish a leave from a failure by the state in the record. Send the record
 	// first, because memberlist's leave message removes it from the broadcast queue.
 	if err := g.broadcastMeta(max(timeout/2, time.Millisecond)); err != nil {
-		g.log.Debug("the others may not hear why this node is gone", "error", err)
+		g.log.Debug("other nodes may treat this node's leave as a failure", "error", err)
 	}
 	if err := g.list.Leave(max(timeout-time.Since(begun), time.Millisecond)); err != nil {
 		return fmt.Errorf("leave gossip: %w", err)

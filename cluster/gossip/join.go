@@ -170,9 +170,9 @@ func checkCompatible(here, there helloResponse) error {
 	case len(here.keys) > 0 && len(there.keys) == 0:
 		return fmt.Errorf("%w: this node encrypts and that one has no key file", ErrKey)
 	case len(here.keys) > 0 && !slices.Contains(there.keys, here.keys[0]):
-		return fmt.Errorf("%w: the key that this node encrypts with (the first of its file) is not among that node's", ErrKey)
+		return fmt.Errorf("%w: this node's encryption key (the first in its file) is not in that node's key file", ErrKey)
 	case len(here.keys) > 0 && !slices.Contains(here.keys, there.keys[0]):
-		return fmt.Errorf("%w: the key that that node encrypts with is not in this node's file", ErrKey)
+		return fmt.Errorf("%w: that node's encryption key is not in this node's key file", ErrKey)
 	}
 	return nil
 }
@@ -262,7 +262,7 @@ func (g *Gossip) tryJoin(source func(context.Context) []string, lastFailure stri
 	case g.ctx.Err() != nil:
 		return lastFailure
 	case err.Error() != lastFailure:
-		g.log.Warn("no node was reached; trying on", "error", err)
+		g.log.Warn("no node was reached; retrying", "error", err)
 	}
 	return err.Error()
 }
@@ -276,6 +276,6 @@ func (g *Gossip) retryFailedMember() {
 	ctx, cancel := context.WithTimeout(g.ctx, joinTimeout)
 	defer cancel()
 	if err := g.joinOne(ctx, at); err != nil {
-		g.log.Debug("a failed member is still away", "address", at, "error", err)
+		g.log.Debug("a failed member is still unreachable", "address", at, "error", err)
 	}
 }

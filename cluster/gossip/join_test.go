@@ -41,11 +41,11 @@ func TestJoinSaysWhatIsWrong(t *testing.T) {
 		text        string
 	}{
 		"other name":       {cluster("red"), cluster("blue"), ErrLabel, `"blue"`},
-		"other key":        {keys(one), keys(two), ErrKey, "encrypts with"},
+		"other key":        {keys(one), keys(two), ErrKey, "encryption key"},
 		"key only here":    {keys(one), cluster("test"), ErrKey, "this node encrypts"},
 		"key only there":   {cluster("test"), keys(one), ErrKey, "that node encrypts"},
-		"their key is new": {keys(one), keys(both), ErrKey, "is not in this node's file"},
-		"our key is new":   {keys(both), keys(one), ErrKey, "not among that node's"},
+		"their key is new": {keys(one), keys(both), ErrKey, "is not in this node's key file"},
+		"our key is new":   {keys(both), keys(one), ErrKey, "is not in that node's key file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, b := start(t, 1, c.here), start(t, 2, c.there)

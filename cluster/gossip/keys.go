@@ -69,7 +69,7 @@ func parseKeys(data []byte) ([][]byte, error) {
 		return nil, err
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("no key in it")
+		return nil, errors.New("the file has no key")
 	}
 	if len(keys) > maxKeys {
 		return nil, fmt.Errorf("%d keys, %d at most", len(keys), maxKeys)
@@ -144,7 +144,7 @@ func (g *Gossip) keyReloadLoop(every time.Duration) {
 		if err.Error() != lastFailure {
 			lastFailure = err.Error()
 			g.metrics.keyErrors.Inc()
-			g.log.Error("the gossip keys stay as they were: mend the key file", "err", err)
+			g.log.Error("cannot reload the gossip keys, the old ones stay in use: fix the key file", "err", err)
 		}
 	}
 }

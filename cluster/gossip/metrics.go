@@ -21,12 +21,12 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 		return prometheus.Opts{Namespace: "waystation", Subsystem: "gossip", Name: name, Help: help}
 	}
 	m := &metrics{
-		members:   prometheus.NewGauge(prometheus.GaugeOpts(opts("members", "Members that gossip holds to be alive, this node too."))),
-		changes:   prometheus.NewCounter(prometheus.CounterOpts(opts("changes_total", "Members that came, went, or changed their record."))),
-		joins:     prometheus.NewCounterVec(prometheus.CounterOpts(opts("joins_total", "Tries to join an address.")), []string{"result"}),
+		members:   prometheus.NewGauge(prometheus.GaugeOpts(opts("members", "Members that gossip considers alive, including this node."))),
+		changes:   prometheus.NewCounter(prometheus.CounterOpts(opts("changes_total", "Times that a member joined, left, or changed its record."))),
+		joins:     prometheus.NewCounterVec(prometheus.CounterOpts(opts("joins_total", "Attempts to join an address.")), []string{"result"}),
 		refused:   prometheus.NewCounterVec(prometheus.CounterOpts(opts("refused_total", "Packets, streams and member records that were refused.")), []string{"reason"}),
 		conflicts: prometheus.NewCounter(prometheus.CounterOpts(opts("conflicts_total", "Times that two running processes had one node id."))),
-		keyLoads:  prometheus.NewCounter(prometheus.CounterOpts(opts("key_reloads_total", "Times that other keys were taken from the key file."))),
+		keyLoads:  prometheus.NewCounter(prometheus.CounterOpts(opts("key_reloads_total", "Times that changed keys were loaded from the key file."))),
 		keyErrors: prometheus.NewCounter(prometheus.CounterOpts(opts("key_reload_errors_total", "Times that a changed key file could not be used."))),
 	}
 	// Export every series at 0, so that an alert can see its first increase.

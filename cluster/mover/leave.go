@@ -25,7 +25,7 @@ func (m *Mover) Leave(in Input) Step {
 	case len(able) == 0:
 		g.addWaitReason("nobody can take over the leadership")
 	case m.transferTried && in.Now-m.lastTransferAt < m.cfg.Steady:
-		g.addWaitReason("its leadership is to move, and has not yet")
+		g.addWaitReason("its leadership transfer has not finished")
 	default:
 		to := g.chooseSuccessor(able)
 		m.lastTransferAt, m.transferTried = in.Now, true

@@ -110,7 +110,7 @@ func (g *groupPlanner) explainNotReady(id storage.ReplicaID) {
 	p, ok := g.progress(id)
 	switch {
 	case !ok || !g.m.isAlive(g.in, id):
-		g.addWaitReason("%s is not heard of", g.describeReplica(id))
+		g.addWaitReason("%s is not responding", g.describeReplica(id))
 	case p.Snapshot:
 		g.addWaitReason("%s takes a snapshot", g.describeReplica(id))
 	case !g.caughtUp(id) && g.in.LogBytes != nil:
@@ -159,7 +159,7 @@ func (g *groupPlanner) planReport() (Step, bool) {
 		Group: g.in.Group, Version: g.placement.Version, Term: g.in.Term, Voters: g.voters, Learners: g.learners,
 	}
 	if last := g.m.reported; last != nil && reflect.DeepEqual(last, r) && g.in.Now-g.m.reportedAt < g.m.cfg.Steady {
-		g.addWaitReason("meta has the report, and its answer is to come")
+		g.addWaitReason("waiting for meta to confirm the report")
 		return Step{}, true
 	}
 	return Step{Kind: Report, Report: r, Text: g.name() + ": report to meta"}, true
@@ -179,7 +179,7 @@ func (g *groupPlanner) planLeaveJoint() Step {
 				return s
 			}
 		}
-		g.addWaitReason("%s leads and is to vote no more", g.describeReplica(g.in.Self))
+		g.addWaitReason("%s leads and must first hand over, because it loses its vote", g.describeReplica(g.in.Self))
 		return Step{}
 	}
 	g.m.jointSince = g.in.Now

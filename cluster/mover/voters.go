@@ -39,7 +39,7 @@ func (g *groupPlanner) planVoterChange() (Step, bool) {
 				g.explainNotReady(id)
 			}
 		}
-		g.addWaitReason("of the voters that it should have, too few live")
+		g.addWaitReason("too few of its desired voters are alive")
 		return Step{}, false
 	}
 	return g.voterChangeStep(target), true

@@ -83,7 +83,7 @@ func (p *planner) keepInPlace(g storage.GroupID, current []meta.Replica) []assig
 	out := make([]assignment, len(current))
 	for i, r := range current {
 		out[i] = assignment{p.node(r.Node), r.Role}
-		p.addBlocked(g, out[i].node, "keeps its replica: no node stands that could take it")
+		p.addBlocked(g, out[i].node, "keeps its replica: no node is available to take it")
 	}
 	return out
 }
@@ -149,7 +149,7 @@ func (p *planner) fillWithCurrentNodes(g storage.GroupID, current []meta.Replica
 	})
 	if len(picks) < copies {
 		p.blocked = append(p.blocked, Reason{
-			Group: g, Text: fmt.Sprintf("%s: no node stands that could take copy %d of %d", groupName(g), len(picks)+1, copies),
+			Group: g, Text: fmt.Sprintf("%s: no node is available to take copy %d of %d", groupName(g), len(picks)+1, copies),
 		})
 	}
 	return picks

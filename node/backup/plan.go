@@ -230,5 +230,5 @@ func describeLoss(c cluster.Copy, here map[storage.ReplicaID]bool, absent []stri
 	if majority(c.Conf.Voters) && majority(c.Conf.Outgoing) {
 		return "nothing: a majority of its voters is here"
 	}
-	return fmt.Sprintf("what was acknowledged behind entry %d, by %s", c.Last.Index, strings.Join(absent, ", "))
+	return fmt.Sprintf("what was acknowledged after entry %d, by %s", c.Last.Index, strings.Join(absent, ", "))
 }

@@ -54,7 +54,7 @@ func Restore(dir, dataDir, name string, retention time.Duration, logger *slog.Lo
 	}
 	temp := filepath.Clean(dataDir) + ".restoring"
 	if err = ensureEmptyDir(temp); err != nil {
-		return c, fmt.Errorf("restore: %w: remove it, it is what an earlier try left", err)
+		return c, fmt.Errorf("restore: %w: it is left over from an earlier attempt, remove it", err)
 	}
 	c, err = restore(dir, temp, name, m, retention, logger)
 	if err == nil {
@@ -83,7 +83,7 @@ func verifyChecksums(dir string, m *Manifest) error {
 			return fmt.Errorf("read %s: %w", path, err)
 		}
 		if n != f.Bytes || hex.EncodeToString(sum.Sum(nil)) != f.SHA256 {
-			return fmt.Errorf("%w: %s is not as it was written: use another backup", ErrDamaged, path)
+			return fmt.Errorf("%w: %s does not match its checksum: use another backup", ErrDamaged, path)
 		}
 	}
 	return nil
@@ -109,7 +109,7 @@ func restore(dir, dataDir, name string, m *Manifest, retention time.Duration, lo
 	}
 	for _, f := range m.Files[1:] {
 		if int(f.Group) >= len(replicas) {
-			return c, fmt.Errorf("%w: %s is of no partition", ErrDamaged, f.Name)
+			return c, fmt.Errorf("%w: %s belongs to no partition", ErrDamaged, f.Name)
 		}
 		old := newOverdueCounter(retention)
 		if err := t.restorePartition(f, replicas[f.Group], old); err != nil {
@@ -165,7 +165,7 @@ func readHead(r io.Reader) (*waystationv1.GroupHead, error) {
 	}
 	head := &waystationv1.GroupHead{}
 	if crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)) != binary.BigEndian.Uint32(front[len(headMagic)+4:]) || proto.Unmarshal(data, head) != nil {
-		return nil, fmt.Errorf("%w: its head's checksum does not fit", ErrDamaged)
+		return nil, fmt.Errorf("%w: its head does not match its checksum", ErrDamaged)
 	}
 	return head, nil
 }

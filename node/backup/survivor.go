@@ -20,7 +20,7 @@ var (
 	// ErrNoFolder means that a folder is not a node's data folder.
 	ErrNoFolder = errors.New("not a data folder")
 	// ErrOther means that the data folders belong to different clusters.
-	ErrOther = errors.New("data folders are of different clusters")
+	ErrOther = errors.New("data folders belong to different clusters")
 	// ErrNoPartition means that the cluster has no such partition.
 	ErrNoPartition = errors.New("no such partition")
 	// ErrNoCopy means that none of the folders has a readable copy of a group.
@@ -154,7 +154,7 @@ func noCopyRemedy(g storage.GroupID) string {
 	if g == meta.MetaGroup {
 		return "or restore a backup"
 	}
-	return fmt.Sprintf("or restore a backup, or have it begin anew with --empty-partition %d (what was in it is lost, all others are kept)", g-1)
+	return fmt.Sprintf("or restore a backup, or restart it without data with --empty-partition %d (its packets are lost, the other partitions are kept)", g-1)
 }
 
 func groupName(g storage.GroupID) string {

@@ -89,7 +89,7 @@ var errNoGroup = errors.New("there is no such group")
 func (c *Copies) peerClient(n identity.NodeID) (peerv1.CopiesClient, error) {
 	addr, ok := c.cfg.Nodes.PeerAddress(n)
 	if !ok {
-		return nil, fmt.Errorf("nobody knows where node %s is", n)
+		return nil, fmt.Errorf("the address of node %s is not known", n)
 	}
 	conn, err := c.cfg.Nodes.Pool().Conn(n.String(), addr)
 	if err != nil {

@@ -54,7 +54,7 @@ func (c *Copies) verifyGroup(ctx context.Context, g storage.GroupID, v *waystati
 			return
 		}
 		if try == len(compareDistances)-1 {
-			v.Error = "a replica was too fast for the others at every try; try again with less load"
+			v.Error = "at every attempt a replica was already past the entry to compare; try again with less load"
 		}
 	}
 }
@@ -172,7 +172,7 @@ func (c *Copies) advanceLeader(ctx context.Context, g storage.GroupID, leader id
 			return n, err
 		})
 	if err != nil {
-		return fmt.Errorf("have the leader go on to entry %d: %w", index, err)
+		return fmt.Errorf("advance the leader to entry %d: %w", index, err)
 	}
 	return nil
 }

@@ -95,7 +95,7 @@ func TestVerifyAimsFurtherAheadOfAFastReplica(t *testing.T) {
 			{Node: "one", NodeId: identity.NodeID{1}.String(), Replica: 7, Checksum: 1, Records: 2, Bytes: 3, Payloads: 4, Error: "bad", Damaged: true},
 		}}
 		if at == 9000 {
-			last.Index, last.Replicas, last.Error = 8292, nil, "a replica was too fast for the others at every try; try again with less load"
+			last.Index, last.Replicas, last.Error = 8292, nil, "at every attempt a replica was already past the entry to compare; try again with less load"
 		}
 		want := &waystationv1.VerifyClusterResponse{Groups: []*waystationv1.VerifiedGroup{{Meta: true, Index: 102}, {Index: 102}, last}}
 		if !proto.Equal(got, want) {
@@ -117,7 +117,7 @@ func TestVerifyMarksDifferentReplicas(t *testing.T) {
 
 func TestReplicaWithoutAnAnswer(t *testing.T) {
 	c := (&fakePeer{verify: func(*peerv1.VerifyRequest, peerv1.Copies_VerifyServer) error { return nil }}).copies(t)
-	for node, want := range map[byte]string{1: "unexpected EOF", 9: "nobody knows"} {
+	for node, want := range map[byte]string{1: "unexpected EOF", 9: "the address of node"} {
 		a := &replicaCheck{node: identity.NodeID{node}, armed: make(chan struct{})}
 		equal(t, want, strings.HasPrefix(c.requestChecksum(t.Context(), 2, 1, a).GetError(), want), true)
 		select {

@@ -41,10 +41,10 @@ func (a *advertiser) initialAddress(ctx context.Context, bind netip.Addr) (at ne
 	at = bind
 	if bind.IsUnspecified() {
 		if at, _ = gossip.PrivateAddr(); !at.IsValid() {
-			return at, false, fmt.Errorf("%w, and this machine has no address on a network: name a host that there is", err)
+			return at, false, fmt.Errorf("%w, and this machine has no address on a network: name a host that exists", err)
 		}
 	}
-	a.logger.Warn("the host of --advertise is not known yet: gossip tells the others this machine's own address until the next start",
+	a.logger.Warn("the host of --advertise is not known yet: gossip advertises this machine's own address until the next start",
 		"advertise", a.host, "gossip", at, "err", err)
 	return at, false, nil
 }
@@ -90,7 +90,7 @@ func (a *advertiser) retryLookup(ctx context.Context, told netip.Addr) {
 			a.logger.Info("the host of --advertise is known now", "advertise", a.host, "address", told)
 			return
 		default:
-			a.logger.Error("the host of --advertise has another address than gossip told the others: restart this node",
+			a.logger.Error("the host of --advertise resolves to a different address than gossip advertises: restart this node",
 				"advertise", a.host, "addresses", found, "gossip", told)
 			return
 		}

@@ -29,7 +29,7 @@ func (n *lateResolver) LookupNetIP(context.Context, string, string) ([]netip.Add
 func TestAdvertisedNameAppearsLater(t *testing.T) {
 	for found, want := range map[string]string{
 		"10.0.0.7":  "level=INFO msg=\"the host of --advertise is known now\"",
-		"192.0.2.1": "level=ERROR msg=\"the host of --advertise has another address than gossip told the others: restart this node\"",
+		"192.0.2.1": "level=ERROR msg=\"the host of --advertise resolves to a different address than gossip advertises: restart this node\"",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer

@@ -142,12 +142,12 @@ func (m *Member) logBootstrapSendError(ctx context.Context, n identity.NodeID, e
 			f.lastTLSError = why.Error()
 			f.mu.Unlock()
 			if !again {
-				m.log.Error("a node was not asked for its promise", "node", n, "err", why)
+				m.log.Error("cannot ask a node for its bootstrap promise", "node", n, "err", why)
 			}
 			return
 		}
 	}
-	m.log.Debug("a node was not asked for its promise", "node", n, "err", err)
+	m.log.Debug("cannot ask a node for its bootstrap promise", "node", n, "err", err)
 }
 
 func (m *Member) sendBootstrapMessage(ctx context.Context, x expect.Message) error {

@@ -112,7 +112,7 @@ func (m *Member) joinCluster(ctx context.Context, seeds []string) (Belonging, er
 		}
 		if time.Since(loggedAt) > joinLogInterval {
 			loggedAt = time.Now()
-			m.log.Info("waiting to be taken into a cluster", "join", seeds, "last", errors.Join(last, seedFailures.lastErr, tlsFailures.lastErr))
+			m.log.Info("waiting to join a cluster", "join", seeds, "last", errors.Join(last, seedFailures.lastErr, tlsFailures.lastErr))
 		}
 		select {
 		case <-tick.C:
@@ -149,7 +149,7 @@ func (m *Member) requestJoin(ctx context.Context, member gossip.Member) (Belongi
 	if copy(b.Cluster[:], response.GetClusterId()) != len(b.Cluster) || b.Cluster.IsZero() || b.Replica == 0 || b.Partitions == 0 {
 		return Belonging{}, fmt.Errorf("%s answered without a cluster", member.Name)
 	}
-	m.log.Info("taken into the cluster", "cluster", b.Cluster, "name", b.Name, "by", member.Name)
+	m.log.Info("joined the cluster", "cluster", b.Cluster, "name", b.Name, "by", member.Name)
 	return b, nil
 }
 

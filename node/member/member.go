@@ -183,7 +183,7 @@ func (m *Member) Stop(ctx context.Context) {
 	m.stopOnce.Do(func() {
 		if m.gossip != nil {
 			if err := m.gossip.Leave(ctx, time.Second); err != nil {
-				m.log.Debug("left gossip without a word", "err", err)
+				m.log.Debug("could not announce leaving gossip", "err", err)
 			}
 		}
 		m.cancel()

@@ -70,7 +70,7 @@ func parseBelonging(data []byte) (Belonging, error) {
 	}
 	copy(b.Cluster[:], data[1:17])
 	if b.Cluster.IsZero() || b.Partitions == 0 || b.Replica == 0 {
-		return Belonging{}, fmt.Errorf("%w: a zero that must not be", errMembershipRecord)
+		return Belonging{}, fmt.Errorf("%w: a required field is zero", errMembershipRecord)
 	}
 	return b, nil
 }
@@ -121,7 +121,7 @@ func BuryMeta(log *storage.Log, b *Belonging) error {
 		batch := log.NewBatch()
 		batch.PutReplica(storage.ReplicaMeta{Group: r.Group, Replica: r.Replica, State: storage.ReplicaTombstone})
 		if err := batch.Commit(true); err != nil {
-			return fmt.Errorf("bury replica %d of meta: %w", r.Replica, err)
+			return fmt.Errorf("write tombstone for replica %d of meta: %w", r.Replica, err)
 		}
 	}
 	return nil

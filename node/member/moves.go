@@ -186,7 +186,7 @@ func (m *Member) stepMover(p *Parts, v *meta.View, st *cluster.Status, avoid []i
 	term := st.Term
 	done := func(err error) {
 		if err != nil && m.ctx.Err() == nil && !errors.Is(err, meta.ErrStale) {
-			m.log.Debug("step not made", "step", s.Text, "err", err)
+			m.log.Debug("mover step failed", "step", s.Text, "err", err)
 		}
 		m.movers.mu.Lock()
 		x.finished = append(x.finished, finishedStep{term, outcomeOf(s.Kind, err)})

@@ -84,7 +84,7 @@ func (m *Member) replaceCopiedReplica(p *Parts, g storage.GroupID, copied storag
 	return next, err
 }
 
-var errRetryReplace = errors.New("meta has to change the group's voters first")
+var errRetryReplace = errors.New("meta must change the group's voters first")
 
 // queryMetaReplica asks the other nodes for the id of this node's meta replica. The request also
 // records this start. It returns ErrRefused if the cluster refuses this node.

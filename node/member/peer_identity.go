@@ -57,7 +57,7 @@ func (m *Member) verifyNode(cert *x509.Certificate, id identity.NodeID) error {
 // verifyHost returns an error if cert is not valid for host.
 func verifyHost(cert *x509.Certificate, host string, id identity.NodeID) error {
 	if cert == nil {
-		return fmt.Errorf("%w: node %s is at %s, and there is none", errWrongCertificate, id, host)
+		return fmt.Errorf("%w: node %s is at %s, and no certificate was presented", errWrongCertificate, id, host)
 	}
 	if err := cert.VerifyHostname(host); err != nil {
 		return fmt.Errorf("%w: node %s is at %s: if it moved, give it one for both hosts until it has started once: %w", errWrongCertificate, id, host, err)
@@ -79,7 +79,7 @@ func (m *Member) verifyNodeRecord(cert *x509.Certificate, n meta.Node, fromSelf 
 		}
 		return verifyHost(cert, host, n.ID)
 	case was != "" && was != host:
-		return fmt.Errorf("%w: node %s is at %s, and another one says that it is at %s", errWrongCertificate, n.ID, was, host)
+		return fmt.Errorf("%w: node %s is at %s, and another node claims that it is at %s", errWrongCertificate, n.ID, was, host)
 	}
 	return nil
 }

@@ -66,9 +66,9 @@ func (m *Member) updatePlacement(p *Parts, silent silenceTracker, load *cpuLoad)
 	})
 	switch {
 	case err == nil:
-		m.log.Info("map drawn", "groups", len(r.Groups), "why", r.Why, "moving", r.Moving)
+		m.log.Info("placement map updated", "groups", len(r.Groups), "why", r.Why, "moving", r.Moving)
 	case !errors.Is(err, meta.ErrStale) && m.ctx.Err() == nil:
-		m.log.Warn("map not drawn", "err", err)
+		m.log.Warn("placement map not updated", "err", err)
 	}
 }
 

@@ -162,7 +162,7 @@ func (m *Member) replaceQuarantined(p *Parts, r meta.Replica, why error) {
 	switch {
 	case errors.Is(err, meta.ErrLastCopies):
 		m.log.Error("replica is damaged and cannot be replaced: its group has no majority of copies without it. Bring the nodes back that have others; "+
-			"or stop this node and look what `recover --data-dir DIR` can save, or `restore` a backup",
+			"or stop this node and check what `recover --data-dir DIR` can save, or `restore` a backup",
 			"group", r.Group, "partition", int64(r.Group)-1, "replica", r.ID, "why", why)
 	case err != nil:
 		m.log.Error("quarantined replica is not replaced", "group", r.Group, "replica", r.ID, "why", why, "err", err)
@@ -182,7 +182,7 @@ func (m *Member) deleteAndReport(p *Parts, v *meta.View, r meta.Replica) {
 	}
 	err := m.callMeta(func(ctx context.Context) error { return p.Calls.ReplicaGone(ctx, r.Group, r.ID) })
 	if err != nil && m.ctx.Err() == nil {
-		m.log.Warn("meta was not told of a deleted replica", "group", r.Group, "replica", r.ID, "err", err)
+		m.log.Warn("cannot report a deleted replica to meta", "group", r.Group, "replica", r.ID, "err", err)
 	}
 }
 

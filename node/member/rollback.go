@@ -95,7 +95,7 @@ func (m *Member) ackedForHello(of identity.NodeID) string {
 		for ; len(text) > transport.MaxAcked; text = cluster.AppendAcked(nil, list[:n]) {
 			n = n * transport.MaxAcked / len(text)
 		}
-		m.log.Warn("a node is not told of all that its replicas may have acknowledged: there are too many", "node", of, "replicas", len(list), "told", n)
+		m.log.Warn("too many replicas for one hello: the node receives only some of their acknowledgements", "node", of, "replicas", len(list), "told", n)
 	}
 	if len(list) == 0 {
 		return ""

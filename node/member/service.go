@@ -60,7 +60,7 @@ func (s *peerService) Join(ctx context.Context, q *peerv1.JoinRequest) (*peerv1.
 	case len(q.GetClusterId()) > 0 && !slices.Equal(q.GetClusterId(), b.Cluster[:]):
 		return nil, status.Errorf(codes.FailedPrecondition, "this is cluster %s, and the data folder belongs to another: clusters never merge", b.Cluster)
 	case q.GetNode().GetFormat() != s.m.cfg.Format:
-		return nil, status.Errorf(codes.FailedPrecondition, "storage format %d does not go with %d here: update the older build", q.GetNode().GetFormat(), s.m.cfg.Format)
+		return nil, status.Errorf(codes.FailedPrecondition, "storage format %d is not compatible with %d here: update the older build", q.GetNode().GetFormat(), s.m.cfg.Format)
 	}
 	if err := s.m.verifyNodeRecord(callerCertificate(ctx), n, true); err != nil {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())

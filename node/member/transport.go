@@ -100,7 +100,7 @@ func (m *Member) rpcAddress(n identity.NodeID) (string, bool) {
 	return addr, ok
 }
 
-var errNoAddress = errors.New("nobody knows where the node is")
+var errNoAddress = errors.New("the node's address is not known")
 
 // PeerAddress returns the address for gRPC calls to another node, if it is known.
 func (m *Member) PeerAddress(n identity.NodeID) (string, bool) { return m.rpcAddress(n) }

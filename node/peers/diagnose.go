@@ -37,7 +37,7 @@ func (p *Pool) Diagnose(ctx context.Context, addr string) error {
 		}
 		if conn, err := p.connect(ctx, addr, unverified); err == nil {
 			_ = conn.Close() // nothing was sent
-			return fmt.Errorf("%w: the node at %s wants it and this one has none: give this one --peer-cert, --peer-key and --peer-ca", ErrTLS, addr)
+			return fmt.Errorf("%w: the node at %s requires TLS and this one has none: give this one --peer-cert, --peer-key and --peer-ca", ErrTLS, addr)
 		}
 		return nil
 	}
@@ -64,11 +64,11 @@ func explainCertificateError(err error, addr string) error {
 	)
 	switch {
 	case errors.As(err, &unknown):
-		return fmt.Errorf("%w: the certificate of the node at %s is not signed by this node's --peer-ca: all nodes need one CA's: %w", ErrTLS, addr, err)
+		return fmt.Errorf("%w: the certificate of the node at %s is not signed by this node's --peer-ca: all nodes need certificates from the same CA: %w", ErrTLS, addr, err)
 	case errors.As(err, &name):
 		return fmt.Errorf("%w: the certificate of the node at %s is for another host: make its --peer-cert for that host, or set its --advertise: %w", ErrTLS, addr, err)
 	case errors.As(err, &invalid):
-		return fmt.Errorf("%w: the certificate of the node at %s does not hold: %w", ErrTLS, addr, err)
+		return fmt.Errorf("%w: the certificate of the node at %s is not valid: %w", ErrTLS, addr, err)
 	case strings.Contains(err.Error(), "remote error: tls"): // a TLS alert has no exported error type
 		return fmt.Errorf("%w: the node at %s refuses this node's --peer-cert: its --peer-ca must have signed it: %w", ErrTLS, addr, err)
 	}

@@ -84,7 +84,7 @@ func TestDiagnoseNamesTheSetting(t *testing.T) {
 			{good, nil, peer, "give it --peer-cert"},
 			{good, foreign, peer, "not signed by this node's --peer-ca"},
 			{misnamed, misnamed, peer, "for another host"},
-			{expired, expired, peer, "does not hold"},
+			{expired, expired, peer, "is not valid"},
 			{good, strict, peer, "refuses this node's --peer-cert"},
 		} {
 			err := NewPoolOver(x.here, fakePort(t, x.there, x.greeting)).Diagnose(t.Context(), "node:1")

@@ -324,7 +324,7 @@ func (e *Machine) Status() string {
 	case e.promised != nil:
 		return fmt.Sprintf("waiting until node %s makes cluster %s", e.promised.founder(), e.promised.Cluster)
 	case len(e.view.Candidates) > e.expected:
-		return fmt.Sprintf("%d nodes were started with --bootstrap-expect %d: %s; stop those that are too many",
+		return fmt.Sprintf("%d nodes were started with --bootstrap-expect %d: %s; stop the extra nodes",
 			len(e.view.Candidates), e.expected, formatNodes(e.view.Candidates))
 	}
 	return fmt.Sprintf("waiting for nodes: %d of %d are there", len(e.view.Candidates), e.expected)

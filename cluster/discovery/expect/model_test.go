@@ -356,7 +356,7 @@ func TestExpectStatus(t *testing.T) {
 	e.See(View{Candidates: three[:2]})
 	want("2 of 3")
 	e.See(View{Candidates: append(slices.Clone(three), nodeID(3))})
-	want("too many")
+	want("stop the extra nodes")
 	e.See(View{Candidates: three})
 	want("waiting for the promise of [" + nodeID(1).String() + " " + nodeID(2).String() + "]")
 	e = New(nodeID(1), 3, &p)
