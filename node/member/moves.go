@@ -66,9 +66,9 @@ func (x *moverTable) get(g storage.GroupID) *groupMover {
 	return x.groups[g]
 }
 
-// moverLoop has each group that this node leads take its next step. A node that is to
-// lead nothing gives away what comes back to it, too: others may not know yet. As long as
-// there is nobody to give a group to, it goes on with the steps that change that.
+// moverLoop executes the next step of each group that this node leads. A resigning node keeps
+// handing over leaderships, because other nodes may not know that it is resigning and transfer them
+// back. If a group has no possible successor, the normal steps continue, since they may create one.
 func (m *Member) moverLoop() {
 	p := m.parts.Load()
 	timer := time.NewTimer(moveInterval)
