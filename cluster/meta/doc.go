@@ -86,6 +86,8 @@
 //	   9  replica gone    group u32, replica u64
 //	  10  replace replica group u32, replica u64, reason
 //	  11  raise feature   level u32
+//	  12  set group       name, version u32, settings
+//	  13  drop group      group id u32
 //
 // An unknown kind or version stops the replica; the entry is never skipped. The settings of a
 // consumer group are opaque here: package actors/repository defines their encoding. A [Result] is
