@@ -6,41 +6,41 @@ import (
 	"fmt"
 )
 
-// again is a packet that was redriven: one group's alone, under a new number, with
+// redrivenPacket is a packet that was redriven: one group's alone, under a new number, with
 // its payload where it lay. Beside what was published, in the order of the numbers,
 // it waits in that group's lane; nobody else ever sees it.
-type again struct {
-	seq        Seq
-	of         Seq // the number that it was a dead letter under
-	acceptedMs int64
-	deadlineMs int64 // its retention
-	ref        Ref
-	former     []Seq // that it had before of, newest first
-	readyMs    int64 // its delivery time, if that was still to come when it was redriven; 0: none
+type redrivenPacket struct {
+	seq         Seq
+	redriveOf   Seq // the number that it was a dead letter under
+	acceptedMs  int64
+	deadlineMs  int64 // its retention
+	ref         Ref
+	earlierSeqs []Seq // that it had before of, newest first
+	readyMs     int64 // its delivery time, if that was still to come when it was redriven; 0: none
 }
 
-// maxFormer bounds the numbers that are remembered of a packet that is redriven again
+// maxEarlierSeqs bounds the numbers that are remembered of a packet that is redriven again
 // and again.
-const maxFormer = 15
+const maxEarlierSeqs = 15
 
-// formerOf lists the numbers that a dead letter had before its present one, for its next life.
-func (m *Machine) formerOf(dead *deadRecord) []Seq {
-	if dead.of == 0 {
+// earlierSeqsOf lists the numbers that a dead letter had before its present one, for its next life.
+func (m *Machine) earlierSeqsOf(dead *deadRecord) []Seq {
+	if dead.redriveOf == 0 {
 		return nil
 	}
-	list := append([]Seq{dead.of}, dead.former[:min(len(dead.former), maxFormer-1)]...)
-	if len(dead.former) >= maxFormer && m.corrected() {
-		list[maxFormer-1] = dead.former[maxFormer-1] // the first one stays: the other groups know no other
+	list := append([]Seq{dead.redriveOf}, dead.earlierSeqs[:min(len(dead.earlierSeqs), maxEarlierSeqs-1)]...)
+	if len(dead.earlierSeqs) >= maxEarlierSeqs && m.levelCorrected() {
+		list[maxEarlierSeqs-1] = dead.earlierSeqs[maxEarlierSeqs-1] // the first one stays: the other groups know no other
 	}
 	return list
 }
 
 // firstSeq is the number under which a redriven packet was published; 0 for a packet that was never redriven.
-func firstSeq(of Seq, former []Seq) Seq {
+func firstSeq(redriveOf Seq, former []Seq) Seq {
 	if n := len(former); n > 0 {
 		return former[n-1]
 	}
-	return of
+	return redriveOf
 }
 
 // appendHistory ends a record with what few packets have: the numbers that they had before, if they were redriven more
@@ -73,42 +73,42 @@ func (d *decoder) history() (former []Seq, readyMs int64) {
 	return former, readyMs
 }
 
-func (x *again) append(b []byte) []byte {
+func (x *redrivenPacket) append(b []byte) []byte {
 	b = append(b, version1)
-	b = binary.AppendUvarint(b, uint64(x.of))
+	b = binary.AppendUvarint(b, uint64(x.redriveOf))
 	b = binary.AppendUvarint(b, uint64(x.acceptedMs))
 	b = binary.AppendUvarint(b, uint64(x.deadlineMs))
-	return appendHistory(x.ref.append(b), x.former, x.readyMs)
+	return appendHistory(x.ref.append(b), x.earlierSeqs, x.readyMs)
 }
 
-func (x *again) decode(b []byte) error {
+func (x *redrivenPacket) decode(b []byte) error {
 	d := decoder{b: b}
 	if v := d.byte(); d.err == nil && v != version1 {
 		return fmt.Errorf("unknown version %d", v)
 	}
-	x.of, x.acceptedMs, x.deadlineMs = Seq(d.uvarint()), int64(d.uvarint()), int64(d.uvarint())
+	x.redriveOf, x.acceptedMs, x.deadlineMs = Seq(d.uvarint()), int64(d.uvarint()), int64(d.uvarint())
 	x.ref.decode(&d)
-	x.former, x.readyMs = d.history()
+	x.earlierSeqs, x.readyMs = d.history()
 	return d.err
 }
 
-func (x *again) head() headOf {
-	return headOf{
-		item:       runItem{seq: x.seq, offset: x.ref.Offset, length: x.ref.Length, crc: x.ref.CRC, readyMs: x.readyMs},
-		ref:        x.ref,
-		acceptedMs: x.acceptedMs,
-		of:         x.of,
-		former:     x.former,
+func (x *redrivenPacket) packet() storedPacket {
+	return storedPacket{
+		info:        runPacket{seq: x.seq, offset: x.ref.Offset, length: x.ref.Length, crc: x.ref.CRC, readyMs: x.readyMs},
+		ref:         x.ref,
+		acceptedMs:  x.acceptedMs,
+		redriveOf:   x.redriveOf,
+		earlierSeqs: x.earlierSeqs,
 	}
 }
 
-// redriven lists at most limit redriven packets of a lane's priority above a number.
-func (m *Machine) redriven(g *group, r *repo, rank Rank, after Seq, limit int) (list []again, err error) {
-	lower := bytes.Clone(m.keyAgain(g.cfg.ID, r.id, rank, after+1))
-	upper := keyAfter(lower[:len(lower)-8])
+// listRedriven lists at most limit listRedriven packets of a lane's priority above a number.
+func (m *Machine) listRedriven(g *group, r *repo, rank Rank, after Seq, limit int) (list []redrivenPacket, err error) {
+	lower := bytes.Clone(m.keyRedriven(g.cfg.ID, r.id, rank, after+1))
+	upper := prefixEnd(lower[:len(lower)-8])
 	var failed error
 	err = m.scan(lower, upper, func(k, v []byte) bool {
-		x := again{seq: Seq(binary.BigEndian.Uint64(k[len(k)-8:]))}
+		x := redrivenPacket{seq: Seq(binary.BigEndian.Uint64(k[len(k)-8:]))}
 		if err := x.decode(v); err != nil {
 			failed = &CorruptError{bytes.Clone(k), err.Error()}
 			return false
@@ -122,38 +122,38 @@ func (m *Machine) redriven(g *group, r *repo, rank Rank, after Seq, limit int) (
 	return list, err
 }
 
-// nextOf is the first packet that waits in a lane at a priority above a number; its
+// nextWaiting is the first packet that waits in a lane at a priority above a number; its
 // seq is 0 if there is none.
-func (m *Machine) nextOf(g *group, r *repo, l *lane, rank Rank, after Seq) (headOf, error) {
-	h, err := m.itemAfter(r, l, rank, after)
-	if err != nil || l.again[rank] == 0 {
+func (m *Machine) nextWaiting(g *group, r *repo, l *lane, rank Rank, after Seq) (storedPacket, error) {
+	h, err := m.packetAfter(r, l, rank, after)
+	if err != nil || l.redriven[rank] == 0 {
 		return h, err
 	}
-	list, err := m.redriven(g, r, rank, after, 1)
-	if err != nil || len(list) == 0 || h.item.seq != 0 && h.item.seq < list[0].seq {
+	list, err := m.listRedriven(g, r, rank, after, 1)
+	if err != nil || len(list) == 0 || h.info.seq != 0 && h.info.seq < list[0].seq {
 		return h, err
 	}
-	return list[0].head(), nil
+	return list[0].packet(), nil
 }
 
-// mixed lists what waits in a lane at a priority, published and redriven, with
+// listWaiting lists what waits in a lane at a priority, published and redriven, with
 // numbers in (after, upTo], at most limit packets.
-func (m *Machine) mixed(g *group, r *repo, l *lane, rank Rank, after, upTo Seq, limit int) (list []headOf, err error) {
-	redriven, err := m.redriven(g, r, rank, after, min(limit, int(l.again[rank])))
+func (m *Machine) listWaiting(g *group, r *repo, l *lane, rank Rank, after, upTo Seq, limit int) (list []storedPacket, err error) {
+	redriven, err := m.listRedriven(g, r, rank, after, min(limit, int(l.redriven[rank])))
 	if err != nil {
 		return nil, err
 	}
-	add := func(x headOf) bool {
-		for len(redriven) > 0 && redriven[0].seq < x.item.seq && len(list) < limit {
-			list, redriven = append(list, redriven[0].head()), redriven[1:]
+	add := func(x storedPacket) bool {
+		for len(redriven) > 0 && redriven[0].seq < x.info.seq && len(list) < limit {
+			list, redriven = append(list, redriven[0].packet()), redriven[1:]
 		}
-		if x.item.seq > upTo || len(list) == limit {
+		if x.info.seq > upTo || len(list) == limit {
 			return false
 		}
 		list = append(list, x)
 		return true
 	}
-	for w, more := m.walk(r, l, rank, after+1), true; more; {
+	for w, more := m.iterateRuns(r, l, rank, after+1), true; more; {
 		x, err := w.next()
 		if err != nil {
 			return nil, err
@@ -161,58 +161,58 @@ func (m *Machine) mixed(g *group, r *repo, l *lane, rank Rank, after, upTo Seq, 
 		if x == nil {
 			break
 		}
-		for i := x.above(after); i < len(x.items) && more; i++ {
-			more = add(x.head(i))
+		for i := x.indexAbove(after); i < len(x.packets) && more; i++ {
+			more = add(x.packet(i))
 		}
 	}
-	add(headOf{item: runItem{seq: upTo + 1}}) // the redriven ones behind
+	add(storedPacket{info: runPacket{seq: upTo + 1}}) // the redriven ones behind
 	return list, nil
 }
 
-// redrive puts a dead letter at the end of its lane again.
-func (m *Machine) redrive(g *group, r *repo, l *lane, dead *deadRecord, of Seq) {
-	r.head = max(r.head, floor(m.index)) + 1
-	x := again{
-		seq: r.head, of: of, acceptedMs: m.logTimeMs, ref: dead.ref,
-		deadlineMs: m.logTimeMs + int64(m.cfg.RetentionMs),
-		former:     m.formerOf(dead),
+// redriveToTail puts a dead letter at the end of its lane again.
+func (m *Machine) redriveToTail(g *group, r *repo, l *lane, dead *deadRecord, redriveOf Seq) {
+	r.lastSeq = max(r.lastSeq, seqFloor(m.index)) + 1
+	x := redrivenPacket{
+		seq: r.lastSeq, redriveOf: redriveOf, acceptedMs: m.logTimeMs, ref: dead.ref,
+		deadlineMs:  m.logTimeMs + int64(m.cfg.RetentionMs),
+		earlierSeqs: m.earlierSeqsOf(dead),
 	}
 	if dead.readyMs > m.logTimeMs {
 		x.readyMs = dead.readyMs
-		l.delayed++
+		l.delayedRedriven++
 	}
 	m.vbuf = x.append(m.vbuf[:0])
-	m.eff.setNew(m.keyAgain(g.cfg.ID, r.id, dead.rank, x.seq), m.vbuf)
+	m.eff.setNew(m.keyRedriven(g.cfg.ID, r.id, dead.rank, x.seq), m.vbuf)
 	m.eff.setNew(m.keyDeadline(x.deadlineMs, r.id, dead.rank, x.seq), nil)
-	m.refer(&x.ref, payloadAgain, g.cfg.ID, r.id, x.seq)
-	l.again[dead.rank]++
+	m.addPayloadRef(&x.ref, payloadRedriven, g.cfg.ID, r.id, x.seq)
+	l.redriven[dead.rank]++
 	l.dirty = true
-	m.await(g, dead.rank, 1)
+	m.addWaiting(g, dead.rank, 1)
 	m.touchRepo(r)
-	m.touch(g, r, l)
+	m.touchLane(g, r, l)
 }
 
-// takeAgain forgets a redriven packet, and its payload if nobody else refers to it.
-func (m *Machine) takeAgain(g *group, r *repo, l *lane, rank Rank, x *again) {
-	m.eff.delete(m.keyAgain(g.cfg.ID, r.id, rank, x.seq))
+// deleteRedriven forgets a redriven packet, and its payload if nobody else refers to it.
+func (m *Machine) deleteRedriven(g *group, r *repo, l *lane, rank Rank, x *redrivenPacket) {
+	m.eff.delete(m.keyRedriven(g.cfg.ID, r.id, rank, x.seq))
 	m.eff.delete(m.keyDeadline(x.deadlineMs, r.id, rank, x.seq))
-	m.release(&x.ref, payloadAgain, g.cfg.ID, r.id, x.seq)
-	l.again[rank]--
+	m.dropPayloadRef(&x.ref, payloadRedriven, g.cfg.ID, r.id, x.seq)
+	l.redriven[rank]--
 	if x.readyMs != 0 {
-		l.delayed--
+		l.delayedRedriven--
 	}
 	l.dirty = true
 }
 
-// passSlice is how many redriven packets are read at once: as many as a delivery has.
-const passSlice = 32
+// redrivenPageSize is how many redriven packets are read at once: as many as a delivery has.
+const redrivenPageSize = 32
 
-// passAgain forgets the redriven packets of a lane that its cursor passes. A redriven packet gets a number above all
+// deleteRedrivenThrough forgets the redriven packets of a lane that its cursor passes. A redriven packet gets a number above all
 // cursors, so the search begins at the cursor: below it there are only deleted records, as many as were ever redriven.
-func (m *Machine) passAgain(g *group, r *repo, l *lane, rank Rank, to Seq) (passed uint64, err error) {
-	for after := l.cursors[rank]; after < to && l.again[rank] > 0; {
-		limit := int(min(uint64(to-after), passSlice)) // as many numbers, at most as many packets
-		list, err := m.redriven(g, r, rank, after, limit)
+func (m *Machine) deleteRedrivenThrough(g *group, r *repo, l *lane, rank Rank, to Seq) (passed uint64, err error) {
+	for after := l.cursors[rank]; after < to && l.redriven[rank] > 0; {
+		limit := int(min(uint64(to-after), redrivenPageSize)) // as many numbers, at most as many packets
+		list, err := m.listRedriven(g, r, rank, after, limit)
 		if err != nil {
 			return passed, err
 		}
@@ -220,7 +220,7 @@ func (m *Machine) passAgain(g *group, r *repo, l *lane, rank Rank, to Seq) (pass
 			if list[i].seq > to {
 				return passed, nil
 			}
-			m.takeAgain(g, r, l, rank, &list[i])
+			m.deleteRedriven(g, r, l, rank, &list[i])
 			after = list[i].seq
 			passed++
 		}
@@ -231,65 +231,65 @@ func (m *Machine) passAgain(g *group, r *repo, l *lane, rank Rank, to Seq) (pass
 	return passed, nil
 }
 
-// expireAgain ends a redriven packet that is older than its retention; keepMs is
+// expireRedriven ends a redriven packet that is older than its retention; keepMs is
 // for how long a grant, or its being the dead packet that holds a lane, exempts it.
-func (m *Machine) expireAgain(r *repo, rank Rank, seq Seq) (keepMs int64, err error) {
+func (m *Machine) expireRedriven(r *repo, rank Rank, seq Seq) (keepMs int64, err error) {
 	for _, g := range m.groups {
 		l, err := m.loadLane(g, r)
 		if err != nil {
 			return 0, err
 		}
-		if l.again[rank] == 0 {
+		if l.redriven[rank] == 0 {
 			continue
 		}
-		list, err := m.redriven(g, r, rank, seq-1, 1)
+		list, err := m.listRedriven(g, r, rank, seq-1, 1)
 		if err != nil {
 			return 0, err
 		}
 		if len(list) == 0 || list[0].seq != seq {
 			continue
 		}
-		if keepMs := l.exempts(rank, seq); keepMs != 0 {
+		if keepMs := l.exemptionMs(rank, seq); keepMs != 0 {
 			return keepMs, nil
 		}
-		if keepMs := list[0].deadlineMs - m.logTimeMs; keepMs > 0 && m.corrected() {
+		if keepMs := list[0].deadlineMs - m.logTimeMs; keepMs > 0 && m.levelCorrected() {
 			return keepMs, nil // it was redriven once more, in its place
 		}
-		return 0, m.endAgain(g, r, l, rank, &list[0], ReasonRetention)
+		return 0, m.deadLetterRedriven(g, r, l, rank, &list[0], ReasonRetention)
 	}
-	return 0, m.removeExpired(r, rank, seq)
+	return 0, m.expireRedrivenOfDeleted(r, rank, seq)
 }
 
-// removeExpired forgets a redriven packet of a deleted group at its retention, should
+// expireRedrivenOfDeleted forgets a redriven packet of a deleted group at its retention, should
 // its removal not have come to it yet.
-func (m *Machine) removeExpired(r *repo, rank Rank, seq Seq) error {
-	for _, g := range m.doomed {
-		list, err := m.redriven(g, r, rank, seq-1, 1)
+func (m *Machine) expireRedrivenOfDeleted(r *repo, rank Rank, seq Seq) error {
+	for _, g := range m.deletedGroups {
+		list, err := m.listRedriven(g, r, rank, seq-1, 1)
 		if err != nil {
 			return err
 		}
 		if len(list) > 0 && list[0].seq == seq {
-			m.eff.delete(m.keyAgain(g.cfg.ID, r.id, rank, seq))
-			m.release(&list[0].ref, payloadAgain, g.cfg.ID, r.id, seq)
+			m.eff.delete(m.keyRedriven(g.cfg.ID, r.id, rank, seq))
+			m.dropPayloadRef(&list[0].ref, payloadRedriven, g.cfg.ID, r.id, seq)
 		}
 	}
 	return nil
 }
 
-// endAgain buries a redriven packet, wherever in its lane it is.
-func (m *Machine) endAgain(g *group, r *repo, l *lane, rank Rank, x *again, reason Reason) error {
-	h := x.head()
-	head, err := m.nextOf(g, r, l, rank, l.cursors[rank])
+// deadLetterRedriven buries a redriven packet, wherever in its lane it is.
+func (m *Machine) deadLetterRedriven(g *group, r *repo, l *lane, rank Rank, x *redrivenPacket, reason Reason) error {
+	h := x.packet()
+	head, err := m.nextWaiting(g, r, l, rank, l.cursors[rank])
 	if err != nil {
 		return err
 	}
-	known := l.heads[rank].of(x.seq)
-	m.bury(g, r, rank, &h, reason, &known)
-	if head.item.seq == x.seq {
-		return m.pass(g, r, l, rank, x.seq)
+	known := l.heads[rank].forPacket(x.seq)
+	m.addDeadLetter(g, r, rank, &h, reason, &known)
+	if head.info.seq == x.seq {
+		return m.advanceCursor(g, r, l, rank, x.seq)
 	}
-	m.takeAgain(g, r, l, rank, x)
-	m.unwait(g, rank, 1)
-	m.touch(g, r, l)
+	m.deleteRedriven(g, r, l, rank, x)
+	m.subtractWaiting(g, rank, 1)
+	m.touchLane(g, r, l)
 	return nil
 }

@@ -12,37 +12,37 @@ import (
 // maxAgeNames is about how many bytes of names a record of the age index has.
 const maxAgeNames = 4096
 
-// age puts a repository into the index as of now.
-func (m *Machine) age(r *repo) {
-	r.aged = m.logTimeMs
-	m.newcomers = appendBytes(m.newcomers, r.id)
-	if len(m.newcomers) >= maxAgeNames {
-		m.storeAges()
+// addToAgeIndex puts a repository into the index as of now.
+func (m *Machine) addToAgeIndex(r *repo) {
+	r.ageIndexMs = m.logTimeMs
+	m.ageNames = appendBytes(m.ageNames, r.id)
+	if len(m.ageNames) >= maxAgeNames {
+		m.flushAgeIndex()
 	}
 }
 
-// storeAges writes those that the entry put into the index as of now.
-func (m *Machine) storeAges() {
-	if len(m.newcomers) > 0 {
-		m.storeAge(m.logTimeMs, m.newcomers)
-		m.newcomers = m.newcomers[:0]
+// flushAgeIndex writes those that the entry put into the index as of now.
+func (m *Machine) flushAgeIndex() {
+	if len(m.ageNames) > 0 {
+		m.storeAgeRecord(m.logTimeMs, m.ageNames)
+		m.ageNames = m.ageNames[:0]
 	}
 }
 
-func (m *Machine) storeAge(at int64, names []byte) {
-	m.eff.setNew(m.keyAge(at, m.index, m.ages), names)
-	m.ages++
+func (m *Machine) storeAgeRecord(at int64, names []byte) {
+	m.eff.setNew(m.keyAge(at, m.index, m.ageRecords), names)
+	m.ageRecords++
 }
 
-// aged is a record of the index: repositories, and since when they are to be looked at.
-type aged struct {
-	at    int64
+// ageRecord is a record of the index: repositories, and since when they are to be looked at.
+type ageRecord struct {
+	atMs  int64
 	key   []byte
 	names []byte
 }
 
-// next takes the first repository off the record.
-func (a *aged) next() (repo []byte, err error) {
+// popRepo takes the first repository off the record.
+func (a *ageRecord) popRepo() (repo []byte, err error) {
 	d := decoder{b: a.names}
 	repo = d.bytes()
 	if d.err != nil {
@@ -52,15 +52,15 @@ func (a *aged) next() (repo []byte, err error) {
 	return repo, nil
 }
 
-// collectAged lists records from one time up to another, in order, until they have limit repositories.
-func (m *Machine) collectAged(from, until int64, limit int) (out []aged, err error) {
+// listAgeRecords lists records from one time up to another, in order, until they have limit repositories.
+func (m *Machine) listAgeRecords(from, until int64, limit int) (out []ageRecord, err error) {
 	visit := func(k, v []byte) bool {
 		d := decoder{b: v}
 		for d.more() {
 			d.bytes()
 			limit--
 		}
-		out = append(out, aged{at: int64(binary.BigEndian.Uint64(k[3:])), key: bytes.Clone(k), names: bytes.Clone(v)})
+		out = append(out, ageRecord{atMs: int64(binary.BigEndian.Uint64(k[3:])), key: bytes.Clone(k), names: bytes.Clone(v)})
 		return limit > 0
 	}
 	if from == 0 {
@@ -72,8 +72,8 @@ func (m *Machine) collectAged(from, until int64, limit int) (out []aged, err err
 	return out, err
 }
 
-// storeRest keeps what was not taken off the record.
-func (m *Machine) storeRest(a *aged) {
+// storeRemainingAges keeps what was not taken off the record.
+func (m *Machine) storeRemainingAges(a *ageRecord) {
 	if len(a.names) == 0 {
 		m.eff.delete(a.key)
 		return

@@ -17,7 +17,7 @@ func TestReadAhead(t *testing.T) {
 	}
 	x := c.replicas[0]
 	x.restart()
-	x.learn()
+	x.loadFilters()
 	list := c.runnable(1)
 	if len(list) != lanes {
 		t.Fatalf("%d lanes are runnable, want %d", len(list), lanes)

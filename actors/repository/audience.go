@@ -2,86 +2,86 @@ package repository
 
 import "fmt"
 
-// audience is whom the packets of a publish command concern. There may be a thousand groups, and most of them asleep:
+// publishGroups is whom the packets of a publish command concern. There may be a thousand groups, and most of them asleep:
 // to go through all of them for each packet would cost more than the packet.
-type audience struct {
-	awake    []*group // whose lanes may run once packets come
-	late     []*group // of these, those that start at the end or at a time
-	matching []*group // whose variant looks into packets
-	apart    []*group // for whom not all of the packets wait
+type publishGroups struct {
+	active           []*group // whose lanes may run once packets come
+	lateStart        []*group // of these, those that start at the end or at a time
+	withVariantMatch []*group // whose variant looks into packets
+	partlyCounted    []*group // for whom not all of the packets wait
 }
 
-// gather finds the audience of a publish command. Groups change between commands only.
-func (m *Machine) gather() {
-	a := &m.audience
-	*a = audience{a.awake[:0], a.late[:0], a.matching[:0], a.apart[:0]}
+// selectPublishGroups finds the audience of a publish command. Groups change between commands only.
+func (m *Machine) selectPublishGroups() {
+	a := &m.publishGroups
+	*a = publishGroups{a.active[:0], a.lateStart[:0], a.withVariantMatch[:0], a.partlyCounted[:0]}
 	for _, g := range m.groups {
-		asks := g.asks(m.index, m.logTimeMs)
-		if !asks || g.counting.until == m.index {
-			a.apart = append(a.apart, g)
+		asks := g.receives(m.index, m.logTimeMs)
+		if !asks || g.startCount.until == m.index {
+			a.partlyCounted = append(a.partlyCounted, g)
 		}
-		if !asks || g.rests() {
+		if !asks || g.isDormant() {
 			continue
 		}
-		a.awake = append(a.awake, g)
+		a.active = append(a.active, g)
 		if g.cfg.Start != StartEarliest {
-			a.late = append(a.late, g)
+			a.lateStart = append(a.lateStart, g)
 		}
 		if g.cfg.Variant.MatchName != "" {
-			a.matching = append(a.matching, g)
+			a.withVariantMatch = append(a.withVariantMatch, g)
 		}
 	}
 }
 
-// rests says that none of the group's lanes needs to be found, as nobody works for it: its index has what was there
+// isDormant says that none of the group's lanes needs to be found, as nobody works for it: its index has what was there
 // when it went to rest, or nothing. The first backfill wakes it.
-func (g *group) rests() bool {
-	return g.backfill != nil && len(g.backfill) == 0 && g.mayRest()
+func (g *group) isDormant() bool {
+	return g.backfill != nil && len(g.backfill) == 0 && g.canBeDormant()
 }
 
-// mayRest says whether a packet may leave the group's lane as it is. Of the others some have a record in each lane in any
+// canBeDormant says whether a packet may leave the group's lane as it is. Of the others some have a record in each lane in any
 // case, and some find by their index whose time to live is over.
-func (g *group) mayRest() bool {
+func (g *group) canBeDormant() bool {
 	return g.cfg.Start == StartEarliest && g.cfg.Variant.MatchName == "" && g.cfg.TimeToLiveMs == 0
 }
 
-// rest sends a group to sleep that nobody works for: packets cost it nothing from now on. Who works for it again has its
+// applyDormant sends a group to sleep that nobody works for: packets cost it nothing from now on. Who works for it again has its
 // repositories looked at once more, as for a new group.
-func (m *Machine) rest(body []byte) error {
+func (m *Machine) applyDormant(body []byte) error {
 	d := decoder{b: body}
 	g := m.group(GroupID(d.uvarint()))
 	if d.err != nil {
 		return fmt.Errorf("decode rest: %w", d.err)
 	}
-	if g != nil && g.mayRest() && g.backfill == nil {
+	if g != nil && g.canBeDormant() && g.backfill == nil {
 		g.backfill, g.dirty = []byte{}, true
 	}
 	return nil
 }
 
-// waiting counts the packets that wait for a group.
-func (m *Machine) waiting(g *group) (n [Ranks]uint64) {
+// waitingCounts counts the packets that wait for a group.
+func (m *Machine) waitingCounts(g *group) (n [Ranks]uint64) {
 	for rank := range n {
-		n[rank] = m.stats.arrived[rank] - g.passed[rank]
+		n[rank] = m.stats.accepted[rank] - g.notWaiting[rank]
 	}
 	return n
 }
 
-// await has n packets more wait for a group.
-func (m *Machine) await(g *group, rank Rank, n uint64) {
-	g.passed[rank], g.dirty = g.passed[rank]-n, true
+// addWaiting has n packets more wait for a group.
+func (m *Machine) addWaiting(g *group, rank Rank, n uint64) {
+	g.notWaiting[rank], g.dirty = g.notWaiting[rank]-n, true
 }
 
-// unwait has n packets less wait for a group.
-func (m *Machine) unwait(g *group, rank Rank, n uint64) {
-	g.passed[rank] += min(n, m.stats.arrived[rank]-g.passed[rank])
+// subtractWaiting has n packets less wait for a group.
+func (m *Machine) subtractWaiting(g *group, rank Rank, n uint64) {
+	g.notWaiting[rank] += min(n, m.stats.accepted[rank]-g.notWaiting[rank])
 	g.dirty = true
 }
 
 // Awake counts the groups of which each packet of an idle repository changes a lane: so much it costs to apply one.
 func (m *Machine) Awake() (n int) {
 	for _, g := range m.groups {
-		if !g.rests() {
+		if !g.isDormant() {
 			n++
 		}
 	}
@@ -92,7 +92,7 @@ func (m *Machine) Awake() (n int) {
 // each time that somebody works for the group, and never come to the last repositories.
 func (m *Machine) MayRest() (list []GroupID) {
 	for _, g := range m.groups {
-		if g.backfill == nil && g.mayRest() {
+		if g.backfill == nil && g.canBeDormant() {
 			list = append(list, g.cfg.ID)
 		}
 	}
@@ -110,5 +110,5 @@ func (m *Machine) Unindexed() (list []GroupID) {
 	return list
 }
 
-// weight is what a packet that ends counts for in the limits of a command: it ends in each group.
-func (m *Machine) weight() int { return 1 + len(m.groups)/16 }
+// packetWeight is what a packet that ends counts for in the limits of a command: it ends in each group.
+func (m *Machine) packetWeight() int { return 1 + len(m.groups)/16 }

@@ -92,7 +92,7 @@ type coreBench struct {
 
 func newCoreBench(b *testing.B) *coreBench {
 	g := &coreBench{b: b, state: newMemState(), pos: map[int]uint64{}, tokens: map[int]Token{}, last: map[int]Seq{}, body: make([]byte, 64)}
-	g.state.kind = true
+	g.state.noPoison = true
 	var err error
 	if g.m, err = New(1, g.state, Options{}); err != nil {
 		b.Fatal(err)
@@ -194,7 +194,7 @@ func BenchmarkManyRepositories(b *testing.B) {
 	const repos, entry = 1_000_000, 64
 	b.StopTimer()
 	g := &coreBench{b: b, state: newMemState(), body: make([]byte, 64)}
-	g.state.kind = true
+	g.state.noPoison = true
 	var err error
 	if g.m, err = New(1, g.state, Options{CachedRepositories: 1 << 16, ShelfBytes: 256 << 20, FilterBytes: 256 << 20}); err != nil {
 		b.Fatal(err)

@@ -10,52 +10,52 @@ import (
 // after Putze, Sanders and Singler 2007), growing by segments of twice the size.
 // It only spares point reads; Apply decides the same without it.
 type bloom struct {
-	segments []bloomSegment
-	first    int // ids that the first segment is for
-	ids      int
+	segments      []bloomSegment
+	firstCapacity int // ids that the first segment is for
+	keys          int
 }
 
 type bloomSegment struct {
 	blocks []bloomBlock
-	room   int
+	free   int
 }
 
 type bloomBlock [8]uint64
 
 const (
-	bloomFirst   = 1 << 12 // ids in the first segment, at least
-	bloomLargest = 1 << 22 // more would take Apply some ms to make
-	bloomBits    = 16      // per id: ~0.2 % false positives with six probes in a block of 512 bits
-	bloomProbes  = 6
+	minSegmentKeys  = 1 << 12 // ids in the first segment, at least
+	maxSegmentKeys  = 1 << 22 // more would take Apply some ms to make
+	bloomBitsPerKey = 16      // per id: ~0.2 % false positives with six probes in a block of 512 bits
+	bloomProbes     = 6
 )
 
 // newBloom makes a filter that has one segment for as many ids as are expected:
 // each one more is another cache line to look at, for every id that comes.
 func newBloom(expected int) *bloom {
-	return &bloom{first: min(max(expected, bloomFirst), bloomLargest)}
+	return &bloom{firstCapacity: min(max(expected, minSegmentKeys), maxSegmentKeys)}
 }
 
-// hashID is over the end of an id's key: what follows the bucket.
-func hashID(tail []byte) uint64 { return xxhash.Sum64(tail) }
+// hashKeySuffix is over the end of an id's key: what follows the bucket.
+func hashKeySuffix(tail []byte) uint64 { return xxhash.Sum64(tail) }
 
 func newBloomSegment(ids int) bloomSegment {
-	return bloomSegment{blocks: make([]bloomBlock, (ids*bloomBits+511)/512), room: ids}
+	return bloomSegment{blocks: make([]bloomBlock, (ids*bloomBitsPerKey+511)/512), free: ids}
 }
 
 // add says whether the filter takes more memory than before.
 func (f *bloom) add(h uint64) (grown bool) {
 	n := len(f.segments)
-	if n == 0 || f.segments[n-1].room == 0 {
-		size := f.first
+	if n == 0 || f.segments[n-1].free == 0 {
+		size := f.firstCapacity
 		if n > 0 {
-			size = min(max(2*len(f.segments[n-1].blocks)*512/bloomBits, f.first), bloomLargest)
+			size = min(max(2*len(f.segments[n-1].blocks)*512/bloomBitsPerKey, f.firstCapacity), maxSegmentKeys)
 		}
 		f.segments = append(f.segments, newBloomSegment(size))
 		grown = true
 		n++
 	}
 	f.segments[n-1].add(h)
-	f.ids++
+	f.keys++
 	return grown
 }
 
@@ -69,13 +69,13 @@ func (f *bloom) addAll(hashes []uint64) {
 		s.add(h)
 	}
 	f.segments = append([]bloomSegment{s}, f.segments...)
-	f.ids += len(hashes)
+	f.keys += len(hashes)
 }
 
-// join takes over the ids of another filter.
-func (f *bloom) join(other *bloom) {
+// merge takes over the ids of another filter.
+func (f *bloom) merge(other *bloom) {
 	f.segments = append(other.segments, f.segments...) // the last one is still being filled
-	f.ids += other.ids
+	f.keys += other.keys
 }
 
 func (f *bloom) bytes() (n int) {
@@ -85,9 +85,9 @@ func (f *bloom) bytes() (n int) {
 	return n
 }
 
-func (f *bloom) has(h uint64) bool {
+func (f *bloom) mayContain(h uint64) bool {
 	for i := range f.segments {
-		if f.segments[i].has(h) {
+		if f.segments[i].mayContain(h) {
 			return true
 		}
 	}
@@ -100,7 +100,7 @@ func (s *bloomSegment) block(h uint64) *bloomBlock {
 }
 
 func (s *bloomSegment) add(h uint64) {
-	s.room--
+	s.free--
 	b := s.block(h)
 	for range bloomProbes {
 		h = h*0x9e3779b97f4a7c15 + 1
@@ -109,7 +109,7 @@ func (s *bloomSegment) add(h uint64) {
 	}
 }
 
-func (s *bloomSegment) has(h uint64) bool {
+func (s *bloomSegment) mayContain(h uint64) bool {
 	b := s.block(h)
 	for range bloomProbes {
 		h = h*0x9e3779b97f4a7c15 + 1

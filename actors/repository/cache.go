@@ -17,17 +17,17 @@ import (
 // moment ago. Where there are very many repositories, hardly one is used again before
 // it would have to go, and to make room for it costs more than to bring it back.
 type repoCache struct {
-	all    hashtable.Table[repo]
-	list   repo  // sentinel: list.next is the newest
-	last   *repo // that was used
-	limit  int
-	budget int // bytes
-	cost   int
+	byName   hashtable.Table[repo]
+	clock    repo  // sentinel: list.next is the newest
+	lastUsed *repo // that was used
+	maxRepos int
+	maxBytes int // bytes
+	bytes    int
 
-	shelf   shelf // of those that went
-	record  []byte
-	passing []*repo // that came since the last trim, and found no room
-	spare   []*repo // memory of those that passed
+	records   recordCache // of those that went
+	recordBuf []byte
+	transient []*repo // that came since the last trim, and found no room
+	freeRepos []*repo // memory of those that passed
 }
 
 // What things take in memory, in bytes, about.
@@ -38,56 +38,58 @@ const (
 	positionCost = 24 // a run of positions
 )
 
-// spareRepos is how many that passed leave their memory to others: about as many as an entry has.
-const spareRepos = 1024
+// maxFreeRepos is how many that passed leave their memory to others: about as many as an entry has.
+const maxFreeRepos = 1024
 
-func newRepoCache(limit, budget, shelf int) *repoCache {
-	c := &repoCache{limit: max(limit, 1), budget: budget, shelf: newShelf(shelf)}
-	c.list.prev, c.list.next = &c.list, &c.list
+func newRepoCache(limit, budget, recordBytes int) *repoCache {
+	c := &repoCache{maxRepos: max(limit, 1), maxBytes: budget, records: newRecordCache(recordBytes)}
+	c.clock.prev, c.clock.next = &c.clock, &c.clock
 	return c
 }
 
 func (c *repoCache) peek(id []byte) *repo {
-	return c.all.Find(hashtable.Hash(id), func(r *repo) bool { return r.id == string(id) })
+	return c.byName.Find(hashtable.Hash(id), func(r *repo) bool { return r.id == string(id) })
 }
 
 // get is peek for who uses the repository.
 func (c *repoCache) get(id []byte) *repo {
 	r := c.peek(id)
 	if r != nil {
-		r.recent, c.last = true, r
+		r.referenced, c.lastUsed = true, r
 	}
 	return r
 }
 
-func (c *repoCache) front(r *repo) {
-	r.prev, r.next = &c.list, c.list.next
+func (c *repoCache) pushFront(r *repo) {
+	r.prev, r.next = &c.clock, c.clock.next
 	r.prev.next, r.next.prev = r, r
 }
 
-// blank is memory for a repository: a new one's, or that of one that passed.
-func (c *repoCache) blank(hash uint64, id []byte) *repo {
-	n := len(c.spare)
+// allocate is memory for a repository: a new one's, or that of one that passed.
+func (c *repoCache) allocate(hash uint64, id []byte) *repo {
+	n := len(c.freeRepos)
 	if n == 0 {
-		return &repo{id: string(id), hash: hash}
+		return &repo{id: string(id), filterHash: hash}
 	}
-	r := c.spare[n-1]
-	c.spare = c.spare[:n-1]
-	*r = repo{id: string(id), hash: hash, inline: r.inline.empty()}
+	r := c.freeRepos[n-1]
+	c.freeRepos = c.freeRepos[:n-1]
+	*r = repo{id: string(id), filterHash: hash, inline: r.inline.emptied()}
 	return r
 }
 
 // isFull says that another one needs the place of one that is there, or nearly so.
-func (c *repoCache) isFull() bool { return c.all.Len() >= c.limit || c.cost > c.budget-c.budget/16 }
+func (c *repoCache) isFull() bool {
+	return c.byName.Len() >= c.maxRepos || c.bytes > c.maxBytes-c.maxBytes/16
+}
 
 func (c *repoCache) put(r *repo) {
 	if c.isFull() {
-		c.passing = append(c.passing, r)
+		c.transient = append(c.transient, r)
 	}
-	r.place = hashtable.HashString(r.id)
-	c.all.Put(r.place, r)
-	c.front(r)
-	r.recent, c.last = true, r
+	r.tableHash = hashtable.HashString(r.id)
+	c.byName.Put(r.tableHash, r)
+	c.pushFront(r)
+	r.referenced, c.lastUsed = true, r
 	c.charge(r, repoCost+2*len(r.id))
 }
 
@@ -96,7 +98,7 @@ func (c *repoCache) put(r *repo) {
 func (c *repoCache) charge(r *repo, bytes int) {
 	if r.next != nil {
 		r.cost += bytes
-		c.cost += bytes
+		c.bytes += bytes
 	}
 }
 
@@ -107,75 +109,75 @@ const maxProducersCached = 64
 // trim evicts what is over the limits; and the producers of the repository that was
 // used last, when these are too many: sooner or later that is each one.
 func (c *repoCache) trim() {
-	if r := c.last; r != nil && len(r.producers.more) > maxProducersCached {
-		for _, p := range r.producers.more {
+	if r := c.lastUsed; r != nil && len(r.producers.others) > maxProducersCached {
+		for _, p := range r.producers.others {
 			c.charge(r, -p.cost())
 		}
-		clear(r.producers.more)
+		clear(r.producers.others)
 	}
-	for i, r := range c.passing {
-		if c.passing[i] = nil; r.mayPass() && c.shelve(r) {
-			if c.evict(r); len(c.spare) < min(spareRepos, c.limit/4) {
-				c.spare = append(c.spare, r)
+	for i, r := range c.transient {
+		if c.transient[i] = nil; r.canEvictEarly() && c.saveRecord(r) {
+			if c.evict(r); len(c.freeRepos) < min(maxFreeRepos, c.maxRepos/4) {
+				c.freeRepos = append(c.freeRepos, r)
 			}
 		}
 	}
-	c.passing = c.passing[:0]
-	for c.all.Len() > c.limit || c.cost > c.budget && c.all.Len() > 1 {
-		r := c.oldest()
-		c.expect(r.prev)
-		c.shelve(r)
+	c.transient = c.transient[:0]
+	for c.byName.Len() > c.maxRepos || c.bytes > c.maxBytes && c.byName.Len() > 1 {
+		r := c.nextVictim()
+		c.prefetchVictims(r.prev)
+		c.saveRecord(r)
 		c.evict(r)
 	}
 }
 
-// mayPass says that nothing is lost with the repository but its record.
-func (r *repo) mayPass() bool {
-	return r.stored && !r.again && len(r.lanes) == 0 && len(r.producers.more) == 0
+// canEvictEarly says that nothing is lost with the repository but its record.
+func (r *repo) canEvictEarly() bool {
+	return r.stored && !r.evictedRecently && len(r.lanes) == 0 && len(r.producers.others) == 0
 }
 
 func (c *repoCache) evict(r *repo) {
 	c.unlink(r)
-	c.all.Delete(r.place, r)
-	c.cost -= r.cost
+	c.byName.Delete(r.tableHash, r)
+	c.bytes -= r.cost
 	r.prev, r.next = nil, nil
-	if c.last == r {
-		c.last = nil
+	if c.lastUsed == r {
+		c.lastUsed = nil
 	}
 }
 
-// expect has fetched from memory what will be needed of those that go next, one thing after the other. Where
+// prefetchVictims has fetched from memory what will be needed of those that go next, one thing after the other. Where
 // the list ends it asks for what is of no use.
-func (c *repoCache) expect(next *repo) {
-	c.shelf.expectSlot(next.hash)
+func (c *repoCache) prefetchVictims(next *repo) {
+	c.records.prefetchSlot(next.filterHash)
 	next = next.prev
 	prefetch.String(next.id)
-	c.shelf.expect(next.hash)
-	c.all.Expect(next.place)
+	c.records.prefetchLocator(next.filterHash)
+	c.byName.Prefetch(next.tableHash)
 	prefetch.Object(next.prev)
 }
 
-// oldest is the one to go: near the list's end, the first that was not used since it was put there.
-func (c *repoCache) oldest() *repo {
+// nextVictim is the one to go: near the list's end, the first that was not used since it was put there.
+func (c *repoCache) nextVictim() *repo {
 	for range 8 { // so that there is an end to it where all were used
-		r := c.list.prev
-		if !r.recent {
+		r := c.clock.prev
+		if !r.referenced {
 			break
 		}
-		r.recent = false
+		r.referenced = false
 		c.unlink(r)
-		c.front(r)
+		c.pushFront(r)
 	}
-	return c.list.prev
+	return c.clock.prev
 }
 
 func (c *repoCache) unlink(r *repo) { r.prev.next, r.next.prev = r.next, r.prev }
 
-// shelve keeps the record of a repository that goes, if there is room for it.
-func (c *repoCache) shelve(r *repo) bool {
+// saveRecord keeps the record of a repository that goes, if there is room for it.
+func (c *repoCache) saveRecord(r *repo) bool {
 	if !r.stored || r.touched {
 		return false
 	}
-	c.record = r.append(c.record[:0])
-	return c.shelf.put(r.hash, r.id, c.record)
+	c.recordBuf = r.append(c.recordBuf[:0])
+	return c.records.put(r.filterHash, r.id, c.recordBuf)
 }

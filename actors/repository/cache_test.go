@@ -8,7 +8,7 @@ import (
 )
 
 func (c *repoCache) names() (names []string) {
-	for r := c.list.next; r != &c.list; r = r.next {
+	for r := c.clock.next; r != &c.clock; r = r.next {
 		names = append(names, r.id)
 	}
 	slices.Sort(names)
@@ -18,7 +18,7 @@ func (c *repoCache) names() (names []string) {
 // cached is a repository that the machine has in memory, or nil.
 func (m *Machine) cached(id string) *repo { return m.repos.peek([]byte(id)) }
 
-func (c *repoCache) add(id string) { c.put(&repo{id: id, hash: hashID([]byte(id))}) }
+func (c *repoCache) add(id string) { c.put(&repo{id: id, filterHash: hashKeySuffix([]byte(id))}) }
 
 func (c *repoCache) use(id string) { c.get([]byte(id)) }
 
@@ -41,8 +41,8 @@ func TestCacheKeepsWhatIsUsed(t *testing.T) {
 	if got, want := c.names(), []string{"1", "3", "5", "6"}; !slices.Equal(got, want) {
 		t.Errorf("%v are kept, want %v", got, want)
 	}
-	if c.all.Len() != 4 || c.cost != 4*(repoCost+2) {
-		t.Errorf("%d by their names, %d bytes", c.all.Len(), c.cost)
+	if c.byName.Len() != 4 || c.bytes != 4*(repoCost+2) {
+		t.Errorf("%d by their names, %d bytes", c.byName.Len(), c.bytes)
 	}
 }
 
@@ -56,8 +56,8 @@ func TestCacheFullOfUsed(t *testing.T) {
 			c.use(fmt.Sprint(i - j))
 		}
 		c.trim()
-		if want := min(i+1, limit); c.all.Len() != want || len(c.names()) != want {
-			t.Fatalf("%d by their names, %d in the list, want %d", c.all.Len(), len(c.names()), want)
+		if want := min(i+1, limit); c.byName.Len() != want || len(c.names()) != want {
+			t.Fatalf("%d by their names, %d in the list, want %d", c.byName.Len(), len(c.names()), want)
 		}
 	}
 }
@@ -68,21 +68,21 @@ func TestCacheOfOne(t *testing.T) {
 	for _, id := range []string{"a", "b", "c"} {
 		c.add(id)
 		c.trim()
-		if c.all.Len() != 1 {
-			t.Fatalf("%d repositories", c.all.Len())
+		if c.byName.Len() != 1 {
+			t.Fatalf("%d repositories", c.byName.Len())
 		}
 	}
 }
 
 // load is what the machine does with a repository that has a record.
 func (c *repoCache) load(id string) *repo {
-	hash := hashID([]byte(id))
+	hash := hashKeySuffix([]byte(id))
 	if r := c.get([]byte(id)); r != nil {
 		return r
 	}
-	r := c.blank(hash, []byte(id))
+	r := c.allocate(hash, []byte(id))
 	r.stored = true
-	_, r.again = c.shelf.take(hash, []byte(id))
+	_, r.evictedRecently = c.records.take(hash, []byte(id))
 	c.put(r)
 	return r
 }
@@ -95,10 +95,12 @@ func TestCachePasses(t *testing.T) {
 		with   func(*repo)
 		passes bool
 	}{
-		{"a record", rackBytes, func(*repo) {}, true},
-		{"lanes", rackBytes, func(r *repo) { r.lanes = make([]laneSlot, 1) }, false},
-		{"producers", rackBytes, func(r *repo) { r.producers.setOther("p", &producer{}) }, false},
-		{"a record that is too large", rackBytes, func(r *repo) { r.producers.own, r.producers.name = &r.producers.room, strings.Repeat("p", mostSlot) }, false},
+		{"a record", shardBytes, func(*repo) {}, true},
+		{"lanes", shardBytes, func(r *repo) { r.lanes = make([]groupLane, 1) }, false},
+		{"producers", shardBytes, func(r *repo) { r.producers.setOther("p", &producer{}) }, false},
+		{"a record that is too large", shardBytes, func(r *repo) {
+			r.producers.inline, r.producers.inlineName = &r.producers.inlineStorage, strings.Repeat("p", maxSlotBytes)
+		}, false},
 		{"no shelf", 0, func(*repo) {}, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -109,12 +111,12 @@ func TestCachePasses(t *testing.T) {
 			}
 			tc.with(c.load("d"))
 			c.trim()
-			if got := !slices.Contains(c.names(), "d"); got != tc.passes || c.all.Len() != 3 {
+			if got := !slices.Contains(c.names(), "d"); got != tc.passes || c.byName.Len() != 3 {
 				t.Fatalf("%v are kept; it passed: %v, want %v", c.names(), got, tc.passes)
 			}
 			c.load("d")
 			c.trim()
-			if !slices.Contains(c.names(), "d") || c.all.Len() != 3 {
+			if !slices.Contains(c.names(), "d") || c.byName.Len() != 3 {
 				t.Errorf("%v are kept, though d came again", c.names())
 			}
 		})
@@ -123,12 +125,12 @@ func TestCachePasses(t *testing.T) {
 
 // Whoever comes again only after many others passes again.
 func TestCacheForgetsWhoCame(t *testing.T) {
-	c := newRepoCache(1, 1<<30, rackBytes)
+	c := newRepoCache(1, 1<<30, shardBytes)
 	for _, id := range []string{"a", "b"} {
 		c.load(id)
 		c.trim()
 	}
-	for i := range latelyPuts * latelyTimes {
+	for i := range putsPerTick * recentTicks {
 		c.load(fmt.Sprint(i))
 		c.trim()
 	}

@@ -10,35 +10,35 @@ import (
 // An entry's body is a row of commands: kind u8, version u8, length u32 (little
 // endian), then the command. The numbers are stored: never reuse one.
 const (
-	cmdPublish    = 1
-	cmdGrant      = 2
-	cmdSettle     = 3
-	cmdExpire     = 4
-	cmdSweep      = 5
-	cmdConfigure  = 6
-	cmdSetGroup   = 7
-	cmdBackfill   = 8
-	cmdFence      = 9
-	cmdHousekeep  = 10
-	cmdDead       = 11
-	cmdPark       = 12
-	cmdDropGroup  = 13
-	cmdRemove     = 14
-	cmdGrantTurn  = 15 // a grant in turn: a node that knows no turns stops at it
-	cmdRest       = 16
-	commandHeader = 6
-	version1      = 1
+	cmdPublish     = 1
+	cmdGrant       = 2
+	cmdSettle      = 3
+	cmdExpire      = 4
+	cmdSweep       = 5
+	cmdConfigure   = 6
+	cmdSetGroup    = 7
+	cmdBackfill    = 8
+	cmdFence       = 9
+	cmdHousekeep   = 10
+	cmdDeadLetters = 11
+	cmdPark        = 12
+	cmdDropGroup   = 13
+	cmdRemove      = 14
+	cmdGrantInTurn = 15 // a grant in turn: a node that knows no turns stops at it
+	cmdDormant     = 16
+	commandHeader  = 6
+	version1       = 1
 )
 
 // Flags of a published packet, in entries and in runs. The low two bits are the rank.
 const (
-	itemRank         = 3
-	itemPosition     = 1 << 2
-	itemID           = 1 << 3
-	itemTTL          = 1 << 4
-	itemDelay        = 1 << 5
-	itemSameProducer = 1 << 6 // producer and epoch as in the packet before
-	itemExisting     = 1 << 7 // in entries alone: see PublishItem.Existing
+	packetRankMask     = 3
+	packetHasPosition  = 1 << 2
+	packetHasID        = 1 << 3
+	packetHasTTL       = 1 << 4
+	packetHasDelay     = 1 << 5
+	packetSameProducer = 1 << 6 // producer and epoch as in the packet before
+	packetNeedsRepo    = 1 << 7 // in entries alone: see PublishItem.Existing
 )
 
 // PublishItem is one packet as a command carries it. Its slices are copied.
@@ -118,12 +118,12 @@ type SettleResult struct {
 // EntryBuilder builds one raft entry: room for the envelope, then commands. The
 // zero value is ready; Reset makes it so again.
 type EntryBuilder struct {
-	b        []byte
-	cmd      int // where the open command's header begins
-	group    int // where the open repository's item count stands
-	items    uint32
-	prevProd []byte
-	prevEp   uint64
+	b            []byte
+	commandAt    int // where the open command's header begins
+	countAt      int // where the open repository's item count stands
+	packets      uint32
+	prevProducer []byte
+	prevEpoch    uint64
 }
 
 // Reset begins a new entry in buf, which the builder owns until Bytes.
@@ -131,7 +131,7 @@ func (e *EntryBuilder) Reset(buf []byte) {
 	if cap(buf) < envelope.Size {
 		buf = make([]byte, 0, 4096)
 	}
-	*e = EntryBuilder{b: buf[:envelope.Size], cmd: -1}
+	*e = EntryBuilder{b: buf[:envelope.Size], commandAt: -1}
 	clear(e.b)
 }
 
@@ -145,93 +145,93 @@ func (e *EntryBuilder) Bytes() []byte {
 	return b
 }
 
-func (e *EntryBuilder) begin(kind byte) {
-	e.cmd = len(e.b)
+func (e *EntryBuilder) beginCommand(kind byte) {
+	e.commandAt = len(e.b)
 	e.b = append(e.b, kind, version1, 0, 0, 0, 0)
 }
 
-func (e *EntryBuilder) end() {
-	binary.LittleEndian.PutUint32(e.b[e.cmd+2:], uint32(len(e.b)-e.cmd-commandHeader))
-	e.cmd = -1
+func (e *EntryBuilder) endCommand() {
+	binary.LittleEndian.PutUint32(e.b[e.commandAt+2:], uint32(len(e.b)-e.commandAt-commandHeader))
+	e.commandAt = -1
 }
 
 // BeginPublish opens a publish command; BeginRepo and AddPacket follow, then
 // EndPublish.
-func (e *EntryBuilder) BeginPublish() { e.begin(cmdPublish) }
+func (e *EntryBuilder) BeginPublish() { e.beginCommand(cmdPublish) }
 
 // BeginRepo opens the packets of one repository.
 func (e *EntryBuilder) BeginRepo(repo []byte) {
 	e.b = appendBytes(e.b, repo)
-	e.group = len(e.b)
+	e.countAt = len(e.b)
 	e.b = append(e.b, 0, 0, 0, 0)
-	e.items, e.prevProd, e.prevEp = 0, nil, 0
+	e.packets, e.prevProducer, e.prevEpoch = 0, nil, 0
 }
 
 // AddPacket adds a packet to the open repository. Its slices are copied, but
 // the producer must stay valid until EndRepo.
 func (e *EntryBuilder) AddPacket(p *PublishItem) {
-	flags := byte(p.Rank) & itemRank
+	flags := byte(p.Rank) & packetRankMask
 	same := false
 	if len(p.Producer) > 0 {
-		flags |= itemPosition
-		same = e.prevEp == p.Epoch && string(e.prevProd) == string(p.Producer)
+		flags |= packetHasPosition
+		same = e.prevEpoch == p.Epoch && string(e.prevProducer) == string(p.Producer)
 		if same {
-			flags |= itemSameProducer
+			flags |= packetSameProducer
 		}
 	}
 	if len(p.ID) > 0 {
-		flags |= itemID
+		flags |= packetHasID
 	}
 	if p.TTLMs > 0 {
-		flags |= itemTTL
+		flags |= packetHasTTL
 	}
 	if p.DeliverAfterMs > 0 {
-		flags |= itemDelay
+		flags |= packetHasDelay
 	}
 	if p.Existing {
-		flags |= itemExisting
+		flags |= packetNeedsRepo
 	}
 	b := append(e.b, flags)
 	b = binary.LittleEndian.AppendUint32(b, p.RawCRC)
 	b = binary.LittleEndian.AppendUint32(b, p.ContentCRC)
-	if flags&itemPosition != 0 {
+	if flags&packetHasPosition != 0 {
 		if !same {
 			b = appendBytes(b, p.Producer)
 			b = binary.AppendUvarint(b, p.Epoch)
-			e.prevProd, e.prevEp = p.Producer, p.Epoch
+			e.prevProducer, e.prevEpoch = p.Producer, p.Epoch
 		}
 		b = binary.AppendUvarint(b, p.Sequence)
 	}
-	if flags&itemID != 0 {
+	if flags&packetHasID != 0 {
 		b = appendBytes(b, p.ID)
 	}
-	if flags&itemTTL != 0 {
+	if flags&packetHasTTL != 0 {
 		b = binary.AppendUvarint(b, p.TTLMs)
 	}
-	if flags&itemDelay != 0 {
+	if flags&packetHasDelay != 0 {
 		b = binary.AppendUvarint(b, p.DeliverAfterMs)
 	}
 	b = binary.AppendUvarint(b, uint64(len(p.Raw)+len(p.Tail)))
 	b = append(b, p.Raw...)
 	e.b = append(b, p.Tail...)
-	e.items++
+	e.packets++
 }
 
 // EndRepo closes the open repository.
 func (e *EntryBuilder) EndRepo() {
-	binary.LittleEndian.PutUint32(e.b[e.group:], e.items)
+	binary.LittleEndian.PutUint32(e.b[e.countAt:], e.packets)
 }
 
 // EndPublish closes the publish command.
-func (e *EntryBuilder) EndPublish() { e.end() }
+func (e *EntryBuilder) EndPublish() { e.endCommand() }
 
 // AddGrant adds a grant.
 func (e *EntryBuilder) AddGrant(g *Grant) {
 	kind := byte(cmdGrant)
 	if g.InTurn {
-		kind = cmdGrantTurn
+		kind = cmdGrantInTurn
 	}
-	e.begin(kind)
+	e.beginCommand(kind)
 	b := binary.AppendUvarint(e.b, uint64(g.Group))
 	b = appendBytes(b, g.Repo)
 	b = appendBytes(b, g.Session)
@@ -241,12 +241,12 @@ func (e *EntryBuilder) AddGrant(g *Grant) {
 	if g.Worker != nil {
 		e.b = g.Worker.append(e.b)
 	}
-	e.end()
+	e.endCommand()
 }
 
 // AddSettle adds a settlement.
 func (e *EntryBuilder) AddSettle(s *Settle) {
-	e.begin(cmdSettle)
+	e.beginCommand(cmdSettle)
 	b := binary.AppendUvarint(e.b, uint64(s.Group))
 	b = appendBytes(b, s.Repo)
 	b = binary.AppendUvarint(b, uint64(s.Token))
@@ -267,67 +267,67 @@ func (e *EntryBuilder) AddSettle(s *Settle) {
 		b = appendBytes(b, s.Results[i].Result)
 	}
 	e.b = b
-	e.end()
+	e.endCommand()
 }
 
 // AddExpire turns packets whose time to live has passed into dead letters, at
 // most limit of them.
-func (e *EntryBuilder) AddExpire(limit uint32) { e.addLimit(cmdExpire, limit) }
+func (e *EntryBuilder) AddExpire(limit uint32) { e.addMaintenance(cmdExpire, limit) }
 
 // AddSweep ends packets and dead letters past their retention, at most limit of them.
-func (e *EntryBuilder) AddSweep(limit uint32) { e.addLimit(cmdSweep, limit) }
+func (e *EntryBuilder) AddSweep(limit uint32) { e.addMaintenance(cmdSweep, limit) }
 
 // AddPark makes dead letters of what waits in lanes that are parked, at most limit
 // of it.
-func (e *EntryBuilder) AddPark(limit uint32) { e.addLimit(cmdPark, limit) }
+func (e *EntryBuilder) AddPark(limit uint32) { e.addMaintenance(cmdPark, limit) }
 
 // AddHousekeep drops dedup buckets past the window and idle producers, at most
 // limit of the latter.
-func (e *EntryBuilder) AddHousekeep(limit uint32) { e.addLimit(cmdHousekeep, limit) }
+func (e *EntryBuilder) AddHousekeep(limit uint32) { e.addMaintenance(cmdHousekeep, limit) }
 
-func (e *EntryBuilder) addLimit(kind byte, limit uint32) {
-	e.begin(kind)
+func (e *EntryBuilder) addMaintenance(kind byte, limit uint32) {
+	e.beginCommand(kind)
 	e.b = binary.AppendUvarint(e.b, uint64(limit))
-	e.end()
+	e.endCommand()
 }
 
 // AddBackfill indexes at most limit repositories that were there before the
 // group was.
 func (e *EntryBuilder) AddBackfill(group GroupID, limit uint32) {
-	e.begin(cmdBackfill)
+	e.beginCommand(cmdBackfill)
 	e.b = binary.AppendUvarint(e.b, uint64(group))
 	e.b = binary.AppendUvarint(e.b, uint64(limit))
-	e.end()
+	e.endCommand()
 }
 
 // AddRest ends the index of a group that nobody works for: see Machine.rest.
 func (e *EntryBuilder) AddRest(group GroupID) {
-	e.begin(cmdRest)
+	e.beginCommand(cmdDormant)
 	e.b = binary.AppendUvarint(e.b, uint64(group))
-	e.end()
+	e.endCommand()
 }
 
 // AddConfigure sets the partition's settings; an older or equal version is ignored.
 func (e *EntryBuilder) AddConfigure(c *Config) {
-	e.begin(cmdConfigure)
+	e.beginCommand(cmdConfigure)
 	e.b = c.Append(e.b)
-	e.end()
+	e.endCommand()
 }
 
 // AddSetGroup makes a group known to the partition, or changes it; an older or
 // equal version is ignored.
 func (e *EntryBuilder) AddSetGroup(c *GroupConfig) {
-	e.begin(cmdSetGroup)
+	e.beginCommand(cmdSetGroup)
 	e.b = c.Append(e.b)
-	e.end()
+	e.endCommand()
 }
 
 // AddFence refuses every lower epoch of a producer from now on.
 func (e *EntryBuilder) AddFence(producer []byte, epoch uint64) {
-	e.begin(cmdFence)
+	e.beginCommand(cmdFence)
 	e.b = appendBytes(e.b, producer)
 	e.b = binary.AppendUvarint(e.b, epoch)
-	e.end()
+	e.endCommand()
 }
 
 // eachCommand walks an entry's commands. off is the command body's offset in the entry.

@@ -20,7 +20,7 @@ type damagingReader struct {
 }
 
 func (r *damagingReader) value(k, v []byte) []byte {
-	decoded := []byte{tableMeta, tableGroup, tableRepo, tableProducer, tableLane, tableRun, tableID, tableLease, tableDead, tableResult, tableAgain}
+	decoded := []byte{tableMeta, tableGroup, tableRepo, tableProducer, tableLane, tableRun, tableID, tableLease, tableDead, tableResult, tableRedriven}
 	if slices.Contains(decoded, k[2]) {
 		if r.n--; r.n == 0 {
 			r.table = k[2]
@@ -44,12 +44,12 @@ func (r *damagingReader) Scan(lower, upper []byte, visit func(k, v []byte) bool)
 
 // damageEachRecord runs call once for each record that it reads. The call must report the damage, unless it does not need
 // the value: then its writes must be the same as without the damage.
-func damageEachRecord(t *testing.T, what string, rep *replica, keyOnly []byte, call func(*Machine, *Effects) error) {
+func damageEachRecord(t *testing.T, what string, rep *testReplica, keyOnly []byte, call func(*Machine, *Effects) error) {
 	t.Helper()
 	var sound Effects
 	for n := 0; ; n++ {
 		r := &damagingReader{Reader: rep.state}
-		m := must(New(rep.m.part, r, Options{CachedRepositories: 8, FilterBytes: 1 << 10}))
+		m := must(New(rep.m.partition, r, Options{CachedRepositories: 8, FilterBytes: 1 << 10}))
 		if r.n = n; n == 0 {
 			equal(t, what, call(m, &sound), nil)
 			continue
@@ -105,7 +105,7 @@ func TestDamagedDeadLettersAndResultsAreReported(t *testing.T) {
 }
 
 func TestDamagedIndexKeysAreReported(t *testing.T) {
-	for _, table := range []byte{tableDeadline, tableDeadAge, tableIdle, tableParking, tableAge} {
+	for _, table := range []byte{tableDeadline, tableDeadAge, tableIdleProducer, tableParking, tableAge} {
 		for _, tail := range []string{"x", "a name without an end"} {
 			c := newCluster(t)
 			c.do(settings(nil, nil))

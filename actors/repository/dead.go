@@ -7,26 +7,26 @@ import (
 
 // deadRecord is a dead letter: where the packet lies, and why it ended here.
 type deadRecord struct {
-	reason   Reason
-	rank     Rank
-	attempts uint32
-	atMs     int64
-	accepted int64
-	of       Seq // the dead letter that it was redriven from; 0: it was published
-	ref      Ref
-	failures failures
-	former   []Seq // numbers that it had before of, newest first
-	readyMs  int64 // its delivery time, if that was still to come; 0: none
+	reason      Reason
+	rank        Rank
+	attempts    uint32
+	atMs        int64
+	acceptedMs  int64
+	redriveOf   Seq // the dead letter that it was redriven from; 0: it was published
+	ref         Ref
+	failures    failureHistory
+	earlierSeqs []Seq // numbers that it had before of, newest first
+	readyMs     int64 // its delivery time, if that was still to come; 0: none
 }
 
 func (x *deadRecord) append(b []byte) []byte {
 	b = append(b, version1, byte(x.reason), byte(x.rank))
 	b = binary.AppendUvarint(b, uint64(x.attempts))
 	b = binary.AppendUvarint(b, uint64(x.atMs))
-	b = binary.AppendUvarint(b, uint64(x.accepted))
-	b = binary.AppendUvarint(b, uint64(x.of))
+	b = binary.AppendUvarint(b, uint64(x.acceptedMs))
+	b = binary.AppendUvarint(b, uint64(x.redriveOf))
 	b = x.ref.append(b)
-	return appendHistory(x.failures.append(b), x.former, x.readyMs)
+	return appendHistory(x.failures.append(b), x.earlierSeqs, x.readyMs)
 }
 
 func (x *deadRecord) decode(b []byte) error {
@@ -35,38 +35,38 @@ func (x *deadRecord) decode(b []byte) error {
 		return fmt.Errorf("unknown version %d", v)
 	}
 	x.reason, x.rank = Reason(d.byte()), Rank(d.byte())
-	x.attempts, x.atMs, x.accepted = uint32(d.uvarint()), int64(d.uvarint()), int64(d.uvarint())
-	x.of = Seq(d.uvarint())
+	x.attempts, x.atMs, x.acceptedMs = uint32(d.uvarint()), int64(d.uvarint()), int64(d.uvarint())
+	x.redriveOf = Seq(d.uvarint())
 	x.ref.decode(&d)
 	x.failures.decode(&d)
-	x.former, x.readyMs = d.history()
+	x.earlierSeqs, x.readyMs = d.history()
 	if d.err == nil && x.rank >= Ranks {
 		return fmt.Errorf("rank %d", x.rank)
 	}
 	return d.err
 }
 
-// bury makes a packet the group's dead letter; h is what is known of its attempts.
+// addDeadLetter makes a packet the group's dead letter; h is what is known of its attempts.
 // The caller moves the cursor.
-func (m *Machine) bury(g *group, r *repo, rank Rank, x *headOf, reason Reason, h *head) {
-	seq := x.item.seq
+func (m *Machine) addDeadLetter(g *group, r *repo, rank Rank, x *storedPacket, reason Reason, h *headAttempts) {
+	seq := x.info.seq
 	dead := deadRecord{
-		reason: reason, rank: rank, attempts: h.attempts, atMs: m.logTimeMs, accepted: x.acceptedMs,
-		of: x.of, ref: x.ref, failures: h.failures, former: x.former,
+		reason: reason, rank: rank, attempts: h.attempts, atMs: m.logTimeMs, acceptedMs: x.acceptedMs,
+		redriveOf: x.redriveOf, ref: x.ref, failures: h.failures, earlierSeqs: x.earlierSeqs,
 	}
-	if x.item.readyMs > m.logTimeMs && m.corrected() {
-		dead.readyMs = x.item.readyMs
+	if x.info.readyMs > m.logTimeMs && m.levelCorrected() {
+		dead.readyMs = x.info.readyMs
 	}
 	m.vbuf = dead.append(m.vbuf[:0])
 	key := m.keyDead(g.cfg.ID, r.id, seq)
-	g.deadFrom.put(key)
+	g.deadFloor.noteWrite(key)
 	m.eff.set(key, m.vbuf)
 	m.eff.set(m.keyDeadAge(m.logTimeMs, g.cfg.ID, r.id, seq), nil)
-	m.refer(&x.ref, payloadDead, g.cfg.ID, r.id, seq)
-	m.rescue(x.ref)
+	m.addPayloadRef(&x.ref, payloadDead, g.cfg.ID, r.id, seq)
+	m.spillSeparately(x.ref)
 	g.dead++
 	g.dirty = true
-	m.eff.Results.ended(g.cfg.ID, reason, 1)
+	m.eff.Results.countEnded(g.cfg.ID, reason, 1)
 }
 
 // loadDead reads a dead letter; ok is false if there is none.
@@ -82,24 +82,24 @@ func (m *Machine) loadDead(gid GroupID, repo string, seq Seq) (x deadRecord, ok 
 	return x, true, nil
 }
 
-// unbury deletes a dead letter. What it refers to stays if something else refers
+// deleteDeadLetter deletes a dead letter. What it refers to stays if something else refers
 // to it too.
-func (m *Machine) unbury(g *group, repo string, seq Seq, x *deadRecord) {
+func (m *Machine) deleteDeadLetter(g *group, repo string, seq Seq, x *deadRecord) {
 	m.eff.delete(m.keyDead(g.cfg.ID, repo, seq))
 	m.eff.delete(m.keyDeadAge(x.atMs, g.cfg.ID, repo, seq))
-	m.release(&x.ref, payloadDead, g.cfg.ID, repo, seq)
+	m.dropPayloadRef(&x.ref, payloadDead, g.cfg.ID, repo, seq)
 	g.dead -= min(1, g.dead)
 	g.dirty = true
 }
 
 // sweepDead deletes dead letters past their own retention.
 func (m *Machine) sweepDead(limit int) error {
-	list, err := m.collectDue(tableDeadAge, m.logTimeMs-int64(m.cfg.DeadRetentionMs), limit)
+	list, err := m.listDue(tableDeadAge, m.logTimeMs-int64(m.cfg.DeadRetentionMs), limit)
 	if err != nil {
 		return err
 	}
 	for i := range list {
-		id := list[i].id
+		id := list[i].suffix
 		if len(id) < 4+2+8 {
 			return &CorruptError{list[i].key, "dead letter age index"}
 		}
@@ -113,32 +113,32 @@ func (m *Machine) sweepDead(limit int) error {
 		gid := GroupID(binary.BigEndian.Uint32(id))
 		g := m.group(gid)
 		if g == nil {
-			if g = m.deleted(gid); g == nil {
+			if g = m.deletedGroup(gid); g == nil {
 				continue
 			}
-			if err := m.sweepDeleted(g, string(name), Seq(binary.BigEndian.Uint64(rest))); err != nil {
+			if err := m.sweepDeadOfDeleted(g, string(name), Seq(binary.BigEndian.Uint64(rest))); err != nil {
 				return err
 			}
 			continue
 		}
-		if _, err := m.discard(g, string(name), Seq(binary.BigEndian.Uint64(rest))); err != nil {
+		if _, err := m.discardDeadLetter(g, string(name), Seq(binary.BigEndian.Uint64(rest))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// sweepDeleted deletes a dead letter of a deleted group, whose lanes nobody looks at.
-func (m *Machine) sweepDeleted(g *group, repo string, seq Seq) error {
+// sweepDeadOfDeleted deletes a dead letter of a deleted group, whose lanes nobody looks at.
+func (m *Machine) sweepDeadOfDeleted(g *group, repo string, seq Seq) error {
 	x, ok, err := m.loadDead(g.cfg.ID, repo, seq)
 	if err == nil && ok {
-		m.unbury(g, repo, seq, &x)
+		m.deleteDeadLetter(g, repo, seq, &x)
 	}
 	return err
 }
 
-// deadOf loads a dead letter with its lane; x is nil if there is none.
-func (m *Machine) deadOf(g *group, name string, seq Seq) (x *deadRecord, r *repo, l *lane, err error) {
+// loadDeadWithLane loads a dead letter with its lane; x is nil if there is none.
+func (m *Machine) loadDeadWithLane(g *group, name string, seq Seq) (x *deadRecord, r *repo, l *lane, err error) {
 	dead, ok, err := m.loadDead(g.cfg.ID, name, seq)
 	if err != nil || !ok {
 		return nil, nil, nil, err
@@ -150,38 +150,38 @@ func (m *Machine) deadOf(g *group, name string, seq Seq) (x *deadRecord, r *repo
 	return &dead, r, l, err
 }
 
-// discard deletes a dead letter, and lets the lane that it holds go on.
-func (m *Machine) discard(g *group, repo string, seq Seq) (done bool, err error) {
-	x, r, l, err := m.deadOf(g, repo, seq)
+// discardDeadLetter deletes a dead letter, and lets the lane that it holds go on.
+func (m *Machine) discardDeadLetter(g *group, repo string, seq Seq) (done bool, err error) {
+	x, r, l, err := m.loadDeadWithLane(g, repo, seq)
 	if err != nil || x == nil {
 		return false, err
 	}
-	m.unbury(g, repo, seq, x)
-	if l.blocked != seq {
+	m.deleteDeadLetter(g, repo, seq, x)
+	if l.blockedSeq != seq {
 		return true, nil
 	}
-	l.blocked = 0
-	return true, m.pass(g, r, l, l.blockedIn, seq)
+	l.blockedSeq = 0
+	return true, m.advanceCursor(g, r, l, l.blockedRank, seq)
 }
 
-// revive gives a dead letter another life: where it holds its lane under its old
+// redriveDeadLetter gives a dead letter another life: where it holds its lane under its old
 // number, else at the lane's end under a new one.
-func (m *Machine) revive(g *group, repo string, seq Seq) (done bool, err error) {
-	x, r, l, err := m.deadOf(g, repo, seq)
+func (m *Machine) redriveDeadLetter(g *group, repo string, seq Seq) (done bool, err error) {
+	x, r, l, err := m.loadDeadWithLane(g, repo, seq)
 	if err != nil || x == nil {
 		return false, err
 	}
-	if l.blocked == seq {
-		if m.corrected() {
-			if err := m.renew(g, r, l, x, seq); err != nil {
+	if l.blockedSeq == seq {
+		if m.levelCorrected() {
+			if err := m.redriveInPlace(g, r, l, x, seq); err != nil {
 				return false, err
 			}
 		}
-		l.blocked, l.heads[l.blockedIn], l.dirty = 0, head{}, true
-		m.touch(g, r, l)
+		l.blockedSeq, l.heads[l.blockedRank], l.dirty = 0, headAttempts{}, true
+		m.touchLane(g, r, l)
 	} else {
-		m.redrive(g, r, l, x, seq)
+		m.redriveToTail(g, r, l, x, seq)
 	}
-	m.unbury(g, repo, seq, x)
+	m.deleteDeadLetter(g, repo, seq, x)
 	return true, nil
 }

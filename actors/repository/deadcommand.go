@@ -35,7 +35,7 @@ func (f *DeadFilter) Names(x *DeadLetter) bool {
 // AddDead does something to the dead letters that f names, and looks at limit of
 // the group's at most.
 func (e *EntryBuilder) AddDead(action DeadAction, f *DeadFilter, limit uint32) {
-	e.begin(cmdDead)
+	e.beginCommand(cmdDeadLetters)
 	b := binary.AppendUvarint(append(e.b, byte(action)), uint64(f.Group))
 	b = appendBytes(b, f.Repo)
 	b = binary.AppendUvarint(b, uint64(f.Seq))
@@ -45,11 +45,11 @@ func (e *EntryBuilder) AddDead(action DeadAction, f *DeadFilter, limit uint32) {
 	b = appendBytes(b, f.After)
 	b = binary.AppendUvarint(b, f.Tag)
 	e.b = binary.AppendUvarint(b, uint64(limit))
-	e.end()
+	e.endCommand()
 }
 
-// endDead redrives or discards dead letters.
-func (m *Machine) endDead(body []byte) error {
+// applyDeadLetters redrives or discards dead letters.
+func (m *Machine) applyDeadLetters(body []byte) error {
 	d := decoder{b: body}
 	action := DeadAction(d.byte())
 	f := DeadFilter{Group: GroupID(d.uvarint()), Repo: d.bytes(), Seq: Seq(d.uvarint()), Reason: Reason(d.byte())}
@@ -65,7 +65,7 @@ func (m *Machine) endDead(body []byte) error {
 	out := DeadOutcome{Code: UnknownGroup}
 	if g := m.group(f.Group); g != nil {
 		var err error
-		if out, err = m.endDeadOf(g, action, &f, limit); err != nil {
+		if out, err = m.redriveOrDiscard(g, action, &f, limit); err != nil {
 			return err
 		}
 	}
@@ -74,14 +74,14 @@ func (m *Machine) endDead(body []byte) error {
 	return nil
 }
 
-func (m *Machine) endDeadOf(g *group, action DeadAction, f *DeadFilter, limit int) (out DeadOutcome, err error) {
+func (m *Machine) redriveOrDiscard(g *group, action DeadAction, f *DeadFilter, limit int) (out DeadOutcome, err error) {
 	var list []DeadLetter
-	if list, out.Looked, out.Next, err = m.named(f, limit); err != nil {
+	if list, out.Looked, out.Next, err = m.selectDeadLetters(f, limit); err != nil {
 		return out, err
 	}
-	do := m.discard
+	do := m.discardDeadLetter
 	if action == DeadRedrive {
-		do = m.revive
+		do = m.redriveDeadLetter
 	}
 	for i := range list {
 		done, err := do(g, list[i].Repo, list[i].Seq)
@@ -95,8 +95,8 @@ func (m *Machine) endDeadOf(g *group, action DeadAction, f *DeadFilter, limit in
 	return out, nil
 }
 
-// named lists the dead letters that f names, among the next limit ones.
-func (m *Machine) named(f *DeadFilter, limit int) (list []DeadLetter, seen int, next []byte, err error) {
+// selectDeadLetters lists the dead letters that f names, among the next limit ones.
+func (m *Machine) selectDeadLetters(f *DeadFilter, limit int) (list []DeadLetter, seen int, next []byte, err error) {
 	prefix := bytes.Clone(appendU32(m.key(tableDead), uint32(f.Group)))
 	lower, upper := deadRange(prefix, f.Repo, f.After)
 	if f.Seq != 0 {

@@ -19,7 +19,7 @@ func positioned(producer string, epoch, position uint64) *PublishItem {
 	return it
 }
 
-func (c *cluster) publishOne(repo string, it *PublishItem) PublishResult {
+func (c *testCluster) publishOne(repo string, it *PublishItem) PublishResult {
 	c.t.Helper()
 	return c.do(publishOf(repo, it)).Publish[0]
 }
@@ -70,21 +70,21 @@ func TestIDWindow(t *testing.T) {
 // The window ends at its millisecond, wherever in its bucket an id lies, and whether
 // housekeeping came by meanwhile or not.
 func TestIDWindowEdge(t *testing.T) {
-	type look struct {
+	type idLookup struct {
 		at   int64
 		id   int
 		want Code
 	}
-	var looks []look
+	var looks []idLookup
 	const bucket = hour / 6
 	for i := range 8 * 13 {
 		at := int64(i/8)*bucket + []int64{0, 1, 97, 300, 450, 598, 599, 600}[i%8]*second
 		if i%8 >= 6 {
 			at-- // the last millisecond of a bucket, for one
 		}
-		looks = append(looks, look{at, i, OK}, look{at + hour - 1, i, Duplicate}, look{at + hour, i, OK})
+		looks = append(looks, idLookup{at, i, OK}, idLookup{at + hour - 1, i, Duplicate}, idLookup{at + hour, i, OK})
 	}
-	slices.SortStableFunc(looks, func(a, b look) int { return cmp.Compare(a.at, b.at) })
+	slices.SortStableFunc(looks, func(a, b idLookup) int { return cmp.Compare(a.at, b.at) })
 	for _, kept := range []bool{false, true} {
 		t.Run(fmt.Sprintf("housekeeping=%v", kept), func(t *testing.T) {
 			c := newCluster(t)
@@ -166,7 +166,7 @@ func TestProducersMoveOut(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
 	var items []*PublishItem
-	for i := range uint64(maxOwnRuns + 1) {
+	for i := range uint64(maxInlineRanges + 1) {
 		items = append(items, positioned("first", 1, i+1), packet("between"))
 	}
 	c.do(publishOf("a", items...))
@@ -208,7 +208,7 @@ func TestProducerComesBackWithinAnEntry(t *testing.T) {
 			t.Fatalf("idle for 8 days: %+v", res)
 		}
 		for k := range c.replicas[0].state.all() {
-			if k[2] == tableProducer || k[2] == tableIdle {
+			if k[2] == tableProducer || k[2] == tableIdleProducer {
 				t.Fatalf("left of the producer: %x", k)
 			}
 		}

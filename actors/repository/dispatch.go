@@ -32,14 +32,14 @@ func (x *Dispatch) WorkerRates() (least, most uint64) {
 // Strategy says which of several workers that wait gets a repository's packets.
 type Strategy uint8
 
-// The strategies. They are stored: never renumber.
+// The strategyCount. They are stored: never renumber.
 const (
-	LeastLoaded Strategy = 0 // who holds the least of its credit
-	RoundRobin  Strategy = 1 // who waits for longest
-	Random      Strategy = 2
-	Weighted    Strategy = 3 // in proportion to the workers' weights
-	Sticky      Strategy = 4 // the one that the repository had before, while it is there
-	strategies           = 5
+	LeastLoaded   Strategy = 0 // who holds the least of its credit
+	RoundRobin    Strategy = 1 // who waits for longest
+	Random        Strategy = 2
+	Weighted      Strategy = 3 // in proportion to the workers' weights
+	Sticky        Strategy = 4 // the one that the repository had before, while it is there
+	strategyCount          = 5
 )
 
 // String is the strategy as the API names it.
@@ -92,7 +92,7 @@ func (x *Dispatch) decodeDispatch(d *decoder) {
 	if d.more() && d.b[d.off] == dispatchSection {
 		d.byte()
 		x.TimeToLiveMs, x.Strategy = d.uvarint(), Strategy(d.byte())
-		if x.Strategy >= strategies {
+		if x.Strategy >= strategyCount {
 			d.fail()
 		}
 	}

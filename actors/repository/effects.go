@@ -19,7 +19,7 @@ const (
 	OpSetNew
 )
 
-type op struct {
+type writeOp struct {
 	kind       OpKind
 	key, value []byte
 }
@@ -28,18 +28,18 @@ type op struct {
 // and the results for those who wait. Reset and use again.
 type Effects struct {
 	Results Results
-	ops     []op
+	ops     []writeOp
 	buf     []byte
 	// The overlay of this entry's writes is built only when the entry reads back
 	// what it may have written: a publish under positions never does.
-	byKey  map[string]int
-	sorted map[byte][]int
-	looks  int // that were made without it
+	byKey   map[string]int
+	byTable map[byte][]int
+	lookups int // that were made without it
 }
 
-// fewLooks is how often the writes are gone through before the overlay is built: it
+// maxLinearLookups is how often the writes are gone through before the overlay is built: it
 // costs as much as some hundred writes, and a filter for ids errs once in five hundred.
-const fewLooks = 8
+const maxLinearLookups = 8
 
 // Reset empties e and keeps its memory.
 func (e *Effects) Reset() {
@@ -49,7 +49,7 @@ func (e *Effects) Reset() {
 		e.buf = nil // one big entry must not be kept for ever
 	}
 	e.buf = e.buf[:0]
-	e.byKey, e.sorted, e.looks = nil, nil, 0
+	e.byKey, e.byTable, e.lookups = nil, nil, 0
 }
 
 // Each visits the writes in order. visit must not keep its arguments.
@@ -65,18 +65,20 @@ func (e *Effects) Len() int { return len(e.ops) }
 // Bytes is the size of the writes.
 func (e *Effects) Bytes() int { return len(e.buf) }
 
-func (e *Effects) keep(b []byte) []byte {
+func (e *Effects) copyBytes(b []byte) []byte {
 	n := len(e.buf)
 	e.buf = append(e.buf, b...) // when this moves, what was kept stays where it was
 	return e.buf[n:len(e.buf):len(e.buf)]
 }
 
-func (e *Effects) set(key, value []byte)    { e.add(op{OpSet, e.keep(key), e.keep(value)}) }
-func (e *Effects) setNew(key, value []byte) { e.add(op{OpSetNew, e.keep(key), e.keep(value)}) }
-func (e *Effects) delete(key []byte)        { e.add(op{OpDelete, e.keep(key), nil}) }
+func (e *Effects) set(key, value []byte) { e.add(writeOp{OpSet, e.copyBytes(key), e.copyBytes(value)}) }
+func (e *Effects) setNew(key, value []byte) {
+	e.add(writeOp{OpSetNew, e.copyBytes(key), e.copyBytes(value)})
+}
+func (e *Effects) delete(key []byte) { e.add(writeOp{OpDelete, e.copyBytes(key), nil}) }
 
-// setKnown sets a key that the state has, or does not have.
-func (e *Effects) setKnown(has bool, key, value []byte) {
+// setOrInsert sets a key that the state has, or does not have.
+func (e *Effects) setOrInsert(has bool, key, value []byte) {
 	if has {
 		e.set(key, value)
 	} else {
@@ -84,72 +86,72 @@ func (e *Effects) setKnown(has bool, key, value []byte) {
 	}
 }
 
-// sets says whether the key has a value after the write.
-func (o *op) sets() bool { return o.kind == OpSet || o.kind == OpSetNew }
+// isSet says whether the key has a value after the write.
+func (o *writeOp) isSet() bool { return o.kind == OpSet || o.kind == OpSetNew }
 
 // deleteRange is not seen by the overlay: its callers drop whole buckets, which
 // nobody consults any more.
 func (e *Effects) deleteRange(lower, upper []byte) {
-	e.ops = append(e.ops, op{OpDeleteRange, e.keep(lower), e.keep(upper)})
+	e.ops = append(e.ops, writeOp{OpDeleteRange, e.copyBytes(lower), e.copyBytes(upper)})
 }
 
-func (e *Effects) add(o op) {
+func (e *Effects) add(o writeOp) {
 	e.ops = append(e.ops, o)
 	if e.byKey != nil {
-		e.index(len(e.ops) - 1)
+		e.addToOverlay(len(e.ops) - 1)
 	}
 }
 
-func (e *Effects) index(i int) {
+func (e *Effects) addToOverlay(i int) {
 	k := e.ops[i].key
 	s := unsafe.String(unsafe.SliceData(k), len(k)) // kept bytes never change
 	_, known := e.byKey[s]
 	e.byKey[s] = i
-	if list, ok := e.sorted[k[2]]; ok && !known {
+	if list, ok := e.byTable[k[2]]; ok && !known {
 		at := sort.Search(len(list), func(j int) bool { return bytes.Compare(e.ops[list[j]].key, k) >= 0 })
 		list = append(list, 0)
 		copy(list[at+1:], list[at:])
 		list[at] = i
-		e.sorted[k[2]] = list
+		e.byTable[k[2]] = list
 	}
 }
 
-func (e *Effects) overlay() {
+func (e *Effects) buildOverlay() {
 	if e.byKey != nil {
 		return
 	}
 	e.byKey = make(map[string]int, len(e.ops)+64)
-	e.sorted = map[byte][]int{}
+	e.byTable = map[byte][]int{}
 	for i := range e.ops {
 		if e.ops[i].kind != OpDeleteRange {
-			e.index(i)
+			e.addToOverlay(i)
 		}
 	}
 }
 
 // lookup answers what this entry wrote to key.
-func (e *Effects) lookup(key []byte) (o op, ok bool) {
-	if e.looks++; e.byKey == nil && e.looks <= fewLooks {
+func (e *Effects) lookup(key []byte) (o writeOp, ok bool) {
+	if e.lookups++; e.byKey == nil && e.lookups <= maxLinearLookups {
 		for i := len(e.ops) - 1; i >= 0; i-- {
 			if e.ops[i].kind != OpDeleteRange && bytes.Equal(e.ops[i].key, key) {
 				return e.ops[i], true
 			}
 		}
-		return op{}, false
+		return writeOp{}, false
 	}
-	e.overlay()
+	e.buildOverlay()
 	i, ok := e.byKey[string(key)]
 	if !ok {
-		return op{}, false
+		return writeOp{}, false
 	}
 	return e.ops[i], true
 }
 
-// table lists this entry's writes to a table in the order of their keys; the
+// tableWrites lists this entry's writes to a tableWrites in the order of their keys; the
 // newest write of a key is e.byKey's.
-func (e *Effects) table(t byte) []int {
-	e.overlay()
-	if list, ok := e.sorted[t]; ok {
+func (e *Effects) tableWrites(t byte) []int {
+	e.buildOverlay()
+	if list, ok := e.byTable[t]; ok {
 		return list
 	}
 	list := make([]int, 0, 16)
@@ -159,7 +161,7 @@ func (e *Effects) table(t byte) []int {
 		}
 	}
 	sort.Slice(list, func(a, b int) bool { return bytes.Compare(e.ops[list[a]].key, e.ops[list[b]].key) < 0 })
-	e.sorted[t] = list
+	e.byTable[t] = list
 	return list
 }
 
@@ -167,35 +169,35 @@ func (e *Effects) table(t byte) []int {
 func (m *Machine) get(key []byte) ([]byte, bool, error) {
 	if m.eff != nil && len(m.eff.ops) > 0 {
 		if o, ok := m.eff.lookup(key); ok {
-			return o.value, o.sets(), nil
+			return o.value, o.isSet(), nil
 		}
 	}
-	return m.base.Get(key)
+	return m.state.Get(key)
 }
 
 // scan visits [lower, upper), with this entry's writes laid over the state.
 // visit may neither write nor read.
 func (m *Machine) scan(lower, upper []byte, visit func(key, value []byte) bool) error {
 	if m.eff == nil || len(m.eff.ops) == 0 {
-		return m.base.Scan(lower, upper, visit)
+		return m.state.Scan(lower, upper, visit)
 	}
 	e := m.eff
-	list := e.table(lower[2])
+	list := e.tableWrites(lower[2])
 	at := sort.Search(len(list), func(j int) bool { return bytes.Compare(e.ops[list[j]].key, lower) >= 0 })
 	end := at + sort.Search(len(list)-at, func(j int) bool { return bytes.Compare(e.ops[list[at+j]].key, upper) >= 0 })
 	if at == end {
-		return m.base.Scan(lower, upper, visit)
+		return m.state.Scan(lower, upper, visit)
 	}
 	stopped := false
 	emit := func(i int) bool {
 		k := e.ops[list[i]].key
 		o := e.ops[e.byKey[unsafe.String(unsafe.SliceData(k), len(k))]]
-		if !o.sets() {
+		if !o.isSet() {
 			return true
 		}
 		return visit(o.key, o.value)
 	}
-	err := m.base.Scan(lower, upper, func(k, v []byte) bool {
+	err := m.state.Scan(lower, upper, func(k, v []byte) bool {
 		for at < end && bytes.Compare(e.ops[list[at]].key, k) < 0 {
 			if !emit(at) {
 				stopped = true

@@ -9,7 +9,7 @@ func TestScanOverOwnWritesStopsWhereAsked(t *testing.T) {
 	for _, c := range []byte("bcdf") {
 		state.set(key(c), []byte{c})
 	}
-	m := &Machine{base: state, eff: &Effects{}}
+	m := &Machine{state: state, eff: &Effects{}}
 	for _, c := range []byte("acegh") {
 		m.eff.set(key(c), []byte{c - 'a' + 'A'})
 	}

@@ -5,41 +5,41 @@ import (
 	"fmt"
 )
 
-// ended is how a lease ended.
-type ended struct {
+// endedLease is how a lease endedLease.
+type endedLease struct {
 	token   Token
 	kind    SettleKind
 	through Seq
 	failed  Seq // 0 unless the settlement named a packet that failed
 }
 
-// endedKept is how many leases of a lane are remembered after their end. An answer
+// maxEndedLeases is how many leases of a lane are remembered after their end. An answer
 // that was lost is asked for again within a round trip or two, in which a busy lane
 // may be leased anew more than once; who comes later than that is stale.
-const endedKept = 4
+const maxEndedLeases = 4
 
 // endedLeases are the leases of a lane that ended last, newest first; those of
 // token 0 never were.
-type endedLeases [endedKept]ended
+type endedLeases [maxEndedLeases]endedLease
 
-func (e *endedLeases) add(x ended) {
+func (e *endedLeases) add(x endedLease) {
 	copy(e[1:], e[:])
 	e[0] = x
 }
 
-// again answers a settlement under a token that is not the lane's lease: fine if
+// checkRepeat answers a settlement under a token that is not the lane's lease: fine if
 // it says what that lease ended with, else refused.
-func (e *endedLeases) again(s *Settle) Code {
+func (e *endedLeases) checkRepeat(s *Settle) Code {
 	for i := range e {
-		if x := &e[i]; x.token == s.Token && x.token != 0 && x.says(s) {
+		if x := &e[i]; x.token == s.Token && x.token != 0 && x.matches(s) {
 			return OK
 		}
 	}
 	return Stale
 }
 
-func (e *ended) says(s *Settle) bool {
-	return s.Through <= e.through && (!s.Kind.fails() || s.Kind == e.kind && s.Failed == e.failed)
+func (e *endedLease) matches(s *Settle) bool {
+	return s.Through <= e.through && (!s.Kind.isFailure() || s.Kind == e.kind && s.Failed == e.failed)
 }
 
 // append writes each as how it differs from the one after it: five bytes as a rule.
@@ -49,7 +49,7 @@ func (e *endedLeases) append(b []byte) []byte {
 		n++
 	}
 	b = append(b, byte(n))
-	var after ended
+	var after endedLease
 	for i := range n {
 		x := &e[i]
 		if i == 0 {
@@ -59,7 +59,7 @@ func (e *endedLeases) append(b []byte) []byte {
 		}
 		b = append(b, byte(x.kind))
 		b = binary.AppendVarint(b, int64(x.through-after.through))
-		if x.kind.fails() {
+		if x.kind.isFailure() {
 			b = binary.AppendVarint(b, int64(x.failed-x.through))
 		}
 		after = *x
@@ -72,14 +72,14 @@ func (e *endedLeases) decode(d *decoder) error {
 	if n > len(e) {
 		return fmt.Errorf("%d ended leases", n)
 	}
-	var after ended
+	var after endedLease
 	for i := range n {
-		x := ended{token: Token(d.uvarint()), kind: SettleKind(d.byte())}
+		x := endedLease{token: Token(d.uvarint()), kind: SettleKind(d.byte())}
 		if i > 0 {
 			x.token = after.token - x.token
 		}
 		x.through = after.through + Seq(d.varint())
-		if x.kind.fails() {
+		if x.kind.isFailure() {
 			x.failed = x.through + Seq(d.varint())
 		}
 		if d.err != nil {

@@ -22,12 +22,12 @@ func must[T any](v T, err error) T {
 }
 
 // publishRun publishes n packets of one byte in one entry.
-func (c *cluster) publishRun(repo string, n int) {
+func (c *testCluster) publishRun(repo string, n int) {
 	c.do(publishOf(repo, slices.Repeat([]*PublishItem{packet("x")}, n)...))
 }
 
 // records counts the keys of each given table.
-func (c *cluster) records(of ...byte) []int {
+func (c *testCluster) records(of ...byte) []int {
 	n := make([]int, len(of))
 	for k := range c.replicas[0].state.all() {
 		if i := slices.Index(of, k[2]); i >= 0 {
@@ -37,7 +37,7 @@ func (c *cluster) records(of ...byte) []int {
 	return n
 }
 
-func (c *cluster) backlogs(repos ...string) (list []uint64) {
+func (c *testCluster) backlogs(repos ...string) (list []uint64) {
 	for _, repo := range repos {
 		info, _, err := c.first().Repo([]byte(repo))
 		equal(c.t, "error", err, nil)

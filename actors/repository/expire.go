@@ -6,22 +6,22 @@ import (
 	"fmt"
 )
 
-// due is one entry of a time index: when, and what.
-type due struct {
-	at  int64
-	key []byte
-	id  []byte // the key behind the time
+// timeIndexRecord is one entry of a time index: when, and what.
+type timeIndexRecord struct {
+	atMs   int64
+	key    []byte
+	suffix []byte // the key behind the time
 }
 
-// collectDue lists at most limit entries of a time index up to now, in order.
-func (m *Machine) collectDue(table byte, now int64, limit int) ([]due, error) {
+// listDue lists at most limit entries of a time index up to now, in order.
+func (m *Machine) listDue(table byte, now int64, limit int) ([]timeIndexRecord, error) {
 	if limit == 0 {
 		return nil, nil
 	}
-	var out []due
+	var out []timeIndexRecord
 	err := m.scanDue(m.scan, table, now, func(k, _ []byte) bool {
 		c := bytes.Clone(k)
-		out = append(out, due{at: int64(binary.BigEndian.Uint64(c[3:])), key: c, id: c[11:]})
+		out = append(out, timeIndexRecord{atMs: int64(binary.BigEndian.Uint64(c[3:])), key: c, suffix: c[11:]})
 		return len(out) < limit
 	})
 	return out, err
@@ -29,7 +29,7 @@ func (m *Machine) collectDue(table byte, now int64, limit int) ([]due, error) {
 
 // scanDue visits a time index up to now, by scan, and remembers where it begins.
 func (m *Machine) scanDue(scan func(lower, upper []byte, visit func(key, value []byte) bool) error, table byte, now int64, visit func(key, value []byte) bool) error {
-	from := max(m.floors[table], 0)
+	from := max(m.timeFloors[table], 0)
 	if now < from {
 		return nil
 	}
@@ -41,22 +41,22 @@ func (m *Machine) scanDue(scan func(lower, upper []byte, visit func(key, value [
 		return visit(k, v)
 	})
 	if err == nil {
-		m.floors[table] = least
+		m.timeFloors[table] = least
 	}
 	return err
 }
 
-// expire ends packets whose time to live has passed, their own or a group's, at most
+// applyExpire ends packets whose time to live has passed, their own or a group's, at most
 // limit of them.
-func (m *Machine) expire(limit int) error {
-	weight := m.weight()
-	list, err := m.collectDue(tableDeadline, m.logTimeMs, (limit+weight-1)/weight)
+func (m *Machine) applyExpire(limit int) error {
+	weight := m.packetWeight()
+	list, err := m.listDue(tableDeadline, m.logTimeMs, (limit+weight-1)/weight)
 	if err != nil {
 		return err
 	}
-	var gone drops
+	var drops dropBatch
 	for i := range list {
-		name, rest, ok := splitRepo(list[i].id)
+		name, rest, ok := splitRepo(list[i].suffix)
 		if !ok || len(rest) != 9 || rest[0] >= Ranks {
 			return &CorruptError{list[i].key, "deadline index"}
 		}
@@ -65,10 +65,10 @@ func (m *Machine) expire(limit int) error {
 			return err
 		}
 		rank, seq := Rank(rest[0]), Seq(binary.BigEndian.Uint64(rest[1:]))
-		if err := m.dropOthers(&gone, r, rank); err != nil {
+		if err := m.flushDropsUnless(&drops, r, rank); err != nil {
 			return err
 		}
-		keepMs, err := m.expirePacket(r, rank, seq, &gone)
+		keepMs, err := m.expirePacket(r, rank, seq, &drops)
 		if err != nil {
 			return err
 		}
@@ -79,20 +79,20 @@ func (m *Machine) expire(limit int) error {
 			m.eff.set(m.keyDeadline(m.logTimeMs+keepMs, r.id, rank, seq), nil)
 		}
 	}
-	if err := m.dropGathered(&gone); err != nil {
+	if err := m.flushDrops(&drops); err != nil {
 		return err
 	}
-	return m.lapseSome(limit - len(list)*weight)
+	return m.expireByGroupTTL(limit - len(list)*weight)
 }
 
 // expireHead ends the head of a lane that asks for a grant, because its time to
 // live has passed.
 func (m *Machine) expireHead(r *repo, l *lane, rank Rank, seq Seq) error {
-	var gone drops
-	if _, err := m.expirePacket(r, rank, seq, &gone); err != nil {
+	var drops dropBatch
+	if _, err := m.expirePacket(r, rank, seq, &drops); err != nil {
 		return err
 	}
-	if err := m.dropGathered(&gone); err != nil {
+	if err := m.flushDrops(&drops); err != nil {
 		return err
 	}
 	if l.cursors[rank] < seq {
@@ -104,24 +104,24 @@ func (m *Machine) expireHead(r *repo, l *lane, rank Rank, seq Seq) error {
 // expirePacket turns a packet into a dead letter of every group that has not
 // settled it. What exempts it does so for keepMs, when it is to be looked at again:
 // then only groups whose head it is have buried it. The packet itself is left to gone.
-func (m *Machine) expirePacket(r *repo, rank Rank, seq Seq, gone *drops) (keepMs int64, err error) {
+func (m *Machine) expirePacket(r *repo, rank Rank, seq Seq, drops *dropBatch) (keepMs int64, err error) {
 	if seq < r.ranks[rank].first {
-		if err := m.dropGathered(gone); err != nil {
+		if err := m.flushDrops(drops); err != nil {
 			return 0, err
 		}
-		return m.expireAgain(r, rank, seq)
+		return m.expireRedriven(r, rank, seq)
 	}
-	h, err := m.itemAfter(r, nil, rank, seq-1)
+	h, err := m.packetAfter(r, nil, rank, seq-1)
 	if err != nil {
 		return 0, err
 	}
-	if h.item.seq != seq {
-		if err := m.dropGathered(gone); err != nil {
+	if h.info.seq != seq {
+		if err := m.flushDrops(drops); err != nil {
 			return 0, err
 		}
-		return m.expireAgain(r, rank, seq)
+		return m.expireRedriven(r, rank, seq)
 	}
-	exempt, err := m.exempt(r, rank, seq, (*lane).outlives)
+	exempt, err := m.longestExemption(r, rank, seq, (*lane).ttlExemptionMs)
 	if err != nil {
 		return 0, err
 	}
@@ -131,10 +131,10 @@ func (m *Machine) expirePacket(r *repo, rank Rank, seq Seq, gone *drops) (keepMs
 		if err != nil {
 			return 0, err
 		}
-		if l.cursors[rank] >= seq || l.outlives(rank, seq) != 0 {
+		if l.cursors[rank] >= seq || l.ttlExemptionMs(rank, seq) != 0 {
 			continue
 		}
-		done, err := m.expireIn(g, r, l, rank, &h, exempt != 0, gone)
+		done, err := m.expireInLane(g, r, l, rank, &h, exempt != 0, drops)
 		if err != nil {
 			return 0, err
 		}
@@ -153,55 +153,55 @@ func (m *Machine) expirePacket(r *repo, rank Rank, seq Seq, gone *drops) (keepMs
 		return 0, nil // it went with the last lane that passed it
 	case seq > first:
 		// This empties no lane: a lane whose next packet it was has passed it already.
-		gone.add(r, rank, seq)
+		drops.add(r, rank, seq)
 		return 0, nil
 	}
-	if err := m.dropGathered(gone); err != nil {
+	if err := m.flushDrops(drops); err != nil {
 		return 0, err
 	}
-	if m.corrected() && buried == 0 {
+	if m.levelCorrected() && buried == 0 {
 		// No group has still to settle it. Its run need not be written anew, as for each packet of thousands that end together.
 		return 0, m.dropOldest(r, rank)
 	}
-	gone.add(r, rank, seq)
-	return 0, m.dropGathered(gone)
+	drops.add(r, rank, seq)
+	return 0, m.flushDrops(drops)
 }
 
-// exempt says for how long a packet must not end by itself, because of any group's
+// longestExemption says for how long a packet must not end by itself, because of any group's
 // lane; of says it of one lane.
-func (m *Machine) exempt(r *repo, rank Rank, seq Seq, of func(*lane, Rank, Seq) int64) (forMs int64, err error) {
+func (m *Machine) longestExemption(r *repo, rank Rank, seq Seq, exemption func(*lane, Rank, Seq) int64) (forMs int64, err error) {
 	for _, g := range m.groups {
 		l, err := m.loadLane(g, r)
 		if err != nil {
 			return 0, err
 		}
-		forMs = max(forMs, of(l, rank, seq))
+		forMs = max(forMs, exemption(l, rank, seq))
 	}
 	return forMs, nil
 }
 
-// expireIn buries an expired packet in one group: passed, if it is the lane's head,
+// expireInLane buries an expired packet in one group: passed, if it is the lane's head,
 // else to be removed from the lane's midst. While a grant of another group exempts
 // it from that, it is looked at again later.
-func (m *Machine) expireIn(g *group, r *repo, l *lane, rank Rank, h *headOf, exempt bool, gone *drops) (done bool, err error) {
-	first, err := m.nextOf(g, r, l, rank, l.cursors[rank])
+func (m *Machine) expireInLane(g *group, r *repo, l *lane, rank Rank, h *storedPacket, exempt bool, drops *dropBatch) (done bool, err error) {
+	first, err := m.nextWaiting(g, r, l, rank, l.cursors[rank])
 	if err != nil {
 		return false, err
 	}
-	if first.item.seq == h.item.seq {
-		if err := m.dropGathered(gone); err != nil {
+	if first.info.seq == h.info.seq {
+		if err := m.flushDrops(drops); err != nil {
 			return false, err
 		}
-		known := l.heads[rank].of(h.item.seq)
-		m.bury(g, r, rank, h, ReasonExpired, &known)
-		return true, m.pass(g, r, l, rank, h.item.seq)
+		known := l.heads[rank].forPacket(h.info.seq)
+		m.addDeadLetter(g, r, rank, h, ReasonExpired, &known)
+		return true, m.advanceCursor(g, r, l, rank, h.info.seq)
 	}
 	if exempt {
 		return false, nil
 	}
-	m.bury(g, r, rank, h, ReasonExpired, &head{seq: h.item.seq})
-	if g.counts(r.id, rank, h.item.seq, h.ref.Index) {
-		m.unwait(g, rank, 1)
+	m.addDeadLetter(g, r, rank, h, ReasonExpired, &headAttempts{seq: h.info.seq})
+	if g.hasCounted(r.id, rank, h.info.seq, h.ref.Index) {
+		m.subtractWaiting(g, rank, 1)
 	}
 	return true, nil
 }

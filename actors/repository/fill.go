@@ -24,19 +24,19 @@ func (m *Machine) Fill(f *Filling, eff *Effects) (filled bool, err error) {
 	defer func() { m.eff = nil }()
 	last, done := max(m.logTimeMs, f.NowMs), 0
 	for m.logTimeMs = f.NowMs - f.SpanMs; m.logTimeMs < f.NowMs; {
-		in := m.bucketNow()
+		in := m.currentBucket()
 		from, to := m.logTimeMs, min(m.buckets[len(m.buckets)-1].endMs, f.NowMs)
 		n := int(int64(f.IDs)*(to-f.NowMs+f.SpanMs)/f.SpanMs) - done
 		for i := range n {
 			repo, id := f.Next(i, n)
 			at := from + (to-from)*int64(i)/int64(n)
-			if err := f.Write(m.keyID(in, repo, id), m.idValue(Seq(done+i+1), uint32(i), at)); err != nil {
+			if err := f.Write(m.keyID(in, repo, id), m.encodeIDRecord(Seq(done+i+1), uint32(i), at)); err != nil {
 				return false, err
 			}
 		}
 		m.logTimeMs, done = to, done+n
 	}
 	m.logTimeMs, m.statsDirty = last, true
-	m.storeShared()
+	m.storeGroupsAndStats()
 	return true, nil
 }

@@ -6,9 +6,9 @@ import "bytes"
 // the upkeep frees some with each entry. Its task is a record of the parking table without a repository: the value is
 // where among the group's dead letters it goes on.
 
-// freeFormer begins these tasks when the corrected rules begin: under the former ones, a group that did not block any
+// scheduleUnblocking begins these tasks when the corrected rules begin: under the former ones, a group that did not block any
 // more left its held lanes as they were.
-func (m *Machine) freeFormer() {
+func (m *Machine) scheduleUnblocking() {
 	for _, g := range m.groups {
 		if g.cfg.OrderPolicy != OrderBlock && g.dead > 0 {
 			m.eff.set(m.keyParking(g.cfg.ID, ""), nil)
@@ -16,9 +16,9 @@ func (m *Machine) freeFormer() {
 	}
 }
 
-// freeLanes looks at the dead letters of at most limit repositories, and frees the lanes that one of them holds. key is
+// unblockLanes looks at the dead letters of at most limit repositories, and frees the lanes that one of them holds. key is
 // the task's. n is at least 1.
-func (m *Machine) freeLanes(g *group, key []byte, limit int) (n int, err error) {
+func (m *Machine) unblockLanes(g *group, key []byte, limit int) (n int, err error) {
 	from, _, err := m.get(key)
 	if err != nil {
 		return 0, err
@@ -28,7 +28,7 @@ func (m *Machine) freeLanes(g *group, key []byte, limit int) (n int, err error) 
 	for ; n < limit; n++ {
 		var name []byte
 		if g.cfg.OrderPolicy != OrderBlock { // else it blocks again: what is still held stays so
-			if name, err = m.deadFrom(prefix, from); err != nil {
+			if name, err = m.nextRepoWithDead(prefix, from); err != nil {
 				return n, err
 			}
 		}
@@ -36,20 +36,20 @@ func (m *Machine) freeLanes(g *group, key []byte, limit int) (n int, err error) 
 			m.eff.delete(key)
 			return n + 1, nil
 		}
-		if err := m.freeLane(g, name); err != nil {
+		if err := m.unblockLane(g, name); err != nil {
 			return n, err
 		}
-		from = keyAfter(appendRepo([]byte(nil), name))
+		from = prefixEnd(appendRepo([]byte(nil), name))
 	}
 	m.eff.set(key, from)
 	return n, nil
 }
 
-// deadFrom is the first repository with a dead letter whose key begins with prefix and is not below from; nil: there is
+// nextRepoWithDead is the first repository with a dead letter whose key begins with prefix and is not below from; nil: there is
 // none.
-func (m *Machine) deadFrom(prefix, from []byte) (name []byte, err error) {
+func (m *Machine) nextRepoWithDead(prefix, from []byte) (name []byte, err error) {
 	var failed error
-	err = m.scan(append(bytes.Clone(prefix), from...), keyAfter(prefix), func(k, _ []byte) bool {
+	err = m.scan(append(bytes.Clone(prefix), from...), prefixEnd(prefix), func(k, _ []byte) bool {
 		found, _, ok := splitRepo(k[len(prefix):])
 		if !ok {
 			failed = &CorruptError{bytes.Clone(k), "dead letter"}
@@ -63,20 +63,20 @@ func (m *Machine) deadFrom(prefix, from []byte) (name []byte, err error) {
 	return name, err
 }
 
-// freeLane does to a lane that a dead letter holds what the group's policy says now.
-func (m *Machine) freeLane(g *group, name []byte) error {
+// unblockLane does to a lane that a dead letter holds what the group's policy says now.
+func (m *Machine) unblockLane(g *group, name []byte) error {
 	r, err := m.loadRepo(name)
 	if err != nil {
 		return err
 	}
 	l, err := m.loadLane(g, r)
-	if err != nil || l.blocked == 0 {
+	if err != nil || l.blockedSeq == 0 {
 		return err
 	}
-	seq := l.blocked
-	l.blocked, l.dirty = 0, true
-	if err := m.pass(g, r, l, l.blockedIn, seq); err != nil || g.cfg.OrderPolicy != OrderPark {
+	seq := l.blockedSeq
+	l.blockedSeq, l.dirty = 0, true
+	if err := m.advanceCursor(g, r, l, l.blockedRank, seq); err != nil || g.cfg.OrderPolicy != OrderPark {
 		return err
 	}
-	return m.park(g, r, l)
+	return m.startParking(g, r, l)
 }

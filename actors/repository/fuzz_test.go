@@ -60,7 +60,7 @@ func FuzzRecords(f *testing.F) {
 		_ = (&lane{}).decode(b)
 		_ = (&group{}).decode(b)
 		_ = (&deadRecord{}).decode(b)
-		_ = (&again{}).decode(b)
+		_ = (&redrivenPacket{}).decode(b)
 		_ = (&Left{}).Decode(b)
 		_ = (&Config{}).Decode(b)
 		_ = (&GroupConfig{}).Decode(b)

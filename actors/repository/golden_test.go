@@ -12,68 +12,68 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files: only when the format's version rises")
 
-type golden struct {
+type goldenRecord struct {
 	name  string
 	bytes []byte
 }
 
 // goldenRecords is one of everything that is durable: entries, keys and values.
-func goldenRecords() []golden {
-	m := &Machine{part: 0x0102, logTimeMs: 1_700_000_000_123, stats: stats{live: [Ranks]uint64{1, 2, 300}, arrived: [Ranks]uint64{7, 900, 300}, bytes: 4000, nextBucket: 9}}
-	m.buckets = []bucket{{id: 8, startMs: 1_700_000_000_000, endMs: 1_700_000_600_000, untilMs: 1_700_003_600_000}}
-	x := run{index: 77, acceptedMs: 1_700_000_000_123, base: 40, end: 2100, items: []runItem{
-		{seq: 5, offset: 40, length: 1000, crc: 0xdeadbeef, flags: itemPosition},
-		{seq: 7, offset: 1100, length: 1000, crc: 1, flags: itemID | itemTTL | itemDelay, expireMs: 1_700_000_060_123, readyMs: 1_700_000_001_123},
+func goldenRecords() []goldenRecord {
+	m := &Machine{partition: 0x0102, logTimeMs: 1_700_000_000_123, stats: partitionStats{retained: [Ranks]uint64{1, 2, 300}, accepted: [Ranks]uint64{7, 900, 300}, bytes: 4000, nextBucket: 9}}
+	m.buckets = []dedupBucket{{id: 8, startMs: 1_700_000_000_000, endMs: 1_700_000_600_000, untilMs: 1_700_003_600_000}}
+	x := run{index: 77, acceptedMs: 1_700_000_000_123, base: 40, end: 2100, packets: []runPacket{
+		{seq: 5, offset: 40, length: 1000, crc: 0xdeadbeef, flags: packetHasPosition},
+		{seq: 7, offset: 1100, length: 1000, crc: 1, flags: packetHasID | packetHasTTL | packetHasDelay, expireMs: 1_700_000_060_123, readyMs: 1_700_000_001_123},
 	}}
 	l := lane{
-		cursors: [Ranks]Seq{1, 2, 3}, token: 500, rank: RankNormal, last: 9, leaseMs: 30000, session: "ci-7",
-		ended: endedLeases{{token: 400, kind: SettleRetry, through: 1, failed: 2}, {token: 300, through: 9}, {token: 299, kind: SettleExpire, through: 8}},
-		heads: [Ranks]head{RankNormal: {seq: 3, attempts: 2, notBeforeMs: 1_700_000_002_000, failures: failures{{AtMs: 1_700_000_001_000, Silent: true, Error: "lease expired"}, {AtMs: 1_700_000_001_500, Error: "exit 1"}}}, RankLow: {seq: 9, attempts: 1}},
-		index: [Ranks]int64{RankHigh: 1_700_000_009_000, RankLow: 1_700_000_002_000},
+		cursors: [Ranks]Seq{1, 2, 3}, token: 500, leaseRank: RankNormal, leaseLast: 9, leaseMs: 30000, session: "ci-7",
+		ended:        endedLeases{{token: 400, kind: SettleRetry, through: 1, failed: 2}, {token: 300, through: 9}, {token: 299, kind: SettleExpire, through: 8}},
+		heads:        [Ranks]headAttempts{RankNormal: {seq: 3, attempts: 2, notBeforeMs: 1_700_000_002_000, failures: failureHistory{{AtMs: 1_700_000_001_000, Silent: true, Error: "lease expired"}, {AtMs: 1_700_000_001_500, Error: "exit 1"}}}, RankLow: {seq: 9, attempts: 1}},
+		readyIndexMs: [Ranks]int64{RankHigh: 1_700_000_009_000, RankLow: 1_700_000_002_000},
 	}
-	rare := lane{cursors: [Ranks]Seq{4, 5, 6}, again: [Ranks]uint64{RankLow: 2}, blocked: 7, blockedIn: RankLow, parkTo: 300}
-	inTurn := lane{cursors: [Ranks]Seq{4, 5, 6}, turn: 20}
-	redriven := again{of: 5, acceptedMs: 1_700_000_000_123, deadlineMs: 1_700_600_000_123, ref: Ref{77, 40, 1100, 1000, 9}}
-	r := repo{head: 300, bytes: 70000, aged: 1_700_000_000_000}
+	rare := lane{cursors: [Ranks]Seq{4, 5, 6}, redriven: [Ranks]uint64{RankLow: 2}, blockedSeq: 7, blockedRank: RankLow, parkThrough: 300}
+	inTurn := lane{cursors: [Ranks]Seq{4, 5, 6}, priorityTurn: 20}
+	redriven := redrivenPacket{redriveOf: 5, acceptedMs: 1_700_000_000_123, deadlineMs: 1_700_600_000_123, ref: Ref{77, 40, 1100, 1000, 9}}
+	r := repo{lastSeq: 300, bytes: 70000, ageIndexMs: 1_700_000_000_000}
 	r.ranks[RankNormal] = rankState{count: 2, first: 5, last: 300, delayed: 1}
-	p := producer{epoch: 2, last: 130, seenMs: 1_700_000_000_000, runs: []positionRun{{100, 200, 20}, {120, 230, 11}}}
+	p := producer{epoch: 2, last: 130, seenMs: 1_700_000_000_000, ranges: []positionRange{{100, 200, 20}, {120, 230, 11}}}
 	owner := r
-	owner.producers = producers{name: "p", own: &p, others: true}
+	owner.producers = producerSet{inlineName: "p", inline: &p, hasOthers: true}
 	lone := r
-	lone.inline.add(RankNormal, &run{index: 70, acceptedMs: 1_700_000_000_000, items: []runItem{{seq: 299, offset: 40, length: 1000, crc: 5, flags: itemPosition}}})
-	lone.inline.add(RankLow, &run{index: 77, acceptedMs: 1_700_000_000_123, items: []runItem{
-		{seq: 300, offset: 2100, length: 69000, crc: 0xdeadbeef, flags: itemTTL | itemDelay, expireMs: 1_700_000_060_123, readyMs: 1_700_000_001_123},
+	lone.inline.add(RankNormal, &run{index: 70, acceptedMs: 1_700_000_000_000, packets: []runPacket{{seq: 299, offset: 40, length: 1000, crc: 5, flags: packetHasPosition}}})
+	lone.inline.add(RankLow, &run{index: 77, acceptedMs: 1_700_000_000_123, packets: []runPacket{
+		{seq: 300, offset: 2100, length: 69000, crc: 0xdeadbeef, flags: packetHasTTL | packetHasDelay, expireMs: 1_700_000_060_123, readyMs: 1_700_000_001_123},
 	}})
 	gc := DefaultGroupConfig("ci")
 	gc.ID, gc.ResultTTLMs = 3, 2*hour
 	gc.SetKindTTL("review", 5*minute)
 	varied := gc
 	varied.Variant = Variant{Name: "canary", Share: 500, MatchName: "x-debug-tag", MatchValue: "canary", MaxFailures: 2000, Epoch: 2, Run: 3}
-	matched := lane{cursors: [Ranks]Seq{4, 5, 6}, matched: 2}
+	matched := lane{cursors: [Ranks]Seq{4, 5, 6}, matchedEpoch: 2}
 	left := Left{Packed: true, Kind: []byte("review"), ID: []byte("id-1"), ContentCRC: 9, Data: []byte("zstd")}
-	g := group{cfg: gc, startIndex: 12, backfill: []byte("acme/api\x00\x01"), passed: [Ranks]uint64{7, 893, 299}, dead: 2}
+	g := group{cfg: gc, startIndex: 12, backfill: []byte("acme/api\x00\x01"), notWaiting: [Ranks]uint64{7, 893, 299}, dead: 2}
 	paced := g
 	paced.cfg.Dispatch = Dispatch{TimeToLiveMs: 5 * minute, Strategy: Sticky}
 	limited := paced
 	limited.cfg.RateLimit = 200
 	timed := g
 	timed.cfg.Start, timed.cfg.StartMs = StartTime, 1_700_000_000_123
-	timed.startIndex, timed.counting = 0, counting{until: 76, rank: RankLow, seq: 300}
+	timed.startIndex, timed.startCount = 0, startCount{until: 76, rank: RankLow, seq: 300}
 	slowed := limited
 	slowed.cfg.WorkerRate, slowed.cfg.WorkerRateMin = 100, 5
 	deleted := g
 	deleted.removal = removal{since: 90, step: removeDead, after: []byte("acme/api\x00\x01\x00\x00\x00\x00\x00\x00\x00\x05")}
-	d := deadRecord{reason: ReasonAttempts, rank: RankLow, attempts: 5, atMs: 1_700_000_000_500, accepted: 1_700_000_000_000, ref: Ref{77, 40, 1100, 1000, 9}, failures: failures{{AtMs: 1_700_000_000_500, Error: "exit 1"}}}
+	d := deadRecord{reason: ReasonAttempts, rank: RankLow, attempts: 5, atMs: 1_700_000_000_500, acceptedMs: 1_700_000_000_000, ref: Ref{77, 40, 1100, 1000, 9}, failures: failureHistory{{AtMs: 1_700_000_000_500, Error: "exit 1"}}}
 	delayedDead, delayed := d, redriven
-	delayedDead.readyMs, delayed.readyMs, delayed.former = 1_700_000_009_000, 1_700_000_009_000, []Seq{4, 3}
-	renewedLane := lane{cursors: [Ranks]Seq{4, 5, 6}, again: [Ranks]uint64{RankLow: 2}, delayed: 1, renewed: [Ranks]renewed{RankHigh: {5, 1_700_000_000_000}, RankLow: {7, 1_700_000_000_123}}}
+	delayedDead.readyMs, delayed.readyMs, delayed.earlierSeqs = 1_700_000_009_000, 1_700_000_009_000, []Seq{4, 3}
+	renewedLane := lane{cursors: [Ranks]Seq{4, 5, 6}, redriven: [Ranks]uint64{RankLow: 2}, delayedRedriven: 1, inPlace: [Ranks]inPlaceRedrive{RankHigh: {5, 1_700_000_000_000}, RankLow: {7, 1_700_000_000_123}}}
 	named, namedDead := l, d
 	named.worker, named.leasedMs = &Worker{"ci", "v7"}, 1_700_000_003_000
-	namedDead.failures = failures{{AtMs: 1_700_000_000_500, Silent: true, Error: "lease expired", Worker: *named.worker}}
+	namedDead.failures = failureHistory{{AtMs: 1_700_000_000_500, Silent: true, Error: "lease expired", Worker: *named.worker}}
 	cfg := DefaultConfig()
 	cfg.FeatureLevel = 1 // as the released build wrote it
 	clone := func(b []byte) []byte { return append([]byte(nil), b...) }
-	return []golden{
+	return []goldenRecord{
 		{"value/repository", r.append(nil)},
 		{"value/producer", p.append(nil)},
 		{"value/repository-own-producer", owner.append(nil)},
@@ -94,25 +94,25 @@ func goldenRecords() []golden {
 		{"value/config", cfg.Append(nil)},
 		{"value/stats", m.appendStats(nil)},
 		{"key/applied", clone(m.keyMeta(metaApplied))},
-		{"key/conf", clone(m.keyMeta(metaConf))},
+		{"key/conf", clone(m.keyMeta(metaRaftConf))},
 		{"key/group", clone(m.keyGroup(3))},
 		{"key/repository", clone(m.keyRepo("a\x00b"))},
 		{"key/producer", clone(m.keyProducer("acme/api", []byte("p")))},
 		{"key/lane", clone(m.keyLane(3, "acme/api"))},
 		{"key/run", clone(m.keyRun("acme/api", RankNormal, 7))},
 		{"key/id", clone(m.keyID(8, "acme/api", []byte("id-1")))},
-		{"key/runnable", clone(m.keyRunnable(3, RankLow, 1_700_000_002_000, "acme/api"))},
+		{"key/runnable", clone(m.keyReady(3, RankLow, 1_700_000_002_000, "acme/api"))},
 		{"key/lease", clone(m.keyLease(3, "acme/api"))},
 		{"key/dead", clone(m.keyDead(3, "acme/api", 7))},
 		{"key/deadline", clone(m.keyDeadline(1_700_000_060_123, "acme/api", RankNormal, 7))},
 		{"key/age", clone(m.keyAge(1_700_000_000_000, 7, 1))},
 		{"key/dead-age", clone(m.keyDeadAge(1_700_000_000_500, 3, "acme/api", 7))},
-		{"key/idle", clone(m.keyIdle(1_700_000_000_000, "acme/api", []byte("p")))},
+		{"key/idle", clone(m.keyIdleProducer(1_700_000_000_000, "acme/api", []byte("p")))},
 		{"key/manifest", clone(m.keyManifest(77))},
 		{"key/spill", clone(m.keySpill(77, 40, spillSingle))},
 		{"key/result", clone(m.keyResult(8, 3, "acme/api", 7))},
-		{"key/payload", clone(m.keyPayload(&d.ref, payloadAgain, 3, "acme/api", 7))},
-		{"key/redriven", clone(m.keyAgain(3, "acme/api", RankLow, 9))},
+		{"key/payload", clone(m.keyPayload(&d.ref, payloadRedriven, 3, "acme/api", 7))},
+		{"key/redriven", clone(m.keyRedriven(3, "acme/api", RankLow, 9))},
 		{"key/parking", clone(m.keyParking(3, "acme/api"))},
 		{"key/fence", clone(m.keyFence("p"))},
 		{"entry/publish", entry(1_700_000_000_123, publishOf("acme/api", packet("x"),
@@ -210,7 +210,7 @@ func TestRecordsRoundTrip(t *testing.T) {
 		"value/dead-worker":             func() record { return &deadRecord{} },
 		"value/lane-rare":               func() record { return &lane{} },
 		"value/lane-turn":               func() record { return &lane{} },
-		"value/redriven":                func() record { return &again{} },
+		"value/redriven":                func() record { return &redrivenPacket{} },
 	}
 	done := 0
 	for _, g := range goldenRecords() {
@@ -248,17 +248,17 @@ func TestRecordsEndWithWhatFewHave(t *testing.T) {
 		append([]byte) []byte
 		decode([]byte) error
 	}
-	plain := again{of: 5, ref: Ref{Index: 77}}
+	plain := redrivenPacket{redriveOf: 5, ref: Ref{Index: 77}}
 	late := plain
 	late.readyMs = 9
 	dead := deadRecord{reason: ReasonParked, ref: Ref{Index: 77}}
 	lateDead := dead
 	lateDead.readyMs = 9
-	held := lane{cursors: [Ranks]Seq{4, 5, 6}, blocked: 7}
+	held := lane{cursors: [Ranks]Seq{4, 5, 6}, blockedSeq: 7}
 	renewedHeld := held
-	renewedHeld.delayed, renewedHeld.renewed[RankNormal] = 2, renewed{7, 9}
+	renewedHeld.delayedRedriven, renewedHeld.inPlace[RankNormal] = 2, inPlaceRedrive{7, 9}
 	for name, x := range map[string]struct{ without, with, read record }{
-		"redriven":    {&plain, &late, &again{}},
+		"redriven":    {&plain, &late, &redrivenPacket{}},
 		"dead letter": {&dead, &lateDead, &deadRecord{}},
 		"lane":        {&held, &renewedHeld, &lane{}},
 	} {

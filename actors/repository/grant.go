@@ -5,12 +5,12 @@ import (
 	"math"
 )
 
-// grant leases the repository's next packets to a session.
-func (m *Machine) grant(body []byte, inTurn bool) error {
+// applyGrant leases the repository's next packets to a session.
+func (m *Machine) applyGrant(body []byte, inTurn bool) error {
 	d := decoder{b: body}
 	gid, name, session := GroupID(d.uvarint()), d.bytes(), d.bytes()
 	maxItems, maxBytes, leaseMs := d.limit(), d.uvarint(), d.uvarint()
-	worker := m.grantee(&d)
+	worker := m.decodeGrantWorker(&d)
 	if d.err != nil {
 		return fmt.Errorf("decode grant: %w", d.err)
 	}
@@ -38,37 +38,37 @@ func (m *Machine) grantLane(g *group, name, session []byte, worker *Worker, leas
 	if err != nil {
 		return GrantResult{}, err
 	}
-	if r.head == 0 {
+	if r.lastSeq == 0 {
 		return GrantResult{Code: Empty}, nil
 	}
 	l, err := m.loadLane(g, r)
 	if err != nil {
 		return GrantResult{}, err
 	}
-	switch hold := l.hold(); {
+	switch backoffEnd := l.backoffEndMs(); {
 	case l.token != 0:
 		return GrantResult{Code: Leased}, nil
-	case l.held():
+	case l.isHalted():
 		return GrantResult{Code: Held}, nil
 	case l.ended[0].token == Token(m.index): // one grant per lane and entry, or two leases would share a token
 		return GrantResult{Code: NotReady, ReadyMs: m.logTimeMs}, nil
-	case hold > m.logTimeMs:
-		return GrantResult{Code: NotReady, ReadyMs: hold}, nil
+	case backoffEnd > m.logTimeMs:
+		return GrantResult{Code: NotReady, ReadyMs: backoffEnd}, nil
 	}
-	l.served = true
+	l.cachesRuns = true
 	res := GrantResult{Code: Empty}
-	ranks, mixed := l.ranks(r, inTurn)
+	ranks, mixed := l.rankOrder(r, inTurn)
 	for _, rank := range ranks {
-		if !waits(r, l, rank) {
+		if !hasWaiting(r, l, rank) {
 			continue
 		}
-		readyMs, err := m.collect(g, r, l, rank, maxItems, maxBytes)
+		readyMs, err := m.selectForGrant(g, r, l, rank, maxItems, maxBytes)
 		if err != nil {
 			return GrantResult{}, err
 		}
 		if len(m.picked) > 0 {
-			l.took(mixed && inTurn)
-			m.lease(g, r, l, rank, session, leaseMs, &res)
+			l.advanceTurn(mixed && inTurn)
+			m.startLease(g, r, l, rank, session, leaseMs, &res)
 			if worker != nil {
 				l.worker, l.leasedMs = worker, m.logTimeMs
 			}
@@ -81,26 +81,26 @@ func (m *Machine) grantLane(g *group, name, session []byte, worker *Worker, leas
 	return res, nil
 }
 
-// collect gathers the packets of a priority that may be delivered now into
+// selectForGrant gathers the packets of a priority that may be delivered now into
 // m.picked. It answers when the head may be, if that is later.
-func (m *Machine) collect(g *group, r *repo, l *lane, rank Rank, maxItems int, maxBytes uint64) (readyMs int64, err error) {
-	for lapsed := 0; ; lapsed++ {
-		most := maxItems
+func (m *Machine) selectForGrant(g *group, r *repo, l *lane, rank Rank, maxItems int, maxBytes uint64) (readyMs int64, err error) {
+	for expiredHeads := 0; ; expiredHeads++ {
+		limit := maxItems
 		if l.heads[rank].notBeforeMs != 0 {
-			most = 1 // it failed: until it passes it comes alone
+			limit = 1 // it failed: until it passes it comes alone
 		}
-		pick := m.pick
-		if l.again[rank] > 0 {
-			pick = m.pickMixed
+		pick := m.pickPackets
+		if l.redriven[rank] > 0 {
+			pick = m.pickWithRedriven
 		}
-		expired, readyMs, err := pick(g, r, l, rank, most, maxBytes)
+		expired, readyMs, err := pick(g, r, l, rank, limit, maxBytes)
 		if err != nil || expired == 0 {
 			return readyMs, err
 		}
-		if lapsed == lapseSlice && (g.cfg.TimeToLiveMs > 0 || m.corrected()) {
+		if expiredHeads == maxExpiredPerGrant && (g.cfg.TimeToLiveMs > 0 || m.levelCorrected()) {
 			return m.logTimeMs, nil // it goes on with the next grant, or the upkeep does
 		}
-		if done, _, err := m.lapseHead(g, r, l, rank); done || err != nil {
+		if done, _, err := m.expireHeadByGroupTTL(g, r, l, rank); done || err != nil {
 			if err != nil {
 				return 0, err
 			}
@@ -112,20 +112,20 @@ func (m *Machine) collect(g *group, r *repo, l *lane, rank Rank, maxItems int, m
 	}
 }
 
-// pick fills m.picked. If the head's time to live has passed, it answers its number.
-func (m *Machine) pick(g *group, r *repo, l *lane, rank Rank, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
+// pickPackets fills m.picked. If the head's time to live has passed, it answers its number.
+func (m *Machine) pickPackets(g *group, r *repo, l *lane, rank Rank, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
 	m.picked = m.picked[:0]
 	cursor, size := l.cursors[rank], uint64(0)
-	for w := m.walk(r, l, rank, cursor+1); ; {
+	for w := m.iterateRuns(r, l, rank, cursor+1); ; {
 		x, err := w.next()
 		if err != nil || x == nil {
 			return 0, 0, err
 		}
-		for i := x.above(cursor); i < len(x.items); i++ {
-			it, head := &x.items[i], len(m.picked) == 0
-			lapse := g.lapse(x.acceptedMs, it, l.renews(rank, it.seq))
+		for i := x.indexAbove(cursor); i < len(x.packets); i++ {
+			it, head := &x.packets[i], len(m.picked) == 0
+			expiryMs := g.expiryMs(x.acceptedMs, it, l.isRedrivenInPlace(rank, it.seq))
 			switch {
-			case lapse != 0 && lapse <= m.logTimeMs:
+			case expiryMs != 0 && expiryMs <= m.logTimeMs:
 				if head {
 					return it.seq, 0, nil
 				}
@@ -147,44 +147,44 @@ func (m *Machine) pick(g *group, r *repo, l *lane, rank Rank, maxItems int, maxB
 	}
 }
 
-// pickMixed is pick where something redriven waits too.
-func (m *Machine) pickMixed(g *group, r *repo, l *lane, rank Rank, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
+// pickWithRedriven is pick where something redriven waits too.
+func (m *Machine) pickWithRedriven(g *group, r *repo, l *lane, rank Rank, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
 	m.picked = m.picked[:0]
-	list, err := m.mixed(g, r, l, rank, l.cursors[rank], math.MaxUint64-1, maxItems)
+	list, err := m.listWaiting(g, r, l, rank, l.cursors[rank], math.MaxUint64-1, maxItems)
 	if err != nil {
 		return 0, 0, err
 	}
 	size := uint64(0)
 	for i := range list {
 		x := &list[i]
-		lapse := g.lapse(x.acceptedMs, &x.item, x.of != 0 || l.renews(rank, x.item.seq))
-		expires := lapse != 0 && lapse <= m.logTimeMs
+		expiryMs := g.expiryMs(x.acceptedMs, &x.info, x.redriveOf != 0 || l.isRedrivenInPlace(rank, x.info.seq))
+		expires := expiryMs != 0 && expiryMs <= m.logTimeMs
 		switch {
 		case i == 0 && expires:
-			return x.item.seq, 0, nil
-		case i == 0 && x.item.readyMs > m.logTimeMs:
-			return 0, x.item.readyMs, nil
-		case i > 0 && (expires || x.item.readyMs > m.logTimeMs || size+uint64(x.item.length) > maxBytes):
+			return x.info.seq, 0, nil
+		case i == 0 && x.info.readyMs > m.logTimeMs:
+			return 0, x.info.readyMs, nil
+		case i > 0 && (expires || x.info.readyMs > m.logTimeMs || size+uint64(x.info.length) > maxBytes):
 			return 0, 0, nil
 		}
-		size += uint64(x.item.length)
+		size += uint64(x.info.length)
 		m.picked = append(m.picked, x.granted())
 	}
 	return 0, 0, nil
 }
 
-func (x *headOf) granted() GrantedItem {
-	return GrantedItem{Seq: x.item.seq, Ref: x.ref, AcceptedMs: x.acceptedMs, RedriveOf: x.of, FirstSeq: firstSeq(x.of, x.former)}
+func (x *storedPacket) granted() GrantedItem {
+	return GrantedItem{Seq: x.info.seq, Ref: x.ref, AcceptedMs: x.acceptedMs, RedriveOf: x.redriveOf, FirstSeq: firstSeq(x.redriveOf, x.earlierSeqs)}
 }
 
-// lease writes the grant of m.picked.
-func (m *Machine) lease(g *group, r *repo, l *lane, rank Rank, session []byte, leaseMs uint32, res *GrantResult) {
+// startLease writes the grant of m.picked.
+func (m *Machine) startLease(g *group, r *repo, l *lane, rank Rank, session []byte, leaseMs uint32, res *GrantResult) {
 	h := &l.heads[rank]
 	if first := m.picked[0].Seq; h.seq != first {
-		*h = head{seq: first}
+		*h = headAttempts{seq: first}
 	}
 	h.attempts++ // at the grant: a packet that kills its workers still counts
-	l.token, l.rank, l.last = Token(m.index), rank, m.picked[len(m.picked)-1].Seq
+	l.token, l.leaseRank, l.leaseLast = Token(m.index), rank, m.picked[len(m.picked)-1].Seq
 	l.leaseMs, l.dirty = leaseMs, true
 	if l.session != string(session) { // a lane often stays with its worker: no new string
 		l.session = string(session)
@@ -194,11 +194,11 @@ func (m *Machine) lease(g *group, r *repo, l *lane, rank Rank, session []byte, l
 	items = m.eff.Results.items[len(items):]
 	*res = GrantResult{
 		Code: OK, Token: l.token, Rank: rank, Attempt: h.attempts,
-		Items: items[:len(items):len(items)], More: r.ranks[rank].last > l.last || l.again[rank] > 0,
-		Suspect: h.failures.silent(),
+		Items: items[:len(items):len(items)], More: r.ranks[rank].last > l.leaseLast || l.redriven[rank] > 0,
+		Suspect: h.failures.allSilent(),
 	}
 	for other := range Rank(Ranks) {
-		res.Others = res.Others || other != rank && waits(r, l, other)
+		res.Others = res.Others || other != rank && hasWaiting(r, l, other)
 	}
-	m.touch(g, r, l)
+	m.touchLane(g, r, l)
 }

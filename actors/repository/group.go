@@ -13,17 +13,17 @@ type group struct {
 	cfg        GroupConfig
 	startIndex uint64 // packets of entries up to it are not the group's
 	backfill   []byte // repositories up to it are indexed; nil: all
-	counting   counting
-	// passed is how many of the packets that the partition ever accepted do not wait for the group. What waits is not
+	startCount startCount
+	// notWaiting is how many of the packets that the partition ever accepted do not wait for the group. What waits is not
 	// stored: it changes with each packet.
-	passed  [Ranks]uint64
-	dead    uint64
-	removal removal
-	dirty   bool
-	// runnable is, for each priority, a time before which the index of runnable lanes has nothing: a
+	notWaiting [Ranks]uint64
+	dead       uint64
+	removal    removal
+	dirty      bool
+	// readyFloors is, for each priority, a time before which the index of readyFloors lanes has nothing: a
 	// search from its beginning passes all lanes that are done. Memory only; 0 is always right.
-	runnable [Ranks]int64
-	deadFrom lowest // of its dead letters
+	readyFloors [Ranks]int64
+	deadFloor   scanFloor // of its dead letters
 }
 
 func (g *group) append(b []byte) []byte {
@@ -33,11 +33,11 @@ func (g *group) append(b []byte) []byte {
 	case g.backfill == nil:
 		b = append(b, 0)
 	case g.cfg.Start == StartTime:
-		b = g.counting.append(appendBytes(append(b, 2), g.backfill))
+		b = g.startCount.append(appendBytes(append(b, 2), g.backfill))
 	default:
 		b = appendBytes(append(b, 1), g.backfill)
 	}
-	for _, n := range g.passed {
+	for _, n := range g.notWaiting {
 		b = binary.AppendVarint(b, int64(n)) // redriven packets wait twice: it may be below 0
 	}
 	b = binary.AppendUvarint(b, g.dead)
@@ -54,11 +54,11 @@ func (g *group) decode(b []byte) error {
 	if kind := d.byte(); kind != 0 {
 		g.backfill = append([]byte{}, d.bytes()...)
 		if kind == 2 {
-			g.counting.decode(&d)
+			g.startCount.decode(&d)
 		}
 	}
-	for i := range g.passed {
-		g.passed[i] = uint64(d.varint())
+	for i := range g.notWaiting {
+		g.notWaiting[i] = uint64(d.varint())
 	}
 	g.dead = d.uvarint()
 	g.removal.decode(&d)
@@ -68,34 +68,34 @@ func (g *group) decode(b []byte) error {
 	return g.cfg.Decode(b[d.off:])
 }
 
-// indexed says whether the group's runnable index covers the repository already.
+// isIndexed says whether the group's runnable index covers the repository already.
 // What it does not cover, the backfill finds later.
-func (g *group) indexed(repo string) bool {
+func (g *group) isIndexed(repo string) bool {
 	return g.backfill == nil || bytes.Compare(appendRepo(nil, repo), g.backfill) <= 0
 }
 
-// asks says whether the packets that the entry at index brings, at a log time, are the
+// receives says whether the packets that the entry at index brings, at a log time, are the
 // group's.
-func (g *group) asks(index uint64, atMs int64) bool {
+func (g *group) receives(index uint64, atMs int64) bool {
 	return g.startIndex < index && g.cfg.StartMs <= atMs
 }
 
-// groupAt is where among the groups one is, or would be.
-func (m *Machine) groupAt(id GroupID) int {
+// groupIndex is where among the groups one is, or would be.
+func (m *Machine) groupIndex(id GroupID) int {
 	return sort.Search(len(m.groups), func(i int) bool { return m.groups[i].cfg.ID >= id })
 }
 
 func (m *Machine) group(id GroupID) *group {
-	i := m.groupAt(id)
+	i := m.groupIndex(id)
 	if i < len(m.groups) && m.groups[i].cfg.ID == id {
 		return m.groups[i]
 	}
 	return nil
 }
 
-// setGroup makes a group known, or changes it. It costs the same over millions of
+// applySetGroup makes a group known, or changes it. It costs the same over millions of
 // lanes: a lane that has no record is where its group starts.
-func (m *Machine) setGroup(body []byte) error {
+func (m *Machine) applySetGroup(body []byte) error {
 	var c GroupConfig
 	if err := c.Decode(body); err != nil {
 		return err
@@ -103,29 +103,29 @@ func (m *Machine) setGroup(body []byte) error {
 	if g := m.group(c.ID); g != nil {
 		if c.Version > g.cfg.Version {
 			c.Start, c.StartMs = g.cfg.Start, g.cfg.StartMs // its lanes have begun
-			if g.cfg.OrderPolicy == OrderBlock && c.OrderPolicy != OrderBlock && g.dead > 0 && m.corrected() {
+			if g.cfg.OrderPolicy == OrderBlock && c.OrderPolicy != OrderBlock && g.dead > 0 && m.levelCorrected() {
 				m.eff.set(m.keyParking(c.ID, ""), nil)
 			}
 			g.cfg, g.dirty = c, true
 		}
 		return nil
 	}
-	if m.deleted(c.ID) != nil || slices.Contains(m.removed, c.ID) {
+	if m.deletedGroup(c.ID) != nil || slices.Contains(m.removedGroups, c.ID) {
 		// Somebody has not heard of it yet. What this entry deleted of its lanes would
 		// still be read.
 		return nil
 	}
-	g := &group{cfg: c, dirty: true, backfill: []byte{}, passed: m.stats.arrived}
+	g := &group{cfg: c, dirty: true, backfill: []byte{}, notWaiting: m.stats.accepted}
 	switch {
 	case c.Start == StartLatest:
 		g.startIndex, g.backfill = m.index, nil
 	case c.Start == StartTime && c.StartMs > m.logTimeMs:
 		g.backfill = nil // nothing that is there is the group's
 	case c.Start == StartTime:
-		g.counting.until = m.index
+		g.startCount.until = m.index
 	default:
-		for rank, n := range m.stats.live {
-			g.passed[rank] -= n
+		for rank, n := range m.stats.retained {
+			g.notWaiting[rank] -= n
 		}
 	}
 	m.groups = append(m.groups, g)
@@ -133,8 +133,8 @@ func (m *Machine) setGroup(body []byte) error {
 	return nil
 }
 
-// backfill indexes the lanes of repositories that were there before their group.
-func (m *Machine) backfill(body []byte) error {
+// applyBackfill indexes the lanes of repositories that were there before their group.
+func (m *Machine) applyBackfill(body []byte) error {
 	d := decoder{b: body}
 	gid, limit := GroupID(d.uvarint()), d.limit()
 	if d.err != nil {
@@ -145,10 +145,10 @@ func (m *Machine) backfill(body []byte) error {
 		return nil
 	}
 	// What this entry has published so far must be in the table that is read now.
-	if err := m.flush(); err != nil {
+	if err := m.storeTouched(); err != nil {
 		return err
 	}
-	n, err := m.countOn(g, limit) // the repository that the last one has left in its midst
+	n, err := m.continueStartCount(g, limit) // the repository that the last one has left in its midst
 	if err != nil {
 		return err
 	}
@@ -181,7 +181,7 @@ func (m *Machine) repoNames(after []byte, limit int) ([][]byte, error) {
 	}
 	var names [][]byte
 	var failed error
-	err := m.scan(lower, keyAfter(prefix), func(k, _ []byte) bool {
+	err := m.scan(lower, prefixEnd(prefix), func(k, _ []byte) bool {
 		if len(names) == limit {
 			return false
 		}
@@ -201,16 +201,16 @@ func (m *Machine) repoNames(after []byte, limit int) ([][]byte, error) {
 // backfillRepo indexes a repository's lane, and counts about limit packets of it.
 func (m *Machine) backfillRepo(g *group, escaped []byte, limit int) (counted int, err error) {
 	g.backfill = append(g.backfill[:0], escaped...)
-	g.counting.rank, g.counting.seq = 0, 0
+	g.startCount.rank, g.startCount.seq = 0, 0
 	name, _, _ := splitRepo(escaped)
 	r, err := m.loadRepo(name)
-	if err != nil || r.count() == 0 {
+	if err != nil || r.retainedPackets() == 0 {
 		return 0, err
 	}
 	l, err := m.loadLane(g, r)
 	if err != nil {
 		return 0, err
 	}
-	m.touch(g, r, l)
-	return m.countOn(g, limit)
+	m.touchLane(g, r, l)
+	return m.continueStartCount(g, limit)
 }

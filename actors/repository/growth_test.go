@@ -6,40 +6,42 @@ import (
 	"testing"
 )
 
-// work is what entries cost a partition.
-type work struct {
+// applyCost is what entries cost a partition.
+type applyCost struct {
 	reads int // records that were looked up or visited; ten tombstones that are stepped over count as one
 	ops   int // writes
 	bytes int // read and written
 }
 
-func (w *work) add(x work) { w.reads, w.ops, w.bytes = w.reads+x.reads, w.ops+x.ops, w.bytes+x.bytes }
+func (w *applyCost) add(x applyCost) {
+	w.reads, w.ops, w.bytes = w.reads+x.reads, w.ops+x.ops, w.bytes+x.bytes
+}
 
-// shape is how much entries have.
-type shape struct {
+// entryShape is how much entries have.
+type entryShape struct {
 	each  int // packets that are published with one
 	limit int // of commands that have one
 }
 
-// meter applies entries to one replica, whose state keeps its tombstones, and counts what they cost.
-type meter struct {
-	*replica
+// costMeter applies entries to one replica, whose state keeps its tombstones, and counts what they cost.
+type costMeter struct {
+	*testReplica
 	index uint64
 	log   [][]byte // log[i] has index i+1
 	now   int64
-	shape
-	total work
-	most  work // of one entry
+	entryShape
+	total applyCost
+	most  applyCost // of one entry
 }
 
-func newMeter(t testing.TB, as shape, build func(*EntryBuilder)) *meter {
-	m := &meter{replica: newReplica(t, Options{}), shape: as, now: 1_700_000_000_000}
+func newMeter(t testing.TB, as entryShape, build func(*EntryBuilder)) *costMeter {
+	m := &costMeter{testReplica: newReplica(t, Options{}), entryShape: as, now: 1_700_000_000_000}
 	m.state.tombstones = newMemState()
 	m.do(build)
 	return m
 }
 
-func (m *meter) do(build func(*EntryBuilder)) *Results {
+func (m *costMeter) do(build func(*EntryBuilder)) *Results {
 	m.t.Helper()
 	m.index++
 	m.now++
@@ -47,17 +49,17 @@ func (m *meter) do(build func(*EntryBuilder)) *Results {
 	s.gets, s.scans, s.visits, s.skipped, s.bytes = 0, 0, 0, 0, 0
 	m.log = append(m.log, entry(m.now, build))
 	res := m.apply(m.index, m.log[m.index-1])
-	x := work{reads: s.gets + s.scans + s.visits + s.skipped/10, ops: m.eff.Len(), bytes: s.bytes + m.eff.Bytes()}
+	x := applyCost{reads: s.gets + s.scans + s.visits + s.skipped/10, ops: m.eff.Len(), bytes: s.bytes + m.eff.Bytes()}
 	m.total.add(x)
-	m.most = work{max(m.most.reads, x.reads), max(m.most.ops, x.ops), max(m.most.bytes, x.bytes)}
+	m.most = applyCost{max(m.most.reads, x.reads), max(m.most.ops, x.ops), max(m.most.bytes, x.bytes)}
 	return res
 }
 
 // reset begins to count anew.
-func (m *meter) reset() { m.total, m.most = work{}, work{} }
+func (m *costMeter) reset() { m.total, m.most = applyCost{}, applyCost{} }
 
 // publish sends n packets to a repository, each with each entry.
-func (m *meter) publish(repo string, n int, it *PublishItem) {
+func (m *costMeter) publish(repo string, n int, it *PublishItem) {
 	m.t.Helper()
 	for ; n > 0; n -= m.each {
 		items := make([]*PublishItem, min(n, m.each))
@@ -73,7 +75,7 @@ func (m *meter) publish(repo string, n int, it *PublishItem) {
 }
 
 // take grants a group its next packets of a repository and settles them.
-func (m *meter) take(g GroupID, repo string, kind SettleKind) (n int) {
+func (m *costMeter) take(g GroupID, repo string, kind SettleKind) (n int) {
 	m.t.Helper()
 	x := m.do(grantOf(g, repo, 32)).Grants[0]
 	if x.Code != OK {
@@ -91,7 +93,7 @@ func (m *meter) take(g GroupID, repo string, kind SettleKind) (n int) {
 	return len(x.Items)
 }
 
-func (m *meter) takeAll(g GroupID, repo string, n int) {
+func (m *costMeter) takeAll(g GroupID, repo string, n int) {
 	m.t.Helper()
 	for left := n; left > 0; {
 		k := m.take(g, repo, SettleDone)
@@ -103,7 +105,7 @@ func (m *meter) takeAll(g GroupID, repo string, n int) {
 }
 
 // until repeats a command until it has nothing more to do.
-func (m *meter) until(add func(e *EntryBuilder, limit uint32)) {
+func (m *costMeter) until(add func(e *EntryBuilder, limit uint32)) {
 	m.t.Helper()
 	for i := 0; ; i++ {
 		if m.do(func(e *EntryBuilder) { add(e, uint32(m.limit)) }).Worked < m.limit {
@@ -116,7 +118,7 @@ func (m *meter) until(add func(e *EntryBuilder, limit uint32)) {
 }
 
 // dead does something to all dead letters of a group, a command after the other.
-func (m *meter) dead(g GroupID, action DeadAction) (n int) {
+func (m *costMeter) dead(g GroupID, action DeadAction) (n int) {
 	m.t.Helper()
 	f := DeadFilter{Group: g}
 	for {
@@ -129,7 +131,7 @@ func (m *meter) dead(g GroupID, action DeadAction) (n int) {
 }
 
 // park has the first packet of a repository fail, and all others parked.
-func (m *meter) park(g GroupID, repo string, n int) {
+func (m *costMeter) park(g GroupID, repo string, n int) {
 	m.t.Helper()
 	m.take(g, repo, SettleDead)
 	m.until((*EntryBuilder).AddPark)
@@ -138,13 +140,13 @@ func (m *meter) park(g GroupID, repo string, n int) {
 	}
 }
 
-func (m *meter) depthOf(g GroupID) (waiting [Ranks]uint64, dead uint64) {
+func (m *costMeter) depthOf(g GroupID) (waiting [Ranks]uint64, dead uint64) {
 	x := m.m.group(g)
-	return m.m.waiting(x), x.dead
+	return m.m.waitingCounts(x), x.dead
 }
 
 // spill copies what is referred to out of the log, as before the log is truncated.
-func (m *meter) spill() {
+func (m *costMeter) spill() {
 	m.t.Helper()
 	for i := m.m.Spilled() + 1; i <= m.index; i++ {
 		m.eff.Reset()
@@ -155,8 +157,8 @@ func (m *meter) spill() {
 	}
 }
 
-// mortal is a packet with a time to live of a second.
-func mortal() *PublishItem {
+// expiringPacket is a packet with a time to live of a second.
+func expiringPacket() *PublishItem {
 	it := packet("x")
 	it.TTLMs = second
 	return it
@@ -166,8 +168,8 @@ func parks(g *GroupConfig) { g.OrderPolicy = OrderPark }
 
 // TestGrowth does the same to ten times as much: that may cost ten times as much, and an entry may not cost more.
 func TestGrowth(t *testing.T) {
-	for _, c := range []growth{
-		{"redriven, and the first fails again", func(t testing.TB, n int, as shape) *meter {
+	for _, c := range []growthCase{
+		{"redriven, and the first fails again", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil, parks))
 			m.publish("a", n, packet("x"))
 			m.park(1, "a", n)
@@ -176,7 +178,7 @@ func TestGrowth(t *testing.T) {
 			m.park(1, "a", n)
 			return m
 		}},
-		{"redriven, and done", func(t testing.TB, n int, as shape) *meter {
+		{"redriven, and done", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil, parks))
 			m.publish("a", n, packet("x"))
 			m.park(1, "a", n)
@@ -185,14 +187,14 @@ func TestGrowth(t *testing.T) {
 			m.takeAll(1, "a", n)
 			return m
 		}},
-		{"parked", func(t testing.TB, n int, as shape) *meter {
+		{"parked", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil, parks))
 			m.publish("a", n, packet("x"))
 			m.reset()
 			m.park(1, "a", n)
 			return m
 		}},
-		{"parked after a restart", func(t testing.TB, n int, as shape) *meter {
+		{"parked after a restart", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil, parks))
 			m.publish("a", n, packet("x"))
 			m.take(1, "a", SettleDead)
@@ -201,7 +203,7 @@ func TestGrowth(t *testing.T) {
 			m.until((*EntryBuilder).AddPark)
 			return m
 		}},
-		{"parked, and their entries are no longer in the log", func(t testing.TB, n int, as shape) *meter {
+		{"parked, and their entries are no longer in the log", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil, parks))
 			m.publish("a", n, packet("x"))
 			m.spill()
@@ -209,7 +211,7 @@ func TestGrowth(t *testing.T) {
 			m.park(1, "a", n)
 			return m
 		}},
-		{"discarded", func(t testing.TB, n int, as shape) *meter {
+		{"discarded", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil, parks))
 			m.publish("a", n, packet("x"))
 			m.park(1, "a", n)
@@ -217,7 +219,7 @@ func TestGrowth(t *testing.T) {
 			m.dead(1, DeadDiscard)
 			return m
 		}},
-		{"dead letters past their retention", func(t testing.TB, n int, as shape) *meter {
+		{"dead letters past their retention", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil, parks))
 			m.publish("a", n, packet("x"))
 			m.park(1, "a", n)
@@ -226,7 +228,7 @@ func TestGrowth(t *testing.T) {
 			m.until((*EntryBuilder).AddSweep)
 			return m
 		}},
-		{"redriven packets past their retention", func(t testing.TB, n int, as shape) *meter {
+		{"redriven packets past their retention", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil, parks))
 			m.publish("a", n, packet("x"))
 			m.park(1, "a", n)
@@ -236,7 +238,7 @@ func TestGrowth(t *testing.T) {
 			m.until((*EntryBuilder).AddExpire)
 			return m
 		}},
-		{"redriven packets before one that is past its retention", func(t testing.TB, n int, as shape) *meter {
+		{"redriven packets before one that is past its retention", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil, parks))
 			m.publish("a", n, packet("x"))
 			m.park(1, "a", n)
@@ -247,7 +249,7 @@ func TestGrowth(t *testing.T) {
 			m.until((*EntryBuilder).AddSweep)
 			return m
 		}},
-		{"packets past their retention", func(t testing.TB, n int, as shape) *meter {
+		{"packets past their retention", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil, nil))
 			m.publish("a", n, packet("x"))
 			m.now += 8 * day
@@ -255,7 +257,7 @@ func TestGrowth(t *testing.T) {
 			m.until((*EntryBuilder).AddSweep)
 			return m
 		}},
-		{"packets past their retention, without a group", func(t testing.TB, n int, as shape) *meter {
+		{"packets past their retention, without a group", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil))
 			m.publish("a", n, packet("x"))
 			m.now += 8 * day
@@ -263,25 +265,25 @@ func TestGrowth(t *testing.T) {
 			m.until((*EntryBuilder).AddSweep)
 			return m
 		}},
-		{"packets past their time to live", func(t testing.TB, n int, as shape) *meter {
+		{"packets past their time to live", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil, nil))
-			m.publish("a", n, mortal())
+			m.publish("a", n, expiringPacket())
 			m.now += minute
 			m.reset()
 			m.until((*EntryBuilder).AddExpire)
 			return m
 		}},
-		{"packets past their time to live, without a group", func(t testing.TB, n int, as shape) *meter {
+		{"packets past their time to live, without a group", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil))
-			m.publish("a", n, mortal())
+			m.publish("a", n, expiringPacket())
 			m.now += minute
 			m.reset()
 			m.until((*EntryBuilder).AddExpire)
 			return m
 		}},
-		{"packets past their time to live, and a worker asks", func(t testing.TB, n int, as shape) *meter {
+		{"packets past their time to live, and a worker asks", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil, nil))
-			m.publish("a", n, mortal())
+			m.publish("a", n, expiringPacket())
 			m.now += minute
 			m.reset()
 			for range 10 {
@@ -290,17 +292,17 @@ func TestGrowth(t *testing.T) {
 			m.until((*EntryBuilder).AddExpire)
 			return m
 		}},
-		{"packets past their time to live, behind one that is at work", func(t testing.TB, n int, as shape) *meter {
+		{"packets past their time to live, behind one that is at work", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil, nil))
 			m.publish("a", 1, packet("x"))
-			m.publish("a", n, mortal())
+			m.publish("a", n, expiringPacket())
 			m.do(grantOf(1, "a", 1))
 			m.now += minute
 			m.reset()
 			m.until((*EntryBuilder).AddExpire)
 			return m
 		}},
-		{"packets past the group's time to live", func(t testing.TB, n int, as shape) *meter {
+		{"packets past the group's time to live", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil, func(g *GroupConfig) { g.TimeToLiveMs = second }))
 			m.until(func(e *EntryBuilder, limit uint32) { e.AddBackfill(1, limit) })
 			m.publish("a", n, packet("x"))
@@ -309,7 +311,7 @@ func TestGrowth(t *testing.T) {
 			m.until((*EntryBuilder).AddExpire)
 			return m
 		}},
-		{"a deleted group", func(t testing.TB, n int, as shape) *meter {
+		{"a deleted group", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil, parks))
 			m.publish("a", n, packet("x"))
 			m.park(1, "a", n)
@@ -326,7 +328,7 @@ func TestGrowth(t *testing.T) {
 			m.until((*EntryBuilder).AddRemove)
 			return m
 		}},
-		{"a new group that starts at a time", func(t testing.TB, n int, as shape) *meter {
+		{"a new group that starts at a time", func(t testing.TB, n int, as entryShape) *costMeter {
 			m := newMeter(t, as, settings(nil))
 			m.publish("a", n, packet("x"))
 			m.reset()
@@ -336,19 +338,19 @@ func TestGrowth(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			c.compare(t, shape{50, 100}, shape{50, 100})
-			c.compare(t, shape{400, 100}, shape{4000, 1000}) // all in one run, and worked on by as many entries
+			c.compare(t, entryShape{50, 100}, entryShape{50, 100})
+			c.compare(t, entryShape{400, 100}, entryShape{4000, 1000}) // all in one run, and worked on by as many entries
 		})
 	}
 }
 
-type growth struct {
+type growthCase struct {
 	name string
-	run  func(t testing.TB, n int, as shape) *meter
+	run  func(t testing.TB, n int, as entryShape) *costMeter
 }
 
 // compare does the same to 400 packets and to 4,000.
-func (c *growth) compare(t *testing.T, few, many shape) {
+func (c *growthCase) compare(t *testing.T, few, many entryShape) {
 	t.Helper()
 	a, b := c.run(t, 400, few), c.run(t, 4000, many)
 	entry := 2 * many.limit / few.limit
@@ -380,8 +382,8 @@ func TestGrowthOfGroups(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			perGroup := func(groups int) int {
-				m := newMeter(t, shape{each: 50}, settings(nil, make([]func(*GroupConfig), groups)...))
-				m.opt = Options{CachedRepositories: 4, ShelfBytes: rackBytes}
+				m := newMeter(t, entryShape{each: 50}, settings(nil, make([]func(*GroupConfig), groups)...))
+				m.opt = Options{CachedRepositories: 4, ShelfBytes: shardBytes}
 				m.restart()
 				for i := range repos {
 					m.publish(fmt.Sprint(i), 5, packet("x"))

@@ -2,13 +2,13 @@ package repository
 
 import "encoding/binary"
 
-// head is what became of the first packet of a priority so far. There is one for
+// headAttempts is what became of the first packet of a priority so far. There is one for
 // each: what overtakes a packet that fails must not make its failures forgotten.
-type head struct {
+type headAttempts struct {
 	seq         Seq
 	attempts    uint32
 	notBeforeMs int64 // back-off: it holds the lane. Not 0: it failed, and comes alone
-	failures    failures
+	failures    failureHistory
 }
 
 // Failure is one attempt at a packet that failed.
@@ -37,38 +37,38 @@ func (x *Failure) flags() (flags byte) {
 	return flags
 }
 
-// failures are the last attempts that failed, oldest first.
-type failures []Failure
+// failureHistory are the last attempts that failed, oldest first.
+type failureHistory []Failure
 
-// keptFailures bounds how many attempts are remembered, maxErrorKept what is kept
+// maxFailuresKept bounds how many attempts are remembered, maxErrorBytes what is kept
 // of each one's text, in bytes.
 const (
-	keptFailures = 10
-	maxErrorKept = 512
+	maxFailuresKept = 10
+	maxErrorBytes   = 512
 )
 
 // add appends to a copy: dead letters and lanes share the list.
-func (f failures) add(x Failure) failures {
-	if n := len(f) - keptFailures + 1; n > 0 {
+func (f failureHistory) add(x Failure) failureHistory {
+	if n := len(f) - maxFailuresKept + 1; n > 0 {
 		f = f[n:]
 	}
 	return append(f[:len(f):len(f)], x)
 }
 
 // newest is the last failure, or the zero value.
-func (f failures) newest() Failure {
+func (f failureHistory) newest() Failure {
 	if len(f) == 0 {
 		return Failure{}
 	}
 	return f[len(f)-1]
 }
 
-// last is the newest one's text.
-func (f failures) last() string { return f.newest().Error }
+// lastError is the newest one's text.
+func (f failureHistory) lastError() string { return f.newest().Error }
 
-// silent says whether no worker ever said what was wrong: the packet may be what
+// allSilent says whether no worker ever said what was wrong: the packet may be what
 // kills them.
-func (f failures) silent() bool {
+func (f failureHistory) allSilent() bool {
 	for i := range f {
 		if !f[i].Silent {
 			return false
@@ -77,7 +77,7 @@ func (f failures) silent() bool {
 	return len(f) > 0
 }
 
-func (f failures) append(b []byte) []byte {
+func (f failureHistory) append(b []byte) []byte {
 	b = append(b, byte(len(f)))
 	at := int64(0)
 	for i := range f {
@@ -93,11 +93,11 @@ func (f failures) append(b []byte) []byte {
 	return b
 }
 
-func (f *failures) decode(d *decoder) {
+func (f *failureHistory) decode(d *decoder) {
 	*f = nil
 	at := int64(0)
 	n := int(d.byte())
-	if n > keptFailures {
+	if n > maxFailuresKept {
 		d.fail()
 	}
 	for ; n > 0 && d.err == nil; n-- {
@@ -111,33 +111,33 @@ func (f *failures) decode(d *decoder) {
 	}
 }
 
-// of is what is known of the packet.
-func (h *head) of(seq Seq) head {
+// forPacket is what is known forPacket the packet.
+func (h *headAttempts) forPacket(seq Seq) headAttempts {
 	if h.seq != seq {
-		return head{seq: seq}
+		return headAttempts{seq: seq}
 	}
 	return *h
 }
 
-// release takes the attempt back that the grant charged: it never ran. What is
+// refund takes the attempt back that the grant charged: it never ran. What is
 // known of it stays only if it failed before.
-func (h *head) release(cursor Seq) {
+func (h *headAttempts) refund(cursor Seq) {
 	if h.seq <= cursor || h.attempts == 0 {
 		return
 	}
 	if h.attempts--; h.attempts == 0 && h.notBeforeMs == 0 {
-		*h = head{}
+		*h = headAttempts{}
 	}
 }
 
-// verdict is why the head is given up after a failure; 0: it is tried again.
-func (h *head) verdict(most uint64, rejected bool) Reason {
+// deadReason is why the head is given up after a failure; 0: it is tried again.
+func (h *headAttempts) deadReason(maxAttempts uint64, rejected bool) Reason {
 	switch {
 	case rejected:
 		return ReasonRejected
-	case uint64(h.attempts) < most:
+	case uint64(h.attempts) < maxAttempts:
 		return 0
-	case h.failures.silent():
+	case h.failures.allSilent():
 		return ReasonPoison
 	}
 	return ReasonAttempts

@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// housekeep drops dedup buckets past the window, and at most limit producers and
+// applyHousekeep drops dedup buckets past the window, and at most limit producers and
 // fences that were idle for long.
-func (m *Machine) housekeep(limit int) error {
+func (m *Machine) applyHousekeep(limit int) error {
 	m.dropBuckets()
-	list, err := m.collectDue(tableIdle, m.logTimeMs-int64(m.cfg.ProducerIdleMs), limit)
+	list, err := m.listDue(tableIdleProducer, m.logTimeMs-int64(m.cfg.ProducerIdleMs), limit)
 	if err != nil {
 		return err
 	}
 	for i := range list {
-		name, producer, ok := splitRepo(list[i].id)
+		name, producer, ok := splitRepo(list[i].suffix)
 		if !ok {
 			return &CorruptError{list[i].key, "producer index"}
 		}
@@ -30,10 +30,10 @@ func (m *Machine) housekeep(limit int) error {
 		}
 		m.eff.Results.Worked++
 		m.eff.delete(list[i].key)
-		if m.idle(p.seenMs, m.logTimeMs) {
+		if m.idleExpired(p.seenMs, m.logTimeMs) {
 			m.dropProducer(r, producer, p)
 		} else { // seen since: the index is a lower bound
-			m.eff.set(m.keyIdle(p.seenMs, r.id, producer), nil)
+			m.eff.set(m.keyIdleProducer(p.seenMs, r.id, producer), nil)
 		}
 	}
 	m.dropFences(limit)
@@ -46,13 +46,13 @@ type fence struct {
 	atMs  int64
 }
 
-// fenceMark is a fence in the order of age. It is void if the fence is newer.
-type fenceMark struct {
+// fenceByAge is a fence in the order of age. It is void if the fence is newer.
+type fenceByAge struct {
 	atMs int64
 	name string
 }
 
-func (m *Machine) setFence(body []byte) error {
+func (m *Machine) applyFence(body []byte) error {
 	d := decoder{b: body}
 	name, epoch := string(d.bytes()), d.uvarint()
 	if d.err != nil {
@@ -61,36 +61,36 @@ func (m *Machine) setFence(body []byte) error {
 	if m.fences[name].epoch >= epoch {
 		return nil
 	}
-	m.keepFence(name, fence{epoch, m.logTimeMs})
+	m.rememberFence(name, fence{epoch, m.logTimeMs})
 	b := binary.AppendUvarint(m.vbuf[:0], epoch)
 	m.vbuf = binary.AppendUvarint(b, uint64(m.logTimeMs))
 	m.eff.set(m.keyFence(name), m.vbuf)
 	return nil
 }
 
-// keepFence puts the fence's mark where a restart would: log time alone is no order.
-func (m *Machine) keepFence(name string, f fence) {
+// rememberFence puts the fence's mark where a restart would: log time alone is no order.
+func (m *Machine) rememberFence(name string, f fence) {
 	m.fences[name] = f
-	mark := fenceMark{f.atMs, name}
-	at, _ := slices.BinarySearchFunc(m.fenceAge, mark, func(a, b fenceMark) int {
+	mark := fenceByAge{f.atMs, name}
+	at, _ := slices.BinarySearchFunc(m.fencesByAge, mark, func(a, b fenceByAge) int {
 		if a.atMs != b.atMs {
 			return int(min(max(a.atMs-b.atMs, -1), 1))
 		}
 		return strings.Compare(a.name, b.name)
 	})
-	m.fenceAge = slices.Insert(m.fenceAge, at, mark)
+	m.fencesByAge = slices.Insert(m.fencesByAge, at, mark)
 }
 
 // dropFences forgets at most limit fences that are older than any producer record
 // they could meet.
 func (m *Machine) dropFences(limit int) {
 	n := 0
-	for ; n < len(m.fenceAge) && limit > 0; n++ {
-		mark := m.fenceAge[n]
+	for ; n < len(m.fencesByAge) && limit > 0; n++ {
+		mark := m.fencesByAge[n]
 		if m.fences[mark.name].atMs != mark.atMs {
 			continue
 		}
-		if !m.idle(mark.atMs, m.logTimeMs) {
+		if !m.idleExpired(mark.atMs, m.logTimeMs) {
 			break
 		}
 		m.eff.delete(m.keyFence(mark.name))
@@ -98,10 +98,10 @@ func (m *Machine) dropFences(limit int) {
 		m.eff.Results.Worked++
 		limit--
 	}
-	m.fenceAge = slices.Delete(m.fenceAge, 0, n)
+	m.fencesByAge = slices.Delete(m.fencesByAge, 0, n)
 }
 
-// idle says whether what was last seen then is forgotten now.
-func (m *Machine) idle(seenMs, nowMs int64) bool {
+// idleExpired says whether what was last seen then is forgotten now.
+func (m *Machine) idleExpired(seenMs, nowMs int64) bool {
 	return seenMs+int64(m.cfg.ProducerIdleMs) <= nowMs
 }

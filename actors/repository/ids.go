@@ -8,12 +8,12 @@ import (
 	"github.com/waystation/waystation/internal/invariant"
 )
 
-// bucket is a slice of log time whose dedup ids and results are dropped together.
-type bucket struct {
+// dedupBucket is a slice of log time whose dedup ids and results are dropped together.
+type dedupBucket struct {
 	id             uint32
 	startMs, endMs int64
 	untilMs        int64 // when the last of its results ends
-	screen               // of its ids
+	keyFilter            // of its ids
 }
 
 // maxBuckets: six make the window, and one is being filled.
@@ -29,22 +29,22 @@ func (m *Machine) rollBuckets() {
 	}
 	m.dropBuckets()
 	m.statsDirty = true
-	end := m.logTimeMs + (m.bucketsKept()+maxBuckets-2)/(maxBuckets-1)
+	end := m.logTimeMs + (m.bucketLifetimeMs()+maxBuckets-2)/(maxBuckets-1)
 	if n = len(m.buckets); n == maxBuckets {
 		m.buckets[n-1].endMs = end
 		return
 	}
 	expected := 0
-	if n > 0 && m.buckets[n-1].filter != nil {
-		expected = m.buckets[n-1].filter.ids
+	if n > 0 && m.buckets[n-1].bloom != nil {
+		expected = m.buckets[n-1].bloom.keys
 	}
-	m.buckets = append(m.buckets, bucket{id: m.stats.nextBucket, startMs: m.logTimeMs, endMs: end, screen: screen{newBloom(expected), true}})
+	m.buckets = append(m.buckets, dedupBucket{id: m.stats.nextBucket, startMs: m.logTimeMs, endMs: end, keyFilter: keyFilter{newBloom(expected), true}})
 	m.stats.nextBucket++
 }
 
-// bucketsKept is how long a bucket is expected to stay after its end. How long it does
+// bucketLifetimeMs is how long a bucket is expected to stay after its end. How long it does
 // is said by what is in it.
-func (m *Machine) bucketsKept() int64 {
+func (m *Machine) bucketLifetimeMs() int64 {
 	kept := max(m.cfg.DedupWindowMs, m.cfg.ResultTTLMs)
 	for _, g := range m.groups {
 		kept = max(kept, g.cfg.longestTTL())
@@ -54,7 +54,7 @@ func (m *Machine) bucketsKept() int64 {
 
 // dropBuckets forgets the buckets that end before the window begins, each whole.
 func (m *Machine) dropBuckets() {
-	for len(m.buckets) > 0 && m.expired(&m.buckets[0], m.logTimeMs) {
+	for len(m.buckets) > 0 && m.bucketExpired(&m.buckets[0], m.logTimeMs) {
 		id := m.buckets[0].id
 		m.eff.deleteRange(cloneKey(m.keyIDBucket(id)), cloneKey(m.keyIDBucket(id+1)))
 		m.eff.deleteRange(cloneKey(m.keyResultBucket(id)), cloneKey(m.keyResultBucket(id+1)))
@@ -63,12 +63,12 @@ func (m *Machine) dropBuckets() {
 	}
 }
 
-// expired says whether nothing in the bucket counts any more.
-func (m *Machine) expired(b *bucket, now int64) bool {
+// bucketExpired says whether nothing in the bucket counts any more.
+func (m *Machine) bucketExpired(b *dedupBucket, now int64) bool {
 	return max(b.endMs+int64(m.cfg.DedupWindowMs), b.untilMs) <= now
 }
 
-func (m *Machine) bucketNow() uint32 {
+func (m *Machine) currentBucket() uint32 {
 	m.rollBuckets()
 	return m.buckets[len(m.buckets)-1].id
 }
@@ -77,28 +77,28 @@ func (m *Machine) bucketNow() uint32 {
 // older than the window is not found, wherever its bucket ends, unless a result is kept
 // for it.
 func (m *Machine) findID(repo string, id []byte) (seq Seq, crc uint32, found bool, err error) {
-	seq, _, crc, found, err = m.lookID(repo, id)
+	seq, _, crc, found, err = m.findIDWithTime(repo, id)
 	return seq, crc, found, err
 }
 
-// lookID is findID, and answers since when the id counts as known: one whose result is
+// findIDWithTime is findID, and answers since when the id counts as known: one whose result is
 // kept for longer than the window, from later on than it was.
-func (m *Machine) lookID(repo string, id []byte) (seq Seq, at int64, crc uint32, found bool, err error) {
+func (m *Machine) findIDWithTime(repo string, id []byte) (seq Seq, at int64, crc uint32, found bool, err error) {
 	key := m.keyID(0, repo, id)
-	h := hashID(key[idTail:])
+	h := hashKeySuffix(key[idHashOffset:])
 	for i := len(m.buckets) - 1; i >= 0; i-- {
 		b := &m.buckets[i]
-		if m.expired(b, m.logTimeMs) {
+		if m.bucketExpired(b, m.logTimeMs) {
 			continue
 		}
-		if !b.mayHave(h) {
+		if !b.mayContain(h) {
 			continue
 		}
-		get := m.base.Get
+		get := m.state.Get
 		if i == len(m.buckets)-1 {
 			get = m.get // this entry writes to the newest one only
 		}
-		v, ok, err := get(inBucket(key, b.id))
+		v, ok, err := get(setKeyBucket(key, b.id))
 		if err != nil {
 			return 0, 0, 0, false, err
 		}
@@ -128,15 +128,15 @@ func (m *Machine) rememberID(repo string, id []byte, seq Seq, crc uint32) {
 
 // writeID has an id be known from a log time on, for the dedup window.
 func (m *Machine) writeID(repo string, id []byte, seq Seq, crc uint32, at int64) {
-	b := m.bucketNow()
+	b := m.currentBucket()
 	key := m.keyID(b, repo, id)
-	m.eff.set(key, m.idValue(seq, crc, at))
-	if f := m.buckets[len(m.buckets)-1].filter; f != nil && f.add(hashID(key[idTail:])) {
-		m.boundFilters()
+	m.eff.set(key, m.encodeIDRecord(seq, crc, at))
+	if f := m.buckets[len(m.buckets)-1].bloom; f != nil && f.add(hashKeySuffix(key[idHashOffset:])) {
+		m.limitFilterMemory()
 	}
 }
 
-func (m *Machine) idValue(seq Seq, crc uint32, at int64) []byte {
+func (m *Machine) encodeIDRecord(seq Seq, crc uint32, at int64) []byte {
 	v := binary.AppendUvarint(append(m.vbuf[:0], version1), uint64(seq))
 	v = binary.AppendUvarint(v, uint64(at))
 	m.vbuf = binary.LittleEndian.AppendUint32(v, crc)
@@ -152,7 +152,7 @@ func (m *Machine) NumericID(repo []byte, seq Seq) (id string, err error) {
 	looked := 0
 	for i := len(m.buckets) - 1; i >= 0 && id == ""; i-- {
 		prefix := cloneKey(m.keyID(m.buckets[i].id, string(repo), nil))
-		scanErr := m.base.Scan(append(cloneKey(prefix), '0'), append(cloneKey(prefix), '9'+1), func(k, v []byte) bool {
+		scanErr := m.state.Scan(append(cloneKey(prefix), '0'), append(cloneKey(prefix), '9'+1), func(k, v []byte) bool {
 			name := k[len(prefix):]
 			if len(bytes.Trim(name, "0123456789")) > 0 {
 				return true

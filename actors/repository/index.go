@@ -6,30 +6,30 @@ import "github.com/waystation/waystation/internal/invariant"
 // its lease. It is written once an entry, for the lanes that the entry touched: a
 // lane that is settled and granted again by one entry never leaves its lease.
 
-// touched is a lane, or only a repository, that the entry has changed or must look
+// touchedRecord is a lane, or only a repository, that the entry has changed or must look
 // at again.
-type touched struct {
+type touchedRecord struct {
 	g *group
 	r *repo
 	l *lane // nil: only the repository
 }
 
-func (m *Machine) touch(g *group, r *repo, l *lane) {
+func (m *Machine) touchLane(g *group, r *repo, l *lane) {
 	if !l.touched {
 		l.touched = true
-		m.touched = append(m.touched, touched{g, r, l})
+		m.touched = append(m.touched, touchedRecord{g, r, l})
 	}
 }
 
 func (m *Machine) touchRepo(r *repo) {
 	if !r.touched {
 		r.touched = true
-		m.touched = append(m.touched, touched{r: r})
+		m.touched = append(m.touched, touchedRecord{r: r})
 	}
 }
 
-// flush writes what the entry has changed of lanes and repositories so far.
-func (m *Machine) flush() error {
+// storeTouched writes what the entry has changed of lanes and repositories so far.
+func (m *Machine) storeTouched() error {
 	for i := range m.touched {
 		t := m.touched[i]
 		if t.l == nil {
@@ -46,62 +46,62 @@ func (m *Machine) flush() error {
 }
 
 func (m *Machine) storeLane(g *group, r *repo, l *lane) error {
-	if l.fresh && !l.dirty {
-		if err := m.begin(g, r, l); err != nil {
+	if l.unstored && !l.dirty {
+		if err := m.initCursors(g, r, l); err != nil {
 			return err
 		}
 	}
 	l.touched = false
-	if err := m.reindex(g, r, l); err != nil {
+	if err := m.updateReadyIndex(g, r, l); err != nil {
 		return err
 	}
-	if l.leased != l.token {
+	if l.storedToken != l.token {
 		if l.token != 0 && !invariant.Broken(invariant.LeasesLost) {
 			m.vbuf = appendLease(m.vbuf[:0], l)
-			m.eff.setKnown(l.leased != 0, m.keyLease(g.cfg.ID, r.id), m.vbuf)
+			m.eff.setOrInsert(l.storedToken != 0, m.keyLease(g.cfg.ID, r.id), m.vbuf)
 		} else {
 			m.eff.delete(m.keyLease(g.cfg.ID, r.id))
 		}
-		l.leased, l.dirty = l.token, true
+		l.storedToken, l.dirty = l.token, true
 	}
 	if l.dirty {
 		m.vbuf = l.append(m.vbuf[:0])
 		m.eff.set(m.keyLane(g.cfg.ID, r.id), m.vbuf)
-		l.dirty, l.fresh = false, false
+		l.dirty, l.unstored = false, false
 	}
 	return nil
 }
 
-// waits says whether the lane has something to do at a priority.
-func waits(r *repo, l *lane, rank Rank) bool {
-	return r.ranks[rank].last > l.cursors[rank] || l.again[rank] > 0
+// hasWaiting says whether the lane has something to do at a priority.
+func hasWaiting(r *repo, l *lane, rank Rank) bool {
+	return r.ranks[rank].last > l.cursors[rank] || l.redriven[rank] > 0
 }
 
-// headReady is when the first unsettled packet of a priority may be delivered.
-func (m *Machine) headReady(g *group, r *repo, l *lane, rank Rank) (ms int64, err error) {
-	if r.ranks[rank].delayed == 0 && l.delayed == 0 {
+// headReadyMs is when the first unsettled packet of a priority may be delivered.
+func (m *Machine) headReadyMs(g *group, r *repo, l *lane, rank Rank) (ms int64, err error) {
+	if r.ranks[rank].delayed == 0 && l.delayedRedriven == 0 {
 		return 0, nil
 	}
-	h, err := m.nextOf(g, r, l, rank, l.cursors[rank])
-	return h.item.readyMs, err
+	h, err := m.nextWaiting(g, r, l, rank, l.cursors[rank])
+	return h.info.readyMs, err
 }
 
-// places is where a lane belongs in the index: at the highest priority that is
+// readyTimes is where a lane belongs in the index: at the highest priority that is
 // ready, and nothing holds it; and at each higher one whose head is delayed, from when it is ready on.
-func (m *Machine) places(g *group, r *repo, l *lane) (at [Ranks]int64, err error) {
-	if l.held() {
+func (m *Machine) readyTimes(g *group, r *repo, l *lane) (at [Ranks]int64, err error) {
+	if l.isHalted() {
 		return at, nil
 	}
-	hold, soonest := l.hold(), int64(0)
+	backoffEnd, soonest := l.backoffEndMs(), int64(0)
 	for k := range Rank(Ranks) {
-		if !waits(r, l, k) {
+		if !hasWaiting(r, l, k) {
 			continue
 		}
-		ready, err := m.headReady(g, r, l, k)
+		ready, err := m.headReadyMs(g, r, l, k)
 		if err != nil {
 			return at, err
 		}
-		ready = max(ready, hold)
+		ready = max(ready, backoffEnd)
 		if ready <= m.logTimeMs {
 			at[k] = max(m.logTimeMs, 1)
 			break
@@ -113,57 +113,57 @@ func (m *Machine) places(g *group, r *repo, l *lane) (at [Ranks]int64, err error
 	return at, nil
 }
 
-// reindex brings the lane's places in the index up to date. A place is written
+// updateReadyIndex brings the lane's places in the index up to date. A place is written
 // only when the lane turns runnable at a priority or stops being so: while it is
 // ready it keeps its turn. The value says from when on a higher place counts.
-func (m *Machine) reindex(g *group, r *repo, l *lane) error {
+func (m *Machine) updateReadyIndex(g *group, r *repo, l *lane) error {
 	var want [Ranks]int64
 	if l.token == 0 {
 		var err error
-		if want, err = m.places(g, r, l); err != nil {
+		if want, err = m.readyTimes(g, r, l); err != nil {
 			return err
 		}
 	}
-	was, will := int64(0), int64(0) // when a higher place takes over
+	oldTakeover, newTakeover := int64(0), int64(0) // when a higher place takes over
 	for k := range Rank(Ranks) {
-		old, at := l.index[k], want[k]
-		if l.since != 0 && at != 0 && at <= m.logTimeMs {
-			at = min(l.since, m.logTimeMs)
+		old, at := l.readyIndexMs[k], want[k]
+		if l.reindexAtMs != 0 && at != 0 && at <= m.logTimeMs {
+			at = min(l.reindexAtMs, m.logTimeMs)
 		}
-		keeps := old != 0 && at != 0 && (old == at || l.since == 0 && max(old, at) <= m.logTimeMs)
+		keeps := old != 0 && at != 0 && (old == at || l.reindexAtMs == 0 && max(old, at) <= m.logTimeMs)
 		if keeps {
 			at = old
 		}
 		if old != 0 && !keeps {
-			m.eff.delete(m.keyRunnable(g.cfg.ID, k, old, r.id))
+			m.eff.delete(m.keyReady(g.cfg.ID, k, old, r.id))
 		}
-		if at != 0 && (!keeps || was != will) {
+		if at != 0 && (!keeps || oldTakeover != newTakeover) {
 			m.vbuf = m.vbuf[:0]
-			if will != 0 {
-				m.vbuf = appendU64(m.vbuf, uint64(will))
+			if newTakeover != 0 {
+				m.vbuf = appendU64(m.vbuf, uint64(newTakeover))
 			}
-			m.eff.setKnown(keeps, m.keyRunnable(g.cfg.ID, k, at, r.id), m.vbuf)
-			g.runnable[k] = min(g.runnable[k], at)
+			m.eff.setOrInsert(keeps, m.keyReady(g.cfg.ID, k, at, r.id), m.vbuf)
+			g.readyFloors[k] = min(g.readyFloors[k], at)
 		}
 		if at != 0 && !keeps {
-			m.announce(g, r, l, k, at)
+			m.emitLaneEvent(g, r, l, k, at)
 		}
 		if old != 0 {
-			was = old
+			oldTakeover = old
 		}
 		if at != 0 {
-			will = at
+			newTakeover = at
 		}
 		l.dirty = l.dirty || old != at
-		l.index[k] = at
+		l.readyIndexMs[k] = at
 	}
-	l.since = 0
+	l.reindexAtMs = 0
 	return nil
 }
 
-// announce tells the leader that a lane may run, now or later.
-func (m *Machine) announce(g *group, r *repo, l *lane, rank Rank, at int64) {
-	event := LaneEvent{Group: g.cfg.ID, Repo: r.id, Rank: rank, Matched: l.matches(g)}
+// emitLaneEvent tells the leader that a lane may run, now or later.
+func (m *Machine) emitLaneEvent(g *group, r *repo, l *lane, rank Rank, at int64) {
+	event := LaneEvent{Group: g.cfg.ID, Repo: r.id, Rank: rank, Matched: l.matchesVariant(g)}
 	if at > m.logTimeMs {
 		event.ReadyMs = at
 	}

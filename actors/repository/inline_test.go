@@ -8,7 +8,7 @@ import (
 )
 
 // runKeys counts the runs that have records of their own.
-func (r *replica) runKeys() (n int) {
+func (r *testReplica) runKeys() (n int) {
 	for k := range r.state.all() {
 		if k[2] == tableRun {
 			n++
@@ -47,13 +47,13 @@ func TestLonePacketsLieInline(t *testing.T) {
 		}
 		c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Through: want[len(want)-1]}))
 	}
-	for i := range mostInline {
+	for i := range maxInlineRuns {
 		publish(1)
 		expect(i+1, 0)
 	}
 	publish(1)
 	publish(1)
-	expect(mostInline, 2)
+	expect(maxInlineRuns, 2)
 	settle(1, 2, 3, 4, 5, 6)
 	expect(0, 0)
 	publish(2)
@@ -88,12 +88,15 @@ func TestReferencesInline(t *testing.T) {
 func TestDamagedInline(t *testing.T) {
 	for _, tc := range []struct {
 		what string
-		look func(*replica) error
+		look func(*testReplica) error
 	}{
-		{"a grant", func(r *replica) error { r.eff.Reset(); return r.m.Apply(3, 1, entry(6, grantOf(1, "a", 1)), &r.eff) }},
-		{"a look for references", func(r *replica) error { return r.m.References(func(Ref) error { return nil }) }},
-		{"a group that starts at a time", func(r *replica) error {
-			_, err := r.m.lastBefore(r.m.cached("a"), RankNormal, 5)
+		{"a grant", func(r *testReplica) error {
+			r.eff.Reset()
+			return r.m.Apply(3, 1, entry(6, grantOf(1, "a", 1)), &r.eff)
+		}},
+		{"a look for references", func(r *testReplica) error { return r.m.References(func(Ref) error { return nil }) }},
+		{"a group that starts at a time", func(r *testReplica) error {
+			_, err := r.m.cursorBeforeTime(r.m.cached("a"), RankNormal, 5)
 			return err
 		}},
 	} {
@@ -102,7 +105,7 @@ func TestDamagedInline(t *testing.T) {
 			r.apply(1, entry(5, settings(nil, nil)))
 			r.apply(2, entry(5, publishOf("a", packet("x"))))
 			x := *r.m.cached("a")
-			x.inline.runs = x.inline.runs[:len(x.inline.runs)-1]
+			x.inline.encoded = x.inline.encoded[:len(x.inline.encoded)-1]
 			r.state.set(r.m.keyRepo("a"), x.append(nil))
 			r.restart()
 			if _, err := r.m.loadRepo([]byte("a")); err != nil {

@@ -5,26 +5,26 @@ import (
 	"testing"
 )
 
-// census is a recount of a partition's state from its records alone.
-type census struct {
+// stateRecount is a recount of a partition's state from its records alone.
+type stateRecount struct {
 	t     testing.TB
-	rep   *replica
+	rep   *testReplica
 	m     *Machine
 	repos map[string]*repo
-	items map[string][Ranks][]runItem // retained, in order
+	items map[string][Ranks][]runPacket // retained, in order
 	// indexes are those of the entries that they came with.
 	indexes map[string]map[Seq]uint64
 	lanes   map[GroupID]map[string]*lane
 	places  map[GroupID]map[string]*[Ranks]int64
-	leases  map[mark]Token
+	leases  map[indexTarget]Token
 	dead    map[GroupID]int
 	again   map[GroupID]map[string]*[Ranks][]Seq
-	later   map[mark]int64        // delivery times of redriven packets
-	keys    map[byte]map[mark]int // of indexes: what they point at, and how often
+	later   map[indexTarget]int64        // delivery times of redriven packets
+	keys    map[byte]map[indexTarget]int // of indexes: what they point at, and how often
 }
 
-// mark is what an entry of an index points at. What it does not have is zero.
-type mark struct {
+// indexTarget is what an entry of an index points at. What it does not have is zero.
+type indexTarget struct {
 	at   uint64
 	g    GroupID
 	name string
@@ -33,12 +33,12 @@ type mark struct {
 
 // checkState recounts a replica's state: every counter, index and table must follow
 // from the records that they are about.
-func checkState(t testing.TB, rep *replica) {
+func checkState(t testing.TB, rep *testReplica) {
 	t.Helper()
-	c := &census{
-		t: t, rep: rep, m: rep.m, repos: map[string]*repo{}, items: map[string][Ranks][]runItem{}, indexes: map[string]map[Seq]uint64{},
+	c := &stateRecount{
+		t: t, rep: rep, m: rep.m, repos: map[string]*repo{}, items: map[string][Ranks][]runPacket{}, indexes: map[string]map[Seq]uint64{},
 		lanes: map[GroupID]map[string]*lane{}, places: map[GroupID]map[string]*[Ranks]int64{},
-		leases: map[mark]Token{}, dead: map[GroupID]int{}, again: map[GroupID]map[string]*[Ranks][]Seq{}, later: map[mark]int64{}, keys: map[byte]map[mark]int{},
+		leases: map[indexTarget]Token{}, dead: map[GroupID]int{}, again: map[GroupID]map[string]*[Ranks][]Seq{}, later: map[indexTarget]int64{}, keys: map[byte]map[indexTarget]int{},
 	}
 	for k, v := range rep.state.all() {
 		if k[2] == tableRepo {
@@ -46,18 +46,18 @@ func checkState(t testing.TB, rep *replica) {
 			r := &repo{id: string(name)}
 			c.must(r.decode(v))
 			c.repos[r.id] = r
-			if r.inline.n > mostInline {
+			if r.inline.n > maxInlineRuns {
 				t.Fatalf("%d packets in the record of %q", r.inline.n, name)
 			}
-			c.must(r.inline.each(func(lone *loneRun) bool {
+			c.must(r.inline.each(func(lone *inlineRun) bool {
 				var x run
-				lone.into(&x)
+				lone.copyTo(&x)
 				c.run(r.id, lone.rank, lone.seq, x.append(nil))
 				return true
 			}))
-			if p := r.producers.own; p != nil {
-				if c.producer(p); len(p.runs) > maxOwnRuns {
-					c.t.Fatalf("%q has an own producer of %d runs", name, len(p.runs))
+			if p := r.producers.inline; p != nil {
+				if c.producer(p); len(p.ranges) > maxInlineRanges {
+					c.t.Fatalf("%q has an own producer of %d runs", name, len(p.ranges))
 				}
 			}
 		}
@@ -70,13 +70,13 @@ func checkState(t testing.TB, rep *replica) {
 	c.checkIndexes()
 }
 
-func (c *census) producer(p *producer) {
+func (c *stateRecount) producer(p *producer) {
 	if p.seenMs > c.m.logTimeMs || p.seenMs == 0 {
 		c.t.Fatalf("producer seen at %d, now %d", p.seenMs, c.m.logTimeMs)
 	}
 }
 
-func (c *census) must(err error) {
+func (c *stateRecount) must(err error) {
 	if err != nil {
 		c.t.Helper()
 		c.t.Fatal(err)
@@ -84,18 +84,18 @@ func (c *census) must(err error) {
 }
 
 // note counts an entry of an index; under table|0x80 what there must be one for.
-func (c *census) note(table byte, x mark) {
+func (c *stateRecount) note(table byte, x indexTarget) {
 	if c.keys[table] == nil {
-		c.keys[table] = map[mark]int{}
+		c.keys[table] = map[indexTarget]int{}
 	}
 	c.keys[table][x]++
 }
 
-func spilled(index uint64, base uint32, kind byte) mark {
-	return mark{at: index, rest: string(append(appendU32(nil, base), kind))}
+func spilled(index uint64, base uint32, kind byte) indexTarget {
+	return indexTarget{at: index, rest: string(append(appendU32(nil, base), kind))}
 }
 
-func (c *census) record(table byte, k, v []byte) {
+func (c *stateRecount) record(table byte, k, v []byte) {
 	group := func() GroupID {
 		g := GroupID(binary.BigEndian.Uint32(k))
 		k = k[4:]
@@ -121,7 +121,7 @@ func (c *census) record(table byte, k, v []byte) {
 			c.lanes[g] = map[string]*lane{}
 		}
 		c.lanes[g][name()] = l
-	case tableRunnable:
+	case tableReady:
 		g, rank, at := group(), Rank(k[0]), int64(binary.BigEndian.Uint64(k[1:]))
 		k = k[9:]
 		if c.places[g] == nil {
@@ -138,7 +138,7 @@ func (c *census) record(table byte, k, v []byte) {
 	case tableLease:
 		d := decoder{b: v[1:]}
 		if g := group(); c.m.group(g) != nil {
-			c.leases[mark{g: g, name: name()}] = Token(d.uvarint())
+			c.leases[indexTarget{g: g, name: name()}] = Token(d.uvarint())
 		}
 	case tableDead:
 		g := group()
@@ -146,12 +146,12 @@ func (c *census) record(table byte, k, v []byte) {
 		c.must(x.decode(v))
 		c.dead[g]++
 		repo := name()
-		c.note(tableDeadAge|0x80, mark{uint64(x.atMs), g, repo, string(k)})
+		c.note(tableDeadAge|0x80, indexTarget{uint64(x.atMs), g, repo, string(k)})
 		c.refers(&x.ref, payloadDead, g, repo, k)
-	case tableAgain:
+	case tableRedriven:
 		g := group()
 		repo := name()
-		var x again
+		var x redrivenPacket
 		c.must(x.decode(v))
 		if c.again[g] == nil {
 			c.again[g] = map[string]*[Ranks][]Seq{}
@@ -162,16 +162,16 @@ func (c *census) record(table byte, k, v []byte) {
 		list := &c.again[g][repo][k[0]]
 		*list = append(*list, Seq(binary.BigEndian.Uint64(k[1:])))
 		if x.readyMs != 0 {
-			c.later[mark{at: binary.BigEndian.Uint64(k[1:]), g: g, name: repo}] = x.readyMs
+			c.later[indexTarget{at: binary.BigEndian.Uint64(k[1:]), g: g, name: repo}] = x.readyMs
 		}
-		c.refers(&x.ref, payloadAgain, g, repo, k[1:])
-		c.note(tableDeadline|0x80, mark{name: repo, rest: string(k)})
+		c.refers(&x.ref, payloadRedriven, g, repo, k[1:])
+		c.note(tableDeadline|0x80, indexTarget{name: repo, rest: string(k)})
 	case tablePayload:
-		c.note(table, mark{rest: string(k)})
+		c.note(table, indexTarget{rest: string(k)})
 	case tableParking:
 		if g := group(); c.m.group(g) != nil { // else it goes with the group
 			if repo := name(); repo != "" { // else it frees lanes
-				c.note(table, mark{g: g, name: repo})
+				c.note(table, indexTarget{g: g, name: repo})
 			}
 		}
 	case tableDeadAge:
@@ -179,30 +179,30 @@ func (c *census) record(table byte, k, v []byte) {
 		k = k[8:]
 		g := group()
 		repo := name()
-		c.note(table, mark{at, g, repo, string(k)})
+		c.note(table, indexTarget{at, g, repo, string(k)})
 	case tableDeadline:
 		k = k[8:]
 		repo := name()
-		c.note(table, mark{name: repo, rest: string(k)})
+		c.note(table, indexTarget{name: repo, rest: string(k)})
 	case tableAge:
 		at := binary.BigEndian.Uint64(k)
 		for d := (decoder{b: v}); d.more(); {
-			c.note(table, mark{at: at, name: string(d.bytes())})
+			c.note(table, indexTarget{at: at, name: string(d.bytes())})
 			c.must(d.err)
 		}
 	case tableProducer:
 		p := &producer{}
 		c.must(p.decode(v))
 		repo := name()
-		c.note(table, mark{name: repo, rest: string(k)})
+		c.note(table, indexTarget{name: repo, rest: string(k)})
 		c.producer(p)
-		if s := &c.repos[repo].producers; !s.others || s.own != nil && s.name == string(k) {
+		if s := &c.repos[repo].producers; !s.hasOthers || s.inline != nil && s.inlineName == string(k) {
 			c.t.Fatalf("%q has a record of producer %q, and says %+v", repo, k, s)
 		}
-	case tableIdle:
+	case tableIdleProducer:
 		k = k[8:]
 		repo := name()
-		c.note(table, mark{name: repo, rest: string(k)})
+		c.note(table, indexTarget{name: repo, rest: string(k)})
 	case tableID, tableResult:
 		b := binary.BigEndian.Uint32(k)
 		if n := len(c.m.buckets); n > maxBuckets || n == 0 || b < c.m.buckets[0].id || b > c.m.buckets[n-1].id {
@@ -214,13 +214,13 @@ func (c *census) record(table byte, k, v []byte) {
 }
 
 // refers notes that a payload is referred to on its own.
-func (c *census) refers(ref *Ref, of byte, g GroupID, repo string, seq []byte) {
+func (c *stateRecount) refers(ref *Ref, of byte, g GroupID, repo string, seq []byte) {
 	k := c.m.keyPayload(ref, of, g, repo, Seq(binary.BigEndian.Uint64(seq)))
-	c.note(tablePayload|0x80, mark{rest: string(k[3:])})
+	c.note(tablePayload|0x80, indexTarget{rest: string(k[3:])})
 	c.note(tableSpill|0x80, spilled(ref.Index, ref.Offset, spillSingle))
 }
 
-func (c *census) run(repo string, rank Rank, last Seq, v []byte) {
+func (c *stateRecount) run(repo string, rank Rank, last Seq, v []byte) {
 	var x run
 	c.must(x.decode(v))
 	r := c.repos[repo]
@@ -232,13 +232,13 @@ func (c *census) run(repo string, rank Rank, last Seq, v []byte) {
 	if c.indexes[repo] == nil {
 		c.indexes[repo] = map[Seq]uint64{}
 	}
-	for _, it := range x.items {
+	for _, it := range x.packets {
 		c.indexes[repo][it.seq] = x.index
 		if it.seq >= r.ranks[rank].first {
 			all[rank] = append(all[rank], it)
 		}
 		if it.seq >= r.ranks[rank].first && it.expireMs != 0 {
-			c.note(tableDeadline|0x80, mark{name: repo, rest: string(appendU64([]byte{byte(rank)}, uint64(it.seq)))})
+			c.note(tableDeadline|0x80, indexTarget{name: repo, rest: string(appendU64([]byte{byte(rank)}, uint64(it.seq)))})
 		}
 	}
 	if len(all[rank]) == n {
@@ -251,7 +251,7 @@ func (c *census) run(repo string, rank Rank, last Seq, v []byte) {
 	c.items[repo] = all
 }
 
-func (c *census) checkRepos() {
+func (c *stateRecount) checkRepos() {
 	var live [Ranks]uint64
 	total := uint64(0)
 	for name, r := range c.repos {
@@ -261,32 +261,32 @@ func (c *census) checkRepos() {
 			delayed := uint64(0)
 			for i := range items {
 				size += uint64(items[i].length)
-				if items[i].flags&itemDelay != 0 {
+				if items[i].flags&packetHasDelay != 0 {
 					delayed++
 				}
 				oldest = max(oldest, items[i].seq)
 			}
 			live[rank] += uint64(len(items))
-			if s.count != uint64(len(items)) || s.delayed != delayed || oldest > r.head || len(items) > 0 && s.last < items[len(items)-1].seq {
+			if s.count != uint64(len(items)) || s.delayed != delayed || oldest > r.lastSeq || len(items) > 0 && s.last < items[len(items)-1].seq {
 				c.t.Fatalf("%q %v: %+v, recounted %d packets, %d delayed", name, rank, *s, len(items), delayed)
 			}
 		}
-		if r.bytes != size || r.count() > 0 && r.aged == 0 {
-			c.t.Fatalf("%q: %d bytes, recounted %d; aged %d", name, r.bytes, size, r.aged)
+		if r.bytes != size || r.retainedPackets() > 0 && r.ageIndexMs == 0 {
+			c.t.Fatalf("%q: %d bytes, recounted %d; aged %d", name, r.bytes, size, r.ageIndexMs)
 		}
-		if r.aged != 0 {
-			c.note(tableAge|0x80, mark{at: uint64(r.aged), name: name})
+		if r.ageIndexMs != 0 {
+			c.note(tableAge|0x80, indexTarget{at: uint64(r.ageIndexMs), name: name})
 		}
 		total += size
 	}
-	if live != c.m.stats.live || total != c.m.stats.bytes {
-		c.t.Fatalf("%v packets of %d bytes, recounted %v of %d", c.m.stats.live, c.m.stats.bytes, live, total)
+	if live != c.m.stats.retained || total != c.m.stats.bytes {
+		c.t.Fatalf("%v packets of %d bytes, recounted %v of %d", c.m.stats.retained, c.m.stats.bytes, live, total)
 	}
 }
 
 // checkLanes: a lane waits at a priority exactly if its cursor is below its end, is
 // in the index exactly if it waits and is not leased, and never later than it may run.
-func (c *census) checkLanes() {
+func (c *stateRecount) checkLanes() {
 	leases := 0
 	for _, g := range c.m.groups {
 		var waiting [Ranks]uint64
@@ -294,14 +294,14 @@ func (c *census) checkLanes() {
 			l, stored := c.lanes[g.cfg.ID][name]
 			if !stored {
 				l = &lane{}
-				c.must(c.m.begin(g, r, l))
+				c.must(c.m.initCursors(g, r, l))
 			}
 			places := c.places[g.cfg.ID][name]
 			if places == nil {
 				places = &[Ranks]int64{}
 			}
-			if *places != l.index {
-				c.t.Fatalf("lane %d %q has places %v in the index, its record says %v", g.cfg.ID, name, *places, l.index)
+			if *places != l.readyIndexMs {
+				c.t.Fatalf("lane %d %q has places %v in the index, its record says %v", g.cfg.ID, name, *places, l.readyIndexMs)
 			}
 			if l.token != 0 {
 				leases++
@@ -312,10 +312,10 @@ func (c *census) checkLanes() {
 					later++
 				}
 			}
-			if later != l.delayed {
-				c.t.Fatalf("lane %d %q has %d delayed redriven packets, its record says %d", g.cfg.ID, name, later, l.delayed)
+			if later != l.delayedRedriven {
+				c.t.Fatalf("lane %d %q has %d delayed redriven packets, its record says %d", g.cfg.ID, name, later, l.delayedRedriven)
 			}
-			if t := c.leases[mark{g: g.cfg.ID, name: name}]; t != l.token {
+			if t := c.leases[indexTarget{g: g.cfg.ID, name: name}]; t != l.token {
 				c.t.Fatalf("lane %d %q has token %d, the lease table %d", g.cfg.ID, name, l.token, t)
 			}
 			may, all := int64(-1), uint64(0)
@@ -323,23 +323,23 @@ func (c *census) checkLanes() {
 				n, counted, ready := c.waiting(g, name, l, rank)
 				all += n
 				if n > 0 && (may < 0 || ready < may) {
-					may = max(ready, l.hold())
+					may = max(ready, l.backoffEndMs())
 				}
 				waiting[rank] += counted
-				if waits(r, l, rank) != (n > 0) {
+				if hasWaiting(r, l, rank) != (n > 0) {
 					c.t.Fatalf("lane %d %q %v: cursor %d of %d, and %d wait", g.cfg.ID, name, rank, l.cursors[rank], r.ranks[rank].last, n)
 				}
 			}
 			if x, err := counted(c.m, g.cfg.ID, []byte(name)); err != nil || x.Count.Waiting != all || (x.Next.Seq == 0) != (all == 0) {
 				c.t.Fatalf("lane %d %q: %+v, %v; recounted %d", g.cfg.ID, name, x, err, all)
 			}
-			if l.parkTo != 0 {
-				c.note(tableParking|0x80, mark{g: g.cfg.ID, name: name})
+			if l.parkThrough != 0 {
+				c.note(tableParking|0x80, indexTarget{g: g.cfg.ID, name: name})
 			}
 			c.checkPlaces(g, name, l, may)
 		}
-		if waiting != c.m.waiting(g) || c.dead[g.cfg.ID] != int(g.dead) {
-			c.t.Fatalf("group %d: %v wait and %d are dead, recounted %v and %d", g.cfg.ID, c.m.waiting(g), g.dead, waiting, c.dead[g.cfg.ID])
+		if waiting != c.m.waitingCounts(g) || c.dead[g.cfg.ID] != int(g.dead) {
+			c.t.Fatalf("group %d: %v wait and %d are dead, recounted %v and %d", g.cfg.ID, c.m.waitingCounts(g), g.dead, waiting, c.dead[g.cfg.ID])
 		}
 	}
 	if leases != len(c.leases) {
@@ -349,14 +349,14 @@ func (c *census) checkLanes() {
 
 // waiting counts what waits in a lane at a priority, and what the group should have
 // counted of it by now; it says when its head may run.
-func (c *census) waiting(of *group, repo string, l *lane, rank Rank) (n, counted uint64, ready int64) {
+func (c *stateRecount) waiting(of *group, repo string, l *lane, rank Rank) (n, counted uint64, ready int64) {
 	g, first := of.cfg.ID, Seq(0)
 	for i := range c.items[repo][rank] {
 		if it := &c.items[repo][rank][i]; it.seq > l.cursors[rank] {
 			if n++; n == 1 {
 				first, ready = it.seq, it.readyMs
 			}
-			if of.counts(repo, rank, it.seq, c.indexes[repo][it.seq]) {
+			if of.hasCounted(repo, rank, it.seq, c.indexes[repo][it.seq]) {
 				counted++
 			}
 		}
@@ -365,8 +365,8 @@ func (c *census) waiting(of *group, repo string, l *lane, rank Rank) (n, counted
 	if redriven == nil {
 		redriven = &[Ranks][]Seq{}
 	}
-	if uint64(len(redriven[rank])) != l.again[rank] {
-		c.t.Fatalf("lane %d %q %v: %d redriven packets, recounted %v", g, repo, rank, l.again[rank], redriven[rank])
+	if uint64(len(redriven[rank])) != l.redriven[rank] {
+		c.t.Fatalf("lane %d %q %v: %d redriven packets, recounted %v", g, repo, rank, l.redriven[rank], redriven[rank])
 	}
 	for _, seq := range redriven[rank] {
 		if seq <= l.cursors[rank] {
@@ -374,34 +374,34 @@ func (c *census) waiting(of *group, repo string, l *lane, rank Rank) (n, counted
 		}
 		counted++
 		if n++; first == 0 || seq < first {
-			first, ready = seq, c.later[mark{at: uint64(seq), g: g, name: repo}]
+			first, ready = seq, c.later[indexTarget{at: uint64(seq), g: g, name: repo}]
 		}
 	}
 	return n, counted, ready
 }
 
 // checkPlaces: may is when the lane may run, below 0 if nothing waits.
-func (c *census) checkPlaces(g *group, name string, l *lane, may int64) {
+func (c *stateRecount) checkPlaces(g *group, name string, l *lane, may int64) {
 	first := int64(0)
-	for _, at := range l.index {
+	for _, at := range l.readyIndexMs {
 		if at != 0 && (first == 0 || at < first) {
 			first = at
 		}
 	}
 	switch {
-	case may < 0 || l.token != 0 || l.held():
+	case may < 0 || l.token != 0 || l.isHalted():
 		if first != 0 {
 			c.t.Fatalf("lane %d %q can't run, and is in the index: %+v", g.cfg.ID, name, *l)
 		}
-	case first == 0 && g.indexed(name):
+	case first == 0 && g.isIndexed(name):
 		c.t.Fatalf("lane %d %q waits for ever: %+v", g.cfg.ID, name, *l)
-	case first > max(may, c.m.logTimeMs) && g.indexed(name):
+	case first > max(may, c.m.logTimeMs) && g.isIndexed(name):
 		c.t.Fatalf("lane %d %q may run at %d, and is indexed at %d", g.cfg.ID, name, may, first)
 	}
 }
 
 // checkIndexes: what an index points at is there, once; and the other way round.
-func (c *census) checkIndexes() {
+func (c *stateRecount) checkIndexes() {
 	for _, table := range []byte{tableDeadAge, tablePayload, tableParking, tableAge} {
 		for k, n := range c.keys[table] {
 			if n != 1 || c.keys[table|0x80][k] != 1 {
@@ -418,12 +418,12 @@ func (c *census) checkIndexes() {
 		}
 	}
 	for k := range c.keys[tableProducer] {
-		if c.keys[tableIdle][k] != 1 {
-			c.t.Fatalf("producer %+v is %d times in the index", k, c.keys[tableIdle][k])
+		if c.keys[tableIdleProducer][k] != 1 {
+			c.t.Fatalf("producer %+v is %d times in the index", k, c.keys[tableIdleProducer][k])
 		}
 	}
-	if len(c.keys[tableProducer]) != len(c.keys[tableIdle]) {
-		c.t.Fatalf("producers %v, in the index %v", c.keys[tableProducer], c.keys[tableIdle])
+	if len(c.keys[tableProducer]) != len(c.keys[tableIdleProducer]) {
+		c.t.Fatalf("producers %v, in the index %v", c.keys[tableProducer], c.keys[tableIdleProducer])
 	}
 	for k := range c.keys[tableSpill] {
 		if c.keys[tableSpill|0x80][k] == 0 {

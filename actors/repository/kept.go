@@ -24,9 +24,9 @@ type Left struct {
 
 // Flags of a result.
 const (
-	leftPacked = 1 << 0
-	leftID     = 1 << 1
-	leftMoved  = 1 << 2 // of a kept one alone: another number has it
+	resultCompressed = 1 << 0
+	resultHasID      = 1 << 1
+	resultMoved      = 1 << 2 // of a kept one alone: another number has it
 )
 
 // Append encodes x, for SettleResult.
@@ -42,26 +42,26 @@ func (x *Left) Append(b []byte) []byte {
 
 func (x *Left) flags() (flags byte) {
 	if x.Packed {
-		flags |= leftPacked
+		flags |= resultCompressed
 	}
 	if len(x.ID) > 0 {
-		flags |= leftID
+		flags |= resultHasID
 	}
 	return flags
 }
 
-var errLeft = errors.New("result: flags are not known")
+var errResultFlags = errors.New("result: flags are not known")
 
 // Decode reads what Append wrote. x refers to b.
 func (x *Left) Decode(b []byte) error {
 	d := decoder{b: b}
 	flags := d.byte()
-	*x = Left{Packed: flags&leftPacked != 0, Kind: d.bytes()}
-	if flags&leftID != 0 {
+	*x = Left{Packed: flags&resultCompressed != 0, Kind: d.bytes()}
+	if flags&resultHasID != 0 {
 		x.ID, x.ContentCRC = d.bytes(), d.uint32()
 	}
-	if d.err == nil && flags >= leftMoved {
-		return errLeft
+	if d.err == nil && flags >= resultMoved {
+		return errResultFlags
 	}
 	if d.err == nil {
 		x.Data = b[d.off:]
@@ -69,9 +69,9 @@ func (x *Left) Decode(b []byte) error {
 	return d.err
 }
 
-// keepResult stores what a worker left with a packet, and the packet's id anew: a
+// storeResult stores what a worker left with a packet, and the packet's id anew: a
 // resend is a duplicate for as long as there is a result to answer it with.
-func (m *Machine) keepResult(g *group, r *repo, rank Rank, l *lane, q *SettleResult) error {
+func (m *Machine) storeResult(g *group, r *repo, rank Rank, l *lane, q *SettleResult) error {
 	var x Left
 	if err := x.Decode(q.Result); err != nil {
 		return err
@@ -81,28 +81,28 @@ func (m *Machine) keepResult(g *group, r *repo, rank Rank, l *lane, q *SettleRes
 		ttl = m.cfg.ResultTTLMs
 	}
 	until := m.logTimeMs + int64(ttl)
-	in := m.bucketNow()
+	in := m.currentBucket()
 	if b := &m.buckets[len(m.buckets)-1]; until > b.untilMs {
 		b.untilMs, m.statsDirty = until, true
 	}
-	b := binary.AppendUvarint(append(m.vbuf[:0], version1, x.flags()&leftPacked), uint64(until))
+	b := binary.AppendUvarint(append(m.vbuf[:0], version1, x.flags()&resultCompressed), uint64(until))
 	m.vbuf = append(b, x.Data...)
 	m.eff.set(m.keyResult(in, g.cfg.ID, r.id, q.Seq), m.vbuf)
-	before, err := m.numbersBefore(g, r, l, rank, q.Seq)
+	before, err := m.seqsBeforeRedrive(g, r, l, rank, q.Seq)
 	if err != nil {
 		return err
 	}
 	if len(x.ID) > 0 {
 		seq := q.Seq
-		if n := len(before); n > 0 && m.corrected() {
+		if n := len(before); n > 0 && m.levelCorrected() {
 			seq = before[n-1] // the number that all groups know
 		}
-		if err := m.prolongID(r.id, x.ID, seq, x.ContentCRC, until); err != nil {
+		if err := m.extendID(r.id, x.ID, seq, x.ContentCRC, until); err != nil {
 			return err
 		}
 	}
 	// Who knows the packet by a number that it had before finds its result too.
-	b = binary.AppendUvarint(append(m.vbuf[:0], version1, leftMoved), uint64(until))
+	b = binary.AppendUvarint(append(m.vbuf[:0], version1, resultMoved), uint64(until))
 	m.vbuf = binary.AppendUvarint(b, uint64(q.Seq))
 	for _, seq := range before {
 		m.eff.set(m.keyResult(in, g.cfg.ID, r.id, seq), m.vbuf)
@@ -110,26 +110,26 @@ func (m *Machine) keepResult(g *group, r *repo, rank Rank, l *lane, q *SettleRes
 	return nil
 }
 
-// numbersBefore lists the numbers that a packet of a lane had before it was redriven, newest first.
-func (m *Machine) numbersBefore(g *group, r *repo, l *lane, rank Rank, seq Seq) ([]Seq, error) {
-	if l.again[rank] == 0 {
+// seqsBeforeRedrive lists the numbers that a packet of a lane had before it was redriven, newest first.
+func (m *Machine) seqsBeforeRedrive(g *group, r *repo, l *lane, rank Rank, seq Seq) ([]Seq, error) {
+	if l.redriven[rank] == 0 {
 		return nil, nil
 	}
-	list, err := m.redriven(g, r, rank, seq-1, 1)
+	list, err := m.listRedriven(g, r, rank, seq-1, 1)
 	if err != nil || len(list) == 0 || list[0].seq != seq {
 		return nil, err
 	}
-	return append([]Seq{list[0].of}, list[0].former...), nil
+	return append([]Seq{list[0].redriveOf}, list[0].earlierSeqs...), nil
 }
 
-// prolongID has the id of a packet be known until its result ends, or for the rest of the dedup window if that is longer.
+// extendID has the id of a packet be known until its result ends, or for the rest of the dedup window if that is longer.
 // A newer packet that was sent under the same id keeps it.
-func (m *Machine) prolongID(repo string, id []byte, seq Seq, crc uint32, until int64) error {
+func (m *Machine) extendID(repo string, id []byte, seq Seq, crc uint32, until int64) error {
 	at := until - int64(m.cfg.DedupWindowMs)
 	// The former rule looked for the known id only where its time may be the longer one: a result then took the id
 	// from a newer packet, or shortened the time that another group's result had given it.
-	if m.corrected() || at < m.logTimeMs {
-		known, since, _, found, err := m.lookID(repo, id)
+	if m.levelCorrected() || at < m.logTimeMs {
+		known, since, _, found, err := m.findIDWithTime(repo, id)
 		switch {
 		case err != nil:
 			return err
@@ -140,7 +140,7 @@ func (m *Machine) prolongID(repo string, id []byte, seq Seq, crc uint32, until i
 		}
 	}
 	m.writeID(repo, id, seq, crc, at)
-	if b := &m.buckets[len(m.buckets)-1]; m.corrected() && at+int64(m.cfg.DedupWindowMs) > b.untilMs {
+	if b := &m.buckets[len(m.buckets)-1]; m.levelCorrected() && at+int64(m.cfg.DedupWindowMs) > b.untilMs {
 		b.untilMs, m.statsDirty = at+int64(m.cfg.DedupWindowMs), true // it was another result's time
 	}
 	return nil
@@ -154,16 +154,16 @@ type Result struct {
 	Seq     Seq // whose it is: another one where the packet was redriven
 }
 
-// maxMoved bounds how often a packet that was redriven is followed.
-const maxMoved = 16
+// maxResultRedirects bounds how often a packet that was redriven is followed.
+const maxResultRedirects = 16
 
 // ResultOf returns what a worker of the group left with a packet, in new memory. A result
 // whose time to live has passed is not found, swept or not. now is the time of the question:
 // the log's own time stands still while the partition has no entries. Where the last entry
 // is later, its time counts.
 func (m *Machine) ResultOf(id GroupID, repo []byte, seq Seq, now int64) (x Result, ok bool, err error) {
-	for range maxMoved {
-		moved, err := m.resultAt(id, repo, seq, &x)
+	for range maxResultRedirects {
+		moved, err := m.readResult(id, repo, seq, &x)
 		if err != nil || moved == 0 {
 			return x, x.UntilMs > max(now, m.logTimeMs), err
 		}
@@ -172,13 +172,13 @@ func (m *Machine) ResultOf(id GroupID, repo []byte, seq Seq, now int64) (x Resul
 	return Result{}, false, nil
 }
 
-// resultAt reads the result that is kept under a number into x, or else the number
+// readResult reads the result that is kept under a number into x, or else the number
 // that it moved to. What there is not ends at 0.
-func (m *Machine) resultAt(id GroupID, repo []byte, seq Seq, x *Result) (moved Seq, err error) {
+func (m *Machine) readResult(id GroupID, repo []byte, seq Seq, x *Result) (moved Seq, err error) {
 	*x = Result{Seq: seq}
 	for i := len(m.buckets) - 1; i >= 0; i-- {
 		key := m.keyResult(m.buckets[i].id, id, string(repo), seq)
-		v, ok, err := m.base.Get(key)
+		v, ok, err := m.state.Get(key)
 		if err != nil {
 			return 0, err
 		}
@@ -187,14 +187,14 @@ func (m *Machine) resultAt(id GroupID, repo []byte, seq Seq, x *Result) (moved S
 		}
 		d := decoder{b: v}
 		version, flags, until := d.byte(), d.byte(), int64(d.uvarint())
-		if flags == leftMoved {
+		if flags == resultMoved {
 			moved = Seq(d.uvarint())
 		}
-		if d.err != nil || version != version1 || flags&^(leftPacked|leftMoved) != 0 {
+		if d.err != nil || version != version1 || flags&^(resultCompressed|resultMoved) != 0 {
 			return 0, &CorruptError{cloneKey(key), "result"}
 		}
 		if moved == 0 {
-			*x = Result{Packed: flags&leftPacked != 0, UntilMs: until, Data: bytes.Clone(v[d.off:]), Seq: seq}
+			*x = Result{Packed: flags&resultCompressed != 0, UntilMs: until, Data: bytes.Clone(v[d.off:]), Seq: seq}
 		}
 		return moved, nil
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // resultOf is a result that must be there, or must not.
-func (c *cluster) resultOf(seq Seq, want string) {
+func (c *testCluster) resultOf(seq Seq, want string) {
 	c.t.Helper()
 	x, ok, err := c.first().ResultOf(1, []byte("a"), seq, c.now)
 	if err != nil || ok != (want != "") || ok && string(x.Data) != want {
@@ -14,7 +14,7 @@ func (c *cluster) resultOf(seq Seq, want string) {
 	}
 }
 
-func (c *cluster) settleWith(left *Left) Seq {
+func (c *testCluster) settleWith(left *Left) Seq {
 	c.t.Helper()
 	g := c.mustGrant(1, "a", 1)
 	seq := g.Items[0].Seq
@@ -158,7 +158,7 @@ func TestLeftDecodesWhatItEncoded(t *testing.T) {
 		if err := got.Decode(b); err != nil || fmt.Sprint(got) != fmt.Sprint(x) {
 			t.Errorf("%d: %+v became %+v: %v", i, x, got, err)
 		}
-		if err := got.Decode(append([]byte{leftMoved}, b[1:]...)); err == nil {
+		if err := got.Decode(append([]byte{resultMoved}, b[1:]...)); err == nil {
 			t.Errorf("%d: unknown flags decode", i)
 		}
 	}
@@ -181,11 +181,11 @@ func TestResultOfAPacketRedrivenAgainAndAgain(t *testing.T) {
 		}
 	}
 	numbers := []Seq{1}
-	for range maxFormer + 3 {
+	for range maxEarlierSeqs + 3 {
 		g := c.mustGrant(1, "a", 1)
 		last := g.Items[0].Seq
 		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Kind: SettleDead, Failed: last})
-		known := append(numbers[max(1, len(numbers)-maxFormer+1):], numbers[0])
+		known := append(numbers[max(1, len(numbers)-maxEarlierSeqs+1):], numbers[0])
 		for _, seq := range known {
 			stands(seq, StateDead, last)
 		}
@@ -198,7 +198,7 @@ func TestResultOfAPacketRedrivenAgainAndAgain(t *testing.T) {
 		numbers = append(numbers, info.Head)
 	}
 	c.settleWith(&Left{Data: []byte("ok")})
-	for i := len(numbers) - 1; i >= len(numbers)-1-maxFormer; i-- {
+	for i := len(numbers) - 1; i >= len(numbers)-1-maxEarlierSeqs; i-- {
 		c.resultOf(numbers[i], "ok")
 		stands(numbers[i], StateDone, 0)
 	}

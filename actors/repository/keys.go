@@ -9,42 +9,42 @@ import (
 // own parts, all big endian, so that the byte order is the order of service.
 // docs/storage-format.md lays them out. The numbers are stored: never reuse one.
 const (
-	tableMeta     = 0x01
-	tableGroup    = 0x02
-	tableRepo     = 0x03
-	tableProducer = 0x04
-	tableLane     = 0x05
-	tableRun      = 0x06
-	tableID       = 0x07
-	tableRunnable = 0x08
-	tableLease    = 0x09
-	tableDead     = 0x0a
-	tableDeadline = 0x0b
-	tableAge      = 0x0c
-	tableDeadAge  = 0x0d
-	tableIdle     = 0x0e
-	tableManifest = 0x0f
-	tableSpill    = 0x10
-	tableResult   = 0x11
-	tablePayload  = 0x12 // payloads that a dead letter, or a redriven packet, refers to
-	tableAgain    = 0x13
-	tableParking  = 0x14
-	tables        = 0x15
+	tableMeta         = 0x01
+	tableGroup        = 0x02
+	tableRepo         = 0x03
+	tableProducer     = 0x04
+	tableLane         = 0x05
+	tableRun          = 0x06
+	tableID           = 0x07
+	tableReady        = 0x08
+	tableLease        = 0x09
+	tableDead         = 0x0a
+	tableDeadline     = 0x0b
+	tableAge          = 0x0c
+	tableDeadAge      = 0x0d
+	tableIdleProducer = 0x0e
+	tableManifest     = 0x0f
+	tableSpill        = 0x10
+	tableResult       = 0x11
+	tablePayload      = 0x12 // payloads that a dead letter, or a redriven packet, refers to
+	tableRedriven     = 0x13
+	tableParking      = 0x14
+	tableCount        = 0x15
 )
 
 const (
-	metaApplied = 'a'
-	metaConfig  = 'c'
-	metaStats   = 's'
-	metaFence   = 'f'
-	metaConf    = 'v' // the replicas of the group, opaque here
-	metaSpilled = 'x' // replica-local, as the spill is
+	metaApplied  = 'a'
+	metaConfig   = 'c'
+	metaStats    = 's'
+	metaFence    = 'f'
+	metaRaftConf = 'v' // the replicas of the group, opaque here
+	metaSpilled  = 'x' // replica-local, as the spill is
 )
 
 // Who refers to a payload.
 const (
-	payloadDead  = 0
-	payloadAgain = 1
+	payloadDead     = 0
+	payloadRedriven = 1
 )
 
 const (
@@ -53,12 +53,12 @@ const (
 )
 
 func (m *Machine) key(table byte) []byte {
-	m.kbuf = append(m.kbuf[:0], byte(m.part>>8), byte(m.part), table)
+	m.kbuf = append(m.kbuf[:0], byte(m.partition>>8), byte(m.partition), table)
 	return m.kbuf
 }
 
-// save keeps k's memory for the next key.
-func (m *Machine) save(k []byte) []byte { m.kbuf = k; return k }
+// keepKeyBuf keeps k's memory for the next key.
+func (m *Machine) keepKeyBuf(k []byte) []byte { m.kbuf = k; return k }
 
 // appendRepo escapes the zero byte and ends with one, so that no repository's
 // keys lie among another's.
@@ -108,29 +108,37 @@ func splitRepo(k []byte) (repo, rest []byte, ok bool) {
 func appendU32(b []byte, v uint32) []byte { return binary.BigEndian.AppendUint32(b, v) }
 func appendU64(b []byte, v uint64) []byte { return binary.BigEndian.AppendUint64(b, v) }
 
-func (m *Machine) keyMeta(kind byte) []byte   { return m.save(append(m.key(tableMeta), kind)) }
-func (m *Machine) keyGroup(g GroupID) []byte  { return m.save(appendU32(m.key(tableGroup), uint32(g))) }
-func (m *Machine) keyRepo(repo string) []byte { return m.save(appendRepo(m.key(tableRepo), repo)) }
-func (m *Machine) keyFence(p string) []byte {
-	return m.save(append(append(m.key(tableMeta), metaFence), p...))
+func (m *Machine) keyMeta(kind byte) []byte { return m.keepKeyBuf(append(m.key(tableMeta), kind)) }
+func (m *Machine) keyGroup(g GroupID) []byte {
+	return m.keepKeyBuf(appendU32(m.key(tableGroup), uint32(g)))
 }
-func (m *Machine) keyManifest(i uint64) []byte { return m.save(appendU64(m.key(tableManifest), i)) }
+func (m *Machine) keyRepo(repo string) []byte {
+	return m.keepKeyBuf(appendRepo(m.key(tableRepo), repo))
+}
+func (m *Machine) keyFence(p string) []byte {
+	return m.keepKeyBuf(append(append(m.key(tableMeta), metaFence), p...))
+}
+func (m *Machine) keyManifest(i uint64) []byte {
+	return m.keepKeyBuf(appendU64(m.key(tableManifest), i))
+}
 
 func (m *Machine) keyProducer(repo string, producer []byte) []byte {
-	return m.save(append(appendRepo(m.key(tableProducer), repo), producer...))
+	return m.keepKeyBuf(append(appendRepo(m.key(tableProducer), repo), producer...))
 }
 
 func (m *Machine) keyLane(g GroupID, repo string) []byte {
-	return m.save(appendRepo(appendU32(m.key(tableLane), uint32(g)), repo))
+	return m.keepKeyBuf(appendRepo(appendU32(m.key(tableLane), uint32(g)), repo))
 }
 
 // keyRun ends with the run's last sequence, so that the run which holds a
 // number, or the next one after it, is the first key at or above it: one seek.
 func (m *Machine) keyRun(repo string, r Rank, last Seq) []byte {
-	return m.save(appendU64(append(appendRepo(m.key(tableRun), repo), byte(r)), uint64(last)))
+	return m.keepKeyBuf(appendU64(append(appendRepo(m.key(tableRun), repo), byte(r)), uint64(last)))
 }
 
-func (m *Machine) keyIDBucket(bucket uint32) []byte { return m.save(appendU32(m.key(tableID), bucket)) }
+func (m *Machine) keyIDBucket(bucket uint32) []byte {
+	return m.keepKeyBuf(appendU32(m.key(tableID), bucket))
+}
 
 // IDRange bounds the keys of all ids, in new memory.
 func (m *Machine) IDRange() (lower, upper []byte) {
@@ -138,79 +146,79 @@ func (m *Machine) IDRange() (lower, upper []byte) {
 }
 
 func (m *Machine) keyID(bucket uint32, repo string, id []byte) []byte {
-	return m.save(append(appendRepo(appendU32(m.key(tableID), bucket), repo), id...))
+	return m.keepKeyBuf(append(appendRepo(appendU32(m.key(tableID), bucket), repo), id...))
 }
 
-func (m *Machine) keyRunnable(g GroupID, r Rank, ready int64, repo string) []byte {
-	return m.save(appendRepo(appendU64(append(appendU32(m.key(tableRunnable), uint32(g)), byte(r)), uint64(ready)), repo))
+func (m *Machine) keyReady(g GroupID, r Rank, ready int64, repo string) []byte {
+	return m.keepKeyBuf(appendRepo(appendU64(append(appendU32(m.key(tableReady), uint32(g)), byte(r)), uint64(ready)), repo))
 }
 
 func (m *Machine) keyLease(g GroupID, repo string) []byte {
-	return m.save(appendRepo(appendU32(m.key(tableLease), uint32(g)), repo))
+	return m.keepKeyBuf(appendRepo(appendU32(m.key(tableLease), uint32(g)), repo))
 }
 
 func (m *Machine) keyDead(g GroupID, repo string, s Seq) []byte {
-	return m.save(appendU64(appendRepo(appendU32(m.key(tableDead), uint32(g)), repo), uint64(s)))
+	return m.keepKeyBuf(appendU64(appendRepo(appendU32(m.key(tableDead), uint32(g)), repo), uint64(s)))
 }
 
 // timeKey begins a key of an index by time. It notes that there may be something at that time: who looks
 // for what is due begins there, and not at the beginning, where the state still passes what is gone.
 func (m *Machine) timeKey(table byte, at int64) []byte {
-	m.floors[table] = min(m.floors[table], at)
+	m.timeFloors[table] = min(m.timeFloors[table], at)
 	return appendU64(m.key(table), uint64(at))
 }
 
 func (m *Machine) keyDeadline(at int64, repo string, r Rank, s Seq) []byte {
-	return m.save(appendU64(append(appendRepo(m.timeKey(tableDeadline, at), repo), byte(r)), uint64(s)))
+	return m.keepKeyBuf(appendU64(append(appendRepo(m.timeKey(tableDeadline, at), repo), byte(r)), uint64(s)))
 }
 
 // keyAge is that of the n-th record that an entry adds to the age index.
 func (m *Machine) keyAge(at int64, index uint64, n uint32) []byte {
-	return m.save(appendU32(appendU64(m.timeKey(tableAge, at), index), n))
+	return m.keepKeyBuf(appendU32(appendU64(m.timeKey(tableAge, at), index), n))
 }
 
 func (m *Machine) keyDeadAge(at int64, g GroupID, repo string, s Seq) []byte {
-	return m.save(appendU64(appendRepo(appendU32(m.timeKey(tableDeadAge, at), uint32(g)), repo), uint64(s)))
+	return m.keepKeyBuf(appendU64(appendRepo(appendU32(m.timeKey(tableDeadAge, at), uint32(g)), repo), uint64(s)))
 }
 
-func (m *Machine) keyIdle(at int64, repo string, producer []byte) []byte {
-	return m.save(append(appendRepo(m.timeKey(tableIdle, at), repo), producer...))
+func (m *Machine) keyIdleProducer(at int64, repo string, producer []byte) []byte {
+	return m.keepKeyBuf(append(appendRepo(m.timeKey(tableIdleProducer, at), repo), producer...))
 }
 
 func (m *Machine) keySpill(index uint64, base uint32, kind byte) []byte {
-	return m.save(append(appendU32(appendU64(m.key(tableSpill), index), base), kind))
+	return m.keepKeyBuf(append(appendU32(appendU64(m.key(tableSpill), index), base), kind))
 }
 
 func (m *Machine) keyResultBucket(bucket uint32) []byte {
-	return m.save(appendU32(m.key(tableResult), bucket))
+	return m.keepKeyBuf(appendU32(m.key(tableResult), bucket))
 }
 
 func (m *Machine) keyResult(bucket uint32, g GroupID, repo string, s Seq) []byte {
-	return m.save(appendU64(appendRepo(appendU32(appendU32(m.key(tableResult), bucket), uint32(g)), repo), uint64(s)))
+	return m.keepKeyBuf(appendU64(appendRepo(appendU32(appendU32(m.key(tableResult), bucket), uint32(g)), repo), uint64(s)))
 }
 
 // keyPayload begins with where the payload lies, so that an entry's payloads, and
 // all who refer to one, are found with one seek.
-func (m *Machine) keyPayload(ref *Ref, of byte, g GroupID, repo string, s Seq) []byte {
-	k := append(appendU32(appendU64(m.key(tablePayload), ref.Index), ref.Offset), of)
-	return m.save(appendU64(appendRepo(appendU32(k, uint32(g)), repo), uint64(s)))
+func (m *Machine) keyPayload(ref *Ref, owner byte, g GroupID, repo string, s Seq) []byte {
+	k := append(appendU32(appendU64(m.key(tablePayload), ref.Index), ref.Offset), owner)
+	return m.keepKeyBuf(appendU64(appendRepo(appendU32(k, uint32(g)), repo), uint64(s)))
 }
 
-func (m *Machine) keyAgain(g GroupID, repo string, r Rank, s Seq) []byte {
-	return m.save(appendU64(append(appendRepo(appendU32(m.key(tableAgain), uint32(g)), repo), byte(r)), uint64(s)))
+func (m *Machine) keyRedriven(g GroupID, repo string, r Rank, s Seq) []byte {
+	return m.keepKeyBuf(appendU64(append(appendRepo(appendU32(m.key(tableRedriven), uint32(g)), repo), byte(r)), uint64(s)))
 }
 
 // keyParking notes that there may be such a record, as timeKey does.
 func (m *Machine) keyParking(g GroupID, repo string) []byte {
 	k := appendRepo(appendU32(m.key(tableParking), uint32(g)), repo)
-	m.parking.put(k)
-	return m.save(k)
+	m.parkingFloor.noteWrite(k)
+	return m.keepKeyBuf(k)
 }
 
 func cloneKey(k []byte) []byte { return bytes.Clone(k) }
 
-// keyAfter is the least key above every key that begins with prefix, in new memory.
-func keyAfter(prefix []byte) []byte {
+// prefixEnd is the least key above every key that begins with prefix, in new memory.
+func prefixEnd(prefix []byte) []byte {
 	k := bytes.Clone(prefix)
 	for i := len(k) - 1; i >= 0; i-- {
 		if k[i] != 0xff {

@@ -15,12 +15,12 @@ func prioritized(rank Rank, change ...func(*PublishItem)) *PublishItem {
 	return it
 }
 
-func (c *cluster) grant(g GroupID, repo string, n uint32) GrantResult {
+func (c *testCluster) grant(g GroupID, repo string, n uint32) GrantResult {
 	c.t.Helper()
 	return c.do(grantOf(g, repo, n)).Grants[0]
 }
 
-func (c *cluster) mustGrant(g GroupID, repo string, n uint32) GrantResult {
+func (c *testCluster) mustGrant(g GroupID, repo string, n uint32) GrantResult {
 	c.t.Helper()
 	res := c.grant(g, repo, n)
 	if res.Code != OK {
@@ -29,12 +29,12 @@ func (c *cluster) mustGrant(g GroupID, repo string, n uint32) GrantResult {
 	return res
 }
 
-func (c *cluster) settle(s Settle) SettleOutcome {
+func (c *testCluster) settle(s Settle) SettleOutcome {
 	c.t.Helper()
 	return c.do(settleOf(s)).Settles[0]
 }
 
-func (c *cluster) depth(g GroupID) (waiting [Ranks]uint64, dead uint64) {
+func (c *testCluster) depth(g GroupID) (waiting [Ranks]uint64, dead uint64) {
 	c.first().Depths(func(x *GroupConfig, w [Ranks]uint64, d uint64) {
 		if x.ID == g {
 			waiting, dead = w, d
@@ -43,7 +43,7 @@ func (c *cluster) depth(g GroupID) (waiting [Ranks]uint64, dead uint64) {
 	return waiting, dead
 }
 
-func (c *cluster) runnable(g GroupID) []LaneEvent {
+func (c *testCluster) runnable(g GroupID) []LaneEvent {
 	c.t.Helper()
 	lanes, _, _, err := c.first().Runnable(g, nil, c.now, 1000, nil)
 	if err != nil {
@@ -281,7 +281,7 @@ func TestLatestCostsNothing(t *testing.T) {
 // The first packets of a repository are published, granted and settled without a look at the state, and so are
 // those of a repository that comes back from the shelf.
 func TestNewLaneReadsNothing(t *testing.T) {
-	r := newReplica(t, Options{CachedRepositories: 2, ShelfBytes: rackBytes})
+	r := newReplica(t, Options{CachedRepositories: 2, ShelfBytes: shardBytes})
 	r.apply(1, entry(5, settings(nil, nil)))
 	r.apply(2, entry(5, func(e *EntryBuilder) { e.AddBackfill(1, 1) }))
 	index := uint64(2)

@@ -5,13 +5,13 @@ import (
 	"fmt"
 )
 
-// lapseSlice is how many packets of a priority one grant ends at most because their time to live is over: a lane may
+// maxExpiredPerGrant is how many packets of a priority one grant ends at most because their time to live is over: a lane may
 // have any number of them. Below LevelCorrected it bounds only groups that have a time to live of their own.
-const lapseSlice = 16
+const maxExpiredPerGrant = 16
 
-// lapse is when a packet's time in the group is over, in log time: its own, or else
+// expiryMs is when a packet's time in the group is over, in log time: its own, or else
 // the group's, counted from when it may be delivered. 0: never.
-func (g *group) lapse(acceptedMs int64, it *runItem, redriven bool) int64 {
+func (g *group) expiryMs(acceptedMs int64, it *runPacket, redriven bool) int64 {
 	switch {
 	case redriven: // that is another life, on purpose
 		return 0
@@ -21,31 +21,31 @@ func (g *group) lapse(acceptedMs int64, it *runItem, redriven bool) int64 {
 	return max(acceptedMs, it.readyMs) + int64(g.cfg.TimeToLiveMs)
 }
 
-// lapseHead ends the head of a lane if the group's time to live has passed for it.
-func (m *Machine) lapseHead(g *group, r *repo, l *lane, rank Rank) (done bool, startMs int64, err error) {
-	h, err := m.nextOf(g, r, l, rank, l.cursors[rank])
-	if err != nil || h.item.seq == 0 || h.item.expireMs != 0 || h.of != 0 || l.renews(rank, h.item.seq) {
+// expireHeadByGroupTTL ends the head of a lane if the group's time to live has passed for it.
+func (m *Machine) expireHeadByGroupTTL(g *group, r *repo, l *lane, rank Rank) (done bool, startMs int64, err error) {
+	h, err := m.nextWaiting(g, r, l, rank, l.cursors[rank])
+	if err != nil || h.info.seq == 0 || h.info.expireMs != 0 || h.redriveOf != 0 || l.isRedrivenInPlace(rank, h.info.seq) {
 		return false, m.logTimeMs, err
 	}
-	if at := g.lapse(h.acceptedMs, &h.item, false); at == 0 || at > m.logTimeMs {
-		return false, max(h.acceptedMs, h.item.readyMs), nil
+	if at := g.expiryMs(h.acceptedMs, &h.info, false); at == 0 || at > m.logTimeMs {
+		return false, max(h.acceptedMs, h.info.readyMs), nil
 	}
-	known := l.heads[rank].of(h.item.seq)
-	m.bury(g, r, rank, &h, ReasonExpired, &known)
-	return true, 0, m.pass(g, r, l, rank, h.item.seq)
+	known := l.heads[rank].forPacket(h.info.seq)
+	m.addDeadLetter(g, r, rank, &h, ReasonExpired, &known)
+	return true, 0, m.advanceCursor(g, r, l, rank, h.info.seq)
 }
 
-// lapseSome ends at most limit packets in lanes that nobody asks for. What it reads is
+// expireByGroupTTL ends at most limit packets in lanes that nobody asks for. What it reads is
 // the index of runnable lanes: a lane is in it since its head came, or later.
-func (m *Machine) lapseSome(limit int) error {
+func (m *Machine) expireByGroupTTL(limit int) error {
 	for _, g := range m.groups {
 		if g.cfg.TimeToLiveMs == 0 || limit <= 0 {
 			continue
 		}
-		if err := m.flush(); err != nil { // what this entry did so far is in the index, too
+		if err := m.storeTouched(); err != nil { // what this entry did so far is in the index, too
 			return err
 		}
-		names, err := m.stale(g, m.logTimeMs, limit)
+		names, err := m.lanesPastGroupTTL(g, m.logTimeMs, limit)
 		if err != nil {
 			return err
 		}
@@ -53,7 +53,7 @@ func (m *Machine) lapseSome(limit int) error {
 			if limit <= 0 {
 				return nil
 			}
-			n, err := m.lapseLane(g, name, limit)
+			n, err := m.expireLaneByGroupTTL(g, name, limit)
 			if err != nil {
 				return err
 			}
@@ -64,9 +64,9 @@ func (m *Machine) lapseSome(limit int) error {
 	return nil
 }
 
-// lapseLane ends what is over of a lane, at most limit packets, and puts the lane where
+// expireLaneByGroupTTL ends what is over of a lane, at most limit packets, and puts the lane where
 // the next of its heads has its time from.
-func (m *Machine) lapseLane(g *group, name []byte, limit int) (n int, err error) {
+func (m *Machine) expireLaneByGroupTTL(g *group, name []byte, limit int) (n int, err error) {
 	r, err := m.loadRepo(name)
 	if err != nil {
 		return 0, err
@@ -77,11 +77,11 @@ func (m *Machine) lapseLane(g *group, name []byte, limit int) (n int, err error)
 	}
 	since := m.logTimeMs
 	for rank := range Rank(Ranks) {
-		for waits(r, l, rank) {
+		for hasWaiting(r, l, rank) {
 			if n == limit {
 				return n, nil // it keeps its place: there is more
 			}
-			done, start, err := m.lapseHead(g, r, l, rank)
+			done, start, err := m.expireHeadByGroupTTL(g, r, l, rank)
 			if err != nil {
 				return n, err
 			}
@@ -92,17 +92,17 @@ func (m *Machine) lapseLane(g *group, name []byte, limit int) (n int, err error)
 			n++
 		}
 	}
-	l.since = since
-	m.touch(g, r, l)
+	l.reindexAtMs = since
+	m.touchLane(g, r, l)
 	return n, nil
 }
 
-// stale lists at most limit lanes that are runnable for longer than the group's time to
+// lanesPastGroupTTL lists at most limit lanes that are runnable for longer than the group's time to
 // live.
-func (m *Machine) stale(g *group, now int64, limit int) (names [][]byte, err error) {
+func (m *Machine) lanesPastGroupTTL(g *group, now int64, limit int) (names [][]byte, err error) {
 	for rank := range Rank(Ranks) {
-		prefix := append(appendU32(bytes.Clone(m.key(tableRunnable)), uint32(g.cfg.ID)), byte(rank))
-		from, until := g.runnable[rank], max(now-int64(g.cfg.TimeToLiveMs), 0)
+		prefix := append(appendU32(bytes.Clone(m.key(tableReady)), uint32(g.cfg.ID)), byte(rank))
+		from, until := g.readyFloors[rank], max(now-int64(g.cfg.TimeToLiveMs), 0)
 		if until < from {
 			continue
 		}
@@ -112,7 +112,7 @@ func (m *Machine) stale(g *group, now int64, limit int) (names [][]byte, err err
 			if len(names) == limit {
 				return false
 			}
-			name, ok := runnableRepo(k[len(prefix)-1:])
+			name, ok := readyKeyRepo(k[len(prefix)-1:])
 			if !ok {
 				failed = &CorruptError{bytes.Clone(k), "runnable index"}
 				return false

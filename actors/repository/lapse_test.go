@@ -74,7 +74,7 @@ func TestGroupTimeToLive(t *testing.T) {
 func TestGroupTimeToLiveAtGrant(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, func(g *GroupConfig) { g.TimeToLiveMs = minute }))
-	c.publish("a", 2*lapseSlice+1)
+	c.publish("a", 2*maxExpiredPerGrant+1)
 	c.now += minute
 	c.publish("a", 2)
 	for range 2 {
@@ -82,10 +82,10 @@ func TestGroupTimeToLiveAtGrant(t *testing.T) {
 			t.Fatalf("granted %+v", g)
 		}
 	}
-	if g := c.mustGrant(1, "a", 10); len(g.Items) != 2 || g.Items[0].Seq != 2*lapseSlice+2 {
+	if g := c.mustGrant(1, "a", 10); len(g.Items) != 2 || g.Items[0].Seq != 2*maxExpiredPerGrant+2 {
 		t.Errorf("granted %+v", g)
 	}
-	if _, n := c.depth(1); n != 2*lapseSlice+1 {
+	if _, n := c.depth(1); n != 2*maxExpiredPerGrant+1 {
 		t.Errorf("%d dead letters", n)
 	}
 	c.compare()
@@ -124,7 +124,7 @@ func TestGroupTimeToLiveOfDelayed(t *testing.T) {
 	c.do(settings(nil, func(g *GroupConfig) { g.TimeToLiveMs = minute }))
 	c.publishOne("a", prioritized(RankNormal, func(it *PublishItem) { it.DeliverAfterMs = hour }))
 	c.now += hour + minute - 1
-	c.upkeep()
+	c.runMaintenance()
 	x := c.mustGrant(1, "a", 1)
 	c.settle(Settle{Group: 1, Repo: []byte("a"), Token: x.Token, Kind: SettleRelease})
 	c.now++

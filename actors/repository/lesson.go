@@ -10,36 +10,36 @@ import (
 // each repository, costs a read. It is taken from a machine, read to its end while that goes on, and
 // given back to it. What the machine gets meanwhile is in its filter already.
 type Lesson struct {
-	of          *Machine
+	machine     *Machine
 	bucket      uint32
-	repos       bool // of repositories, not of a bucket's ids
+	forRepos    bool // of repositories, not of a bucket's ids
 	next, upper []byte
-	tail        int // where in a key that begins which is hashed
+	hashOffset  int // where in a key that begins which is hashed
 	hashes      []uint64
 	filter      *bloom
-	room        int  // keys that there is memory for
+	maxKeys     int  // keys that there is memory for
 	tooMany     bool // there are more
 }
 
-// lessonIDs is how many ids one segment of a filter has: their hashes are kept until it is made.
-const lessonIDs = 1 << 20
+// loaderSegmentKeys is how many ids one segment of a filter has: their hashes are kept until it is made.
+const loaderSegmentKeys = 1 << 20
 
 // Lesson begins with the repositories, which are soon read, and goes on with the newest bucket whose
 // ids the filter does not have; nil: the filters have all, or there is no memory for more.
 func (m *Machine) Lesson() *Lesson {
-	if l := m.lessonOfRepos(); l != nil {
+	if l := m.repoFilterLoader(); l != nil {
 		return l
 	}
-	left := m.filterBytes - m.known.bytes()
+	left := m.maxFilterBytes - m.repoFilter.bytes()
 	for i := len(m.buckets) - 1; i >= 0; i-- {
 		b := &m.buckets[i]
-		if b.filter == nil {
+		if b.bloom == nil {
 			continue
 		}
 		left -= b.bytes()
-		if !b.whole {
+		if !b.complete {
 			return &Lesson{
-				of: m, bucket: b.id, tail: idTail, filter: newBloom(0), room: max(left, 0) * 8 / bloomBits,
+				machine: m, bucket: b.id, hashOffset: idHashOffset, filter: newBloom(0), maxKeys: max(left, 0) * 8 / bloomBitsPerKey,
 				next: cloneKey(m.keyIDBucket(b.id)), upper: cloneKey(m.keyIDBucket(b.id + 1)),
 			}
 		}
@@ -52,7 +52,7 @@ func (m *Machine) Lesson() *Lesson {
 func (l *Lesson) Read(r Reader, limit int) (more bool, err error) {
 	n := 0
 	err = r.Scan(l.next, l.upper, func(k, _ []byte) bool {
-		if l.filter.ids+len(l.hashes) == l.room {
+		if l.filter.keys+len(l.hashes) == l.maxKeys {
 			l.tooMany = true
 			return false
 		}
@@ -61,8 +61,8 @@ func (l *Lesson) Read(r Reader, limit int) (more bool, err error) {
 			return false
 		}
 		n++
-		l.hashes = append(l.hashes, hashID(k[l.tail:]))
-		if len(l.hashes) == lessonIDs {
+		l.hashes = append(l.hashes, hashKeySuffix(k[l.hashOffset:]))
+		if len(l.hashes) == loaderSegmentKeys {
 			l.filter.addAll(l.hashes)
 			l.hashes = l.hashes[:0]
 		}
@@ -81,63 +81,63 @@ func (l *Lesson) Read(r Reader, limit int) (more bool, err error) {
 
 // IDs is how many ids there are to learn, once the lesson was read to its end; repositories are none.
 func (l *Lesson) IDs() int {
-	if l.repos {
+	if l.forRepos {
 		return 0
 	}
-	return l.filter.ids
+	return l.filter.keys
 }
 
 // Learn takes a lesson that was read to its end; one of another machine's is ignored.
 func (m *Machine) Learn(l *Lesson) {
-	if l.of != m {
+	if l.machine != m {
 		return
 	}
-	b := m.screenOf(l)
+	b := m.filterFor(l)
 	switch {
-	case b == nil || b.filter == nil || b.whole:
+	case b == nil || b.bloom == nil || b.complete:
 	case l.tooMany:
-		b.filter = nil
+		b.bloom = nil
 	default:
-		b.filter.join(l.filter)
-		b.whole = true
+		b.bloom.merge(l.filter)
+		b.complete = true
 	}
-	m.boundFilters()
+	m.limitFilterMemory()
 }
 
-// screenOf is what a lesson is for; nil: it is gone.
-func (m *Machine) screenOf(l *Lesson) *screen {
-	if l.repos {
-		return &m.known
+// filterFor is what a lesson is for; nil: it is gone.
+func (m *Machine) filterFor(l *Lesson) *keyFilter {
+	if l.forRepos {
+		return &m.repoFilter
 	}
 	for i := range m.buckets {
 		if m.buckets[i].id == l.bucket {
-			return &m.buckets[i].screen
+			return &m.buckets[i].keyFilter
 		}
 	}
 	return nil
 }
 
-// boundFilters gives filters up until the rest is within its bounds: that of the repositories if it
+// limitFilterMemory gives filters up until the rest is within its bounds: that of the repositories if it
 // takes more than half, then the ids', the oldest first. What these had is read from the state from
 // then on.
-func (m *Machine) boundFilters() {
-	if m.known.bytes() > m.filterBytes/2 {
-		m.known = screen{}
+func (m *Machine) limitFilterMemory() {
+	if m.repoFilter.bytes() > m.maxFilterBytes/2 {
+		m.repoFilter = keyFilter{}
 	}
-	sum := m.known.bytes()
+	sum := m.repoFilter.bytes()
 	for i := len(m.buckets) - 1; i >= 0; i-- {
 		b := &m.buckets[i]
-		if sum += b.bytes(); sum > m.filterBytes {
-			b.screen = screen{}
+		if sum += b.bytes(); sum > m.maxFilterBytes {
+			b.keyFilter = keyFilter{}
 		}
 	}
 }
 
-// idTail is where in an id's key that begins which is the same in each bucket.
-const idTail = 7
+// idHashOffset is where in an id's key that begins which is the same in each bucket.
+const idHashOffset = 7
 
-// inBucket makes the key of an id the one that it has in another bucket.
-func inBucket(key []byte, bucket uint32) []byte {
-	binary.BigEndian.PutUint32(key[idTail-4:idTail], bucket)
+// setKeyBucket makes the key of an id the one that it has in another bucket.
+func setKeyBucket(key []byte, bucket uint32) []byte {
+	binary.BigEndian.PutUint32(key[idHashOffset-4:idHashOffset], bucket)
 	return key
 }

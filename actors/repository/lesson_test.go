@@ -5,21 +5,21 @@ import (
 	"testing"
 )
 
-// learn goes through all lessons at once.
-func (r *replica) learn() {
+// loadFilters goes through all lessons at once.
+func (r *testReplica) loadFilters() {
 	r.lesson = r.m.Lesson()
 	for r.lesson != nil {
-		r.study()
+		r.loadFilterStep()
 		if r.lesson == nil {
 			r.lesson = r.m.Lesson()
 		}
 	}
 }
 
-// learnRepos goes through the first lesson, which is of the repositories.
-func (r *replica) learnRepos() {
+// loadRepoFilter goes through the first lesson, which is of the repositories.
+func (r *testReplica) loadRepoFilter() {
 	for r.lesson = r.m.Lesson(); r.lesson != nil; {
-		r.study()
+		r.loadFilterStep()
 	}
 }
 
@@ -44,7 +44,7 @@ func TestRepositoriesAreKnown(t *testing.T) {
 	}
 	publish(0, repos, 3, 1)
 	r.restart()
-	r.learn()
+	r.loadFilters()
 	publish(repos, 2*repos, 3, 1)
 	publish(0, repos, repos, 2)
 	c.compare()
@@ -66,7 +66,7 @@ func TestRepositoriesWithoutFilter(t *testing.T) {
 		}
 		for _, r := range c.replicas {
 			r.restart()
-			r.learn()
+			r.loadFilters()
 		}
 	}
 	c.compare()
@@ -90,7 +90,7 @@ func TestLessons(t *testing.T) {
 	publish(300, 600, OK)
 	r := c.replicas[0]
 	r.restart()
-	r.learn()
+	r.loadFilters()
 	before := r.state.gets
 	publish(600, 900, OK)
 	if n := r.state.gets - before; n > 30 {
@@ -130,7 +130,7 @@ func TestLessonBounds(t *testing.T) {
 		r := c.replicas[0]
 		r.opt.FilterBytes = x.filterBytes
 		r.restart()
-		r.learnRepos()
+		r.loadRepoFilter()
 		lesson := r.m.Lesson()
 		for more := true; more; {
 			var err error
@@ -160,7 +160,7 @@ func TestLessonBounds(t *testing.T) {
 func TestFiltersAreBounded(t *testing.T) {
 	c := newCluster(t)
 	for _, r := range c.replicas {
-		r.opt.FilterBytes = 3 * bloomFirst * bloomBits / 8
+		r.opt.FilterBytes = 3 * minSegmentKeys * bloomBitsPerKey / 8
 		r.restart()
 	}
 	c.do(settings(nil))
@@ -173,7 +173,7 @@ func TestFiltersAreBounded(t *testing.T) {
 	}
 	sum := 0
 	for i := range c.first().buckets {
-		if f := c.first().buckets[i].filter; f != nil {
+		if f := c.first().buckets[i].bloom; f != nil {
 			sum += f.bytes()
 		}
 	}
@@ -190,7 +190,7 @@ func TestFiltersAreBounded(t *testing.T) {
 
 // A filter has what it was given, however it got it, and little else.
 func TestBloom(t *testing.T) {
-	hash := func(i int) uint64 { return hashID(fmt.Append(nil, i)) }
+	hash := func(i int) uint64 { return hashKeySuffix(fmt.Append(nil, i)) }
 	const n = 20_000
 	grown := newBloom(0)
 	for i := range n / 2 {
@@ -202,15 +202,15 @@ func TestBloom(t *testing.T) {
 		hashes = append(hashes, hash(i))
 	}
 	older.addAll(hashes)
-	grown.join(older)
+	grown.merge(older)
 	for i := range n {
-		if !grown.has(hash(i)) {
+		if !grown.mayContain(hash(i)) {
 			t.Fatalf("%d is not in it", i)
 		}
 	}
 	wrong := 0
 	for i := n; i < 2*n; i++ {
-		if grown.has(hash(i)) {
+		if grown.mayContain(hash(i)) {
 			wrong++
 		}
 	}

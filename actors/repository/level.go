@@ -12,8 +12,8 @@ const Level6 = 6 // meta.Feature6
 // Level7 is the level from which on leases and failures record their worker.
 const Level7 = 7 // meta.Feature7
 
-// corrected says whether all replicas of the partition know the corrected rules.
-func (m *Machine) corrected() bool { return m.cfg.FeatureLevel >= LevelCorrected }
+// levelCorrected says whether all replicas of the partition know the levelCorrected rules.
+func (m *Machine) levelCorrected() bool { return m.cfg.FeatureLevel >= LevelCorrected }
 
 // level6 says whether all replicas of the partition know the rules of level 6.
 func (m *Machine) level6() bool { return m.cfg.FeatureLevel >= Level6 }

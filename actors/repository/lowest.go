@@ -2,22 +2,22 @@ package repository
 
 import "bytes"
 
-// lowest is a key below which a table, or a group's part of it, has no records. The state keeps a tombstone for each
+// scanFloor is a key below which a table, or a group's part of it, has no records. The state keeps a tombstone for each
 // deleted record until a compaction, and a scan steps over them: one that begins at this key does not. It lives in memory
 // only and spares reads; nil is always right.
-type lowest []byte
+type scanFloor []byte
 
 type scanFunc func(lower, upper []byte, visit func(key, value []byte) bool) error
 
-// put notes a record that is written.
-func (x *lowest) put(key []byte) {
+// noteWrite notes a record that is written.
+func (x *scanFloor) noteWrite(key []byte) {
 	if bytes.Compare(key, *x) < 0 {
 		*x = append((*x)[:0], key...)
 	}
 }
 
 // scan is scan for [lower, upper) of the table that begins at table.
-func (x *lowest) scan(scan scanFunc, table, lower, upper []byte, visit func(key, value []byte) bool) error {
+func (x *scanFloor) scan(scan scanFunc, table, lower, upper []byte, visit func(key, value []byte) bool) error {
 	first := bytes.Equal(lower, table) // no record lies before the scan
 	if bytes.Compare(*x, lower) >= 0 {
 		first, lower = true, bytes.Clone(*x)

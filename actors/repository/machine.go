@@ -26,11 +26,11 @@ type Options struct {
 	FilterBytes int
 }
 
-// stats is the partition's record of itself, written with every entry that
+// partitionStats is the partition's record of itself, written with every entry that
 // changes it.
-type stats struct {
-	live       [Ranks]uint64
-	arrived    [Ranks]uint64 // packets that were ever accepted
+type partitionStats struct {
+	retained   [Ranks]uint64
+	accepted   [Ranks]uint64 // packets that were ever accepted
 	bytes      uint64
 	nextBucket uint32
 	// sweptMs is the place in the age index at which a sweep by bytes goes on: all that lies before it has
@@ -42,61 +42,61 @@ type stats struct {
 // concurrent use, has no goroutine and no clock, and keeps nothing that the state
 // does not have: what it caches, it can read again.
 type Machine struct {
-	part PartitionID
-	base Reader
+	partition PartitionID
+	state     Reader
 
-	cfg       Config
-	groups    []*group // by id
-	doomed    []*group // deleted, and not removed yet; oldest first
-	fences    map[string]fence
-	fenceAge  []fenceMark // oldest first
-	buckets   []bucket    // oldest first
-	stats     stats
-	logTimeMs int64
-	applied   uint64
-	spilled   uint64
-	survey    survey // of what may be spilled
-	// floors are, for the indexes by time, times before which they have nothing. 0 is always right.
-	floors   [tables]int64
-	parking  lowest // of the table of lanes that are being parked
-	behind   behind
-	repos    *repoCache
-	known    screen // of the repositories that have a record
-	producer string // the name that was kept last
+	cfg           Config
+	groups        []*group // by id
+	deletedGroups []*group // deleted, and not removed yet; oldest first
+	fences        map[string]fence
+	fencesByAge   []fenceByAge  // oldest first
+	buckets       []dedupBucket // oldest first
+	stats         partitionStats
+	logTimeMs     int64
+	applied       uint64
+	spilled       uint64
+	spillSurvey   spillSurvey // of what may be spilled
+	// timeFloors are, for the indexes by time, times before which they have nothing. 0 is always right.
+	timeFloors   [tableCount]int64
+	parkingFloor scanFloor // of the table of lanes that are being parked
+	laggards     laggardHints
+	repos        *repoCache
+	repoFilter   keyFilter // of the repositories that have a record
+	lastProducer string    // the name that was kept last
 
 	lastWorker *Worker // of the last grant
 
-	filterBytes int // see Options
+	maxFilterBytes int // see Options
 
-	strangers bool // some that was published last was for repositories that were not in the cache, and had no room there
+	cacheMissing bool // some that was published last was for repositories that were not in the cache, and had no room there
 
-	delayed []delayedID // only where invariant.DedupApart is planted
+	delayedIDs []delayedID // only where invariant.DedupApart is planted
 
 	// Of the entry that is being applied:
-	index      uint64
-	eff        *Effects
-	applying   bool // eff is of an entry, not of a spill
-	statsDirty bool
-	removed    []GroupID // groups of which nothing is left since this entry
-	touched    []touched
-	audience   audience
-	manifest   []byte
-	newcomers  []byte // repositories that enter the age index now
-	ages       uint32 // records of the age index that it has added
+	index         uint64
+	eff           *Effects
+	applying      bool // eff is of an entry, not of a spill
+	statsDirty    bool
+	removedGroups []GroupID // groups of which nothing is left since this entry
+	touched       []touchedRecord
+	publishGroups publishGroups
+	manifest      []byte
+	ageNames      []byte // repositories that enter the age index now
+	ageRecords    uint32 // records of the age index that it has added
 
 	// Memory that is used again:
-	runs         [Ranks]run
-	positions    []moved
-	picked       []GrantedItem
-	spare        window // of the walk that is under way
-	spareOf      laneRuns
-	ahead        []string
-	sweeping     window // of the sweep around it
-	probed       run    // of the search for where a lane begins
-	peeked       repo
-	unspilled    spilledRun // that was read last
-	kbuf, vbuf   []byte
-	lower, upper []byte
+	newRuns        [Ranks]run
+	advanced       []advancedProducer
+	picked         []GrantedItem
+	scratchRuns    runCache // of the walk that is under way
+	scratchOwner   runOwner
+	readAheadNames []string
+	sweepRuns      runCache // of the sweep around it
+	probedRun      run      // of the search for where a lane begins
+	peekedRepo     repo
+	lastSpilledRun spilledRun // that was read last
+	kbuf, vbuf     []byte
+	lower, upper   []byte
 }
 
 // New loads the partition's settings, groups and clock from its state.
@@ -114,12 +114,12 @@ func New(p PartitionID, r Reader, opt Options) (*Machine, error) {
 		opt.FilterBytes = 64 << 20
 	}
 	m := &Machine{
-		part: p, base: r, cfg: DefaultConfig(), fences: map[string]fence{}, filterBytes: opt.FilterBytes,
+		partition: p, state: r, cfg: DefaultConfig(), fences: map[string]fence{}, maxFilterBytes: opt.FilterBytes,
 		repos: newRepoCache(opt.CachedRepositories, opt.CachedBytes, opt.ShelfBytes),
 	}
 	m.cfg.Version = 0      // so that the first command sets it
 	m.cfg.FeatureLevel = 1 // until then a node of an older build may apply the same entries
-	for _, load := range []func() error{m.loadMeta, m.loadFences, m.loadGroups, m.loadKnown} {
+	for _, load := range []func() error{m.loadMeta, m.loadFences, m.loadGroups, m.initRepoFilter} {
 		if err := load(); err != nil {
 			return nil, fmt.Errorf("load partition %d: %w", p, err)
 		}
@@ -128,28 +128,28 @@ func New(p PartitionID, r Reader, opt Options) (*Machine, error) {
 }
 
 func (m *Machine) loadMeta() error {
-	if v, ok, err := m.base.Get(m.keyMeta(metaApplied)); err != nil {
+	if v, ok, err := m.state.Get(m.keyMeta(metaApplied)); err != nil {
 		return err
 	} else if ok {
 		if m.applied, err = DecodeUint(v); err != nil {
 			return &CorruptError{cloneKey(m.kbuf), err.Error()}
 		}
 	}
-	if v, ok, err := m.base.Get(m.keyMeta(metaSpilled)); err != nil {
+	if v, ok, err := m.state.Get(m.keyMeta(metaSpilled)); err != nil {
 		return err
 	} else if ok {
 		if m.spilled, err = DecodeUint(v); err != nil {
 			return &CorruptError{cloneKey(m.kbuf), err.Error()}
 		}
 	}
-	if v, ok, err := m.base.Get(m.keyMeta(metaConfig)); err != nil {
+	if v, ok, err := m.state.Get(m.keyMeta(metaConfig)); err != nil {
 		return err
 	} else if ok {
 		if err := m.cfg.Decode(v); err != nil {
 			return &CorruptError{cloneKey(m.kbuf), err.Error()}
 		}
 	}
-	v, ok, err := m.base.Get(m.keyMeta(metaStats))
+	v, ok, err := m.state.Get(m.keyMeta(metaStats))
 	if err != nil || !ok {
 		return err
 	}
@@ -162,7 +162,7 @@ func (m *Machine) loadMeta() error {
 func (m *Machine) appendStats(b []byte) []byte {
 	b = append(b, version1)
 	b = binary.AppendUvarint(b, uint64(m.logTimeMs))
-	for _, n := range m.stats.live {
+	for _, n := range m.stats.retained {
 		b = binary.AppendUvarint(b, n)
 	}
 	b = binary.AppendUvarint(b, m.stats.bytes)
@@ -175,7 +175,7 @@ func (m *Machine) appendStats(b []byte) []byte {
 		b = binary.AppendUvarint(b, uint64(m.buckets[i].untilMs))
 	}
 	b = binary.AppendUvarint(b, uint64(m.stats.sweptMs))
-	for _, n := range m.stats.arrived {
+	for _, n := range m.stats.accepted {
 		b = binary.AppendUvarint(b, n)
 	}
 	return b
@@ -187,19 +187,19 @@ func (m *Machine) decodeStats(b []byte) error {
 		return fmt.Errorf("unknown version %d", v)
 	}
 	m.logTimeMs = int64(d.uvarint())
-	for i := range m.stats.live {
-		m.stats.live[i] = d.uvarint()
+	for i := range m.stats.retained {
+		m.stats.retained[i] = d.uvarint()
 	}
 	m.stats.bytes, m.stats.nextBucket = d.uvarint(), uint32(d.uvarint())
 	for n := d.uvarint(); n > 0 && d.err == nil; n-- {
-		m.buckets = append(m.buckets, bucket{
+		m.buckets = append(m.buckets, dedupBucket{
 			id: uint32(d.uvarint()), startMs: int64(d.uvarint()), endMs: int64(d.uvarint()), untilMs: int64(d.uvarint()),
-			screen: screen{filter: newBloom(0)},
+			keyFilter: keyFilter{bloom: newBloom(0)},
 		})
 	}
 	m.stats.sweptMs = int64(d.uvarint())
-	for i := range m.stats.arrived {
-		m.stats.arrived[i] = d.uvarint()
+	for i := range m.stats.accepted {
+		m.stats.accepted[i] = d.uvarint()
 	}
 	return d.err
 }
@@ -207,14 +207,14 @@ func (m *Machine) decodeStats(b []byte) error {
 func (m *Machine) loadFences() error {
 	prefix := bytes.Clone(m.keyMeta(metaFence))
 	var failed error
-	err := m.base.Scan(prefix, keyAfter(prefix), func(k, v []byte) bool {
+	err := m.state.Scan(prefix, prefixEnd(prefix), func(k, v []byte) bool {
 		d := decoder{b: v}
 		f := fence{epoch: d.uvarint(), atMs: int64(d.uvarint())}
 		if d.err != nil {
 			failed = &CorruptError{bytes.Clone(k), d.err.Error()}
 			return false
 		}
-		m.keepFence(string(k[len(prefix):]), f)
+		m.rememberFence(string(k[len(prefix):]), f)
 		return true
 	})
 	if failed != nil {
@@ -226,20 +226,20 @@ func (m *Machine) loadFences() error {
 func (m *Machine) loadGroups() error {
 	prefix := bytes.Clone(m.key(tableGroup))
 	var failed error
-	err := m.base.Scan(prefix, keyAfter(prefix), func(k, v []byte) bool {
+	err := m.state.Scan(prefix, prefixEnd(prefix), func(k, v []byte) bool {
 		g := &group{}
 		if err := g.decode(v); err != nil {
 			failed = &CorruptError{bytes.Clone(k), err.Error()}
 			return false
 		}
 		if g.removal.since != 0 {
-			m.doomed = append(m.doomed, g)
+			m.deletedGroups = append(m.deletedGroups, g)
 		} else {
 			m.groups = append(m.groups, g)
 		}
 		return true
 	})
-	slices.SortStableFunc(m.doomed, func(a, b *group) int { return cmp.Compare(a.removal.since, b.removal.since) })
+	slices.SortStableFunc(m.deletedGroups, func(a, b *group) int { return cmp.Compare(a.removal.since, b.removal.since) })
 	if failed != nil {
 		return failed
 	}
@@ -254,10 +254,10 @@ func (m *Machine) Apply(index, term uint64, data []byte, eff *Effects) error {
 	if m.applied != 0 && index != m.applied+1 {
 		return fmt.Errorf("apply entry %d: the last one was %d", index, m.applied)
 	}
-	m.index, m.eff, m.manifest, m.removed = index, eff, m.manifest[:0], m.removed[:0]
-	m.newcomers, m.ages = m.newcomers[:0], 0
+	m.index, m.eff, m.manifest, m.removedGroups = index, eff, m.manifest[:0], m.removedGroups[:0]
+	m.ageNames, m.ageRecords = m.ageNames[:0], 0
 	m.applying = true
-	defer func() { m.eff, m.applying, m.spareOf = nil, false, laneRuns{} }()
+	defer func() { m.eff, m.applying, m.scratchOwner = nil, false, runOwner{} }()
 	if invariant.Broken(invariant.DedupApart) {
 		m.rememberDelayed()
 	}
@@ -266,14 +266,14 @@ func (m *Machine) Apply(index, term uint64, data []byte, eff *Effects) error {
 			return fmt.Errorf("apply entry %d: %w", index, err)
 		}
 	}
-	if err := m.flush(); err != nil {
+	if err := m.storeTouched(); err != nil {
 		return fmt.Errorf("apply entry %d: %w", index, err)
 	}
 	if len(m.manifest) > 0 {
 		eff.setNew(m.keyManifest(index), m.manifest)
 	}
-	m.storeAges()
-	m.storeShared()
+	m.flushAgeIndex()
+	m.storeGroupsAndStats()
 	eff.Results.Awake = m.Awake()
 	m.applied = index
 	eff.set(m.keyMeta(metaApplied), binary.BigEndian.AppendUint64(m.vbuf[:0], index))
@@ -293,38 +293,38 @@ func (m *Machine) applyEntry(term uint64, data []byte) error {
 	if env.TimeMs > m.logTimeMs {
 		m.logTimeMs, m.statsDirty = env.TimeMs, true
 	}
-	return eachCommand(data, m.command)
+	return eachCommand(data, m.applyCommand)
 }
 
-func (m *Machine) command(kind byte, body []byte, off int) error {
+func (m *Machine) applyCommand(kind byte, body []byte, off int) error {
 	switch kind {
 	case cmdPublish:
-		return m.publish(body, off)
-	case cmdGrant, cmdGrantTurn:
-		return m.grant(body, kind == cmdGrantTurn)
+		return m.applyPublish(body, off)
+	case cmdGrant, cmdGrantInTurn:
+		return m.applyGrant(body, kind == cmdGrantInTurn)
 	case cmdSettle:
-		return m.settle(body)
+		return m.applySettle(body)
 	case cmdExpire, cmdSweep, cmdHousekeep, cmdPark, cmdRemove:
-		return m.maintain(kind, body)
+		return m.applyMaintenance(kind, body)
 	case cmdConfigure:
-		return m.configure(body)
+		return m.applyConfigure(body)
 	case cmdSetGroup:
-		return m.setGroup(body)
+		return m.applySetGroup(body)
 	case cmdDropGroup:
-		return m.dropGroup(body)
+		return m.applyDropGroup(body)
 	case cmdBackfill:
-		return m.backfill(body)
-	case cmdRest:
-		return m.rest(body)
+		return m.applyBackfill(body)
+	case cmdDormant:
+		return m.applyDormant(body)
 	case cmdFence:
-		return m.setFence(body)
-	case cmdDead:
-		return m.endDead(body)
+		return m.applyFence(body)
+	case cmdDeadLetters:
+		return m.applyDeadLetters(body)
 	}
 	return fmt.Errorf("command %d is unknown: this node is older than the cluster, upgrade it", kind)
 }
 
-func (m *Machine) maintain(kind byte, body []byte) error {
+func (m *Machine) applyMaintenance(kind byte, body []byte) error {
 	d := decoder{b: body}
 	limit := d.limit()
 	if d.err != nil {
@@ -332,20 +332,20 @@ func (m *Machine) maintain(kind byte, body []byte) error {
 	}
 	switch kind {
 	case cmdExpire:
-		return m.expire(limit)
+		return m.applyExpire(limit)
 	case cmdSweep:
-		return m.sweep(limit)
+		return m.applySweep(limit)
 	case cmdPark:
-		return m.parkSome(limit)
+		return m.applyPark(limit)
 	case cmdRemove:
-		return m.remove(limit)
+		return m.applyRemove(limit)
 	}
-	return m.housekeep(limit)
+	return m.applyHousekeep(limit)
 }
 
-// storeShared writes what the entry changed of the partition's own records.
-func (m *Machine) storeShared() {
-	for _, list := range [][]*group{m.groups, m.doomed} {
+// storeGroupsAndStats writes what the entry changed of the partition's own records.
+func (m *Machine) storeGroupsAndStats() {
+	for _, list := range [][]*group{m.groups, m.deletedGroups} {
 		for _, g := range list {
 			if g.dirty {
 				g.dirty = false
@@ -361,7 +361,7 @@ func (m *Machine) storeShared() {
 	}
 }
 
-func (m *Machine) configure(body []byte) error {
+func (m *Machine) applyConfigure(body []byte) error {
 	var c Config
 	if err := c.Decode(body); err != nil {
 		return err
@@ -369,10 +369,10 @@ func (m *Machine) configure(body []byte) error {
 	if c.Version <= m.cfg.Version {
 		return nil
 	}
-	former := !m.corrected()
+	former := !m.levelCorrected()
 	m.cfg = c
-	if former && m.corrected() {
-		m.freeFormer()
+	if former && m.levelCorrected() {
+		m.scheduleUnblocking()
 	}
 	m.vbuf = c.Append(m.vbuf[:0])
 	m.eff.set(m.keyMeta(metaConfig), m.vbuf)

@@ -42,7 +42,7 @@ func leftWith(seq Seq, data string) SettleResult {
 
 func settleOf(s Settle) func(*EntryBuilder) { return func(e *EntryBuilder) { e.AddSettle(&s) } }
 
-func (c *cluster) publish(repo string, n int) {
+func (c *testCluster) publish(repo string, n int) {
 	c.t.Helper()
 	for range n {
 		if res := c.do(publishOf(repo, packet("content"))).Publish; res[0].Code != OK {
@@ -92,7 +92,7 @@ func TestRetention(t *testing.T) {
 	c.compare()
 }
 
-func (c *cluster) lane(g GroupID, repo string) LaneInfo {
+func (c *testCluster) lane(g GroupID, repo string) LaneInfo {
 	c.t.Helper()
 	l, err := c.first().Lane(g, []byte(repo))
 	if err != nil {
@@ -295,8 +295,8 @@ func TestPositionWindow(t *testing.T) {
 				}
 			}
 			p, _ := c.first().cached("a").producers.get([]byte("p"))
-			if len(p.runs) > 1025 || !interleaved && p.runs[0].n > 2048 {
-				t.Fatalf("%d runs, the first of %d", len(p.runs), p.runs[0].n)
+			if len(p.ranges) > 1025 || !interleaved && p.ranges[0].n > 2048 {
+				t.Fatalf("%d runs, the first of %d", len(p.ranges), p.ranges[0].n)
 			}
 		})
 	}

@@ -9,14 +9,14 @@ import (
 // memState is the simplest sorted Reader there is: a skip list. It poisons what it
 // hands out, so that a value kept for too long shows; and counts what is asked.
 type memState struct {
-	head   skipNode
-	rng    uint64
-	kind   bool // to the reader: hand out what is stored, for benchmarks
-	last   []byte
-	gets   int
-	scans  int
-	visits int
-	bytes  int // of the values that were read
+	head     skipNode
+	rng      uint64
+	noPoison bool // to the reader: hand out what is stored, for benchmarks
+	last     []byte
+	gets     int
+	scans    int
+	visits   int
+	bytes    int // of the values that were read
 	// tombstones has the deleted keys, where a test counts them: a scan of Pebble steps over each of them, until a
 	// compaction removes them. nil: they are not counted.
 	tombstones *memState
@@ -92,7 +92,7 @@ func (s *memState) Get(key []byte) ([]byte, bool, error) {
 	if ok {
 		s.bytes += len(n.value)
 	}
-	if s.kind {
+	if s.noPoison {
 		if !ok {
 			return nil, false, nil
 		}
@@ -119,7 +119,7 @@ func (s *memState) Scan(lower, upper []byte, visit func(k, v []byte) bool) error
 		s.visits++
 		s.bytes += len(n.value)
 		kb = append(kb[:0], n.key...)
-		if s.kind {
+		if s.noPoison {
 			if !visit(kb, n.value) {
 				end = n.key
 				break

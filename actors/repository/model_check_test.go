@@ -9,7 +9,7 @@ import (
 
 // What the machine shows, against the model.
 
-func (m *model) repo(name string) *modelRepo {
+func (m *referenceModel) repo(name string) *modelRepo {
 	for _, r := range m.repos {
 		if r.name == name {
 			return r
@@ -24,7 +24,7 @@ type deadKey struct {
 	seq  Seq
 }
 
-func (m *model) dead() map[GroupID]map[deadKey]DeadLetter {
+func (m *referenceModel) dead() map[GroupID]map[deadKey]DeadLetter {
 	out := map[GroupID]map[deadKey]DeadLetter{}
 	for g := range m.groups {
 		list, next, err := m.first().DeadLetters(g, nil, nil, 1<<20)
@@ -40,7 +40,7 @@ func (m *model) dead() map[GroupID]map[deadKey]DeadLetter {
 }
 
 // adoptSwept takes over which packets the sweep has ended, if it could.
-func (m *model) adoptSwept() {
+func (m *referenceModel) adoptSwept() {
 	for g, list := range m.dead() {
 		for _, d := range list {
 			if d.Reason != ReasonRetention { // perhaps of a packet that a later command brought
@@ -54,7 +54,7 @@ func (m *model) adoptSwept() {
 			if l.exempts(p) != 0 || max(p.acceptAt, l.renewed[p.seq], p.retireAt-modelRetention)+modelRetention > m.now {
 				m.t.Fatalf("%q/%d swept at %d, accepted %d, exempt %d", d.Repo, d.Seq, m.now, p.acceptAt, r.exempt(p))
 			}
-			m.bury(r, l, p, ReasonRetention)
+			m.addDeadLetter(r, l, p, ReasonRetention)
 		}
 	}
 	for _, r := range m.repos { // what no group asked for
@@ -69,7 +69,7 @@ func (m *model) adoptSwept() {
 	}
 }
 
-func (m *model) checkGrant(r *modelRepo, g GroupID, n, size int, inTurn bool, got *GrantResult) {
+func (m *referenceModel) checkGrant(r *modelRepo, g GroupID, n, size int, inTurn bool, got *GrantResult) {
 	want, items := m.expectGrant(r, g, n, size, inTurn)
 	if got.Code != want.Code || got.Token != want.Token || got.Rank != want.Rank || got.Attempt != want.Attempt ||
 		got.ReadyMs != want.ReadyMs || len(got.Items) != len(items) {
@@ -87,7 +87,7 @@ func (m *model) checkGrant(r *modelRepo, g GroupID, n, size int, inTurn bool, go
 	}
 }
 
-func (m *model) retained(r *modelRepo) map[Seq]*StoredItem {
+func (m *referenceModel) retained(r *modelRepo) map[Seq]*StoredItem {
 	list, err := m.first().Packets([]byte(r.name), 0, 1<<20, nil)
 	if err != nil {
 		m.t.Fatal(err)
@@ -100,7 +100,7 @@ func (m *model) retained(r *modelRepo) map[Seq]*StoredItem {
 }
 
 // checkAll holds everything that the first replica shows against the model.
-func (m *model) checkAll() {
+func (m *referenceModel) checkAll() {
 	waiting := map[GroupID][Ranks]uint64{}
 	for _, r := range m.repos {
 		kept := m.retained(r)
@@ -110,7 +110,7 @@ func (m *model) checkAll() {
 			}
 			for g, l := range r.lanes {
 				// Beside what a backfill has still to count of a group that starts at a time.
-				if l.settled[p.seq] == "" && (p.only != 0 || m.first().group(g).counts(r.name, p.rank, p.seq, p.index)) {
+				if l.settled[p.seq] == "" && (p.only != 0 || m.first().group(g).hasCounted(r.name, p.rank, p.seq, p.index)) {
 					w := waiting[g]
 					w[p.rank]++
 					waiting[g] = w
@@ -140,11 +140,11 @@ func (m *model) checkAll() {
 
 // checkRunnable: exactly the lanes that can run are listed, once and at the highest
 // priority that is ready, and the next one's time is known.
-func (m *model) checkRunnable(g GroupID) {
+func (m *referenceModel) checkRunnable(g GroupID) {
 	want, next := map[string]Rank{}, int64(math.MaxInt64)
 	for _, r := range m.repos {
 		l := r.lanes[g]
-		if l.lease != 0 || l.blocked != 0 || l.parkTo != 0 || !m.first().group(g).indexed(r.name) {
+		if l.lease != 0 || l.blocked != 0 || l.parkTo != 0 || !m.first().group(g).isIndexed(r.name) {
 			continue
 		}
 		for rank := range Rank(Ranks) {
@@ -172,7 +172,7 @@ func (m *model) checkRunnable(g GroupID) {
 			if _, twice := got[l.Repo]; twice {
 				m.t.Fatalf("entry %d: lane %q of group %d is listed twice", m.index(), l.Repo, g)
 			}
-			if m.first().group(g).indexed(l.Repo) {
+			if m.first().group(g).isIndexed(l.Repo) {
 				got[l.Repo] = l.Rank
 			}
 		}
@@ -203,7 +203,7 @@ func lanesOf(m map[string]Rank) (out []string) {
 }
 
 // checkPayloads: whatever is referred to can be read, from the log or the spill.
-func (m *model) checkPayloads(rep *replica) {
+func (m *referenceModel) checkPayloads(rep *testReplica) {
 	for _, r := range m.repos {
 		for seq, x := range m.retained(r) {
 			if got, want := m.payload(rep, x.Ref), r.packets[seq-1].content; got != want {
@@ -221,19 +221,19 @@ func (m *model) checkPayloads(rep *replica) {
 }
 
 // checkPosition: where a producer stands is the same wherever the repository's record is.
-func (m *model) checkPosition(repo []byte) error {
-	type answer struct {
+func (m *referenceModel) checkPosition(repo []byte) error {
+	type positionReply struct {
 		epoch, last uint64
 		known       bool
 	}
 	producer := fmt.Appendf(nil, "p%d", m.rng.IntN(3))
-	var first answer
+	var first positionReply
 	for i, rep := range m.replicas {
 		epoch, last, known, err := rep.m.Position(repo, producer)
 		if err != nil {
 			return err
 		}
-		got := answer{epoch, last, known}
+		got := positionReply{epoch, last, known}
 		if i == 0 {
 			first = got
 		}
@@ -245,7 +245,7 @@ func (m *model) checkPosition(repo []byte) error {
 }
 
 // query looks at something. What a replica was asked must not show in its state.
-func (m *model) query(x *Machine) {
+func (m *referenceModel) query(x *Machine) {
 	r, g := m.anyRepo(), m.anyGroup()
 	name := []byte(r.name)
 	var err error
@@ -286,7 +286,7 @@ func (m *model) query(x *Machine) {
 	}
 }
 
-func (m *model) checkOpenGrant(x *Machine, r *modelRepo, g GroupID) {
+func (m *referenceModel) checkOpenGrant(x *Machine, r *modelRepo, g GroupID) {
 	var res GrantResult
 	session, err := x.OpenGrant(g, []byte(r.name), &res)
 	if err != nil {
@@ -313,7 +313,7 @@ func (m *model) checkOpenGrant(x *Machine, r *modelRepo, g GroupID) {
 	}
 }
 
-func (m *model) checkLeases(x *Machine) error {
+func (m *referenceModel) checkLeases(x *Machine) error {
 	got := map[string]Token{}
 	err := x.Leases(func(l Lease) bool {
 		got[fmt.Sprintf("%d %s", l.Group, l.Repo)] = l.Token
@@ -337,7 +337,7 @@ func (m *model) checkLeases(x *Machine) error {
 	return err
 }
 
-func (m *model) checkResults(x *Machine, r *modelRepo, g GroupID) error {
+func (m *referenceModel) checkResults(x *Machine, r *modelRepo, g GroupID) error {
 	l := r.lanes[g]
 	if l == nil {
 		return nil
@@ -358,7 +358,7 @@ func (m *model) checkResults(x *Machine, r *modelRepo, g GroupID) error {
 
 // checkStanding compares what became of a packet in a group. One that was redriven
 // stands where its next life does.
-func (m *model) checkStanding(x *Machine, r *modelRepo, g GroupID, p *modelPacket) error {
+func (m *referenceModel) checkStanding(x *Machine, r *modelRepo, g GroupID, p *modelPacket) error {
 	if p.only != 0 && p.only != g {
 		return nil
 	}

@@ -5,14 +5,14 @@ import (
 	"fmt"
 )
 
-// command is one of an entry, and what the model makes of its result.
-type command struct {
+// modelCommand is one of an entry, and what the model makes of its result.
+type modelCommand struct {
 	build func(e *EntryBuilder)
 	check func(res *Results)
 }
 
 // run applies commands as one entry.
-func (m *model) run(list ...command) {
+func (m *referenceModel) run(list ...modelCommand) {
 	m.t.Helper()
 	res := m.do(func(e *EntryBuilder) {
 		for _, c := range list {
@@ -28,17 +28,17 @@ func (m *model) run(list ...command) {
 	m.checkAll()
 }
 
-func (m *model) configure() command {
+func (m *referenceModel) configure() modelCommand {
 	cfg := DefaultConfig()
 	cfg.RetentionMs, cfg.ProducerIdleMs, cfg.BacklogPackets = modelRetention, modelIdle, modelBacklog
-	return command{func(e *EntryBuilder) { e.AddConfigure(&cfg) }, func(*Results) {}}
+	return modelCommand{func(e *EntryBuilder) { e.AddConfigure(&cfg) }, func(*Results) {}}
 }
 
-func (m *model) anyRepo() *modelRepo { return m.repos[m.rng.IntN(len(m.repos))] }
-func (m *model) anyGroup() GroupID   { return GroupID(1 + m.rng.IntN(modelGroups)) }
+func (m *referenceModel) anyRepo() *modelRepo { return m.repos[m.rng.IntN(len(m.repos))] }
+func (m *referenceModel) anyGroup() GroupID   { return GroupID(1 + m.rng.IntN(modelGroups)) }
 
 // group makes a group, or changes its settings.
-func (m *model) group(g GroupID) command {
+func (m *referenceModel) group(g GroupID) modelCommand {
 	cfg := DefaultGroupConfig(fmt.Sprintf("g%d", g))
 	cfg.ID, cfg.MaxAttempts, cfg.MaxBatch = g, uint64(1+m.rng.IntN(4)), uint64(2+m.rng.IntN(5))
 	cfg.OrderPolicy = OrderPolicy(m.rng.IntN(3))
@@ -57,13 +57,13 @@ func (m *model) group(g GroupID) command {
 	if known := m.groups[g]; known != nil {
 		cfg.Version = known.cfg.Version + uint64(m.rng.IntN(2))
 	}
-	return command{func(e *EntryBuilder) { e.AddSetGroup(&cfg) }, func(*Results) { m.setGroup(cfg) }}
+	return modelCommand{func(e *EntryBuilder) { e.AddSetGroup(&cfg) }, func(*Results) { m.setGroup(cfg) }}
 }
 
-func (m *model) anyOf(list ...int) int { return list[m.rng.IntN(len(list))] }
+func (m *referenceModel) anyOf(list ...int) int { return list[m.rng.IntN(len(list))] }
 
 // anyLimit is a moment at which something of a repository ends or begins.
-func (m *model) anyLimit() (at int64) {
+func (m *referenceModel) anyLimit() (at int64) {
 	r := m.anyRepo()
 	switch k := m.rng.IntN(5); {
 	case k == 0:
@@ -86,14 +86,14 @@ func (m *model) anyLimit() (at int64) {
 }
 
 // anyTime is when some packet was accepted, a moment beside that, or soon.
-func (m *model) anyTime() int64 {
+func (m *referenceModel) anyTime() int64 {
 	if r := m.anyRepo(); len(r.packets) > 0 && m.rng.IntN(4) > 0 {
 		return r.packets[m.rng.IntN(len(r.packets))].acceptAt + int64(m.rng.IntN(3)) - 1
 	}
 	return m.now + int64(m.rng.IntN(20*minute)) - minute
 }
 
-func (m *model) publish() command {
+func (m *referenceModel) publish() modelCommand {
 	r := m.anyRepo()
 	var items []*PublishItem
 	for range 1 + m.rng.IntN(5) {
@@ -107,11 +107,11 @@ func (m *model) publish() command {
 		}
 		res.Publish = res.Publish[len(items):]
 	}
-	return command{publishOf(r.name, items...), check}
+	return modelCommand{publishOf(r.name, items...), check}
 }
 
 // packet is a random one, now and then with a position that is wrong.
-func (m *model) packet(r *modelRepo) *PublishItem {
+func (m *referenceModel) packet(r *modelRepo) *PublishItem {
 	m.n++
 	it := prioritized(Rank(m.rng.IntN(Ranks)))
 	content := packet(fmt.Sprintf("content-%d", m.n))
@@ -149,7 +149,7 @@ func (m *model) packet(r *modelRepo) *PublishItem {
 	return it
 }
 
-func (m *model) grant(r *modelRepo, g GroupID, n int) command {
+func (m *referenceModel) grant(r *modelRepo, g GroupID, n int) modelCommand {
 	inTurn, size := m.rng.IntN(8) > 0, 1<<20
 	if m.rng.IntN(4) == 0 { // contents have some 10 bytes
 		size = m.rng.IntN(60)
@@ -163,7 +163,7 @@ func (m *model) grant(r *modelRepo, g GroupID, n int) command {
 	build := func(e *EntryBuilder) {
 		e.AddGrant(&Grant{Group: g, Repo: []byte(r.name), Session: fmt.Appendf(nil, "w%d", g), MaxItems: uint32(n), MaxBytes: uint32(size), InTurn: inTurn, Worker: said})
 	}
-	return command{build, func(res *Results) {
+	return modelCommand{build, func(res *Results) {
 		m.checkGrant(r, g, n, size, inTurn, &res.Grants[0])
 		if res.Grants[0].Code == OK {
 			r.lanes[g].worker, r.lanes[g].since = worker, m.now
@@ -174,7 +174,7 @@ func (m *model) grant(r *modelRepo, g GroupID, n int) command {
 
 // settle is a random settlement: mostly of what is leased, now and then of a
 // lease that is over, or nonsense.
-func (m *model) settle() command {
+func (m *referenceModel) settle() modelCommand {
 	r, g := m.anyRepo(), m.anyGroup()
 	s := Settle{Group: g, Repo: []byte(r.name), Kind: SettleKind(m.rng.IntN(5)), Error: []byte("boom")}
 	if m.rng.IntN(4) == 0 {
@@ -201,7 +201,7 @@ func (m *model) settle() command {
 		s.Token = Token(m.rng.Uint64N(m.index() + 3))
 		s.Through = 0
 	}
-	if !s.Kind.fails() {
+	if !s.Kind.isFailure() {
 		s.Failed = 0
 	}
 	s.Uncharged = s.Kind == SettleRetry && m.rng.IntN(4) == 0
@@ -209,7 +209,7 @@ func (m *model) settle() command {
 }
 
 // fill settles some of what is held, and now and then over a hole.
-func (m *model) fill(s *Settle, held []*modelPacket) {
+func (m *referenceModel) fill(s *Settle, held []*modelPacket) {
 	n := m.rng.IntN(len(held) + 1)
 	if n > 0 {
 		s.Through = held[n-1].seq
@@ -226,10 +226,10 @@ func (m *model) fill(s *Settle, held []*modelPacket) {
 }
 
 // kindOf is the kind of a packet, of which some have a time to live of their own.
-func (m *model) kindOf(seq Seq) string { return []string{"", "fast", "slow"}[seq%3] }
+func (m *referenceModel) kindOf(seq Seq) string { return []string{"", "fast", "slow"}[seq%3] }
 
-func (m *model) settleOf(r *modelRepo, s Settle) command {
-	return command{settleOf(s), func(res *Results) {
+func (m *referenceModel) settleOf(r *modelRepo, s Settle) modelCommand {
+	return modelCommand{settleOf(s), func(res *Results) {
 		if want, got := m.expectSettle(r, &s), res.Settles[0]; got != want {
 			m.t.Fatalf("entry %d settles %+v: got %+v, want %+v", m.index(), s, got, want)
 		}
@@ -238,49 +238,49 @@ func (m *model) settleOf(r *modelRepo, s Settle) command {
 }
 
 // maintenance is a command of which the machine chooses what it ends.
-func (m *model) maintenance() command {
+func (m *referenceModel) maintenance() modelCommand {
 	limit := uint32(1 + m.rng.IntN(5))
 	switch k := m.rng.IntN(6); {
 	case k == 5:
 		return m.parkSome(limit)
 	case k < 2 && m.swept <= m.index(): // else what the sweep ended would not be known
 		m.full = true
-		return command{func(e *EntryBuilder) { e.AddExpire(limit) }, func(*Results) {
+		return modelCommand{func(e *EntryBuilder) { e.AddExpire(limit) }, func(*Results) {
 			m.expire(int(limit))
-			m.adoptLapsed()
+			m.adoptGroupExpiry()
 		}}
 	case k < 3:
 		return m.sweep(limit)
 	case k == 3:
-		return command{func(e *EntryBuilder) { e.AddHousekeep(limit) }, func(*Results) { m.housekeep(int(limit)) }}
+		return modelCommand{func(e *EntryBuilder) { e.AddHousekeep(limit) }, func(*Results) { m.housekeep(int(limit)) }}
 	}
 	g := m.anyGroup()
 	if m.rng.IntN(8) == 0 {
-		return command{func(e *EntryBuilder) { e.AddRest(g) }, func(*Results) {}}
+		return modelCommand{func(e *EntryBuilder) { e.AddRest(g) }, func(*Results) {}}
 	}
-	return command{func(e *EntryBuilder) { e.AddBackfill(g, limit) }, func(*Results) {}}
+	return modelCommand{func(e *EntryBuilder) { e.AddBackfill(g, limit) }, func(*Results) {}}
 }
 
 // sweep is the only one in its entry, so that what it ended is known.
-func (m *model) sweep(limit uint32) command {
+func (m *referenceModel) sweep(limit uint32) modelCommand {
 	if m.swept == m.index()+1 {
 		return m.publish()
 	}
 	m.swept = m.index() + 1
-	return command{func(e *EntryBuilder) { e.AddSweep(limit) }, func(*Results) { m.adoptSwept() }}
+	return modelCommand{func(e *EntryBuilder) { e.AddSweep(limit) }, func(*Results) { m.adoptSwept() }}
 }
 
-func (m *model) fence() command {
+func (m *referenceModel) fence() modelCommand {
 	name := fmt.Sprintf("p%d", m.rng.IntN(2))
 	epoch := m.fences[name].epoch + uint64(m.rng.IntN(2))
-	return command{func(e *EntryBuilder) { e.AddFence([]byte(name), epoch) }, func(*Results) {
+	return modelCommand{func(e *EntryBuilder) { e.AddFence([]byte(name), epoch) }, func(*Results) {
 		if epoch > m.fences[name].epoch {
 			m.fences[name] = fence{epoch, m.now}
 		}
 	}}
 }
 
-func (m *model) anyCommand() command {
+func (m *referenceModel) anyCommand() modelCommand {
 	switch k := m.rng.IntN(100); {
 	case k < 32:
 		return m.publish()

@@ -7,22 +7,22 @@ import (
 
 // What the promises say of packets that failed for good.
 
-// die ends a packet that failed for good as the group's policy says.
-func (m *model) die(r *modelRepo, l *modelLane, p *modelPacket, reason Reason, policy OrderPolicy) {
+// applyOrderPolicy ends a packet that failed for good as the group's policy says.
+func (m *referenceModel) applyOrderPolicy(r *modelRepo, l *modelLane, p *modelPacket, reason Reason, policy OrderPolicy) {
 	if policy == OrderBlock {
 		m.mourn(l, p, reason)
 		l.blocked = p.seq
 		return
 	}
-	m.bury(r, l, p, reason)
+	m.addDeadLetter(r, l, p, reason)
 	if policy == OrderPark {
 		l.parkTo = Seq(len(r.packets))
-		m.park(r, l, parkSlice)
+		m.park(r, l, parkAtOnce)
 	}
 }
 
 // park buries what waits in a lane by its priority and number, at most limit of it.
-func (m *model) park(r *modelRepo, l *modelLane, limit int) (n int) {
+func (m *referenceModel) park(r *modelRepo, l *modelLane, limit int) (n int) {
 	for rank := range Rank(Ranks) {
 		for _, p := range r.next(l, rank) {
 			if p.seq > l.parkTo {
@@ -31,7 +31,7 @@ func (m *model) park(r *modelRepo, l *modelLane, limit int) (n int) {
 			if n == limit {
 				return n
 			}
-			m.bury(r, l, p, ReasonParked)
+			m.addDeadLetter(r, l, p, ReasonParked)
 			n++
 		}
 	}
@@ -39,20 +39,20 @@ func (m *model) park(r *modelRepo, l *modelLane, limit int) (n int) {
 	return n
 }
 
-func (m *model) parkSome(limit uint32) command {
-	return command{func(e *EntryBuilder) { e.AddPark(limit) }, func(*Results) {
-		type task struct {
+func (m *referenceModel) parkSome(limit uint32) modelCommand {
+	return modelCommand{func(e *EntryBuilder) { e.AddPark(limit) }, func(*Results) {
+		type parkingTask struct {
 			g GroupID
 			r *modelRepo // nil: lanes are freed
 		}
-		var tasks []task
+		var tasks []parkingTask
 		for g := GroupID(1); g <= modelGroups; g++ {
 			if m.groups[g] != nil && m.groups[g].frees {
-				tasks = append(tasks, task{g: g})
+				tasks = append(tasks, parkingTask{g: g})
 			}
 			for _, r := range m.repos { // their names are in order
 				if l := r.lanes[g]; l != nil && l.parkTo != 0 {
-					tasks = append(tasks, task{g, r})
+					tasks = append(tasks, parkingTask{g, r})
 				}
 			}
 		}
@@ -69,12 +69,12 @@ func (m *model) parkSome(limit uint32) command {
 	}}
 }
 
-func (m *model) anyDead(g GroupID) bool {
+func (m *referenceModel) anyDead(g GroupID) bool {
 	return slices.ContainsFunc(m.repos, func(r *modelRepo) bool { return len(r.lanes[g].dead) > 0 })
 }
 
 // free lets lanes go on that dead letters hold, as the group's policy says now, and looks at limit repositories at most.
-func (m *model) free(id GroupID, limit int) (n int) {
+func (m *referenceModel) free(id GroupID, limit int) (n int) {
 	g := m.groups[id]
 	for _, r := range m.repos {
 		l := r.lanes[id]
@@ -97,7 +97,7 @@ func (m *model) free(id GroupID, limit int) (n int) {
 		r.end(l, p, "dead")
 		if g.cfg.OrderPolicy == OrderPark {
 			l.parkTo = Seq(len(r.packets))
-			m.park(r, l, parkSlice)
+			m.park(r, l, parkAtOnce)
 		}
 	}
 	if n < limit {
@@ -108,7 +108,7 @@ func (m *model) free(id GroupID, limit int) (n int) {
 }
 
 // endDead redrives or discards some dead letters.
-func (m *model) endDead() command {
+func (m *referenceModel) endDead() modelCommand {
 	f := DeadFilter{Group: m.anyGroup(), Tag: m.rng.Uint64()}
 	action := DeadRedrive
 	if m.rng.IntN(3) == 0 {
@@ -135,8 +135,8 @@ func (m *model) endDead() command {
 	return m.endDeadOf(action, f, 1+m.rng.IntN(4))
 }
 
-func (m *model) endDeadOf(action DeadAction, f DeadFilter, limit int) command {
-	return command{func(e *EntryBuilder) { e.AddDead(action, &f, uint32(limit)) }, func(res *Results) {
+func (m *referenceModel) endDeadOf(action DeadAction, f DeadFilter, limit int) modelCommand {
+	return modelCommand{func(e *EntryBuilder) { e.AddDead(action, &f, uint32(limit)) }, func(res *Results) {
 		want, got := m.expectDead(action, &f, limit), res.Dead[0]
 		if got.Code != want.Code || got.Count != want.Count || got.Looked != want.Looked || got.Tag != f.Tag || (got.Next == nil) != (want.Next == nil) {
 			m.t.Fatalf("entry %d ends dead letters %+v: got %+v, want %+v", m.index(), f, got, want)
@@ -145,23 +145,23 @@ func (m *model) endDeadOf(action DeadAction, f DeadFilter, limit int) command {
 	}}
 }
 
-func (m *model) expectDead(action DeadAction, f *DeadFilter, limit int) (out DeadOutcome) {
+func (m *referenceModel) expectDead(action DeadAction, f *DeadFilter, limit int) (out DeadOutcome) {
 	if m.groups[f.Group] == nil {
 		return DeadOutcome{Code: UnknownGroup}
 	}
-	type named struct {
+	type selectedLetter struct {
 		r   *modelRepo
 		seq Seq
 	}
-	var all []named
+	var all []selectedLetter
 	for _, r := range m.repos {
 		for seq := range r.lanes[f.Group].dead {
 			if (len(f.Repo) == 0 || r.name == string(f.Repo)) && (f.Seq == 0 || f.Seq == seq) {
-				all = append(all, named{r, seq})
+				all = append(all, selectedLetter{r, seq})
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b named) int {
+	slices.SortFunc(all, func(a, b selectedLetter) int {
 		return cmp.Or(cmp.Compare(a.r.name, b.r.name), cmp.Compare(a.seq, b.seq))
 	})
 	if len(all) >= limit && f.Seq == 0 {
@@ -179,7 +179,7 @@ func (m *model) expectDead(action DeadAction, f *DeadFilter, limit int) (out Dea
 	return out
 }
 
-func (m *model) endOne(action DeadAction, g GroupID, r *modelRepo, seq Seq) {
+func (m *referenceModel) endOne(action DeadAction, g GroupID, r *modelRepo, seq Seq) {
 	l, p := r.lanes[g], r.packets[seq-1]
 	delete(l.dead, seq)
 	held := l.blocked == seq
@@ -199,7 +199,7 @@ func (m *model) endOne(action DeadAction, g GroupID, r *modelRepo, seq Seq) {
 }
 
 // renew gives a packet that is redriven in its place the times of another life.
-func (m *model) renew(l *modelLane, p *modelPacket) {
+func (m *referenceModel) renew(l *modelLane, p *modelPacket) {
 	if p.only == 0 {
 		l.renewed[p.seq] = m.now
 		return
@@ -209,7 +209,7 @@ func (m *model) renew(l *modelLane, p *modelPacket) {
 	m.due = append(m.due, modelDue{p.retireAt, p})
 }
 
-func (m *model) redrive(g GroupID, r *modelRepo, p *modelPacket) {
+func (m *referenceModel) redrive(g GroupID, r *modelRepo, p *modelPacket) {
 	x := &modelPacket{
 		repo: r.name, seq: Seq(len(r.packets) + 1), rank: p.rank, content: p.content, index: m.index(),
 		acceptAt: m.now, readyAt: max(m.now, p.readyAt), only: g, of: p.seq, retireAt: m.now + modelRetention, id: p.id, crc: p.crc,
@@ -225,7 +225,7 @@ func (m *model) redrive(g GroupID, r *modelRepo, p *modelPacket) {
 }
 
 // checkDead: the dead letters are the model's, each with what is known of it.
-func (m *model) checkDead(dead map[GroupID]map[deadKey]DeadLetter) {
+func (m *referenceModel) checkDead(dead map[GroupID]map[deadKey]DeadLetter) {
 	n := 0
 	for _, r := range m.repos {
 		for g, l := range r.lanes {
@@ -248,7 +248,7 @@ func (m *model) checkDead(dead map[GroupID]map[deadKey]DeadLetter) {
 	}
 }
 
-func (m *model) checkHolds(g GroupID, r *modelRepo, l *modelLane) {
+func (m *referenceModel) checkHolds(g GroupID, r *modelRepo, l *modelLane) {
 	info, err := counted(m.first(), g, []byte(r.name))
 	if err != nil || info.Blocked != l.blocked || info.Parking != (l.parkTo != 0) {
 		m.t.Fatalf("entry %d: lane %q of group %d: %+v, %v; want it held by %d, parking up to %d", m.index(), r.name, g, info, err, l.blocked, l.parkTo)

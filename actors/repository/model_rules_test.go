@@ -12,7 +12,7 @@ func newModelLane() *modelLane {
 	return &modelLane{settled: map[Seq]string{}, dead: map[Seq]modelDead{}, results: map[Seq]modelResult{}, renewed: map[Seq]int64{}}
 }
 
-func (m *model) setGroup(cfg GroupConfig) {
+func (m *referenceModel) setGroup(cfg GroupConfig) {
 	if g := m.groups[cfg.ID]; g != nil {
 		if cfg.Version > g.cfg.Version {
 			if g.cfg.OrderPolicy == OrderBlock && cfg.OrderPolicy != OrderBlock && m.anyDead(cfg.ID) {
@@ -41,7 +41,7 @@ func (m *model) setGroup(cfg GroupConfig) {
 	}
 }
 
-func (m *model) expectPublish(r *modelRepo, it *PublishItem) PublishResult {
+func (m *referenceModel) expectPublish(r *modelRepo, it *PublishItem) PublishResult {
 	var p *modelProducer
 	if len(it.Producer) > 0 {
 		if p = r.producers[string(it.Producer)]; p != nil && p.seen+modelIdle <= m.now {
@@ -90,7 +90,7 @@ func (m *model) expectPublish(r *modelRepo, it *PublishItem) PublishResult {
 	return PublishResult{Code: OK, Seq: x.seq}
 }
 
-func (m *model) newPacket(r *modelRepo, it *PublishItem) *modelPacket {
+func (m *referenceModel) newPacket(r *modelRepo, it *PublishItem) *modelPacket {
 	x := &modelPacket{
 		repo: r.name, seq: Seq(len(r.packets) + 1), rank: it.Rank, content: string(it.Raw), index: m.index(),
 		acceptAt: m.now, readyAt: m.now + int64(it.DeliverAfterMs), id: string(it.ID), crc: it.ContentCRC,
@@ -183,13 +183,13 @@ func (r *modelRepo) exempt(p *modelPacket) (forMs int64) {
 	return forMs
 }
 
-// bury makes a dead letter of a packet, which ends in the lane.
-func (m *model) bury(r *modelRepo, l *modelLane, p *modelPacket, reason Reason) {
+// addDeadLetter makes a dead letter of a packet, which ends in the lane.
+func (m *referenceModel) addDeadLetter(r *modelRepo, l *modelLane, p *modelPacket, reason Reason) {
 	m.mourn(l, p, reason)
 	r.end(l, p, "dead")
 }
 
-func (m *model) mourn(l *modelLane, p *modelPacket, reason Reason) {
+func (m *referenceModel) mourn(l *modelLane, p *modelPacket, reason Reason) {
 	x := modelDead{reason: reason, at: m.now}
 	if h := l.heads[p.rank]; h.seq == p.seq {
 		x.attempts, x.failures, x.worker = h.attempts, min(h.failures, 10), h.worker
@@ -199,7 +199,7 @@ func (m *model) mourn(l *modelLane, p *modelPacket, reason Reason) {
 
 // expire ends a packet past its time to live in every lane; while a grant holds it
 // only in those whose head it is.
-func (m *model) expirePacket(r *modelRepo, p *modelPacket) {
+func (m *referenceModel) expirePacket(r *modelRepo, p *modelPacket) {
 	exempt := r.exempt(p)
 	var ends []*modelLane
 	for _, l := range r.lanes {
@@ -212,14 +212,14 @@ func (m *model) expirePacket(r *modelRepo, p *modelPacket) {
 		reason = ReasonRetention
 	}
 	for _, l := range ends {
-		m.bury(r, l, p, reason)
+		m.addDeadLetter(r, l, p, reason)
 	}
 	p.gone = p.gone || exempt == 0
 }
 
 // expire looks at the packets whose time to live has passed, those of the oldest
 // deadlines first; what a grant holds is looked at again in a second.
-func (m *model) expire(limit int) {
+func (m *referenceModel) expire(limit int) {
 	m.due = slices.DeleteFunc(m.due, func(d modelDue) bool { return d.p.gone && d.at == d.p.deadline() })
 	slices.SortFunc(m.due, func(a, b modelDue) int {
 		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.p.repo, b.p.repo), cmp.Compare(a.p.rank, b.p.rank), cmp.Compare(a.p.seq, b.p.seq))
@@ -248,7 +248,7 @@ func (m *model) expire(limit int) {
 
 // housekeep forgets fences, those first that came first. What producers sent is forgotten at its time, with or
 // without it.
-func (m *model) housekeep(limit int) {
+func (m *referenceModel) housekeep(limit int) {
 	for range limit {
 		oldest := ""
 		for name, f := range m.fences {
@@ -261,7 +261,7 @@ func (m *model) housekeep(limit int) {
 }
 
 // expectGrant is what a grant must come to.
-func (m *model) expectGrant(r *modelRepo, g GroupID, n, size int, inTurn bool) (want GrantResult, items []*modelPacket) {
+func (m *referenceModel) expectGrant(r *modelRepo, g GroupID, n, size int, inTurn bool) (want GrantResult, items []*modelPacket) {
 	l := r.lanes[g]
 	switch {
 	case l == nil:
@@ -289,21 +289,21 @@ func (m *model) expectGrant(r *modelRepo, g GroupID, n, size int, inTurn bool) (
 	for _, rank := range order {
 		next := r.next(l, rank)
 		ended := 0
-		for ; len(next) > 0 && m.over(g, next[0]); ended++ {
-			if ended == lapseSlice && m.groups[g].cfg.TimeToLiveMs > 0 {
+		for ; len(next) > 0 && m.ttlPassed(g, next[0]); ended++ {
+			if ended == maxExpiredPerGrant && m.groups[g].cfg.TimeToLiveMs > 0 {
 				break
 			}
 			if next[0].expireAt != 0 {
 				m.expirePacket(r, next[0])
 			} else {
-				m.bury(r, l, next[0], ReasonExpired)
+				m.addDeadLetter(r, l, next[0], ReasonExpired)
 			}
 			next = r.next(l, rank)
 		}
 		if len(next) == 0 {
 			continue
 		}
-		if m.over(g, next[0]) { // too many at once
+		if m.ttlPassed(g, next[0]) { // too many at once
 			if want.Code == Empty || m.now < want.ReadyMs {
 				want = GrantResult{Code: NotReady, ReadyMs: m.now}
 			}
@@ -321,7 +321,7 @@ func (m *model) expectGrant(r *modelRepo, g GroupID, n, size int, inTurn bool) (
 		}
 		for _, p := range next {
 			size -= len(p.content)
-			if len(items) == most || p.readyAt > m.now || m.over(g, p) || size < 0 && len(items) > 0 {
+			if len(items) == most || p.readyAt > m.now || m.ttlPassed(g, p) || size < 0 && len(items) > 0 {
 				break
 			}
 			items = append(items, p)
@@ -339,9 +339,9 @@ func (m *model) expectGrant(r *modelRepo, g GroupID, n, size int, inTurn bool) (
 	return want, nil
 }
 
-// over says whether a packet's time to live has passed in a group: its own, or the
+// ttlPassed says whether a packet's time to live has passed in a group: its own, or the
 // group's, from when it may be delivered.
-func (m *model) over(g GroupID, p *modelPacket) bool {
+func (m *referenceModel) ttlPassed(g GroupID, p *modelPacket) bool {
 	if m.repo(p.repo).lanes[g].renewed[p.seq] != 0 {
 		return false
 	}
@@ -352,19 +352,19 @@ func (m *model) over(g GroupID, p *modelPacket) bool {
 	return at != 0 && at <= m.now
 }
 
-// adoptLapsed takes over which packets ended because of their group's time to live:
+// adoptGroupExpiry takes over which packets ended because of their group's time to live:
 // heads of lanes that are free, one after the other.
-func (m *model) adoptLapsed() {
+func (m *referenceModel) adoptGroupExpiry() {
 	dead := m.dead()
 	for _, r := range m.repos {
 		for g, l := range r.lanes {
 			for rank := range Rank(Ranks) {
 				for next := r.next(l, rank); l.lease == 0 && l.blocked == 0 && l.parkTo == 0 && len(next) > 0; next = next[1:] {
 					p := next[0]
-					if dead[g][deadKey{r.name, p.seq}].Reason != ReasonExpired || p.expireAt != 0 || !m.over(g, p) {
+					if dead[g][deadKey{r.name, p.seq}].Reason != ReasonExpired || p.expireAt != 0 || !m.ttlPassed(g, p) {
 						break
 					}
-					m.bury(r, l, p, ReasonExpired)
+					m.addDeadLetter(r, l, p, ReasonExpired)
 				}
 			}
 		}
@@ -374,8 +374,8 @@ func (m *model) adoptLapsed() {
 // again answers a settlement of a lease that is over: fine if it says what one of
 // the last leases ended with.
 func (l *modelLane) again(s *Settle) Code {
-	for _, x := range l.over[:min(len(l.over), endedKept)] {
-		same := !s.Kind.fails() || s.Kind == x.kind && s.Failed == x.failed
+	for _, x := range l.over[:min(len(l.over), maxEndedLeases)] {
+		same := !s.Kind.isFailure() || s.Kind == x.kind && s.Failed == x.failed
 		if s.Token == x.token && s.Through <= x.through && same {
 			return OK
 		}
@@ -385,7 +385,7 @@ func (l *modelLane) again(s *Settle) Code {
 
 // keepResult is what becomes of a result: it is kept for its time, and the id of its
 // packet is known for as long at least.
-func (m *model) keepResult(r *modelRepo, l *modelLane, g GroupID, x *SettleResult) {
+func (m *referenceModel) keepResult(r *modelRepo, l *modelLane, g GroupID, x *SettleResult) {
 	p, cfg := r.packets[x.Seq-1], &m.groups[g].cfg
 	ttl := cfg.ResultTTLMs
 	for _, k := range cfg.KindTTLs {
@@ -398,7 +398,7 @@ func (m *model) keepResult(r *modelRepo, l *modelLane, g GroupID, x *SettleResul
 	}
 	kept := modelResult{fmt.Sprintf("result of %d", x.Seq), m.now + int64(ttl)}
 	l.results[x.Seq] = kept
-	for of, n := p.of, 0; of != 0 && n <= maxFormer; of, n = r.packets[of-1].of, n+1 {
+	for of, n := p.of, 0; of != 0 && n <= maxEarlierSeqs; of, n = r.packets[of-1].of, n+1 {
 		l.results[of] = kept
 	}
 	if p.id == "" {
@@ -418,7 +418,7 @@ func (m *model) keepResult(r *modelRepo, l *modelLane, g GroupID, x *SettleResul
 }
 
 // expectSettle is what a settlement must come to.
-func (m *model) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
+func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	l := r.lanes[s.Group]
 	if l == nil {
 		return SettleOutcome{Code: UnknownGroup}
@@ -430,7 +430,7 @@ func (m *model) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	for len(rest) > 0 && rest[0].seq <= s.Through {
 		done, rest = done+1, rest[1:]
 	}
-	if s.Through > l.last || s.Kind.fails() && (len(rest) == 0 || rest[0].seq != s.Failed) {
+	if s.Through > l.last || s.Kind.isFailure() && (len(rest) == 0 || rest[0].seq != s.Failed) {
 		return SettleOutcome{Code: BadSettlement}
 	}
 	for _, x := range s.Results {
@@ -447,7 +447,7 @@ func (m *model) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 		return SettleOutcome{}
 	}
 	out := SettleOutcome{Ended: true}
-	l.over = slices.Insert(l.over, 0, modelEnded{ended{token: l.lease, kind: s.Kind, through: l.done}, l.last})
+	l.over = slices.Insert(l.over, 0, modelEnded{endedLease{token: l.lease, kind: s.Kind, through: l.done}, l.last})
 	l.lease, l.held = 0, nil
 	if len(rest) == 0 {
 		return out
@@ -463,17 +463,17 @@ func (m *model) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	if h.seq != p.seq {
 		*h = modelHead{seq: p.seq, attempts: 1}
 	}
-	h.silent = (h.silent || h.failures == 0) && !s.Kind.fails()
+	h.silent = (h.silent || h.failures == 0) && !s.Kind.isFailure()
 	h.failures++
 	h.worker = l.worker
-	if s.Kind.fails() {
+	if s.Kind.isFailure() {
 		l.over[0].failed = s.Failed
 	}
 	cfg := &m.groups[s.Group].cfg
 	reason := ReasonAttempts
 	if s.Uncharged {
 		h.attempts--
-		h.notBefore = m.now + max(cfg.backoff(uint32(min(h.failures, keptFailures)), uint64(l.over[0].token)), min(int64(s.RetryAfterMs), 24*60*minute))
+		h.notBefore = m.now + max(cfg.backoff(uint32(min(h.failures, maxFailuresKept)), uint64(l.over[0].token)), min(int64(s.RetryAfterMs), 24*60*minute))
 		return out
 	}
 	switch {
@@ -489,7 +489,7 @@ func (m *model) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	case h.silent:
 		reason = ReasonPoison
 	}
-	m.die(r, l, p, reason, cfg.OrderPolicy)
+	m.applyOrderPolicy(r, l, p, reason, cfg.OrderPolicy)
 	out.Dead = true
 	return out
 }

@@ -82,7 +82,7 @@ type modelLane struct {
 
 // modelEnded is a lease that is over, and what it held.
 type modelEnded struct {
-	ended
+	endedLease
 	last Seq
 }
 
@@ -123,8 +123,8 @@ type modelRepo struct {
 	lanes     map[GroupID]*modelLane
 }
 
-type model struct {
-	*cluster
+type referenceModel struct {
+	*testCluster
 	rng    *rand.Rand
 	repos  []*modelRepo
 	groups map[GroupID]*modelGroup
@@ -142,9 +142,9 @@ type modelDue struct {
 	p  *modelPacket
 }
 
-func newModel(t testing.TB, seed uint64) *model {
-	m := &model{
-		cluster: newCluster(t), rng: rand.New(rand.NewPCG(seed, 1)),
+func newModel(t testing.TB, seed uint64) *referenceModel {
+	m := &referenceModel{
+		testCluster: newCluster(t), rng: rand.New(rand.NewPCG(seed, 1)),
 		groups: map[GroupID]*modelGroup{}, fences: map[string]fence{},
 	}
 	m.fails = seed%4 == 3
@@ -165,7 +165,7 @@ func newModel(t testing.TB, seed uint64) *model {
 	return m
 }
 
-func (m *model) step() {
+func (m *referenceModel) step() {
 	for m.rng.IntN(2) == 0 {
 		m.query(m.first())
 	}
@@ -181,7 +181,7 @@ func (m *model) step() {
 	case k == 8:
 		m.replicas[m.rng.IntN(2)].restart()
 	default:
-		var list []command
+		var list []modelCommand
 		m.full = false
 		for more := true; more && !m.full; more = m.rng.IntN(5) < 2 {
 			list = append(list, m.anyCommand())
@@ -190,7 +190,7 @@ func (m *model) step() {
 	}
 }
 
-func (m *model) spillSome(rep *replica) {
+func (m *referenceModel) spillSome(rep *testReplica) {
 	n := m.rng.IntN(60)
 	if uint64(n) >= m.index()-rep.m.Spilled() {
 		alone := rep.standalone(m.log)
@@ -208,7 +208,7 @@ func (m *model) spillSome(rep *replica) {
 }
 
 // drain works everything off and checks that nothing is left.
-func (m *model) drain() {
+func (m *referenceModel) drain() {
 	for g := GroupID(1); g <= modelGroups; g++ {
 		if m.groups[g] == nil {
 			m.run(m.group(g))
@@ -218,7 +218,7 @@ func (m *model) drain() {
 		if round > 2000 {
 			m.t.Fatal("the backlog does not end")
 		}
-		var list []command
+		var list []modelCommand
 		for _, r := range m.repos {
 			for g := GroupID(1); g <= modelGroups; g++ {
 				if l := r.lanes[g]; l.blocked != 0 {
@@ -230,27 +230,27 @@ func (m *model) drain() {
 			}
 		}
 		for g := GroupID(1); g <= modelGroups; g++ {
-			list = append(list, command{func(e *EntryBuilder) { e.AddBackfill(g, 3) }, func(*Results) {}})
+			list = append(list, modelCommand{func(e *EntryBuilder) { e.AddBackfill(g, 3) }, func(*Results) {}})
 		}
 		m.run(append(list, m.parkSome(1000), m.sweep(100))...)
 		m.now += 10 * minute // what nobody asked for ends with its retention
 	}
 	m.now += 2 * minute
-	m.run(command{func(e *EntryBuilder) { e.AddExpire(1000) }, func(*Results) {
+	m.run(modelCommand{func(e *EntryBuilder) { e.AddExpire(1000) }, func(*Results) {
 		m.expire(1000)
-		m.adoptLapsed()
+		m.adoptGroupExpiry()
 	}})
 	for _, rep := range m.replicas {
 		for k := range rep.state.all() { // of what nobody refers to
 			switch k[2] {
-			case tableRun, tableRunnable, tableLease, tableDeadline, tableAgain, tableParking:
+			case tableRun, tableReady, tableLease, tableDeadline, tableRedriven, tableParking:
 				m.t.Fatalf("left after the drain: %x", k)
 			}
 		}
 	}
 }
 
-func (m *model) busy() bool {
+func (m *referenceModel) busy() bool {
 	for _, r := range m.repos {
 		for _, p := range r.packets {
 			if !p.gone {

@@ -10,7 +10,7 @@ func ordered(p OrderPolicy) func(*GroupConfig) {
 }
 
 // reorder changes a group's policy.
-func (c *cluster) reorder(p OrderPolicy) {
+func (c *testCluster) reorder(p OrderPolicy) {
 	c.t.Helper()
 	c.do(func(e *EntryBuilder) {
 		g := DefaultGroupConfig("g1")
@@ -29,7 +29,7 @@ func TestExpiryNeitherHoldsNorParks(t *testing.T) {
 				c.do(publishOf("a", prioritized(RankNormal, func(it *PublishItem) { it.TTLMs = minute }), packet("next")))
 				c.now += minute
 				if !granted { // else the grant finds it
-					c.upkeep()
+					c.runMaintenance()
 				}
 				if x := c.mustGrant(1, "a", 10); len(x.Items) != 1 || x.Items[0].Seq != 2 {
 					t.Errorf("granted %+v", x)
@@ -68,7 +68,7 @@ func TestDelayHoldsWhatIsBehind(t *testing.T) {
 // entry, however many they are.
 func TestPolicyFreesHeldLanes(t *testing.T) {
 	const lanes = 10
-	held := func(t *testing.T) *cluster {
+	held := func(t *testing.T) *testCluster {
 		c := newCluster(t)
 		c.do(settings(nil, ordered(OrderBlock), ordered(OrderBlock)))
 		for i := range lanes {
@@ -91,7 +91,7 @@ func TestPolicyFreesHeldLanes(t *testing.T) {
 				t.Errorf("one entry freed %d lanes", n)
 			}
 			c.replicas[1].restart()
-			c.upkeep()
+			c.runMaintenance()
 			waiting, dead := c.depth(1)
 			if n := len(c.runnable(1)); p == OrderSkip && (n != lanes || dead != lanes || waiting[RankNormal] != 3*lanes) ||
 				p == OrderPark && (n != 0 || dead != 4*lanes || waiting[RankNormal] != 0) {
@@ -108,7 +108,7 @@ func TestPolicyFreesHeldLanes(t *testing.T) {
 		c := held(t)
 		c.reorder(OrderSkip)
 		c.reorder(OrderBlock)
-		c.upkeep()
+		c.runMaintenance()
 		if n := len(c.runnable(1)); n != 0 {
 			t.Errorf("%d lanes can run", n)
 		}
@@ -126,13 +126,13 @@ func TestCorrectedRulesFreeHeldLanes(t *testing.T) {
 		c.fail(2, repo)
 	}
 	c.reorder(OrderSkip)
-	c.upkeep()
+	c.runMaintenance()
 	if n := len(c.runnable(1)); n != 0 {
 		t.Fatalf("under the former rules %d lanes can run", n)
 	}
 	c.do(settings(func(cfg *Config) { cfg.Version = 2 }))
 	c.replicas[1].restart()
-	c.upkeep()
+	c.runMaintenance()
 	if one, two := len(c.runnable(1)), len(c.runnable(2)); one != 2 || two != 0 {
 		t.Errorf("%d lanes can run, and %d of the group that blocks", one, two)
 	}

@@ -28,13 +28,13 @@ func (o *Overdue) Record(key, value []byte) ([]byte, error) {
 	switch key[2] {
 	case tableMeta:
 		if len(key) == 4 && key[3] == metaConfig {
-			return o.config(key, value)
+			return o.readConfig(key, value)
 		}
 	case tableRepo: // has the packets that came alone
 		var r repo
 		err := r.decode(value)
 		if err == nil {
-			err = r.inline.each(func(x *loneRun) bool { o.packets(x.acceptedMs, 1); return true })
+			err = r.inline.each(func(x *inlineRun) bool { o.countPackets(x.acceptedMs, 1); return true })
 		}
 		if err != nil {
 			return nil, &CorruptError{key, err.Error()}
@@ -44,7 +44,7 @@ func (o *Overdue) Record(key, value []byte) ([]byte, error) {
 		if err := x.decode(value); err != nil {
 			return nil, &CorruptError{key, err.Error()}
 		}
-		o.packets(x.acceptedMs, len(x.items))
+		o.countPackets(x.acceptedMs, len(x.packets))
 	case tableDeadAge:
 		if len(key) >= 11 && int64(binary.BigEndian.Uint64(key[3:])) < o.NowMs-int64(o.deadRetentionMs) {
 			o.Dead++
@@ -53,13 +53,13 @@ func (o *Overdue) Record(key, value []byte) ([]byte, error) {
 	return value, nil
 }
 
-func (o *Overdue) packets(acceptedMs int64, n int) {
+func (o *Overdue) countPackets(acceptedMs int64, n int) {
 	if acceptedMs < o.NowMs-int64(o.RetentionMs) {
 		o.Packets += n
 	}
 }
 
-func (o *Overdue) config(key, value []byte) ([]byte, error) {
+func (o *Overdue) readConfig(key, value []byte) ([]byte, error) {
 	var c Config
 	if err := c.Decode(value); err != nil {
 		return nil, &CorruptError{key, err.Error()}

@@ -19,7 +19,7 @@ func TestOverdue(t *testing.T) {
 	apply(begin+hour, publishOf("many", packet("new")))
 	apply(begin+hour, publishOf("young", packet("new")))
 
-	overdue := func(now int64, keep uint64) (*Overdue, *replica) {
+	overdue := func(now int64, keep uint64) (*Overdue, *testReplica) {
 		t.Helper()
 		o, next := &Overdue{NowMs: now, KeepMs: keep}, newReplica(t, r.opt)
 		for k, v := range r.state.all() {
@@ -32,7 +32,7 @@ func TestOverdue(t *testing.T) {
 		next.restart()
 		return o, next
 	}
-	dead := func(next *replica, now int64) int {
+	dead := func(next *testReplica, now int64) int {
 		t.Helper()
 		next.apply(at+1, entry(now, func(e *EntryBuilder) { e.AddSweep(1000) }))
 		list, _, err := next.m.DeadLetters(1, nil, nil, 100)

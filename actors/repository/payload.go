@@ -9,39 +9,39 @@ import (
 // published in. The table of payloads says who refers to which, so that each is
 // spilled on its own, and forgotten with the last of them.
 
-// refer notes that something refers to a payload.
-func (m *Machine) refer(ref *Ref, of byte, g GroupID, repo string, seq Seq) {
+// addPayloadRef notes that something refers to a payload.
+func (m *Machine) addPayloadRef(ref *Ref, owner byte, g GroupID, repo string, seq Seq) {
 	m.vbuf = appendU32(m.vbuf[:0], ref.Length)
-	m.eff.set(m.keyPayload(ref, of, g, repo, seq), m.vbuf)
+	m.eff.set(m.keyPayload(ref, owner, g, repo, seq), m.vbuf)
 }
 
-// release takes a note back, and forgets the payload if it was the last one.
-func (m *Machine) release(ref *Ref, of byte, g GroupID, repo string, seq Seq) {
-	m.eff.delete(m.keyPayload(ref, of, g, repo, seq))
-	if ref.Index <= m.spilled && !m.referred(ref) {
+// dropPayloadRef takes a note back, and forgets the payload if it was the last one.
+func (m *Machine) dropPayloadRef(ref *Ref, owner byte, g GroupID, repo string, seq Seq) {
+	m.eff.delete(m.keyPayload(ref, owner, g, repo, seq))
+	if ref.Index <= m.spilled && !m.hasPayloadRef(ref) {
 		m.eff.delete(m.keySpill(ref.Index, ref.Offset, spillSingle))
 	}
 }
 
-// referred says whether any note on the payload is left. When the state can't be
+// hasPayloadRef says whether any note on the payload is left. When the state can't be
 // read one may be.
-func (m *Machine) referred(ref *Ref) (found bool) {
+func (m *Machine) hasPayloadRef(ref *Ref) (found bool) {
 	lower := bytes.Clone(appendU32(appendU64(m.key(tablePayload), ref.Index), ref.Offset))
-	err := m.scan(lower, keyAfter(lower), func(_, _ []byte) bool {
+	err := m.scan(lower, prefixEnd(lower), func(_, _ []byte) bool {
 		found = true
 		return false
 	})
 	return found || err != nil
 }
 
-// payloads copies the payloads of an entry that are referred to one by one.
-func (s *spiller) payloads() error {
+// spillPayloads copies the spillPayloads of an entry that are referred to one by one.
+func (s *spiller) spillPayloads() error {
 	m := s.m
 	lower := bytes.Clone(appendU64(m.key(tablePayload), s.index))
 	type span struct{ offset, length uint32 }
 	var spans []span
 	bad := false
-	err := m.base.Scan(lower, keyAfter(lower), func(k, v []byte) bool {
+	err := m.state.Scan(lower, prefixEnd(lower), func(k, v []byte) bool {
 		if bad = len(v) != 4; bad {
 			return false
 		}
@@ -58,7 +58,7 @@ func (s *spiller) payloads() error {
 		return err
 	}
 	for _, x := range spans {
-		data, err := s.bytes(x.offset, x.offset+x.length)
+		data, err := s.entryBytes(x.offset, x.offset+x.length)
 		if err != nil {
 			return err
 		}

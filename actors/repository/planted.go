@@ -14,20 +14,20 @@ type delayedID struct {
 
 // delayID keeps an id for the next entry, unless that is this one.
 func (m *Machine) delayID(repo string, id []byte, seq Seq, crc uint32) bool {
-	if len(m.delayed) > 0 && m.delayed[0].due {
+	if len(m.delayedIDs) > 0 && m.delayedIDs[0].due {
 		return false
 	}
-	m.delayed = append(m.delayed, delayedID{repo: repo, id: bytes.Clone(id), seq: seq, crc: crc})
+	m.delayedIDs = append(m.delayedIDs, delayedID{repo: repo, id: bytes.Clone(id), seq: seq, crc: crc})
 	return true
 }
 
 // rememberDelayed remembers the ids of the entry before.
 func (m *Machine) rememberDelayed() {
-	for i := range m.delayed {
-		m.delayed[i].due = true
+	for i := range m.delayedIDs {
+		m.delayedIDs[i].due = true
 	}
-	for _, d := range m.delayed {
+	for _, d := range m.delayedIDs {
 		m.rememberID(d.repo, d.id, d.seq, d.crc)
 	}
-	m.delayed = nil
+	m.delayedIDs = nil
 }

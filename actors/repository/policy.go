@@ -5,41 +5,41 @@ import (
 	"encoding/binary"
 )
 
-// afterDeath does to a lane what the group's policy says, after its head failed for
+// applyOrderPolicy does to a lane what the group's policy says, after its head failed for
 // good.
-func (m *Machine) afterDeath(g *group, r *repo, l *lane, seq Seq) error {
+func (m *Machine) applyOrderPolicy(g *group, r *repo, l *lane, seq Seq) error {
 	switch g.cfg.OrderPolicy {
 	case OrderBlock: // its cursor stays below the dead packet
-		l.blocked, l.blockedIn, l.dirty = seq, l.rank, true
-		m.touch(g, r, l)
+		l.blockedSeq, l.blockedRank, l.dirty = seq, l.leaseRank, true
+		m.touchLane(g, r, l)
 		return nil
 	case OrderPark:
-		if err := m.pass(g, r, l, l.rank, seq); err != nil {
+		if err := m.advanceCursor(g, r, l, l.leaseRank, seq); err != nil {
 			return err
 		}
-		return m.park(g, r, l)
+		return m.startParking(g, r, l)
 	}
-	return m.pass(g, r, l, l.rank, seq)
+	return m.advanceCursor(g, r, l, l.leaseRank, seq)
 }
 
-// parkSlice is how many packets are parked at once with the dead letter: most lanes
+// parkAtOnce is how many packets are parked at once with the dead letter: most lanes
 // have no more.
-const parkSlice = 16
+const parkAtOnce = 16
 
-// park makes dead letters of all that waits in a lane by now, a part of it later.
-func (m *Machine) park(g *group, r *repo, l *lane) error {
-	l.parkTo, l.dirty = r.head, true
+// startParking makes dead letters of all that waits in a lane by now, a part of it later.
+func (m *Machine) startParking(g *group, r *repo, l *lane) error {
+	l.parkThrough, l.dirty = r.lastSeq, true
 	m.eff.set(m.keyParking(g.cfg.ID, r.id), nil)
-	m.touch(g, r, l)
-	_, err := m.parkLane(g, r, l, parkSlice)
+	m.touchLane(g, r, l)
+	_, err := m.parkLane(g, r, l, parkAtOnce)
 	return err
 }
 
-// parkSome goes on with lanes that are being parked, by at most limit packets.
-func (m *Machine) parkSome(limit int) error {
+// applyPark goes on with lanes that are being parked, by at most limit packets.
+func (m *Machine) applyPark(limit int) error {
 	lower := bytes.Clone(m.key(tableParking))
 	var keys [][]byte
-	err := m.parking.scan(m.scan, lower, lower, keyAfter(lower), func(k, _ []byte) bool {
+	err := m.parkingFloor.scan(m.scan, lower, lower, prefixEnd(lower), func(k, _ []byte) bool {
 		keys = append(keys, bytes.Clone(k))
 		return len(keys) < limit
 	})
@@ -63,7 +63,7 @@ func (m *Machine) parkSome(limit int) error {
 			continue
 		}
 		if len(name) == 0 {
-			n, err := m.freeLanes(g, k, left)
+			n, err := m.unblockLanes(g, k, left)
 			if err != nil {
 				return err
 			}
@@ -93,26 +93,26 @@ func (m *Machine) parkSome(limit int) error {
 func (m *Machine) parkLane(g *group, r *repo, l *lane, limit int) (n int, err error) {
 	for rank := range Rank(Ranks) {
 		for {
-			x, err := m.nextOf(g, r, l, rank, l.cursors[rank])
+			x, err := m.nextWaiting(g, r, l, rank, l.cursors[rank])
 			if err != nil {
 				return n, err
 			}
-			if x.item.seq == 0 || x.item.seq > l.parkTo {
+			if x.info.seq == 0 || x.info.seq > l.parkThrough {
 				break
 			}
 			if n == limit {
 				return n, nil
 			}
-			known := l.heads[rank].of(x.item.seq)
-			m.bury(g, r, rank, &x, ReasonParked, &known)
-			if err := m.pass(g, r, l, rank, x.item.seq); err != nil {
+			known := l.heads[rank].forPacket(x.info.seq)
+			m.addDeadLetter(g, r, rank, &x, ReasonParked, &known)
+			if err := m.advanceCursor(g, r, l, rank, x.info.seq); err != nil {
 				return n, err
 			}
 			n++
 		}
 	}
-	l.parkTo, l.dirty = 0, true
+	l.parkThrough, l.dirty = 0, true
 	m.eff.delete(m.keyParking(g.cfg.ID, r.id))
-	m.touch(g, r, l)
+	m.touchLane(g, r, l)
 	return n, nil
 }

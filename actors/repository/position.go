@@ -1,7 +1,7 @@
 package repository
 
 // checkPosition decides all but the next position of a producer.
-func (m *Machine) checkPosition(prod *producer, p *published) (PublishResult, bool) {
+func (m *Machine) checkPosition(prod *producer, p *commandPacket) (PublishResult, bool) {
 	if p.epoch < m.fenceOf(p.producer).epoch {
 		return PublishResult{Code: Fenced}, true
 	}
@@ -19,7 +19,7 @@ func (m *Machine) checkPosition(prod *producer, p *published) (PublishResult, bo
 	case p.position > prod.last+1:
 		return PublishResult{Code: Gap, Expected: prod.last + 1}, true
 	case p.position <= prod.last:
-		if seq, ok := prod.find(p.position); ok {
+		if seq, ok := prod.seqOf(p.position); ok {
 			return PublishResult{Seq: seq, Code: Duplicate}, true
 		}
 		return PublishResult{Code: TooOld, Expected: prod.last + 1}, true
@@ -27,9 +27,9 @@ func (m *Machine) checkPosition(prod *producer, p *published) (PublishResult, bo
 	return PublishResult{}, false
 }
 
-// compared completes the repeated answer to a position whose packet has an id: the first answer said whether
+// withContentCheck completes the repeated answer to a position whose packet has an id: the first answer said whether
 // the content differs from that of the packet that the id stands for, and the lost answer must say the same.
-func (m *Machine) compared(r *repo, p *published, res PublishResult) (PublishResult, error) {
+func (m *Machine) withContentCheck(r *repo, p *commandPacket, res PublishResult) (PublishResult, error) {
 	if res.Code != Duplicate || len(p.id) == 0 {
 		return res, nil
 	}
@@ -38,37 +38,37 @@ func (m *Machine) compared(r *repo, p *published, res PublishResult) (PublishRes
 	return res, err
 }
 
-// accept advances the producer's position; its next one was checked.
-func (m *Machine) accept(r *repo, p *published, prod **producer, seq Seq) {
+// advancePosition advances the producer's position; its next one was checked.
+func (m *Machine) advancePosition(r *repo, p *commandPacket, prod **producer, seq Seq) {
 	x := *prod
 	switch {
 	case x == nil:
 		x = m.addProducer(r, p.producer, p.epoch)
 		*prod = x
 	case p.epoch > x.epoch:
-		x.epoch, x.last, x.runs = p.epoch, 0, x.runs[:0]
+		x.epoch, x.last, x.ranges = p.epoch, 0, x.ranges[:0]
 	}
 	x.advance(seq)
 	x.seenMs = m.logTimeMs
 	if !x.dirty {
 		x.dirty = true
-		m.positions = append(m.positions, moved{p.producer, x})
+		m.advanced = append(m.advanced, advancedProducer{p.producer, x})
 	}
 }
 
-// moved is a producer whose position a publication advanced. Its record is written
+// advancedProducer is a producer whose position a publication advanced. Its record is written
 // once, however often producers take turns: it may be of kilobytes.
-type moved struct {
+type advancedProducer struct {
 	name []byte
 	p    *producer
 }
 
 // storePositions writes the records of the producers that a publication advanced.
 func (m *Machine) storePositions(r *repo) {
-	for i := range m.positions {
-		x := &m.positions[i]
+	for i := range m.advanced {
+		x := &m.advanced[i]
 		m.storeProducer(r, x.name, x.p)
 	}
-	clear(m.positions)
-	m.positions = m.positions[:0]
+	clear(m.advanced)
+	m.advanced = m.advanced[:0]
 }

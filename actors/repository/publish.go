@@ -7,8 +7,8 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// published is one packet of a publish command, decoded in place.
-type published struct {
+// commandPacket is one packet of a publish command, decoded in place.
+type commandPacket struct {
 	flags      byte
 	rawCRC     uint32
 	contentCRC uint32
@@ -23,14 +23,14 @@ type published struct {
 	raw        []byte
 }
 
-func (p *published) decode(d *decoder) {
+func (p *commandPacket) decode(d *decoder) {
 	p.flags = d.byte()
 	p.rawCRC, p.contentCRC = d.uint32(), d.uint32()
-	if Rank(p.flags&itemRank) >= Ranks {
+	if Rank(p.flags&packetRankMask) >= Ranks {
 		d.fail()
 	}
-	if p.flags&itemPosition != 0 {
-		if p.flags&itemSameProducer == 0 {
+	if p.flags&packetHasPosition != 0 {
+		if p.flags&packetSameProducer == 0 {
 			p.producer, p.epoch = d.bytes(), d.uvarint()
 		}
 		if p.position = d.uvarint(); len(p.producer) == 0 {
@@ -38,28 +38,28 @@ func (p *published) decode(d *decoder) {
 		}
 	}
 	p.id, p.ttlMs, p.delayMs = nil, 0, 0
-	if p.flags&itemID != 0 {
+	if p.flags&packetHasID != 0 {
 		p.id = d.bytes()
 	}
-	if p.flags&itemTTL != 0 {
+	if p.flags&packetHasTTL != 0 {
 		p.ttlMs = d.uvarint()
 	}
-	if p.flags&itemDelay != 0 {
+	if p.flags&packetHasDelay != 0 {
 		p.delayMs = d.uvarint()
 	}
 	raw := d.bytes()
 	p.offset, p.length, p.raw = d.off-len(raw), len(raw), raw
 }
 
-// publish numbers the packets of a publish command. off is where the command's
+// applyPublish numbers the packets of a applyPublish command. off is where the command's
 // body lies in the entry.
-func (m *Machine) publish(body []byte, off int) error {
+func (m *Machine) applyPublish(body []byte, off int) error {
 	d := decoder{b: body}
-	ahead := m.newScout(body)
-	m.gather()
-	passing := len(m.repos.passing)
+	prefetcher := m.newRepoPrefetcher(body)
+	m.selectPublishGroups()
+	transient := len(m.repos.transient)
 	for d.more() {
-		ahead.step()
+		prefetcher.step()
 		name := d.bytes()
 		n := d.uint32()
 		if d.err != nil {
@@ -69,53 +69,53 @@ func (m *Machine) publish(body []byte, off int) error {
 		if err != nil {
 			return err
 		}
-		p := publication{m: m, r: r, off: off}
-		if err := p.run(&d, int(n)); err != nil {
+		p := repoPublish{m: m, r: r, off: off}
+		if err := p.applyPackets(&d, int(n)); err != nil {
 			return err
 		}
 	}
 	if d.err != nil {
 		return fmt.Errorf("decode publish: %w", d.err)
 	}
-	m.strangers = len(m.repos.passing) > passing+scoutApart
+	m.cacheMissing = len(m.repos.transient) > transient+prefetchDistance
 	return nil
 }
 
-// publication is what a publish command has for one repository.
-type publication struct {
-	m        *Machine
-	r        *repo
-	off      int
-	prod     *producer // of the packets in hand
-	accepted bool
-	matched  []*group // whose variant a packet asked for
+// repoPublish is what a publish command has for one repository.
+type repoPublish struct {
+	m           *Machine
+	r           *repo
+	off         int
+	producer    *producer // of the packets in hand
+	anyAccepted bool
+	matched     []*group // whose variant a packet asked for
 }
 
-// itemHead is about what stands before a packet's bytes.
-const itemHead = 64
+// packetHeaderBytes is about what stands before a packet's bytes.
+const packetHeaderBytes = 64
 
-// expectItem has the next packet's fetched from memory: it lies behind this one's bytes.
-func (d *decoder) expectItem() { prefetch.Slice(d.b[d.off:min(d.off+itemHead, len(d.b))]) }
+// prefetchPacket has the next packet's fetched from memory: it lies behind this one's bytes.
+func (d *decoder) prefetchPacket() { prefetch.Slice(d.b[d.off:min(d.off+packetHeaderBytes, len(d.b))]) }
 
-func (b *publication) run(d *decoder, n int) error {
+func (b *repoPublish) applyPackets(d *decoder, n int) error {
 	m := b.m
-	for i := range m.runs {
-		m.runs[i] = run{index: m.index, acceptedMs: m.logTimeMs, items: m.runs[i].items[:0]}
+	for i := range m.newRuns {
+		m.newRuns[i] = run{index: m.index, acceptedMs: m.logTimeMs, packets: m.newRuns[i].packets[:0]}
 	}
-	var p published // keeps the producer from one packet to the next
+	var p commandPacket // keeps the producer from one packet to the next
 	for range n {
 		p.decode(d)
 		if d.err != nil {
 			return fmt.Errorf("decode packet: %w", d.err)
 		}
-		d.expectItem()
-		if p.flags&itemPosition != 0 && p.flags&itemSameProducer == 0 {
+		d.prefetchPacket()
+		if p.flags&packetHasPosition != 0 && p.flags&packetSameProducer == 0 {
 			var err error
-			if b.prod, err = m.loadProducer(b.r, p.producer); err != nil {
+			if b.producer, err = m.loadProducer(b.r, p.producer); err != nil {
 				return err
 			}
 		}
-		res, err := b.one(&p)
+		res, err := b.applyPacket(&p)
 		if err != nil {
 			return err
 		}
@@ -125,24 +125,24 @@ func (b *publication) run(d *decoder, n int) error {
 		m.eff.Results.Publish = append(m.eff.Results.Publish, res)
 	}
 	m.storePositions(b.r)
-	if !b.accepted {
+	if !b.anyAccepted {
 		return nil
 	}
-	if err := b.mark(); err != nil {
+	if err := b.markMatchedLanes(); err != nil {
 		return err
 	}
 	return m.storeRuns(b.r)
 }
 
-func (b *publication) one(p *published) (PublishResult, error) {
+func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 	m, r := b.m, b.r
-	if p.flags&itemExisting != 0 && r.head == 0 && m.corrected() {
+	if p.flags&packetNeedsRepo != 0 && r.lastSeq == 0 && m.levelCorrected() {
 		return PublishResult{Code: NoSpelling}, nil
 	}
-	positioned := p.flags&itemPosition != 0
+	positioned := p.flags&packetHasPosition != 0
 	if positioned {
-		if res, decided := m.checkPosition(b.prod, p); decided {
-			return m.compared(r, p, res)
+		if res, decided := m.checkPosition(b.producer, p); decided {
+			return m.withContentCheck(r, p, res)
 		}
 	}
 	if len(p.id) > 0 && !invariant.Broken(invariant.DedupOnLeader) {
@@ -152,38 +152,38 @@ func (b *publication) one(p *published) (PublishResult, error) {
 		}
 		if found {
 			if positioned { // a duplicate by id still advances the position
-				m.accept(r, p, &b.prod, seq)
+				m.advancePosition(r, p, &b.producer, seq)
 			}
 			return PublishResult{Seq: seq, Code: Duplicate, ContentDiffers: crc != p.contentCRC}, nil
 		}
 	}
-	if r.count() >= m.cfg.BacklogPackets || r.bytes+uint64(p.length) > m.cfg.BacklogBytes && r.bytes > 0 {
+	if r.retainedPackets() >= m.cfg.BacklogPackets || r.bytes+uint64(p.length) > m.cfg.BacklogBytes && r.bytes > 0 {
 		return PublishResult{Code: BacklogFull}, nil
 	}
-	if !b.accepted {
-		if err := m.openLanes(r); err != nil {
+	if !b.anyAccepted {
+		if err := m.fixLateStarts(r); err != nil {
 			return PublishResult{}, err
 		}
-		b.accepted = true
+		b.anyAccepted = true
 	}
-	r.head = max(r.head, floor(m.index)) + 1
-	m.keepPacket(r, p, b.off)
-	b.match(p.raw)
+	r.lastSeq = max(r.lastSeq, seqFloor(m.index)) + 1
+	m.addToRun(r, p, b.off)
+	b.matchVariants(p.raw)
 	if len(p.id) > 0 {
-		m.rememberID(r.id, p.id, r.head, p.contentCRC)
+		m.rememberID(r.id, p.id, r.lastSeq, p.contentCRC)
 	}
 	if positioned {
-		m.accept(r, p, &b.prod, r.head)
+		m.advancePosition(r, p, &b.producer, r.lastSeq)
 	}
-	return PublishResult{Seq: r.head, Code: OK}, nil
+	return PublishResult{Seq: r.lastSeq, Code: OK}, nil
 }
 
-// keepPacket adds an accepted packet to the run of its rank.
-func (m *Machine) keepPacket(r *repo, p *published, off int) {
-	rank := Rank(p.flags & itemRank)
-	it := runItem{
-		seq: r.head, offset: uint32(off + p.offset), length: uint32(p.length), crc: p.rawCRC,
-		flags: p.flags &^ (itemRank | itemSameProducer | itemExisting),
+// addToRun adds an accepted packet to the run of its rank.
+func (m *Machine) addToRun(r *repo, p *commandPacket, off int) {
+	rank := Rank(p.flags & packetRankMask)
+	it := runPacket{
+		seq: r.lastSeq, offset: uint32(off + p.offset), length: uint32(p.length), crc: p.rawCRC,
+		flags: p.flags &^ (packetRankMask | packetSameProducer | packetNeedsRepo),
 	}
 	if p.ttlMs > 0 {
 		it.expireMs = m.logTimeMs + int64(p.ttlMs)
@@ -201,29 +201,29 @@ func (m *Machine) keepPacket(r *repo, p *published, off int) {
 	s.last = it.seq
 	r.bytes += uint64(p.length)
 	m.statsDirty = true
-	m.stats.live[rank]++
+	m.stats.retained[rank]++
 	m.stats.bytes += uint64(p.length)
-	m.stats.arrived[rank]++
-	for _, g := range m.audience.apart {
-		if !g.asks(m.index, m.logTimeMs) || !g.counts(r.id, rank, it.seq, m.index) {
-			m.unwait(g, rank, 1)
+	m.stats.accepted[rank]++
+	for _, g := range m.publishGroups.partlyCounted {
+		if !g.receives(m.index, m.logTimeMs) || !g.hasCounted(r.id, rank, it.seq, m.index) {
+			m.subtractWaiting(g, rank, 1)
 		}
 	}
-	x := &m.runs[rank]
-	if len(x.items) == 0 {
+	x := &m.newRuns[rank]
+	if len(x.packets) == 0 {
 		x.base = it.offset
 	}
 	x.end = it.offset + it.length
-	x.items = append(x.items, it)
+	x.packets = append(x.packets, it)
 }
 
 // storeRuns writes what a repository got by this command.
 func (m *Machine) storeRuns(r *repo) error {
-	m.spareOf = laneRuns{}
-	alone := r.inline.n < mostInline && uint64(r.inline.n)+1 == r.count()
+	m.scratchOwner = runOwner{}
+	alone := r.inline.n < maxInlineRuns && uint64(r.inline.n)+1 == r.retainedPackets()
 	for rank := range Rank(Ranks) {
-		x := &m.runs[rank]
-		if len(x.items) == 0 {
+		x := &m.newRuns[rank]
+		if len(x.packets) == 0 {
 			continue
 		}
 		if alone {
@@ -232,18 +232,18 @@ func (m *Machine) storeRuns(r *repo) error {
 			m.vbuf = x.append(m.vbuf[:0])
 			m.eff.setNew(m.keyRun(r.id, rank, x.last()), m.vbuf)
 		}
-		m.noteManifest(r.id, rank, x)
+		m.addToManifest(r.id, rank, x)
 	}
-	if r.aged == 0 {
-		m.age(r)
+	if r.ageIndexMs == 0 {
+		m.addToAgeIndex(r)
 	}
 	m.touchRepo(r)
-	if err := m.wake(r); err != nil {
+	if err := m.touchActiveLanes(r); err != nil {
 		return err
 	}
 	for rank := range Rank(Ranks) {
-		if x := &m.runs[rank]; len(x.items) > 0 {
-			m.keepRun(r, rank, x) // of the lanes that are loaded by now
+		if x := &m.newRuns[rank]; len(x.packets) > 0 {
+			m.cachePublishedRun(r, rank, x) // of the lanes that are loaded by now
 		}
 	}
 	return nil

@@ -19,7 +19,7 @@ func EachPacket(entry []byte, visit func(offset int, packet []byte) error) (othe
 			return nil
 		}
 		d := decoder{b: body}
-		var p published
+		var p commandPacket
 		for d.more() {
 			d.bytes() // the repository, which the packet names as well
 			for n := d.uint32(); n > 0 && d.err == nil; n-- {

@@ -33,7 +33,7 @@ func (m *Machine) Config() Config { return m.cfg }
 
 // Retained counts the packets and bytes that the partition keeps.
 func (m *Machine) Retained() (packets, bytes uint64) {
-	for _, n := range m.stats.live {
+	for _, n := range m.stats.retained {
 		packets += n
 	}
 	return packets, m.stats.bytes
@@ -61,9 +61,9 @@ func (m *Machine) GroupByName(name string) (GroupConfig, bool) {
 // Position is where a producer stands in a repository.
 func (m *Machine) Position(repo, producer []byte) (epoch, last uint64, known bool, err error) {
 	defer m.repos.trim()
-	p, err := m.position(repo, producer)
+	p, err := m.peekProducer(repo, producer)
 	switch f := m.fenceOf(producer); {
-	case err != nil || p == nil || m.idle(p.seenMs, m.logTimeMs):
+	case err != nil || p == nil || m.idleExpired(p.seenMs, m.logTimeMs):
 		return f.epoch, 0, false, err
 	case f.epoch > p.epoch:
 		return f.epoch, 0, true, nil // nothing was accepted under it yet
@@ -71,11 +71,11 @@ func (m *Machine) Position(repo, producer []byte) (epoch, last uint64, known boo
 	return p.epoch, p.last, true, nil
 }
 
-// position finds a producer, or nil. A repository's record stays where it is in memory, if that is enough: where there
+// peekProducer finds a producer, or nil. A repository's record stays where it is in memory, if that is enough: where there
 // are very many, most are asked about once.
-func (m *Machine) position(repo, name []byte) (*producer, error) {
-	r, hash, err := m.glance(repo)
-	if err != nil || r == nil && !m.known.mayHave(hash) {
+func (m *Machine) peekProducer(repo, name []byte) (*producer, error) {
+	r, hash, err := m.peekRepoInMemory(repo)
+	if err != nil || r == nil && !m.repoFilter.mayContain(hash) {
 		return nil, err
 	}
 	if r != nil {
@@ -101,7 +101,7 @@ func (m *Machine) Receipt(repo, producer []byte, epoch, position uint64) (Seq, C
 	if err != nil || p == nil {
 		return 0, OK, err
 	}
-	res, decided := m.checkPosition(p, &published{producer: producer, epoch: epoch, position: position})
+	res, decided := m.checkPosition(p, &commandPacket{producer: producer, epoch: epoch, position: position})
 	if !decided || res.Code == Gap {
 		return 0, OK, nil
 	}
@@ -110,7 +110,7 @@ func (m *Machine) Receipt(repo, producer []byte, epoch, position uint64) (Seq, C
 
 // FindID looks up a packet id that is known at a log time; see [Machine.ResultOf] for now.
 func (m *Machine) FindID(repo, id []byte, now int64) (seq Seq, contentCRC uint32, found bool, err error) {
-	seq, at, contentCRC, found, err := m.lookID(string(repo), id)
+	seq, at, contentCRC, found, err := m.findIDWithTime(string(repo), id)
 	if !found || at+int64(m.cfg.DedupWindowMs) <= now {
 		return 0, 0, false, err
 	}
@@ -124,11 +124,11 @@ func (m *Machine) Repo(repo []byte) (info RepoInfo, ok bool, err error) {
 		return info, false, err
 	}
 	defer m.repos.trim()
-	info = RepoInfo{Head: r.head, Backlog: r.count(), BacklogBytes: r.bytes}
+	info = RepoInfo{Head: r.lastSeq, Backlog: r.retainedPackets(), BacklogBytes: r.bytes}
 	for i := range r.ranks {
 		info.Counts[i] = r.ranks[i].count
 	}
-	return info, r.head > 0, nil
+	return info, r.lastSeq > 0, nil
 }
 
 // Packets lists retained packets of all priorities in the order of their numbers.
@@ -145,7 +145,7 @@ func (m *Machine) Packets(repo []byte, from Seq, limit int, dst []StoredItem) ([
 		}
 		low := max(from, r.ranks[rank].first)
 		n := len(dst) + limit
-		for w := m.walk(r, nil, rank, low); len(dst) < n; {
+		for w := m.iterateRuns(r, nil, rank, low); len(dst) < n; {
 			x, err := w.next()
 			if err != nil {
 				return dst, err
@@ -153,8 +153,8 @@ func (m *Machine) Packets(repo []byte, from Seq, limit int, dst []StoredItem) ([
 			if x == nil {
 				break
 			}
-			for i := x.above(low - 1); i < len(x.items) && len(dst) < n; i++ {
-				dst = append(dst, StoredItem{x.items[i].seq, rank, x.ref(i), x.acceptedMs})
+			for i := x.indexAbove(low - 1); i < len(x.packets) && len(dst) < n; i++ {
+				dst = append(dst, StoredItem{x.packets[i].seq, rank, x.ref(i), x.acceptedMs})
 			}
 		}
 	}
@@ -172,29 +172,29 @@ func (d Due) Any() bool { return d.Expire || d.Sweep || d.Housekeep || d.Park ||
 // Due says which maintenance would find work at a log time.
 func (m *Machine) Due(now int64) (due Due, err error) {
 	first := func(table byte, until int64) (found bool) {
-		if e := m.scanDue(m.base.Scan, table, until, func(_, _ []byte) bool { found = true; return false }); e != nil {
+		if e := m.scanDue(m.state.Scan, table, until, func(_, _ []byte) bool { found = true; return false }); e != nil {
 			err = e
 		}
 		return found
 	}
-	due.Remove = len(m.doomed) > 0
+	due.Remove = len(m.deletedGroups) > 0
 	due.Expire = first(tableDeadline, now)
 	for _, g := range m.groups {
 		if g.cfg.TimeToLiveMs == 0 || due.Expire {
 			continue
 		}
-		list, e := m.stale(g, now, 1)
+		list, e := m.lanesPastGroupTTL(g, now, 1)
 		if due.Expire = len(list) > 0; e != nil {
 			err = e
 		}
 	}
 	parking := bytes.Clone(m.key(tableParking))
-	if e := m.parking.scan(m.base.Scan, parking, parking, keyAfter(parking), func(_, _ []byte) bool { due.Park = true; return false }); e != nil {
+	if e := m.parkingFloor.scan(m.state.Scan, parking, parking, prefixEnd(parking), func(_, _ []byte) bool { due.Park = true; return false }); e != nil {
 		err = e
 	}
-	due.Sweep = m.overBytes() || first(tableAge, now-int64(m.cfg.RetentionMs)) || first(tableDeadAge, now-int64(m.cfg.DeadRetentionMs))
-	due.Housekeep = first(tableIdle, now-int64(m.cfg.ProducerIdleMs)) || len(m.fenceAge) > 0 && m.idle(m.fenceAge[0].atMs, now)
-	if len(m.buckets) > 0 && m.expired(&m.buckets[0], now) {
+	due.Sweep = m.overRetentionBytes() || first(tableAge, now-int64(m.cfg.RetentionMs)) || first(tableDeadAge, now-int64(m.cfg.DeadRetentionMs))
+	due.Housekeep = first(tableIdleProducer, now-int64(m.cfg.ProducerIdleMs)) || len(m.fencesByAge) > 0 && m.idleExpired(m.fencesByAge[0].atMs, now)
+	if len(m.buckets) > 0 && m.bucketExpired(&m.buckets[0], now) {
 		due.Housekeep = true
 	}
 	return due, err
@@ -203,7 +203,7 @@ func (m *Machine) Due(now int64) (due Due, err error) {
 // Depths visits the groups with what waits in them by priority, and their dead letters.
 func (m *Machine) Depths(visit func(g *GroupConfig, waiting [Ranks]uint64, dead uint64)) {
 	for _, g := range m.groups {
-		visit(&g.cfg, m.waiting(g), g.dead)
+		visit(&g.cfg, m.waitingCounts(g), g.dead)
 	}
 }
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// mostBehind bounds how many groups are compared for one repository.
-const mostBehind = 8
+// maxGroupsCompared bounds how many groups are compared for one repository.
+const maxGroupsCompared = 8
 
 // Behind is the group that has settled the least of a repository, of those that have the most to do in the partition: the
 // repository's backlog waits for it. It is empty where no group has anything to do.
@@ -17,7 +17,7 @@ func (m *Machine) Behind(repo []byte) (name string, err error) {
 	}
 	defer m.repos.trim()
 	least := Seq(0)
-	for _, g := range m.busiest(mostBehind) {
+	for _, g := range m.groupsByBacklog(maxGroupsCompared) {
 		l, err := m.loadLane(g, r)
 		if err != nil {
 			return "", err
@@ -35,16 +35,16 @@ func (m *Machine) Behind(repo []byte) (name string, err error) {
 
 // Busiest is the group that has the most to settle in the partition. It is empty where no group has anything to do.
 func (m *Machine) Busiest() (name string) {
-	for _, g := range m.busiest(1) {
+	for _, g := range m.groupsByBacklog(1) {
 		name = g.cfg.Name
 	}
 	return name
 }
 
-// busiest are at most n groups that have something to settle, those with the most first.
-func (m *Machine) busiest(n int) []*group {
+// groupsByBacklog are at most n groups that have something to settle, those with the most first.
+func (m *Machine) groupsByBacklog(n int) []*group {
 	sum := func(g *group) (all uint64) {
-		for _, waits := range m.waiting(g) {
+		for _, waits := range m.waitingCounts(g) {
 			all += waits
 		}
 		return all

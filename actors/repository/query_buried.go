@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// mostBuried bounds how many dead letters of a repository are looked at for one that was redriven.
-const mostBuried = 100
+// maxDeadSearched bounds how many dead letters of a repository are looked at for one that was redriven.
+const maxDeadSearched = 100
 
 // Buried finds a packet among the dead letters: the first group that gave it up, and the number that it has there, which
 // is another one if it was redriven and failed again. It reads nothing where no group has dead letters.
@@ -16,20 +16,20 @@ func (m *Machine) Buried(repo []byte, seq Seq) (group string, at Seq, err error)
 		if g.dead == 0 {
 			continue
 		}
-		if at, err = m.buriedIn(g, repo, seq); at != 0 || err != nil {
+		if at, err = m.findDeadInGroup(g, repo, seq); at != 0 || err != nil {
 			return g.cfg.Name, at, err
 		}
 	}
 	return "", 0, nil
 }
 
-// buriedIn is the packet's number among the dead letters of a group; 0: it is none of them.
-func (m *Machine) buriedIn(g *group, repo []byte, seq Seq) (at Seq, err error) {
+// findDeadInGroup is the packet's number among the dead letters of a group; 0: it is none of them.
+func (m *Machine) findDeadInGroup(g *group, repo []byte, seq Seq) (at Seq, err error) {
 	prefix := bytes.Clone(appendU32(m.key(tableDead), uint32(g.cfg.ID)))
 	lower := appendU64(appendRepo(bytes.Clone(prefix), string(repo)), uint64(seq))
 	_, upper := deadRange(prefix, repo, nil)
 	n := 0
-	failed := m.scanDead(m.base.Scan, g.cfg.ID, lower, upper, func(k, v []byte) bool {
+	failed := m.scanDead(m.state.Scan, g.cfg.ID, lower, upper, func(k, v []byte) bool {
 		number := Seq(binary.BigEndian.Uint64(k[len(k)-8:]))
 		var x deadRecord
 		if number != seq {
@@ -38,11 +38,11 @@ func (m *Machine) buriedIn(g *group, repo []byte, seq Seq) (at Seq, err error) {
 				return false
 			}
 		}
-		if number == seq || x.of == seq || slices.Contains(x.former, seq) {
+		if number == seq || x.redriveOf == seq || slices.Contains(x.earlierSeqs, seq) {
 			at = number
 		}
 		n++
-		return at == 0 && n < mostBuried
+		return at == 0 && n < maxDeadSearched
 	})
 	if failed != nil {
 		err = failed

@@ -35,7 +35,7 @@ func (m *Machine) beginCount(g *group, r *repo, l *lane) LaneCount {
 	}
 	for rank := range Rank(Ranks) {
 		s, cursor := &r.ranks[rank], l.cursors[rank]
-		c.Waiting += l.again[rank]
+		c.Waiting += l.redriven[rank]
 		switch {
 		case s.count == 0 || cursor >= s.last:
 		case cursor < s.first:
@@ -72,26 +72,26 @@ func (m *Machine) countWaiting(c *LaneCount, rank Rank, limit int) error {
 	}
 	defer m.repos.trim()
 	after, to := c.after[rank], c.to[rank]
-	var inline window
+	var inline runCache
 	inline.reset(after + 1)
-	if err := r.inline.read(&inline, rank); err != nil {
-		return m.damagedRepo(r, err)
+	if err := r.inline.appendToCache(&inline, rank); err != nil {
+		return m.corruptRepoError(r, err)
 	}
 	for i := range inline.runs {
-		c.Waiting += uint64(inline.runs[i].above(to))
+		c.Waiting += uint64(inline.runs[i].indexAbove(to))
 	}
 	// One scan for the whole step: a walker would open one for every few packets, which costs far more than they do.
-	m.boundRuns(r.id, rank, after+1)
+	m.setRunBounds(r.id, rank, after+1)
 	c.after[rank] = to
 	var x run
 	var failed error
-	err = m.base.Scan(m.lower, m.upper, func(k, v []byte) bool {
+	err = m.state.Scan(m.lower, m.upper, func(k, v []byte) bool {
 		if err := x.decode(v); err != nil {
 			failed = &CorruptError{bytes.Clone(k), err.Error()}
 			return false
 		}
-		c.Waiting += uint64(x.above(to) - x.above(after))
-		if limit -= 1 + len(x.items)/packetsPerRecord; limit <= 0 {
+		c.Waiting += uint64(x.indexAbove(to) - x.indexAbove(after))
+		if limit -= 1 + len(x.packets)/packetsPerRecord; limit <= 0 {
 			c.after[rank] = min(x.last(), to)
 		}
 		return limit > 0 && x.last() < to
@@ -104,7 +104,7 @@ func (m *Machine) countDead(c *LaneCount, limit int) error {
 	lower := c.deadFrom
 	c.deadFrom = nil
 	var failed error
-	err := m.scanDead(m.base.Scan, c.group, lower, upper, func(k, v []byte) bool {
+	err := m.scanDead(m.state.Scan, c.group, lower, upper, func(k, v []byte) bool {
 		if len(v) < 2 || v[0] != version1 { // only the reason is needed: the failures behind it may take kilobytes
 			failed = &CorruptError{bytes.Clone(k), "dead letter without a known version and a reason"}
 			return false

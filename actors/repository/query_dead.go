@@ -23,10 +23,10 @@ type DeadLetter struct {
 }
 
 // Error is what the last attempt failed with.
-func (x *DeadLetter) Error() string { return failures(x.Failures).last() }
+func (x *DeadLetter) Error() string { return failureHistory(x.Failures).lastError() }
 
 // Worker had the packet at its last failure; empty if there was none.
-func (x *DeadLetter) Worker() Worker { return failures(x.Failures).newest().Worker }
+func (x *DeadLetter) Worker() Worker { return failureHistory(x.Failures).newest().Worker }
 
 // Cursor is where DeadLetters goes on behind the dead letter.
 func (x *DeadLetter) Cursor() []byte {
@@ -36,10 +36,10 @@ func (x *DeadLetter) Cursor() []byte {
 // deadRange bounds dead letters below prefix, of one repository if repo is given,
 // behind a cursor if there is one.
 func deadRange(prefix, repo, after []byte) (lower, upper []byte) {
-	lower, upper = bytes.Clone(prefix), keyAfter(prefix)
+	lower, upper = bytes.Clone(prefix), prefixEnd(prefix)
 	if len(repo) > 0 {
 		lower = appendRepo(lower, repo)
-		upper = keyAfter(lower)
+		upper = prefixEnd(lower)
 	}
 	if len(after) > 0 {
 		if from := append(append(bytes.Clone(prefix), after...), 0); bytes.Compare(from, lower) > 0 {
@@ -55,7 +55,7 @@ func (m *Machine) scanDead(scan scanFunc, id GroupID, lower, upper []byte, visit
 	if g == nil {
 		return scan(lower, upper, visit)
 	}
-	return g.deadFrom.scan(scan, bytes.Clone(appendU32(m.key(tableDead), uint32(id))), lower, upper, visit)
+	return g.deadFloor.scan(scan, bytes.Clone(appendU32(m.key(tableDead), uint32(id))), lower, upper, visit)
 }
 
 // DeadLetters lists a group's dead letters, of one repository if repo is given,
@@ -64,7 +64,7 @@ func (m *Machine) DeadLetters(id GroupID, repo, cursor []byte, limit int) (dead 
 	prefix := bytes.Clone(appendU32(m.key(tableDead), uint32(id)))
 	lower, upper := deadRange(prefix, repo, cursor)
 	var failed error
-	err = m.scanDead(m.base.Scan, id, lower, upper, func(k, v []byte) bool {
+	err = m.scanDead(m.state.Scan, id, lower, upper, func(k, v []byte) bool {
 		if len(dead) == limit {
 			return false
 		}
@@ -94,15 +94,15 @@ func decodeDead(id, v []byte) (DeadLetter, bool) {
 	}
 	return DeadLetter{
 		Repo: string(name), Seq: Seq(binary.BigEndian.Uint64(rest)), Reason: x.reason,
-		Attempts: x.attempts, Failures: x.failures, AtMs: x.atMs, RedriveOf: x.of, Ref: x.ref, AcceptedMs: x.accepted,
-		FirstSeq: firstSeq(x.of, x.former),
+		Attempts: x.attempts, Failures: x.failures, AtMs: x.atMs, RedriveOf: x.redriveOf, Ref: x.ref, AcceptedMs: x.acceptedMs,
+		FirstSeq: firstSeq(x.redriveOf, x.earlierSeqs),
 	}, true
 }
 
 // Dead looks one dead letter up.
 func (m *Machine) Dead(id GroupID, repo []byte, seq Seq) (DeadLetter, bool, error) {
 	key := cloneKey(m.keyDead(id, string(repo), seq))
-	v, ok, err := m.base.Get(key)
+	v, ok, err := m.state.Get(key)
 	if err != nil || !ok {
 		return DeadLetter{}, false, err
 	}

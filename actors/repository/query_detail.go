@@ -46,11 +46,11 @@ func (m *Machine) LaneDetail(id GroupID, repo []byte, now int64) (x LaneDetail, 
 		return x, err
 	}
 	if l.token != 0 {
-		x.Holder, x.LeasedMs, x.Progress = l.leaseholder(), l.leasedMs, l.heads[l.rank].seq != x.Next.Seq
+		x.Holder, x.LeasedMs, x.Progress = l.leaseholder(), l.leasedMs, l.heads[l.leaseRank].seq != x.Next.Seq
 	}
 	x.Count = m.beginCount(g, r, l)
-	if l.blocked != 0 {
-		x.Letter, _, err = m.Dead(id, repo, l.blocked)
+	if l.blockedSeq != 0 {
+		x.Letter, _, err = m.Dead(id, repo, l.blockedSeq)
 	} else if g.dead > 0 {
 		var first []DeadLetter
 		if first, _, err = m.DeadLetters(id, repo, nil, 1); len(first) > 0 {
@@ -61,19 +61,19 @@ func (m *Machine) LaneDetail(id GroupID, repo []byte, now int64) (x LaneDetail, 
 }
 
 func (m *Machine) nextPacket(g *group, r *repo, l *lane, now int64) (next NextPacket, err error) {
-	switch failed, backsOff := l.holder(now); {
+	switch failed, backsOff := l.backoffRank(now); {
 	case l.token != 0:
-		return m.firstIn(g, r, l, l.rank)
-	case l.blocked != 0:
-		return m.firstIn(g, r, l, l.blockedIn)
+		return m.describeHead(g, r, l, l.leaseRank)
+	case l.blockedSeq != 0:
+		return m.describeHead(g, r, l, l.blockedRank)
 	case backsOff:
-		return m.firstIn(g, r, l, failed)
+		return m.describeHead(g, r, l, failed)
 	}
 	for rank := range Rank(Ranks) {
-		if !waits(r, l, rank) {
+		if !hasWaiting(r, l, rank) {
 			continue
 		}
-		x, err := m.firstIn(g, r, l, rank)
+		x, err := m.describeHead(g, r, l, rank)
 		if err != nil || x.DeliverMs <= now {
 			return x, err
 		}
@@ -84,11 +84,11 @@ func (m *Machine) nextPacket(g *group, r *repo, l *lane, now int64) (next NextPa
 	return next, nil
 }
 
-func (m *Machine) firstIn(g *group, r *repo, l *lane, rank Rank) (NextPacket, error) {
-	x, err := m.nextOf(g, r, l, rank, l.cursors[rank])
-	h := l.heads[rank].of(x.item.seq)
+func (m *Machine) describeHead(g *group, r *repo, l *lane, rank Rank) (NextPacket, error) {
+	x, err := m.nextWaiting(g, r, l, rank, l.cursors[rank])
+	h := l.heads[rank].forPacket(x.info.seq)
 	return NextPacket{
-		Seq: x.item.seq, AcceptedMs: x.acceptedMs, DeliverMs: x.item.readyMs, RetryMs: h.notBeforeMs, RunnableMs: l.index[rank],
+		Seq: x.info.seq, AcceptedMs: x.acceptedMs, DeliverMs: x.info.readyMs, RetryMs: h.notBeforeMs, RunnableMs: l.readyIndexMs[rank],
 		Attempts: h.attempts, Failure: h.failures.newest(),
 	}, err
 }

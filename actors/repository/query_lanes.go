@@ -59,15 +59,15 @@ func (m *Machine) Lane(id GroupID, repo []byte) (info LaneInfo, err error) {
 	if err != nil {
 		return info, err
 	}
-	info = LaneInfo{Cursors: l.cursors, Blocked: l.blocked, Parking: l.parkTo != 0}
-	info.Matched = l.matches(g)
-	_, info.Mixed = l.ranks(r, false)
-	at, err := m.places(g, r, l)
-	next := l.rank
+	info = LaneInfo{Cursors: l.cursors, Blocked: l.blockedSeq, Parking: l.parkThrough != 0}
+	info.Matched = l.matchesVariant(g)
+	_, info.Mixed = l.rankOrder(r, false)
+	at, err := m.readyTimes(g, r, l)
+	next := l.leaseRank
 	for k := Rank(Ranks); k > 0; {
 		k--
 		if h := &l.heads[k]; h.seq != 0 {
-			info.Heads[k] = HeadInfo{h.seq, h.attempts, h.failures.last()}
+			info.Heads[k] = HeadInfo{h.seq, h.attempts, h.failures.lastError()}
 		}
 		// The lowest place is the one that is ready first.
 		if at[k] != 0 && !info.Waiting {
@@ -79,11 +79,11 @@ func (m *Machine) Lane(id GroupID, repo []byte) (info LaneInfo, err error) {
 	}
 	if info.ReadyMs <= m.logTimeMs {
 		info.ReadyMs = 0
-	} else if k, held := l.holder(m.logTimeMs); held {
+	} else if k, held := l.backoffRank(m.logTimeMs); held {
 		next = k
 	}
 	if l.token != 0 {
-		info.Token, info.Rank, info.Last, info.LeaseMs, info.Session = l.token, l.rank, l.last, l.leaseMs, l.session
+		info.Token, info.Rank, info.Last, info.LeaseMs, info.Session = l.token, l.leaseRank, l.leaseLast, l.leaseMs, l.session
 	}
 	if info.Waiting || l.token != 0 {
 		h := &info.Heads[next]
@@ -97,7 +97,7 @@ func (m *Machine) Lane(id GroupID, repo []byte) (info LaneInfo, err error) {
 // before, nil at first; next is nil at the end. Lanes that become ready only
 // later are not listed: nextReady is when the first of them does, in log time.
 func (m *Machine) Runnable(gid GroupID, after []byte, now int64, limit int, dst []LaneEvent) (lanes []LaneEvent, next []byte, nextReady int64, err error) {
-	prefix := bytes.Clone(appendU32(m.key(tableRunnable), uint32(gid)))
+	prefix := bytes.Clone(appendU32(m.key(tableReady), uint32(gid)))
 	g := m.group(gid)
 	if g == nil {
 		g = &group{}
@@ -108,7 +108,7 @@ func (m *Machine) Runnable(gid GroupID, after []byte, now int64, limit int, dst 
 	}
 	lanes = dst
 	for ; rank < Ranks; rank++ {
-		lower := appendU64(append(bytes.Clone(prefix), byte(rank)), uint64(g.runnable[rank]))
+		lower := appendU64(append(bytes.Clone(prefix), byte(rank)), uint64(g.readyFloors[rank]))
 		upper := append(bytes.Clone(prefix), byte(rank)+1)
 		first := len(after) <= 1 || Rank(after[0]) != rank // of the priority
 		if !first {
@@ -116,9 +116,9 @@ func (m *Machine) Runnable(gid GroupID, after []byte, now int64, limit int, dst 
 		}
 		full, least := false, int64(math.MaxInt64)
 		var failed error
-		err := m.base.Scan(lower, upper, func(k, v []byte) bool {
+		err := m.state.Scan(lower, upper, func(k, v []byte) bool {
 			id := k[len(prefix):]
-			name, ok := runnableRepo(id)
+			name, ok := readyKeyRepo(id)
 			if !ok {
 				failed = &CorruptError{bytes.Clone(k), "runnable index"}
 				return false
@@ -145,7 +145,7 @@ func (m *Machine) Runnable(gid GroupID, after []byte, now int64, limit int, dst 
 			err = failed
 		}
 		if first && err == nil {
-			g.runnable[rank] = least
+			g.readyFloors[rank] = least
 		}
 		if err != nil || full {
 			return lanes, next, nextReady, err
@@ -157,8 +157,8 @@ func (m *Machine) Runnable(gid GroupID, after []byte, now int64, limit int, dst 
 // RunnableAt is the cursor for Runnable at which the lanes of a priority begin.
 func RunnableAt(rank Rank) []byte { return []byte{byte(rank)} }
 
-// runnableRepo reads the repository from what follows the group in an index key.
-func runnableRepo(id []byte) ([]byte, bool) {
+// readyKeyRepo reads the repository from what follows the group in an index key.
+func readyKeyRepo(id []byte) ([]byte, bool) {
 	if len(id) < 9 {
 		return nil, false
 	}
@@ -176,7 +176,7 @@ func (m *Machine) Backfilling(id GroupID) bool {
 func (m *Machine) Leases(visit func(Lease) bool) error {
 	prefix := bytes.Clone(m.key(tableLease))
 	var failed error
-	err := m.base.Scan(prefix, keyAfter(prefix), func(k, v []byte) bool {
+	err := m.state.Scan(prefix, prefixEnd(prefix), func(k, v []byte) bool {
 		d := decoder{b: v}
 		version := d.byte()
 		x := Lease{Token: Token(d.uvarint()), LeaseMs: uint32(d.uvarint()), Session: string(d.bytes())}
@@ -216,18 +216,18 @@ func (m *Machine) OpenGrant(id GroupID, repo []byte, res *GrantResult) (session 
 	if err != nil || l.token == 0 {
 		return "", err
 	}
-	*res = GrantResult{Code: OK, Token: l.token, Rank: l.rank, Attempt: 1}
-	list, err := m.mixed(g, r, l, l.rank, l.cursors[l.rank], l.last, maxLimit)
+	*res = GrantResult{Code: OK, Token: l.token, Rank: l.leaseRank, Attempt: 1}
+	list, err := m.listWaiting(g, r, l, l.leaseRank, l.cursors[l.leaseRank], l.leaseLast, maxLimit)
 	if err != nil {
 		return "", err
 	}
 	for i := range list {
-		if list[i].item.seq <= l.last {
+		if list[i].info.seq <= l.leaseLast {
 			res.Items = append(res.Items, list[i].granted())
 		}
 	}
-	if h := &l.heads[l.rank]; len(res.Items) > 0 && res.Items[0].Seq == h.seq {
-		res.Attempt, res.Suspect = h.attempts, h.failures.silent()
+	if h := &l.heads[l.leaseRank]; len(res.Items) > 0 && res.Items[0].Seq == h.seq {
+		res.Attempt, res.Suspect = h.attempts, h.failures.allSilent()
 	}
 	return l.session, nil
 }

@@ -27,9 +27,9 @@ type Standing struct {
 	AcceptedMs int64
 }
 
-// maxRedriven bounds how many redriven packets, or dead letters, of a lane are looked
+// maxRedrivenSearched bounds how many redriven packets, or dead letters, of a lane are looked
 // at for one.
-const maxRedriven = 1024
+const maxRedrivenSearched = 1024
 
 // Standing says what became of a packet in a group that the partition knows.
 func (m *Machine) Standing(id GroupID, repo []byte, seq Seq) (x Standing, err error) {
@@ -38,11 +38,11 @@ func (m *Machine) Standing(id GroupID, repo []byte, seq Seq) (x Standing, err er
 		return x, nil
 	}
 	r, err := m.loadRepo(repo)
-	if err != nil || seq > r.head {
+	if err != nil || seq > r.lastSeq {
 		return x, err
 	}
 	defer m.repos.trim()
-	dead, ok, err := m.deadOnce(g, repo, seq)
+	dead, ok, err := m.findDeadByAnySeq(g, repo, seq)
 	if err != nil || ok {
 		return Standing{State: StateDead, Seq: dead.Seq, Dead: dead}, err
 	}
@@ -52,19 +52,19 @@ func (m *Machine) Standing(id GroupID, repo []byte, seq Seq) (x Standing, err er
 	}
 	x = Standing{State: StateDone, Seq: seq}
 	for rank := range Rank(Ranks) {
-		if l.again[rank] > 0 {
-			if found, err := m.standsAgain(g, r, l, rank, &x); err != nil || found {
+		if l.redriven[rank] > 0 {
+			if found, err := m.findRedrivenByAnySeq(g, r, l, rank, &x); err != nil || found {
 				return x, err
 			}
 		}
 		if seq <= l.cursors[rank] || r.ranks[rank].count == 0 {
 			continue
 		}
-		h, err := m.itemAfter(r, nil, rank, seq-1)
+		h, err := m.packetAfter(r, nil, rank, seq-1)
 		if err != nil {
 			return x, err
 		}
-		if h.item.seq == seq {
+		if h.info.seq == seq {
 			x.State, x.Rank = StateWaiting, rank
 			return x, nil
 		}
@@ -72,9 +72,9 @@ func (m *Machine) Standing(id GroupID, repo []byte, seq Seq) (x Standing, err er
 	return x, nil
 }
 
-// deadOnce finds the dead letter that a packet is, or became after it was redriven:
+// findDeadByAnySeq finds the dead letter that a packet is, or became after it was redriven:
 // under a higher number then.
-func (m *Machine) deadOnce(g *group, repo []byte, seq Seq) (x DeadLetter, ok bool, err error) {
+func (m *Machine) findDeadByAnySeq(g *group, repo []byte, seq Seq) (x DeadLetter, ok bool, err error) {
 	if x, ok, err = m.Dead(g.cfg.ID, repo, seq); err != nil || ok || g.dead == 0 {
 		return x, ok, err
 	}
@@ -82,17 +82,17 @@ func (m *Machine) deadOnce(g *group, repo []byte, seq Seq) (x DeadLetter, ok boo
 	lower := bytes.Clone(m.keyDead(g.cfg.ID, string(repo), seq+1))
 	looked := 0
 	var failed error
-	err = m.scanDead(m.base.Scan, g.cfg.ID, lower, keyAfter(lower[:len(lower)-8]), func(k, v []byte) bool {
+	err = m.scanDead(m.state.Scan, g.cfg.ID, lower, prefixEnd(lower[:len(lower)-8]), func(k, v []byte) bool {
 		var dead deadRecord
 		if err := dead.decode(v); err != nil {
 			failed = &CorruptError{bytes.Clone(k), err.Error()}
 			return false
 		}
-		if dead.of == seq || slices.Contains(dead.former, seq) {
+		if dead.redriveOf == seq || slices.Contains(dead.earlierSeqs, seq) {
 			x, ok = decodeDead(k[len(prefix):], v)
 		}
 		looked++
-		return !ok && looked < maxRedriven
+		return !ok && looked < maxRedrivenSearched
 	})
 	if failed != nil {
 		err = failed
@@ -100,15 +100,15 @@ func (m *Machine) deadOnce(g *group, repo []byte, seq Seq) (x DeadLetter, ok boo
 	return x, ok, err
 }
 
-// standsAgain says whether x is one of a lane's redriven packets of a priority, or was
+// findRedrivenByAnySeq says whether x is one of a lane's redriven packets of a priority, or was
 // before it was redriven.
-func (m *Machine) standsAgain(g *group, r *repo, l *lane, rank Rank, x *Standing) (found bool, err error) {
-	list, err := m.redriven(g, r, rank, max(l.cursors[rank], x.Seq-1), maxRedriven) // a redrive never lowers a number
+func (m *Machine) findRedrivenByAnySeq(g *group, r *repo, l *lane, rank Rank, x *Standing) (found bool, err error) {
+	list, err := m.listRedriven(g, r, rank, max(l.cursors[rank], x.Seq-1), maxRedrivenSearched) // a redrive never lowers a number
 	if err != nil {
 		return false, err
 	}
 	for i := range list {
-		if y := &list[i]; y.seq == x.Seq || y.of == x.Seq || slices.Contains(y.former, x.Seq) {
+		if y := &list[i]; y.seq == x.Seq || y.redriveOf == x.Seq || slices.Contains(y.earlierSeqs, x.Seq) {
 			*x = Standing{State: StateWaiting, Rank: rank, Seq: y.seq, Ref: y.ref, AcceptedMs: y.acceptedMs}
 			return true, nil
 		}

@@ -29,11 +29,11 @@ func (r *faultyReader) Scan(lower, upper []byte, visit func(k, v []byte) bool) e
 }
 
 // failEachRead runs call on a new machine once for each of its reads, which fails. The call must return that error.
-func failEachRead(t *testing.T, what string, rep *replica, call func(*Machine) error) {
+func failEachRead(t *testing.T, what string, rep *testReplica, call func(*Machine) error) {
 	t.Helper()
 	for n := 1; ; n++ {
 		r := &faultyReader{Reader: rep.state}
-		m, err := New(rep.m.part, r, Options{CachedRepositories: 8, FilterBytes: 1 << 10})
+		m, err := New(rep.m.partition, r, Options{CachedRepositories: 8, FilterBytes: 1 << 10})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -77,7 +77,7 @@ func TestEveryFailedReadIsReturned(t *testing.T) {
 func everyQuery(repo []byte, g GroupID, seq Seq) map[string]func(*Machine) error {
 	last := func(results ...any) error { err, _ := results[len(results)-1].(error); return err }
 	return map[string]func(*Machine) error{
-		"New":         func(m *Machine) error { return last(New(m.part, m.base, Options{CachedRepositories: 8})) },
+		"New":         func(m *Machine) error { return last(New(m.partition, m.state, Options{CachedRepositories: 8})) },
 		"Behind":      func(m *Machine) error { return last(m.Behind(repo)) },
 		"Buried":      func(m *Machine) error { return last(m.Buried(repo, seq)) },
 		"Dead":        func(m *Machine) error { return last(m.Dead(g, repo, seq)) },

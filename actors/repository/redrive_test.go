@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-func (c *cluster) endDead(action DeadAction, f DeadFilter, limit uint32) DeadOutcome {
+func (c *testCluster) endDead(action DeadAction, f DeadFilter, limit uint32) DeadOutcome {
 	c.t.Helper()
 	return c.do(func(e *EntryBuilder) { e.AddDead(action, &f, limit) }).Dead[0]
 }
 
 // fail has the first packet of a repository rejected by a group's worker.
-func (c *cluster) fail(g GroupID, repo string) Seq {
+func (c *testCluster) fail(g GroupID, repo string) Seq {
 	c.t.Helper()
 	x := c.mustGrant(g, repo, 1)
 	seq := x.Items[0].Seq
@@ -21,8 +21,8 @@ func (c *cluster) fail(g GroupID, repo string) Seq {
 	return seq
 }
 
-// upkeep does all maintenance that is due.
-func (c *cluster) upkeep() {
+// runMaintenance does all maintenance that is due.
+func (c *testCluster) runMaintenance() {
 	c.t.Helper()
 	for range 100 {
 		due, err := c.first().Due(c.now)
@@ -43,7 +43,7 @@ func (c *cluster) upkeep() {
 }
 
 // finish has a group's worker leave a result with the next packet, which has an id.
-func (c *cluster) finish(g GroupID, id, result string) Seq {
+func (c *testCluster) finish(g GroupID, id, result string) Seq {
 	c.t.Helper()
 	x := c.mustGrant(g, "a", 1)
 	seq := x.Items[0].Seq
@@ -85,7 +85,7 @@ func TestRedriveLeavesOtherGroupsAlone(t *testing.T) {
 	answers(2, StateDone, "of 2")
 	answers(3, StateWaiting, "")
 	c.now += 4 * hour
-	c.upkeep()
+	c.runMaintenance()
 	answers(1, StateDone, "of 1")
 	c.compare()
 }
@@ -151,12 +151,12 @@ func TestRedrivenInItsPlaceItLives(t *testing.T) {
 			for range 2 {
 				c.now += x.wait
 				c.publishOne("a", packet("behind")) // else it would be the one that is over
-				c.upkeep()
+				c.runMaintenance()
 				if out := c.endDead(DeadRedrive, DeadFilter{Group: 1, Repo: []byte("a"), Seq: seq}, 10); out.Count != 1 {
 					t.Fatalf("redrive: %+v", out)
 				}
 				c.now += 2 * minute
-				c.upkeep()
+				c.runMaintenance()
 				c.replicas[0].restart()
 				if at := c.fail(1, "a"); at != seq {
 					t.Fatalf("granted %d, want %d in its place", at, seq)
@@ -164,7 +164,7 @@ func TestRedrivenInItsPlaceItLives(t *testing.T) {
 			}
 			c.endDead(DeadRedrive, DeadFilter{Group: 1, Repo: []byte("a"), Seq: seq}, 10)
 			c.now += 7*day + 2*minute
-			c.upkeep()
+			c.runMaintenance()
 			if d, ok, err := c.first().Dead(1, []byte("a"), seq); err != nil || !ok || d.Reason != ReasonRetention {
 				t.Errorf("after another retention: %+v, %v, %v", d, ok, err)
 			}

@@ -37,8 +37,8 @@ func (m *Machine) References(visit func(Ref) error) error {
 	if err != nil {
 		return err
 	}
-	return m.scanTable(tableAgain, func(k, v []byte) error {
-		var x again
+	return m.scanTable(tableRedriven, func(k, v []byte) error {
+		var x redrivenPacket
 		if err := x.decode(v); err != nil {
 			return &CorruptError{bytes.Clone(k), err.Error()}
 		}
@@ -54,11 +54,11 @@ func (m *Machine) inlineRefs(visit func(Ref) error) error {
 		if !hasInline(v) {
 			return nil
 		}
-		*r = repo{inline: r.inline.empty()}
+		*r = repo{inline: r.inline.emptied()}
 		wrong := r.decode(v)
 		if wrong == nil {
-			wrong = r.inline.each(func(lone *loneRun) bool {
-				lone.into(&x)
+			wrong = r.inline.each(func(lone *inlineRun) bool {
+				lone.copyTo(&x)
 				err = visit(x.ref(0))
 				return err == nil
 			})
@@ -90,7 +90,7 @@ func (m *Machine) runRefs(visit func(Ref) error) error {
 		if s.count == 0 || x.last() < s.first {
 			return nil
 		}
-		for i := x.above(s.first - 1); i < len(x.items); i++ {
+		for i := x.indexAbove(s.first - 1); i < len(x.packets); i++ {
 			if err := visit(x.ref(i)); err != nil {
 				return err
 			}
@@ -102,7 +102,7 @@ func (m *Machine) runRefs(visit func(Ref) error) error {
 func (m *Machine) scanTable(table byte, visit func(k, v []byte) error) error {
 	lower := bytes.Clone(m.key(table))
 	var bad error
-	err := m.base.Scan(lower, keyAfter(lower), func(k, v []byte) bool {
+	err := m.state.Scan(lower, prefixEnd(lower), func(k, v []byte) bool {
 		bad = visit(k, v)
 		return bad == nil
 	})

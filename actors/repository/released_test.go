@@ -81,7 +81,7 @@ func replayReleased(t *testing.T, in *bufio.Reader, log int, level uint64) bool 
 }
 
 // digest is over all records but the replica's own.
-func (r *replica) digest() []byte {
+func (r *testReplica) digest() []byte {
 	h := sha256.New()
 	var sizes [8]byte
 	for x := r.state.first().logical(); x != nil; x = x.next[0].logical() {

@@ -23,13 +23,13 @@ type removalStep uint8
 const (
 	removeLanes removalStep = iota // and the packets that only they retained
 	removeDead
-	removeAgain
+	removeRedriven
 	removeResults
 	removeLaneRecords
-	removeRunnable
+	removeReadyIndex
 	removeLeases
 	removeParking
-	removed
+	removalDone
 )
 
 func (x *removal) append(b []byte) []byte {
@@ -44,7 +44,7 @@ func (x *removal) decode(d *decoder) {
 	if x.since = d.uvarint(); x.since != 0 {
 		x.step, x.after = removalStep(d.byte()), bytes.Clone(d.bytes())
 	}
-	if x.step >= removed {
+	if x.step >= removalDone {
 		d.fail()
 	}
 }
@@ -54,12 +54,12 @@ func (s removalStep) table() byte {
 	switch s {
 	case removeDead:
 		return tableDead
-	case removeAgain:
-		return tableAgain
+	case removeRedriven:
+		return tableRedriven
 	case removeLaneRecords:
 		return tableLane
-	case removeRunnable:
-		return tableRunnable
+	case removeReadyIndex:
+		return tableReady
 	case removeLeases:
 		return tableLease
 	}
@@ -68,16 +68,16 @@ func (s removalStep) table() byte {
 
 // AddDropGroup deletes a group; one that the partition does not have is none.
 func (e *EntryBuilder) AddDropGroup(g GroupID) {
-	e.begin(cmdDropGroup)
+	e.beginCommand(cmdDropGroup)
 	e.b = binary.AppendUvarint(e.b, uint64(g))
-	e.end()
+	e.endCommand()
 }
 
 // AddRemove removes what deleted groups left, about limit packets and records.
-func (e *EntryBuilder) AddRemove(limit uint32) { e.addLimit(cmdRemove, limit) }
+func (e *EntryBuilder) AddRemove(limit uint32) { e.addMaintenance(cmdRemove, limit) }
 
-// dropGroup takes a group from those that live.
-func (m *Machine) dropGroup(body []byte) error {
+// applyDropGroup takes a group from those that live.
+func (m *Machine) applyDropGroup(body []byte) error {
 	d := decoder{b: body}
 	id := GroupID(d.uvarint())
 	if d.err != nil {
@@ -87,7 +87,7 @@ func (m *Machine) dropGroup(body []byte) error {
 	if g == nil {
 		return nil
 	}
-	if err := m.flush(); err != nil { // what this entry changed of its lanes
+	if err := m.storeTouched(); err != nil { // what this entry changed of its lanes
 		return err
 	}
 	g.removal, g.dirty = removal{since: m.index}, true
@@ -97,13 +97,13 @@ func (m *Machine) dropGroup(body []byte) error {
 			break
 		}
 	}
-	m.doomed = append(m.doomed, g)
+	m.deletedGroups = append(m.deletedGroups, g)
 	return nil
 }
 
-// deleted finds a group that is being removed.
-func (m *Machine) deleted(id GroupID) *group {
-	for _, g := range m.doomed {
+// deletedGroup finds a group that is being removed.
+func (m *Machine) deletedGroup(id GroupID) *group {
+	for _, g := range m.deletedGroups {
 		if g.cfg.ID == id {
 			return g
 		}
@@ -111,14 +111,14 @@ func (m *Machine) deleted(id GroupID) *group {
 	return nil
 }
 
-// remove goes on with the removal of deleted groups.
-func (m *Machine) remove(limit int) error {
+// applyRemove goes on with the removal of deleted groups.
+func (m *Machine) applyRemove(limit int) error {
 	// What this entry has done so far must be in the tables that are read now.
-	if err := m.flush(); err != nil {
+	if err := m.storeTouched(); err != nil {
 		return err
 	}
-	for left := limit; left > 0 && len(m.doomed) > 0; {
-		g := m.doomed[0]
+	for left := limit; left > 0 && len(m.deletedGroups) > 0; {
+		g := m.deletedGroups[0]
 		n, done, err := m.removeStep(g, left)
 		if err != nil {
 			return err
@@ -130,9 +130,9 @@ func (m *Machine) remove(limit int) error {
 			continue
 		}
 		g.removal.step, g.removal.after = g.removal.step+1, nil
-		if g.removal.step == removed {
-			m.doomed = append(m.doomed[:0:0], m.doomed[1:]...)
-			m.removed = append(m.removed, g.cfg.ID)
+		if g.removal.step == removalDone {
+			m.deletedGroups = append(m.deletedGroups[:0:0], m.deletedGroups[1:]...)
+			m.removedGroups = append(m.removedGroups, g.cfg.ID)
 			m.eff.delete(m.keyGroup(g.cfg.ID))
 		}
 	}
@@ -182,10 +182,10 @@ func (m *Machine) removeRecords(g *group, table, prefix []byte, limit int) (n in
 	scan := m.scan
 	if g.removal.step == removeDead {
 		scan = func(lower, upper []byte, visit func(k, v []byte) bool) error {
-			return g.deadFrom.scan(m.scan, prefix, lower, upper, visit)
+			return g.deadFloor.scan(m.scan, prefix, lower, upper, visit)
 		}
 	}
-	err = scan(lower, keyAfter(prefix), func(k, v []byte) bool {
+	err = scan(lower, prefixEnd(prefix), func(k, v []byte) bool {
 		if len(list) == limit {
 			return false
 		}
@@ -214,17 +214,17 @@ func (m *Machine) removeRecord(g *group, key, value []byte) error {
 		if err := x.decode(value); err != nil || !ok || len(rest) != 8 {
 			return &CorruptError{key, "dead letter"}
 		}
-		m.unbury(g, string(name), Seq(binary.BigEndian.Uint64(rest)), &x)
-	case removeAgain:
+		m.deleteDeadLetter(g, string(name), Seq(binary.BigEndian.Uint64(rest)), &x)
+	case removeRedriven:
 		name, rest, ok := splitRepo(key[7:])
-		var x again
+		var x redrivenPacket
 		if err := x.decode(value); err != nil || !ok || len(rest) != 9 || rest[0] >= Ranks {
 			return &CorruptError{key, "redriven packet"}
 		}
 		x.seq = Seq(binary.BigEndian.Uint64(rest[1:]))
 		m.eff.delete(key)
 		m.eff.delete(m.keyDeadline(x.deadlineMs, string(name), Rank(rest[0]), x.seq))
-		m.release(&x.ref, payloadAgain, g.cfg.ID, string(name), x.seq)
+		m.dropPayloadRef(&x.ref, payloadRedriven, g.cfg.ID, string(name), x.seq)
 	default:
 		m.eff.delete(key)
 	}
@@ -270,23 +270,23 @@ func (m *Machine) removeLane(g *group, r *repo, limit int) (n int, done bool, er
 		if !done { // its cursors say how far it is
 			m.vbuf = l.append(m.vbuf[:0])
 			m.eff.set(m.keyLane(g.cfg.ID, r.id), m.vbuf)
-			l.fresh, l.dirty = false, false
+			l.unstored, l.dirty = false, false
 			return n, false, nil
 		}
 	}
-	m.forgetLane(r, g.cfg.ID)
+	m.evictLane(r, g.cfg.ID)
 	return n, true, nil
 }
 
-// forgetLane takes a lane from what memory holds of a repository.
-func (m *Machine) forgetLane(r *repo, id GroupID) {
+// evictLane takes a lane from what memory holds of a repository.
+func (m *Machine) evictLane(r *repo, id GroupID) {
 	for i := range r.lanes {
 		if r.lanes[i].group != id {
 			continue
 		}
 		l := r.lanes[i].lane
 		for rank := range Rank(Ranks) {
-			m.dropWindow(r, l, rank)
+			m.dropRunCache(r, l, rank)
 		}
 		m.repos.charge(r, -laneCost-len(l.session))
 		r.lanes = append(r.lanes[:i:i], r.lanes[i+1:]...)
@@ -303,13 +303,13 @@ func (m *Machine) removeRank(g *group, r *repo, l *lane, rank Rank, limit int) (
 		return 0, true, nil
 	}
 	from := max(l.cursors[rank], s.first-1)
-	low, err := m.lowestOther(g, r, rank, from)
+	low, err := m.lowestOtherCursor(g, r, rank, from)
 	if err != nil {
 		return 0, false, err
 	}
 	whole := from == s.first-1 // nothing that is retained lies below
-	var gone tally
-	for w := m.walk(r, nil, rank, from+1); from < low && !done; {
+	var gone packetTotals
+	for w := m.iterateRuns(r, nil, rank, from+1); from < low && !done; {
 		x, err := w.next()
 		if err != nil {
 			return n, false, err
@@ -317,8 +317,8 @@ func (m *Machine) removeRank(g *group, r *repo, l *lane, rank Rank, limit int) (
 		if x == nil || x.index > g.removal.since {
 			break
 		}
-		lo, hi := x.above(l.cursors[rank]), x.above(low)
-		lo = max(lo, x.above(s.first-1))
+		lo, hi := x.indexAbove(l.cursors[rank]), x.indexAbove(low)
+		lo = max(lo, x.indexAbove(s.first-1))
 		if lo >= hi {
 			break
 		}
@@ -326,19 +326,19 @@ func (m *Machine) removeRank(g *group, r *repo, l *lane, rank Rank, limit int) (
 			break
 		}
 		for i := lo; i < hi; i++ {
-			gone.add(&x.items[i])
-			m.dropDeadline(r, rank, &x.items[i])
+			gone.add(&x.packets[i])
+			m.dropDeadline(r, rank, &x.packets[i])
 		}
 		n += hi - lo
-		l.cursors[rank] = x.items[hi-1].seq
-		done = hi < len(x.items)
-		m.cutRun(r, rank, x, x.items[x.above(s.first-1):lo], x.items[hi:])
+		l.cursors[rank] = x.packets[hi-1].seq
+		done = hi < len(x.packets)
+		m.cutRun(r, rank, x, x.packets[x.indexAbove(s.first-1):lo], x.packets[hi:])
 	}
 	if n == 0 {
 		return 0, true, nil
 	}
-	m.closeWindows(r, rank)
-	m.forget(r, rank, gone)
+	m.dropRunCaches(r, rank)
+	m.subtractRetained(r, rank, gone)
 	if whole {
 		s.first = l.cursors[rank] + 1
 	}
@@ -347,10 +347,10 @@ func (m *Machine) removeRank(g *group, r *repo, l *lane, rank Rank, limit int) (
 
 // cutRun takes packets out of a run: what is left of it are those below and those
 // above, which are copied.
-func (m *Machine) cutRun(r *repo, rank Rank, x *run, below, above []runItem) {
+func (m *Machine) cutRun(r *repo, rank Rank, x *run, below, above []runPacket) {
 	rest := *x
-	rest.items = append(append([]runItem(nil), below...), above...)
-	if len(rest.items) == 0 {
+	rest.packets = append(append([]runPacket(nil), below...), above...)
+	if len(rest.packets) == 0 {
 		m.dropRun(r, rank, x)
 		return
 	}

@@ -11,7 +11,7 @@ func dropOf(g GroupID) func(*EntryBuilder) {
 }
 
 // removeAll removes what deleted groups left, and says with how many entries.
-func (c *cluster) removeAll(limit uint32) (entries int) {
+func (c *testCluster) removeAll(limit uint32) (entries int) {
 	c.t.Helper()
 	for {
 		due, err := c.first().Due(c.now)
@@ -32,12 +32,12 @@ func (c *cluster) removeAll(limit uint32) (entries int) {
 }
 
 // keysOf counts the records that a group has, by table.
-func (c *cluster) keysOf(g GroupID) map[byte]int {
+func (c *testCluster) keysOf(g GroupID) map[byte]int {
 	out := map[byte]int{}
 	id := string(appendU32(nil, uint32(g)))
 	for k := range c.replicas[0].state.all() {
 		switch k[2] {
-		case tableGroup, tableLane, tableRunnable, tableLease, tableDead, tableAgain, tableParking:
+		case tableGroup, tableLane, tableReady, tableLease, tableDead, tableRedriven, tableParking:
 			if k[3:7] == id {
 				out[k[2]]++
 			}

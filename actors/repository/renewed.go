@@ -2,21 +2,21 @@ package repository
 
 import "encoding/binary"
 
-// renewed is the packet of a priority that was redriven in its place, and when: it is the first one that waits there.
+// inPlaceRedrive is the packet of a priority that was redriven in its place, and when: it is the first one that waits there.
 // Its times to live are over and count no more, and its retention begins anew, as for a packet that is redriven at the
 // lane's end.
-type renewed struct {
+type inPlaceRedrive struct {
 	seq  Seq // 0: none
 	atMs int64
 }
 
-// renew gives the dead letter that holds a lane the times of another life.
-func (m *Machine) renew(g *group, r *repo, l *lane, dead *deadRecord, seq Seq) error {
-	if dead.of == 0 {
-		l.renewed[dead.rank] = renewed{seq, m.logTimeMs}
+// redriveInPlace gives the dead letter that holds a lane the times of another life.
+func (m *Machine) redriveInPlace(g *group, r *repo, l *lane, dead *deadRecord, seq Seq) error {
+	if dead.redriveOf == 0 {
+		l.inPlace[dead.rank] = inPlaceRedrive{seq, m.logTimeMs}
 		return nil
 	}
-	list, err := m.redriven(g, r, dead.rank, seq-1, 1)
+	list, err := m.listRedriven(g, r, dead.rank, seq-1, 1)
 	if err != nil || len(list) == 0 || list[0].seq != seq {
 		return err
 	}
@@ -24,60 +24,62 @@ func (m *Machine) renew(g *group, r *repo, l *lane, dead *deadRecord, seq Seq) e
 	m.eff.delete(m.keyDeadline(x.deadlineMs, r.id, dead.rank, seq))
 	x.deadlineMs = m.logTimeMs + int64(m.cfg.RetentionMs)
 	m.vbuf = x.append(m.vbuf[:0])
-	m.eff.set(m.keyAgain(g.cfg.ID, r.id, dead.rank, seq), m.vbuf)
+	m.eff.set(m.keyRedriven(g.cfg.ID, r.id, dead.rank, seq), m.vbuf)
 	m.eff.set(m.keyDeadline(x.deadlineMs, r.id, dead.rank, seq), nil)
 	return nil
 }
 
-// renews says whether the packet was redriven in its place.
-func (l *lane) renews(rank Rank, seq Seq) bool { return l.renewed[rank].seq == seq && seq != 0 }
-
-// outlives says for how long, in milliseconds, a packet must not expire because of the lane; 0: it may.
-func (l *lane) outlives(rank Rank, seq Seq) int64 {
-	if l.renews(rank, seq) {
-		return minute
-	}
-	return l.exempts(rank, seq)
+// isRedrivenInPlace says whether the packet was redriven in its place.
+func (l *lane) isRedrivenInPlace(rank Rank, seq Seq) bool {
+	return l.inPlace[rank].seq == seq && seq != 0
 }
 
-// retains says for how long, in milliseconds, the retention must not end a packet because of the lane; 0: it may.
-func (m *Machine) retains(l *lane, rank Rank, seq Seq) int64 {
-	if forMs := l.exempts(rank, seq); forMs != 0 || !l.renews(rank, seq) || m.overBytes() {
+// ttlExemptionMs says for how long, in milliseconds, a packet must not expire because of the lane; 0: it may.
+func (l *lane) ttlExemptionMs(rank Rank, seq Seq) int64 {
+	if l.isRedrivenInPlace(rank, seq) {
+		return minute
+	}
+	return l.exemptionMs(rank, seq)
+}
+
+// retentionExemptionMs says for how long, in milliseconds, the retention must not end a packet because of the lane; 0: it may.
+func (m *Machine) retentionExemptionMs(l *lane, rank Rank, seq Seq) int64 {
+	if forMs := l.exemptionMs(rank, seq); forMs != 0 || !l.isRedrivenInPlace(rank, seq) || m.overRetentionBytes() {
 		return forMs
 	}
-	return max(l.renewed[rank].atMs+int64(m.cfg.RetentionMs)-m.logTimeMs, 0)
+	return max(l.inPlace[rank].atMs+int64(m.cfg.RetentionMs)-m.logTimeMs, 0)
 }
 
 // Flags of what ends a lane's record. Builds that do not know them ignore it.
 const (
-	endDelayed = 1 << 0
-	endRenewed = 1 << 1 // shifted by the rank
-	endWorker  = 1 << 4
+	trailerDelayed = 1 << 0
+	trailerInPlace = 1 << 1 // shifted by the rank
+	trailerWorker  = 1 << 4
 )
 
-// appendEnd ends a lane's record with its optional parts.
-func (l *lane) appendEnd(b []byte) []byte {
+// appendTrailer ends a lane's record with its optional parts.
+func (l *lane) appendTrailer(b []byte) []byte {
 	flags := byte(0)
-	if l.delayed != 0 {
-		flags |= endDelayed
+	if l.delayedRedriven != 0 {
+		flags |= trailerDelayed
 	}
-	for k := range l.renewed {
-		if l.renewed[k].seq != 0 {
-			flags |= endRenewed << k
+	for k := range l.inPlace {
+		if l.inPlace[k].seq != 0 {
+			flags |= trailerInPlace << k
 		}
 	}
 	if l.worker != nil {
-		flags |= endWorker
+		flags |= trailerWorker
 	}
 	if flags == 0 {
 		return b
 	}
 	b = append(b, flags)
-	if l.delayed != 0 {
-		b = binary.AppendUvarint(b, l.delayed)
+	if l.delayedRedriven != 0 {
+		b = binary.AppendUvarint(b, l.delayedRedriven)
 	}
-	for k := range l.renewed {
-		if x := &l.renewed[k]; x.seq != 0 {
+	for k := range l.inPlace {
+		if x := &l.inPlace[k]; x.seq != 0 {
 			b = binary.AppendUvarint(b, uint64(x.seq))
 			b = binary.AppendUvarint(b, uint64(x.atMs))
 		}
@@ -88,20 +90,20 @@ func (l *lane) appendEnd(b []byte) []byte {
 	return b
 }
 
-func (l *lane) decodeEnd(d *decoder) {
+func (l *lane) decodeTrailer(d *decoder) {
 	if !d.more() {
 		return
 	}
 	flags := d.byte()
-	if flags&endDelayed != 0 {
-		l.delayed = d.uvarint()
+	if flags&trailerDelayed != 0 {
+		l.delayedRedriven = d.uvarint()
 	}
-	for k := range l.renewed {
-		if flags&(endRenewed<<k) != 0 {
-			l.renewed[k] = renewed{Seq(d.uvarint()), int64(d.uvarint())}
+	for k := range l.inPlace {
+		if flags&(trailerInPlace<<k) != 0 {
+			l.inPlace[k] = inPlaceRedrive{Seq(d.uvarint()), int64(d.uvarint())}
 		}
 	}
-	if flags&endWorker != 0 {
+	if flags&trailerWorker != 0 {
 		w := d.worker()
 		l.worker, l.leasedMs = &w, int64(d.uvarint())
 	}

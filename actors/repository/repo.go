@@ -18,31 +18,31 @@ type rankState struct {
 // repo is one repository's record, with the producers and lanes that were lately
 // looked at. It is a cache of the state: dropping one loses nothing.
 type repo struct {
-	id     string
-	hash   uint64 // of id, as the filter has it
-	place  uint64 // the cache's
-	head   Seq
-	bytes  uint64
-	aged   int64 // its entry in the age index; 0: none
-	ranks  [Ranks]rankState
-	inline inline
+	id         string
+	filterHash uint64 // of id, as the filter has it
+	tableHash  uint64 // the cache's
+	lastSeq    Seq
+	bytes      uint64
+	ageIndexMs int64 // its entry in the age index; 0: none
+	ranks      [Ranks]rankState
+	inline     inlineRuns
 
-	touched    bool
-	recent     bool // it was used since the cache last looked
-	again      bool // it had not been out of the cache for long
-	stored     bool // it has a record
-	producers  producers
-	lanes      []laneSlot // by group
-	cost       int        // bytes of memory, about
-	prev, next *repo      // in the cache's list
+	touched         bool
+	referenced      bool // it was used since the cache last looked
+	evictedRecently bool // it had not been out of the cache for long
+	stored          bool // it has a record
+	producers       producerSet
+	lanes           []groupLane // by group
+	cost            int         // bytes of memory, about
+	prev, next      *repo       // in the cache's list
 }
 
-type laneSlot struct {
+type groupLane struct {
 	group GroupID
 	lane  *lane
 }
 
-func (r *repo) count() (n uint64) {
+func (r *repo) retainedPackets() (n uint64) {
 	for i := range r.ranks {
 		n += r.ranks[i].count
 	}
@@ -51,53 +51,53 @@ func (r *repo) count() (n uint64) {
 
 // Flags of a repository's record.
 const (
-	repoOthers = 1 << 0 // producers have, or had, records of their own
-	repoOwn    = 1 << 1 // the repository's own producer follows, at the end
-	repoInline = 1 << 2 // packets follow, before that
-	repoRank   = 1 << 3 // shifted by the rank: its state follows
+	repoHasOtherProducers = 1 << 0 // producers have, or had, records of their own
+	repoHasInlineProducer = 1 << 1 // the repository's own producer follows, at the end
+	repoHasInlineRuns     = 1 << 2 // packets follow, before that
+	repoHasRank           = 1 << 3 // shifted by the rank: its state follows
 )
 
 func (r *repo) flags() (f byte) {
-	if r.producers.others {
-		f |= repoOthers
+	if r.producers.hasOthers {
+		f |= repoHasOtherProducers
 	}
-	if r.producers.own != nil {
-		f |= repoOwn
+	if r.producers.inline != nil {
+		f |= repoHasInlineProducer
 	}
 	if r.inline.n > 0 {
-		f |= repoInline
+		f |= repoHasInlineRuns
 	}
 	for i := range r.ranks {
 		if r.ranks[i] != (rankState{}) {
-			f |= repoRank << i
+			f |= repoHasRank << i
 		}
 	}
 	return f
 }
 
 // hasInline says that a repository's record has packets, or that it is damaged.
-func hasInline(record []byte) bool { return len(record) < 2 || record[1]&repoInline != 0 }
+func hasInline(record []byte) bool { return len(record) < 2 || record[1]&repoHasInlineRuns != 0 }
 
 // append leaves out what is as in most repositories, and of times what they have in common: there may be millions.
 func (r *repo) append(b []byte) []byte {
 	flags := r.flags()
 	b = append(b, version1, flags)
-	b = binary.AppendUvarint(b, uint64(r.head))
+	b = binary.AppendUvarint(b, uint64(r.lastSeq))
 	b = binary.AppendUvarint(b, r.bytes)
-	b = binary.AppendUvarint(b, uint64(r.aged))
+	b = binary.AppendUvarint(b, uint64(r.ageIndexMs))
 	for i := range r.ranks {
-		if s := &r.ranks[i]; flags&(repoRank<<i) != 0 {
+		if s := &r.ranks[i]; flags&(repoHasRank<<i) != 0 {
 			b = binary.AppendUvarint(b, s.count)
 			b = binary.AppendUvarint(b, uint64(s.first))
 			b = binary.AppendUvarint(b, uint64(s.last))
 			b = binary.AppendUvarint(b, s.delayed)
 		}
 	}
-	if flags&repoInline != 0 {
-		b = r.inline.append(b, r.aged)
+	if flags&repoHasInlineRuns != 0 {
+		b = r.inline.append(b, r.ageIndexMs)
 	}
-	if flags&repoOwn != 0 {
-		b = r.producers.own.appendRest(appendBytes(b, r.producers.name), r.aged)
+	if flags&repoHasInlineProducer != 0 {
+		b = r.producers.inline.appendFields(appendBytes(b, r.producers.inlineName), r.ageIndexMs)
 	}
 	return b
 }
@@ -110,55 +110,55 @@ func (r *repo) decode(b []byte) error {
 		return fmt.Errorf("unknown version %d", v)
 	}
 	flags := d.byte()
-	r.producers.others = flags&repoOthers != 0
-	r.head, r.bytes, r.aged = Seq(d.uvarint()), d.uvarint(), int64(d.uvarint())
+	r.producers.hasOthers = flags&repoHasOtherProducers != 0
+	r.lastSeq, r.bytes, r.ageIndexMs = Seq(d.uvarint()), d.uvarint(), int64(d.uvarint())
 	for i := range r.ranks {
-		if flags&(repoRank<<i) != 0 {
+		if flags&(repoHasRank<<i) != 0 {
 			r.ranks[i] = rankState{count: d.uvarint(), first: Seq(d.uvarint()), last: Seq(d.uvarint()), delayed: d.uvarint()}
 		}
 	}
-	if flags&repoInline != 0 {
-		r.inline.decode(&d, r.aged)
+	if flags&repoHasInlineRuns != 0 {
+		r.inline.decode(&d, r.ageIndexMs)
 	}
-	if flags&repoOwn == 0 || d.err != nil {
+	if flags&repoHasInlineProducer == 0 || d.err != nil {
 		return d.err
 	}
-	if name := d.bytes(); r.producers.name != string(name) {
-		r.producers.name = string(name)
+	if name := d.bytes(); r.producers.inlineName != string(name) {
+		r.producers.inlineName = string(name)
 	}
-	r.producers.own = &r.producers.room
-	return r.producers.own.decodeRest(&d, r.aged)
+	r.producers.inline = &r.producers.inlineStorage
+	return r.producers.inline.decodeFields(&d, r.ageIndexMs)
 }
 
 // loadRepo returns the repository's record; it is new and empty if there is none.
 func (m *Machine) loadRepo(id []byte) (*repo, error) {
-	r, hash, err := m.knownRepo(id)
+	r, hash, err := m.findRepo(id)
 	if r == nil && err == nil {
-		r = m.repos.blank(hash, id)
+		r = m.repos.allocate(hash, id)
 		m.repos.put(r)
 	}
 	return r, err
 }
 
-// knownRepo returns the repository's record, or nil if there surely is none, and the hash of its name.
-func (m *Machine) knownRepo(id []byte) (*repo, uint64, error) {
+// findRepo returns the repository's record, or nil if there surely is none, and the hash of its name.
+func (m *Machine) findRepo(id []byte) (*repo, uint64, error) {
 	if r := m.repos.get(id); r != nil {
 		prefetch.Object(r) // all of it is needed soon
-		return r, r.hash, nil
+		return r, r.filterHash, nil
 	}
 	hash := m.hashRepo(id)
-	record, lately := m.repos.shelf.take(hash, id)
-	if record == nil && !m.known.mayHave(hash) {
+	record, recently := m.repos.records.take(hash, id)
+	if record == nil && !m.repoFilter.mayContain(hash) {
 		return nil, hash, nil
 	}
-	r := m.repos.blank(hash, id)
-	r.again = lately
+	r := m.repos.allocate(hash, id)
+	r.evictedRecently = recently
 	if err := m.readRepo(r, record); err != nil {
 		return nil, hash, err
 	}
 	m.repos.put(r)
-	if p := r.producers.own; p != nil {
-		m.producer = r.producers.name
+	if p := r.producers.inline; p != nil {
+		m.lastProducer = r.producers.inlineName
 		m.chargeProducer(r, p)
 	}
 	return r, hash, nil
@@ -167,25 +167,25 @@ func (m *Machine) knownRepo(id []byte) (*repo, uint64, error) {
 // readRepo has r be what its record says, if it has one: that from the shelf, or else the state's.
 func (m *Machine) readRepo(r *repo, record []byte) (err error) {
 	if r.stored = record != nil; !r.stored {
-		if record, r.stored, err = m.base.Get(m.keyRepo(r.id)); err != nil || !r.stored {
+		if record, r.stored, err = m.state.Get(m.keyRepo(r.id)); err != nil || !r.stored {
 			return err
 		}
 	}
-	r.producers.name = m.producer
-	return m.damagedRepo(r, r.decode(record))
+	r.producers.inlineName = m.lastProducer
+	return m.corruptRepoError(r, r.decode(record))
 }
 
-// damagedRepo names the record that something is wrong with, if it is.
-func (m *Machine) damagedRepo(r *repo, wrong error) error {
-	if wrong == nil {
+// corruptRepoError names the record that something is wrong with, if it is.
+func (m *Machine) corruptRepoError(r *repo, cause error) error {
+	if cause == nil {
 		return nil
 	}
-	return &CorruptError{cloneKey(m.keyRepo(r.id)), wrong.Error()}
+	return &CorruptError{cloneKey(m.keyRepo(r.id)), cause.Error()}
 }
 
 // hashRepo is what the shelf and the filter know a repository by.
 func (m *Machine) hashRepo(id []byte) uint64 {
-	return hashID(m.save(appendRepo(m.key(tableRepo), id))[repoTail:])
+	return hashKeySuffix(m.keepKeyBuf(appendRepo(m.key(tableRepo), id))[repoHashOffset:])
 }
 
 // peekRepo is loadRepo for a look at very many that nobody works on: the memory for repositories
@@ -195,22 +195,22 @@ func (m *Machine) peekRepo(id []byte) (*repo, error) {
 		return r, nil
 	}
 	hash := m.hashRepo(id)
-	m.peeked = repo{id: string(id), hash: hash, inline: m.peeked.inline.empty()}
-	return &m.peeked, m.readRepo(&m.peeked, m.repos.shelf.look(hash, id))
+	m.peekedRepo = repo{id: string(id), filterHash: hash, inline: m.peekedRepo.inline.emptied()}
+	return &m.peekedRepo, m.readRepo(&m.peekedRepo, m.repos.records.peek(hash, id))
 }
 
-// glance is peekRepo for one that is in memory, or else nil. Its name is not there. The hash is the filter's.
-func (m *Machine) glance(id []byte) (r *repo, hash uint64, err error) {
+// peekRepoInMemory is peekRepo for one that is in memory, or else nil. Its name is not there. The hash is the filter's.
+func (m *Machine) peekRepoInMemory(id []byte) (r *repo, hash uint64, err error) {
 	if r := m.repos.get(id); r != nil {
-		return r, r.hash, nil
+		return r, r.filterHash, nil
 	}
 	hash = m.hashRepo(id)
-	record := m.repos.shelf.look(hash, id)
+	record := m.repos.records.peek(hash, id)
 	if record == nil {
 		return nil, hash, nil
 	}
-	m.peeked = repo{hash: hash, inline: m.peeked.inline.empty()}
-	return &m.peeked, hash, m.readRepo(&m.peeked, record)
+	m.peekedRepo = repo{filterHash: hash, inline: m.peekedRepo.inline.emptied()}
+	return &m.peekedRepo, hash, m.readRepo(&m.peekedRepo, record)
 }
 
 func (m *Machine) storeRepo(r *repo) {
@@ -220,6 +220,6 @@ func (m *Machine) storeRepo(r *repo) {
 	m.eff.set(key, m.vbuf)
 	if !r.stored {
 		r.stored = true
-		m.know(r.hash)
+		m.addToRepoFilter(r.filterHash)
 	}
 }

@@ -9,12 +9,12 @@ import (
 // its copy: none gives out as many, so that a token of before is never given again.
 const Jump = 1 << 40
 
-// floor is what the numbers given at an index lie above. With the jump that brought
+// seqFloor is what the numbers given at an index lie above. With the jump that brought
 // a partition to the index they go up as well, in each of its repositories, and in
 // those of which only lost replicas knew: what these gave to other packets is not
 // given again. Below the first jump it is nothing. It is meta.FeatureNumbers that
 // keeps programs away which do not know this.
-func floor(index uint64) Seq { return Seq(index &^ (Jump - 1)) }
+func seqFloor(index uint64) Seq { return Seq(index &^ (Jump - 1)) }
 
 // Anew is the only record of partition p when it begins at an index with nothing.
 func Anew(p PartitionID, index uint64) (key, value []byte) {
@@ -32,7 +32,7 @@ func Moved(key, value []byte, index uint64) (v []byte, keep bool) {
 	switch key[3] {
 	case metaApplied, metaSpilled:
 		return binary.BigEndian.AppendUint64(nil, index), true
-	case metaConf:
+	case metaRaftConf:
 		return nil, false
 	}
 	return bytes.Clone(value), true

@@ -3,7 +3,7 @@ package repository
 import "testing"
 
 // moved is a replica that goes on at another index from a copy of r's records.
-func (r *replica) moved(index uint64) *replica {
+func (r *testReplica) moved(index uint64) *testReplica {
 	next := newReplica(r.t, r.opt)
 	for k, v := range r.state.all() {
 		if v, keep := Moved([]byte(k), v, index); keep {

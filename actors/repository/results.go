@@ -113,7 +113,7 @@ func (r *Results) Reset() {
 	}
 }
 
-func (r *Results) ended(g GroupID, reason Reason, n int) {
+func (r *Results) countEnded(g GroupID, reason Reason, n int) {
 	for i := range r.Ended {
 		if r.Ended[i].Group == g && r.Ended[i].Reason == reason {
 			r.Ended[i].Count += n

@@ -5,33 +5,33 @@ import "math"
 // What of a repository is retained: every packet that a group has still to settle,
 // and those that no group ever asked for.
 
-// behind remembers, by the hashes of repositories, a group that had still to settle packets of one when another group
+// laggardHints remembers, by the hashes of repositories, a group that had still to settle packets of one when another group
 // last asked. It is only where a search begins, so two repositories may share a place. It outlives the repositories in
 // memory: with hundreds of groups these are evicted between any two settlements.
-type behind []GroupID
+type laggardHints []GroupID
 
-const behindPlaces = 1 << 14
+const laggardHintCount = 1 << 14
 
-func (b behind) of(r *repo) GroupID {
+func (b laggardHints) get(r *repo) GroupID {
 	if b == nil {
 		return 0
 	}
-	return b[r.hash%behindPlaces]
+	return b[r.filterHash%laggardHintCount]
 }
 
-func (b *behind) set(r *repo, g GroupID) {
+func (b *laggardHints) set(r *repo, g GroupID) {
 	if *b == nil {
-		*b = make(behind, behindPlaces)
+		*b = make(laggardHints, laggardHintCount)
 	}
-	(*b)[r.hash%behindPlaces] = g
+	(*b)[r.filterHash%laggardHintCount] = g
 }
 
-// lowestOther is the number up to which every other group has settled a priority; or any that is not above from, if
+// lowestOtherCursor is the number up to which every other group has settled a priority; or any that is not above from, if
 // that is so. The group that was behind when somebody last asked is looked at first: of many groups one is enough, as a
 // rule.
-func (m *Machine) lowestOther(g *group, r *repo, rank Rank, from Seq) (Seq, error) {
+func (m *Machine) lowestOtherCursor(g *group, r *repo, rank Rank, from Seq) (Seq, error) {
 	low, n := Seq(math.MaxUint64), len(m.groups)
-	first := m.groupAt(m.behind.of(r))
+	first := m.groupIndex(m.laggards.get(r))
 	for i := range n {
 		other := m.groups[(first+i)%n]
 		if other == g || low <= from && (other.cfg.Start != StartTime || other.backfill == nil) {
@@ -44,93 +44,93 @@ func (m *Machine) lowestOther(g *group, r *repo, rank Rank, from Seq) (Seq, erro
 			return 0, err
 		}
 		if low = min(low, l.cursors[rank]); low <= from {
-			m.behind.set(r, other.cfg.ID)
+			m.laggards.set(r, other.cfg.ID)
 		}
 	}
 	return low, nil
 }
 
-// pass moves a lane's cursor, counts what it passed, and forgets what no group
+// advanceCursor moves a lane's cursor, counts what it passed, and forgets what no group
 // needs any more: all in one walk. A cursor with nothing behind it moves to the
 // priority's end, so that a lane waits exactly if its cursor is below that.
-func (m *Machine) pass(g *group, r *repo, l *lane, rank Rank, to Seq) error {
+func (m *Machine) advanceCursor(g *group, r *repo, l *lane, rank Rank, to Seq) error {
 	from, s := l.cursors[rank], &r.ranks[rank]
 	if to <= from {
 		return nil
 	}
-	others, err := m.lowestOther(g, r, rank, from)
+	others, err := m.lowestOtherCursor(g, r, rank, from)
 	if err != nil {
 		return err
 	}
-	p := passage{m: m, g: g, r: r, rank: rank, from: from, to: to, drop: from}
+	p := cursorAdvance{m: m, g: g, r: r, rank: rank, from: from, to: to, dropThrough: from}
 	if others > from { // else another group still needs what this one passes
-		p.drop = min(others, to)
+		p.dropThrough = min(others, to)
 	}
-	p.holes = s.count > 0 && s.first <= from
+	p.retainedBelow = s.count > 0 && s.first <= from
 	if err := p.walk(l); err != nil {
 		return err
 	}
-	if l.again[rank] > 0 {
-		n, err := m.passAgain(g, r, l, rank, to)
+	if l.redriven[rank] > 0 {
+		n, err := m.deleteRedrivenThrough(g, r, l, rank, to)
 		if err != nil {
 			return err
 		}
 		p.passed += n
 	}
-	m.unwait(g, rank, p.passed)
-	if l.cursors[rank] = to; !p.more && l.again[rank] == 0 {
+	m.subtractWaiting(g, rank, p.passed)
+	if l.cursors[rank] = to; !p.more && l.redriven[rank] == 0 {
 		l.cursors[rank] = max(to, s.last)
 	}
 	if l.heads[rank].seq <= to {
-		l.heads[rank] = head{}
+		l.heads[rank] = headAttempts{}
 	}
-	if l.renewed[rank].seq <= to {
-		l.renewed[rank] = renewed{}
+	if l.inPlace[rank].seq <= to {
+		l.inPlace[rank] = inPlaceRedrive{}
 	}
 	l.dirty = true
-	m.trimWindow(r, l, rank)
-	m.touch(g, r, l)
-	if p.drop > from {
-		if m.forget(r, rank, p.forgotten); !p.holes {
-			s.first = p.drop + 1
+	m.trimRunCache(r, l, rank)
+	m.touchLane(g, r, l)
+	if p.dropThrough > from {
+		if m.subtractRetained(r, rank, p.dropped); !p.retainedBelow {
+			s.first = p.dropThrough + 1
 		}
 	}
 	return nil
 }
 
-// tally is how much of a priority goes.
-type tally struct{ packets, bytes, delayed uint64 }
+// packetTotals is how much of a priority goes.
+type packetTotals struct{ packets, bytes, delayed uint64 }
 
-func (t *tally) add(it *runItem) {
+func (t *packetTotals) add(it *runPacket) {
 	t.packets++
 	t.bytes += uint64(it.length)
-	if it.flags&itemDelay != 0 {
+	if it.flags&packetHasDelay != 0 {
 		t.delayed++
 	}
 }
 
-// passage is a lane's way from one number to another.
-type passage struct {
-	m         *Machine
-	g         *group
-	r         *repo
-	rank      Rank
-	from, to  Seq
-	drop      Seq    // what is in (from, drop] goes
-	holes     bool   // something is retained below from, that nobody asked for
-	passed    uint64 // packets in (from, to] that the group has counted
-	more      bool   // there is something behind to
-	forgotten tally
+// cursorAdvance is a lane's way from one number to another.
+type cursorAdvance struct {
+	m             *Machine
+	g             *group
+	r             *repo
+	rank          Rank
+	from, to      Seq
+	dropThrough   Seq    // what is in (from, drop] goes
+	retainedBelow bool   // something is retained below from, that nobody asked for
+	passed        uint64 // packets in (from, to] that the group has counted
+	more          bool   // there is something behind to
+	dropped       packetTotals
 }
 
-func (p *passage) walk(l *lane) error {
+func (p *cursorAdvance) walk(l *lane) error {
 	last := p.r.ranks[p.rank].last
-	for w := p.m.walk(p.r, l, p.rank, p.from+1); ; {
+	for w := p.m.iterateRuns(p.r, l, p.rank, p.from+1); ; {
 		x, err := w.next()
 		if err != nil || x == nil {
 			return err
 		}
-		if err := p.run(x); err != nil {
+		if err := p.visitRun(x); err != nil {
 			return err
 		}
 		if p.more || x.last() >= last {
@@ -139,37 +139,37 @@ func (p *passage) walk(l *lane) error {
 	}
 }
 
-func (p *passage) run(x *run) error {
-	i := x.above(p.from)
-	for ; i < len(x.items) && x.items[i].seq <= p.to; i++ {
-		it := &x.items[i]
-		if p.g.counts(p.r.id, p.rank, it.seq, x.index) {
+func (p *cursorAdvance) visitRun(x *run) error {
+	i := x.indexAbove(p.from)
+	for ; i < len(x.packets) && x.packets[i].seq <= p.to; i++ {
+		it := &x.packets[i]
+		if p.g.hasCounted(p.r.id, p.rank, it.seq, x.index) {
 			p.passed++
 		}
-		if it.seq <= p.drop {
-			p.forgotten.add(it)
+		if it.seq <= p.dropThrough {
+			p.dropped.add(it)
 			p.m.dropDeadline(p.r, p.rank, it)
 		}
 	}
-	p.more = i < len(x.items)
+	p.more = i < len(x.packets)
 	switch {
-	case p.drop <= p.from || x.first() > p.drop:
-	case p.holes: // else the numbers between would look retained
-		below, err := p.below(x)
+	case p.dropThrough <= p.from || x.first() > p.dropThrough:
+	case p.retainedBelow: // else the numbers between would look retained
+		below, err := p.packetsBelow(x)
 		if err != nil {
 			return err
 		}
-		p.m.cutRun(p.r, p.rank, x, below, x.items[x.above(p.drop):])
-	case x.last() <= p.drop:
+		p.m.cutRun(p.r, p.rank, x, below, x.packets[x.indexAbove(p.dropThrough):])
+	case x.last() <= p.dropThrough:
 		p.m.dropRun(p.r, p.rank, x)
 	}
 	return nil
 }
 
-// below is what of a run is retained, though this lane and all others are behind it:
+// packetsBelow is what of a run is retained, though this lane and all others are behind it:
 // a group that asked for it was deleted. The record says so; x may be a window's, that
 // has what others have cut since.
-func (p *passage) below(x *run) ([]runItem, error) {
+func (p *cursorAdvance) packetsBelow(x *run) ([]runPacket, error) {
 	first := p.r.ranks[p.rank].first
 	if x.first() > p.from || first > p.from {
 		return nil, nil
@@ -183,11 +183,11 @@ func (p *passage) below(x *run) ([]runItem, error) {
 	if err := stored.decode(v); err != nil {
 		return nil, &CorruptError{cloneKey(key), err.Error()}
 	}
-	return stored.items[stored.above(first-1):stored.above(p.from)], nil
+	return stored.packets[stored.indexAbove(first-1):stored.indexAbove(p.from)], nil
 }
 
 func (m *Machine) storeRun(r *repo, rank Rank, x *run) {
-	m.spareBehind(r, rank, x.last())
+	m.invalidateScratch(r, rank, x.last())
 	m.vbuf = x.append(m.vbuf[:0])
 	m.eff.set(m.keyRun(r.id, rank, x.last()), m.vbuf)
 }
@@ -199,24 +199,24 @@ func (m *Machine) dropRun(r *repo, rank Rank, x *run) {
 
 // removeRun takes a run out of where it lies. Whoever calls touches the repository.
 func (m *Machine) removeRun(r *repo, rank Rank, x *run) {
-	m.spareBehind(r, rank, x.last())
+	m.invalidateScratch(r, rank, x.last())
 	if !r.inline.drop(rank, x.last()) {
 		m.eff.delete(m.keyRun(r.id, rank, x.last()))
 	}
 }
 
-func (m *Machine) dropDeadline(r *repo, rank Rank, it *runItem) {
+func (m *Machine) dropDeadline(r *repo, rank Rank, it *runPacket) {
 	if it.expireMs != 0 {
 		m.eff.delete(m.keyDeadline(it.expireMs, r.id, rank, it.seq))
 	}
 }
 
-func (m *Machine) forget(r *repo, rank Rank, t tally) {
+func (m *Machine) subtractRetained(r *repo, rank Rank, t packetTotals) {
 	s := &r.ranks[rank]
 	s.count -= t.packets
 	s.delayed -= t.delayed
 	r.bytes -= t.bytes
-	m.stats.live[rank] -= t.packets
+	m.stats.retained[rank] -= t.packets
 	m.stats.bytes -= t.bytes
 	m.statsDirty = true
 	m.touchRepo(r)
@@ -224,41 +224,41 @@ func (m *Machine) forget(r *repo, rank Rank, t tally) {
 
 // dropFirst forgets the first retained packet of a priority; x is its run. The
 // packets before it in the run's record are forgotten too, which their number says.
-func (m *Machine) dropFirst(r *repo, rank Rank, x *run, it *runItem) {
+func (m *Machine) dropFirst(r *repo, rank Rank, x *run, it *runPacket) {
 	m.dropDeadline(r, rank, it)
 	if x.last() == it.seq {
 		m.dropRun(r, rank, x)
 	}
-	var t tally
+	var t packetTotals
 	t.add(it)
-	m.forget(r, rank, t)
+	m.subtractRetained(r, rank, t)
 	r.ranks[rank].first = it.seq + 1
 }
 
 // dropOldest forgets the first retained packet of a priority, where r.ranks says that its number is.
 func (m *Machine) dropOldest(r *repo, rank Rank) error {
 	first := r.ranks[rank].first
-	w := m.walk(r, nil, rank, first)
+	w := m.iterateRuns(r, nil, rank, first)
 	x, err := w.next()
 	if err != nil || x == nil {
 		return err
 	}
-	if it := x.items[x.above(first-1)]; it.seq == first {
+	if it := x.packets[x.indexAbove(first-1)]; it.seq == first {
 		m.dropFirst(r, rank, x, &it)
 	}
 	return nil
 }
 
-// findFirst sets where a priority begins, after its first packet went from it. rest
+// updateFirst sets where a priority begins, after its first packet went from it. rest
 // is what is left of that one's run.
-func (m *Machine) findFirst(r *repo, rank Rank, rest []runItem) error {
+func (m *Machine) updateFirst(r *repo, rank Rank, rest []runPacket) error {
 	s := &r.ranks[rank]
 	if s.count > 0 && len(rest) == 0 {
-		h, err := m.itemAfter(r, nil, rank, s.first)
+		h, err := m.packetAfter(r, nil, rank, s.first)
 		if err != nil {
 			return err
 		}
-		s.first = h.item.seq
+		s.first = h.info.seq
 	} else if len(rest) > 0 {
 		s.first = rest[0].seq
 	}

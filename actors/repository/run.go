@@ -12,10 +12,10 @@ type run struct {
 	index      uint64 // raft index of the entry
 	acceptedMs int64
 	base, end  uint32 // the packets' bytes lie in [base, end) of the entry
-	items      []runItem
+	packets    []runPacket
 }
 
-type runItem struct {
+type runPacket struct {
 	seq      Seq
 	offset   uint32
 	length   uint32
@@ -25,42 +25,42 @@ type runItem struct {
 	readyMs  int64 // 0: at once
 }
 
-// appendRest adds what follows a packet's flags, number and offset.
-func (it *runItem) appendRest(b []byte, acceptedMs int64) []byte {
+// appendFields adds what follows a packet's flags, number and offset.
+func (it *runPacket) appendFields(b []byte, acceptedMs int64) []byte {
 	b = binary.AppendUvarint(b, uint64(it.length))
 	b = binary.LittleEndian.AppendUint32(b, it.crc)
-	if it.flags&itemTTL != 0 {
+	if it.flags&packetHasTTL != 0 {
 		b = binary.AppendUvarint(b, uint64(it.expireMs-acceptedMs))
 	}
-	if it.flags&itemDelay != 0 {
+	if it.flags&packetHasDelay != 0 {
 		b = binary.AppendUvarint(b, uint64(it.readyMs-acceptedMs))
 	}
 	return b
 }
 
-func (it *runItem) decodeRest(d *decoder, acceptedMs int64) {
+func (it *runPacket) decodeFields(d *decoder, acceptedMs int64) {
 	it.length, it.crc = uint32(d.uvarint()), d.uint32()
-	if it.flags&itemTTL != 0 {
+	if it.flags&packetHasTTL != 0 {
 		it.expireMs = acceptedMs + int64(d.uvarint())
 	}
-	if it.flags&itemDelay != 0 {
+	if it.flags&packetHasDelay != 0 {
 		it.readyMs = acceptedMs + int64(d.uvarint())
 	}
 }
 
-func (r *run) first() Seq { return r.items[0].seq }
-func (r *run) last() Seq  { return r.items[len(r.items)-1].seq }
+func (r *run) first() Seq { return r.packets[0].seq }
+func (r *run) last() Seq  { return r.packets[len(r.packets)-1].seq }
 
-// above is where the run's packets above a number begin.
-func (r *run) above(seq Seq) int {
-	if r.items[0].seq > seq {
+// indexAbove is where the run's packets indexAbove a number begin.
+func (r *run) indexAbove(seq Seq) int {
+	if r.packets[0].seq > seq {
 		return 0
 	}
-	return sort.Search(len(r.items), func(i int) bool { return r.items[i].seq > seq })
+	return sort.Search(len(r.packets), func(i int) bool { return r.packets[i].seq > seq })
 }
 
 func (r *run) ref(i int) Ref {
-	it := &r.items[i]
+	it := &r.packets[i]
 	return Ref{Index: r.index, Base: r.base, Offset: it.offset, Length: it.length, CRC: it.crc}
 }
 
@@ -70,14 +70,14 @@ func (r *run) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(r.acceptedMs))
 	b = binary.AppendUvarint(b, uint64(r.base))
 	b = binary.AppendUvarint(b, uint64(r.end-r.base))
-	b = binary.AppendUvarint(b, uint64(len(r.items)))
+	b = binary.AppendUvarint(b, uint64(len(r.packets)))
 	seq, off := Seq(0), r.base
-	for i := range r.items {
-		it := &r.items[i]
+	for i := range r.packets {
+		it := &r.packets[i]
 		b = append(b, it.flags)
 		b = binary.AppendUvarint(b, uint64(it.seq-seq))
 		b = binary.AppendUvarint(b, uint64(it.offset-off))
-		b = it.appendRest(b, r.acceptedMs)
+		b = it.appendFields(b, r.acceptedMs)
 		seq, off = it.seq, it.offset+it.length
 	}
 	return b
@@ -96,15 +96,15 @@ func (r *run) decode(b []byte) error {
 	if n == 0 || n > uint64(len(b)/8) { // a packet takes eight bytes at least
 		return fmt.Errorf("run of %d packets in %d bytes", n, len(b))
 	}
-	if r.items = r.items[:0]; uint64(cap(r.items)) < n {
-		r.items = make([]runItem, 0, n)
+	if r.packets = r.packets[:0]; uint64(cap(r.packets)) < n {
+		r.packets = make([]runPacket, 0, n)
 	}
 	seq, off := Seq(0), r.base
 	for range n {
-		it := runItem{flags: d.byte()}
+		it := runPacket{flags: d.byte()}
 		it.seq = seq + Seq(d.uvarint())
 		it.offset = off + uint32(d.uvarint())
-		it.decodeRest(&d, r.acceptedMs)
+		it.decodeFields(&d, r.acceptedMs)
 		if d.err != nil {
 			return d.err
 		}
@@ -112,7 +112,7 @@ func (r *run) decode(b []byte) error {
 			return fmt.Errorf("packet %d follows packet %d", it.seq, seq)
 		}
 		seq, off = it.seq, it.offset+it.length
-		r.items = append(r.items, it)
+		r.packets = append(r.packets, it)
 	}
 	return nil
 }

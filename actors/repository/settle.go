@@ -17,8 +17,8 @@ func appendLease(b []byte, l *lane) []byte {
 	return appendBytes(b, l.session)
 }
 
-// settle ends all or a part of a lease.
-func (m *Machine) settle(body []byte) error {
+// applySettle ends all or a part of a lease.
+func (m *Machine) applySettle(body []byte) error {
 	d := decoder{b: body}
 	s := Settle{Group: GroupID(d.uvarint()), Repo: d.bytes(), Token: Token(d.uvarint()), Through: Seq(d.uvarint())}
 	switch s.Kind = SettleKind(d.byte()); {
@@ -63,25 +63,25 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 		return SettleOutcome{}, err
 	}
 	if s.Token == 0 || l.token != s.Token {
-		return SettleOutcome{Code: l.ended.again(s), Ended: true}, nil
+		return SettleOutcome{Code: l.ended.checkRepeat(s), Ended: true}, nil
 	}
-	rank, cursor := l.rank, l.cursors[l.rank]
+	rank, cursor := l.leaseRank, l.cursors[l.leaseRank]
 	through := max(cursor, s.Through)
 	if bad, err := m.badSettlement(g, r, l, s, through); bad || err != nil {
 		return SettleOutcome{Code: BadSettlement}, err
 	}
 	for i := range s.Results {
 		if q := s.Results[i].Seq; q > cursor && q <= through && len(s.Results[i].Result) > 0 {
-			if err := m.keepResult(g, r, rank, l, &s.Results[i]); err != nil {
+			if err := m.storeResult(g, r, rank, l, &s.Results[i]); err != nil {
 				return SettleOutcome{}, err
 			}
 		}
 	}
-	if err := m.pass(g, r, l, rank, through); err != nil {
+	if err := m.advanceCursor(g, r, l, rank, through); err != nil {
 		return SettleOutcome{}, err
 	}
 	out := SettleOutcome{Code: OK}
-	if s.Kind != SettleDone || l.cursors[rank] >= l.last {
+	if s.Kind != SettleDone || l.cursors[rank] >= l.leaseLast {
 		out.Ended = true
 		out.Dead, err = m.endLease(g, r, l, s)
 	}
@@ -91,50 +91,50 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 // badSettlement says whether a settlement is not of a prefix of the lease's packets,
 // up to through, and the one after it.
 func (m *Machine) badSettlement(g *group, r *repo, l *lane, s *Settle, through Seq) (bool, error) {
-	if through > l.last || s.Failed > l.last {
+	if through > l.leaseLast || s.Failed > l.leaseLast {
 		return true, nil
 	}
-	if !s.Kind.fails() {
+	if !s.Kind.isFailure() {
 		return false, nil
 	}
-	next, err := m.nextOf(g, r, l, l.rank, through)
-	return s.Failed == 0 || next.item.seq != s.Failed, err // else what lies before it is not settled
+	next, err := m.nextWaiting(g, r, l, l.leaseRank, through)
+	return s.Failed == 0 || next.info.seq != s.Failed, err // else what lies before it is not settled
 }
 
-// fails says whether the settlement names a packet that failed.
-func (k SettleKind) fails() bool { return k == SettleRetry || k == SettleDead }
+// isFailure says whether the settlement names a packet that failed.
+func (k SettleKind) isFailure() bool { return k == SettleRetry || k == SettleDead }
 
 // endLease ends the lane's lease as the settlement says.
 func (m *Machine) endLease(g *group, r *repo, l *lane, s *Settle) (dead bool, err error) {
-	rank, token, worker := l.rank, l.token, l.leaseholder()
+	rank, token, worker := l.leaseRank, l.token, l.leaseholder()
 	l.worker, l.leasedMs = nil, 0
-	l.ended.add(ended{token: token, kind: s.Kind, through: min(l.cursors[rank], l.last)})
-	complete := l.cursors[rank] >= l.last
+	l.ended.add(endedLease{token: token, kind: s.Kind, through: min(l.cursors[rank], l.leaseLast)})
+	complete := l.cursors[rank] >= l.leaseLast
 	l.token, l.leaseMs, l.dirty = 0, 0, true
-	m.touch(g, r, l)
+	m.touchLane(g, r, l)
 	if complete {
 		return false, nil
 	}
 	if s.Kind == SettleRelease {
-		l.heads[rank].release(l.cursors[rank])
+		l.heads[rank].refund(l.cursors[rank])
 		return false, nil
 	}
-	x, err := m.nextOf(g, r, l, rank, l.cursors[rank])
-	if err != nil || x.item.seq == 0 {
+	x, err := m.nextWaiting(g, r, l, rank, l.cursors[rank])
+	if err != nil || x.info.seq == 0 {
 		return false, err
 	}
-	why := Failure{AtMs: m.logTimeMs, Silent: true, Error: "lease expired"}
+	failure := Failure{AtMs: m.logTimeMs, Silent: true, Error: "lease expired"}
 	if m.level7() {
-		why.Worker = worker
+		failure.Worker = worker
 	}
-	if s.Kind.fails() {
+	if s.Kind.isFailure() {
 		l.ended[0].failed = s.Failed
-		why.Silent, why.Error = false, errorText(s.Error)
+		failure.Silent, failure.Error = false, errorText(s.Error)
 	}
 	if s.Uncharged {
-		m.failUncharged(g, l, &x, why, uint64(token))
+		m.failUncharged(g, l, &x, failure, uint64(token))
 	} else {
-		dead, err = m.fail(g, r, l, &x, why, uint64(token), s.Kind == SettleDead)
+		dead, err = m.failCharged(g, r, l, &x, failure, uint64(token), s.Kind == SettleDead)
 	}
 	if after := m.logTimeMs + int64(min(s.RetryAfterMs, maxRetryAfterMs)); !dead && s.RetryAfterMs > 0 {
 		h := &l.heads[rank]
@@ -146,7 +146,7 @@ func (m *Machine) endLease(g *group, r *repo, l *lane, s *Settle) (dead bool, er
 // errorText cuts a worker's error text to what is kept, between two characters:
 // what is not UTF-8 could not be sent to anybody again.
 func errorText(b []byte) string {
-	n := min(len(b), maxErrorKept)
+	n := min(len(b), maxErrorBytes)
 	for n > 0 && n < len(b) && !utf8.RuneStart(b[n]) {
 		n--
 	}
@@ -158,30 +158,30 @@ func (m *Machine) KnowsUncharged() bool { return m.level6() }
 
 // failUncharged backs a lane off whose head failed through no fault of its own, and takes the attempt back that the grant charged.
 // The back-off grows with the failures that are kept, as the attempts do not.
-func (m *Machine) failUncharged(g *group, l *lane, x *headOf, why Failure, seed uint64) {
-	h := &l.heads[l.rank]
-	if h.seq != x.item.seq { // it failed in mid-batch, and was not charged
-		*h = head{seq: x.item.seq}
+func (m *Machine) failUncharged(g *group, l *lane, x *storedPacket, failure Failure, seed uint64) {
+	h := &l.heads[l.leaseRank]
+	if h.seq != x.info.seq { // it failed in mid-batch, and was not charged
+		*h = headAttempts{seq: x.info.seq}
 	} else if h.attempts > 0 {
 		h.attempts--
 	}
-	h.failures = h.failures.add(why)
+	h.failures = h.failures.add(failure)
 	h.notBeforeMs = max(m.logTimeMs+g.cfg.backoff(uint32(len(h.failures)), seed), 1)
 }
 
-// fail charges the head of a lane, and either backs the lane off or gives the
+// failCharged charges the head of a lane, and either backs the lane off or gives the
 // packet up, whereupon the group's policy says what becomes of the lane.
-func (m *Machine) fail(g *group, r *repo, l *lane, x *headOf, why Failure, seed uint64, rejected bool) (dead bool, err error) {
-	h := &l.heads[l.rank]
-	if h.seq != x.item.seq { // it failed in mid-batch: this was its first attempt
-		*h = head{seq: x.item.seq, attempts: 1}
+func (m *Machine) failCharged(g *group, r *repo, l *lane, x *storedPacket, failure Failure, seed uint64, rejected bool) (dead bool, err error) {
+	h := &l.heads[l.leaseRank]
+	if h.seq != x.info.seq { // it failed in mid-batch: this was its first attempt
+		*h = headAttempts{seq: x.info.seq, attempts: 1}
 	}
-	h.failures = h.failures.add(why)
-	reason := h.verdict(g.cfg.MaxAttempts, rejected)
+	h.failures = h.failures.add(failure)
+	reason := h.deadReason(g.cfg.MaxAttempts, rejected)
 	if reason == 0 {
 		h.notBeforeMs = max(m.logTimeMs+g.cfg.backoff(h.attempts, seed), 1)
 		return false, nil
 	}
-	m.bury(g, r, l.rank, x, reason, h)
-	return true, m.afterDeath(g, r, l, x.item.seq)
+	m.addDeadLetter(g, r, l.leaseRank, x, reason, h)
+	return true, m.applyOrderPolicy(g, r, l, x.info.seq)
 }

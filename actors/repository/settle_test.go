@@ -9,23 +9,23 @@ import (
 // The same settlement twice is fine; one that says something else than what the
 // lease ended with is not.
 func TestSettlementTwice(t *testing.T) {
-	lease := func(t *testing.T) (*cluster, Token) {
+	lease := func(t *testing.T) (*testCluster, Token) {
 		c := newCluster(t)
 		c.do(settings(nil, nil))
 		c.do(func(e *EntryBuilder) { e.AddBackfill(1, 1) })
 		c.publish("a", 4)
 		return c, c.mustGrant(1, "a", 3).Token
 	}
-	say := func(c *cluster, token Token, through Seq, kind SettleKind, failed Seq) Code {
+	say := func(c *testCluster, token Token, through Seq, kind SettleKind, failed Seq) Code {
 		return c.settle(Settle{Group: 1, Repo: []byte("a"), Token: token, Through: through, Kind: kind, Failed: failed}).Code
 	}
-	type word struct {
+	type settleCase struct {
 		through Seq
 		kind    SettleKind
 		failed  Seq
 		want    Code
 	}
-	for name, list := range map[string][]word{
+	for name, list := range map[string][]settleCase{
 		"done":    {{3, SettleDone, 0, OK}, {3, SettleDone, 0, OK}, {1, SettleDone, 0, OK}, {4, SettleDone, 0, Stale}, {0, SettleRetry, 2, Stale}, {0, SettleDead, 1, Stale}, {0, SettleRelease, 0, OK}},
 		"retry":   {{1, SettleRetry, 2, OK}, {1, SettleRetry, 2, OK}, {0, SettleRetry, 2, OK}, {1, SettleDone, 0, OK}, {1, SettleDead, 2, Stale}, {2, SettleDone, 0, Stale}, {0, SettleRetry, 1, Stale}, {1, SettleRetry, 3, Stale}},
 		"dead":    {{1, SettleDead, 2, OK}, {1, SettleDead, 2, OK}, {1, SettleRetry, 2, Stale}, {2, SettleDone, 0, Stale}},
@@ -59,7 +59,7 @@ func TestErrorTextIsCut(t *testing.T) {
 	text := "x" + strings.Repeat("é", 1000)
 	c.settle(Settle{Group: 1, Repo: []byte("a"), Token: token, Kind: SettleDead, Failed: 1, Error: []byte(text)})
 	d, ok, err := c.first().Dead(1, []byte("a"), 1)
-	if err != nil || !ok || !utf8.ValidString(d.Error()) || len(d.Error()) > maxErrorKept || len(d.Error()) < maxErrorKept-4 || !strings.HasPrefix(text, d.Error()) {
+	if err != nil || !ok || !utf8.ValidString(d.Error()) || len(d.Error()) > maxErrorBytes || len(d.Error()) < maxErrorBytes-4 || !strings.HasPrefix(text, d.Error()) {
 		t.Fatalf("kept %d bytes, valid %v: %v, %v", len(d.Error()), utf8.ValidString(d.Error()), ok, err)
 	}
 }
@@ -84,7 +84,7 @@ func TestSettlementTwiceAfterOtherLeases(t *testing.T) {
 	lease := func(kind SettleKind) {
 		g := c.mustGrant(1, "a", 1)
 		s := Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Kind: kind}
-		if kind.fails() {
+		if kind.isFailure() {
 			s.Failed = g.Items[0].Seq
 		} else {
 			s.Through = g.Items[0].Seq
@@ -102,7 +102,7 @@ func TestSettlementTwiceAfterOtherLeases(t *testing.T) {
 		}
 		for i, s := range over {
 			want := OK
-			if len(over)-i > endedKept {
+			if len(over)-i > maxEndedLeases {
 				want = Stale
 			}
 			if got := c.settle(s).Code; got != want {

@@ -10,20 +10,20 @@ import (
 // What the shelf gives is what was put there last, if anything; and it has what was put there just now.
 func TestShelf(t *testing.T) {
 	const racks, names = 2, 16_000
-	s := newShelf(racks * rackBytes)
+	s := newRecordCache(racks * shardBytes)
 	rng := rand.New(rand.NewPCG(1, 2))
 	last := map[string][]byte{} // nil: taken
 	newest := ""
 	for range 300_000 {
 		id := fmt.Sprintf("repository-%d", rng.IntN(names))
-		hash := hashID([]byte(id)) &^ (1<<50 - 1) // many have the same
+		hash := hashKeySuffix([]byte(id)) &^ (1<<50 - 1) // many have the same
 		if rng.IntN(3) > 0 {
 			record := bytes.Repeat([]byte{byte(rng.Uint32())}, 1+rng.IntN(60))
 			s.put(hash, id, record)
 			last[id], newest = record, id
 			continue
 		}
-		seen := bytes.Clone(s.look(hash, []byte(id)))
+		seen := bytes.Clone(s.peek(hash, []byte(id)))
 		got, _ := s.take(hash, []byte(id))
 		if !bytes.Equal(got, seen) || (got != nil || id == newest) && !bytes.Equal(got, last[id]) {
 			t.Fatalf("%s: got %x, want %x", id, got, last[id])
@@ -32,12 +32,12 @@ func TestShelf(t *testing.T) {
 	}
 	for i := range s {
 		placed := 0
-		for _, p := range s[i].places {
+		for _, p := range s[i].locators {
 			if p != 0 {
 				placed++
 			}
 		}
-		if s[i].boards[rackBoards-1] == nil || placed == 0 || placed > rackBoards*boardBytes/leastSlot {
+		if s[i].pages[shardPages-1] == nil || placed == 0 || placed > shardPages*recordPageBytes/minSlotBytes {
 			t.Errorf("rack %d is not full, or has %d places", i, placed)
 		}
 	}
@@ -45,12 +45,12 @@ func TestShelf(t *testing.T) {
 
 // What has room stays, however often it comes and goes, and as it grows.
 func TestShelfKeepsAll(t *testing.T) {
-	s := newShelf(rackBytes)
+	s := newRecordCache(shardBytes)
 	const names = 500
 	for round := range 50 {
 		for i := range names {
 			id := fmt.Sprint(i)
-			hash := hashID([]byte(id))
+			hash := hashKeySuffix([]byte(id))
 			if got, _ := s.take(hash, []byte(id)); round > 0 && len(got) != 20+round/10 && len(got) != 20+(round-1)/10 {
 				t.Fatalf("round %d: %s has %d bytes", round, id, len(got))
 			}
@@ -64,13 +64,13 @@ func TestShelfKeepsAll(t *testing.T) {
 
 // A record that is too large, and a shelf without room, leave nothing old behind.
 func TestShelfTooLarge(t *testing.T) {
-	s := newShelf(rackBytes)
+	s := newRecordCache(shardBytes)
 	s.put(1, "a", []byte("old"))
-	s.put(1, "a", make([]byte, mostSlot))
+	s.put(1, "a", make([]byte, maxSlotBytes))
 	if got, _ := s.take(1, []byte("a")); got != nil {
 		t.Errorf("%q is there", got)
 	}
-	none := newShelf(rackBytes - 1)
+	none := newRecordCache(shardBytes - 1)
 	none.put(1, "a", []byte("x"))
 	if got, _ := none.take(1, []byte("a")); got != nil {
 		t.Errorf("%q is there without room", got)

@@ -24,7 +24,7 @@ func (m *Machine) Spelling(repo []byte) (Spelling, error) {
 	switch {
 	case err != nil:
 		return SpellingOpen, err
-	case r.head > 0:
+	case r.lastSeq > 0:
 		return SpellingTaken, nil
 	case m.JudgesNames():
 		return SpellingClosed, nil
@@ -34,17 +34,17 @@ func (m *Machine) Spelling(repo []byte) (Spelling, error) {
 
 // JudgesNames says whether packets for names that new repositories may not have are to be marked as Existing. A
 // partition without settings does not know its level yet.
-func (m *Machine) JudgesNames() bool { return m.corrected() && m.cfg.Version > 0 }
+func (m *Machine) JudgesNames() bool { return m.levelCorrected() && m.cfg.Version > 0 }
 
-// spellingMark stands between a producer's name and a spelling. It is in no UTF-8.
-const spellingMark = 0xff
+// spellingSeparator stands between a producer's name and a spelling. It is in no UTF-8.
+const spellingSeparator = 0xff
 
 // ProducerAs is the name under which a repository counts the positions of packets that were sent under another spelling
 // of its own name. A producer numbers its packets for each spelling apart, from 1: counted together, the packets of the
 // second spelling would be taken for resends of the first.
 func ProducerAs(producer, spelling []byte) []byte {
 	b := make([]byte, 0, len(producer)+1+len(spelling))
-	return append(append(append(b, producer...), spellingMark), spelling...)
+	return append(append(append(b, producer...), spellingSeparator), spelling...)
 }
 
 // fenceOf finds the fence of a producer, under whatever spelling it sends.
@@ -52,7 +52,7 @@ func (m *Machine) fenceOf(producer []byte) fence {
 	if len(m.fences) == 0 {
 		return fence{}
 	}
-	if i := bytes.IndexByte(producer, spellingMark); i >= 0 {
+	if i := bytes.IndexByte(producer, spellingSeparator); i >= 0 {
 		producer = producer[:i]
 	}
 	return m.fences[string(producer)]

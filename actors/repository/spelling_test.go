@@ -9,7 +9,7 @@ func existing(it *PublishItem) *PublishItem {
 	return it
 }
 
-func (c *cluster) spelling(want Spelling) {
+func (c *testCluster) spelling(want Spelling) {
 	c.t.Helper()
 	for _, r := range c.replicas {
 		if got, err := r.m.Spelling([]byte(oddName)); got != want || err != nil {

@@ -11,9 +11,9 @@ import (
 // decides nothing: replicas are compared without it. An entry is spilled once,
 // before the log is truncated above it; from then on its references resolve here.
 
-// noteManifest remembers which runs an entry made, so that the truncation finds
+// addToManifest remembers which runs an entry made, so that the truncation finds
 // them without a scan.
-func (m *Machine) noteManifest(repo string, rank Rank, x *run) {
+func (m *Machine) addToManifest(repo string, rank Rank, x *run) {
 	b := appendBytes(m.manifest, repo)
 	b = append(b, byte(rank))
 	b = binary.AppendUvarint(b, uint64(x.first()))
@@ -35,12 +35,12 @@ func (m *Machine) Spill(index uint64, read func() ([]byte, error), eff *Effects)
 		return fmt.Errorf("spill entry %d: %d is next", index, m.spilled+1)
 	}
 	sp := spiller{m: m, index: index, read: read}
-	if !m.survey.over(index) {
-		if err := sp.runs(); err != nil {
+	if !m.spillSurvey.isSettled(index) {
+		if err := sp.spillRuns(); err != nil {
 			return err
 		}
 	}
-	if err := sp.payloads(); err != nil {
+	if err := sp.spillPayloads(); err != nil {
 		return err
 	}
 	eff.delete(m.keyManifest(index))
@@ -52,30 +52,30 @@ func (m *Machine) Spill(index uint64, read func() ([]byte, error), eff *Effects)
 // One call of Settled looks at so many entries at most, and ends with the one in which
 // it has seen so many runs: each may cost a read of its repository.
 const (
-	settledWalk = 32
-	settledRuns = 1024
+	surveyMaxEntries = 32
+	surveyMaxRuns    = 1024
 )
 
 // Where most is settled, so many runs more may wait than are little beside the others: what waits longest
 // keeps all behind it in the log. How much is settled some entries say, by some of their runs each.
 const (
-	settledFew     = 8
-	settledSamples = 8
-	sampledRuns    = 16
+	surveySlack   = 8
+	surveySamples = 8
+	sampledRuns   = 16
 )
 
-// survey is what calls of Settled with the same bound have seen, so that what is little
+// spillSurvey is what calls of Settled with the same bound have seen, so that what is little
 // is so of all that they name, and not each time anew.
-type survey struct {
+type spillSurvey struct {
 	upTo, reached uint64
-	patient       bool
-	few           int      // settledFew, or 0
-	all, living   int      // runs, or packets of those who are patient
+	byPackets     bool
+	slack         int      // settledFew, or 0
+	all, live     int      // runs, or packets of those who are byPackets
 	settled       []uint64 // entries of which no run is referred to, and never will be again
 }
 
-// over says whether an entry's runs were all seen to be settled. Entries are asked for in order.
-func (s *survey) over(index uint64) bool {
+// isSettled says whether an entry's runs were all seen to be settled. Entries are asked for in order.
+func (s *spillSurvey) isSettled(index uint64) bool {
 	for len(s.settled) > 0 && s.settled[0] < index {
 		s.settled = s.settled[1:]
 	}
@@ -89,27 +89,27 @@ func (s *survey) over(index uint64) bool {
 //
 // Who is patient leaves what a busy repository has waiting in the log: in each entry that is one run, with
 // many packets, which its workers will soon have settled.
-func (m *Machine) Settled(upTo uint64, patient bool) (uint64, error) {
-	defer m.nearby()()
-	s := &m.survey
-	if s.upTo != upTo || s.patient != patient {
-		few, err := m.fewMayWait(upTo, patient)
+func (m *Machine) Settled(upTo uint64, byPackets bool) (uint64, error) {
+	defer m.useNearReader()()
+	s := &m.spillSurvey
+	if s.upTo != upTo || s.byPackets != byPackets {
+		few, err := m.allowedSlack(upTo, byPackets)
 		if err != nil {
 			return 0, err
 		}
-		*s = survey{upTo: upTo, patient: patient, few: few}
+		*s = spillSurvey{upTo: upTo, byPackets: byPackets, slack: few}
 	}
 	s.reached = max(s.reached, m.spilled)
-	runs, end := 0, min(upTo, s.reached+settledWalk)
-	for ; s.reached < end && runs < settledRuns; s.reached++ {
-		x, err := m.holds(s.reached+1, patient, math.MaxInt)
+	runs, end := 0, min(upTo, s.reached+surveyMaxEntries)
+	for ; s.reached < end && runs < surveyMaxRuns; s.reached++ {
+		x, err := m.measureEntry(s.reached+1, byPackets, math.MaxInt)
 		if err != nil {
 			return 0, err
 		}
-		if s.living+x.living > (s.all+x.all)/8+s.few {
+		if s.live+x.live > (s.all+x.all)/8+s.slack {
 			break
 		}
-		if s.all, s.living = s.all+x.all, s.living+x.living; x.living == 0 {
+		if s.all, s.live = s.all+x.all, s.live+x.live; x.live == 0 {
 			s.settled = append(s.settled, s.reached+1)
 		}
 		runs += x.runs
@@ -117,35 +117,35 @@ func (m *Machine) Settled(upTo uint64, patient bool) (uint64, error) {
 	return s.reached, nil
 }
 
-// fewMayWait looks at entries all over what is not spilled up to upTo.
-func (m *Machine) fewMayWait(upTo uint64, packets bool) (int, error) {
+// allowedSlack looks at entries all over what is not spilled up to upTo.
+func (m *Machine) allowedSlack(upTo uint64, packets bool) (int, error) {
 	all, living := 0, 0
-	for i := uint64(0); i < settledSamples && m.spilled < upTo; i++ {
-		x, err := m.holds(m.spilled+1+(upTo-m.spilled)*i/settledSamples, packets, sampledRuns)
+	for i := uint64(0); i < surveySamples && m.spilled < upTo; i++ {
+		x, err := m.measureEntry(m.spilled+1+(upTo-m.spilled)*i/surveySamples, packets, sampledRuns)
 		if err != nil {
 			return 0, err
 		}
-		all, living = all+x.all, living+x.living
+		all, living = all+x.all, living+x.live
 	}
 	if living > all/2 {
 		return 0, nil
 	}
-	return settledFew, nil
+	return surveySlack, nil
 }
 
-// holding is what an entry has: its runs, and what counts, runs or packets, of all of them and of those that
+// entryUsage is what an entry has: its runs, and what counts, runs or packets, of all of them and of those that
 // are still referred to.
-type holding struct{ runs, all, living int }
+type entryUsage struct{ runs, all, live int }
 
-// holds looks at the first runs of an entry, at most so many.
-func (m *Machine) holds(index uint64, packets bool, most int) (x holding, err error) {
+// measureEntry looks at the first runs of an entry, at most so many.
+func (m *Machine) measureEntry(index uint64, packets bool, maxRuns int) (x entryUsage, err error) {
 	key := bytes.Clone(m.keyManifest(index))
-	v, ok, err := m.base.Get(key)
+	v, ok, err := m.state.Get(key)
 	if err != nil || !ok {
 		return x, err
 	}
 	d := decoder{b: bytes.Clone(v)}
-	for x.runs < most && d.more() {
+	for x.runs < maxRuns && d.more() {
 		repo, rank, first := d.bytes(), Rank(d.byte()), Seq(d.uvarint())
 		last := first + Seq(d.uvarint())
 		if d.err != nil || rank >= Ranks {
@@ -162,7 +162,7 @@ func (m *Machine) holds(index uint64, packets bool, most int) (x holding, err er
 		if !packets {
 			all, living = 1, min(living, 1)
 		}
-		x.runs, x.all, x.living = x.runs+1, x.all+all, x.living+living
+		x.runs, x.all, x.live = x.runs+1, x.all+all, x.live+living
 	}
 	return x, nil
 }
@@ -174,7 +174,7 @@ type spiller struct {
 	data  []byte
 }
 
-func (s *spiller) bytes(from, to uint32) ([]byte, error) {
+func (s *spiller) entryBytes(from, to uint32) ([]byte, error) {
 	if s.data == nil {
 		var err error
 		if s.data, err = s.read(); err != nil {
@@ -187,12 +187,12 @@ func (s *spiller) bytes(from, to uint32) ([]byte, error) {
 	return s.data[from:to], nil
 }
 
-// runs copies what lives of the entry's runs.
-func (s *spiller) runs() error {
+// spillRuns copies what lives of the entry's spillRuns.
+func (s *spiller) spillRuns() error {
 	m := s.m
-	defer m.nearby()()
+	defer m.useNearReader()()
 	key := bytes.Clone(m.keyManifest(s.index))
-	v, ok, err := m.base.Get(key)
+	v, ok, err := m.state.Get(key)
 	if err != nil || !ok {
 		return err
 	}
@@ -210,7 +210,7 @@ func (s *spiller) runs() error {
 		if r.ranks[rank].count == 0 || last < r.ranks[rank].first {
 			continue // settled: nothing refers to it
 		}
-		if err := s.run(r, rank, first, last); err != nil {
+		if err := s.spillRun(r, rank, first, last); err != nil {
 			return err
 		}
 	}
@@ -220,24 +220,24 @@ func (s *spiller) runs() error {
 	return nil
 }
 
-func (s *spiller) run(r *repo, rank Rank, first, last Seq) error {
+func (s *spiller) spillRun(r *repo, rank Rank, first, last Seq) error {
 	m := s.m
-	for w := m.walk(r, nil, rank, max(first, r.ranks[rank].first)); ; {
+	for w := m.iterateRuns(r, nil, rank, max(first, r.ranks[rank].first)); ; {
 		x, err := w.next()
 		if err != nil || x == nil || x.first() > last {
 			return err
 		}
 		if x.index == s.index {
-			return s.copy(x, x.above(r.ranks[rank].first-1))
+			return s.copyRun(x, x.indexAbove(r.ranks[rank].first-1))
 		}
 	}
 }
 
-// copy keeps a run's payloads from its first retained packet on.
-func (s *spiller) copy(x *run, live int) error {
-	m, from := s.m, x.items[live].offset
-	to := x.items[len(x.items)-1].offset + x.items[len(x.items)-1].length
-	data, err := s.bytes(from, to)
+// copyRun keeps a run's payloads from its first retained packet on.
+func (s *spiller) copyRun(x *run, live int) error {
+	m, from := s.m, x.packets[live].offset
+	to := x.packets[len(x.packets)-1].offset + x.packets[len(x.packets)-1].length
+	data, err := s.entryBytes(from, to)
 	if err != nil {
 		return err
 	}
@@ -252,15 +252,15 @@ func (m *Machine) dropSpill(index uint64, base uint32) {
 		return
 	}
 	m.eff.delete(m.keySpill(index, base, spillRun))
-	if x := &m.unspilled; x.index == index && x.base == base {
+	if x := &m.lastSpilledRun; x.index == index && x.base == base {
 		*x = spilledRun{}
 	}
 }
 
-// rescue gives a new dead letter its own copy, if its run is spilled already: the
+// spillSeparately gives a new dead letter its own copy, if its run is spilled already: the
 // run's copy goes with the run. What can't be read stays unread, and is named
 // when somebody asks for it.
-func (m *Machine) rescue(ref Ref) {
+func (m *Machine) spillSeparately(ref Ref) {
 	if ref.Index > m.spilled {
 		return
 	}
@@ -282,12 +282,12 @@ func (m *Machine) spilledBytes(ref Ref, kind byte, base uint32) ([]byte, bool, e
 	}
 	data, ok := payloadIn(v, ref)
 	if !ok {
-		return nil, false, outside(key)
+		return nil, false, refOutsideError(key)
 	}
 	return bytes.Clone(data), true, nil
 }
 
-func outside(key []byte) error {
+func refOutsideError(key []byte) error {
 	return &CorruptError{bytes.Clone(key), "reference outside of the record"}
 }
 
@@ -314,7 +314,7 @@ type spilledRun struct {
 
 // spilledRecord returns the spill's record of the run that ref's payload was published in, or nil if it is not there.
 func (m *Machine) spilledRecord(ref Ref) ([]byte, error) {
-	x := &m.unspilled
+	x := &m.lastSpilledRun
 	if x.record == nil || x.index != ref.Index || x.base != ref.Base {
 		v, ok, err := m.get(m.keySpill(ref.Index, ref.Base, spillRun))
 		if err != nil || !ok {
@@ -341,7 +341,7 @@ func (m *Machine) ReadSpill(ref Ref) ([]byte, bool, error) {
 	// It left the run before that was spilled, and lies by itself.
 	data, ok, err := m.spilledBytes(ref, spillSingle, ref.Offset)
 	if err == nil && !ok {
-		err = outside(m.keySpill(ref.Index, ref.Base, spillRun))
+		err = refOutsideError(m.keySpill(ref.Index, ref.Base, spillRun))
 	}
 	return data, ok, err
 }

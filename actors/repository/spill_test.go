@@ -124,7 +124,7 @@ func TestSettledLooksAtFewRepositories(t *testing.T) {
 		if next <= to {
 			t.Fatalf("it ends at entry %d of %d", next, c.index())
 		}
-		if most := settledRuns + repos + settledWalk; x.state.gets > most {
+		if most := surveyMaxRuns + repos + surveyMaxEntries; x.state.gets > most {
 			t.Fatalf("%d reads at once, want at most %d", x.state.gets, most)
 		}
 		to = next
@@ -135,7 +135,7 @@ func TestSettledLooksAtFewRepositories(t *testing.T) {
 }
 
 // spillAll spills all that a replica has applied.
-func (c *cluster) spillAll(x *replica) {
+func (c *testCluster) spillAll(x *testReplica) {
 	c.t.Helper()
 	for i := x.m.Spilled() + 1; i <= c.index(); i++ {
 		x.eff.Reset()

@@ -26,20 +26,20 @@ func (w *Standalone) Scan(lower, upper []byte, visit func(key, value []byte) boo
 	s := standaloneScan{w: w, m: m, lower: lower, upper: upper, visit: visit}
 	from, upTo := m.spilled, m.applied
 	if from >= upTo {
-		return s.stored(lower, upper)
+		return s.emitStored(lower, upper)
 	}
 	mark := cloneKey(m.keyMeta(metaSpilled))
 	for _, step := range []func() error{
-		func() error { return s.stored(lower, mark) },
-		func() error { s.show(mark, binary.BigEndian.AppendUint64(nil, upTo)); return nil },
-		func() error { return s.stored(append(cloneKey(mark), 0), cloneKey(m.keyManifest(from+1))) },
+		func() error { return s.emitStored(lower, mark) },
+		func() error { s.emit(mark, binary.BigEndian.AppendUint64(nil, upTo)); return nil },
+		func() error { return s.emitStored(append(cloneKey(mark), 0), cloneKey(m.keyManifest(from+1))) },
 		func() error {
-			return s.stored(cloneKey(m.keyManifest(upTo+1)), cloneKey(appendU64(m.key(tableSpill), from+1)))
+			return s.emitStored(cloneKey(m.keyManifest(upTo+1)), cloneKey(appendU64(m.key(tableSpill), from+1)))
 		},
-		func() error { return s.spill(from+1, upTo) },
-		func() error { return s.stored(cloneKey(appendU64(m.key(tableSpill), upTo+1)), upper) },
+		func() error { return s.emitSpill(from+1, upTo) },
+		func() error { return s.emitStored(cloneKey(appendU64(m.key(tableSpill), upTo+1)), upper) },
 	} {
-		if err := step(); err != nil || s.over {
+		if err := step(); err != nil || s.stopped {
 			return err
 		}
 	}
@@ -51,18 +51,18 @@ type standaloneScan struct {
 	m            *Machine
 	lower, upper []byte
 	visit        func(key, value []byte) bool
-	over         bool
+	stopped      bool
 }
 
-// show visits one record, if it is asked for.
-func (s *standaloneScan) show(key, value []byte) {
+// emit visits one record, if it is asked for.
+func (s *standaloneScan) emit(key, value []byte) {
 	if bytes.Compare(key, s.lower) >= 0 && (s.upper == nil || bytes.Compare(key, s.upper) < 0) {
-		s.over = !s.visit(key, value)
+		s.stopped = !s.visit(key, value)
 	}
 }
 
-// stored visits what the state has in [from, to), as far as it is asked for.
-func (s *standaloneScan) stored(from, to []byte) error {
+// emitStored visits what the state has in [from, to), as far as it is asked for.
+func (s *standaloneScan) emitStored(from, to []byte) error {
 	if bytes.Compare(from, s.lower) < 0 {
 		from = s.lower
 	}
@@ -73,16 +73,16 @@ func (s *standaloneScan) stored(from, to []byte) error {
 		return nil
 	}
 	return s.w.State.Scan(from, to, func(key, value []byte) bool {
-		s.over = !s.visit(key, value)
-		return !s.over
+		s.stopped = !s.visit(key, value)
+		return !s.stopped
 	})
 }
 
-// spill visits what the spill would have of these entries.
-func (s *standaloneScan) spill(first, last uint64) error {
+// emitSpill visits what the emitSpill would have of these entries.
+func (s *standaloneScan) emitSpill(first, last uint64) error {
 	var eff Effects
-	var records []op
-	for index := first; index <= last && !s.over; index++ {
+	var records []writeOp
+	for index := first; index <= last && !s.stopped; index++ {
 		eff.Reset()
 		if err := s.m.Spill(index, func() ([]byte, error) { return s.w.Read(index) }, &eff); err != nil {
 			return err
@@ -93,9 +93,9 @@ func (s *standaloneScan) spill(first, last uint64) error {
 				records = append(records, x)
 			}
 		}
-		slices.SortFunc(records, func(a, b op) int { return bytes.Compare(a.key, b.key) })
+		slices.SortFunc(records, func(a, b writeOp) int { return bytes.Compare(a.key, b.key) })
 		for i := range records {
-			if s.show(records[i].key, records[i].value); s.over {
+			if s.emit(records[i].key, records[i].value); s.stopped {
 				break
 			}
 		}

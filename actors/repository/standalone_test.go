@@ -8,7 +8,7 @@ import (
 type keyValue struct{ key, value []byte }
 
 // standalone is what a replica gets that has nothing of the log.
-func (r *replica) standalone(log [][]byte) (list []keyValue) {
+func (r *testReplica) standalone(log [][]byte) (list []keyValue) {
 	r.t.Helper()
 	x := Standalone{Partition: 3, State: r.state, Read: func(index uint64) ([]byte, error) { return log[index-1], nil }}
 	err := x.Scan(nil, []byte{0, 4}, func(key, value []byte) bool {
@@ -22,7 +22,7 @@ func (r *replica) standalone(log [][]byte) (list []keyValue) {
 }
 
 // compareStandalone holds it against the state in which all is spilled.
-func (r *replica) compareStandalone(list []keyValue) {
+func (r *testReplica) compareStandalone(list []keyValue) {
 	r.t.Helper()
 	for key, value := range r.state.all() {
 		if len(list) == 0 || key != string(list[0].key) || !bytes.Equal(value, list[0].value) {

@@ -50,12 +50,12 @@ func (c *GroupConfig) decodeStart(d *decoder) {
 	c.StartMs = int64(d.uvarint())
 }
 
-// beginAt sets the cursors of a lane without a record where its group starts at a time.
+// initCursorsAtTime sets the cursors of a lane without a record where its group starts at a time.
 // Log time never falls, so in the order of their numbers packets are in that of their
 // times. What comes after the start has a record made first, as for a group that starts
 // at the end: only what was there before the group is searched.
-func (m *Machine) beginAt(g *group, r *repo, l *lane) error {
-	if r.count() == 0 || g.cfg.StartMs > m.logTimeMs {
+func (m *Machine) initCursorsAtTime(g *group, r *repo, l *lane) error {
+	if r.retainedPackets() == 0 || g.cfg.StartMs > m.logTimeMs {
 		return nil
 	}
 	found := false
@@ -64,27 +64,27 @@ func (m *Machine) beginAt(g *group, r *repo, l *lane) error {
 			continue
 		}
 		var err error
-		if l.cursors[rank], err = m.lastBefore(r, rank, g.cfg.StartMs); err != nil {
+		if l.cursors[rank], err = m.cursorBeforeTime(r, rank, g.cfg.StartMs); err != nil {
 			return err
 		}
-		found = found || waits(r, l, rank)
+		found = found || hasWaiting(r, l, rank)
 	}
 	if found && m.eff != nil && g.removal.since == 0 { // an entry remembers what it has searched for
 		l.dirty = true
-		m.touch(g, r, l)
+		m.touchLane(g, r, l)
 	}
 	return nil
 }
 
-// lastBefore is a cursor below all retained packets of a priority that were accepted at
+// cursorBeforeTime is a cursor below all retained packets of a priority that were accepted at
 // a time or later, and of no other; its end if there are none. There must be retained
 // ones. It costs a seek if all are older, else one for each halving of their numbers.
-func (m *Machine) lastBefore(r *repo, rank Rank, atMs int64) (Seq, error) {
+func (m *Machine) cursorBeforeTime(r *repo, rank Rank, atMs int64) (Seq, error) {
 	s := &r.ranks[rank]
 	// What is retained below low is older, from high on it is not.
 	low, high, found := s.first, s.last+1, false
 	for at := s.last; low < high; at = low + (high-low)/2 {
-		x, err := m.runFrom(r, rank, at)
+		x, err := m.probeRun(r, rank, at)
 		switch {
 		case err != nil:
 			return 0, err
@@ -102,16 +102,16 @@ func (m *Machine) lastBefore(r *repo, rank Rank, atMs int64) (Seq, error) {
 	return low - 1, nil
 }
 
-// runFrom reads the run that holds a number, or the next one; nil: there is none. It is
+// probeRun reads the run that holds a number, or the next one; nil: there is none. It is
 // valid until the next call.
-func (m *Machine) runFrom(r *repo, rank Rank, seq Seq) (x *run, err error) {
-	if ok, err := r.inline.find(rank, seq, &m.probed); ok || err != nil {
-		return &m.probed, m.damagedRepo(r, err)
+func (m *Machine) probeRun(r *repo, rank Rank, seq Seq) (x *run, err error) {
+	if ok, err := r.inline.find(rank, seq, &m.probedRun); ok || err != nil {
+		return &m.probedRun, m.corruptRepoError(r, err)
 	}
-	m.boundRuns(r.id, rank, seq)
+	m.setRunBounds(r.id, rank, seq)
 	var failed error
 	err = m.scan(m.lower, m.upper, func(k, v []byte) bool {
-		if x = &m.probed; x.decode(v) != nil {
+		if x = &m.probedRun; x.decode(v) != nil {
 			failed = &CorruptError{bytes.Clone(k), "run"}
 		}
 		return false
@@ -122,10 +122,10 @@ func (m *Machine) runFrom(r *repo, rank Rank, seq Seq) (x *run, err error) {
 	return x, err
 }
 
-// counting is how far the packets are counted that wait for a group which starts at a
+// startCount is how far the packets are counted that wait for a group which starts at a
 // time. How many these are nobody knows when it is made, and to count them at once would
 // cost as much as there are: the backfill does it, a part with each entry.
-type counting struct {
+type startCount struct {
 	until uint64 // packets of later entries were counted as they came
 	// Of the repository that the backfill has reached, these and what lies before them
 	// are counted.
@@ -133,26 +133,26 @@ type counting struct {
 	seq  Seq
 }
 
-func (c *counting) append(b []byte) []byte {
+func (c *startCount) append(b []byte) []byte {
 	b = append(binary.AppendUvarint(b, c.until), byte(c.rank))
 	return binary.AppendUvarint(b, uint64(c.seq))
 }
 
-func (c *counting) decode(d *decoder) {
-	*c = counting{until: d.uvarint(), rank: Rank(d.byte()), seq: Seq(d.uvarint())}
+func (c *startCount) decode(d *decoder) {
+	*c = startCount{until: d.uvarint(), rank: Rank(d.byte()), seq: Seq(d.uvarint())}
 	if c.rank > Ranks {
 		d.fail()
 	}
 }
 
-// counts says whether a packet of the entry at index is among the group's waiting ones
+// hasCounted says whether a packet of the entry at index is among the group's waiting ones
 // that are counted, if it waits.
-func (g *group) counts(repo string, rank Rank, seq Seq, index uint64) bool {
-	return g.backfill == nil || g.cfg.Start != StartTime || index > g.counting.until || g.reached(repo, rank, seq)
+func (g *group) hasCounted(repo string, rank Rank, seq Seq, index uint64) bool {
+	return g.backfill == nil || g.cfg.Start != StartTime || index > g.startCount.until || g.countReached(repo, rank, seq)
 }
 
-func (g *group) reached(repo string, rank Rank, seq Seq) bool {
-	c := &g.counting
+func (g *group) countReached(repo string, rank Rank, seq Seq) bool {
+	c := &g.startCount
 	switch bytes.Compare(appendRepo(nil, repo), g.backfill) {
 	case -1:
 		return true
@@ -162,9 +162,9 @@ func (g *group) reached(repo string, rank Rank, seq Seq) bool {
 	return rank < c.rank || rank == c.rank && seq <= c.seq
 }
 
-// countOn goes on to count what waits in the repository that the backfill has reached,
+// continueStartCount goes on to count what waits in the repository that the backfill has reached,
 // about limit packets. The other groups know from the beginning how many there are.
-func (m *Machine) countOn(g *group, limit int) (n int, err error) {
+func (m *Machine) continueStartCount(g *group, limit int) (n int, err error) {
 	if g.cfg.Start != StartTime || len(g.backfill) == 0 {
 		return 0, nil
 	}
@@ -177,7 +177,7 @@ func (m *Machine) countOn(g *group, limit int) (n int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	for c := &g.counting; c.rank < Ranks; c.rank, c.seq = c.rank+1, 0 {
+	for c := &g.startCount; c.rank < Ranks; c.rank, c.seq = c.rank+1, 0 {
 		k, whole, err := m.countRank(g, r, l, limit-n)
 		if n += k; err != nil || !whole {
 			return n, err
@@ -187,19 +187,19 @@ func (m *Machine) countOn(g *group, limit int) (n int, err error) {
 }
 
 func (m *Machine) countRank(g *group, r *repo, l *lane, limit int) (n int, whole bool, err error) {
-	c := &g.counting
+	c := &g.startCount
 	s := &r.ranks[c.rank]
 	if s.count == 0 {
 		return 0, true, nil
 	}
 	after := max(c.seq, l.cursors[c.rank], s.first-1)
-	for w := m.walk(r, nil, c.rank, after+1); ; {
+	for w := m.iterateRuns(r, nil, c.rank, after+1); ; {
 		x, err := w.next()
 		if err != nil || x == nil || x.index > c.until {
 			return n, true, err
 		}
-		k := len(x.items) - x.above(after)
-		m.await(g, c.rank, uint64(k))
+		k := len(x.packets) - x.indexAbove(after)
+		m.addWaiting(g, c.rank, uint64(k))
 		n += k
 		if after, c.seq = x.last(), x.last(); n >= limit {
 			return n, false, nil

@@ -7,7 +7,7 @@ import (
 )
 
 // startingAt makes a group, with the next free id, that starts at a time.
-func (c *cluster) startingAt(ms int64) GroupID {
+func (c *testCluster) startingAt(ms int64) GroupID {
 	c.t.Helper()
 	g := DefaultGroupConfig("timed")
 	g.ID, g.MaxBatch, g.Start, g.StartMs = GroupID(len(c.first().Groups())+1), 1000, StartTime, ms
@@ -16,7 +16,7 @@ func (c *cluster) startingAt(ms int64) GroupID {
 }
 
 // got is what a group gets of a repository, over all priorities.
-func (c *cluster) got(g GroupID, repo string) (seqs []Seq) {
+func (c *testCluster) got(g GroupID, repo string) (seqs []Seq) {
 	c.t.Helper()
 	for {
 		res := c.grant(g, repo, 1000)
@@ -178,7 +178,7 @@ func TestStartTimeCosts(t *testing.T) {
 	if res.Items[0].Seq != 501 {
 		t.Errorf("it begins with %d", res.Items[0].Seq)
 	}
-	if most := 1 + 10 + readAhead; state.visits > most { // the last packet, the halvings, a delivery
+	if most := 1 + 10 + packetsPerScan; state.visits > most { // the last packet, the halvings, a delivery
 		t.Errorf("its first delivery visits %d records, more than %d", state.visits, most)
 	}
 	c.settle(Settle{Group: g, Repo: []byte("a"), Token: res.Token, Through: 501})

@@ -7,8 +7,8 @@ import (
 	"github.com/waystation/waystation/messages/envelope"
 )
 
-// replica is a machine with its state and the log that it applied.
-type replica struct {
+// testReplica is a machine with its state and the log that it applied.
+type testReplica struct {
 	t     testing.TB
 	state *memState
 	m     *Machine
@@ -18,13 +18,13 @@ type replica struct {
 	lesson *Lesson
 }
 
-func newReplica(t testing.TB, opt Options) *replica {
-	r := &replica{t: t, state: newMemState(), opt: opt}
+func newReplica(t testing.TB, opt Options) *testReplica {
+	r := &testReplica{t: t, state: newMemState(), opt: opt}
 	r.restart()
 	return r
 }
 
-func (r *replica) restart() {
+func (r *testReplica) restart() {
 	m, err := New(3, r.state, r.opt)
 	if err != nil {
 		r.t.Fatal(err)
@@ -32,19 +32,19 @@ func (r *replica) restart() {
 	r.m = m
 }
 
-func (r *replica) apply(index uint64, data []byte) *Results {
+func (r *testReplica) apply(index uint64, data []byte) *Results {
 	r.t.Helper()
 	r.eff.Reset()
 	if err := r.m.Apply(index, 1, data, &r.eff); err != nil {
 		r.t.Fatalf("apply %d: %v", index, err)
 	}
 	r.state.write(&r.eff)
-	r.study()
+	r.loadFilterStep()
 	return &r.eff.Results
 }
 
-// study learns a few of the ids that were there before a restart, between any two entries.
-func (r *replica) study() {
+// loadFilterStep learns a few of the ids that were there before a restart, between any two entries.
+func (r *testReplica) loadFilterStep() {
 	if r.lesson == nil {
 		if r.lesson = r.m.Lesson(); r.lesson == nil {
 			return
@@ -89,24 +89,24 @@ func publishOf(repo string, items ...*PublishItem) func(*EntryBuilder) {
 	}
 }
 
-// cluster is a log with replicas that must stay the same, whatever they cache and
+// testCluster is a log with replicas that must stay the same, whatever they cache and
 // whenever they restart.
-type cluster struct {
+type testCluster struct {
 	t        testing.TB
 	log      [][]byte // log[i] has index i+1
 	now      int64
-	replicas []*replica
+	replicas []*testReplica
 }
 
-func newCluster(t testing.TB) *cluster {
-	c := &cluster{t: t, now: 1_700_000_000_000}
-	c.replicas = []*replica{newReplica(t, Options{}), newReplica(t, Options{CachedRepositories: 1, ShelfBytes: rackBytes})}
+func newCluster(t testing.TB) *testCluster {
+	c := &testCluster{t: t, now: 1_700_000_000_000}
+	c.replicas = []*testReplica{newReplica(t, Options{}), newReplica(t, Options{CachedRepositories: 1, ShelfBytes: shardBytes})}
 	return c
 }
 
-func (c *cluster) index() uint64 { return uint64(len(c.log)) }
+func (c *testCluster) index() uint64 { return uint64(len(c.log)) }
 
-func (c *cluster) do(build func(*EntryBuilder)) *Results {
+func (c *testCluster) do(build func(*EntryBuilder)) *Results {
 	c.t.Helper()
 	c.log = append(c.log, entry(c.now, build))
 	var res *Results
@@ -117,10 +117,10 @@ func (c *cluster) do(build func(*EntryBuilder)) *Results {
 	return res // the first replica's
 }
 
-func (c *cluster) first() *Machine { return c.replicas[0].m }
+func (c *testCluster) first() *Machine { return c.replicas[0].m }
 
 // payload resolves a reference as a node does: the log above the spill, else the spill.
-func (c *cluster) payload(r *replica, ref Ref) string {
+func (c *testCluster) payload(r *testReplica, ref Ref) string {
 	c.t.Helper()
 	if ref.Index > r.m.Spilled() {
 		return string(c.log[ref.Index-1][ref.Offset : ref.Offset+ref.Length])
@@ -134,7 +134,7 @@ func (c *cluster) payload(r *replica, ref Ref) string {
 
 // compare holds the replicas against each other, byte by byte, without what is a
 // replica's own: the spill, how far it got, and the manifests that it has used up.
-func (c *cluster) compare() {
+func (c *testCluster) compare() {
 	c.t.Helper()
 	a, b := c.replicas[0].state.first(), c.replicas[1].state.first()
 	for a = a.logical(); a != nil; a = a.next[0].logical() {

@@ -84,7 +84,7 @@ func TestHousekeepingLimit(t *testing.T) {
 		equal(t, "fences dropped", c.do(func(e *EntryBuilder) { e.AddHousekeep(2) }).Worked, want)
 		c.now++
 	}
-	equal(t, "fences in memory", len(c.first().fences)+len(c.first().fenceAge), 0)
+	equal(t, "fences in memory", len(c.first().fences)+len(c.first().fencesByAge), 0)
 }
 
 // Maintenance that reaches a deleted group's records before the removal does releases their payloads.
@@ -96,7 +96,7 @@ func TestMaintenanceOvertakesRemoval(t *testing.T) {
 	c.endDead(DeadRedrive, DeadFilter{Group: 1}, 2)
 	left := func(what string, want ...int) {
 		t.Helper()
-		equal(t, what, c.records(tableParking, tableAgain, tableDead, tablePayload), want)
+		equal(t, what, c.records(tableParking, tableRedriven, tableDead, tablePayload), want)
 	}
 	c.do(dropOf(1))
 	left("deleted", 1, 2, 15, 17)

@@ -1,14 +1,14 @@
 package repository
 
-// laneTurns is after how many grants the turns of a lane's priorities come round. Of
+// priorityTurns is after how many grants the turns of a lane's priorities come round. Of
 // 21 that find all three waiting, 16 are of the high priority, 4 of the normal one and
 // 1 of the low one: the same shares as a group gives to its lanes.
-const laneTurns = 21
+const priorityTurns = 21
 
-// firstRank is the priority that a lane's turn is.
-func firstRank(turn byte) Rank {
+// preferredRank is the priority that a lane's turn is.
+func preferredRank(turn byte) Rank {
 	switch {
-	case turn == laneTurns-1:
+	case turn == priorityTurns-1:
 		return RankLow
 	case turn%5 == 4:
 		return RankNormal
@@ -16,30 +16,30 @@ func firstRank(turn byte) Rank {
 	return RankHigh
 }
 
-// ranks are the lane's priorities in the order in which a grant looks for packets, and
+// rankOrder are the lane's priorities in the order in which a grant looks for packets, and
 // whether several have any. In turn, the one whose turn it is comes before the others:
 // else a repository that always has packets of a high priority would never get to its
 // low ones.
-func (l *lane) ranks(r *repo, inTurn bool) (order [Ranks]Rank, mixed bool) {
+func (l *lane) rankOrder(r *repo, inTurn bool) (order [Ranks]Rank, mixed bool) {
 	order, waiting := [Ranks]Rank{RankHigh, RankNormal, RankLow}, 0
 	for _, rank := range order {
-		if waits(r, l, rank) {
+		if hasWaiting(r, l, rank) {
 			waiting++
 		}
 	}
 	if mixed = waiting > 1; mixed && inTurn {
-		for i := firstRank(l.turn); i > 0; i-- {
+		for i := preferredRank(l.priorityTurn); i > 0; i-- {
 			order[i], order[i-1] = order[i-1], order[i]
 		}
 	}
 	return order, mixed
 }
 
-// took counts a grant. One that needed no turn begins them anew.
-func (l *lane) took(inTurn bool) {
+// advanceTurn counts a grant. One that needed no turn begins them anew.
+func (l *lane) advanceTurn(inTurn bool) {
 	if !inTurn {
-		l.turn = 0
+		l.priorityTurn = 0
 		return
 	}
-	l.turn = (l.turn + 1) % laneTurns
+	l.priorityTurn = (l.priorityTurn + 1) % priorityTurns
 }

@@ -63,8 +63,8 @@ func (c *GroupConfig) decodeVariant(d *decoder) error {
 	return nil
 }
 
-// has says whether a packet has the metadata that makes its repository the variant's.
-func (v *Variant) has(raw []byte) (found bool) {
+// matchesPacket says whether a packet matchesPacket the metadata that makes its repository the variant's.
+func (v *Variant) matchesPacket(raw []byte) (found bool) {
 	var p wire.Packet
 	if p.Parse(raw) != nil {
 		return false
@@ -78,29 +78,29 @@ func (v *Variant) has(raw []byte) (found bool) {
 	return found
 }
 
-// match notes the groups whose variant a packet that was accepted asks for.
-func (b *publication) match(raw []byte) {
-	for _, g := range b.m.audience.matching {
-		if !slices.Contains(b.matched, g) && g.cfg.Variant.has(raw) {
+// matchVariants notes the groups whose variant a packet that was accepted asks for.
+func (b *repoPublish) matchVariants(raw []byte) {
+	for _, g := range b.m.publishGroups.withVariantMatch {
+		if !slices.Contains(b.matched, g) && g.cfg.Variant.matchesPacket(raw) {
 			b.matched = append(b.matched, g)
 		}
 	}
 }
 
-// mark has the lanes of those groups remember it.
-func (b *publication) mark() error {
+// markMatchedLanes has the lanes of those groups remember it.
+func (b *repoPublish) markMatchedLanes() error {
 	for _, g := range b.matched {
 		l, err := b.m.loadLane(g, b.r)
 		if err != nil {
 			return err
 		}
-		if l.matched == g.cfg.Variant.Epoch {
+		if l.matchedEpoch == g.cfg.Variant.Epoch {
 			continue
 		}
-		l.matched, l.dirty = g.cfg.Variant.Epoch, true
-		for rank, at := range l.index { // it keeps its place, and is another one's now
+		l.matchedEpoch, l.dirty = g.cfg.Variant.Epoch, true
+		for rank, at := range l.readyIndexMs { // it keeps its place, and is another one's now
 			if at != 0 {
-				b.m.announce(g, b.r, l, Rank(rank), at)
+				b.m.emitLaneEvent(g, b.r, l, Rank(rank), at)
 			}
 		}
 	}
@@ -119,9 +119,11 @@ func (m *Machine) Matched(id GroupID, repo []byte) (bool, error) {
 	}
 	defer m.repos.trim()
 	l, err := m.loadLane(g, r)
-	return err == nil && l.matches(g), err
+	return err == nil && l.matchesVariant(g), err
 }
 
-// matches says whether a packet of the lane has asked for what the group's variant is
+// matchesVariant says whether a packet of the lane has asked for what the group's variant is
 // now.
-func (l *lane) matches(g *group) bool { return l.matched != 0 && l.matched == g.cfg.Variant.Epoch }
+func (l *lane) matchesVariant(g *group) bool {
+	return l.matchedEpoch != 0 && l.matchedEpoch == g.cfg.Variant.Epoch
+}

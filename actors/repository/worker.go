@@ -17,9 +17,9 @@ func (w *Worker) append(b []byte) []byte { return appendBytes(appendBytes(b, w.N
 
 func (d *decoder) worker() Worker { return Worker{Name: string(d.bytes()), Version: string(d.bytes())} }
 
-// grantee reads the worker at the end of a grant. Below [Level7] it returns nil, as older builds ignore these bytes.
+// decodeGrantWorker reads the worker at the end of a grant. Below [Level7] it returns nil, as older builds ignore these bytes.
 // Consecutive grants are usually for the same worker, and then nothing is allocated.
-func (m *Machine) grantee(d *decoder) *Worker {
+func (m *Machine) decodeGrantWorker(d *decoder) *Worker {
 	if !m.level7() {
 		return nil
 	}
