@@ -19,8 +19,8 @@ type Flow[T any] struct {
 	head    int // items before it are gone
 	picked  int // items from head on that the entry being filled takes
 	deficit int // bytes that the flow may still take
-	turn    bool
-	granted int // what the turn added to deficit
+	inTurn  bool
+	quantum int // what the turn added to deficit
 }
 
 // Len is the number of queued items.
@@ -33,19 +33,19 @@ func (f *Flow[T]) Renew() {
 	}
 }
 
-// keepItems is what an emptied flow keeps room for: there may be very many flows.
-const keepItems = 64
+// maxIdleCapacity is what an emptied flow keeps room for: there may be very many flows.
+const maxIdleCapacity = 64
 
-// pop forgets the picked items, and keeps only a modest amount of memory.
-func (f *Flow[T]) pop() {
+// dropPicked forgets the picked items, and keeps only a modest amount of memory.
+func (f *Flow[T]) dropPicked() {
 	clear(f.items[f.head : f.head+f.picked]) // they hold pointers
 	f.head, f.picked = f.head+f.picked, 0
 	switch {
-	case f.head == len(f.items) && cap(f.items) > keepItems:
+	case f.head == len(f.items) && cap(f.items) > maxIdleCapacity:
 		f.items, f.head = nil, 0
 	case f.head == len(f.items):
 		f.items, f.head = f.items[:0], 0
-	case f.head > len(f.items)/2 && f.head > keepItems:
+	case f.head > len(f.items)/2 && f.head > maxIdleCapacity:
 		n := copy(f.items, f.items[f.head:])
 		clear(f.items[n:])
 		f.items, f.head = f.items[:n], 0
@@ -56,8 +56,8 @@ func (f *Flow[T]) pop() {
 // the same share of bytes in each round, whatever the sizes of its items, and
 // saves what it could not use for a big one. The zero value is ready.
 type Batcher[T any] struct {
-	row     []*Flow[T] // the flows that have items, in the order of service, from at on
-	at      int
+	queue   []*Flow[T] // the flows that have items, in the order of service, from at on
+	head    int
 	packets int
 	bytes   int
 	touched []*Flow[T]
@@ -72,42 +72,42 @@ func (b *Batcher[T]) Bytes() int { return b.bytes }
 // Push queues an item of size bytes behind the others of its flow.
 func (b *Batcher[T]) Push(f *Flow[T], v T, size int) {
 	if f.Len() == 0 {
-		b.row = append(b.row, f)
+		b.queue = append(b.queue, f)
 	}
 	f.items = append(f.items, Item[T]{v, size})
 	b.packets++
 	b.bytes += size
 }
 
-func (b *Batcher[T]) flows() int { return len(b.row) - b.at }
+func (b *Batcher[T]) activeFlows() int { return len(b.queue) - b.head }
 
 // first is whose turn it is, or nil.
 func (b *Batcher[T]) first() *Flow[T] {
-	if b.flows() == 0 {
+	if b.activeFlows() == 0 {
 		return nil
 	}
-	return b.row[b.at]
+	return b.queue[b.head]
 }
 
-// shift takes the first flow out. Others are fetched from memory meanwhile: where there are very many, none is at hand.
-func (b *Batcher[T]) shift() *Flow[T] {
-	f := b.row[b.at]
-	b.row[b.at] = nil
-	b.at++
-	if 2*b.at >= len(b.row) { // as many were taken as are moved
-		n := copy(b.row, b.row[b.at:])
-		clear(b.row[n:])
-		b.row, b.at = b.row[:n], 0
+// popFirst takes the first flow out. Others are fetched from memory meanwhile: where there are very many, none is at hand.
+func (b *Batcher[T]) popFirst() *Flow[T] {
+	f := b.queue[b.head]
+	b.queue[b.head] = nil
+	b.head++
+	if 2*b.head >= len(b.queue) { // as many were taken as are moved
+		n := copy(b.queue, b.queue[b.head:])
+		clear(b.queue[n:])
+		b.queue, b.head = b.queue[:n], 0
 	}
-	if b.flows() > 2*flowsAhead {
-		prefetch.Object(b.row[b.at+2*flowsAhead])
-		prefetch.Slice(b.row[b.at+flowsAhead].items)
+	if b.activeFlows() > 2*prefetchDistance {
+		prefetch.Object(b.queue[b.head+2*prefetchDistance])
+		prefetch.Slice(b.queue[b.head+prefetchDistance].items)
 	}
 	return f
 }
 
-// flowsAhead is how many flows lie between the one that is served and those that are fetched: their items, and themselves.
-const flowsAhead = 4
+// prefetchDistance is how many flows lie between the one that is served and those that are fetched: their items, and themselves.
+const prefetchDistance = 4
 
 // minQuantum is the least share of a round: below it, rounds cost more than the
 // fairness within one entry is worth.
@@ -123,7 +123,7 @@ func (b *Batcher[T]) Fill(limit, count int, take func(f *Flow[T], items []Item[T
 	b.bytes -= bytes
 	for i, f := range b.touched {
 		take(f, f.items[f.head:f.head+f.picked])
-		f.pop()
+		f.dropPicked()
 		b.touched[i] = nil
 	}
 	b.touched = b.touched[:0]
@@ -134,16 +134,16 @@ func (b *Batcher[T]) Fill(limit, count int, take func(f *Flow[T], items []Item[T
 // handed out before the end, so that a flow which comes to its turn twice is
 // still one group of the entry: a repository's packets of an entry are one record.
 func (b *Batcher[T]) pick(limit, count int) (bytes, items int) {
-	quantum := max(minQuantum, limit/max(b.flows(), 1))
-	if f := b.first(); f != nil && f.turn && f.granted > quantum {
+	quantum := max(minQuantum, limit/max(b.activeFlows(), 1))
+	if f := b.first(); f != nil && f.inTurn && f.quantum > quantum {
 		// The last entry ended in its turn. What it got for that was its share among the
 		// flows of that time: among more of them it could be a whole entry.
-		f.deficit = max(f.deficit-(f.granted-quantum), 0)
-		f.granted = quantum
+		f.deficit = max(f.deficit-(f.quantum-quantum), 0)
+		f.quantum = quantum
 	}
 	for f := b.first(); f != nil; f = b.first() {
-		if !f.turn {
-			f.turn, f.granted = true, quantum
+		if !f.inTurn {
+			f.inTurn, f.quantum = true, quantum
 			f.deficit += quantum
 		}
 		for f.picked < f.Len() {
@@ -161,10 +161,10 @@ func (b *Batcher[T]) pick(limit, count int) (bytes, items int) {
 			f.deficit -= size
 			bytes, items = bytes+size, items+1
 		}
-		f.turn = false
-		b.shift()
+		f.inTurn = false
+		b.popFirst()
 		if f.picked < f.Len() {
-			b.row = append(b.row, f)
+			b.queue = append(b.queue, f)
 			continue
 		}
 		f.deficit = 0
@@ -177,19 +177,19 @@ func (b *Batcher[T]) Drain(f *Flow[T], take func(items []Item[T])) {
 	if f.Len() == 0 {
 		return
 	}
-	at := b.at + slices.Index(b.row[b.at:], f)
-	b.row = slices.Delete(b.row, at, at+1)
-	b.empty(f, take)
+	at := b.head + slices.Index(b.queue[b.head:], f)
+	b.queue = slices.Delete(b.queue, at, at+1)
+	b.drainFlow(f, take)
 }
 
 // DrainAll hands out everything that is queued, flow by flow.
 func (b *Batcher[T]) DrainAll(take func(items []Item[T])) {
-	for b.flows() > 0 {
-		b.empty(b.shift(), take)
+	for b.activeFlows() > 0 {
+		b.drainFlow(b.popFirst(), take)
 	}
 }
 
-func (b *Batcher[T]) empty(f *Flow[T], take func(items []Item[T])) {
+func (b *Batcher[T]) drainFlow(f *Flow[T], take func(items []Item[T])) {
 	rest := f.items[f.head:]
 	b.packets -= len(rest)
 	for i := range rest {
@@ -197,6 +197,6 @@ func (b *Batcher[T]) empty(f *Flow[T], take func(items []Item[T])) {
 	}
 	take(rest)
 	f.picked = len(rest)
-	f.pop()
-	f.deficit, f.turn = 0, false
+	f.dropPicked()
+	f.deficit, f.inTurn = 0, false
 }

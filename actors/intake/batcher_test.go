@@ -8,42 +8,42 @@ import (
 	"pgregory.net/rapid"
 )
 
-// numbered is an item that knows where it belongs.
-type numbered struct{ flow, n int }
+// flowItem is an item that knows where it belongs.
+type flowItem struct{ flow, n int }
 
-// pile is the naive model: what each flow still has to hand out.
-type pile struct {
-	b     Batcher[numbered]
-	flows []*Flow[numbered]
-	want  [][]Item[numbered]
+// batcherModel is the naive model: what each flow still has to hand out.
+type batcherModel struct {
+	b     Batcher[flowItem]
+	flows []*Flow[flowItem]
+	want  [][]Item[flowItem]
 	next  []int
 }
 
-func newPile(flows int) *pile {
-	p := &pile{want: make([][]Item[numbered], flows), next: make([]int, flows)}
+func newPile(flows int) *batcherModel {
+	p := &batcherModel{want: make([][]Item[flowItem], flows), next: make([]int, flows)}
 	for range flows {
-		p.flows = append(p.flows, &Flow[numbered]{})
+		p.flows = append(p.flows, &Flow[flowItem]{})
 	}
 	return p
 }
 
-func (p *pile) push(flow, size int) {
-	v := numbered{flow, p.next[flow]}
+func (p *batcherModel) push(flow, size int) {
+	v := flowItem{flow, p.next[flow]}
 	p.next[flow]++
-	p.want[flow] = append(p.want[flow], Item[numbered]{v, size})
+	p.want[flow] = append(p.want[flow], Item[flowItem]{v, size})
 	p.b.Push(p.flows[flow], v, size)
 }
 
-type failer interface {
+type failureReporter interface {
 	Helper()
 	Fatalf(format string, args ...any)
 }
 
 // fill fills one entry, holds it against the model, and answers the flows in it.
-func (p *pile) fill(t failer, limit, count int) (taken []int) {
+func (p *batcherModel) fill(t failureReporter, limit, count int) (taken []int) {
 	t.Helper()
 	sum, items := 0, 0
-	bytes, n := p.b.Fill(limit, count, func(f *Flow[numbered], got []Item[numbered]) {
+	bytes, n := p.b.Fill(limit, count, func(f *Flow[flowItem], got []Item[flowItem]) {
 		flow := slices.Index(p.flows, f)
 		if slices.Contains(taken, flow) {
 			t.Fatalf("flow %d is in the entry twice", flow)
@@ -74,14 +74,14 @@ func (p *pile) fill(t failer, limit, count int) (taken []int) {
 	return taken
 }
 
-func (p *pile) packets() (n int) {
+func (p *batcherModel) packets() (n int) {
 	for _, w := range p.want {
 		n += len(w)
 	}
 	return n
 }
 
-func (p *pile) bytes() (n int) {
+func (p *batcherModel) bytes() (n int) {
 	for _, w := range p.want {
 		for i := range w {
 			n += w[i].Size
@@ -107,7 +107,7 @@ func TestBatcherAgainstModel(t *testing.T) {
 			"fill": func(t *rapid.T) { p.fill(t, limit, rapid.IntRange(1, 100).Draw(t, "count")) },
 			"drain": func(t *rapid.T) {
 				f := flow.Draw(t, "flow")
-				p.b.Drain(p.flows[f], func(got []Item[numbered]) {
+				p.b.Drain(p.flows[f], func(got []Item[flowItem]) {
 					if !slices.Equal(got, p.want[f]) {
 						t.Fatalf("drained %v, had %v", got, p.want[f])
 					}
@@ -200,7 +200,7 @@ func TestDrainAll(t *testing.T) {
 		p.push(i%5, 10)
 	}
 	n := 0
-	p.b.DrainAll(func(items []Item[numbered]) { n += len(items) })
+	p.b.DrainAll(func(items []Item[flowItem]) { n += len(items) })
 	if n != 100 || p.b.Packets() != 0 || p.b.Bytes() != 0 {
 		t.Errorf("%d items drained, %d of %d bytes left", n, p.b.Packets(), p.b.Bytes())
 	}

@@ -25,7 +25,7 @@ func TestBudgetAgainstModel(t *testing.T) {
 				free := limit - others
 				single := limit
 				if b.Used() > 0 {
-					single = limit - limit/restShare - others
+					single = limit - limit/reserveDivisor - others
 				}
 				want := holdings[h].Bytes()+n <= free/4 || holdings[h].Bytes() == 0 && n <= single
 				if got := b.Reserve(&holdings[h], n); got != want {
@@ -113,10 +113,10 @@ func TestRetryAfter(t *testing.T) {
 	} {
 		b := NewBudget(100 * mib)
 		var hot, quiet Holding
-		b.change(&hot, c.hot*mib)
-		b.change(&quiet, c.quiet*mib)
-		if got := b.RetryAfter(&hot, mib, time.Second, 0); got != unknownRetry {
-			t.Errorf("%s: %v before the rate is known, want %v", c.name, got, unknownRetry)
+		b.adjust(&hot, c.hot*mib)
+		b.adjust(&quiet, c.quiet*mib)
+		if got := b.RetryAfter(&hot, mib, time.Second, 0); got != minBlindRetry {
+			t.Errorf("%s: %v before the rate is known, want %v", c.name, got, minBlindRetry)
 		}
 		if got := b.RetryAfter(&hot, c.n*mib, 2*time.Second, 10*mib); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
@@ -124,7 +124,7 @@ func TestRetryAfter(t *testing.T) {
 	}
 	b := NewBudget(100 * mib)
 	var hot, quiet Holding
-	b.change(&hot, 25*mib)
+	b.adjust(&hot, 25*mib)
 	b.RetryAfter(&hot, mib, time.Second, 0)
 	first := b.RetryAfter(&hot, 10*mib, 2*time.Second, 100*mib)
 	if again := b.RetryAfter(&hot, 50*mib, 2*time.Second+first/2, 100*mib); again != first-first/2 {
@@ -132,8 +132,8 @@ func TestRetryAfter(t *testing.T) {
 	}
 	b = NewBudget(100 * mib)
 	hot = Holding{}
-	b.change(&hot, 20*mib)
-	b.change(&quiet, mib)
+	b.adjust(&hot, 20*mib)
+	b.adjust(&quiet, mib)
 	b.RetryDrained(&hot, time.Second, 0)
 	if got := b.RetryDrained(&hot, 2*time.Second, 20*mib); got != time.Second {
 		t.Errorf("half of 20 MiB at 20 MiB/s, while as much of another one's may go: %v", got)

@@ -52,25 +52,25 @@ type Verdict[W any] struct {
 // Filter answers for one repository what need not be proposed. W is what the
 // caller wants back of a resend that waits for the first one's outcome.
 type Filter[W any] struct {
-	limit     int                     // in flight per producer, and attached in all
-	blind     bool                    // something may fly that it does not know
-	order     []*producer[W]          // as they came: which is dropped first
-	producers map[string]*producer[W] // the same by name; nil: they are few
-	latest    *producer[W]
-	ids       map[string]*Flight[W]
-	out       int          // flights that are not resolved
-	waiting   int          // attached resends
-	awaited   []*Flight[W] // that have any
-	free      []*Flight[W]
+	limit           int                          // in flight per producer, and attached in all
+	blind           bool                         // something may fly that it does not know
+	producerList    []*producerState[W]          // as they came: which is dropped first
+	producersByName map[string]*producerState[W] // the same by name; nil: they are few
+	lastProducer    *producerState[W]
+	ids             map[string]*Flight[W]
+	unresolved      int          // flights that are not resolved
+	attachedCount   int          // attached resends
+	withAttached    []*Flight[W] // that have any
+	free            []*Flight[W]
 
-	// room is for the first producer and flight: most repositories have no more at once, and what the next packet
+	// inline is for the first producer and flight: most repositories have no more at once, and what the next packet
 	// is judged by lies in one piece.
-	room struct {
-		producer producer[W]
-		row      [2]*Flight[W]
-		flight   Flight[W]
-		flown    bool
-		free     [2]*Flight[W]
+	inline struct {
+		producer   producerState[W]
+		chain      [2]*Flight[W]
+		flight     Flight[W]
+		flightUsed bool
+		free       [2]*Flight[W]
 	}
 }
 
@@ -90,22 +90,22 @@ func (f *Filter[W]) Init(limit int, blind bool) { f.limit, f.blind = limit, blin
 // Renew makes an idle filter one of another repository. It keeps who the producer is, as the next repository's is
 // often the same, but no more memory than a new filter has.
 func (f *Filter[W]) Renew() {
-	x := &f.room.producer
-	grown := cap(x.flights) > len(f.room.row) || len(f.free) > len(f.room.free) || f.ids != nil || f.awaited != nil
-	if len(f.order) != 1 || f.order[0] != x || grown {
+	x := &f.inline.producer
+	grown := cap(x.flights) > len(f.inline.chain) || len(f.free) > len(f.inline.free) || f.ids != nil || f.withAttached != nil
+	if len(f.producerList) != 1 || f.producerList[0] != x || grown {
 		limit := f.limit
 		*f = Filter[W]{}
 		f.Init(limit, false)
 		return
 	}
-	x.forget()
+	x.reset()
 }
 
 // Idle says that nothing is in flight: the filter may be thrown away for free.
-func (f *Filter[W]) Idle() bool { return f.out == 0 }
+func (f *Filter[W]) Idle() bool { return f.unresolved == 0 }
 
 // Waiting is the number of attached resends.
-func (f *Filter[W]) Waiting() int { return f.waiting }
+func (f *Filter[W]) Waiting() int { return f.attachedCount }
 
 // Offer judges a packet. An error is the state's, and leaves the packet unjudged.
 func (f *Filter[W]) Offer(p *Packet, st State) (Verdict[W], error) {
@@ -120,18 +120,18 @@ func (f *Filter[W]) Offer(p *Packet, st State) (Verdict[W], error) {
 
 func (f *Filter[W]) offerID(p *Packet, st State) (Verdict[W], error) {
 	if first, ok := f.ids[string(p.ID)]; ok {
-		return f.attachable(first), nil
+		return f.attachVerdict(first), nil
 	}
 	seq, crc, found, err := st.FindID(p.ID)
 	if err != nil {
 		return Verdict[W]{}, err
 	}
 	if found {
-		return answer[W](repository.PublishResult{
+		return answerVerdict[W](repository.PublishResult{
 			Code: repository.Duplicate, Seq: seq, ContentDiffers: crc != p.ContentCRC,
 		}), nil
 	}
-	fl := f.fly(p)
+	fl := f.newFlight(p)
 	fl.id = string(p.ID)
 	if f.ids == nil {
 		f.ids = make(map[string]*Flight[W])
@@ -140,12 +140,12 @@ func (f *Filter[W]) offerID(p *Packet, st State) (Verdict[W], error) {
 	return Verdict[W]{Action: Propose, Flight: fl}, nil
 }
 
-func answer[W any](r repository.PublishResult) Verdict[W] {
+func answerVerdict[W any](r repository.PublishResult) Verdict[W] {
 	return Verdict[W]{Action: Answer, Result: r}
 }
 
-func (f *Filter[W]) attachable(first *Flight[W]) Verdict[W] {
-	if f.waiting >= f.limit {
+func (f *Filter[W]) attachVerdict(first *Flight[W]) Verdict[W] {
+	if f.attachedCount >= f.limit {
 		return Verdict[W]{Action: Busy}
 	}
 	return Verdict[W]{Action: Attach, Flight: first}
@@ -154,24 +154,24 @@ func (f *Filter[W]) attachable(first *Flight[W]) Verdict[W] {
 // Attach makes a resend wait for the outcome of first, which Offer has just
 // named. contentCRC is the resend's.
 func (f *Filter[W]) Attach(first *Flight[W], contentCRC uint32, w W) {
-	f.waiting++
+	f.attachedCount++
 	if len(first.attached) == 0 {
-		f.awaited = append(f.awaited, first)
+		f.withAttached = append(f.withAttached, first)
 	}
-	first.attached = append(first.attached, attached[W]{w, contentCRC})
+	first.attached = append(first.attached, attachedResend[W]{w, contentCRC})
 }
 
 // Resolve takes a flight back whose Outcome is known, and hands each resend that
 // was attached to it its own. The flight must not be used any more. One of
 // another filter is ignored: that filter was thrown away, and Abandon answered.
-func (f *Filter[W]) Resolve(fl *Flight[W], give func(w W, o Outcome)) {
+func (f *Filter[W]) Resolve(fl *Flight[W], notify func(w W, o Outcome)) {
 	if fl.owner != f {
 		return
 	}
-	f.out--
-	f.giveAttached(fl, give)
+	f.unresolved--
+	f.resolveAttached(fl, notify)
 	if x := fl.producer; x != nil {
-		x.land(fl)
+		x.resolve(fl)
 	} else if f.ids[fl.id] == fl {
 		delete(f.ids, fl.id)
 	}
@@ -185,7 +185,7 @@ func (f *Filter[W]) Land(first *Flight[W]) bool {
 	for fl := first; fl != nil && fl.owner == f; fl = fl.Next {
 		n++
 	}
-	if n != f.out || f.waiting > 0 {
+	if n != f.unresolved || f.attachedCount > 0 {
 		return false
 	}
 	for fl := first; fl != nil; {
@@ -198,22 +198,22 @@ func (f *Filter[W]) Land(first *Flight[W]) bool {
 
 // Abandon hands every attached resend back: the filter is thrown away, and must
 // not be used any more. The flights stay with the entries that carry them.
-func (f *Filter[W]) Abandon(give func(w W)) {
-	for _, fl := range f.awaited {
+func (f *Filter[W]) Abandon(notify func(w W)) {
+	for _, fl := range f.withAttached {
 		for i := range fl.attached {
-			give(fl.attached[i].waiter)
+			notify(fl.attached[i].waiter)
 		}
 		fl.attached = nil
 	}
-	f.awaited, f.waiting = nil, 0
+	f.withAttached, f.attachedCount = nil, 0
 }
 
-func (f *Filter[W]) giveAttached(fl *Flight[W], give func(w W, o Outcome)) {
+func (f *Filter[W]) resolveAttached(fl *Flight[W], notify func(w W, o Outcome)) {
 	if len(fl.attached) == 0 {
 		return
 	}
-	i := slices.Index(f.awaited, fl)
-	f.awaited = slices.Delete(f.awaited, i, i+1)
+	i := slices.Index(f.withAttached, fl)
+	f.withAttached = slices.Delete(f.withAttached, i, i+1)
 	for i := range fl.attached {
 		a := &fl.attached[i]
 		o := fl.Outcome
@@ -225,7 +225,7 @@ func (f *Filter[W]) giveAttached(fl *Flight[W], give func(w W, o Outcome)) {
 				o.Result.ContentDiffers = o.Result.ContentDiffers || a.crc != fl.crc
 			}
 		}
-		f.waiting--
-		give(a.waiter, o)
+		f.attachedCount--
+		notify(a.waiter, o)
 	}
 }

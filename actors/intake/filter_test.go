@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// fixed is an applied state that a test writes down.
-type fixed struct {
+// stubState is an applied state that a test writes down.
+type stubState struct {
 	epoch, last uint64
 	known       bool
 	receipts    map[uint64]repository.Seq
@@ -19,12 +19,12 @@ type fixed struct {
 	asked       int
 }
 
-func (s *fixed) Position([]byte) (uint64, uint64, bool, error) {
+func (s *stubState) Position([]byte) (uint64, uint64, bool, error) {
 	s.asked++
 	return s.epoch, s.last, s.known, s.err
 }
 
-func (s *fixed) Receipt(_ []byte, epoch, n uint64) (repository.Seq, repository.Code, error) {
+func (s *stubState) Receipt(_ []byte, epoch, n uint64) (repository.Seq, repository.Code, error) {
 	switch seq, ok := s.receipts[n]; {
 	case s.err != nil:
 		return 0, repository.OK, s.err
@@ -38,7 +38,7 @@ func (s *fixed) Receipt(_ []byte, epoch, n uint64) (repository.Seq, repository.C
 	return 0, repository.OK, nil
 }
 
-func (s *fixed) FindID(id []byte) (repository.Seq, uint32, bool, error) {
+func (s *stubState) FindID(id []byte) (repository.Seq, uint32, bool, error) {
 	seq, ok := s.ids[string(id)]
 	return seq, s.crc, ok, s.err
 }
@@ -68,7 +68,7 @@ func (v Verdict[W]) String() string {
 
 // What the applied state and the packets in flight say of the next one.
 func TestVerdicts(t *testing.T) {
-	known := fixed{
+	known := stubState{
 		epoch: 3, last: 10, known: true, receipts: map[uint64]repository.Seq{9: 90, 10: 100},
 		ids: map[string]repository.Seq{"a": 90, "b": 91}, crc: 7,
 	}
@@ -78,7 +78,7 @@ func TestVerdicts(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name  string
-		state fixed
+		state stubState
 		blind bool
 		sent  []*Packet // proposed, and in flight
 		p     *Packet
@@ -100,20 +100,20 @@ func TestVerdicts(t *testing.T) {
 		{"a new epoch from its midst", known, false, nil, at(4, 2), "gap 1"},
 		{"the old epoch while the new one flies", known, false, []*Packet{at(4, 1)}, at(3, 11), "propose"},
 		{"before the old epoch while the new one flies", known, false, []*Packet{at(4, 1)}, at(2, 11), fmt.Sprint("code ", repository.Fenced)},
-		{"an unknown producer", fixed{}, false, nil, at(1, 1), "propose"},
-		{"an unknown producer's second", fixed{}, false, []*Packet{at(1, 1)}, at(1, 2), "propose"},
-		{"an unknown producer from its midst", fixed{}, false, nil, at(1, 5), fmt.Sprint("code ", repository.UnknownProducer)},
-		{"the same, blind", fixed{}, true, nil, at(1, 5), "propose"},
-		{"the same twice, blind", fixed{}, true, []*Packet{at(1, 5)}, at(1, 5), "propose"},
+		{"an unknown producer", stubState{}, false, nil, at(1, 1), "propose"},
+		{"an unknown producer's second", stubState{}, false, []*Packet{at(1, 1)}, at(1, 2), "propose"},
+		{"an unknown producer from its midst", stubState{}, false, nil, at(1, 5), fmt.Sprint("code ", repository.UnknownProducer)},
+		{"the same, blind", stubState{}, true, nil, at(1, 5), "propose"},
+		{"the same twice, blind", stubState{}, true, []*Packet{at(1, 5)}, at(1, 5), "propose"},
 		{"neither id nor position", known, false, nil, &Packet{}, "propose"},
-		{"a new id", fixed{}, false, nil, &Packet{ID: []byte("a")}, "propose"},
-		{"an id in flight", fixed{}, false, []*Packet{{ID: []byte("a")}}, &Packet{ID: []byte("a")}, "attach"},
-		{"a known id", fixed{ids: map[string]repository.Seq{"a": 5}, crc: 7}, false, nil, &Packet{ID: []byte("a"), ContentCRC: 7}, "duplicate 5 false"},
-		{"a known id, other content", fixed{ids: map[string]repository.Seq{"a": 5}, crc: 7}, false, nil, &Packet{ID: []byte("a"), ContentCRC: 8}, "duplicate 5 true"},
+		{"a new id", stubState{}, false, nil, &Packet{ID: []byte("a")}, "propose"},
+		{"an id in flight", stubState{}, false, []*Packet{{ID: []byte("a")}}, &Packet{ID: []byte("a")}, "attach"},
+		{"a known id", stubState{ids: map[string]repository.Seq{"a": 5}, crc: 7}, false, nil, &Packet{ID: []byte("a"), ContentCRC: 7}, "duplicate 5 false"},
+		{"a known id, other content", stubState{ids: map[string]repository.Seq{"a": 5}, crc: 7}, false, nil, &Packet{ID: []byte("a"), ContentCRC: 8}, "duplicate 5 true"},
 		// Answered at once it would never reach Apply, and its position would stand still.
 		{
 			"a known id under a position",
-			fixed{ids: map[string]repository.Seq{"a": 5}},
+			stubState{ids: map[string]repository.Seq{"a": 5}},
 			false, nil,
 			&Packet{ID: []byte("a"), Producer: []byte("p"), Epoch: 1, Sequence: 1}, "propose",
 		},
@@ -134,7 +134,7 @@ func TestVerdicts(t *testing.T) {
 // A producer has so many in flight and no more; the next one is not lost behind
 // the refusal, because what follows it is a gap.
 func TestInFlightIsBounded(t *testing.T) {
-	f, st := NewFilter[int](4, false), &fixed{}
+	f, st := NewFilter[int](4, false), &stubState{}
 	var flights []*Flight[int]
 	for i := range uint64(4) {
 		v, _ := f.Offer(at(1, i+1), st)
@@ -155,7 +155,7 @@ func TestInFlightIsBounded(t *testing.T) {
 
 // Resends that wait are bounded as well.
 func TestAttachedAreBounded(t *testing.T) {
-	f, st := NewFilter[int](3, false), &fixed{}
+	f, st := NewFilter[int](3, false), &stubState{}
 	first, _ := f.Offer(&Packet{ID: []byte("a"), ContentCRC: 1}, st)
 	for i := range 3 {
 		v, _ := f.Offer(&Packet{ID: []byte("a")}, st)
@@ -180,7 +180,7 @@ func TestAttachedAreBounded(t *testing.T) {
 // After a refusal by Apply the state is asked where to go on; what flew behind
 // it is on its own.
 func TestRefusedFlightStartsAgain(t *testing.T) {
-	f, st := NewFilter[int](1024, false), &fixed{epoch: 1, last: 4, known: true}
+	f, st := NewFilter[int](1024, false), &stubState{epoch: 1, last: 4, known: true}
 	a, _ := f.Offer(at(1, 5), st)
 	b, _ := f.Offer(at(1, 6), st)
 	waits, _ := f.Offer(at(1, 6), st)
@@ -213,7 +213,7 @@ func TestRefusedFlightStartsAgain(t *testing.T) {
 // A filter that is thrown away hands its resends back; flights that come home
 // later are nobody's.
 func TestAbandon(t *testing.T) {
-	old, st := NewFilter[int](1024, false), &fixed{}
+	old, st := NewFilter[int](1024, false), &stubState{}
 	pos, _ := old.Offer(at(1, 1), st)
 	id, _ := old.Offer(&Packet{ID: []byte("a")}, st)
 	old.Attach(pos.Flight, 0, 1)
@@ -232,28 +232,28 @@ func TestAbandon(t *testing.T) {
 
 // An error of the state is passed on, and the packet may be offered again.
 func TestStateError(t *testing.T) {
-	f, st := NewFilter[int](1024, false), &fixed{err: errors.New("disk")}
+	f, st := NewFilter[int](1024, false), &stubState{err: errors.New("disk")}
 	for _, p := range []*Packet{at(1, 1), {ID: []byte("a")}} {
 		if _, err := f.Offer(p, st); !errors.Is(err, st.err) {
 			t.Errorf("%+v: %v", p, err)
 		}
 	}
 	st.err = nil
-	if v, err := f.Offer(at(1, 1), st); err != nil || v.Action != Propose || f.out != 1 {
+	if v, err := f.Offer(at(1, 1), st); err != nil || v.Action != Propose || f.unresolved != 1 {
 		t.Errorf("again: %v %v", v, err)
 	}
 }
 
 // What is remembered of producers is bounded, and forgetting one costs a query.
 func TestProducersAreBounded(t *testing.T) {
-	f, st := NewFilter[int](1024, false), &fixed{}
+	f, st := NewFilter[int](1024, false), &stubState{}
 	for i := range 200 {
 		v, _ := f.Offer(&Packet{Producer: fmt.Append(nil, i), Epoch: 1, Sequence: 1}, st)
 		v.Flight.Outcome.Result = repository.PublishResult{Code: repository.OK, Seq: 1}
 		f.Resolve(v.Flight, nil)
 	}
-	if len(f.order) > maxProducers || len(f.producers) != len(f.order) {
-		t.Errorf("%d producers remembered, %d in order", len(f.producers), len(f.order))
+	if len(f.producerList) > maxProducers || len(f.producersByName) != len(f.producerList) {
+		t.Errorf("%d producers remembered, %d in order", len(f.producersByName), len(f.producerList))
 	}
 	if !f.Idle() {
 		t.Error("not idle")
@@ -263,7 +263,7 @@ func TestProducersAreBounded(t *testing.T) {
 // A filter that is given another repository knows nothing of the one before, however much that was.
 func TestRenewedFilterAsksAnew(t *testing.T) {
 	for _, flights := range []int{1, 200} {
-		f, st := NewFilter[int](1000, true), &fixed{epoch: 3, last: 4, known: true}
+		f, st := NewFilter[int](1000, true), &stubState{epoch: 3, last: 4, known: true}
 		offer := func(seq uint64) Verdict[int] {
 			t.Helper()
 			v, err := f.Offer(at(3, seq), st)
@@ -280,7 +280,7 @@ func TestRenewedFilterAsksAnew(t *testing.T) {
 			fl.Outcome = Outcome{Result: repository.PublishResult{Code: repository.OK}}
 			f.Resolve(fl, nil)
 		}
-		*st = fixed{}
+		*st = stubState{}
 		f.blind = false
 		f.Renew()
 		if v := offer(uint64(5 + flights)); v.Action != Answer || v.Result.Code != repository.UnknownProducer {
@@ -289,7 +289,7 @@ func TestRenewedFilterAsksAnew(t *testing.T) {
 		if v := offer(1); v.Action != Propose || st.asked != 2 {
 			t.Errorf("%d flights: the first packet: %v, after the state was asked %d times", flights, v, st.asked)
 		}
-		if n := len(f.free) + cap(f.room.producer.flights); n > 4 {
+		if n := len(f.free) + cap(f.inline.producer.flights); n > 4 {
 			t.Errorf("%d flights: %d places are kept", flights, n)
 		}
 	}
@@ -334,7 +334,7 @@ func TestLikelyPositions(t *testing.T) {
 			likely(9), "gap 5", 2,
 		},
 	} {
-		f, st := NewFilter[int](1024, false), &fixed{epoch: 1, last: 4, known: true, receipts: map[uint64]repository.Seq{3: 30, 4: 40}}
+		f, st := NewFilter[int](1024, false), &stubState{epoch: 1, last: 4, known: true, receipts: map[uint64]repository.Seq{3: 30, 4: 40}}
 		for i, p := range c.sent {
 			v, err := f.Offer(p, st)
 			if err != nil || v.Action != Propose {

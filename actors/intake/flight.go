@@ -31,30 +31,30 @@ type Flight[W any] struct {
 	Next *Flight[W]
 
 	owner    *Filter[W]
-	producer *producer[W] // nil: found by id
-	row      uint64       // the producer's row in which it flies; 0: in none
+	producer *producerState[W] // nil: found by id
+	chain    uint64            // the producer's row in which it flies; 0: in none
 	id       string
 	crc      uint32
-	attached []attached[W]
+	attached []attachedResend[W]
 }
 
-type attached[W any] struct {
+type attachedResend[W any] struct {
 	waiter W
 	crc    uint32
 }
 
-// maxFree bounds what an idle filter keeps of flights.
-const maxFree = 128
+// maxFreeFlights bounds what an idle filter keeps of flights.
+const maxFreeFlights = 128
 
-func (f *Filter[W]) fly(p *Packet) *Flight[W] {
-	f.out++
+func (f *Filter[W]) newFlight(p *Packet) *Flight[W] {
+	f.unresolved++
 	var fl *Flight[W]
 	if n := len(f.free); n > 0 {
 		fl = f.free[n-1]
 		f.free = f.free[:n-1]
-	} else if !f.room.flown {
-		f.room.flown = true
-		fl = &f.room.flight
+	} else if !f.inline.flightUsed {
+		f.inline.flightUsed = true
+		fl = &f.inline.flight
 	} else {
 		fl = &Flight[W]{}
 	}
@@ -65,9 +65,9 @@ func (f *Filter[W]) fly(p *Packet) *Flight[W] {
 func (f *Filter[W]) recycle(fl *Flight[W]) {
 	*fl = Flight[W]{}
 	if f.free == nil {
-		f.free = f.room.free[:0]
+		f.free = f.inline.free[:0]
 	}
-	if len(f.free) < maxFree {
+	if len(f.free) < maxFreeFlights {
 		f.free = append(f.free, fl)
 	}
 }

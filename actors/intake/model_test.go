@@ -9,16 +9,16 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// world is a naive model of everything around a filter: a log, Apply as PROTOCOL
+// filterModel is a naive model of everything around a filter: a log, Apply as PROTOCOL
 // 2.3 and 2.4 have it, and clients that wait. The filter may be wrong in what it
 // lets through; what is answered must never be.
-type world struct {
+type filterModel struct {
 	t         *rapid.T
 	filter    *Filter[int]
 	head      repository.Seq
-	producers map[string]*account
-	ids       map[string]known
-	log       []proposal
+	producers map[string]*modelProducer
+	ids       map[string]modelID
+	log       []modelProposal
 
 	sent     []Packet // by waiter
 	answered []int    // times
@@ -26,24 +26,24 @@ type world struct {
 	unsure   bool
 }
 
-type account struct {
+type modelProducer struct {
 	epoch, last uint64
 	seqs        map[uint64]repository.Seq
 }
 
-type known struct {
+type modelID struct {
 	seq repository.Seq
 	crc uint32
 }
 
-// proposal is a packet in the log, which nobody but Apply looks into.
-type proposal struct {
+// modelProposal is a packet in the log, which nobody but Apply looks into.
+type modelProposal struct {
 	p      Packet
 	flight *Flight[int]
 	waiter int
 }
 
-func (w *world) Position(producer []byte) (uint64, uint64, bool, error) {
+func (w *filterModel) Position(producer []byte) (uint64, uint64, bool, error) {
 	a := w.producers[string(producer)]
 	if a == nil {
 		return 0, 0, false, nil
@@ -51,7 +51,7 @@ func (w *world) Position(producer []byte) (uint64, uint64, bool, error) {
 	return a.epoch, a.last, true, nil
 }
 
-func (w *world) Receipt(producer []byte, epoch, n uint64) (repository.Seq, repository.Code, error) {
+func (w *filterModel) Receipt(producer []byte, epoch, n uint64) (repository.Seq, repository.Code, error) {
 	a := w.producers[string(producer)]
 	switch {
 	case a == nil || epoch > a.epoch || epoch == a.epoch && n > a.last:
@@ -62,13 +62,13 @@ func (w *world) Receipt(producer []byte, epoch, n uint64) (repository.Seq, repos
 	return a.seqs[n], repository.Duplicate, nil
 }
 
-func (w *world) FindID(id []byte) (repository.Seq, uint32, bool, error) {
+func (w *filterModel) FindID(id []byte) (repository.Seq, uint32, bool, error) {
 	k, ok := w.ids[string(id)]
 	return k.seq, k.crc, ok, nil
 }
 
 // apply is the naive Apply. full refuses the packet for the backlog.
-func (w *world) apply(p *Packet, full bool) repository.PublishResult {
+func (w *filterModel) apply(p *Packet, full bool) repository.PublishResult {
 	a := w.producers[string(p.Producer)]
 	if len(p.Producer) > 0 {
 		switch {
@@ -97,12 +97,12 @@ func (w *world) apply(p *Packet, full bool) repository.PublishResult {
 		w.head++
 		res.Seq = w.head
 		if len(p.ID) > 0 {
-			w.ids[string(p.ID)] = known{w.head, p.ContentCRC}
+			w.ids[string(p.ID)] = modelID{w.head, p.ContentCRC}
 		}
 	}
 	if len(p.Producer) > 0 {
 		if a == nil || p.Epoch > a.epoch {
-			a = &account{epoch: p.Epoch, seqs: map[uint64]repository.Seq{}}
+			a = &modelProducer{epoch: p.Epoch, seqs: map[uint64]repository.Seq{}}
 			w.producers[string(p.Producer)] = a
 		}
 		a.last++
@@ -112,7 +112,7 @@ func (w *world) apply(p *Packet, full bool) repository.PublishResult {
 }
 
 // send offers a packet as a new waiter.
-func (w *world) send(p Packet) {
+func (w *filterModel) send(p Packet) {
 	waiter := len(w.sent)
 	w.sent, w.answered = append(w.sent, p), append(w.answered, 0)
 	v, err := w.filter.Offer(&p, w)
@@ -121,7 +121,7 @@ func (w *world) send(p Packet) {
 	}
 	switch v.Action {
 	case Propose:
-		w.log = append(w.log, proposal{p, v.Flight, waiter})
+		w.log = append(w.log, modelProposal{p, v.Flight, waiter})
 	case Attach:
 		w.filter.Attach(v.Flight, p.ContentCRC, waiter)
 	case Busy:
@@ -135,12 +135,12 @@ func (w *world) send(p Packet) {
 // mustNotFollow catches a refusal that the client would act upon wrongly: what is
 // on its way to be accepted must not be refused as unknown or fenced, because the
 // client would send it again under another epoch, and it would be stored twice.
-func (w *world) mustNotFollow(p *Packet, r repository.PublishResult) {
+func (w *filterModel) mustNotFollow(p *Packet, r repository.PublishResult) {
 	if r.Code != repository.UnknownProducer && r.Code != repository.Fenced {
 		return
 	}
 	// What Apply would say, were everything in the log applied first.
-	ghost := world{producers: map[string]*account{}, ids: map[string]known{}}
+	ghost := filterModel{producers: map[string]*modelProducer{}, ids: map[string]modelID{}}
 	for name, a := range w.producers {
 		c := *a
 		c.seqs = map[uint64]repository.Seq{}
@@ -158,7 +158,7 @@ func (w *world) mustNotFollow(p *Packet, r repository.PublishResult) {
 }
 
 // answer gives a waiter its outcome, and holds it against what others got.
-func (w *world) answer(waiter int, o Outcome) {
+func (w *filterModel) answer(waiter int, o Outcome) {
 	w.answered[waiter]++
 	if w.answered[waiter] > 1 {
 		w.t.Fatalf("waiter %d was answered twice", waiter)
@@ -192,7 +192,7 @@ func (w *world) answer(waiter int, o Outcome) {
 
 // commit applies the first n proposals of the log, then tells the filter: as an
 // entry does.
-func (w *world) commit(n int, full func() bool) {
+func (w *filterModel) commit(n int, full func() bool) {
 	entry := w.log[:n]
 	w.log = w.log[n:]
 	outcomes := make([]Outcome, n)
@@ -202,7 +202,7 @@ func (w *world) commit(n int, full func() bool) {
 	w.resolve(entry, outcomes)
 }
 
-func (w *world) fail(entry []proposal, why Failure) {
+func (w *filterModel) fail(entry []modelProposal, why Failure) {
 	outcomes := make([]Outcome, len(entry))
 	for i := range outcomes {
 		outcomes[i].Failure = why
@@ -210,7 +210,7 @@ func (w *world) fail(entry []proposal, why Failure) {
 	w.resolve(entry, outcomes)
 }
 
-func (w *world) resolve(entry []proposal, outcomes []Outcome) {
+func (w *filterModel) resolve(entry []modelProposal, outcomes []Outcome) {
 	for i := range entry {
 		w.answer(entry[i].waiter, outcomes[i])
 		if fl := entry[i].flight; fl != nil {
@@ -232,9 +232,9 @@ func show(p *Packet) string {
 // no id or position ever gets two numbers.
 func TestFilterAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := &world{
+		w := &filterModel{
 			t: t, filter: NewFilter[int](rapid.IntRange(2, 12).Draw(t, "in flight"), false),
-			producers: map[string]*account{}, ids: map[string]known{}, numbers: map[string]repository.Seq{},
+			producers: map[string]*modelProducer{}, ids: map[string]modelID{}, numbers: map[string]repository.Seq{},
 		}
 		name := rapid.SampledFrom([]string{"p", "q"})
 		limit := w.filter.limit
@@ -310,9 +310,9 @@ func TestFilterAgainstModel(t *testing.T) {
 				if w.filter.Waiting() > limit {
 					t.Fatalf("%d resends wait", w.filter.Waiting())
 				}
-				for _, x := range w.filter.order {
-					if x.out > limit {
-						t.Fatalf("%d packets of a producer are in flight, at most %d", x.out, limit)
+				for _, x := range w.filter.producerList {
+					if x.unresolved > limit {
+						t.Fatalf("%d packets of a producer are in flight, at most %d", x.unresolved, limit)
 					}
 				}
 			},
@@ -324,14 +324,14 @@ func TestFilterAgainstModel(t *testing.T) {
 			}
 		}
 		if !w.filter.Idle() || w.filter.Waiting() != 0 {
-			t.Fatalf("in flight at the end: %d, waiting %d", w.filter.out, w.filter.Waiting())
+			t.Fatalf("in flight at the end: %d, waiting %d", w.filter.unresolved, w.filter.Waiting())
 		}
 		w.finish(t, name)
 	})
 }
 
 // finish is a patient client: whatever has gone on before, it gets on.
-func (w *world) finish(t *rapid.T, name *rapid.Generator[string]) {
+func (w *filterModel) finish(t *rapid.T, name *rapid.Generator[string]) {
 	producer := name.Draw(t, "last producer")
 	epoch, last, _, _ := w.Position([]byte(producer))
 	epoch = max(epoch, 1)

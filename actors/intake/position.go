@@ -6,62 +6,62 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// producer is what is in flight of one producer in its newest epoch, as a row:
+// producerState is what is in flight of one producerState in its newest epoch, as a row:
 // flights[head+i] has the sequence first+i.
-type producer[W any] struct {
-	name    unique.Handle[string] // it is compared with each packet's: one in a cache is worth more than a thousand copies
-	known   bool                  // epoch, first and the row hold
-	guessed bool                  // they do so by a Likely packet, and the state is to be asked before they are relied on
-	epoch   uint64
-	first   uint64
-	flights []*Flight[W]
-	head    int
-	row     uint64 // from 1: 0 stands for none
-	out     int    // flights of any row that are not resolved
+type producerState[W any] struct {
+	name       unique.Handle[string] // it is compared with each packet's: one in a cache is worth more than a thousand copies
+	known      bool                  // epoch, first and the row hold
+	guessed    bool                  // they do so by a Likely packet, and the state is to be asked before they are relied on
+	epoch      uint64
+	first      uint64
+	flights    []*Flight[W]
+	head       int
+	chain      uint64 // from 1: 0 stands for none
+	unresolved int    // flights of any row that are not resolved
 }
 
-func (x *producer[W]) expected() uint64 { return x.first + uint64(len(x.flights)-x.head) }
+func (x *producerState[W]) expected() uint64 { return x.first + uint64(len(x.flights)-x.head) }
 
-// begin starts a new row. The flights of the old one are on their way all the
+// startChain starts a new row. The flights of the old one are on their way all the
 // same, but nothing attaches to them any more.
-func (x *producer[W]) begin(epoch, first uint64) {
+func (x *producerState[W]) startChain(epoch, first uint64) {
 	clear(x.flights)
 	x.flights, x.head = x.flights[:0], 0
-	x.row++
+	x.chain++
 	x.epoch, x.first, x.known, x.guessed = epoch, first, true, false
 }
 
-// guess is begin where the state was not asked.
-func (x *producer[W]) guess(epoch, first uint64) {
-	x.begin(epoch, first)
+// startGuessedChain is begin where the state was not asked.
+func (x *producerState[W]) startGuessedChain(epoch, first uint64) {
+	x.startChain(epoch, first)
 	x.guessed = true
 }
 
-// forget makes the next packet begin anew: with the applied state, or with itself if
+// reset makes the next packet begin anew: with the applied state, or with itself if
 // it is Likely.
-func (x *producer[W]) forget() {
-	x.begin(0, 0)
+func (x *producerState[W]) reset() {
+	x.startChain(0, 0)
 	x.known = false
 }
 
-// land notes an outcome. Anything but the acceptance of the row's first flight
+// resolve notes an outcome. Anything but the acceptance of the row's first flight
 // means that what is believed of the producer may be wrong: what flies behind
 // will be refused by Apply, and the state says where to go on.
-func (x *producer[W]) land(fl *Flight[W]) {
-	x.out--
+func (x *producerState[W]) resolve(fl *Flight[W]) {
+	x.unresolved--
 	switch {
-	case fl.row != x.row: // of a row that is over
+	case fl.chain != x.chain: // of a row that is over
 	case x.guessed && fl.Outcome.Result.Code != repository.OK:
-		x.guess(x.epoch, x.first) // which was not right: so the state is asked, and not the next packet believed
+		x.startGuessedChain(x.epoch, x.first) // which was not right: so the state is asked, and not the next packet believed
 	case !fl.Outcome.accepted() || x.flights[x.head] != fl:
-		x.forget()
+		x.reset()
 	default:
 		x.guessed = false
-		x.shift()
+		x.popFirst()
 	}
 }
 
-func (x *producer[W]) shift() {
+func (x *producerState[W]) popFirst() {
 	x.flights[x.head] = nil
 	x.head++
 	x.first++
@@ -82,40 +82,40 @@ func (f *Filter[W]) offerPosition(p *Packet, st State) (Verdict[W], error) {
 	if err != nil {
 		return Verdict[W]{}, err
 	}
-	return f.judge(x, p, st)
+	return f.checkPosition(x, p, st)
 }
 
-func (f *Filter[W]) judge(x *producer[W], p *Packet, st State) (Verdict[W], error) {
+func (f *Filter[W]) checkPosition(x *producerState[W], p *Packet, st State) (Verdict[W], error) {
 	switch {
-	case !x.known && p.Sequence != 1 && (f.blind || x.out > 0):
+	case !x.known && p.Sequence != 1 && (f.blind || x.unresolved > 0):
 		// Its first packets may be on their way all the same.
-		return f.proposeApart(x, p), nil
+		return f.proposeUnchained(x, p), nil
 	case !x.known && p.Sequence != 1:
 		// Nothing was accepted of it and nothing flies that could be. To propose it
 		// would only have the packet that really has this number attach to its refusal.
-		return answer[W](repository.PublishResult{Code: repository.UnknownProducer}), nil
+		return answerVerdict[W](repository.PublishResult{Code: repository.UnknownProducer}), nil
 	case !x.known || p.Epoch > x.epoch && p.Sequence == 1:
 		// The first that is heard of this producer or epoch. Whether it may be the first
 		// is for Apply to say: it alone knows what else is on its way.
-		if x.out < f.limit {
-			x.begin(p.Epoch, p.Sequence)
+		if x.unresolved < f.limit {
+			x.startChain(p.Epoch, p.Sequence)
 		}
 	case p.Epoch > x.epoch:
 		return f.offerGap(x, p, st, 1)
 	case p.Epoch < x.epoch:
-		return f.offerOld(x, p, st)
+		return f.offerOldEpoch(x, p, st)
 	case p.Sequence < x.first:
 		return f.offerApplied(x, p, st)
 	case p.Sequence < x.expected():
-		return f.attachable(x.flights[x.head+int(p.Sequence-x.first)]), nil
+		return f.attachVerdict(x.flights[x.head+int(p.Sequence-x.first)]), nil
 	case p.Sequence > x.expected():
 		return f.offerGap(x, p, st, x.expected())
 	}
-	if x.out >= f.limit {
+	if x.unresolved >= f.limit {
 		return Verdict[W]{Action: Busy}, nil
 	}
-	fl := f.flyFor(x, p)
-	fl.row = x.row
+	fl := f.newProducerFlight(x, p)
+	fl.chain = x.chain
 	x.flights = append(x.flights, fl)
 	return Verdict[W]{Action: Propose, Flight: fl}, nil
 }
@@ -124,33 +124,33 @@ func (f *Filter[W]) judge(x *producer[W], p *Packet, st State) (Verdict[W], erro
 // can be, after a failure: flights of the row before were accepted all the same.
 // To ask for one of them again would be to ask for what its sender, having its
 // receipt, does not have any more.
-func (f *Filter[W]) offerGap(x *producer[W], p *Packet, st State, expected uint64) (Verdict[W], error) {
+func (f *Filter[W]) offerGap(x *producerState[W], p *Packet, st State, expected uint64) (Verdict[W], error) {
 	epoch, last, known, err := st.Position(p.Producer)
 	switch {
 	case err != nil:
 		return Verdict[W]{}, err
 	case known && (epoch > x.epoch || epoch == x.epoch && last >= x.expected()):
-		x.begin(epoch, last+1)
-		return f.judge(x, p, st) // and not here again: the row is as far as the state
+		x.startChain(epoch, last+1)
+		return f.checkPosition(x, p, st) // and not here again: the row is as far as the state
 	}
-	return answer[W](repository.PublishResult{Code: repository.Gap, Expected: expected}), nil
+	return answerVerdict[W](repository.PublishResult{Code: repository.Gap, Expected: expected}), nil
 }
 
-// offerOld refuses a lower epoch once the higher one is a fact; one that is only
+// offerOldEpoch refuses a lower epoch once the higher one is a fact; one that is only
 // in flight may still be refused itself.
-func (f *Filter[W]) offerOld(x *producer[W], p *Packet, st State) (Verdict[W], error) {
+func (f *Filter[W]) offerOldEpoch(x *producerState[W], p *Packet, st State) (Verdict[W], error) {
 	epoch, _, known, err := st.Position(p.Producer)
 	if err != nil {
 		return Verdict[W]{}, err
 	}
 	if known && epoch > p.Epoch {
-		return answer[W](repository.PublishResult{Code: repository.Fenced}), nil
+		return answerVerdict[W](repository.PublishResult{Code: repository.Fenced}), nil
 	}
-	return f.proposeApart(x, p), nil
+	return f.proposeUnchained(x, p), nil
 }
 
 // offerApplied repeats the receipt of a position that is not in flight any more.
-func (f *Filter[W]) offerApplied(x *producer[W], p *Packet, st State) (Verdict[W], error) {
+func (f *Filter[W]) offerApplied(x *producerState[W], p *Packet, st State) (Verdict[W], error) {
 	seq, code, err := st.Receipt(p.Producer, p.Epoch, p.Sequence)
 	if err != nil {
 		return Verdict[W]{}, err
@@ -165,24 +165,24 @@ func (f *Filter[W]) offerApplied(x *producer[W], p *Packet, st State) (Verdict[W
 			}
 			res.ContentDiffers = found && known == seq && crc != p.ContentCRC
 		}
-		return answer[W](res), nil
+		return answerVerdict[W](res), nil
 	}
-	return f.proposeApart(x, p), nil
+	return f.proposeUnchained(x, p), nil
 }
 
-// proposeApart proposes a packet outside of its producer's row, because the state
+// proposeUnchained proposes a packet outside of its producer's row, because the state
 // gave no positive answer: Apply decides, and nothing attaches to it.
-func (f *Filter[W]) proposeApart(x *producer[W], p *Packet) Verdict[W] {
-	if x.out >= f.limit {
+func (f *Filter[W]) proposeUnchained(x *producerState[W], p *Packet) Verdict[W] {
+	if x.unresolved >= f.limit {
 		return Verdict[W]{Action: Busy}
 	}
-	return Verdict[W]{Action: Propose, Flight: f.flyFor(x, p)}
+	return Verdict[W]{Action: Propose, Flight: f.newProducerFlight(x, p)}
 }
 
-func (f *Filter[W]) flyFor(x *producer[W], p *Packet) *Flight[W] {
-	fl := f.fly(p)
+func (f *Filter[W]) newProducerFlight(x *producerState[W], p *Packet) *Flight[W] {
+	fl := f.newFlight(p)
 	fl.producer = x
-	x.out++
+	x.unresolved++
 	return fl
 }
 
@@ -192,53 +192,53 @@ const maxProducers = 16
 
 // producerOf returns what is known of a packet's producer. If that is nothing, it
 // is from the applied state, or from the packet where that may be.
-func (f *Filter[W]) producerOf(p *Packet, st State) (*producer[W], error) {
-	x := f.latest
+func (f *Filter[W]) producerOf(p *Packet, st State) (*producerState[W], error) {
+	x := f.lastProducer
 	if x == nil || x.name.Value() != string(p.Producer) {
-		x = f.named(p.Producer)
+		x = f.findProducer(p.Producer)
 	}
 	if x == nil {
 		x = f.addProducer(string(p.Producer))
 	}
 	switch {
 	case x.known && !x.guessed:
-	case p.Likely && !f.blind && !x.known && x.out == 0:
-		x.guess(p.Epoch, p.Sequence)
+	case p.Likely && !f.blind && !x.known && x.unresolved == 0:
+		x.startGuessedChain(p.Epoch, p.Sequence)
 	default:
 		epoch, last, known, err := st.Position(p.Producer)
 		if err != nil {
 			return nil, err
 		}
-		x.learn(epoch, last, known)
+		x.syncWithState(epoch, last, known)
 	}
-	f.latest = x
+	f.lastProducer = x
 	return x, nil
 }
 
-// learn takes what the state says of the producer. A row that was guessed goes on if its
+// syncWithState takes what the state says of the producer. A row that was guessed goes on if its
 // packet is still on its way, and the one that the state expects.
-func (x *producer[W]) learn(epoch, last uint64, known bool) {
+func (x *producerState[W]) syncWithState(epoch, last uint64, known bool) {
 	right := known && epoch == x.epoch && last+1 == x.first || (!known || epoch < x.epoch) && x.first == 1
 	switch {
 	case right && x.expected() > x.first:
 		x.guessed = false
 	case known:
-		x.begin(epoch, last+1)
+		x.startChain(epoch, last+1)
 	case x.known:
-		x.forget()
+		x.reset()
 	}
 }
 
-// fewProducers are looked through one by one. Most repositories have one, and a map for it would
+// maxLinearProducers are looked through one by one. Most repositories have one, and a map for it would
 // take more memory than all else in the filter.
-const fewProducers = 4
+const maxLinearProducers = 4
 
-// named finds a producer among those that are known; nil: it is not.
-func (f *Filter[W]) named(name []byte) *producer[W] {
-	if f.producers != nil {
-		return f.producers[string(name)]
+// findProducer finds a producer among those that are known; nil: it is not.
+func (f *Filter[W]) findProducer(name []byte) *producerState[W] {
+	if f.producersByName != nil {
+		return f.producersByName[string(name)]
 	}
-	for _, x := range f.order {
+	for _, x := range f.producerList {
 		if x.name.Value() == string(name) {
 			return x
 		}
@@ -246,39 +246,39 @@ func (f *Filter[W]) named(name []byte) *producer[W] {
 	return nil
 }
 
-func (f *Filter[W]) addProducer(name string) *producer[W] {
-	if len(f.order) >= maxProducers {
+func (f *Filter[W]) addProducer(name string) *producerState[W] {
+	if len(f.producerList) >= maxProducers {
 		f.dropProducer()
 	}
-	x := &f.room.producer
-	if x.row == 0 {
-		x.flights = f.room.row[:0]
+	x := &f.inline.producer
+	if x.chain == 0 {
+		x.flights = f.inline.chain[:0]
 	} else {
-		x = &producer[W]{}
+		x = &producerState[W]{}
 	}
-	x.name, x.row = unique.Make(name), 1
-	f.order = append(f.order, x)
+	x.name, x.chain = unique.Make(name), 1
+	f.producerList = append(f.producerList, x)
 	switch {
-	case f.producers != nil:
-		f.producers[name] = x
-	case len(f.order) > fewProducers:
-		f.producers = make(map[string]*producer[W], maxProducers)
-		for _, x := range f.order {
-			f.producers[x.name.Value()] = x
+	case f.producersByName != nil:
+		f.producersByName[name] = x
+	case len(f.producerList) > maxLinearProducers:
+		f.producersByName = make(map[string]*producerState[W], maxProducers)
+		for _, x := range f.producerList {
+			f.producersByName[x.name.Value()] = x
 		}
 	}
 	return x
 }
 
 func (f *Filter[W]) dropProducer() {
-	for i, x := range f.order {
-		if x.out > 0 {
+	for i, x := range f.producerList {
+		if x.unresolved > 0 {
 			continue
 		}
-		delete(f.producers, x.name.Value())
-		f.order = append(f.order[:i], f.order[i+1:]...)
-		if f.latest == x {
-			f.latest = nil
+		delete(f.producersByName, x.name.Value())
+		f.producerList = append(f.producerList[:i], f.producerList[i+1:]...)
+		if f.lastProducer == x {
+			f.lastProducer = nil
 		}
 		return
 	}

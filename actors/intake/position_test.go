@@ -9,7 +9,7 @@ import (
 )
 
 func TestLandTakesAllFlightsOrNone(t *testing.T) {
-	f, st := NewFilter[int](9, false), &fixed{}
+	f, st := NewFilter[int](9, false), &stubState{}
 	a, _ := f.Offer(at(1, 1), st)
 	b, _ := f.Offer(&Packet{ID: []byte("b")}, st)
 	foreign, _ := NewFilter[int](9, false).Offer(at(1, 1), st)
@@ -24,11 +24,11 @@ func TestLandTakesAllFlightsOrNone(t *testing.T) {
 	equal(t, "with resends", f.Land(c.Flight), false)
 	c.Flight.Outcome.Result = repository.PublishResult{Code: repository.Duplicate, ContentDiffers: true}
 	f.Resolve(c.Flight, func(_ int, o Outcome) { equal(t, "differs as the first does", o.Result.ContentDiffers, true) })
-	equal(t, "awaited", len(f.awaited), 0)
+	equal(t, "awaited", len(f.withAttached), 0)
 }
 
 func TestResendsFindTheirFlightInALongRow(t *testing.T) {
-	f, st := NewFilter[int](1024, false), &fixed{}
+	f, st := NewFilter[int](1024, false), &stubState{}
 	var flights []*Flight[int]
 	for seq := range uint64(300) {
 		v, _ := f.Offer(at(1, seq+1), st)
@@ -50,7 +50,7 @@ func TestResendsFindTheirFlightInALongRow(t *testing.T) {
 }
 
 func TestBusyProducerKeepsItsRow(t *testing.T) {
-	f, st := NewFilter[int](1, false), &fixed{}
+	f, st := NewFilter[int](1, false), &stubState{}
 	var got []string
 	for _, p := range []*Packet{at(2, 1), at(3, 1), at(1, 1), at(2, 1)} {
 		v, _ := f.Offer(p, st)
@@ -59,14 +59,14 @@ func TestBusyProducerKeepsItsRow(t *testing.T) {
 	equal(t, "verdicts", fmt.Sprint(got), "[propose busy busy attach]")
 }
 
-type unreadableIDs struct{ *fixed }
+type unreadableIDs struct{ *stubState }
 
 func (unreadableIDs) FindID([]byte) (repository.Seq, uint32, bool, error) {
 	return 0, 0, false, errors.New("disk")
 }
 
 func TestNoVerdictOnAKnownProducerWithoutTheState(t *testing.T) {
-	f, st := NewFilter[int](9, false), &fixed{epoch: 2, last: 4, known: true, receipts: map[uint64]repository.Seq{4: 4}}
+	f, st := NewFilter[int](9, false), &stubState{epoch: 2, last: 4, known: true, receipts: map[uint64]repository.Seq{4: 4}}
 	_, err := f.Offer(&Packet{ID: []byte("a"), Producer: []byte("p"), Epoch: 2, Sequence: 4}, unreadableIDs{st})
 	equal(t, "fails with its id", err != nil, true)
 	st.err = errors.New("disk")

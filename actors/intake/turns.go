@@ -8,12 +8,12 @@ import "time"
 // What gets free is for all that were refused, one after the other. Were they all told
 // when the next place is free, they would come back together, and be refused again.
 type Turns struct {
-	next time.Duration // when what is given out already is drained
+	nextFree time.Duration // when what is given out already is drained
 
-	last  time.Duration // when somebody was refused
-	since time.Duration // what was drained since then, from base on, is not in rate
-	base  int64
-	rate  float64 // a second, while somebody is refused; 0: not known
+	lastRefusal   time.Duration // when somebody was refused
+	sampleStart   time.Duration // what was drained since then, from base on, is not in rate
+	sampleDrained int64
+	rate          float64 // a second, while somebody is refused; 0: not known
 }
 
 const (
@@ -21,12 +21,12 @@ const (
 	// changed, beyond the second a client may as well ask again.
 	minRetry = 5 * time.Millisecond
 	maxRetry = 5 * time.Second
-	// unknownRetry is the least for who is refused before the rate is known.
-	unknownRetry = 50 * time.Millisecond
-	// drainLook is the least time that says something about the rate, drainPause how long
+	// minBlindRetry is the least for who is refused before the rate is known.
+	minBlindRetry = 50 * time.Millisecond
+	// minSampleTime is the least time that says something about the rate, drainPause how long
 	// nobody is refused until it is measured anew.
-	drainLook  = 50 * time.Millisecond
-	drainPause = time.Second
+	minSampleTime    = 50 * time.Millisecond
+	sampleResetPause = time.Second
 )
 
 // After is the delay of who was refused at now with n, and had room if missing were
@@ -36,8 +36,8 @@ func (t *Turns) After(missing, n int, now time.Duration, drained int64) time.Dur
 	if t.rate < 1 {
 		return own
 	}
-	at := max(t.next, now+own)
-	t.next = min(at+t.takes(n), now+maxRetry)
+	at := max(t.nextFree, now+own)
+	t.nextFree = min(at+t.drainTime(n), now+maxRetry)
 	return at - now
 }
 
@@ -45,12 +45,12 @@ func (t *Turns) After(missing, n int, now time.Duration, drained int64) time.Dur
 func (t *Turns) Until(missing int, now time.Duration, drained int64) time.Duration {
 	t.measure(now, drained)
 	if t.rate < 1 { // nothing has left since the first was refused, which may go on for as long
-		return min(max(now-t.since, unknownRetry), maxRetry)
+		return min(max(now-t.sampleStart, minBlindRetry), maxRetry)
 	}
-	return max(t.takes(missing), minRetry)
+	return max(t.drainTime(missing), minRetry)
 }
 
-func (t *Turns) takes(n int) time.Duration {
+func (t *Turns) drainTime(n int) time.Duration {
 	return time.Duration(min(float64(n)/t.rate, maxRetry.Seconds()) * float64(time.Second))
 }
 
@@ -58,16 +58,16 @@ func (t *Turns) takes(n int) time.Duration {
 // how fast it can go: else it goes as fast as they come. What drains now and then is looked
 // at from one time to the next. A rate that was known is never unknown again.
 func (t *Turns) measure(now time.Duration, drained int64) {
-	passed := now - t.since
+	passed := now - t.sampleStart
 	switch {
-	case t.last == 0 || now-t.last > drainPause && drained > t.base:
-		t.since, t.base = now, drained
-	case passed >= drainLook && drained > t.base, passed >= drainPause && t.rate > 0:
-		rate := float64(drained-t.base) / passed.Seconds()
+	case t.lastRefusal == 0 || now-t.lastRefusal > sampleResetPause && drained > t.sampleDrained:
+		t.sampleStart, t.sampleDrained = now, drained
+	case passed >= minSampleTime && drained > t.sampleDrained, passed >= sampleResetPause && t.rate > 0:
+		rate := float64(drained-t.sampleDrained) / passed.Seconds()
 		if t.rate > 0 {
 			rate = (t.rate + rate) / 2
 		}
-		t.since, t.base, t.rate = now, drained, max(rate, 1)
+		t.sampleStart, t.sampleDrained, t.rate = now, drained, max(rate, 1)
 	}
-	t.last = now
+	t.lastRefusal = now
 }
