@@ -47,9 +47,9 @@ type Item struct {
 	// HandedAt is when it was handed out, on the caller's clock.
 	HandedAt time.Duration
 
-	done   bool   // settled as done; through says whether durably so
-	freed  bool   // its credit was given back
-	result []byte // a repository.Left, encoded
+	done        bool   // settled as done; through says whether durably so
+	creditFreed bool   // its credit was given back
+	result      []byte // a repository.Left, encoded
 }
 
 // Answer is what a ticket is answered with.
@@ -61,7 +61,7 @@ type Answer[T any] struct {
 	Over bool
 }
 
-type waiter[T any] struct {
+type pendingTicket[T any] struct {
 	ticket T
 	at     int
 }
@@ -92,27 +92,27 @@ type Why struct {
 // Batch is one lease's packets in order. T is the caller's ticket for one
 // settlement. The zero value holds nothing; use Reset.
 type Batch[T any] struct {
-	items   []Item
-	handed  int // items before it were handed out
-	through int // items before it are settled, durably
-	stop    int // items from it on are not handed out, and go back
-	fail    int // the item that failed; -1: none. Then it is stop, too
-	outcome Outcome
-	why     Why
-	steps   uint32
-	flying  bool // a step is under way
-	step    int  // items before it are done with that step
-	failing bool // that step reports the failure
-	over    bool // the lease ended
-	idle    bool // nobody leads: nothing is handed out
-	rest    bool // of a lease whose first packets were settled before Reset
-	waiters []waiter[T]
-	results []repository.SettleResult
+	items              []Item
+	delivered          int // items before it were handed out
+	durableEnd         int // items before it are settled, durably
+	stopIndex          int // items from it on are not handed out, and go back
+	failIndex          int // the item that failed; -1: none. Then it is stop, too
+	failOutcome        Outcome
+	failDetail         Why
+	stepID             uint32
+	stepInFlight       bool // a step is under way
+	stepEnd            int  // items before it are done with that step
+	stepReportsFailure bool // that step reports the failure
+	ended              bool // the lease ended
+	suspended          bool // nobody leads: nothing is handed out
+	inherited          bool // of a lease whose first packets were settled before Reset
+	tickets            []pendingTicket[T]
+	results            []repository.SettleResult
 }
 
 // Reset makes b the batch of a new lease. It copies items.
 func (b *Batch[T]) Reset(items []repository.GrantedItem) {
-	*b = Batch[T]{items: make([]Item, len(items)), stop: len(items), fail: -1}
+	*b = Batch[T]{items: make([]Item, len(items)), stopIndex: len(items), failIndex: -1}
 	for i := range items {
 		b.items[i].GrantedItem = items[i]
 	}
@@ -120,20 +120,20 @@ func (b *Batch[T]) Reset(items []repository.GrantedItem) {
 
 // Inherit says that the batch is what is left of a lease: what it does not hold
 // below its first packet was settled under it.
-func (b *Batch[T]) Inherit() { b.rest = true }
+func (b *Batch[T]) Inherit() { b.inherited = true }
 
 // Len is the number of packets in the lease.
 func (b *Batch[T]) Len() int { return len(b.items) }
 
 // Over says whether the lease ended.
-func (b *Batch[T]) Over() bool { return b.over }
+func (b *Batch[T]) Over() bool { return b.ended }
 
 // Hand marks the next packet handed out at now and returns it. The item is valid
 // until Reset; the caller must not change it.
 func (b *Batch[T]) Hand(now time.Duration) (it *Item, at int, ok bool) {
-	for b.handed < b.stop && b.hands() {
-		at, it = b.handed, &b.items[b.handed]
-		b.handed++
+	for b.delivered < b.stopIndex && b.canDeliver() {
+		at, it = b.delivered, &b.items[b.delivered]
+		b.delivered++
 		if !it.done {
 			it.HandedAt = now
 			return it, at, true
@@ -142,14 +142,14 @@ func (b *Batch[T]) Hand(now time.Duration) (it *Item, at int, ok bool) {
 	return nil, 0, false
 }
 
-func (b *Batch[T]) hands() bool { return !b.over && !b.idle }
+func (b *Batch[T]) canDeliver() bool { return !b.ended && !b.suspended }
 
 // Untouched says whether no packet was handed out yet.
-func (b *Batch[T]) Untouched() bool { return b.handed == 0 }
+func (b *Batch[T]) Untouched() bool { return b.delivered == 0 }
 
 // Pending is the number of packets that Hand has still to give.
 func (b *Batch[T]) Pending() (n int) {
-	for i := b.handed; i < b.stop && b.hands(); i++ {
+	for i := b.delivered; i < b.stopIndex && b.canDeliver(); i++ {
 		if !b.items[i].done {
 			n++
 		}
@@ -160,16 +160,16 @@ func (b *Batch[T]) Pending() (n int) {
 // Done is how many packets are durably settled as done, from the first on, and when the
 // first one was handed out; 0: not by this batch.
 func (b *Batch[T]) Done() (n int, since time.Duration) {
-	if b.through == 0 {
+	if b.durableEnd == 0 {
 		return 0, 0
 	}
-	return b.through, b.items[0].HandedAt
+	return b.durableEnd, b.items[0].HandedAt
 }
 
 // Held is the number of packets that are not settled.
 func (b *Batch[T]) Held() (n int) {
-	for i := b.through; i < len(b.items); i++ {
-		if !b.items[i].freed {
+	for i := b.durableEnd; i < len(b.items); i++ {
+		if !b.items[i].creditFreed {
 			n++
 		}
 	}
@@ -179,10 +179,10 @@ func (b *Batch[T]) Held() (n int) {
 // Rewind hands every packet out again that its worker has not settled: it came
 // back and may not have got them. All of them count as held again; held is how many.
 func (b *Batch[T]) Rewind() (held int) {
-	b.handed = b.through
-	for i := b.through; i < b.stop && b.hands(); i++ {
+	b.delivered = b.durableEnd
+	for i := b.durableEnd; i < b.stopIndex && b.canDeliver(); i++ {
 		if !b.items[i].done {
-			b.items[i].freed = false
+			b.items[i].creditFreed = false
 			held++
 		}
 	}
@@ -204,35 +204,35 @@ func (b *Batch[T]) Ref(seq repository.Seq) (ref repository.Ref, ok bool) {
 func (b *Batch[T]) Settle(seq repository.Seq, o Outcome, why Why, result []byte, ticket T) (v Verdict, freed int) {
 	at, ok := b.find(seq)
 	switch {
-	case !ok && b.rest && at == 0 && o == Done:
+	case !ok && b.inherited && at == 0 && o == Done:
 		return Repeated, 0
 	case !ok:
 		return Foreign, 0
 	}
-	if said := b.said(at); said != 0 {
+	if said := b.recordedOutcome(at); said != 0 {
 		switch {
 		case said != o:
 			return Conflict, 0
-		case b.durable(at):
+		case b.isDurable(at):
 			return Repeated, 0
 		}
-		return b.take(at, ticket), 0
+		return b.addTicket(at, ticket), 0
 	}
-	if b.over || at >= b.stop {
+	if b.ended || at >= b.stopIndex {
 		return Over, 0
 	}
-	freed = b.free(at)
+	freed = b.freeCredit(at)
 	if o == Done {
 		b.items[at].done, b.items[at].result = true, result
 	} else {
 		freed += b.failAt(at, o, why)
 	}
-	return b.take(at, ticket), freed
+	return b.addTicket(at, ticket), freed
 }
 
 // UnsettledBefore is the first packet before seq that the worker has still to settle; 0 if there is none.
 func (b *Batch[T]) UnsettledBefore(seq repository.Seq) repository.Seq {
-	for i := b.through; i < b.stop && b.items[i].Seq < seq; i++ {
+	for i := b.durableEnd; i < b.stopIndex && b.items[i].Seq < seq; i++ {
 		if !b.items[i].done {
 			return b.items[i].Seq
 		}
@@ -240,40 +240,40 @@ func (b *Batch[T]) UnsettledBefore(seq repository.Seq) repository.Seq {
 	return 0
 }
 
-// said is what was settled of the item before; 0: nothing that still counts.
-func (b *Batch[T]) said(at int) Outcome {
+// recordedOutcome is what was settled of the item before; 0: nothing that still counts.
+func (b *Batch[T]) recordedOutcome(at int) Outcome {
 	switch {
-	case at == b.fail:
-		return b.outcome
-	case at < b.through, at < b.stop && b.items[at].done:
+	case at == b.failIndex:
+		return b.failOutcome
+	case at < b.durableEnd, at < b.stopIndex && b.items[at].done:
 		return Done
 	}
 	return 0
 }
 
-func (b *Batch[T]) durable(at int) bool { return at < b.through || b.over && at == b.fail }
+func (b *Batch[T]) isDurable(at int) bool { return at < b.durableEnd || b.ended && at == b.failIndex }
 
-func (b *Batch[T]) take(at int, ticket T) Verdict {
-	if b.over {
+func (b *Batch[T]) addTicket(at int, ticket T) Verdict {
+	if b.ended {
 		return Over
 	}
-	b.waiters = append(b.waiters, waiter[T]{ticket, at})
+	b.tickets = append(b.tickets, pendingTicket[T]{ticket, at})
 	return Taken
 }
 
-func (b *Batch[T]) free(at int) int {
-	if b.items[at].freed {
+func (b *Batch[T]) freeCredit(at int) int {
+	if b.items[at].creditFreed {
 		return 0
 	}
-	b.items[at].freed = true
+	b.items[at].creditFreed = true
 	return 1
 }
 
-func (b *Batch[T]) freeAll() (held, unseen int) {
+func (b *Batch[T]) freeAllCredit() (held, unseen int) {
 	for i := range b.items {
 		switch {
-		case b.free(i) == 0:
-		case i < b.handed:
+		case b.freeCredit(i) == 0:
+		case i < b.delivered:
 			held++
 		default:
 			unseen++
@@ -289,14 +289,14 @@ func (b *Batch[T]) find(seq repository.Seq) (at int, ok bool) {
 }
 
 func (b *Batch[T]) failAt(at int, o Outcome, why Why) (freed int) {
-	b.fail, b.outcome, b.why = at, o, why
+	b.failIndex, b.failOutcome, b.failDetail = at, o, why
 	return b.stopAt(at)
 }
 
 func (b *Batch[T]) stopAt(at int) (freed int) {
-	b.stop = min(b.stop, at)
-	for i := b.stop; i < len(b.items); i++ {
-		freed += b.free(i)
+	b.stopIndex = min(b.stopIndex, at)
+	for i := b.stopIndex; i < len(b.items); i++ {
+		freed += b.freeCredit(i)
 	}
 	return freed
 }
@@ -304,7 +304,7 @@ func (b *Batch[T]) stopAt(at int) (freed int) {
 // Lose gives up a packet that cannot be handed out: it fails as if the worker
 // had said so. Nothing happens if the lease ends before it.
 func (b *Batch[T]) Lose(at int, o Outcome, text []byte) (freed int) {
-	if b.over || at >= b.stop || b.items[at].done {
+	if b.ended || at >= b.stopIndex || b.items[at].done {
 		return 0
 	}
 	return b.failAt(at, o, Why{Text: text})
@@ -313,30 +313,30 @@ func (b *Batch[T]) Lose(at int, o Outcome, text []byte) (freed int) {
 // Release lets everything that was not handed out go back, once what was is
 // settled.
 func (b *Batch[T]) Release() (freed int) {
-	if b.over || b.handed >= b.stop {
+	if b.ended || b.delivered >= b.stopIndex {
 		return 0
 	}
-	if b.fail > b.handed {
-		b.fail = -1
+	if b.failIndex > b.delivered {
+		b.failIndex = -1
 	}
-	return b.stopAt(b.handed)
+	return b.stopAt(b.delivered)
 }
 
 // GiveUp lets everything go back from the first packet on that is not settled,
 // handed out or not: the worker says that it will not run it.
 func (b *Batch[T]) GiveUp() (freed int) {
-	if b.over {
+	if b.ended {
 		return 0
 	}
-	at := max(b.through, b.step)
-	for at < b.stop && b.items[at].done {
+	at := max(b.durableEnd, b.stepEnd)
+	for at < b.stopIndex && b.items[at].done {
 		at++
 	}
-	if at == b.stop {
+	if at == b.stopIndex {
 		return 0
 	}
-	if b.fail > at {
-		b.fail = -1
+	if b.failIndex > at {
+		b.failIndex = -1
 	}
 	return b.stopAt(at)
 }
@@ -344,66 +344,66 @@ func (b *Batch[T]) GiveUp() (freed int) {
 // Stranded appends the tickets of settlements that cannot take effect any more,
 // because the lease ends before their packets, and forgets them.
 func (b *Batch[T]) Stranded(dst []Answer[T]) []Answer[T] {
-	kept := b.waiters[:0]
-	for _, w := range b.waiters {
-		if w.at < b.stop || w.at == b.fail {
+	kept := b.tickets[:0]
+	for _, w := range b.tickets {
+		if w.at < b.stopIndex || w.at == b.failIndex {
 			kept = append(kept, w)
 			continue
 		}
-		dst = append(dst, b.answer(w, true))
+		dst = append(dst, b.ticketAnswer(w, true))
 	}
-	b.waiters = kept
+	b.tickets = kept
 	return dst
 }
 
-func (b *Batch[T]) answer(w waiter[T], over bool) Answer[T] {
+func (b *Batch[T]) ticketAnswer(w pendingTicket[T], over bool) Answer[T] {
 	return Answer[T]{Ticket: w.ticket, Seq: b.items[w.at].Seq, Over: over}
 }
 
 // Next returns the next step, if there is one and none is under way.
 func (b *Batch[T]) Next() (s Step, ok bool) {
-	if b.flying || b.over {
+	if b.stepInFlight || b.ended {
 		return Step{}, false
 	}
-	to := b.prefix()
-	ends := to == b.stop && b.stop < len(b.items)
-	if to == b.through && !ends {
+	to := b.donePrefix()
+	ends := to == b.stopIndex && b.stopIndex < len(b.items)
+	if to == b.durableEnd && !ends {
 		return Step{}, false
 	}
-	if to > b.through {
+	if to > b.durableEnd {
 		s.Through = b.items[to-1].Seq
 	}
 	b.results = b.results[:0]
-	for i := b.through; i < to; i++ {
+	for i := b.durableEnd; i < to; i++ {
 		if len(b.items[i].result) > 0 {
 			b.results = append(b.results, repository.SettleResult{Seq: b.items[i].Seq, Result: b.items[i].result})
 		}
 	}
 	s.Results = b.results
-	b.steps++
-	s.ID = b.steps
-	b.step, b.flying, b.failing = to, true, ends && b.fail >= 0
+	b.stepID++
+	s.ID = b.stepID
+	b.stepEnd, b.stepInFlight, b.stepReportsFailure = to, true, ends && b.failIndex >= 0
 	switch {
 	case !ends:
 		s.Kind = repository.SettleDone
-	case b.fail < 0, b.outcome == Release:
+	case b.failIndex < 0, b.failOutcome == Release:
 		s.Kind = repository.SettleRelease
 	default:
-		s.Kind, s.Failed, s.Error, s.AfterMs = repository.SettleRetry, b.items[b.fail].Seq, b.why.Text, b.why.AfterMs
-		s.Uncharged = b.why.Uncharged
-		if b.outcome == Dead {
+		s.Kind, s.Failed, s.Error, s.AfterMs = repository.SettleRetry, b.items[b.failIndex].Seq, b.failDetail.Text, b.failDetail.AfterMs
+		s.Uncharged = b.failDetail.Uncharged
+		if b.failOutcome == Dead {
 			s.Kind, s.AfterMs, s.Uncharged = repository.SettleDead, 0, false
 		}
 	}
 	return s, true
 }
 
-// prefix is how far the next step may settle, within the step's bytes.
-func (b *Batch[T]) prefix() (to int) {
+// donePrefix is how far the next step may settle, within the step's bytes.
+func (b *Batch[T]) donePrefix() (to int) {
 	size := 0
-	for to = b.through; to < b.stop && b.items[to].done; to++ {
+	for to = b.durableEnd; to < b.stopIndex && b.items[to].done; to++ {
 		size += len(b.items[to].result)
-		if size > maxStepBytes && to > b.through {
+		if size > maxStepBytes && to > b.durableEnd {
 			break
 		}
 	}
@@ -411,40 +411,40 @@ func (b *Batch[T]) prefix() (to int) {
 }
 
 // Flying says whether a step is under way.
-func (b *Batch[T]) Flying() bool { return b.flying }
+func (b *Batch[T]) Flying() bool { return b.stepInFlight }
 
 // Current says whether the step with this ID is still under way. If it is not, it
 // was given up by End or Suspend, and its tickets were answered.
-func (b *Batch[T]) Current(id uint32) bool { return b.flying && b.steps == id }
+func (b *Batch[T]) Current(id uint32) bool { return b.stepInFlight && b.stepID == id }
 
 // Ends says whether the step under way ends the lease with every packet done.
-func (b *Batch[T]) Ends() bool { return b.flying && b.step == len(b.items) }
+func (b *Batch[T]) Ends() bool { return b.stepInFlight && b.stepEnd == len(b.items) }
 
 // Applied reports that the step under way took effect, and whether that ended
 // the lease. It appends the answers to the tickets that this decides, and
 // returns the items that were settled now, a failed one with them.
 func (b *Batch[T]) Applied(ended bool, dst []Answer[T]) (answers []Answer[T], settled []Item) {
-	from, last := b.through, b.step
+	from, last := b.durableEnd, b.stepEnd
 	settledTo := last
-	if b.failing {
+	if b.stepReportsFailure {
 		last++
 	}
-	if b.outcome != Release {
+	if b.failOutcome != Release {
 		settledTo = last
 	}
-	b.through, b.flying, b.over = b.step, false, ended
-	kept := b.waiters[:0]
-	for _, w := range b.waiters {
+	b.durableEnd, b.stepInFlight, b.ended = b.stepEnd, false, ended
+	kept := b.tickets[:0]
+	for _, w := range b.tickets {
 		switch {
 		case w.at < last:
-			dst = append(dst, b.answer(w, false))
-		case b.over:
-			dst = append(dst, b.answer(w, true))
+			dst = append(dst, b.ticketAnswer(w, false))
+		case b.ended:
+			dst = append(dst, b.ticketAnswer(w, true))
 		default:
 			kept = append(kept, w)
 		}
 	}
-	b.waiters = kept
+	b.tickets = kept
 	return dst, b.items[from:settledTo]
 }
 
@@ -452,8 +452,8 @@ func (b *Batch[T]) Applied(ended bool, dst []Answer[T]) (answers []Answer[T], se
 // what is held counts as in End. Nothing is handed out until Resume.
 func (b *Batch[T]) Suspend(dst []Answer[T]) (answers []Answer[T], held, unseen int) {
 	dst = b.Failed(dst)
-	held, unseen = b.freeAll()
-	b.idle = true
+	held, unseen = b.freeAllCredit()
+	b.suspended = true
 	return dst, held, unseen
 }
 
@@ -461,11 +461,11 @@ func (b *Batch[T]) Suspend(dst []Answer[T]) (answers []Answer[T], held, unseen i
 // is its first unsettled packet. It returns how many are held again; what was
 // not handed out will be.
 func (b *Batch[T]) Resume(first repository.Seq) (held int) {
-	b.idle = false
-	b.through, _ = b.find(first)
-	b.handed, b.stop = max(b.handed, b.through), len(b.items)
-	for i := b.through; i < len(b.items); i++ {
-		b.items[i].freed = false
+	b.suspended = false
+	b.durableEnd, _ = b.find(first)
+	b.delivered, b.stopIndex = max(b.delivered, b.durableEnd), len(b.items)
+	for i := b.durableEnd; i < len(b.items); i++ {
+		b.items[i].creditFreed = false
 		held++
 	}
 	return held
@@ -475,17 +475,17 @@ func (b *Batch[T]) Resume(first repository.Seq) (held int) {
 // effect. Every settlement that is not durable is forgotten and its ticket
 // returned, so that the worker may send it again.
 func (b *Batch[T]) Failed(dst []Answer[T]) []Answer[T] {
-	b.flying, b.failing = false, false
-	for i := b.through; i < len(b.items); i++ {
+	b.stepInFlight, b.stepReportsFailure = false, false
+	for i := b.durableEnd; i < len(b.items); i++ {
 		b.items[i].done, b.items[i].result = false, nil
 	}
 	// What the worker has may be settled again; what it has not stays away, since
 	// its credit is given back.
-	b.fail, b.why, b.stop = -1, Why{}, max(b.stop, b.handed)
-	for _, w := range b.waiters {
-		dst = append(dst, b.answer(w, false))
+	b.failIndex, b.failDetail, b.stopIndex = -1, Why{}, max(b.stopIndex, b.delivered)
+	for _, w := range b.tickets {
+		dst = append(dst, b.ticketAnswer(w, false))
 	}
-	b.waiters = b.waiters[:0]
+	b.tickets = b.tickets[:0]
 	return dst
 }
 
@@ -494,11 +494,11 @@ func (b *Batch[T]) Failed(dst []Answer[T]) []Answer[T] {
 // held: unseen of packets that were never handed out, held of those that the
 // worker has.
 func (b *Batch[T]) End(dst []Answer[T]) (answers []Answer[T], held, unseen int) {
-	b.over, b.flying = true, false
-	held, unseen = b.freeAll()
-	for _, w := range b.waiters {
-		dst = append(dst, b.answer(w, true))
+	b.ended, b.stepInFlight = true, false
+	held, unseen = b.freeAllCredit()
+	for _, w := range b.tickets {
+		dst = append(dst, b.ticketAnswer(w, true))
 	}
-	b.waiters = b.waiters[:0]
+	b.tickets = b.tickets[:0]
 	return dst, held, unseen
 }

@@ -343,15 +343,15 @@ func TestBatchPromises(t *testing.T) {
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"hand": func(t *rapid.T) {
-				if it, _, ok := b.Hand(1); ok && it.freed {
+				if it, _, ok := b.Hand(1); ok && it.creditFreed {
 					t.Fatalf("%d is handed out, and its credit was given back", it.Seq)
 				}
 			},
 			"settle": func(t *rapid.T) {
-				if b.handed == 0 {
+				if b.delivered == 0 {
 					return
 				}
-				seq := repository.Seq(10 * rapid.IntRange(1, b.handed).Draw(t, "seq"))
+				seq := repository.Seq(10 * rapid.IntRange(1, b.delivered).Draw(t, "seq"))
 				o := Outcome(rapid.IntRange(1, 3).Draw(t, "outcome"))
 				tickets++
 				v, k := b.Settle(seq, o, Why{}, nil, tickets)

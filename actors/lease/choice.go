@@ -19,7 +19,7 @@ func Choose(s repository.Strategy, list []Candidate, random uint64) int {
 	case repository.Random:
 		return int(random % uint64(len(list)))
 	case repository.Weighted:
-		return weighted(list, random)
+		return chooseWeighted(list, random)
 	}
 	best := 0
 	for i := range list {
@@ -30,7 +30,7 @@ func Choose(s repository.Strategy, list []Candidate, random uint64) int {
 	return best
 }
 
-func weighted(list []Candidate, random uint64) int {
+func chooseWeighted(list []Candidate, random uint64) int {
 	var sum uint64
 	for i := range list {
 		sum += uint64(max(list[i].Weight, 1))

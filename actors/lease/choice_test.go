@@ -92,7 +92,7 @@ func TestWindowTakeFor(t *testing.T) {
 			break
 		}
 	}
-	if at["0"] > mostPassed {
+	if at["0"] > maxSkips {
 		t.Errorf("the first lane came after %d others", at["0"])
 	}
 	if l, ok := w.TakeFor(repository.RankNormal, odd); ok {

@@ -7,17 +7,17 @@ import (
 
 // Deadline is one lease's place in Deadlines.
 type Deadline[T any] struct {
-	Value T
-	at    time.Duration // when it is due
-	slot  time.Duration // when the heap looks at it: never after at
-	pos   int           // in the heap, from 1; 0: not in it
+	Value   T
+	at      time.Duration // when it is due
+	heapKey time.Duration // when the heap looks at it: never after at
+	heapPos int           // in the heap, from 1; 0: not in it
 }
 
 // At is when it is due.
 func (d *Deadline[T]) At() time.Duration { return d.at }
 
 // Waits says whether it is in Deadlines.
-func (d *Deadline[T]) Waits() bool { return d.pos > 0 }
+func (d *Deadline[T]) Waits() bool { return d.heapPos > 0 }
 
 // Deadlines orders leases by when they run out. Times are on a monotonic clock
 // of the caller's. A renewal only notes the new time: the heap is touched once a
@@ -28,32 +28,32 @@ type Deadlines[T any] struct{ heap deadlineHeap[T] }
 func (q *Deadlines[T]) Set(d *Deadline[T], at time.Duration) (earliest bool) {
 	d.at = at
 	switch {
-	case d.pos == 0:
-		d.slot = at
+	case d.heapPos == 0:
+		d.heapKey = at
 		heap.Push(&q.heap, d)
-	case at < d.slot:
-		d.slot = at
-		heap.Fix(&q.heap, d.pos-1)
+	case at < d.heapKey:
+		d.heapKey = at
+		heap.Fix(&q.heap, d.heapPos-1)
 	}
-	return d.pos == 1
+	return d.heapPos == 1
 }
 
 // Remove takes d out.
 func (q *Deadlines[T]) Remove(d *Deadline[T]) {
-	if d.pos > 0 {
-		heap.Remove(&q.heap, d.pos-1)
+	if d.heapPos > 0 {
+		heap.Remove(&q.heap, d.heapPos-1)
 	}
 }
 
 // Due removes and returns one deadline that is due at now.
 func (q *Deadlines[T]) Due(now time.Duration) (d *Deadline[T], ok bool) {
-	for len(q.heap) > 0 && q.heap[0].slot <= now {
+	for len(q.heap) > 0 && q.heap[0].heapKey <= now {
 		d = q.heap[0]
 		if d.at <= now {
 			heap.Pop(&q.heap)
 			return d, true
 		}
-		d.slot = d.at
+		d.heapKey = d.at
 		heap.Fix(&q.heap, 0)
 	}
 	return nil, false
@@ -64,7 +64,7 @@ func (q *Deadlines[T]) Next() (at time.Duration, ok bool) {
 	if len(q.heap) == 0 {
 		return 0, false
 	}
-	return q.heap[0].slot, true
+	return q.heap[0].heapKey, true
 }
 
 // Len is the number of deadlines.
@@ -73,16 +73,16 @@ func (q *Deadlines[T]) Len() int { return len(q.heap) }
 type deadlineHeap[T any] []*Deadline[T]
 
 func (h deadlineHeap[T]) Len() int           { return len(h) }
-func (h deadlineHeap[T]) Less(i, j int) bool { return h[i].slot < h[j].slot }
+func (h deadlineHeap[T]) Less(i, j int) bool { return h[i].heapKey < h[j].heapKey }
 func (h deadlineHeap[T]) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].pos, h[j].pos = i+1, j+1
+	h[i].heapPos, h[j].heapPos = i+1, j+1
 }
 
 func (h *deadlineHeap[T]) Push(x any) {
 	d := x.(*Deadline[T])
 	*h = append(*h, d)
-	d.pos = len(*h)
+	d.heapPos = len(*h)
 }
 
 func (h *deadlineHeap[T]) Pop() any {
@@ -90,6 +90,6 @@ func (h *deadlineHeap[T]) Pop() any {
 	d := old[len(old)-1]
 	old[len(old)-1] = nil
 	*h = old[:len(old)-1]
-	d.pos = 0
+	d.heapPos = 0
 	return d
 }

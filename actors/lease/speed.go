@@ -20,48 +20,48 @@ type Speed struct {
 }
 
 const (
-	// speedFades is how much less each sample weighs than the next one: about the last 16
+	// sampleDecay is how much less each sample weighs than the next one: about the last 16
 	// count.
-	speedFades = 1 - 1.0/16
-	// speedDoubt is how much the sizes must differ, as the variance of x over its mean
+	sampleDecay = 1 - 1.0/16
+	// varianceDamping is how much the sizes must differ, as the variance of x over its mean
 	// squared, for half of a fixed part to be believed in.
-	speedDoubt = 0.002
-	// speedSure is how much they must differ for no other size to be tried.
-	speedSure = 0.02
+	varianceDamping = 0.002
+	// sufficientVariance is how much they must differ for no other size to be tried.
+	sufficientVariance = 0.02
 )
 
 // Add notes that a worker had settled the first packets of a lease, 1 or more, when it
 // had had them for took.
 func (s *Speed) Add(packets int, took time.Duration) {
 	x, y := 1/float64(packets), took.Seconds()/float64(packets)
-	s.n = s.n*speedFades + 1
-	s.x = s.x*speedFades + x
-	s.y = s.y*speedFades + y
-	s.xx = s.xx*speedFades + x*x
-	s.xy = s.xy*speedFades + x*y
+	s.n = s.n*sampleDecay + 1
+	s.x = s.x*sampleDecay + x
+	s.y = s.y*sampleDecay + y
+	s.xx = s.xx*sampleDecay + x*x
+	s.xy = s.xy*sampleDecay + x*y
 }
 
-// line is the seconds that a batch takes longer for each packet more, and how much the
+// fitLine is the seconds that a batch takes longer for each packet more, and how much the
 // sizes differ that this was learnt from.
-func (s *Speed) line() (perPacket, differ float64) {
+func (s *Speed) fitLine() (perPacket, variance float64) {
 	if s.n == 0 {
 		return 0, 0
 	}
 	x, y := s.x/s.n, s.y/s.n
-	differ = max(s.xx/s.n/(x*x)-1, 0)
-	fixed := (s.xy/s.n - x*y) / (x * x * (differ + speedDoubt))
-	return max(y-max(fixed, 0)*x, 0), differ
+	variance = max(s.xx/s.n/(x*x)-1, 0)
+	fixed := (s.xy/s.n - x*y) / (x * x * (variance + varianceDamping))
+	return max(y-max(fixed, 0)*x, 0), variance
 }
 
 // Fit is how many packets the worker settles within a time, between 1 and most. Now and
 // then it is twice as many, to learn from.
 func (s *Speed) Fit(within time.Duration, most int) int {
-	perPacket, differ := s.line()
+	perPacket, variance := s.fitLine()
 	if perPacket*float64(most) <= within.Seconds() {
 		return most
 	}
 	n := max(int(within.Seconds()/perPacket), 1)
-	if differ < speedSure {
+	if variance < sufficientVariance {
 		n *= 2
 	}
 	return min(n, most)

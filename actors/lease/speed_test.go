@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// model is a worker that gets as many packets as fit into a quarter of a lease of 30 s,
+// modelWorker is a worker that gets as many packets as fit into a quarter of a lease of 30 s,
 // 32 at most and as many as wait.
-type model struct {
+type modelWorker struct {
 	fixed  func(lease int) time.Duration // before its first packet is begun
 	packet time.Duration
 	whole  bool // it settles a batch at once, not packet by packet
@@ -18,7 +18,7 @@ type model struct {
 const share = 7500 * time.Millisecond
 
 // sizes are those of the last 100 of 400 leases.
-func (m *model) sizes() (least, most int, mean float64) {
+func (m *modelWorker) sizes() (least, most int, mean float64) {
 	var s Speed
 	const leases, looked = 400, 100
 	least = 1 << 30
@@ -51,25 +51,25 @@ func TestSpeedOfWorkers(t *testing.T) {
 	late := func(i int) int { return 1 + i/200*100 } // lanes of one packet at first
 	for _, c := range []struct {
 		name        string
-		m           model
+		m           modelWorker
 		least, most int // sizes that it may be given
 		from, to    float64
 	}{
-		{"fast", model{packet: time.Millisecond}, 32, 32, 32, 32},
-		{"just fast enough", model{packet: 230 * time.Millisecond}, 32, 32, 32, 32},
-		{"slow", model{packet: time.Second}, 7, 7, 7, 7},
-		{"slow, batch by batch", model{packet: time.Second, whole: true}, 7, 14, 7, 8},
-		{"slower than the lease", model{packet: time.Minute}, 1, 2, 1, 1.2},
-		{"slow, over lanes of one packet and deep ones", model{packet: time.Second, depth: mixed}, 7, 7, 7, 7},
-		{"slow, after lanes of one packet", model{packet: time.Second, depth: late}, 7, 7, 7, 7},
-		{"slow with a queue", model{packet: time.Second, fixed: queue}, 6, 8, 6, 8},
-		{"slow with a queue, batch by batch", model{packet: time.Second, fixed: queue, whole: true}, 3, 24, 4, 10},
+		{"fast", modelWorker{packet: time.Millisecond}, 32, 32, 32, 32},
+		{"just fast enough", modelWorker{packet: 230 * time.Millisecond}, 32, 32, 32, 32},
+		{"slow", modelWorker{packet: time.Second}, 7, 7, 7, 7},
+		{"slow, batch by batch", modelWorker{packet: time.Second, whole: true}, 7, 14, 7, 8},
+		{"slower than the lease", modelWorker{packet: time.Minute}, 1, 2, 1, 1.2},
+		{"slow, over lanes of one packet and deep ones", modelWorker{packet: time.Second, depth: mixed}, 7, 7, 7, 7},
+		{"slow, after lanes of one packet", modelWorker{packet: time.Second, depth: late}, 7, 7, 7, 7},
+		{"slow with a queue", modelWorker{packet: time.Second, fixed: queue}, 6, 8, 6, 8},
+		{"slow with a queue, batch by batch", modelWorker{packet: time.Second, fixed: queue, whole: true}, 3, 24, 4, 10},
 		// What smaller batches do not help must not make them small.
-		{"fast with a queue", model{packet: 10 * time.Millisecond, fixed: always(12 * time.Second)}, 32, 32, 32, 32},
-		{"fast with a queue, after lanes of one packet", model{packet: 10 * time.Millisecond, fixed: always(12 * time.Second), depth: late}, 32, 32, 32, 32},
-		{"bulk requests of 10 s", model{fixed: always(10 * time.Second), whole: true}, 32, 32, 32, 32},
-		{"bulk requests of 25 s", model{fixed: always(25 * time.Second), whole: true}, 24, 32, 28, 32},
-		{"bulk requests of 25 s, after lanes of one packet", model{fixed: always(25 * time.Second), whole: true, depth: late}, 24, 32, 28, 32},
+		{"fast with a queue", modelWorker{packet: 10 * time.Millisecond, fixed: always(12 * time.Second)}, 32, 32, 32, 32},
+		{"fast with a queue, after lanes of one packet", modelWorker{packet: 10 * time.Millisecond, fixed: always(12 * time.Second), depth: late}, 32, 32, 32, 32},
+		{"bulk requests of 10 s", modelWorker{fixed: always(10 * time.Second), whole: true}, 32, 32, 32, 32},
+		{"bulk requests of 25 s", modelWorker{fixed: always(25 * time.Second), whole: true}, 24, 32, 28, 32},
+		{"bulk requests of 25 s, after lanes of one packet", modelWorker{fixed: always(25 * time.Second), whole: true, depth: late}, 24, 32, 28, 32},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			least, most, mean := c.m.sizes()

@@ -8,18 +8,18 @@ import "time"
 // every five minutes how long a packet takes then: else a system that became slower by
 // itself would be starved for ever. The zero value knows no bounds: see Bound.
 type Tempo struct {
-	least, most float64
-	rate        float64
+	minRate, maxRate float64
+	rate             float64
 
-	base      time.Duration // for a packet at the least rate
-	measured  time.Duration // when that was
-	measuring bool
-	back      float64 // the rate after it
+	baseLatency    time.Duration // for a packet at the least rate
+	baseMeasuredAt time.Duration // when that was
+	measuring      bool
+	resumeRate     float64 // the rate after it
 
-	since        time.Duration // what began before does not count
+	periodStart  time.Duration // what began before does not count
 	done, failed int
-	took         time.Duration // by what is done
-	held         bool          // packets waited for the rate
+	totalLatency time.Duration // by what is done
+	throttled    bool          // packets waited for the rate
 }
 
 // Change is what Tempo makes of what it was told.
@@ -34,65 +34,65 @@ const (
 )
 
 const (
-	// tempoSlower is how much longer packets may take than at the least rate.
-	tempoSlower = 2
-	// tempoSteps is in how many steps the rate gets from the least to the most.
-	tempoSteps = 10
-	// tempoEvery and tempoSamples are how long and for how many packets it looks before a
+	// maxSlowdown is how much longer packets may take than at the least rate.
+	maxSlowdown = 2
+	// rateSteps is in how many steps the rate gets from the least to the most.
+	rateSteps = 10
+	// minDecisionPeriod and tempoSamples are how long and for how many packets it looks before a
 	// decision.
-	tempoEvery   = time.Second
-	tempoSamples = 10
-	// tempoMeasures is how long a measurement at the least rate holds.
-	tempoMeasures = 5 * time.Minute
+	minDecisionPeriod  = time.Second
+	minDecisionSamples = 10
+	// baseLatencyLifetime is how long a measurement at the least rate holds.
+	baseLatencyLifetime = 5 * time.Minute
 )
 
 // Bound has the rate be between least and most packets a second. It begins anew if it was
 // not before.
 func (t *Tempo) Bound(least, most float64) {
-	if t.least == least && t.most == most {
+	if t.minRate == least && t.maxRate == most {
 		return
 	}
-	*t = Tempo{least: least, most: most, rate: least, back: least, measuring: true, since: t.since}
+	*t = Tempo{minRate: least, maxRate: most, rate: least, resumeRate: least, measuring: true, periodStart: t.periodStart}
 }
 
 // Rate is how many packets a second the worker may get now.
 func (t *Tempo) Rate() float64 { return t.rate }
 
 // Held notes that packets waited for the rate: else it is not raised.
-func (t *Tempo) Held() { t.held = true }
+func (t *Tempo) Held() { t.throttled = true }
 
 // Settled notes packets of a repository that the worker settled by now, n as done and one
 // more as failed if failed says so, since it began with them.
 func (t *Tempo) Settled(since, now time.Duration, n int, failed bool) Change {
-	if since < t.since {
+	if since < t.periodStart {
 		return Same // it had them beside more, or fewer
 	}
 	t.done += n
 	if n > 0 {
-		t.took += now - since
+		t.totalLatency += now - since
 	}
 	if failed {
 		t.failed++
 	}
-	if t.done+t.failed < tempoSamples || now-t.since < tempoEvery {
+	if t.done+t.failed < minDecisionSamples || now-t.periodStart < minDecisionPeriod {
 		return Same
 	}
 	change := t.decide(now)
-	t.since, t.done, t.failed, t.took, t.held = now, 0, 0, 0, false
+	t.periodStart, t.done, t.failed, t.totalLatency, t.throttled = now, 0, 0, 0, false
 	return change
 }
 
 func (t *Tempo) decide(now time.Duration) (change Change) {
-	before, mean := t.rate, t.took/time.Duration(max(t.done, 1))
+	before, mean := t.rate, t.totalLatency/time.Duration(max(t.done, 1))
 	failing := 5*t.failed >= t.done+t.failed
 	// What takes less than the time between two packets more is no queue.
-	late := tempoSlower*t.base + time.Duration(float64(time.Second)/t.most)
+	late := maxSlowdown*t.baseLatency + time.Duration(float64(time.Second)/t.maxRate)
 	switch {
 	case failing:
 		change, t.rate = Failing, t.rate*3/4
 	case t.measuring:
-		t.base, t.measured, t.measuring, t.rate = max(mean, 1), now, false, t.back
-		if t.rate == t.least {
+		t.baseLatency, t.baseMeasuredAt, t.measuring, t.rate = max(mean, 1), now, false, t.resumeRate
+		if t.rate == t.minRate {
 			t.raise()
 		}
 	case mean > late:
@@ -100,9 +100,9 @@ func (t *Tempo) decide(now time.Duration) (change Change) {
 	default:
 		t.raise()
 	}
-	t.rate = max(t.rate, t.least)
-	if !t.measuring && now-t.measured > tempoMeasures {
-		t.measuring, t.back, t.rate = true, t.rate, t.least
+	t.rate = max(t.rate, t.minRate)
+	if !t.measuring && now-t.baseMeasuredAt > baseLatencyLifetime {
+		t.measuring, t.resumeRate, t.rate = true, t.rate, t.minRate
 		return Same
 	}
 	switch {
@@ -115,7 +115,7 @@ func (t *Tempo) decide(now time.Duration) (change Change) {
 }
 
 func (t *Tempo) raise() {
-	if t.held {
-		t.rate = min(t.rate+(t.most-t.least)/tempoSteps, t.most)
+	if t.throttled {
+		t.rate = min(t.rate+(t.maxRate-t.minRate)/rateSteps, t.maxRate)
 	}
 }

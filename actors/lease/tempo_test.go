@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// backend is a system that bears so many packets a second, and lets others wait: a worker
+// modelBackend is a system that bears so many packets a second, and lets others wait: a worker
 // holds 50 of them at most.
-type backend struct {
+type modelBackend struct {
 	now   time.Duration
 	bears float64
 	took  time.Duration // by a packet that does not wait
@@ -18,7 +18,7 @@ type backend struct {
 
 // drive has a worker get packets at the tempo's rate, up to offered a second, for so long,
 // and returns the mean rate.
-func (b *backend) drive(t *Tempo, offered float64, d time.Duration) (mean float64) {
+func (b *modelBackend) drive(t *Tempo, offered float64, d time.Duration) (mean float64) {
 	type packet struct{ begin, end time.Duration }
 	var held []packet // in the order of their ends
 	free := b.now     // when the system can begin with the next one
@@ -52,17 +52,17 @@ func TestTempoOfWorkers(t *testing.T) {
 	plenty := math.Inf(1)
 	for _, c := range []struct {
 		name     string
-		b        backend
+		b        modelBackend
 		offered  float64
 		from, to float64 // packets a second, after a minute
 	}{
-		{"bears all", backend{bears: 1000, took: 20 * time.Millisecond}, plenty, 97, 101},
-		{"bears all, and takes its time", backend{bears: 1000, took: 400 * time.Millisecond}, plenty, 97, 101},
-		{"bears less than the most", backend{bears: 60, took: 20 * time.Millisecond}, plenty, 45, 61},
-		{"bears less than the least", backend{bears: 10, took: 20 * time.Millisecond}, plenty, 9, 11},
-		{"fails at times", backend{bears: 1000, took: 20 * time.Millisecond, fails: 10}, plenty, 97, 101},
-		{"fails often", backend{bears: 1000, took: 20 * time.Millisecond, fails: 4}, plenty, 30, 31},
-		{"has nothing to do", backend{bears: 1000, took: 20 * time.Millisecond}, 20, 19, 21},
+		{"bears all", modelBackend{bears: 1000, took: 20 * time.Millisecond}, plenty, 97, 101},
+		{"bears all, and takes its time", modelBackend{bears: 1000, took: 400 * time.Millisecond}, plenty, 97, 101},
+		{"bears less than the most", modelBackend{bears: 60, took: 20 * time.Millisecond}, plenty, 45, 61},
+		{"bears less than the least", modelBackend{bears: 10, took: 20 * time.Millisecond}, plenty, 9, 11},
+		{"fails at times", modelBackend{bears: 1000, took: 20 * time.Millisecond, fails: 10}, plenty, 97, 101},
+		{"fails often", modelBackend{bears: 1000, took: 20 * time.Millisecond, fails: 4}, plenty, 30, 31},
+		{"has nothing to do", modelBackend{bears: 1000, took: 20 * time.Millisecond}, 20, 19, 21},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var tempo Tempo
@@ -85,7 +85,7 @@ func TestTempoOfWorkers(t *testing.T) {
 func TestTempoFollows(t *testing.T) {
 	var tempo Tempo
 	tempo.Bound(10, 200)
-	b := &backend{bears: 1000, took: 50 * time.Millisecond}
+	b := &modelBackend{bears: 1000, took: 50 * time.Millisecond}
 	for _, c := range []struct {
 		name     string
 		change   func()

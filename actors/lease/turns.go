@@ -17,9 +17,9 @@ type Portion struct {
 // which its next lane is due, and the earliest has its turn. Who has nothing to do
 // saves nothing up. The zero value is ready.
 type Turns struct {
-	now  uint64
-	due  [repository.Ranks]uint64
-	busy [repository.Ranks]bool // had something to do when it was last looked at
+	virtualTime uint64
+	due         [repository.Ranks]uint64
+	backlogged  [repository.Ranks]bool // had something to do when it was last looked at
 }
 
 // Split appends whose the next lanes are, want in all, in the order of their first
@@ -47,18 +47,18 @@ func (t *Turns) Split(ready [repository.Ranks]int, want int, dst []Portion) []Po
 func (t *Turns) next(ready *[repository.Ranks]int) (first repository.Rank, ok bool) {
 	for r := range repository.Rank(repository.Ranks) {
 		if ready[r] <= 0 {
-			t.busy[r] = false
+			t.backlogged[r] = false
 			continue
 		}
-		if !t.busy[r] {
-			t.busy[r], t.due[r] = true, max(t.due[r], t.now+strides[r])
+		if !t.backlogged[r] {
+			t.backlogged[r], t.due[r] = true, max(t.due[r], t.virtualTime+strides[r])
 		}
 		if !ok || t.due[r] < t.due[first] {
 			first, ok = r, true
 		}
 	}
 	if ok {
-		t.now = t.due[first]
+		t.virtualTime = t.due[first]
 		t.due[first] += strides[first]
 	}
 	return first, ok
@@ -67,6 +67,6 @@ func (t *Turns) next(ready *[repository.Ranks]int) (first repository.Rank, ok bo
 // Return gives a priority its turn back, one of whose lanes was taken and not served:
 // it is next, and no more than that.
 func (t *Turns) Return(r repository.Rank) {
-	t.due[r] = max(t.due[r], t.now+strides[r]) - strides[r]
-	t.busy[r] = true
+	t.due[r] = max(t.due[r], t.virtualTime+strides[r]) - strides[r]
+	t.backlogged[r] = true
 }

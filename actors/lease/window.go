@@ -11,11 +11,11 @@ type Lane struct {
 	Repo string
 	Rank repository.Rank
 
-	state  laneState
-	turn   uint64 // the queue entry that is its own; older ones are void
-	again  bool   // an event came while it was taken
-	passed uint8  // how often TakeFor took another one before it
-	rank   repository.Rank
+	state      laneState
+	generation uint64 // the queue entry that is its own; older ones are void
+	readyAgain bool   // an event came while it was taken
+	skipped    uint8  // how often TakeFor took another one before it
+	nextRank   repository.Rank
 }
 
 type laneState uint8
@@ -23,34 +23,34 @@ type laneState uint8
 const (
 	laneReady laneState = iota + 1
 	laneTaken
-	laneGone
+	laneDropped
 )
 
-type place struct {
-	lane *Lane
-	turn uint64
+type queuedLane struct {
+	lane       *Lane
+	generation uint64
 }
 
 // Window is a bounded page of one group's runnable lanes in one partition. The
 // replicated index is the truth: a lane too many costs a look at the state, one
 // too few is found by the next page. So in doubt a lane stays.
 type Window struct {
-	limit  int
-	lanes  map[string]*Lane
-	queues [repository.Ranks]fifo[place]
-	ready  [repository.Ranks]int
-	more   [repository.Ranks]bool // the index holds ready lanes that the window does not
-	hidden bool                   // there may be lanes that the index does not hold yet
-	paging bool                   // a page is being read
-	beyond [repository.Ranks]bool // what more is once it was read
-	nextMs int64                  // when a lane that is not ready turns so; 0: none
-	turn   uint64
+	limit        int
+	lanes        map[string]*Lane
+	queues       [repository.Ranks]fifo[queuedLane]
+	ready        [repository.Ranks]int
+	overflow     [repository.Ranks]bool // the index holds ready lanes that the window does not
+	unindexed    bool                   // there may be lanes that the index does not hold yet
+	paging       bool                   // a page is being read
+	nextOverflow [repository.Ranks]bool // what more is once it was read
+	nextReadyMs  int64                  // when a lane that is not ready turns so; 0: none
+	generation   uint64
 }
 
 // NewWindow makes a window of at most limit ready lanes of each priority. It
 // wants a first page.
 func NewWindow(limit int) *Window {
-	return &Window{limit: max(limit, 1), lanes: map[string]*Lane{}, hidden: true}
+	return &Window{limit: max(limit, 1), lanes: map[string]*Lane{}, unindexed: true}
 }
 
 // Ready is the number of lanes that Take would give at a priority.
@@ -66,30 +66,30 @@ func (w *Window) Add(repo string, rank repository.Rank, readyMs, nowMs int64) (g
 		return false
 	}
 	l := w.lanes[repo]
-	if l == nil && w.more[rank] { // also while a page is read: those that wait come with it
-		w.beyond[rank] = true
+	if l == nil && w.overflow[rank] { // also while a page is read: those that wait come with it
+		w.nextOverflow[rank] = true
 		return false
 	}
-	return w.hold(l, repo, rank)
+	return w.insert(l, repo, rank)
 }
 
 // Fill is Add for a lane that a page has, between BeginPage and EndPage. It answers
 // false when the window has no room for more of its priority.
 func (w *Window) Fill(repo string, rank repository.Rank) (room bool) {
-	w.hold(w.lanes[repo], repo, rank)
+	w.insert(w.lanes[repo], repo, rank)
 	return w.ready[rank] < w.limit
 }
 
-func (w *Window) hold(l *Lane, repo string, rank repository.Rank) (grown bool) {
+func (w *Window) insert(l *Lane, repo string, rank repository.Rank) (grown bool) {
 	switch {
 	case l == nil && w.ready[rank] >= w.limit:
-		w.more[rank], w.beyond[rank] = true, true
+		w.overflow[rank], w.nextOverflow[rank] = true, true
 		return false
 	case l == nil:
 		l = &Lane{Repo: repo}
 		w.lanes[repo] = l
 	case l.state == laneTaken:
-		l.again, l.rank = true, rank
+		l.readyAgain, l.nextRank = true, rank
 		return false
 	case l.Rank == rank:
 		return false
@@ -104,15 +104,15 @@ func (w *Window) hold(l *Lane, repo string, rank repository.Rank) (grown bool) {
 
 // Later notes that some lane turns ready at readyMs: a page is wanted then.
 func (w *Window) Later(readyMs int64) {
-	if w.nextMs == 0 || readyMs < w.nextMs {
-		w.nextMs = readyMs
+	if w.nextReadyMs == 0 || readyMs < w.nextReadyMs {
+		w.nextReadyMs = readyMs
 	}
 }
 
 func (w *Window) push(l *Lane, rank repository.Rank) {
-	w.turn++
-	l.Rank, l.state, l.turn, l.again, l.passed = rank, laneReady, w.turn, false, 0
-	w.queues[rank].push(place{l, w.turn})
+	w.generation++
+	l.Rank, l.state, l.generation, l.readyAgain, l.skipped = rank, laneReady, w.generation, false, 0
+	w.queues[rank].push(queuedLane{l, w.generation})
 	w.ready[rank]++
 }
 
@@ -124,7 +124,7 @@ func (w *Window) Take(rank repository.Rank) (*Lane, bool) {
 		if !ok {
 			return nil, false
 		}
-		if p.lane.turn == p.turn && p.lane.state == laneReady {
+		if p.lane.generation == p.generation && p.lane.state == laneReady {
 			p.lane.state = laneTaken
 			w.ready[rank]--
 			return p.lane, true
@@ -132,27 +132,27 @@ func (w *Window) Take(rank repository.Rank) (*Lane, bool) {
 	}
 }
 
-// mostPassed is how often a lane waits because somebody would rather have another one,
+// maxSkips is how often a lane waits because somebody would rather have another one,
 // and how many lanes are looked at for that.
-const mostPassed = 16
+const maxSkips = 16
 
 // TakeFor is Take for somebody who would rather have some lanes than others: one of the
 // next few, unless the first of them was passed over too often.
-func (w *Window) TakeFor(rank repository.Rank, mine func(repo string) bool) (*Lane, bool) {
+func (w *Window) TakeFor(rank repository.Rank, preferred func(repo string) bool) (*Lane, bool) {
 	q := &w.queues[rank]
-	var before [mostPassed]*Lane
+	var before [maxSkips]*Lane
 	n := 0
-	for i := q.head; i < len(q.items) && n < mostPassed; i++ {
+	for i := q.head; i < len(q.items) && n < maxSkips; i++ {
 		l := q.items[i].lane
-		if l == nil || l.turn != q.items[i].turn || l.state != laneReady {
+		if l == nil || l.generation != q.items[i].generation || l.state != laneReady {
 			continue
 		}
-		if l.passed >= mostPassed {
+		if l.skipped >= maxSkips {
 			break
 		}
-		if mine(l.Repo) {
+		if preferred(l.Repo) {
 			for _, x := range before[:n] {
-				x.passed++
+				x.skipped++
 			}
 			l.state = laneTaken // which voids its place
 			w.ready[rank]--
@@ -176,8 +176,8 @@ func (w *Window) Claim(repo string, rank repository.Rank) (*Lane, bool) {
 		return nil, false
 	default:
 		w.ready[l.Rank]--
-		w.turn++
-		l.turn = w.turn
+		w.generation++
+		l.generation = w.generation
 	}
 	l.state = laneTaken
 	return l, true
@@ -186,11 +186,11 @@ func (w *Window) Claim(repo string, rank repository.Rank) (*Lane, bool) {
 // Idle says that no lane is ready, in the window or beyond it.
 func (w *Window) Idle() bool {
 	for r := range w.ready {
-		if w.ready[r] > 0 || w.more[r] {
+		if w.ready[r] > 0 || w.overflow[r] {
 			return false
 		}
 	}
-	return !w.hidden && !w.paging
+	return !w.unindexed && !w.paging
 }
 
 // ClaimAhead is Claim for a lane that is about to turn runnable: only if the window is idle, as those that are so already
@@ -208,13 +208,13 @@ func (w *Window) Put(l *Lane) bool {
 	if l.state != laneTaken {
 		return false
 	}
-	if l.again {
-		l.Rank = l.rank
+	if l.readyAgain {
+		l.Rank = l.nextRank
 	}
 	w.ready[l.Rank]++
-	w.turn++
-	l.state, l.turn, l.again = laneReady, w.turn, false
-	w.queues[l.Rank].unpop(place{l, w.turn})
+	w.generation++
+	l.state, l.generation, l.readyAgain = laneReady, w.generation, false
+	w.queues[l.Rank].pushFront(queuedLane{l, w.generation})
 	return true
 }
 
@@ -225,13 +225,13 @@ func (w *Window) Drop(l *Lane) (back bool) {
 		return false
 	}
 	switch {
-	case l.again && !w.more[l.rank]:
-		w.push(l, l.rank)
+	case l.readyAgain && !w.overflow[l.nextRank]:
+		w.push(l, l.nextRank)
 		return true
-	case l.again:
-		w.beyond[l.rank] = true
+	case l.readyAgain:
+		w.nextOverflow[l.nextRank] = true
 	}
-	l.state = laneGone
+	l.state = laneDropped
 	delete(w.lanes, l.Repo)
 	return false
 }
@@ -248,17 +248,17 @@ func (w *Window) WantsPage(nowMs int64) bool {
 	if w.paging {
 		return false
 	}
-	for r, more := range w.more {
+	for r, more := range w.overflow {
 		if more && w.ready[r]*4 < w.limit {
 			return true
 		}
 	}
-	return w.nextMs != 0 && w.nextMs <= nowMs || w.hidden && w.Low()
+	return w.nextReadyMs != 0 && w.nextReadyMs <= nowMs || w.unindexed && w.Low()
 }
 
 // Postpone asks for a page at atMs. Until the next page, lanes that the index lacks are no reason for an earlier one.
 func (w *Window) Postpone(atMs int64) {
-	w.hidden = false
+	w.unindexed = false
 	w.Later(atMs)
 }
 
@@ -272,23 +272,23 @@ func (w *Window) Low() bool {
 }
 
 // NextMs is when WantsPage may turn true by time alone; 0: never.
-func (w *Window) NextMs() int64 { return w.nextMs }
+func (w *Window) NextMs() int64 { return w.nextReadyMs }
 
 // BeginPage is called before a page is read, so that what happens meanwhile
 // counts on top of it. The page has each priority's lanes in their order, as far as
 // Fill has room for them.
 func (w *Window) BeginPage() {
-	w.paging, w.beyond, w.hidden, w.nextMs = true, [repository.Ranks]bool{}, false, 0
+	w.paging, w.nextOverflow, w.unindexed, w.nextReadyMs = true, [repository.Ranks]bool{}, false, 0
 }
 
 // Beyond notes that the index has ready lanes of a priority that the page leaves out.
-func (w *Window) Beyond(rank repository.Rank) { w.beyond[rank] = true }
+func (w *Window) Beyond(rank repository.Rank) { w.nextOverflow[rank] = true }
 
 // EndPage is called after the page's lanes were added. hidden says that there may be
 // lanes that the index does not have yet; nextMs when the next lane turns ready, 0 if
 // none.
-func (w *Window) EndPage(hidden bool, nextMs int64) {
-	w.paging, w.more, w.hidden = false, w.beyond, hidden
+func (w *Window) EndPage(unindexed bool, nextMs int64) {
+	w.paging, w.overflow, w.unindexed = false, w.nextOverflow, unindexed
 	if nextMs > 0 {
 		w.Later(nextMs)
 	}
@@ -309,8 +309,8 @@ func (f *fifo[T]) push(v T) {
 	f.items = append(f.items, v)
 }
 
-// unpop puts v before all others.
-func (f *fifo[T]) unpop(v T) {
+// pushFront puts v before all others.
+func (f *fifo[T]) pushFront(v T) {
 	if f.head == 0 {
 		f.items = slices.Insert(f.items, 0, v)
 		return

@@ -106,9 +106,9 @@ func TestWindowPages(t *testing.T) {
 func TestWindowLosesNoLane(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := NewWindow(rapid.IntRange(1, 2).Draw(t, "limit"))
-		index := map[string]laneAt{} // the replicated truth
+		index := map[string]indexedLane{} // the replicated truth
 		leased := map[string]bool{}
-		var taken []decided
+		var taken []decidedLane
 		now := int64(0)
 		page := func() {
 			w.BeginPage()
@@ -132,7 +132,7 @@ func TestWindowLosesNoLane(t *testing.T) {
 			}
 			w.EndPage(false, next)
 		}
-		event := func(name string, at laneAt) {
+		event := func(name string, at indexedLane) {
 			index[name] = at
 			w.Add(name, at.rank, at.readyMs, now)
 		}
@@ -166,19 +166,19 @@ func TestWindowLosesNoLane(t *testing.T) {
 			"event": func(t *rapid.T) {
 				name := rapid.SampledFrom(names).Draw(t, "lane")
 				if !leased[name] {
-					event(name, laneAt{repository.Rank(rapid.IntRange(0, 2).Draw(t, "rank")), now + rapid.Int64Range(-5, 5).Draw(t, "in")})
+					event(name, indexedLane{repository.Rank(rapid.IntRange(0, 2).Draw(t, "rank")), now + rapid.Int64Range(-5, 5).Draw(t, "in")})
 				}
 			},
 			"settle": func(t *rapid.T) {
 				name := rapid.SampledFrom(names).Draw(t, "lane")
 				if leased[name] {
 					delete(leased, name)
-					event(name, laneAt{repository.Rank(rapid.IntRange(0, 2).Draw(t, "rank")), now})
+					event(name, indexedLane{repository.Rank(rapid.IntRange(0, 2).Draw(t, "rank")), now})
 				}
 			},
 			"take": func(t *rapid.T) {
 				if l, ok := w.Take(repository.Rank(rapid.IntRange(0, 2).Draw(t, "rank"))); ok {
-					taken = append(taken, decided{Lane: l})
+					taken = append(taken, decidedLane{Lane: l})
 				}
 			},
 			"decide": func(t *rapid.T) {
@@ -215,7 +215,7 @@ func TestWindowLosesNoLane(t *testing.T) {
 			}
 			for r := range repository.Rank(repository.Ranks) {
 				for l, ok := w.Take(r); ok; l, ok = w.Take(r) {
-					taken = append(taken, decided{Lane: l})
+					taken = append(taken, decidedLane{Lane: l})
 					decide(0)
 					finish(0)
 				}
@@ -229,13 +229,13 @@ func TestWindowLosesNoLane(t *testing.T) {
 
 var names = []string{"a", "b", "c"}
 
-type decided struct {
+type decidedLane struct {
 	*Lane
 	done   bool
 	waitMs int64
 }
 
-type laneAt struct {
+type indexedLane struct {
 	rank    repository.Rank
 	readyMs int64
 }
