@@ -89,12 +89,12 @@ const (
 	pullGapMs        = 30_000
 )
 
-// hangs says that the worker is connected, and its heartbeats have stopped.
-func (w *Worker) hangs() bool {
+// isUnresponsive says that the worker is connected, and its heartbeats have stopped.
+func (w *Worker) isUnresponsive() bool {
 	return w.Connected && w.HeartbeatMs > 0 && w.SilentMs >= missedHeartbeats*w.HeartbeatMs
 }
 
-// present says that the worker is connected, or is between two pulls.
-func (w *Worker) present() bool {
+// isPresent says that the worker is connected, or is between two pulls.
+func (w *Worker) isPresent() bool {
 	return w.Connected || w.HeartbeatMs == 0 && (w.Held > 0 || w.Known && w.SilentMs < pullGapMs)
 }

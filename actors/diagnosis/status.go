@@ -10,96 +10,96 @@ import (
 // Of decides a lane's status. If several causes apply, the reason is the one that must end first. The text also mentions a
 // stopped variant, and why new packets are refused.
 func Of(f *Facts) Status {
-	s := f.cause()
+	s := f.primaryStatus()
 	if v := &f.Group.Variant; v.Stopped != "" && f.InVariant && s.Reason != VariantStopped {
-		s.Text += "; " + stoppedVariant(v) + ", so stable workers get this repository"
+		s.Text += "; " + stoppedVariantText(v) + ", so stable workers get this repository"
 	}
 	if f.Full && s.Reason != BacklogFull {
-		s.Text += "; " + f.fullBacklog()
+		s.Text += "; " + f.fullBacklogText()
 	}
 	if f.Stopped && s.Reason != Stopped {
-		s.Text += "; " + stoppedActor
+		s.Text += "; " + stoppedActorText
 	}
 	s.Text = oneLine(s.Text)
 	return s
 }
 
-func (f *Facts) cause() Status {
+func (f *Facts) primaryStatus() Status {
 	l, next := &f.Lane, &f.Lane.Next
 	switch {
 	case l.Blocked != 0:
 		return Status{
-			Reason: Blocked, Text: "held by " + letter(&l.Letter) + " until it is redriven or discarded", SinceMs: l.Letter.AtMs,
-			Remedy: fmt.Sprintf("%s --sequence %d", f.dead("redrive"), l.Blocked),
+			Reason: Blocked, Text: "held by " + formatDeadLetter(&l.Letter) + " until it is redriven or discarded", SinceMs: l.Letter.AtMs,
+			Remedy: fmt.Sprintf("%s --sequence %d", f.deadCommand("redrive"), l.Blocked),
 		}
 	case l.Parking:
-		return Status{Reason: Parked, Text: "a packet failed for good, and those behind it are being parked as dead letters", Remedy: f.dead("list")}
+		return Status{Reason: Parked, Text: "a packet failed for good, and those behind it are being parked as dead letters", Remedy: f.deadCommand("list")}
 	case l.Token != 0:
-		return f.leased()
+		return f.leasedStatus()
 	case next.Seq == 0:
-		return f.empty()
+		return f.emptyStatus()
 	case next.RetryMs > f.NowMs:
 		return Status{
-			Reason: Backoff, Text: f.failed(next.Attempts), SinceMs: next.Failure.AtMs, UntilMs: next.RetryMs,
-			Remedy: f.workers(),
+			Reason: Backoff, Text: f.failureText(next.Attempts), SinceMs: next.Failure.AtMs, UntilMs: next.RetryMs,
+			Remedy: f.workersCommand(),
 		}
 	case next.DeliverMs > f.NowMs:
 		return Status{
-			Reason: Delayed, Text: fmt.Sprintf("packet %d was sent with a delay of %s", next.Seq, span(next.DeliverMs-next.AcceptedMs)),
+			Reason: Delayed, Text: fmt.Sprintf("packet %d was sent with a delay of %s", next.Seq, formatDuration(next.DeliverMs-next.AcceptedMs)),
 			SinceMs: next.AcceptedMs, UntilMs: next.DeliverMs,
 		}
 	}
-	s := f.runnable()
+	s := f.readyStatus()
 	s.SinceMs = max(next.AcceptedMs, next.DeliverMs, next.RetryMs, next.RunnableMs)
 	if next.RetryMs != 0 {
-		s.Text += "; " + f.failed(next.Attempts)
+		s.Text += "; " + f.failureText(next.Attempts)
 	}
 	return s
 }
 
-// failed describes the failures of the next packet, of which so many were charged.
-func (f *Facts) failed(charged uint32) string {
+// failureText describes the failures of the next packet, of which so many were charged.
+func (f *Facts) failureText(charged uint32) string {
 	next := &f.Lane.Next
-	often := fmt.Sprintf("%d of %d attempts", charged, f.Group.MaxAttempts)
+	attempts := fmt.Sprintf("%d of %d attempts", charged, f.Group.MaxAttempts)
 	if charged == 0 {
-		often = "without an attempt charged"
+		attempts = "without an attempt charged"
 	}
-	text := fmt.Sprintf("packet %d failed %s, last with %s", next.Seq, often, failure(&next.Failure))
+	text := fmt.Sprintf("packet %d failed %s, last with %s", next.Seq, attempts, formatFailure(&next.Failure))
 	if next.Failure.Silent {
-		text += fmt.Sprintf(": the worker died, lost its connection or did not renew in time (the group's --lease is %s)", span(int64(f.Group.LeaseMs)))
+		text += fmt.Sprintf(": the worker died, lost its connection or did not renew in time (the group's --lease is %s)", formatDuration(int64(f.Group.LeaseMs)))
 	}
 	return text
 }
 
-func (f *Facts) leased() Status {
+func (f *Facts) leasedStatus() Status {
 	l := &f.Lane
-	s := Status{Reason: Leased, SinceMs: l.LeasedMs, UntilMs: f.LeasedUntilMs, Remedy: f.workers()}
+	s := Status{Reason: Leased, SinceMs: l.LeasedMs, UntilMs: f.LeasedUntilMs, Remedy: f.workersCommand()}
 	settled := "nothing settled"
 	if l.Progress {
 		settled = "earlier packets settled"
 	}
-	s.Text = fmt.Sprintf("packet %d is leased by %s, %s", l.Next.Seq, worker(l.Holder), settled)
+	s.Text = fmt.Sprintf("packet %d is leased by %s, %s", l.Next.Seq, formatWorker(l.Holder), settled)
 	for i := range f.Workers {
 		switch w := &f.Workers[i]; {
 		case w.ID != l.Session:
-		case w.hangs():
-			s.Text += "; the worker has been silent for " + span(w.SilentMs)
-		case !w.present():
+		case w.isUnresponsive():
+			s.Text += "; the worker has been silent for " + formatDuration(w.SilentMs)
+		case !w.isPresent():
 			s.Text += "; the worker is disconnected, and the packet waits for the end of the lease"
 		}
 	}
 	if l.Next.RetryMs != 0 {
-		s.Text += "; " + f.failed(max(l.Next.Attempts, 1)-1)
+		s.Text += "; " + f.failureText(max(l.Next.Attempts, 1)-1)
 	}
-	if limit, ok := f.limited(); ok {
+	if limit, ok := f.rateLimitStatus(); ok {
 		s.Text += "; " + limit.Text
 	}
 	return s
 }
 
-const stoppedActor = "new packets are refused: the repository is stopped because its actor kept failing"
+const stoppedActorText = "new packets are refused: the repository is stopped because its actor kept failing"
 
-func (f *Facts) fullBacklog() string {
+func (f *Facts) fullBacklogText() string {
 	const full = "new packets are refused: the backlog is full"
 	switch f.Slowest {
 	case "":
@@ -110,32 +110,32 @@ func (f *Facts) fullBacklog() string {
 	return fmt.Sprintf("%s, and waits for group %q", full, f.Slowest)
 }
 
-// empty is the status of a lane in which no packet waits.
-func (f *Facts) empty() Status {
+// emptyStatus is the status of a lane in which no packet waits.
+func (f *Facts) emptyStatus() Status {
 	count, first := &f.Lane.Count, &f.Lane.Letter
 	switch {
 	case f.Stopped:
-		return Status{Reason: Stopped, Text: stoppedActor, Remedy: command("repo", f.Repo, "--unpark")}
+		return Status{Reason: Stopped, Text: stoppedActorText, Remedy: formatCommand("repo", f.Repo, "--unpark")}
 	case f.Full && f.Slowest == "":
-		return Status{Reason: BacklogFull, Text: f.fullBacklog()}
+		return Status{Reason: BacklogFull, Text: f.fullBacklogText()}
 	case f.Full:
-		return Status{Reason: BacklogFull, Text: f.fullBacklog(), Remedy: "workers --group " + shell.Word(f.Slowest)}
+		return Status{Reason: BacklogFull, Text: f.fullBacklogText(), Remedy: "workers --group " + shell.Word(f.Slowest)}
 	case first.Seq == 0:
-		return Status{Reason: Idle, Text: "nothing waits" + skipped(f.Group.Start)}
+		return Status{Reason: Idle, Text: "nothing waits" + skippedText(f.Group.Start)}
 	case count.Parked > 0:
 		return Status{
-			Reason: Parked, SinceMs: first.AtMs, Remedy: f.dead("redrive"),
-			Text: fmt.Sprintf("%s parked among the dead letters, which begin with %s", plural(count.Parked, "packet is", "packets are"), letter(first)),
+			Reason: Parked, SinceMs: first.AtMs, Remedy: f.deadCommand("redrive"),
+			Text: fmt.Sprintf("%s parked among the dead letters, which begin with %s", plural(count.Parked, "packet is", "packets are"), formatDeadLetter(first)),
 		}
 	}
 	return Status{
-		Reason: DeadLetters, SinceMs: first.AtMs, Remedy: f.dead("list"),
-		Text: fmt.Sprintf("nothing waits, but %s given up, first %s%s", plural(count.Dead, "packet was", "packets were"), letter(first), f.expiry()),
+		Reason: DeadLetters, SinceMs: first.AtMs, Remedy: f.deadCommand("list"),
+		Text: fmt.Sprintf("nothing waits, but %s given up, first %s%s", plural(count.Dead, "packet was", "packets were"), formatDeadLetter(first), f.expiryText()),
 	}
 }
 
-// skipped says which packets a group never gets because of its start. Its cursors look as if it had settled them.
-func skipped(start repository.Start) string {
+// skippedText says which packets a group never gets because of its start. Its cursors look as if it had settled them.
+func skippedText(start repository.Start) string {
 	switch start {
 	case repository.StartLatest:
 		return "; the group skips packets from before it was made (--start latest)"
@@ -146,35 +146,35 @@ func skipped(start repository.Start) string {
 	}
 }
 
-// expiry says where a time to live is set, if the first dead letter expired. The group's may have changed since.
-func (f *Facts) expiry() string {
+// expiryText says where a time to live is set, if the first dead letter expired. The group's may have changed since.
+func (f *Facts) expiryText() string {
 	if f.Lane.Letter.Reason != repository.ReasonExpired {
 		return ""
 	}
 	group := "none"
 	if ms := f.Group.TimeToLiveMs; ms != 0 {
-		group = span(int64(ms))
+		group = formatDuration(int64(ms))
 	}
 	return ": its time to live passed, which is the sender's --ttl, or else the group's --time-to-live (now " + group + ")"
 }
 
-// staff counts the workers that are present.
-type staff struct {
-	able, busy, connected int // may get the lane; of these: hold packets, have a stream or pull open
-	hung                  int // could get the lane, but are unresponsive
-	others                int // work for another variant than the lane's
+// workerCounts counts the workers that are present.
+type workerCounts struct {
+	eligible, busy, connected int // may get the lane; of these: hold packets, have a stream or pull open
+	unresponsive              int // could get the lane, but are unresponsive
+	otherVariant              int // work for another variant than the lane's
 }
 
-func (f *Facts) staff(variant string) (n staff) {
+func (f *Facts) countWorkers(variant string) (n workerCounts) {
 	for i := range f.Workers {
 		switch w := &f.Workers[i]; {
-		case !w.present():
+		case !w.isPresent():
 		case w.Variant != variant:
-			n.others++
-		case w.hangs():
-			n.hung++
+			n.otherVariant++
+		case w.isUnresponsive():
+			n.unresponsive++
 		default:
-			n.able++
+			n.eligible++
 			n.busy += min(w.Held, 1)
 			if w.Connected {
 				n.connected++
@@ -184,63 +184,63 @@ func (f *Facts) staff(variant string) (n staff) {
 	return n
 }
 
-// runnable is the status of a lane whose next packet could be delivered now.
-func (f *Facts) runnable() Status {
+// readyStatus is the status of a lane whose next packet could be delivered now.
+func (f *Facts) readyStatus() Status {
 	variant, of := "", ""
 	if f.InVariant && f.VariantServes {
 		variant = f.Group.Variant.Name
 		of = fmt.Sprintf(" of variant %q", variant)
 	}
-	n := f.staff(variant)
-	if n.able == 0 {
-		return f.unstaffed(n, variant)
+	n := f.countWorkers(variant)
+	if n.eligible == 0 {
+		return f.noWorkerStatus(n, variant)
 	}
-	if s, ok := f.limited(); ok {
+	if s, ok := f.rateLimitStatus(); ok {
 		return s
 	}
-	s := Status{Reason: Ready, Remedy: f.workers()}
+	s := Status{Reason: Ready, Remedy: f.workersCommand()}
 	switch {
-	case n.busy == n.able:
-		s.Reason, s.Remedy = WorkersBusy, f.work(variant)
-		s.Text = fmt.Sprintf("all workers%s (%d) are busy with other repositories", of, n.able)
+	case n.busy == n.eligible:
+		s.Reason, s.Remedy = WorkersBusy, f.workCommand(variant)
+		s.Text = fmt.Sprintf("all workers%s (%d) are busy with other repositories", of, n.eligible)
 	case n.connected == 0:
 		s.Text = "waits for the next pull of a worker" + of
 	default:
 		s.Text = fmt.Sprintf("waits to be taken: %d of %d workers%s hold no packets; if this lasts, read their logs",
-			n.able-n.busy, n.able, of)
+			n.eligible-n.busy, n.eligible, of)
 	}
 	return s
 }
 
-func (f *Facts) unstaffed(n staff, variant string) Status {
-	s := Status{Reason: NoWorker, Text: "no worker is connected or has pulled lately (one with an open breaker disconnects: see its log)", Remedy: f.work(variant)}
+func (f *Facts) noWorkerStatus(n workerCounts, variant string) Status {
+	s := Status{Reason: NoWorker, Text: "no worker is connected or has pulled lately (one with an open breaker disconnects: see its log)", Remedy: f.workCommand(variant)}
 	switch v := &f.Group.Variant; {
-	case n.hung > 0:
-		s.Reason, s.Remedy = Unresponsive, f.workers()
-		s.Text = plural(n.hung, "worker is", "workers are") + " connected, but no heartbeats arrive"
+	case n.unresponsive > 0:
+		s.Reason, s.Remedy = Unresponsive, f.workersCommand()
+		s.Text = plural(n.unresponsive, "worker is", "workers are") + " connected, but no heartbeats arrive"
 	case variant != "":
 		s.Text = fmt.Sprintf("the workers of variant %q have left; stable workers take over unless they return", variant)
 	case v.Stopped != "" && f.InVariant:
-		s.Reason, s.Text = VariantStopped, stoppedVariant(v)+", and there is no stable worker"
-	case n.others > 0:
-		s.Text = "no stable worker: " + plural(n.others, "worker belongs", "workers belong") + " to a variant that does not get this repository"
+		s.Reason, s.Text = VariantStopped, stoppedVariantText(v)+", and there is no stable worker"
+	case n.otherVariant > 0:
+		s.Text = "no stable worker: " + plural(n.otherVariant, "worker belongs", "workers belong") + " to a variant that does not get this repository"
 	}
 	return s
 }
 
-func stoppedVariant(v *repository.Variant) string {
+func stoppedVariantText(v *repository.Variant) string {
 	return fmt.Sprintf("variant %q is stopped (%s)", v.Name, v.Stopped)
 }
 
-func (f *Facts) limited() (s Status, ok bool) {
+func (f *Facts) rateLimitStatus() (s Status, ok bool) {
 	g := &f.Group
 	switch {
 	case f.GroupLimited:
 		s.Text = fmt.Sprintf("the group's rate limit of %d/s is used up", g.RateLimit)
-		s.Remedy = command("group set", g.Name, fmt.Sprint("--rate-limit ", 2*g.RateLimit))
+		s.Remedy = formatCommand("group set", g.Name, fmt.Sprint("--rate-limit ", 2*g.RateLimit))
 	case f.WorkerLimited:
 		s.Text = fmt.Sprintf("each worker gets at most %d/s, and less while it is slow or fails", g.WorkerRate)
-		s.Remedy = command("group set", g.Name, fmt.Sprint("--worker-rate ", 2*g.WorkerRate))
+		s.Remedy = formatCommand("group set", g.Name, fmt.Sprint("--worker-rate ", 2*g.WorkerRate))
 	default:
 		return s, false
 	}

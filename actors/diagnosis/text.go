@@ -9,28 +9,28 @@ import (
 	"github.com/waystation/waystation/messages/shell"
 )
 
-// maxError is how many characters of an error a status quotes.
-const maxError = 160
+// maxErrorChars is how many characters of an error a status quotes.
+const maxErrorChars = 160
 
-func failure(x *repository.Failure) string {
+func formatFailure(x *repository.Failure) string {
 	text := []rune(strings.TrimSpace(x.Error))
-	if len(text) > maxError {
-		text = append(text[:maxError], '…')
+	if len(text) > maxErrorChars {
+		text = append(text[:maxErrorChars], '…')
 	}
 	if x.Worker.Name == "" {
 		return fmt.Sprintf("%q", string(text))
 	}
-	return fmt.Sprintf("%q at %s", string(text), worker(x.Worker))
+	return fmt.Sprintf("%q at %s", string(text), formatWorker(x.Worker))
 }
 
-func letter(x *repository.DeadLetter) string {
+func formatDeadLetter(x *repository.DeadLetter) string {
 	if n := len(x.Failures); n > 0 {
-		return fmt.Sprintf("dead letter %d (%s: %s)", x.Seq, x.Reason, failure(&x.Failures[n-1]))
+		return fmt.Sprintf("dead letter %d (%s: %s)", x.Seq, x.Reason, formatFailure(&x.Failures[n-1]))
 	}
 	return fmt.Sprintf("dead letter %d (%s)", x.Seq, x.Reason)
 }
 
-func worker(w repository.Worker) string {
+func formatWorker(w repository.Worker) string {
 	if w.Version == "" {
 		return w.Name
 	}
@@ -44,8 +44,8 @@ func plural[N int | uint64](n N, one, many string) string {
 	return fmt.Sprintf("%d %s", n, many)
 }
 
-// span writes a duration as flags take it, in whole seconds if it has any.
-func span(ms int64) (text string) {
+// formatDuration writes a duration as flags take it, in whole seconds if it has any.
+func formatDuration(ms int64) (text string) {
 	if ms < 1000 {
 		return fmt.Sprintf("%dms", ms)
 	}
@@ -67,21 +67,21 @@ func oneLine(s string) string {
 	}, s)
 }
 
-// command is a command with one argument, which may begin like a flag.
-func command(name, arg, flags string) string {
+// formatCommand is a formatCommand with one argument, which may begin like a flag.
+func formatCommand(name, arg, flags string) string {
 	if strings.HasPrefix(arg, "-") {
 		return name + " " + flags + " -- " + shell.Word(arg)
 	}
 	return name + " " + shell.Word(arg) + " " + flags
 }
 
-func (f *Facts) dead(verb string) string {
+func (f *Facts) deadCommand(verb string) string {
 	return "dead " + verb + " --group " + shell.Word(f.Group.Name) + " --repo " + shell.Word(f.Repo)
 }
 
-func (f *Facts) workers() string { return "workers --group " + shell.Word(f.Group.Name) }
+func (f *Facts) workersCommand() string { return "workers --group " + shell.Word(f.Group.Name) }
 
-func (f *Facts) work(variant string) string {
+func (f *Facts) workCommand(variant string) string {
 	if variant != "" {
 		variant = " --variant " + shell.Word(variant)
 	}
