@@ -30,29 +30,29 @@ func HashString(name string) uint64 { return maphash.String(seed, name) }
 // The hashes must be those of Hash, or as hard to foresee: whoever could choose names with
 // the same one would have each look go through all of them.
 type Table[T any] struct {
-	slots []slot[T] // a power of two of them, half of them free at least
+	slots []tableSlot[T] // a power of two of them, half of them free at least
 	used  int
 	shift int // what is left of a hash is its home
 }
 
-// slot is free without a value.
-type slot[T any] struct {
+// tableSlot is free without a value.
+type tableSlot[T any] struct {
 	hash  uint64
 	value *T
 }
 
-const leastSlots = 8
+const minSlots = 8
 
 // Len is how many values there are.
 func (t *Table[T]) Len() int { return t.used }
 
 // Find returns the value with this hash for which is answers true, or nil.
-func (t *Table[T]) Find(hash uint64, is func(*T) bool) *T {
+func (t *Table[T]) Find(hash uint64, matches func(*T) bool) *T {
 	if t.used == 0 {
 		return nil
 	}
-	for at := t.home(hash); t.slots[at].value != nil; at = t.next(at) {
-		if s := &t.slots[at]; s.hash == hash && is(s.value) {
+	for at := t.homeIndex(hash); t.slots[at].value != nil; at = t.nextIndex(at) {
+		if s := &t.slots[at]; s.hash == hash && matches(s.value) {
 			return s.value
 		}
 	}
@@ -65,24 +65,24 @@ func (t *Table[T]) Put(hash uint64, v *T) {
 		t.grow()
 	}
 	t.used++
-	t.put(slot[T]{hash, v})
+	t.insert(tableSlot[T]{hash, v})
 }
 
-func (t *Table[T]) put(s slot[T]) {
-	at := t.home(s.hash)
+func (t *Table[T]) insert(s tableSlot[T]) {
+	at := t.homeIndex(s.hash)
 	for t.slots[at].value != nil {
-		at = t.next(at)
+		at = t.nextIndex(at)
 	}
 	t.slots[at] = s
 }
 
 func (t *Table[T]) grow() {
 	old := t.slots
-	t.slots = make([]slot[T], max(2*len(old), leastSlots))
+	t.slots = make([]tableSlot[T], max(2*len(old), minSlots))
 	t.shift = 64 - bits.TrailingZeros(uint(len(t.slots)))
 	for _, s := range old {
 		if s.value != nil {
-			t.put(s)
+			t.insert(s)
 		}
 	}
 }
@@ -92,21 +92,21 @@ func (t *Table[T]) Delete(hash uint64, v *T) bool {
 	if t.used == 0 {
 		return false
 	}
-	gap := t.home(hash)
+	gap := t.homeIndex(hash)
 	for t.slots[gap].value != v {
 		if t.slots[gap].value == nil {
 			return false
 		}
-		gap = t.next(gap)
+		gap = t.nextIndex(gap)
 	}
 	t.used--
 	// Whoever had to go on past the gap moves up, so that it is found without it.
-	for at := t.next(gap); t.slots[at].value != nil; at = t.next(at) {
-		if past := at - t.home(t.slots[at].hash); past&(len(t.slots)-1) >= (at-gap)&(len(t.slots)-1) {
+	for at := t.nextIndex(gap); t.slots[at].value != nil; at = t.nextIndex(at) {
+		if past := at - t.homeIndex(t.slots[at].hash); past&(len(t.slots)-1) >= (at-gap)&(len(t.slots)-1) {
 			t.slots[gap], gap = t.slots[at], at
 		}
 	}
-	t.slots[gap] = slot[T]{}
+	t.slots[gap] = tableSlot[T]{}
 	return true
 }
 
@@ -123,14 +123,14 @@ func (t *Table[T]) All() iter.Seq[*T] {
 	}
 }
 
-// Expect has fetched from memory what Find looks at first.
-func (t *Table[T]) Expect(hash uint64) {
+// Prefetch has fetched from memory what Find looks at first.
+func (t *Table[T]) Prefetch(hash uint64) {
 	if t.used > 0 {
-		prefetch.Object(&t.slots[t.home(hash)])
+		prefetch.Object(&t.slots[t.homeIndex(hash)])
 	}
 }
 
-// home is where a hash belongs, by its upper bits.
-func (t *Table[T]) home(hash uint64) int { return int(hash >> t.shift) }
+// homeIndex is where a hash belongs, by its upper bits.
+func (t *Table[T]) homeIndex(hash uint64) int { return int(hash >> t.shift) }
 
-func (t *Table[T]) next(at int) int { return (at + 1) & (len(t.slots) - 1) }
+func (t *Table[T]) nextIndex(at int) int { return (at + 1) & (len(t.slots) - 1) }

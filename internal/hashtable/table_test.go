@@ -10,36 +10,36 @@ import (
 	"github.com/waystation/waystation/internal/hashtable"
 )
 
-type named struct{ name string }
+type namedValue struct{ name string }
 
 // hashOf has few different hashes, so that many names share one, and few homes.
 func hashOf(name string) uint64 { return uint64(len(name)) << 61 }
 
-// mapping is what Table and Large do.
-type mapping interface {
+// anyTable is what Table and Large do.
+type anyTable interface {
 	Len() int
-	Find(hash uint64, is func(*named) bool) *named
-	Put(hash uint64, v *named)
-	Delete(hash uint64, v *named) bool
-	All() iter.Seq[*named]
+	Find(hash uint64, is func(*namedValue) bool) *namedValue
+	Put(hash uint64, v *namedValue)
+	Delete(hash uint64, v *namedValue) bool
+	All() iter.Seq[*namedValue]
 }
 
-func find(t mapping, name string) *named {
-	return t.Find(hashOf(name), func(v *named) bool { return v.name == name })
+func find(t anyTable, name string) *namedValue {
+	return t.Find(hashOf(name), func(v *namedValue) bool { return v.name == name })
 }
 
 // It does what a map does, whatever share their hashes.
 func TestTableIsAMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var table mapping = &hashtable.Table[named]{}
+		var table anyTable = &hashtable.Table[namedValue]{}
 		if rapid.Bool().Draw(t, "large") {
-			table = &hashtable.Large[named]{}
+			table = &hashtable.Large[namedValue]{}
 		}
-		model := map[string]*named{}
+		model := map[string]*namedValue{}
 		names := rapid.SampledFrom([]string{"", "a", "b", "c", "aa", "bb", "cc", "dd", "aaa", "bbb", "aaaa", "bbbbbbbb", "cccccccc"})
 		t.Repeat(map[string]func(*rapid.T){
 			"put": func(t *rapid.T) {
-				v := &named{names.Draw(t, "name")}
+				v := &namedValue{names.Draw(t, "name")}
 				if model[v.name] == nil {
 					model[v.name] = v
 					table.Put(hashOf(v.name), v)
@@ -49,7 +49,7 @@ func TestTableIsAMap(t *testing.T) {
 				name := names.Draw(t, "name")
 				v, was := model[name]
 				if !was {
-					v = &named{name}
+					v = &namedValue{name}
 				}
 				if got := table.Delete(hashOf(name), v); got != was {
 					t.Fatalf("delete %q: %v, want %v", name, got, was)
@@ -65,7 +65,7 @@ func TestTableIsAMap(t *testing.T) {
 						t.Fatalf("found %v for %q, want %v", got, name, model[name])
 					}
 				}
-				visited := map[*named]bool{}
+				visited := map[*namedValue]bool{}
 				for v := range table.All() {
 					if visited[v] || model[v.name] != v {
 						t.Fatalf("visited %q, twice: %v", v.name, visited[v])
@@ -89,12 +89,12 @@ func TestHashIsThatOfTheText(t *testing.T) {
 // Who deletes what it is at visits nothing twice, and most of the rest.
 func TestDeleteWhileVisiting(t *testing.T) {
 	const n = 1000
-	var table hashtable.Table[named]
+	var table hashtable.Table[namedValue]
 	for i := range n {
-		v := &named{strconv.Itoa(i)}
+		v := &namedValue{strconv.Itoa(i)}
 		table.Put(uint64(i)<<50, v)
 	}
-	visited := map[*named]bool{}
+	visited := map[*namedValue]bool{}
 	for v := range table.All() {
 		if visited[v] {
 			t.Fatalf("visited %s twice", v.name)
@@ -108,7 +108,7 @@ func TestDeleteWhileVisiting(t *testing.T) {
 		t.Errorf("visited %d of %d", len(visited), n)
 	}
 	for i := 0; i < n; i += 3 {
-		if v := table.Find(uint64(i)<<50, func(v *named) bool { return v.name == strconv.Itoa(i) }); v == nil {
+		if v := table.Find(uint64(i)<<50, func(v *namedValue) bool { return v.name == strconv.Itoa(i) }); v == nil {
 			t.Fatalf("%d is gone", i)
 		}
 	}
