@@ -14,29 +14,29 @@ package prefetch
 import "unsafe"
 
 const (
-	// line is the size of a cache line, in bytes, of nearly all processors.
-	line = 64
-	// most is how many lines are asked for at once: behind them, what is read in order
+	// lineBytes is the size of a cache lineBytes, in bytes, of nearly all processors.
+	lineBytes = 64
+	// maxLines is how many lines are asked for at once: behind them, what is read in order
 	// is fetched by the processor itself.
-	most = 32
+	maxLines = 32
 )
 
 // Object asks for all of *p, if p is not nil.
 func Object[T any](p *T) {
 	if p != nil {
-		span(unsafe.Pointer(p), unsafe.Sizeof(*p))
+		prefetchRange(unsafe.Pointer(p), unsafe.Sizeof(*p))
 	}
 }
 
 // Slice asks for what s has, at its beginning at least.
 func Slice[T any](s []T) {
 	if len(s) > 0 {
-		span(unsafe.Pointer(&s[0]), unsafe.Sizeof(s[0])*uintptr(len(s)))
+		prefetchRange(unsafe.Pointer(&s[0]), unsafe.Sizeof(s[0])*uintptr(len(s)))
 	}
 }
 
 // String asks for the text of s, at its beginning at least.
-func String(s string) { span(unsafe.Pointer(unsafe.StringData(s)), uintptr(len(s))) }
+func String(s string) { prefetchRange(unsafe.Pointer(unsafe.StringData(s)), uintptr(len(s))) }
 
 // Func asks for what the function value *f, which it reads, has captured, at its beginning. F is a function type.
 func Func[F any](f *F) {
@@ -52,11 +52,13 @@ func Held[V any](v *V) {
 	}
 }
 
-func span(p unsafe.Pointer, size uintptr) {
+func prefetchRange(p unsafe.Pointer, size uintptr) {
 	if size > 0 {
-		lines(p, count(uintptr(p), size))
+		lines(p, lineCount(uintptr(p), size))
 	}
 }
 
-// count is how many lines size bytes at an address lie in, or the most that are asked for.
-func count(at, size uintptr) int { return int(min((at%line+size+line-1)/line, most)) }
+// lineCount is how many lines size bytes at an address lie in, or the most that are asked for.
+func lineCount(at, size uintptr) int {
+	return int(min((at%lineBytes+size+lineBytes-1)/lineBytes, maxLines))
+}

@@ -10,8 +10,8 @@ func TestCount(t *testing.T) {
 	for _, tc := range []struct {
 		at, size uintptr
 		want     int
-	}{{0, 1, 1}, {63, 1, 1}, {63, 2, 2}, {0, 64, 1}, {8, 64, 2}, {128, 65, 2}, {0, 1 << 20, most}} {
-		if got := count(tc.at, tc.size); got != tc.want {
+	}{{0, 1, 1}, {63, 1, 1}, {63, 2, 2}, {0, 64, 1}, {8, 64, 2}, {128, 65, 2}, {0, 1 << 20, maxLines}} {
+		if got := lineCount(tc.at, tc.size); got != tc.want {
 			t.Errorf("%d bytes at %d: %d lines, want %d", tc.size, tc.at, got, tc.want)
 		}
 	}
@@ -40,7 +40,7 @@ func TestNothingHappens(t *testing.T) {
 	lines(unsafe.Pointer(unsafe.SliceData([]byte{1})), 1<<16)
 }
 
-type object struct {
+type benchObject struct {
 	value int
 	_     [120]byte
 }
@@ -49,7 +49,7 @@ type object struct {
 // them asked for.
 func BenchmarkWalk(b *testing.B) {
 	const n = 1 << 18
-	all, order := make([]object, n), make([]*object, n)
+	all, order := make([]benchObject, n), make([]*benchObject, n)
 	for i, at := range rand.Perm(n) {
 		order[i] = &all[at]
 	}
@@ -71,7 +71,7 @@ func BenchmarkWalk(b *testing.B) {
 	}
 }
 
-func work(o *object) int {
+func work(o *benchObject) int {
 	x := o.value
 	for i := range 60 {
 		x = x*31 + i
