@@ -1,10 +1,8 @@
-// Package diagnosis decides why a group's packets of a repository move or wait. The partition's leader collects the
-// [Facts], and [Of] turns them into the [Status] that every interface shows. docs/troubleshooting.md lists the reasons.
 package diagnosis
 
 import "github.com/waystation/waystation/actors/repository"
 
-// Reason is a stable word for programs.
+// Reason is the machine-readable cause in a Status.
 type Reason string
 
 // The reasons. They are part of the API: never rename one.
@@ -33,11 +31,12 @@ type Status struct {
 	Text string
 	// SinceMs and UntilMs are Unix milliseconds; 0: unknown.
 	SinceMs, UntilMs int64
-	// Remedy is a command without the program's name, quoted for a shell; empty: none is needed.
+	// Remedy is a shell-quoted command without the program's name. It is empty if no action is
+	// needed.
 	Remedy string
 }
 
-// Facts are what is known about one lane. Times are Unix milliseconds.
+// Facts holds everything that is known about one lane. Times are Unix milliseconds.
 type Facts struct {
 	NowMs int64
 	Repo  string
@@ -46,55 +45,61 @@ type Facts struct {
 	// LeasedUntilMs is when the lease ends unless it is renewed.
 	LeasedUntilMs int64
 
-	// Stopped says that the repository's actor kept failing, Full that its backlog is full. Both refuse new packets.
+	// Stopped is true if the repository is parked because its actor kept failing. Full is true if
+	// its backlog is full. In both cases new packets are refused.
 	Stopped, Full bool
-	// Slowest is the group for which the most packets of the repository wait.
+	// Slowest is the group with the most waiting packets of the repository.
 	Slowest string
 
-	// Workers are the group's, on all nodes. They are needed only if NeedsWorkers says so.
+	// Workers lists the group's workers on all nodes. It is needed only if NeedsWorkers returns
+	// true.
 	Workers []Worker
-	// InVariant says that the repository is in the share of the group's variant, or matched it. VariantServes says that the
-	// variant gets its repositories at the moment.
+	// InVariant is true if the repository is in the share of the group's variant or has matched it.
+	// VariantServes is true if the variant currently gets its repositories.
 	InVariant, VariantServes bool
-	// GroupLimited says that the group's rate limit is used up, WorkerLimited that a worker waits for its own.
+	// GroupLimited is true if the group's rate limit is used up, and WorkerLimited if a worker
+	// waits for its own limit.
 	GroupLimited, WorkerLimited bool
 }
 
-// NeedsWorkers says whether the status depends on Workers.
+// NeedsWorkers reports whether the status depends on Workers. Set Lane and NowMs first.
 func (f *Facts) NeedsWorkers() bool {
 	l := &f.Lane
 	return l.Token != 0 || l.Next.Seq != 0 && l.Blocked == 0 && !l.Parking && max(l.Next.RetryMs, l.Next.DeliverMs) <= f.NowMs
 }
 
-// Worker is what the nodes know about one worker.
+// Worker describes one worker of the group.
 type Worker struct {
 	// ID is its session's name.
 	ID      string
 	Variant string
-	// Connected says that it has a stream or a pull open.
+	// Connected is true if it has an open stream or pull.
 	Connected bool
 	// Held counts the packets under its leases, in all partitions.
 	Held int
-	// Known says that the following fields are set. They are not for a pull without a worker name.
+	// Known is true if the following fields are set. They are not set for a pull without a worker
+	// name.
 	Known bool
-	// HeartbeatMs is the interval of its heartbeats; 0: it sends none, as a worker that pulls.
+	// HeartbeatMs is its heartbeat interval. It is 0 for a worker that sends none, such as one that
+	// pulls.
 	HeartbeatMs int64
 	// SilentMs is the time since its last message.
 	SilentMs int64
 }
 
 const (
-	// missedHeartbeats make a worker unresponsive, and pullGapMs without a pull make it absent: as in the list of workers.
+	// A worker is unresponsive after missedHeartbeats, and absent after pullGapMs without a pull.
+	// The list of workers uses the same limits.
 	missedHeartbeats = 3
 	pullGapMs        = 30_000
 )
 
-// isUnresponsive says that the worker is connected, and its heartbeats have stopped.
+// isUnresponsive reports whether the worker is connected but its heartbeats have stopped.
 func (w *Worker) isUnresponsive() bool {
 	return w.Connected && w.HeartbeatMs > 0 && w.SilentMs >= missedHeartbeats*w.HeartbeatMs
 }
 
-// isPresent says that the worker is connected, or is between two pulls.
+// isPresent reports whether the worker is connected or between two pulls.
 func (w *Worker) isPresent() bool {
 	return w.Connected || w.HeartbeatMs == 0 && (w.Held > 0 || w.Known && w.SilentMs < pullGapMs)
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/waystation/waystation/messages/shell"
 )
 
-// Of decides a lane's status. If several causes apply, the reason is the one that must end first. The text also mentions a
-// stopped variant, and why new packets are refused.
+// Of returns a lane's status. If several causes apply, the reason is the one that must be resolved
+// first. The text also mentions a stopped variant, and why new packets are refused.
 func Of(f *Facts) Status {
 	s := f.primaryStatus()
 	if v := &f.Group.Variant; v.Stopped != "" && f.InVariant && s.Reason != VariantStopped {
@@ -57,7 +57,7 @@ func (f *Facts) primaryStatus() Status {
 	return s
 }
 
-// failureText describes the failures of the next packet, of which so many were charged.
+// failureText describes the next packet's failures, of which charged counted as attempts.
 func (f *Facts) failureText(charged uint32) string {
 	next := &f.Lane.Next
 	attempts := fmt.Sprintf("%d of %d attempts", charged, f.Group.MaxAttempts)
@@ -110,7 +110,7 @@ func (f *Facts) fullBacklogText() string {
 	return fmt.Sprintf("%s, and waits for group %q", full, f.Slowest)
 }
 
-// emptyStatus is the status of a lane in which no packet waits.
+// emptyStatus returns the status of a lane without waiting packets.
 func (f *Facts) emptyStatus() Status {
 	count, first := &f.Lane.Count, &f.Lane.Letter
 	switch {
@@ -134,7 +134,8 @@ func (f *Facts) emptyStatus() Status {
 	}
 }
 
-// skippedText says which packets a group never gets because of its start. Its cursors look as if it had settled them.
+// skippedText says which packets a group never gets because of its start. Its cursors look as if it
+// had settled them.
 func skippedText(start repository.Start) string {
 	switch start {
 	case repository.StartLatest:
@@ -146,7 +147,8 @@ func skippedText(start repository.Start) string {
 	}
 }
 
-// expiryText says where a time to live is set, if the first dead letter expired. The group's may have changed since.
+// expiryText says where a time to live is set, if the first dead letter expired. The group's
+// setting may have changed since.
 func (f *Facts) expiryText() string {
 	if f.Lane.Letter.Reason != repository.ReasonExpired {
 		return ""
@@ -160,9 +162,9 @@ func (f *Facts) expiryText() string {
 
 // workerCounts counts the workers that are present.
 type workerCounts struct {
-	eligible, busy, connected int // may get the lane; of these: hold packets, have a stream or pull open
-	unresponsive              int // could get the lane, but are unresponsive
-	otherVariant              int // work for another variant than the lane's
+	eligible, busy, connected int // may get the lane; of those: hold packets, have an open stream or pull
+	unresponsive              int // would be eligible, but their heartbeats have stopped
+	otherVariant              int // belong to a different variant than the lane
 }
 
 func (f *Facts) countWorkers(variant string) (n workerCounts) {
@@ -184,7 +186,7 @@ func (f *Facts) countWorkers(variant string) (n workerCounts) {
 	return n
 }
 
-// readyStatus is the status of a lane whose next packet could be delivered now.
+// readyStatus returns the status of a lane whose next packet could be delivered now.
 func (f *Facts) readyStatus() Status {
 	variant, of := "", ""
 	if f.InVariant && f.VariantServes {

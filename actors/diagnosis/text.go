@@ -44,7 +44,8 @@ func plural[N int | uint64](n N, one, many string) string {
 	return fmt.Sprintf("%d %s", n, many)
 }
 
-// formatDuration writes a duration as flags take it, in whole seconds if it has any.
+// formatDuration formats a duration in the syntax of the flags. From one second on it omits
+// milliseconds.
 func formatDuration(ms int64) (text string) {
 	if ms < 1000 {
 		return fmt.Sprintf("%dms", ms)
@@ -67,7 +68,7 @@ func oneLine(s string) string {
 	}, s)
 }
 
-// formatCommand is a formatCommand with one argument, which may begin like a flag.
+// formatCommand formats a command with one argument, which may start with a dash.
 func formatCommand(name, arg, flags string) string {
 	if strings.HasPrefix(arg, "-") {
 		return name + " " + flags + " -- " + shell.Word(arg)

@@ -6,37 +6,39 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// Item is what a flow holds.
+// Item is one queued element of a Flow.
 type Item[T any] struct {
 	Value T
 	Size  int // bytes
 }
 
-// Flow is the queue of one repository. The zero value is ready. A Flow belongs to
+// Flow is one repository's queue in a Batcher. The zero value is ready for use. A Flow belongs to
 // one Batcher as long as it holds items.
 type Flow[T any] struct {
 	items   []Item[T]
-	head    int // items before it are gone
-	picked  int // items from head on that the entry being filled takes
+	head    int // items before this index were handed out
+	picked  int // how many items from head on are picked for the current entry
 	deficit int // bytes that the flow may still take
 	inTurn  bool
-	quantum int // what the turn added to deficit
+	quantum int // what the current turn added to deficit
 }
 
-// Len is the number of queued items.
+// Len returns the number of queued items.
 func (f *Flow[T]) Len() int { return len(f.items) - f.head }
 
-// Renew makes the empty queue of one repository that of another, which may be one of very many.
+// Renew prepares an empty flow for another repository. It keeps little memory, because there may be
+// very many flows.
 func (f *Flow[T]) Renew() {
 	if *f = (Flow[T]{items: f.items[:0]}); cap(f.items) > 2 {
 		f.items = nil
 	}
 }
 
-// maxIdleCapacity is what an emptied flow keeps room for: there may be very many flows.
+// maxIdleCapacity is the largest capacity that an emptied flow keeps, because there may be very
+// many flows.
 const maxIdleCapacity = 64
 
-// dropPicked forgets the picked items, and keeps only a modest amount of memory.
+// dropPicked removes the picked items, and frees or compacts a large queue.
 func (f *Flow[T]) dropPicked() {
 	clear(f.items[f.head : f.head+f.picked]) // they hold pointers
 	f.head, f.picked = f.head+f.picked, 0
@@ -52,24 +54,24 @@ func (f *Flow[T]) dropPicked() {
 	}
 }
 
-// Batcher fills entries fairly over flows, by deficit round-robin: each flow gets
-// the same share of bytes in each round, whatever the sizes of its items, and
-// saves what it could not use for a big one. The zero value is ready.
+// Batcher fills entries fairly from several flows, by deficit round-robin. In each round every flow
+// gets the same number of bytes, whatever the sizes of its items, and saves the unused bytes for a
+// large item. The zero value is ready for use.
 type Batcher[T any] struct {
-	queue   []*Flow[T] // the flows that have items, in the order of service, from at on
+	queue   []*Flow[T] // queue[head:] are the non-empty flows, in the order of service
 	head    int
 	packets int
 	bytes   int
 	touched []*Flow[T]
 }
 
-// Packets is the number of queued items, in all flows.
+// Packets returns the number of queued items in all flows.
 func (b *Batcher[T]) Packets() int { return b.packets }
 
-// Bytes is the size of the queued items, in all flows.
+// Bytes returns the size of the queued items in all flows.
 func (b *Batcher[T]) Bytes() int { return b.bytes }
 
-// Push queues an item of size bytes behind the others of its flow.
+// Push appends an item of size bytes to its flow.
 func (b *Batcher[T]) Push(f *Flow[T], v T, size int) {
 	if f.Len() == 0 {
 		b.queue = append(b.queue, f)
@@ -81,7 +83,7 @@ func (b *Batcher[T]) Push(f *Flow[T], v T, size int) {
 
 func (b *Batcher[T]) activeFlows() int { return len(b.queue) - b.head }
 
-// first is whose turn it is, or nil.
+// first returns the flow that is served next, or nil.
 func (b *Batcher[T]) first() *Flow[T] {
 	if b.activeFlows() == 0 {
 		return nil
@@ -89,12 +91,13 @@ func (b *Batcher[T]) first() *Flow[T] {
 	return b.queue[b.head]
 }
 
-// popFirst takes the first flow out. Others are fetched from memory meanwhile: where there are very many, none is at hand.
+// popFirst removes the first flow from the queue. It also prefetches later flows: with very many
+// flows, they are not in the CPU caches.
 func (b *Batcher[T]) popFirst() *Flow[T] {
 	f := b.queue[b.head]
 	b.queue[b.head] = nil
 	b.head++
-	if 2*b.head >= len(b.queue) { // as many were taken as are moved
+	if 2*b.head >= len(b.queue) { // amortised: copies no more flows than were popped
 		n := copy(b.queue, b.queue[b.head:])
 		clear(b.queue[n:])
 		b.queue, b.head = b.queue[:n], 0
@@ -106,17 +109,17 @@ func (b *Batcher[T]) popFirst() *Flow[T] {
 	return f
 }
 
-// prefetchDistance is how many flows lie between the one that is served and those that are fetched: their items, and themselves.
+// prefetchDistance is how many flows ahead the items are prefetched. The flows themselves are
+// prefetched twice as far ahead.
 const prefetchDistance = 4
 
-// minQuantum is the least share of a round: below it, rounds cost more than the
-// fairness within one entry is worth.
+// minQuantum is a flow's minimum share of a round, in bytes. With less, the extra rounds would cost
+// more than fairness within one entry is worth.
 const minQuantum = 1 << 10
 
-// Fill hands out the next entry's items: at most count, and at most limit bytes
-// unless the first one alone is bigger. The items of a flow come in one call of
-// take, oldest first; take must neither keep the slice nor use the Batcher. Fill
-// answers what it handed out.
+// Fill hands out the next entry's items: at most count items and at most limit bytes, except that
+// the first item may be larger. It calls take once per flow, with the oldest item first. take must
+// not keep the slice or use the Batcher. Fill returns the totals that it handed out.
 func (b *Batcher[T]) Fill(limit, count int, take func(f *Flow[T], items []Item[T])) (bytes, items int) {
 	bytes, items = b.pick(limit, count)
 	b.packets -= items
@@ -130,14 +133,14 @@ func (b *Batcher[T]) Fill(limit, count int, take func(f *Flow[T], items []Item[T
 	return bytes, items
 }
 
-// pick goes round the flows and marks what the entry takes of each. Nothing is
-// handed out before the end, so that a flow which comes to its turn twice is
-// still one group of the entry: a repository's packets of an entry are one record.
+// pick runs the rounds and marks each flow's items for the entry. Nothing is handed out until the
+// end, so that a flow with several turns still appears once in the entry: a repository's packets in
+// one entry become one record.
 func (b *Batcher[T]) pick(limit, count int) (bytes, items int) {
 	quantum := max(minQuantum, limit/max(b.activeFlows(), 1))
 	if f := b.first(); f != nil && f.inTurn && f.quantum > quantum {
-		// The last entry ended in its turn. What it got for that was its share among the
-		// flows of that time: among more of them it could be a whole entry.
+		// The previous entry ended during this flow's turn. Its quantum was computed for fewer
+		// flows and could now fill a whole entry, so reduce it.
 		f.deficit = max(f.deficit-(f.quantum-quantum), 0)
 		f.quantum = quantum
 	}
@@ -152,7 +155,7 @@ func (b *Batcher[T]) pick(limit, count int) (bytes, items int) {
 				break
 			}
 			if items == count || items > 0 && bytes+size > limit {
-				return bytes, items // it keeps its turn for the next entry
+				return bytes, items // the flow's turn continues in the next entry
 			}
 			if f.picked == 0 {
 				b.touched = append(b.touched, f)
@@ -172,7 +175,7 @@ func (b *Batcher[T]) pick(limit, count int) (bytes, items int) {
 	return bytes, items
 }
 
-// Drain hands out everything that is queued in f, and leaves f empty.
+// Drain removes all items of f and passes them to take.
 func (b *Batcher[T]) Drain(f *Flow[T], take func(items []Item[T])) {
 	if f.Len() == 0 {
 		return
@@ -182,7 +185,7 @@ func (b *Batcher[T]) Drain(f *Flow[T], take func(items []Item[T])) {
 	b.drainFlow(f, take)
 }
 
-// DrainAll hands out everything that is queued, flow by flow.
+// DrainAll removes all items and passes them to take, flow by flow.
 func (b *Batcher[T]) DrainAll(take func(items []Item[T])) {
 	for b.activeFlows() > 0 {
 		b.drainFlow(b.popFirst(), take)

@@ -8,10 +8,10 @@ import (
 	"pgregory.net/rapid"
 )
 
-// flowItem is an item that knows where it belongs.
+// flowItem is the n-th item of a flow.
 type flowItem struct{ flow, n int }
 
-// batcherModel is the naive model: what each flow still has to hand out.
+// batcherModel keeps the items that each flow has still to hand out.
 type batcherModel struct {
 	b     Batcher[flowItem]
 	flows []*Flow[flowItem]
@@ -39,7 +39,7 @@ type failureReporter interface {
 	Fatalf(format string, args ...any)
 }
 
-// fill fills one entry, holds it against the model, and answers the flows in it.
+// fill fills one entry, checks it against the model, and returns the flows in it.
 func (p *batcherModel) fill(t failureReporter, limit, count int) (taken []int) {
 	t.Helper()
 	sum, items := 0, 0
@@ -90,8 +90,8 @@ func (p *batcherModel) bytes() (n int) {
 	return n
 }
 
-// Whatever is pushed, filled and drained: each flow's items come out once and in
-// order, and no entry is over its limits.
+// For any sequence of pushes, fills and drains, each flow's items come out once and in order, and
+// no entry exceeds its limits.
 func TestBatcherAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := newPile(rapid.IntRange(1, 12).Draw(t, "flows"))
@@ -124,8 +124,7 @@ func TestBatcherAgainstModel(t *testing.T) {
 	})
 }
 
-// A repository with little to say is in the next entry, however much a hot one
-// has queued before it: P5.
+// A quiet repository is in the next entry, however much a busy one has queued before it (P5).
 func TestQuietFlowIsInTheNextEntry(t *testing.T) {
 	for _, hot := range []int{1, 1 << 10, 64 << 10, 400 << 10} {
 		p := newPile(21)
@@ -151,8 +150,8 @@ func TestQuietFlowIsInTheNextEntry(t *testing.T) {
 	}
 }
 
-// Flows that always have something get the same bytes in the long run, whatever
-// the sizes of their packets.
+// Flows that are never empty get the same bytes in the long run, whatever the sizes of their
+// packets.
 func TestFlowsShareEvenly(t *testing.T) {
 	sizes := []int{100, 1000, 10_000, 100_000}
 	p := newPile(len(sizes))
@@ -205,6 +204,6 @@ func TestDrainAll(t *testing.T) {
 		t.Errorf("%d items drained, %d of %d bytes left", n, p.b.Packets(), p.b.Bytes())
 	}
 	clear(p.want)
-	p.push(3, 7) // it works on
+	p.push(3, 7) // the batcher is still usable
 	p.fill(t, 100, 10)
 }

@@ -2,32 +2,32 @@ package intake
 
 import "time"
 
-// Holding is what one repository holds of a Budget. The zero value is ready.
+// Holding is one repository's reservation in a Budget. The zero value is ready for use.
 type Holding struct {
 	bytes   int
-	retryAt time.Duration // when it was told to come again
+	retryAt time.Duration // the retry time given in its last refusal
 }
 
-// Bytes is what is held.
+// Bytes returns the reserved bytes.
 func (h *Holding) Bytes() int { return h.bytes }
 
-// Budget bounds the bytes of packets that were taken in and are not proposed yet. Who
-// has no room is told when to come again, by how fast the node drains.
+// Budget limits the bytes of packets that are admitted but not yet proposed. For a refused packet
+// it computes a retry delay from the rate at which the node drains.
 type Budget struct {
 	limit   int
 	used    int
-	holders int // holdings that have something
+	holders int // holdings with reserved bytes
 	retries Turns
 }
 
 // NewBudget returns a budget of limit bytes.
 func NewBudget(limit int) Budget { return Budget{limit: limit} }
 
-// Used is the sum of all holdings, in bytes.
+// Used returns the sum of all holdings, in bytes.
 func (b *Budget) Used() int { return b.used }
 
-// ReserveAll takes n bytes of several packets for h if they are within its quarter
-// of what is free. If they are not, some of them may be: see Reserve.
+// ReserveAll reserves n bytes of several packets for h, if that keeps h within a quarter of the
+// free bytes. If it returns false, single packets may still fit: see Reserve.
 func (b *Budget) ReserveAll(h *Holding, n int) bool {
 	if h.bytes+n > b.share(h) {
 		return false
@@ -36,10 +36,10 @@ func (b *Budget) ReserveAll(h *Holding, n int) bool {
 	return true
 }
 
-// Reserve takes the n bytes of one packet for h if there is room: a repository may
-// hold at most a quarter of what is free, so that a hot one never takes the last
-// byte from the others; but one packet in any case, if there is room for it at all.
-// Such large packets leave a rest, or a few of them would be all that there is room for.
+// Reserve reserves the n bytes of one packet for h if there is room. A repository may hold at most
+// a quarter of the free bytes, so that a busy one never starves the others. A repository that holds
+// nothing may exceed that with one packet. Such large packets must leave a reserve free, or a few
+// of them would fill the budget.
 func (b *Budget) Reserve(h *Holding, n int) bool {
 	if h.bytes+n > b.share(h) && (h.bytes > 0 || n > b.maxSinglePacket()) {
 		return false
@@ -48,14 +48,16 @@ func (b *Budget) Reserve(h *Holding, n int) bool {
 	return true
 }
 
-// share is what h may hold. What it holds itself counts as free here: else its share
-// would shrink as it takes it.
+// share returns how many bytes h may hold. Its own bytes count as free, so that its share does not
+// shrink as it uses it.
 func (b *Budget) share(h *Holding) int { return (b.limit - b.used + h.bytes) / 4 }
 
-// reserveDivisor is the part of the limit that is not for packets above a quarter of what is free.
+// reserveDivisor keeps a sixteenth of the limit free of packets that exceed their repository's
+// share.
 const reserveDivisor = 16
 
-// maxSinglePacket is the largest packet that who holds nothing may add. One alone may take all.
+// maxSinglePacket returns the largest packet that an empty holding may add. In an unused budget
+// that is the whole limit.
 func (b *Budget) maxSinglePacket() int {
 	if b.used == 0 {
 		return b.limit
@@ -75,25 +77,26 @@ func (b *Budget) adjust(h *Holding, n int) {
 	}
 }
 
-// Release gives n of h's bytes back.
+// Release frees n of h's bytes.
 func (b *Budget) Release(h *Holding, n int) { b.adjust(h, -n) }
 
-// Move hands n bytes from one holding to another, whatever their shares.
+// Move transfers n bytes from one holding to another, without checking their shares.
 func (b *Budget) Move(from, to *Holding, n int) {
 	b.adjust(from, -n)
 	b.adjust(to, n)
 }
 
-// RetryAfter is when n bytes for h are likely to fit, which were refused at now.
-// drained is how many bytes the node has ever drained.
+// RetryAfter returns the delay after which n bytes for h, refused at now, will probably fit.
+// drained is the total of bytes that the node has drained so far.
 func (b *Budget) RetryAfter(h *Holding, n int, now time.Duration, drained int64) time.Duration {
 	if h.retryAt-now >= minRetry {
-		// What a producer had sent behind the first that was refused comes in vain. It has its
-		// turn: with one for each frame it would wait for itself, and the node for it.
+		// The frames that a producer sent after its first refused one are refused too. They share
+		// one retry time. With a separate time for each frame, the producer would queue behind
+		// itself and leave the node idle.
 		return h.retryAt - now
 	}
-	// All that hold something are served in turn. With each byte that leaves one holding,
-	// one leaves every other, too, and a quarter of them all is added to its share.
+	// The holders are served in turn. So while h drains one byte, every other holder drains one
+	// too, and h's share grows by a quarter of all those bytes.
 	over := h.bytes + n - b.share(h)
 	missing := min(4*over*b.holders/(b.holders+3), b.used)
 	if h.bytes == 0 {
@@ -104,8 +107,8 @@ func (b *Budget) RetryAfter(h *Holding, n int, now time.Duration, drained int64)
 	return delay
 }
 
-// RetryDrained is when h is likely to have given back half of what it holds, for
-// a refusal that is not the budget's: the queue of one repository was too long.
+// RetryDrained returns the delay after which h will probably have drained half of its bytes. It is
+// for refusals because one repository's queue is full, not the budget.
 func (b *Budget) RetryDrained(h *Holding, now time.Duration, drained int64) time.Duration {
 	return b.retries.Until(min(h.bytes/2*b.holders, b.used), now, drained)
 }

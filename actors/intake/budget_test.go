@@ -8,9 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// The budget is never exceeded, its sum is right, and it refuses only what the
-// rule refuses: more than a quarter of what is free for one repository, beside
-// one packet that leaves a rest.
+// The budget is never exceeded and its sum is right. It refuses only more than a quarter of the
+// free bytes for one repository, and allows a single larger packet that leaves the reserve free.
 func TestBudgetAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limit := rapid.IntRange(10, 1000).Draw(t, "limit")
@@ -70,8 +69,8 @@ func TestBudgetAgainstModel(t *testing.T) {
 	})
 }
 
-// Eight hot repositories take all that they get, in packets of any size, and a thousand quiet
-// ones still have room for theirs.
+// Eight busy repositories reserve all they can, in packets of any size, and a thousand quiet ones
+// still have room.
 func TestHotOnesLeaveRoomForQuietOnes(t *testing.T) {
 	const kib, mib = 1 << 10, 1 << 20
 	for _, limit := range []int{16 * mib, 32 * mib, 64 * mib} {
@@ -97,7 +96,8 @@ func TestHotOnesLeaveRoomForQuietOnes(t *testing.T) {
 	}
 }
 
-// Who is over its share is told when that much is drained: of its own, while the others' goes, too.
+// The retry delay of a repository over its share is the time to drain its excess while the others
+// drain too.
 func TestRetryAfter(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct {
@@ -109,7 +109,7 @@ func TestRetryAfter(t *testing.T) {
 		{"alone, 5 MiB over its quarter", 20, 0, 10, 500 * time.Millisecond},
 		{"beside another one, that goes, too", 20, 4, 9, 800 * time.Millisecond},
 		{"there is room by now", 5, 5, 1, minRetry},
-		{"slower than anybody waits", 25, 0, 90, 2500 * time.Millisecond}, // then nothing is held
+		{"slower than anybody waits", 25, 0, 90, 2500 * time.Millisecond}, // nothing is held by then
 	} {
 		b := NewBudget(100 * mib)
 		var hot, quiet Holding
@@ -140,7 +140,8 @@ func TestRetryAfter(t *testing.T) {
 	}
 }
 
-// TestDelaysForgetWhoLeft: who is refused waits for those that hold something now, however many did before.
+// TestDelaysForgetWhoLeft checks that a delay depends only on the current holders, not on earlier
+// ones.
 func TestDelaysForgetWhoLeft(t *testing.T) {
 	delays := func(before int) (list []time.Duration) {
 		b := NewBudget(1 << 20)

@@ -1,26 +1,38 @@
-// Package intake decides on the leader what becomes of a packet before it is
-// proposed: Filter in front of the replicated core, Batcher behind it, Budget
-// around both.
+// Package intake decides on a partition's leader what happens to a packet before it is proposed.
+// Open filter.go first.
 //
-// It is deterministic: no goroutine, clock, lock, randomness or IO. Its callers
-// own each value for themselves, or guard it.
+// The package is a core: it has no goroutine, clock, lock, randomness or IO. No type is safe for
+// concurrent use.
 //
-// Filter, one per active repository. In: a packet's id and position, and the
-// applied state to ask. Out: a Verdict. A positive answer from applied state is
-// final (a receipt that was given once is given again); what is in flight under
-// the same id or position gets the first one's outcome; a position behind a
-// missing one is refused as a gap; the rest is proposed, and Apply alone decides.
-// Where to ask costs more than it spares, the first position that is heard of a
-// producer may be believed, and is proposed, too.
-// The caller must propose what it was told to propose in that order, and must
-// give every Flight back to Resolve once, in that order again, when the outcome
-// is known, or is known to be unknown. A Filter may be thrown away at any time:
-// what it forgets costs a resend or an entry that Apply finds to be a duplicate.
+// # Filter
 //
-// Batcher, one per partition. In: items in the queue of their Flow. Out: the next
-// entry's items, by deficit round-robin over the flows, so that a repository is
-// delayed by others by at most one entry.
+// A [Filter] (filter.go, position.go) answers resends without a proposal. Each active repository
+// has one. Its inputs are a packet's id and position, and the applied [State]. Its output is a
+// [Verdict]:
 //
-// Budget, one per node. In: bytes that come and go. Out: whether there is room,
-// and when to ask again.
+//   - If the state shows that the packet was accepted, the receipt is repeated.
+//   - If the same id or position is in flight, the packet gets the outcome of that flight.
+//   - If earlier positions are missing, the packet is refused as a gap.
+//   - Otherwise the packet is proposed, and Apply alone decides (package repository).
+//
+// To save a state read, the filter may assume that the first position it sees of a producer is the
+// next one, and propose the packet: see Packet.Likely.
+//
+// The caller must propose packets in the order of their verdicts. It must pass every [Flight] to
+// [Filter.Resolve] exactly once, in the same order, when the outcome is known or can no longer be
+// learned. A Filter may be discarded at any time. That costs at most a resend, or an entry that
+// Apply finds to be a duplicate.
+//
+// # Batcher
+//
+// A [Batcher] (batcher.go) chooses the packets of the next entry. Each partition has one. Its input
+// is items, queued in one [Flow] per repository. Its output is the next entry's items, chosen by
+// deficit round-robin, so that other repositories delay a repository by at most one entry.
+//
+// # Budget
+//
+// A [Budget] (budget.go) limits the memory of admitted packets. Each node has one. Its inputs are
+// reservations and releases of bytes. Its outputs are whether a packet fits and, if not, a retry
+// delay. The caller must reserve a packet's bytes before queueing it, and release them exactly
+// once. [Turns] (retry.go) computes the delays.
 package intake

@@ -6,65 +6,65 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// State is the partition's applied state, as far as a Filter asks it about its
-// repository. Its answers may lag behind what was proposed, never be ahead of it.
+// State is a Filter's view of its repository in the applied state. It may lag behind the proposals,
+// but is never ahead of them.
 type State interface {
-	// Position is the newest epoch and sequence that were accepted of a producer.
+	// Position returns a producer's newest accepted epoch and position.
 	Position(producer []byte) (epoch, last uint64, known bool, err error)
-	// Receipt is what a position got: Duplicate with its number, or another code
-	// when there is none.
+	// Receipt returns Duplicate with the sequence that a position got, or another code if there is
+	// no receipt.
 	Receipt(producer []byte, epoch, sequence uint64) (repository.Seq, repository.Code, error)
-	// FindID is the number and the content's checksum of the packet that has an id.
+	// FindID returns the sequence and content checksum of the packet with this id.
 	FindID(id []byte) (seq repository.Seq, contentCRC uint32, found bool, err error)
 }
 
-// Packet is what a Filter needs to know of a packet. Its slices are not kept.
+// Packet holds the fields of a packet that a Filter needs. The Filter does not keep its slices.
 type Packet struct {
 	ID         []byte
 	Producer   []byte // empty: no position
 	Epoch      uint64
 	Sequence   uint64
 	ContentCRC uint32
-	// Likely says that the position is to be believed to be the producer's next one, if
-	// nothing is known of the producer: to ask the state for each packet costs more than an
-	// entry in vain now and then. Apply decides all the same.
+	// Likely lets the Filter assume that this is the producer's next position, if it knows nothing
+	// of the producer. A state read for each packet costs more than an occasional useless proposal.
+	// Apply still decides.
 	Likely bool
 }
 
-// Action is what must become of a packet.
+// Action is what the caller must do with a packet.
 type Action uint8
 
 // The actions.
 const (
-	Propose Action = iota // queue it, and give the verdict's Flight back to Resolve
-	Answer                // the verdict's Result is its outcome
-	Attach                // it is in flight: give the verdict's Flight to Attach
-	Busy                  // too many in flight: refuse, to be sent again
+	Propose Action = iota // queue the packet, and later pass Verdict.Flight to Resolve
+	Answer                // reply with Verdict.Result
+	Attach                // the packet is already in flight: pass Verdict.Flight to Attach
+	Busy                  // too many packets are in flight: refuse with a retriable error
 )
 
-// Verdict is the answer of Offer.
+// Verdict is the result of Offer.
 type Verdict[W any] struct {
 	Action Action
-	Flight *Flight[W] // with Propose it is nil if nobody can ask for the packet again
+	Flight *Flight[W] // with Propose, nil if the packet has neither an id nor a position
 	Result repository.PublishResult
 }
 
-// Filter answers for one repository what need not be proposed. W is what the
-// caller wants back of a resend that waits for the first one's outcome.
+// Filter decides which packets of one repository need no proposal. W is the caller's handle for a
+// resend that waits for the original's outcome.
 type Filter[W any] struct {
-	limit           int                          // in flight per producer, and attached in all
-	blind           bool                         // something may fly that it does not know
-	producerList    []*producerState[W]          // as they came: which is dropped first
-	producersByName map[string]*producerState[W] // the same by name; nil: they are few
+	limit           int                          // of flights per producer, and of attached resends in total
+	blind           bool                         // packets of a discarded filter may still be in flight
+	producerList    []*producerState[W]          // oldest first, which is the eviction order
+	producersByName map[string]*producerState[W] // nil while there are few producers
 	lastProducer    *producerState[W]
 	ids             map[string]*Flight[W]
-	unresolved      int          // flights that are not resolved
-	attachedCount   int          // attached resends
-	withAttached    []*Flight[W] // that have any
+	unresolved      int          // number of flights
+	attachedCount   int          // number of attached resends
+	withAttached    []*Flight[W] // flights that have attached resends
 	free            []*Flight[W]
 
-	// inline is for the first producer and flight: most repositories have no more at once, and what the next packet
-	// is judged by lies in one piece.
+	// inline is storage for the first producer and flight. Most repositories need no more at a
+	// time, and Offer then touches only contiguous memory.
 	inline struct {
 		producer   producerState[W]
 		chain      [2]*Flight[W]
@@ -74,21 +74,20 @@ type Filter[W any] struct {
 	}
 }
 
-// NewFilter returns a filter that allows limit packets of a producer in flight.
-// blind says that it replaces one that was thrown away with packets in flight:
-// then it must not refuse a producer as unknown, because the state may be about
-// to know it.
+// NewFilter returns a filter that allows limit packets per producer in flight. Set blind if it
+// replaces a filter that was discarded with packets in flight. It then never refuses a producer as
+// unknown, because those packets may still be applied.
 func NewFilter[W any](limit int, blind bool) *Filter[W] {
 	f := &Filter[W]{}
 	f.Init(limit, blind)
 	return f
 }
 
-// Init makes a zero Filter what NewFilter returns.
+// Init initialises a zero Filter as NewFilter does.
 func (f *Filter[W]) Init(limit int, blind bool) { f.limit, f.blind = limit, blind }
 
-// Renew makes an idle filter one of another repository. It keeps who the producer is, as the next repository's is
-// often the same, but no more memory than a new filter has.
+// Renew prepares an idle filter for another repository. It keeps the producer's name, which is
+// often the same there, but no more memory than a new filter has.
 func (f *Filter[W]) Renew() {
 	x := &f.inline.producer
 	grown := cap(x.flights) > len(f.inline.chain) || len(f.free) > len(f.inline.free) || f.ids != nil || f.withAttached != nil
@@ -101,13 +100,14 @@ func (f *Filter[W]) Renew() {
 	x.reset()
 }
 
-// Idle says that nothing is in flight: the filter may be thrown away for free.
+// Idle reports whether nothing is in flight, so that discarding the filter costs nothing.
 func (f *Filter[W]) Idle() bool { return f.unresolved == 0 }
 
-// Waiting is the number of attached resends.
+// Waiting returns the number of attached resends.
 func (f *Filter[W]) Waiting() int { return f.attachedCount }
 
-// Offer judges a packet. An error is the state's, and leaves the packet unjudged.
+// Offer decides what to do with a packet. An error comes from st, and the packet may then be
+// offered again.
 func (f *Filter[W]) Offer(p *Packet, st State) (Verdict[W], error) {
 	switch {
 	case len(p.Producer) > 0:
@@ -151,8 +151,8 @@ func (f *Filter[W]) attachVerdict(first *Flight[W]) Verdict[W] {
 	return Verdict[W]{Action: Attach, Flight: first}
 }
 
-// Attach makes a resend wait for the outcome of first, which Offer has just
-// named. contentCRC is the resend's.
+// Attach makes a resend wait for the outcome of first, the flight that Offer has just returned.
+// contentCRC is the resend's checksum.
 func (f *Filter[W]) Attach(first *Flight[W], contentCRC uint32, w W) {
 	f.attachedCount++
 	if len(first.attached) == 0 {
@@ -161,9 +161,9 @@ func (f *Filter[W]) Attach(first *Flight[W], contentCRC uint32, w W) {
 	first.attached = append(first.attached, attachedResend[W]{w, contentCRC})
 }
 
-// Resolve takes a flight back whose Outcome is known, and hands each resend that
-// was attached to it its own. The flight must not be used any more. One of
-// another filter is ignored: that filter was thrown away, and Abandon answered.
+// Resolve ends a flight whose Outcome is set, and calls notify for each attached resend. The flight
+// must not be used afterwards. Resolve ignores a flight of a discarded filter, whose resends
+// Abandon has already handed back.
 func (f *Filter[W]) Resolve(fl *Flight[W], notify func(w W, o Outcome)) {
 	if fl.owner != f {
 		return
@@ -178,8 +178,8 @@ func (f *Filter[W]) Resolve(fl *Flight[W], notify func(w W, o Outcome)) {
 	f.recycle(fl)
 }
 
-// Land is Resolve for a chain of flights, if they are all that is in flight and nobody waits for them. Else it does
-// nothing and answers false.
+// Land resolves a list of flights linked by Next, if no other flight is unresolved and no resend is
+// attached. Otherwise it does nothing and returns false.
 func (f *Filter[W]) Land(first *Flight[W]) bool {
 	n := 0
 	for fl := first; fl != nil && fl.owner == f; fl = fl.Next {
@@ -196,8 +196,8 @@ func (f *Filter[W]) Land(first *Flight[W]) bool {
 	return true
 }
 
-// Abandon hands every attached resend back: the filter is thrown away, and must
-// not be used any more. The flights stay with the entries that carry them.
+// Abandon discards the filter and calls notify for every attached resend. The filter must not be
+// used afterwards. The flights stay with their entries.
 func (f *Filter[W]) Abandon(notify func(w W)) {
 	for _, fl := range f.withAttached {
 		for i := range fl.attached {
@@ -220,8 +220,9 @@ func (f *Filter[W]) resolveAttached(fl *Flight[W], notify func(w W, o Outcome)) 
 		if o.accepted() {
 			o.Result.Code = repository.Duplicate
 			if fl.producer == nil {
-				// Compared with the first one in flight, which may be a duplicate itself: then
-				// what was stored is another content if either comparison says so.
+				// The resend is compared with the packet in flight, which may itself be a
+				// duplicate. It counts as different from the stored content if either comparison
+				// differs.
 				o.Result.ContentDiffers = o.Result.ContentDiffers || a.crc != fl.crc
 			}
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// stubState is an applied state that a test writes down.
+// stubState is an applied state with fixed answers.
 type stubState struct {
 	epoch, last uint64
 	known       bool
@@ -66,7 +66,7 @@ func (v Verdict[W]) String() string {
 	}
 }
 
-// What the applied state and the packets in flight say of the next one.
+// The verdict on a packet follows from the applied state and the packets in flight.
 func TestVerdicts(t *testing.T) {
 	known := stubState{
 		epoch: 3, last: 10, known: true, receipts: map[uint64]repository.Seq{9: 90, 10: 100},
@@ -110,7 +110,7 @@ func TestVerdicts(t *testing.T) {
 		{"an id in flight", stubState{}, false, []*Packet{{ID: []byte("a")}}, &Packet{ID: []byte("a")}, "attach"},
 		{"a known id", stubState{ids: map[string]repository.Seq{"a": 5}, crc: 7}, false, nil, &Packet{ID: []byte("a"), ContentCRC: 7}, "duplicate 5 false"},
 		{"a known id, other content", stubState{ids: map[string]repository.Seq{"a": 5}, crc: 7}, false, nil, &Packet{ID: []byte("a"), ContentCRC: 8}, "duplicate 5 true"},
-		// Answered at once it would never reach Apply, and its position would stand still.
+		// If the filter answered it, the producer's position would not advance.
 		{
 			"a known id under a position",
 			stubState{ids: map[string]repository.Seq{"a": 5}},
@@ -131,8 +131,8 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
-// A producer has so many in flight and no more; the next one is not lost behind
-// the refusal, because what follows it is a gap.
+// A producer's packets in flight are limited. A refused packet cannot be overtaken, because the
+// packets after it are refused as gaps.
 func TestInFlightIsBounded(t *testing.T) {
 	f, st := NewFilter[int](4, false), &stubState{}
 	var flights []*Flight[int]
@@ -153,7 +153,7 @@ func TestInFlightIsBounded(t *testing.T) {
 	}
 }
 
-// Resends that wait are bounded as well.
+// Attached resends are limited too.
 func TestAttachedAreBounded(t *testing.T) {
 	f, st := NewFilter[int](3, false), &stubState{}
 	first, _ := f.Offer(&Packet{ID: []byte("a"), ContentCRC: 1}, st)
@@ -177,8 +177,8 @@ func TestAttachedAreBounded(t *testing.T) {
 	}
 }
 
-// After a refusal by Apply the state is asked where to go on; what flew behind
-// it is on its own.
+// After a refusal by Apply, the filter reads the next position from the state. Later flights are no
+// longer in the chain.
 func TestRefusedFlightStartsAgain(t *testing.T) {
 	f, st := NewFilter[int](1024, false), &stubState{epoch: 1, last: 4, known: true}
 	a, _ := f.Offer(at(1, 5), st)
@@ -210,8 +210,7 @@ func TestRefusedFlightStartsAgain(t *testing.T) {
 	}
 }
 
-// A filter that is thrown away hands its resends back; flights that come home
-// later are nobody's.
+// A discarded filter hands its resends back. Its flights are ignored when they are resolved later.
 func TestAbandon(t *testing.T) {
 	old, st := NewFilter[int](1024, false), &stubState{}
 	pos, _ := old.Offer(at(1, 1), st)
@@ -244,7 +243,7 @@ func TestStateError(t *testing.T) {
 	}
 }
 
-// What is remembered of producers is bounded, and forgetting one costs a query.
+// The tracked producers are limited, and an evicted one costs a state read.
 func TestProducersAreBounded(t *testing.T) {
 	f, st := NewFilter[int](1024, false), &stubState{}
 	for i := range 200 {
@@ -260,7 +259,7 @@ func TestProducersAreBounded(t *testing.T) {
 	}
 }
 
-// A filter that is given another repository knows nothing of the one before, however much that was.
+// A filter that is reused for another repository keeps no state of the previous one.
 func TestRenewedFilterAsksAnew(t *testing.T) {
 	for _, flights := range []int{1, 200} {
 		f, st := NewFilter[int](1000, true), &stubState{epoch: 3, last: 4, known: true}
@@ -295,8 +294,8 @@ func TestRenewedFilterAsksAnew(t *testing.T) {
 	}
 }
 
-// A position that is believed spares the question to the state, until it turns out to have been wrong, or another
-// packet wants to know.
+// A guessed position saves the state read, until the guess proves wrong or another packet needs the
+// real position.
 func TestLikelyPositions(t *testing.T) {
 	likely := func(seq uint64) *Packet {
 		p := at(1, seq)

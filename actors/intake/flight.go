@@ -2,17 +2,17 @@ package intake
 
 import "github.com/waystation/waystation/actors/repository"
 
-// Failure says that a packet's outcome is not what Apply decided.
+// Failure says why a packet has no decision from Apply.
 type Failure uint8
 
 // The failures.
 const (
-	Decided     Failure = iota // none: Apply decided
-	NotProposed                // certainly not in the log
-	Unknown                    // in the log or not
+	Decided     Failure = iota // no failure: Apply decided
+	NotProposed                // the packet is certainly not in the log
+	Unknown                    // the packet may or may not be in the log
 )
 
-// Outcome is what became of a proposed packet.
+// Outcome is the result of proposing a packet.
 type Outcome struct {
 	Result  repository.PublishResult
 	Failure Failure
@@ -22,17 +22,17 @@ func (o *Outcome) accepted() bool {
 	return o.Failure == Decided && (o.Result.Code == repository.OK || o.Result.Code == repository.Duplicate)
 }
 
-// Flight is a packet that was proposed, or is about to be. Between Offer and
-// Resolve the caller may use Outcome and Next; the rest is the Filter's.
+// Flight tracks a packet from its Propose verdict until Resolve. In that time the caller may use
+// Outcome and Next.
 type Flight[W any] struct {
 	// Outcome is set by the caller before Resolve.
 	Outcome Outcome
-	// Next links flights that are handed on together.
+	// Next lets the caller link flights into a list.
 	Next *Flight[W]
 
 	owner    *Filter[W]
-	producer *producerState[W] // nil: found by id
-	chain    uint64            // the producer's row in which it flies; 0: in none
+	producer *producerState[W] // nil: the flight is tracked by its id
+	chain    uint64            // the producer's chain that it belongs to; 0: none
 	id       string
 	crc      uint32
 	attached []attachedResend[W]
@@ -43,7 +43,7 @@ type attachedResend[W any] struct {
 	crc    uint32
 }
 
-// maxFreeFlights bounds what an idle filter keeps of flights.
+// maxFreeFlights limits the flights that a filter keeps for reuse.
 const maxFreeFlights = 128
 
 func (f *Filter[W]) newFlight(p *Packet) *Flight[W] {

@@ -9,9 +9,9 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// filterModel is a naive model of everything around a filter: a log, Apply as PROTOCOL
-// 2.3 and 2.4 have it, and clients that wait. The filter may be wrong in what it
-// lets through; what is answered must never be.
+// filterModel is a naive model of a filter's surroundings: a log, waiting clients, and Apply as in
+// docs/replication.md, "Order and deduplication". The filter may propose needlessly, but must never
+// give a wrong answer.
 type filterModel struct {
 	t         *rapid.T
 	filter    *Filter[int]
@@ -21,7 +21,7 @@ type filterModel struct {
 	log       []modelProposal
 
 	sent     []Packet // by waiter
-	answered []int    // times
+	answered []int    // number of answers, by waiter
 	numbers  map[string]repository.Seq
 	unsure   bool
 }
@@ -36,7 +36,7 @@ type modelID struct {
 	crc uint32
 }
 
-// modelProposal is a packet in the log, which nobody but Apply looks into.
+// modelProposal is a packet in the log. Only apply reads it.
 type modelProposal struct {
 	p      Packet
 	flight *Flight[int]
@@ -132,14 +132,14 @@ func (w *filterModel) send(p Packet) {
 	}
 }
 
-// mustNotFollow catches a refusal that the client would act upon wrongly: what is
-// on its way to be accepted must not be refused as unknown or fenced, because the
-// client would send it again under another epoch, and it would be stored twice.
+// mustNotFollow catches a harmful refusal. A packet that is about to be accepted must not be
+// refused as unknown or fenced: the client would resend it under another epoch, and it would be
+// stored twice.
 func (w *filterModel) mustNotFollow(p *Packet, r repository.PublishResult) {
 	if r.Code != repository.UnknownProducer && r.Code != repository.Fenced {
 		return
 	}
-	// What Apply would say, were everything in the log applied first.
+	// Compute Apply's decision as if the whole log were applied first.
 	ghost := filterModel{producers: map[string]*modelProducer{}, ids: map[string]modelID{}}
 	for name, a := range w.producers {
 		c := *a
@@ -157,7 +157,7 @@ func (w *filterModel) mustNotFollow(p *Packet, r repository.PublishResult) {
 	}
 }
 
-// answer gives a waiter its outcome, and holds it against what others got.
+// answer gives a waiter its outcome, and checks it against earlier answers.
 func (w *filterModel) answer(waiter int, o Outcome) {
 	w.answered[waiter]++
 	if w.answered[waiter] > 1 {
@@ -190,8 +190,7 @@ func (w *filterModel) answer(waiter int, o Outcome) {
 	}
 }
 
-// commit applies the first n proposals of the log, then tells the filter: as an
-// entry does.
+// commit applies the first n proposals as one entry, and then resolves their flights.
 func (w *filterModel) commit(n int, full func() bool) {
 	entry := w.log[:n]
 	w.log = w.log[n:]
@@ -215,8 +214,8 @@ func (w *filterModel) resolve(entry []modelProposal, outcomes []Outcome) {
 		w.answer(entry[i].waiter, outcomes[i])
 		if fl := entry[i].flight; fl != nil {
 			fl.Outcome = outcomes[i]
-			// What differs from a first one that differs itself may be what is stored: the
-			// filter cannot know.
+			// If a resend differs from a flight that itself differs from the stored packet, the
+			// filter cannot know whether the resend does.
 			w.unsure = outcomes[i].Result.ContentDiffers
 			w.filter.Resolve(fl, w.answer)
 			w.unsure = false
@@ -228,8 +227,8 @@ func show(p *Packet) string {
 	return fmt.Sprintf("id %q position %s/%d/%d", p.ID, p.Producer, p.Epoch, p.Sequence)
 }
 
-// Whatever is sent, lost, refused or forgotten: each waiter is answered once, and
-// no id or position ever gets two numbers.
+// Whatever is sent, lost, refused or forgotten, each waiter is answered once, and no id or position
+// gets two sequences.
 func TestFilterAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := &filterModel{
@@ -239,7 +238,7 @@ func TestFilterAgainstModel(t *testing.T) {
 		name := rapid.SampledFrom([]string{"p", "q"})
 		limit := w.filter.limit
 		t.Repeat(map[string]func(*rapid.T){
-			"row": func(t *rapid.T) { // some of a producer's, near where it stands
+			"row": func(t *rapid.T) { // consecutive positions near the producer's current one
 				producer := name.Draw(t, "producer")
 				epoch, last, _, _ := w.Position([]byte(producer))
 				epoch = max(1, epoch) + rapid.SampledFrom([]uint64{0, 0, 0, 0, 1}).Draw(t, "more epochs")
@@ -285,7 +284,7 @@ func TestFilterAgainstModel(t *testing.T) {
 					w.fail(entry, NotProposed)
 				}
 			},
-			"lose": func(t *rapid.T) { // the leader was another one for a moment, and never hears what became of the entry
+			"lose": func(t *rapid.T) { // after a brief change of leader, the entry's outcome is unknown
 				if len(w.log) > 0 {
 					entry := w.log[:rapid.IntRange(1, len(w.log)).Draw(t, "n")]
 					w.log = w.log[len(entry):]
@@ -301,7 +300,7 @@ func TestFilterAgainstModel(t *testing.T) {
 				w.filter.Abandon(func(waiter int) { w.answered[waiter]++ })
 				w.filter = NewFilter[int](limit, true)
 			},
-			"rest": func(*rapid.T) { // the actor is another repository's for a while
+			"rest": func(*rapid.T) { // the actor serves another repository for a while
 				if len(w.log) == 0 {
 					w.filter.Renew()
 				}
@@ -330,7 +329,7 @@ func TestFilterAgainstModel(t *testing.T) {
 	})
 }
 
-// finish is a patient client: whatever has gone on before, it gets on.
+// finish acts as a client that keeps retrying. It must make progress whatever happened before.
 func (w *filterModel) finish(t *rapid.T, name *rapid.Generator[string]) {
 	producer := name.Draw(t, "last producer")
 	epoch, last, _, _ := w.Position([]byte(producer))

@@ -6,24 +6,24 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// producerState is what is in flight of one producerState in its newest epoch, as a row:
-// flights[head+i] has the sequence first+i.
+// producerState tracks one producer's packets in flight. Those of the newest epoch with consecutive
+// positions form a chain: flights[head+i] has the position first+i.
 type producerState[W any] struct {
-	name       unique.Handle[string] // it is compared with each packet's: one in a cache is worth more than a thousand copies
-	known      bool                  // epoch, first and the row hold
-	guessed    bool                  // they do so by a Likely packet, and the state is to be asked before they are relied on
+	name       unique.Handle[string] // interned: each packet is compared with it, and one shared copy stays in the CPU cache
+	known      bool                  // epoch, first and the chain are valid
+	guessed    bool                  // they come from a Likely packet, and must be checked against the state before use
 	epoch      uint64
 	first      uint64
 	flights    []*Flight[W]
 	head       int
-	chain      uint64 // from 1: 0 stands for none
-	unresolved int    // flights of any row that are not resolved
+	chain      uint64 // number of the current chain, from 1
+	unresolved int    // number of flights, of any chain or none
 }
 
 func (x *producerState[W]) expected() uint64 { return x.first + uint64(len(x.flights)-x.head) }
 
-// startChain starts a new row. The flights of the old one are on their way all the
-// same, but nothing attaches to them any more.
+// startChain starts a new chain. The old chain's flights continue, but no resend can attach to them
+// any more.
 func (x *producerState[W]) startChain(epoch, first uint64) {
 	clear(x.flights)
 	x.flights, x.head = x.flights[:0], 0
@@ -31,28 +31,27 @@ func (x *producerState[W]) startChain(epoch, first uint64) {
 	x.epoch, x.first, x.known, x.guessed = epoch, first, true, false
 }
 
-// startGuessedChain is begin where the state was not asked.
+// startGuessedChain starts a chain that was not checked against the state.
 func (x *producerState[W]) startGuessedChain(epoch, first uint64) {
 	x.startChain(epoch, first)
 	x.guessed = true
 }
 
-// reset makes the next packet begin anew: with the applied state, or with itself if
-// it is Likely.
+// reset drops the chain. The next packet starts a new one from the applied state, or from its own
+// position if it is Likely.
 func (x *producerState[W]) reset() {
 	x.startChain(0, 0)
 	x.known = false
 }
 
-// resolve notes an outcome. Anything but the acceptance of the row's first flight
-// means that what is believed of the producer may be wrong: what flies behind
-// will be refused by Apply, and the state says where to go on.
+// resolve records a flight's outcome. Unless the chain's first flight was accepted, the chain may
+// be wrong: Apply will refuse the later flights, and the state must say where to continue.
 func (x *producerState[W]) resolve(fl *Flight[W]) {
 	x.unresolved--
 	switch {
-	case fl.chain != x.chain: // of a row that is over
+	case fl.chain != x.chain: // it is not in the current chain
 	case x.guessed && fl.Outcome.Result.Code != repository.OK:
-		x.startGuessedChain(x.epoch, x.first) // which was not right: so the state is asked, and not the next packet believed
+		x.startGuessedChain(x.epoch, x.first) // wrong guess: stay guessed, so that the next packet reads the state
 	case !fl.Outcome.accepted() || x.flights[x.head] != fl:
 		x.reset()
 	default:
@@ -75,8 +74,8 @@ func (x *producerState[W]) popFirst() {
 	}
 }
 
-// offerPosition judges by the position alone. A known id is no answer here: the
-// packet must pass Apply all the same, or the producer's position stands still.
+// offerPosition decides by the position alone. A packet with a known id must still be proposed, or
+// the producer's position would not advance.
 func (f *Filter[W]) offerPosition(p *Packet, st State) (Verdict[W], error) {
 	x, err := f.producerOf(p, st)
 	if err != nil {
@@ -88,15 +87,15 @@ func (f *Filter[W]) offerPosition(p *Packet, st State) (Verdict[W], error) {
 func (f *Filter[W]) checkPosition(x *producerState[W], p *Packet, st State) (Verdict[W], error) {
 	switch {
 	case !x.known && p.Sequence != 1 && (f.blind || x.unresolved > 0):
-		// Its first packets may be on their way all the same.
+		// The producer's earlier packets may still be in flight.
 		return f.proposeUnchained(x, p), nil
 	case !x.known && p.Sequence != 1:
-		// Nothing was accepted of it and nothing flies that could be. To propose it
-		// would only have the packet that really has this number attach to its refusal.
+		// No packet of the producer is accepted or in flight. If this one were proposed, a later
+		// valid packet with the same position would attach to its refusal.
 		return answerVerdict[W](repository.PublishResult{Code: repository.UnknownProducer}), nil
 	case !x.known || p.Epoch > x.epoch && p.Sequence == 1:
-		// The first that is heard of this producer or epoch. Whether it may be the first
-		// is for Apply to say: it alone knows what else is on its way.
+		// This is the first packet seen of this producer or epoch. Only Apply can decide whether it
+		// is valid, because only Apply sees all proposals.
 		if x.unresolved < f.limit {
 			x.startChain(p.Epoch, p.Sequence)
 		}
@@ -120,10 +119,9 @@ func (f *Filter[W]) checkPosition(x *producerState[W], p *Packet, st State) (Ver
 	return Verdict[W]{Action: Propose, Flight: fl}, nil
 }
 
-// offerGap refuses what leaves a gap, unless the state is further than the row. It
-// can be, after a failure: flights of the row before were accepted all the same.
-// To ask for one of them again would be to ask for what its sender, having its
-// receipt, does not have any more.
+// offerGap refuses a packet that leaves a gap, unless the state is ahead of the chain. That can
+// happen after a failure, when flights of the previous chain were accepted anyway. A refusal would
+// then request a packet that the sender has a receipt for and has discarded.
 func (f *Filter[W]) offerGap(x *producerState[W], p *Packet, st State, expected uint64) (Verdict[W], error) {
 	epoch, last, known, err := st.Position(p.Producer)
 	switch {
@@ -131,13 +129,13 @@ func (f *Filter[W]) offerGap(x *producerState[W], p *Packet, st State, expected 
 		return Verdict[W]{}, err
 	case known && (epoch > x.epoch || epoch == x.epoch && last >= x.expected()):
 		x.startChain(epoch, last+1)
-		return f.checkPosition(x, p, st) // and not here again: the row is as far as the state
+		return f.checkPosition(x, p, st) // no endless recursion: the chain has caught up with the state
 	}
 	return answerVerdict[W](repository.PublishResult{Code: repository.Gap, Expected: expected}), nil
 }
 
-// offerOldEpoch refuses a lower epoch once the higher one is a fact; one that is only
-// in flight may still be refused itself.
+// offerOldEpoch refuses a lower epoch only once a higher one is applied. A higher epoch that is
+// only in flight may still be refused itself.
 func (f *Filter[W]) offerOldEpoch(x *producerState[W], p *Packet, st State) (Verdict[W], error) {
 	epoch, _, known, err := st.Position(p.Producer)
 	if err != nil {
@@ -149,7 +147,7 @@ func (f *Filter[W]) offerOldEpoch(x *producerState[W], p *Packet, st State) (Ver
 	return f.proposeUnchained(x, p), nil
 }
 
-// offerApplied repeats the receipt of a position that is not in flight any more.
+// offerApplied repeats the receipt of a position that is no longer in flight.
 func (f *Filter[W]) offerApplied(x *producerState[W], p *Packet, st State) (Verdict[W], error) {
 	seq, code, err := st.Receipt(p.Producer, p.Epoch, p.Sequence)
 	if err != nil {
@@ -158,7 +156,7 @@ func (f *Filter[W]) offerApplied(x *producerState[W], p *Packet, st State) (Verd
 	if code == repository.Duplicate || code == repository.TooOld || code == repository.Fenced {
 		res := repository.PublishResult{Code: code, Seq: seq}
 		if code == repository.Duplicate && len(p.ID) > 0 {
-			// The first answer said whether the content differs from that of the id's packet.
+			// Like the first reply, say whether the content differs from that of the id's packet.
 			known, crc, found, err := st.FindID(p.ID)
 			if err != nil {
 				return Verdict[W]{}, err
@@ -170,8 +168,8 @@ func (f *Filter[W]) offerApplied(x *producerState[W], p *Packet, st State) (Verd
 	return f.proposeUnchained(x, p), nil
 }
 
-// proposeUnchained proposes a packet outside of its producer's row, because the state
-// gave no positive answer: Apply decides, and nothing attaches to it.
+// proposeUnchained proposes a packet outside its producer's chain, because the state gave no
+// definite answer. Apply decides, and no resend attaches to the flight.
 func (f *Filter[W]) proposeUnchained(x *producerState[W], p *Packet) Verdict[W] {
 	if x.unresolved >= f.limit {
 		return Verdict[W]{Action: Busy}
@@ -186,12 +184,12 @@ func (f *Filter[W]) newProducerFlight(x *producerState[W], p *Packet) *Flight[W]
 	return fl
 }
 
-// maxProducers bounds what is kept of producers that have nothing in flight:
-// each process that ever sends is one.
+// maxProducers is the number of producers from which idle ones are evicted. Every process that ever
+// publishes is a producer.
 const maxProducers = 16
 
-// producerOf returns what is known of a packet's producer. If that is nothing, it
-// is from the applied state, or from the packet where that may be.
+// producerOf returns the state of a packet's producer. If that is unknown or guessed, it is read
+// from the applied state, unless a Likely packet allows a first guess.
 func (f *Filter[W]) producerOf(p *Packet, st State) (*producerState[W], error) {
 	x := f.lastProducer
 	if x == nil || x.name.Value() != string(p.Producer) {
@@ -215,8 +213,8 @@ func (f *Filter[W]) producerOf(p *Packet, st State) (*producerState[W], error) {
 	return x, nil
 }
 
-// syncWithState takes what the state says of the producer. A row that was guessed goes on if its
-// packet is still on its way, and the one that the state expects.
+// syncWithState updates x from the applied state. A guessed chain continues if its first packet is
+// still in flight and has the position that the state expects.
 func (x *producerState[W]) syncWithState(epoch, last uint64, known bool) {
 	right := known && epoch == x.epoch && last+1 == x.first || (!known || epoch < x.epoch) && x.first == 1
 	switch {
@@ -229,11 +227,11 @@ func (x *producerState[W]) syncWithState(epoch, last uint64, known bool) {
 	}
 }
 
-// maxLinearProducers are looked through one by one. Most repositories have one, and a map for it would
-// take more memory than all else in the filter.
+// maxLinearProducers is how many producers are searched without a map. Most repositories have one,
+// and a map would take more memory than the rest of the filter.
 const maxLinearProducers = 4
 
-// findProducer finds a producer among those that are known; nil: it is not.
+// findProducer returns a tracked producer, or nil.
 func (f *Filter[W]) findProducer(name []byte) *producerState[W] {
 	if f.producersByName != nil {
 		return f.producersByName[string(name)]

@@ -34,7 +34,7 @@ func TestResendsFindTheirFlightInALongRow(t *testing.T) {
 		v, _ := f.Offer(at(1, seq+1), st)
 		flights = append(flights, v.Flight)
 	}
-	for i := range 40 { // other producers do not push it out
+	for i := range 40 { // other producers do not evict it
 		v, _ := f.Offer(&Packet{Producer: fmt.Append(nil, i), Epoch: 1, Sequence: 1}, st)
 		f.Resolve(v.Flight, nil)
 	}

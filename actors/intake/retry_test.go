@@ -10,11 +10,11 @@ func TestDelaysStepByStep(t *testing.T) {
 	var x Turns
 	for i, c := range []struct{ nowMs, drained, missing, n, wantMs int }{
 		{500, 100, 9, 9, 50},          // the rate is unknown
-		{700, 100, 9, 9, 200},         // as long again as nothing has left
+		{700, 100, 9, 9, 200},         // as long again as the stall has lasted
 		{1000, 600, 500, 250, 500},    // 1,000 a second
-		{1000, 600, 500, 0, 750},      // behind the one before
+		{1000, 600, 500, 0, 750},      // after the previous refusal
 		{2000, 3600, 1000, 0, 500},    // the mean of 1,000 and 3,000
-		{9000, 3700, 1000, 0, 500},    // a pause says nothing of the rate
+		{9000, 3700, 1000, 0, 500},    // a pause does not change the rate
 		{10_000, 3700, 1000, 0, 1000}, // a second without a drain halves it
 		{20_000, 3800, 0, 99_000, 5},
 		{20_000, 3800, 0, 0, 5000},

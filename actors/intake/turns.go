@@ -2,35 +2,36 @@ package intake
 
 import "time"
 
-// Turns says when who was refused is to come again, by how fast a queue drains: bytes, or
-// whatever it is made of. The zero value is ready.
+// Turns computes retry delays from the rate at which a full queue drains. The unit is the caller's,
+// such as bytes or packets. The zero value is ready for use.
 //
-// What gets free is for all that were refused, one after the other. Were they all told
-// when the next place is free, they would come back together, and be refused again.
+// Refused senders get consecutive retry times. If all were given the time at which the next space
+// is free, they would retry together and be refused again.
 type Turns struct {
-	nextFree time.Duration // when what is given out already is drained
+	nextFree time.Duration // when the space promised to earlier refusals will have drained
 
-	lastRefusal   time.Duration // when somebody was refused
-	sampleStart   time.Duration // what was drained since then, from base on, is not in rate
+	lastRefusal   time.Duration
+	sampleStart   time.Duration // start of the current sample; sampleDrained is the drained total at that time
 	sampleDrained int64
-	rate          float64 // a second, while somebody is refused; 0: not known
+	rate          float64 // units per second during overload; 0: unknown
 }
 
 const (
-	// minRetry and maxRetry bound the delay: below the first a retry finds nothing
-	// changed, beyond the second a client may as well ask again.
+	// minRetry and maxRetry bound the delay. An earlier retry would find nothing changed, and after
+	// maxRetry another try is cheap enough.
 	minRetry = 5 * time.Millisecond
 	maxRetry = 5 * time.Second
-	// minBlindRetry is the least for who is refused before the rate is known.
+	// minBlindRetry is the minimum delay while the rate is unknown.
 	minBlindRetry = 50 * time.Millisecond
-	// minSampleTime is the least time that says something about the rate, drainPause how long
-	// nobody is refused until it is measured anew.
+	// minSampleTime is the shortest useful sample of the rate. After sampleResetPause without a
+	// refusal, a new sample starts.
 	minSampleTime    = 50 * time.Millisecond
 	sampleResetPause = time.Second
 )
 
-// After is the delay of who was refused at now with n, and had room if missing were
-// gone. drained is how much has ever left the queue.
+// After returns the retry delay for a request of n units that was refused at now, and would have
+// fit after missing more units had drained. It reserves drain time for the request. drained is the
+// total that has left the queue so far.
 func (t *Turns) After(missing, n int, now time.Duration, drained int64) time.Duration {
 	own := t.Until(missing, now, drained)
 	if t.rate < 1 {
@@ -41,10 +42,11 @@ func (t *Turns) After(missing, n int, now time.Duration, drained int64) time.Dur
 	return at - now
 }
 
-// Until is when so much will be gone, for who was refused at now and needs no other's place.
+// Until returns the delay until missing units will have drained. Unlike After, it ignores earlier
+// refusals and reserves nothing.
 func (t *Turns) Until(missing int, now time.Duration, drained int64) time.Duration {
 	t.measure(now, drained)
-	if t.rate < 1 { // nothing has left since the first was refused, which may go on for as long
+	if t.rate < 1 { // nothing has drained since the first refusal: expect the stall to last as long again
 		return min(max(now-t.sampleStart, minBlindRetry), maxRetry)
 	}
 	return max(t.drainTime(missing), minRetry)
@@ -54,9 +56,9 @@ func (t *Turns) drainTime(n int) time.Duration {
 	return time.Duration(min(float64(n)/t.rate, maxRetry.Seconds()) * float64(time.Second))
 }
 
-// measure takes account of what was drained. Only while somebody is refused does that say
-// how fast it can go: else it goes as fast as they come. What drains now and then is looked
-// at from one time to the next. A rate that was known is never unknown again.
+// measure updates the drain rate. It samples only during refusals, because without overload it
+// would only measure the arrival rate. If the queue drains in bursts, a sample lasts from one burst
+// to the next. Once known, the rate stays at least 1.
 func (t *Turns) measure(now time.Duration, drained int64) {
 	passed := now - t.sampleStart
 	switch {

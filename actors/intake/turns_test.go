@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Refusals are spread over the time that it takes to take in what was refused, at the rate of
-// the overload itself, whatever it was in calm times.
+// Retries are spread over the time needed to admit the refused requests. The rate is the one
+// measured during the overload, not before it.
 func TestTurnsFollowTheDrain(t *testing.T) {
 	var x Turns
 	refused := func(now time.Duration, drained int64, missing, n int, want time.Duration) {
@@ -16,18 +16,18 @@ func TestTurnsFollowTheDrain(t *testing.T) {
 		}
 	}
 	const s, ms = time.Second, time.Millisecond
-	refused(10*s, 700, 10, 100, 50*ms) // 70 a second came so far: that says nothing
+	refused(10*s, 700, 10, 100, 50*ms) // the 70 per second so far were only the arrival rate
 	refused(10*s+100*ms, 800, 100, 50, 100*ms)
 	refused(10*s+100*ms, 800, 100, 200, 150*ms)
 	refused(10*s+100*ms, 800, 100, 5000, 350*ms)
-	refused(10*s+100*ms, 800, 100, 1, 5*s) // nobody is sent away for longer
-	refused(20*s, 900, 0, 0, 5*ms)         // little came meanwhile; that says nothing
+	refused(10*s+100*ms, 800, 100, 1, 5*s) // the maximum delay
+	refused(20*s, 900, 0, 0, 5*ms)         // few arrivals since then do not change the rate
 	refused(21*s, 1400, 1000, 0, 1333*ms)  // 500 a second now
-	refused(22*s, 1400, 0, 1, 333*ms)      // behind that
-	refused(23*s, 1400, 1000, 0, 5*s)      // nothing leaves any more
+	refused(22*s, 1400, 0, 1, 333*ms)      // after the previous refusal
+	refused(23*s, 1400, 1000, 0, 5*s)      // nothing drains any more
 }
 
-// A disk that syncs twice a second drains as much as one that does so all the time.
+// A queue that drains in two bursts per second has the same rate as one that drains steadily.
 func TestTurnsWhereADrainComesInLumps(t *testing.T) {
 	var x Turns
 	const s, ms = time.Second, time.Millisecond
@@ -39,7 +39,7 @@ func TestTurnsWhereADrainComesInLumps(t *testing.T) {
 	}
 }
 
-// While nothing drains, nobody is told to come again sooner than who was refused before.
+// While nothing drains, a later refusal never gets an earlier retry time.
 func TestTurnsWhileNothingDrains(t *testing.T) {
 	const s, ms = time.Second, time.Millisecond
 	for _, stalled := range []time.Duration{10 * s, 12 * s} { // from the first refusal on, or later

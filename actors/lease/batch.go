@@ -8,56 +8,57 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// Outcome is what a worker says of one packet.
+// Outcome is a worker's settlement of one packet.
 type Outcome uint8
 
-// The outcomes, as the public API numbers them.
+// The outcomes, numbered as in the public API.
 const (
 	Done  Outcome = 1
 	Retry Outcome = 2
 	Dead  Outcome = 3
-	// Release: the worker will not run it. It goes back, and is not charged.
+	// Release returns a packet that the worker will not run. No attempt is counted.
 	Release Outcome = 4
 )
 
-// Verdict is what a Batch makes of one settlement.
+// Verdict is a Batch's response to one settlement.
 type Verdict uint8
 
 // The verdicts.
 const (
-	// Taken: it waits for its step; the ticket is answered by Applied or Failed.
+	// Taken means that the settlement waits for its Step. Its ticket is answered later, usually by
+	// Applied or Failed.
 	Taken Verdict = iota
-	// Repeated: it was settled so before, and that is durable.
+	// Repeated means that the same settlement is already durable.
 	Repeated
-	// Conflict: it was settled otherwise before.
+	// Conflict means that the packet was already settled with a different outcome.
 	Conflict
-	// Foreign: the lease does not hold such a packet.
+	// Foreign means that the packet is not in the lease.
 	Foreign
-	// Over: the packet goes back, because the lease ended before it.
+	// Over means that the lease ends before this packet, which returns to its lane.
 	Over
 )
 
-// maxStepBytes bounds the results and the error text of one step, so that one
-// settlement is not an entry of 32 MiB. One result may exceed it alone.
+// maxStepBytes limits the results in one step, so that a settlement does not become an entry of 32
+// MiB. A single result may exceed it.
 const maxStepBytes = 512 << 10
 
 // Item is one packet under a lease.
 type Item struct {
 	repository.GrantedItem
-	// HandedAt is when it was handed out, on the caller's clock.
+	// HandedAt is when the packet was delivered, on the caller's clock.
 	HandedAt time.Duration
 
-	done        bool   // settled as done; through says whether durably so
-	creditFreed bool   // its credit was given back
-	result      []byte // a repository.Left, encoded
+	done        bool // settled as done; Batch.durableEnd says whether that is durable
+	creditFreed bool
+	result      []byte // an encoded repository.Left
 }
 
-// Answer is what a ticket is answered with.
+// Answer is the reply to one settlement's ticket.
 type Answer[T any] struct {
 	Ticket T
 	Seq    repository.Seq
-	// Over: it did not take effect and the packet goes back, because the lease
-	// ended before it.
+	// Over is true if the settlement had no effect, because the lease ended before this packet. The
+	// packet returns to its lane.
 	Over bool
 }
 
@@ -66,51 +67,57 @@ type pendingTicket[T any] struct {
 	at     int
 }
 
-// Step is one settlement to propose. Its slices are the batch's: they stay as
-// they are until Applied or Failed.
+// Step is one settle command to propose. Its slices belong to the batch, and are valid until
+// Applied or Failed.
 type Step struct {
-	// ID tells this step from the batch's others, for Current.
+	// ID identifies the step within its batch, for Current.
 	ID      uint32
-	Through repository.Seq // 0: nothing new is done
+	Through repository.Seq // 0: no further packet is done
 	Kind    repository.SettleKind
 	Failed  repository.Seq
 	Error   []byte
-	AfterMs uint64 // with SettleRetry: the least delay that the worker asks for
-	// Uncharged, with SettleRetry: the attempt does not count.
+	AfterMs uint64 // with SettleRetry: the minimum delay that the worker requests
+	// Uncharged makes a SettleRetry not count as an attempt.
 	Uncharged bool
 	Results   []repository.SettleResult
 }
 
-// Why is what a worker says with a failure.
+// Why holds the details that a worker sends with a failure.
 type Why struct {
 	Text    []byte
-	AfterMs uint64 // with Retry: the least delay before the next attempt
-	// Uncharged, with Retry: the attempt does not count.
+	AfterMs uint64 // with Retry: the minimum delay before the next attempt
+	// Uncharged makes a Retry not count as an attempt.
 	Uncharged bool
 }
 
-// Batch is one lease's packets in order. T is the caller's ticket for one
-// settlement. The zero value holds nothing; use Reset.
+// Batch tracks the packets of one lease, in order. A worker settles them in any order, but Apply
+// accepts only a done prefix and at most one failure. So the Batch holds settlements back until
+// they extend that prefix.
+//
+// This file covers the batch's delivery and its end, batch_settle.go the worker's settlements, and
+// batch_step.go the commands to propose.
+//
+// T is the caller's ticket for one settlement. Call Reset before use.
 type Batch[T any] struct {
 	items              []Item
-	delivered          int // items before it were handed out
-	durableEnd         int // items before it are settled, durably
-	stopIndex          int // items from it on are not handed out, and go back
-	failIndex          int // the item that failed; -1: none. Then it is stop, too
+	delivered          int // items before this index were delivered
+	durableEnd         int // items before this index are durably settled
+	stopIndex          int // items from this index on are not delivered any more, and return to the lane
+	failIndex          int // the failed item, which is also at stopIndex; -1: none
 	failOutcome        Outcome
 	failDetail         Why
 	stepID             uint32
-	stepInFlight       bool // a step is under way
-	stepEnd            int  // items before it are done with that step
-	stepReportsFailure bool // that step reports the failure
-	ended              bool // the lease ended
-	suspended          bool // nobody leads: nothing is handed out
-	inherited          bool // of a lease whose first packets were settled before Reset
+	stepInFlight       bool
+	stepEnd            int // items before this index are done once the step in flight is applied
+	stepReportsFailure bool
+	ended              bool
+	suspended          bool // this node does not lead the partition, so nothing is delivered
+	inherited          bool // earlier packets of the lease may have been settled before Reset
 	tickets            []pendingTicket[T]
 	results            []repository.SettleResult
 }
 
-// Reset makes b the batch of a new lease. It copies items.
+// Reset initialises b for a new lease. It copies items.
 func (b *Batch[T]) Reset(items []repository.GrantedItem) {
 	*b = Batch[T]{items: make([]Item, len(items)), stopIndex: len(items), failIndex: -1}
 	for i := range items {
@@ -118,18 +125,18 @@ func (b *Batch[T]) Reset(items []repository.GrantedItem) {
 	}
 }
 
-// Inherit says that the batch is what is left of a lease: what it does not hold
-// below its first packet was settled under it.
+// Inherit marks the batch as the unsettled remainder of an existing lease. Packets below its first
+// one then count as done.
 func (b *Batch[T]) Inherit() { b.inherited = true }
 
-// Len is the number of packets in the lease.
+// Len returns the number of packets in the lease.
 func (b *Batch[T]) Len() int { return len(b.items) }
 
-// Over says whether the lease ended.
+// Over reports whether the lease has ended.
 func (b *Batch[T]) Over() bool { return b.ended }
 
-// Hand marks the next packet handed out at now and returns it. The item is valid
-// until Reset; the caller must not change it.
+// Hand returns the next packet to deliver, with its index, and marks it as delivered at now. The
+// item is read-only and valid until Reset.
 func (b *Batch[T]) Hand(now time.Duration) (it *Item, at int, ok bool) {
 	for b.delivered < b.stopIndex && b.canDeliver() {
 		at, it = b.delivered, &b.items[b.delivered]
@@ -144,10 +151,10 @@ func (b *Batch[T]) Hand(now time.Duration) (it *Item, at int, ok bool) {
 
 func (b *Batch[T]) canDeliver() bool { return !b.ended && !b.suspended }
 
-// Untouched says whether no packet was handed out yet.
+// Untouched reports whether no packet was delivered yet.
 func (b *Batch[T]) Untouched() bool { return b.delivered == 0 }
 
-// Pending is the number of packets that Hand has still to give.
+// Pending returns the number of packets that Hand has still to return.
 func (b *Batch[T]) Pending() (n int) {
 	for i := b.delivered; i < b.stopIndex && b.canDeliver(); i++ {
 		if !b.items[i].done {
@@ -157,8 +164,8 @@ func (b *Batch[T]) Pending() (n int) {
 	return n
 }
 
-// Done is how many packets are durably settled as done, from the first on, and when the
-// first one was handed out; 0: not by this batch.
+// Done returns the length of the durably done prefix, and when its first packet was delivered.
+// since is 0 if this batch did not deliver it.
 func (b *Batch[T]) Done() (n int, since time.Duration) {
 	if b.durableEnd == 0 {
 		return 0, 0
@@ -166,7 +173,7 @@ func (b *Batch[T]) Done() (n int, since time.Duration) {
 	return b.durableEnd, b.items[0].HandedAt
 }
 
-// Held is the number of packets that are not settled.
+// Held returns the number of packets that still use the worker's credit.
 func (b *Batch[T]) Held() (n int) {
 	for i := b.durableEnd; i < len(b.items); i++ {
 		if !b.items[i].creditFreed {
@@ -176,8 +183,8 @@ func (b *Batch[T]) Held() (n int) {
 	return n
 }
 
-// Rewind hands every packet out again that its worker has not settled: it came
-// back and may not have got them. All of them count as held again; held is how many.
+// Rewind makes Hand return all unsettled packets again, for a worker that has reconnected and may
+// have missed them. They use credit again; held is their number.
 func (b *Batch[T]) Rewind() (held int) {
 	b.delivered = b.durableEnd
 	for i := b.durableEnd; i < b.stopIndex && b.canDeliver(); i++ {
@@ -189,7 +196,7 @@ func (b *Batch[T]) Rewind() (held int) {
 	return held
 }
 
-// Ref is where a packet of the lease lies; ok is false if it holds no such packet.
+// Ref returns the location of a packet's payload; ok is false if the packet is not in the lease.
 func (b *Batch[T]) Ref(seq repository.Seq) (ref repository.Ref, ok bool) {
 	at, ok := b.find(seq)
 	if !ok {
@@ -198,9 +205,9 @@ func (b *Batch[T]) Ref(seq repository.Seq) (ref repository.Ref, ok bool) {
 	return b.items[at].Ref, true
 }
 
-// Settle takes a worker's outcome of one packet. It keeps why and result until
-// the lease is over. freed is the number of packets whose credit is free now:
-// the packet itself, and with a failure those that go back.
+// Settle records a worker's outcome for one packet. It keeps why and result until the lease ends.
+// freed is the number of packets whose credit is released: this packet and, after a failure, the
+// later ones that return to the lane.
 func (b *Batch[T]) Settle(seq repository.Seq, o Outcome, why Why, result []byte, ticket T) (v Verdict, freed int) {
 	at, ok := b.find(seq)
 	switch {
@@ -230,7 +237,7 @@ func (b *Batch[T]) Settle(seq repository.Seq, o Outcome, why Why, result []byte,
 	return b.addTicket(at, ticket), freed
 }
 
-// UnsettledBefore is the first packet before seq that the worker has still to settle; 0 if there is none.
+// UnsettledBefore returns the first packet before seq that the worker has not settled, or 0.
 func (b *Batch[T]) UnsettledBefore(seq repository.Seq) repository.Seq {
 	for i := b.durableEnd; i < b.stopIndex && b.items[i].Seq < seq; i++ {
 		if !b.items[i].done {
@@ -240,7 +247,7 @@ func (b *Batch[T]) UnsettledBefore(seq repository.Seq) repository.Seq {
 	return 0
 }
 
-// recordedOutcome is what was settled of the item before; 0: nothing that still counts.
+// recordedOutcome returns the item's earlier settlement, or 0 if there is none that is still valid.
 func (b *Batch[T]) recordedOutcome(at int) Outcome {
 	switch {
 	case at == b.failIndex:
@@ -301,8 +308,8 @@ func (b *Batch[T]) stopAt(at int) (freed int) {
 	return freed
 }
 
-// Lose gives up a packet that cannot be handed out: it fails as if the worker
-// had said so. Nothing happens if the lease ends before it.
+// Lose fails a packet that cannot be delivered, as if the worker had settled it with o. It does
+// nothing if the lease ends before that packet.
 func (b *Batch[T]) Lose(at int, o Outcome, text []byte) (freed int) {
 	if b.ended || at >= b.stopIndex || b.items[at].done {
 		return 0
@@ -310,7 +317,7 @@ func (b *Batch[T]) Lose(at int, o Outcome, text []byte) (freed int) {
 	return b.failAt(at, o, Why{Text: text})
 }
 
-// Release lets everything that was not handed out go back, once what was is
+// Release returns the undelivered packets to the lane. The lease ends once the delivered ones are
 // settled.
 func (b *Batch[T]) Release() (freed int) {
 	if b.ended || b.delivered >= b.stopIndex {
@@ -322,8 +329,8 @@ func (b *Batch[T]) Release() (freed int) {
 	return b.stopAt(b.delivered)
 }
 
-// GiveUp lets everything go back from the first packet on that is not settled,
-// handed out or not: the worker says that it will not run it.
+// GiveUp returns all packets from the first unsettled one on to the lane, delivered or not. Call it
+// when the worker says that it will not run them.
 func (b *Batch[T]) GiveUp() (freed int) {
 	if b.ended {
 		return 0
@@ -341,8 +348,8 @@ func (b *Batch[T]) GiveUp() (freed int) {
 	return b.stopAt(at)
 }
 
-// Stranded appends the tickets of settlements that cannot take effect any more,
-// because the lease ends before their packets, and forgets them.
+// Stranded removes the settlements that can no longer take effect, because the lease ends before
+// their packets. It appends their answers to dst.
 func (b *Batch[T]) Stranded(dst []Answer[T]) []Answer[T] {
 	kept := b.tickets[:0]
 	for _, w := range b.tickets {
@@ -360,7 +367,7 @@ func (b *Batch[T]) ticketAnswer(w pendingTicket[T], over bool) Answer[T] {
 	return Answer[T]{Ticket: w.ticket, Seq: b.items[w.at].Seq, Over: over}
 }
 
-// Next returns the next step, if there is one and none is under way.
+// Next returns the next step to propose. ok is false if there is none, or if a step is in flight.
 func (b *Batch[T]) Next() (s Step, ok bool) {
 	if b.stepInFlight || b.ended {
 		return Step{}, false
@@ -398,7 +405,7 @@ func (b *Batch[T]) Next() (s Step, ok bool) {
 	return s, true
 }
 
-// donePrefix is how far the next step may settle, within the step's bytes.
+// donePrefix returns the end of the done items that the next step can settle within maxStepBytes.
 func (b *Batch[T]) donePrefix() (to int) {
 	size := 0
 	for to = b.durableEnd; to < b.stopIndex && b.items[to].done; to++ {
@@ -410,19 +417,19 @@ func (b *Batch[T]) donePrefix() (to int) {
 	return to
 }
 
-// Flying says whether a step is under way.
+// Flying reports whether a step is in flight.
 func (b *Batch[T]) Flying() bool { return b.stepInFlight }
 
-// Current says whether the step with this ID is still under way. If it is not, it
-// was given up by End or Suspend, and its tickets were answered.
+// Current reports whether the step with this ID is still in flight. If End or Suspend has cancelled
+// it, its tickets are already answered.
 func (b *Batch[T]) Current(id uint32) bool { return b.stepInFlight && b.stepID == id }
 
-// Ends says whether the step under way ends the lease with every packet done.
+// Ends reports whether the step in flight ends the lease with every packet done.
 func (b *Batch[T]) Ends() bool { return b.stepInFlight && b.stepEnd == len(b.items) }
 
-// Applied reports that the step under way took effect, and whether that ended
-// the lease. It appends the answers to the tickets that this decides, and
-// returns the items that were settled now, a failed one with them.
+// Applied records that the step in flight took effect; ended says whether it ended the lease. It
+// appends the answers that are now decided to dst, and returns the newly settled items, including a
+// failed one.
 func (b *Batch[T]) Applied(ended bool, dst []Answer[T]) (answers []Answer[T], settled []Item) {
 	from, last := b.durableEnd, b.stepEnd
 	settledTo := last
@@ -448,8 +455,8 @@ func (b *Batch[T]) Applied(ended bool, dst []Answer[T]) (answers []Answer[T], se
 	return dst, b.items[from:settledTo]
 }
 
-// Suspend is for a partition that is led no more: the step under way fails, and
-// what is held counts as in End. Nothing is handed out until Resume.
+// Suspend is called when this node stops leading the partition. It fails the step in flight and
+// releases all credit; held and unseen are as for End. Nothing is delivered until Resume.
 func (b *Batch[T]) Suspend(dst []Answer[T]) (answers []Answer[T], held, unseen int) {
 	dst = b.Failed(dst)
 	held, unseen = b.freeAllCredit()
@@ -457,9 +464,9 @@ func (b *Batch[T]) Suspend(dst []Answer[T]) (answers []Answer[T], held, unseen i
 	return dst, held, unseen
 }
 
-// Resume is for a partition that is led again, with the lease still open: first
-// is its first unsettled packet. It returns how many are held again; what was
-// not handed out will be.
+// Resume is called when this node leads the partition again and the lease is still open. first is
+// the lease's first unsettled packet. Resume returns how many packets use credit again. Hand then
+// continues with the undelivered ones.
 func (b *Batch[T]) Resume(first repository.Seq) (held int) {
 	b.suspended = false
 	b.durableEnd, _ = b.find(first)
@@ -471,16 +478,16 @@ func (b *Batch[T]) Resume(first repository.Seq) (held int) {
 	return held
 }
 
-// Failed reports that the step under way did not, or perhaps did not, take
-// effect. Every settlement that is not durable is forgotten and its ticket
-// returned, so that the worker may send it again.
+// Failed records that the step in flight did not take effect, or that its outcome is unknown. It
+// forgets all settlements that are not durable and appends their tickets to dst, so that the worker
+// can send them again.
 func (b *Batch[T]) Failed(dst []Answer[T]) []Answer[T] {
 	b.stepInFlight, b.stepReportsFailure = false, false
 	for i := b.durableEnd; i < len(b.items); i++ {
 		b.items[i].done, b.items[i].result = false, nil
 	}
-	// What the worker has may be settled again; what it has not stays away, since
-	// its credit is given back.
+	// Delivered packets may be settled again. Undelivered packets after stopIndex stay excluded,
+	// because their credit was released.
 	b.failIndex, b.failDetail, b.stopIndex = -1, Why{}, max(b.stopIndex, b.delivered)
 	for _, w := range b.tickets {
 		dst = append(dst, b.ticketAnswer(w, false))
@@ -489,10 +496,9 @@ func (b *Batch[T]) Failed(dst []Answer[T]) []Answer[T] {
 	return dst
 }
 
-// End ends the lease: it ran out, or another holds the lane. It appends the
-// tickets that are still open, and returns how many packets' credit was still
-// held: unseen of packets that were never handed out, held of those that the
-// worker has.
+// End is called when the lease has expired or the lane has another lease. It appends the answers to
+// all open tickets to dst. It returns how many packets still used credit: held counts the delivered
+// ones, unseen the undelivered ones.
 func (b *Batch[T]) End(dst []Answer[T]) (answers []Answer[T], held, unseen int) {
 	b.ended, b.stepInFlight = true, false
 	held, unseen = b.freeAllCredit()

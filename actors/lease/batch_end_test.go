@@ -25,7 +25,7 @@ func TestBatchGivesUpWhatIsNotSettled(t *testing.T) {
 	}
 }
 
-// The last line of each script, on a batch of which nothing was handed out.
+// Checks the last output line of each script, on a batch with no delivered packets.
 func TestBatchAfterInterruptions(t *testing.T) {
 	for lines, want := range map[string]string{
 		"hand,end":                            "end: 1 held, 2 unseen",

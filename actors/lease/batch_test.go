@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// batchOf is a batch of packets 10, 20, … of which all are handed out.
+// batchOf returns a batch of the packets 10, 20, …, all delivered.
 func batchOf(n int) *Batch[int] {
 	b := &Batch[int]{}
 	b.Reset(granted(n))
@@ -30,9 +30,9 @@ func granted(n int) []repository.GrantedItem {
 	return items
 }
 
-// script runs a row of words against a batch, and writes what comes of them:
-// "done 10", "retry 20", "dead 20", "hand", "release", "lose 1", "next", "applied",
-// "ended", "failed", "end", "suspend", "resume 20", "rewind".
+// script runs commands against a batch and returns their output. The commands are "done 10", "retry
+// 20", "dead 20", "hand", "release", "lose 1", "next", "applied", "ended", "failed", "end",
+// "suspend", "resume 20" and "rewind".
 func script(b *Batch[int], lines string) string {
 	var out strings.Builder
 	ticket := 0
@@ -294,7 +294,7 @@ func TestBatchStepIsBounded(t *testing.T) {
 	}
 }
 
-// A result that is larger than a step may be has a step of its own.
+// A result above maxStepBytes gets its own step.
 func TestBatchSettlesALargeResult(t *testing.T) {
 	b := batchOf(1)
 	b.Settle(10, Done, Why{}, make([]byte, maxStepBytes+1), 0)
@@ -303,9 +303,8 @@ func TestBatchSettlesALargeResult(t *testing.T) {
 	}
 }
 
-// TestBatchPromises runs random workers against a core that answers as Apply does:
-// every ticket is answered once, a step never settles what the worker did not say,
-// and each packet's credit is given back once.
+// TestBatchPromises runs random workers against a model of Apply. Every ticket is answered once, a
+// step settles only what the worker reported, and each packet's credit is released once.
 func TestBatchPromises(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 8).Draw(t, "packets")

@@ -4,14 +4,13 @@ import "github.com/waystation/waystation/actors/repository"
 
 // Candidate is a worker that waits for packets.
 type Candidate struct {
-	Held   int    // packets in its hands
-	Weight uint32 // what it said of itself; 0: 1
+	Held   int    // packets that it holds
+	Weight uint32 // as announced by the worker; 0 counts as 1
 }
 
-// Choose says which of the candidates, of whom there is at least one, gets what has
-// turned ready. They stand in the order in which they came, and random is any number.
-// Where the strategy is sticky the repository decides, see Owner; what it leaves open
-// goes by load.
+// Choose returns the index of the worker that gets the next ready lanes. list must be in order of
+// arrival and not empty. random is any random number. For the sticky strategy [Owner] decides
+// first, and Choose falls back to the least loaded worker.
 func Choose(s repository.Strategy, list []Candidate, random uint64) int {
 	switch s {
 	case repository.RoundRobin:
@@ -46,9 +45,9 @@ func chooseWeighted(list []Candidate, random uint64) int {
 	return 0 // not reached: at is below the sum
 }
 
-// Owner is whose of the workers, given by a hash of their names, a repository is, given
-// likewise: by rendezvous hashing, so that when one comes or goes no repository moves
-// between two others. -1: there are none.
+// Owner returns the index of the worker that owns a repository under the sticky strategy, or -1 if
+// there are no workers. The arguments are hashes of the names. It uses rendezvous hashing, so that
+// no repository moves between two other workers when a worker joins or leaves.
 func Owner(workers []uint64, repo uint64) int {
 	best, score := -1, uint64(0)
 	for i, w := range workers {

@@ -15,7 +15,7 @@ func TestChoose(t *testing.T) {
 		strategy repository.Strategy
 		want     [4]float64
 	}{
-		{repository.LeastLoaded, [4]float64{0, 1, 0, 0}}, // of equals the one that came first
+		{repository.LeastLoaded, [4]float64{0, 1, 0, 0}}, // a tie goes to the first worker
 		{repository.RoundRobin, [4]float64{1, 0, 0, 0}},
 		{repository.Random, [4]float64{.25, .25, .25, .25}},
 		{repository.Weighted, [4]float64{.1, .1, .6, .2}},
@@ -35,7 +35,7 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// Repositories are spread over the workers, and when one goes only its own move.
+// Repositories are spread over the workers. When a worker leaves, only its own repositories move.
 func TestOwner(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var workers []uint64
@@ -62,8 +62,7 @@ func TestOwner(t *testing.T) {
 	}
 }
 
-// Who would rather have some lanes gets them out of the order, and no lane is passed
-// over for ever.
+// TakeFor returns preferred lanes out of order, but skips no lane for ever.
 func TestWindowTakeFor(t *testing.T) {
 	w := NewWindow(100)
 	for i := range 40 {

@@ -1,46 +1,45 @@
 package lease
 
-// Credit counts the packets that one worker holds, or will hold once its grants
-// are decided. The zero value lets nothing through.
+// Credit counts the packets that one worker holds or has reserved for pending grants. The zero
+// value has a limit of 0.
 type Credit struct {
 	limit int
 	held  int
-	lost  int // part of held: packets whose lease ran out in the worker's hands
+	lost  int // the part of held whose leases expired while the worker had them
 }
 
-// SetLimit replaces the number of packets that may be held at once. What is held
-// beyond it stays; nothing new is let through until it is settled.
+// SetLimit sets how many packets may be held at once. Packets above a lowered limit stay held, and
+// nothing can be reserved until enough are settled.
 func (c *Credit) SetLimit(n int) { c.limit = max(n, 0) }
 
-// Limit is the number of packets that may be held at once.
+// Limit returns how many packets may be held at once.
 func (c *Credit) Limit() int { return c.limit }
 
-// Held is the number of packets that are held or reserved.
+// Held returns the number of held and reserved packets.
 func (c *Credit) Held() int { return c.held }
 
-// Free is how many more may be held.
+// Free returns how many more packets may be reserved.
 func (c *Credit) Free() int { return max(c.limit-c.held, 0) }
 
-// Reserve takes up to n and returns how many it took.
+// Reserve reserves up to n packets and returns their number.
 func (c *Credit) Reserve(n int) int {
 	n = max(min(n, c.Free()), 0)
 	c.held += n
 	return n
 }
 
-// Hold counts n packets that are held whatever the limit says: open grants that
-// are handed out again.
+// Hold adds n packets regardless of the limit, for open leases that are delivered again.
 func (c *Credit) Hold(n int) { c.held += n }
 
-// Release gives n back.
+// Release frees the credit of n packets.
 func (c *Credit) Release(n int) { c.held = max(c.held-n, 0) }
 
-// Lose notes that n of the held packets' leases ran out. They stay held until
-// the worker shows life: else a hung worker would be handed new lanes for ever,
-// and charge each an attempt.
+// Lose records that the leases of n held packets have expired. Their credit stays in use until
+// Alive is called. Otherwise a hung worker would keep getting new lanes, and use up an attempt in
+// each.
 func (c *Credit) Lose(n int) { c.lost += n }
 
-// Alive gives back what was lost: the worker said something.
+// Alive frees the credit of the lost packets. Call it when a message from the worker arrives.
 func (c *Credit) Alive() {
 	c.Release(c.lost)
 	c.lost = 0

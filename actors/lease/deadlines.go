@@ -5,26 +5,26 @@ import (
 	"time"
 )
 
-// Deadline is one lease's place in Deadlines.
+// Deadline is one element of Deadlines.
 type Deadline[T any] struct {
 	Value   T
 	at      time.Duration // when it is due
-	heapKey time.Duration // when the heap looks at it: never after at
-	heapPos int           // in the heap, from 1; 0: not in it
+	heapKey time.Duration // its time in the heap, never after at
+	heapPos int           // index in the heap plus 1; 0: not in the heap
 }
 
-// At is when it is due.
+// At returns when d is due.
 func (d *Deadline[T]) At() time.Duration { return d.at }
 
-// Waits says whether it is in Deadlines.
+// Waits reports whether d is in a Deadlines queue.
 func (d *Deadline[T]) Waits() bool { return d.heapPos > 0 }
 
-// Deadlines orders leases by when they run out. Times are on a monotonic clock
-// of the caller's. A renewal only notes the new time: the heap is touched once a
-// lease, not once a renewal.
+// Deadlines is a priority queue of leases by expiry time, on the caller's monotonic clock. A
+// renewal only stores the new time. The heap is corrected when the old time is reached, so it
+// changes once per lease period and not once per renewal.
 type Deadlines[T any] struct{ heap deadlineHeap[T] }
 
-// Set makes d due at the given time, and says whether that is the earliest of all.
+// Set adds d or changes its due time, and reports whether d is now first in the queue.
 func (q *Deadlines[T]) Set(d *Deadline[T], at time.Duration) (earliest bool) {
 	d.at = at
 	switch {
@@ -38,7 +38,7 @@ func (q *Deadlines[T]) Set(d *Deadline[T], at time.Duration) (earliest bool) {
 	return d.heapPos == 1
 }
 
-// Remove takes d out.
+// Remove removes d if it is in the queue.
 func (q *Deadlines[T]) Remove(d *Deadline[T]) {
 	if d.heapPos > 0 {
 		heap.Remove(&q.heap, d.heapPos-1)
@@ -59,7 +59,7 @@ func (q *Deadlines[T]) Due(now time.Duration) (d *Deadline[T], ok bool) {
 	return nil, false
 }
 
-// Next is when to ask Due again; it may be early, never late.
+// Next returns when to call Due again. The time may be too early, but never too late.
 func (q *Deadlines[T]) Next() (at time.Duration, ok bool) {
 	if len(q.heap) == 0 {
 		return 0, false
@@ -67,7 +67,7 @@ func (q *Deadlines[T]) Next() (at time.Duration, ok bool) {
 	return q.heap[0].heapKey, true
 }
 
-// Len is the number of deadlines.
+// Len returns the number of deadlines.
 func (q *Deadlines[T]) Len() int { return len(q.heap) }
 
 type deadlineHeap[T any] []*Deadline[T]

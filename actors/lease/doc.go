@@ -1,21 +1,34 @@
-// Package lease is the deterministic core of delivery on a partition's leader:
-// what can be decided of leases without a goroutine, a clock, a lock or IO.
+// Package lease is the core of delivery on a partition's leader. It has no goroutine, clock, lock
+// or IO: times and random numbers are arguments. Open batch.go first.
 //
-//   - Batch holds one lease's packets: which were handed out, and which
-//     settlements wait until they form a prefix. A lease settles a prefix and at
-//     most one failure, which ends it; its Steps are what to propose.
-//   - Credit counts the packets that one worker holds.
-//   - Deadlines says which leases ran out, on a monotonic clock given as argument.
-//   - Window is a bounded page of the replicated index of runnable lanes.
-//   - Plan shares what a session wants among partitions, in turn.
-//   - Tempo says how many packets a second a worker may get, where that is limited.
-//   - Speed measures how fast a worker is, and says how many packets it gets at once.
+// Nothing here decides for the cluster. Grants and settlements take effect only in Apply (package
+// repository; docs/replication.md, "Leases and settlement"). Losing a Batch, Window or Credit costs
+// a redelivery or a useless proposal, never a packet.
 //
-// Nothing here decides for the cluster: Apply alone does. A lost Batch, Window
-// or Credit costs a redelivery or a wasted proposal, never a packet.
+// # Inputs and outputs
 //
-// What the caller must do: propose each Step that Batch.Next returns, one at a
-// time, and report its outcome by Applied or Failed before it asks for the next;
-// report the outcome of each lane that it took from a Window; guard each value by
-// a lock of its own.
+//   - [Window] (ready_window.go) takes lane events and pages of the replicated ready index, and
+//     returns the next lane to grant.
+//   - [Turns] (priority_turns.go) and [Plan] (plan.go) take counts of ready lanes, and return
+//     how many to take from each priority and each partition.
+//   - [Choose] and [Owner] (choose_worker.go) take the waiting workers, and return the one that
+//     gets a repository.
+//   - [Credit] (credit.go) takes a worker's reservations and releases, and returns how many more
+//     packets it may get.
+//   - [Speed] (speed.go) takes settlement times, and returns a worker's batch size.
+//   - [Tempo] (adaptive_rate.go) takes settlement times and failures, and returns a worker's
+//     rate limit.
+//   - [Batch] (batch*.go) takes one lease's settlements in any order, and returns each [Step] to
+//     propose and the answers to the worker. A lease settles a prefix of its packets and at
+//     most one failure, which ends it.
+//   - [Deadlines] (deadlines.go) takes renewals and the time, and returns the expired leases.
+//
+// # What the caller must do
+//
+//   - Guard each value with a lock: no type is safe for concurrent use.
+//   - Propose each Step from [Batch.Next]. Report its outcome with [Batch.Applied] or
+//     [Batch.Failed] before asking for the next one.
+//   - Return each lane taken from a Window with [Window.Put], [Window.Drop] or [Window.Wait].
+//   - Call [Window.BeginPage] before reading a page of the ready index, and [Window.EndPage]
+//     after adding its lanes.
 package lease

@@ -3,10 +3,9 @@ package lease
 // Share is how many lanes to take from one partition.
 type Share struct{ Partition, Lanes int }
 
-// Plan appends how many lanes to take from each partition, want in all: those
-// with lanes get equal shares, beginning with the partition at start, or the next
-// one that has any. Whoever asks again should begin one further. ready is the
-// number of lanes per partition.
+// Plan divides want lanes among the partitions and appends the shares to dst. ready is the number
+// of ready lanes in each partition. Partitions with ready lanes get equal shares, starting at the
+// partition start. For fairness, the caller should advance start by one for each call.
 func Plan(ready []int, want, start int, dst []Share) []Share {
 	n := len(ready)
 	if n == 0 || want <= 0 {
@@ -30,7 +29,7 @@ func Plan(ready []int, want, start int, dst []Share) []Share {
 			want -= k
 		}
 	}
-	for i := first; i < len(dst) && want > 0; i++ { // what some could not fill
+	for i := first; i < len(dst) && want > 0; i++ { // distribute what the smaller partitions could not supply
 		k := min(ready[dst[i].Partition]-dst[i].Lanes, want)
 		dst[i].Lanes += k
 		want -= k

@@ -37,8 +37,7 @@ func TestCredit(t *testing.T) {
 	}
 }
 
-// What a worker says with a failure is in the step that reports it; a dead letter
-// has no delay.
+// The details of a failure are in the step that reports it. A dead letter has no delay.
 func TestStepSaysWhy(t *testing.T) {
 	for o, want := range map[Outcome]uint64{Retry: 700, Dead: 0} {
 		var b Batch[int]
@@ -72,8 +71,7 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-// TestDeadlines compares with the obvious: nothing comes early, nothing is
-// forgotten, and Next is never late.
+// TestDeadlines compares with a naive model: no deadline is early or lost, and Next is never late.
 func TestDeadlines(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var q Deadlines[int]

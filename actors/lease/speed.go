@@ -2,36 +2,34 @@ package lease
 
 import "time"
 
-// Speed is how fast one worker settles packets, measured over its last leases. The zero
-// value has measured nothing.
+// Speed estimates how fast one worker settles packets, from its recent leases. The zero value has
+// no samples.
 //
-// What counts is the time that one packet more in a batch takes. A batch also has a part
-// that does not depend on its size: the wait for a free handler, the round trip, a bulk
-// request that costs as much for one packet as for thirty. Smaller batches make none of
-// that shorter, and a mean over the packets would count it: each smaller batch would look
-// slower than the one before, until all are of one packet. So Speed fits a line through
-// what it saw: the time for each packet, over the part that each has of the fixed one. As
-// long as it has seen batches of one size only, it takes the fixed part for nothing, and
-// tries a larger one.
+// It estimates the time that one additional packet adds to a batch. A batch also has a fixed cost:
+// the wait for a free handler, the round trip, or a bulk request that takes as long for one packet
+// as for thirty. Smaller batches do not reduce that cost. A plain mean per packet would include it,
+// so each smaller batch would look slower, until all batches had one packet. Speed therefore fits a
+// line by least squares: the time per packet against 1 / batch size. While all samples have the
+// same size, it assumes no fixed cost and tries a larger batch.
 type Speed struct {
-	// Sums over the samples, times their weights: of 1; of x, the part that a packet has of
-	// its batch; of y, the seconds that a packet took; and of products.
+	// Weighted sums over the samples, where x is 1 / batch size, y is the seconds per packet, and n
+	// is the sum of the weights.
 	n, x, y, xx, xy float64
 }
 
 const (
-	// sampleDecay is how much less each sample weighs than the next one: about the last 16
+	// sampleDecay is each sample's weight relative to the next one. About the last 16 samples
 	// count.
 	sampleDecay = 1 - 1.0/16
-	// varianceDamping is how much the sizes must differ, as the variance of x over its mean
-	// squared, for half of a fixed part to be believed in.
+	// varianceDamping is the relative variance of x (variance over squared mean) at which half of
+	// the fitted fixed cost is trusted.
 	varianceDamping = 0.002
-	// sufficientVariance is how much they must differ for no other size to be tried.
+	// sufficientVariance is the relative variance from which no larger batch is tried.
 	sufficientVariance = 0.02
 )
 
-// Add notes that a worker had settled the first packets of a lease, 1 or more, when it
-// had had them for took.
+// Add records that a worker settled the first packets of a lease, at least 1, within took after
+// their delivery.
 func (s *Speed) Add(packets int, took time.Duration) {
 	x, y := 1/float64(packets), took.Seconds()/float64(packets)
 	s.n = s.n*sampleDecay + 1
@@ -41,8 +39,8 @@ func (s *Speed) Add(packets int, took time.Duration) {
 	s.xy = s.xy*sampleDecay + x*y
 }
 
-// fitLine is the seconds that a batch takes longer for each packet more, and how much the
-// sizes differ that this was learnt from.
+// fitLine returns the seconds that each additional packet adds to a batch, and the relative
+// variance of the sampled x.
 func (s *Speed) fitLine() (perPacket, variance float64) {
 	if s.n == 0 {
 		return 0, 0
@@ -53,8 +51,8 @@ func (s *Speed) fitLine() (perPacket, variance float64) {
 	return max(y-max(fixed, 0)*x, 0), variance
 }
 
-// Fit is how many packets the worker settles within a time, between 1 and most. Now and
-// then it is twice as many, to learn from.
+// Fit returns how many packets the worker can settle within a time, between 1 and most. If the
+// sampled sizes vary too little, it doubles the number to get a different sample.
 func (s *Speed) Fit(within time.Duration, most int) int {
 	perPacket, variance := s.fitLine()
 	if perPacket*float64(most) <= within.Seconds() {

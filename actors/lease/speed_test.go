@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// modelWorker is a worker that gets as many packets as fit into a quarter of a lease of 30 s,
-// 32 at most and as many as wait.
+// modelWorker gets as many packets as fit into a quarter of a 30 s lease, but no more than 32 and
+// no more than are waiting.
 type modelWorker struct {
-	fixed  func(lease int) time.Duration // before its first packet is begun
+	fixed  func(lease int) time.Duration // before it starts the first packet
 	packet time.Duration
 	whole  bool // it settles a batch at once, not packet by packet
 	depth  func(lease int) int
@@ -17,7 +17,7 @@ type modelWorker struct {
 // share is a quarter of the lease.
 const share = 7500 * time.Millisecond
 
-// sizes are those of the last 100 of 400 leases.
+// sizes returns statistics of the batch sizes in the last 100 of 400 leases.
 func (m *modelWorker) sizes() (least, most int, mean float64) {
 	var s Speed
 	const leases, looked = 400, 100
@@ -52,7 +52,7 @@ func TestSpeedOfWorkers(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		m           modelWorker
-		least, most int // sizes that it may be given
+		least, most int // the allowed batch sizes
 		from, to    float64
 	}{
 		{"fast", modelWorker{packet: time.Millisecond}, 32, 32, 32, 32},
@@ -64,7 +64,7 @@ func TestSpeedOfWorkers(t *testing.T) {
 		{"slow, after lanes of one packet", modelWorker{packet: time.Second, depth: late}, 7, 7, 7, 7},
 		{"slow with a queue", modelWorker{packet: time.Second, fixed: queue}, 6, 8, 6, 8},
 		{"slow with a queue, batch by batch", modelWorker{packet: time.Second, fixed: queue, whole: true}, 3, 24, 4, 10},
-		// What smaller batches do not help must not make them small.
+		// A fixed cost must not shrink the batches.
 		{"fast with a queue", modelWorker{packet: 10 * time.Millisecond, fixed: always(12 * time.Second)}, 32, 32, 32, 32},
 		{"fast with a queue, after lanes of one packet", modelWorker{packet: 10 * time.Millisecond, fixed: always(12 * time.Second), depth: late}, 32, 32, 32, 32},
 		{"bulk requests of 10 s", modelWorker{fixed: always(10 * time.Second), whole: true}, 32, 32, 32, 32},
@@ -80,7 +80,7 @@ func TestSpeedOfWorkers(t *testing.T) {
 	}
 }
 
-// A worker that changes is given other batches within a few leases.
+// When a worker's speed changes, its batch size follows within a few leases.
 func TestSpeedFollows(t *testing.T) {
 	var s Speed
 	if n := s.Fit(share, 32); n != 32 {

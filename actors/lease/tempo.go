@@ -2,52 +2,53 @@ package lease
 
 import "time"
 
-// Tempo is how many packets a second a worker may get: more, step by step, as long as it
-// would take more and settles them soon; fewer at once when that takes more than twice as
-// long as with few of them, or a fifth fails. It begins with the least, and measures anew
-// every five minutes how long a packet takes then: else a system that became slower by
-// itself would be starved for ever. The zero value knows no bounds: see Bound.
+// Tempo adapts one worker's rate limit by additive increase and multiplicative decrease. It starts
+// at the minimum rate and measures the base latency there. It raises the rate in steps while
+// packets wait for the limit and are settled quickly. It cuts the rate when the latency exceeds
+// twice the base, or when a fifth of the packets fail.
+//
+// Every five minutes it measures the base latency again. Otherwise a system that became slower for
+// other reasons would stay throttled for ever. Call Bound before use.
 type Tempo struct {
 	minRate, maxRate float64
 	rate             float64
 
-	baseLatency    time.Duration // for a packet at the least rate
-	baseMeasuredAt time.Duration // when that was
+	baseLatency    time.Duration // per packet, at minRate
+	baseMeasuredAt time.Duration
 	measuring      bool
-	resumeRate     float64 // the rate after it
+	resumeRate     float64 // the rate to use after the measurement
 
-	periodStart  time.Duration // what began before does not count
+	periodStart  time.Duration // packets delivered before this time are not sampled
 	done, failed int
-	totalLatency time.Duration // by what is done
-	throttled    bool          // packets waited for the rate
+	totalLatency time.Duration // of the done packets
+	throttled    bool          // packets waited for the rate limit in this period
 }
 
-// Change is what Tempo makes of what it was told.
+// Change is how a sample changed the rate.
 type Change uint8
 
 // The changes.
 const (
 	Same    Change = iota
-	Raised         // or measured anew
-	Slow           // cut, because packets take longer
-	Failing        // cut, because they fail
+	Raised         // also after a new measurement of the base latency
+	Slow           // cut because the latency rose
+	Failing        // cut because packets fail
 )
 
 const (
-	// maxSlowdown is how much longer packets may take than at the least rate.
+	// maxSlowdown is the tolerated latency as a multiple of the base latency.
 	maxSlowdown = 2
-	// rateSteps is in how many steps the rate gets from the least to the most.
+	// rateSteps is the number of increases from the minimum to the maximum rate.
 	rateSteps = 10
-	// minDecisionPeriod and tempoSamples are how long and for how many packets it looks before a
-	// decision.
+	// Each decision needs at least this much time and this many packets.
 	minDecisionPeriod  = time.Second
 	minDecisionSamples = 10
-	// baseLatencyLifetime is how long a measurement at the least rate holds.
+	// baseLatencyLifetime is how long a measured base latency is used.
 	baseLatencyLifetime = 5 * time.Minute
 )
 
-// Bound has the rate be between least and most packets a second. It begins anew if it was
-// not before.
+// Bound sets the minimum and maximum rate, in packets per second. If they change, the adaptation
+// restarts at the minimum.
 func (t *Tempo) Bound(least, most float64) {
 	if t.minRate == least && t.maxRate == most {
 		return
@@ -55,17 +56,17 @@ func (t *Tempo) Bound(least, most float64) {
 	*t = Tempo{minRate: least, maxRate: most, rate: least, resumeRate: least, measuring: true, periodStart: t.periodStart}
 }
 
-// Rate is how many packets a second the worker may get now.
+// Rate returns the current limit in packets per second.
 func (t *Tempo) Rate() float64 { return t.rate }
 
-// Held notes that packets waited for the rate: else it is not raised.
+// Held records that packets waited for the rate limit. Without that, the rate is not raised.
 func (t *Tempo) Held() { t.throttled = true }
 
-// Settled notes packets of a repository that the worker settled by now, n as done and one
-// more as failed if failed says so, since it began with them.
+// Settled records one lease's sample: between since and now the worker settled n packets as done
+// and, if failed is set, one more as failed.
 func (t *Tempo) Settled(since, now time.Duration, n int, failed bool) Change {
 	if since < t.periodStart {
-		return Same // it had them beside more, or fewer
+		return Same // the packets were delivered at the previous rate
 	}
 	t.done += n
 	if n > 0 {
@@ -85,7 +86,8 @@ func (t *Tempo) Settled(since, now time.Duration, n int, failed bool) Change {
 func (t *Tempo) decide(now time.Duration) (change Change) {
 	before, mean := t.rate, t.totalLatency/time.Duration(max(t.done, 1))
 	failing := 5*t.failed >= t.done+t.failed
-	// What takes less than the time between two packets more is no queue.
+	// Tolerate one packet interval at the maximum rate on top: a shorter delay is no sign of a
+	// queue.
 	late := maxSlowdown*t.baseLatency + time.Duration(float64(time.Second)/t.maxRate)
 	switch {
 	case failing:

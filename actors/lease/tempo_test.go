@@ -6,22 +6,22 @@ import (
 	"time"
 )
 
-// modelBackend is a system that bears so many packets a second, and lets others wait: a worker
-// holds 50 of them at most.
+// modelBackend handles a fixed number of packets per second and queues the others. A worker holds
+// at most 50.
 type modelBackend struct {
 	now   time.Duration
 	bears float64
-	took  time.Duration // by a packet that does not wait
-	fails int           // each so many-th; 0: none
+	took  time.Duration // latency without queueing
+	fails int           // every n-th packet fails; 0: none
 	n     int
 }
 
-// drive has a worker get packets at the tempo's rate, up to offered a second, for so long,
-// and returns the mean rate.
+// drive feeds a worker for d at the Tempo's rate, but at most offered per second, and returns the
+// mean rate.
 func (b *modelBackend) drive(t *Tempo, offered float64, d time.Duration) (mean float64) {
 	type packet struct{ begin, end time.Duration }
-	var held []packet // in the order of their ends
-	free := b.now     // when the system can begin with the next one
+	var held []packet // sorted by end time
+	free := b.now     // when the backend can start the next packet
 	from, given := b.now, 0
 	for b.now < from+d {
 		next := b.now + time.Duration(float64(time.Second)/min(t.Rate(), offered))
@@ -81,7 +81,7 @@ func TestTempoOfWorkers(t *testing.T) {
 	}
 }
 
-// It follows a system that changes, and is where it was hours later.
+// The rate follows a changing backend, and is still stable hours later.
 func TestTempoFollows(t *testing.T) {
 	var tempo Tempo
 	tempo.Bound(10, 200)

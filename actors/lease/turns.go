@@ -2,28 +2,27 @@ package lease
 
 import "github.com/waystation/waystation/actors/repository"
 
-// strides is how far a lane of each priority puts its next one off: where all three
-// have lanes that wait, of 21 lanes 16 are high, 4 normal and 1 low.
+// strides is the virtual time that one lane of each priority costs. If all three have ready lanes,
+// 16 of 21 lanes are high, 4 normal and 1 low.
 var strides = [repository.Ranks]uint64{repository.RankHigh: 1, repository.RankNormal: 4, repository.RankLow: 16}
 
-// Portion is how many lanes of a priority are to be served.
+// Portion is how many lanes of one priority to serve.
 type Portion struct {
 	Rank  repository.Rank
 	Lanes int
 }
 
-// Turns shares lanes out among the priorities, so that the higher ones get by far
-// the most and none gets nothing. It is fair queueing: each priority has a time at
-// which its next lane is due, and the earliest has its turn. Who has nothing to do
-// saves nothing up. The zero value is ready.
+// Turns shares lanes among the priorities by weighted fair queueing, so that higher priorities get
+// most lanes and none starves. Each priority has a virtual time at which its next lane is due, and
+// the earliest is served. An idle priority accumulates no credit. The zero value is ready for use.
 type Turns struct {
 	virtualTime uint64
 	due         [repository.Ranks]uint64
-	backlogged  [repository.Ranks]bool // had something to do when it was last looked at
+	backlogged  [repository.Ranks]bool // the priority had ready lanes at the last check
 }
 
-// Split appends whose the next lanes are, want in all, in the order of their first
-// turns. ready is how many lanes each priority has.
+// Split divides the next want lanes among the priorities, and appends the portions to dst in the
+// order of their first turns. ready is the number of ready lanes of each priority.
 func (t *Turns) Split(ready [repository.Ranks]int, want int, dst []Portion) []Portion {
 	first := len(dst)
 	for range want {
@@ -64,8 +63,8 @@ func (t *Turns) next(ready *[repository.Ranks]int) (first repository.Rank, ok bo
 	return first, ok
 }
 
-// Return gives a priority its turn back, one of whose lanes was taken and not served:
-// it is next, and no more than that.
+// Return refunds a turn to a priority whose lane was taken but not served. The priority is then
+// next at best: refunds do not accumulate.
 func (t *Turns) Return(r repository.Rank) {
 	t.due[r] = max(t.due[r], t.virtualTime+strides[r]) - strides[r]
 	t.backlogged[r] = true

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// While all of a set of priorities have lanes that wait, each gets its share, whatever
-// the rounds are like.
+// While a set of priorities all have ready lanes, each gets its share, whatever the sizes of the
+// rounds.
 func TestTurnsShares(t *testing.T) {
 	const many = 1 << 20
 	for _, c := range []struct{ ready, want [repository.Ranks]int }{
@@ -37,14 +37,14 @@ func TestTurnsShares(t *testing.T) {
 	}
 }
 
-// Whatever becomes of the other priorities meanwhile, one that has something waits for
-// no more than 16 higher lanes and 4 of its neighbours', and never takes more than its
-// share for long. Turns that are returned come again at once.
+// Whatever the other priorities do, a priority with ready lanes waits for at most 16 higher lanes
+// and 4 of its neighbour's, and never exceeds its share for long. A returned turn comes again at
+// once.
 func TestTurnsAgainstRandomLoad(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var turns Turns
 		var waited [repository.Ranks]int
-		high := 0 // since the last low, while high had something all the time
+		high := 0 // since the last low lane, while high always had ready lanes
 		for range rapid.IntRange(1, 400).Draw(t, "rounds") {
 			var ready [repository.Ranks]int
 			for r := range ready {
@@ -79,7 +79,7 @@ func TestTurnsAgainstRandomLoad(t *testing.T) {
 				if low > 1+served[repository.RankHigh]/16 && !idle || high < 15 {
 					t.Fatalf("%d low after %d high", low, high)
 				}
-				if !idle { // else low's next turn came nearer with what normal got behind this one
+				if !idle { // otherwise normal's later lanes brought low's next turn nearer
 					high = 0
 				}
 			}

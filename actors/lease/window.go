@@ -6,15 +6,15 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// Lane is a runnable lane in a Window.
+// Lane is a ready lane in a Window.
 type Lane struct {
 	Repo string
 	Rank repository.Rank
 
 	state      laneState
-	generation uint64 // the queue entry that is its own; older ones are void
-	readyAgain bool   // an event came while it was taken
-	skipped    uint8  // how often TakeFor took another one before it
+	generation uint64 // only the queuedLane with this generation is valid
+	readyAgain bool   // an event arrived while the lane was taken; nextRank is that event's rank
+	skipped    uint8  // how often TakeFor preferred a later lane
 	nextRank   repository.Rank
 }
 
@@ -31,50 +31,49 @@ type queuedLane struct {
 	generation uint64
 }
 
-// Window is a bounded page of one group's runnable lanes in one partition. The
-// replicated index is the truth: a lane too many costs a look at the state, one
-// too few is found by the next page. So in doubt a lane stays.
+// Window is the ready window: a bounded in-memory part of one group's ready index in one partition.
+// The replicated index is authoritative. A superfluous lane in the window costs a state read, while
+// a missing lane waits for the next page. So in doubt the window keeps a lane.
 type Window struct {
 	limit        int
 	lanes        map[string]*Lane
 	queues       [repository.Ranks]fifo[queuedLane]
 	ready        [repository.Ranks]int
-	overflow     [repository.Ranks]bool // the index holds ready lanes that the window does not
-	unindexed    bool                   // there may be lanes that the index does not hold yet
+	overflow     [repository.Ranks]bool // the index has ready lanes that the window lacks
+	unindexed    bool                   // the index itself may still lack lanes
 	paging       bool                   // a page is being read
-	nextOverflow [repository.Ranks]bool // what more is once it was read
-	nextReadyMs  int64                  // when a lane that is not ready turns so; 0: none
+	nextOverflow [repository.Ranks]bool // the value of overflow after the current page
+	nextReadyMs  int64                  // when the next delayed lane becomes ready; 0: none
 	generation   uint64
 }
 
-// NewWindow makes a window of at most limit ready lanes of each priority. It
-// wants a first page.
+// NewWindow returns a window for at most limit ready lanes per priority. It starts empty and wants
+// a page.
 func NewWindow(limit int) *Window {
 	return &Window{limit: max(limit, 1), lanes: map[string]*Lane{}, unindexed: true}
 }
 
-// Ready is the number of lanes that Take would give at a priority.
+// Ready returns how many lanes of a priority can be taken.
 func (w *Window) Ready(r repository.Rank) int { return w.ready[r] }
 
-// Add tells the window that a lane is runnable, now or at readyMs, and says
-// whether it has one more to take. Once there are lanes that it has no room for, one
-// that turns ready waits behind them, in the index: else those that come back again
-// and again would keep them out.
+// Add records that a lane is ready now or at readyMs, and reports whether there is one more lane to
+// take. If the priority has overflowed, a new lane stays in the index behind the lanes that wait
+// there. Otherwise lanes that become ready again and again would starve them.
 func (w *Window) Add(repo string, rank repository.Rank, readyMs, nowMs int64) (grown bool) {
 	if readyMs > nowMs {
 		w.Later(readyMs)
 		return false
 	}
 	l := w.lanes[repo]
-	if l == nil && w.overflow[rank] { // also while a page is read: those that wait come with it
+	if l == nil && w.overflow[rank] { // also while a page is being read: that page brings the lanes that waited
 		w.nextOverflow[rank] = true
 		return false
 	}
 	return w.insert(l, repo, rank)
 }
 
-// Fill is Add for a lane that a page has, between BeginPage and EndPage. It answers
-// false when the window has no room for more of its priority.
+// Fill adds a lane from a page, between BeginPage and EndPage. It returns false once the priority
+// is full.
 func (w *Window) Fill(repo string, rank repository.Rank) (room bool) {
 	w.insert(w.lanes[repo], repo, rank)
 	return w.ready[rank] < w.limit
@@ -102,7 +101,7 @@ func (w *Window) insert(l *Lane, repo string, rank repository.Rank) (grown bool)
 	return true
 }
 
-// Later notes that some lane turns ready at readyMs: a page is wanted then.
+// Later records that some lane becomes ready at readyMs, so that a page is wanted then.
 func (w *Window) Later(readyMs int64) {
 	if w.nextReadyMs == 0 || readyMs < w.nextReadyMs {
 		w.nextReadyMs = readyMs
@@ -116,8 +115,8 @@ func (w *Window) push(l *Lane, rank repository.Rank) {
 	w.ready[rank]++
 }
 
-// Take returns the lane that has been ready longest at a priority. Put, Drop or
-// Wait must follow.
+// Take returns the lane of a priority that has been ready longest. The caller must return it with
+// Put, Drop or Wait.
 func (w *Window) Take(rank repository.Rank) (*Lane, bool) {
 	for {
 		p, ok := w.queues[rank].pop()
@@ -132,12 +131,11 @@ func (w *Window) Take(rank repository.Rank) (*Lane, bool) {
 	}
 }
 
-// maxSkips is how often a lane waits because somebody would rather have another one,
-// and how many lanes are looked at for that.
+// maxSkips limits how often TakeFor skips one lane, and how many lanes it examines.
 const maxSkips = 16
 
-// TakeFor is Take for somebody who would rather have some lanes than others: one of the
-// next few, unless the first of them was passed over too often.
+// TakeFor is like Take, but returns a preferred lane if there is one among the next few. It never
+// skips a lane more than maxSkips times.
 func (w *Window) TakeFor(rank repository.Rank, preferred func(repo string) bool) (*Lane, bool) {
 	q := &w.queues[rank]
 	var before [maxSkips]*Lane
@@ -154,7 +152,7 @@ func (w *Window) TakeFor(rank repository.Rank, preferred func(repo string) bool)
 			for _, x := range before[:n] {
 				x.skipped++
 			}
-			l.state = laneTaken // which voids its place
+			l.state = laneTaken // this invalidates its queuedLane
 			w.ready[rank]--
 			return l, true
 		}
@@ -164,8 +162,8 @@ func (w *Window) TakeFor(rank repository.Rank, preferred func(repo string) bool)
 	return w.Take(rank)
 }
 
-// Claim takes a lane whether it is ready or not, unless it is taken already.
-// Its owner is about to end its lease and asks for the next one.
+// Claim takes a lane even if it is not ready, unless it is already taken. It is for a worker that
+// is about to end its lease on the lane and wants the next one.
 func (w *Window) Claim(repo string, rank repository.Rank) (*Lane, bool) {
 	l := w.lanes[repo]
 	switch {
@@ -183,7 +181,7 @@ func (w *Window) Claim(repo string, rank repository.Rank) (*Lane, bool) {
 	return l, true
 }
 
-// Idle says that no lane is ready, in the window or beyond it.
+// Idle reports whether no lane is ready, in the window or in the index.
 func (w *Window) Idle() bool {
 	for r := range w.ready {
 		if w.ready[r] > 0 || w.overflow[r] {
@@ -193,8 +191,8 @@ func (w *Window) Idle() bool {
 	return !w.unindexed && !w.paging
 }
 
-// ClaimAhead is Claim for a lane that is about to turn runnable: only if the window is idle, as those that are so already
-// come first.
+// ClaimAhead claims a lane that is about to become ready. It succeeds only if the window is idle,
+// because ready lanes have precedence.
 func (w *Window) ClaimAhead(repo string, rank repository.Rank) (*Lane, bool) {
 	if !w.Idle() || w.lanes[repo] != nil {
 		return nil, false
@@ -202,8 +200,8 @@ func (w *Window) ClaimAhead(repo string, rank repository.Rank) (*Lane, bool) {
 	return w.Claim(repo, rank)
 }
 
-// Put gives a taken lane back, which is still runnable and next in its turn. It says
-// whether the window has one more to take.
+// Put returns a taken lane that is still ready to the front of its queue. It reports whether there
+// is one more lane to take.
 func (w *Window) Put(l *Lane) bool {
 	if l.state != laneTaken {
 		return false
@@ -218,8 +216,8 @@ func (w *Window) Put(l *Lane) bool {
 	return true
 }
 
-// Drop ends a taken lane: it is leased, or has nothing to do. An event that came
-// meanwhile brings it back, as in Add; then Drop says so.
+// Drop removes a taken lane that is now leased or empty. If an event for the lane arrived
+// meanwhile, the lane is added again as by Add, and Drop reports whether it is back in the window.
 func (w *Window) Drop(l *Lane) (back bool) {
 	if l.state != laneTaken {
 		return false
@@ -236,14 +234,14 @@ func (w *Window) Drop(l *Lane) (back bool) {
 	return false
 }
 
-// Wait ends a taken lane that turns ready at readyMs.
+// Wait is Drop for a lane that becomes ready at readyMs.
 func (w *Window) Wait(l *Lane, readyMs int64) (back bool) {
 	w.Later(readyMs)
 	return w.Drop(l)
 }
 
-// WantsPage says whether a page of the index should be read now: a lane has
-// turned ready, or the window runs low and knows that there are more.
+// WantsPage reports whether a page of the index should be read now: a delayed lane has become
+// ready, or the window is low and more lanes may exist.
 func (w *Window) WantsPage(nowMs int64) bool {
 	if w.paging {
 		return false
@@ -256,13 +254,14 @@ func (w *Window) WantsPage(nowMs int64) bool {
 	return w.nextReadyMs != 0 && w.nextReadyMs <= nowMs || w.unindexed && w.Low()
 }
 
-// Postpone asks for a page at atMs. Until the next page, lanes that the index lacks are no reason for an earlier one.
+// Postpone requests a page at atMs. Until the next page, unindexed lanes do not trigger an earlier
+// one.
 func (w *Window) Postpone(atMs int64) {
 	w.unindexed = false
 	w.Later(atMs)
 }
 
-// Low says whether the window has less than a quarter of what one priority may hold.
+// Low reports whether the window's ready lanes total less than a quarter of one priority's limit.
 func (w *Window) Low() bool {
 	n := 0
 	for _, c := range w.ready {
@@ -271,22 +270,20 @@ func (w *Window) Low() bool {
 	return n*4 < w.limit
 }
 
-// NextMs is when WantsPage may turn true by time alone; 0: never.
+// NextMs returns when the passing of time alone makes WantsPage true, or 0 for never.
 func (w *Window) NextMs() int64 { return w.nextReadyMs }
 
-// BeginPage is called before a page is read, so that what happens meanwhile
-// counts on top of it. The page has each priority's lanes in their order, as far as
-// Fill has room for them.
+// BeginPage must be called before a page is read, so that events during the read are not lost. The
+// caller then passes each priority's lanes to Fill in index order, until Fill returns false.
 func (w *Window) BeginPage() {
 	w.paging, w.nextOverflow, w.unindexed, w.nextReadyMs = true, [repository.Ranks]bool{}, false, 0
 }
 
-// Beyond notes that the index has ready lanes of a priority that the page leaves out.
+// Beyond records that the index has more ready lanes of a priority than the page includes.
 func (w *Window) Beyond(rank repository.Rank) { w.nextOverflow[rank] = true }
 
-// EndPage is called after the page's lanes were added. hidden says that there may be
-// lanes that the index does not have yet; nextMs when the next lane turns ready, 0 if
-// none.
+// EndPage must be called after the page's lanes were added. unindexed is true if the index may
+// still lack lanes. nextMs is when the next delayed lane becomes ready, or 0.
 func (w *Window) EndPage(unindexed bool, nextMs int64) {
 	w.paging, w.overflow, w.unindexed = false, w.nextOverflow, unindexed
 	if nextMs > 0 {
@@ -294,7 +291,7 @@ func (w *Window) EndPage(unindexed bool, nextMs int64) {
 	}
 }
 
-// fifo is a queue that keeps its memory.
+// fifo is a queue that reuses its memory.
 type fifo[T any] struct {
 	items []T
 	head  int
@@ -309,7 +306,6 @@ func (f *fifo[T]) push(v T) {
 	f.items = append(f.items, v)
 }
 
-// pushFront puts v before all others.
 func (f *fifo[T]) pushFront(v T) {
 	if f.head == 0 {
 		f.items = slices.Insert(f.items, 0, v)

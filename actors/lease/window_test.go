@@ -101,8 +101,8 @@ func TestWindowPages(t *testing.T) {
 	}
 }
 
-// TestWindowLosesNoLane runs a random index against a window: whatever is
-// runnable can be taken in the end.
+// TestWindowLosesNoLane runs a window against a random index. Every ready lane can eventually be
+// taken.
 func TestWindowLosesNoLane(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := NewWindow(rapid.IntRange(1, 2).Draw(t, "limit"))
@@ -136,8 +136,8 @@ func TestWindowLosesNoLane(t *testing.T) {
 			index[name] = at
 			w.Add(name, at.rank, at.readyMs, now)
 		}
-		// A taken lane is decided by the state of one moment, and finished later: what
-		// happens between must not be lost.
+		// A taken lane is decided from the state at one moment and returned later. Events in
+		// between must not be lost.
 		decide := func(i int) {
 			x := &taken[i]
 			at, ok := index[x.Repo]
@@ -240,8 +240,8 @@ type indexedLane struct {
 	readyMs int64
 }
 
-// What the window holds of one priority does not keep it from reading on for
-// another, of which there is more.
+// Lanes of one priority in the window do not prevent paging for another priority that has
+// overflowed.
 func TestWindowReadsOnForEachPriority(t *testing.T) {
 	for r := range repository.Rank(repository.Ranks) {
 		w := NewWindow(8)
@@ -263,12 +263,12 @@ func TestWindowReadsOnForEachPriority(t *testing.T) {
 	}
 }
 
-// Lanes that are served again and again do not keep those out that the window had no
-// room for: all of them have their turn before any has its next one.
+// Lanes that are served repeatedly do not starve those that did not fit into the window. Every lane
+// is served before any is served again.
 func TestWindowServesInTurn(t *testing.T) {
 	const limit, lanes = 8, 50
 	w := NewWindow(limit)
-	var index []string // the replicated truth, those that wait longest first
+	var index []string // the replicated index, oldest first
 	for i := range lanes {
 		index = append(index, fmt.Sprint(i))
 	}
@@ -303,7 +303,7 @@ func TestWindowServesInTurn(t *testing.T) {
 	}
 }
 
-// A lane that is about to turn runnable may be claimed only if none waits already.
+// A lane that is about to become ready may be claimed only if no lane is ready.
 func TestWindowClaimsAheadOfNobody(t *testing.T) {
 	claim := func(w *Window) bool {
 		l, ok := w.ClaimAhead("new", repository.RankNormal)

@@ -33,7 +33,7 @@ func TestLanesThatArePutBackKeepTheirTurn(t *testing.T) {
 	equal(t, "next", w.NextMs(), 7)
 }
 
-// A lane that must wait in the index while a page is read has another page read.
+// A lane that overflows while a page is being read causes another page to be read.
 func TestEventDuringAPageIsNotLost(t *testing.T) {
 	for _, repo := range []string{"taken", "new"} {
 		w := NewWindow(1)

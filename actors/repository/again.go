@@ -6,36 +6,36 @@ import (
 	"fmt"
 )
 
-// redrivenPacket is a packet that was redriven: one group's alone, under a new number, with
-// its payload where it lay. Beside what was published, in the order of the numbers,
-// it waits in that group's lane; nobody else ever sees it.
+// redrivenPacket is a dead letter that was queued again. It belongs to one group only, has a new
+// sequence, and refers to the original payload. It waits in that group's lane among the published
+// packets, in sequence order.
 type redrivenPacket struct {
 	seq         Seq
-	redriveOf   Seq // the number that it was a dead letter under
+	redriveOf   Seq // the sequence that it had as a dead letter
 	acceptedMs  int64
-	deadlineMs  int64 // its retention
+	deadlineMs  int64 // the end of its retention
 	ref         Ref
-	earlierSeqs []Seq // that it had before of, newest first
-	readyMs     int64 // its delivery time, if that was still to come when it was redriven; 0: none
+	earlierSeqs []Seq // its sequences before redriveOf, newest first
+	readyMs     int64 // its delivery time, if that was in the future at the redrive; 0: none
 }
 
-// maxEarlierSeqs bounds the numbers that are remembered of a packet that is redriven again
-// and again.
+// maxEarlierSeqs limits the sequences that are remembered of a repeatedly redriven packet.
 const maxEarlierSeqs = 15
 
-// earlierSeqsOf lists the numbers that a dead letter had before its present one, for its next life.
+// earlierSeqsOf lists the sequences that a dead letter had before its current one, newest first.
 func (m *Machine) earlierSeqsOf(dead *deadRecord) []Seq {
 	if dead.redriveOf == 0 {
 		return nil
 	}
 	list := append([]Seq{dead.redriveOf}, dead.earlierSeqs[:min(len(dead.earlierSeqs), maxEarlierSeqs-1)]...)
 	if len(dead.earlierSeqs) >= maxEarlierSeqs && m.levelCorrected() {
-		list[maxEarlierSeqs-1] = dead.earlierSeqs[maxEarlierSeqs-1] // the first one stays: the other groups know no other
+		list[maxEarlierSeqs-1] = dead.earlierSeqs[maxEarlierSeqs-1] // keep the original sequence: other groups know only that one
 	}
 	return list
 }
 
-// firstSeq is the number under which a redriven packet was published; 0 for a packet that was never redriven.
+// firstSeq returns the sequence under which a redriven packet was published, or 0 if the packet was
+// never redriven.
 func firstSeq(redriveOf Seq, former []Seq) Seq {
 	if n := len(former); n > 0 {
 		return former[n-1]
@@ -43,8 +43,8 @@ func firstSeq(redriveOf Seq, former []Seq) Seq {
 	return redriveOf
 }
 
-// appendHistory ends a record with what few packets have: the numbers that they had before, if they were redriven more
-// than once, and their delivery time. Builds that know no delivery times here ignore them.
+// appendHistory appends a record's optional trailer: the earlier sequences of a packet that was
+// redriven more than once, and its delivery time. Older builds ignore the delivery time.
 func appendHistory(b []byte, former []Seq, readyMs int64) []byte {
 	if len(former) == 0 && readyMs == 0 {
 		return b
@@ -59,7 +59,7 @@ func appendHistory(b []byte, former []Seq, readyMs int64) []byte {
 	return b
 }
 
-// history reads what appendHistory wrote; a record that ends before it has none.
+// history reads the trailer that appendHistory wrote, if the record has one.
 func (d *decoder) history() (former []Seq, readyMs int64) {
 	if !d.more() {
 		return nil, 0
@@ -102,7 +102,8 @@ func (x *redrivenPacket) packet() storedPacket {
 	}
 }
 
-// listRedriven lists at most limit listRedriven packets of a lane's priority above a number.
+// listRedriven returns at most limit redriven packets of one lane and priority with sequences above
+// after.
 func (m *Machine) listRedriven(g *group, r *repo, rank Rank, after Seq, limit int) (list []redrivenPacket, err error) {
 	lower := bytes.Clone(m.keyRedriven(g.cfg.ID, r.id, rank, after+1))
 	upper := prefixEnd(lower[:len(lower)-8])
@@ -122,8 +123,8 @@ func (m *Machine) listRedriven(g *group, r *repo, rank Rank, after Seq, limit in
 	return list, err
 }
 
-// nextWaiting is the first packet that waits in a lane at a priority above a number; its
-// seq is 0 if there is none.
+// nextWaiting returns the lane's first waiting packet of a priority above after, published or
+// redriven. Its sequence is 0 if there is none.
 func (m *Machine) nextWaiting(g *group, r *repo, l *lane, rank Rank, after Seq) (storedPacket, error) {
 	h, err := m.packetAfter(r, l, rank, after)
 	if err != nil || l.redriven[rank] == 0 {
@@ -136,8 +137,8 @@ func (m *Machine) nextWaiting(g *group, r *repo, l *lane, rank Rank, after Seq) 
 	return list[0].packet(), nil
 }
 
-// listWaiting lists what waits in a lane at a priority, published and redriven, with
-// numbers in (after, upTo], at most limit packets.
+// listWaiting returns at most limit waiting packets of one lane and priority with sequences in
+// (after, upTo], published and redriven ones merged.
 func (m *Machine) listWaiting(g *group, r *repo, l *lane, rank Rank, after, upTo Seq, limit int) (list []storedPacket, err error) {
 	redriven, err := m.listRedriven(g, r, rank, after, min(limit, int(l.redriven[rank])))
 	if err != nil {
@@ -165,11 +166,11 @@ func (m *Machine) listWaiting(g *group, r *repo, l *lane, rank Rank, after, upTo
 			more = add(x.packet(i))
 		}
 	}
-	add(storedPacket{info: runPacket{seq: upTo + 1}}) // the redriven ones behind
+	add(storedPacket{info: runPacket{seq: upTo + 1}}) // a sentinel that flushes the remaining redriven packets
 	return list, nil
 }
 
-// redriveToTail puts a dead letter at the end of its lane again.
+// redriveToTail queues a dead letter at the end of its lane, under a new sequence.
 func (m *Machine) redriveToTail(g *group, r *repo, l *lane, dead *deadRecord, redriveOf Seq) {
 	r.lastSeq = max(r.lastSeq, seqFloor(m.index)) + 1
 	x := redrivenPacket{
@@ -192,7 +193,7 @@ func (m *Machine) redriveToTail(g *group, r *repo, l *lane, dead *deadRecord, re
 	m.touchLane(g, r, l)
 }
 
-// deleteRedriven forgets a redriven packet, and its payload if nobody else refers to it.
+// deleteRedriven deletes a redriven packet, and its payload if that was the last reference.
 func (m *Machine) deleteRedriven(g *group, r *repo, l *lane, rank Rank, x *redrivenPacket) {
 	m.eff.delete(m.keyRedriven(g.cfg.ID, r.id, rank, x.seq))
 	m.eff.delete(m.keyDeadline(x.deadlineMs, r.id, rank, x.seq))
@@ -204,14 +205,15 @@ func (m *Machine) deleteRedriven(g *group, r *repo, l *lane, rank Rank, x *redri
 	l.dirty = true
 }
 
-// redrivenPageSize is how many redriven packets are read at once: as many as a delivery has.
+// redrivenPageSize is how many redriven packets one scan reads: the default size of a batch.
 const redrivenPageSize = 32
 
-// deleteRedrivenThrough forgets the redriven packets of a lane that its cursor passes. A redriven packet gets a number above all
-// cursors, so the search begins at the cursor: below it there are only deleted records, as many as were ever redriven.
+// deleteRedrivenThrough deletes the lane's redriven packets up to the sequence to. A redriven
+// packet gets a sequence above all cursors, so the scan starts at the cursor. Below the cursor
+// there are only tombstones, one for each earlier redrive.
 func (m *Machine) deleteRedrivenThrough(g *group, r *repo, l *lane, rank Rank, to Seq) (passed uint64, err error) {
 	for after := l.cursors[rank]; after < to && l.redriven[rank] > 0; {
-		limit := int(min(uint64(to-after), redrivenPageSize)) // as many numbers, at most as many packets
+		limit := int(min(uint64(to-after), redrivenPageSize)) // n sequences hold at most n packets
 		list, err := m.listRedriven(g, r, rank, after, limit)
 		if err != nil {
 			return passed, err
@@ -231,8 +233,9 @@ func (m *Machine) deleteRedrivenThrough(g *group, r *repo, l *lane, rank Rank, t
 	return passed, nil
 }
 
-// expireRedriven ends a redriven packet that is older than its retention; keepMs is
-// for how long a grant, or its being the dead packet that holds a lane, exempts it.
+// expireRedriven turns a redriven packet that is past its retention into a dead letter. If the
+// packet is exempt, because it is leased or blocks its lane, keepMs is the time until the next
+// check.
 func (m *Machine) expireRedriven(r *repo, rank Rank, seq Seq) (keepMs int64, err error) {
 	for _, g := range m.groups {
 		l, err := m.loadLane(g, r)
@@ -253,15 +256,15 @@ func (m *Machine) expireRedriven(r *repo, rank Rank, seq Seq) (keepMs int64, err
 			return keepMs, nil
 		}
 		if keepMs := list[0].deadlineMs - m.logTimeMs; keepMs > 0 && m.levelCorrected() {
-			return keepMs, nil // it was redriven once more, in its place
+			return keepMs, nil // a redrive in place has restarted its retention
 		}
 		return 0, m.deadLetterRedriven(g, r, l, rank, &list[0], ReasonRetention)
 	}
 	return 0, m.expireRedrivenOfDeleted(r, rank, seq)
 }
 
-// expireRedrivenOfDeleted forgets a redriven packet of a deleted group at its retention, should
-// its removal not have come to it yet.
+// expireRedrivenOfDeleted deletes a deleted group's redriven packet at the end of its retention, if
+// the group's removal has not reached it yet.
 func (m *Machine) expireRedrivenOfDeleted(r *repo, rank Rank, seq Seq) error {
 	for _, g := range m.deletedGroups {
 		list, err := m.listRedriven(g, r, rank, seq-1, 1)
@@ -276,7 +279,7 @@ func (m *Machine) expireRedrivenOfDeleted(r *repo, rank Rank, seq Seq) error {
 	return nil
 }
 
-// deadLetterRedriven buries a redriven packet, wherever in its lane it is.
+// deadLetterRedriven turns a redriven packet into a dead letter, at any place in its lane.
 func (m *Machine) deadLetterRedriven(g *group, r *repo, l *lane, rank Rank, x *redrivenPacket, reason Reason) error {
 	h := x.packet()
 	head, err := m.nextWaiting(g, r, l, rank, l.cursors[rank])

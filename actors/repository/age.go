@@ -5,14 +5,14 @@ import (
 	"encoding/binary"
 )
 
-// The age index has each repository that may have packets once, at the time from which it is to be looked
-// at for old ones. An entry's newcomers share records: a million repositories that get a packet each would
-// else cost as many.
+// The age index lists each repository that may have packets once, under the time from which the
+// sweep must check it for old packets. The repositories that one entry adds share records.
+// Otherwise a million repositories with one packet each would cost a million records.
 
-// maxAgeNames is about how many bytes of names a record of the age index has.
+// maxAgeNames is the approximate size limit of an age index record, in bytes of names.
 const maxAgeNames = 4096
 
-// addToAgeIndex puts a repository into the index as of now.
+// addToAgeIndex adds a repository to the index at the current log time.
 func (m *Machine) addToAgeIndex(r *repo) {
 	r.ageIndexMs = m.logTimeMs
 	m.ageNames = appendBytes(m.ageNames, r.id)
@@ -21,7 +21,7 @@ func (m *Machine) addToAgeIndex(r *repo) {
 	}
 }
 
-// flushAgeIndex writes those that the entry put into the index as of now.
+// flushAgeIndex writes the repositories that addToAgeIndex has collected.
 func (m *Machine) flushAgeIndex() {
 	if len(m.ageNames) > 0 {
 		m.storeAgeRecord(m.logTimeMs, m.ageNames)
@@ -34,14 +34,14 @@ func (m *Machine) storeAgeRecord(at int64, names []byte) {
 	m.ageRecords++
 }
 
-// ageRecord is a record of the index: repositories, and since when they are to be looked at.
+// ageRecord is one record of the age index: a time and the encoded names of its repositories.
 type ageRecord struct {
 	atMs  int64
 	key   []byte
 	names []byte
 }
 
-// popRepo takes the first repository off the record.
+// popRepo removes the first repository from the record and returns its name.
 func (a *ageRecord) popRepo() (repo []byte, err error) {
 	d := decoder{b: a.names}
 	repo = d.bytes()
@@ -52,7 +52,8 @@ func (a *ageRecord) popRepo() (repo []byte, err error) {
 	return repo, nil
 }
 
-// listAgeRecords lists records from one time up to another, in order, until they have limit repositories.
+// listAgeRecords returns the records with times in [from, until] in order, and stops once they hold
+// limit repositories.
 func (m *Machine) listAgeRecords(from, until int64, limit int) (out []ageRecord, err error) {
 	visit := func(k, v []byte) bool {
 		d := decoder{b: v}
@@ -72,7 +73,8 @@ func (m *Machine) listAgeRecords(from, until int64, limit int) (out []ageRecord,
 	return out, err
 }
 
-// storeRemainingAges keeps what was not taken off the record.
+// storeRemainingAges writes the record without the popped repositories, or deletes it if it is
+// empty.
 func (m *Machine) storeRemainingAges(a *ageRecord) {
 	if len(a.names) == 0 {
 		m.eff.delete(a.key)

@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// readAheadDivisor is which part of the memory for repositories ReadAhead may fill.
+// readAheadDivisor limits ReadAhead to a quarter of the repository cache.
 const readAheadDivisor = 4
 
-// ReadAhead loads what the next grants of a group's lanes will ask for: repositories,
-// lanes and the first packets' places. Lanes that waited are in no memory, and one by
-// one each of their records costs a search through the whole state. It decides and
-// changes nothing. What cannot be read is left to whoever needs it, and is told of it.
+// ReadAhead caches the records that the next grants of these lanes will read: the repositories, the
+// lanes and their first runs. Lanes that have waited long are not cached, and a separate lookup of
+// each record would search the whole state. ReadAhead decides nothing and writes nothing. It
+// ignores read errors: the call that needs the record reports them.
 func (m *Machine) ReadAhead(id GroupID, lanes []LaneEvent) {
 	g := m.group(id)
 	if _, near := m.state.(NearReader); g == nil || !near {
@@ -24,14 +24,14 @@ func (m *Machine) ReadAhead(id GroupID, lanes []LaneEvent) {
 		}
 	}
 	names = names[:min(len(names), m.repos.maxRepos/readAheadDivisor, m.repos.maxBytes/readAheadDivisor/(repoCost+laneCost))]
-	slices.SortFunc(names, cmp.Compare) // about the order of their keys
+	slices.SortFunc(names, cmp.Compare) // approximately the order of their keys
 	defer func() {
 		m.repos.trim()
 		clear(names)
 		m.readAheadNames = names[:0]
 	}()
 	defer m.useNearReader()()
-	for _, load := range [...]func(*repo) error{ // a table at a time, as it lies
+	for _, load := range [...]func(*repo) error{ // one table after the other, in key order
 		func(*repo) error { return nil },
 		func(r *repo) error { _, err := m.loadLane(g, r); return err },
 		func(r *repo) error { return m.cacheNextRun(g, r) },
@@ -48,7 +48,8 @@ func (m *Machine) ReadAhead(id GroupID, lanes []LaneEvent) {
 	}
 }
 
-// useNearReader has all reads go through one cursor, where the state has such, until done is called.
+// useNearReader sends all reads through one iterator until done is called, if the state supports
+// that.
 func (m *Machine) useNearReader() (done func()) {
 	base, ok := m.state.(NearReader)
 	if !ok {
@@ -62,7 +63,7 @@ func (m *Machine) useNearReader() (done func()) {
 	}
 }
 
-// cacheNextRun has the lane's window hold the packets that would be granted next.
+// cacheNextRun loads the packets of the lane's next grant into its run cache.
 func (m *Machine) cacheNextRun(g *group, r *repo) error {
 	l, err := m.loadLane(g, r)
 	if err != nil || l.token != 0 || l.isHalted() {

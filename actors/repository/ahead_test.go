@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// What was read ahead is not read again: neither when a leader looks at the lanes, nor
-// when they are granted.
+// Records that were read ahead are not read again, neither by the leader's queries nor by the
+// grants.
 func TestReadAhead(t *testing.T) {
 	const lanes = 20
 	c := newCluster(t)

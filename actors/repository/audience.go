@@ -2,16 +2,17 @@ package repository
 
 import "fmt"
 
-// publishGroups is whom the packets of a publish command concern. There may be a thousand groups, and most of them asleep:
-// to go through all of them for each packet would cost more than the packet.
+// publishGroups lists the groups that a publish command affects. There may be a thousand groups,
+// most of them dormant, and visiting all of them for each packet would cost more than the packet.
 type publishGroups struct {
-	active           []*group // whose lanes may run once packets come
-	lateStart        []*group // of these, those that start at the end or at a time
-	withVariantMatch []*group // whose variant looks into packets
-	partlyCounted    []*group // for whom not all of the packets wait
+	active           []*group // groups whose lanes may become ready through new packets
+	lateStart        []*group // active groups that start at the end or at a time
+	withVariantMatch []*group // active groups whose variant matches packet metadata
+	partlyCounted    []*group // groups that do not count every new packet as waiting
 }
 
-// selectPublishGroups finds the audience of a publish command. Groups change between commands only.
+// selectPublishGroups fills m.publishGroups for one publish command. Groups change only between
+// commands.
 func (m *Machine) selectPublishGroups() {
 	a := &m.publishGroups
 	*a = publishGroups{a.active[:0], a.lateStart[:0], a.withVariantMatch[:0], a.partlyCounted[:0]}
@@ -33,20 +34,22 @@ func (m *Machine) selectPublishGroups() {
 	}
 }
 
-// isDormant says that none of the group's lanes needs to be found, as nobody works for it: its index has what was there
-// when it went to rest, or nothing. The first backfill wakes it.
+// isDormant reports whether the group's ready index is not maintained, because the group has no
+// workers. The index is then empty or as it was when the group became dormant. The first backfill
+// command makes the group active.
 func (g *group) isDormant() bool {
 	return g.backfill != nil && len(g.backfill) == 0 && g.canBeDormant()
 }
 
-// canBeDormant says whether a packet may leave the group's lane as it is. Of the others some have a record in each lane in any
-// case, and some find by their index whose time to live is over.
+// canBeDormant reports whether a publish may skip the group's lanes. A group with a late start or a
+// variant match must write lane records, and a group with a time to live finds expired packets
+// through its ready index.
 func (g *group) canBeDormant() bool {
 	return g.cfg.Start == StartEarliest && g.cfg.Variant.MatchName == "" && g.cfg.TimeToLiveMs == 0
 }
 
-// applyDormant sends a group to sleep that nobody works for: packets cost it nothing from now on. Who works for it again has its
-// repositories looked at once more, as for a new group.
+// applyDormant makes a group without workers dormant, so that new packets cost nothing for it. When
+// a worker returns, a backfill visits all repositories again, as for a new group.
 func (m *Machine) applyDormant(body []byte) error {
 	d := decoder{b: body}
 	g := m.group(GroupID(d.uvarint()))
@@ -59,7 +62,7 @@ func (m *Machine) applyDormant(body []byte) error {
 	return nil
 }
 
-// waitingCounts counts the packets that wait for a group.
+// waitingCounts returns how many packets wait for a group, by priority.
 func (m *Machine) waitingCounts(g *group) (n [Ranks]uint64) {
 	for rank := range n {
 		n[rank] = m.stats.accepted[rank] - g.notWaiting[rank]
@@ -67,18 +70,19 @@ func (m *Machine) waitingCounts(g *group) (n [Ranks]uint64) {
 	return n
 }
 
-// addWaiting has n packets more wait for a group.
+// addWaiting raises the group's count of waiting packets by n.
 func (m *Machine) addWaiting(g *group, rank Rank, n uint64) {
 	g.notWaiting[rank], g.dirty = g.notWaiting[rank]-n, true
 }
 
-// subtractWaiting has n packets less wait for a group.
+// subtractWaiting lowers the group's count of waiting packets by n, but not below 0.
 func (m *Machine) subtractWaiting(g *group, rank Rank, n uint64) {
 	g.notWaiting[rank] += min(n, m.stats.accepted[rank]-g.notWaiting[rank])
 	g.dirty = true
 }
 
-// Awake counts the groups of which each packet of an idle repository changes a lane: so much it costs to apply one.
+// Awake counts the groups that are not dormant. A packet for an idle repository changes one lane in
+// each of them, so this is a measure of its cost in Apply.
 func (m *Machine) Awake() (n int) {
 	for _, g := range m.groups {
 		if !g.isDormant() {
@@ -88,8 +92,9 @@ func (m *Machine) Awake() (n int) {
 	return n
 }
 
-// MayRest lists the groups that AddRest would send to sleep: not those in the midst of a backfill, which would begin anew
-// each time that somebody works for the group, and never come to the last repositories.
+// MayRest lists the groups that AddRest would make dormant. It omits groups with a backfill in
+// progress: that backfill would restart whenever a worker returns, and might never reach the last
+// repositories.
 func (m *Machine) MayRest() (list []GroupID) {
 	for _, g := range m.groups {
 		if g.backfill == nil && g.canBeDormant() {
@@ -99,8 +104,8 @@ func (m *Machine) MayRest() (list []GroupID) {
 	return list
 }
 
-// Unindexed lists the groups whose backfill is to go on though nobody works for them: it has begun, or packets have a time
-// to live, which ends for those in the index.
+// Unindexed lists the groups whose backfill must continue even without workers: it has already
+// started, or the group has a time to live, which is enforced through the ready index.
 func (m *Machine) Unindexed() (list []GroupID) {
 	for _, g := range m.groups {
 		if g.backfill != nil && (len(g.backfill) > 0 || g.cfg.TimeToLiveMs != 0) {
@@ -110,5 +115,6 @@ func (m *Machine) Unindexed() (list []GroupID) {
 	return list
 }
 
-// packetWeight is what a packet that ends counts for in the limits of a command: it ends in each group.
+// packetWeight is how much one expired or swept packet counts towards a command's limit. It grows
+// with the number of groups, because the packet ends in each of them.
 func (m *Machine) packetWeight() int { return 1 + len(m.groups)/16 }

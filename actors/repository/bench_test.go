@@ -8,10 +8,9 @@ import (
 	"github.com/waystation/waystation/messages/envelope"
 )
 
-// BenchmarkPublish is Apply of entries of packets of 1 KiB, as natural batching
-// makes them under load: a few packets each of many repositories, or long runs of
-// few; with positions, with ids, or with positions of two producers that take turns,
-// so that no run of their numbers goes on. One op is one packet.
+// BenchmarkPublish applies entries of 1 KiB packets as batching produces them under load: a few
+// packets each of many repositories, or long runs of few. The packets have positions, ids, or
+// positions of two alternating producers, whose ranges then have length 1. One op is one packet.
 func BenchmarkPublish(b *testing.B) {
 	for _, shape := range []struct{ repos, each int }{{64, 1}, {64, 4}, {8, 30}} {
 		for _, kind := range []string{"positions", "ids", "turns"} {
@@ -63,11 +62,9 @@ func benchmarkPublish(b *testing.B, repos, each int, kind string) {
 	b.ReportMetric(float64(g.state.gets+g.state.scans)/float64(pos)/float64(repos), "reads/op")
 }
 
-// BenchmarkGrantSettle is the way out: entries that settle the leases of 64 lanes
-// and grant each its next batch, over 1,000 repositories. With "behind" the lanes
-// have a long backlog; else the entry in front, which is not counted, has just
-// published what is granted.
-// One op is one packet that is settled.
+// BenchmarkGrantSettle applies entries that settle 64 leases and grant each lane its next batch,
+// over 1,000 repositories. With "behind" the lanes have a long backlog. Otherwise an untimed entry
+// has just published the granted packets. One op is one settled packet.
 func BenchmarkGrantSettle(b *testing.B) {
 	for _, batch := range []int{32, 4} {
 		for _, behind := range []bool{false, true} {
@@ -188,8 +185,8 @@ func benchmarkGrantSettle(b *testing.B, batch int, behind bool) {
 	b.ReportMetric(float64(ops)/float64(settled), "writes/op")
 }
 
-// BenchmarkManyRepositories is what Apply costs for a packet whose repository is one of a million, drawn at random. Most
-// are not in the cache, all of them on the shelf. One op is one packet.
+// BenchmarkManyRepositories applies packets for random repositories out of a million. Most are not
+// in the repository cache, but all are in the record cache. One op is one packet.
 func BenchmarkManyRepositories(b *testing.B) {
 	const repos, entry = 1_000_000, 64
 	b.StopTimer()
@@ -224,13 +221,13 @@ func BenchmarkManyRepositories(b *testing.B) {
 			b.Fatal(err)
 		}
 		for i := range g.eff.Results.Publish {
-			if x := &g.eff.Results.Publish[i]; x.Code != OK && x.Code != UnknownProducer { // a few had to leave the shelf for another one
+			if x := &g.eff.Results.Publish[i]; x.Code != OK && x.Code != UnknownProducer { // a few were overwritten in the record cache
 				b.Fatalf("publish: %+v", x)
 			}
 		}
 	}
 	var batch []int
-	for r := range repos { // the state has none of them: all that is asked for is in memory
+	for r := range repos { // the state stays empty: all reads are served from memory
 		if batch = append(batch, r); len(batch) == entry {
 			publish(batch)
 			batch = batch[:0]
@@ -251,8 +248,8 @@ func BenchmarkManyRepositories(b *testing.B) {
 	b.ReportMetric(float64(g.state.gets-before)/float64(b.N), "gets/op")
 }
 
-// BenchmarkGroups is Apply of packets to repositories that are new, where there are some groups: all that a packet costs for
-// groups that have looked for packets once. One op is one packet.
+// BenchmarkGroups applies packets for new repositories with several groups, to measure the cost per
+// active group. One op is one packet.
 func BenchmarkGroups(b *testing.B) {
 	for _, groups := range []int{1, 10, 100, 300} {
 		b.Run(fmt.Sprintf("groups=%d", groups), func(b *testing.B) {

@@ -6,12 +6,12 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// bloom is a filter over the ids of one bucket: blocked (one cache line an id,
-// after Putze, Sanders and Singler 2007), growing by segments of twice the size.
-// It only spares point reads; Apply decides the same without it.
+// bloom is a blocked Bloom filter (one cache line per key, after Putze, Sanders and Singler 2007).
+// It grows by adding a segment of twice the size. It only saves point reads: Apply decides the same
+// without it.
 type bloom struct {
 	segments      []bloomSegment
-	firstCapacity int // ids that the first segment is for
+	firstCapacity int // keys in the first segment
 	keys          int
 }
 
@@ -23,26 +23,27 @@ type bloomSegment struct {
 type bloomBlock [8]uint64
 
 const (
-	minSegmentKeys  = 1 << 12 // ids in the first segment, at least
-	maxSegmentKeys  = 1 << 22 // more would take Apply some ms to make
-	bloomBitsPerKey = 16      // per id: ~0.2 % false positives with six probes in a block of 512 bits
+	minSegmentKeys  = 1 << 12
+	maxSegmentKeys  = 1 << 22 // allocating more would stall Apply for milliseconds
+	bloomBitsPerKey = 16      // ~0.2 % false positives with six probes in a block of 512 bits
 	bloomProbes     = 6
 )
 
-// newBloom makes a filter that has one segment for as many ids as are expected:
-// each one more is another cache line to look at, for every id that comes.
+// newBloom returns a filter whose first segment fits the expected number of keys. Each additional
+// segment costs every lookup one more cache line.
 func newBloom(expected int) *bloom {
 	return &bloom{firstCapacity: min(max(expected, minSegmentKeys), maxSegmentKeys)}
 }
 
-// hashKeySuffix is over the end of an id's key: what follows the bucket.
+// hashKeySuffix hashes the end of a key: from idHashOffset for an id, from repoHashOffset for a
+// repository.
 func hashKeySuffix(tail []byte) uint64 { return xxhash.Sum64(tail) }
 
 func newBloomSegment(ids int) bloomSegment {
 	return bloomSegment{blocks: make([]bloomBlock, (ids*bloomBitsPerKey+511)/512), free: ids}
 }
 
-// add says whether the filter takes more memory than before.
+// add inserts a hash and reports whether the filter allocated a new segment.
 func (f *bloom) add(h uint64) (grown bool) {
 	n := len(f.segments)
 	if n == 0 || f.segments[n-1].free == 0 {
@@ -59,7 +60,7 @@ func (f *bloom) add(h uint64) (grown bool) {
 	return grown
 }
 
-// addAll adds ids as a segment of their own, in front.
+// addAll inserts the hashes as a separate, first segment.
 func (f *bloom) addAll(hashes []uint64) {
 	if len(hashes) == 0 {
 		return
@@ -72,9 +73,9 @@ func (f *bloom) addAll(hashes []uint64) {
 	f.keys += len(hashes)
 }
 
-// merge takes over the ids of another filter.
+// merge takes over the segments of another filter.
 func (f *bloom) merge(other *bloom) {
-	f.segments = append(other.segments, f.segments...) // the last one is still being filled
+	f.segments = append(other.segments, f.segments...) // f's last segment stays last: it is still being filled
 	f.keys += other.keys
 }
 

@@ -5,40 +5,39 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// repoCache keeps the repositories that were used last, bounded by count and by
-// the memory that they take. It evicts between entries only: within one, its
-// objects are the overlay.
+// repoCache holds recently used repositories, limited by count and by bytes. It evicts only between
+// entries, because during an entry its objects hold that entry's uncommitted changes.
 //
-// Who is used stays where it is in the list, and is marked: to move it would touch
-// its neighbours, whose memory is far away. One that is marked when its turn to go
-// comes begins anew instead (Corbató's CLOCK).
+// Eviction uses Corbató's CLOCK algorithm. A hit only sets a flag: moving the repository in the
+// list would cause cache misses on its neighbours. A flagged repository gets a second chance when
+// it reaches the end of the list.
 //
-// Once it is full, whoever comes only passes, back to the shelf, unless it was there a
-// moment ago. Where there are very many repositories, hardly one is used again before
-// it would have to go, and to make room for it costs more than to bring it back.
+// When the cache is full, a newly loaded repository is transient: the next trim returns it to the
+// record cache, unless it was evicted only recently. With very many repositories, hardly any is
+// used again before its eviction, and making room for it costs more than loading it again.
 type repoCache struct {
 	byName   hashtable.Table[repo]
-	clock    repo  // sentinel: list.next is the newest
-	lastUsed *repo // that was used
+	clock    repo // sentinel of the list: clock.next is the newest
+	lastUsed *repo
 	maxRepos int
-	maxBytes int // bytes
+	maxBytes int
 	bytes    int
 
-	records   recordCache // of those that went
+	records   recordCache // encoded records of evicted repositories
 	recordBuf []byte
-	transient []*repo // that came since the last trim, and found no room
-	freeRepos []*repo // memory of those that passed
+	transient []*repo // added to the full cache since the last trim
+	freeRepos []*repo // evicted transient repositories, for reuse
 }
 
-// What things take in memory, in bytes, about.
+// Approximate memory sizes, in bytes.
 const (
 	repoCost     = 464
 	laneCost     = 480
 	producerCost = 176
-	positionCost = 24 // a run of positions
+	positionCost = 24 // one positionRange
 )
 
-// maxFreeRepos is how many that passed leave their memory to others: about as many as an entry has.
+// maxFreeRepos limits freeRepos to about the number of repositories in one entry.
 const maxFreeRepos = 1024
 
 func newRepoCache(limit, budget, recordBytes int) *repoCache {
@@ -51,7 +50,7 @@ func (c *repoCache) peek(id []byte) *repo {
 	return c.byName.Find(hashtable.Hash(id), func(r *repo) bool { return r.id == string(id) })
 }
 
-// get is peek for who uses the repository.
+// get is like peek, and also marks the repository as used.
 func (c *repoCache) get(id []byte) *repo {
 	r := c.peek(id)
 	if r != nil {
@@ -65,7 +64,7 @@ func (c *repoCache) pushFront(r *repo) {
 	r.prev.next, r.next.prev = r, r
 }
 
-// allocate is memory for a repository: a new one's, or that of one that passed.
+// allocate returns an empty repo, and reuses an evicted one if possible.
 func (c *repoCache) allocate(hash uint64, id []byte) *repo {
 	n := len(c.freeRepos)
 	if n == 0 {
@@ -77,7 +76,7 @@ func (c *repoCache) allocate(hash uint64, id []byte) *repo {
 	return r
 }
 
-// isFull says that another one needs the place of one that is there, or nearly so.
+// isFull reports whether the cache is at its count limit or close to its byte limit.
 func (c *repoCache) isFull() bool {
 	return c.byName.Len() >= c.maxRepos || c.bytes > c.maxBytes-c.maxBytes/16
 }
@@ -93,8 +92,8 @@ func (c *repoCache) put(r *repo) {
 	c.charge(r, repoCost+2*len(r.id))
 }
 
-// charge adds to what a repository takes; who still holds one that was evicted is
-// done with it soon.
+// charge adds bytes to a repository's memory cost. It ignores an evicted repository, which its user
+// will soon drop.
 func (c *repoCache) charge(r *repo, bytes int) {
 	if r.next != nil {
 		r.cost += bytes
@@ -102,12 +101,13 @@ func (c *repoCache) charge(r *repo, bytes int) {
 	}
 }
 
-// maxProducersCached bounds what one repository's cache entry holds: every
-// process that ever sent is a producer.
+// maxProducersCached limits the producers cached for one repository. Every process that ever
+// published is a producer.
 const maxProducersCached = 64
 
-// trim evicts what is over the limits; and the producers of the repository that was
-// used last, when these are too many: sooner or later that is each one.
+// trim evicts repositories until the cache is within its limits. It also clears the cached
+// producers of the last used repository if there are too many. Every repository is the last used
+// one sooner or later.
 func (c *repoCache) trim() {
 	if r := c.lastUsed; r != nil && len(r.producers.others) > maxProducersCached {
 		for _, p := range r.producers.others {
@@ -131,7 +131,8 @@ func (c *repoCache) trim() {
 	}
 }
 
-// canEvictEarly says that nothing is lost with the repository but its record.
+// canEvictEarly reports whether a transient repository may be evicted at once: its record holds all
+// that is cached of it, and it was not evicted recently.
 func (r *repo) canEvictEarly() bool {
 	return r.stored && !r.evictedRecently && len(r.lanes) == 0 && len(r.producers.others) == 0
 }
@@ -146,8 +147,8 @@ func (c *repoCache) evict(r *repo) {
 	}
 }
 
-// prefetchVictims has fetched from memory what will be needed of those that go next, one thing after the other. Where
-// the list ends it asks for what is of no use.
+// prefetchVictims prefetches the memory that the next evictions will touch, one pointer level per
+// call. At the end of the list it prefetches useless addresses, which is harmless.
 func (c *repoCache) prefetchVictims(next *repo) {
 	c.records.prefetchSlot(next.filterHash)
 	next = next.prev
@@ -157,9 +158,10 @@ func (c *repoCache) prefetchVictims(next *repo) {
 	prefetch.Object(next.prev)
 }
 
-// nextVictim is the one to go: near the list's end, the first that was not used since it was put there.
+// nextVictim returns the repository to evict: the oldest one that was not used since it was put at
+// the front of the list.
 func (c *repoCache) nextVictim() *repo {
-	for range 8 { // so that there is an end to it where all were used
+	for range 8 { // bounded, in case all repositories were used
 		r := c.clock.prev
 		if !r.referenced {
 			break
@@ -173,7 +175,7 @@ func (c *repoCache) nextVictim() *repo {
 
 func (c *repoCache) unlink(r *repo) { r.prev.next, r.next.prev = r.next, r.prev }
 
-// saveRecord keeps the record of a repository that goes, if there is room for it.
+// saveRecord copies a repository's record to the record cache, and reports whether it did.
 func (c *repoCache) saveRecord(r *repo) bool {
 	if !r.stored || r.touched {
 		return false

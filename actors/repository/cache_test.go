@@ -15,20 +15,20 @@ func (c *repoCache) names() (names []string) {
 	return names
 }
 
-// cached is a repository that the machine has in memory, or nil.
+// cached returns a repository from the cache, or nil.
 func (m *Machine) cached(id string) *repo { return m.repos.peek([]byte(id)) }
 
 func (c *repoCache) add(id string) { c.put(&repo{id: id, filterHash: hashKeySuffix([]byte(id))}) }
 
 func (c *repoCache) use(id string) { c.get([]byte(id)) }
 
-// What was used since the last look stays, and what was not goes.
+// A repository that was used since the last eviction pass stays, and an unused one is evicted.
 func TestCacheKeepsWhatIsUsed(t *testing.T) {
 	c := newRepoCache(4, 1<<30, 0)
 	for i := range 4 {
 		c.add(fmt.Sprint(i))
 	}
-	c.add("4") // all were new: the oldest goes, and the others have no mark any more
+	c.add("4") // all were flagged: the oldest is evicted, and the others lose their flags
 	c.trim()
 	if got, want := c.names(), []string{"1", "2", "3", "4"}; !slices.Equal(got, want) {
 		t.Fatalf("%v are kept, want %v", got, want)
@@ -46,7 +46,7 @@ func TestCacheKeepsWhatIsUsed(t *testing.T) {
 	}
 }
 
-// Whatever is used, an eviction looks at a few, and comes to an end.
+// An eviction examines only a few repositories, even if all were used.
 func TestCacheFullOfUsed(t *testing.T) {
 	const limit = 100
 	c := newRepoCache(limit, 1<<30, 0)
@@ -62,7 +62,7 @@ func TestCacheFullOfUsed(t *testing.T) {
 	}
 }
 
-// A cache that has room for one repository is of use all the same.
+// A cache with room for one repository still works.
 func TestCacheOfOne(t *testing.T) {
 	c := newRepoCache(1, 1, 0)
 	for _, id := range []string{"a", "b", "c"} {
@@ -74,7 +74,7 @@ func TestCacheOfOne(t *testing.T) {
 	}
 }
 
-// load is what the machine does with a repository that has a record.
+// load adds a repository with a record, as the Machine does.
 func (c *repoCache) load(id string) *repo {
 	hash := hashKeySuffix([]byte(id))
 	if r := c.get([]byte(id)); r != nil {
@@ -87,7 +87,8 @@ func (c *repoCache) load(id string) *repo {
 	return r
 }
 
-// A full cache keeps who it has, until another one comes again soon. Nobody passes who would leave more than a record.
+// A full cache keeps its repositories, unless a transient one returns soon. A repository with more
+// cached than its record is not evicted early.
 func TestCachePasses(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
@@ -123,7 +124,7 @@ func TestCachePasses(t *testing.T) {
 	}
 }
 
-// Whoever comes again only after many others passes again.
+// A repository that returns only after many others is transient again.
 func TestCacheForgetsWhoCame(t *testing.T) {
 	c := newRepoCache(1, 1<<30, shardBytes)
 	for _, id := range []string{"a", "b"} {

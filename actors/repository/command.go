@@ -7,8 +7,8 @@ import (
 	"github.com/waystation/waystation/messages/envelope"
 )
 
-// An entry's body is a row of commands: kind u8, version u8, length u32 (little
-// endian), then the command. The numbers are stored: never reuse one.
+// An entry's body is a sequence of commands. Each has a header (kind u8, version u8, length u32
+// little endian) and a body. The numbers are stored in the log: never reuse one.
 const (
 	cmdPublish     = 1
 	cmdGrant       = 2
@@ -24,7 +24,7 @@ const (
 	cmdPark        = 12
 	cmdDropGroup   = 13
 	cmdRemove      = 14
-	cmdGrantInTurn = 15 // a grant in turn: a node that knows no turns stops at it
+	cmdGrantInTurn = 15 // a separate kind, so that a node without Grant.InTurn stops instead of diverging
 	cmdDormant     = 16
 	commandHeader  = 6
 	version1       = 1
@@ -37,14 +37,14 @@ const (
 	packetHasID        = 1 << 3
 	packetHasTTL       = 1 << 4
 	packetHasDelay     = 1 << 5
-	packetSameProducer = 1 << 6 // producer and epoch as in the packet before
-	packetNeedsRepo    = 1 << 7 // in entries alone: see PublishItem.Existing
+	packetSameProducer = 1 << 6 // producer and epoch are those of the previous packet
+	packetNeedsRepo    = 1 << 7 // only in entries: see PublishItem.Existing
 )
 
-// PublishItem is one packet as a command carries it. Its slices are copied.
+// PublishItem is one packet of a publish command. AddPacket copies its slices.
 type PublishItem struct {
 	Raw            []byte // the packet's protobuf bytes, as sent
-	Tail           []byte // appended to Raw, so that a missing checksum needs no copy
+	Tail           []byte // appended to Raw, so that adding a missing checksum needs no copy
 	RawCRC         uint32 // CRC-32C of Raw and Tail
 	ContentCRC     uint32
 	Rank           Rank
@@ -54,11 +54,12 @@ type PublishItem struct {
 	Sequence       uint64
 	TTLMs          uint64 // 0: none
 	DeliverAfterMs uint64
-	// Existing: the packet is refused where its repository does not exist yet. Only for partitions that judge names.
+	// Existing makes Apply refuse the packet if its repository does not exist yet. Set it only if
+	// [Machine.JudgesNames] returns true.
 	Existing bool
 }
 
-// Grant asks for a lease of one repository.
+// Grant requests a lease on one lane.
 type Grant struct {
 	Group    GroupID
 	Repo     []byte
@@ -66,33 +67,35 @@ type Grant struct {
 	MaxItems uint32
 	MaxBytes uint32
 	LeaseMs  uint32
-	// InTurn lets the lower priorities of the repository have their turns now and then,
-	// too. It costs nothing where only one waits.
+	// InTurn occasionally serves the repository's lower priorities first, so that they do not
+	// starve. It has no effect if only one priority has packets.
 	InTurn bool
-	// Worker is recorded with the lease from Level7 on; nil: it is known by Session alone.
+	// Worker is recorded with the lease from Level7 on. If it is nil, only Session identifies the
+	// worker.
 	Worker *Worker
 }
 
-// SettleKind is what a settlement says of the packet that ends its prefix.
+// SettleKind says what happens to the leased packets after a settlement's done prefix.
 type SettleKind uint8
 
 // The kinds. They are stored in the log: never renumber.
 const (
-	SettleDone    SettleKind = 0 // only a prefix is done; the lease goes on with the rest
-	SettleRetry   SettleKind = 1 // Failed failed; the lease ends
-	SettleDead    SettleKind = 2 // Failed can never succeed; the lease ends
-	SettleRelease SettleKind = 3 // the rest goes back, uncharged
-	SettleExpire  SettleKind = 4 // the lease ran out: the head failed
-	// settleRetryAfter stands for SettleRetry with a delay in the log alone. It is a
-	// kind of its own so that a node that knows no delays stops at it, instead of
-	// setting another ready time than the others.
+	SettleDone    SettleKind = 0 // the lease continues with the remaining packets
+	SettleRetry   SettleKind = 1 // the packet Settle.Failed failed; the lease ends
+	SettleDead    SettleKind = 2 // the packet Settle.Failed can never succeed; the lease ends
+	SettleRelease SettleKind = 3 // the remaining packets are returned without counting an attempt
+	SettleExpire  SettleKind = 4 // the lease expired, which counts as a failure of its first packet
+	// settleRetryAfter encodes SettleRetry with a delay in the log. It is a separate kind so that a
+	// node without delays stops, instead of computing a different ready time than the other
+	// replicas.
 	settleRetryAfter SettleKind = 5
-	// settleUncharged stands for an uncharged SettleRetry, with its delay: likewise.
+	// settleUncharged encodes an uncharged SettleRetry with its delay. It is a separate kind for
+	// the same reason.
 	settleUncharged SettleKind = 6
 )
 
-// Settle ends all or a part of a lease: first everything up to Through is done,
-// then Kind says what becomes of the rest.
+// Settle settles all or part of a lease. The packets up to Through are done, and Kind says what
+// happens to the others.
 type Settle struct {
 	Group   GroupID
 	Repo    []byte
@@ -101,26 +104,27 @@ type Settle struct {
 	Kind    SettleKind
 	Failed  Seq
 	Error   []byte
-	Results []SettleResult // results of packets that are done
-	// RetryAfterMs is the least delay of a SettleRetry, a day at most; the group's
-	// back-off counts where it is longer.
+	Results []SettleResult // of the packets that are done
+	// RetryAfterMs is the minimum delay of a SettleRetry, capped at one day. The group's back-off
+	// applies if it is longer.
 	RetryAfterMs uint64
-	// Uncharged, with SettleRetry: the attempt does not count. Only from Level6 on: see [Machine.KnowsUncharged].
+	// Uncharged makes a SettleRetry not count as an attempt. It requires Level6: see
+	// [Machine.KnowsUncharged].
 	Uncharged bool
 }
 
-// SettleResult is what a worker left with a packet that is done: a Left, encoded.
+// SettleResult is a worker's result for one packet. Result is an encoded [Left].
 type SettleResult struct {
 	Seq    Seq
 	Result []byte
 }
 
-// EntryBuilder builds one raft entry: room for the envelope, then commands. The
-// zero value is ready; Reset makes it so again.
+// EntryBuilder builds one raft entry: space for the envelope, followed by commands. Call Reset
+// before each entry.
 type EntryBuilder struct {
 	b            []byte
-	commandAt    int // where the open command's header begins
-	countAt      int // where the open repository's item count stands
+	commandAt    int // offset of the open command's header
+	countAt      int // offset of the open repository's packet count
 	packets      uint32
 	prevProducer []byte
 	prevEpoch    uint64
@@ -135,10 +139,10 @@ func (e *EntryBuilder) Reset(buf []byte) {
 	clear(e.b)
 }
 
-// Len is the entry's length so far, in bytes.
+// Len returns the entry's current length in bytes.
 func (e *EntryBuilder) Len() int { return len(e.b) }
 
-// Bytes is the entry. The builder forgets it.
+// Bytes returns the entry and hands its buffer over to the caller.
 func (e *EntryBuilder) Bytes() []byte {
 	b := e.b
 	e.b = nil
@@ -270,19 +274,18 @@ func (e *EntryBuilder) AddSettle(s *Settle) {
 	e.endCommand()
 }
 
-// AddExpire turns packets whose time to live has passed into dead letters, at
-// most limit of them.
+// AddExpire adds a command that turns at most limit packets whose time to live has passed into dead
+// letters.
 func (e *EntryBuilder) AddExpire(limit uint32) { e.addMaintenance(cmdExpire, limit) }
 
-// AddSweep ends packets and dead letters past their retention, at most limit of them.
+// AddSweep adds a command that ends at most limit packets and limit dead letters that are past
+// their retention.
 func (e *EntryBuilder) AddSweep(limit uint32) { e.addMaintenance(cmdSweep, limit) }
 
-// AddPark makes dead letters of what waits in lanes that are parked, at most limit
-// of it.
+// AddPark adds a command that turns at most limit packets of parked lanes into dead letters.
 func (e *EntryBuilder) AddPark(limit uint32) { e.addMaintenance(cmdPark, limit) }
 
-// AddHousekeep drops dedup buckets past the window and idle producers, at most
-// limit of the latter.
+// AddHousekeep adds a command that drops expired dedup buckets and at most limit idle producers.
 func (e *EntryBuilder) AddHousekeep(limit uint32) { e.addMaintenance(cmdHousekeep, limit) }
 
 func (e *EntryBuilder) addMaintenance(kind byte, limit uint32) {
@@ -291,8 +294,8 @@ func (e *EntryBuilder) addMaintenance(kind byte, limit uint32) {
 	e.endCommand()
 }
 
-// AddBackfill indexes at most limit repositories that were there before the
-// group was.
+// AddBackfill adds a command that indexes a group's lanes in at most limit repositories that the
+// group's ready index does not cover yet.
 func (e *EntryBuilder) AddBackfill(group GroupID, limit uint32) {
 	e.beginCommand(cmdBackfill)
 	e.b = binary.AppendUvarint(e.b, uint64(group))
@@ -300,29 +303,30 @@ func (e *EntryBuilder) AddBackfill(group GroupID, limit uint32) {
 	e.endCommand()
 }
 
-// AddRest ends the index of a group that nobody works for: see Machine.rest.
+// AddRest adds a command that makes a group without workers dormant: see Machine.applyDormant.
 func (e *EntryBuilder) AddRest(group GroupID) {
 	e.beginCommand(cmdDormant)
 	e.b = binary.AppendUvarint(e.b, uint64(group))
 	e.endCommand()
 }
 
-// AddConfigure sets the partition's settings; an older or equal version is ignored.
+// AddConfigure adds a command that sets the partition's settings. Apply ignores an older or equal
+// version.
 func (e *EntryBuilder) AddConfigure(c *Config) {
 	e.beginCommand(cmdConfigure)
 	e.b = c.Append(e.b)
 	e.endCommand()
 }
 
-// AddSetGroup makes a group known to the partition, or changes it; an older or
-// equal version is ignored.
+// AddSetGroup adds a command that creates or updates a group in the partition. Apply ignores an
+// older or equal version.
 func (e *EntryBuilder) AddSetGroup(c *GroupConfig) {
 	e.beginCommand(cmdSetGroup)
 	e.b = c.Append(e.b)
 	e.endCommand()
 }
 
-// AddFence refuses every lower epoch of a producer from now on.
+// AddFence adds a command after which all lower epochs of a producer are refused.
 func (e *EntryBuilder) AddFence(producer []byte, epoch uint64) {
 	e.beginCommand(cmdFence)
 	e.b = appendBytes(e.b, producer)
@@ -330,7 +334,8 @@ func (e *EntryBuilder) AddFence(producer []byte, epoch uint64) {
 	e.endCommand()
 }
 
-// eachCommand walks an entry's commands. off is the command body's offset in the entry.
+// eachCommand visits an entry's commands in order. off is the offset of the command's body in the
+// entry.
 func eachCommand(data []byte, visit func(kind byte, body []byte, off int) error) error {
 	for off := envelope.Size; off < len(data); {
 		if len(data)-off < commandHeader {

@@ -1,7 +1,7 @@
 package repository
 
-// ApplyConf applies an entry that changes which replicas the partition has:
-// nothing but the applied index and conf, which is opaque here.
+// ApplyConf applies an entry that changes the partition's raft configuration. It writes only the
+// applied index and conf, which is opaque to this package.
 func (m *Machine) ApplyConf(index uint64, conf []byte, eff *Effects) error {
 	if err := m.Apply(index, 0, nil, eff); err != nil {
 		return err
@@ -10,27 +10,27 @@ func (m *Machine) ApplyConf(index uint64, conf []byte, eff *Effects) error {
 	return nil
 }
 
-// ConfKey is the key of what ApplyConf stored.
+// ConfKey returns the key under which ApplyConf stores the raft configuration.
 func (m *Machine) ConfKey() []byte { return cloneKey(m.keyMeta(metaRaftConf)) }
 
-// KeyRange bounds all keys of the partition: [lower, upper).
+// KeyRange returns the range [lower, upper) of all keys of the partition.
 func (m *Machine) KeyRange() (lower, upper []byte) { return KeyRange(m.partition) }
 
-// KeyRange bounds all keys of partition p: [lower, upper).
+// KeyRange returns the range [lower, upper) of all keys of partition p.
 func KeyRange(p PartitionID) (lower, upper []byte) {
 	lower = []byte{byte(p >> 8), byte(p)}
 	return lower, prefixEnd(lower)
 }
 
-// SpillRange bounds the keys of the payloads that partition p has copied out of the log: [lower, upper).
+// SpillRange returns the key range [lower, upper) of partition p's spilled payloads.
 func SpillRange(p PartitionID) (lower, upper []byte) {
 	lower, _ = KeyRange(p)
 	lower = append(lower, tableSpill)
 	return lower, prefixEnd(lower)
 }
 
-// PositionKeys are the keys of the applied index and of what ApplyConf stored of
-// partition p: what there is to know of its place in the log without a Machine.
+// PositionKeys returns the keys of partition p's applied index and raft configuration, for callers
+// that have no Machine.
 func PositionKeys(p PartitionID) (applied, conf []byte) {
 	lower, _ := KeyRange(p)
 	return append(append([]byte{}, lower...), tableMeta, metaApplied), append(append([]byte{}, lower...), tableMeta, metaRaftConf)

@@ -7,9 +7,9 @@ import (
 	"fmt"
 )
 
-// Config is what Apply needs to know of the cluster's settings. It reaches the
-// partition as a command in its own log: two nodes with different flags would
-// else delete different packets. Times are milliseconds.
+// Config holds the cluster settings that Apply uses. It reaches the partition as a command in the
+// partition's own log. Otherwise two nodes with different flags would delete different packets.
+// Times are milliseconds.
 type Config struct {
 	Version             uint64
 	FeatureLevel        uint64
@@ -20,9 +20,9 @@ type Config struct {
 	BacklogPackets      uint64 // of one repository
 	BacklogBytes        uint64 // of one repository
 	ResultTTLMs         uint64
-	IndexFloor          uint64 // reserved for restore: numbers and tokens stay above it
-	ProducerWindowItems uint64 // positions whose receipts are kept
-	RetentionBytes      uint64 // of the partition; 0: none
+	IndexFloor          uint64 // reserved for restore: sequences and tokens stay above it
+	ProducerWindowItems uint64 // how many positions of a producer keep their receipts
+	RetentionBytes      uint64 // of the partition; 0: no limit
 }
 
 const (
@@ -32,7 +32,7 @@ const (
 	day    = 24 * hour
 )
 
-// DefaultConfig is the contract's defaults.
+// DefaultConfig returns the documented default settings.
 func DefaultConfig() Config {
 	return Config{
 		Version: 1, FeatureLevel: Level7,
@@ -49,8 +49,7 @@ func (c *Config) Append(b []byte) []byte {
 	return b
 }
 
-// Decode reads what Append wrote. Fields that an older version did not know keep
-// their defaults.
+// Decode reads what Append wrote. Fields that an older build did not write keep their defaults.
 func (c *Config) Decode(b []byte) error {
 	*c = DefaultConfig()
 	d := decoder{b: b}
@@ -73,7 +72,7 @@ func (c *Config) fields() []*uint64 {
 	}
 }
 
-// Validate joins everything that is wrong with c.
+// Validate returns all errors in c, joined.
 func (c *Config) Validate() error {
 	var errs []error
 	if c.DedupWindowMs < minute || c.DedupWindowMs > 7*day {
@@ -101,26 +100,26 @@ type GroupConfig struct {
 	LeaseMs       uint64
 	MaxBatch      uint64
 	Start         Start
-	StartMs       int64 // of StartTime, in log time
+	StartMs       int64 // for StartTime, in log time
 	OrderPolicy   OrderPolicy
-	ResultTTLMs   uint64    // how long results are kept; 0: as the partition's settings say
-	KindTTLs      []KindTTL // of packets of these kinds; each once, in their order
+	ResultTTLMs   uint64    // how long results are kept; 0: use Config.ResultTTLMs
+	KindTTLs      []KindTTL // overrides of ResultTTLMs by packet kind; sorted, without duplicates
 	Variant       Variant
-	Dispatch      // how its packets get to its workers
+	Dispatch
 }
 
-// OrderPolicy says what becomes of a lane's order when a packet of it failed for
-// good. What ends with its time to live or its retention is passed in any case.
+// OrderPolicy says what happens to a lane when one of its packets fails permanently. A packet that
+// ends by its time to live or by retention is always skipped.
 type OrderPolicy uint8
 
 // The policies. They are stored: never renumber.
 const (
-	OrderSkip  OrderPolicy = 0 // the lane goes on with the next packet
-	OrderBlock OrderPolicy = 1 // it waits until the dead letter is redriven or discarded
-	OrderPark  OrderPolicy = 2 // what waits in it becomes dead letters too; later packets run
+	OrderSkip  OrderPolicy = 0 // the lane continues with the next packet
+	OrderBlock OrderPolicy = 1 // the lane waits until the dead letter is redriven or discarded
+	OrderPark  OrderPolicy = 2 // the waiting packets become dead letters too; later packets are delivered
 )
 
-// String is the policy as the API names it.
+// String returns the policy's name in the API.
 func (p OrderPolicy) String() string {
 	switch p {
 	case OrderSkip:
@@ -133,7 +132,7 @@ func (p OrderPolicy) String() string {
 	return fmt.Sprintf("policy(%d)", uint8(p))
 }
 
-// DefaultGroupConfig is the contract's defaults.
+// DefaultGroupConfig returns the documented default settings of a group.
 func DefaultGroupConfig(name string) GroupConfig {
 	return GroupConfig{
 		Name: name, Version: 1, MaxAttempts: 5,
@@ -177,9 +176,8 @@ func (c *GroupConfig) fields() []*uint64 {
 	}
 }
 
-// backoff is the delay before attempt failed+1, in milliseconds: base·factorⁿ,
-// capped, with jitter. The jitter comes from the lease's token, so that every
-// replica draws the same.
+// backoff returns the delay before attempt failed+1, in milliseconds: base·factorⁿ, capped, with
+// jitter. The seed is the lease token, so that every replica computes the same jitter.
 func (c *GroupConfig) backoff(failed uint32, seed uint64) int64 {
 	delay := float64(c.BackoffBaseMs)
 	limit := float64(c.BackoffMaxMs)

@@ -5,18 +5,18 @@ import (
 	"fmt"
 )
 
-// deadRecord is a dead letter: where the packet lies, and why it ended here.
+// deadRecord is a stored dead letter: the payload's location, and why the group gave the packet up.
 type deadRecord struct {
 	reason      Reason
 	rank        Rank
 	attempts    uint32
 	atMs        int64
 	acceptedMs  int64
-	redriveOf   Seq // the dead letter that it was redriven from; 0: it was published
+	redriveOf   Seq // the dead letter that it was redriven from; 0: never redriven
 	ref         Ref
 	failures    failureHistory
-	earlierSeqs []Seq // numbers that it had before of, newest first
-	readyMs     int64 // its delivery time, if that was still to come; 0: none
+	earlierSeqs []Seq // its sequences before redriveOf, newest first
+	readyMs     int64 // its delivery time, if that was still in the future; 0: none
 }
 
 func (x *deadRecord) append(b []byte) []byte {
@@ -46,8 +46,8 @@ func (x *deadRecord) decode(b []byte) error {
 	return d.err
 }
 
-// addDeadLetter makes a packet the group's dead letter; h is what is known of its attempts.
-// The caller moves the cursor.
+// addDeadLetter stores a packet as a dead letter of the group. h holds the packet's attempts. The
+// caller advances the cursor.
 func (m *Machine) addDeadLetter(g *group, r *repo, rank Rank, x *storedPacket, reason Reason, h *headAttempts) {
 	seq := x.info.seq
 	dead := deadRecord{
@@ -82,8 +82,7 @@ func (m *Machine) loadDead(gid GroupID, repo string, seq Seq) (x deadRecord, ok 
 	return x, true, nil
 }
 
-// deleteDeadLetter deletes a dead letter. What it refers to stays if something else refers
-// to it too.
+// deleteDeadLetter deletes a dead letter, and its payload if that was the last reference.
 func (m *Machine) deleteDeadLetter(g *group, repo string, seq Seq, x *deadRecord) {
 	m.eff.delete(m.keyDead(g.cfg.ID, repo, seq))
 	m.eff.delete(m.keyDeadAge(x.atMs, g.cfg.ID, repo, seq))
@@ -92,7 +91,7 @@ func (m *Machine) deleteDeadLetter(g *group, repo string, seq Seq, x *deadRecord
 	g.dirty = true
 }
 
-// sweepDead deletes dead letters past their own retention.
+// sweepDead deletes at most limit dead letters that are past the dead letter retention.
 func (m *Machine) sweepDead(limit int) error {
 	list, err := m.listDue(tableDeadAge, m.logTimeMs-int64(m.cfg.DeadRetentionMs), limit)
 	if err != nil {
@@ -128,7 +127,7 @@ func (m *Machine) sweepDead(limit int) error {
 	return nil
 }
 
-// sweepDeadOfDeleted deletes a dead letter of a deleted group, whose lanes nobody looks at.
+// sweepDeadOfDeleted deletes a dead letter of a deleted group. That group's lanes need no update.
 func (m *Machine) sweepDeadOfDeleted(g *group, repo string, seq Seq) error {
 	x, ok, err := m.loadDead(g.cfg.ID, repo, seq)
 	if err == nil && ok {
@@ -137,7 +136,7 @@ func (m *Machine) sweepDeadOfDeleted(g *group, repo string, seq Seq) error {
 	return err
 }
 
-// loadDeadWithLane loads a dead letter with its lane; x is nil if there is none.
+// loadDeadWithLane loads a dead letter with its repository and lane; x is nil if there is none.
 func (m *Machine) loadDeadWithLane(g *group, name string, seq Seq) (x *deadRecord, r *repo, l *lane, err error) {
 	dead, ok, err := m.loadDead(g.cfg.ID, name, seq)
 	if err != nil || !ok {
@@ -150,7 +149,7 @@ func (m *Machine) loadDeadWithLane(g *group, name string, seq Seq) (x *deadRecor
 	return &dead, r, l, err
 }
 
-// discardDeadLetter deletes a dead letter, and lets the lane that it holds go on.
+// discardDeadLetter deletes a dead letter, and unblocks the lane if this dead letter blocks it.
 func (m *Machine) discardDeadLetter(g *group, repo string, seq Seq) (done bool, err error) {
 	x, r, l, err := m.loadDeadWithLane(g, repo, seq)
 	if err != nil || x == nil {
@@ -164,8 +163,8 @@ func (m *Machine) discardDeadLetter(g *group, repo string, seq Seq) (done bool, 
 	return true, m.advanceCursor(g, r, l, l.blockedRank, seq)
 }
 
-// redriveDeadLetter gives a dead letter another life: where it holds its lane under its old
-// number, else at the lane's end under a new one.
+// redriveDeadLetter queues a dead letter again. If it blocks its lane, it keeps its place and its
+// sequence. Otherwise it goes to the end of the lane under a new sequence.
 func (m *Machine) redriveDeadLetter(g *group, repo string, seq Seq) (done bool, err error) {
 	x, r, l, err := m.loadDeadWithLane(g, repo, seq)
 	if err != nil || x == nil {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// DeadAction is what is to be done to dead letters.
+// DeadAction is an operation on dead letters.
 type DeadAction uint8
 
 // The actions. They are stored in the log: never renumber.
@@ -15,25 +15,25 @@ const (
 	DeadDiscard DeadAction = 2
 )
 
-// DeadFilter names dead letters of a group, in the order of repository and number.
+// DeadFilter selects dead letters of a group. They are visited by repository and sequence.
 type DeadFilter struct {
 	Group   GroupID
-	Repo    []byte // empty: of all
-	Seq     Seq    // 0: all of Repo
+	Repo    []byte // empty: all repositories
+	Seq     Seq    // 0: all sequences
 	Reason  Reason // 0: any
-	SinceMs int64  // dead from then on, in log time; 0: whenever
-	UntilMs int64  // dead by then; 0: whenever
-	After   []byte // DeadOutcome.Next of the command before; nil at first
-	Tag     uint64 // finds the outcome among those of an entry
+	SinceMs int64  // earliest time of the dead letter, in log time; 0: no limit
+	UntilMs int64  // latest time of the dead letter; 0: no limit
+	After   []byte // DeadOutcome.Next of the previous command; nil at first
+	Tag     uint64 // identifies this command's outcome among those of the entry
 }
 
-// Names says whether the reason and the times are those of a dead letter.
+// Names reports whether a dead letter matches the filter's reason and time range.
 func (f *DeadFilter) Names(x *DeadLetter) bool {
 	return (f.Reason == 0 || x.Reason == f.Reason) && x.AtMs >= f.SinceMs && (f.UntilMs == 0 || x.AtMs <= f.UntilMs)
 }
 
-// AddDead does something to the dead letters that f names, and looks at limit of
-// the group's at most.
+// AddDead adds a command that examines at most limit dead letters and applies action to those that
+// match f.
 func (e *EntryBuilder) AddDead(action DeadAction, f *DeadFilter, limit uint32) {
 	e.beginCommand(cmdDeadLetters)
 	b := binary.AppendUvarint(append(e.b, byte(action)), uint64(f.Group))
@@ -48,7 +48,7 @@ func (e *EntryBuilder) AddDead(action DeadAction, f *DeadFilter, limit uint32) {
 	e.endCommand()
 }
 
-// applyDeadLetters redrives or discards dead letters.
+// applyDeadLetters applies a command that redrives or discards dead letters.
 func (m *Machine) applyDeadLetters(body []byte) error {
 	d := decoder{b: body}
 	action := DeadAction(d.byte())
@@ -95,7 +95,7 @@ func (m *Machine) redriveOrDiscard(g *group, action DeadAction, f *DeadFilter, l
 	return out, nil
 }
 
-// selectDeadLetters lists the dead letters that f names, among the next limit ones.
+// selectDeadLetters examines the next limit dead letters and returns those that match f.
 func (m *Machine) selectDeadLetters(f *DeadFilter, limit int) (list []DeadLetter, seen int, next []byte, err error) {
 	prefix := bytes.Clone(appendU32(m.key(tableDead), uint32(f.Group)))
 	lower, upper := deadRange(prefix, f.Repo, f.After)

@@ -7,8 +7,8 @@ import (
 
 var errShort = errors.New("unexpected end of data")
 
-// decoder walks a record in place. After its first error every further read
-// answers zero, so that callers check once, at the end.
+// decoder reads a record in place. After the first error every read returns zero, so callers check
+// err once, at the end.
 type decoder struct {
 	b   []byte
 	off int
@@ -35,7 +35,7 @@ func (d *decoder) byte() byte {
 }
 
 func (d *decoder) uvarint() uint64 {
-	if d.off < len(d.b) && d.b[d.off] < 0x80 { // one byte is by far the commonest
+	if d.off < len(d.b) && d.b[d.off] < 0x80 { // fast path: most values take one byte
 		v := d.b[d.off]
 		d.off++
 		return uint64(v)
@@ -59,7 +59,7 @@ func (d *decoder) varint() int64 {
 	return v
 }
 
-// maxLimit bounds what one command may ask for.
+// maxLimit caps the limit of any one command.
 const maxLimit = 1 << 20
 
 func (d *decoder) limit() int { return int(min(d.uvarint(), maxLimit)) }
@@ -74,7 +74,7 @@ func (d *decoder) uint32() uint32 {
 	return v
 }
 
-// bytes aliases the record.
+// bytes returns a length-prefixed field without copying it.
 func (d *decoder) bytes() []byte {
 	n := d.uvarint()
 	if uint64(len(d.b)-d.off) < n {

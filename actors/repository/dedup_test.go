@@ -24,8 +24,8 @@ func (c *testCluster) publishOne(repo string, it *PublishItem) PublishResult {
 	return c.do(publishOf(repo, it)).Publish[0]
 }
 
-// An id is found until its window is over to the millisecond, across buckets and
-// housekeeping, and in seven buckets at most, whatever becomes of the window.
+// An id is found until the exact millisecond at which its window ends, across buckets and
+// housekeeping. There are at most seven buckets, however the window changes.
 func TestIDWindow(t *testing.T) {
 	c := newCluster(t)
 	window := int64(hour)
@@ -34,14 +34,14 @@ func TestIDWindow(t *testing.T) {
 	version := uint64(1)
 	for round := range 3000 {
 		c.now += int64(round * 7919 % 97_000)
-		if round%1000 == 999 { // the window changes under way
+		if round%1000 == 999 { // the window changes during the test
 			version++
 			cfg := DefaultConfig()
 			cfg.Version = version
 			cfg.DedupWindowMs = []uint64{2 * minute, 3 * hour}[version%2]
 			window = int64(cfg.DedupWindowMs)
 			c.do(func(e *EntryBuilder) { e.AddConfigure(&cfg) })
-			firstAt = map[string]int64{} // what an older window forgot is not promised
+			firstAt = map[string]int64{} // ids that the old window dropped need not be found
 		}
 		id := fmt.Sprint("id", round*31%700)
 		res := c.publishOne("a", withID(id))
@@ -67,8 +67,8 @@ func TestIDWindow(t *testing.T) {
 	c.compare()
 }
 
-// The window ends at its millisecond, wherever in its bucket an id lies, and whether
-// housekeeping came by meanwhile or not.
+// The window ends at its exact millisecond, wherever the id is in its bucket, with or without
+// housekeeping.
 func TestIDWindowEdge(t *testing.T) {
 	type idLookup struct {
 		at   int64
@@ -80,7 +80,7 @@ func TestIDWindowEdge(t *testing.T) {
 	for i := range 8 * 13 {
 		at := int64(i/8)*bucket + []int64{0, 1, 97, 300, 450, 598, 599, 600}[i%8]*second
 		if i%8 >= 6 {
-			at-- // the last millisecond of a bucket, for one
+			at-- // this includes the last millisecond of a bucket
 		}
 		looks = append(looks, idLookup{at, i, OK}, idLookup{at + hour - 1, i, Duplicate}, idLookup{at + hour, i, OK})
 	}
@@ -133,7 +133,7 @@ func TestDuplicatesWithinAnEntry(t *testing.T) {
 	c.compare()
 }
 
-// Producers that take turns within an entry have their records written once each.
+// Producers that alternate within an entry have their records written once each.
 func TestProducersTakeTurns(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
@@ -160,8 +160,8 @@ func TestProducersTakeTurns(t *testing.T) {
 	}
 }
 
-// A producer that moved out of the repository's record keeps its receipts, whoever takes its place there; and
-// one of very many is known still when the cache has forgotten it.
+// A producer that gets its own record keeps its receipts when another becomes the inline producer.
+// One of very many producers is still known after its eviction from the cache.
 func TestProducersMoveOut(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
@@ -182,8 +182,8 @@ func TestProducersMoveOut(t *testing.T) {
 	}
 }
 
-// A producer that is dropped and comes back in the same entry is a new one, and
-// will be dropped again; whether the repository's own one still sends or not.
+// A producer that is dropped and returns in the same entry is a new producer, and will be dropped
+// again, whether or not the inline producer is still active.
 func TestProducerComesBackWithinAnEntry(t *testing.T) {
 	for _, sends := range []bool{false, true} {
 		c := newCluster(t)
@@ -216,8 +216,8 @@ func TestProducerComesBackWithinAnEntry(t *testing.T) {
 	}
 }
 
-// Fences end when nobody can meet them any more, few at a time, and housekeeping is
-// due for them.
+// Fences expire once they can no longer apply to any producer, a few at a time, and make
+// housekeeping due.
 func TestFencesEnd(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))

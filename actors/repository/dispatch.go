@@ -5,23 +5,22 @@ import (
 	"fmt"
 )
 
-// Dispatch is the part of a group's settings that says how its packets get to its
-// workers.
+// Dispatch holds the group settings that control how packets reach the workers.
 type Dispatch struct {
-	TimeToLiveMs uint64 // of packets that have none of their own, in milliseconds; 0: none
+	TimeToLiveMs uint64 // for packets without their own time to live; 0: none
 	Strategy     Strategy
-	RateLimit    uint64 // packets a second, over the whole cluster; 0: none
-	// WorkerRate is the same for each worker, as long as it settles them soon; else it gets
-	// fewer, but WorkerRateMin. 0: no limit; and LeastWorkerRate, or WorkerRate if that is
-	// less.
+	RateLimit    uint64 // packets per second in the whole cluster; 0: no limit
+	// WorkerRate is the maximum packets per second for each worker; 0 means no limit. A slow or
+	// failing worker gets fewer, but at least WorkerRateMin. If WorkerRateMin is 0, the minimum is
+	// the smaller of LeastWorkerRate and WorkerRate.
 	WorkerRate, WorkerRateMin uint64
 }
 
-// LeastWorkerRate is how many packets a second a worker gets at the least, where it has a
-// limit and the group says nothing else.
+// LeastWorkerRate is the default minimum rate of a rate-limited worker, in packets per second.
 const LeastWorkerRate = 30
 
-// WorkerRates are the bounds of what each worker gets, in packets a second; zeros: none.
+// WorkerRates returns the minimum and maximum packets per second for each worker, or zeros if there
+// is no limit.
 func (x *Dispatch) WorkerRates() (least, most uint64) {
 	if x.WorkerRateMin == 0 {
 		return min(LeastWorkerRate, x.WorkerRate), x.WorkerRate
@@ -29,20 +28,20 @@ func (x *Dispatch) WorkerRates() (least, most uint64) {
 	return min(x.WorkerRateMin, x.WorkerRate), x.WorkerRate
 }
 
-// Strategy says which of several workers that wait gets a repository's packets.
+// Strategy decides which of several waiting workers gets a repository's packets.
 type Strategy uint8
 
 // The strategyCount. They are stored: never renumber.
 const (
-	LeastLoaded   Strategy = 0 // who holds the least of its credit
-	RoundRobin    Strategy = 1 // who waits for longest
+	LeastLoaded   Strategy = 0 // the worker that holds the fewest packets
+	RoundRobin    Strategy = 1 // the worker that has waited longest
 	Random        Strategy = 2
 	Weighted      Strategy = 3 // in proportion to the workers' weights
-	Sticky        Strategy = 4 // the one that the repository had before, while it is there
+	Sticky        Strategy = 4 // the repository's previous worker, as long as it is connected
 	strategyCount          = 5
 )
 
-// String is the strategy as the API names it.
+// String returns the strategy's name in the API.
 func (s Strategy) String() string {
 	switch s {
 	case LeastLoaded:
@@ -59,17 +58,17 @@ func (s Strategy) String() string {
 	return fmt.Sprintf("strategy(%d)", uint8(s))
 }
 
-// Strategies lists them all.
+// Strategies lists all strategies.
 func Strategies() []Strategy { return []Strategy{LeastLoaded, RoundRobin, Random, Weighted, Sticky} }
 
-// dispatchSection begins these settings in a group's record, where they are not all as
-// by default. It is stored.
+// dispatchSection tags the time to live and the strategy in a group's record, if either is set. The
+// number is stored.
 const dispatchSection = 8
 
-// rateSection begins the rate limit, where there is one. It is stored.
+// rateSection tags the group's rate limit, if it is set. The number is stored.
 const rateSection = 10
 
-// workerRateSection begins those of each worker, where there are any. It is stored.
+// workerRateSection tags the worker rates, if they are set. The number is stored.
 const workerRateSection = 12
 
 func (x *Dispatch) appendDispatch(b []byte) []byte {
@@ -88,7 +87,7 @@ func (x *Dispatch) appendDispatch(b []byte) []byte {
 }
 
 func (x *Dispatch) decodeDispatch(d *decoder) {
-	// An older record has neither, and another section may follow.
+	// Each section is optional, and a different section may follow.
 	if d.more() && d.b[d.off] == dispatchSection {
 		d.byte()
 		x.TimeToLiveMs, x.Strategy = d.uvarint(), Strategy(d.byte())

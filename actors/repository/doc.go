@@ -1,37 +1,77 @@
-// Package repository is the replicated core: the one place where sequence numbers,
-// dedup, grants, settlements, attempts, dead letters and expiry are decided.
-//
-// # States
-//
-// A [Machine] is one partition. Per repository it has a record (head, what is
-// retained by priority), runs (one record per priority and entry: references to
-// the packets' bytes in the raft log, never the bytes), and a producer record for
-// each position. Per group it has lanes (cursors, the lease, the head's failures),
-// an index of the lanes that can run, an index of the open leases, and dead
-// letters. keys.go lays the keys out, docs/storage-format.md the values.
+// Package repository is the replicated state machine of a partition. Only this package decides
+// sequences, duplicates, grants, settlements, attempts, dead letters and expiry. Open apply.go
+// first. docs/replication.md has the rules, under "Who decides".
 //
 // # Inputs and outputs
 //
-// [Machine.Apply] takes a committed entry, which [EntryBuilder] built, and answers
-// with [Effects]: the writes, as data, and the results for whoever waits. It reads
-// its state and its command and nothing else: no clock (log time comes in with the
-// entry), no randomness (jitter comes from the lease's token), no flag (settings
-// come as commands). Given the same log, every replica writes the same bytes.
+// The input of [Machine.Apply] is a committed entry that an [EntryBuilder] built. The output is
+// [Effects]: the writes to the state, and the [Results] for the leader. Apply reads only the entry
+// and the state. It has no clock (the entry carries the log time), no randomness (jitter is derived
+// from the lease token) and no flags (settings arrive as commands). Given the same log, every
+// replica writes the same bytes.
+//
+// The other exported methods of [Machine] are mostly queries (query*.go).
 //
 // # What the caller must do
 //
-// Apply the entries of one raft group in order; write the effects of each in one
-// atomic batch, visible to the [Reader], before the next call; never skip an entry
-// that answers an error: stop the replica. Guard the Machine with a lock: queries
-// fill the same cache as Apply. Before the raft log is truncated through an index,
-// call [Machine.Spill] for every entry up to it, and make that durable first.
+//   - Apply the entries of one partition in order, without gaps.
+//   - Write each entry's effects in one atomic batch, and make them visible to the [Reader]
+//     before the next call.
+//   - Stop the replica if Apply returns an error. Never skip the entry.
+//   - Guard the Machine with one lock, also for queries: they fill the same caches as Apply.
+//   - Before truncating the raft log through an index, call [Machine.Spill] for every entry up
+//     to that index, and make those writes durable.
 //
-// # What was rejected
+// # Where each command is applied
 //
-// A view of typed objects that Apply copies on write: it cost four allocations a
-// packet. Objects are cached and changed in place, and every change is at once an
-// effect, so that the cache can be dropped between any two entries. Runs keyed by
-// their first number, as the first design had them, need a backward seek to find a
-// run that is half settled; keyed by the last, one forward seek finds it, or the
-// next one (ADR 0007).
+// Machine.applyCommand in apply.go dispatches to these functions:
+//
+//	command                    file             function
+//	publish packets            publish.go       applyPublish, applyPacket
+//	grant a lease              grant.go         applyGrant, grantLane
+//	settle or expire a lease   settle.go        applySettle, settleLane, endLease
+//	expire by time to live     expire.go        applyExpire
+//	sweep by retention         sweep.go         applySweep
+//	drop old ids, producers    housekeep.go     applyHousekeep
+//	fence a producer           fence.go         applyFence
+//	redrive, discard           dead_command.go  applyDeadLetters
+//	park or unblock lanes      order_policy.go  applyPark
+//	create or update a group   group.go         applySetGroup
+//	index a group's lanes      backfill.go      applyBackfill
+//	make a group dormant       dormant.go       applyDormant
+//	delete a group             remove.go        applyDropGroup, applyRemove
+//	set partition settings     apply.go         applyConfigure
+//
+// # Where each decision is made
+//
+//	decision                            file             function
+//	duplicate by packet id              dedup.go         findID
+//	duplicate, gap or fence by position position.go      checkPosition
+//	sequence, full backlog              publish.go       applyPacket
+//	packets of a lease                  grant.go         selectForGrant
+//	stale or repeated settlement        ended_lease.go   checkRepeat
+//	back-off or dead letter             settle.go        failCharged
+//	skip, block or park                 order_policy.go  applyOrderPolicy
+//	expiry by a group's time to live    group_ttl.go     expireHeadByGroupTTL
+//	when a lane is ready                ready_index.go   readyTimes
+//	when a settled packet is deleted    retained.go      advanceCursor
+//
+// # State
+//
+// A [Machine] is one partition. Each repository has a record (its last sequence and what is
+// retained of each priority), runs, and the positions of its producers. A run holds references to
+// payloads in the raft log, never the payloads. Each group has lanes (cursors, the lease, the
+// failures of the first packets), a ready index, an index of open leases, and dead letters. keys.go
+// defines the keys, and docs/storage-format.md the values.
+//
+// The head of a lane is its first unsettled packet of a priority.
+//
+// # Rejected designs
+//
+// Copy-on-write objects in Apply cost four allocations per packet. Instead, cached objects are
+// changed in place, and every change is written as an effect of the same entry. So the caches can
+// be dropped between any two entries.
+//
+// Runs keyed by their first sequence need a backward seek to find a partly settled run. Keyed by
+// their last sequence, one forward seek finds that run or the next one (ADR 0007).
 package repository

@@ -2,8 +2,9 @@ package repository
 
 import "slices"
 
-// dropBatch are packets of one priority that a command removes from between others. A run may have thousands of packets and is
-// written as a whole, so they are removed from it together.
+// dropBatch collects packets of one repository and priority that a command removes from the middle
+// of runs. A run may have thousands of packets and is rewritten as a whole, so they are removed
+// together.
 type dropBatch struct {
 	r    *repo
 	rank Rank
@@ -15,7 +16,7 @@ func (d *dropBatch) add(r *repo, rank Rank, seq Seq) {
 	d.seqs = append(d.seqs, seq)
 }
 
-// flushDropsUnless removes what was gathered, unless it is of this priority.
+// flushDropsUnless flushes the batch unless it is for this repository and priority.
 func (m *Machine) flushDropsUnless(d *dropBatch, r *repo, rank Rank) error {
 	if d.r == r && d.rank == rank {
 		return nil
@@ -23,7 +24,8 @@ func (m *Machine) flushDropsUnless(d *dropBatch, r *repo, rank Rank) error {
 	return m.flushDrops(d)
 }
 
-// flushDrops removes the packets that were gathered. Call it before anything searches for the next packet of their priority.
+// flushDrops removes the collected packets. Call it before any search for the next packet of their
+// priority.
 func (m *Machine) flushDrops(d *dropBatch) error {
 	slices.Sort(d.seqs)
 	for rest := d.seqs; len(rest) > 0; {
@@ -37,7 +39,8 @@ func (m *Machine) flushDrops(d *dropBatch) error {
 	return nil
 }
 
-// dropFromRun removes packets from the run that has the first of them, and answers how many it looked at.
+// dropFromRun removes packets from the run that holds seqs[0], and returns how many of seqs it
+// consumed.
 func (m *Machine) dropFromRun(r *repo, rank Rank, seqs []Seq) (n int, err error) {
 	w := m.iterateRuns(r, nil, rank, seqs[0])
 	x, err := w.next()

@@ -14,8 +14,8 @@ const (
 	OpSet OpKind = iota
 	OpDelete
 	OpDeleteRange // value is the upper bound, exclusive
-	// OpSetNew is OpSet of a key that the state does not have: what is written and deleted soon
-	// after need not be written at all.
+	// OpSetNew is OpSet for a key that is not in the state. If the key is deleted soon afterwards,
+	// the store can omit both writes.
 	OpSetNew
 )
 
@@ -24,21 +24,22 @@ type writeOp struct {
 	key, value []byte
 }
 
-// Effects is what Apply decided, as data: writes to be made in one atomic batch,
-// and the results for those who wait. Reset and use again.
+// Effects is the output of Apply: the writes, which must be made in one atomic batch, and the
+// results of the commands. Call Reset to reuse it.
 type Effects struct {
 	Results Results
 	ops     []writeOp
 	buf     []byte
-	// The overlay of this entry's writes is built only when the entry reads back
-	// what it may have written: a publish under positions never does.
+	// The overlay indexes this entry's writes. It is built only if the entry reads keys that it may
+	// have written, which a publish by position never does.
 	byKey   map[string]int
 	byTable map[byte][]int
-	lookups int // that were made without it
+	lookups int
 }
 
-// maxLinearLookups is how often the writes are gone through before the overlay is built: it
-// costs as much as some hundred writes, and a filter for ids errs once in five hundred.
+// maxLinearLookups is how many lookups search the writes linearly before the overlay is built. The
+// overlay costs as much as several hundred writes, and the id filter has one false positive in five
+// hundred.
 const maxLinearLookups = 8
 
 // Reset empties e and keeps its memory.
@@ -46,7 +47,7 @@ func (e *Effects) Reset() {
 	e.Results.Reset()
 	e.ops = e.ops[:0]
 	if cap(e.buf) > 1<<20 {
-		e.buf = nil // one big entry must not be kept for ever
+		e.buf = nil // do not keep the memory of one large entry for ever
 	}
 	e.buf = e.buf[:0]
 	e.byKey, e.byTable, e.lookups = nil, nil, 0
@@ -59,15 +60,15 @@ func (e *Effects) Each(visit func(kind OpKind, key, value []byte)) {
 	}
 }
 
-// Len is the number of writes.
+// Len returns the number of writes.
 func (e *Effects) Len() int { return len(e.ops) }
 
-// Bytes is the size of the writes.
+// Bytes returns the total size of the written keys and values.
 func (e *Effects) Bytes() int { return len(e.buf) }
 
 func (e *Effects) copyBytes(b []byte) []byte {
 	n := len(e.buf)
-	e.buf = append(e.buf, b...) // when this moves, what was kept stays where it was
+	e.buf = append(e.buf, b...) // if this reallocates, earlier slices still point to the old array
 	return e.buf[n:len(e.buf):len(e.buf)]
 }
 
@@ -77,7 +78,7 @@ func (e *Effects) setNew(key, value []byte) {
 }
 func (e *Effects) delete(key []byte) { e.add(writeOp{OpDelete, e.copyBytes(key), nil}) }
 
-// setOrInsert sets a key that the state has, or does not have.
+// setOrInsert writes OpSet if the state has the key, and OpSetNew otherwise.
 func (e *Effects) setOrInsert(has bool, key, value []byte) {
 	if has {
 		e.set(key, value)
@@ -86,11 +87,11 @@ func (e *Effects) setOrInsert(has bool, key, value []byte) {
 	}
 }
 
-// isSet says whether the key has a value after the write.
+// isSet reports whether the key has a value after the write.
 func (o *writeOp) isSet() bool { return o.kind == OpSet || o.kind == OpSetNew }
 
-// deleteRange is not seen by the overlay: its callers drop whole buckets, which
-// nobody consults any more.
+// deleteRange bypasses the overlay. Its callers drop whole dedup buckets, which are never read
+// again.
 func (e *Effects) deleteRange(lower, upper []byte) {
 	e.ops = append(e.ops, writeOp{OpDeleteRange, e.copyBytes(lower), e.copyBytes(upper)})
 }
@@ -104,7 +105,7 @@ func (e *Effects) add(o writeOp) {
 
 func (e *Effects) addToOverlay(i int) {
 	k := e.ops[i].key
-	s := unsafe.String(unsafe.SliceData(k), len(k)) // kept bytes never change
+	s := unsafe.String(unsafe.SliceData(k), len(k)) // copied keys never change
 	_, known := e.byKey[s]
 	e.byKey[s] = i
 	if list, ok := e.byTable[k[2]]; ok && !known {
@@ -129,7 +130,7 @@ func (e *Effects) buildOverlay() {
 	}
 }
 
-// lookup answers what this entry wrote to key.
+// lookup returns this entry's last write to key.
 func (e *Effects) lookup(key []byte) (o writeOp, ok bool) {
 	if e.lookups++; e.byKey == nil && e.lookups <= maxLinearLookups {
 		for i := len(e.ops) - 1; i >= 0; i-- {
@@ -147,8 +148,8 @@ func (e *Effects) lookup(key []byte) (o writeOp, ok bool) {
 	return e.ops[i], true
 }
 
-// tableWrites lists this entry's writes to a tableWrites in the order of their keys; the
-// newest write of a key is e.byKey's.
+// tableWrites returns the indexes of this entry's writes to one table, sorted by key. Use e.byKey
+// to find the newest write of a key.
 func (e *Effects) tableWrites(t byte) []int {
 	e.buildOverlay()
 	if list, ok := e.byTable[t]; ok {
@@ -165,7 +166,7 @@ func (e *Effects) tableWrites(t byte) []int {
 	return list
 }
 
-// get reads through this entry's writes.
+// get reads a key from this entry's writes, or else from the state.
 func (m *Machine) get(key []byte) ([]byte, bool, error) {
 	if m.eff != nil && len(m.eff.ops) > 0 {
 		if o, ok := m.eff.lookup(key); ok {
@@ -175,8 +176,8 @@ func (m *Machine) get(key []byte) ([]byte, bool, error) {
 	return m.state.Get(key)
 }
 
-// scan visits [lower, upper), with this entry's writes laid over the state.
-// visit may neither write nor read.
+// scan visits [lower, upper) of the state merged with this entry's writes. visit must not read or
+// write the state.
 func (m *Machine) scan(lower, upper []byte, visit func(key, value []byte) bool) error {
 	if m.eff == nil || len(m.eff.ops) == 0 {
 		return m.state.Scan(lower, upper, visit)

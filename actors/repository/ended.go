@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// endedLease is how a lease endedLease.
+// endedLease records how a lease ended.
 type endedLease struct {
 	token   Token
 	kind    SettleKind
@@ -13,13 +13,12 @@ type endedLease struct {
 	failed  Seq // 0 unless the settlement named a packet that failed
 }
 
-// maxEndedLeases is how many leases of a lane are remembered after their end. An answer
-// that was lost is asked for again within a round trip or two, in which a busy lane
-// may be leased anew more than once; who comes later than that is stale.
+// maxEndedLeases is how many ended leases a lane remembers. A worker repeats a settlement whose
+// reply was lost within one or two round trips, and a busy lane may be leased several times
+// meanwhile. A later repeat is refused as stale.
 const maxEndedLeases = 4
 
-// endedLeases are the leases of a lane that ended last, newest first; those of
-// token 0 never were.
+// endedLeases are a lane's last ended leases, newest first. Unused elements have token 0.
 type endedLeases [maxEndedLeases]endedLease
 
 func (e *endedLeases) add(x endedLease) {
@@ -27,8 +26,8 @@ func (e *endedLeases) add(x endedLease) {
 	e[0] = x
 }
 
-// checkRepeat answers a settlement under a token that is not the lane's lease: fine if
-// it says what that lease ended with, else refused.
+// checkRepeat decides a settlement whose token is not the current lease's. It returns OK if the
+// settlement repeats how that lease ended, and Stale otherwise.
 func (e *endedLeases) checkRepeat(s *Settle) Code {
 	for i := range e {
 		if x := &e[i]; x.token == s.Token && x.token != 0 && x.matches(s) {
@@ -42,7 +41,7 @@ func (e *endedLease) matches(s *Settle) bool {
 	return s.Through <= e.through && (!s.Kind.isFailure() || s.Kind == e.kind && s.Failed == e.failed)
 }
 
-// append writes each as how it differs from the one after it: five bytes as a rule.
+// append encodes each lease as a delta from the next newer one, usually in five bytes.
 func (e *endedLeases) append(b []byte) []byte {
 	n := 0
 	for n < len(e) && e[n].token != 0 {

@@ -6,14 +6,14 @@ import (
 	"fmt"
 )
 
-// timeIndexRecord is one entry of a time index: when, and what.
+// timeIndexRecord is one record of an index by time.
 type timeIndexRecord struct {
 	atMs   int64
 	key    []byte
-	suffix []byte // the key behind the time
+	suffix []byte // the part of the key after the time
 }
 
-// listDue lists at most limit entries of a time index up to now, in order.
+// listDue returns at most limit records of a time index up to now, in order.
 func (m *Machine) listDue(table byte, now int64, limit int) ([]timeIndexRecord, error) {
 	if limit == 0 {
 		return nil, nil
@@ -27,7 +27,8 @@ func (m *Machine) listDue(table byte, now int64, limit int) ([]timeIndexRecord, 
 	return out, err
 }
 
-// scanDue visits a time index up to now, by scan, and remembers where it begins.
+// scanDue visits a time index up to now with the given scan function, and updates the index's floor
+// in m.timeFloors.
 func (m *Machine) scanDue(scan func(lower, upper []byte, visit func(key, value []byte) bool) error, table byte, now int64, visit func(key, value []byte) bool) error {
 	from := max(m.timeFloors[table], 0)
 	if now < from {
@@ -46,8 +47,7 @@ func (m *Machine) scanDue(scan func(lower, upper []byte, visit func(key, value [
 	return err
 }
 
-// applyExpire ends packets whose time to live has passed, their own or a group's, at most
-// limit of them.
+// applyExpire ends at most limit packets whose own or whose group's time to live has passed.
 func (m *Machine) applyExpire(limit int) error {
 	weight := m.packetWeight()
 	list, err := m.listDue(tableDeadline, m.logTimeMs, (limit+weight-1)/weight)
@@ -75,7 +75,7 @@ func (m *Machine) applyExpire(limit int) error {
 		m.eff.delete(list[i].key)
 		if keepMs == 0 {
 			m.eff.Results.Worked += weight
-		} else { // look again
+		} else { // exempt: check again later
 			m.eff.set(m.keyDeadline(m.logTimeMs+keepMs, r.id, rank, seq), nil)
 		}
 	}
@@ -85,8 +85,7 @@ func (m *Machine) applyExpire(limit int) error {
 	return m.expireByGroupTTL(limit - len(list)*weight)
 }
 
-// expireHead ends the head of a lane that asks for a grant, because its time to
-// live has passed.
+// expireHead ends a lane's head when a grant finds that its time to live has passed.
 func (m *Machine) expireHead(r *repo, l *lane, rank Rank, seq Seq) error {
 	var drops dropBatch
 	if _, err := m.expirePacket(r, rank, seq, &drops); err != nil {
@@ -101,9 +100,9 @@ func (m *Machine) expireHead(r *repo, l *lane, rank Rank, seq Seq) error {
 	return nil
 }
 
-// expirePacket turns a packet into a dead letter of every group that has not
-// settled it. What exempts it does so for keepMs, when it is to be looked at again:
-// then only groups whose head it is have buried it. The packet itself is left to gone.
+// expirePacket turns a packet into a dead letter in every group that has not settled it, and adds
+// it to drops for removal. If a lane exempts the packet, keepMs is the time until the next check,
+// and the packet ends only in those other lanes where it is the head.
 func (m *Machine) expirePacket(r *repo, rank Rank, seq Seq, drops *dropBatch) (keepMs int64, err error) {
 	if seq < r.ranks[rank].first {
 		if err := m.flushDrops(drops); err != nil {
@@ -146,13 +145,13 @@ func (m *Machine) expirePacket(r *repo, rank Rank, seq Seq, drops *dropBatch) (k
 		return exempt, nil
 	}
 	if buried == 0 {
-		m.eff.Results.Dropped++ // nobody ever asked for it
+		m.eff.Results.Dropped++ // no group had it waiting
 	}
 	switch first := r.ranks[rank].first; {
 	case seq < first:
-		return 0, nil // it went with the last lane that passed it
+		return 0, nil // the last lane that advanced past it has deleted it
 	case seq > first:
-		// This empties no lane: a lane whose next packet it was has passed it already.
+		// This empties no lane: a lane whose head it was has already advanced past it.
 		drops.add(r, rank, seq)
 		return 0, nil
 	}
@@ -160,15 +159,16 @@ func (m *Machine) expirePacket(r *repo, rank Rank, seq Seq, drops *dropBatch) (k
 		return 0, err
 	}
 	if m.levelCorrected() && buried == 0 {
-		// No group has still to settle it. Its run need not be written anew, as for each packet of thousands that end together.
+		// No group needs the packet. Dropping the oldest packet avoids a rewrite of its run, which
+		// would otherwise happen for each of thousands of packets that expire together.
 		return 0, m.dropOldest(r, rank)
 	}
 	drops.add(r, rank, seq)
 	return 0, m.flushDrops(drops)
 }
 
-// longestExemption says for how long a packet must not end by itself, because of any group's
-// lane; of says it of one lane.
+// longestExemption returns the longest time for which any group's lane exempts a packet from
+// ending. exemption computes that time for one lane.
 func (m *Machine) longestExemption(r *repo, rank Rank, seq Seq, exemption func(*lane, Rank, Seq) int64) (forMs int64, err error) {
 	for _, g := range m.groups {
 		l, err := m.loadLane(g, r)
@@ -180,9 +180,10 @@ func (m *Machine) longestExemption(r *repo, rank Rank, seq Seq, exemption func(*
 	return forMs, nil
 }
 
-// expireInLane buries an expired packet in one group: passed, if it is the lane's head,
-// else to be removed from the lane's midst. While a grant of another group exempts
-// it from that, it is looked at again later.
+// expireInLane turns an expired packet into a dead letter of one group. If the packet is the lane's
+// head, the cursor advances. Otherwise the caller must remove it from the middle of its run. That
+// is not allowed while another lane exempts the packet, so then nothing happens until the next
+// check.
 func (m *Machine) expireInLane(g *group, r *repo, l *lane, rank Rank, h *storedPacket, exempt bool, drops *dropBatch) (done bool, err error) {
 	first, err := m.nextWaiting(g, r, l, rank, l.cursors[rank])
 	if err != nil {

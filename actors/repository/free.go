@@ -2,12 +2,13 @@ package repository
 
 import "bytes"
 
-// A group that does not block any more lets the lanes go on that dead letters hold. There may be any number of them, so
-// the upkeep frees some with each entry. Its task is a record of the parking table without a repository: the value is
-// where among the group's dead letters it goes on.
+// When a group's order policy changes away from block, its blocked lanes must continue. There may
+// be any number of them, so each park command unblocks only some. The task is stored as a record of
+// the parking table with an empty repository name. Its value is the place in the group's dead
+// letters at which to continue.
 
-// scheduleUnblocking begins these tasks when the corrected rules begin: under the former ones, a group that did not block any
-// more left its held lanes as they were.
+// scheduleUnblocking creates these tasks when the partition reaches LevelCorrected. Below that
+// level, a change of policy leaves blocked lanes blocked.
 func (m *Machine) scheduleUnblocking() {
 	for _, g := range m.groups {
 		if g.cfg.OrderPolicy != OrderBlock && g.dead > 0 {
@@ -16,8 +17,8 @@ func (m *Machine) scheduleUnblocking() {
 	}
 }
 
-// unblockLanes looks at the dead letters of at most limit repositories, and frees the lanes that one of them holds. key is
-// the task's. n is at least 1.
+// unblockLanes visits at most limit repositories with dead letters and unblocks their lanes. key is
+// the task's key. n is at least 1.
 func (m *Machine) unblockLanes(g *group, key []byte, limit int) (n int, err error) {
 	from, _, err := m.get(key)
 	if err != nil {
@@ -27,7 +28,7 @@ func (m *Machine) unblockLanes(g *group, key []byte, limit int) (n int, err erro
 	prefix := bytes.Clone(appendU32(m.key(tableDead), uint32(g.cfg.ID)))
 	for ; n < limit; n++ {
 		var name []byte
-		if g.cfg.OrderPolicy != OrderBlock { // else it blocks again: what is still held stays so
+		if g.cfg.OrderPolicy != OrderBlock { // if the policy is block again, the task ends
 			if name, err = m.nextRepoWithDead(prefix, from); err != nil {
 				return n, err
 			}
@@ -45,8 +46,8 @@ func (m *Machine) unblockLanes(g *group, key []byte, limit int) (n int, err erro
 	return n, nil
 }
 
-// nextRepoWithDead is the first repository with a dead letter whose key begins with prefix and is not below from; nil: there is
-// none.
+// nextRepoWithDead returns the first repository that has a dead letter key at or above prefix+from,
+// within prefix. It returns nil if there is none.
 func (m *Machine) nextRepoWithDead(prefix, from []byte) (name []byte, err error) {
 	var failed error
 	err = m.scan(append(bytes.Clone(prefix), from...), prefixEnd(prefix), func(k, _ []byte) bool {
@@ -63,7 +64,7 @@ func (m *Machine) nextRepoWithDead(prefix, from []byte) (name []byte, err error)
 	return name, err
 }
 
-// unblockLane does to a lane that a dead letter holds what the group's policy says now.
+// unblockLane applies the group's current order policy to a blocked lane.
 func (m *Machine) unblockLane(g *group, name []byte) error {
 	r, err := m.loadRepo(name)
 	if err != nil {

@@ -6,8 +6,8 @@ import (
 	"github.com/waystation/waystation/messages/envelope"
 )
 
-// FuzzApply feeds entries that no builder built: the machine answers an error, or
-// applies them, and never panics.
+// FuzzApply applies arbitrary entries. The Machine returns an error or applies them, and never
+// panics.
 func FuzzApply(f *testing.F) {
 	seedGroup := DefaultGroupConfig("g")
 	seedGroup.ID = 1
@@ -69,8 +69,8 @@ func FuzzRecords(f *testing.F) {
 	})
 }
 
-// FuzzDeadCursor: clients give back where a list goes on, or make it up. Whatever it is, they get
-// dead letters of the group and repository that they name, each once, and behind it.
+// FuzzDeadCursor lists dead letters with arbitrary cursors, as a client could send. The result has
+// only dead letters of the requested group and repository, each once, and after the cursor.
 func FuzzDeadCursor(f *testing.F) {
 	c := newCluster(f)
 	c.do(settings(nil, nil))

@@ -17,7 +17,7 @@ type goldenRecord struct {
 	bytes []byte
 }
 
-// goldenRecords is one of everything that is durable: entries, keys and values.
+// goldenRecords returns one sample of each durable format: entries, keys and values.
 func goldenRecords() []goldenRecord {
 	m := &Machine{partition: 0x0102, logTimeMs: 1_700_000_000_123, stats: partitionStats{retained: [Ranks]uint64{1, 2, 300}, accepted: [Ranks]uint64{7, 900, 300}, bytes: 4000, nextBucket: 9}}
 	m.buckets = []dedupBucket{{id: 8, startMs: 1_700_000_000_000, endMs: 1_700_000_600_000, untilMs: 1_700_003_600_000}}
@@ -162,8 +162,8 @@ func goldenRecords() []goldenRecord {
 	}
 }
 
-// What is durable does not change by accident: a file of an older build must be
-// readable for ever, or its version must rise.
+// Durable formats do not change by accident. An older build's data must stay readable, or the
+// format's version must rise.
 func TestGoldenBytes(t *testing.T) {
 	var b strings.Builder
 	for _, g := range goldenRecords() {
@@ -226,8 +226,8 @@ func TestRecordsRoundTrip(t *testing.T) {
 		if got := r.append(nil); string(got) != string(g.bytes) {
 			t.Errorf("%s: %x became %x", g.name, g.bytes, got)
 		}
-		for n := range g.bytes { // cut anywhere: an error, never a panic or a guess
-			if err := make().decode(g.bytes[:n]); err == nil && !strings.HasSuffix(g.name, "producer") { // these go on to their end
+		for n := range g.bytes { // truncated anywhere: an error, never a panic or a guess
+			if err := make().decode(g.bytes[:n]); err == nil && !strings.HasSuffix(g.name, "producer") { // a producer's ranges extend to the end of the record
 				t.Errorf("%s cut at %d decodes", g.name, n)
 			}
 		}
@@ -241,8 +241,8 @@ func TestRecordsRoundTrip(t *testing.T) {
 	}
 }
 
-// What ends a record since the corrected rules is read as it was written, and a record that ends before it has none:
-// builds that do not know it ignore it.
+// The trailers added with LevelCorrected survive a round trip, and a record without one decodes as
+// empty. Older builds ignore them.
 func TestRecordsEndWithWhatFewHave(t *testing.T) {
 	type record interface {
 		append([]byte) []byte

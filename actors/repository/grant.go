@@ -5,7 +5,7 @@ import (
 	"math"
 )
 
-// applyGrant leases the repository's next packets to a session.
+// applyGrant leases a lane's next packets to a session.
 func (m *Machine) applyGrant(body []byte, inTurn bool) error {
 	d := decoder{b: body}
 	gid, name, session := GroupID(d.uvarint()), d.bytes(), d.bytes()
@@ -81,13 +81,13 @@ func (m *Machine) grantLane(g *group, name, session []byte, worker *Worker, leas
 	return res, nil
 }
 
-// selectForGrant gathers the packets of a priority that may be delivered now into
-// m.picked. It answers when the head may be, if that is later.
+// selectForGrant puts the deliverable packets of one priority into m.picked, after ending expired
+// heads. If the head is delayed, it returns the head's delivery time.
 func (m *Machine) selectForGrant(g *group, r *repo, l *lane, rank Rank, maxItems int, maxBytes uint64) (readyMs int64, err error) {
 	for expiredHeads := 0; ; expiredHeads++ {
 		limit := maxItems
 		if l.heads[rank].notBeforeMs != 0 {
-			limit = 1 // it failed: until it passes it comes alone
+			limit = 1 // a packet that failed is delivered alone
 		}
 		pick := m.pickPackets
 		if l.redriven[rank] > 0 {
@@ -98,7 +98,7 @@ func (m *Machine) selectForGrant(g *group, r *repo, l *lane, rank Rank, maxItems
 			return readyMs, err
 		}
 		if expiredHeads == maxExpiredPerGrant && (g.cfg.TimeToLiveMs > 0 || m.levelCorrected()) {
-			return m.logTimeMs, nil // it goes on with the next grant, or the upkeep does
+			return m.logTimeMs, nil // the next grant or expire command continues
 		}
 		if done, _, err := m.expireHeadByGroupTTL(g, r, l, rank); done || err != nil {
 			if err != nil {
@@ -112,7 +112,8 @@ func (m *Machine) selectForGrant(g *group, r *repo, l *lane, rank Rank, maxItems
 	}
 }
 
-// pickPackets fills m.picked. If the head's time to live has passed, it answers its number.
+// pickPackets fills m.picked. If the head's time to live has passed, it returns the head's sequence
+// instead.
 func (m *Machine) pickPackets(g *group, r *repo, l *lane, rank Rank, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
 	m.picked = m.picked[:0]
 	cursor, size := l.cursors[rank], uint64(0)
@@ -147,7 +148,7 @@ func (m *Machine) pickPackets(g *group, r *repo, l *lane, rank Rank, maxItems in
 	}
 }
 
-// pickWithRedriven is pick where something redriven waits too.
+// pickWithRedriven is pickPackets for a lane that also has redriven packets.
 func (m *Machine) pickWithRedriven(g *group, r *repo, l *lane, rank Rank, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
 	m.picked = m.picked[:0]
 	list, err := m.listWaiting(g, r, l, rank, l.cursors[rank], math.MaxUint64-1, maxItems)
@@ -177,16 +178,16 @@ func (x *storedPacket) granted() GrantedItem {
 	return GrantedItem{Seq: x.info.seq, Ref: x.ref, AcceptedMs: x.acceptedMs, RedriveOf: x.redriveOf, FirstSeq: firstSeq(x.redriveOf, x.earlierSeqs)}
 }
 
-// startLease writes the grant of m.picked.
+// startLease creates the lease for m.picked and fills res.
 func (m *Machine) startLease(g *group, r *repo, l *lane, rank Rank, session []byte, leaseMs uint32, res *GrantResult) {
 	h := &l.heads[rank]
 	if first := m.picked[0].Seq; h.seq != first {
 		*h = headAttempts{seq: first}
 	}
-	h.attempts++ // at the grant: a packet that kills its workers still counts
+	h.attempts++ // counted at the grant, so that a packet that crashes its workers uses up its attempts
 	l.token, l.leaseRank, l.leaseLast = Token(m.index), rank, m.picked[len(m.picked)-1].Seq
 	l.leaseMs, l.dirty = leaseMs, true
-	if l.session != string(session) { // a lane often stays with its worker: no new string
+	if l.session != string(session) { // a lane often keeps its worker: avoid the allocation
 		l.session = string(session)
 	}
 	items := m.eff.Results.items

@@ -8,22 +8,23 @@ import (
 	"sort"
 )
 
-// group is a consumer group as the partition knows it.
+// group is a consumer group's state in one partition.
 type group struct {
 	cfg        GroupConfig
-	startIndex uint64 // packets of entries up to it are not the group's
-	backfill   []byte // repositories up to it are indexed; nil: all
+	startIndex uint64 // the group does not receive packets of entries up to this index
+	backfill   []byte // the ready index covers repositories up to this escaped name; nil: all
 	startCount startCount
-	// notWaiting is how many of the packets that the partition ever accepted do not wait for the group. What waits is not
-	// stored: it changes with each packet.
+	// notWaiting is how many of the packets that the partition ever accepted do not wait for the
+	// group. The waiting count is derived from it, because storing that would need a write for each
+	// packet.
 	notWaiting [Ranks]uint64
 	dead       uint64
 	removal    removal
 	dirty      bool
-	// readyFloors is, for each priority, a time before which the index of readyFloors lanes has nothing: a
-	// search from its beginning passes all lanes that are done. Memory only; 0 is always right.
+	// readyFloors holds, for each priority, a time before which the ready index is empty. A scan
+	// from there skips the tombstones of finished lanes. It is not stored; 0 is always valid.
 	readyFloors [Ranks]int64
-	deadFloor   scanFloor // of its dead letters
+	deadFloor   scanFloor // of the group's dead letters
 }
 
 func (g *group) append(b []byte) []byte {
@@ -38,7 +39,7 @@ func (g *group) append(b []byte) []byte {
 		b = appendBytes(append(b, 1), g.backfill)
 	}
 	for _, n := range g.notWaiting {
-		b = binary.AppendVarint(b, int64(n)) // redriven packets wait twice: it may be below 0
+		b = binary.AppendVarint(b, int64(n)) // signed: a redriven packet waits twice, so n may be negative
 	}
 	b = binary.AppendUvarint(b, g.dead)
 	b = g.removal.append(b)
@@ -68,19 +69,19 @@ func (g *group) decode(b []byte) error {
 	return g.cfg.Decode(b[d.off:])
 }
 
-// isIndexed says whether the group's runnable index covers the repository already.
-// What it does not cover, the backfill finds later.
+// isIndexed reports whether the group's ready index already covers the repository. If not, the
+// backfill will index it.
 func (g *group) isIndexed(repo string) bool {
 	return g.backfill == nil || bytes.Compare(appendRepo(nil, repo), g.backfill) <= 0
 }
 
-// receives says whether the packets that the entry at index brings, at a log time, are the
-// group's.
+// receives reports whether the group receives the packets of the entry with this index and log
+// time.
 func (g *group) receives(index uint64, atMs int64) bool {
 	return g.startIndex < index && g.cfg.StartMs <= atMs
 }
 
-// groupIndex is where among the groups one is, or would be.
+// groupIndex returns the index in m.groups at which a group is or would be inserted.
 func (m *Machine) groupIndex(id GroupID) int {
 	return sort.Search(len(m.groups), func(i int) bool { return m.groups[i].cfg.ID >= id })
 }
@@ -93,8 +94,8 @@ func (m *Machine) group(id GroupID) *group {
 	return nil
 }
 
-// applySetGroup makes a group known, or changes it. It costs the same over millions of
-// lanes: a lane that has no record is where its group starts.
+// applySetGroup creates or updates a group. Its cost does not depend on the number of lanes,
+// because a lane without a record is at the group's start.
 func (m *Machine) applySetGroup(body []byte) error {
 	var c GroupConfig
 	if err := c.Decode(body); err != nil {
@@ -102,7 +103,7 @@ func (m *Machine) applySetGroup(body []byte) error {
 	}
 	if g := m.group(c.ID); g != nil {
 		if c.Version > g.cfg.Version {
-			c.Start, c.StartMs = g.cfg.Start, g.cfg.StartMs // its lanes have begun
+			c.Start, c.StartMs = g.cfg.Start, g.cfg.StartMs // the start cannot change
 			if g.cfg.OrderPolicy == OrderBlock && c.OrderPolicy != OrderBlock && g.dead > 0 && m.levelCorrected() {
 				m.eff.set(m.keyParking(c.ID, ""), nil)
 			}
@@ -111,8 +112,8 @@ func (m *Machine) applySetGroup(body []byte) error {
 		return nil
 	}
 	if m.deletedGroup(c.ID) != nil || slices.Contains(m.removedGroups, c.ID) {
-		// Somebody has not heard of it yet. What this entry deleted of its lanes would
-		// still be read.
+		// The proposer does not know of the deletion yet. A new group would still read the lane
+		// records that this entry has deleted.
 		return nil
 	}
 	g := &group{cfg: c, dirty: true, backfill: []byte{}, notWaiting: m.stats.accepted}
@@ -120,7 +121,7 @@ func (m *Machine) applySetGroup(body []byte) error {
 	case c.Start == StartLatest:
 		g.startIndex, g.backfill = m.index, nil
 	case c.Start == StartTime && c.StartMs > m.logTimeMs:
-		g.backfill = nil // nothing that is there is the group's
+		g.backfill = nil // the group receives none of the stored packets
 	case c.Start == StartTime:
 		g.startCount.until = m.index
 	default:
@@ -133,7 +134,8 @@ func (m *Machine) applySetGroup(body []byte) error {
 	return nil
 }
 
-// applyBackfill indexes the lanes of repositories that were there before their group.
+// applyBackfill indexes a group's lanes in repositories that got packets before the group was
+// created, or while it was dormant.
 func (m *Machine) applyBackfill(body []byte) error {
 	d := decoder{b: body}
 	gid, limit := GroupID(d.uvarint()), d.limit()
@@ -144,11 +146,11 @@ func (m *Machine) applyBackfill(body []byte) error {
 	if g == nil || g.backfill == nil {
 		return nil
 	}
-	// What this entry has published so far must be in the table that is read now.
+	// The scan below must see the repositories that this entry has changed so far.
 	if err := m.storeTouched(); err != nil {
 		return err
 	}
-	n, err := m.continueStartCount(g, limit) // the repository that the last one has left in its midst
+	n, err := m.continueStartCount(g, limit) // finish the repository in which the last command stopped
 	if err != nil {
 		return err
 	}
@@ -172,12 +174,12 @@ func (m *Machine) applyBackfill(body []byte) error {
 	return nil
 }
 
-// repoNames lists at most limit repositories after one, escaped as in their keys.
+// repoNames returns at most limit repository names above after, escaped as in keys.
 func (m *Machine) repoNames(after []byte, limit int) ([][]byte, error) {
 	prefix := bytes.Clone(m.key(tableRepo))
 	lower := append(bytes.Clone(prefix), after...)
 	if len(after) > 0 {
-		lower = append(lower, 0) // above it
+		lower = append(lower, 0) // exclude after itself
 	}
 	var names [][]byte
 	var failed error
@@ -198,7 +200,7 @@ func (m *Machine) repoNames(after []byte, limit int) ([][]byte, error) {
 	return names, err
 }
 
-// backfillRepo indexes a repository's lane, and counts about limit packets of it.
+// backfillRepo indexes the group's lane of one repository, and counts about limit of its packets.
 func (m *Machine) backfillRepo(g *group, escaped []byte, limit int) (counted int, err error) {
 	g.backfill = append(g.backfill[:0], escaped...)
 	g.startCount.rank, g.startCount.seq = 0, 0

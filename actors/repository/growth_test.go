@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// applyCost is what entries cost a partition.
+// applyCost is the work that entries cause in the state.
 type applyCost struct {
-	reads int // records that were looked up or visited; ten tombstones that are stepped over count as one
+	reads int // records read or visited; ten skipped tombstones count as one
 	ops   int // writes
 	bytes int // read and written
 }
@@ -17,13 +17,13 @@ func (w *applyCost) add(x applyCost) {
 	w.reads, w.ops, w.bytes = w.reads+x.reads, w.ops+x.ops, w.bytes+x.bytes
 }
 
-// entryShape is how much entries have.
+// entryShape is the size of the entries in a test.
 type entryShape struct {
-	each  int // packets that are published with one
-	limit int // of commands that have one
+	each  int // packets per publish entry
+	limit int // the limit of maintenance commands
 }
 
-// costMeter applies entries to one replica, whose state keeps its tombstones, and counts what they cost.
+// costMeter applies entries to one replica whose state keeps its tombstones, and counts their cost.
 type costMeter struct {
 	*testReplica
 	index uint64
@@ -31,7 +31,7 @@ type costMeter struct {
 	now   int64
 	entryShape
 	total applyCost
-	most  applyCost // of one entry
+	most  applyCost // the maximum for one entry
 }
 
 func newMeter(t testing.TB, as entryShape, build func(*EntryBuilder)) *costMeter {
@@ -55,10 +55,10 @@ func (m *costMeter) do(build func(*EntryBuilder)) *Results {
 	return res
 }
 
-// reset begins to count anew.
+// reset clears the counts.
 func (m *costMeter) reset() { m.total, m.most = applyCost{}, applyCost{} }
 
-// publish sends n packets to a repository, each with each entry.
+// publish sends n packets to a repository, m.each per entry.
 func (m *costMeter) publish(repo string, n int, it *PublishItem) {
 	m.t.Helper()
 	for ; n > 0; n -= m.each {
@@ -117,7 +117,7 @@ func (m *costMeter) until(add func(e *EntryBuilder, limit uint32)) {
 	}
 }
 
-// dead does something to all dead letters of a group, a command after the other.
+// dead applies an action to all dead letters of a group, in as many commands as needed.
 func (m *costMeter) dead(g GroupID, action DeadAction) (n int) {
 	m.t.Helper()
 	f := DeadFilter{Group: g}
@@ -130,7 +130,7 @@ func (m *costMeter) dead(g GroupID, action DeadAction) (n int) {
 	}
 }
 
-// park has the first packet of a repository fail, and all others parked.
+// park fails the first packet of a repository, which parks all others.
 func (m *costMeter) park(g GroupID, repo string, n int) {
 	m.t.Helper()
 	m.take(g, repo, SettleDead)
@@ -145,7 +145,7 @@ func (m *costMeter) depthOf(g GroupID) (waiting [Ranks]uint64, dead uint64) {
 	return m.m.waitingCounts(x), x.dead
 }
 
-// spill copies what is referred to out of the log, as before the log is truncated.
+// spill copies the referenced payloads out of the log, as before a truncation.
 func (m *costMeter) spill() {
 	m.t.Helper()
 	for i := m.m.Spilled() + 1; i <= m.index; i++ {
@@ -157,7 +157,7 @@ func (m *costMeter) spill() {
 	}
 }
 
-// expiringPacket is a packet with a time to live of a second.
+// expiringPacket returns a packet with a time to live of one second.
 func expiringPacket() *PublishItem {
 	it := packet("x")
 	it.TTLMs = second
@@ -166,7 +166,8 @@ func expiringPacket() *PublishItem {
 
 func parks(g *GroupConfig) { g.OrderPolicy = OrderPark }
 
-// TestGrowth does the same to ten times as much: that may cost ten times as much, and an entry may not cost more.
+// TestGrowth repeats each operation on ten times the data. The total cost may grow tenfold, but the
+// cost of one entry must not grow.
 func TestGrowth(t *testing.T) {
 	for _, c := range []growthCase{
 		{"redriven, and the first fails again", func(t testing.TB, n int, as entryShape) *costMeter {
@@ -320,7 +321,7 @@ func TestGrowth(t *testing.T) {
 			m.take(1, "b", SettleDead)
 			m.until((*EntryBuilder).AddPark)
 			m.publish("b", n, packet("x"))
-			if list, _, err := m.m.DeadLetters(1, nil, nil, 1); len(list) != 1 || err != nil { // once, it steps over those redriven
+			if list, _, err := m.m.DeadLetters(1, nil, nil, 1); len(list) != 1 || err != nil { // only the first listing steps over the redriven ones
 				t.Fatal(list, err)
 			}
 			m.reset()
@@ -339,7 +340,7 @@ func TestGrowth(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.compare(t, entryShape{50, 100}, entryShape{50, 100})
-			c.compare(t, entryShape{400, 100}, entryShape{4000, 1000}) // all in one run, and worked on by as many entries
+			c.compare(t, entryShape{400, 100}, entryShape{4000, 1000}) // all packets in one run, and the same number of entries
 		})
 	}
 }
@@ -349,7 +350,7 @@ type growthCase struct {
 	run  func(t testing.TB, n int, as entryShape) *costMeter
 }
 
-// compare does the same to 400 packets and to 4,000.
+// compare runs the case with 400 packets and with 4,000.
 func (c *growthCase) compare(t *testing.T, few, many entryShape) {
 	t.Helper()
 	a, b := c.run(t, 400, few), c.run(t, 4000, many)
@@ -371,7 +372,8 @@ func (c *growthCase) compare(t *testing.T, few, many entryShape) {
 	}
 }
 
-// TestGrowthOfGroups has 10 groups, and then 100, work off the same packets: one group may not cost more for the others.
+// TestGrowthOfGroups lets 10 groups, and then 100, settle the same packets. The cost per group must
+// not grow.
 func TestGrowthOfGroups(t *testing.T) {
 	const repos = 40
 	for name, next := range map[string]func(i, groups int) (group, repo int){

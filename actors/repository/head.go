@@ -2,22 +2,22 @@ package repository
 
 import "encoding/binary"
 
-// headAttempts is what became of the first packet of a priority so far. There is one for
-// each: what overtakes a packet that fails must not make its failures forgotten.
+// headAttempts records the attempts at a lane's first unsettled packet of one priority. Each
+// priority has its own, so that a packet keeps its failures when a higher priority overtakes it.
 type headAttempts struct {
 	seq         Seq
 	attempts    uint32
-	notBeforeMs int64 // back-off: it holds the lane. Not 0: it failed, and comes alone
+	notBeforeMs int64 // end of the back-off; if not 0, the packet has failed and is delivered alone
 	failures    failureHistory
 }
 
-// Failure is one attempt at a packet that failed.
+// Failure is one failed attempt at a packet.
 type Failure struct {
 	AtMs int64 // log time
-	// Silent says that the lease ran out: no worker said anything.
+	// Silent is true if the lease expired without a settlement.
 	Silent bool
 	Error  string
-	// Worker had the packet. It is empty for failures below Level7.
+	// Worker held the lease. It is empty below Level7.
 	Worker Worker
 }
 
@@ -37,17 +37,16 @@ func (x *Failure) flags() (flags byte) {
 	return flags
 }
 
-// failureHistory are the last attempts that failed, oldest first.
+// failureHistory holds a packet's latest failures, oldest first.
 type failureHistory []Failure
 
-// maxFailuresKept bounds how many attempts are remembered, maxErrorBytes what is kept
-// of each one's text, in bytes.
+// Limits of a failureHistory: the number of failures, and the length of each error text.
 const (
 	maxFailuresKept = 10
 	maxErrorBytes   = 512
 )
 
-// add appends to a copy: dead letters and lanes share the list.
+// add appends to a copy, because dead letters and lanes share the list.
 func (f failureHistory) add(x Failure) failureHistory {
 	if n := len(f) - maxFailuresKept + 1; n > 0 {
 		f = f[n:]
@@ -55,7 +54,7 @@ func (f failureHistory) add(x Failure) failureHistory {
 	return append(f[:len(f):len(f)], x)
 }
 
-// newest is the last failure, or the zero value.
+// newest returns the last failure, or the zero value.
 func (f failureHistory) newest() Failure {
 	if len(f) == 0 {
 		return Failure{}
@@ -63,11 +62,10 @@ func (f failureHistory) newest() Failure {
 	return f[len(f)-1]
 }
 
-// lastError is the newest one's text.
 func (f failureHistory) lastError() string { return f.newest().Error }
 
-// allSilent says whether no worker ever said what was wrong: the packet may be what
-// kills them.
+// allSilent reports whether there are failures and all were lease expiries. The packet may then be
+// crashing its workers.
 func (f failureHistory) allSilent() bool {
 	for i := range f {
 		if !f[i].Silent {
@@ -111,7 +109,7 @@ func (f *failureHistory) decode(d *decoder) {
 	}
 }
 
-// forPacket is what is known forPacket the packet.
+// forPacket returns h if it describes packet seq, and an empty record otherwise.
 func (h *headAttempts) forPacket(seq Seq) headAttempts {
 	if h.seq != seq {
 		return headAttempts{seq: seq}
@@ -119,8 +117,8 @@ func (h *headAttempts) forPacket(seq Seq) headAttempts {
 	return *h
 }
 
-// refund takes the attempt back that the grant charged: it never ran. What is
-// known of it stays only if it failed before.
+// refund takes back the attempt that the grant counted, because the packet was not run. The record
+// is kept only if the packet has earlier attempts or failures.
 func (h *headAttempts) refund(cursor Seq) {
 	if h.seq <= cursor || h.attempts == 0 {
 		return
@@ -130,7 +128,7 @@ func (h *headAttempts) refund(cursor Seq) {
 	}
 }
 
-// deadReason is why the head is given up after a failure; 0: it is tried again.
+// deadReason returns why the packet becomes a dead letter after a failure, or 0 if it is retried.
 func (h *headAttempts) deadReason(maxAttempts uint64, rejected bool) Reason {
 	switch {
 	case rejected:

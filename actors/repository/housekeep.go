@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// applyHousekeep drops dedup buckets past the window, and at most limit producers and
-// fences that were idle for long.
+// applyHousekeep drops expired dedup buckets, at most limit idle producers, and at most limit old
+// fences.
 func (m *Machine) applyHousekeep(limit int) error {
 	m.dropBuckets()
 	list, err := m.listDue(tableIdleProducer, m.logTimeMs-int64(m.cfg.ProducerIdleMs), limit)
@@ -32,7 +32,7 @@ func (m *Machine) applyHousekeep(limit int) error {
 		m.eff.delete(list[i].key)
 		if m.idleExpired(p.seenMs, m.logTimeMs) {
 			m.dropProducer(r, producer, p)
-		} else { // seen since: the index is a lower bound
+		} else { // active since then: the index time is only a lower bound
 			m.eff.set(m.keyIdleProducer(p.seenMs, r.id, producer), nil)
 		}
 	}
@@ -46,7 +46,8 @@ type fence struct {
 	atMs  int64
 }
 
-// fenceByAge is a fence in the order of age. It is void if the fence is newer.
+// fenceByAge is an element of Machine.fencesByAge. It is obsolete if the producer has a newer
+// fence.
 type fenceByAge struct {
 	atMs int64
 	name string
@@ -68,7 +69,8 @@ func (m *Machine) applyFence(body []byte) error {
 	return nil
 }
 
-// rememberFence puts the fence's mark where a restart would: log time alone is no order.
+// rememberFence caches a fence. fencesByAge is sorted by time and then by name, so that it has the
+// same order after a restart.
 func (m *Machine) rememberFence(name string, f fence) {
 	m.fences[name] = f
 	mark := fenceByAge{f.atMs, name}
@@ -81,8 +83,8 @@ func (m *Machine) rememberFence(name string, f fence) {
 	m.fencesByAge = slices.Insert(m.fencesByAge, at, mark)
 }
 
-// dropFences forgets at most limit fences that are older than any producer record
-// they could meet.
+// dropFences deletes at most limit fences that are older than the producer idle time. Any producer
+// record that they could fence has expired too.
 func (m *Machine) dropFences(limit int) {
 	n := 0
 	for ; n < len(m.fencesByAge) && limit > 0; n++ {
@@ -101,7 +103,7 @@ func (m *Machine) dropFences(limit int) {
 	m.fencesByAge = slices.Delete(m.fencesByAge, 0, n)
 }
 
-// idleExpired says whether what was last seen then is forgotten now.
+// idleExpired reports whether a producer or fence last seen at seenMs has expired by nowMs.
 func (m *Machine) idleExpired(seenMs, nowMs int64) bool {
 	return seenMs+int64(m.cfg.ProducerIdleMs) <= nowMs
 }

@@ -8,20 +8,20 @@ import (
 	"github.com/waystation/waystation/internal/invariant"
 )
 
-// dedupBucket is a slice of log time whose dedup ids and results are dropped together.
+// dedupBucket is an interval of log time whose packet ids and results are dropped together.
 type dedupBucket struct {
 	id             uint32
 	startMs, endMs int64
-	untilMs        int64 // when the last of its results ends
+	untilMs        int64 // when its last result expires
 	keyFilter            // of its ids
 }
 
-// maxBuckets: six make the window, and one is being filled.
+// maxBuckets allows six buckets to cover the dedup window, and one that is being filled.
 const maxBuckets = 7
 
-// rollBuckets opens the bucket of the current log time. When the window was raised
-// there are as many as there may be, narrow ones that stay for longer now: then the
-// newest goes on, and nothing is forgotten before its time.
+// rollBuckets opens a bucket for the current log time if needed. After the dedup window was
+// lengthened, the old short buckets live longer and may use up maxBuckets. The newest bucket is
+// then extended, so that no id is dropped early.
 func (m *Machine) rollBuckets() {
 	n := len(m.buckets)
 	if n > 0 && m.logTimeMs < m.buckets[n-1].endMs {
@@ -42,8 +42,8 @@ func (m *Machine) rollBuckets() {
 	m.stats.nextBucket++
 }
 
-// bucketLifetimeMs is how long a bucket is expected to stay after its end. How long it does
-// is said by what is in it.
+// bucketLifetimeMs estimates how long a bucket is kept after its end. Its contents decide the
+// actual time: see bucketExpired.
 func (m *Machine) bucketLifetimeMs() int64 {
 	kept := max(m.cfg.DedupWindowMs, m.cfg.ResultTTLMs)
 	for _, g := range m.groups {
@@ -52,7 +52,7 @@ func (m *Machine) bucketLifetimeMs() int64 {
 	return int64(kept)
 }
 
-// dropBuckets forgets the buckets that end before the window begins, each whole.
+// dropBuckets deletes the expired buckets with range deletes.
 func (m *Machine) dropBuckets() {
 	for len(m.buckets) > 0 && m.bucketExpired(&m.buckets[0], m.logTimeMs) {
 		id := m.buckets[0].id
@@ -63,7 +63,7 @@ func (m *Machine) dropBuckets() {
 	}
 }
 
-// bucketExpired says whether nothing in the bucket counts any more.
+// bucketExpired reports whether all ids and results in the bucket have expired.
 func (m *Machine) bucketExpired(b *dedupBucket, now int64) bool {
 	return max(b.endMs+int64(m.cfg.DedupWindowMs), b.untilMs) <= now
 }
@@ -73,16 +73,16 @@ func (m *Machine) currentBucket() uint32 {
 	return m.buckets[len(m.buckets)-1].id
 }
 
-// findID looks an id up in the buckets of the window, newest first. An id that is
-// older than the window is not found, wherever its bucket ends, unless a result is kept
-// for it.
+// findID recognises a duplicate: it looks a packet id up in the buckets, newest first. An id older
+// than the dedup window is not found even if its bucket still exists, unless a result has extended
+// the id (see extendID).
 func (m *Machine) findID(repo string, id []byte) (seq Seq, crc uint32, found bool, err error) {
 	seq, _, crc, found, err = m.findIDWithTime(repo, id)
 	return seq, crc, found, err
 }
 
-// findIDWithTime is findID, and answers since when the id counts as known: one whose result is
-// kept for longer than the window, from later on than it was.
+// findIDWithTime is findID, and also returns the log time at which the id's dedup window starts.
+// For an extended id that is later than the packet's acceptance.
 func (m *Machine) findIDWithTime(repo string, id []byte) (seq Seq, at int64, crc uint32, found bool, err error) {
 	key := m.keyID(0, repo, id)
 	h := hashKeySuffix(key[idHashOffset:])
@@ -96,7 +96,7 @@ func (m *Machine) findIDWithTime(repo string, id []byte) (seq Seq, at int64, crc
 		}
 		get := m.state.Get
 		if i == len(m.buckets)-1 {
-			get = m.get // this entry writes to the newest one only
+			get = m.get // this entry writes only to the newest bucket
 		}
 		v, ok, err := get(setKeyBucket(key, b.id))
 		if err != nil {
@@ -126,7 +126,7 @@ func (m *Machine) rememberID(repo string, id []byte, seq Seq, crc uint32) {
 	m.writeID(repo, id, seq, crc, m.logTimeMs)
 }
 
-// writeID has an id be known from a log time on, for the dedup window.
+// writeID stores an id whose dedup window starts at the log time at.
 func (m *Machine) writeID(repo string, id []byte, seq Seq, crc uint32, at int64) {
 	b := m.currentBucket()
 	key := m.keyID(b, repo, id)
@@ -143,11 +143,12 @@ func (m *Machine) encodeIDRecord(seq Seq, crc uint32, at int64) []byte {
 	return m.vbuf
 }
 
-// maxNumericIDs bounds how many ids of a repository are looked at for that of one packet.
+// maxNumericIDs limits how many ids NumericID examines.
 const maxNumericIDs = 1024
 
-// NumericID returns the id of a packet if it is known and has digits only. Where a repository has more such ids than are
-// looked at, it returns one of them: senders that count their packets count all of them.
+// NumericID returns a packet's id if the id is known and consists of digits only. If the repository
+// has more than maxNumericIDs such ids, it may return another packet's: a sender that uses numeric
+// ids uses them for all packets.
 func (m *Machine) NumericID(repo []byte, seq Seq) (id string, err error) {
 	looked := 0
 	for i := len(m.buckets) - 1; i >= 0 && id == ""; i-- {

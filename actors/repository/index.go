@@ -2,12 +2,11 @@ package repository
 
 import "github.com/waystation/waystation/internal/invariant"
 
-// The runnable index has a lane exactly if something waits in it and nobody holds
-// its lease. It is written once an entry, for the lanes that the entry touched: a
-// lane that is settled and granted again by one entry never leaves its lease.
+// A lane is in the ready index exactly if it has waiting packets and is not leased, blocked or
+// being parked. The index is written once per entry, for the lanes that the entry touched. So a
+// lane that one entry settles and grants again never appears in it.
 
-// touchedRecord is a lane, or only a repository, that the entry has changed or must look
-// at again.
+// touchedRecord is a lane or repository that the current entry must store or reindex.
 type touchedRecord struct {
 	g *group
 	r *repo
@@ -28,7 +27,7 @@ func (m *Machine) touchRepo(r *repo) {
 	}
 }
 
-// storeTouched writes what the entry has changed of lanes and repositories so far.
+// storeTouched writes the lanes and repositories that the entry has touched so far.
 func (m *Machine) storeTouched() error {
 	for i := range m.touched {
 		t := m.touched[i]
@@ -72,12 +71,12 @@ func (m *Machine) storeLane(g *group, r *repo, l *lane) error {
 	return nil
 }
 
-// hasWaiting says whether the lane has something to do at a priority.
+// hasWaiting reports whether the lane has unsettled packets of a priority.
 func hasWaiting(r *repo, l *lane, rank Rank) bool {
 	return r.ranks[rank].last > l.cursors[rank] || l.redriven[rank] > 0
 }
 
-// headReadyMs is when the first unsettled packet of a priority may be delivered.
+// headReadyMs returns the delivery time of the lane's head of a priority, or 0 if it has no delay.
 func (m *Machine) headReadyMs(g *group, r *repo, l *lane, rank Rank) (ms int64, err error) {
 	if r.ranks[rank].delayed == 0 && l.delayedRedriven == 0 {
 		return 0, nil
@@ -86,8 +85,9 @@ func (m *Machine) headReadyMs(g *group, r *repo, l *lane, rank Rank) (ms int64, 
 	return h.info.readyMs, err
 }
 
-// readyTimes is where a lane belongs in the index: at the highest priority that is
-// ready, and nothing holds it; and at each higher one whose head is delayed, from when it is ready on.
+// readyTimes returns, for each priority, the time under which the lane belongs in the ready index,
+// or 0. The lane is listed at its highest priority that is ready now. It is also listed at each
+// higher priority that becomes ready later, unless a still higher one is ready sooner.
 func (m *Machine) readyTimes(g *group, r *repo, l *lane) (at [Ranks]int64, err error) {
 	if l.isHalted() {
 		return at, nil
@@ -113,9 +113,9 @@ func (m *Machine) readyTimes(g *group, r *repo, l *lane) (at [Ranks]int64, err e
 	return at, nil
 }
 
-// updateReadyIndex brings the lane's places in the index up to date. A place is written
-// only when the lane turns runnable at a priority or stops being so: while it is
-// ready it keeps its turn. The value says from when on a higher place counts.
+// updateReadyIndex updates the lane's records in the ready index. A record moves only when the lane
+// becomes ready at a priority or stops being ready, so a ready lane keeps its place in the queue.
+// The record's value is the time at which a higher priority's record takes over.
 func (m *Machine) updateReadyIndex(g *group, r *repo, l *lane) error {
 	var want [Ranks]int64
 	if l.token == 0 {
@@ -124,7 +124,7 @@ func (m *Machine) updateReadyIndex(g *group, r *repo, l *lane) error {
 			return err
 		}
 	}
-	oldTakeover, newTakeover := int64(0), int64(0) // when a higher place takes over
+	oldTakeover, newTakeover := int64(0), int64(0) // when a higher priority takes over
 	for k := range Rank(Ranks) {
 		old, at := l.readyIndexMs[k], want[k]
 		if l.reindexAtMs != 0 && at != 0 && at <= m.logTimeMs {
@@ -161,7 +161,7 @@ func (m *Machine) updateReadyIndex(g *group, r *repo, l *lane) error {
 	return nil
 }
 
-// emitLaneEvent tells the leader that a lane may run, now or later.
+// emitLaneEvent notifies the leader that a lane is ready now or at a later time.
 func (m *Machine) emitLaneEvent(g *group, r *repo, l *lane, rank Rank, at int64) {
 	event := LaneEvent{Group: g.cfg.ID, Repo: r.id, Rank: rank, Matched: l.matchesVariant(g)}
 	if at > m.logTimeMs {

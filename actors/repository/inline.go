@@ -5,25 +5,25 @@ import (
 	"fmt"
 )
 
-// inlineRuns are runs of one packet each that lie in the repository's own record, oldest first, as they stand there.
-// Where there are very many repositories most packets come alone, and a record of their own for each costs as much
-// again in the state as the repository's, which is written in any case.
+// inlineRuns are single-packet runs stored in the repository's own record, oldest first. With very
+// many repositories most packets arrive alone. A separate record for each would double the writes,
+// because the repository's record is written anyway.
 //
-// They are there as long as all that is retained of the repository is: what comes when something lies outside does
-// too, so that the runs of a priority which lie inlineRuns are always before those outside.
+// A packet is stored inline only if all retained packets of the repository are inline. So a
+// priority's inline runs always precede its separate runs.
 type inlineRuns struct {
 	n       int
-	sinceMs int64 // about when the first one was accepted
+	sinceMs int64 // base of the encoded times: about when the first run was accepted
 	encoded []byte
 }
 
-// emptied has none, and l's memory.
+// emptied returns an empty list that reuses l's memory.
 func (l *inlineRuns) emptied() inlineRuns { return inlineRuns{encoded: l.encoded[:0]} }
 
-// maxInlineRuns is how many packets a repository's record has at most: it is written anew with each one.
+// maxInlineRuns is small because the repository's record is rewritten for each packet.
 const maxInlineRuns = 4
 
-// inlineRun is a run of one packet.
+// inlineRun is one decoded element of inlineRuns.
 type inlineRun struct {
 	rank       Rank
 	index      uint64
@@ -31,12 +31,12 @@ type inlineRun struct {
 	runPacket
 }
 
-// copyTo has x be the run; it keeps its memory.
+// copyTo sets x to this run, and reuses x's memory.
 func (l *inlineRun) copyTo(x *run) {
 	*x = run{index: l.index, acceptedMs: l.acceptedMs, base: l.offset, end: l.offset + l.length, packets: append(x.packets[:0], l.runPacket)}
 }
 
-// add takes a run of one packet in.
+// add appends a run, which must have one packet.
 func (l *inlineRuns) add(rank Rank, x *run) {
 	if l.n == 0 {
 		l.sinceMs = x.acceptedMs
@@ -50,7 +50,7 @@ func (l *inlineRuns) add(rank Rank, x *run) {
 	l.n, l.encoded = l.n+1, it.appendFields(b, x.acceptedMs)
 }
 
-// each visits the runs until visit returns false. An error says that the record is damaged.
+// each visits the runs until visit returns false. An error means that the record is damaged.
 func (l *inlineRuns) each(visit func(*inlineRun) bool) error {
 	d, n := decoder{b: l.encoded}, 0
 	for ; d.more(); n++ {
@@ -74,7 +74,7 @@ func (l *inlineRuns) decodeNext(d *decoder) (x inlineRun) {
 	return x
 }
 
-// drop takes a packet's run out, and answers whether it was there.
+// drop removes a packet's run, and reports whether it was inline.
 func (l *inlineRuns) drop(rank Rank, seq Seq) bool {
 	for d := (decoder{b: l.encoded}); d.more(); {
 		from := d.off
@@ -86,7 +86,7 @@ func (l *inlineRuns) drop(rank Rank, seq Seq) bool {
 	return false
 }
 
-// find reads the run of a priority that holds a number, or the next one, into to, and answers whether there is one.
+// find copies the priority's first run at or above seq into to, and reports whether there is one.
 func (l *inlineRuns) find(rank Rank, seq Seq, to *run) (found bool, err error) {
 	err = l.each(func(x *inlineRun) bool {
 		if found = x.rank == rank && x.seq >= seq; found {
@@ -97,7 +97,7 @@ func (l *inlineRuns) find(rank Rank, seq Seq, to *run) (found bool, err error) {
 	return found, err
 }
 
-// appendToCache adds the runs of a priority that lie behind a window to it.
+// appendToCache adds the priority's runs above w.to to the run cache w.
 func (l *inlineRuns) appendToCache(w *runCache, rank Rank) error {
 	before := *w
 	err := l.each(func(x *inlineRun) bool {
@@ -109,12 +109,12 @@ func (l *inlineRuns) appendToCache(w *runCache, rank Rank) error {
 		return true
 	})
 	if err != nil {
-		*w = before // as if it had not been tried
+		*w = before // leave the cache unchanged
 	}
 	return err
 }
 
-// append adds them to a record that has a time already, of which theirs differ little.
+// append encodes the runs. Their time is stored as a delta from sinceMs.
 func (l *inlineRuns) append(b []byte, sinceMs int64) []byte {
 	b = append(b, byte(l.n))
 	return appendBytes(binary.AppendVarint(b, l.sinceMs-sinceMs), l.encoded)
@@ -125,5 +125,5 @@ func (l *inlineRuns) decode(d *decoder, sinceMs int64) {
 	l.encoded = append(l.encoded[:0], d.bytes()...)
 }
 
-// allInline says that nothing of the repository lies outside of its record.
+// allInline reports whether all retained packets of the repository are inline.
 func (r *repo) allInline() bool { return uint64(r.inline.n) == r.retainedPackets() }

@@ -17,8 +17,8 @@ func (r *testReplica) runKeys() (n int) {
 	return n
 }
 
-// Lone packets lie in their repository's record, until there are too many, or others lie outside; and there again once
-// all that did is settled. In which order they come does not change by it.
+// Single packets are stored inline until there are too many or the repository has separate runs,
+// and again once those are settled. The delivery order is not affected.
 func TestLonePacketsLieInline(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
@@ -67,7 +67,7 @@ func TestLonePacketsLieInline(t *testing.T) {
 	c.compare()
 }
 
-// What refers to the log is asked when the log is checked, and when a part of it goes.
+// References includes inline runs, because log checks and truncation rely on it.
 func TestReferencesInline(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
@@ -84,7 +84,7 @@ func TestReferencesInline(t *testing.T) {
 	}
 }
 
-// Damage in the packets of a repository's record is found by who needs them, and named.
+// Damaged inline runs are reported, with the record's key, by the call that needs them.
 func TestDamagedInline(t *testing.T) {
 	for _, tc := range []struct {
 		what string

@@ -5,14 +5,14 @@ import (
 	"testing"
 )
 
-// stateRecount is a recount of a partition's state from its records alone.
+// stateRecount recomputes a partition's counters and indexes from its records alone.
 type stateRecount struct {
 	t     testing.TB
 	rep   *testReplica
 	m     *Machine
 	repos map[string]*repo
 	items map[string][Ranks][]runPacket // retained, in order
-	// indexes are those of the entries that they came with.
+	// indexes holds the raft index of each packet's entry.
 	indexes map[string]map[Seq]uint64
 	lanes   map[GroupID]map[string]*lane
 	places  map[GroupID]map[string]*[Ranks]int64
@@ -20,10 +20,10 @@ type stateRecount struct {
 	dead    map[GroupID]int
 	again   map[GroupID]map[string]*[Ranks][]Seq
 	later   map[indexTarget]int64        // delivery times of redriven packets
-	keys    map[byte]map[indexTarget]int // of indexes: what they point at, and how often
+	keys    map[byte]map[indexTarget]int // for each index table: its targets, and how often each occurs
 }
 
-// indexTarget is what an entry of an index points at. What it does not have is zero.
+// indexTarget is what an index record points to. Unused fields are zero.
 type indexTarget struct {
 	at   uint64
 	g    GroupID
@@ -31,8 +31,8 @@ type indexTarget struct {
 	rest string // of the key
 }
 
-// checkState recounts a replica's state: every counter, index and table must follow
-// from the records that they are about.
+// checkState recounts a replica's state. Every counter, index and table must agree with the records
+// that it describes.
 func checkState(t testing.TB, rep *testReplica) {
 	t.Helper()
 	c := &stateRecount{
@@ -83,7 +83,7 @@ func (c *stateRecount) must(err error) {
 	}
 }
 
-// note counts an entry of an index; under table|0x80 what there must be one for.
+// note counts an index record. Under table|0x80 it counts the targets that need one.
 func (c *stateRecount) note(table byte, x indexTarget) {
 	if c.keys[table] == nil {
 		c.keys[table] = map[indexTarget]int{}
@@ -169,8 +169,8 @@ func (c *stateRecount) record(table byte, k, v []byte) {
 	case tablePayload:
 		c.note(table, indexTarget{rest: string(k)})
 	case tableParking:
-		if g := group(); c.m.group(g) != nil { // else it goes with the group
-			if repo := name(); repo != "" { // else it frees lanes
+		if g := group(); c.m.group(g) != nil { // otherwise it is removed with the group
+			if repo := name(); repo != "" { // otherwise it is an unblock task
 				c.note(table, indexTarget{g: g, name: repo})
 			}
 		}
@@ -213,7 +213,7 @@ func (c *stateRecount) record(table byte, k, v []byte) {
 	}
 }
 
-// refers notes that a payload is referred to on its own.
+// refers notes a separate reference to a payload.
 func (c *stateRecount) refers(ref *Ref, of byte, g GroupID, repo string, seq []byte) {
 	k := c.m.keyPayload(ref, of, g, repo, Seq(binary.BigEndian.Uint64(seq)))
 	c.note(tablePayload|0x80, indexTarget{rest: string(k[3:])})
@@ -244,7 +244,7 @@ func (c *stateRecount) run(repo string, rank Rank, last Seq, v []byte) {
 	if len(all[rank]) == n {
 		c.t.Fatalf("run of %q up to %d has nothing retained", repo, last)
 	}
-	if n > 0 && all[rank][n].seq <= all[rank][n-1].seq { // those in the repository's record come first
+	if n > 0 && all[rank][n].seq <= all[rank][n-1].seq { // inline runs come first
 		c.t.Fatalf("%q %v: packet %d lies behind %d", repo, rank, all[rank][n].seq, all[rank][n-1].seq)
 	}
 	c.note(tableSpill|0x80, spilled(x.index, x.base, spillRun))
@@ -284,8 +284,9 @@ func (c *stateRecount) checkRepos() {
 	}
 }
 
-// checkLanes: a lane waits at a priority exactly if its cursor is below its end, is
-// in the index exactly if it waits and is not leased, and never later than it may run.
+// checkLanes checks that a lane waits at a priority exactly if its cursor is below the priority's
+// end. It must be in the ready index exactly if it waits and is not leased, and never later than it
+// is ready.
 func (c *stateRecount) checkLanes() {
 	leases := 0
 	for _, g := range c.m.groups {
@@ -347,8 +348,8 @@ func (c *stateRecount) checkLanes() {
 	}
 }
 
-// waiting counts what waits in a lane at a priority, and what the group should have
-// counted of it by now; it says when its head may run.
+// waiting returns how many packets wait in a lane at a priority, how many of them the group should
+// have counted by now, and when the head is ready.
 func (c *stateRecount) waiting(of *group, repo string, l *lane, rank Rank) (n, counted uint64, ready int64) {
 	g, first := of.cfg.ID, Seq(0)
 	for i := range c.items[repo][rank] {
@@ -380,7 +381,8 @@ func (c *stateRecount) waiting(of *group, repo string, l *lane, rank Rank) (n, c
 	return n, counted, ready
 }
 
-// checkPlaces: may is when the lane may run, below 0 if nothing waits.
+// checkPlaces checks a lane's ready index records. may is when the lane is ready, or negative if
+// nothing waits.
 func (c *stateRecount) checkPlaces(g *group, name string, l *lane, may int64) {
 	first := int64(0)
 	for _, at := range l.readyIndexMs {
@@ -400,7 +402,8 @@ func (c *stateRecount) checkPlaces(g *group, name string, l *lane, may int64) {
 	}
 }
 
-// checkIndexes: what an index points at is there, once; and the other way round.
+// checkIndexes checks that every index record has its target, and every target exactly one index
+// record.
 func (c *stateRecount) checkIndexes() {
 	for _, table := range []byte{tableDeadAge, tablePayload, tableParking, tableAge} {
 		for k, n := range c.keys[table] {
@@ -412,7 +415,7 @@ func (c *stateRecount) checkIndexes() {
 			c.t.Fatalf("table %x has %v, its records %v", table, c.keys[table], c.keys[table|0x80])
 		}
 	}
-	for k := range c.keys[tableDeadline|0x80] { // moved ones of packets that are gone may be left for a second
+	for k := range c.keys[tableDeadline|0x80] { // postponed deadlines of deleted packets may remain for a second
 		if c.keys[tableDeadline][k] == 0 {
 			c.t.Fatalf("packet %+v has no deadline", k)
 		}

@@ -6,17 +6,16 @@ import (
 	"errors"
 )
 
-// Left is what a worker left with a packet that is done, as a settlement carries it
-// and the state keeps it. What Apply needs of the packet itself travels with it,
-// because the packet's bytes lie in the log, where Apply does not look.
+// Left is a worker's result for a packet, as a settlement carries it. It includes the packet's
+// fields that Apply needs, because Apply never reads payloads from the log.
 type Left struct {
-	// Packed says that Data is compressed with zstd. It is the proposer's doing: what
-	// a compressor makes of the same bytes may differ between two builds.
+	// Packed is true if Data is compressed with zstd. The proposer compresses, because two builds
+	// may compress the same bytes differently.
 	Packed bool
-	// Kind is the packet's: it may have a time to live of its own.
+	// Kind is the packet's kind, which may have its own result time to live.
 	Kind []byte
-	// ID is the packet's, and ContentCRC that of its content; empty: it has none. A
-	// resend under it gets the packet's number for as long as the result is kept.
+	// ID is the packet id, or empty, and ContentCRC is the checksum of the packet's content. A
+	// resend with this id is a duplicate for as long as the result is kept.
 	ID         []byte
 	ContentCRC uint32
 	Data       []byte
@@ -26,10 +25,10 @@ type Left struct {
 const (
 	resultCompressed = 1 << 0
 	resultHasID      = 1 << 1
-	resultMoved      = 1 << 2 // of a kept one alone: another number has it
+	resultMoved      = 1 << 2 // only in the state: the result is stored under another sequence
 )
 
-// Append encodes x, for SettleResult.
+// Append encodes x for SettleResult.Result.
 func (x *Left) Append(b []byte) []byte {
 	b = append(b, x.flags())
 	b = appendBytes(b, x.Kind)
@@ -69,8 +68,8 @@ func (x *Left) Decode(b []byte) error {
 	return d.err
 }
 
-// storeResult stores what a worker left with a packet, and the packet's id anew: a
-// resend is a duplicate for as long as there is a result to answer it with.
+// storeResult stores a worker's result and extends the packet's id, so that a resend is a duplicate
+// for as long as the result exists.
 func (m *Machine) storeResult(g *group, r *repo, rank Rank, l *lane, q *SettleResult) error {
 	var x Left
 	if err := x.Decode(q.Result); err != nil {
@@ -95,13 +94,13 @@ func (m *Machine) storeResult(g *group, r *repo, rank Rank, l *lane, q *SettleRe
 	if len(x.ID) > 0 {
 		seq := q.Seq
 		if n := len(before); n > 0 && m.levelCorrected() {
-			seq = before[n-1] // the number that all groups know
+			seq = before[n-1] // the original sequence, which all groups know
 		}
 		if err := m.extendID(r.id, x.ID, seq, x.ContentCRC, until); err != nil {
 			return err
 		}
 	}
-	// Who knows the packet by a number that it had before finds its result too.
+	// Store redirects, so that the result is also found under the packet's earlier sequences.
 	b = binary.AppendUvarint(append(m.vbuf[:0], version1, resultMoved), uint64(until))
 	m.vbuf = binary.AppendUvarint(b, uint64(q.Seq))
 	for _, seq := range before {
@@ -110,7 +109,7 @@ func (m *Machine) storeResult(g *group, r *repo, rank Rank, l *lane, q *SettleRe
 	return nil
 }
 
-// seqsBeforeRedrive lists the numbers that a packet of a lane had before it was redriven, newest first.
+// seqsBeforeRedrive lists the earlier sequences of a redriven packet, newest first.
 func (m *Machine) seqsBeforeRedrive(g *group, r *repo, l *lane, rank Rank, seq Seq) ([]Seq, error) {
 	if l.redriven[rank] == 0 {
 		return nil, nil
@@ -122,12 +121,13 @@ func (m *Machine) seqsBeforeRedrive(g *group, r *repo, l *lane, rank Rank, seq S
 	return append([]Seq{list[0].redriveOf}, list[0].earlierSeqs...), nil
 }
 
-// extendID has the id of a packet be known until its result ends, or for the rest of the dedup window if that is longer.
-// A newer packet that was sent under the same id keeps it.
+// extendID keeps a packet's id until its result expires or its dedup window ends, whichever is
+// later. If a newer packet has the same id, the id stays with that packet.
 func (m *Machine) extendID(repo string, id []byte, seq Seq, crc uint32, until int64) error {
 	at := until - int64(m.cfg.DedupWindowMs)
-	// The former rule looked for the known id only where its time may be the longer one: a result then took the id
-	// from a newer packet, or shortened the time that another group's result had given it.
+	// Below LevelCorrected the stored id is checked only if its dedup window may outlast the
+	// result. A result can then take the id from a newer packet, or shorten the time that another
+	// group's result gave it.
 	if m.levelCorrected() || at < m.logTimeMs {
 		known, since, _, found, err := m.findIDWithTime(repo, id)
 		switch {
@@ -141,26 +141,25 @@ func (m *Machine) extendID(repo string, id []byte, seq Seq, crc uint32, until in
 	}
 	m.writeID(repo, id, seq, crc, at)
 	if b := &m.buckets[len(m.buckets)-1]; m.levelCorrected() && at+int64(m.cfg.DedupWindowMs) > b.untilMs {
-		b.untilMs, m.statsDirty = at+int64(m.cfg.DedupWindowMs), true // it was another result's time
+		b.untilMs, m.statsDirty = at+int64(m.cfg.DedupWindowMs), true // another result has set the later time
 	}
 	return nil
 }
 
-// Result is what a worker left with a packet.
+// Result is a worker's stored result for a packet.
 type Result struct {
 	Packed  bool  // Data is compressed with zstd
-	UntilMs int64 // log time at which it ends
+	UntilMs int64 // log time at which it expires
 	Data    []byte
-	Seq     Seq // whose it is: another one where the packet was redriven
+	Seq     Seq // the packet's last sequence, which differs from the requested one after a redrive
 }
 
-// maxResultRedirects bounds how often a packet that was redriven is followed.
+// maxResultRedirects limits how many redirects ResultOf follows.
 const maxResultRedirects = 16
 
-// ResultOf returns what a worker of the group left with a packet, in new memory. A result
-// whose time to live has passed is not found, swept or not. now is the time of the question:
-// the log's own time stands still while the partition has no entries. Where the last entry
-// is later, its time counts.
+// ResultOf returns a copy of the group's result for a packet. An expired result is not found, even
+// if it is still stored. now is the caller's current time, which is needed because log time stands
+// still while the partition has no entries. The later of now and the log time counts.
 func (m *Machine) ResultOf(id GroupID, repo []byte, seq Seq, now int64) (x Result, ok bool, err error) {
 	for range maxResultRedirects {
 		moved, err := m.readResult(id, repo, seq, &x)
@@ -172,8 +171,8 @@ func (m *Machine) ResultOf(id GroupID, repo []byte, seq Seq, now int64) (x Resul
 	return Result{}, false, nil
 }
 
-// readResult reads the result that is kept under a number into x, or else the number
-// that it moved to. What there is not ends at 0.
+// readResult reads the result stored under seq into x, or returns the sequence that it redirects
+// to. If there is no record, x.UntilMs is 0.
 func (m *Machine) readResult(id GroupID, repo []byte, seq Seq, x *Result) (moved Seq, err error) {
 	*x = Result{Seq: seq}
 	for i := len(m.buckets) - 1; i >= 0; i-- {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// resultOf is a result that must be there, or must not.
+// resultOf checks a packet's result, or that it has none.
 func (c *testCluster) resultOf(seq Seq, want string) {
 	c.t.Helper()
 	x, ok, err := c.first().ResultOf(1, []byte("a"), seq, c.now)
@@ -27,8 +27,8 @@ func (c *testCluster) settleWith(left *Left) Seq {
 	return seq
 }
 
-// A result ends to the millisecond, by its group's time to live or its kind's, whether
-// it was swept or not, and whatever the group's settings become after it was settled.
+// A result expires at the exact millisecond of its group's or its kind's time to live, with or
+// without housekeeping. Later changes to the group's settings do not affect it.
 func TestResultTimeToLive(t *testing.T) {
 	for _, x := range []struct {
 		name   string
@@ -60,7 +60,7 @@ func TestResultTimeToLive(t *testing.T) {
 			if got, _, _ := c.first().ResultOf(1, []byte("a"), seq, c.now); !got.Packed || got.UntilMs != c.now+1 {
 				t.Fatalf("result: %+v, now %d", got, c.now)
 			}
-			c.now++ // without an entry, so that the log's time stands still
+			c.now++ // without an entry, so the log time stands still
 			c.resultOf(seq, "")
 			c.now += 10 * hour
 			if due, err := c.first().Due(c.now); err != nil || !due.Housekeep {
@@ -98,7 +98,7 @@ func TestResultKeepsItsID(t *testing.T) {
 	resend("short", Duplicate, 2) // its window is not cut short by its result's end
 	c.now++
 	resend("short", OK, 3)
-	for range 9 { // housekeeping leaves it alone for as long as it counts
+	for range 9 { // housekeeping keeps the id while it is valid
 		resend("long", Duplicate, 1)
 		c.do(func(e *EntryBuilder) { e.AddHousekeep(100) })
 		c.now += 30 * minute
@@ -112,8 +112,7 @@ func TestResultKeepsItsID(t *testing.T) {
 	c.compare()
 }
 
-// Who knows a packet by the number, or the id, that it had before it was redriven finds
-// its result.
+// A redriven packet's result is also found by its earlier sequence and by its id.
 func TestResultOfARedrivenPacket(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
@@ -167,8 +166,7 @@ func TestLeftDecodesWhatItEncoded(t *testing.T) {
 	}
 }
 
-// However often a packet was redriven, its first number and the latest ones that it had
-// say what became of it.
+// However often a packet was redriven, its original sequence and its latest ones find its state.
 func TestResultOfAPacketRedrivenAgainAndAgain(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))

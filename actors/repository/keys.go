@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 )
 
-// The partition's keys in the state: partition u16, table u8, then the table's
-// own parts, all big endian, so that the byte order is the order of service.
-// docs/storage-format.md lays them out. The numbers are stored: never reuse one.
+// A key consists of the partition (u16), the table (u8) and the table's own fields. All numbers are
+// big endian, so that keys sort in the order in which they are served. docs/storage-format.md has
+// the layouts. The table numbers are stored: never reuse one.
 const (
 	tableMeta         = 0x01
 	tableGroup        = 0x02
@@ -26,7 +26,7 @@ const (
 	tableManifest     = 0x0f
 	tableSpill        = 0x10
 	tableResult       = 0x11
-	tablePayload      = 0x12 // payloads that a dead letter, or a redriven packet, refers to
+	tablePayload      = 0x12 // references from dead letters and redriven packets to payloads
 	tableRedriven     = 0x13
 	tableParking      = 0x14
 	tableCount        = 0x15
@@ -37,11 +37,11 @@ const (
 	metaConfig   = 'c'
 	metaStats    = 's'
 	metaFence    = 'f'
-	metaRaftConf = 'v' // the replicas of the group, opaque here
-	metaSpilled  = 'x' // replica-local, as the spill is
+	metaRaftConf = 'v' // the raft configuration, opaque to this package
+	metaSpilled  = 'x' // local to the replica, like the spill
 )
 
-// Who refers to a payload.
+// The kinds of record that refer to a payload.
 const (
 	payloadDead     = 0
 	payloadRedriven = 1
@@ -57,11 +57,11 @@ func (m *Machine) key(table byte) []byte {
 	return m.kbuf
 }
 
-// keepKeyBuf keeps k's memory for the next key.
+// keepKeyBuf keeps k's memory for the next key. So a key is valid only until the next one is built.
 func (m *Machine) keepKeyBuf(k []byte) []byte { m.kbuf = k; return k }
 
-// appendRepo escapes the zero byte and ends with one, so that no repository's
-// keys lie among another's.
+// appendRepo escapes zero bytes and adds a terminator, so that the keys of two repositories never
+// interleave.
 func appendRepo[T ~[]byte | ~string](b []byte, repo T) []byte {
 	from := 0
 	for i := 0; i < len(repo); i++ {
@@ -130,8 +130,8 @@ func (m *Machine) keyLane(g GroupID, repo string) []byte {
 	return m.keepKeyBuf(appendRepo(appendU32(m.key(tableLane), uint32(g)), repo))
 }
 
-// keyRun ends with the run's last sequence, so that the run which holds a
-// number, or the next one after it, is the first key at or above it: one seek.
+// keyRun ends with the run's last sequence. One seek to a sequence then finds the run that holds
+// it, or else the next run.
 func (m *Machine) keyRun(repo string, r Rank, last Seq) []byte {
 	return m.keepKeyBuf(appendU64(append(appendRepo(m.key(tableRun), repo), byte(r)), uint64(last)))
 }
@@ -140,7 +140,7 @@ func (m *Machine) keyIDBucket(bucket uint32) []byte {
 	return m.keepKeyBuf(appendU32(m.key(tableID), bucket))
 }
 
-// IDRange bounds the keys of all ids, in new memory.
+// IDRange returns the key range [lower, upper) of all packet ids, in new memory.
 func (m *Machine) IDRange() (lower, upper []byte) {
 	return cloneKey(m.key(tableID)), cloneKey(m.key(tableID + 1))
 }
@@ -161,8 +161,8 @@ func (m *Machine) keyDead(g GroupID, repo string, s Seq) []byte {
 	return m.keepKeyBuf(appendU64(appendRepo(appendU32(m.key(tableDead), uint32(g)), repo), uint64(s)))
 }
 
-// timeKey begins a key of an index by time. It notes that there may be something at that time: who looks
-// for what is due begins there, and not at the beginning, where the state still passes what is gone.
+// timeKey starts a key of a time index, and lowers the index's floor to at. Scans for due records
+// start at the floor to skip tombstones.
 func (m *Machine) timeKey(table byte, at int64) []byte {
 	m.timeFloors[table] = min(m.timeFloors[table], at)
 	return appendU64(m.key(table), uint64(at))
@@ -172,7 +172,7 @@ func (m *Machine) keyDeadline(at int64, repo string, r Rank, s Seq) []byte {
 	return m.keepKeyBuf(appendU64(append(appendRepo(m.timeKey(tableDeadline, at), repo), byte(r)), uint64(s)))
 }
 
-// keyAge is that of the n-th record that an entry adds to the age index.
+// keyAge returns the key of the n-th record that an entry adds to the age index.
 func (m *Machine) keyAge(at int64, index uint64, n uint32) []byte {
 	return m.keepKeyBuf(appendU32(appendU64(m.timeKey(tableAge, at), index), n))
 }
@@ -197,8 +197,8 @@ func (m *Machine) keyResult(bucket uint32, g GroupID, repo string, s Seq) []byte
 	return m.keepKeyBuf(appendU64(appendRepo(appendU32(appendU32(m.key(tableResult), bucket), uint32(g)), repo), uint64(s)))
 }
 
-// keyPayload begins with where the payload lies, so that an entry's payloads, and
-// all who refer to one, are found with one seek.
+// keyPayload starts with the payload's location, so that one seek finds all referenced payloads of
+// an entry, or all references to one payload.
 func (m *Machine) keyPayload(ref *Ref, owner byte, g GroupID, repo string, s Seq) []byte {
 	k := append(appendU32(appendU64(m.key(tablePayload), ref.Index), ref.Offset), owner)
 	return m.keepKeyBuf(appendU64(appendRepo(appendU32(k, uint32(g)), repo), uint64(s)))
@@ -208,7 +208,7 @@ func (m *Machine) keyRedriven(g GroupID, repo string, r Rank, s Seq) []byte {
 	return m.keepKeyBuf(appendU64(append(appendRepo(appendU32(m.key(tableRedriven), uint32(g)), repo), byte(r)), uint64(s)))
 }
 
-// keyParking notes that there may be such a record, as timeKey does.
+// keyParking also lowers the table's scan floor, as timeKey does.
 func (m *Machine) keyParking(g GroupID, repo string) []byte {
 	k := appendRepo(appendU32(m.key(tableParking), uint32(g)), repo)
 	m.parkingFloor.noteWrite(k)
@@ -217,7 +217,7 @@ func (m *Machine) keyParking(g GroupID, repo string) []byte {
 
 func cloneKey(k []byte) []byte { return bytes.Clone(k) }
 
-// prefixEnd is the least key above every key that begins with prefix, in new memory.
+// prefixEnd returns the smallest key above all keys with the prefix, in new memory.
 func prefixEnd(prefix []byte) []byte {
 	k := bytes.Clone(prefix)
 	for i := len(k) - 1; i >= 0; i-- {

@@ -2,14 +2,14 @@ package repository
 
 import "bytes"
 
-// keyFilter tells what surely is not in a part of the state, so that it need not be looked for. It only
-// spares reads: Apply decides the same without it.
+// keyFilter rules out keys that are certainly not in one part of the state. It only saves reads:
+// Apply decides the same without it.
 type keyFilter struct {
-	bloom    *bloom // of what this process added, and learned; nil: there is no memory for it
-	complete bool   // the filter has all; else anything may be there
+	bloom    *bloom // the keys that this process added or loaded; nil: dropped to save memory
+	complete bool   // bloom has all keys; otherwise any key may exist
 }
 
-// mayContain says whether the state has to be asked.
+// mayContain reports whether the key may exist, so that the state must be read.
 func (s *keyFilter) mayContain(hash uint64) bool { return !s.complete || s.bloom.mayContain(hash) }
 
 func (s *keyFilter) bytes() int {
@@ -19,30 +19,30 @@ func (s *keyFilter) bytes() int {
 	return s.bloom.bytes()
 }
 
-// repoHashOffset is where in a repository's key its name begins.
+// repoHashOffset is the offset of the name in a repository's key.
 const repoHashOffset = 3
 
-// repoFilterCapacity is for how many repositories the filter begins: who is new is looked for in each of its segments. They take
-// 128 KiB.
+// repoFilterCapacity is the initial capacity of the repository filter, which takes 128 KiB. It is
+// large because a lookup of a new repository probes every segment.
 const repoFilterCapacity = 1 << 16
 
-// initRepoFilter begins the filter of the repositories that have a record. Most activations, where there
-// are very many repositories, are of one that is new: a search through the whole state for a record
-// that is not there was what such a packet cost most.
+// initRepoFilter creates the filter of the repositories that have a record. With very many
+// repositories most packets are for a new one, and without the filter the search for its missing
+// record is their largest cost.
 func (m *Machine) initRepoFilter() error {
 	m.repoFilter = keyFilter{bloom: newBloom(repoFilterCapacity), complete: true}
 	prefix := bytes.Clone(m.key(tableRepo))
 	return m.state.Scan(prefix, prefixEnd(prefix), func(_, _ []byte) bool { m.repoFilter.complete = false; return false })
 }
 
-// addToRepoFilter notes that a repository has a record from now on. None is ever deleted.
+// addToRepoFilter notes that a repository has a record. Such records are never deleted.
 func (m *Machine) addToRepoFilter(hash uint64) {
 	if f := m.repoFilter.bloom; f != nil && f.add(hash) {
 		m.limitFilterMemory()
 	}
 }
 
-// repoFilterLoader is nil if the filter has all repositories, or there is no memory for it.
+// repoFilterLoader returns nil if the repository filter is complete or was dropped.
 func (m *Machine) repoFilterLoader() *Lesson {
 	if m.repoFilter.complete || m.repoFilter.bloom == nil {
 		return nil

@@ -8,51 +8,51 @@ import (
 	"slices"
 )
 
-// lane is what a group still has to do for a repository.
+// lane is one group's delivery state for one repository.
 type lane struct {
-	cursors [Ranks]Seq // settled through; at a priority's end if nothing waits
-	// The lease; token 0: none. It holds every retained packet of rank in
-	// (cursors[rank], last].
+	cursors [Ranks]Seq // settled up to here; at or above the priority's last sequence if nothing waits
+	// The lease, if token is not 0. It covers every retained packet of leaseRank in
+	// (cursors[leaseRank], leaseLast].
 	token           Token
 	leaseRank       Rank
 	leaseLast       Seq
 	leaseMs         uint32
 	session         string
-	ended           endedLeases   // the same settlement twice is fine
-	redriven        [Ranks]uint64 // packets that were redriven, and wait
-	blockedSeq      Seq           // the dead packet that holds the lane, of blockedIn; 0: none
-	parkThrough     Seq           // what waits up to it becomes dead letters; 0: nothing
-	matchedEpoch    uint64        // the epoch of the group's variant that a packet asked for; 0: none
-	delayedRedriven uint64        // redriven packets whose delivery time was still to come
+	ended           endedLeases   // to recognise repeated settlements
+	redriven        [Ranks]uint64 // counts of waiting redriven packets
+	blockedSeq      Seq           // the dead letter that blocks the lane, of priority blockedRank; 0: none
+	parkThrough     Seq           // waiting packets up to this sequence become dead letters; 0: none
+	matchedEpoch    uint64        // the variant epoch that a packet matched; 0: none
+	delayedRedriven uint64        // count of waiting redriven packets with a delivery time
 	inPlace         [Ranks]inPlaceRedrive
 
-	worker   *Worker // of the lease; nil: there is none, or it was granted below Level7
+	worker   *Worker // holds the lease; nil: no lease, or granted below Level7
 	leasedMs int64   // log time of the grant, if worker is set
 
-	priorityTurn byte // of its priorities: see ranks
+	priorityTurn byte // see rankOrder
 
 	blockedRank  Rank
 	heads        [Ranks]headAttempts
-	readyIndexMs [Ranks]int64 // its places in the runnable index: since when it may run; 0: none
+	readyIndexMs [Ranks]int64 // the times of its records in the ready index; 0: no record
 
-	reindexAtMs int64 // if not 0, it has its place in the index as of then
-	storedToken Token // as the lease table has it
-	unstored    bool  // not stored yet: its cursors are where the group starts, as of now
+	reindexAtMs int64 // if not 0, the next updateReadyIndex moves the ready lane to this time
+	storedToken Token // the token in the lease table
+	unstored    bool  // it has no record, so its cursors are computed from the group's start
 	dirty       bool
 	touched     bool
-	cachesRuns  bool // was granted since it was loaded: it keeps windows
+	cachesRuns  bool // it was granted or read ahead since it was loaded, and keeps run caches
 	runCaches   [Ranks]*runCache
 }
 
-// Flags of a lane's record. Those of a rank are shifted by it.
+// Flags of a lane's record. laneHead and laneReady are shifted left by the rank.
 const (
 	laneHead   = 1 << 0
 	laneReady  = 1 << 3
 	laneLeased = 1 << 6
-	laneRare   = 1 << 7 // what few lanes have follows
+	laneRare   = 1 << 7 // rarely used fields follow
 )
 
-// Flags of what few lanes have.
+// Flags of the rarely used fields.
 const (
 	rareRedriven = 1 << 0
 	rareBlocked  = 1 << 1
@@ -216,28 +216,29 @@ func (l *lane) decode(b []byte) error {
 	return d.err
 }
 
-// leaseCovers says whether a live grant holds the packet.
+// leaseCovers reports whether the packet is under the lane's lease.
 func (l *lane) leaseCovers(rank Rank, seq Seq) bool {
 	return l.token != 0 && l.leaseRank == rank && seq > l.cursors[rank] && seq <= l.leaseLast
 }
 
-// exemptionMs says for how long, in milliseconds, a packet must not end by itself: a live
-// grant holds it, or it is the dead one that holds the lane; 0: it may.
+// exemptionMs returns for how long the lane protects a packet from expiry and retention, or 0. A
+// packet is protected while it is leased or blocks the lane.
 func (l *lane) exemptionMs(rank Rank, seq Seq) int64 {
 	switch {
 	case l.leaseCovers(rank, seq):
 		return second
 	case l.blockedSeq == seq && l.blockedRank == rank && seq != 0:
-		return minute // somebody has to look at it first
+		return minute // it waits for an operator's decision
 	}
 	return 0
 }
 
-// isHalted says that nothing of the lane runs until somebody, or the upkeep, has done
-// something about a dead letter.
+// isHalted reports whether the lane is blocked by a dead letter or is being parked. A halted lane
+// cannot be granted.
 func (l *lane) isHalted() bool { return l.blockedSeq != 0 || l.parkThrough != 0 }
 
-// backoffEndMs is until when a failure holds the lane: all of it, because order is promised.
+// backoffEndMs returns the end of the lane's back-off. A back-off stops all priorities of the lane,
+// because order is promised.
 func (l *lane) backoffEndMs() (ms int64) {
 	for k := range l.heads {
 		ms = max(ms, l.heads[k].notBeforeMs)
@@ -245,7 +246,7 @@ func (l *lane) backoffEndMs() (ms int64) {
 	return ms
 }
 
-// backoffRank is the priority whose failure holds the lane.
+// backoffRank returns the priority whose failure causes the current back-off.
 func (l *lane) backoffRank(now int64) (Rank, bool) {
 	for k := range Rank(Ranks) {
 		if at := l.heads[k].notBeforeMs; at > now && at == l.backoffEndMs() {
@@ -255,20 +256,19 @@ func (l *lane) backoffRank(now int64) (Rank, bool) {
 	return 0, false
 }
 
-// loadLane returns the group's lane; a missing one begins at the group's start.
+// loadLane returns a group's lane. A lane without a record is at the group's start.
 func (m *Machine) loadLane(g *group, r *repo) (*lane, error) {
 	l, err := m.cachedLane(g, r)
 	if err == nil && l.unstored && !l.dirty {
-		// Where it starts is computed at each use, never remembered: else what a
-		// replica happens to have looked at would show in what it stores.
+		// Compute the start at each use. If it were cached, the queries that a replica happened to
+		// serve would change what it stores.
 		err = m.initCursors(g, r, l)
 	}
 	return l, err
 }
 
-// initCursors sets the cursors of a lane that has no record. A group that starts at the
-// end has one from the first packet after its start on, so without one nothing
-// waits. For one that starts at the earliest packet all that is retained does.
+// initCursors sets the cursors of a lane without a record. With StartLatest nothing waits, because
+// the first packet after the start creates a record. With StartEarliest all retained packets wait.
 func (m *Machine) initCursors(g *group, r *repo, l *lane) error {
 	for rank := range Rank(Ranks) {
 		s := &r.ranks[rank]
@@ -288,7 +288,7 @@ func (m *Machine) cachedLane(g *group, r *repo) (*lane, error) {
 		return r.lanes[at].lane, nil
 	}
 	l := &lane{unstored: true}
-	if r.stored { // else it is new, and so are its lanes
+	if r.stored { // a new repository has no lane records
 		key := m.keyLane(g.cfg.ID, r.id)
 		v, ok, err := m.state.Get(key)
 		if err != nil {
@@ -305,8 +305,8 @@ func (m *Machine) cachedLane(g *group, r *repo) (*lane, error) {
 	return l, nil
 }
 
-// fixLateStarts fixes where the lanes of groups that start at the end or at a time begin,
-// before the first packet after that start.
+// fixLateStarts stores the lanes of groups that start at the end or at a time. Call it before
+// adding packets, so that the cursors stay below them.
 func (m *Machine) fixLateStarts(r *repo) error {
 	for _, g := range m.publishGroups.lateStart {
 		l, err := m.loadLane(g, r)
@@ -318,23 +318,24 @@ func (m *Machine) fixLateStarts(r *repo) error {
 	return nil
 }
 
-// touchActiveLanes looks at the lanes of every group again after packets came.
+// touchActiveLanes marks the repository's lanes in all active groups for reindexing after a
+// publish.
 func (m *Machine) touchActiveLanes(r *repo) error {
 	for _, g := range m.publishGroups.active {
 		l, err := m.loadLane(g, r)
 		if err != nil {
 			return err
 		}
-		if !l.unstored || l.dirty || g.isIndexed(r.id) { // else the backfill will come to it
+		if !l.unstored || l.dirty || g.isIndexed(r.id) { // otherwise the backfill will index it
 			m.touchLane(g, r, l)
 		}
 	}
 	return nil
 }
 
-// cachePublishedRun adds a run that was published now to the windows of lanes that are served. The others keep it as long
-// as nothing else is retained: most that are granted soon have no more, and to look for it in the state costs more
-// than the grant.
+// cachePublishedRun adds a newly published run to the run caches of the loaded lanes. A lane
+// without cachesRuns keeps it only if it is the priority's only retained run. That is true of most
+// lanes that are granted soon, and reading the run from the state would cost more than the grant.
 func (m *Machine) cachePublishedRun(r *repo, rank Rank, x *run) {
 	alone := r.ranks[rank].count == uint64(len(x.packets))
 	kept := run{}
@@ -350,7 +351,7 @@ func (m *Machine) cachePublishedRun(r *repo, rank Rank, x *run) {
 		if w == nil || !w.complete {
 			continue
 		}
-		if kept.packets == nil { // the windows share it: nobody changes it
+		if kept.packets == nil { // one immutable copy, shared by all caches
 			kept = *x
 			kept.packets = append([]runPacket(nil), x.packets...)
 		}

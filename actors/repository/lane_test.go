@@ -52,8 +52,8 @@ func (c *testCluster) runnable(g GroupID) []LaneEvent {
 	return lanes
 }
 
-// A packet that fails keeps its count of attempts when more urgent ones overtake
-// it between them: else it would never be a dead letter.
+// A failing packet keeps its attempt count when higher priorities overtake it. Otherwise it would
+// never become a dead letter.
 func TestAttemptsSurviveOvertaking(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, func(g *GroupConfig) { g.MaxAttempts = 3 }))
@@ -85,8 +85,7 @@ func TestAttemptsSurviveOvertaking(t *testing.T) {
 	c.compare()
 }
 
-// A lane that backs off because of one packet does so although another one, of
-// another priority, expires meanwhile.
+// A lane's back-off continues when a packet of another priority expires.
 func TestBackoffSurvivesExpiry(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, func(g *GroupConfig) { g.BackoffBaseMs = 5 * minute }))
@@ -103,8 +102,7 @@ func TestBackoffSurvivesExpiry(t *testing.T) {
 	c.compare()
 }
 
-// A worker may ask for a longer delay than the back-off, not for a shorter one, nor
-// for one without end.
+// A worker may request a longer delay than the back-off, but not a shorter or an unlimited one.
 func TestRetryAfter(t *testing.T) {
 	for _, x := range []struct{ after, want int64 }{
 		{0, 10 * second}, {second, 10 * second}, {30 * second, 30 * second}, {48 * 60 * minute, 24 * 60 * minute},
@@ -126,8 +124,8 @@ func TestRetryAfter(t *testing.T) {
 	}
 }
 
-// An attempt that is not charged never makes a dead letter. The back-off grows all the same, and attempts that count go on
-// where they were.
+// An uncharged attempt never creates a dead letter. The back-off still grows, and charged attempts
+// continue from their previous count.
 func TestUncharged(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, func(g *GroupConfig) {
@@ -166,7 +164,7 @@ func TestUncharged(t *testing.T) {
 	c.compare()
 }
 
-// A partition that an older build may hold, too, stops at what that would stop at.
+// Below Level6, an uncharged settlement stops the replica, as it would stop an older build.
 func TestUnchargedWantsLevel6(t *testing.T) {
 	r := newReplica(t, Options{})
 	data := entry(1, func(e *EntryBuilder) {
@@ -178,8 +176,8 @@ func TestUnchargedWantsLevel6(t *testing.T) {
 	}
 }
 
-// A high packet that was delayed is served as one once its time has come, although
-// the lane waits in the normal queue since before.
+// A delayed high-priority packet is served at that priority once it is due, although the lane was
+// already ready at normal priority.
 func TestDelayedPriority(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
@@ -213,8 +211,7 @@ func TestDelayedPriority(t *testing.T) {
 	c.compare()
 }
 
-// A settlement and the next grant of the same lane share an entry: the lane never
-// shows as runnable, because it is not.
+// When one entry settles a lane and grants it again, the lane is never listed as ready.
 func TestSettleAndGrantInOneEntry(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
@@ -238,7 +235,7 @@ func TestSettleAndGrantInOneEntry(t *testing.T) {
 	c.compare()
 }
 
-// A lane whose last waiting packet is taken from its midst is not runnable any more.
+// A lane is no longer ready once its last waiting packet has expired from the middle of a run.
 func TestLaneEmptiedByExpiry(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil, nil))
@@ -246,7 +243,7 @@ func TestLaneEmptiedByExpiry(t *testing.T) {
 	c.do(publishOf("a", packet("x"), prioritized(RankNormal, func(p *PublishItem) { p.TTLMs = 1000 })))
 	g := c.mustGrant(1, "a", 1)
 	c.now += 2000
-	c.do(func(e *EntryBuilder) { e.AddExpire(10) }) // number 2 goes, from the midst of both lanes
+	c.do(func(e *EntryBuilder) { e.AddExpire(10) }) // sequence 2 expires in the middle of both lanes
 	c.settle(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Through: 1})
 	if lanes := c.runnable(1); len(lanes) != 0 {
 		t.Fatalf("nothing waits, and yet %+v", lanes)
@@ -257,15 +254,15 @@ func TestLaneEmptiedByExpiry(t *testing.T) {
 	c.compare()
 }
 
-// Publishing into a long lane that a group, which starts at the end, has never
-// touched costs as much as into a short one.
+// With a StartLatest group that has no lane record, a publish to a long backlog costs as much as
+// one to a short backlog.
 func TestLatestCostsNothing(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
 	c.do(func(e *EntryBuilder) { e.AddBackfill(1, 1) })
 	c.publish("a", 300)
 	c.do(settings(nil, nil, func(g *GroupConfig) { g.Start = StartLatest }))
-	state := c.replicas[1].state // this one's cache holds next to nothing
+	state := c.replicas[1].state // this replica's cache is tiny
 	c.publish("b", 1)
 	state.visits = 0
 	c.publish("a", 1)
@@ -278,8 +275,8 @@ func TestLatestCostsNothing(t *testing.T) {
 	c.compare()
 }
 
-// The first packets of a repository are published, granted and settled without a look at the state, and so are
-// those of a repository that comes back from the shelf.
+// A new repository's first packets are published, granted and settled without a state read. So are
+// those of a repository that is loaded from the record cache.
 func TestNewLaneReadsNothing(t *testing.T) {
 	r := newReplica(t, Options{CachedRepositories: 2, ShelfBytes: shardBytes})
 	r.apply(1, entry(5, settings(nil, nil)))
@@ -307,7 +304,8 @@ func TestNewLaneReadsNothing(t *testing.T) {
 	}
 }
 
-// Of a packet that fails again and again the last ten failures are kept, and its lane can be read after a restart.
+// A repeatedly failing packet keeps its last ten failures, and its lane can be read after a
+// restart.
 func TestLastFailuresAreKept(t *testing.T) {
 	const attempts = 13
 	c := newCluster(t)

@@ -5,15 +5,16 @@ import (
 	"fmt"
 )
 
-// maxExpiredPerGrant is how many packets of a priority one grant ends at most because their time to live is over: a lane may
-// have any number of them. Below LevelCorrected it bounds only groups that have a time to live of their own.
+// maxExpiredPerGrant limits how many expired packets of a priority one grant ends, because a lane
+// may have any number of them. Below LevelCorrected the limit applies only to groups with a time to
+// live.
 const maxExpiredPerGrant = 16
 
-// expiryMs is when a packet's time in the group is over, in log time: its own, or else
-// the group's, counted from when it may be delivered. 0: never.
+// expiryMs returns the log time at which a packet expires in this group, or 0 for never. The
+// packet's own time to live takes precedence. The group's counts from the packet's delivery time.
 func (g *group) expiryMs(acceptedMs int64, it *runPacket, redriven bool) int64 {
 	switch {
-	case redriven: // that is another life, on purpose
+	case redriven: // a redrive cancels the time to live on purpose
 		return 0
 	case it.expireMs != 0 || g.cfg.TimeToLiveMs == 0:
 		return it.expireMs
@@ -21,7 +22,8 @@ func (g *group) expiryMs(acceptedMs int64, it *runPacket, redriven bool) int64 {
 	return max(acceptedMs, it.readyMs) + int64(g.cfg.TimeToLiveMs)
 }
 
-// expireHeadByGroupTTL ends the head of a lane if the group's time to live has passed for it.
+// expireHeadByGroupTTL ends a lane's head if the group's time to live has passed for it. Otherwise
+// startMs is the time from which the head's time to live counts.
 func (m *Machine) expireHeadByGroupTTL(g *group, r *repo, l *lane, rank Rank) (done bool, startMs int64, err error) {
 	h, err := m.nextWaiting(g, r, l, rank, l.cursors[rank])
 	if err != nil || h.info.seq == 0 || h.info.expireMs != 0 || h.redriveOf != 0 || l.isRedrivenInPlace(rank, h.info.seq) {
@@ -35,14 +37,14 @@ func (m *Machine) expireHeadByGroupTTL(g *group, r *repo, l *lane, rank Rank) (d
 	return true, 0, m.advanceCursor(g, r, l, rank, h.info.seq)
 }
 
-// expireByGroupTTL ends at most limit packets in lanes that nobody asks for. What it reads is
-// the index of runnable lanes: a lane is in it since its head came, or later.
+// expireByGroupTTL ends at most limit packets in lanes that no worker leases. It finds them through
+// the ready index: a lane's time there is not earlier than the arrival of its head.
 func (m *Machine) expireByGroupTTL(limit int) error {
 	for _, g := range m.groups {
 		if g.cfg.TimeToLiveMs == 0 || limit <= 0 {
 			continue
 		}
-		if err := m.storeTouched(); err != nil { // what this entry did so far is in the index, too
+		if err := m.storeTouched(); err != nil { // the index must include this entry's changes so far
 			return err
 		}
 		names, err := m.lanesPastGroupTTL(g, m.logTimeMs, limit)
@@ -64,8 +66,8 @@ func (m *Machine) expireByGroupTTL(limit int) error {
 	return nil
 }
 
-// expireLaneByGroupTTL ends what is over of a lane, at most limit packets, and puts the lane where
-// the next of its heads has its time from.
+// expireLaneByGroupTTL ends at most limit expired packets of a lane. It then reindexes the lane
+// under the earliest time from which a remaining head's time to live counts.
 func (m *Machine) expireLaneByGroupTTL(g *group, name []byte, limit int) (n int, err error) {
 	r, err := m.loadRepo(name)
 	if err != nil {
@@ -79,7 +81,7 @@ func (m *Machine) expireLaneByGroupTTL(g *group, name []byte, limit int) (n int,
 	for rank := range Rank(Ranks) {
 		for hasWaiting(r, l, rank) {
 			if n == limit {
-				return n, nil // it keeps its place: there is more
+				return n, nil // more may have expired, so the lane keeps its index time
 			}
 			done, start, err := m.expireHeadByGroupTTL(g, r, l, rank)
 			if err != nil {
@@ -97,8 +99,8 @@ func (m *Machine) expireLaneByGroupTTL(g *group, name []byte, limit int) (n int,
 	return n, nil
 }
 
-// lanesPastGroupTTL lists at most limit lanes that are runnable for longer than the group's time to
-// live.
+// lanesPastGroupTTL lists at most limit lanes that have been ready for longer than the group's time
+// to live.
 func (m *Machine) lanesPastGroupTTL(g *group, now int64, limit int) (names [][]byte, err error) {
 	for rank := range Rank(Ranks) {
 		prefix := append(appendU32(bytes.Clone(m.key(tableReady)), uint32(g.cfg.ID)), byte(rank))

@@ -2,9 +2,8 @@ package repository
 
 import "testing"
 
-// A group's time to live ends what waits in lanes that nobody asks for, in bounded
-// steps, and leaves alone other groups, packets with a time of their own, and what was
-// redriven.
+// A group's time to live ends packets in lanes that no worker leases, in bounded steps. It does not
+// affect other groups, packets with their own time to live, or redriven packets.
 func TestGroupTimeToLive(t *testing.T) {
 	c := newCluster(t)
 	ttl := func(g *GroupConfig) { g.TimeToLiveMs = minute }
@@ -55,7 +54,7 @@ func TestGroupTimeToLive(t *testing.T) {
 	upkeep(10)
 	dead(29)
 	c.now += minute
-	upkeep(10) // looks again at the packet with a time of its own
+	upkeep(10) // checks the packet with its own time to live again
 	dead(29)
 	if w, n := c.depth(2); w[RankNormal] != 30 || n != 0 {
 		t.Errorf("the other group: %v waiting, %d dead", w, n)
@@ -69,8 +68,7 @@ func TestGroupTimeToLive(t *testing.T) {
 	c.compare()
 }
 
-// A worker that comes late never gets what is over, and a grant does not end any number
-// of packets at once.
+// A late worker never gets expired packets, and one grant ends only a limited number of them.
 func TestGroupTimeToLiveAtGrant(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, func(g *GroupConfig) { g.TimeToLiveMs = minute }))
@@ -91,8 +89,7 @@ func TestGroupTimeToLiveAtGrant(t *testing.T) {
 	c.compare()
 }
 
-// Settings of dispatch are read again as they were stored, and a record that has none,
-// as an older build wrote it, has the defaults.
+// Dispatch settings survive a round trip. An older build's record without them has the defaults.
 func TestDispatchSettingsRoundTrip(t *testing.T) {
 	want := DefaultGroupConfig("g")
 	old := want.Append(nil)

@@ -5,27 +5,31 @@ import (
 	"encoding/binary"
 )
 
-// Lesson reads, beside the machine, which ids a bucket had before this process, or which
-// repositories there were: filters are not kept on disk, and without one each id that comes, and
-// each repository, costs a read. It is taken from a machine, read to its end while that goes on, and
-// given back to it. What the machine gets meanwhile is in its filter already.
+// Lesson rebuilds one Bloom filter after a restart: that of the repositories, or that of a bucket's
+// ids. Filters are not stored, and without one each new id or repository costs a read.
+//
+// Get a Lesson from [Machine.Lesson], call Read until it is done, and pass it to [Machine.Learn].
+// Read needs no lock on the Machine: keys that are written meanwhile go directly into the Machine's
+// filter.
 type Lesson struct {
 	machine     *Machine
 	bucket      uint32
-	forRepos    bool // of repositories, not of a bucket's ids
+	forRepos    bool // false: for the ids of bucket
 	next, upper []byte
-	hashOffset  int // where in a key that begins which is hashed
+	hashOffset  int // where the hashed part of a key starts
 	hashes      []uint64
 	filter      *bloom
-	maxKeys     int  // keys that there is memory for
-	tooMany     bool // there are more
+	maxKeys     int  // what fits into the memory limit
+	tooMany     bool // there are more than maxKeys
 }
 
-// loaderSegmentKeys is how many ids one segment of a filter has: their hashes are kept until it is made.
+// loaderSegmentKeys is the number of keys in a loaded filter segment. Their hashes are buffered
+// until the segment is built.
 const loaderSegmentKeys = 1 << 20
 
-// Lesson begins with the repositories, which are soon read, and goes on with the newest bucket whose
-// ids the filter does not have; nil: the filters have all, or there is no memory for more.
+// Lesson returns a loader for the next incomplete filter: first that of the repositories, which is
+// quick to load, then those of the buckets, newest first. It returns nil if every filter is
+// complete or was dropped.
 func (m *Machine) Lesson() *Lesson {
 	if l := m.repoFilterLoader(); l != nil {
 		return l
@@ -47,8 +51,8 @@ func (m *Machine) Lesson() *Lesson {
 	return nil
 }
 
-// Read goes on with at most limit keys, and says whether there are more to read. r is the machine's
-// state, as it is now or was since the lesson began.
+// Read loads at most limit more keys and reports whether any remain. r is the Machine's state at
+// any time since l was created.
 func (l *Lesson) Read(r Reader, limit int) (more bool, err error) {
 	n := 0
 	err = r.Scan(l.next, l.upper, func(k, _ []byte) bool {
@@ -72,14 +76,14 @@ func (l *Lesson) Read(r Reader, limit int) (more bool, err error) {
 	case err != nil || more:
 	case l.tooMany:
 		l.filter, l.hashes = newBloom(0), nil
-	default: // here and not in Learn, for which Apply waits
+	default: // build the segment here, because Learn blocks Apply
 		l.filter.addAll(l.hashes)
 		l.hashes = nil
 	}
 	return more, err
 }
 
-// IDs is how many ids there are to learn, once the lesson was read to its end; repositories are none.
+// IDs returns the number of loaded packet ids once Read is done. It is 0 for the repository filter.
 func (l *Lesson) IDs() int {
 	if l.forRepos {
 		return 0
@@ -87,7 +91,7 @@ func (l *Lesson) IDs() int {
 	return l.filter.keys
 }
 
-// Learn takes a lesson that was read to its end; one of another machine's is ignored.
+// Learn installs the filter that l has loaded completely. It ignores a loader of another Machine.
 func (m *Machine) Learn(l *Lesson) {
 	if l.machine != m {
 		return
@@ -104,7 +108,7 @@ func (m *Machine) Learn(l *Lesson) {
 	m.limitFilterMemory()
 }
 
-// filterFor is what a lesson is for; nil: it is gone.
+// filterFor returns the filter that l loads, or nil if its bucket was dropped.
 func (m *Machine) filterFor(l *Lesson) *keyFilter {
 	if l.forRepos {
 		return &m.repoFilter
@@ -117,9 +121,9 @@ func (m *Machine) filterFor(l *Lesson) *keyFilter {
 	return nil
 }
 
-// limitFilterMemory gives filters up until the rest is within its bounds: that of the repositories if it
-// takes more than half, then the ids', the oldest first. What these had is read from the state from
-// then on.
+// limitFilterMemory drops filters until the others fit into maxFilterBytes: the repository filter
+// if it takes more than half, then the id filters, oldest first. Keys without a filter are looked
+// up in the state.
 func (m *Machine) limitFilterMemory() {
 	if m.repoFilter.bytes() > m.maxFilterBytes/2 {
 		m.repoFilter = keyFilter{}
@@ -133,10 +137,11 @@ func (m *Machine) limitFilterMemory() {
 	}
 }
 
-// idHashOffset is where in an id's key that begins which is the same in each bucket.
+// idHashOffset is the offset in an id's key after the bucket number. The rest of the key is the
+// same in every bucket.
 const idHashOffset = 7
 
-// setKeyBucket makes the key of an id the one that it has in another bucket.
+// setKeyBucket replaces the bucket number in an id's key, in place.
 func setKeyBucket(key []byte, bucket uint32) []byte {
 	binary.BigEndian.PutUint32(key[idHashOffset-4:idHashOffset], bucket)
 	return key

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// loadFilters goes through all lessons at once.
+// loadFilters loads all filters at once.
 func (r *testReplica) loadFilters() {
 	r.lesson = r.m.Lesson()
 	for r.lesson != nil {
@@ -16,15 +16,15 @@ func (r *testReplica) loadFilters() {
 	}
 }
 
-// loadRepoFilter goes through the first lesson, which is of the repositories.
+// loadRepoFilter loads the first filter, which is that of the repositories.
 func (r *testReplica) loadRepoFilter() {
 	for r.lesson = r.m.Lesson(); r.lesson != nil; {
 		r.loadFilterStep()
 	}
 }
 
-// A repository that is new costs no read, after a restart only until the others are learned; and none
-// is taken for new.
+// A new repository costs no read, except after a restart until the filter is loaded. An existing
+// repository is never taken for a new one.
 func TestRepositoriesAreKnown(t *testing.T) {
 	const repos = 100
 	c := newCluster(t)
@@ -50,7 +50,7 @@ func TestRepositoriesAreKnown(t *testing.T) {
 	c.compare()
 }
 
-// Where there is no memory for them, repositories are read, and found.
+// Without memory for the filter, repositories are still found by reading the state.
 func TestRepositoriesWithoutFilter(t *testing.T) {
 	c := newCluster(t)
 	for _, r := range c.replicas {
@@ -72,8 +72,7 @@ func TestRepositoriesWithoutFilter(t *testing.T) {
 	c.compare()
 }
 
-// What was there before a restart is known again without a look at the state for each id that
-// comes, once it was learned; and nothing is forgotten by that.
+// Once the filters are loaded after a restart, new ids cost no state read, and no old id is lost.
 func TestLessons(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
@@ -100,7 +99,7 @@ func TestLessons(t *testing.T) {
 	c.compare()
 }
 
-// A lesson of a machine that is no more teaches the next one nothing.
+// A Machine ignores the filter loader of an earlier Machine.
 func TestLessonOfAnother(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
@@ -118,8 +117,8 @@ func TestLessonOfAnother(t *testing.T) {
 	}
 }
 
-// What a lesson costs is paid while it is read: Apply waits for Learn. One that is too large for the
-// filters ends early, and its ids are looked up.
+// The loader does its work in Read, because Learn blocks Apply. If the filter would exceed the
+// memory limit, the loader stops early and the ids are read from the state.
 func TestLessonBounds(t *testing.T) {
 	for _, x := range []struct{ filterBytes, want int }{{0, 300}, {200, 0}} {
 		c := newCluster(t)
@@ -156,7 +155,7 @@ func TestLessonBounds(t *testing.T) {
 	}
 }
 
-// Filters keep to their bounds, whatever comes; ids without one are found as well.
+// The filters always stay within their memory limit, and ids without a filter are still found.
 func TestFiltersAreBounded(t *testing.T) {
 	c := newCluster(t)
 	for _, r := range c.replicas {
@@ -188,7 +187,7 @@ func TestFiltersAreBounded(t *testing.T) {
 	c.compare()
 }
 
-// A filter has what it was given, however it got it, and little else.
+// A filter contains all its keys, however they were added, and has few false positives.
 func TestBloom(t *testing.T) {
 	hash := func(i int) uint64 { return hashKeySuffix(fmt.Append(nil, i)) }
 	const n = 20_000

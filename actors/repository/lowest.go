@@ -2,23 +2,24 @@ package repository
 
 import "bytes"
 
-// scanFloor is a key below which a table, or a group's part of it, has no records. The state keeps a tombstone for each
-// deleted record until a compaction, and a scan steps over them: one that begins at this key does not. It lives in memory
-// only and spares reads; nil is always right.
+// scanFloor is a key below which a table, or a group's part of it, has no records. The state keeps
+// a tombstone for each deleted record until a compaction. A scan that starts at the floor does not
+// have to step over them. The floor is not stored; nil is always valid.
 type scanFloor []byte
 
 type scanFunc func(lower, upper []byte, visit func(key, value []byte) bool) error
 
-// noteWrite notes a record that is written.
+// noteWrite lowers the floor to a key that is being written.
 func (x *scanFloor) noteWrite(key []byte) {
 	if bytes.Compare(key, *x) < 0 {
 		*x = append((*x)[:0], key...)
 	}
 }
 
-// scan is scan for [lower, upper) of the table that begins at table.
+// scan visits [lower, upper) of the table whose keys start with the prefix table. It skips the keys
+// below the floor, and raises the floor if it can.
 func (x *scanFloor) scan(scan scanFunc, table, lower, upper []byte, visit func(key, value []byte) bool) error {
-	first := bytes.Equal(lower, table) // no record lies before the scan
+	first := bytes.Equal(lower, table) // no record precedes the scanned range
 	if bytes.Compare(*x, lower) >= 0 {
 		first, lower = true, bytes.Clone(*x)
 	}

@@ -11,43 +11,41 @@ import (
 	"github.com/waystation/waystation/messages/envelope"
 )
 
-// Options of a Machine. They change what it costs, never what it decides.
+// Options limit a Machine's memory. They affect its speed, never its decisions.
 type Options struct {
-	// CachedRepositories bounds the repositories kept in memory; 0: 16,384.
+	// CachedRepositories limits the number of cached repositories. The default is 16,384.
 	CachedRepositories int
-	// CachedBytes bounds what these take, about, with what is known of their
-	// producers, lanes and waiting packets; 0: 512 for each of CachedRepositories.
+	// CachedBytes limits their approximate size, including their producers, lanes and cached runs.
+	// The default is 512 × CachedRepositories.
 	CachedBytes int
-	// ShelfBytes bounds the records of repositories that are kept beside those; 0: 256 for each of
-	// CachedRepositories.
+	// ShelfBytes limits the record cache, which holds evicted repositories in encoded form. The
+	// default is 256 × CachedRepositories.
 	ShelfBytes int
-	// FilterBytes bounds the filters that spare reads for ids and repositories nobody has seen, two
-	// bytes each; 0: 64 MiB.
+	// FilterBytes limits the Bloom filters that save reads for new ids and repositories. A key
+	// takes two bytes. The default is 64 MiB.
 	FilterBytes int
 }
 
-// partitionStats is the partition's record of itself, written with every entry that
-// changes it.
+// partitionStats are the partition's totals. Every entry that changes them stores them.
 type partitionStats struct {
 	retained   [Ranks]uint64
-	accepted   [Ranks]uint64 // packets that were ever accepted
+	accepted   [Ranks]uint64 // all packets ever accepted
 	bytes      uint64
 	nextBucket uint32
-	// sweptMs is the place in the age index at which a sweep by bytes goes on: all that lies before it has
-	// to stay for now.
+	// sweptMs is the time in the age index at which a sweep by bytes continues. No packet before it
+	// can be ended at present.
 	sweptMs int64
 }
 
-// Machine is one partition's replicated state machine. It is not safe for
-// concurrent use, has no goroutine and no clock, and keeps nothing that the state
-// does not have: what it caches, it can read again.
+// Machine is one partition's replicated state machine. It is not safe for concurrent use, and has
+// no goroutine and no clock. Everything that it caches can be read again from the state.
 type Machine struct {
 	partition PartitionID
 	state     Reader
 
 	cfg           Config
-	groups        []*group // by id
-	deletedGroups []*group // deleted, and not removed yet; oldest first
+	groups        []*group // sorted by id
+	deletedGroups []*group // their records are still being removed; oldest first
 	fences        map[string]fence
 	fencesByAge   []fenceByAge  // oldest first
 	buckets       []dedupBucket // oldest first
@@ -55,46 +53,46 @@ type Machine struct {
 	logTimeMs     int64
 	applied       uint64
 	spilled       uint64
-	spillSurvey   spillSurvey // of what may be spilled
-	// timeFloors are, for the indexes by time, times before which they have nothing. 0 is always right.
+	spillSurvey   spillSurvey
+	// timeFloors holds, for each time index, a time before which it is empty. 0 is always valid.
 	timeFloors   [tableCount]int64
-	parkingFloor scanFloor // of the table of lanes that are being parked
+	parkingFloor scanFloor // of the parking table
 	laggards     laggardHints
 	repos        *repoCache
 	repoFilter   keyFilter // of the repositories that have a record
-	lastProducer string    // the name that was kept last
+	lastProducer string    // the last producer name, reused to avoid allocations
 
 	lastWorker *Worker // of the last grant
 
 	maxFilterBytes int // see Options
 
-	cacheMissing bool // some that was published last was for repositories that were not in the cache, and had no room there
+	cacheMissing bool // the last publish command loaded several repositories into a full cache
 
 	delayedIDs []delayedID // only where invariant.DedupApart is planted
 
-	// Of the entry that is being applied:
+	// State of the entry that is being applied:
 	index         uint64
 	eff           *Effects
-	applying      bool // eff is of an entry, not of a spill
+	applying      bool // eff belongs to an entry, not to a spill
 	statsDirty    bool
-	removedGroups []GroupID // groups of which nothing is left since this entry
+	removedGroups []GroupID // groups whose removal this entry has completed
 	touched       []touchedRecord
 	publishGroups publishGroups
 	manifest      []byte
-	ageNames      []byte // repositories that enter the age index now
-	ageRecords    uint32 // records of the age index that it has added
+	ageNames      []byte // encoded repositories that this entry has still to add to the age index
+	ageRecords    uint32 // how many age index records this entry has added
 
-	// Memory that is used again:
+	// Reused buffers:
 	newRuns        [Ranks]run
 	advanced       []advancedProducer
 	picked         []GrantedItem
-	scratchRuns    runCache // of the walk that is under way
+	scratchRuns    runCache // for an iteration that cannot use a lane's run cache
 	scratchOwner   runOwner
 	readAheadNames []string
-	sweepRuns      runCache // of the sweep around it
-	probedRun      run      // of the search for where a lane begins
+	sweepRuns      runCache // for the sweep's iteration, which encloses others
+	probedRun      run      // for probeRun
 	peekedRepo     repo
-	lastSpilledRun spilledRun // that was read last
+	lastSpilledRun spilledRun
 	kbuf, vbuf     []byte
 	lower, upper   []byte
 }
@@ -117,8 +115,8 @@ func New(p PartitionID, r Reader, opt Options) (*Machine, error) {
 		partition: p, state: r, cfg: DefaultConfig(), fences: map[string]fence{}, maxFilterBytes: opt.FilterBytes,
 		repos: newRepoCache(opt.CachedRepositories, opt.CachedBytes, opt.ShelfBytes),
 	}
-	m.cfg.Version = 0      // so that the first command sets it
-	m.cfg.FeatureLevel = 1 // until then a node of an older build may apply the same entries
+	m.cfg.Version = 0      // so that any configure command is newer
+	m.cfg.FeatureLevel = 1 // until that command, a node of an older build may apply the same entries
 	for _, load := range []func() error{m.loadMeta, m.loadFences, m.loadGroups, m.initRepoFilter} {
 		if err := load(); err != nil {
 			return nil, fmt.Errorf("load partition %d: %w", p, err)
@@ -246,10 +244,9 @@ func (m *Machine) loadGroups() error {
 	return err
 }
 
-// Apply decides what the committed entry at index does. eff gets the writes, the
-// applied index among them, to be made in one atomic batch before the next call;
-// and the results. An error means that this replica must stop: it is never
-// skipped. The entry's bytes are not kept.
+// Apply executes the committed entry at index. It adds the results and the writes, including the
+// applied index, to eff. The caller must make the writes in one atomic batch before the next call.
+// After an error the replica must stop: an entry is never skipped. Apply does not keep data.
 func (m *Machine) Apply(index, term uint64, data []byte, eff *Effects) error {
 	if m.applied != 0 && index != m.applied+1 {
 		return fmt.Errorf("apply entry %d: the last one was %d", index, m.applied)
@@ -286,7 +283,7 @@ func (m *Machine) applyEntry(term uint64, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if env.Term != term { // it was meant for a leadership that is over
+	if env.Term != term { // proposed for an earlier leader's term
 		m.eff.Results.Void = true
 		return nil
 	}
@@ -343,7 +340,7 @@ func (m *Machine) applyMaintenance(kind byte, body []byte) error {
 	return m.applyHousekeep(limit)
 }
 
-// storeGroupsAndStats writes what the entry changed of the partition's own records.
+// storeGroupsAndStats writes the group records and the statistics that the entry has changed.
 func (m *Machine) storeGroupsAndStats() {
 	for _, list := range [][]*group{m.groups, m.deletedGroups} {
 		for _, g := range list {
@@ -379,7 +376,7 @@ func (m *Machine) applyConfigure(body []byte) error {
 	return nil
 }
 
-// DecodeUint reads the applied index, or the spilled one.
+// DecodeUint decodes the stored applied index or spilled index.
 func DecodeUint(v []byte) (uint64, error) {
 	if len(v) != 8 {
 		return 0, fmt.Errorf("index of %d bytes", len(v))

@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/messages/envelope"
 )
 
-// settings is the first entry of a partition, with what a test changes.
+// settings builds a partition's first entry, with the test's changes to the defaults.
 func settings(cfg func(*Config), groups ...func(*GroupConfig)) func(*EntryBuilder) {
 	return func(e *EntryBuilder) {
 		c := DefaultConfig()
@@ -35,7 +35,7 @@ func grantOf(g GroupID, repo string, n uint32) func(*EntryBuilder) {
 	}
 }
 
-// leftWith is a result as a settlement has it, of a packet without a kind or an id.
+// leftWith returns a settlement's result for a packet without a kind or an id.
 func leftWith(seq Seq, data string) SettleResult {
 	return SettleResult{seq, (&Left{Data: []byte(data)}).Append(nil)}
 }
@@ -51,8 +51,8 @@ func (c *testCluster) publish(repo string, n int) {
 	}
 }
 
-// Packets that a group never settled become its dead letters at retention, and
-// those end with their own; without a group they are dropped, and counted.
+// Unsettled packets become dead letters at the end of their retention, and are deleted after the
+// dead letter retention. Without a group they are dropped and counted.
 func TestRetention(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(func(c *Config) { c.RetentionMs, c.DeadRetentionMs = 2*hour, 5*hour }, nil))
@@ -132,8 +132,8 @@ func TestRetentionByBytes(t *testing.T) {
 	c.compare()
 }
 
-// A group's start: earliest sees what is retained, through the backfill, and
-// latest only what comes after it.
+// A group that starts at the earliest packet gets the retained packets through the backfill. One
+// that starts at the latest gets only later packets.
 func TestGroupStart(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
@@ -169,7 +169,7 @@ func TestGroupStart(t *testing.T) {
 	c.compare()
 }
 
-// The runnable index is read in pages, in the order of service.
+// The ready index is read in pages, in the order of service.
 func TestRunnablePages(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
@@ -232,7 +232,7 @@ func TestProducerRecordsExpire(t *testing.T) {
 	c.compare()
 }
 
-// A stable producer's older epochs are refused everywhere once it was opened again.
+// Once a named producer is opened again, its older epochs are refused in all repositories.
 func TestFence(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
@@ -258,7 +258,7 @@ func TestFence(t *testing.T) {
 	c.compare()
 }
 
-// Of 1,024 positions the receipts are kept, however the numbers interleave.
+// The receipts of the last 1,024 positions are kept, however the sequences interleave.
 func TestPositionWindow(t *testing.T) {
 	for _, interleaved := range []bool{false, true} {
 		t.Run(fmt.Sprint(interleaved), func(t *testing.T) {
@@ -319,8 +319,8 @@ func TestBacklogLimit(t *testing.T) {
 	c.publish("a", 1)
 }
 
-// An attempt is charged to the head, at the grant; the others of the batch go back
-// free; after a failure the head comes alone.
+// The grant counts an attempt only for the head. The batch's other packets return without one.
+// After a failure the head is delivered alone.
 func TestAttempts(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, func(g *GroupConfig) { g.MaxAttempts = 3 }))
@@ -373,7 +373,7 @@ func TestAnotherTermIsVoid(t *testing.T) {
 	}
 }
 
-// What this build does not know stops the replica, and says why.
+// An unknown command or version stops the replica, with an error that says why.
 func TestUnknownStops(t *testing.T) {
 	for name, change := range map[string]func([]byte){
 		"command": func(b []byte) { b[envelope.Size] = 200 },

@@ -6,12 +6,12 @@ import (
 	"iter"
 )
 
-// memState is the simplest sorted Reader there is: a skip list. It poisons what it
-// hands out, so that a value kept for too long shows; and counts what is asked.
+// memState is a minimal sorted Reader: a skip list. It overwrites the values that it has returned,
+// to expose callers that keep them too long, and it counts reads.
 type memState struct {
 	head     skipNode
 	rng      uint64
-	noPoison bool // to the reader: hand out what is stored, for benchmarks
+	noPoison bool // return the stored values themselves, for benchmarks
 	last     []byte
 	gets     int
 	scans    int
@@ -107,7 +107,7 @@ func (s *memState) Get(key []byte) ([]byte, bool, error) {
 	return s.last, ok, nil
 }
 
-// Near has nothing to gain.
+// Near returns s itself.
 func (s *memState) Near() (Reader, func()) { return s, func() {} }
 
 func (s *memState) Scan(lower, upper []byte, visit func(k, v []byte) bool) error {
@@ -168,7 +168,7 @@ func (s *memState) write(eff *Effects) {
 	})
 }
 
-// all visits what is stored in order; changing it meanwhile is fine.
+// all visits the records in order. The loop may change them.
 func (s *memState) all() iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		for n := s.head.next[0]; n != nil; n = n.next[0] {
@@ -181,7 +181,7 @@ func (s *memState) all() iter.Seq2[string, []byte] {
 
 func (s *memState) first() *skipNode { return s.head.next[0] }
 
-// logical is the first node from n on that is not a replica's own.
+// logical returns the first node from n on whose key is not local to the replica.
 func (n *skipNode) logical() *skipNode {
 	for n != nil && (n.key[2] == tableSpill || n.key[2] == tableManifest || n.key[2] == tableMeta && n.key[3] == metaSpilled) {
 		n = n.next[0]

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// What the machine shows, against the model.
+// This file compares the Machine's queries with the model.
 
 func (m *referenceModel) repo(name string) *modelRepo {
 	for _, r := range m.repos {
@@ -39,11 +39,11 @@ func (m *referenceModel) dead() map[GroupID]map[deadKey]DeadLetter {
 	return out
 }
 
-// adoptSwept takes over which packets the sweep has ended, if it could.
+// adoptSwept copies into the model which packets the sweep ended, if it was allowed to.
 func (m *referenceModel) adoptSwept() {
 	for g, list := range m.dead() {
 		for _, d := range list {
-			if d.Reason != ReasonRetention { // perhaps of a packet that a later command brought
+			if d.Reason != ReasonRetention { // perhaps of a packet from a later command
 				continue
 			}
 			r := m.repo(d.Repo)
@@ -57,7 +57,7 @@ func (m *referenceModel) adoptSwept() {
 			m.addDeadLetter(r, l, p, ReasonRetention)
 		}
 	}
-	for _, r := range m.repos { // what no group asked for
+	for _, r := range m.repos { // packets that no group received
 		kept := m.retained(r)
 		for _, p := range r.packets {
 			asked := false
@@ -99,7 +99,7 @@ func (m *referenceModel) retained(r *modelRepo) map[Seq]*StoredItem {
 	return out
 }
 
-// checkAll holds everything that the first replica shows against the model.
+// checkAll compares all queries of the first replica with the model.
 func (m *referenceModel) checkAll() {
 	waiting := map[GroupID][Ranks]uint64{}
 	for _, r := range m.repos {
@@ -109,7 +109,7 @@ func (m *referenceModel) checkAll() {
 				m.t.Fatalf("entry %d: %q/%d is kept as %+v, want %+v", m.index(), r.name, p.seq, x, p)
 			}
 			for g, l := range r.lanes {
-				// Beside what a backfill has still to count of a group that starts at a time.
+				// Omit the packets that a StartTime group's backfill has still to count.
 				if l.settled[p.seq] == "" && (p.only != 0 || m.first().group(g).hasCounted(r.name, p.rank, p.seq, p.index)) {
 					w := waiting[g]
 					w[p.rank]++
@@ -133,13 +133,13 @@ func (m *referenceModel) checkAll() {
 			m.checkRunnable(g)
 		}
 	}
-	if i := m.index(); i%7 == 0 { // in turn: but for the spill they were compared
+	if i := m.index(); i%7 == 0 { // one replica at a time: apart from the spill they were already compared
 		checkState(m.t, m.replicas[i/7%2])
 	}
 }
 
-// checkRunnable: exactly the lanes that can run are listed, once and at the highest
-// priority that is ready, and the next one's time is known.
+// checkRunnable checks that exactly the ready lanes are listed, once each and at their highest
+// ready priority, and that the next ready time is right.
 func (m *referenceModel) checkRunnable(g GroupID) {
 	want, next := map[string]Rank{}, int64(math.MaxInt64)
 	for _, r := range m.repos {
@@ -202,7 +202,7 @@ func lanesOf(m map[string]Rank) (out []string) {
 	return out
 }
 
-// checkPayloads: whatever is referred to can be read, from the log or the spill.
+// checkPayloads checks that every referenced payload can be read from the log or the spill.
 func (m *referenceModel) checkPayloads(rep *testReplica) {
 	for _, r := range m.repos {
 		for seq, x := range m.retained(r) {
@@ -220,7 +220,8 @@ func (m *referenceModel) checkPayloads(rep *testReplica) {
 	}
 }
 
-// checkPosition: where a producer stands is the same wherever the repository's record is.
+// checkPosition checks that a producer's position does not depend on where the repository is
+// cached.
 func (m *referenceModel) checkPosition(repo []byte) error {
 	type positionReply struct {
 		epoch, last uint64
@@ -244,7 +245,7 @@ func (m *referenceModel) checkPosition(repo []byte) error {
 	return nil
 }
 
-// query looks at something. What a replica was asked must not show in its state.
+// query runs a random query. Queries must not affect a replica's state.
 func (m *referenceModel) query(x *Machine) {
 	r, g := m.anyRepo(), m.anyGroup()
 	name := []byte(r.name)
@@ -356,14 +357,14 @@ func (m *referenceModel) checkResults(x *Machine, r *modelRepo, g GroupID) error
 	return nil
 }
 
-// checkStanding compares what became of a packet in a group. One that was redriven
-// stands where its next life does.
+// checkStanding checks a packet's state in a group. A redriven packet has the state of its latest
+// copy.
 func (m *referenceModel) checkStanding(x *Machine, r *modelRepo, g GroupID, p *modelPacket) error {
 	if p.only != 0 && p.only != g {
 		return nil
 	}
 	l, last := r.lanes[g], p
-	for _, next := range r.packets { // by number: each life comes after the one before
+	for _, next := range r.packets { // in sequence order: each copy follows the previous one
 		if next.of == last.seq && next.only == g {
 			last = next
 		}

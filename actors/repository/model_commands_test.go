@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// modelCommand is one of an entry, and what the model makes of its result.
+// modelCommand is one command of an entry, with the model's check of its result.
 type modelCommand struct {
 	build func(e *EntryBuilder)
 	check func(res *Results)
@@ -62,7 +62,7 @@ func (m *referenceModel) group(g GroupID) modelCommand {
 
 func (m *referenceModel) anyOf(list ...int) int { return list[m.rng.IntN(len(list))] }
 
-// anyLimit is a moment at which something of a repository ends or begins.
+// anyLimit returns a time at which some deadline or delay of a repository ends.
 func (m *referenceModel) anyLimit() (at int64) {
 	r := m.anyRepo()
 	switch k := m.rng.IntN(5); {
@@ -85,7 +85,7 @@ func (m *referenceModel) anyLimit() (at int64) {
 	return at
 }
 
-// anyTime is when some packet was accepted, a moment beside that, or soon.
+// anyTime returns a time at or next to some packet's acceptance, or in the near future.
 func (m *referenceModel) anyTime() int64 {
 	if r := m.anyRepo(); len(r.packets) > 0 && m.rng.IntN(4) > 0 {
 		return r.packets[m.rng.IntN(len(r.packets))].acceptAt + int64(m.rng.IntN(3)) - 1
@@ -110,7 +110,7 @@ func (m *referenceModel) publish() modelCommand {
 	return modelCommand{publishOf(r.name, items...), check}
 }
 
-// packet is a random one, now and then with a position that is wrong.
+// packet returns a random packet, sometimes with a wrong position.
 func (m *referenceModel) packet(r *modelRepo) *PublishItem {
 	m.n++
 	it := prioritized(Rank(m.rng.IntN(Ranks)))
@@ -172,8 +172,8 @@ func (m *referenceModel) grant(r *modelRepo, g GroupID, n int) modelCommand {
 	}}
 }
 
-// settle is a random settlement: mostly of what is leased, now and then of a
-// lease that is over, or nonsense.
+// settle returns a random settlement: usually of an open lease, sometimes of an ended one, or an
+// invalid one.
 func (m *referenceModel) settle() modelCommand {
 	r, g := m.anyRepo(), m.anyGroup()
 	s := Settle{Group: g, Repo: []byte(r.name), Kind: SettleKind(m.rng.IntN(5)), Error: []byte("boom")}
@@ -208,7 +208,7 @@ func (m *referenceModel) settle() modelCommand {
 	return m.settleOf(r, s)
 }
 
-// fill settles some of what is held, and now and then over a hole.
+// fill settles some of the leased packets, sometimes with a gap.
 func (m *referenceModel) fill(s *Settle, held []*modelPacket) {
 	n := m.rng.IntN(len(held) + 1)
 	if n > 0 {
@@ -225,7 +225,7 @@ func (m *referenceModel) fill(s *Settle, held []*modelPacket) {
 	}
 }
 
-// kindOf is the kind of a packet, of which some have a time to live of their own.
+// kindOf returns a packet's kind. Some kinds have their own result time to live.
 func (m *referenceModel) kindOf(seq Seq) string { return []string{"", "fast", "slow"}[seq%3] }
 
 func (m *referenceModel) settleOf(r *modelRepo, s Settle) modelCommand {
@@ -237,13 +237,13 @@ func (m *referenceModel) settleOf(r *modelRepo, s Settle) modelCommand {
 	}}
 }
 
-// maintenance is a command of which the machine chooses what it ends.
+// maintenance returns a command for which the Machine chooses the packets to end.
 func (m *referenceModel) maintenance() modelCommand {
 	limit := uint32(1 + m.rng.IntN(5))
 	switch k := m.rng.IntN(6); {
 	case k == 5:
 		return m.parkSome(limit)
-	case k < 2 && m.swept <= m.index(): // else what the sweep ended would not be known
+	case k < 2 && m.swept <= m.index(): // otherwise the model could not tell what the sweep ended
 		m.full = true
 		return modelCommand{func(e *EntryBuilder) { e.AddExpire(limit) }, func(*Results) {
 			m.expire(int(limit))
@@ -261,7 +261,8 @@ func (m *referenceModel) maintenance() modelCommand {
 	return modelCommand{func(e *EntryBuilder) { e.AddBackfill(g, limit) }, func(*Results) {}}
 }
 
-// sweep is the only one in its entry, so that what it ended is known.
+// sweep returns a sweep command. An entry has at most one, so that the model can tell what it
+// ended.
 func (m *referenceModel) sweep(limit uint32) modelCommand {
 	if m.swept == m.index()+1 {
 		return m.publish()
@@ -288,7 +289,7 @@ func (m *referenceModel) anyCommand() modelCommand {
 		return m.grant(m.anyRepo(), m.anyGroup(), 1+m.rng.IntN(5))
 	case k < 84:
 		return m.settle()
-	case k < 88 && m.swept <= m.index(): // else what the sweep ended would not be known
+	case k < 88 && m.swept <= m.index(): // otherwise the model could not tell what the sweep ended
 		return m.endDead()
 	case k < 98:
 		return m.maintenance()

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// What the promises say of packets that failed for good.
+// This file models the rules for dead letters.
 
-// applyOrderPolicy ends a packet that failed for good as the group's policy says.
+// applyOrderPolicy ends a permanently failed packet according to the group's policy.
 func (m *referenceModel) applyOrderPolicy(r *modelRepo, l *modelLane, p *modelPacket, reason Reason, policy OrderPolicy) {
 	if policy == OrderBlock {
 		m.mourn(l, p, reason)
@@ -21,7 +21,7 @@ func (m *referenceModel) applyOrderPolicy(r *modelRepo, l *modelLane, p *modelPa
 	}
 }
 
-// park buries what waits in a lane by its priority and number, at most limit of it.
+// park turns at most limit waiting packets of a lane into dead letters, by priority and sequence.
 func (m *referenceModel) park(r *modelRepo, l *modelLane, limit int) (n int) {
 	for rank := range Rank(Ranks) {
 		for _, p := range r.next(l, rank) {
@@ -43,7 +43,7 @@ func (m *referenceModel) parkSome(limit uint32) modelCommand {
 	return modelCommand{func(e *EntryBuilder) { e.AddPark(limit) }, func(*Results) {
 		type parkingTask struct {
 			g GroupID
-			r *modelRepo // nil: lanes are freed
+			r *modelRepo // nil: an unblock task
 		}
 		var tasks []parkingTask
 		for g := GroupID(1); g <= modelGroups; g++ {
@@ -73,7 +73,7 @@ func (m *referenceModel) anyDead(g GroupID) bool {
 	return slices.ContainsFunc(m.repos, func(r *modelRepo) bool { return len(r.lanes[g].dead) > 0 })
 }
 
-// free lets lanes go on that dead letters hold, as the group's policy says now, and looks at limit repositories at most.
+// free unblocks lanes according to the group's current policy, in at most limit repositories.
 func (m *referenceModel) free(id GroupID, limit int) (n int) {
 	g := m.groups[id]
 	for _, r := range m.repos {
@@ -198,7 +198,7 @@ func (m *referenceModel) endOne(action DeadAction, g GroupID, r *modelRepo, seq 
 	}
 }
 
-// renew gives a packet that is redriven in its place the times of another life.
+// renew restarts the retention of a packet that is redriven in place.
 func (m *referenceModel) renew(l *modelLane, p *modelPacket) {
 	if p.only == 0 {
 		l.renewed[p.seq] = m.now
@@ -224,7 +224,7 @@ func (m *referenceModel) redrive(g GroupID, r *modelRepo, p *modelPacket) {
 	}
 }
 
-// checkDead: the dead letters are the model's, each with what is known of it.
+// checkDead checks that the dead letters and their details are those of the model.
 func (m *referenceModel) checkDead(dead map[GroupID]map[deadKey]DeadLetter) {
 	n := 0
 	for _, r := range m.repos {

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// What the promises say of each command.
+// This file models the rules of each command.
 
 func newModelLane() *modelLane {
 	return &modelLane{settled: map[Seq]string{}, dead: map[Seq]modelDead{}, results: map[Seq]modelResult{}, renewed: map[Seq]int64{}}
@@ -157,7 +157,7 @@ func (l *modelLane) holds(p *modelPacket) bool {
 	return false
 }
 
-// exempts says for how long a packet must not end by itself because of a lane.
+// exempts returns for how long a lane protects a packet from expiry and retention.
 func (l *modelLane) exempts(p *modelPacket) int64 {
 	switch {
 	case l.lease != 0 && l.holds(p):
@@ -168,7 +168,7 @@ func (l *modelLane) exempts(p *modelPacket) int64 {
 	return 0
 }
 
-// outlives is exempts for a packet's times to live: they count no more once it was redriven in its place.
+// outlives is exempts for the time to live, which no longer applies after a redrive in place.
 func (l *modelLane) outlives(p *modelPacket) int64 {
 	if l.renewed[p.seq] != 0 && l.settled[p.seq] == "" {
 		return minute
@@ -197,8 +197,8 @@ func (m *referenceModel) mourn(l *modelLane, p *modelPacket, reason Reason) {
 	l.dead[p.seq] = x
 }
 
-// expire ends a packet past its time to live in every lane; while a grant holds it
-// only in those whose head it is.
+// expirePacket ends a packet past its time to live in every lane. While it is leased, it ends only
+// in lanes whose head it is.
 func (m *referenceModel) expirePacket(r *modelRepo, p *modelPacket) {
 	exempt := r.exempt(p)
 	var ends []*modelLane
@@ -217,8 +217,8 @@ func (m *referenceModel) expirePacket(r *modelRepo, p *modelPacket) {
 	p.gone = p.gone || exempt == 0
 }
 
-// expire looks at the packets whose time to live has passed, those of the oldest
-// deadlines first; what a grant holds is looked at again in a second.
+// expire checks the packets whose time to live has passed, oldest deadline first. A leased packet
+// is checked again after a second.
 func (m *referenceModel) expire(limit int) {
 	m.due = slices.DeleteFunc(m.due, func(d modelDue) bool { return d.p.gone && d.at == d.p.deadline() })
 	slices.SortFunc(m.due, func(a, b modelDue) int {
@@ -234,7 +234,7 @@ func (m *referenceModel) expire(limit int) {
 		}
 		r := m.repo(d.p.repo)
 		keep := r.exempt(d.p)
-		if keep == 0 && d.p.only != 0 && d.p.retireAt > m.now { // it was redriven once more, in its place
+		if keep == 0 && d.p.only != 0 && d.p.retireAt > m.now { // it was redriven again, in place
 			keep = d.p.retireAt - m.now
 		} else {
 			m.expirePacket(r, d.p)
@@ -246,8 +246,7 @@ func (m *referenceModel) expire(limit int) {
 	m.due = m.due[n:]
 }
 
-// housekeep forgets fences, those first that came first. What producers sent is forgotten at its time, with or
-// without it.
+// housekeep drops fences, oldest first. Producers expire on time with or without it.
 func (m *referenceModel) housekeep(limit int) {
 	for range limit {
 		oldest := ""
@@ -260,7 +259,7 @@ func (m *referenceModel) housekeep(limit int) {
 	}
 }
 
-// expectGrant is what a grant must come to.
+// expectGrant returns the expected result of a grant.
 func (m *referenceModel) expectGrant(r *modelRepo, g GroupID, n, size int, inTurn bool) (want GrantResult, items []*modelPacket) {
 	l := r.lanes[g]
 	switch {
@@ -339,8 +338,8 @@ func (m *referenceModel) expectGrant(r *modelRepo, g GroupID, n, size int, inTur
 	return want, nil
 }
 
-// ttlPassed says whether a packet's time to live has passed in a group: its own, or the
-// group's, from when it may be delivered.
+// ttlPassed reports whether a packet's own time to live has passed, or the group's, which counts
+// from the delivery time.
 func (m *referenceModel) ttlPassed(g GroupID, p *modelPacket) bool {
 	if m.repo(p.repo).lanes[g].renewed[p.seq] != 0 {
 		return false
@@ -352,8 +351,8 @@ func (m *referenceModel) ttlPassed(g GroupID, p *modelPacket) bool {
 	return at != 0 && at <= m.now
 }
 
-// adoptGroupExpiry takes over which packets ended because of their group's time to live:
-// heads of lanes that are free, one after the other.
+// adoptGroupExpiry copies into the model which packets ended by their group's time to live. They
+// must be consecutive heads of lanes without a lease.
 func (m *referenceModel) adoptGroupExpiry() {
 	dead := m.dead()
 	for _, r := range m.repos {
@@ -371,8 +370,8 @@ func (m *referenceModel) adoptGroupExpiry() {
 	}
 }
 
-// again answers a settlement of a lease that is over: fine if it says what one of
-// the last leases ended with.
+// again decides a settlement of an ended lease. It is OK if it repeats how one of the last leases
+// ended.
 func (l *modelLane) again(s *Settle) Code {
 	for _, x := range l.over[:min(len(l.over), maxEndedLeases)] {
 		same := !s.Kind.isFailure() || s.Kind == x.kind && s.Failed == x.failed
@@ -383,8 +382,7 @@ func (l *modelLane) again(s *Settle) Code {
 	return Stale
 }
 
-// keepResult is what becomes of a result: it is kept for its time, and the id of its
-// packet is known for as long at least.
+// keepResult keeps a result for its time to live, and the packet's id for at least as long.
 func (m *referenceModel) keepResult(r *modelRepo, l *modelLane, g GroupID, x *SettleResult) {
 	p, cfg := r.packets[x.Seq-1], &m.groups[g].cfg
 	ttl := cfg.ResultTTLMs
@@ -404,7 +402,7 @@ func (m *referenceModel) keepResult(r *modelRepo, l *modelLane, g GroupID, x *Se
 	if p.id == "" {
 		return
 	}
-	for p.of != 0 { // all groups know the first number
+	for p.of != 0 { // all groups know the original sequence
 		p = r.packets[p.of-1]
 	}
 	known := r.ids[p.id]
@@ -417,7 +415,7 @@ func (m *referenceModel) keepResult(r *modelRepo, l *modelLane, g GroupID, x *Se
 	r.ids[p.id] = modelID{p.seq, kept.until}
 }
 
-// expectSettle is what a settlement must come to.
+// expectSettle returns the expected outcome of a settlement.
 func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	l := r.lanes[s.Group]
 	if l == nil {
@@ -434,7 +432,7 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 		return SettleOutcome{Code: BadSettlement}
 	}
 	for _, x := range s.Results {
-		// What the settlement before ended is not changed by naming it again.
+		// A result for a packet that an earlier settlement finished is ignored.
 		if slices.ContainsFunc(l.held[:done], func(p *modelPacket) bool { return p.seq == x.Seq }) {
 			m.keepResult(r, l, s.Group, &x)
 		}

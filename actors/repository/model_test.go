@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// The model is what the promises say, in the plainest form: lists and maps, no
-// keys, no indexes, no cursors. The machine is driven at random, several commands
-// an entry, and compared after each: every result, everything retained, every lane
-// that can run. Only what maintenance chooses to end first is taken over from it.
+// The model states the promises in their plainest form: lists and maps, without keys, indexes or
+// cursors. The test drives the Machine with random entries of several commands. After each entry it
+// compares every result, every retained packet and every ready lane. The model copies from the
+// Machine only which packets maintenance chose to end first.
 
 const (
 	modelGroups    = 3
@@ -31,56 +31,56 @@ type modelPacket struct {
 	gone     bool // not retained any more
 	id       string
 	crc      uint32
-	// Of one that was redriven:
-	only     GroupID // whose alone it is
+	// For a redriven packet:
+	only     GroupID // the only group that has it
 	of       Seq
 	first    Seq
 	retireAt int64
 }
 
-// deadline is when the packet's time is over, in the index of deadlines.
+// deadline returns the packet's time in the deadline index.
 func (p *modelPacket) deadline() int64 { return p.expireAt + p.retireAt }
 
 // Why a packet does not wait in a lane: "done", "dead", or:
-const before = "before" // the group never asked for it
+const before = "before" // the packet precedes the group's start
 
 type modelHead struct {
 	seq       Seq
 	attempts  uint32
 	notBefore int64
 	failures  int
-	silent    bool   // all of them
-	worker    Worker // of the last one
+	silent    bool   // all failures were lease expiries
+	worker    Worker // of the last failure
 }
 
 type modelDead struct {
 	reason   Reason
 	at       int64
 	attempts uint32
-	failures int // that are kept
+	failures int // number of recorded failures
 	worker   Worker
 }
 
 type modelLane struct {
 	settled map[Seq]string
 	dead    map[Seq]modelDead
-	blocked Seq // a dead letter that waits all the same
+	blocked Seq // the dead letter that blocks the lane
 	parkTo  Seq
 	lease   Token
 	worker  Worker
 	since   int64
 	rank    Rank
-	last    Seq // of what was granted
-	done    Seq // the last of it that is done
+	last    Seq // the last granted sequence
+	done    Seq // the last done sequence of the lease
 	held    []*modelPacket
 	over    []modelEnded // newest first
 	heads   [Ranks]modelHead
-	turn    int // grants in turn, one after the other
+	turn    int // consecutive grants in turn
 	results map[Seq]modelResult
-	renewed map[Seq]int64 // when packets were redriven in their place
+	renewed map[Seq]int64 // when packets were redriven in place
 }
 
-// modelEnded is a lease that is over, and what it held.
+// modelEnded is an ended lease with its packets.
 type modelEnded struct {
 	endedLease
 	last Seq
@@ -90,11 +90,11 @@ type modelGroup struct {
 	cfg        GroupConfig
 	startIndex uint64
 	startMs    int64
-	frees      bool   // lanes that dead letters hold go on, as it does not block any more
-	freed      string // the last repository that was looked at for that
+	frees      bool   // blocked lanes are being unblocked after a change of policy
+	freed      string // the last repository that the unblocking has visited
 }
 
-// asked says whether the group ever wanted the packet.
+// asked reports whether the group receives the packet.
 func (g *modelGroup) asked(p *modelPacket) bool {
 	return p.index > g.startIndex && p.acceptAt >= g.startMs
 }
@@ -131,12 +131,12 @@ type referenceModel struct {
 	fences map[string]fence
 	due    []modelDue
 	swept  uint64 // the last entry with a sweep
-	full   bool   // the entry has a last command: what comes after it would hide what it ended
-	fails  bool   // packets mostly fail: so often that not all failures are kept
+	full   bool   // the entry takes no more commands: they would hide what its last one ended
+	fails  bool   // packets fail so often that the failure history overflows
 	n      int
 }
 
-// modelDue says when to look whether a packet's time to live has passed.
+// modelDue is the time at which to check a packet's time to live.
 type modelDue struct {
 	at int64
 	p  *modelPacket
@@ -148,7 +148,7 @@ func newModel(t testing.TB, seed uint64) *referenceModel {
 		groups: map[GroupID]*modelGroup{}, fences: map[string]fence{},
 	}
 	m.fails = seed%4 == 3
-	if seed%2 == 0 { // without a shelf each look at a repository reads the state
+	if seed%2 == 0 { // without a record cache, each lookup of a repository reads the state
 		m.replicas[1] = newReplica(t, Options{CachedRepositories: 1})
 	}
 	repos := 4
@@ -207,7 +207,7 @@ func (m *referenceModel) spillSome(rep *testReplica) {
 	m.checkPayloads(rep)
 }
 
-// drain works everything off and checks that nothing is left.
+// drain settles all packets and checks that nothing is left.
 func (m *referenceModel) drain() {
 	for g := GroupID(1); g <= modelGroups; g++ {
 		if m.groups[g] == nil {
@@ -233,7 +233,7 @@ func (m *referenceModel) drain() {
 			list = append(list, modelCommand{func(e *EntryBuilder) { e.AddBackfill(g, 3) }, func(*Results) {}})
 		}
 		m.run(append(list, m.parkSome(1000), m.sweep(100))...)
-		m.now += 10 * minute // what nobody asked for ends with its retention
+		m.now += 10 * minute // packets that no group received end with their retention
 	}
 	m.now += 2 * minute
 	m.run(modelCommand{func(e *EntryBuilder) { e.AddExpire(1000) }, func(*Results) {
@@ -241,7 +241,7 @@ func (m *referenceModel) drain() {
 		m.adoptGroupExpiry()
 	}})
 	for _, rep := range m.replicas {
-		for k := range rep.state.all() { // of what nobody refers to
+		for k := range rep.state.all() { // no unreferenced record may remain
 			switch k[2] {
 			case tableRun, tableReady, tableLease, tableDeadline, tableRedriven, tableParking:
 				m.t.Fatalf("left after the drain: %x", k)

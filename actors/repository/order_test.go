@@ -19,7 +19,7 @@ func (c *testCluster) reorder(p OrderPolicy) {
 	})
 }
 
-// What expires was sent for a time that is over: whatever the policy, the lane goes on with the next packet.
+// An expired packet is obsolete, so under every policy the lane continues with the next packet.
 func TestExpiryNeitherHoldsNorParks(t *testing.T) {
 	for _, p := range []OrderPolicy{OrderSkip, OrderBlock, OrderPark} {
 		for _, granted := range []bool{false, true} {
@@ -28,7 +28,7 @@ func TestExpiryNeitherHoldsNorParks(t *testing.T) {
 				c.do(settings(nil, ordered(p)))
 				c.do(publishOf("a", prioritized(RankNormal, func(it *PublishItem) { it.TTLMs = minute }), packet("next")))
 				c.now += minute
-				if !granted { // else the grant finds it
+				if !granted { // otherwise the grant expires it
 					c.runMaintenance()
 				}
 				if x := c.mustGrant(1, "a", 10); len(x.Items) != 1 || x.Items[0].Seq != 2 {
@@ -43,7 +43,7 @@ func TestExpiryNeitherHoldsNorParks(t *testing.T) {
 	}
 }
 
-// A delayed packet holds those of its priority behind it, and no others.
+// A delayed packet holds back the later packets of its priority, and no others.
 func TestDelayHoldsWhatIsBehind(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
@@ -64,8 +64,8 @@ func TestDelayHoldsWhatIsBehind(t *testing.T) {
 	}
 }
 
-// Lanes that a dead letter holds go on as the new policy says once their group does not block any more: some with each
-// entry, however many they are.
+// When a group's policy changes away from block, its blocked lanes continue under the new policy, a
+// limited number per entry.
 func TestPolicyFreesHeldLanes(t *testing.T) {
 	const lanes = 10
 	held := func(t *testing.T) *testCluster {
@@ -116,7 +116,8 @@ func TestPolicyFreesHeldLanes(t *testing.T) {
 	})
 }
 
-// Lanes that were held when their group ceased to block, under the former rules, go on once the corrected ones begin.
+// Lanes that stayed blocked after such a change below LevelCorrected continue once that level is
+// reached.
 func TestCorrectedRulesFreeHeldLanes(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(func(cfg *Config) { cfg.FeatureLevel = LevelCorrected - 1 }, ordered(OrderBlock), ordered(OrderBlock)))

@@ -2,25 +2,28 @@ package repository
 
 import "encoding/binary"
 
-// Overdue counts what a copy of a partition, such as a backup, removes once it is used: retention counts from when packets were
-// accepted, also while nothing runs.
+// Overdue counts the packets and dead letters that a copy of a partition, such as a backup, will
+// lose to retention as soon as a node runs on it. Retention counts from a packet's acceptance, even
+// while no node runs.
 type Overdue struct {
 	NowMs int64 // when the copy is used
-	// KeepMs is how long packets are to be kept from now on; 0: as long as the partition's settings say. Dead letters are
-	// kept for at least as long.
+	// KeepMs, if not 0, replaces the partition's retention. The dead letter retention is raised to
+	// at least this value.
 	KeepMs uint64
 
-	// RetentionMs is how long the settings keep packets, with KeepMs.
+	// RetentionMs is the resulting packet retention.
 	RetentionMs uint64
-	// Packets counts the packets that are older. They become dead letters, or are removed where there is no group.
+	// Packets counts the packets past their retention. They will become dead letters, or be deleted
+	// if there is no group.
 	Packets int
-	// Dead counts the dead letters that are older than the settings keep dead letters. They are removed.
+	// Dead counts the dead letters past their retention. They will be deleted.
 	Dead int
 
 	deadRetentionMs uint64
 }
 
-// Record counts one record of the copy, in the order of the keys, and returns the value to go on with.
+// Record counts one record of the copy, and returns the value to store for it. Call it in key
+// order.
 func (o *Overdue) Record(key, value []byte) ([]byte, error) {
 	if len(key) < 3 {
 		return value, nil
@@ -30,7 +33,7 @@ func (o *Overdue) Record(key, value []byte) ([]byte, error) {
 		if len(key) == 4 && key[3] == metaConfig {
 			return o.readConfig(key, value)
 		}
-	case tableRepo: // has the packets that came alone
+	case tableRepo: // holds the inline runs
 		var r repo
 		err := r.decode(value)
 		if err == nil {

@@ -2,8 +2,8 @@ package repository
 
 import "testing"
 
-// TestOverdue: what a copy is said to give up is what the partition that goes on from it does give up, unless it is told to
-// keep packets for longer.
+// TestOverdue checks that the counts match what a partition restored from the copy really loses,
+// unless its retention is raised.
 func TestOverdue(t *testing.T) {
 	const begin = 1_700_000_000_000
 	r := newReplica(t, Options{})

@@ -5,17 +5,17 @@ import (
 	"encoding/binary"
 )
 
-// What a dead letter or a redriven packet refers to outlives the run that it was
-// published in. The table of payloads says who refers to which, so that each is
-// spilled on its own, and forgotten with the last of them.
+// The payload of a dead letter or redriven packet outlives the run in which it was published. The
+// payload table records these references, so that such a payload is spilled separately and deleted
+// with its last reference.
 
-// addPayloadRef notes that something refers to a payload.
+// addPayloadRef records a reference to a payload. owner is payloadDead or payloadRedriven.
 func (m *Machine) addPayloadRef(ref *Ref, owner byte, g GroupID, repo string, seq Seq) {
 	m.vbuf = appendU32(m.vbuf[:0], ref.Length)
 	m.eff.set(m.keyPayload(ref, owner, g, repo, seq), m.vbuf)
 }
 
-// dropPayloadRef takes a note back, and forgets the payload if it was the last one.
+// dropPayloadRef deletes a reference, and the spilled payload if it was the last one.
 func (m *Machine) dropPayloadRef(ref *Ref, owner byte, g GroupID, repo string, seq Seq) {
 	m.eff.delete(m.keyPayload(ref, owner, g, repo, seq))
 	if ref.Index <= m.spilled && !m.hasPayloadRef(ref) {
@@ -23,8 +23,8 @@ func (m *Machine) dropPayloadRef(ref *Ref, owner byte, g GroupID, repo string, s
 	}
 }
 
-// hasPayloadRef says whether any note on the payload is left. When the state can't be
-// read one may be.
+// hasPayloadRef reports whether a reference to the payload remains. After a read error it returns
+// true, so that the payload is kept.
 func (m *Machine) hasPayloadRef(ref *Ref) (found bool) {
 	lower := bytes.Clone(appendU32(appendU64(m.key(tablePayload), ref.Index), ref.Offset))
 	err := m.scan(lower, prefixEnd(lower), func(_, _ []byte) bool {
@@ -34,7 +34,7 @@ func (m *Machine) hasPayloadRef(ref *Ref) (found bool) {
 	return found || err != nil
 }
 
-// spillPayloads copies the spillPayloads of an entry that are referred to one by one.
+// spillPayloads copies the entry's payloads that the payload table refers to.
 func (s *spiller) spillPayloads() error {
 	m := s.m
 	lower := bytes.Clone(appendU64(m.key(tablePayload), s.index))
@@ -46,7 +46,7 @@ func (s *spiller) spillPayloads() error {
 			return false
 		}
 		x := span{binary.BigEndian.Uint32(k[len(lower):]), binary.BigEndian.Uint32(v)}
-		if n := len(spans); n == 0 || spans[n-1] != x { // else two refer to it
+		if n := len(spans); n == 0 || spans[n-1] != x { // skip further references to the same payload
 			spans = append(spans, x)
 		}
 		return true

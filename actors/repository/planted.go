@@ -2,8 +2,8 @@ package repository
 
 import "bytes"
 
-// delayedID is an id that is remembered with the entry after its packet's, as it
-// must not be: see invariant.DedupApart.
+// delayedID is a packet id that is stored one entry after its packet. This is a deliberate bug for
+// tests: see invariant.DedupApart.
 type delayedID struct {
 	repo string
 	id   []byte
@@ -12,7 +12,8 @@ type delayedID struct {
 	due  bool
 }
 
-// delayID keeps an id for the next entry, unless that is this one.
+// delayID postpones an id to the next entry. It returns false while the postponed ids are being
+// stored.
 func (m *Machine) delayID(repo string, id []byte, seq Seq, crc uint32) bool {
 	if len(m.delayedIDs) > 0 && m.delayedIDs[0].due {
 		return false
@@ -21,7 +22,7 @@ func (m *Machine) delayID(repo string, id []byte, seq Seq, crc uint32) bool {
 	return true
 }
 
-// rememberDelayed remembers the ids of the entry before.
+// rememberDelayed stores the previous entry's postponed ids.
 func (m *Machine) rememberDelayed() {
 	for i := range m.delayedIDs {
 		m.delayedIDs[i].due = true

@@ -5,11 +5,10 @@ import (
 	"encoding/binary"
 )
 
-// applyOrderPolicy does to a lane what the group's policy says, after its head failed for
-// good.
+// applyOrderPolicy skips, blocks or parks a lane whose head has just become a dead letter.
 func (m *Machine) applyOrderPolicy(g *group, r *repo, l *lane, seq Seq) error {
 	switch g.cfg.OrderPolicy {
-	case OrderBlock: // its cursor stays below the dead packet
+	case OrderBlock: // the cursor stays below the dead letter
 		l.blockedSeq, l.blockedRank, l.dirty = seq, l.leaseRank, true
 		m.touchLane(g, r, l)
 		return nil
@@ -22,11 +21,12 @@ func (m *Machine) applyOrderPolicy(g *group, r *repo, l *lane, seq Seq) error {
 	return m.advanceCursor(g, r, l, l.leaseRank, seq)
 }
 
-// parkAtOnce is how many packets are parked at once with the dead letter: most lanes
+// parkAtOnce is how many packets are parked by the entry that creates the dead letter. Most lanes
 // have no more.
 const parkAtOnce = 16
 
-// startParking makes dead letters of all that waits in a lane by now, a part of it later.
+// startParking turns all packets that now wait in the lane into dead letters: parkAtOnce of them
+// here, the others in later park commands.
 func (m *Machine) startParking(g *group, r *repo, l *lane) error {
 	l.parkThrough, l.dirty = r.lastSeq, true
 	m.eff.set(m.keyParking(g.cfg.ID, r.id), nil)
@@ -35,7 +35,7 @@ func (m *Machine) startParking(g *group, r *repo, l *lane) error {
 	return err
 }
 
-// applyPark goes on with lanes that are being parked, by at most limit packets.
+// applyPark continues to park or unblock lanes, for at most limit packets.
 func (m *Machine) applyPark(limit int) error {
 	lower := bytes.Clone(m.key(tableParking))
 	var keys [][]byte
@@ -56,7 +56,7 @@ func (m *Machine) applyPark(limit int) error {
 		if !ok || len(rest) != 0 {
 			return &CorruptError{k, "parking table"}
 		}
-		if g == nil { // it was deleted: what it parked goes with it
+		if g == nil { // the group was deleted; its removal deletes the packets
 			m.eff.delete(k)
 			left--
 			m.eff.Results.Worked++
@@ -89,7 +89,7 @@ func (m *Machine) applyPark(limit int) error {
 	return nil
 }
 
-// parkLane buries at most limit packets of a lane that is being parked.
+// parkLane turns at most limit packets of a lane that is being parked into dead letters.
 func (m *Machine) parkLane(g *group, r *repo, l *lane, limit int) (n int, err error) {
 	for rank := range Rank(Ranks) {
 		for {

@@ -1,6 +1,7 @@
 package repository
 
-// checkPosition decides all but the next position of a producer.
+// checkPosition recognises duplicates, gaps and fenced epochs by a packet's position. It returns
+// false if the position is the producer's next one, so that the packet may be accepted.
 func (m *Machine) checkPosition(prod *producer, p *commandPacket) (PublishResult, bool) {
 	if p.epoch < m.fenceOf(p.producer).epoch {
 		return PublishResult{Code: Fenced}, true
@@ -27,8 +28,9 @@ func (m *Machine) checkPosition(prod *producer, p *commandPacket) (PublishResult
 	return PublishResult{}, false
 }
 
-// withContentCheck completes the repeated answer to a position whose packet has an id: the first answer said whether
-// the content differs from that of the packet that the id stands for, and the lost answer must say the same.
+// withContentCheck sets ContentDiffers for a duplicate position whose packet has an id. The first
+// reply, which may have been lost, compared the content with that of the id's packet. The repeated
+// reply must say the same.
 func (m *Machine) withContentCheck(r *repo, p *commandPacket, res PublishResult) (PublishResult, error) {
 	if res.Code != Duplicate || len(p.id) == 0 {
 		return res, nil
@@ -38,7 +40,8 @@ func (m *Machine) withContentCheck(r *repo, p *commandPacket, res PublishResult)
 	return res, err
 }
 
-// advancePosition advances the producer's position; its next one was checked.
+// advancePosition records that the producer's next position got the sequence seq. checkPosition
+// must have passed the packet.
 func (m *Machine) advancePosition(r *repo, p *commandPacket, prod **producer, seq Seq) {
 	x := *prod
 	switch {
@@ -56,14 +59,14 @@ func (m *Machine) advancePosition(r *repo, p *commandPacket, prod **producer, se
 	}
 }
 
-// advancedProducer is a producer whose position a publication advanced. Its record is written
-// once, however often producers take turns: it may be of kilobytes.
+// advancedProducer is a producer whose position the current repoPublish has advanced. Its record
+// may take kilobytes, so it is written once, however often producers alternate.
 type advancedProducer struct {
 	name []byte
 	p    *producer
 }
 
-// storePositions writes the records of the producers that a publication advanced.
+// storePositions writes the records of the producers in m.advanced.
 func (m *Machine) storePositions(r *repo) {
 	for i := range m.advanced {
 		x := &m.advanced[i]

@@ -6,41 +6,41 @@ import (
 	"fmt"
 )
 
-// positionRange says that the positions from pos on got the numbers from seq on.
+// positionRange maps n consecutive positions from pos on to the sequences from seq on.
 type positionRange struct {
 	pos uint64
 	seq Seq
 	n   uint64
 }
 
-// producer is what a repository knows of one producer: positions up to last are
-// accepted, and the numbers of the newest ones are kept as runs without a gap,
-// oldest first.
+// producer is one producer's state in one repository. The positions up to last are accepted. ranges
+// holds the sequences of the newest positions, oldest first and without gaps.
 type producer struct {
 	epoch, last uint64
 	seenMs      int64
 	ranges      []positionRange
-	firstRange  [1]positionRange // most have no more
+	firstRange  [1]positionRange // backing array of ranges; most producers need only one
 	dirty       bool
-	charged     int // of the cache's budget
+	charged     int // bytes charged to the repository cache
 }
 
-// producerSet are what a repository knows of those that sent to it. Most repositories have one, whose
-// positions lie without a gap: it is the repository's own, and lies in its record. Each other one has a
-// record of its own.
+// producerSet holds a repository's producers. Most repositories have a single producer with few
+// ranges, which is stored inline in the repository's record. Every other producer has its own
+// record.
 type producerSet struct {
-	inlineName    string // of own
+	inlineName    string
 	inline        *producer
-	hasOthers     bool                 // there are, or were, others
-	others        map[string]*producer // others that were lately looked at; nil: there is no such record
-	inlineStorage producer             // own points at it
+	hasOthers     bool                 // some producer has, or had, its own record
+	others        map[string]*producer // cache of those records; a nil value: the record does not exist
+	inlineStorage producer             // inline points to it
 }
 
-// maxInlineRanges bounds the runs of a repository's own producer: its record is written with each packet that is
-// accepted or settled, and those of producers that take turns have kilobytes of them.
+// maxInlineRanges limits the ranges of the inline producer. The repository's record is written for
+// each accepted or settled packet, and producers that alternate have kilobytes of ranges.
 const maxInlineRanges = 8
 
-// get returns nil and true where it is known that there is no record.
+// get returns a cached producer. It returns nil and true if the producer is known to have no
+// record.
 func (s *producerSet) get(id []byte) (p *producer, ok bool) {
 	if s.inline != nil && s.inlineName == string(id) {
 		return s.inline, true
@@ -67,11 +67,11 @@ func (p *producer) cost() int {
 	return p.charged
 }
 
-// append leaves out what follows from the rest: the positions, and of a run that
-// goes on where the one before ended all but its length.
+// append encodes the producer. It omits the ranges' positions, which follow from last, and stores
+// each range's sequence as a delta from the end of the previous range.
 func (p *producer) append(b []byte) []byte { return p.appendFields(append(b, version1), 0) }
 
-// appendFields is append for a record that has a time already, of which this one's differs little.
+// appendFields is append without the version. It stores the time as a delta from sinceMs.
 func (p *producer) appendFields(b []byte, sinceMs int64) []byte {
 	b = binary.AppendUvarint(b, p.epoch)
 	b = binary.AppendUvarint(b, p.last)
@@ -114,7 +114,7 @@ func (p *producer) decodeFields(d *decoder, sinceMs int64) error {
 	return d.err
 }
 
-// advance accepts the next position as seq.
+// advance accepts the next position with the sequence seq.
 func (p *producer) advance(seq Seq) {
 	p.last++
 	if p.ranges == nil {
@@ -127,20 +127,20 @@ func (p *producer) advance(seq Seq) {
 	}
 }
 
-// trim drops what lies more than window positions back, as far as that is cheap.
+// trim drops the receipts that are more than window positions old, where that is cheap.
 func (p *producer) trim(window uint64) {
 	drop := 0
 	for drop < len(p.ranges)-1 && p.ranges[drop].pos+p.ranges[drop].n+window <= p.last+1 {
 		drop++
 	}
 	p.ranges = append(p.ranges[:0], p.ranges[drop:]...)
-	if r := &p.ranges[0]; r.n > 2*window { // a long run gives up what nobody may ask for
+	if r := &p.ranges[0]; r.n > 2*window { // shorten a long first range
 		cut := r.n - max(window, 1)
 		r.pos, r.seq, r.n = r.pos+cut, r.seq+Seq(cut), r.n-cut
 	}
 }
 
-// seqOf returns the number that a position got.
+// seqOf returns the sequence that a position got.
 func (p *producer) seqOf(pos uint64) (Seq, bool) {
 	for i := len(p.ranges) - 1; i >= 0; i-- {
 		if r := &p.ranges[i]; pos >= r.pos {
@@ -150,7 +150,7 @@ func (p *producer) seqOf(pos uint64) (Seq, bool) {
 	return 0, false
 }
 
-// loadProducer returns nil when the repository does not know the producer, or no longer.
+// loadProducer returns nil if the producer is unknown in the repository or has expired.
 func (m *Machine) loadProducer(r *repo, id []byte) (*producer, error) {
 	p, err := m.findProducer(r, id)
 	if p == nil || m.idleExpired(p.seenMs, m.logTimeMs) {
@@ -159,7 +159,8 @@ func (m *Machine) loadProducer(r *repo, id []byte) (*producer, error) {
 	return p, nil
 }
 
-// findProducer is loadProducer for one that was idle for long, too: housekeeping comes to its record later.
+// findProducer is like loadProducer, but also returns an expired producer that housekeeping has not
+// dropped yet.
 func (m *Machine) findProducer(r *repo, id []byte) (*producer, error) {
 	if p, ok := r.producers.get(id); ok {
 		return p, nil
@@ -178,26 +179,27 @@ func (m *Machine) findProducer(r *repo, id []byte) (*producer, error) {
 	return p, nil
 }
 
-// addProducer begins with a producer that the repository does not know.
+// addProducer starts the state of a producer for which loadProducer returned nil.
 func (m *Machine) addProducer(r *repo, id []byte, epoch uint64) *producer {
 	s := &r.producers
-	p, _ := s.get(id) // it was looked for: if there is a record, it is here
+	p, _ := s.get(id) // loadProducer has cached the record, if there is one
 	switch {
-	case p != nil: // of one that was idle for long
+	case p != nil: // reuse the expired producer's record
 	case s.inline == nil || m.idleExpired(s.inline.seenMs, m.logTimeMs):
 		p = &s.inlineStorage
 		s.inlineName, s.inline = m.producerName(id), p
 	default:
 		p = &producer{}
 		s.setOther(m.producerName(id), p)
-		m.touchRepo(r) // it says that there are others
+		m.touchRepo(r) // to store hasOthers
 		m.eff.set(m.keyIdleProducer(m.logTimeMs, r.id, id), nil)
 	}
 	p.epoch, p.last, p.ranges = epoch, 0, p.ranges[:0]
 	return p
 }
 
-// producerName is id as a string: many repositories in a row have the same one.
+// producerName converts id to a string. It reuses the last string, because consecutive repositories
+// often have the same producer.
 func (m *Machine) producerName(id []byte) string {
 	if m.lastProducer != string(id) {
 		m.lastProducer = string(id)
@@ -211,7 +213,8 @@ func (m *Machine) chargeProducer(r *repo, p *producer) {
 	p.charged = cost
 }
 
-// storeProducer writes what has changed of a producer: the repository's own with the repository.
+// storeProducer writes a changed producer. The inline producer is written with its repository,
+// until it has too many ranges and gets its own record.
 func (m *Machine) storeProducer(r *repo, id []byte, p *producer) {
 	p.trim(m.cfg.ProducerWindowItems)
 	p.dirty = false
@@ -231,8 +234,8 @@ func (m *Machine) storeProducer(r *repo, id []byte, p *producer) {
 	m.chargeProducer(r, p)
 }
 
-// dropProducer forgets a producer that has a record. The cache remembers until the entry's end that
-// there is none: the state shows it still.
+// dropProducer deletes a producer's record. It caches the absence, because the state still has the
+// record until this entry's writes are made.
 func (m *Machine) dropProducer(r *repo, id []byte, p *producer) {
 	m.eff.delete(m.keyProducer(r.id, id))
 	m.repos.charge(r, producerCost-p.cost())

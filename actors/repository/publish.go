@@ -18,7 +18,7 @@ type commandPacket struct {
 	id         []byte
 	ttlMs      uint64
 	delayMs    uint64
-	offset     int // of the packet's bytes, in the command
+	offset     int // of the payload, within the command
 	length     int
 	raw        []byte
 }
@@ -51,8 +51,8 @@ func (p *commandPacket) decode(d *decoder) {
 	p.offset, p.length, p.raw = d.off-len(raw), len(raw), raw
 }
 
-// applyPublish numbers the packets of a applyPublish command. off is where the command's
-// body lies in the entry.
+// applyPublish accepts or refuses the packets of a publish command. off is the offset of the
+// command's body in the entry.
 func (m *Machine) applyPublish(body []byte, off int) error {
 	d := decoder{b: body}
 	prefetcher := m.newRepoPrefetcher(body)
@@ -81,20 +81,20 @@ func (m *Machine) applyPublish(body []byte, off int) error {
 	return nil
 }
 
-// repoPublish is what a publish command has for one repository.
+// repoPublish applies the packets that one publish command has for one repository.
 type repoPublish struct {
 	m           *Machine
 	r           *repo
 	off         int
-	producer    *producer // of the packets in hand
+	producer    *producer // of the current packet
 	anyAccepted bool
-	matched     []*group // whose variant a packet asked for
+	matched     []*group // groups whose variant a packet has matched
 }
 
-// packetHeaderBytes is about what stands before a packet's bytes.
+// packetHeaderBytes is the approximate size of the fields before a packet's payload.
 const packetHeaderBytes = 64
 
-// prefetchPacket has the next packet's fetched from memory: it lies behind this one's bytes.
+// prefetchPacket prefetches the next packet's header, which follows the current payload.
 func (d *decoder) prefetchPacket() { prefetch.Slice(d.b[d.off:min(d.off+packetHeaderBytes, len(d.b))]) }
 
 func (b *repoPublish) applyPackets(d *decoder, n int) error {
@@ -102,7 +102,7 @@ func (b *repoPublish) applyPackets(d *decoder, n int) error {
 	for i := range m.newRuns {
 		m.newRuns[i] = run{index: m.index, acceptedMs: m.logTimeMs, packets: m.newRuns[i].packets[:0]}
 	}
-	var p commandPacket // keeps the producer from one packet to the next
+	var p commandPacket // carries the producer over from one packet to the next
 	for range n {
 		p.decode(d)
 		if d.err != nil {
@@ -134,6 +134,8 @@ func (b *repoPublish) applyPackets(d *decoder, n int) error {
 	return m.storeRuns(b.r)
 }
 
+// applyPacket decides one packet. It checks the repository's name, the position, the packet id and
+// the backlog limit, in that order, and then assigns the next sequence.
 func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 	m, r := b.m, b.r
 	if p.flags&packetNeedsRepo != 0 && r.lastSeq == 0 && m.levelCorrected() {
@@ -178,7 +180,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 	return PublishResult{Seq: r.lastSeq, Code: OK}, nil
 }
 
-// addToRun adds an accepted packet to the run of its rank.
+// addToRun adds an accepted packet to the new run of its priority, and updates the counters.
 func (m *Machine) addToRun(r *repo, p *commandPacket, off int) {
 	rank := Rank(p.flags & packetRankMask)
 	it := runPacket{
@@ -217,7 +219,7 @@ func (m *Machine) addToRun(r *repo, p *commandPacket, off int) {
 	x.packets = append(x.packets, it)
 }
 
-// storeRuns writes what a repository got by this command.
+// storeRuns writes the runs that this command has added to a repository.
 func (m *Machine) storeRuns(r *repo) error {
 	m.scratchOwner = runOwner{}
 	alone := r.inline.n < maxInlineRuns && uint64(r.inline.n)+1 == r.retainedPackets()
@@ -243,7 +245,7 @@ func (m *Machine) storeRuns(r *repo) error {
 	}
 	for rank := range Rank(Ranks) {
 		if x := &m.newRuns[rank]; len(x.packets) > 0 {
-			m.cachePublishedRun(r, rank, x) // of the lanes that are loaded by now
+			m.cachePublishedRun(r, rank, x) // after touchActiveLanes, which loads the lanes
 		}
 	}
 	return nil

@@ -7,10 +7,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// EachPacket visits the packets that an entry publishes, as their senders' protobuf
-// bytes, which are valid during the call only: those that Apply refuses or knows already
-// are among them. It returns how many other commands the entry has. Of a damaged entry it
-// visits the packets that are whole; the error says that there were others.
+// EachPacket visits the payloads of an entry's publish commands, including those that Apply refuses
+// or finds to be duplicates. A payload is valid only during the visit. EachPacket returns the
+// number of other commands in the entry. If the entry is damaged, it visits the intact packets and
+// returns an error.
 func EachPacket(entry []byte, visit func(offset int, packet []byte) error) (others int, err error) {
 	damaged := 0
 	err = eachCommand(entry, func(kind byte, body []byte, off int) error {
@@ -21,7 +21,7 @@ func EachPacket(entry []byte, visit func(offset int, packet []byte) error) (othe
 		d := decoder{b: body}
 		var p commandPacket
 		for d.more() {
-			d.bytes() // the repository, which the packet names as well
+			d.bytes() // the repository's name, which each packet also contains
 			for n := d.uint32(); n > 0 && d.err == nil; n-- {
 				if p.decode(&d); d.err != nil {
 					break

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// RepoInfo is a repository as the outside sees it.
+// RepoInfo describes a repository.
 type RepoInfo struct {
 	Head         Seq
 	Backlog      uint64 // retained packets
@@ -22,16 +22,16 @@ type StoredItem struct {
 	AcceptedMs int64
 }
 
-// Applied is the index of the last applied entry.
+// Applied returns the index of the last applied entry.
 func (m *Machine) Applied() uint64 { return m.applied }
 
-// LogTime is the partition's clock, in Unix milliseconds.
+// LogTime returns the partition's log time, in Unix milliseconds.
 func (m *Machine) LogTime() int64 { return m.logTimeMs }
 
-// Config is the settings that Apply goes by.
+// Config returns the settings that Apply uses.
 func (m *Machine) Config() Config { return m.cfg }
 
-// Retained counts the packets and bytes that the partition keeps.
+// Retained returns the number and total size of the partition's retained packets.
 func (m *Machine) Retained() (packets, bytes uint64) {
 	for _, n := range m.stats.retained {
 		packets += n
@@ -39,7 +39,7 @@ func (m *Machine) Retained() (packets, bytes uint64) {
 	return packets, m.stats.bytes
 }
 
-// Groups lists the groups that the partition knows, by id.
+// Groups lists the partition's groups, sorted by id.
 func (m *Machine) Groups() []GroupConfig {
 	out := make([]GroupConfig, len(m.groups))
 	for i, g := range m.groups {
@@ -50,7 +50,7 @@ func (m *Machine) Groups() []GroupConfig {
 
 // GroupByName finds a group.
 func (m *Machine) GroupByName(name string) (GroupConfig, bool) {
-	for i := len(m.groups) - 1; i >= 0; i-- { // should an older one not be deleted yet, the newer counts
+	for i := len(m.groups) - 1; i >= 0; i-- { // newest first: an older group of that name may await its deletion
 		if g := m.groups[i]; g.cfg.Name == name {
 			return g.cfg, true
 		}
@@ -58,7 +58,7 @@ func (m *Machine) GroupByName(name string) (GroupConfig, bool) {
 	return GroupConfig{}, false
 }
 
-// Position is where a producer stands in a repository.
+// Position returns a producer's epoch and last accepted position in a repository.
 func (m *Machine) Position(repo, producer []byte) (epoch, last uint64, known bool, err error) {
 	defer m.repos.trim()
 	p, err := m.peekProducer(repo, producer)
@@ -66,13 +66,13 @@ func (m *Machine) Position(repo, producer []byte) (epoch, last uint64, known boo
 	case err != nil || p == nil || m.idleExpired(p.seenMs, m.logTimeMs):
 		return f.epoch, 0, false, err
 	case f.epoch > p.epoch:
-		return f.epoch, 0, true, nil // nothing was accepted under it yet
+		return f.epoch, 0, true, nil // nothing was accepted in the fence's epoch yet
 	}
 	return p.epoch, p.last, true, nil
 }
 
-// peekProducer finds a producer, or nil. A repository's record stays where it is in memory, if that is enough: where there
-// are very many, most are asked about once.
+// peekProducer returns a producer, or nil. It avoids loading the repository into the cache if it
+// can: with very many repositories, most are queried only once.
 func (m *Machine) peekProducer(repo, name []byte) (*producer, error) {
 	r, hash, err := m.peekRepoInMemory(repo)
 	if err != nil || r == nil && !m.repoFilter.mayContain(hash) {
@@ -89,8 +89,8 @@ func (m *Machine) peekProducer(repo, name []byte) (*producer, error) {
 	return m.findProducer(r, name)
 }
 
-// Receipt answers a resend of an accepted position: Duplicate with its number,
-// else the code with which Apply would refuse it, or OK if Apply must decide.
+// Receipt checks a resent position. It returns Duplicate with the packet's sequence, or the code
+// with which Apply would refuse the packet, or OK if Apply must decide.
 func (m *Machine) Receipt(repo, producer []byte, epoch, position uint64) (Seq, Code, error) {
 	r, err := m.loadRepo(repo)
 	if err != nil {
@@ -108,7 +108,7 @@ func (m *Machine) Receipt(repo, producer []byte, epoch, position uint64) (Seq, C
 	return res.Seq, res.Code, nil
 }
 
-// FindID looks up a packet id that is known at a log time; see [Machine.ResultOf] for now.
+// FindID looks up a packet id in the dedup window. [Machine.ResultOf] explains now.
 func (m *Machine) FindID(repo, id []byte, now int64) (seq Seq, contentCRC uint32, found bool, err error) {
 	seq, at, contentCRC, found, err := m.findIDWithTime(string(repo), id)
 	if !found || at+int64(m.cfg.DedupWindowMs) <= now {
@@ -131,7 +131,8 @@ func (m *Machine) Repo(repo []byte) (info RepoInfo, ok bool, err error) {
 	return info, r.lastSeq > 0, nil
 }
 
-// Packets lists retained packets of all priorities in the order of their numbers.
+// Packets appends at most limit retained packets, from the sequence from on, to dst. It merges all
+// priorities in sequence order.
 func (m *Machine) Packets(repo []byte, from Seq, limit int, dst []StoredItem) ([]StoredItem, error) {
 	r, err := m.loadRepo(repo)
 	if err != nil {
@@ -163,13 +164,13 @@ func (m *Machine) Packets(repo []byte, from Seq, limit int, dst []StoredItem) ([
 	return dst[:start+min(len(found), limit)], nil
 }
 
-// Due says which maintenance would find work.
+// Due says which maintenance commands have work to do.
 type Due struct{ Expire, Sweep, Housekeep, Park, Remove bool }
 
-// Any says whether any would.
+// Any reports whether any maintenance is due.
 func (d Due) Any() bool { return d.Expire || d.Sweep || d.Housekeep || d.Park || d.Remove }
 
-// Due says which maintenance would find work at a log time.
+// Due returns the maintenance that is due at the log time now.
 func (m *Machine) Due(now int64) (due Due, err error) {
 	first := func(table byte, until int64) (found bool) {
 		if e := m.scanDue(m.state.Scan, table, until, func(_, _ []byte) bool { found = true; return false }); e != nil {
@@ -200,16 +201,16 @@ func (m *Machine) Due(now int64) (due Due, err error) {
 	return due, err
 }
 
-// Depths visits the groups with what waits in them by priority, and their dead letters.
+// Depths visits each group with its counts of waiting packets by priority and of dead letters.
 func (m *Machine) Depths(visit func(g *GroupConfig, waiting [Ranks]uint64, dead uint64)) {
 	for _, g := range m.groups {
 		visit(&g.cfg, m.waitingCounts(g), g.dead)
 	}
 }
 
-// AppliedKey is the key of the applied index, for a look at what is durable. The
-// result is new memory.
+// AppliedKey returns the key of the applied index, in new memory. Callers use it to read the
+// durable index.
 func (m *Machine) AppliedKey() []byte { return cloneKey(m.keyMeta(metaApplied)) }
 
-// SpilledKey is the key of the spilled index, likewise.
+// SpilledKey returns the key of the spilled index, in new memory.
 func (m *Machine) SpilledKey() []byte { return cloneKey(m.keyMeta(metaSpilled)) }

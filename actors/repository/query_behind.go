@@ -5,11 +5,12 @@ import (
 	"slices"
 )
 
-// maxGroupsCompared bounds how many groups are compared for one repository.
+// maxGroupsCompared limits how many groups Behind compares.
 const maxGroupsCompared = 8
 
-// Behind is the group that has settled the least of a repository, of those that have the most to do in the partition: the
-// repository's backlog waits for it. It is empty where no group has anything to do.
+// Behind returns the group that a repository's backlog waits for: the one that has settled the
+// least of it, among the groups with the most waiting packets in the partition. The name is empty
+// if no group has waiting packets.
 func (m *Machine) Behind(repo []byte) (name string, err error) {
 	r, err := m.loadRepo(repo)
 	if err != nil {
@@ -33,7 +34,8 @@ func (m *Machine) Behind(repo []byte) (name string, err error) {
 	return name, nil
 }
 
-// Busiest is the group that has the most to settle in the partition. It is empty where no group has anything to do.
+// Busiest returns the group with the most waiting packets in the partition. The name is empty if no
+// group has any.
 func (m *Machine) Busiest() (name string) {
 	for _, g := range m.groupsByBacklog(1) {
 		name = g.cfg.Name
@@ -41,7 +43,7 @@ func (m *Machine) Busiest() (name string) {
 	return name
 }
 
-// groupsByBacklog are at most n groups that have something to settle, those with the most first.
+// groupsByBacklog returns at most n groups with waiting packets, the largest count first.
 func (m *Machine) groupsByBacklog(n int) []*group {
 	sum := func(g *group) (all uint64) {
 		for _, waits := range m.waitingCounts(g) {

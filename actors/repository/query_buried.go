@@ -6,11 +6,12 @@ import (
 	"slices"
 )
 
-// maxDeadSearched bounds how many dead letters of a repository are looked at for one that was redriven.
+// maxDeadSearched limits how many dead letters findDeadInGroup examines.
 const maxDeadSearched = 100
 
-// Buried finds a packet among the dead letters: the first group that gave it up, and the number that it has there, which
-// is another one if it was redriven and failed again. It reads nothing where no group has dead letters.
+// Buried returns the first group in which a packet is a dead letter, and its sequence there. That
+// differs from seq if the packet was redriven and failed again. Buried reads nothing if no group
+// has dead letters.
 func (m *Machine) Buried(repo []byte, seq Seq) (group string, at Seq, err error) {
 	for _, g := range m.groups {
 		if g.dead == 0 {
@@ -23,7 +24,7 @@ func (m *Machine) Buried(repo []byte, seq Seq) (group string, at Seq, err error)
 	return "", 0, nil
 }
 
-// findDeadInGroup is the packet's number among the dead letters of a group; 0: it is none of them.
+// findDeadInGroup returns the packet's sequence among one group's dead letters, or 0.
 func (m *Machine) findDeadInGroup(g *group, repo []byte, seq Seq) (at Seq, err error) {
 	prefix := bytes.Clone(appendU32(m.key(tableDead), uint32(g.cfg.ID)))
 	lower := appendU64(appendRepo(bytes.Clone(prefix), string(repo)), uint64(seq))

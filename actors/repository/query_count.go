@@ -5,8 +5,9 @@ import (
 	"cmp"
 )
 
-// LaneCount counts the waiting packets and the dead letters of a lane. [Machine.Count] works on it in short steps, between
-// which entries may be applied. It is exact if the lane does not change meanwhile.
+// LaneCount counts a lane's waiting packets and dead letters. [Machine.Count] advances it in short
+// steps, so that entries can be applied in between. It is exact if the lane does not change
+// meanwhile.
 type LaneCount struct {
 	Waiting uint64 // including packets that are leased, redriven, or behind a dead letter
 	Dead    uint64
@@ -18,16 +19,16 @@ type LaneCount struct {
 	deadFrom  []byte     // the key at which to continue; nil: all dead letters are counted
 }
 
-// WaitingDone says whether Waiting is complete.
+// WaitingDone reports whether Waiting is complete.
 func (c *LaneCount) WaitingDone() bool { return c.after == c.to }
 
-// DeadDone says whether Dead and Parked are complete.
+// DeadDone reports whether Dead and Parked are complete.
 func (c *LaneCount) DeadDone() bool { return c.deadFrom == nil }
 
-// Done says whether all numbers are complete.
+// Done reports whether all counts are complete.
 func (c *LaneCount) Done() bool { return c.WaitingDone() && c.DeadDone() }
 
-// beginCount counts what needs no scan.
+// beginCount returns a LaneCount with the counts that need no scan.
 func (m *Machine) beginCount(g *group, r *repo, l *lane) LaneCount {
 	c := LaneCount{group: g.cfg.ID, repo: []byte(r.id)}
 	if g.dead > 0 {
@@ -40,7 +41,7 @@ func (m *Machine) beginCount(g *group, r *repo, l *lane) LaneCount {
 		case s.count == 0 || cursor >= s.last:
 		case cursor < s.first:
 			c.Waiting += s.count
-		case s.count == uint64(s.last-s.first)+1: // the numbers have no gaps
+		case s.count == uint64(s.last-s.first)+1: // the sequences have no gaps
 			c.Waiting += uint64(s.last - cursor)
 		default:
 			c.after[rank], c.to[rank] = cursor, s.last
@@ -80,7 +81,8 @@ func (m *Machine) countWaiting(c *LaneCount, rank Rank, limit int) error {
 	for i := range inline.runs {
 		c.Waiting += uint64(inline.runs[i].indexAbove(to))
 	}
-	// One scan for the whole step: a walker would open one for every few packets, which costs far more than they do.
+	// One scan for the whole step: a runIterator would open one for every few packets, which costs
+	// far more than counting them.
 	m.setRunBounds(r.id, rank, after+1)
 	c.after[rank] = to
 	var x run
@@ -105,7 +107,7 @@ func (m *Machine) countDead(c *LaneCount, limit int) error {
 	c.deadFrom = nil
 	var failed error
 	err := m.scanDead(m.state.Scan, c.group, lower, upper, func(k, v []byte) bool {
-		if len(v) < 2 || v[0] != version1 { // only the reason is needed: the failures behind it may take kilobytes
+		if len(v) < 2 || v[0] != version1 { // read only the reason: the failures after it may take kilobytes
 			failed = &CorruptError{bytes.Clone(k), "dead letter without a known version and a reason"}
 			return false
 		}

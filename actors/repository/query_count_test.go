@@ -2,7 +2,7 @@ package repository
 
 import "testing"
 
-// counted is a lane's detail, counted to the end in the smallest steps.
+// counted returns a lane's detail, with the count completed in the smallest steps.
 func counted(m *Machine, g GroupID, repo []byte) (LaneDetail, error) {
 	x, err := m.LaneDetail(g, repo, m.LogTime())
 	for err == nil && !x.Count.Done() {

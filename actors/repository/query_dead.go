@@ -13,28 +13,28 @@ type DeadLetter struct {
 	Attempts uint32
 	Failures []Failure // the last attempts, oldest first
 	AtMs     int64
-	// RedriveOf is the dead letter that it was before it was redriven; 0: it never was.
+	// RedriveOf is the sequence of the dead letter that it was redriven from, or 0.
 	RedriveOf Seq
 	// FirstSeq is the number under which it was published, if it was redriven.
 	FirstSeq Seq
 	Ref      Ref
-	// AcceptedMs is the packet's own time, not the dead letter's.
+	// AcceptedMs is when the packet was accepted, not when it became a dead letter.
 	AcceptedMs int64
 }
 
-// Error is what the last attempt failed with.
+// Error returns the error text of the last attempt.
 func (x *DeadLetter) Error() string { return failureHistory(x.Failures).lastError() }
 
-// Worker had the packet at its last failure; empty if there was none.
+// Worker returns the worker of the last failed attempt, or the zero value.
 func (x *DeadLetter) Worker() Worker { return failureHistory(x.Failures).newest().Worker }
 
-// Cursor is where DeadLetters goes on behind the dead letter.
+// Cursor returns the cursor with which DeadLetters continues after x.
 func (x *DeadLetter) Cursor() []byte {
 	return appendU64(appendRepo([]byte(nil), x.Repo), uint64(x.Seq))
 }
 
-// deadRange bounds dead letters below prefix, of one repository if repo is given,
-// behind a cursor if there is one.
+// deadRange returns the key range of the dead letters under prefix. If given, repo limits it to one
+// repository, and the cursor after is its exclusive start.
 func deadRange(prefix, repo, after []byte) (lower, upper []byte) {
 	lower, upper = bytes.Clone(prefix), prefixEnd(prefix)
 	if len(repo) > 0 {
@@ -49,7 +49,7 @@ func deadRange(prefix, repo, after []byte) (lower, upper []byte) {
 	return lower, upper
 }
 
-// scanDead is scan for dead letters of a group.
+// scanDead scans a group's dead letters, starting no lower than the group's scan floor.
 func (m *Machine) scanDead(scan scanFunc, id GroupID, lower, upper []byte, visit func(k, v []byte) bool) error {
 	g := m.group(id)
 	if g == nil {
@@ -58,8 +58,8 @@ func (m *Machine) scanDead(scan scanFunc, id GroupID, lower, upper []byte, visit
 	return g.deadFloor.scan(scan, bytes.Clone(appendU32(m.key(tableDead), uint32(id))), lower, upper, visit)
 }
 
-// DeadLetters lists a group's dead letters, of one repository if repo is given,
-// by repository and number. cursor is nil at first; next is nil at the end.
+// DeadLetters lists a group's dead letters by repository and sequence. If repo is given, it lists
+// only that repository's. cursor is nil for the first page; next is nil after the last.
 func (m *Machine) DeadLetters(id GroupID, repo, cursor []byte, limit int) (dead []DeadLetter, next []byte, err error) {
 	prefix := bytes.Clone(appendU32(m.key(tableDead), uint32(id)))
 	lower, upper := deadRange(prefix, repo, cursor)
@@ -99,7 +99,7 @@ func decodeDead(id, v []byte) (DeadLetter, bool) {
 	}, true
 }
 
-// Dead looks one dead letter up.
+// Dead looks up one dead letter.
 func (m *Machine) Dead(id GroupID, repo []byte, seq Seq) (DeadLetter, bool, error) {
 	key := cloneKey(m.keyDead(id, string(repo), seq))
 	v, ok, err := m.state.Get(key)

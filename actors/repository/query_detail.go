@@ -3,16 +3,18 @@ package repository
 // LaneDetail is what the replicated state knows about why a lane moves or waits. Times are log time.
 type LaneDetail struct {
 	LaneInfo
-	// Next is the packet that is leased, holds the lane, or will be delivered first. Its Seq is 0 if nothing waits.
+	// Next is the packet that is leased, halts the lane, or will be delivered first. Its Seq is 0
+	// if nothing waits.
 	Next NextPacket
 	// Holder has the lease, since LeasedMs. Below Level7 only its session is known, and LeasedMs is 0.
 	Holder   Worker
 	LeasedMs int64
-	// Progress says that a part of the lease is settled.
+	// Progress is true if part of the lease is settled.
 	Progress bool
-	// Letter is the dead letter that holds the lane, or else the lane's first one. Its Seq is 0 if there is none.
+	// Letter is the dead letter that blocks the lane, or else the lane's first one. Its Seq is 0 if
+	// there is none.
 	Letter DeadLetter
-	// Count is begun: see [Machine.Count].
+	// Count may be incomplete: continue it with [Machine.Count].
 	Count LaneCount
 }
 
@@ -22,7 +24,7 @@ type NextPacket struct {
 	AcceptedMs int64
 	DeliverMs  int64 // its delivery time; 0: it has no delay
 	RetryMs    int64 // the end of its back-off; 0: it has not failed
-	RunnableMs int64 // its time in the runnable index; 0: it is not there
+	RunnableMs int64 // its time in the ready index; 0: not in the index
 	Attempts   uint32
 	Failure    Failure // the last one, if RetryMs is set
 }

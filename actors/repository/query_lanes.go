@@ -6,7 +6,7 @@ import (
 	"math"
 )
 
-// LaneInfo is a group's lane as the outside sees it.
+// LaneInfo describes a lane.
 type LaneInfo struct {
 	Cursors [Ranks]Seq
 	Token   Token
@@ -15,27 +15,28 @@ type LaneInfo struct {
 	LeaseMs uint32
 	Session string
 	Heads   [Ranks]HeadInfo
-	Blocked Seq  // the dead letter that holds the lane; 0: none
-	Parking bool // what waited when a packet failed for good becomes dead letters
-	// Of the packet that is leased, holds the lane, or would be next: as in Heads.
+	Blocked Seq  // the dead letter that blocks the lane; 0: none
+	Parking bool // the lane's packets are being turned into dead letters
+	// HeadSeq, Attempts and LastError repeat the element of Heads for the packet that is leased,
+	// backs off, or will be delivered next.
 	HeadSeq   Seq
 	Attempts  uint32
 	LastError string
 	ReadyMs   int64 // log time; 0: now, or nothing waits
 	Waiting   bool
-	Matched   bool // a packet of it asked for the group's variant
+	Matched   bool // one of its packets matched the group's variant
 	Mixed     bool // packets of several priorities wait
 }
 
-// HeadInfo is what became of the first unsettled packet of a priority so far. Seq
-// is 0 when it was never granted.
+// HeadInfo describes the attempts at the first unsettled packet of a priority. Seq is 0 if that
+// packet was never granted.
 type HeadInfo struct {
 	Seq       Seq
 	Attempts  uint32
 	LastError string
 }
 
-// Lease is an open grant.
+// Lease describes an open lease.
 type Lease struct {
 	Group   GroupID
 	Repo    string
@@ -69,7 +70,7 @@ func (m *Machine) Lane(id GroupID, repo []byte) (info LaneInfo, err error) {
 		if h := &l.heads[k]; h.seq != 0 {
 			info.Heads[k] = HeadInfo{h.seq, h.attempts, h.failures.lastError()}
 		}
-		// The lowest place is the one that is ready first.
+		// The lowest listed priority is ready first.
 		if at[k] != 0 && !info.Waiting {
 			info.Waiting, info.ReadyMs = true, at[k]
 			if l.token == 0 {
@@ -92,10 +93,9 @@ func (m *Machine) Lane(id GroupID, repo []byte) (info LaneInfo, err error) {
 	return info, err
 }
 
-// Runnable pages a group's runnable lanes in the order of service: by priority,
-// then by the time since when they can run. after is the cursor of the page
-// before, nil at first; next is nil at the end. Lanes that become ready only
-// later are not listed: nextReady is when the first of them does, in log time.
+// Runnable appends one page of a group's ready lanes to dst, ordered by priority and then by ready
+// time. after is the cursor from the previous page, or nil; next is nil after the last page. Lanes
+// that become ready after now are omitted, and nextReady is the earliest such log time.
 func (m *Machine) Runnable(gid GroupID, after []byte, now int64, limit int, dst []LaneEvent) (lanes []LaneEvent, next []byte, nextReady int64, err error) {
 	prefix := bytes.Clone(appendU32(m.key(tableReady), uint32(gid)))
 	g := m.group(gid)
@@ -110,7 +110,7 @@ func (m *Machine) Runnable(gid GroupID, after []byte, now int64, limit int, dst 
 	for ; rank < Ranks; rank++ {
 		lower := appendU64(append(bytes.Clone(prefix), byte(rank)), uint64(g.readyFloors[rank]))
 		upper := append(bytes.Clone(prefix), byte(rank)+1)
-		first := len(after) <= 1 || Rank(after[0]) != rank // of the priority
+		first := len(after) <= 1 || Rank(after[0]) != rank // the scan starts at the priority's beginning
 		if !first {
 			lower = append(append(bytes.Clone(prefix), after...), 0)
 		}
@@ -129,13 +129,13 @@ func (m *Machine) Runnable(gid GroupID, after []byte, now int64, limit int, dst 
 				if nextReady == 0 || at < nextReady {
 					nextReady = at
 				}
-				return false // the rest of this priority is later still
+				return false // the priority's other lanes are later still
 			}
 			if len(lanes)-len(dst) == limit {
 				full = true
 				return false
 			}
-			if len(v) != 8 || int64(binary.BigEndian.Uint64(v)) > now { // else it is listed at a higher priority
+			if len(v) != 8 || int64(binary.BigEndian.Uint64(v)) > now { // otherwise it is listed at a higher priority
 				lanes = append(lanes, LaneEvent{Group: gid, Repo: string(name), Rank: rank})
 			}
 			next = append(next[:0], id...)
@@ -154,10 +154,10 @@ func (m *Machine) Runnable(gid GroupID, after []byte, now int64, limit int, dst 
 	return lanes, nil, nextReady, nil
 }
 
-// RunnableAt is the cursor for Runnable at which the lanes of a priority begin.
+// RunnableAt returns the cursor for Runnable at which a priority's lanes start.
 func RunnableAt(rank Rank) []byte { return []byte{byte(rank)} }
 
-// readyKeyRepo reads the repository from what follows the group in an index key.
+// readyKeyRepo extracts the repository from the part of a ready index key after the group.
 func readyKeyRepo(id []byte) ([]byte, bool) {
 	if len(id) < 9 {
 		return nil, false
@@ -166,13 +166,13 @@ func readyKeyRepo(id []byte) ([]byte, bool) {
 	return name, ok && len(rest) == 0
 }
 
-// Backfilling says whether lanes from before the group are still to be indexed.
+// Backfilling reports whether the group's ready index is still incomplete.
 func (m *Machine) Backfilling(id GroupID) bool {
 	g := m.group(id)
 	return g != nil && g.backfill != nil
 }
 
-// Leases visits the open grants. visit must not call m.
+// Leases visits the open leases. visit must not call m.
 func (m *Machine) Leases(visit func(Lease) bool) error {
 	prefix := bytes.Clone(m.key(tableLease))
 	var failed error
@@ -199,8 +199,8 @@ func (m *Machine) Leases(visit func(Lease) bool) error {
 	return err
 }
 
-// OpenGrant fills res with the unsettled rest of an open lease, for the worker
-// that comes back; res.Code is Empty when there is none.
+// OpenGrant fills res with the unsettled packets of a lane's open lease, for a worker that
+// reconnects. res.Code is Empty if there is no lease.
 func (m *Machine) OpenGrant(id GroupID, repo []byte, res *GrantResult) (session string, err error) {
 	*res = GrantResult{Code: Empty}
 	g := m.group(id)

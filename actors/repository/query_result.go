@@ -5,33 +5,33 @@ import (
 	"slices"
 )
 
-// State is what became of a packet in a group.
+// State is a packet's delivery state in a group.
 type State uint8
 
 // The states.
 const (
-	StateUnknown State = iota // the repository gave out no such number
+	StateUnknown State = iota // the repository never assigned this sequence
 	StateWaiting              // or leased
 	StateDone
 	StateDead
 )
 
-// Standing is what became of a packet in a group.
+// Standing describes a packet's state in a group.
 type Standing struct {
 	State State
-	Rank  Rank // of what waits
-	Seq   Seq  // whose it is: another one where the packet was redriven
+	Rank  Rank // set if the packet waits
+	Seq   Seq  // the packet's current sequence, which differs from the requested one after a redrive
 	Dead  DeadLetter
 	// Ref and AcceptedMs are set for a redriven packet that waits.
 	Ref        Ref
 	AcceptedMs int64
 }
 
-// maxRedrivenSearched bounds how many redriven packets, or dead letters, of a lane are looked
-// at for one.
+// maxRedrivenSearched limits how many redriven packets or dead letters are examined to find a
+// packet by an earlier sequence.
 const maxRedrivenSearched = 1024
 
-// Standing says what became of a packet in a group that the partition knows.
+// Standing returns a packet's state in a group. For an unknown group that is StateUnknown.
 func (m *Machine) Standing(id GroupID, repo []byte, seq Seq) (x Standing, err error) {
 	g := m.group(id)
 	if g == nil || seq == 0 {
@@ -72,8 +72,8 @@ func (m *Machine) Standing(id GroupID, repo []byte, seq Seq) (x Standing, err er
 	return x, nil
 }
 
-// findDeadByAnySeq finds the dead letter that a packet is, or became after it was redriven:
-// under a higher number then.
+// findDeadByAnySeq finds a packet's dead letter under seq, or under a higher sequence if the packet
+// was redriven and failed again.
 func (m *Machine) findDeadByAnySeq(g *group, repo []byte, seq Seq) (x DeadLetter, ok bool, err error) {
 	if x, ok, err = m.Dead(g.cfg.ID, repo, seq); err != nil || ok || g.dead == 0 {
 		return x, ok, err
@@ -100,10 +100,10 @@ func (m *Machine) findDeadByAnySeq(g *group, repo []byte, seq Seq) (x DeadLetter
 	return x, ok, err
 }
 
-// findRedrivenByAnySeq says whether x is one of a lane's redriven packets of a priority, or was
-// before it was redriven.
+// findRedrivenByAnySeq looks for a waiting redriven packet of one priority whose current or earlier
+// sequence is x.Seq. If it finds one, it updates x.
 func (m *Machine) findRedrivenByAnySeq(g *group, r *repo, l *lane, rank Rank, x *Standing) (found bool, err error) {
-	list, err := m.listRedriven(g, r, rank, max(l.cursors[rank], x.Seq-1), maxRedrivenSearched) // a redrive never lowers a number
+	list, err := m.listRedriven(g, r, rank, max(l.cursors[rank], x.Seq-1), maxRedrivenSearched) // a redrive never lowers a sequence
 	if err != nil {
 		return false, err
 	}

@@ -10,7 +10,7 @@ func (c *testCluster) endDead(action DeadAction, f DeadFilter, limit uint32) Dea
 	return c.do(func(e *EntryBuilder) { e.AddDead(action, &f, limit) }).Dead[0]
 }
 
-// fail has the first packet of a repository rejected by a group's worker.
+// fail makes a group's worker reject the first packet of a repository.
 func (c *testCluster) fail(g GroupID, repo string) Seq {
 	c.t.Helper()
 	x := c.mustGrant(g, repo, 1)
@@ -42,7 +42,7 @@ func (c *testCluster) runMaintenance() {
 	c.t.Fatal("the upkeep does not end")
 }
 
-// finish has a group's worker leave a result with the next packet, which has an id.
+// finish makes a group's worker settle the next packet, which has an id, with a result.
 func (c *testCluster) finish(g GroupID, id, result string) Seq {
 	c.t.Helper()
 	x := c.mustGrant(g, "a", 1)
@@ -52,8 +52,8 @@ func (c *testCluster) finish(g GroupID, id, result string) Seq {
 	return seq
 }
 
-// What one group leaves with a packet that it had redriven changes nothing for the other groups: its id stands for the
-// number that all of them know, for as long as the longest result is kept.
+// One group's result for a redriven packet does not affect other groups. The id maps to the
+// original sequence for as long as the longest result is kept.
 func TestRedriveLeavesOtherGroupsAlone(t *testing.T) {
 	c := newCluster(t)
 	long := func(g *GroupConfig) { g.ResultTTLMs = 5 * hour }
@@ -90,7 +90,8 @@ func TestRedriveLeavesOtherGroupsAlone(t *testing.T) {
 	c.compare()
 }
 
-// An id that was sent again after its window is the newer packet's: a late result of the older one does not take it back.
+// An id that is reused after its window belongs to the newer packet. A late result of the older
+// packet does not take it back.
 func TestLateResultLeavesTheIDAlone(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, func(g *GroupConfig) { g.ResultTTLMs = 2 * hour }))
@@ -106,14 +107,14 @@ func TestLateResultLeavesTheIDAlone(t *testing.T) {
 	c.compare()
 }
 
-// A packet that holds its lane and is redriven has another life in its place: neither its time to live, nor its group's, nor
-// its retention ends it at once.
+// A packet that blocks its lane and is redriven in place is not ended at once by its own time to
+// live, its group's, or its retention.
 func TestRedrivenInItsPlaceItLives(t *testing.T) {
 	for name, x := range map[string]struct {
 		group func(*GroupConfig)
 		item  func(*PublishItem)
 		wait  int64
-		first bool // it was redriven before, at the lane's end
+		first bool // it was redriven to the end of the lane before
 	}{
 		"its time to live":                {item: func(it *PublishItem) { it.TTLMs = minute }, wait: 2 * minute},
 		"its group's time to live":        {group: func(g *GroupConfig) { g.TimeToLiveMs = minute }, wait: 2 * minute},
@@ -150,7 +151,7 @@ func TestRedrivenInItsPlaceItLives(t *testing.T) {
 			}
 			for range 2 {
 				c.now += x.wait
-				c.publishOne("a", packet("behind")) // else it would be the one that is over
+				c.publishOne("a", packet("behind")) // published later, or it would be the one to expire
 				c.runMaintenance()
 				if out := c.endDead(DeadRedrive, DeadFilter{Group: 1, Repo: []byte("a"), Seq: seq}, 10); out.Count != 1 {
 					t.Fatalf("redrive: %+v", out)
@@ -174,7 +175,7 @@ func TestRedrivenInItsPlaceItLives(t *testing.T) {
 	}
 }
 
-// A packet that was parked, or given up, before its delivery time does not come sooner because it was redriven.
+// A packet that became a dead letter before its delivery time keeps that time when it is redriven.
 func TestRedriveKeepsTheDeliveryTime(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, func(g *GroupConfig) { g.OrderPolicy = OrderPark }))
@@ -209,7 +210,7 @@ func TestRedriveKeepsTheDeliveryTime(t *testing.T) {
 	checkState(t, c.replicas[0])
 }
 
-// A command about one dead letter has no next page, whether the letter is of the reason that is asked for or not.
+// A command for a single dead letter has no next page, whether or not the reason matches.
 func TestOneDeadLetterIsOnePage(t *testing.T) {
 	for _, limit := range []uint32{1, 2} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
@@ -229,7 +230,8 @@ func TestOneDeadLetterIsOnePage(t *testing.T) {
 	}
 }
 
-// The answer to a position whose packet was a duplicate with another content is the same each time.
+// A resent position whose packet was a duplicate with different content gets the same answer each
+// time.
 func TestContentDiffersEachTime(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))

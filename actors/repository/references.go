@@ -2,8 +2,8 @@ package repository
 
 import "bytes"
 
-// Local says whether a key of a partition is the replica's own: the spill, and
-// what belongs to it. Replicas at the same index agree in all other keys.
+// Local reports whether a key is local to one replica: the spill, the manifests and the spilled
+// index. Replicas at the same applied index agree on all other keys.
 func Local(key []byte) bool {
 	if len(key) < 3 {
 		return false
@@ -17,9 +17,9 @@ func Local(key []byte) bool {
 	return false
 }
 
-// References visits every payload that the state still refers to: of packets that
-// are retained or redriven, and of dead letters. A packet that is both is visited twice. It
-// ends with the first error. The state must not change meanwhile.
+// References visits every payload that the state refers to: those of retained packets, redriven
+// packets and dead letters. A payload with two references is visited twice. References stops at the
+// first error. The state must not change during the call.
 func (m *Machine) References(visit func(Ref) error) error {
 	if err := m.inlineRefs(visit); err != nil {
 		return err
@@ -46,7 +46,7 @@ func (m *Machine) References(visit func(Ref) error) error {
 	})
 }
 
-// inlineRefs visits what lies in the repositories' own records.
+// inlineRefs visits the payloads of inline runs.
 func (m *Machine) inlineRefs(visit func(Ref) error) error {
 	var x run
 	r := &repo{}
@@ -70,7 +70,7 @@ func (m *Machine) inlineRefs(visit func(Ref) error) error {
 	})
 }
 
-// runRefs visits what has records of its own.
+// runRefs visits the payloads of runs that have their own records.
 func (m *Machine) runRefs(visit func(Ref) error) error {
 	var x run
 	return m.scanTable(tableRun, func(k, v []byte) error {

@@ -80,7 +80,7 @@ func replayReleased(t *testing.T, in *bufio.Reader, log int, level uint64) bool 
 	}
 }
 
-// digest is over all records but the replica's own.
+// digest hashes all records except those local to the replica.
 func (r *testReplica) digest() []byte {
 	h := sha256.New()
 	var sizes [8]byte

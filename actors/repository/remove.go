@@ -6,22 +6,22 @@ import (
 	"fmt"
 )
 
-// A group that is deleted is nobody's from that entry on: it asks for nothing, grants
-// and settlements are refused, and no other group waits for it. What it leaves
-// behind goes afterwards, a bounded part with each entry.
+// A group is deleted in two phases. The drop command takes effect at once: the group receives no
+// more packets, its grants and settlements are refused, and no other group waits for it. Remove
+// commands then delete its records, a limited number per entry.
 
-// removal says how far the removal of a deleted group is.
+// removal is the progress of deleting a dropped group's records.
 type removal struct {
-	since uint64 // the entry that deleted the group; 0: it lives
+	since uint64 // index of the entry that dropped the group; 0: not dropped
 	step  removalStep
-	after []byte // what follows the step's prefix in the last key that is done
+	after []byte // the last finished key, without the step's prefix
 }
 
 type removalStep uint8
 
 // The steps. They are stored: never renumber.
 const (
-	removeLanes removalStep = iota // and the packets that only they retained
+	removeLanes removalStep = iota // deletes the packets that only this group retained
 	removeDead
 	removeRedriven
 	removeResults
@@ -49,7 +49,7 @@ func (x *removal) decode(d *decoder) {
 	}
 }
 
-// table is what a step removes from.
+// table returns the table that a step deletes from.
 func (s removalStep) table() byte {
 	switch s {
 	case removeDead:
@@ -66,17 +66,17 @@ func (s removalStep) table() byte {
 	return tableParking
 }
 
-// AddDropGroup deletes a group; one that the partition does not have is none.
+// AddDropGroup adds a command that deletes a group. Apply ignores an unknown group.
 func (e *EntryBuilder) AddDropGroup(g GroupID) {
 	e.beginCommand(cmdDropGroup)
 	e.b = binary.AppendUvarint(e.b, uint64(g))
 	e.endCommand()
 }
 
-// AddRemove removes what deleted groups left, about limit packets and records.
+// AddRemove adds a command that deletes about limit packets and records of deleted groups.
 func (e *EntryBuilder) AddRemove(limit uint32) { e.addMaintenance(cmdRemove, limit) }
 
-// applyDropGroup takes a group from those that live.
+// applyDropGroup moves a group from m.groups to m.deletedGroups.
 func (m *Machine) applyDropGroup(body []byte) error {
 	d := decoder{b: body}
 	id := GroupID(d.uvarint())
@@ -87,7 +87,7 @@ func (m *Machine) applyDropGroup(body []byte) error {
 	if g == nil {
 		return nil
 	}
-	if err := m.storeTouched(); err != nil { // what this entry changed of its lanes
+	if err := m.storeTouched(); err != nil { // store this entry's changes to the group's lanes
 		return err
 	}
 	g.removal, g.dirty = removal{since: m.index}, true
@@ -101,7 +101,7 @@ func (m *Machine) applyDropGroup(body []byte) error {
 	return nil
 }
 
-// deletedGroup finds a group that is being removed.
+// deletedGroup returns a group whose records are being removed, or nil.
 func (m *Machine) deletedGroup(id GroupID) *group {
 	for _, g := range m.deletedGroups {
 		if g.cfg.ID == id {
@@ -111,9 +111,9 @@ func (m *Machine) deletedGroup(id GroupID) *group {
 	return nil
 }
 
-// applyRemove goes on with the removal of deleted groups.
+// applyRemove continues to delete the records of deleted groups.
 func (m *Machine) applyRemove(limit int) error {
-	// What this entry has done so far must be in the tables that are read now.
+	// The scans below must see this entry's changes so far.
 	if err := m.storeTouched(); err != nil {
 		return err
 	}
@@ -150,8 +150,8 @@ func (m *Machine) removeStep(g *group, limit int) (n int, done bool, err error) 
 	return m.removeRecords(g, prefix, prefix, limit)
 }
 
-// removeResults goes through the buckets. What they are in by then needs no look:
-// nothing new is kept for a deleted group.
+// removeResults deletes the group's results bucket by bucket. Finished buckets need no second pass,
+// because a deleted group gets no new results.
 func (m *Machine) removeResults(g *group, limit int) (n int, done bool, err error) {
 	table := bytes.Clone(m.key(tableResult))
 	for i := range m.buckets {
@@ -168,8 +168,8 @@ func (m *Machine) removeResults(g *group, limit int) (n int, done bool, err erro
 	return n, true, nil
 }
 
-// removeRecords removes at most limit records of the keys that begin with prefix, from
-// where the removal stands on; table is the prefix that its place leaves out.
+// removeRecords deletes at most limit records whose keys start with prefix, continuing after
+// g.removal.after. That cursor omits the key prefix table.
 func (m *Machine) removeRecords(g *group, table, prefix []byte, limit int) (n int, done bool, err error) {
 	lower := prefix
 	if x := g.removal.after; len(x) > 0 {
@@ -205,7 +205,7 @@ func (m *Machine) removeRecords(g *group, table, prefix []byte, limit int) (n in
 	return len(list), len(list) < limit, nil
 }
 
-// removeRecord deletes a record of a deleted group, and what points at it.
+// removeRecord deletes one record of a deleted group, with its index records and payload reference.
 func (m *Machine) removeRecord(g *group, key, value []byte) error {
 	switch g.removal.step {
 	case removeDead:
@@ -231,7 +231,7 @@ func (m *Machine) removeRecord(g *group, key, value []byte) error {
 	return nil
 }
 
-// removeLanes frees what only the group retained, repository by repository.
+// removeLanes deletes the packets that only this group retained, repository by repository.
 func (m *Machine) removeLanes(g *group, limit int) (n int, done bool, err error) {
 	names, err := m.repoNames(g.removal.after, limit)
 	if err != nil {
@@ -255,8 +255,7 @@ func (m *Machine) removeLanes(g *group, limit int) (n int, done bool, err error)
 	return n, len(names) < limit, nil
 }
 
-// removeLane frees what only the group's lane of a repository retained, about limit
-// packets of it.
+// removeLane deletes about limit packets that only this group's lane retained.
 func (m *Machine) removeLane(g *group, r *repo, limit int) (n int, done bool, err error) {
 	l, err := m.loadLane(g, r)
 	if err != nil {
@@ -267,7 +266,7 @@ func (m *Machine) removeLane(g *group, r *repo, limit int) (n int, done bool, er
 		if n += k; err != nil {
 			return n, false, err
 		}
-		if !done { // its cursors say how far it is
+		if !done { // the cursors store the progress
 			m.vbuf = l.append(m.vbuf[:0])
 			m.eff.set(m.keyLane(g.cfg.ID, r.id), m.vbuf)
 			l.unstored, l.dirty = false, false
@@ -278,7 +277,7 @@ func (m *Machine) removeLane(g *group, r *repo, limit int) (n int, done bool, er
 	return n, true, nil
 }
 
-// evictLane takes a lane from what memory holds of a repository.
+// evictLane removes a lane from a cached repository.
 func (m *Machine) evictLane(r *repo, id GroupID) {
 	for i := range r.lanes {
 		if r.lanes[i].group != id {
@@ -294,9 +293,9 @@ func (m *Machine) evictLane(r *repo, id GroupID) {
 	}
 }
 
-// removeRank frees a priority's packets that the group had not settled and every
-// other group has; those above are the others', and those of later entries, and from
-// before the group's start, never were the group's.
+// removeRank deletes the packets of one priority that this group had not settled and all other
+// groups have. It keeps the packets that other groups still need, and those that the group never
+// received: from before its start or after its deletion.
 func (m *Machine) removeRank(g *group, r *repo, l *lane, rank Rank, limit int) (n int, done bool, err error) {
 	s := &r.ranks[rank]
 	if s.count == 0 {
@@ -307,7 +306,7 @@ func (m *Machine) removeRank(g *group, r *repo, l *lane, rank Rank, limit int) (
 	if err != nil {
 		return 0, false, err
 	}
-	whole := from == s.first-1 // nothing that is retained lies below
+	whole := from == s.first-1 // no retained packet is at or below from
 	var gone packetTotals
 	for w := m.iterateRuns(r, nil, rank, from+1); from < low && !done; {
 		x, err := w.next()
@@ -345,8 +344,7 @@ func (m *Machine) removeRank(g *group, r *repo, l *lane, rank Rank, limit int) (
 	return n, done || n < limit, nil
 }
 
-// cutRun takes packets out of a run: what is left of it are those below and those
-// above, which are copied.
+// cutRun replaces a run by one that has only the packets in below and above. It copies both slices.
 func (m *Machine) cutRun(r *repo, rank Rank, x *run, below, above []runPacket) {
 	rest := *x
 	rest.packets = append(append([]runPacket(nil), below...), above...)

@@ -10,7 +10,7 @@ func dropOf(g GroupID) func(*EntryBuilder) {
 	return func(e *EntryBuilder) { e.AddDropGroup(g) }
 }
 
-// removeAll removes what deleted groups left, and says with how many entries.
+// removeAll removes the records of deleted groups, and returns how many entries that took.
 func (c *testCluster) removeAll(limit uint32) (entries int) {
 	c.t.Helper()
 	for {
@@ -54,8 +54,8 @@ func (c *testCluster) keysOf(g GroupID) map[byte]int {
 	return out
 }
 
-// A deleted group leaves nothing behind: lanes, leases, dead letters, redriven
-// packets, results, and packets that nobody else has still to settle.
+// A deleted group leaves no lanes, leases, dead letters, redriven packets or results, and no
+// packets that only it needed.
 func TestDeletedGroupLeavesNothing(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil, nil))
@@ -63,7 +63,7 @@ func TestDeletedGroupLeavesNothing(t *testing.T) {
 		c.publish(fmt.Sprintf("r%d", i), 5)
 	}
 	c.do(func(e *EntryBuilder) { e.AddBackfill(1, 100); e.AddBackfill(2, 100) })
-	other := c.mustGrant(1, "r0", 2) // settles two of r0, which the second group has still to do
+	other := c.mustGrant(1, "r0", 2) // settles two packets of r0 that the second group still needs
 	c.settle(Settle{Group: 1, Repo: []byte("r0"), Token: other.Token, Through: 2})
 	g := c.mustGrant(2, "r1", 4)
 	c.settle(Settle{Group: 2, Repo: []byte("r1"), Token: g.Token, Through: 1, Kind: SettleDead, Failed: 2, Results: []SettleResult{leftWith(1, "left")}})
@@ -79,7 +79,7 @@ func TestDeletedGroupLeavesNothing(t *testing.T) {
 	if out := c.settle(Settle{Group: 2, Repo: []byte("r3"), Token: open.Token, Through: 3}); out.Code != UnknownGroup {
 		t.Fatalf("a settlement of a deleted group: %+v", out)
 	}
-	c.publish("r0", 1) // nobody's but the first group's
+	c.publish("r0", 1) // only the first group receives it
 	c.replicas[1].restart()
 	if n := c.removeAll(3); n < 7 {
 		t.Errorf("%d entries of three sufficed", n)
@@ -97,14 +97,14 @@ func TestDeletedGroupLeavesNothing(t *testing.T) {
 	for _, rep := range c.replicas {
 		checkState(t, rep)
 	}
-	c.do(settings(nil, nil, nil)) // the partition forgets the id: meta never gives it again
+	c.do(settings(nil, nil, nil)) // the partition forgets the id: meta never reuses it
 	if waiting, dead := c.depth(2); waiting[RankNormal] != 34 || dead != 0 {
 		t.Errorf("a group that begins now has %v, and %d dead letters", waiting, dead)
 	}
 }
 
-// Who has not heard of a deletion may bring the group again, in the very entry that
-// ends its removal: nothing that was removed comes back with it.
+// A proposer that does not know of the deletion may set the group again, in the entry that
+// completes its removal. No removed record may reappear.
 func TestDeletedGroupIsBroughtAgain(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
@@ -130,8 +130,8 @@ func TestDeletedGroupIsBroughtAgain(t *testing.T) {
 	checkState(t, c.replicas[0])
 }
 
-// Packets of a group that was the only one go with it; what came since, and what it
-// never asked for, stays until retention.
+// When the only group is deleted, its packets are deleted too. Packets from before its start or
+// after its deletion stay until their retention ends.
 func TestDeletedGroupWasTheOnlyOne(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
@@ -152,8 +152,8 @@ func TestDeletedGroupWasTheOnlyOne(t *testing.T) {
 	checkState(t, c.replicas[0])
 }
 
-// Whatever others do meanwhile, every count stays right, replicas agree, and in the
-// end nothing is kept that nobody needs.
+// Whatever other groups do during a removal, all counts stay right, the replicas agree, and in the
+// end no unneeded record remains.
 func TestDeletedGroupsAmongOthers(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

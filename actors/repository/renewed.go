@@ -2,15 +2,16 @@ package repository
 
 import "encoding/binary"
 
-// inPlaceRedrive is the packet of a priority that was redriven in its place, and when: it is the first one that waits there.
-// Its times to live are over and count no more, and its retention begins anew, as for a packet that is redriven at the
-// lane's end.
+// inPlaceRedrive marks the head of a priority that blocked its lane and was redriven under the same
+// sequence. As for a redrive to the end of the lane, no time to live applies to it any more, and
+// its retention restarts at atMs.
 type inPlaceRedrive struct {
 	seq  Seq // 0: none
 	atMs int64
 }
 
-// redriveInPlace gives the dead letter that holds a lane the times of another life.
+// redriveInPlace restarts the retention of the dead letter that blocks a lane, and cancels its time
+// to live.
 func (m *Machine) redriveInPlace(g *group, r *repo, l *lane, dead *deadRecord, seq Seq) error {
 	if dead.redriveOf == 0 {
 		l.inPlace[dead.rank] = inPlaceRedrive{seq, m.logTimeMs}
@@ -29,12 +30,11 @@ func (m *Machine) redriveInPlace(g *group, r *repo, l *lane, dead *deadRecord, s
 	return nil
 }
 
-// isRedrivenInPlace says whether the packet was redriven in its place.
 func (l *lane) isRedrivenInPlace(rank Rank, seq Seq) bool {
 	return l.inPlace[rank].seq == seq && seq != 0
 }
 
-// ttlExemptionMs says for how long, in milliseconds, a packet must not expire because of the lane; 0: it may.
+// ttlExemptionMs returns for how long the lane protects a packet from its time to live, or 0.
 func (l *lane) ttlExemptionMs(rank Rank, seq Seq) int64 {
 	if l.isRedrivenInPlace(rank, seq) {
 		return minute
@@ -42,7 +42,8 @@ func (l *lane) ttlExemptionMs(rank Rank, seq Seq) int64 {
 	return l.exemptionMs(rank, seq)
 }
 
-// retentionExemptionMs says for how long, in milliseconds, the retention must not end a packet because of the lane; 0: it may.
+// retentionExemptionMs returns for how long the lane protects a packet from the retention sweep, or
+// 0.
 func (m *Machine) retentionExemptionMs(l *lane, rank Rank, seq Seq) int64 {
 	if forMs := l.exemptionMs(rank, seq); forMs != 0 || !l.isRedrivenInPlace(rank, seq) || m.overRetentionBytes() {
 		return forMs
@@ -50,14 +51,14 @@ func (m *Machine) retentionExemptionMs(l *lane, rank Rank, seq Seq) int64 {
 	return max(l.inPlace[rank].atMs+int64(m.cfg.RetentionMs)-m.logTimeMs, 0)
 }
 
-// Flags of what ends a lane's record. Builds that do not know them ignore it.
+// Flags of the trailer of a lane's record. Older builds ignore the trailer.
 const (
 	trailerDelayed = 1 << 0
-	trailerInPlace = 1 << 1 // shifted by the rank
+	trailerInPlace = 1 << 1 // shifted left by the rank
 	trailerWorker  = 1 << 4
 )
 
-// appendTrailer ends a lane's record with its optional parts.
+// appendTrailer appends the optional fields at the end of a lane's record.
 func (l *lane) appendTrailer(b []byte) []byte {
 	flags := byte(0)
 	if l.delayedRedriven != 0 {

@@ -7,33 +7,33 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// rankState is what is retained of one priority of a repository.
+// rankState summarises a repository's retained packets of one priority.
 type rankState struct {
 	count   uint64 // retained packets
-	first   Seq    // at or below the first retained one; what lies below it in a run is gone
-	last    Seq    // the last one that was ever given
+	first   Seq    // at or below the first retained sequence; a run's packets below it count as deleted
+	last    Seq    // the last sequence ever assigned at this priority
 	delayed uint64 // retained packets with deliver_after
 }
 
-// repo is one repository's record, with the producers and lanes that were lately
-// looked at. It is a cache of the state: dropping one loses nothing.
+// repo is a repository's decoded record, with its recently used producers and lanes. It only caches
+// the state, so it can be evicted between entries.
 type repo struct {
 	id         string
-	filterHash uint64 // of id, as the filter has it
-	tableHash  uint64 // the cache's
+	filterHash uint64 // of id, for the repository filter and the record cache
+	tableHash  uint64 // of id, for repoCache.byName
 	lastSeq    Seq
 	bytes      uint64
-	ageIndexMs int64 // its entry in the age index; 0: none
+	ageIndexMs int64 // its time in the age index; 0: not in the index
 	ranks      [Ranks]rankState
 	inline     inlineRuns
 
 	touched         bool
-	referenced      bool // it was used since the cache last looked
-	evictedRecently bool // it had not been out of the cache for long
+	referenced      bool // the CLOCK flag: used since the last eviction pass
+	evictedRecently bool // it was loaded again shortly after an eviction
 	stored          bool // it has a record
 	producers       producerSet
-	lanes           []groupLane // by group
-	cost            int         // bytes of memory, about
+	lanes           []groupLane // sorted by group
+	cost            int         // approximate bytes of memory
 	prev, next      *repo       // in the cache's list
 }
 
@@ -51,10 +51,10 @@ func (r *repo) retainedPackets() (n uint64) {
 
 // Flags of a repository's record.
 const (
-	repoHasOtherProducers = 1 << 0 // producers have, or had, records of their own
-	repoHasInlineProducer = 1 << 1 // the repository's own producer follows, at the end
-	repoHasInlineRuns     = 1 << 2 // packets follow, before that
-	repoHasRank           = 1 << 3 // shifted by the rank: its state follows
+	repoHasOtherProducers = 1 << 0 // some producer has, or had, its own record
+	repoHasInlineProducer = 1 << 1 // the inline producer ends the record
+	repoHasInlineRuns     = 1 << 2 // inline runs precede the inline producer
+	repoHasRank           = 1 << 3 // shifted left by the rank: its rankState is present
 )
 
 func (r *repo) flags() (f byte) {
@@ -75,10 +75,11 @@ func (r *repo) flags() (f byte) {
 	return f
 }
 
-// hasInline says that a repository's record has packets, or that it is damaged.
+// hasInline reports whether an encoded repository has inline runs, or is too short to tell.
 func hasInline(record []byte) bool { return len(record) < 2 || record[1]&repoHasInlineRuns != 0 }
 
-// append leaves out what is as in most repositories, and of times what they have in common: there may be millions.
+// append encodes the repository compactly, because there may be millions. It omits empty parts and
+// stores times as deltas.
 func (r *repo) append(b []byte) []byte {
 	flags := r.flags()
 	b = append(b, version1, flags)
@@ -102,8 +103,8 @@ func (r *repo) append(b []byte) []byte {
 	return b
 }
 
-// decode reads a record into a new repository. Its own producer's name takes no new memory if it stands there already,
-// as many repositories have the same.
+// decode reads a record into an empty repo. If r.producers.inlineName already holds the inline
+// producer's name, the string is reused: many repositories have the same producer.
 func (r *repo) decode(b []byte) error {
 	d := decoder{b: b}
 	if v := d.byte(); d.err == nil && v != version1 {
@@ -130,7 +131,8 @@ func (r *repo) decode(b []byte) error {
 	return r.producers.inline.decodeFields(&d, r.ageIndexMs)
 }
 
-// loadRepo returns the repository's record; it is new and empty if there is none.
+// loadRepo returns a repository from the cache, and loads it first if needed. A repository without
+// a record is empty.
 func (m *Machine) loadRepo(id []byte) (*repo, error) {
 	r, hash, err := m.findRepo(id)
 	if r == nil && err == nil {
@@ -140,10 +142,11 @@ func (m *Machine) loadRepo(id []byte) (*repo, error) {
 	return r, err
 }
 
-// findRepo returns the repository's record, or nil if there surely is none, and the hash of its name.
+// findRepo is like loadRepo, but returns nil if the filter rules a record out. It also returns the
+// name's filter hash.
 func (m *Machine) findRepo(id []byte) (*repo, uint64, error) {
 	if r := m.repos.get(id); r != nil {
-		prefetch.Object(r) // all of it is needed soon
+		prefetch.Object(r) // the caller will use all of it
 		return r, r.filterHash, nil
 	}
 	hash := m.hashRepo(id)
@@ -164,7 +167,8 @@ func (m *Machine) findRepo(id []byte) (*repo, uint64, error) {
 	return r, hash, nil
 }
 
-// readRepo has r be what its record says, if it has one: that from the shelf, or else the state's.
+// readRepo decodes record into r. If record is nil, it reads the record from the state, and leaves
+// r empty if there is none.
 func (m *Machine) readRepo(r *repo, record []byte) (err error) {
 	if r.stored = record != nil; !r.stored {
 		if record, r.stored, err = m.state.Get(m.keyRepo(r.id)); err != nil || !r.stored {
@@ -175,7 +179,8 @@ func (m *Machine) readRepo(r *repo, record []byte) (err error) {
 	return m.corruptRepoError(r, r.decode(record))
 }
 
-// corruptRepoError names the record that something is wrong with, if it is.
+// corruptRepoError wraps cause in a CorruptError with the repository's key. It returns nil if cause
+// is nil.
 func (m *Machine) corruptRepoError(r *repo, cause error) error {
 	if cause == nil {
 		return nil
@@ -183,13 +188,13 @@ func (m *Machine) corruptRepoError(r *repo, cause error) error {
 	return &CorruptError{cloneKey(m.keyRepo(r.id)), cause.Error()}
 }
 
-// hashRepo is what the shelf and the filter know a repository by.
+// hashRepo returns a repository's hash for the filter and the record cache.
 func (m *Machine) hashRepo(id []byte) uint64 {
 	return hashKeySuffix(m.keepKeyBuf(appendRepo(m.key(tableRepo), id))[repoHashOffset:])
 }
 
-// peekRepo is loadRepo for a look at very many that nobody works on: the memory for repositories
-// stays as it is. What it returns is valid until the next call, and not to be changed.
+// peekRepo is like loadRepo but leaves the caches unchanged, for passes over many inactive
+// repositories. The result is read-only and valid until the next call.
 func (m *Machine) peekRepo(id []byte) (*repo, error) {
 	if r := m.repos.peek(id); r != nil {
 		return r, nil
@@ -199,7 +204,8 @@ func (m *Machine) peekRepo(id []byte) (*repo, error) {
 	return &m.peekedRepo, m.readRepo(&m.peekedRepo, m.repos.records.peek(hash, id))
 }
 
-// peekRepoInMemory is peekRepo for one that is in memory, or else nil. Its name is not there. The hash is the filter's.
+// peekRepoInMemory is like peekRepo, but returns nil instead of reading the state, and may leave
+// the id unset. It also returns the name's filter hash.
 func (m *Machine) peekRepoInMemory(id []byte) (r *repo, hash uint64, err error) {
 	if r := m.repos.get(id); r != nil {
 		return r, r.filterHash, nil

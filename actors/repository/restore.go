@@ -5,26 +5,24 @@ import (
 	"encoding/binary"
 )
 
-// Jump is how far a recovered or restored partition goes on behind the last index of
-// its copy: none gives out as many, so that a token of before is never given again.
+// Jump is added to the last index of a recovered or restored partition. No partition uses that many
+// indexes, so a lease token from before is never issued again.
 const Jump = 1 << 40
 
-// seqFloor is what the numbers given at an index lie above. With the jump that brought
-// a partition to the index they go up as well, in each of its repositories, and in
-// those of which only lost replicas knew: what these gave to other packets is not
-// given again. Below the first jump it is nothing. It is meta.FeatureNumbers that
-// keeps programs away which do not know this.
+// seqFloor returns the value above which the entry at index assigns sequences. It is 0 before the
+// first Jump and rises with each one. So no repository reuses a sequence that lost replicas
+// assigned, even a repository that only they knew. meta.FeatureNumbers keeps out builds without
+// this rule.
 func seqFloor(index uint64) Seq { return Seq(index &^ (Jump - 1)) }
 
-// Anew is the only record of partition p when it begins at an index with nothing.
+// Anew returns the only record of an empty partition p that starts at index.
 func Anew(p PartitionID, index uint64) (key, value []byte) {
 	key, _ = PositionKeys(p)
 	return key, binary.BigEndian.AppendUint64(nil, index)
 }
 
-// Moved is a record of a partition, none of whose payloads lie in the log any
-// more, for a partition that goes on at another index: what is said of the log's
-// position is set to that, and the replicas are forgotten; keep is false for them.
+// Moved rewrites one record of a fully spilled partition that continues at another index. It sets
+// the applied and spilled indexes to index, and returns keep false for the raft configuration.
 func Moved(key, value []byte, index uint64) (v []byte, keep bool) {
 	if len(key) != 4 || key[2] != tableMeta {
 		return value, true

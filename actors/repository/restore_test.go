@@ -2,7 +2,7 @@ package repository
 
 import "testing"
 
-// moved is a replica that goes on at another index from a copy of r's records.
+// moved returns a replica that continues at another index from a copy of r's records.
 func (r *testReplica) moved(index uint64) *testReplica {
 	next := newReplica(r.t, r.opt)
 	for k, v := range r.state.all() {
@@ -14,9 +14,9 @@ func (r *testReplica) moved(index uint64) *testReplica {
 	return next
 }
 
-// TestNumbersAfterARecovery: what a recovered partition numbers lies above all that
-// was ever given out, in repositories that only lost replicas knew as well; what it
-// knows keeps its numbers, and producers go on.
+// TestNumbersAfterARecovery checks that a recovered partition assigns sequences above all earlier
+// ones, even in repositories that only lost replicas knew. Stored packets keep their sequences, and
+// producers continue.
 func TestNumbersAfterARecovery(t *testing.T) {
 	r := newReplica(t, Options{})
 	index := uint64(0)
@@ -33,7 +33,8 @@ func TestNumbersAfterARecovery(t *testing.T) {
 		}
 	}
 	for round := Seq(1); round <= 2; round++ {
-		// The lost ones gave out more: in this repository, and in one that nobody knows now.
+		// The lost replicas assigned more sequences, in this repository and in one that is now
+		// unknown.
 		index += Jump
 		r = r.moved(index)
 		base := round * Jump
@@ -52,7 +53,7 @@ func TestNumbersAfterARecovery(t *testing.T) {
 			t.Errorf("round %d: a producer's next packet: %+v", round, got)
 		}
 	}
-	// All of them are handed out, in the order of their numbers.
+	// All packets are delivered in sequence order.
 	want := []Seq{1, 2, 3, Jump + 1, Jump + 2, 2*Jump + 1, 2*Jump + 2}
 	index++
 	granted := r.apply(index, entry(1_700_000_000_000, grantOf(1, "known", 10))).Grants[0]

@@ -1,29 +1,29 @@
 package repository
 
-// Code is what Apply decided of one packet or lease.
+// Code is Apply's decision on one packet, grant or settlement.
 type Code uint8
 
-// The codes. OK and Duplicate carry a sequence number.
+// The codes. For a packet, OK and Duplicate come with a sequence.
 const (
 	OK              Code = iota
-	Duplicate            // accepted before: Seq is the first one's
-	Gap                  // Expected is the position that may come next
+	Duplicate            // accepted before; Seq is the original's sequence
+	Gap                  // earlier positions are missing; Expected is the next valid one
 	Fenced               // a newer epoch of this producer is known
-	UnknownProducer      // no record of this producer, and its sequence is over 1
-	BacklogFull          // the repository's backlog limit
-	TooOld               // a position below the last 1,024: its receipt is not kept any more
+	UnknownProducer      // the producer has no record, and the position is above 1
+	BacklogFull          // the repository has reached its backlog limit
+	TooOld               // the position is outside Config.ProducerWindowItems, so its receipt is gone
 	Stale                // not the lease's token
-	Leased               // another lease holds the lane
+	Leased               // the lane is already leased
 	NotReady             // the lane backs off, or its head is delayed
 	Empty                // nothing waits in the lane
-	Held                 // a dead letter holds the lane, or it is being parked
+	Held                 // the lane is blocked by a dead letter, or is being parked
 	UnknownGroup         // this partition does not know the group
 	BadSettlement        // not a prefix of the lease's packets
 	Void                 // proposed in another term: nothing happened
-	NoSpelling           // no repository has the name, and a new one may not have it
+	NoSpelling           // the repository does not exist, and its name is not allowed for a new one
 )
 
-// PublishResult is the outcome of one packet, in the order of the command.
+// PublishResult is Apply's decision on one packet.
 type PublishResult struct {
 	Seq            Seq
 	Expected       uint64
@@ -36,8 +36,8 @@ type GrantedItem struct {
 	Seq        Seq
 	Ref        Ref
 	AcceptedMs int64 // log time
-	RedriveOf  Seq   // the dead letter that it was; 0: it was published
-	FirstSeq   Seq   // the number under which a redriven packet was published; 0: Seq
+	RedriveOf  Seq   // the dead letter that it was redriven from; 0: never redriven
+	FirstSeq   Seq   // the original sequence of a redriven packet; 0: never redriven
 }
 
 // GrantResult is the outcome of one grant.
@@ -45,12 +45,12 @@ type GrantResult struct {
 	Code    Code
 	Token   Token
 	Rank    Rank
-	Attempt uint32 // of the first item; the others' is 1
+	Attempt uint32 // of the first packet; the others are at attempt 1
 	Items   []GrantedItem
-	ReadyMs int64 // with NotReady: log time at which the lane may run
-	More    bool  // the lane has more than was granted
+	ReadyMs int64 // with NotReady: the log time at which the lane is ready
+	More    bool  // the granted priority may have more packets
 	Others  bool  // the lane has packets of other priorities
-	Suspect bool  // the first item's attempts before all ended without a word of their workers
+	Suspect bool  // all earlier attempts at the first packet ended by lease expiry
 }
 
 // SettleOutcome is the outcome of one settlement.
@@ -60,16 +60,16 @@ type SettleOutcome struct {
 	Dead  bool // the failed packet is a dead letter now
 }
 
-// LaneEvent tells the leader that a lane became runnable, or will at ReadyMs.
+// LaneEvent notifies the leader that a lane is ready, or will be at ReadyMs.
 type LaneEvent struct {
 	Group   GroupID
 	Repo    string
 	Rank    Rank
 	ReadyMs int64 // 0: at once
-	Matched bool  // a packet of it asked for the group's variant; Runnable does not say
+	Matched bool  // one of its packets matched the group's variant; Runnable does not set this
 }
 
-// Ended counts what ended without a worker, for metrics.
+// Ended counts an entry's new dead letters of one group and reason, for metrics.
 type Ended struct {
 	Group  GroupID
 	Reason Reason
@@ -79,14 +79,14 @@ type Ended struct {
 // DeadOutcome is the outcome of one command about dead letters.
 type DeadOutcome struct {
 	Code   Code   // OK or UnknownGroup
-	Tag    uint64 // the command's
-	Looked int    // at so many dead letters
-	Count  int    // of those that it was done to
-	Next   []byte // where to go on; nil: there are no more
+	Tag    uint64 // DeadFilter.Tag of the command
+	Looked int    // dead letters examined
+	Count  int    // dead letters redriven or discarded
+	Next   []byte // the cursor for DeadFilter.After; nil: no more dead letters
 }
 
-// Results is what an entry's commands came to, each kind in the order of the
-// commands. It is reused: take what is needed before handing it back.
+// Results holds the results of an entry's commands. Each list is in command order. Reset reuses the
+// memory, so copy what must last longer.
 type Results struct {
 	Void    bool // the entry was proposed in another term
 	Publish []PublishResult
@@ -96,11 +96,11 @@ type Results struct {
 	Lanes   []LaneEvent
 	Ended   []Ended
 	Deduped int
-	Dropped int // packets of no group past their retention, and dead letters past theirs
-	Awake   int // groups in whose lanes the next packets will be looked for, see Machine.Awake
-	Worked  int // by Expire, Sweep, Park, Backfill and Housekeep: at the limit means more is left
-	// TookNs is how long this node needed to apply the entry, in nanoseconds. The caller of Apply sets it, and nothing
-	// is decided by it.
+	Dropped int // packets that ended while no group had them waiting, and dead letters past their retention
+	Awake   int // see Machine.Awake
+	Worked  int // work done by maintenance commands; reaching the limit means that more remains
+	// TookNs is how long this node took to apply the entry, in nanoseconds. The caller of Apply
+	// sets it. It never affects the state.
 	TookNs int64
 	items  []GrantedItem
 }

@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// KindTTL is how long the results of one kind of packets are kept, in milliseconds.
+// KindTTL is how long the results of one packet kind are kept, in milliseconds.
 type KindTTL struct {
 	Kind  string
 	TTLMs uint64
 }
 
-// MaxKindTTLs bounds the kinds that a group names: those that are labelled, too.
+// MaxKindTTLs limits a group's KindTTLs. It equals the limit on kinds that get a metric label.
 const MaxKindTTLs = 64
 
-// ResultTTL is how long the group keeps the result of a packet of a kind, in
-// milliseconds; 0: as long as the partition's settings say.
+// ResultTTL returns how long the group keeps results of a packet kind, in milliseconds. 0 means
+// that Config.ResultTTLMs applies.
 func (c *GroupConfig) ResultTTL(kind []byte) uint64 {
 	for i := range c.KindTTLs {
 		if c.KindTTLs[i].Kind == string(kind) {
@@ -26,8 +26,8 @@ func (c *GroupConfig) ResultTTL(kind []byte) uint64 {
 	return c.ResultTTLMs
 }
 
-// SetKindTTL has results of a kind be kept for ttlMs; 0: like those of any other. It
-// leaves what others hold of the list alone.
+// SetKindTTL sets how long results of a kind are kept; 0 removes the override. It copies the list
+// first, because copies of c share it.
 func (c *GroupConfig) SetKindTTL(kind string, ttlMs uint64) {
 	list := slices.Clone(c.KindTTLs)
 	at, found := slices.BinarySearchFunc(list, kind, func(x KindTTL, kind string) int { return strings.Compare(x.Kind, kind) })

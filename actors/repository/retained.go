@@ -2,12 +2,13 @@ package repository
 
 import "math"
 
-// What of a repository is retained: every packet that a group has still to settle,
-// and those that no group ever asked for.
+// A repository retains each packet that some group has not settled yet, and each packet that no
+// group ever received. This file deletes the others as cursors advance.
 
-// laggardHints remembers, by the hashes of repositories, a group that had still to settle packets of one when another group
-// last asked. It is only where a search begins, so two repositories may share a place. It outlives the repositories in
-// memory: with hundreds of groups these are evicted between any two settlements.
+// laggardHints remembers, by repository hash, a group that last had unsettled packets of the
+// repository. It only chooses where lowestOtherCursor starts, so hash collisions are harmless. It
+// is separate from the repository cache because, with hundreds of groups, a repository is evicted
+// between any two settlements.
 type laggardHints []GroupID
 
 const laggardHintCount = 1 << 14
@@ -26,17 +27,17 @@ func (b *laggardHints) set(r *repo, g GroupID) {
 	(*b)[r.filterHash%laggardHintCount] = g
 }
 
-// lowestOtherCursor is the number up to which every other group has settled a priority; or any that is not above from, if
-// that is so. The group that was behind when somebody last asked is looked at first: of many groups one is enough, as a
-// rule.
+// lowestOtherCursor returns the lowest cursor of a priority among the groups other than g. It may
+// stop at any cursor at or below from. It checks the hinted laggard first, which usually makes
+// loading the other lanes unnecessary.
 func (m *Machine) lowestOtherCursor(g *group, r *repo, rank Rank, from Seq) (Seq, error) {
 	low, n := Seq(math.MaxUint64), len(m.groups)
 	first := m.groupIndex(m.laggards.get(r))
 	for i := range n {
 		other := m.groups[(first+i)%n]
 		if other == g || low <= from && (other.cfg.Start != StartTime || other.backfill == nil) {
-			// Until its backfill is through, a start in time is stored when it is first asked for: on every replica by the
-			// same entry.
+			// A StartTime group is never skipped during its backfill. Loading its lane stores the
+			// lane's start, and every replica must do that in the same entry.
 			continue
 		}
 		l, err := m.loadLane(other, r)
@@ -50,9 +51,10 @@ func (m *Machine) lowestOtherCursor(g *group, r *repo, rank Rank, from Seq) (Seq
 	return low, nil
 }
 
-// advanceCursor moves a lane's cursor, counts what it passed, and forgets what no group
-// needs any more: all in one walk. A cursor with nothing behind it moves to the
-// priority's end, so that a lane waits exactly if its cursor is below that.
+// advanceCursor moves a lane's cursor to the sequence to. In the same pass it updates the waiting
+// count and deletes the packets that no group needs any more. If no packet follows, the cursor
+// moves to the priority's last sequence, so that a lane has published packets waiting exactly if
+// its cursor is below that.
 func (m *Machine) advanceCursor(g *group, r *repo, l *lane, rank Rank, to Seq) error {
 	from, s := l.cursors[rank], &r.ranks[rank]
 	if to <= from {
@@ -63,7 +65,7 @@ func (m *Machine) advanceCursor(g *group, r *repo, l *lane, rank Rank, to Seq) e
 		return err
 	}
 	p := cursorAdvance{m: m, g: g, r: r, rank: rank, from: from, to: to, dropThrough: from}
-	if others > from { // else another group still needs what this one passes
+	if others > from { // otherwise another group still needs these packets
 		p.dropThrough = min(others, to)
 	}
 	p.retainedBelow = s.count > 0 && s.first <= from
@@ -98,7 +100,7 @@ func (m *Machine) advanceCursor(g *group, r *repo, l *lane, rank Rank, to Seq) e
 	return nil
 }
 
-// packetTotals is how much of a priority goes.
+// packetTotals sums up the deleted packets of one priority.
 type packetTotals struct{ packets, bytes, delayed uint64 }
 
 func (t *packetTotals) add(it *runPacket) {
@@ -109,17 +111,17 @@ func (t *packetTotals) add(it *runPacket) {
 	}
 }
 
-// cursorAdvance is a lane's way from one number to another.
+// cursorAdvance is the state of one advanceCursor call.
 type cursorAdvance struct {
 	m             *Machine
 	g             *group
 	r             *repo
 	rank          Rank
 	from, to      Seq
-	dropThrough   Seq    // what is in (from, drop] goes
-	retainedBelow bool   // something is retained below from, that nobody asked for
-	passed        uint64 // packets in (from, to] that the group has counted
-	more          bool   // there is something behind to
+	dropThrough   Seq    // packets in (from, dropThrough] are deleted
+	retainedBelow bool   // packets that this group never received may be retained at or below from
+	passed        uint64 // packets in (from, to] that the group had counted as waiting
+	more          bool   // there are packets above to
 	dropped       packetTotals
 }
 
@@ -154,7 +156,7 @@ func (p *cursorAdvance) visitRun(x *run) error {
 	p.more = i < len(x.packets)
 	switch {
 	case p.dropThrough <= p.from || x.first() > p.dropThrough:
-	case p.retainedBelow: // else the numbers between would look retained
+	case p.retainedBelow: // rewrite the run, or its deleted packets would look retained
 		below, err := p.packetsBelow(x)
 		if err != nil {
 			return err
@@ -166,9 +168,9 @@ func (p *cursorAdvance) visitRun(x *run) error {
 	return nil
 }
 
-// packetsBelow is what of a run is retained, though this lane and all others are behind it:
-// a group that asked for it was deleted. The record says so; x may be a window's, that
-// has what others have cut since.
+// packetsBelow returns the run's packets at or below p.from that are still retained, although all
+// lanes are past them. That happens after a group was deleted. It reads the stored run, because x
+// may come from a run cache and still have packets that were removed since.
 func (p *cursorAdvance) packetsBelow(x *run) ([]runPacket, error) {
 	first := p.r.ranks[p.rank].first
 	if x.first() > p.from || first > p.from {
@@ -197,7 +199,7 @@ func (m *Machine) dropRun(r *repo, rank Rank, x *run) {
 	m.dropSpill(x.index, x.base)
 }
 
-// removeRun takes a run out of where it lies. Whoever calls touches the repository.
+// removeRun deletes a run, inline or not. The caller must touch the repository.
 func (m *Machine) removeRun(r *repo, rank Rank, x *run) {
 	m.invalidateScratch(r, rank, x.last())
 	if !r.inline.drop(rank, x.last()) {
@@ -222,8 +224,8 @@ func (m *Machine) subtractRetained(r *repo, rank Rank, t packetTotals) {
 	m.touchRepo(r)
 }
 
-// dropFirst forgets the first retained packet of a priority; x is its run. The
-// packets before it in the run's record are forgotten too, which their number says.
+// dropFirst deletes the first retained packet of a priority; x is its run. The run is not
+// rewritten: raising rankState.first marks the packet as deleted.
 func (m *Machine) dropFirst(r *repo, rank Rank, x *run, it *runPacket) {
 	m.dropDeadline(r, rank, it)
 	if x.last() == it.seq {
@@ -235,7 +237,7 @@ func (m *Machine) dropFirst(r *repo, rank Rank, x *run, it *runPacket) {
 	r.ranks[rank].first = it.seq + 1
 }
 
-// dropOldest forgets the first retained packet of a priority, where r.ranks says that its number is.
+// dropOldest deletes the packet with the sequence rankState.first, if there is one.
 func (m *Machine) dropOldest(r *repo, rank Rank) error {
 	first := r.ranks[rank].first
 	w := m.iterateRuns(r, nil, rank, first)
@@ -249,8 +251,8 @@ func (m *Machine) dropOldest(r *repo, rank Rank) error {
 	return nil
 }
 
-// updateFirst sets where a priority begins, after its first packet went from it. rest
-// is what is left of that one's run.
+// updateFirst sets rankState.first after the first packet was removed. rest is the remainder of
+// that packet's run.
 func (m *Machine) updateFirst(r *repo, rank Rank, rest []runPacket) error {
 	s := &r.ranks[rank]
 	if s.count > 0 && len(rest) == 0 {

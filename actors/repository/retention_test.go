@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Retention and expiry end packets of lanes that the backfill has not reached: once,
-// and counted once.
+// Retention and expiry end packets in lanes that the backfill has not reached. Each packet ends and
+// is counted once.
 func TestRetentionBeforeBackfill(t *testing.T) {
 	for name, end := range map[string]func(*EntryBuilder){
 		"sweep":  func(e *EntryBuilder) { e.AddSweep(100) },
@@ -24,7 +24,7 @@ func TestRetentionBeforeBackfill(t *testing.T) {
 			}
 			c.do(publishOf("a", prioritized(RankNormal, ttl), prioritized(RankNormal, ttl), prioritized(RankNormal)))
 			c.do(settings(nil, nil, nil))
-			if name != "sweep" { // holds the first packet, so that it can't just be removed
+			if name != "sweep" { // lease the first packet, so that it cannot simply be removed
 				c.mustGrant(1, "a", 2)
 			}
 			c.now += 3 * hour
@@ -44,8 +44,8 @@ func TestRetentionBeforeBackfill(t *testing.T) {
 	}
 }
 
-// What was there before the only group, which starts at the end, was asked for by
-// nobody: it stays until its retention, ends with it, and is counted.
+// Packets from before the only group, which starts at the end, belong to no group. They stay until
+// their retention ends, and are then dropped and counted.
 func TestRetentionOfUnasked(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
@@ -79,7 +79,7 @@ func TestRetentionOfUnasked(t *testing.T) {
 	c.compare()
 }
 
-// An expired packet that nobody asked for is counted as dropped.
+// An expired packet that no group received is counted as dropped.
 func TestExpiryOfUnasked(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
@@ -111,8 +111,7 @@ func TestSweepOfOne(t *testing.T) {
 	c.compare()
 }
 
-// A run of which nothing is retained has no record, whatever the order in which its
-// packets ended.
+// A run without retained packets has no record, in whatever order its packets ended.
 func TestNoRunIsLeft(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(func(c *Config) { c.RetentionMs = hour }))
@@ -121,7 +120,7 @@ func TestNoRunIsLeft(t *testing.T) {
 	c.do(func(e *EntryBuilder) {
 		e.AddConfigure(&Config{Version: 2, DedupWindowMs: hour, RetentionBytes: 8, RetentionMs: day, BacklogPackets: 9, BacklogBytes: 999})
 	})
-	c.do(func(e *EntryBuilder) { e.AddSweep(3) }) // by bytes: the first goes
+	c.do(func(e *EntryBuilder) { e.AddSweep(3) }) // by bytes: the first packet ends
 	c.now += 2 * hour
 	c.do(func(e *EntryBuilder) { e.AddExpire(10) })
 	if packets, bytes := c.first().Retained(); packets != 0 || bytes != 0 {
@@ -135,7 +134,7 @@ func TestNoRunIsLeft(t *testing.T) {
 	c.compare()
 }
 
-// What an entry publishes behind a new group's start belongs to the time before it.
+// A StartLatest group does not receive packets of the entry that creates it.
 func TestGroupStartWithinItsEntry(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
@@ -153,8 +152,8 @@ func TestGroupStartWithinItsEntry(t *testing.T) {
 	c.compare()
 }
 
-// A group that is made, and finds what is there, in the entry that also publishes:
-// whatever their order, the packets are announced and listed.
+// When one entry creates a group, backfills it and publishes, in any order, the lanes are announced
+// and listed.
 func TestBackfillWithinItsEntry(t *testing.T) {
 	group, backfill := settings(nil, nil), func(e *EntryBuilder) { e.AddBackfill(1, 10) }
 	publish := publishOf("a", packet("x"))
@@ -179,8 +178,8 @@ func TestBackfillWithinItsEntry(t *testing.T) {
 	}
 }
 
-// Where the partition has too many bytes, packets that have to stay hide none that may go, however many
-// there are; and sweeps that can end nothing are no work to go on with at once.
+// In a sweep by bytes, packets that must stay never hide packets that may end. A sweep that can end
+// nothing reports no work, so it is not repeated at once.
 func TestSweepByBytesPassesBlockedLanes(t *testing.T) {
 	const limit = 5
 	c := newCluster(t)

@@ -6,12 +6,12 @@ import (
 	"sort"
 )
 
-// run is one record of the packets that one entry gave to one priority of one
-// repository: references into the log, never the payload.
+// run describes the packets that one publish command added to one repository and priority. It holds
+// references into the log, never the payloads.
 type run struct {
 	index      uint64 // raft index of the entry
 	acceptedMs int64
-	base, end  uint32 // the packets' bytes lie in [base, end) of the entry
+	base, end  uint32 // the payloads are within [base, end) of the entry
 	packets    []runPacket
 }
 
@@ -25,7 +25,7 @@ type runPacket struct {
 	readyMs  int64 // 0: at once
 }
 
-// appendFields adds what follows a packet's flags, number and offset.
+// appendFields encodes the fields that follow a packet's flags, sequence and offset.
 func (it *runPacket) appendFields(b []byte, acceptedMs int64) []byte {
 	b = binary.AppendUvarint(b, uint64(it.length))
 	b = binary.LittleEndian.AppendUint32(b, it.crc)
@@ -51,7 +51,7 @@ func (it *runPacket) decodeFields(d *decoder, acceptedMs int64) {
 func (r *run) first() Seq { return r.packets[0].seq }
 func (r *run) last() Seq  { return r.packets[len(r.packets)-1].seq }
 
-// indexAbove is where the run's packets indexAbove a number begin.
+// indexAbove returns the index of the run's first packet with a sequence above seq.
 func (r *run) indexAbove(seq Seq) int {
 	if r.packets[0].seq > seq {
 		return 0
@@ -83,7 +83,7 @@ func (r *run) append(b []byte) []byte {
 	return b
 }
 
-// decode reads a run and keeps r's memory.
+// decode reads a run and reuses r's memory.
 func (r *run) decode(b []byte) error {
 	d := decoder{b: b}
 	if v := d.byte(); d.err == nil && v != version1 {
@@ -93,7 +93,7 @@ func (r *run) decode(b []byte) error {
 	r.base = uint32(d.uvarint())
 	r.end = r.base + uint32(d.uvarint())
 	n := d.uvarint()
-	if n == 0 || n > uint64(len(b)/8) { // a packet takes eight bytes at least
+	if n == 0 || n > uint64(len(b)/8) { // a packet takes at least eight bytes
 		return fmt.Errorf("run of %d packets in %d bytes", n, len(b))
 	}
 	if r.packets = r.packets[:0]; uint64(cap(r.packets)) < n {

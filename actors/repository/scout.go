@@ -2,22 +2,22 @@ package repository
 
 import "github.com/waystation/waystation/internal/hashtable"
 
-// repoPrefetcher goes through a publish command ahead of Apply, and has what is known of its repositories fetched from memory.
-// Where there are very many of them nothing is at hand, and to wait for one thing after the other takes longer than
-// all that is done for a packet.
+// repoPrefetcher reads a publish command a few repositories ahead of Apply, and prefetches their
+// cache entries. With very many repositories these are not in the CPU caches, and the chain of
+// cache misses takes longer than all other work for a packet.
 type repoPrefetcher struct {
-	m      *Machine // nil: there is no need
+	m      *Machine // nil: prefetching is off
 	d      decoder
-	hashes [2 * prefetchDistance]uint64 // of the repositories that it came to last
+	hashes [2 * prefetchDistance]uint64 // ring buffer of the last repositories read
 	n      int
 }
 
-// prefetchDistance is how many repositories lie between two things of one that are fetched, where the first says where
-// the second is.
+// prefetchDistance is the number of repositories between the two prefetch stages: first the
+// locator, then the slot that it points to.
 const prefetchDistance = 4
 
-// newRepoPrefetcher returns one that is ahead already. It does nothing where the repositories are in the cache: it goes by what
-// was published last.
+// newRepoPrefetcher returns a prefetcher that is already ahead. It is off unless the previous
+// publish command missed the repository cache.
 func (m *Machine) newRepoPrefetcher(body []byte) repoPrefetcher {
 	s := repoPrefetcher{d: decoder{b: body}}
 	if m.cacheMissing {

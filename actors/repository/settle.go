@@ -6,8 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// maxRetryAfterMs bounds the delay that a worker may ask for: a day, as a group's
-// longest back-off.
+// maxRetryAfterMs caps the delay that a worker may request at one day, like a group's longest
+// back-off.
 const maxRetryAfterMs = 24 * 60 * minute
 
 func appendLease(b []byte, l *lane) []byte {
@@ -17,7 +17,7 @@ func appendLease(b []byte, l *lane) []byte {
 	return appendBytes(b, l.session)
 }
 
-// applySettle ends all or a part of a lease.
+// applySettle settles all or part of a lease.
 func (m *Machine) applySettle(body []byte) error {
 	d := decoder{b: body}
 	s := Settle{Group: GroupID(d.uvarint()), Repo: d.bytes(), Token: Token(d.uvarint()), Through: Seq(d.uvarint())}
@@ -88,8 +88,8 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 	return out, err
 }
 
-// badSettlement says whether a settlement is not of a prefix of the lease's packets,
-// up to through, and the one after it.
+// badSettlement reports whether a settlement is invalid: it reaches beyond the lease, or its failed
+// packet is not the next one after through.
 func (m *Machine) badSettlement(g *group, r *repo, l *lane, s *Settle, through Seq) (bool, error) {
 	if through > l.leaseLast || s.Failed > l.leaseLast {
 		return true, nil
@@ -98,13 +98,14 @@ func (m *Machine) badSettlement(g *group, r *repo, l *lane, s *Settle, through S
 		return false, nil
 	}
 	next, err := m.nextWaiting(g, r, l, l.leaseRank, through)
-	return s.Failed == 0 || next.info.seq != s.Failed, err // else what lies before it is not settled
+	return s.Failed == 0 || next.info.seq != s.Failed, err // all packets before the failed one must be settled
 }
 
-// isFailure says whether the settlement names a packet that failed.
+// isFailure reports whether the settlement names a failed packet.
 func (k SettleKind) isFailure() bool { return k == SettleRetry || k == SettleDead }
 
-// endLease ends the lane's lease as the settlement says.
+// endLease ends the lane's lease. Unless the packets are all done or released, it records a failure
+// of the first unsettled one.
 func (m *Machine) endLease(g *group, r *repo, l *lane, s *Settle) (dead bool, err error) {
 	rank, token, worker := l.leaseRank, l.token, l.leaseholder()
 	l.worker, l.leasedMs = nil, 0
@@ -138,13 +139,13 @@ func (m *Machine) endLease(g *group, r *repo, l *lane, s *Settle) (dead bool, er
 	}
 	if after := m.logTimeMs + int64(min(s.RetryAfterMs, maxRetryAfterMs)); !dead && s.RetryAfterMs > 0 {
 		h := &l.heads[rank]
-		h.notBeforeMs = max(h.notBeforeMs, after) // never sooner than the back-off
+		h.notBeforeMs = max(h.notBeforeMs, after) // never earlier than the back-off
 	}
 	return dead, err
 }
 
-// errorText cuts a worker's error text to what is kept, between two characters:
-// what is not UTF-8 could not be sent to anybody again.
+// errorText truncates a worker's error text to maxErrorBytes, at a character boundary. Invalid
+// UTF-8 could not be sent to clients.
 func errorText(b []byte) string {
 	n := min(len(b), maxErrorBytes)
 	for n > 0 && n < len(b) && !utf8.RuneStart(b[n]) {
@@ -153,14 +154,15 @@ func errorText(b []byte) string {
 	return string(b[:n])
 }
 
-// KnowsUncharged says whether settlements may be uncharged: see [Settle].
+// KnowsUncharged reports whether the feature level allows uncharged settlements: see [Settle].
 func (m *Machine) KnowsUncharged() bool { return m.level6() }
 
-// failUncharged backs a lane off whose head failed through no fault of its own, and takes the attempt back that the grant charged.
-// The back-off grows with the failures that are kept, as the attempts do not.
+// failUncharged starts a back-off for a failure that is not the packet's fault, and takes back the
+// attempt that the grant counted. The attempts do not grow, so the back-off grows with the number
+// of recorded failures instead.
 func (m *Machine) failUncharged(g *group, l *lane, x *storedPacket, failure Failure, seed uint64) {
 	h := &l.heads[l.leaseRank]
-	if h.seq != x.info.seq { // it failed in mid-batch, and was not charged
+	if h.seq != x.info.seq { // it failed in mid-batch, so the grant counted no attempt for it
 		*h = headAttempts{seq: x.info.seq}
 	} else if h.attempts > 0 {
 		h.attempts--
@@ -169,8 +171,8 @@ func (m *Machine) failUncharged(g *group, l *lane, x *storedPacket, failure Fail
 	h.notBeforeMs = max(m.logTimeMs+g.cfg.backoff(uint32(len(h.failures)), seed), 1)
 }
 
-// failCharged charges the head of a lane, and either backs the lane off or gives the
-// packet up, whereupon the group's policy says what becomes of the lane.
+// failCharged records a failed attempt at a lane's head. It either starts a back-off, or turns the
+// packet into a dead letter and applies the group's order policy.
 func (m *Machine) failCharged(g *group, r *repo, l *lane, x *storedPacket, failure Failure, seed uint64, rejected bool) (dead bool, err error) {
 	h := &l.heads[l.leaseRank]
 	if h.seq != x.info.seq { // it failed in mid-batch: this was its first attempt

@@ -6,8 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// The same settlement twice is fine; one that says something else than what the
-// lease ended with is not.
+// A repeated settlement is OK. One that contradicts how the lease ended is refused.
 func TestSettlementTwice(t *testing.T) {
 	lease := func(t *testing.T) (*testCluster, Token) {
 		c := newCluster(t)
@@ -48,8 +47,8 @@ func TestSettlementTwice(t *testing.T) {
 	}
 }
 
-// A long error text is cut, and never in the midst of a character: what is not UTF-8
-// could not be sent to anybody again.
+// A long error text is truncated at a character boundary, because invalid UTF-8 could not be sent
+// to clients.
 func TestErrorTextIsCut(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
@@ -64,17 +63,17 @@ func TestErrorTextIsCut(t *testing.T) {
 	}
 }
 
-// Entries are applied one after the other: one that is missing stops the replica.
+// Entries are applied consecutively. A gap stops the replica.
 func TestGapInTheLogStops(t *testing.T) {
 	r := newReplica(t, Options{})
-	r.apply(6, nil) // the first one may be any: the log begins behind its creation
+	r.apply(6, nil) // the first entry may have any index
 	if err := r.m.Apply(8, 1, nil, &r.eff); err == nil {
 		t.Fatal("entry 7 was skipped")
 	}
 }
 
-// A settlement whose answer was lost is fine when it comes again, although the lane
-// was leased anew since, and more than once; after the last few leases it is stale.
+// A settlement whose reply was lost may be repeated, even after several newer leases of the lane.
+// After maxEndedLeases it is stale.
 func TestSettlementTwiceAfterOtherLeases(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))

@@ -8,48 +8,50 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// recordCache keeps the records of repositories that the cache has no room for, as the state has them: in a
-// fifth of the memory, none of which the garbage collector looks at, and for a tenth of what a read of
-// the state costs.
+// recordCache holds the encoded records of repositories that were evicted from the repoCache. A
+// record takes a fifth of the memory of a decoded repository, is not scanned by the garbage
+// collector, and is found in a tenth of the time of a state read.
 //
-// A record is taken from the recordCache when its repository comes into the cache, where it changes, and
-// put back when it leaves. So what the recordCache gives is never older than the state.
+// A record is taken out when its repository enters the repoCache, where it may change, and is put
+// back at the eviction. So the recordCache never returns an outdated record.
 type recordCache []recordShard
 
-// recordShard is a part of the shelf. It is filled to its end, and then begins anew with what was put there first.
+// recordShard is a ring of pages. When it is full, it overwrites its oldest page.
 type recordShard struct {
-	locators *[shardLocators]slotLocator // by the hash of the repository's name, or in the next free one behind
+	locators *[shardLocators]slotLocator // a hash table with linear probing
 	pages    [shardPages]*recordPage
-	current  int // which one is being filled
-	used     int // bytes of it
+	current  int // the page that is being filled
+	used     int // bytes used in that page
 	puts     uint
 }
 
 type recordPage [recordPageBytes]byte
 
-// slotLocator is where a slot begins, in units, behind half of the hash; 0 is none.
+// slotLocator holds the upper half of a hash, and in its lower half the slot's offset in slotUnits
+// plus 1. 0 means empty.
 type slotLocator uint64
 
-// A slot has the hash, the sizes of the slot, of the name and of the record, when that was put there, and then both.
-// Without a record it is kept free for the one that was taken.
+// A slot is a header, the name and the record. The header has the hash (u64), the sizes of the
+// slot, the name and the record (u16 each), and the tick of the last put (u16). A record size of 0
+// means that the record was taken and the slot is reserved for its return.
 const (
 	slotUnit         = 16
 	slotHeader       = 16
-	slotReserve      = 32      // bytes by which a record may grow where it is
-	minSlotBytes     = 64      // bytes
-	typicalSlotBytes = 160     // that most have at most
-	maxSlotBytes     = 1 << 10 // larger ones are few, and read from the state
+	slotReserve      = 32 // bytes by which a record can grow in place
+	minSlotBytes     = 64
+	typicalSlotBytes = 160     // most slots are no larger
+	maxSlotBytes     = 1 << 10 // larger records are rare, and are read from the state
 	recordPageBytes  = 16 << 10
 	shardPages       = 28
-	shardLocators    = 1 << 13 // more than there can be slots
-	putsPerTick      = 32      // are a rack's unit of time
-	recentTicks      = 8       // so many of them are a moment ago
+	shardLocators    = 1 << 13 // more than the maximum number of slots
+	putsPerTick      = 32      // a shard's clock counts puts
+	recentTicks      = 8       // a put within this many ticks is recent
 	shardBytes       = shardPages*recordPageBytes + shardLocators*8
 )
 
 func newRecordCache(budget int) recordCache { return make(recordCache, budget/shardBytes) }
 
-// shard is where a hash belongs; nil without any.
+// shard returns the shard for a hash, or nil if the cache has no shards.
 func (s recordCache) shard(hash uint64) *recordShard {
 	if len(s) == 0 {
 		return nil
@@ -58,13 +60,13 @@ func (s recordCache) shard(hash uint64) *recordShard {
 	return &s[i]
 }
 
-// peek returns a repository's record, which is valid until the next put, or nil.
+// peek returns a repository's record, or nil. The record is valid until the next put.
 func (s recordCache) peek(hash uint64, id []byte) []byte {
 	_, record := s.find(hash, id)
 	return record
 }
 
-// take is look for a repository that comes into the cache. It says as well whether that was there lately.
+// take is like peek, and also removes the record. It reports whether the record was put recently.
 func (s recordCache) take(hash uint64, id []byte) (record []byte, recently bool) {
 	slot, record := s.find(hash, id)
 	if record == nil {
@@ -74,7 +76,7 @@ func (s recordCache) take(hash uint64, id []byte) (record []byte, recently bool)
 	return record, s.shard(hash).tick()-binary.LittleEndian.Uint16(slot[14:]) < recentTicks
 }
 
-// tick goes on with what is put.
+// tick returns the shard's clock.
 func (r *recordShard) tick() uint16 { return uint16(r.puts / putsPerTick) }
 
 func (s recordCache) find(hash uint64, id []byte) (slot, record []byte) {
@@ -92,14 +94,14 @@ func (s recordCache) find(hash uint64, id []byte) (slot, record []byte) {
 	return slot, record
 }
 
-// prefetchLocator has fetched from memory where the place for a hash is.
+// prefetchLocator prefetches the locator for a hash.
 func (s recordCache) prefetchLocator(hash uint64) {
 	if r := s.shard(hash); r != nil && r.locators != nil {
 		prefetch.Object(&r.locators[homeIndex(locatorOf(hash, 0))])
 	}
 }
 
-// prefetchSlot has fetched what lies there, once the place is at hand.
+// prefetchSlot prefetches the slot for a hash. Call it some time after prefetchLocator.
 func (s recordCache) prefetchSlot(hash uint64) {
 	if r := s.shard(hash); r != nil && r.locators != nil {
 		if b := r.pageFromSlot(hash); b != nil {
@@ -108,7 +110,8 @@ func (s recordCache) prefetchSlot(hash uint64) {
 	}
 }
 
-// put keeps a record until its rack is full of newer ones. It answers false if that is too large.
+// put stores a record until its page is overwritten. It returns false if the record is too large or
+// the cache has no shards.
 func (s recordCache) put(hash uint64, id string, record []byte) bool {
 	r := s.shard(hash)
 	if r == nil {
@@ -134,13 +137,13 @@ func (s recordCache) put(hash uint64, id string, record []byte) bool {
 	return true
 }
 
-// slotFits says that a slot is the repository's, and large enough.
+// slotFits reports whether a slot belongs to the repository and is large enough for the record.
 func slotFits(slot []byte, id string, record []byte) bool {
 	name, _ := splitSlot(slot)
 	return string(name) == id && slotHeader+len(id)+len(record) <= len(slot)
 }
 
-// allocate makes a slot.
+// allocate returns a new slot and points the hash's locator to it.
 func (r *recordShard) allocate(hash uint64, size int) []byte {
 	if r.locators == nil || r.used+size > recordPageBytes {
 		r.nextPage()
@@ -153,7 +156,8 @@ func (r *recordShard) allocate(hash uint64, size int) []byte {
 	return slot
 }
 
-// nextPage goes on with an empty board: a new one, or the one that was filled first.
+// nextPage switches to an empty page. It allocates one, or clears the oldest and removes its
+// locators.
 func (r *recordShard) nextPage() {
 	r.used = 0
 	if r.locators == nil {
@@ -180,7 +184,7 @@ func (r *recordShard) nextPage() {
 	clear(b[:])
 }
 
-// splitSlot returns a slot's name, and its record if it has one.
+// splitSlot returns a slot's name and record. The record is empty if it was taken.
 func splitSlot(slot []byte) (name, record []byte) {
 	end := slotHeader + int(binary.LittleEndian.Uint16(slot[10:]))
 	return slot[slotHeader:end], slot[end:][:binary.LittleEndian.Uint16(slot[12:])]
@@ -190,10 +194,12 @@ func locatorOf(hash uint64, off int) slotLocator {
 	return slotLocator(hash&^(1<<32-1) | uint64(off/slotUnit+1))
 }
 
-// homeIndex is where a place belongs. The upmost bits of the hash have chosen the rack.
+// homeIndex returns where probing for a locator starts. It avoids the top bits of the hash, which
+// choose the shard.
 func homeIndex(p slotLocator) int { return int(p >> 32 % shardLocators) }
 
-// probe is where the place for a hash is, or would be. Hashes that agree in their upper half share it.
+// probe returns the index of the locator for a hash, or of the empty element where it belongs.
+// Hashes with the same upper half share a locator.
 func (r *recordShard) probe(hash uint64) int {
 	want := locatorOf(hash, 0)
 	at := homeIndex(want)
@@ -203,7 +209,7 @@ func (r *recordShard) probe(hash uint64) int {
 	return at
 }
 
-// slot is what lies at the place for a hash, or nil.
+// slot returns the slot that the hash's locator points to, or nil.
 func (r *recordShard) slot(hash uint64) []byte {
 	if r.locators == nil {
 		return nil
@@ -215,7 +221,7 @@ func (r *recordShard) slot(hash uint64) []byte {
 	return b[:binary.LittleEndian.Uint16(b[8:])]
 }
 
-// pageFromSlot is slot with what lies behind it on its board.
+// pageFromSlot is like slot, but returns the whole rest of the page and does not read it.
 func (r *recordShard) pageFromSlot(hash uint64) []byte {
 	p := r.locators[r.probe(hash)]
 	if p == 0 {
@@ -225,7 +231,8 @@ func (r *recordShard) pageFromSlot(hash uint64) []byte {
 	return r.pages[off/recordPageBytes][off%recordPageBytes:]
 }
 
-// remove closes the gap that a place leaves: whoever had to go on past it moves up.
+// remove deletes the locator at index gap, and shifts later locators of the probe sequence back to
+// close the gap.
 func (r *recordShard) remove(gap int) {
 	const mask = shardLocators - 1
 	for at := (gap + 1) & mask; r.locators[at] != 0; at = (at + 1) & mask {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// What the shelf gives is what was put there last, if anything; and it has what was put there just now.
+// The record cache returns the last record that was put, or none. It always has the record that was
+// just put.
 func TestShelf(t *testing.T) {
 	const racks, names = 2, 16_000
 	s := newRecordCache(racks * shardBytes)
@@ -16,7 +17,7 @@ func TestShelf(t *testing.T) {
 	newest := ""
 	for range 300_000 {
 		id := fmt.Sprintf("repository-%d", rng.IntN(names))
-		hash := hashKeySuffix([]byte(id)) &^ (1<<50 - 1) // many have the same
+		hash := hashKeySuffix([]byte(id)) &^ (1<<50 - 1) // many hashes collide
 		if rng.IntN(3) > 0 {
 			record := bytes.Repeat([]byte{byte(rng.Uint32())}, 1+rng.IntN(60))
 			s.put(hash, id, record)
@@ -43,7 +44,8 @@ func TestShelf(t *testing.T) {
 	}
 }
 
-// What has room stays, however often it comes and goes, and as it grows.
+// While there is room, a record stays cached however often it is taken and put back, and as it
+// grows.
 func TestShelfKeepsAll(t *testing.T) {
 	s := newRecordCache(shardBytes)
 	const names = 500
@@ -62,7 +64,8 @@ func TestShelfKeepsAll(t *testing.T) {
 	}
 }
 
-// A record that is too large, and a shelf without room, leave nothing old behind.
+// A put that fails, because the record is too large or the cache has no room, leaves no outdated
+// record.
 func TestShelfTooLarge(t *testing.T) {
 	s := newRecordCache(shardBytes)
 	s.put(1, "a", []byte("old"))

@@ -2,23 +2,24 @@ package repository
 
 import "bytes"
 
-// From the corrected rules on, no new repository gets a name that package messages/reponame does not allow. The leader
-// judges names, since Unicode's data depends on the version of Go, and marks such packets: they go to a repository that
-// exists, or nowhere. So the set of these repositories can only be read, never grow, once the partition's level is
-// applied: whoever finds that there is none under a spelling may use the composed name from then on.
+// From LevelCorrected on, a new repository cannot have a name that package messages/reponame
+// rejects. The leader checks names, because the Unicode tables depend on the Go version, and sets
+// PublishItem.Existing on packets with such a name. Apply accepts those only for an existing
+// repository. So once the level is applied, the set of repositories with such names cannot grow. A
+// caller that finds no repository under a spelling may use the composed name from then on.
 
-// Spelling is what a partition knows of a name that a new repository may not have.
+// Spelling says whether a repository exists under a name that is not allowed for new repositories.
 type Spelling uint8
 
-// The answers. Only Taken and Closed are final.
+// The values. Only SpellingTaken and SpellingClosed are final.
 const (
-	SpellingOpen   Spelling = iota // nothing was accepted under it, but may be
+	SpellingOpen   Spelling = iota // no repository has the name, but one may still be created
 	SpellingTaken                  // a repository has the name, and keeps it
-	SpellingClosed                 // no repository has it, and none will
+	SpellingClosed                 // no repository has the name, and none ever will
 )
 
-// Spelling looks for a repository under a name that a new one may not have. A replica that is behind, or does not lead,
-// may answer too: what is final stays true.
+// Spelling looks for a repository under a name that is not allowed for new ones. A follower or a
+// lagging replica may be asked too, because final values never change.
 func (m *Machine) Spelling(repo []byte) (Spelling, error) {
 	r, err := m.peekRepo(repo)
 	switch {
@@ -32,22 +33,23 @@ func (m *Machine) Spelling(repo []byte) (Spelling, error) {
 	return SpellingOpen, nil
 }
 
-// JudgesNames says whether packets for names that new repositories may not have are to be marked as Existing. A
-// partition without settings does not know its level yet.
+// JudgesNames reports whether the leader must set PublishItem.Existing for names that are not
+// allowed for new repositories. It is false until the partition has settings, because the feature
+// level is unknown before that.
 func (m *Machine) JudgesNames() bool { return m.levelCorrected() && m.cfg.Version > 0 }
 
-// spellingSeparator stands between a producer's name and a spelling. It is in no UTF-8.
+// spellingSeparator separates a producer's name from a spelling. The byte never occurs in UTF-8.
 const spellingSeparator = 0xff
 
-// ProducerAs is the name under which a repository counts the positions of packets that were sent under another spelling
-// of its own name. A producer numbers its packets for each spelling apart, from 1: counted together, the packets of the
-// second spelling would be taken for resends of the first.
+// ProducerAs returns the producer name under which a repository counts packets that were sent to
+// another spelling of its name. A producer numbers its packets from 1 for each spelling. With a
+// shared count, the packets of the second spelling would be mistaken for resends of the first.
 func ProducerAs(producer, spelling []byte) []byte {
 	b := make([]byte, 0, len(producer)+1+len(spelling))
 	return append(append(append(b, producer...), spellingSeparator), spelling...)
 }
 
-// fenceOf finds the fence of a producer, under whatever spelling it sends.
+// fenceOf returns a producer's fence, which applies to all its spellings.
 func (m *Machine) fenceOf(producer []byte) fence {
 	if len(m.fences) == 0 {
 		return fence{}

@@ -18,7 +18,8 @@ func (c *testCluster) spelling(want Spelling) {
 	}
 }
 
-// A name that new repositories may not have belongs to those that exist once the level is applied, and to nobody else.
+// Once the level is applied, only existing repositories can have a name that is not allowed for new
+// ones.
 func TestSpellingsAreClosedWithTheLevel(t *testing.T) {
 	for _, taken := range []bool{false, true} {
 		c := newCluster(t)
@@ -42,7 +43,8 @@ func TestSpellingsAreClosedWithTheLevel(t *testing.T) {
 	}
 }
 
-// Below the level an older node applies the same entry, and does not know the mark.
+// Below the level the Existing flag is ignored, because an older node applies the same entry
+// without knowing it.
 func TestMarkCountsFromTheLevelOn(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(func(cfg *Config) { cfg.FeatureLevel = LevelCorrected - 1 }))
@@ -51,7 +53,7 @@ func TestMarkCountsFromTheLevelOn(t *testing.T) {
 	}
 }
 
-// Two spellings are two sequences of one producer, and one fence holds for both.
+// A producer has separate positions for each spelling, and one fence for all.
 func TestProducerCountsEachSpellingApart(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))

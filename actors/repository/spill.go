@@ -7,12 +7,12 @@ import (
 	"math"
 )
 
-// The spill is a replica's own copy of payloads that outlive the log's prefix. It
-// decides nothing: replicas are compared without it. An entry is spilled once,
-// before the log is truncated above it; from then on its references resolve here.
+// The spill is a replica's local copy of the payloads that are still needed when the log is
+// truncated. It affects no decision, and replicas are compared without it. Each entry is spilled
+// once, before it is truncated. From then on its references are resolved in the spill.
 
-// addToManifest remembers which runs an entry made, so that the truncation finds
-// them without a scan.
+// addToManifest records a run in the entry's manifest, so that Spill finds the entry's runs without
+// a scan.
 func (m *Machine) addToManifest(repo string, rank Rank, x *run) {
 	b := appendBytes(m.manifest, repo)
 	b = append(b, byte(rank))
@@ -20,14 +20,13 @@ func (m *Machine) addToManifest(repo string, rank Rank, x *run) {
 	m.manifest = binary.AppendUvarint(b, uint64(x.last()-x.first()))
 }
 
-// Spilled is the index up to which entries are spilled: the log may be truncated
-// through it once that is durable.
+// Spilled returns the index of the last spilled entry. The log may be truncated through it once the
+// spill's writes are durable.
 func (m *Machine) Spilled() uint64 { return m.spilled }
 
-// Spill adds to eff what of the entry at index is still referred to, and that it
-// is spilled. Entries are spilled in order: index is Spilled()+1. read returns the
-// entry's bytes and is called only if something lives. Call it from the apply
-// loop, between entries.
+// Spill adds writes to eff that copy the still referenced payloads of the entry at index, and
+// advance the spilled index. index must be Spilled()+1. read returns the entry's bytes, and is
+// called only if a payload is needed. Call Spill from the apply loop, between entries.
 func (m *Machine) Spill(index uint64, read func() ([]byte, error), eff *Effects) error {
 	m.eff = eff
 	defer func() { m.eff = nil }()
@@ -49,32 +48,33 @@ func (m *Machine) Spill(index uint64, read func() ([]byte, error), eff *Effects)
 	return nil
 }
 
-// One call of Settled looks at so many entries at most, and ends with the one in which
-// it has seen so many runs: each may cost a read of its repository.
+// Limits of one call of Settled. It stops after the entry in which it reaches surveyMaxRuns,
+// because each run may cost a read of its repository.
 const (
 	surveyMaxEntries = 32
 	surveyMaxRuns    = 1024
 )
 
-// Where most is settled, so many runs more may wait than are little beside the others: what waits longest
-// keeps all behind it in the log. How much is settled some entries say, by some of their runs each.
+// If most of the log is settled, a survey tolerates surveySlack additional live runs, so that a few
+// old packets do not keep all later entries in the log. That share is estimated from sampledRuns
+// runs in each of surveySamples entries.
 const (
 	surveySlack   = 8
 	surveySamples = 8
 	sampledRuns   = 16
 )
 
-// spillSurvey is what calls of Settled with the same bound have seen, so that what is little
-// is so of all that they name, and not each time anew.
+// spillSurvey accumulates the counts of all calls of Settled with the same arguments, so that the
+// allowed share of live runs applies to the whole range and not to each call.
 type spillSurvey struct {
 	upTo, reached uint64
 	byPackets     bool
-	slack         int      // settledFew, or 0
-	all, live     int      // runs, or packets of those who are byPackets
-	settled       []uint64 // entries of which no run is referred to, and never will be again
+	slack         int      // surveySlack, or 0
+	all, live     int      // counts of runs, or of packets if byPackets is set
+	settled       []uint64 // entries without live runs; they can never get one again
 }
 
-// isSettled says whether an entry's runs were all seen to be settled. Entries are asked for in order.
+// isSettled reports whether the survey found no live run in an entry. Calls must be in index order.
 func (s *spillSurvey) isSettled(index uint64) bool {
 	for len(s.settled) > 0 && s.settled[0] < index {
 		s.settled = s.settled[1:]
@@ -82,13 +82,14 @@ func (s *spillSurvey) isSettled(index uint64) bool {
 	return len(s.settled) > 0 && s.settled[0] == index
 }
 
-// Settled is the highest index, at most upTo, to which the log is as good as
-// settled: of what its entries hold beyond the spill, little is still referred to,
-// so that spilling costs next to nothing. It looks at some entries at a time: call it
-// again, with the same upTo, once these are spilled. Call it as Spill.
+// Settled returns the highest index, at most upTo, through which the log is cheap to spill: about
+// an eighth of its unspilled runs at most are still referenced. It examines a limited number of
+// entries per call. Spill those, then call it again with the same upTo. Call it from the apply
+// loop, between entries.
 //
-// Who is patient leaves what a busy repository has waiting in the log: in each entry that is one run, with
-// many packets, which its workers will soon have settled.
+// If byPackets is set, it counts packets instead of runs. That leaves a busy repository's backlog
+// in the log: it is only one run per entry, but has many packets, which its workers will soon
+// settle.
 func (m *Machine) Settled(upTo uint64, byPackets bool) (uint64, error) {
 	defer m.useNearReader()()
 	s := &m.spillSurvey
@@ -117,7 +118,8 @@ func (m *Machine) Settled(upTo uint64, byPackets bool) (uint64, error) {
 	return s.reached, nil
 }
 
-// allowedSlack looks at entries all over what is not spilled up to upTo.
+// allowedSlack samples the unspilled entries up to upTo. It returns surveySlack if at most half is
+// live, and 0 otherwise.
 func (m *Machine) allowedSlack(upTo uint64, packets bool) (int, error) {
 	all, living := 0, 0
 	for i := uint64(0); i < surveySamples && m.spilled < upTo; i++ {
@@ -133,11 +135,11 @@ func (m *Machine) allowedSlack(upTo uint64, packets bool) (int, error) {
 	return surveySlack, nil
 }
 
-// entryUsage is what an entry has: its runs, and what counts, runs or packets, of all of them and of those that
-// are still referred to.
+// entryUsage describes an entry: its number of runs, and its total and live counts, in runs or in
+// packets.
 type entryUsage struct{ runs, all, live int }
 
-// measureEntry looks at the first runs of an entry, at most so many.
+// measureEntry returns the usage of an entry's first maxRuns runs.
 func (m *Machine) measureEntry(index uint64, packets bool, maxRuns int) (x entryUsage, err error) {
 	key := bytes.Clone(m.keyManifest(index))
 	v, ok, err := m.state.Get(key)
@@ -155,7 +157,7 @@ func (m *Machine) measureEntry(index uint64, packets bool, maxRuns int) (x entry
 		if err != nil {
 			return x, err
 		}
-		all, living := int(last-first)+1, 0 // with what has another priority between them
+		all, living := int(last-first)+1, 0 // an upper bound: it includes interleaved packets of other priorities
 		if left := &r.ranks[rank]; left.count > 0 && last >= left.first {
 			living = int(min(uint64(last-max(first, left.first))+1, left.count))
 		}
@@ -187,7 +189,7 @@ func (s *spiller) entryBytes(from, to uint32) ([]byte, error) {
 	return s.data[from:to], nil
 }
 
-// spillRuns copies what lives of the entry's spillRuns.
+// spillRuns copies the retained payloads of the entry's runs.
 func (s *spiller) spillRuns() error {
 	m := s.m
 	defer m.useNearReader()()
@@ -233,7 +235,7 @@ func (s *spiller) spillRun(r *repo, rank Rank, first, last Seq) error {
 	}
 }
 
-// copyRun keeps a run's payloads from its first retained packet on.
+// copyRun spills a run's payloads from the packet at index live on.
 func (s *spiller) copyRun(x *run, live int) error {
 	m, from := s.m, x.packets[live].offset
 	to := x.packets[len(x.packets)-1].offset + x.packets[len(x.packets)-1].length
@@ -257,9 +259,9 @@ func (m *Machine) dropSpill(index uint64, base uint32) {
 	}
 }
 
-// spillSeparately gives a new dead letter its own copy, if its run is spilled already: the
-// run's copy goes with the run. What can't be read stays unread, and is named
-// when somebody asks for it.
+// spillSeparately gives a new dead letter its own copy of the payload if its run is already
+// spilled, because the run's copy is deleted with the run. It ignores an unreadable payload: a
+// later read of the dead letter reports the error.
 func (m *Machine) spillSeparately(ref Ref) {
 	if ref.Index > m.spilled {
 		return
@@ -273,7 +275,7 @@ func (m *Machine) spillSeparately(ref Ref) {
 	m.eff.set(m.keySpill(ref.Index, ref.Offset, spillSingle), m.vbuf)
 }
 
-// spilledBytes reads one payload of a record of the spill, in new memory.
+// spilledBytes returns a copy of one payload from a spill record.
 func (m *Machine) spilledBytes(ref Ref, kind byte, base uint32) ([]byte, bool, error) {
 	key := m.keySpill(ref.Index, base, kind)
 	v, ok, err := m.get(key)
@@ -291,7 +293,7 @@ func refOutsideError(key []byte) error {
 	return &CorruptError{bytes.Clone(key), "reference outside of the record"}
 }
 
-// payloadIn finds a payload in a record of the spill; ok is false if it lies outside.
+// payloadIn returns a payload within a spill record; ok is false if the record does not contain it.
 func payloadIn(record []byte, ref Ref) (data []byte, ok bool) {
 	if len(record) < 4 {
 		return nil, false
@@ -304,15 +306,16 @@ func payloadIn(record []byte, ref Ref) (data []byte, ok bool) {
 	return record[at : at+ref.Length], true
 }
 
-// spilledRun is the spill's record of one run. A worker gets a run's packets one after the
-// other: to search the whole state for each of them was what a spilled backlog cost most.
+// spilledRun caches one run's spill record. A worker gets a run's packets one after the other, and
+// without this cache the lookup for each packet is the largest cost of a spilled backlog.
 type spilledRun struct {
 	index  uint64
 	base   uint32
-	record []byte // nil: none was read
+	record []byte // nil: the cache is empty
 }
 
-// spilledRecord returns the spill's record of the run that ref's payload was published in, or nil if it is not there.
+// spilledRecord returns the spill record of the run in which ref's payload was published, or nil if
+// there is none.
 func (m *Machine) spilledRecord(ref Ref) ([]byte, error) {
 	x := &m.lastSpilledRun
 	if x.record == nil || x.index != ref.Index || x.base != ref.Base {
@@ -325,20 +328,19 @@ func (m *Machine) spilledRecord(ref Ref) ([]byte, error) {
 	return x.record, nil
 }
 
-// ReadSpill returns the payload that ref refers to, in new memory, if this replica
-// has spilled it.
+// ReadSpill returns a copy of the payload that ref refers to, if this replica has spilled it.
 func (m *Machine) ReadSpill(ref Ref) ([]byte, bool, error) {
 	record, err := m.spilledRecord(ref)
 	if err != nil {
 		return nil, false, err
 	}
-	if record == nil { // it outlived its run
+	if record == nil { // the payload outlived its run
 		return m.spilledBytes(ref, spillSingle, ref.Offset)
 	}
 	if data, ok := payloadIn(record, ref); ok {
 		return bytes.Clone(data), true, nil
 	}
-	// It left the run before that was spilled, and lies by itself.
+	// The packet left the run before the run was spilled, so it has its own record.
 	data, ok, err := m.spilledBytes(ref, spillSingle, ref.Offset)
 	if err == nil && !ok {
 		err = refOutsideError(m.keySpill(ref.Index, ref.Base, spillRun))

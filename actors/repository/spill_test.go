@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Who spills as far as Settled says, and asks again, stops where packets wait: however
-// few each entry has, and however often it is asked.
+// Alternating Settled and Spill stops at the entries with waiting packets, however few each has and
+// however often Settled is called.
 func TestSettledEndsWherePacketsWait(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
@@ -40,7 +40,8 @@ func TestSettledEndsWherePacketsWait(t *testing.T) {
 	}
 }
 
-// Where nothing is settled, nothing is copied, however little there is: it would take as much room again.
+// If nothing is settled, nothing is spilled, however small the log is: the copy would take as much
+// space again.
 func TestNothingSettled(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
@@ -54,8 +55,8 @@ func TestNothingSettled(t *testing.T) {
 	}
 }
 
-// A repository that is far behind has few runs among those of many others, and most of the bytes: they stay
-// in the log, instead of being written once more for the moment until its workers come to them.
+// A repository that is far behind has few of the runs but most of the bytes. Counting by packets
+// leaves them in the log, instead of copying them shortly before they are settled.
 func TestSettledIsPatient(t *testing.T) {
 	for _, x := range []struct {
 		behind        int
@@ -93,8 +94,8 @@ func TestSettledIsPatient(t *testing.T) {
 	}
 }
 
-// One look at what is settled reads a bounded number of repositories, because the
-// partition's entries wait for it; and the next one goes on behind it.
+// One call of Settled reads a limited number of repositories, because it blocks Apply. The next
+// call continues from there.
 func TestSettledLooksAtFewRepositories(t *testing.T) {
 	const entries, repos = 12, 400
 	c := newCluster(t)
@@ -146,8 +147,8 @@ func (c *testCluster) spillAll(x *testReplica) {
 	}
 }
 
-// The packets that one entry brought to a repository lie in one record of the spill: it is read once
-// for all of them. What was dead by then lies by itself.
+// The packets of one run share one spill record, which is read once for all of them. A packet that
+// was already a dead letter has its own record.
 func TestSpilledRunIsReadOnce(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
@@ -186,7 +187,7 @@ func TestSpilledRunIsReadOnce(t *testing.T) {
 	}
 }
 
-// To look whether the log is settled leaves what memory has of repositories as it is.
+// Settled leaves the repository cache unchanged.
 func TestSettledForgetsNobody(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
@@ -194,7 +195,7 @@ func TestSettledForgetsNobody(t *testing.T) {
 	for i := range 40 {
 		c.publish(fmt.Sprintf("acme/%d", i), 1)
 	}
-	x := c.replicas[1] // which remembers one repository
+	x := c.replicas[1] // it caches one repository
 	if _, err := x.m.Settled(c.index(), true); err != nil {
 		t.Fatal(err)
 	}

@@ -6,13 +6,13 @@ import (
 	"slices"
 )
 
-// Standalone shows a partition's records as they would be if all that is applied in them were
-// spilled: what a replica needs that has nothing of the log. It writes nothing, and reads what
-// is still referred to from the log while it is scanned. State must not change meanwhile.
+// Standalone presents a partition's records as if all applied entries were spilled. A replica
+// without any log needs them in this form. Standalone writes nothing: it reads the referenced
+// payloads from the log during the scan. State must not change meanwhile.
 type Standalone struct {
 	Partition PartitionID
 	State     Reader
-	// Read returns an entry's bytes, for those applied in State and not spilled there.
+	// Read returns the bytes of an entry that is applied in State but not spilled.
 	Read func(index uint64) ([]byte, error)
 }
 
@@ -54,14 +54,14 @@ type standaloneScan struct {
 	stopped      bool
 }
 
-// emit visits one record, if it is asked for.
+// emit visits one record if it is in the requested range.
 func (s *standaloneScan) emit(key, value []byte) {
 	if bytes.Compare(key, s.lower) >= 0 && (s.upper == nil || bytes.Compare(key, s.upper) < 0) {
 		s.stopped = !s.visit(key, value)
 	}
 }
 
-// emitStored visits what the state has in [from, to), as far as it is asked for.
+// emitStored visits the stored records in [from, to) that are in the requested range.
 func (s *standaloneScan) emitStored(from, to []byte) error {
 	if bytes.Compare(from, s.lower) < 0 {
 		from = s.lower
@@ -78,7 +78,7 @@ func (s *standaloneScan) emitStored(from, to []byte) error {
 	})
 }
 
-// emitSpill visits what the emitSpill would have of these entries.
+// emitSpill visits the spill records that Spill would write for the entries first to last.
 func (s *standaloneScan) emitSpill(first, last uint64) error {
 	var eff Effects
 	var records []writeOp

@@ -7,7 +7,7 @@ import (
 
 type keyValue struct{ key, value []byte }
 
-// standalone is what a replica gets that has nothing of the log.
+// standalone returns the records that a replica without any log receives.
 func (r *testReplica) standalone(log [][]byte) (list []keyValue) {
 	r.t.Helper()
 	x := Standalone{Partition: 3, State: r.state, Read: func(index uint64) ([]byte, error) { return log[index-1], nil }}
@@ -21,7 +21,7 @@ func (r *testReplica) standalone(log [][]byte) (list []keyValue) {
 	return list
 }
 
-// compareStandalone holds it against the state in which all is spilled.
+// compareStandalone compares those records with the fully spilled state.
 func (r *testReplica) compareStandalone(list []keyValue) {
 	r.t.Helper()
 	for key, value := range r.state.all() {
@@ -35,7 +35,7 @@ func (r *testReplica) compareStandalone(list []keyValue) {
 	}
 }
 
-// A scan of a part, or one that ends early, shows what the whole one does.
+// A partial or stopped scan returns the same records as the full scan.
 func TestStandaloneInParts(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))

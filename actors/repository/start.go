@@ -13,10 +13,10 @@ type Start uint8
 const (
 	StartEarliest Start = 0
 	StartLatest   Start = 1
-	StartTime     Start = 2 // with the first packet that was accepted at a time, or later
+	StartTime     Start = 2 // at the first packet accepted at or after GroupConfig.StartMs
 )
 
-// String is the start as the API names it, but for a time, which is named by itself.
+// String returns the start's name in the API. For StartTime the API shows the time instead.
 func (s Start) String() string {
 	switch s {
 	case StartEarliest:
@@ -29,8 +29,7 @@ func (s Start) String() string {
 	return fmt.Sprintf("start(%d)", uint8(s))
 }
 
-// startSection begins the time in the settings of a group that starts at one. It is
-// stored.
+// startSection tags StartMs in the settings of a StartTime group. The number is stored.
 const startSection = 11
 
 func (c *GroupConfig) appendStart(b []byte) []byte {
@@ -50,10 +49,9 @@ func (c *GroupConfig) decodeStart(d *decoder) {
 	c.StartMs = int64(d.uvarint())
 }
 
-// initCursorsAtTime sets the cursors of a lane without a record where its group starts at a time.
-// Log time never falls, so in the order of their numbers packets are in that of their
-// times. What comes after the start has a record made first, as for a group that starts
-// at the end: only what was there before the group is searched.
+// initCursorsAtTime sets the cursors of a StartTime group's lane without a record. Log time never
+// decreases, so packets in sequence order are also in time order. Only packets older than the group
+// need this search: a later packet first creates the lane's record (see fixLateStarts).
 func (m *Machine) initCursorsAtTime(g *group, r *repo, l *lane) error {
 	if r.retainedPackets() == 0 || g.cfg.StartMs > m.logTimeMs {
 		return nil
@@ -69,19 +67,19 @@ func (m *Machine) initCursorsAtTime(g *group, r *repo, l *lane) error {
 		}
 		found = found || hasWaiting(r, l, rank)
 	}
-	if found && m.eff != nil && g.removal.since == 0 { // an entry remembers what it has searched for
+	if found && m.eff != nil && g.removal.since == 0 { // during an entry, store the result of the search
 		l.dirty = true
 		m.touchLane(g, r, l)
 	}
 	return nil
 }
 
-// cursorBeforeTime is a cursor below all retained packets of a priority that were accepted at
-// a time or later, and of no other; its end if there are none. There must be retained
-// ones. It costs a seek if all are older, else one for each halving of their numbers.
+// cursorBeforeTime returns a cursor above which are exactly the priority's retained packets
+// accepted at or after atMs. If there are none, that is the priority's last sequence. The priority
+// must have retained packets. It takes one seek if all are older, and a binary search otherwise.
 func (m *Machine) cursorBeforeTime(r *repo, rank Rank, atMs int64) (Seq, error) {
 	s := &r.ranks[rank]
-	// What is retained below low is older, from high on it is not.
+	// Retained packets below low are older than atMs; those from high on are not.
 	low, high, found := s.first, s.last+1, false
 	for at := s.last; low < high; at = low + (high-low)/2 {
 		x, err := m.probeRun(r, rank, at)
@@ -102,8 +100,8 @@ func (m *Machine) cursorBeforeTime(r *repo, rank Rank, atMs int64) (Seq, error) 
 	return low - 1, nil
 }
 
-// probeRun reads the run that holds a number, or the next one; nil: there is none. It is
-// valid until the next call.
+// probeRun reads the run that holds seq, or else the next run, or nil. The result is valid until
+// the next call.
 func (m *Machine) probeRun(r *repo, rank Rank, seq Seq) (x *run, err error) {
 	if ok, err := r.inline.find(rank, seq, &m.probedRun); ok || err != nil {
 		return &m.probedRun, m.corruptRepoError(r, err)
@@ -122,13 +120,12 @@ func (m *Machine) probeRun(r *repo, rank Rank, seq Seq) (x *run, err error) {
 	return x, err
 }
 
-// startCount is how far the packets are counted that wait for a group which starts at a
-// time. How many these are nobody knows when it is made, and to count them at once would
-// cost as much as there are: the backfill does it, a part with each entry.
+// startCount is the progress of counting the packets that wait for a StartTime group. Their number
+// is unknown when the group is created, and counting them all in one entry could take too long. So
+// each backfill command counts some.
 type startCount struct {
-	until uint64 // packets of later entries were counted as they came
-	// Of the repository that the backfill has reached, these and what lies before them
-	// are counted.
+	until uint64 // packets of entries after this index are counted when they are accepted
+	// In the backfill's current repository, the packets up to this rank and sequence are counted.
 	rank Rank
 	seq  Seq
 }
@@ -145,8 +142,8 @@ func (c *startCount) decode(d *decoder) {
 	}
 }
 
-// hasCounted says whether a packet of the entry at index is among the group's waiting ones
-// that are counted, if it waits.
+// hasCounted reports whether a waiting packet of the entry at index is included in the group's
+// waiting count.
 func (g *group) hasCounted(repo string, rank Rank, seq Seq, index uint64) bool {
 	return g.backfill == nil || g.cfg.Start != StartTime || index > g.startCount.until || g.countReached(repo, rank, seq)
 }
@@ -162,8 +159,8 @@ func (g *group) countReached(repo string, rank Rank, seq Seq) bool {
 	return rank < c.rank || rank == c.rank && seq <= c.seq
 }
 
-// continueStartCount goes on to count what waits in the repository that the backfill has reached,
-// about limit packets. The other groups know from the beginning how many there are.
+// continueStartCount counts about limit more waiting packets in the backfill's current repository.
+// Only StartTime groups need this: the others know their count from the start.
 func (m *Machine) continueStartCount(g *group, limit int) (n int, err error) {
 	if g.cfg.Start != StartTime || len(g.backfill) == 0 {
 		return 0, nil

@@ -15,7 +15,7 @@ func (c *testCluster) startingAt(ms int64) GroupID {
 	return g.ID
 }
 
-// got is what a group gets of a repository, over all priorities.
+// got returns the sequences that a group receives of a repository, over all priorities.
 func (c *testCluster) got(g GroupID, repo string) (seqs []Seq) {
 	c.t.Helper()
 	for {
@@ -30,8 +30,8 @@ func (c *testCluster) got(g GroupID, repo string) (seqs []Seq) {
 	}
 }
 
-// TestStartTime: a group that starts at a time gets what was accepted at it or later, of
-// each priority, and counts that.
+// TestStartTime checks that a StartTime group receives and counts the packets of each priority that
+// were accepted at or after its time.
 func TestStartTime(t *testing.T) {
 	const t0 = 1_700_000_000_000
 	for _, x := range []struct {
@@ -86,8 +86,8 @@ func TestStartTime(t *testing.T) {
 	}
 }
 
-// TestStartInTheFuture: until its time has come a group holds nothing and gets nothing,
-// also of repositories that nobody knew when it was made.
+// TestStartInTheFuture checks that a group retains and receives nothing before its start time, even
+// in repositories that are created after the group.
 func TestStartInTheFuture(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
@@ -118,15 +118,15 @@ func TestStartInTheFuture(t *testing.T) {
 	}
 }
 
-// TestStartTimeHolds: what other groups settle stays for a group whose time it is of, and
-// goes if it is older; what was gone before the group was made stays gone.
+// TestStartTimeHolds checks that packets settled by other groups are retained only if they are not
+// older than the group's start time. Packets deleted before the group was created stay deleted.
 func TestStartTimeHolds(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
 	c.publish("a", 2)
 	c.now += 1000
 	c.publish("a", 3)
-	first := c.mustGrant(1, "a", 3) // 3 is of the group's time, and gone
+	first := c.mustGrant(1, "a", 3) // 3 is after the start time, and is deleted
 	c.settle(Settle{Group: 1, Repo: []byte("a"), Token: first.Token, Through: 3})
 	c.publish("b", 1)
 	c.now += 1000
@@ -154,9 +154,9 @@ func TestStartTimeHolds(t *testing.T) {
 	}
 }
 
-// TestStartTimeCosts: to make a group that starts at a time costs the same over any number
-// of repositories; to find where a long one begins, a step for each halving of it; and to
-// count it is no entry's work alone.
+// TestStartTimeCosts checks that creating a StartTime group costs the same for any number of
+// repositories. Finding a lane's start takes a binary search, and counting is spread over several
+// entries.
 func TestStartTimeCosts(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
@@ -168,7 +168,7 @@ func TestStartTimeCosts(t *testing.T) {
 	for _, repo := range []string{"b", "c", "d"} {
 		c.publish(repo, 1)
 	}
-	state := c.replicas[1].state // this one's cache holds next to nothing
+	state := c.replicas[1].state // this replica's cache is tiny
 	state.visits = 0
 	g := c.startingAt(c.now - 499)
 	if state.visits != 0 {
@@ -178,7 +178,7 @@ func TestStartTimeCosts(t *testing.T) {
 	if res.Items[0].Seq != 501 {
 		t.Errorf("it begins with %d", res.Items[0].Seq)
 	}
-	if most := 1 + 10 + packetsPerScan; state.visits > most { // the last packet, the halvings, a delivery
+	if most := 1 + 10 + packetsPerScan; state.visits > most { // the last packet, the binary search, one delivery
 		t.Errorf("its first delivery visits %d records, more than %d", state.visits, most)
 	}
 	c.settle(Settle{Group: g, Repo: []byte("a"), Token: res.Token, Through: 501})
@@ -187,7 +187,7 @@ func TestStartTimeCosts(t *testing.T) {
 		if res := c.do(func(e *EntryBuilder) { e.AddBackfill(g, 100) }); res.Worked > 100 {
 			t.Fatalf("an entry of 100 works on %d", res.Worked)
 		}
-		if entries == 2 { // in the midst of it
+		if entries == 2 { // during the backfill
 			c.publish("a", 1)
 			res := c.mustGrant(g, "a", 10)
 			c.settle(Settle{Group: g, Repo: []byte("a"), Token: res.Token, Through: res.Items[9].Seq})
@@ -209,8 +209,8 @@ func TestStartTimeCosts(t *testing.T) {
 	}
 }
 
-// TestStartTimeSurvivesARestore: a partition that goes on elsewhere from a copy, in the
-// midst of its backfill, finds and counts the rest as if nothing had been.
+// TestStartTimeSurvivesARestore checks that a partition restored in the middle of a backfill
+// indexes and counts the rest correctly.
 func TestStartTimeSurvivesARestore(t *testing.T) {
 	r, index, now := newReplica(t, Options{}), uint64(0), int64(1_700_000_000_000)
 	do := func(build func(*EntryBuilder)) *Results {

@@ -43,7 +43,7 @@ func (r *testReplica) apply(index uint64, data []byte) *Results {
 	return &r.eff.Results
 }
 
-// loadFilterStep learns a few of the ids that were there before a restart, between any two entries.
+// loadFilterStep loads a few of the ids from before a restart. It runs between any two entries.
 func (r *testReplica) loadFilterStep() {
 	if r.lesson == nil {
 		if r.lesson = r.m.Lesson(); r.lesson == nil {
@@ -60,7 +60,7 @@ func (r *testReplica) loadFilterStep() {
 	}
 }
 
-// entry builds one at a time.
+// entry builds an entry with the given log time.
 func entry(timeMs int64, build func(e *EntryBuilder)) []byte {
 	var e EntryBuilder
 	e.Reset(nil)
@@ -89,8 +89,8 @@ func publishOf(repo string, items ...*PublishItem) func(*EntryBuilder) {
 	}
 }
 
-// testCluster is a log with replicas that must stay the same, whatever they cache and
-// whenever they restart.
+// testCluster is a log with replicas that must stay identical, whatever they cache and whenever
+// they restart.
 type testCluster struct {
 	t        testing.TB
 	log      [][]byte // log[i] has index i+1
@@ -132,8 +132,8 @@ func (c *testCluster) payload(r *testReplica, ref Ref) string {
 	return string(b)
 }
 
-// compare holds the replicas against each other, byte by byte, without what is a
-// replica's own: the spill, how far it got, and the manifests that it has used up.
+// compare compares the replicas byte by byte, except for their local keys: the spill, the spilled
+// index and the manifests.
 func (c *testCluster) compare() {
 	c.t.Helper()
 	a, b := c.replicas[0].state.first(), c.replicas[1].state.first()

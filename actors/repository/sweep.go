@@ -1,11 +1,10 @@
 package repository
 
-// applySweep ends what is older than its retention, at most limit packets and limit
-// dead letters.
+// applySweep enforces retention. It ends at most limit packets and limit dead letters.
 func (m *Machine) applySweep(limit int) error {
 	from, until, over := int64(0), m.logTimeMs-int64(m.cfg.RetentionMs), m.overRetentionBytes()
 	if over {
-		from, until = m.stats.sweptMs, m.logTimeMs // the oldest go, whatever their age
+		from, until = m.stats.sweptMs, m.logTimeMs // end the oldest packets, whatever their age
 	}
 	list, err := m.listAgeRecords(from, until, limit)
 	if err != nil {
@@ -42,8 +41,9 @@ func (m *Machine) applySweep(limit int) error {
 	return m.sweepDead(limit)
 }
 
-// setSweepCursor notes where the next sweep by bytes goes on. Where nothing could end, as leased packets and the heads
-// of blocked lanes stay, it is behind those: they would hide all others for as long.
+// setSweepCursor stores where the next sweep by bytes starts. If this sweep could end nothing,
+// because the packets are leased or block their lanes, the next one starts after them. Otherwise
+// they would hide all other packets from the sweep.
 func (m *Machine) setSweepCursor(next int64, ended, through bool) {
 	switch {
 	case through || !m.overRetentionBytes():
@@ -56,17 +56,17 @@ func (m *Machine) setSweepCursor(next int64, ended, through bool) {
 	}
 }
 
-// maxSweptPerRepo is how many packets of one repository end at a time when bytes are
-// the reason: its oldest first, then the next repository's.
+// maxSweptPerRepo is how many packets of one repository a sweep by bytes ends before it turns to
+// the next repository.
 const maxSweptPerRepo = 64
 
-// overRetentionBytes says whether the partition keeps more than its retention allows.
+// overRetentionBytes reports whether the partition exceeds Config.RetentionBytes.
 func (m *Machine) overRetentionBytes() bool {
 	return m.cfg.RetentionBytes > 0 && m.stats.bytes > m.cfg.RetentionBytes
 }
 
-// sweepRepo ends at most limit of a repository's old packets, and puts it back into
-// the age index at the time of the oldest one that is left.
+// sweepRepo ends at most limit old packets of a repository. It then adds the repository to the age
+// index again, under the time of its oldest remaining packet.
 func (m *Machine) sweepRepo(r *repo, at int64, limit int) (ended int, err error) {
 	if m.overRetentionBytes() {
 		limit = min(limit, maxSweptPerRepo)
@@ -84,7 +84,7 @@ func (m *Machine) sweepRepo(r *repo, at int64, limit int) (ended int, err error)
 	if r.retainedPackets() > 0 {
 		r.ageIndexMs = oldest
 		if ended == limit {
-			r.ageIndexMs = at // the limit ended the walk: more may be due
+			r.ageIndexMs = at // stopped by the limit: more may be due
 		}
 		m.storeAgeRecord(r.ageIndexMs, appendBytes(m.vbuf[:0], r.id))
 	}
@@ -92,14 +92,14 @@ func (m *Machine) sweepRepo(r *repo, at int64, limit int) (ended int, err error)
 	return ended, nil
 }
 
-// sweepRank ends at most limit of a priority's oldest packets. It answers which
-// place in the age index the first one has that stays; now if there is none.
+// sweepRank ends at most limit of a priority's oldest packets. It returns the age index time for
+// the first remaining packet, or the log time if there is none.
 func (m *Machine) sweepRank(r *repo, rank Rank, limit int) (ended int, oldest int64, err error) {
 	s := &r.ranks[rank]
 	if s.count == 0 {
 		return 0, m.logTimeMs, nil
 	}
-	// Ending packets walks too: this walk has a window of its own.
+	// Ending a packet iterates over runs too, so this iterator needs its own cache.
 	w := runIterator{m: m, r: r, rank: rank, cache: &m.sweepRuns}
 	w.cache.reset(s.first)
 	for {
@@ -111,7 +111,7 @@ func (m *Machine) sweepRank(r *repo, rank Rank, limit int) (ended int, oldest in
 			if ended == limit {
 				return ended, m.logTimeMs, nil
 			}
-			s.first = x.packets[i].seq // nothing retained lies below it
+			s.first = x.packets[i].seq // no retained packet is below it
 			n, nextCheckMs, err := m.sweepPacket(r, rank, x, i, limit-ended)
 			if err != nil {
 				return ended, 0, err
@@ -124,10 +124,10 @@ func (m *Machine) sweepRank(r *repo, rank Rank, limit int) (ended int, oldest in
 	}
 }
 
-// sweepPacket ends the oldest packet of a priority if it is past its retention: a dead
-// letter of each group that has not settled it. If it stays, place is where in the
-// age index, so that it is looked at again. Redriven packets that wait before it end first, and count too: if there
-// are limit of them, the packet stays for the next sweep.
+// sweepPacket ends the oldest packet of a priority if it is past its retention. The packet becomes
+// a dead letter in each group that has not settled it. If it stays, nextCheckMs is its new time in
+// the age index. Redriven packets that wait before it end first and count towards limit. If they
+// use the limit up, the packet stays for the next sweep.
 func (m *Machine) sweepPacket(r *repo, rank Rank, x *run, i, limit int) (ended int, nextCheckMs int64, err error) {
 	if x.acceptedMs+int64(m.cfg.RetentionMs) > m.logTimeMs && !m.overRetentionBytes() {
 		return 0, x.acceptedMs, nil
@@ -156,14 +156,14 @@ func (m *Machine) sweepPacket(r *repo, rank Rank, x *run, i, limit int) (ended i
 			return 0, 0, err
 		}
 	}
-	if !asked { // and so nobody has dropped it
+	if !asked { // so no advanceCursor has deleted it
 		m.eff.Results.Dropped++
 		m.dropFirst(r, rank, x, &h.info)
 	}
 	return ended + 1, 0, nil
 }
 
-// sweepRedriven ends at most limit redriven packets that wait before a packet.
+// sweepRedriven ends at most limit redriven packets that wait before a sequence.
 func (m *Machine) sweepRedriven(r *repo, rank Rank, before Seq, limit int) (ended int, err error) {
 	for _, g := range m.groups {
 		l, err := m.loadLane(g, r)
@@ -187,8 +187,9 @@ func (m *Machine) sweepRedriven(r *repo, rank Rank, before Seq, limit int) (ende
 	return ended, nil
 }
 
-// sweepExemptionMs is exempt for a packet with all that was redriven before it. A lane
-// holds the first of that, or nothing of it.
+// sweepExemptionMs returns for how long any lane protects a packet, or a redriven packet before it,
+// from the sweep. It checks only each lane's first redriven packet: a lane that protects any of
+// them protects the first.
 func (m *Machine) sweepExemptionMs(r *repo, rank Rank, seq Seq) (forMs int64, err error) {
 	if forMs, err = m.longestExemption(r, rank, seq, m.retentionExemptionMs); forMs != 0 || err != nil {
 		return forMs, err
@@ -207,7 +208,7 @@ func (m *Machine) sweepExemptionMs(r *repo, rank Rank, seq Seq) (forMs int64, er
 		}
 		if len(list) > 0 && list[0].seq < seq {
 			forMs = max(forMs, l.exemptionMs(rank, list[0].seq))
-			if m.levelCorrected() && !m.overRetentionBytes() { // it may have been redriven once more, in its place
+			if m.levelCorrected() && !m.overRetentionBytes() { // a redrive in place may have restarted its retention
 				forMs = max(forMs, list[0].deadlineMs-m.logTimeMs)
 			}
 		}
@@ -215,7 +216,8 @@ func (m *Machine) sweepExemptionMs(r *repo, rank Rank, seq Seq) (forMs int64, er
 	return forMs, nil
 }
 
-// sweepInLane ends a packet in one lane, and below LevelCorrected all that was redriven before it was accepted.
+// sweepInLane ends a packet in one lane. Below LevelCorrected it also ends the redriven packets
+// before it.
 func (m *Machine) sweepInLane(g *group, r *repo, l *lane, rank Rank, h *storedPacket) error {
 	for l.redriven[rank] > 0 {
 		list, err := m.listRedriven(g, r, rank, l.cursors[rank], 1)

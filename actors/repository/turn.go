@@ -1,11 +1,11 @@
 package repository
 
-// priorityTurns is after how many grants the turns of a lane's priorities come round. Of
-// 21 that find all three waiting, 16 are of the high priority, 4 of the normal one and
-// 1 of the low one: the same shares as a group gives to its lanes.
+// priorityTurns is the length of the cycle in which a lane's priorities take turns. If all three
+// have packets, 16 of 21 grants are high, 4 normal and 1 low. A group shares its lanes among the
+// priorities in the same ratio.
 const priorityTurns = 21
 
-// preferredRank is the priority that a lane's turn is.
+// preferredRank returns the priority that is served first at a turn of the cycle.
 func preferredRank(turn byte) Rank {
 	switch {
 	case turn == priorityTurns-1:
@@ -16,10 +16,9 @@ func preferredRank(turn byte) Rank {
 	return RankHigh
 }
 
-// rankOrder are the lane's priorities in the order in which a grant looks for packets, and
-// whether several have any. In turn, the one whose turn it is comes before the others:
-// else a repository that always has packets of a high priority would never get to its
-// low ones.
+// rankOrder returns the order in which a grant tries the lane's priorities, and whether more than
+// one has packets. With inTurn, the current turn's priority is first. Otherwise a repository that
+// always has high-priority packets would starve its low ones.
 func (l *lane) rankOrder(r *repo, inTurn bool) (order [Ranks]Rank, mixed bool) {
 	order, waiting := [Ranks]Rank{RankHigh, RankNormal, RankLow}, 0
 	for _, rank := range order {
@@ -35,7 +34,7 @@ func (l *lane) rankOrder(r *repo, inTurn bool) (order [Ranks]Rank, mixed bool) {
 	return order, mixed
 }
 
-// advanceTurn counts a grant. One that needed no turn begins them anew.
+// advanceTurn counts a grant. A grant that was not in turn restarts the cycle.
 func (l *lane) advanceTurn(inTurn bool) {
 	if !inTurn {
 		l.priorityTurn = 0

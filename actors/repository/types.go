@@ -8,22 +8,22 @@ import (
 // RepoID is a repository's name: the ordering key, 1 to 512 bytes of UTF-8.
 type RepoID string
 
-// Seq is a packet's number in its repository: from 1, without gaps, over all
-// priorities.
+// Seq is a packet's sequence in its repository. Sequences start at 1, are shared by all priorities,
+// and have no gaps.
 type Seq uint64
 
 // PartitionID is a hash range of repositories, from 0.
 type PartitionID uint16
 
-// GroupID is a consumer group's number, given by the cluster and never used again.
+// GroupID identifies a consumer group. The cluster assigns it and never reuses it.
 type GroupID uint32
 
-// Token is a lease's fencing token: the raft index of the entry that granted it.
-// Within a repository and group it only grows; it means nothing without them.
+// Token is a lease's fencing token: the raft index of the entry that granted the lease. It
+// increases within a lane, and has no meaning across lanes.
 type Token uint64
 
-// Rank is a priority in the order of service: the lower, the sooner. The public
-// enum cannot be that order, because its zero value is NORMAL.
+// Rank is a priority in the order of service: a lower rank is served first. The public enum cannot
+// have that order, because its zero value is NORMAL.
 type Rank uint8
 
 // The ranks, and how many there are.
@@ -34,8 +34,8 @@ const (
 	Ranks = 3
 )
 
-// RankOf maps the public enum (NORMAL 0, HIGH 1, LOW 2) to a rank. What is out
-// of range was refused before.
+// RankOf maps the public enum (NORMAL 0, HIGH 1, LOW 2) to a rank. The API refuses other values
+// earlier.
 func RankOf(priority uint8) Rank {
 	switch priority {
 	case 1:
@@ -46,7 +46,7 @@ func RankOf(priority uint8) Rank {
 	return RankNormal
 }
 
-// Priority is the public enum's value.
+// Priority returns the public enum's value.
 func (r Rank) Priority() uint8 {
 	switch r {
 	case RankHigh:
@@ -57,7 +57,7 @@ func (r Rank) Priority() uint8 {
 	return 0
 }
 
-// String is the priority's name in metrics and logs.
+// String returns the priority's name in metrics and logs.
 func (r Rank) String() string {
 	switch r {
 	case RankHigh:
@@ -79,11 +79,11 @@ const (
 	ReasonExpired   Reason = 2 // its time to live passed
 	ReasonRejected  Reason = 3 // a worker settled it as dead
 	ReasonRetention Reason = 4 // older than the retention, and not settled
-	ReasonPoison    Reason = 5 // failed max_attempts times, and no worker lived to say so
+	ReasonPoison    Reason = 5 // failed max_attempts times, each time by lease expiry
 	ReasonParked    Reason = 6 // waited behind a dead letter in a group that parks
 )
 
-// String is the reason as the API names it.
+// String returns the reason's name in the API.
 func (r Reason) String() string {
 	switch r {
 	case ReasonAttempts:
@@ -102,7 +102,7 @@ func (r Reason) String() string {
 	return fmt.Sprintf("reason(%d)", uint8(r))
 }
 
-// ReasonOf is the reason that the API names so; 0: there is none.
+// ReasonOf returns the reason with this API name, or 0 if there is none.
 func ReasonOf(name string) Reason {
 	for r := ReasonAttempts; r <= ReasonParked; r++ {
 		if r.String() == name {
@@ -112,14 +112,14 @@ func ReasonOf(name string) Reason {
 	return 0
 }
 
-// Ref says where a packet's bytes lie: in the raft log at (Index, Offset), or,
-// once that prefix is truncated, in the spill of the run that began at Base.
+// Ref locates a packet's payload: in the raft log at (Index, Offset) or, after that entry is
+// truncated, in the spill record of the run that starts at Base.
 type Ref struct {
 	Index  uint64 // raft index of the entry
-	Base   uint32 // offset in the entry at which the packet's run began
-	Offset uint32 // offset in the entry at which the packet's bytes begin
-	Length uint32 // of the packet's protobuf bytes
-	CRC    uint32 // CRC-32C of these bytes
+	Base   uint32 // offset in the entry at which the packet's run starts
+	Offset uint32 // offset in the entry at which the payload starts
+	Length uint32 // of the payload
+	CRC    uint32 // CRC-32C of the payload
 }
 
 func (x *Ref) append(b []byte) []byte {
@@ -135,24 +135,24 @@ func (x *Ref) decode(d *decoder) {
 	x.CRC = d.uint32()
 }
 
-// Reader is the partition's applied state, read-only. Implementations return
-// values that stay valid until their next call only.
+// Reader gives read-only access to the partition's applied state. A returned value is valid only
+// until the next call.
 type Reader interface {
 	// Get returns the value of key, and whether there is one.
 	Get(key []byte) (value []byte, ok bool, err error)
-	// Scan visits the keys of [lower, upper) in order until visit answers false.
-	// visit must not keep its arguments, nor call the Reader.
+	// Scan visits the keys in [lower, upper) in order until visit returns false. visit must not
+	// keep its arguments or call the Reader.
 	Scan(lower, upper []byte, visit func(key, value []byte) bool) error
 }
 
-// NearReader is a Reader that can do better for many reads in a row, best of ascending
-// keys: with what Near returns, until done is called.
+// NearReader is a Reader with a faster path for many consecutive reads, ideally of ascending keys.
+// Use the Reader that Near returns, then call done.
 type NearReader interface {
 	Reader
 	Near() (near Reader, done func())
 }
 
-// CorruptError is a record that does not decode: found, named, never served.
+// CorruptError reports a record that cannot be decoded. Such a record is never served.
 type CorruptError struct {
 	Key  []byte
 	What string

@@ -8,35 +8,35 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Whole is all of something in hundredths of a percent.
+// Whole is 100 % in hundredths of a percent.
 const Whole = 10_000
 
-// Variant is the part of a group's repositories that goes to workers of its own. Who
-// gets a lane is the leader's business, and no promise hangs on it. What a repository's
-// packets decide about it is state, so that it outlives a leader: see Machine.matches.
+// Variant sends a share of a group's repositories to separate workers. The leader decides which
+// worker gets a lane, and no delivery guarantee depends on that. Only metadata matches are
+// replicated, so that they survive a change of leader: see lane.matchesVariant.
 type Variant struct {
-	// Name of the workers; empty: the group has no variant.
+	// Name is the variant name that the workers announce; empty: the group has no variant.
 	Name string
 	// Share of the repositories, in hundredths of a percent.
 	Share uint64
-	// MatchName and MatchValue are metadata: a repository is the variant's from the
-	// first packet on that has it. An empty name is in no packet.
+	// MatchName and MatchValue are a metadata pair. A repository belongs to the variant from its
+	// first packet with that pair on. An empty name matches nothing.
 	MatchName, MatchValue string
-	// MaxFailures among the last settlements, in hundredths of a percent; 0: any number.
+	// MaxFailures is the allowed share of failures among recent settlements, in hundredths of a
+	// percent; 0: no limit.
 	MaxFailures uint64
-	// Stopped says why the variant gets nothing any more; empty: it does.
+	// Stopped is the reason why the variant gets no more repositories; empty: it is active.
 	Stopped string
-	// Epoch changes with the name and what is matched: what matched in an earlier one
-	// does not count.
+	// Epoch changes with the name or the metadata pair. Matches from an earlier epoch do not count.
 	Epoch uint64
-	// Run changes with any of the settings: each is another try.
+	// Run changes with any setting, which starts a new trial of the variant.
 	Run uint64
 }
 
-// variantSection begins the variant in a group's settings. It is stored.
+// variantSection tags the variant in a group's settings. The number is stored.
 const variantSection = 30
 
-// appendVariant adds the variant, if there is or was one.
+// appendVariant encodes the variant, if the group has or had one.
 func (c *GroupConfig) appendVariant(b []byte) []byte {
 	v := &c.Variant
 	if *v == (Variant{}) {
@@ -63,7 +63,7 @@ func (c *GroupConfig) decodeVariant(d *decoder) error {
 	return nil
 }
 
-// matchesPacket says whether a packet matchesPacket the metadata that makes its repository the variant's.
+// matchesPacket reports whether a payload has the variant's metadata pair.
 func (v *Variant) matchesPacket(raw []byte) (found bool) {
 	var p wire.Packet
 	if p.Parse(raw) != nil {
@@ -71,14 +71,14 @@ func (v *Variant) matchesPacket(raw []byte) (found bool) {
 	}
 	p.EachMetadata(func(name, value []byte) bool {
 		if string(name) == v.MatchName {
-			found = string(value) == v.MatchValue // the last one counts
+			found = string(value) == v.MatchValue // the last occurrence counts
 		}
 		return true
 	})
 	return found
 }
 
-// matchVariants notes the groups whose variant a packet that was accepted asks for.
+// matchVariants notes the groups whose variant an accepted packet matches.
 func (b *repoPublish) matchVariants(raw []byte) {
 	for _, g := range b.m.publishGroups.withVariantMatch {
 		if !slices.Contains(b.matched, g) && g.cfg.Variant.matchesPacket(raw) {
@@ -87,7 +87,7 @@ func (b *repoPublish) matchVariants(raw []byte) {
 	}
 }
 
-// markMatchedLanes has the lanes of those groups remember it.
+// markMatchedLanes records those matches in the groups' lanes.
 func (b *repoPublish) markMatchedLanes() error {
 	for _, g := range b.matched {
 		l, err := b.m.loadLane(g, b.r)
@@ -98,7 +98,7 @@ func (b *repoPublish) markMatchedLanes() error {
 			continue
 		}
 		l.matchedEpoch, l.dirty = g.cfg.Variant.Epoch, true
-		for rank, at := range l.readyIndexMs { // it keeps its place, and is another one's now
+		for rank, at := range l.readyIndexMs { // the lane keeps its index time, but the leader must give it to other workers
 			if at != 0 {
 				b.m.emitLaneEvent(g, b.r, l, Rank(rank), at)
 			}
@@ -107,7 +107,7 @@ func (b *repoPublish) markMatchedLanes() error {
 	return nil
 }
 
-// Matched says whether a packet of the repository asked for the group's variant.
+// Matched reports whether a packet of the repository has matched the group's variant.
 func (m *Machine) Matched(id GroupID, repo []byte) (bool, error) {
 	g := m.group(id)
 	if g == nil {
@@ -122,8 +122,7 @@ func (m *Machine) Matched(id GroupID, repo []byte) (bool, error) {
 	return err == nil && l.matchesVariant(g), err
 }
 
-// matchesVariant says whether a packet of the lane has asked for what the group's variant is
-// now.
+// matchesVariant reports whether a packet of the lane has matched the variant's current epoch.
 func (l *lane) matchesVariant(g *group) bool {
 	return l.matchedEpoch != 0 && l.matchedEpoch == g.cfg.Variant.Epoch
 }

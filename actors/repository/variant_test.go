@@ -20,8 +20,8 @@ func canary(g *GroupConfig) {
 	g.Variant = Variant{Name: "canary", MatchName: "tag", MatchValue: "canary", Epoch: 1}
 }
 
-// A repository is the variant's from the first packet on that asks for it, whatever
-// comes and is settled after that, and until the variant is another one.
+// A repository belongs to the variant from its first matching packet on, whatever is published and
+// settled later, until the variant changes.
 func TestPacketAsksForTheVariant(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, canary, nil))
@@ -51,7 +51,7 @@ func TestPacketAsksForTheVariant(t *testing.T) {
 	}
 }
 
-// The first packet of a repository finds its lane without a record.
+// A repository's first packet matches while its lane has no record yet.
 func TestFirstPacketAsksForTheVariant(t *testing.T) {
 	for name, start := range map[string]Start{"earliest": StartEarliest, "latest": StartLatest, "since 1970": StartTime} {
 		c := newCluster(t)

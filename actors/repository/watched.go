@@ -1,16 +1,16 @@
 package repository
 
-// LaneKey is the key of a group's lane of a repository, for who waits for what becomes
-// of a packet. The result is new memory.
+// LaneKey returns the key of a lane, in new memory. Callers that wait for a packet's outcome
+// compare it with the keys from [Effects.Watched].
 func (m *Machine) LaneKey(g GroupID, repo []byte) []byte { return cloneKey(m.keyLane(g, string(repo))) }
 
-// DeadKey is the key of a packet's dead letter, likewise.
+// DeadKey returns the key of a packet's dead letter, in new memory, for the same purpose.
 func (m *Machine) DeadKey(g GroupID, repo []byte, seq Seq) []byte {
 	return cloneKey(m.keyDead(g, string(repo), seq))
 }
 
-// Watched visits the keys of the lanes and dead letters that e writes or deletes; with
-// a lane, how far it is settled then. visit must not keep its arguments.
+// Watched visits the keys of the lanes and dead letters that e writes or deletes. For a lane it
+// also passes the new cursors. visit must not keep its arguments.
 func (e *Effects) Watched(visit func(key []byte, cursors [Ranks]Seq, dead bool)) {
 	for i := range e.ops {
 		x := &e.ops[i]

@@ -5,35 +5,34 @@ import (
 	"sort"
 )
 
-// runCache is what memory holds of the runs in front of a lane, of one priority:
-// every retained run whose last number is in [from, to], and when open every one
-// at or above from. A lane that is served keeps its windows, and what is published
-// joins an open one: workers that keep up never read the state. It mirrors the
-// state and decides nothing, so it may be dropped between any two looks.
+// runCache holds the next runs of one lane and priority: every retained run whose last sequence is
+// in [from, to] or, if complete is set, at or above from. Newly published runs are added to a
+// complete cache, so workers that keep up cause no state reads. The cache only mirrors the state,
+// and may be dropped between any two iterations.
 type runCache struct {
 	runs     []run
 	from, to Seq
 	complete bool
-	packets  int // in runs
+	packets  int // total of all runs
 }
 
 const (
-	packetsPerScan   = 64  // packets that one scan reads, if there are as many
-	maxCachedPackets = 256 // packets beyond which a window takes no more runs
-	cachedPacketCost = 48  // bytes of memory for a packet, its share of the run included
+	packetsPerScan   = 64  // a scan stops once it has read this many
+	maxCachedPackets = 256 // a cache with this many takes no more runs
+	cachedPacketCost = 48  // bytes of memory per packet, including its share of the run
 )
 
 func (w *runCache) reset(from Seq) {
 	*w = runCache{runs: w.runs[:0], from: from, to: from - 1}
 }
 
-// covers says whether a walk from a number on may begin in the window, or right
-// behind it.
+// covers reports whether an iteration from a sequence can use the cache: it starts inside the
+// cached range or directly after it.
 func (w *runCache) covers(from Seq) bool {
 	return from >= w.from && (w.complete || from <= w.to+1)
 }
 
-// grow is room for one more run, with the memory of one that was there before.
+// grow appends one run and returns it. It reuses the memory of an earlier run if possible.
 func (w *runCache) grow() *run {
 	if len(w.runs) < cap(w.runs) {
 		w.runs = w.runs[:len(w.runs)+1]
@@ -43,18 +42,19 @@ func (w *runCache) grow() *run {
 	return &w.runs[len(w.runs)-1]
 }
 
-// trim forgets the runs that end at or below a cursor.
+// trim drops the runs that end at or below a cursor.
 func (w *runCache) trim(cursor Seq) {
 	for len(w.runs) > 0 && w.runs[0].last() <= cursor {
 		w.packets -= len(w.runs[0].packets)
-		w.runs[0] = run{} // its items may be another window's too
+		w.runs[0] = run{} // another cache may share its packets, so they must not be reused
 		w.runs = w.runs[1:]
 	}
 	w.from = max(w.from, cursor+1)
 	w.to = max(w.to, cursor)
 }
 
-// addPublished adds a run that was published now to an open window.
+// addPublished appends a newly published run if the cache is complete. A full cache becomes
+// incomplete instead.
 func (w *runCache) addPublished(x run) {
 	if !w.complete {
 		return
@@ -67,19 +67,19 @@ func (w *runCache) addPublished(x run) {
 	w.packets += len(x.packets)
 }
 
-// runIterator goes over the runs of a priority in order. There is one walk at a time,
-// but for the sweep's; what happens between two steps may drop what lies behind.
+// runIterator visits the runs of one priority in order. Only one may be in use at a time, apart
+// from the sweep's. Between two steps the caller may delete runs that were already visited.
 type runIterator struct {
 	m     *Machine
 	r     *repo
 	rank  Rank
 	cache *runCache
-	lane  *lane // whose window it is; nil: a window for this walk only
+	lane  *lane // owns the cache; nil: the cache is a scratch cache
 	at    int
 }
 
-// iterateRuns begins at the run that holds the number, or at the next one. l is the lane
-// that it is for, or nil.
+// iterateRuns starts at the run that holds from, or else at the next run. It uses the run cache of
+// lane l if it can; l may be nil.
 func (m *Machine) iterateRuns(r *repo, l *lane, rank Rank, from Seq) runIterator {
 	w := runIterator{m: m, r: r, rank: rank, cache: &m.scratchRuns}
 	if l != nil && l.cachesRuns {
@@ -100,13 +100,14 @@ func (m *Machine) iterateRuns(r *repo, l *lane, rank Rank, from Seq) runIterator
 	return w
 }
 
-// search finds the run that holds a number, or the next one.
+// search returns the index of the run that holds from, or else of the next run.
 func (w *runCache) search(from Seq) int {
 	return sort.Search(len(w.runs), func(i int) bool { return w.runs[i].last() >= from })
 }
 
-// runOwner names the runs that the spare window mirrors; r is nil if they are not known, or may have changed. Commands
-// that end packets one by one walk over the same run for each of them, and it may have thousands.
+// runOwner identifies the runs in Machine.scratchRuns. r is nil if they are unknown or may have
+// changed. Reusing them matters for commands that end packets one by one: they visit the same run
+// for each packet, and it may have thousands.
 type runOwner struct {
 	r    *repo
 	rank Rank
@@ -114,7 +115,8 @@ type runOwner struct {
 
 func (x *runOwner) is(r *repo, rank Rank) bool { return x.r == r && x.rank == rank }
 
-// resetScratch begins the spare window anew. Only within an entry is it known what changes the runs meanwhile.
+// resetScratch empties the scratch cache. Its owner is recorded only during an entry, because only
+// then are all changes to the runs tracked.
 func (w *runIterator) resetScratch(from Seq) {
 	m := w.m
 	m.scratchRuns.reset(from)
@@ -124,16 +126,15 @@ func (w *runIterator) resetScratch(from Seq) {
 	}
 }
 
-// invalidateScratch has the spare window no longer mirror what lies at or below a number, because a run that ends there
-// changed.
+// invalidateScratch invalidates the scratch cache up to the sequence last, because the run that
+// ends there has changed.
 func (m *Machine) invalidateScratch(r *repo, rank Rank, last Seq) {
 	if m.scratchOwner.is(r, rank) {
 		m.scratchRuns.from = max(m.scratchRuns.from, last+1)
 	}
 }
 
-// next is the next run, or nil at the end. It is valid until the next call, and
-// never to be changed.
+// next returns the next run, or nil at the end. The run is read-only and valid until the next call.
 func (w *runIterator) next() (*run, error) {
 	for w.at == len(w.cache.runs) {
 		if w.cache.complete {
@@ -143,7 +144,7 @@ func (w *runIterator) next() (*run, error) {
 		case w.lane == nil:
 			w.cache.reset(from)
 			w.at = 0
-		case w.cache.packets >= maxCachedPackets: // the rest is read beside it
+		case w.cache.packets >= maxCachedPackets: // the lane's cache is full: continue in the scratch cache
 			w.cache, w.lane, w.at = &w.m.scratchRuns, nil, 0
 			w.resetScratch(from)
 		}
@@ -159,7 +160,7 @@ func (w *runIterator) next() (*run, error) {
 	return &w.cache.runs[w.at-1], nil
 }
 
-// fillRunCache adds the runs behind a window to it, some at a time.
+// fillRunCache appends the next few runs above w.to to w.
 func (m *Machine) fillRunCache(w *runCache, r *repo, rank Rank) error {
 	if before := w.packets; r.inline.n > 0 {
 		if err := r.inline.appendToCache(w, rank); err != nil {
@@ -178,7 +179,7 @@ func (m *Machine) fillRunCache(w *runCache, r *repo, rank Rank) error {
 	}
 	m.setRunBounds(r.id, rank, w.to+1)
 	before, want, full := *w, w.packets+packetsPerScan, false
-	last := r.ranks[rank].last // what lies behind it is another lane's: no look at that
+	last := r.ranks[rank].last // stop there, before the scan steps into another repository's keys
 	var failed error
 	err := m.scan(m.lower, m.upper, func(k, v []byte) bool {
 		x := w.grow()
@@ -195,15 +196,15 @@ func (m *Machine) fillRunCache(w *runCache, r *repo, rank Rank) error {
 		err = failed
 	}
 	if err != nil {
-		*w = before // as if it had not been tried
+		*w = before // leave the cache unchanged
 		return err
 	}
 	w.complete = !full
 	return nil
 }
 
-// readSingleRun is read for a lane that got all that waits in it at once, as most do that waited long:
-// that is one run, whose key is known. It is for looks between entries, and answers whether it was so.
+// readSingleRun tries a point read instead of a scan, and reports whether that sufficed. Most lanes
+// that have waited long have only one run, whose key is known. It works only between entries.
 func (m *Machine) readSingleRun(w *runCache, r *repo, rank Rank) (bool, error) {
 	s, from := &r.ranks[rank], w.to+1
 	if m.eff != nil || w.packets > 0 || s.count == 0 || s.count > packetsPerScan || from > s.last {
@@ -227,15 +228,16 @@ func (m *Machine) readSingleRun(w *runCache, r *repo, rank Rank) (bool, error) {
 	return true, nil
 }
 
-// setRunBounds has m.lower and m.upper bound the runs that a walk from a number on reads.
+// setRunBounds sets m.lower and m.upper to the key range of a priority's runs from the sequence
+// from on.
 func (m *Machine) setRunBounds(repo string, rank Rank, from Seq) {
 	m.lower = append(m.lower[:0], m.keyRun(repo, rank, from)...)
 	m.upper = append(m.upper[:0], m.lower[:len(m.lower)-8]...)
 	m.upper[len(m.upper)-1]++ // the next rank
 }
 
-// dropRunCaches forgets what memory holds of a priority, because a run changed in
-// its midst.
+// dropRunCaches drops all lanes' run caches of a priority, after packets were removed from the
+// middle of a run.
 func (m *Machine) dropRunCaches(r *repo, rank Rank) {
 	for i := range r.lanes {
 		m.dropRunCache(r, r.lanes[i].lane, rank)
@@ -249,21 +251,21 @@ func (m *Machine) dropRunCache(r *repo, l *lane, rank Rank) {
 	}
 }
 
-// storedPacket is a packet with the run that it lies in.
+// storedPacket is a published or redriven packet, with the data of its run.
 type storedPacket struct {
 	info        runPacket
 	ref         Ref
 	acceptedMs  int64
-	redriveOf   Seq   // of a redriven packet: the dead letter that it was
-	earlierSeqs []Seq // and what it was before that
+	redriveOf   Seq   // the dead letter that it was redriven from; 0: never redriven
+	earlierSeqs []Seq // its sequences before redriveOf, newest first
 }
 
 func (x *run) packet(i int) storedPacket {
 	return storedPacket{info: x.packets[i], ref: x.ref(i), acceptedMs: x.acceptedMs}
 }
 
-// packetAfter is the first packet of a priority above seq; its seq is 0 if there is
-// none.
+// packetAfter returns the first published packet of a priority above seq. Its sequence is 0 if
+// there is none.
 func (m *Machine) packetAfter(r *repo, l *lane, rank Rank, seq Seq) (h storedPacket, err error) {
 	w := m.iterateRuns(r, l, rank, seq+1)
 	x, err := w.next()

@@ -2,7 +2,7 @@ package repository
 
 import "testing"
 
-// A closed window has unread packets behind it, which a new run must not overtake.
+// An incomplete run cache has unread packets after it, which a new run must not overtake.
 func TestWindowTakesRunsOnlyWhileOpen(t *testing.T) {
 	w := runCache{from: 1, complete: true}
 	join := func(seq Seq) { w.addPublished(run{packets: []runPacket{{seq: seq}}}) }

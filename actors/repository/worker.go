@@ -2,10 +2,11 @@ package repository
 
 import "cmp"
 
-// Worker is how a worker describes itself. Grants and lanes share one by pointer, and never change it.
+// Worker is a worker's self-reported name and version. Grants and lanes share one by pointer, and
+// never change it.
 type Worker struct{ Name, Version string }
 
-// Size is the length of both texts, in bytes; 0 for nil.
+// Size returns the total length of both strings in bytes, or 0 for nil.
 func (w *Worker) Size() int {
 	if w == nil {
 		return 0
@@ -17,8 +18,9 @@ func (w *Worker) append(b []byte) []byte { return appendBytes(appendBytes(b, w.N
 
 func (d *decoder) worker() Worker { return Worker{Name: string(d.bytes()), Version: string(d.bytes())} }
 
-// decodeGrantWorker reads the worker at the end of a grant. Below [Level7] it returns nil, as older builds ignore these bytes.
-// Consecutive grants are usually for the same worker, and then nothing is allocated.
+// decodeGrantWorker reads the worker at the end of a grant. Below [Level7] it returns nil, because
+// older builds ignore these bytes. Consecutive grants are usually for the same worker, and then
+// nothing is allocated.
 func (m *Machine) decodeGrantWorker(d *decoder) *Worker {
 	if !m.level7() {
 		return nil
@@ -33,7 +35,8 @@ func (m *Machine) decodeGrantWorker(d *decoder) *Worker {
 	return m.lastWorker
 }
 
-// leaseholder is the worker of the lane's lease. One without a name is known by its session.
+// leaseholder returns the worker that holds the lane's lease. A worker without a name gets its
+// session's name.
 func (l *lane) leaseholder() Worker {
 	if l.worker == nil {
 		return Worker{Name: l.session}

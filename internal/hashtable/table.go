@@ -1,10 +1,11 @@
-// Package hashtable finds objects by the hash of their name.
+// Package hashtable finds objects by the hash of their name, with fewer CPU cache misses than a Go
+// map. Open table.go first.
 //
-// Where there are very many, whatever belongs to one of them is far from the processor,
-// and each place that has to be looked at takes as long as a hundred steps of a program.
-// A map looks at four, one after the other: its directory, the table, the group, and the
-// name. A Table has the hashes side by side. Most that are not there cost one look, and
-// who knows which one comes next can ask for it ahead.
+// With very many objects, each memory access of a lookup misses the CPU caches and takes as long as
+// a hundred instructions. A map makes up to four dependent accesses: its directory, the table, the
+// group and the key's bytes. A Table keeps hashes and pointers in one array, with linear probing. A
+// lookup of a missing name usually takes one access, which the caller can prefetch, and Delete
+// needs neither the name nor a new hash.
 package hashtable
 
 import (
@@ -17,25 +18,25 @@ import (
 
 var seed = maphash.MakeSeed()
 
-// Hash is the hash of a name, another one in each process.
+// Hash returns the hash of a name. The seed differs in each process.
 func Hash(name []byte) uint64 { return maphash.Bytes(seed, name) }
 
-// HashString is Hash.
+// HashString is Hash for a string.
 func HashString(name string) uint64 { return maphash.String(seed, name) }
 
-// Table has objects by the hashes of their names. Whether a name is the right one, who
-// uses it must see. An empty one is ready for use. Its methods must not be called at the
-// same time. Now and then a Put takes as long as thousands: see Large.
+// Table stores pointers by the hashes of their names. It does not store the names: the caller
+// compares them. The zero value is ready for use. A Table is not safe for concurrent use. A Put
+// that grows the table moves all values; [Large] shortens that pause.
 //
-// The hashes must be those of Hash, or as hard to foresee: whoever could choose names with
-// the same one would have each look go through all of them.
+// The hashes must come from Hash or be equally unpredictable. A client that could choose colliding
+// names would make every lookup visit all of them.
 type Table[T any] struct {
-	slots []tableSlot[T] // a power of two of them, half of them free at least
+	slots []tableSlot[T] // the length is a power of two, and at least half are free
 	used  int
-	shift int // what is left of a hash is its home
+	shift int // hash >> shift is the home index
 }
 
-// tableSlot is free without a value.
+// tableSlot is free if value is nil.
 type tableSlot[T any] struct {
 	hash  uint64
 	value *T
@@ -43,10 +44,10 @@ type tableSlot[T any] struct {
 
 const minSlots = 8
 
-// Len is how many values there are.
+// Len returns the number of values.
 func (t *Table[T]) Len() int { return t.used }
 
-// Find returns the value with this hash for which is answers true, or nil.
+// Find returns the value with this hash for which matches returns true, or nil.
 func (t *Table[T]) Find(hash uint64, matches func(*T) bool) *T {
 	if t.used == 0 {
 		return nil
@@ -59,7 +60,7 @@ func (t *Table[T]) Find(hash uint64, matches func(*T) bool) *T {
 	return nil
 }
 
-// Put adds a value. That there is none of its name yet, the caller has seen to.
+// Put adds a value. The caller must ensure that no value has the same name.
 func (t *Table[T]) Put(hash uint64, v *T) {
 	if 2*(t.used+1) > len(t.slots) {
 		t.grow()
@@ -87,7 +88,7 @@ func (t *Table[T]) grow() {
 	}
 }
 
-// Delete removes a value that was put there with this hash, and says whether it was there.
+// Delete removes a value that was added with this hash, and reports whether it was present.
 func (t *Table[T]) Delete(hash uint64, v *T) bool {
 	if t.used == 0 {
 		return false
@@ -100,7 +101,7 @@ func (t *Table[T]) Delete(hash uint64, v *T) bool {
 		gap = t.nextIndex(gap)
 	}
 	t.used--
-	// Whoever had to go on past the gap moves up, so that it is found without it.
+	// Shift later values of the probe sequence back into the gap, so that no tombstone is needed.
 	for at := t.nextIndex(gap); t.slots[at].value != nil; at = t.nextIndex(at) {
 		if past := at - t.homeIndex(t.slots[at].hash); past&(len(t.slots)-1) >= (at-gap)&(len(t.slots)-1) {
 			t.slots[gap], gap = t.slots[at], at
@@ -110,11 +111,11 @@ func (t *Table[T]) Delete(hash uint64, v *T) bool {
 	return true
 }
 
-// All visits each value. The one at hand may be deleted; then one of the others may be left
-// out, and none comes twice. Nothing may be put meanwhile.
+// All visits each value. The loop may delete the current value, but another value may then be
+// skipped. The loop must not call Put.
 func (t *Table[T]) All() iter.Seq[*T] {
 	return func(yield func(*T) bool) {
-		// From the end on, because who moves up into a gap comes from behind it.
+		// Iterate backwards, because Delete fills a gap from higher indexes.
 		for at := len(t.slots) - 1; at >= 0; at-- {
 			if v := t.slots[at].value; v != nil && !yield(v) {
 				return
@@ -123,14 +124,14 @@ func (t *Table[T]) All() iter.Seq[*T] {
 	}
 }
 
-// Prefetch has fetched from memory what Find looks at first.
+// Prefetch prefetches the slot that Find reads first for this hash.
 func (t *Table[T]) Prefetch(hash uint64) {
 	if t.used > 0 {
 		prefetch.Object(&t.slots[t.homeIndex(hash)])
 	}
 }
 
-// homeIndex is where a hash belongs, by its upper bits.
+// homeIndex returns where probing for a hash starts. It uses the hash's upper bits.
 func (t *Table[T]) homeIndex(hash uint64) int { return int(hash >> t.shift) }
 
 func (t *Table[T]) nextIndex(at int) int { return (at + 1) & (len(t.slots) - 1) }

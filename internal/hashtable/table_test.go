@@ -12,10 +12,10 @@ import (
 
 type namedValue struct{ name string }
 
-// hashOf has few different hashes, so that many names share one, and few homes.
+// hashOf returns few distinct hashes, so that many names collide.
 func hashOf(name string) uint64 { return uint64(len(name)) << 61 }
 
-// anyTable is what Table and Large do.
+// anyTable is the common interface of Table and Large.
 type anyTable interface {
 	Len() int
 	Find(hash uint64, is func(*namedValue) bool) *namedValue
@@ -28,7 +28,7 @@ func find(t anyTable, name string) *namedValue {
 	return t.Find(hashOf(name), func(v *namedValue) bool { return v.name == name })
 }
 
-// It does what a map does, whatever share their hashes.
+// A table behaves like a map, even with colliding hashes.
 func TestTableIsAMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var table anyTable = &hashtable.Table[namedValue]{}
@@ -86,7 +86,7 @@ func TestHashIsThatOfTheText(t *testing.T) {
 	}
 }
 
-// Who deletes what it is at visits nothing twice, and most of the rest.
+// A loop that deletes the current value visits no value twice, and visits most of them.
 func TestDeleteWhileVisiting(t *testing.T) {
 	const n = 1000
 	var table hashtable.Table[namedValue]

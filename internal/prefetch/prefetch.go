@@ -1,51 +1,51 @@
-// Package prefetch has memory fetched before it is used.
+// Package prefetch loads memory into the CPU caches before it is used. The API is in prefetch.go.
 //
-// A node and a client handle packets of thousands of repositories in turn, so that
-// what belongs to the next one is seldom in the processor's caches. To wait for it
-// takes 150 ns and more on a machine whose caches others use too: as long as
-// everything else that is done for a packet at that place. Who handles a batch
-// knows what comes next, and asks for it a few packets ahead.
+// A node or client alternates between the packets of thousands of repositories, so the next
+// repository's data is seldom cached. A cache miss takes 150 ns or more on a machine with shared
+// caches, as long as all other work for a packet at that stage. Code that processes a batch knows
+// which data it needs next, and prefetches it a few packets ahead.
 //
-// What is asked for is neither read nor changed, as the race detector sees it too; a
-// pointer that is of no use costs a nanosecond. Where there is no instruction for
-// it, the functions do nothing.
+// A prefetch is neither a read nor a write, also for the race detector. Prefetching a useless
+// address costs a nanosecond. On architectures other than amd64 and arm64 the functions do nothing.
 package prefetch
 
 import "unsafe"
 
 const (
-	// lineBytes is the size of a cache lineBytes, in bytes, of nearly all processors.
+	// lineBytes is the size of a cache line on nearly all processors.
 	lineBytes = 64
-	// maxLines is how many lines are asked for at once: behind them, what is read in order
-	// is fetched by the processor itself.
+	// maxLines limits the cache lines of one call. Beyond that, the processor's own prefetcher
+	// follows sequential reads.
 	maxLines = 32
 )
 
-// Object asks for all of *p, if p is not nil.
+// Object prefetches *p, up to 2 KiB. p may be nil.
 func Object[T any](p *T) {
 	if p != nil {
 		prefetchRange(unsafe.Pointer(p), unsafe.Sizeof(*p))
 	}
 }
 
-// Slice asks for what s has, at its beginning at least.
+// Slice prefetches the elements of s, up to 2 KiB.
 func Slice[T any](s []T) {
 	if len(s) > 0 {
 		prefetchRange(unsafe.Pointer(&s[0]), unsafe.Sizeof(s[0])*uintptr(len(s)))
 	}
 }
 
-// String asks for the text of s, at its beginning at least.
+// String prefetches the bytes of s, up to 2 KiB.
 func String(s string) { prefetchRange(unsafe.Pointer(unsafe.StringData(s)), uintptr(len(s))) }
 
-// Func asks for what the function value *f, which it reads, has captured, at its beginning. F is a function type.
+// Func reads the function value *f and prefetches the first cache line of its closure. F must be a
+// function type.
 func Func[F any](f *F) {
 	if captured := *(*unsafe.Pointer)(unsafe.Pointer(f)); captured != nil {
 		lines(captured, 1)
 	}
 }
 
-// Held asks for what the interface value *v, which it reads, points to, at its beginning. V is an interface type.
+// Held reads the interface value *v and prefetches the first cache line of its dynamic value. V
+// must be an interface type.
 func Held[V any](v *V) {
 	if held := (*[2]unsafe.Pointer)(unsafe.Pointer(v))[1]; held != nil {
 		lines(held, 1)
@@ -58,7 +58,7 @@ func prefetchRange(p unsafe.Pointer, size uintptr) {
 	}
 }
 
-// lineCount is how many lines size bytes at an address lie in, or the most that are asked for.
+// lineCount returns how many cache lines the size bytes at an address touch, at most maxLines.
 func lineCount(at, size uintptr) int {
 	return int(min((at%lineBytes+size+lineBytes-1)/lineBytes, maxLines))
 }

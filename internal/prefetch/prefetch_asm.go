@@ -4,7 +4,7 @@ package prefetch
 
 import "unsafe"
 
-// lines asks for n lines from p on; n is above 0.
+// lines prefetches n cache lines from p on; n must be above 0.
 //
 //go:noescape
 func lines(p unsafe.Pointer, n int)

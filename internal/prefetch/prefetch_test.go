@@ -17,14 +17,14 @@ func TestCount(t *testing.T) {
 	}
 }
 
-// What is asked for may lie anywhere, and its end may be the end of all memory.
+// Prefetching is harmless for nil, for empty values and far beyond an object.
 func TestNothingHappens(t *testing.T) {
 	Object[int](nil)
 	Slice[byte](nil)
 	v := [100]int{1, 2, 3}
 	Object(&v)
 	Slice(v[99:])
-	Object(&struct{}{}) // no lines to count down from
+	Object(&struct{}{}) // zero lines: the assembly loop must not run
 	Slice(make([]struct{}, 3))
 	f := func() int { return v[0] }
 	Func(&f)
@@ -45,8 +45,8 @@ type benchObject struct {
 	_     [120]byte
 }
 
-// BenchmarkWalk visits objects that no cache has, each with a little work: as they come, and with those behind
-// them asked for.
+// BenchmarkWalk does a little work on each of many uncached objects, with and without prefetching
+// the next ones.
 func BenchmarkWalk(b *testing.B) {
 	const n = 1 << 18
 	all, order := make([]benchObject, n), make([]*benchObject, n)
@@ -64,7 +64,8 @@ func BenchmarkWalk(b *testing.B) {
 				if ahead > 0 {
 					Object(order[(i+ahead)%n])
 				}
-				// The next one depends on this one, as a packet's handling does on locks.
+				// The next object depends on this one, as the handling of a packet depends on
+				// locks.
 				sum = work(order[(i+sum&1)%n])
 			}
 		})
