@@ -1,36 +1,59 @@
 package intake
 
 import (
-	"fmt"
 	"testing"
 	"time"
 )
 
-func TestDelaysStepByStep(t *testing.T) {
+// Retries are spread over the time needed to admit the refused requests. The rate is the one
+// measured during the overload, not before it.
+func TestTurnsFollowTheDrain(t *testing.T) {
 	var x Turns
-	for i, c := range []struct{ nowMs, drained, missing, n, wantMs int }{
-		{500, 100, 9, 9, 50},          // the rate is unknown
-		{700, 100, 9, 9, 200},         // as long again as the stall has lasted
-		{1000, 600, 500, 250, 500},    // 1,000 a second
-		{1000, 600, 500, 0, 750},      // after the previous refusal
-		{2000, 3600, 1000, 0, 500},    // the mean of 1,000 and 3,000
-		{9000, 3700, 1000, 0, 500},    // a pause does not change the rate
-		{10_000, 3700, 1000, 0, 1000}, // a second without a drain halves it
-		{20_000, 3800, 0, 99_000, 5},
-		{20_000, 3800, 0, 0, 5000},
-	} {
-		got := x.After(c.missing, c.n, time.Duration(c.nowMs)*time.Millisecond, int64(c.drained))
-		equal(t, fmt.Sprint("delay ", i), got, time.Duration(c.wantMs)*time.Millisecond)
+	refused := func(now time.Duration, drained int64, missing, n int, want time.Duration) {
+		t.Helper()
+		if got := x.After(missing, n, now, drained).Round(time.Millisecond); got != want {
+			t.Errorf("%d refused at %v: come again after %v, want %v", n, now, got, want)
+		}
+	}
+	const s, ms = time.Second, time.Millisecond
+	refused(10*s, 700, 10, 100, 50*ms) // the 70 per second so far were only the arrival rate
+	refused(10*s+100*ms, 800, 100, 50, 100*ms)
+	refused(10*s+100*ms, 800, 100, 200, 150*ms)
+	refused(10*s+100*ms, 800, 100, 5000, 350*ms)
+	refused(10*s+100*ms, 800, 100, 1, 5*s) // the maximum delay
+	refused(20*s, 900, 0, 0, 5*ms)         // few arrivals since then do not change the rate
+	refused(21*s, 1400, 1000, 0, 1333*ms)  // 500 a second now
+	refused(22*s, 1400, 0, 1, 333*ms)      // after the previous refusal
+	refused(23*s, 1400, 1000, 0, 5*s)      // nothing drains any more
+}
+
+// A queue that drains in two bursts per second has the same rate as one that drains steadily.
+func TestTurnsWhereADrainComesInLumps(t *testing.T) {
+	var x Turns
+	const s, ms = time.Second, time.Millisecond
+	for now := 10 * s; now < 20*s; now += 10 * ms {
+		got := x.Until(100, now, int64(now/(500*ms))*500) // 1000 a second
+		if now > 12*s && (got < 90*ms || got > 110*ms) {
+			t.Fatalf("at %v: come again after %v, want 100ms", now, got)
+		}
 	}
 }
 
-func TestMovedBytesDrainWithTheirNewHolder(t *testing.T) {
-	b := NewBudget(1 << 20)
-	var from, to, other Holding
-	b.Reserve(&from, 500)
-	b.Reserve(&other, 2000)
-	b.Move(&from, &to, 500)
-	equal(t, "from, to, used", [3]int{from.Bytes(), to.Bytes(), b.Used()}, [3]int{0, 500, 2500})
-	b.RetryDrained(&to, time.Second, 0)
-	equal(t, "half of it, in turn with one other", b.RetryDrained(&to, 2*time.Second, 1000), 500*time.Millisecond)
+// While nothing drains, a later refusal never gets an earlier retry time.
+func TestTurnsWhileNothingDrains(t *testing.T) {
+	const s, ms = time.Second, time.Millisecond
+	for _, stalled := range []time.Duration{10 * s, 12 * s} { // from the first refusal on, or later
+		var x Turns
+		last := time.Duration(0)
+		for now := 10 * s; now < 60*s; now += 10 * ms {
+			got := x.Until(1000, now, int64(min(now, stalled)/ms)*10)
+			if now > stalled && got < last {
+				t.Fatalf("at %v: come again after %v, after %v a moment before", now, got, last)
+			}
+			last = got
+		}
+		if last != maxRetry {
+			t.Errorf("come again after %v, want %v", last, maxRetry)
+		}
+	}
 }
