@@ -2,7 +2,6 @@ package repository
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 )
 
@@ -30,22 +29,6 @@ type DeadFilter struct {
 // Names reports whether a dead letter matches the filter's reason and time range.
 func (f *DeadFilter) Names(x *DeadLetter) bool {
 	return (f.Reason == 0 || x.Reason == f.Reason) && x.AtMs >= f.SinceMs && (f.UntilMs == 0 || x.AtMs <= f.UntilMs)
-}
-
-// AddDead adds a command that examines at most limit dead letters and applies action to those that
-// match f.
-func (e *EntryBuilder) AddDead(action DeadAction, f *DeadFilter, limit uint32) {
-	e.beginCommand(cmdDeadLetters)
-	b := binary.AppendUvarint(append(e.b, byte(action)), uint64(f.Group))
-	b = appendBytes(b, f.Repo)
-	b = binary.AppendUvarint(b, uint64(f.Seq))
-	b = append(b, byte(f.Reason))
-	b = binary.AppendUvarint(b, uint64(f.SinceMs))
-	b = binary.AppendUvarint(b, uint64(f.UntilMs))
-	b = appendBytes(b, f.After)
-	b = binary.AppendUvarint(b, f.Tag)
-	e.b = binary.AppendUvarint(b, uint64(limit))
-	e.endCommand()
 }
 
 // applyDeadLetters applies a command that redrives or discards dead letters.

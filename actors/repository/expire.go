@@ -206,3 +206,7 @@ func (m *Machine) expireInLane(g *group, r *repo, l *lane, rank Rank, h *storedP
 	}
 	return true, nil
 }
+
+// packetWeight is how much one expired or swept packet counts towards a command's limit. It grows
+// with the number of groups, because the packet ends in each of them.
+func (m *Machine) packetWeight() int { return 1 + len(m.groups)/16 }

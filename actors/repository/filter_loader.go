@@ -1,9 +1,6 @@
 package repository
 
-import (
-	"bytes"
-	"encoding/binary"
-)
+import "bytes"
 
 // Lesson rebuilds one Bloom filter after a restart: that of the repositories, or that of a bucket's
 // ids. Filters are not stored, and without one each new id or repository costs a read.
@@ -121,28 +118,14 @@ func (m *Machine) filterFor(l *Lesson) *keyFilter {
 	return nil
 }
 
-// limitFilterMemory drops filters until the others fit into maxFilterBytes: the repository filter
-// if it takes more than half, then the id filters, oldest first. Keys without a filter are looked
-// up in the state.
-func (m *Machine) limitFilterMemory() {
-	if m.repoFilter.bytes() > m.maxFilterBytes/2 {
-		m.repoFilter = keyFilter{}
+// repoFilterLoader returns nil if the repository filter is complete or was dropped.
+func (m *Machine) repoFilterLoader() *Lesson {
+	if m.repoFilter.complete || m.repoFilter.bloom == nil {
+		return nil
 	}
-	sum := m.repoFilter.bytes()
-	for i := len(m.buckets) - 1; i >= 0; i-- {
-		b := &m.buckets[i]
-		if sum += b.bytes(); sum > m.maxFilterBytes {
-			b.keyFilter = keyFilter{}
-		}
+	prefix := cloneKey(m.key(tableRepo))
+	return &Lesson{
+		machine: m, forRepos: true, hashOffset: repoHashOffset, filter: newBloom(0), next: prefix, upper: prefixEnd(prefix),
+		maxKeys: max(m.maxFilterBytes/2-m.repoFilter.bytes(), 0) * 8 / bloomBitsPerKey,
 	}
-}
-
-// idHashOffset is the offset in an id's key after the bucket number. The rest of the key is the
-// same in every bucket.
-const idHashOffset = 7
-
-// setKeyBucket replaces the bucket number in an id's key, in place.
-func setKeyBucket(key []byte, bucket uint32) []byte {
-	binary.BigEndian.PutUint32(key[idHashOffset-4:idHashOffset], bucket)
-	return key
 }

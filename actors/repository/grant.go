@@ -174,10 +174,6 @@ func (m *Machine) pickWithRedriven(g *group, r *repo, l *lane, rank Rank, maxIte
 	return 0, 0, nil
 }
 
-func (x *storedPacket) granted() GrantedItem {
-	return GrantedItem{Seq: x.info.seq, Ref: x.ref, AcceptedMs: x.acceptedMs, RedriveOf: x.redriveOf, FirstSeq: firstSeq(x.redriveOf, x.earlierSeqs)}
-}
-
 // startLease creates the lease for m.picked and fills res.
 func (m *Machine) startLease(g *group, r *repo, l *lane, rank Rank, session []byte, leaseMs uint32, res *GrantResult) {
 	h := &l.heads[rank]

@@ -1,7 +1,6 @@
 package repository
 
 import (
-	"bytes"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -69,12 +68,6 @@ func (g *group) decode(b []byte) error {
 	return g.cfg.Decode(b[d.off:])
 }
 
-// isIndexed reports whether the group's ready index already covers the repository. If not, the
-// backfill will index it.
-func (g *group) isIndexed(repo string) bool {
-	return g.backfill == nil || bytes.Compare(appendRepo(nil, repo), g.backfill) <= 0
-}
-
 // receives reports whether the group receives the packets of the entry with this index and log
 // time.
 func (g *group) receives(index uint64, atMs int64) bool {
@@ -134,85 +127,21 @@ func (m *Machine) applySetGroup(body []byte) error {
 	return nil
 }
 
-// applyBackfill indexes a group's lanes in repositories that got packets before the group was
-// created, or while it was dormant.
-func (m *Machine) applyBackfill(body []byte) error {
-	d := decoder{b: body}
-	gid, limit := GroupID(d.uvarint()), d.limit()
-	if d.err != nil {
-		return fmt.Errorf("decode backfill: %w", d.err)
+// waitingCounts returns how many packets wait for a group, by priority.
+func (m *Machine) waitingCounts(g *group) (n [Ranks]uint64) {
+	for rank := range n {
+		n[rank] = m.stats.accepted[rank] - g.notWaiting[rank]
 	}
-	g := m.group(gid)
-	if g == nil || g.backfill == nil {
-		return nil
-	}
-	// The scan below must see the repositories that this entry has changed so far.
-	if err := m.storeTouched(); err != nil {
-		return err
-	}
-	n, err := m.continueStartCount(g, limit) // finish the repository in which the last command stopped
-	if err != nil {
-		return err
-	}
-	room := max(limit-n, 0)
-	names, err := m.repoNames(g.backfill, room)
-	if err != nil {
-		return err
-	}
-	for i := 0; i < len(names) && n < limit; i++ {
-		k, err := m.backfillRepo(g, names[i], limit-n)
-		if err != nil {
-			return err
-		}
-		n += max(k, 1)
-	}
-	m.eff.Results.Worked += n
-	if len(names) < room && n < limit {
-		g.backfill = nil
-	}
+	return n
+}
+
+// addWaiting raises the group's count of waiting packets by n.
+func (m *Machine) addWaiting(g *group, rank Rank, n uint64) {
+	g.notWaiting[rank], g.dirty = g.notWaiting[rank]-n, true
+}
+
+// subtractWaiting lowers the group's count of waiting packets by n, but not below 0.
+func (m *Machine) subtractWaiting(g *group, rank Rank, n uint64) {
+	g.notWaiting[rank] += min(n, m.stats.accepted[rank]-g.notWaiting[rank])
 	g.dirty = true
-	return nil
-}
-
-// repoNames returns at most limit repository names above after, escaped as in keys.
-func (m *Machine) repoNames(after []byte, limit int) ([][]byte, error) {
-	prefix := bytes.Clone(m.key(tableRepo))
-	lower := append(bytes.Clone(prefix), after...)
-	if len(after) > 0 {
-		lower = append(lower, 0) // exclude after itself
-	}
-	var names [][]byte
-	var failed error
-	err := m.scan(lower, prefixEnd(prefix), func(k, _ []byte) bool {
-		if len(names) == limit {
-			return false
-		}
-		if _, rest, ok := splitRepo(k[len(prefix):]); !ok || len(rest) > 0 {
-			failed = &CorruptError{bytes.Clone(k), "repository key"}
-			return false
-		}
-		names = append(names, bytes.Clone(k[len(prefix):]))
-		return true
-	})
-	if failed != nil {
-		return nil, failed
-	}
-	return names, err
-}
-
-// backfillRepo indexes the group's lane of one repository, and counts about limit of its packets.
-func (m *Machine) backfillRepo(g *group, escaped []byte, limit int) (counted int, err error) {
-	g.backfill = append(g.backfill[:0], escaped...)
-	g.startCount.rank, g.startCount.seq = 0, 0
-	name, _, _ := splitRepo(escaped)
-	r, err := m.loadRepo(name)
-	if err != nil || r.retainedPackets() == 0 {
-		return 0, err
-	}
-	l, err := m.loadLane(g, r)
-	if err != nil {
-		return 0, err
-	}
-	m.touchLane(g, r, l)
-	return m.continueStartCount(g, limit)
 }

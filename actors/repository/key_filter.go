@@ -19,9 +19,6 @@ func (s *keyFilter) bytes() int {
 	return s.bloom.bytes()
 }
 
-// repoHashOffset is the offset of the name in a repository's key.
-const repoHashOffset = 3
-
 // repoFilterCapacity is the initial capacity of the repository filter, which takes 128 KiB. It is
 // large because a lookup of a new repository probes every segment.
 const repoFilterCapacity = 1 << 16
@@ -42,14 +39,18 @@ func (m *Machine) addToRepoFilter(hash uint64) {
 	}
 }
 
-// repoFilterLoader returns nil if the repository filter is complete or was dropped.
-func (m *Machine) repoFilterLoader() *Lesson {
-	if m.repoFilter.complete || m.repoFilter.bloom == nil {
-		return nil
+// limitFilterMemory drops filters until the others fit into maxFilterBytes: the repository filter
+// if it takes more than half, then the id filters, oldest first. Keys without a filter are looked
+// up in the state.
+func (m *Machine) limitFilterMemory() {
+	if m.repoFilter.bytes() > m.maxFilterBytes/2 {
+		m.repoFilter = keyFilter{}
 	}
-	prefix := cloneKey(m.key(tableRepo))
-	return &Lesson{
-		machine: m, forRepos: true, hashOffset: repoHashOffset, filter: newBloom(0), next: prefix, upper: prefixEnd(prefix),
-		maxKeys: max(m.maxFilterBytes/2-m.repoFilter.bytes(), 0) * 8 / bloomBitsPerKey,
+	sum := m.repoFilter.bytes()
+	for i := len(m.buckets) - 1; i >= 0; i-- {
+		b := &m.buckets[i]
+		if sum += b.bytes(); sum > m.maxFilterBytes {
+			b.keyFilter = keyFilter{}
+		}
 	}
 }

@@ -228,3 +228,16 @@ func prefixEnd(prefix []byte) []byte {
 	}
 	return nil
 }
+
+// idHashOffset is the offset in an id's key after the bucket number. The rest of the key is the
+// same in every bucket.
+const idHashOffset = 7
+
+// setKeyBucket replaces the bucket number in an id's key, in place.
+func setKeyBucket(key []byte, bucket uint32) []byte {
+	binary.BigEndian.PutUint32(key[idHashOffset-4:idHashOffset], bucket)
+	return key
+}
+
+// repoHashOffset is the offset of the name in a repository's key.
+const repoHashOffset = 3

@@ -1,9 +1,6 @@
 package repository
 
-import (
-	"bytes"
-	"encoding/binary"
-)
+import "bytes"
 
 // The payload of a dead letter or redriven packet outlives the run in which it was published. The
 // payload table records these references, so that such a payload is spilled separately and deleted
@@ -32,38 +29,4 @@ func (m *Machine) hasPayloadRef(ref *Ref) (found bool) {
 		return false
 	})
 	return found || err != nil
-}
-
-// spillPayloads copies the entry's payloads that the payload table refers to.
-func (s *spiller) spillPayloads() error {
-	m := s.m
-	lower := bytes.Clone(appendU64(m.key(tablePayload), s.index))
-	type span struct{ offset, length uint32 }
-	var spans []span
-	bad := false
-	err := m.state.Scan(lower, prefixEnd(lower), func(k, v []byte) bool {
-		if bad = len(v) != 4; bad {
-			return false
-		}
-		x := span{binary.BigEndian.Uint32(k[len(lower):]), binary.BigEndian.Uint32(v)}
-		if n := len(spans); n == 0 || spans[n-1] != x { // skip further references to the same payload
-			spans = append(spans, x)
-		}
-		return true
-	})
-	if bad {
-		return &CorruptError{lower, "payload table"}
-	}
-	if err != nil {
-		return err
-	}
-	for _, x := range spans {
-		data, err := s.entryBytes(x.offset, x.offset+x.length)
-		if err != nil {
-			return err
-		}
-		m.vbuf = append(binary.BigEndian.AppendUint32(m.vbuf[:0], x.offset), data...)
-		m.eff.set(m.keySpill(s.index, x.offset, spillSingle), m.vbuf)
-	}
-	return nil
 }

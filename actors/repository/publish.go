@@ -250,3 +250,35 @@ func (m *Machine) storeRuns(r *repo) error {
 	}
 	return nil
 }
+
+// publishGroups lists the groups that a publish command affects. There may be a thousand groups,
+// most of them dormant, and visiting all of them for each packet would cost more than the packet.
+type publishGroups struct {
+	active           []*group // groups whose lanes may become ready through new packets
+	lateStart        []*group // active groups that start at the end or at a time
+	withVariantMatch []*group // active groups whose variant matches packet metadata
+	partlyCounted    []*group // groups that do not count every new packet as waiting
+}
+
+// selectPublishGroups fills m.publishGroups for one publish command. Groups change only between
+// commands.
+func (m *Machine) selectPublishGroups() {
+	a := &m.publishGroups
+	*a = publishGroups{a.active[:0], a.lateStart[:0], a.withVariantMatch[:0], a.partlyCounted[:0]}
+	for _, g := range m.groups {
+		asks := g.receives(m.index, m.logTimeMs)
+		if !asks || g.startCount.until == m.index {
+			a.partlyCounted = append(a.partlyCounted, g)
+		}
+		if !asks || g.isDormant() {
+			continue
+		}
+		a.active = append(a.active, g)
+		if g.cfg.Start != StartEarliest {
+			a.lateStart = append(a.lateStart, g)
+		}
+		if g.cfg.Variant.MatchName != "" {
+			a.withVariantMatch = append(a.withVariantMatch, g)
+		}
+	}
+}

@@ -1,80 +1,8 @@
 package repository
 
-import "github.com/waystation/waystation/internal/invariant"
-
 // A lane is in the ready index exactly if it has waiting packets and is not leased, blocked or
 // being parked. The index is written once per entry, for the lanes that the entry touched. So a
 // lane that one entry settles and grants again never appears in it.
-
-// touchedRecord is a lane or repository that the current entry must store or reindex.
-type touchedRecord struct {
-	g *group
-	r *repo
-	l *lane // nil: only the repository
-}
-
-func (m *Machine) touchLane(g *group, r *repo, l *lane) {
-	if !l.touched {
-		l.touched = true
-		m.touched = append(m.touched, touchedRecord{g, r, l})
-	}
-}
-
-func (m *Machine) touchRepo(r *repo) {
-	if !r.touched {
-		r.touched = true
-		m.touched = append(m.touched, touchedRecord{r: r})
-	}
-}
-
-// storeTouched writes the lanes and repositories that the entry has touched so far.
-func (m *Machine) storeTouched() error {
-	for i := range m.touched {
-		t := m.touched[i]
-		if t.l == nil {
-			m.storeRepo(t.r)
-			continue
-		}
-		if err := m.storeLane(t.g, t.r, t.l); err != nil {
-			return err
-		}
-	}
-	clear(m.touched)
-	m.touched = m.touched[:0]
-	return nil
-}
-
-func (m *Machine) storeLane(g *group, r *repo, l *lane) error {
-	if l.unstored && !l.dirty {
-		if err := m.initCursors(g, r, l); err != nil {
-			return err
-		}
-	}
-	l.touched = false
-	if err := m.updateReadyIndex(g, r, l); err != nil {
-		return err
-	}
-	if l.storedToken != l.token {
-		if l.token != 0 && !invariant.Broken(invariant.LeasesLost) {
-			m.vbuf = appendLease(m.vbuf[:0], l)
-			m.eff.setOrInsert(l.storedToken != 0, m.keyLease(g.cfg.ID, r.id), m.vbuf)
-		} else {
-			m.eff.delete(m.keyLease(g.cfg.ID, r.id))
-		}
-		l.storedToken, l.dirty = l.token, true
-	}
-	if l.dirty {
-		m.vbuf = l.append(m.vbuf[:0])
-		m.eff.set(m.keyLane(g.cfg.ID, r.id), m.vbuf)
-		l.dirty, l.unstored = false, false
-	}
-	return nil
-}
-
-// hasWaiting reports whether the lane has unsettled packets of a priority.
-func hasWaiting(r *repo, l *lane, rank Rank) bool {
-	return r.ranks[rank].last > l.cursors[rank] || l.redriven[rank] > 0
-}
 
 // headReadyMs returns the delivery time of the lane's head of a priority, or 0 if it has no delay.
 func (m *Machine) headReadyMs(g *group, r *repo, l *lane, rank Rank) (ms int64, err error) {

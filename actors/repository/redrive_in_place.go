@@ -1,7 +1,5 @@
 package repository
 
-import "encoding/binary"
-
 // inPlaceRedrive marks the head of a priority that blocked its lane and was redriven under the same
 // sequence. As for a redrive to the end of the lane, no time to live applies to it any more, and
 // its retention restarts at atMs.
@@ -49,63 +47,4 @@ func (m *Machine) retentionExemptionMs(l *lane, rank Rank, seq Seq) int64 {
 		return forMs
 	}
 	return max(l.inPlace[rank].atMs+int64(m.cfg.RetentionMs)-m.logTimeMs, 0)
-}
-
-// Flags of the trailer of a lane's record. Older builds ignore the trailer.
-const (
-	trailerDelayed = 1 << 0
-	trailerInPlace = 1 << 1 // shifted left by the rank
-	trailerWorker  = 1 << 4
-)
-
-// appendTrailer appends the optional fields at the end of a lane's record.
-func (l *lane) appendTrailer(b []byte) []byte {
-	flags := byte(0)
-	if l.delayedRedriven != 0 {
-		flags |= trailerDelayed
-	}
-	for k := range l.inPlace {
-		if l.inPlace[k].seq != 0 {
-			flags |= trailerInPlace << k
-		}
-	}
-	if l.worker != nil {
-		flags |= trailerWorker
-	}
-	if flags == 0 {
-		return b
-	}
-	b = append(b, flags)
-	if l.delayedRedriven != 0 {
-		b = binary.AppendUvarint(b, l.delayedRedriven)
-	}
-	for k := range l.inPlace {
-		if x := &l.inPlace[k]; x.seq != 0 {
-			b = binary.AppendUvarint(b, uint64(x.seq))
-			b = binary.AppendUvarint(b, uint64(x.atMs))
-		}
-	}
-	if l.worker != nil {
-		b = binary.AppendUvarint(l.worker.append(b), uint64(l.leasedMs))
-	}
-	return b
-}
-
-func (l *lane) decodeTrailer(d *decoder) {
-	if !d.more() {
-		return
-	}
-	flags := d.byte()
-	if flags&trailerDelayed != 0 {
-		l.delayedRedriven = d.uvarint()
-	}
-	for k := range l.inPlace {
-		if flags&(trailerInPlace<<k) != 0 {
-			l.inPlace[k] = inPlaceRedrive{Seq(d.uvarint()), int64(d.uvarint())}
-		}
-	}
-	if flags&trailerWorker != 0 {
-		w := d.worker()
-		l.worker, l.leasedMs = &w, int64(d.uvarint())
-	}
 }

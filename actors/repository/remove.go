@@ -66,16 +66,6 @@ func (s removalStep) table() byte {
 	return tableParking
 }
 
-// AddDropGroup adds a command that deletes a group. Apply ignores an unknown group.
-func (e *EntryBuilder) AddDropGroup(g GroupID) {
-	e.beginCommand(cmdDropGroup)
-	e.b = binary.AppendUvarint(e.b, uint64(g))
-	e.endCommand()
-}
-
-// AddRemove adds a command that deletes about limit packets and records of deleted groups.
-func (e *EntryBuilder) AddRemove(limit uint32) { e.addMaintenance(cmdRemove, limit) }
-
 // applyDropGroup moves a group from m.groups to m.deletedGroups.
 func (m *Machine) applyDropGroup(body []byte) error {
 	d := decoder{b: body}

@@ -116,3 +116,20 @@ func (r *run) decode(b []byte) error {
 	}
 	return nil
 }
+
+func (x *run) packet(i int) storedPacket {
+	return storedPacket{info: x.packets[i], ref: x.ref(i), acceptedMs: x.acceptedMs}
+}
+
+// storedPacket is a published or redriven packet, with the data of its run.
+type storedPacket struct {
+	info        runPacket
+	ref         Ref
+	acceptedMs  int64
+	redriveOf   Seq   // the dead letter that it was redriven from; 0: never redriven
+	earlierSeqs []Seq // its sequences before redriveOf, newest first
+}
+
+func (x *storedPacket) granted() GrantedItem {
+	return GrantedItem{Seq: x.info.seq, Ref: x.ref, AcceptedMs: x.acceptedMs, RedriveOf: x.redriveOf, FirstSeq: firstSeq(x.redriveOf, x.earlierSeqs)}
+}

@@ -251,19 +251,6 @@ func (m *Machine) dropRunCache(r *repo, l *lane, rank Rank) {
 	}
 }
 
-// storedPacket is a published or redriven packet, with the data of its run.
-type storedPacket struct {
-	info        runPacket
-	ref         Ref
-	acceptedMs  int64
-	redriveOf   Seq   // the dead letter that it was redriven from; 0: never redriven
-	earlierSeqs []Seq // its sequences before redriveOf, newest first
-}
-
-func (x *run) packet(i int) storedPacket {
-	return storedPacket{info: x.packets[i], ref: x.ref(i), acceptedMs: x.acceptedMs}
-}
-
 // packetAfter returns the first published packet of a priority above seq. Its sequence is 0 if
 // there is none.
 func (m *Machine) packetAfter(r *repo, l *lane, rank Rank, seq Seq) (h storedPacket, err error) {
@@ -273,4 +260,40 @@ func (m *Machine) packetAfter(r *repo, l *lane, rank Rank, seq Seq) (h storedPac
 		return storedPacket{}, err
 	}
 	return x.packet(x.indexAbove(seq)), nil
+}
+
+// cachePublishedRun adds a newly published run to the run caches of the loaded lanes. A lane
+// without cachesRuns keeps it only if it is the priority's only retained run. That is true of most
+// lanes that are granted soon, and reading the run from the state would cost more than the grant.
+func (m *Machine) cachePublishedRun(r *repo, rank Rank, x *run) {
+	alone := r.ranks[rank].count == uint64(len(x.packets))
+	kept := run{}
+	for i := range r.lanes {
+		l := r.lanes[i].lane
+		if !l.cachesRuns {
+			m.dropRunCache(r, l, rank)
+			if cursor := l.cursors[rank]; alone && cursor < x.first() {
+				l.runCaches[rank] = &runCache{from: cursor + 1, to: cursor, complete: true}
+			}
+		}
+		w := l.runCaches[rank]
+		if w == nil || !w.complete {
+			continue
+		}
+		if kept.packets == nil { // one immutable copy, shared by all caches
+			kept = *x
+			kept.packets = append([]runPacket(nil), x.packets...)
+		}
+		before := w.packets
+		w.addPublished(kept)
+		m.repos.charge(r, (w.packets-before)*cachedPacketCost)
+	}
+}
+
+func (m *Machine) trimRunCache(r *repo, l *lane, rank Rank) {
+	if w := l.runCaches[rank]; w != nil {
+		before := w.packets
+		w.trim(l.cursors[rank])
+		m.repos.charge(r, (w.packets-before)*cachedPacketCost)
+	}
 }

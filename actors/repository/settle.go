@@ -1,7 +1,6 @@
 package repository
 
 import (
-	"encoding/binary"
 	"fmt"
 	"unicode/utf8"
 )
@@ -9,13 +8,6 @@ import (
 // maxRetryAfterMs caps the delay that a worker may request at one day, like a group's longest
 // back-off.
 const maxRetryAfterMs = 24 * 60 * minute
-
-func appendLease(b []byte, l *lane) []byte {
-	b = append(b, version1)
-	b = binary.AppendUvarint(b, uint64(l.token))
-	b = binary.AppendUvarint(b, uint64(l.leaseMs))
-	return appendBytes(b, l.session)
-}
 
 // applySettle settles all or part of a lease.
 func (m *Machine) applySettle(body []byte) error {

@@ -1,7 +1,5 @@
 package repository
 
-import "bytes"
-
 // From LevelCorrected on, a new repository cannot have a name that package messages/reponame
 // rejects. The leader checks names, because the Unicode tables depend on the Go version, and sets
 // PublishItem.Existing on packets with such a name. Apply accepts those only for an existing
@@ -47,15 +45,4 @@ const spellingSeparator = 0xff
 func ProducerAs(producer, spelling []byte) []byte {
 	b := make([]byte, 0, len(producer)+1+len(spelling))
 	return append(append(append(b, producer...), spellingSeparator), spelling...)
-}
-
-// fenceOf returns a producer's fence, which applies to all its spellings.
-func (m *Machine) fenceOf(producer []byte) fence {
-	if len(m.fences) == 0 {
-		return fence{}
-	}
-	if i := bytes.IndexByte(producer, spellingSeparator); i >= 0 {
-		producer = producer[:i]
-	}
-	return m.fences[string(producer)]
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"math"
 )
 
 // The spill is a replica's local copy of the payloads that are still needed when the log is
@@ -46,127 +45,6 @@ func (m *Machine) Spill(index uint64, read func() ([]byte, error), eff *Effects)
 	eff.set(m.keyMeta(metaSpilled), binary.BigEndian.AppendUint64(m.vbuf[:0], index))
 	m.spilled = index
 	return nil
-}
-
-// Limits of one call of Settled. It stops after the entry in which it reaches surveyMaxRuns,
-// because each run may cost a read of its repository.
-const (
-	surveyMaxEntries = 32
-	surveyMaxRuns    = 1024
-)
-
-// If most of the log is settled, a survey tolerates surveySlack additional live runs, so that a few
-// old packets do not keep all later entries in the log. That share is estimated from sampledRuns
-// runs in each of surveySamples entries.
-const (
-	surveySlack   = 8
-	surveySamples = 8
-	sampledRuns   = 16
-)
-
-// spillSurvey accumulates the counts of all calls of Settled with the same arguments, so that the
-// allowed share of live runs applies to the whole range and not to each call.
-type spillSurvey struct {
-	upTo, reached uint64
-	byPackets     bool
-	slack         int      // surveySlack, or 0
-	all, live     int      // counts of runs, or of packets if byPackets is set
-	settled       []uint64 // entries without live runs; they can never get one again
-}
-
-// isSettled reports whether the survey found no live run in an entry. Calls must be in index order.
-func (s *spillSurvey) isSettled(index uint64) bool {
-	for len(s.settled) > 0 && s.settled[0] < index {
-		s.settled = s.settled[1:]
-	}
-	return len(s.settled) > 0 && s.settled[0] == index
-}
-
-// Settled returns the highest index, at most upTo, through which the log is cheap to spill: about
-// an eighth of its unspilled runs at most are still referenced. It examines a limited number of
-// entries per call. Spill those, then call it again with the same upTo. Call it from the apply
-// loop, between entries.
-//
-// If byPackets is set, it counts packets instead of runs. That leaves a busy repository's backlog
-// in the log: it is only one run per entry, but has many packets, which its workers will soon
-// settle.
-func (m *Machine) Settled(upTo uint64, byPackets bool) (uint64, error) {
-	defer m.useNearReader()()
-	s := &m.spillSurvey
-	if s.upTo != upTo || s.byPackets != byPackets {
-		few, err := m.allowedSlack(upTo, byPackets)
-		if err != nil {
-			return 0, err
-		}
-		*s = spillSurvey{upTo: upTo, byPackets: byPackets, slack: few}
-	}
-	s.reached = max(s.reached, m.spilled)
-	runs, end := 0, min(upTo, s.reached+surveyMaxEntries)
-	for ; s.reached < end && runs < surveyMaxRuns; s.reached++ {
-		x, err := m.measureEntry(s.reached+1, byPackets, math.MaxInt)
-		if err != nil {
-			return 0, err
-		}
-		if s.live+x.live > (s.all+x.all)/8+s.slack {
-			break
-		}
-		if s.all, s.live = s.all+x.all, s.live+x.live; x.live == 0 {
-			s.settled = append(s.settled, s.reached+1)
-		}
-		runs += x.runs
-	}
-	return s.reached, nil
-}
-
-// allowedSlack samples the unspilled entries up to upTo. It returns surveySlack if at most half is
-// live, and 0 otherwise.
-func (m *Machine) allowedSlack(upTo uint64, packets bool) (int, error) {
-	all, living := 0, 0
-	for i := uint64(0); i < surveySamples && m.spilled < upTo; i++ {
-		x, err := m.measureEntry(m.spilled+1+(upTo-m.spilled)*i/surveySamples, packets, sampledRuns)
-		if err != nil {
-			return 0, err
-		}
-		all, living = all+x.all, living+x.live
-	}
-	if living > all/2 {
-		return 0, nil
-	}
-	return surveySlack, nil
-}
-
-// entryUsage describes an entry: its number of runs, and its total and live counts, in runs or in
-// packets.
-type entryUsage struct{ runs, all, live int }
-
-// measureEntry returns the usage of an entry's first maxRuns runs.
-func (m *Machine) measureEntry(index uint64, packets bool, maxRuns int) (x entryUsage, err error) {
-	key := bytes.Clone(m.keyManifest(index))
-	v, ok, err := m.state.Get(key)
-	if err != nil || !ok {
-		return x, err
-	}
-	d := decoder{b: bytes.Clone(v)}
-	for x.runs < maxRuns && d.more() {
-		repo, rank, first := d.bytes(), Rank(d.byte()), Seq(d.uvarint())
-		last := first + Seq(d.uvarint())
-		if d.err != nil || rank >= Ranks {
-			return x, &CorruptError{key, "manifest"}
-		}
-		r, err := m.peekRepo(repo)
-		if err != nil {
-			return x, err
-		}
-		all, living := int(last-first)+1, 0 // an upper bound: it includes interleaved packets of other priorities
-		if left := &r.ranks[rank]; left.count > 0 && last >= left.first {
-			living = int(min(uint64(last-max(first, left.first))+1, left.count))
-		}
-		if !packets {
-			all, living = 1, min(living, 1)
-		}
-		x.runs, x.all, x.live = x.runs+1, x.all+all, x.live+living
-	}
-	return x, nil
 }
 
 type spiller struct {
@@ -248,6 +126,40 @@ func (s *spiller) copyRun(x *run, live int) error {
 	return nil
 }
 
+// spillPayloads copies the entry's payloads that the payload table refers to.
+func (s *spiller) spillPayloads() error {
+	m := s.m
+	lower := bytes.Clone(appendU64(m.key(tablePayload), s.index))
+	type span struct{ offset, length uint32 }
+	var spans []span
+	bad := false
+	err := m.state.Scan(lower, prefixEnd(lower), func(k, v []byte) bool {
+		if bad = len(v) != 4; bad {
+			return false
+		}
+		x := span{binary.BigEndian.Uint32(k[len(lower):]), binary.BigEndian.Uint32(v)}
+		if n := len(spans); n == 0 || spans[n-1] != x { // skip further references to the same payload
+			spans = append(spans, x)
+		}
+		return true
+	})
+	if bad {
+		return &CorruptError{lower, "payload table"}
+	}
+	if err != nil {
+		return err
+	}
+	for _, x := range spans {
+		data, err := s.entryBytes(x.offset, x.offset+x.length)
+		if err != nil {
+			return err
+		}
+		m.vbuf = append(binary.BigEndian.AppendUint32(m.vbuf[:0], x.offset), data...)
+		m.eff.set(m.keySpill(s.index, x.offset, spillSingle), m.vbuf)
+	}
+	return nil
+}
+
 // dropSpill deletes a run's spilled payload, if it is spilled.
 func (m *Machine) dropSpill(index uint64, base uint32) {
 	if index > m.spilled {
@@ -275,35 +187,24 @@ func (m *Machine) spillSeparately(ref Ref) {
 	m.eff.set(m.keySpill(ref.Index, ref.Offset, spillSingle), m.vbuf)
 }
 
-// spilledBytes returns a copy of one payload from a spill record.
-func (m *Machine) spilledBytes(ref Ref, kind byte, base uint32) ([]byte, bool, error) {
-	key := m.keySpill(ref.Index, base, kind)
-	v, ok, err := m.get(key)
-	if err != nil || !ok {
+// ReadSpill returns a copy of the payload that ref refers to, if this replica has spilled it.
+func (m *Machine) ReadSpill(ref Ref) ([]byte, bool, error) {
+	record, err := m.spilledRecord(ref)
+	if err != nil {
 		return nil, false, err
 	}
-	data, ok := payloadIn(v, ref)
-	if !ok {
-		return nil, false, refOutsideError(key)
+	if record == nil { // the payload outlived its run
+		return m.spilledBytes(ref, spillSingle, ref.Offset)
 	}
-	return bytes.Clone(data), true, nil
-}
-
-func refOutsideError(key []byte) error {
-	return &CorruptError{bytes.Clone(key), "reference outside of the record"}
-}
-
-// payloadIn returns a payload within a spill record; ok is false if the record does not contain it.
-func payloadIn(record []byte, ref Ref) (data []byte, ok bool) {
-	if len(record) < 4 {
-		return nil, false
+	if data, ok := payloadIn(record, ref); ok {
+		return bytes.Clone(data), true, nil
 	}
-	start := binary.BigEndian.Uint32(record)
-	if ref.Offset < start || uint64(ref.Offset-start)+uint64(ref.Length) > uint64(len(record)-4) {
-		return nil, false
+	// The packet left the run before the run was spilled, so it has its own record.
+	data, ok, err := m.spilledBytes(ref, spillSingle, ref.Offset)
+	if err == nil && !ok {
+		err = refOutsideError(m.keySpill(ref.Index, ref.Base, spillRun))
 	}
-	at := 4 + ref.Offset - start
-	return record[at : at+ref.Length], true
+	return data, ok, err
 }
 
 // spilledRun caches one run's spill record. A worker gets a run's packets one after the other, and
@@ -328,22 +229,33 @@ func (m *Machine) spilledRecord(ref Ref) ([]byte, error) {
 	return x.record, nil
 }
 
-// ReadSpill returns a copy of the payload that ref refers to, if this replica has spilled it.
-func (m *Machine) ReadSpill(ref Ref) ([]byte, bool, error) {
-	record, err := m.spilledRecord(ref)
-	if err != nil {
+// spilledBytes returns a copy of one payload from a spill record.
+func (m *Machine) spilledBytes(ref Ref, kind byte, base uint32) ([]byte, bool, error) {
+	key := m.keySpill(ref.Index, base, kind)
+	v, ok, err := m.get(key)
+	if err != nil || !ok {
 		return nil, false, err
 	}
-	if record == nil { // the payload outlived its run
-		return m.spilledBytes(ref, spillSingle, ref.Offset)
+	data, ok := payloadIn(v, ref)
+	if !ok {
+		return nil, false, refOutsideError(key)
 	}
-	if data, ok := payloadIn(record, ref); ok {
-		return bytes.Clone(data), true, nil
+	return bytes.Clone(data), true, nil
+}
+
+// payloadIn returns a payload within a spill record; ok is false if the record does not contain it.
+func payloadIn(record []byte, ref Ref) (data []byte, ok bool) {
+	if len(record) < 4 {
+		return nil, false
 	}
-	// The packet left the run before the run was spilled, so it has its own record.
-	data, ok, err := m.spilledBytes(ref, spillSingle, ref.Offset)
-	if err == nil && !ok {
-		err = refOutsideError(m.keySpill(ref.Index, ref.Base, spillRun))
+	start := binary.BigEndian.Uint32(record)
+	if ref.Offset < start || uint64(ref.Offset-start)+uint64(ref.Length) > uint64(len(record)-4) {
+		return nil, false
 	}
-	return data, ok, err
+	at := 4 + ref.Offset - start
+	return record[at : at+ref.Length], true
+}
+
+func refOutsideError(key []byte) error {
+	return &CorruptError{bytes.Clone(key), "reference outside of the record"}
 }

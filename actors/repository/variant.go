@@ -121,8 +121,3 @@ func (m *Machine) Matched(id GroupID, repo []byte) (bool, error) {
 	l, err := m.loadLane(g, r)
 	return err == nil && l.matchesVariant(g), err
 }
-
-// matchesVariant reports whether a packet of the lane has matched the variant's current epoch.
-func (l *lane) matchesVariant(g *group) bool {
-	return l.matchedEpoch != 0 && l.matchedEpoch == g.cfg.Variant.Epoch
-}

@@ -1,7 +1,5 @@
 package repository
 
-import "cmp"
-
 // Worker is a worker's self-reported name and version. Grants and lanes share one by pointer, and
 // never change it.
 type Worker struct{ Name, Version string }
@@ -33,13 +31,4 @@ func (m *Machine) decodeGrantWorker(d *decoder) *Worker {
 		m.lastWorker = &Worker{string(name), string(version)}
 	}
 	return m.lastWorker
-}
-
-// leaseholder returns the worker that holds the lane's lease. A worker without a name gets its
-// session's name.
-func (l *lane) leaseholder() Worker {
-	if l.worker == nil {
-		return Worker{Name: l.session}
-	}
-	return Worker{cmp.Or(l.worker.Name, l.session), l.worker.Version}
 }

@@ -1,0 +1,190 @@
+package lease
+
+import "github.com/waystation/waystation/actors/repository"
+
+// Outcome is a worker's settlement of one packet.
+type Outcome uint8
+
+// The outcomes, numbered as in the public API.
+const (
+	Done  Outcome = 1
+	Retry Outcome = 2
+	Dead  Outcome = 3
+	// Release returns a packet that the worker will not run. No attempt is counted.
+	Release Outcome = 4
+)
+
+// Why holds the details that a worker sends with a failure.
+type Why struct {
+	Text    []byte
+	AfterMs uint64 // with Retry: the minimum delay before the next attempt
+	// Uncharged makes a Retry not count as an attempt.
+	Uncharged bool
+}
+
+// Verdict is a Batch's response to one settlement.
+type Verdict uint8
+
+// The verdicts.
+const (
+	// Taken means that the settlement waits for its Step. Its ticket is answered later, usually by
+	// Applied or Failed.
+	Taken Verdict = iota
+	// Repeated means that the same settlement is already durable.
+	Repeated
+	// Conflict means that the packet was already settled with a different outcome.
+	Conflict
+	// Foreign means that the packet is not in the lease.
+	Foreign
+	// Over means that the lease ends before this packet, which returns to its lane.
+	Over
+)
+
+// Answer is the reply to one settlement's ticket.
+type Answer[T any] struct {
+	Ticket T
+	Seq    repository.Seq
+	// Over is true if the settlement had no effect, because the lease ended before this packet. The
+	// packet returns to its lane.
+	Over bool
+}
+
+type pendingTicket[T any] struct {
+	ticket T
+	at     int
+}
+
+// Settle records a worker's outcome for one packet. It keeps why and result until the lease ends.
+// freed is the number of packets whose credit is released: this packet and, after a failure, the
+// later ones that return to the lane.
+func (b *Batch[T]) Settle(seq repository.Seq, o Outcome, why Why, result []byte, ticket T) (v Verdict, freed int) {
+	at, ok := b.find(seq)
+	switch {
+	case !ok && b.inherited && at == 0 && o == Done:
+		return Repeated, 0
+	case !ok:
+		return Foreign, 0
+	}
+	if said := b.recordedOutcome(at); said != 0 {
+		switch {
+		case said != o:
+			return Conflict, 0
+		case b.isDurable(at):
+			return Repeated, 0
+		}
+		return b.addTicket(at, ticket), 0
+	}
+	if b.ended || at >= b.stopIndex {
+		return Over, 0
+	}
+	freed = b.freeCredit(at)
+	if o == Done {
+		b.items[at].done, b.items[at].result = true, result
+	} else {
+		freed += b.failAt(at, o, why)
+	}
+	return b.addTicket(at, ticket), freed
+}
+
+// recordedOutcome returns the item's earlier settlement, or 0 if there is none that is still valid.
+func (b *Batch[T]) recordedOutcome(at int) Outcome {
+	switch {
+	case at == b.failIndex:
+		return b.failOutcome
+	case at < b.durableEnd, at < b.stopIndex && b.items[at].done:
+		return Done
+	}
+	return 0
+}
+
+func (b *Batch[T]) isDurable(at int) bool { return at < b.durableEnd || b.ended && at == b.failIndex }
+
+func (b *Batch[T]) addTicket(at int, ticket T) Verdict {
+	if b.ended {
+		return Over
+	}
+	b.tickets = append(b.tickets, pendingTicket[T]{ticket, at})
+	return Taken
+}
+
+// UnsettledBefore returns the first packet before seq that the worker has not settled, or 0.
+func (b *Batch[T]) UnsettledBefore(seq repository.Seq) repository.Seq {
+	for i := b.durableEnd; i < b.stopIndex && b.items[i].Seq < seq; i++ {
+		if !b.items[i].done {
+			return b.items[i].Seq
+		}
+	}
+	return 0
+}
+
+// Lose fails a packet that cannot be delivered, as if the worker had settled it with o. It does
+// nothing if the lease ends before that packet.
+func (b *Batch[T]) Lose(at int, o Outcome, text []byte) (freed int) {
+	if b.ended || at >= b.stopIndex || b.items[at].done {
+		return 0
+	}
+	return b.failAt(at, o, Why{Text: text})
+}
+
+// Release returns the undelivered packets to the lane. The lease ends once the delivered ones are
+// settled.
+func (b *Batch[T]) Release() (freed int) {
+	if b.ended || b.delivered >= b.stopIndex {
+		return 0
+	}
+	if b.failIndex > b.delivered {
+		b.failIndex = -1
+	}
+	return b.stopAt(b.delivered)
+}
+
+// GiveUp returns all packets from the first unsettled one on to the lane, delivered or not. Call it
+// when the worker says that it will not run them.
+func (b *Batch[T]) GiveUp() (freed int) {
+	if b.ended {
+		return 0
+	}
+	at := max(b.durableEnd, b.stepEnd)
+	for at < b.stopIndex && b.items[at].done {
+		at++
+	}
+	if at == b.stopIndex {
+		return 0
+	}
+	if b.failIndex > at {
+		b.failIndex = -1
+	}
+	return b.stopAt(at)
+}
+
+func (b *Batch[T]) failAt(at int, o Outcome, why Why) (freed int) {
+	b.failIndex, b.failOutcome, b.failDetail = at, o, why
+	return b.stopAt(at)
+}
+
+func (b *Batch[T]) stopAt(at int) (freed int) {
+	b.stopIndex = min(b.stopIndex, at)
+	for i := b.stopIndex; i < len(b.items); i++ {
+		freed += b.freeCredit(i)
+	}
+	return freed
+}
+
+// Stranded removes the settlements that can no longer take effect, because the lease ends before
+// their packets. It appends their answers to dst.
+func (b *Batch[T]) Stranded(dst []Answer[T]) []Answer[T] {
+	kept := b.tickets[:0]
+	for _, w := range b.tickets {
+		if w.at < b.stopIndex || w.at == b.failIndex {
+			kept = append(kept, w)
+			continue
+		}
+		dst = append(dst, b.ticketAnswer(w, true))
+	}
+	b.tickets = kept
+	return dst
+}
+
+func (b *Batch[T]) ticketAnswer(w pendingTicket[T], over bool) Answer[T] {
+	return Answer[T]{Ticket: w.ticket, Seq: b.items[w.at].Seq, Over: over}
+}

@@ -1,0 +1,128 @@
+package lease
+
+import "github.com/waystation/waystation/actors/repository"
+
+// maxStepBytes limits the results in one step, so that a settlement does not become an entry of 32
+// MiB. A single result may exceed it.
+const maxStepBytes = 512 << 10
+
+// Step is one settle command to propose. Its slices belong to the batch, and are valid until
+// Applied or Failed.
+type Step struct {
+	// ID identifies the step within its batch, for Current.
+	ID      uint32
+	Through repository.Seq // 0: no further packet is done
+	Kind    repository.SettleKind
+	Failed  repository.Seq
+	Error   []byte
+	AfterMs uint64 // with SettleRetry: the minimum delay that the worker requests
+	// Uncharged makes a SettleRetry not count as an attempt.
+	Uncharged bool
+	Results   []repository.SettleResult
+}
+
+// Next returns the next step to propose. ok is false if there is none, or if a step is in flight.
+func (b *Batch[T]) Next() (s Step, ok bool) {
+	if b.stepInFlight || b.ended {
+		return Step{}, false
+	}
+	to := b.donePrefix()
+	ends := to == b.stopIndex && b.stopIndex < len(b.items)
+	if to == b.durableEnd && !ends {
+		return Step{}, false
+	}
+	if to > b.durableEnd {
+		s.Through = b.items[to-1].Seq
+	}
+	b.results = b.results[:0]
+	for i := b.durableEnd; i < to; i++ {
+		if len(b.items[i].result) > 0 {
+			b.results = append(b.results, repository.SettleResult{Seq: b.items[i].Seq, Result: b.items[i].result})
+		}
+	}
+	s.Results = b.results
+	b.stepID++
+	s.ID = b.stepID
+	b.stepEnd, b.stepInFlight, b.stepReportsFailure = to, true, ends && b.failIndex >= 0
+	switch {
+	case !ends:
+		s.Kind = repository.SettleDone
+	case b.failIndex < 0, b.failOutcome == Release:
+		s.Kind = repository.SettleRelease
+	default:
+		s.Kind, s.Failed, s.Error, s.AfterMs = repository.SettleRetry, b.items[b.failIndex].Seq, b.failDetail.Text, b.failDetail.AfterMs
+		s.Uncharged = b.failDetail.Uncharged
+		if b.failOutcome == Dead {
+			s.Kind, s.AfterMs, s.Uncharged = repository.SettleDead, 0, false
+		}
+	}
+	return s, true
+}
+
+// donePrefix returns the end of the done items that the next step can settle within maxStepBytes.
+func (b *Batch[T]) donePrefix() (to int) {
+	size := 0
+	for to = b.durableEnd; to < b.stopIndex && b.items[to].done; to++ {
+		size += len(b.items[to].result)
+		if size > maxStepBytes && to > b.durableEnd {
+			break
+		}
+	}
+	return to
+}
+
+// Flying reports whether a step is in flight.
+func (b *Batch[T]) Flying() bool { return b.stepInFlight }
+
+// Current reports whether the step with this ID is still in flight. If End or Suspend has cancelled
+// it, its tickets are already answered.
+func (b *Batch[T]) Current(id uint32) bool { return b.stepInFlight && b.stepID == id }
+
+// Ends reports whether the step in flight ends the lease with every packet done.
+func (b *Batch[T]) Ends() bool { return b.stepInFlight && b.stepEnd == len(b.items) }
+
+// Applied records that the step in flight took effect; ended says whether it ended the lease. It
+// appends the answers that are now decided to dst, and returns the newly settled items, including a
+// failed one.
+func (b *Batch[T]) Applied(ended bool, dst []Answer[T]) (answers []Answer[T], settled []Item) {
+	from, last := b.durableEnd, b.stepEnd
+	settledTo := last
+	if b.stepReportsFailure {
+		last++
+	}
+	if b.failOutcome != Release {
+		settledTo = last
+	}
+	b.durableEnd, b.stepInFlight, b.ended = b.stepEnd, false, ended
+	kept := b.tickets[:0]
+	for _, w := range b.tickets {
+		switch {
+		case w.at < last:
+			dst = append(dst, b.ticketAnswer(w, false))
+		case b.ended:
+			dst = append(dst, b.ticketAnswer(w, true))
+		default:
+			kept = append(kept, w)
+		}
+	}
+	b.tickets = kept
+	return dst, b.items[from:settledTo]
+}
+
+// Failed records that the step in flight did not take effect, or that its outcome is unknown. It
+// forgets all settlements that are not durable and appends their tickets to dst, so that the worker
+// can send them again.
+func (b *Batch[T]) Failed(dst []Answer[T]) []Answer[T] {
+	b.stepInFlight, b.stepReportsFailure = false, false
+	for i := b.durableEnd; i < len(b.items); i++ {
+		b.items[i].done, b.items[i].result = false, nil
+	}
+	// Delivered packets may be settled again. Undelivered packets after stopIndex stay excluded,
+	// because their credit was released.
+	b.failIndex, b.failDetail, b.stopIndex = -1, Why{}, max(b.stopIndex, b.delivered)
+	for _, w := range b.tickets {
+		dst = append(dst, b.ticketAnswer(w, false))
+	}
+	b.tickets = b.tickets[:0]
+	return dst
+}

@@ -1,0 +1,32 @@
+package lease
+
+import "testing"
+
+func TestCredit(t *testing.T) {
+	var c Credit
+	if c.Reserve(1) != 0 {
+		t.Error("the zero value lets something through")
+	}
+	c.SetLimit(10)
+	if got := c.Reserve(4) + c.Reserve(20); got != 10 || c.Free() != 0 {
+		t.Errorf("reserved %d, free %d", got, c.Free())
+	}
+	c.SetLimit(3)
+	c.Release(5)
+	if c.Free() != 0 || c.Held() != 5 {
+		t.Errorf("with a lower limit: free %d, held %d", c.Free(), c.Held())
+	}
+	c.Lose(4)
+	if c.Free() != 0 {
+		t.Error("what was lost is free before the worker said something")
+	}
+	c.Alive()
+	c.Alive()
+	if c.Free() != 2 || c.Held() != 1 {
+		t.Errorf("after a sign of life: free %d, held %d", c.Free(), c.Held())
+	}
+	c.Hold(5)
+	if c.Free() != 0 || c.Held() != 6 {
+		t.Errorf("beyond the limit: free %d, held %d", c.Free(), c.Held())
+	}
+}

@@ -1,0 +1,27 @@
+package lease
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestPlan(t *testing.T) {
+	for _, tc := range []struct {
+		name  string
+		ready []int
+		want  int
+		plans string
+	}{
+		{"shares", []int{5, 5, 5}, 3, "[{0 1} {1 1} {2 1}] [{1 1} {2 1} {0 1}]"},
+		{"only who has", []int{0, 9, 0, 9}, 4, "[{1 2} {3 2}] [{1 2} {3 2}]"},
+		{"what some can't fill", []int{1, 9}, 6, "[{0 1} {1 5}] [{1 5} {0 1}]"},
+		{"fewer than partitions", []int{9, 9, 9}, 1, "[{0 1}] [{1 1}]"},
+		{"nothing there", []int{0, 0}, 5, "[] []"},
+		{"nothing wanted", []int{3}, 0, "[] []"},
+		{"no partitions", nil, 3, "[] []"},
+	} {
+		if got := fmt.Sprint(Plan(tc.ready, tc.want, 0, nil), " ", Plan(tc.ready, tc.want, 1, nil)); got != tc.plans {
+			t.Errorf("%s: got %s, want %s", tc.name, got, tc.plans)
+		}
+	}
+}

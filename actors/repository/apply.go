@@ -1,0 +1,179 @@
+package repository
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/waystation/waystation/internal/invariant"
+	"github.com/waystation/waystation/messages/envelope"
+)
+
+// Apply executes the committed entry at index. It adds the results and the writes, including the
+// applied index, to eff. The caller must make the writes in one atomic batch before the next call.
+// After an error the replica must stop: an entry is never skipped. Apply does not keep data.
+func (m *Machine) Apply(index, term uint64, data []byte, eff *Effects) error {
+	if m.applied != 0 && index != m.applied+1 {
+		return fmt.Errorf("apply entry %d: the last one was %d", index, m.applied)
+	}
+	m.index, m.eff, m.manifest, m.removedGroups = index, eff, m.manifest[:0], m.removedGroups[:0]
+	m.ageNames, m.ageRecords = m.ageNames[:0], 0
+	m.applying = true
+	defer func() { m.eff, m.applying, m.scratchOwner = nil, false, runOwner{} }()
+	if invariant.Broken(invariant.DedupApart) {
+		m.rememberDelayed()
+	}
+	if len(data) > 0 {
+		if err := m.applyEntry(term, data); err != nil {
+			return fmt.Errorf("apply entry %d: %w", index, err)
+		}
+	}
+	if err := m.storeTouched(); err != nil {
+		return fmt.Errorf("apply entry %d: %w", index, err)
+	}
+	if len(m.manifest) > 0 {
+		eff.setNew(m.keyManifest(index), m.manifest)
+	}
+	m.flushAgeIndex()
+	m.storeGroupsAndStats()
+	eff.Results.Awake = m.Awake()
+	m.applied = index
+	eff.set(m.keyMeta(metaApplied), binary.BigEndian.AppendUint64(m.vbuf[:0], index))
+	m.repos.trim()
+	return nil
+}
+
+func (m *Machine) applyEntry(term uint64, data []byte) error {
+	env, _, err := envelope.Parse(data)
+	if err != nil {
+		return err
+	}
+	if env.Term != term { // proposed for an earlier leader's term
+		m.eff.Results.Void = true
+		return nil
+	}
+	if env.TimeMs > m.logTimeMs {
+		m.logTimeMs, m.statsDirty = env.TimeMs, true
+	}
+	return eachCommand(data, m.applyCommand)
+}
+
+func (m *Machine) applyCommand(kind byte, body []byte, off int) error {
+	switch kind {
+	case cmdPublish:
+		return m.applyPublish(body, off)
+	case cmdGrant, cmdGrantInTurn:
+		return m.applyGrant(body, kind == cmdGrantInTurn)
+	case cmdSettle:
+		return m.applySettle(body)
+	case cmdExpire, cmdSweep, cmdHousekeep, cmdPark, cmdRemove:
+		return m.applyMaintenance(kind, body)
+	case cmdConfigure:
+		return m.applyConfigure(body)
+	case cmdSetGroup:
+		return m.applySetGroup(body)
+	case cmdDropGroup:
+		return m.applyDropGroup(body)
+	case cmdBackfill:
+		return m.applyBackfill(body)
+	case cmdDormant:
+		return m.applyDormant(body)
+	case cmdFence:
+		return m.applyFence(body)
+	case cmdDeadLetters:
+		return m.applyDeadLetters(body)
+	}
+	return fmt.Errorf("command %d is unknown: this node is older than the cluster, upgrade it", kind)
+}
+
+func (m *Machine) applyMaintenance(kind byte, body []byte) error {
+	d := decoder{b: body}
+	limit := d.limit()
+	if d.err != nil {
+		return fmt.Errorf("decode limit: %w", d.err)
+	}
+	switch kind {
+	case cmdExpire:
+		return m.applyExpire(limit)
+	case cmdSweep:
+		return m.applySweep(limit)
+	case cmdPark:
+		return m.applyPark(limit)
+	case cmdRemove:
+		return m.applyRemove(limit)
+	}
+	return m.applyHousekeep(limit)
+}
+
+func (m *Machine) applyConfigure(body []byte) error {
+	var c Config
+	if err := c.Decode(body); err != nil {
+		return err
+	}
+	if c.Version <= m.cfg.Version {
+		return nil
+	}
+	former := !m.levelCorrected()
+	m.cfg = c
+	if former && m.levelCorrected() {
+		m.scheduleUnblocking()
+	}
+	m.vbuf = c.Append(m.vbuf[:0])
+	m.eff.set(m.keyMeta(metaConfig), m.vbuf)
+	return nil
+}
+
+// touchedRecord is a lane or repository that the current entry must store or reindex.
+type touchedRecord struct {
+	g *group
+	r *repo
+	l *lane // nil: only the repository
+}
+
+func (m *Machine) touchLane(g *group, r *repo, l *lane) {
+	if !l.touched {
+		l.touched = true
+		m.touched = append(m.touched, touchedRecord{g, r, l})
+	}
+}
+
+func (m *Machine) touchRepo(r *repo) {
+	if !r.touched {
+		r.touched = true
+		m.touched = append(m.touched, touchedRecord{r: r})
+	}
+}
+
+// storeTouched writes the lanes and repositories that the entry has touched so far.
+func (m *Machine) storeTouched() error {
+	for i := range m.touched {
+		t := m.touched[i]
+		if t.l == nil {
+			m.storeRepo(t.r)
+			continue
+		}
+		if err := m.storeLane(t.g, t.r, t.l); err != nil {
+			return err
+		}
+	}
+	clear(m.touched)
+	m.touched = m.touched[:0]
+	return nil
+}
+
+// storeGroupsAndStats writes the group records and the statistics that the entry has changed.
+func (m *Machine) storeGroupsAndStats() {
+	for _, list := range [][]*group{m.groups, m.deletedGroups} {
+		for _, g := range list {
+			if g.dirty {
+				g.dirty = false
+				m.vbuf = g.append(m.vbuf[:0])
+				m.eff.set(m.keyGroup(g.cfg.ID), m.vbuf)
+			}
+		}
+	}
+	if m.statsDirty {
+		m.statsDirty = false
+		m.vbuf = m.appendStats(m.vbuf[:0])
+		m.eff.set(m.keyMeta(metaStats), m.vbuf)
+	}
+}

@@ -1,0 +1,248 @@
+package repository
+
+import (
+	"encoding/binary"
+
+	"github.com/waystation/waystation/messages/envelope"
+)
+
+// EntryBuilder builds one raft entry: space for the envelope, followed by commands. Call Reset
+// before each entry.
+type EntryBuilder struct {
+	b            []byte
+	commandAt    int // offset of the open command's header
+	countAt      int // offset of the open repository's packet count
+	packets      uint32
+	prevProducer []byte
+	prevEpoch    uint64
+}
+
+// Reset begins a new entry in buf, which the builder owns until Bytes.
+func (e *EntryBuilder) Reset(buf []byte) {
+	if cap(buf) < envelope.Size {
+		buf = make([]byte, 0, 4096)
+	}
+	*e = EntryBuilder{b: buf[:envelope.Size], commandAt: -1}
+	clear(e.b)
+}
+
+// Len returns the entry's current length in bytes.
+func (e *EntryBuilder) Len() int { return len(e.b) }
+
+// Bytes returns the entry and hands its buffer over to the caller.
+func (e *EntryBuilder) Bytes() []byte {
+	b := e.b
+	e.b = nil
+	return b
+}
+
+func (e *EntryBuilder) beginCommand(kind byte) {
+	e.commandAt = len(e.b)
+	e.b = append(e.b, kind, version1, 0, 0, 0, 0)
+}
+
+func (e *EntryBuilder) endCommand() {
+	binary.LittleEndian.PutUint32(e.b[e.commandAt+2:], uint32(len(e.b)-e.commandAt-commandHeader))
+	e.commandAt = -1
+}
+
+// BeginPublish opens a publish command; BeginRepo and AddPacket follow, then
+// EndPublish.
+func (e *EntryBuilder) BeginPublish() { e.beginCommand(cmdPublish) }
+
+// BeginRepo opens the packets of one repository.
+func (e *EntryBuilder) BeginRepo(repo []byte) {
+	e.b = appendBytes(e.b, repo)
+	e.countAt = len(e.b)
+	e.b = append(e.b, 0, 0, 0, 0)
+	e.packets, e.prevProducer, e.prevEpoch = 0, nil, 0
+}
+
+// AddPacket adds a packet to the open repository. Its slices are copied, but
+// the producer must stay valid until EndRepo.
+func (e *EntryBuilder) AddPacket(p *PublishItem) {
+	flags := byte(p.Rank) & packetRankMask
+	same := false
+	if len(p.Producer) > 0 {
+		flags |= packetHasPosition
+		same = e.prevEpoch == p.Epoch && string(e.prevProducer) == string(p.Producer)
+		if same {
+			flags |= packetSameProducer
+		}
+	}
+	if len(p.ID) > 0 {
+		flags |= packetHasID
+	}
+	if p.TTLMs > 0 {
+		flags |= packetHasTTL
+	}
+	if p.DeliverAfterMs > 0 {
+		flags |= packetHasDelay
+	}
+	if p.Existing {
+		flags |= packetNeedsRepo
+	}
+	b := append(e.b, flags)
+	b = binary.LittleEndian.AppendUint32(b, p.RawCRC)
+	b = binary.LittleEndian.AppendUint32(b, p.ContentCRC)
+	if flags&packetHasPosition != 0 {
+		if !same {
+			b = appendBytes(b, p.Producer)
+			b = binary.AppendUvarint(b, p.Epoch)
+			e.prevProducer, e.prevEpoch = p.Producer, p.Epoch
+		}
+		b = binary.AppendUvarint(b, p.Sequence)
+	}
+	if flags&packetHasID != 0 {
+		b = appendBytes(b, p.ID)
+	}
+	if flags&packetHasTTL != 0 {
+		b = binary.AppendUvarint(b, p.TTLMs)
+	}
+	if flags&packetHasDelay != 0 {
+		b = binary.AppendUvarint(b, p.DeliverAfterMs)
+	}
+	b = binary.AppendUvarint(b, uint64(len(p.Raw)+len(p.Tail)))
+	b = append(b, p.Raw...)
+	e.b = append(b, p.Tail...)
+	e.packets++
+}
+
+// EndRepo closes the open repository.
+func (e *EntryBuilder) EndRepo() {
+	binary.LittleEndian.PutUint32(e.b[e.countAt:], e.packets)
+}
+
+// EndPublish closes the publish command.
+func (e *EntryBuilder) EndPublish() { e.endCommand() }
+
+// AddGrant adds a grant.
+func (e *EntryBuilder) AddGrant(g *Grant) {
+	kind := byte(cmdGrant)
+	if g.InTurn {
+		kind = cmdGrantInTurn
+	}
+	e.beginCommand(kind)
+	b := binary.AppendUvarint(e.b, uint64(g.Group))
+	b = appendBytes(b, g.Repo)
+	b = appendBytes(b, g.Session)
+	b = binary.AppendUvarint(b, uint64(g.MaxItems))
+	b = binary.AppendUvarint(b, uint64(g.MaxBytes))
+	e.b = binary.AppendUvarint(b, uint64(g.LeaseMs))
+	if g.Worker != nil {
+		e.b = g.Worker.append(e.b)
+	}
+	e.endCommand()
+}
+
+// AddSettle adds a settlement.
+func (e *EntryBuilder) AddSettle(s *Settle) {
+	e.beginCommand(cmdSettle)
+	b := binary.AppendUvarint(e.b, uint64(s.Group))
+	b = appendBytes(b, s.Repo)
+	b = binary.AppendUvarint(b, uint64(s.Token))
+	b = binary.AppendUvarint(b, uint64(s.Through))
+	switch {
+	case s.Kind == SettleRetry && s.Uncharged:
+		b = binary.AppendUvarint(append(b, byte(settleUncharged)), s.RetryAfterMs)
+	case s.Kind == SettleRetry && s.RetryAfterMs > 0:
+		b = binary.AppendUvarint(append(b, byte(settleRetryAfter)), s.RetryAfterMs)
+	default:
+		b = append(b, byte(s.Kind))
+	}
+	b = binary.AppendUvarint(b, uint64(s.Failed))
+	b = appendBytes(b, s.Error)
+	b = binary.AppendUvarint(b, uint64(len(s.Results)))
+	for i := range s.Results {
+		b = binary.AppendUvarint(b, uint64(s.Results[i].Seq))
+		b = appendBytes(b, s.Results[i].Result)
+	}
+	e.b = b
+	e.endCommand()
+}
+
+// AddDead adds a command that examines at most limit dead letters and applies action to those that
+// match f.
+func (e *EntryBuilder) AddDead(action DeadAction, f *DeadFilter, limit uint32) {
+	e.beginCommand(cmdDeadLetters)
+	b := binary.AppendUvarint(append(e.b, byte(action)), uint64(f.Group))
+	b = appendBytes(b, f.Repo)
+	b = binary.AppendUvarint(b, uint64(f.Seq))
+	b = append(b, byte(f.Reason))
+	b = binary.AppendUvarint(b, uint64(f.SinceMs))
+	b = binary.AppendUvarint(b, uint64(f.UntilMs))
+	b = appendBytes(b, f.After)
+	b = binary.AppendUvarint(b, f.Tag)
+	e.b = binary.AppendUvarint(b, uint64(limit))
+	e.endCommand()
+}
+
+// AddExpire adds a command that turns at most limit packets whose time to live has passed into dead
+// letters.
+func (e *EntryBuilder) AddExpire(limit uint32) { e.addMaintenance(cmdExpire, limit) }
+
+// AddSweep adds a command that ends at most limit packets and limit dead letters that are past
+// their retention.
+func (e *EntryBuilder) AddSweep(limit uint32) { e.addMaintenance(cmdSweep, limit) }
+
+// AddPark adds a command that turns at most limit packets of parked lanes into dead letters.
+func (e *EntryBuilder) AddPark(limit uint32) { e.addMaintenance(cmdPark, limit) }
+
+// AddHousekeep adds a command that drops expired dedup buckets and at most limit idle producers.
+func (e *EntryBuilder) AddHousekeep(limit uint32) { e.addMaintenance(cmdHousekeep, limit) }
+
+// AddRemove adds a command that deletes about limit packets and records of deleted groups.
+func (e *EntryBuilder) AddRemove(limit uint32) { e.addMaintenance(cmdRemove, limit) }
+
+func (e *EntryBuilder) addMaintenance(kind byte, limit uint32) {
+	e.beginCommand(kind)
+	e.b = binary.AppendUvarint(e.b, uint64(limit))
+	e.endCommand()
+}
+
+// AddConfigure adds a command that sets the partition's settings. Apply ignores an older or equal
+// version.
+func (e *EntryBuilder) AddConfigure(c *Config) {
+	e.beginCommand(cmdConfigure)
+	e.b = c.Append(e.b)
+	e.endCommand()
+}
+
+// AddSetGroup adds a command that creates or updates a group in the partition. Apply ignores an
+// older or equal version.
+func (e *EntryBuilder) AddSetGroup(c *GroupConfig) {
+	e.beginCommand(cmdSetGroup)
+	e.b = c.Append(e.b)
+	e.endCommand()
+}
+
+// AddBackfill adds a command that indexes a group's lanes in at most limit repositories that the
+// group's ready index does not cover yet.
+func (e *EntryBuilder) AddBackfill(group GroupID, limit uint32) {
+	e.beginCommand(cmdBackfill)
+	e.b = binary.AppendUvarint(e.b, uint64(group))
+	e.b = binary.AppendUvarint(e.b, uint64(limit))
+	e.endCommand()
+}
+
+// AddRest adds a command that makes a group without workers dormant: see Machine.applyDormant.
+func (e *EntryBuilder) AddRest(group GroupID) {
+	e.beginCommand(cmdDormant)
+	e.b = binary.AppendUvarint(e.b, uint64(group))
+	e.endCommand()
+}
+
+// AddDropGroup adds a command that deletes a group. Apply ignores an unknown group.
+func (e *EntryBuilder) AddDropGroup(g GroupID) {
+	e.beginCommand(cmdDropGroup)
+	e.b = binary.AppendUvarint(e.b, uint64(g))
+	e.endCommand()
+}
+
+// AddFence adds a command after which all lower epochs of a producer are refused.
+func (e *EntryBuilder) AddFence(producer []byte, epoch uint64) {
+	e.beginCommand(cmdFence)
+	e.b = appendBytes(e.b, producer)
+	e.b = binary.AppendUvarint(e.b, epoch)
+	e.endCommand()
+}
