@@ -13,7 +13,7 @@ import (
 // After an error the replica must stop: an entry is never skipped. Apply does not keep data.
 func (m *Machine) Apply(index, term uint64, data []byte, eff *Effects) error {
 	if m.applied != 0 && index != m.applied+1 {
-		return fmt.Errorf("apply entry %d: the last one was %d", index, m.applied)
+		return fmt.Errorf("apply entry %d: out of order, the last applied entry is %d", index, m.applied)
 	}
 	m.index, m.eff, m.manifest, m.removedGroups = index, eff, m.manifest[:0], m.removedGroups[:0]
 	m.ageNames, m.ageRecords = m.ageNames[:0], 0

@@ -41,7 +41,7 @@ func (x *deadRecord) decode(b []byte) error {
 	x.failures.decode(&d)
 	x.earlierSeqs, x.readyMs = d.history()
 	if d.err == nil && x.rank >= Ranks {
-		return fmt.Errorf("rank %d", x.rank)
+		return fmt.Errorf("invalid rank %d", x.rank)
 	}
 	return d.err
 }

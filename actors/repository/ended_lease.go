@@ -69,7 +69,7 @@ func (e *endedLeases) append(b []byte) []byte {
 func (e *endedLeases) decode(d *decoder) error {
 	n := int(d.byte())
 	if n > len(e) {
-		return fmt.Errorf("%d ended leases", n)
+		return fmt.Errorf("too many ended leases: %d", n)
 	}
 	var after endedLease
 	for i := range n {
@@ -85,7 +85,7 @@ func (e *endedLeases) decode(d *decoder) error {
 			return d.err
 		}
 		if x.token == 0 || i > 0 && x.token >= after.token || x.kind > SettleExpire {
-			return fmt.Errorf("ended lease %d of kind %d", x.token, x.kind)
+			return fmt.Errorf("invalid ended lease: token %d, kind %d", x.token, x.kind)
 		}
 		e[i], after = x, x
 	}

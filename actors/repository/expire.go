@@ -95,7 +95,7 @@ func (m *Machine) expireHead(r *repo, l *lane, rank Rank, seq Seq) error {
 		return err
 	}
 	if l.cursors[rank] < seq {
-		return fmt.Errorf("expire packet %d of %q: it stays at the head", seq, r.id)
+		return fmt.Errorf("expire packet %d of %q: the cursor did not advance past it", seq, r.id)
 	}
 	return nil
 }

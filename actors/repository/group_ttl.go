@@ -116,7 +116,7 @@ func (m *Machine) lanesPastGroupTTL(g *group, now int64, limit int) (names [][]b
 			}
 			name, ok := readyKeyRepo(k[len(prefix)-1:])
 			if !ok {
-				failed = &CorruptError{bytes.Clone(k), "runnable index"}
+				failed = &CorruptError{bytes.Clone(k), "ready index"}
 				return false
 			}
 			names = append(names, bytes.Clone(name))

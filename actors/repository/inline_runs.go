@@ -59,7 +59,7 @@ func (l *inlineRuns) each(visit func(*inlineRun) bool) error {
 		}
 	}
 	if d.err == nil && n != l.n {
-		return fmt.Errorf("%d packets, not %d", n, l.n)
+		return fmt.Errorf("found %d inline packets, expected %d", n, l.n)
 	}
 	return d.err
 }

@@ -187,7 +187,7 @@ func (l *lane) decode(b []byte) error {
 	l.decodeTrailer(&d)
 	l.storedToken = l.token
 	if d.err == nil && l.leaseRank >= Ranks {
-		return fmt.Errorf("rank %d", l.leaseRank)
+		return fmt.Errorf("invalid rank %d", l.leaseRank)
 	}
 	return d.err
 }
@@ -212,7 +212,7 @@ func (l *lane) decodeRare(d *decoder) error {
 		l.matchedEpoch = d.uvarint()
 	}
 	if d.err == nil && (flags == 0 || flags&^(rareRedriven|rareBlocked|rareParking|rareTurn|rareMatched) != 0 || l.blockedRank >= Ranks) {
-		return fmt.Errorf("rare flags %x, rank %d", flags, l.blockedRank)
+		return fmt.Errorf("invalid flags %x or rank %d", flags, l.blockedRank)
 	}
 	return nil
 }

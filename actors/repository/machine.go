@@ -225,7 +225,7 @@ func (m *Machine) loadGroups() error {
 // DecodeUint decodes the stored applied index or spilled index.
 func DecodeUint(v []byte) (uint64, error) {
 	if len(v) != 8 {
-		return 0, fmt.Errorf("index of %d bytes", len(v))
+		return 0, fmt.Errorf("index has %d bytes, expected 8", len(v))
 	}
 	return binary.BigEndian.Uint64(v), nil
 }

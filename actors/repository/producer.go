@@ -103,7 +103,7 @@ func (p *producer) decodeFields(d *decoder, sinceMs int64) error {
 		p.ranges = append(p.ranges, x)
 		total, expected = total+x.n, x.seq+Seq(x.n)
 		if x.n == 0 || total < x.n || total > p.last {
-			return fmt.Errorf("%d positions of %d", total, p.last)
+			return fmt.Errorf("invalid position ranges: %d positions, and the last is %d", total, p.last)
 		}
 	}
 	pos := p.last - total + 1

@@ -120,7 +120,7 @@ func (m *Machine) Runnable(gid GroupID, after []byte, now int64, limit int, dst 
 			id := k[len(prefix):]
 			name, ok := readyKeyRepo(id)
 			if !ok {
-				failed = &CorruptError{bytes.Clone(k), "runnable index"}
+				failed = &CorruptError{bytes.Clone(k), "ready index"}
 				return false
 			}
 			at := int64(binary.BigEndian.Uint64(id[1:]))

@@ -30,7 +30,7 @@ func (m *Machine) Spill(index uint64, read func() ([]byte, error), eff *Effects)
 	m.eff = eff
 	defer func() { m.eff = nil }()
 	if index != m.spilled+1 {
-		return fmt.Errorf("spill entry %d: %d is next", index, m.spilled+1)
+		return fmt.Errorf("spill entry %d: out of order, entry %d must be spilled next", index, m.spilled+1)
 	}
 	sp := spiller{m: m, index: index, read: read}
 	if !m.spillSurvey.isSettled(index) {
@@ -62,7 +62,7 @@ func (s *spiller) entryBytes(from, to uint32) ([]byte, error) {
 		}
 	}
 	if from > to || uint64(to) > uint64(len(s.data)) {
-		return nil, fmt.Errorf("spill entry %d: reference [%d,%d) in %d bytes", s.index, from, to, len(s.data))
+		return nil, fmt.Errorf("spill entry %d: reference [%d,%d) is outside the entry of %d bytes", s.index, from, to, len(s.data))
 	}
 	return s.data[from:to], nil
 }

@@ -49,7 +49,7 @@ func (x *Left) flags() (flags byte) {
 	return flags
 }
 
-var errResultFlags = errors.New("result: flags are not known")
+var errResultFlags = errors.New("decode result: unknown flags")
 
 // Decode reads what Append wrote. x refers to b.
 func (x *Left) Decode(b []byte) error {
