@@ -112,9 +112,9 @@ func (m *Machine) applyConfigure(body []byte) error {
 	if c.Version <= m.cfg.Version {
 		return nil
 	}
-	former := !m.levelCorrected()
+	wasBelow := !m.levelCorrected()
 	m.cfg = c
-	if former && m.levelCorrected() {
+	if wasBelow && m.levelCorrected() {
 		m.scheduleUnblocking()
 	}
 	m.vbuf = c.Append(m.vbuf[:0])

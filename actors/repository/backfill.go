@@ -161,15 +161,15 @@ func (m *Machine) continueStartCount(g *group, limit int) (n int, err error) {
 		return 0, err
 	}
 	for c := &g.startCount; c.rank < Ranks; c.rank, c.seq = c.rank+1, 0 {
-		k, whole, err := m.countRank(g, r, l, limit-n)
-		if n += k; err != nil || !whole {
+		k, finished, err := m.countRank(g, r, l, limit-n)
+		if n += k; err != nil || !finished {
 			return n, err
 		}
 	}
 	return n, nil
 }
 
-func (m *Machine) countRank(g *group, r *repo, l *lane, limit int) (n int, whole bool, err error) {
+func (m *Machine) countRank(g *group, r *repo, l *lane, limit int) (n int, finished bool, err error) {
 	c := &g.startCount
 	s := &r.ranks[c.rank]
 	if s.count == 0 {

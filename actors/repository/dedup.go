@@ -150,7 +150,7 @@ const maxNumericIDs = 1024
 // has more than maxNumericIDs such ids, it may return another packet's: a sender that uses numeric
 // ids uses them for all packets.
 func (m *Machine) NumericID(repo []byte, seq Seq) (id string, err error) {
-	looked := 0
+	examined := 0
 	for i := len(m.buckets) - 1; i >= 0 && id == ""; i-- {
 		prefix := cloneKey(m.keyID(m.buckets[i].id, string(repo), nil))
 		scanErr := m.state.Scan(append(cloneKey(prefix), '0'), append(cloneKey(prefix), '9'+1), func(k, v []byte) bool {
@@ -158,9 +158,9 @@ func (m *Machine) NumericID(repo []byte, seq Seq) (id string, err error) {
 			if len(bytes.Trim(name, "0123456789")) > 0 {
 				return true
 			}
-			looked++
+			examined++
 			d := decoder{b: v}
-			if d.byte(); Seq(d.uvarint()) == seq && d.err == nil || looked >= maxNumericIDs {
+			if d.byte(); Seq(d.uvarint()) == seq && d.err == nil || examined >= maxNumericIDs {
 				id = string(name)
 			}
 			return id == ""

@@ -50,7 +50,7 @@ func (m *Machine) dropFromRun(r *repo, rank Rank, seqs []Seq) (n int, err error)
 	first := r.ranks[rank].first
 	rest := *x
 	rest.packets = make([]runPacket, 0, len(x.packets))
-	var gone packetTotals
+	var dropped packetTotals
 	wasFirst := false
 	for _, it := range x.packets[x.indexAbove(first-1):] {
 		for n < len(seqs) && seqs[n] < it.seq {
@@ -62,10 +62,10 @@ func (m *Machine) dropFromRun(r *repo, rank Rank, seqs []Seq) (n int, err error)
 		}
 		n++
 		m.dropDeadline(r, rank, &it)
-		gone.add(&it)
+		dropped.add(&it)
 		wasFirst = wasFirst || it.seq == first
 	}
-	if gone.packets == 0 {
+	if dropped.packets == 0 {
 		return max(n, 1), nil
 	}
 	m.dropRunCaches(r, rank)
@@ -75,7 +75,7 @@ func (m *Machine) dropFromRun(r *repo, rank Rank, seqs []Seq) (n int, err error)
 	} else {
 		m.dropSpill(x.index, x.base)
 	}
-	m.subtractRetained(r, rank, gone)
+	m.subtractRetained(r, rank, dropped)
 	if wasFirst {
 		return n, m.updateFirst(r, rank, rest.packets)
 	}

@@ -124,7 +124,7 @@ func (m *Machine) expirePacket(r *repo, rank Rank, seq Seq, drops *dropBatch) (k
 	if err != nil {
 		return 0, err
 	}
-	buried := 0
+	deadLetters := 0
 	for _, g := range m.groups {
 		l, err := m.loadLane(g, r)
 		if err != nil {
@@ -138,13 +138,13 @@ func (m *Machine) expirePacket(r *repo, rank Rank, seq Seq, drops *dropBatch) (k
 			return 0, err
 		}
 		if done {
-			buried++
+			deadLetters++
 		}
 	}
 	if exempt != 0 {
 		return exempt, nil
 	}
-	if buried == 0 {
+	if deadLetters == 0 {
 		m.eff.Results.Dropped++ // no group had it waiting
 	}
 	switch first := r.ranks[rank].first; {
@@ -158,7 +158,7 @@ func (m *Machine) expirePacket(r *repo, rank Rank, seq Seq, drops *dropBatch) (k
 	if err := m.flushDrops(drops); err != nil {
 		return 0, err
 	}
-	if m.levelCorrected() && buried == 0 {
+	if m.levelCorrected() && deadLetters == 0 {
 		// No group needs the packet. Dropping the oldest packet avoids a rewrite of its run, which
 		// would otherwise happen for each of thousands of packets that expire together.
 		return 0, m.dropOldest(r, rank)
@@ -193,8 +193,8 @@ func (m *Machine) expireInLane(g *group, r *repo, l *lane, rank Rank, h *storedP
 		if err := m.flushDrops(drops); err != nil {
 			return false, err
 		}
-		known := l.heads[rank].forPacket(h.info.seq)
-		m.addDeadLetter(g, r, rank, h, ReasonExpired, &known)
+		attempts := l.heads[rank].forPacket(h.info.seq)
+		m.addDeadLetter(g, r, rank, h, ReasonExpired, &attempts)
 		return true, m.advanceCursor(g, r, l, rank, h.info.seq)
 	}
 	if exempt {

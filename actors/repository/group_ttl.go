@@ -32,8 +32,8 @@ func (m *Machine) expireHeadByGroupTTL(g *group, r *repo, l *lane, rank Rank) (d
 	if at := g.expiryMs(h.acceptedMs, &h.info, false); at == 0 || at > m.logTimeMs {
 		return false, max(h.acceptedMs, h.info.readyMs), nil
 	}
-	known := l.heads[rank].forPacket(h.info.seq)
-	m.addDeadLetter(g, r, rank, &h, ReasonExpired, &known)
+	attempts := l.heads[rank].forPacket(h.info.seq)
+	m.addDeadLetter(g, r, rank, &h, ReasonExpired, &attempts)
 	return true, 0, m.advanceCursor(g, r, l, rank, h.info.seq)
 }
 

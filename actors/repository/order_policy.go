@@ -103,8 +103,8 @@ func (m *Machine) parkLane(g *group, r *repo, l *lane, limit int) (n int, err er
 			if n == limit {
 				return n, nil
 			}
-			known := l.heads[rank].forPacket(x.info.seq)
-			m.addDeadLetter(g, r, rank, &x, ReasonParked, &known)
+			attempts := l.heads[rank].forPacket(x.info.seq)
+			m.addDeadLetter(g, r, rank, &x, ReasonParked, &attempts)
 			if err := m.advanceCursor(g, r, l, rank, x.info.seq); err != nil {
 				return n, err
 			}

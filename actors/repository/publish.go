@@ -222,13 +222,13 @@ func (m *Machine) addToRun(r *repo, p *commandPacket, off int) {
 // storeRuns writes the runs that this command has added to a repository.
 func (m *Machine) storeRuns(r *repo) error {
 	m.scratchOwner = runOwner{}
-	alone := r.inline.n < maxInlineRuns && uint64(r.inline.n)+1 == r.retainedPackets()
+	storeInline := r.inline.n < maxInlineRuns && uint64(r.inline.n)+1 == r.retainedPackets()
 	for rank := range Rank(Ranks) {
 		x := &m.newRuns[rank]
 		if len(x.packets) == 0 {
 			continue
 		}
-		if alone {
+		if storeInline {
 			r.inline.add(rank, x)
 		} else {
 			m.vbuf = x.append(m.vbuf[:0])

@@ -80,7 +80,7 @@ func (m *Machine) findDeadByAnySeq(g *group, repo []byte, seq Seq) (x DeadLetter
 	}
 	prefix := bytes.Clone(appendU32(m.key(tableDead), uint32(g.cfg.ID)))
 	lower := bytes.Clone(m.keyDead(g.cfg.ID, string(repo), seq+1))
-	looked := 0
+	examined := 0
 	var failed error
 	err = m.scanDead(m.state.Scan, g.cfg.ID, lower, prefixEnd(lower[:len(lower)-8]), func(k, v []byte) bool {
 		var dead deadRecord
@@ -91,8 +91,8 @@ func (m *Machine) findDeadByAnySeq(g *group, repo []byte, seq Seq) (x DeadLetter
 		if dead.redriveOf == seq || slices.Contains(dead.earlierSeqs, seq) {
 			x, ok = decodeDead(k[len(prefix):], v)
 		}
-		looked++
-		return !ok && looked < maxRedrivenSearched
+		examined++
+		return !ok && examined < maxRedrivenSearched
 	})
 	if failed != nil {
 		err = failed

@@ -36,21 +36,21 @@ func (m *Machine) earlierSeqsOf(dead *deadRecord) []Seq {
 
 // firstSeq returns the sequence under which a redriven packet was published, or 0 if the packet was
 // never redriven.
-func firstSeq(redriveOf Seq, former []Seq) Seq {
-	if n := len(former); n > 0 {
-		return former[n-1]
+func firstSeq(redriveOf Seq, earlierSeqs []Seq) Seq {
+	if n := len(earlierSeqs); n > 0 {
+		return earlierSeqs[n-1]
 	}
 	return redriveOf
 }
 
 // appendHistory appends a record's optional trailer: the earlier sequences of a packet that was
 // redriven more than once, and its delivery time. Older builds ignore the delivery time.
-func appendHistory(b []byte, former []Seq, readyMs int64) []byte {
-	if len(former) == 0 && readyMs == 0 {
+func appendHistory(b []byte, earlierSeqs []Seq, readyMs int64) []byte {
+	if len(earlierSeqs) == 0 && readyMs == 0 {
 		return b
 	}
-	b = append(b, byte(len(former)))
-	for _, seq := range former {
+	b = append(b, byte(len(earlierSeqs)))
+	for _, seq := range earlierSeqs {
 		b = binary.AppendUvarint(b, uint64(seq))
 	}
 	if readyMs != 0 {
@@ -60,17 +60,17 @@ func appendHistory(b []byte, former []Seq, readyMs int64) []byte {
 }
 
 // history reads the trailer that appendHistory wrote, if the record has one.
-func (d *decoder) history() (former []Seq, readyMs int64) {
+func (d *decoder) history() (earlierSeqs []Seq, readyMs int64) {
 	if !d.more() {
 		return nil, 0
 	}
 	for n := d.byte(); n > 0 && d.err == nil; n-- {
-		former = append(former, Seq(d.uvarint()))
+		earlierSeqs = append(earlierSeqs, Seq(d.uvarint()))
 	}
 	if d.more() {
 		readyMs = int64(d.uvarint())
 	}
-	return former, readyMs
+	return earlierSeqs, readyMs
 }
 
 func (x *redrivenPacket) append(b []byte) []byte {
@@ -286,8 +286,8 @@ func (m *Machine) deadLetterRedriven(g *group, r *repo, l *lane, rank Rank, x *r
 	if err != nil {
 		return err
 	}
-	known := l.heads[rank].forPacket(x.seq)
-	m.addDeadLetter(g, r, rank, &h, reason, &known)
+	attempts := l.heads[rank].forPacket(x.seq)
+	m.addDeadLetter(g, r, rank, &h, reason, &attempts)
 	if head.info.seq == x.seq {
 		return m.advanceCursor(g, r, l, rank, x.seq)
 	}

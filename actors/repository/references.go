@@ -55,16 +55,16 @@ func (m *Machine) inlineRefs(visit func(Ref) error) error {
 			return nil
 		}
 		*r = repo{inline: r.inline.emptied()}
-		wrong := r.decode(v)
-		if wrong == nil {
-			wrong = r.inline.each(func(lone *inlineRun) bool {
-				lone.copyTo(&x)
+		decodeErr := r.decode(v)
+		if decodeErr == nil {
+			decodeErr = r.inline.each(func(inline *inlineRun) bool {
+				inline.copyTo(&x)
 				err = visit(x.ref(0))
 				return err == nil
 			})
 		}
-		if wrong != nil {
-			return &CorruptError{bytes.Clone(k), wrong.Error()}
+		if decodeErr != nil {
+			return &CorruptError{bytes.Clone(k), decodeErr.Error()}
 		}
 		return err
 	})

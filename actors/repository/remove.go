@@ -296,8 +296,8 @@ func (m *Machine) removeRank(g *group, r *repo, l *lane, rank Rank, limit int) (
 	if err != nil {
 		return 0, false, err
 	}
-	whole := from == s.first-1 // no retained packet is at or below from
-	var gone packetTotals
+	noneBelow := from == s.first-1 // no retained packet is at or below from
+	var dropped packetTotals
 	for w := m.iterateRuns(r, nil, rank, from+1); from < low && !done; {
 		x, err := w.next()
 		if err != nil {
@@ -315,7 +315,7 @@ func (m *Machine) removeRank(g *group, r *repo, l *lane, rank Rank, limit int) (
 			break
 		}
 		for i := lo; i < hi; i++ {
-			gone.add(&x.packets[i])
+			dropped.add(&x.packets[i])
 			m.dropDeadline(r, rank, &x.packets[i])
 		}
 		n += hi - lo
@@ -327,8 +327,8 @@ func (m *Machine) removeRank(g *group, r *repo, l *lane, rank Rank, limit int) (
 		return 0, true, nil
 	}
 	m.dropRunCaches(r, rank)
-	m.subtractRetained(r, rank, gone)
-	if whole {
+	m.subtractRetained(r, rank, dropped)
+	if noneBelow {
 		s.first = l.cursors[rank] + 1
 	}
 	return n, done || n < limit, nil

@@ -266,13 +266,13 @@ func (m *Machine) packetAfter(r *repo, l *lane, rank Rank, seq Seq) (h storedPac
 // without cachesRuns keeps it only if it is the priority's only retained run. That is true of most
 // lanes that are granted soon, and reading the run from the state would cost more than the grant.
 func (m *Machine) cachePublishedRun(r *repo, rank Rank, x *run) {
-	alone := r.ranks[rank].count == uint64(len(x.packets))
+	onlyRun := r.ranks[rank].count == uint64(len(x.packets))
 	kept := run{}
 	for i := range r.lanes {
 		l := r.lanes[i].lane
 		if !l.cachesRuns {
 			m.dropRunCache(r, l, rank)
-			if cursor := l.cursors[rank]; alone && cursor < x.first() {
+			if cursor := l.cursors[rank]; onlyRun && cursor < x.first() {
 				l.runCaches[rank] = &runCache{from: cursor + 1, to: cursor, complete: true}
 			}
 		}

@@ -51,11 +51,11 @@ func (m *Machine) Settled(upTo uint64, byPackets bool) (uint64, error) {
 	defer m.useNearReader()()
 	s := &m.spillSurvey
 	if s.upTo != upTo || s.byPackets != byPackets {
-		few, err := m.allowedSlack(upTo, byPackets)
+		slack, err := m.allowedSlack(upTo, byPackets)
 		if err != nil {
 			return 0, err
 		}
-		*s = spillSurvey{upTo: upTo, byPackets: byPackets, slack: few}
+		*s = spillSurvey{upTo: upTo, byPackets: byPackets, slack: slack}
 	}
 	s.reached = max(s.reached, m.spilled)
 	runs, end := 0, min(upTo, s.reached+surveyMaxEntries)
@@ -78,15 +78,15 @@ func (m *Machine) Settled(upTo uint64, byPackets bool) (uint64, error) {
 // allowedSlack samples the unspilled entries up to upTo. It returns surveySlack if at most half is
 // live, and 0 otherwise.
 func (m *Machine) allowedSlack(upTo uint64, packets bool) (int, error) {
-	all, living := 0, 0
+	all, live := 0, 0
 	for i := uint64(0); i < surveySamples && m.spilled < upTo; i++ {
 		x, err := m.measureEntry(m.spilled+1+(upTo-m.spilled)*i/surveySamples, packets, sampledRuns)
 		if err != nil {
 			return 0, err
 		}
-		all, living = all+x.all, living+x.live
+		all, live = all+x.all, live+x.live
 	}
-	if living > all/2 {
+	if live > all/2 {
 		return 0, nil
 	}
 	return surveySlack, nil
@@ -114,14 +114,14 @@ func (m *Machine) measureEntry(index uint64, packets bool, maxRuns int) (x entry
 		if err != nil {
 			return x, err
 		}
-		all, living := int(last-first)+1, 0 // an upper bound: it includes interleaved packets of other priorities
+		all, live := int(last-first)+1, 0 // an upper bound: it includes interleaved packets of other priorities
 		if left := &r.ranks[rank]; left.count > 0 && last >= left.first {
-			living = int(min(uint64(last-max(first, left.first))+1, left.count))
+			live = int(min(uint64(last-max(first, left.first))+1, left.count))
 		}
 		if !packets {
-			all, living = 1, min(living, 1)
+			all, live = 1, min(live, 1)
 		}
-		x.runs, x.all, x.live = x.runs+1, x.all+all, x.live+living
+		x.runs, x.all, x.live = x.runs+1, x.all+all, x.live+live
 	}
 	return x, nil
 }

@@ -142,7 +142,7 @@ func (m *Machine) sweepPacket(r *repo, rank Rank, x *run, i, limit int) (ended i
 			return ended, m.logTimeMs, err
 		}
 	}
-	asked := false
+	wasWaiting := false
 	for _, g := range m.groups {
 		l, err := m.loadLane(g, r)
 		if err != nil {
@@ -151,12 +151,12 @@ func (m *Machine) sweepPacket(r *repo, rank Rank, x *run, i, limit int) (ended i
 		if l.cursors[rank] >= seq {
 			continue
 		}
-		asked = true
+		wasWaiting = true
 		if err := m.sweepInLane(g, r, l, rank, &h); err != nil {
 			return 0, 0, err
 		}
 	}
-	if !asked { // so no advanceCursor has deleted it
+	if !wasWaiting { // so no advanceCursor has deleted it
 		m.eff.Results.Dropped++
 		m.dropFirst(r, rank, x, &h.info)
 	}
@@ -231,7 +231,7 @@ func (m *Machine) sweepInLane(g *group, r *repo, l *lane, rank Rank, h *storedPa
 			return err
 		}
 	}
-	known := l.heads[rank].forPacket(h.info.seq)
-	m.addDeadLetter(g, r, rank, h, ReasonRetention, &known)
+	attempts := l.heads[rank].forPacket(h.info.seq)
+	m.addDeadLetter(g, r, rank, h, ReasonRetention, &attempts)
 	return m.advanceCursor(g, r, l, rank, h.info.seq)
 }

@@ -129,11 +129,11 @@ func (m *Machine) extendID(repo string, id []byte, seq Seq, crc uint32, until in
 	// result. A result can then take the id from a newer packet, or shorten the time that another
 	// group's result gave it.
 	if m.levelCorrected() || at < m.logTimeMs {
-		known, since, _, found, err := m.findIDWithTime(repo, id)
+		storedSeq, since, _, found, err := m.findIDWithTime(repo, id)
 		switch {
 		case err != nil:
 			return err
-		case found && (known > seq || known == seq && since >= at):
+		case found && (storedSeq > seq || storedSeq == seq && since >= at):
 			return nil
 		case found:
 			at = max(at, since)
