@@ -6,6 +6,11 @@
 // group and the key's bytes. A Table keeps hashes and pointers in one array, with linear probing. A
 // lookup of a missing name usually takes one access, which the caller can prefetch, and Delete
 // needs neither the name nor a new hash.
+//
+// Use it where values are added and deleted as often as they are found. With a million names,
+// replacing a value takes about a third less CPU time than in a map, and a value takes 34 bytes
+// instead of 56. Finding a name that is present is no faster, so a stable set is better off in a
+// map.
 package hashtable
 
 import (
