@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -16,10 +17,10 @@ import (
 // until the new actor has the packet in hand, "receipt" until the packet is answered, with what
 // the state knows of the repository read anew, and without log and network.
 func BenchmarkActivation(b *testing.B) {
-	state := stateOnDisk(b)
+	state := actorstest.NewStateOnDisk(b)
 	w := &waking{b: b, at: make([]time.Duration, b.N), in: make([]time.Duration, b.N), out: make([]time.Duration, b.N)}
 	w.h = startHarness(b, state, func(c *Config) { c.Partitions, c.MaxActors = 16, b.N+1 }, nil)
-	w.h.proposer.keepLogs = false
+	w.h.proposer.KeepLogs = false
 	w.h.relay.onPacket = func(_ string, p any) {
 		if packet, ok := p.(*wire.Packet); ok {
 			w.in[packet.Epoch-1] = time.Since(w.begin)
@@ -30,7 +31,7 @@ func BenchmarkActivation(b *testing.B) {
 	for _, p := range w.h.relay.Partitions() {
 		p.actors.each(func(x *resident) { x.askToGo() })
 	}
-	await(b, "passivation", func() bool { return w.h.relay.active.Load() == 0 })
+	actorstest.Await(b, "passivation", func() bool { return w.h.relay.active.Load() == 0 })
 	b.StartTimer()
 	w.wake(2)
 	b.StopTimer()
@@ -64,7 +65,7 @@ func (w *waking) wake(seq uint64) {
 		wg.Go(func() {
 			sink := make(oneResult, 1)
 			for i := s; i < len(w.at); i += streams {
-				raw := position(fmt.Sprint("acme/repository-", i), "producer", uint64(i+1), seq, "content")
+				raw := actorstest.PositionedPacket(fmt.Sprint("acme/repository-", i), "producer", uint64(i+1), seq, "content")
 				f := &Frame{Packets: make([]wire.Packet, 1), Bytes: len(raw), Release: func() {}}
 				if err := f.Packets[0].Parse(raw); err != nil {
 					w.b.Error(err)

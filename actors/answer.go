@@ -2,6 +2,8 @@ package actors
 
 import (
 	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/internal/metric"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/prefetch"
 )
@@ -88,10 +90,10 @@ func (p *Partition) answer() {
 		p.deliver(e, intake.NotProposed, nil)
 	case e.err != nil || e.applied == nil:
 		p.deliver(e, intake.Unknown, nil)
-	case e.applied.effects.Results.Void:
+	case e.applied.Effects.Results.Void:
 		p.deliver(e, intake.NotProposed, nil)
 	default:
-		p.deliver(e, intake.Decided, e.applied.effects.Results.Publish)
+		p.deliver(e, intake.Decided, e.applied.Effects.Results.Publish)
 	}
 	p.relay.intake.drained(e.bytes)
 	e.reset()
@@ -105,7 +107,7 @@ const answersAhead = 6
 // outcomes, for their filters and for the resends that wait there, and are not
 // woken for it without need.
 func (p *Partition) deliver(e *entry, failure intake.Failure, decided []repository.PublishResult) {
-	out, t := &p.loop.answers, tally{}
+	out, t := &p.loop.answers, metric.Tally{}
 	now, full := p.relay.now(), p.relay.isFull()
 	refused := refusalCount{metrics: p.relay.metrics}
 	for i := range e.groups {
@@ -115,7 +117,7 @@ func (p *Partition) deliver(e *entry, failure intake.Failure, decided []reposito
 			prefetch.Object(e.sent[e.groups[next].from].flight)
 		}
 		var first, last *flight
-		var backlog *Refusal // the same for all that found the backlog full
+		var backlog *refuse.Refusal // the same for all that found the backlog full
 		accepted := 0
 		for at := g.from; at < g.to; at++ {
 			s, o := &e.sent[at], intake.Outcome{Failure: failure}
@@ -140,7 +142,7 @@ func (p *Partition) deliver(e *entry, failure intake.Failure, decided []reposito
 				accepted++
 			}
 			if res.Refusal == nil {
-				t.add(now - s.arrived)
+				t.Add(now - s.arrived)
 			} else {
 				refused.add(res.Refusal)
 			}
@@ -166,7 +168,7 @@ func (p *Partition) deliver(e *entry, failure intake.Failure, decided []reposito
 	}
 	out.flush()
 	refused.flush()
-	p.relay.metrics.publishDuration.add(&t)
+	p.relay.metrics.publishDuration.Add(&t)
 }
 
 func fillResult(res *PublishResult, repo, id []byte, index uint64, o *intake.Outcome) {
@@ -178,7 +180,7 @@ func fillResult(res *PublishResult, repo, id []byte, index uint64, o *intake.Out
 
 func (e *entry) reset() {
 	if e.applied != nil {
-		e.partition.appliedSet.put(e.applied)
+		e.applied.Drop()
 	}
 	clear(e.settles)
 	clear(e.grants)
@@ -193,12 +195,12 @@ func (e *entry) reset() {
 // refusalCount counts refusals of one kind together: they come in rows.
 type refusalCount struct {
 	metrics *metrics
-	refusal *Refusal
+	refusal *refuse.Refusal
 	n       int
 }
 
-func (c *refusalCount) add(r *Refusal) {
-	if c.n > 0 && c.refusal.reason != r.reason {
+func (c *refusalCount) add(r *refuse.Refusal) {
+	if c.n > 0 && c.refusal.Reason != r.Reason {
 		c.flush()
 	}
 	c.refusal = r

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waystation/waystation/actors/applied"
 	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/prefetch"
 	"github.com/waystation/waystation/messages/envelope"
@@ -31,7 +33,7 @@ type entry struct {
 
 	result  any
 	err     error
-	applied *applied
+	applied *applied.Result
 	done    func(any, error)
 }
 
@@ -106,7 +108,7 @@ func (p *Partition) run() {
 func (p *Partition) finish(e *entry) {
 	p.loop.inFlight, p.loop.finished = nil, e
 	p.loop.until = 0
-	e.applied, _ = e.result.(*applied)
+	e.applied, _ = e.result.(*applied.Result)
 	e.result = nil
 	if e.err == nil {
 		p.relay.built.Put(e.data)
@@ -117,15 +119,15 @@ func (p *Partition) finish(e *entry) {
 	case e.err != nil:
 		err = p.relay.refusalOf(e.err)
 	case e.applied == nil:
-		err = refusedInternal
-	case e.applied.effects.Results.Void:
-		err = refusedNotLeader
+		err = refuse.StateUnreadable
+	case e.applied.Effects.Results.Void:
+		err = refuse.NotLeader
 	}
 	e.answerCommands(err)
 	if e.applied == nil {
 		return
 	}
-	res := &e.applied.effects.Results
+	res := &e.applied.Effects.Results
 	p.count(res)
 	p.loop.awake = res.Awake
 	if len(res.Lanes) > 0 && p.loop.led == e.term {
@@ -138,7 +140,7 @@ func (p *Partition) finish(e *entry) {
 func (e *entry) answerCommands(err error) {
 	res := &repository.Results{}
 	if e.applied != nil {
-		res = &e.applied.effects.Results
+		res = &e.applied.Effects.Results
 	}
 	for i := range e.settles {
 		var out repository.SettleOutcome
@@ -434,4 +436,16 @@ func (e *entry) letFramesGo() {
 	}
 	clear(e.queued)
 	e.queued = e.queued[:0]
+}
+
+// lanesPerEntry bounds the lanes that the packets of an entry may wake, in all groups: what Apply writes for them is in
+// memory at once, about a kilobyte each.
+const lanesPerEntry = 1 << 16
+
+// leastPackets is how many packets an entry may have in any case.
+const leastPackets = 64
+
+// entryPackets is how many packets the next entry may have.
+func (p *Partition) entryPackets() int {
+	return min(p.relay.cfg.EntryPackets, max(lanesPerEntry/max(p.loop.awake, 1), leastPackets))
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/storage"
 )
@@ -25,19 +27,19 @@ func TestCommandsOfAnEntryAreBounded(t *testing.T) {
 			p.settles.push(pendingSettle{settle: &repository.Settle{Repo: ten, Error: ten, Results: []repository.SettleResult{{Result: ten}}}})
 		}
 		used := p.takeCommands(e, limit)
-		equal(t, fmt.Sprint("limit ", limit), [4]int{len(e.settles), len(e.grants), len(e.orders), used}, want)
+		actorstest.Equal(t, fmt.Sprint("limit ", limit), [4]int{len(e.settles), len(e.grants), len(e.orders), used}, want)
 	}
 }
 
 func TestWaitingCommandsAreBounded(t *testing.T) {
 	p, q := &Partition{relay: &Relay{metrics: newMetrics()}}, queue[byte]{items: make([]byte, 65_535)}
-	equal(t, "without a leader", enqueue(p, &q, 0, false), refusedNotLeader)
+	actorstest.Equal(t, "without a leader", enqueue(p, &q, 0, false), refuse.NotLeader)
 	p.term.Store(1)
-	equal(t, "the last", enqueue(p, &q, 0, false), nil)
-	equal(t, "one more", enqueue(p, &q, 0, false), refusedCommands)
-	equal(t, "counted", p.relay.Overloads(), []Overload{{"commands", 1, refusedCommands.Message}})
+	actorstest.Equal(t, "the last", enqueue(p, &q, 0, false), nil)
+	actorstest.Equal(t, "one more", enqueue(p, &q, 0, false), refusedCommands)
+	actorstest.Equal(t, "counted", p.relay.Overloads(), []Overload{{"commands", 1, refusedCommands.Message}})
 	p.draining = true
-	equal(t, "draining", enqueue(p, &q, 0, false), refusedStopping)
+	actorstest.Equal(t, "draining", enqueue(p, &q, 0, false), refuse.Stopping)
 }
 
 func TestRestingPartitionWakesForWhatIsUrgent(t *testing.T) {
@@ -55,17 +57,17 @@ func TestRestingPartitionWakesForWhatIsUrgent(t *testing.T) {
 		for range c.n {
 			c.add(p)
 		}
-		equal(t, fmt.Sprint(i, ": woken"), len(p.wake) == 1, c.wakes)
-		equal(t, fmt.Sprint(i, ": rests on"), p.rests(true, c.n), !c.wakes)
-		equal(t, fmt.Sprint(i, ": beat forgotten"), p.loop.until == 0, c.wakes)
+		actorstest.Equal(t, fmt.Sprint(i, ": woken"), len(p.wake) == 1, c.wakes)
+		actorstest.Equal(t, fmt.Sprint(i, ": rests on"), p.rests(true, c.n), !c.wakes)
+		actorstest.Equal(t, fmt.Sprint(i, ": beat forgotten"), p.loop.until == 0, c.wakes)
 		p.draining = true
-		equal(t, "rests while it drains", p.rests(true, c.n), false)
+		actorstest.Equal(t, "rests while it drains", p.rests(true, c.n), false)
 	}
 }
 
 func TestMetronomeRingsForTheEarliest(t *testing.T) {
 	r := &Relay{started: time.Now()}
-	m := must(newMetronome(r))
+	m := actorstest.Must(newMetronome(r))
 	r.loops.Add(1)
 	go m.run()
 	late, soon := &Partition{wake: make(chan struct{}, 1)}, &Partition{wake: make(chan struct{}, 1)}
@@ -73,13 +75,13 @@ func TestMetronomeRingsForTheEarliest(t *testing.T) {
 		m.rest(late, time.Hour)
 		m.rest(late, 2*time.Hour)
 		m.mu.Lock()
-		equal(t, "resting, until", []any{len(m.resting), m.until}, []any{1, time.Hour})
+		actorstest.Equal(t, "resting, until", []any{len(m.resting), m.until}, []any{1, time.Hour})
 		m.mu.Unlock()
 		m.rest(soon, r.now()+time.Millisecond)
-		waitFor(t, soon.wake)
-		waitFor(t, late.wake)
+		actorstest.Receive(t, soon.wake)
+		actorstest.Receive(t, late.wake)
 	}
-	equal(t, "close", m.alarm.Close(), nil)
+	actorstest.Equal(t, "close", m.alarm.Close(), nil)
 	r.loops.Wait()
 }
 
@@ -89,7 +91,7 @@ func TestEntrySizeFollowsLoad(t *testing.T) {
 	r.partitions = []*Partition{p, other, followed}
 	for awake, want := range map[int]int{0: 4096, 16: 4096, 32: 2048, 5000: 64} {
 		p.loop.awake = awake
-		equal(t, fmt.Sprint("packets with groups: ", awake), p.entryPackets(), want)
+		actorstest.Equal(t, fmt.Sprint("packets with groups: ", awake), p.entryPackets(), want)
 	}
 	p.term.Store(1)
 	other.term.Store(1)
@@ -97,38 +99,38 @@ func TestEntrySizeFollowsLoad(t *testing.T) {
 	followed.waits.Store(9000)
 	var flow intake.Flow[packetRef]
 	p.batcher.Push(&flow, packetRef{}, 1000)
-	equal(t, "one entry waits", p.entryBytes(), 1000)
+	actorstest.Equal(t, "one entry waits", p.entryBytes(), 1000)
 	p.batcher.Push(&flow, packetRef{}, 5000)
-	equal(t, "three quarters wait here", p.entryBytes(), 1500)
+	actorstest.Equal(t, "three quarters wait here", p.entryBytes(), 1500)
 }
 
 // However an entry fails, each kind of command and each packet is told whether it may have taken effect.
 func TestFailedEntryAnswersAll(t *testing.T) {
-	for how, code := range map[string]string{"dropped": CodeUnavailable, "void": CodeUnavailable, "lost": CodeUnknown} {
-		bubble(t, func(t *testing.T) {
+	for how, code := range map[string]string{"dropped": refuse.CodeUnavailable, "void": refuse.CodeUnavailable, "lost": refuse.CodeUnknown} {
+		actorstest.Bubble(t, func(t *testing.T) {
 			h, sink, got := newHarness(t, nil), newSink(t), make(chan string, 3)
 			p, expire := h.partition("r"), func(e *repository.EntryBuilder) { e.AddExpire(1) }
-			h.proposer.hold(p.group, true)
+			h.proposer.Hold(p.group, true)
 			p.Command(expire, func(*repository.Results, error) {})
-			pass(0)
-			p.Command(expire, func(_ *repository.Results, err error) { got <- verdictOf(err) })
-			p.Grant(&repository.Grant{Repo: []byte("r")}, func(_ *repository.GrantResult, err error) { got <- verdictOf(err) })
-			p.Settle(&repository.Settle{Repo: []byte("r")}, func(_ repository.SettleOutcome, err error) { got <- verdictOf(err) })
-			h.offer(sink, 0, plain("r", "x"))
-			pass(0)
-			h.proposer.dropNext(oneIf(how == "dropped"))
-			h.proposer.allow(p.group, 1)
-			pass(0)
+			actorstest.Pass(0)
+			p.Command(expire, func(_ *repository.Results, err error) { got <- actorstest.CodeOf(err) })
+			p.Grant(&repository.Grant{Repo: []byte("r")}, func(_ *repository.GrantResult, err error) { got <- actorstest.CodeOf(err) })
+			p.Settle(&repository.Settle{Repo: []byte("r")}, func(_ repository.SettleOutcome, err error) { got <- actorstest.CodeOf(err) })
+			h.offer(sink, 0, actorstest.PlainPacket("r", "x"))
+			actorstest.Pass(0)
+			if how == "dropped" {
+				h.proposer.DropNext(1)
+			}
+			h.proposer.Allow(p.group, 1)
+			actorstest.Pass(0)
 			switch how {
 			case "void":
-				h.proposer.mu.Lock()
-				h.proposer.logs[p.group].waiting[0].entry.Term++
-				h.proposer.mu.Unlock()
-				h.proposer.hold(p.group, false)
+				h.proposer.VoidNextEntry(p.group)
+				h.proposer.Hold(p.group, false)
 			case "lost":
-				h.proposer.resign(p.group)
+				h.proposer.Resign(p.group)
 			}
-			equal(t, how, []string{waitFor(t, got), waitFor(t, got), waitFor(t, got), sink.await(0).code()}, slices.Repeat([]string{code}, 4))
+			actorstest.Equal(t, how, []string{actorstest.Receive(t, got), actorstest.Receive(t, got), actorstest.Receive(t, got), sink.await(0).code()}, slices.Repeat([]string{code}, 4))
 		})
 	}
 }

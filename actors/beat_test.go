@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/storage"
 )
@@ -64,9 +65,9 @@ func testBeatGathers(t *testing.T, alone, sole bool) {
 	b.proposed(h.relay.now(), steadyPackets)
 	sink, next := newSink(t), uint64(0)
 	send := func(n int) (before, from uint64) {
-		before, from = h.proposer.last(1), next
+		before, from = h.proposer.LastIndex(1), next
 		for range n {
-			h.offer(sink, next, plain(fmt.Sprint("r", next), "x"))
+			h.offer(sink, next, actorstest.PlainPacket(fmt.Sprint("r", next), "x"))
 			next++
 		}
 		return before, from
@@ -78,14 +79,14 @@ func testBeatGathers(t *testing.T, alone, sole bool) {
 				t.Fatalf("packet %d: %+v", i, a)
 			}
 		}
-		if n := h.proposer.last(1) - before; n != 1 {
+		if n := h.proposer.LastIndex(1) - before; n != 1 {
 			t.Errorf("%d entries for %d packets", n, next-from)
 		}
 	}
 	resting := func(n int) {
 		t.Helper()
 		p := h.relay.Partitions()[0]
-		await(t, "packets that rest", func() bool {
+		actorstest.Await(t, "packets that rest", func() bool {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			return p.batcher.Packets() == n && p.resting
@@ -120,7 +121,7 @@ func TestBeatOfWhoLeadsAll(t *testing.T) {
 	p := h.relay.Partitions()
 	keeps := func(want *beat, when string) {
 		t.Helper()
-		await(t, when, func() bool { return p[0].beat() == want })
+		actorstest.Await(t, when, func() bool { return p[0].beat() == want })
 	}
 	keeps(&h.relay.soleBeat, "it leads everything")
 	p[1].LeaderStop(1)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -21,8 +22,8 @@ type behind struct {
 
 // refuseBacklog is the refusal of packets for which a repository's backlog has no room. It names the group that has to
 // settle them, as that may be one that somebody misspelt, and that nobody works for. It is called by the partition's loop.
-func (p *Partition) refuseBacklog(repo []byte, now, wait time.Duration) *Refusal {
-	r := refusedBacklog.after(wait)
+func (p *Partition) refuseBacklog(repo []byte, now, wait time.Duration) *refuse.Refusal {
+	r := refusedBacklog.WithRetryAfter(wait)
 	known, ok := p.loop.behind[string(repo)]
 	if !ok || now >= known.until {
 		known = behind{message: r.Message, until: now + behindFor}

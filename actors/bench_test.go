@@ -2,15 +2,14 @@ package actors
 
 import (
 	"fmt"
-	"log/slog"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/messages/wire"
-	"github.com/waystation/waystation/storage"
 )
 
 // benchSink counts, as a stream would append to its next message.
@@ -51,24 +50,11 @@ func BenchmarkOfferToReceipt(b *testing.B) {
 	}
 }
 
-// stateOnDisk opens a state of its own for a benchmark.
-func stateOnDisk(b *testing.B) *storage.State {
-	b.Helper()
-	cfg := storage.DefaultStateConfig(b.TempDir())
-	cfg.Logger = slog.New(slog.DiscardHandler)
-	state, err := storage.OpenState(cfg)
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() { _ = state.Close() })
-	return state
-}
-
 func benchmarkOffer(b *testing.B, ids bool) {
 	const streams, repos, frame, window = 8, 1000, 64, 4096
-	state := stateOnDisk(b)
+	state := actorstest.NewStateOnDisk(b)
 	h := startHarness(b, state, func(c *Config) { c.Partitions = 16 }, nil)
-	h.proposer.keepLogs = false
+	h.proposer.KeepLogs = false
 	b.ReportAllocs()
 	b.ResetTimer()
 	before := cpuTime(b)
@@ -86,7 +72,7 @@ func benchmarkOffer(b *testing.B, ids bool) {
 	total := int64(0)
 	calls := int64(0)
 	for _, s := range sinks {
-		await(b, "receipts", func() bool { return s.got.Load() == int64(b.N/streams+1) })
+		actorstest.Await(b, "receipts", func() bool { return s.got.Load() == int64(b.N/streams+1) })
 		total += s.got.Load()
 		calls += s.calls.Load()
 	}

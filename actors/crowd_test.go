@@ -3,6 +3,9 @@ package actors
 import (
 	"fmt"
 	"testing"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 // Eight hot repositories send while nothing drains, until each of them is refused: a few
@@ -17,15 +20,15 @@ func TestHotRepositoriesCannotRefuseQuietOnes(t *testing.T) {
 				c.MailboxBytes, c.MailboxPackets = 64<<20, 10_000
 			})
 			for _, p := range h.relay.Partitions() {
-				h.proposer.hold(p.Group(), true)
+				h.proposer.Hold(p.Group(), true)
 			}
 			heatUp(t, h, string(make([]byte, size)))
 			sink := newSink(t)
 			for i := range uint64(1000) {
-				h.offer(sink, i, plain(fmt.Sprint("quiet-", i), "x"))
+				h.offer(sink, i, actorstest.PlainPacket(fmt.Sprint("quiet-", i), "x"))
 			}
 			for _, p := range h.relay.Partitions() {
-				h.proposer.hold(p.Group(), false)
+				h.proposer.Hold(p.Group(), false)
 			}
 			refused := 0
 			for i := range uint64(1000) {
@@ -47,10 +50,10 @@ func heatUp(t *testing.T, h *harness, content string) {
 	for last := -1; refused-last < 8; {
 		last = refused
 		for i := range 8 {
-			h.offer(sink, sent, plain(fmt.Sprint("hot-", i), content))
+			h.offer(sink, sent, actorstest.PlainPacket(fmt.Sprint("hot-", i), content))
 			if a, now := sink.answer(sent); now {
 				refused++
-				if a.code() != CodeResourceExhausted || a.refusal.RetryAfter <= 0 {
+				if a.code() != refuse.CodeResourceExhausted || a.refusal.RetryAfter <= 0 {
 					t.Errorf("a hot repository's packet: %+v", a)
 				}
 			}

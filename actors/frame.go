@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
 )
@@ -48,7 +49,7 @@ type PublishResult struct {
 	DeadGroup string
 	DeadSeq   repository.Seq
 	// Refusal is nil for a receipt.
-	Refusal *Refusal
+	Refusal *refuse.Refusal
 }
 
 // inbound is a frame on its way. refs counts who still needs the frame's bytes:
@@ -121,7 +122,7 @@ func (f *Frame) index(i int32) uint64 {
 	return f.First + uint64(i)
 }
 
-func (in *inbound) result(i int32, refusal *Refusal) PublishResult {
+func (in *inbound) result(i int32, refusal *refuse.Refusal) PublishResult {
 	p := in.packet(i)
 	return PublishResult{Index: in.frame.index(i), Repo: p.Repo, ID: p.ID, Refusal: refusal}
 }

@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/written"
 	"github.com/waystation/waystation/messages/wire"
@@ -23,7 +24,7 @@ import (
 type harness struct {
 	t        testing.TB
 	relay    *Relay
-	proposer *fakeProposer
+	proposer *actorstest.Proposer
 	state    *storage.State
 	registry *prometheus.Registry
 	log      *written.Text
@@ -34,7 +35,7 @@ func testConfig() Config {
 	cfg := DefaultConfig()
 	cfg.Partitions = 2
 	cfg.RestartMin, cfg.RestartMax = time.Millisecond, 4*time.Millisecond
-	cfg.NotProposed = func(err error) bool { return errors.Is(err, errFakeDropped) }
+	cfg.NotProposed = func(err error) bool { return errors.Is(err, actorstest.ErrDropped) }
 	cfg.NowMs = func() int64 { return time.Now().UnixMilli() }
 	return cfg
 }
@@ -55,7 +56,7 @@ func startHarness(t testing.TB, state *storage.State, change func(*Config), list
 		change(&cfg)
 	}
 	h := &harness{
-		t: t, proposer: newFakeProposer(), state: state,
+		t: t, proposer: actorstest.NewProposer(), state: state,
 		registry: prometheus.NewRegistry(), log: &written.Text{},
 	}
 	relay, err := NewRelay(cfg, h.proposer, h.state, slog.New(slog.NewTextHandler(h.log, nil)), h.registry)
@@ -67,60 +68,39 @@ func startHarness(t testing.TB, state *storage.State, change func(*Config), list
 		relay.Listen(listen(h))
 	}
 	for _, p := range relay.Partitions() {
-		h.proposer.machines[p.Group()] = p
+		h.proposer.Attach(p)
 	}
 	for _, p := range relay.Partitions() { // from here on the proposer runs
-		h.proposer.lead(p.Group())
+		h.proposer.Lead(p.Group())
 	}
 	h.awaitLeading()
 	t.Cleanup(h.close)
-	h.audited(h.auditRelay)
+	actorstest.AddAudit(t, h.audit)
 	return h
 }
 
 func (h *harness) awaitLeading() {
 	h.t.Helper()
 	for _, p := range h.relay.Partitions() {
-		await(h.t, "leadership", func() bool { _, ok := p.Leading(); return ok })
+		actorstest.Await(h.t, "leadership", func() bool { _, ok := p.Leading(); return ok })
 	}
 }
 
 func (h *harness) close() {
 	for _, p := range h.relay.Partitions() {
-		h.proposer.hold(p.Group(), false)
+		h.proposer.Hold(p.Group(), false)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), actorstest.Patience)
 	defer cancel()
 	if err := h.relay.Stop(ctx); err != nil {
 		h.t.Errorf("stop relay: %v", err)
 	}
-	h.proposer.stop()
+	h.proposer.Stop()
 	if n := h.relay.intake.used(); n != 0 {
 		h.t.Errorf("intake holds %d bytes after everything was answered", n)
 	}
 	if n := h.relay.active.Load(); n != 0 {
 		h.t.Errorf("%d actors are left", n)
-	}
-}
-
-// bubble runs f where time passes only when nothing else happens. Its relays and delivery services are audited
-// in calls of pass, and at the end.
-func bubble(t *testing.T, f func(t *testing.T)) {
-	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		audits, passes = []func(){}, 0
-		defer func() { audits = nil }()
-		f(t)
-		auditAll()
-	})
-}
-
-// pass lets d pass, and all that it brings. Only in a bubble.
-func pass(d time.Duration) {
-	<-time.After(d)
-	synctest.Wait()
-	if passes++; passes <= 64 || passes%64 == 0 { // some tests pass many thousand times
-		auditAll()
 	}
 }
 
@@ -148,7 +128,7 @@ func (h *harness) command(p *Partition, add func(*repository.EntryBuilder)) {
 		if err != nil {
 			h.t.Fatalf("command: %v", err)
 		}
-	case <-time.After(patience):
+	case <-time.After(actorstest.Patience):
 		h.t.Fatal("gave up waiting for a command")
 	}
 }
@@ -156,16 +136,6 @@ func (h *harness) command(p *Partition, add func(*repository.EntryBuilder)) {
 // partition is the partition of a repository.
 func (h *harness) partition(repo string) *Partition {
 	return h.relay.Partition(h.relay.PartitionOf([]byte(repo)))
-}
-
-// packet is one packet as its protobuf bytes.
-func packet(f wire.PacketFields) []byte { return wire.AppendPacket(nil, &f) }
-
-// position is a packet under a producer position.
-func position(repo, producer string, epoch, seq uint64, content string) []byte {
-	return packet(wire.PacketFields{
-		RepoID: repo, Content: []byte(content), Producer: producer, Epoch: epoch, Sequence: seq,
-	})
 }
 
 // offer offers packets as one frame and returns what was released and answered.
@@ -204,7 +174,7 @@ func (h *harness) publish(raws ...[]byte) []answered {
 	for i := range raws {
 		out[i] = sink.await(uint64(i))
 	}
-	await(h.t, "release of the frame", released)
+	actorstest.Await(h.t, "release of the frame", released)
 	return out
 }
 
@@ -212,7 +182,7 @@ func (h *harness) publish(raws ...[]byte) []answered {
 func (h *harness) resident(repo string) *resident {
 	h.t.Helper()
 	var found *resident
-	await(h.t, "actor of "+repo, func() bool {
+	actorstest.Await(h.t, "actor of "+repo, func() bool {
 		h.partition(repo).actors.each(func(r *resident) {
 			if string(r.repo) == repo {
 				found = r
@@ -221,4 +191,56 @@ func (h *harness) resident(repo string) *resident {
 		return found != nil
 	})
 	return found
+}
+
+// counter is the sum of a metric over its labels.
+func (h *harness) counter(name string) (sum float64) {
+	h.t.Helper()
+	families, err := h.registry.Gather()
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	for _, f := range families {
+		for _, m := range f.GetMetric() {
+			if f.GetName() == name {
+				sum += m.GetCounter().GetValue() + m.GetGauge().GetValue()
+			}
+		}
+	}
+	return sum
+}
+
+// applying reports whether an entry is in flight.
+func (h *harness) applying() bool {
+	return slices.ContainsFunc(h.relay.Partitions(), func(p *Partition) bool { return h.proposer.Unapplied(p.Group()) > 0 })
+}
+
+func (h *harness) audit() {
+	if err := h.relay.CheckInvariants(!h.applying()); err != nil {
+		h.t.Errorf("audit: %v", err)
+	}
+}
+
+// withRelay runs f in a bubble, with a relay that has the group "g".
+func withRelay(t *testing.T, change func(*Config), f func(t *testing.T, h *harness)) {
+	t.Helper()
+	actorstest.Bubble(t, func(t *testing.T) {
+		h := newHarness(t, change)
+		g := repository.DefaultGroupConfig("g")
+		g.ID = 1
+		for _, p := range h.relay.Partitions() {
+			h.command(p, func(e *repository.EntryBuilder) { e.AddSetGroup(&g) })
+		}
+		actorstest.Pass(time.Millisecond) // a time of 0 means "never" in several places
+		f(t, h)
+	})
+}
+
+// leaseAndSettle leases the packets of the repository "r" for the group "g", and settles them with s.
+func (h *harness) leaseAndSettle(s repository.Settle) {
+	h.t.Helper()
+	p := h.partition("r")
+	s.Group, s.Repo = 1, []byte("r")
+	s.Token = actorstest.Must(h.grant(p, &repository.Grant{Group: 1, Repo: s.Repo, Session: []byte("w"), MaxItems: 10, MaxBytes: 1 << 20})).Token
+	actorstest.Equal(h.t, "settlement", actorstest.Must(h.settle(p, &s)).Code, repository.OK)
 }

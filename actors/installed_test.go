@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/written"
 	"github.com/waystation/waystation/messages/wire"
@@ -24,21 +25,21 @@ func TestInstalledStateIsWhole(t *testing.T) {
 	p := h.partition("r")
 	var sent [][]byte
 	for i := range 20 {
-		sent = append(sent, position("r", "p", 1, uint64(i+1), fmt.Sprint("content ", i)))
+		sent = append(sent, actorstest.PositionedPacket("r", "p", 1, uint64(i+1), fmt.Sprint("content ", i)))
 	}
 	first := h.publish(sent...)
-	g, last := p.Group(), h.proposer.last(p.Group())
-	h.proposer.truncate(t, g, last)
+	g, last := p.Group(), h.proposer.LastIndex(p.Group())
+	h.proposer.Truncate(t, g, last)
 	conf := []byte("replicas")
 	if err := p.ApplyConf(storage.Entry{Index: last + 1, Term: 1}, conf); err != nil {
 		t.Fatal(err)
 	}
 	last++
-	h.proposer.truncate(t, g, last)
+	h.proposer.Truncate(t, g, last)
 
 	// The other replica was there before, with an empty state.
 	other := storage.NewState(memstore.New(), slog.New(slog.DiscardHandler))
-	f := &harness{t: t, proposer: newFakeProposer(), state: other, registry: prometheus.NewRegistry(), log: &written.Text{}}
+	f := &harness{t: t, proposer: actorstest.NewProposer(), state: other, registry: prometheus.NewRegistry(), log: &written.Text{}}
 	cfg := testConfig()
 	var err error
 	if f.relay, err = NewRelay(cfg, f.proposer, other, slog.New(slog.DiscardHandler), f.registry); err != nil {
@@ -53,10 +54,10 @@ func TestInstalledStateIsWhole(t *testing.T) {
 	if ok, err := q.Durable(other, last); err != nil || !ok {
 		t.Fatalf("not spilled to %d: %v", last, err)
 	}
-	f.proposer.machines[g] = q
-	f.proposer.logs[g] = &fakeLog{last: last, truncated: last, entries: map[uint64][]byte{}}
-	f.proposer.lead(g)
-	await(t, "leadership", func() bool { _, ok := q.Leading(); return ok })
+	f.proposer.Attach(q)
+	f.proposer.StartLogAt(g, last)
+	f.proposer.Lead(g)
+	actorstest.Await(t, "leadership", func() bool { _, ok := q.Leading(); return ok })
 
 	for i, a := range f.publish(sent...) {
 		if a.seq != first[i].seq || !a.duplicate {

@@ -2,6 +2,7 @@ package actors
 
 import (
 	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -16,7 +17,7 @@ func (p *Partition) follow() {
 		c := p.changes[0]
 		p.changes = append(p.changes[:0], p.changes[1:]...)
 		p.mu.Unlock()
-		p.cease(refusedNotLeader) // a new term ends the old one, told or not
+		p.cease(refuse.NotLeader) // a new term ends the old one, told or not
 		if c.lead {
 			p.begin(c.term)
 		}
@@ -48,7 +49,7 @@ func (p *Partition) begin(term uint64) {
 }
 
 // cease closes the intake: what waits is certainly not proposed, and is refused.
-func (p *Partition) cease(refusal *Refusal) {
+func (p *Partition) cease(refusal *refuse.Refusal) {
 	p.mu.Lock()
 	p.setTerm(0)
 	e := &entry{partition: p}
@@ -67,7 +68,7 @@ func (p *Partition) cease(refusal *Refusal) {
 		}
 	})
 	p.mu.Unlock()
-	p.watches.endAll()
+	p.EndWatches()
 	e.answerCommands(refusal)
 	p.refuseQueued(e, refusal)
 	p.actors.stopAll(refusal)
@@ -81,7 +82,7 @@ func (p *Partition) cease(refusal *Refusal) {
 
 // refuseQueued answers packets that are not proposed. Their actors are about to
 // stop: the filters need not know.
-func (p *Partition) refuseQueued(e *entry, refusal *Refusal) {
+func (p *Partition) refuseQueued(e *entry, refusal *refuse.Refusal) {
 	for i := range e.queued {
 		q := &e.queued[i]
 		*p.loop.answers.next(q.in.sink) = q.in.result(q.at, refusal)
@@ -118,11 +119,11 @@ func (p *Partition) tellDrained() {
 // quitLoop answers all who still wait. What the engine says of the entry in
 // flight, if it ever does, comes too late.
 func (p *Partition) quitLoop() {
-	p.cease(refusedStopping)
+	p.cease(refuse.Stopping)
 	p.answer()
 	if e := p.loop.inFlight; e != nil {
 		p.loop.inFlight = nil
-		e.answerCommands(refusedUnknown)
+		e.answerCommands(refuse.Unknown)
 		p.deliver(e, intake.Unknown, nil)
 	}
 }

@@ -1,7 +1,6 @@
 package actors
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -9,23 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/messages/wire"
-	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
 )
-
-// refusalIn is the refusal that an error is; nil if it is none.
-func refusalIn(err error) *Refusal {
-	var r *Refusal
-	if errors.As(err, &r) {
-		return r
-	}
-	return nil
-}
-
-// plain is a packet without id or position.
-func plain(repo, content string) []byte {
-	return packet(wire.PacketFields{RepoID: repo, Content: []byte(content)})
-}
 
 // A packet on which the actor panics is refused at once, to be sent again; what
 // came with it is answered too, and other repositories never notice.
@@ -38,8 +23,8 @@ func TestPanicIsARefusal(t *testing.T) {
 			panic("poisoned")
 		}
 	}
-	got := h.publish(plain("bad", "1"), plain("good", "1"), plain("bad", "2"), plain("good", "2"))
-	for i, want := range []string{CodeUnavailable, "OK", CodeUnavailable, "OK"} {
+	got := h.publish(actorstest.PlainPacket("bad", "1"), actorstest.PlainPacket("good", "1"), actorstest.PlainPacket("bad", "2"), actorstest.PlainPacket("good", "2"))
+	for i, want := range []string{refuse.CodeUnavailable, "OK", refuse.CodeUnavailable, "OK"} {
 		if got[i].code() != want {
 			t.Errorf("packet %d: %s (%v), want %s", i, got[i].code(), got[i].refusal, want)
 		}
@@ -47,11 +32,11 @@ func TestPanicIsARefusal(t *testing.T) {
 	if got[0].refusal != nil && got[0].refusal.RetryAfter <= 0 {
 		t.Error("the refusal names no delay")
 	}
-	await(t, "the panic in the log, with its stack", func() bool { // the answer comes first
+	actorstest.Await(t, "the panic in the log, with its stack", func() bool { // the answer comes first
 		return strings.Contains(h.log.String(), "poisoned") && strings.Contains(h.log.String(), "goroutine ")
 	})
 	bad.Store(false)
-	await(t, "a receipt after the restart", func() bool { return h.publish(plain("bad", "3"))[0].refusal == nil })
+	actorstest.Await(t, "a receipt after the restart", func() bool { return h.publish(actorstest.PlainPacket("bad", "3"))[0].refusal == nil })
 }
 
 // A repository whose actor panics on every packet is parked, shown and refused;
@@ -65,9 +50,9 @@ func TestPoisonedRepositoryIsParked(t *testing.T) {
 		}
 	}
 	n := 0
-	await(t, "the parking", func() bool {
+	actorstest.Await(t, "the parking", func() bool {
 		n++
-		if a := h.publish(plain("bad", "x"), plain("good", fmt.Sprint(n))); a[1].refusal != nil || a[0].refusal == nil {
+		if a := h.publish(actorstest.PlainPacket("bad", "x"), actorstest.PlainPacket("good", fmt.Sprint(n))); a[1].refusal != nil || a[0].refusal == nil {
 			t.Errorf("round %d: good %v, bad %v", n, a[1].refusal, a[0].refusal)
 		}
 		return h.relay.Parked("bad")
@@ -75,14 +60,14 @@ func TestPoisonedRepositoryIsParked(t *testing.T) {
 	if h.relay.Parked("good") || len(h.relay.ParkedRepositories()) != 1 {
 		t.Errorf("parked: %v", h.relay.ParkedRepositories())
 	}
-	if a := h.publish(plain("bad", "x"))[0]; a.refusal == nil || a.refusal.RetryAfter < time.Second {
+	if a := h.publish(actorstest.PlainPacket("bad", "x"))[0]; a.refusal == nil || a.refusal.RetryAfter < time.Second {
 		t.Errorf("a parked repository answers %+v", a)
 	}
 	healed.Store(true)
 	if was, err := h.relay.Unpark(t.Context(), "bad"); !was || err != nil {
 		t.Errorf("unpark: %v, %v", was, err)
 	}
-	await(t, "a receipt after Unpark", func() bool { return h.publish(plain("bad", "y"))[0].refusal == nil })
+	actorstest.Await(t, "a receipt after Unpark", func() bool { return h.publish(actorstest.PlainPacket("bad", "y"))[0].refusal == nil })
 }
 
 // Restarts are spaced by least·2ⁿ up to a limit, with jitter.
@@ -109,7 +94,7 @@ func TestPassivationLosesNothing(t *testing.T) {
 			for i := range each {
 				for try := 0; ; try++ {
 					sink := newSink(t)
-					h.offer(sink, 0, position(repo, "p", 1, uint64(i+1), "x"))
+					h.offer(sink, 0, actorstest.PositionedPacket(repo, "p", 1, uint64(i+1), "x"))
 					a := sink.await(0)
 					if a.refusal == nil {
 						if uint64(a.seq) != uint64(i+1) {
@@ -130,7 +115,7 @@ func TestPassivationLosesNothing(t *testing.T) {
 	if n := h.relay.gone.Load(); n <= repos-4 {
 		t.Errorf("%d of %d repositories were passivated", n, repos)
 	}
-	await(t, "the limit of live actors", func() bool {
+	actorstest.Await(t, "the limit of live actors", func() bool {
 		h.relay.passivateOldest()
 		return h.relay.active.Load() <= 4
 	})
@@ -139,21 +124,21 @@ func TestPassivationLosesNothing(t *testing.T) {
 // An incarnation has a name of its own: what is meant for one never reaches the next.
 func TestIncarnationsHaveNamesOfTheirOwn(t *testing.T) {
 	h := newHarness(t, nil)
-	h.publish(plain("r", "1"))
+	h.publish(actorstest.PlainPacket("r", "1"))
 	first := h.resident("r")
 	first.askToGo()
 	select {
 	case <-first.done:
-	case <-time.After(patience):
+	case <-time.After(actorstest.Patience):
 		t.Fatal("it did not go")
 	}
-	h.publish(plain("r", "2"))
+	h.publish(actorstest.PlainPacket("r", "2"))
 	second := h.resident("r")
 	if first.pid.Id == second.pid.Id {
 		t.Fatalf("both are %s", first.pid.Id)
 	}
 	h.relay.root.Stop(first.pid) // too late: it must not hit the second
-	if a := h.publish(plain("r", "3"))[0]; a.refusal != nil || a.seq != 3 {
+	if a := h.publish(actorstest.PlainPacket("r", "3"))[0]; a.refusal != nil || a.seq != 3 {
 		t.Fatalf("after a late stop: %+v", a)
 	}
 	if h.resident("r") != second {
@@ -166,46 +151,40 @@ func TestIncarnationsHaveNamesOfTheirOwn(t *testing.T) {
 func TestLeadershipLost(t *testing.T) {
 	h := newHarness(t, nil)
 	g := h.partition("r").Group()
-	h.proposer.hold(g, true)
+	h.proposer.Hold(g, true)
 	sink := newSink(t)
-	h.offer(sink, 0, position("r", "p", 1, 1, "x"))
-	await(t, "the proposal", func() bool { return h.proposer.waiting(g) == 1 })
-	h.offer(sink, 1, position("r", "p", 1, 2, "y")) // gathers behind it
-	await(t, "the second packet", func() bool { return h.partition("r").queued(h.resident("r")) == 1 })
-	h.proposer.resign(g)
-	if a := sink.await(0); a.code() != CodeUnknown || a.refusal.RetryAfter <= 0 {
+	h.offer(sink, 0, actorstest.PositionedPacket("r", "p", 1, 1, "x"))
+	actorstest.Await(t, "the proposal", func() bool { return h.proposer.Unapplied(g) == 1 })
+	h.offer(sink, 1, actorstest.PositionedPacket("r", "p", 1, 2, "y")) // gathers behind it
+	actorstest.Await(t, "the second packet", func() bool { return h.partition("r").queued(h.resident("r")) == 1 })
+	h.proposer.Resign(g)
+	if a := sink.await(0); a.code() != refuse.CodeUnknown || a.refusal.RetryAfter <= 0 {
 		t.Errorf("in the log: %+v", a)
 	}
-	if a := sink.await(1); a.code() != CodeUnavailable && a.code() != CodeUnknown {
+	if a := sink.await(1); a.code() != refuse.CodeUnavailable && a.code() != refuse.CodeUnknown {
 		t.Errorf("not in the log: %+v", a)
 	}
-	await(t, "the partition to follow", func() bool { _, ok := h.partition("r").Leading(); return !ok })
-	if a := h.publish(plain("r", "z"))[0]; a.code() != CodeUnavailable {
+	actorstest.Await(t, "the partition to follow", func() bool { _, ok := h.partition("r").Leading(); return !ok })
+	if a := h.publish(actorstest.PlainPacket("r", "z"))[0]; a.code() != refuse.CodeUnavailable {
 		t.Errorf("without a leader: %+v", a)
 	}
-	h.proposer.hold(g, false)
-	h.proposer.lead(g)
+	h.proposer.Hold(g, false)
+	h.proposer.Lead(g)
 	h.awaitLeading()
-	again := h.publish(position("r", "p", 1, 1, "x"), position("r", "p", 1, 2, "y"))
+	again := h.publish(actorstest.PositionedPacket("r", "p", 1, 1, "x"), actorstest.PositionedPacket("r", "p", 1, 2, "y"))
 	if again[0].refusal != nil || again[0].seq != 1 || !again[0].duplicate || again[1].seq != 2 {
 		t.Errorf("resent: %+v", again)
 	}
 }
 
-func (f *fakeProposer) waiting(g storage.GroupID) int {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return len(f.logs[g].waiting)
-}
-
 // After a refusal everything behind it is refused with what is expected.
 func TestGapAfterARefusal(t *testing.T) {
 	h := newHarness(t, nil)
-	if a := h.publish(position("r", "p", 1, 1, "x"), position("r", "p", 1, 3, "z"), position("r", "p", 1, 4, "z")); a[0].refusal != nil ||
-		a[1].code() != CodeGap || a[1].refusal.Expected != 2 || a[2].code() != CodeGap || a[2].refusal.Expected != 2 {
+	if a := h.publish(actorstest.PositionedPacket("r", "p", 1, 1, "x"), actorstest.PositionedPacket("r", "p", 1, 3, "z"), actorstest.PositionedPacket("r", "p", 1, 4, "z")); a[0].refusal != nil ||
+		a[1].code() != refuse.CodeGap || a[1].refusal.Expected != 2 || a[2].code() != refuse.CodeGap || a[2].refusal.Expected != 2 {
 		t.Fatalf("1, 3, 4: %+v", a)
 	}
-	if a := h.publish(position("r", "p", 1, 2, "y"), position("r", "p", 1, 3, "z")); a[0].seq != 2 || a[1].seq != 3 {
+	if a := h.publish(actorstest.PositionedPacket("r", "p", 1, 2, "y"), actorstest.PositionedPacket("r", "p", 1, 3, "z")); a[0].seq != 2 || a[1].seq != 3 {
 		t.Fatalf("2, 3: %+v", a)
 	}
 }
@@ -221,14 +200,14 @@ func TestFullMailboxRefuses(t *testing.T) {
 		}
 	}
 	sink := newSink(t)
-	h.offer(sink, 0, plain("slow", "1"))
+	h.offer(sink, 0, actorstest.PlainPacket("slow", "1"))
 	<-entered
-	h.offer(sink, 1, plain("slow", "2"), plain("slow", "3"))
-	h.offer(sink, 3, plain("slow", "4"))
-	if a := sink.await(3); a.code() != CodeResourceExhausted || a.refusal.RetryAfter <= 0 {
+	h.offer(sink, 1, actorstest.PlainPacket("slow", "2"), actorstest.PlainPacket("slow", "3"))
+	h.offer(sink, 3, actorstest.PlainPacket("slow", "4"))
+	if a := sink.await(3); a.code() != refuse.CodeResourceExhausted || a.refusal.RetryAfter <= 0 {
 		t.Errorf("the fourth of three: %+v", a)
 	}
-	if a := h.publish(plain("other", "1"))[0]; a.refusal != nil {
+	if a := h.publish(actorstest.PlainPacket("other", "1"))[0]; a.refusal != nil {
 		t.Errorf("another repository: %+v", a)
 	}
 	close(block)
@@ -250,19 +229,19 @@ func TestIntakeIsShared(t *testing.T) {
 		c.MailboxPackets = 10_000
 	})
 	g := h.partition("hot").Group()
-	h.proposer.hold(g, true)
+	h.proposer.Hold(g, true)
 	sink := newSink(t)
 	content := string(make([]byte, 40<<10))
 	for i := range uint64(20) {
-		h.offer(sink, i, plain("hot", content))
+		h.offer(sink, i, actorstest.PlainPacket("hot", content))
 	}
 	refused := 0
-	await(t, "refusals", func() bool {
+	actorstest.Await(t, "refusals", func() bool {
 		refused = 0
 		for i := range uint64(20) {
 			if a, ok := sink.answer(i); ok && a.refusal != nil {
 				refused++
-				if a.code() != CodeResourceExhausted || a.refusal.RetryAfter <= 0 {
+				if a.code() != refuse.CodeResourceExhausted || a.refusal.RetryAfter <= 0 {
 					t.Errorf("packet %d: %+v", i, a)
 				}
 			}
@@ -272,7 +251,7 @@ func TestIntakeIsShared(t *testing.T) {
 	for i := range 8 { // the others get in, one packet each
 		repo := fmt.Sprintf("quiet-%d", i)
 		other := newSink(t)
-		h.offer(other, 0, plain(repo, content[:8<<10]))
+		h.offer(other, 0, actorstest.PlainPacket(repo, content[:8<<10]))
 		if h.partition(repo).Group() != g {
 			if a := other.await(0); a.refusal != nil {
 				t.Errorf("%s was refused: %v", repo, a.refusal)
@@ -281,6 +260,6 @@ func TestIntakeIsShared(t *testing.T) {
 			t.Errorf("%s was refused: %v", repo, a.refusal)
 		}
 	}
-	h.proposer.hold(g, false)
-	await(t, "all answers", func() bool { return sink.len() == 20 })
+	h.proposer.Hold(g, false)
+	actorstest.Await(t, "all answers", func() bool { return sink.len() == 20 })
 }

@@ -3,6 +3,8 @@ package actors
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waystation/waystation/actors/internal/metric"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -10,7 +12,7 @@ import (
 // carries a repository.
 type metrics struct {
 	batchPackets    prometheus.Histogram
-	publishDuration *durations
+	publishDuration *metric.Durations
 	refusals        *prometheus.CounterVec
 	byReason        map[string]*reasonCount
 	deduplicated    prometheus.Counter
@@ -25,7 +27,7 @@ func newMetrics() *metrics {
 			Name: "waystation_batch_packets", Help: "Packets in a proposed entry.",
 			Buckets: prometheus.ExponentialBuckets(1, 2, 13),
 		}),
-		publishDuration: newDurations("waystation_publish_duration_seconds", "From a packet's arrival to its receipt."),
+		publishDuration: metric.NewDurations("waystation_publish_duration_seconds", "From a packet's arrival to its receipt."),
 		refusals: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "waystation_refusals_total", Help: "Packets and requests that were refused, by reason.",
 		}, []string{"reason"}),
@@ -42,10 +44,10 @@ func newMetrics() *metrics {
 		}, []string{"group", "reason"}),
 	}
 	for _, reason := range []string{
-		reasonInvalid, reasonMailbox, reasonBudget, reasonInFlight, reasonBacklog, reasonGap, reasonFenced,
-		reasonProducer, reasonTooOld, reasonUnknown, reasonNotLeader, reasonActors, reasonParked, reasonPanic,
-		reasonStopping, reasonInternal, reasonDisk, reasonHold, reasonCommands, reasonCallers,
-		ReasonHTTPMemory, ReasonGRPCMemory, ReasonAnswerMemory, ReasonForwarding,
+		refuse.ReasonInvalid, refuse.ReasonMailbox, refuse.ReasonBudget, refuse.ReasonInFlight, refuse.ReasonBacklog, refuse.ReasonGap, refuse.ReasonFenced,
+		refuse.ReasonUnknownProducer, refuse.ReasonTooOld, refuse.ReasonUnknown, refuse.ReasonNotLeader, refuse.ReasonActors, refuse.ReasonParked, refuse.ReasonPanic,
+		refuse.ReasonStopping, refuse.ReasonInternal, refuse.ReasonDisk, refuse.ReasonSnapshot, refuse.ReasonCommands, refuse.ReasonCallers,
+		refuse.ReasonHTTPMemory, refuse.ReasonGRPCMemory, refuse.ReasonAnswerMemory, refuse.ReasonForwarding,
 	} {
 		m.byReason[reason] = &reasonCount{metric: m.refusals.WithLabelValues(reason)}
 	}
@@ -89,24 +91,11 @@ func (r *Relay) register(reg prometheus.Registerer) error {
 // not unknown.
 func (r *Relay) depths() map[string][repository.Ranks]uint64 {
 	all := r.Depths()
-	addZeros(all, r.cfg.Groups)
+	metric.AddZeros(all, r.cfg.Groups)
 	if len(all) == 0 {
 		all = map[string][repository.Ranks]uint64{"": {}}
 	}
 	return all
-}
-
-// addZeros gives every group a value: an alert on 0 does not fire for a series that is absent. groups may be nil.
-func addZeros[V any](values map[string]V, groups func() []string) {
-	if groups == nil {
-		return
-	}
-	var zero V
-	for _, name := range groups() {
-		if _, ok := values[name]; !ok {
-			values[name] = zero
-		}
-	}
 }
 
 // deadCollector has each group's dead letters by all reasons, none of them too: who watches for the first one needs

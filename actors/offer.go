@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
@@ -21,7 +22,7 @@ func (r *Relay) Offer(f *Frame, sink Sink) {
 	defer func() { r.give(sink, in.results) }()
 	if r.draining.Load() {
 		for i := range in.offers {
-			in.refuseRest(in.offers[i].head, refusedStopping)
+			in.refuseRest(in.offers[i].head, refuse.Stopping)
 		}
 		return
 	}
@@ -79,7 +80,7 @@ func (in *inbound) locate() {
 }
 
 // refuseRest answers the packets of a chain from at on.
-func (in *inbound) refuseRest(at int32, refusal *Refusal) {
+func (in *inbound) refuseRest(at int32, refusal *refuse.Refusal) {
 	for ; at != end; at = in.next[at] {
 		in.results = append(in.results, in.result(at, refusal))
 	}
@@ -96,7 +97,7 @@ func (in *inbound) post(o *offer) {
 		if err == nil {
 			return
 		}
-		var refusal *Refusal
+		var refusal *refuse.Refusal
 		if errors.Is(err, ErrMailboxClosed) {
 			// Its actor is going. There is no next one before it is gone, or two would answer
 			// for one repository.
@@ -109,7 +110,7 @@ func (in *inbound) post(o *offer) {
 			}
 			refusal = why
 		} else {
-			refusal = refusedMailbox.about(x.repo, r.retryDrained(x))
+			refusal = refusedMailbox.ForRepository(x.repo, r.retryDrained(x))
 		}
 		in.refuseRest(o.head, refusal)
 		r.intake.release(x, o.bytes)
@@ -120,7 +121,7 @@ func (in *inbound) post(o *offer) {
 }
 
 // refuse answers the packets of an offer that was admitted and is not handled.
-func (o *offer) refuse(refusal *Refusal) {
+func (o *offer) refuse(refusal *refuse.Refusal) {
 	in, x := o.in, o.resident
 	rs := make([]PublishResult, 0, o.count)
 	for at := o.head; at != end; at = in.next[at] {
@@ -171,7 +172,7 @@ func (b *intakeBudget) reserveSome(in *inbound, o *offer) {
 		at = in.next[at]
 	}
 	wait := b.budget.RetryAfter(&o.resident.holding, o.bytes-bytes, in.relay.now(), b.bytes.Load())
-	in.refuseRest(at, refusedBudget.about(o.resident.repo, wait))
+	in.refuseRest(at, refusedBudget.ForRepository(o.resident.repo, wait))
 	o.count, o.bytes, o.tail = count, bytes, last
 	if last != end {
 		in.next[last] = end

@@ -4,14 +4,8 @@ import (
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
-)
 
-// Reasons for CountOverload: what is full in front of the relay.
-const (
-	ReasonHTTPMemory   = "http_memory"
-	ReasonGRPCMemory   = "grpc_memory"
-	ReasonAnswerMemory = "answer_memory"
-	ReasonForwarding   = "forwarding"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 // Overload sums up the refusals of one reason that were caused by lack of room.
@@ -27,30 +21,30 @@ type Overload struct {
 type reasonCount struct {
 	metric    prometheus.Counter
 	overloads atomic.Uint64
-	latest    atomic.Pointer[Refusal] // set before overloads grows
+	latest    atomic.Pointer[refuse.Refusal] // set before overloads grows
 }
 
-func (m *metrics) refused(r *Refusal, n int) {
-	c, ok := m.byReason[r.reason]
+func (m *metrics) refused(r *refuse.Refusal, n int) {
+	c, ok := m.byReason[r.Reason]
 	if !ok {
 		return
 	}
 	c.metric.Add(float64(n))
-	if r.Code == CodeResourceExhausted {
+	if r.Code == refuse.CodeResourceExhausted {
 		c.latest.Store(r)
 		c.overloads.Add(uint64(n))
 	}
 }
 
 // counted counts one refusal and returns it.
-func (m *metrics) counted(r *Refusal) *Refusal {
+func (m *metrics) counted(r *refuse.Refusal) *refuse.Refusal {
 	m.refused(r, 1)
 	return r
 }
 
 // CountOverload counts n requests or packets that were refused before they reached the relay. It does not block.
 func (r *Relay) CountOverload(reason, message string, n int) {
-	r.metrics.refused(&Refusal{Code: CodeResourceExhausted, Message: message, reason: reason}, n)
+	r.metrics.refused(&refuse.Refusal{Code: refuse.CodeResourceExhausted, Message: message, Reason: reason}, n)
 }
 
 // Overloads lists the reasons for which there has been a lack of room, in no order.

@@ -1,26 +1,15 @@
 package actors
 
 import (
-	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 
+	"github.com/waystation/waystation/actors/applied"
 	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/maintenance"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/storage"
-)
-
-var (
-	// ErrGone says that a payload is neither in the log nor spilled: look its record
-	// up again, it may have been settled meanwhile.
-	ErrGone = errors.New("payload is gone")
-	// ErrDamaged says that a payload's bytes are not those that were accepted. It is
-	// never served.
-	ErrDamaged = errors.New("payload is damaged")
-	// ErrGivenUp says that this replica's copy of a payload is damaged, and that the
-	// replica is to be replaced: others have it.
-	ErrGivenUp = errors.New("replica is given up")
 )
 
 // PartitionListener follows what happens in a partition on its leader. It is
@@ -43,24 +32,15 @@ type PartitionListener interface {
 // Applied, Apply, Spill, Durable, LeaderStart and LeaderStop; for the relay it
 // fills entries and hands out what they came to. All methods may be called at once.
 type Partition struct {
+	*applied.State
+	*maintenance.Spiller
+
 	id     repository.PartitionID
 	group  storage.GroupID
 	relay  *Relay
-	state  *storage.State
 	actors registry
 
-	viewMu     sync.Mutex // guards machine and broken
-	machine    *repository.Machine
-	broken     error // the records cannot be read: machine stands for nothing
-	appliedKey []byte
-	spilledKey []byte
-	lower      []byte // the keys of the partition are in [lower, upper)
-	upper      []byte
-	appliedSet pool[applied]
-
-	held    atomic.Pointer[func() *Refusal] // says why packets are refused
-	retains atomic.Int64                    // the cluster's retention in milliseconds; 0 before anything is applied
-	watches watches
+	held atomic.Pointer[func() *refuse.Refusal] // says why packets are refused
 
 	term  atomic.Uint64 // the term that intake is open for, or 0; set under mu
 	waits atomic.Int64  // bytes of packets that waited when the last entry was filled
@@ -91,39 +71,24 @@ type leadership struct {
 }
 
 func newPartition(r *Relay, id repository.PartitionID, state *storage.State) (*Partition, error) {
-	m, err := repository.New(id, stateReader{state}, r.cfg.Machine)
-	broken := err
-	if damaged(err) {
-		// The others go on. The engine quarantines this one when it asks where it is.
-		m, err = repository.New(id, stateReader{nothing{}}, r.cfg.Machine)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("open partition: %w", err)
-	}
 	p := &Partition{
-		id: id, group: storage.GroupID(id) + 1, relay: r, state: state,
-		machine: m, broken: broken, appliedKey: m.AppliedKey(), spilledKey: m.SpilledKey(),
+		id: id, relay: r,
 		wake: make(chan struct{}, 1), finished: make(chan *entry, 1),
 		drained: make(chan struct{}), quit: make(chan struct{}),
 	}
-	p.lower, p.upper = m.KeyRange()
+	var err error
+	p.State, err = applied.Open(id, state, applied.Config{
+		Machine: r.cfg.Machine, Log: r.proposer, Damaged: r.cfg.Damaged, Reloaded: r.teachSoon,
+		Leading: func() bool { return p.term.Load() != 0 },
+		Refused: func(why *refuse.Refusal) { r.metrics.refused(why, 1) },
+	})
+	if err != nil {
+		return nil, err
+	}
+	p.group, p.Spiller = p.Group(), maintenance.NewSpiller(p.State)
 	p.actors.partition = p
 	p.loop.init(p)
 	return p, nil
-}
-
-// ID is the partition's number.
-func (p *Partition) ID() repository.PartitionID { return p.id }
-
-// Group is the partition's raft group: its number + 1, because group 0 is meta.
-func (p *Partition) Group() storage.GroupID { return p.group }
-
-// View calls f with the partition's machine, which f must not keep. Apply waits
-// meanwhile: be short.
-func (p *Partition) View(f func(m *repository.Machine) error) error {
-	p.viewMu.Lock()
-	defer p.viewMu.Unlock()
-	return f(p.machine)
 }
 
 // Parked says whether the repository's actor kept failing and is stopped.
@@ -150,7 +115,7 @@ func (p *Partition) change(c leadership) {
 	p.changes = append(p.changes, c)
 	p.mu.Unlock()
 	if !c.lead {
-		p.watches.endAll()
+		p.EndWatches()
 	}
 	p.signal()
 }
@@ -179,8 +144,8 @@ func (p *Partition) signal() {
 // bound them before; this is so that a fault there does not fill the memory.
 const maxPending = 1 << 16
 
-var refusedCommands = &Refusal{
-	Code: CodeResourceExhausted, RetryAfter: retrySoon, reason: reasonCommands,
+var refusedCommands = &refuse.Refusal{
+	Code: refuse.CodeResourceExhausted, RetryAfter: refuse.RetrySoon, Reason: refuse.ReasonCommands,
 	Message: "the partition has too many commands waiting; try again",
 }
 
@@ -225,7 +190,7 @@ func (p *Partition) Command(add func(*repository.EntryBuilder), done func(*repos
 	}
 }
 
-func enqueue[T any](p *Partition, q *queue[T], v T, urgent bool) *Refusal {
+func enqueue[T any](p *Partition, q *queue[T], v T, urgent bool) *refuse.Refusal {
 	p.mu.Lock()
 	if refusal := p.closedLocked(); refusal != nil {
 		p.mu.Unlock()
@@ -258,12 +223,12 @@ func (p *Partition) pendingLocked() int {
 	return p.settles.len() + p.grants.len() + p.orders.len() + p.batcher.Packets()
 }
 
-func (p *Partition) closedLocked() *Refusal {
+func (p *Partition) closedLocked() *refuse.Refusal {
 	switch {
 	case p.draining:
-		return refusedStopping
+		return refuse.Stopping
 	case p.term.Load() == 0:
-		return refusedNotLeader
+		return refuse.NotLeader
 	}
 	return nil
 }
@@ -272,7 +237,7 @@ func (p *Partition) closedLocked() *Refusal {
 // as long as this partition is led here, until Hold is called again. Settlements,
 // grants and all other commands go on, and resends of what was accepted get their
 // receipts. why must be quick and may be called from any goroutine; nil ends it.
-func (p *Partition) Hold(why func() *Refusal) {
+func (p *Partition) Hold(why func() *refuse.Refusal) {
 	if why == nil {
 		p.held.Store(nil)
 		return
@@ -280,7 +245,7 @@ func (p *Partition) Hold(why func() *Refusal) {
 	p.held.Store(&why)
 }
 
-func (p *Partition) holding() *Refusal {
+func (p *Partition) holding() *refuse.Refusal {
 	if why := p.held.Load(); why != nil {
 		return (*why)()
 	}
@@ -288,7 +253,7 @@ func (p *Partition) holding() *Refusal {
 }
 
 // push queues packets of one repository, all or none.
-func (p *Partition) push(packets []packetRef) *Refusal {
+func (p *Partition) push(packets []packetRef) *refuse.Refusal {
 	if refusal := p.holding(); refusal != nil {
 		return refusal
 	}

@@ -5,38 +5,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
+	"github.com/waystation/waystation/actors/applied"
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
-	"github.com/waystation/waystation/storage"
-	"github.com/waystation/waystation/storage/memstore"
 )
-
-func newState() *storage.State {
-	return storage.NewState(memstore.New(), slog.New(slog.DiscardHandler))
-}
 
 // order proposes what add adds and waits for it.
 func (h *harness) order(p *Partition, add func(*repository.EntryBuilder)) error {
 	done := make(chan error, 1)
 	p.Command(add, func(_ *repository.Results, err error) { done <- err })
-	return waitFor(h.t, done)
-}
-
-func waitFor[T any](t testing.TB, c <-chan T) T {
-	t.Helper()
-	select {
-	case v := <-c:
-		return v
-	case <-time.After(patience):
-		t.Fatal("gave up waiting")
-		panic("unreachable")
-	}
+	return actorstest.Receive(h.t, done)
 }
 
 // group makes a group known to all partitions.
@@ -67,7 +51,7 @@ func (h *harness) grant(p *Partition, g *repository.Grant) (repository.GrantResu
 		}
 		done <- o
 	})
-	o := waitFor(h.t, done)
+	o := actorstest.Receive(h.t, done)
 	return o.res, o.err
 }
 
@@ -78,7 +62,7 @@ func (h *harness) settle(p *Partition, s *repository.Settle) (repository.SettleO
 	}
 	done := make(chan outcome, 1)
 	p.Settle(s, func(out repository.SettleOutcome, err error) { done <- outcome{out, err} })
-	o := waitFor(h.t, done)
+	o := actorstest.Receive(h.t, done)
 	return o.out, o.err
 }
 
@@ -87,10 +71,10 @@ func TestPayloadIsWhatWasSent(t *testing.T) {
 	h := newHarness(t, nil)
 	h.group("g")
 	p := h.partition("r")
-	with := packet(wire.PacketFields{
+	with := actorstest.Packet(wire.PacketFields{
 		RepoID: "r", Content: []byte("with"), HasCRC: true, CRC: wire.ContentCRC([]byte("with")),
 	})
-	without := packet(wire.PacketFields{RepoID: "r", Content: []byte("without"), PacketID: "id"})
+	without := actorstest.Packet(wire.PacketFields{RepoID: "r", Content: []byte("without"), PacketID: "id"})
 	h.publish(with, without)
 	res, err := h.grant(p, &repository.Grant{Group: 1, Repo: []byte("r"), Session: []byte("w"), MaxItems: 10, MaxBytes: 1 << 20})
 	if err != nil || res.Code != repository.OK || len(res.Items) != 2 {
@@ -109,16 +93,16 @@ func TestPayloadIsWhatWasSent(t *testing.T) {
 			}
 		}
 		check("from the log")
-		h.proposer.truncate(t, p.Group(), h.proposer.last(p.Group()))
+		h.proposer.Truncate(t, p.Group(), h.proposer.LastIndex(p.Group()))
 		check("from the spill")
 	}
 	ref := res.Items[0].Ref
 	ref.CRC++
-	if _, err := p.Payload(ref, nil); !errors.Is(err, ErrDamaged) {
+	if _, err := p.Payload(ref, nil); !errors.Is(err, applied.ErrDamaged) {
 		t.Errorf("another checksum: %v", err)
 	}
 	ref.Index = 6 // the term's first entry: nothing of it was ever spilled
-	if _, err := p.Payload(ref, nil); !errors.Is(err, ErrGone) {
+	if _, err := p.Payload(ref, nil); !errors.Is(err, applied.ErrGone) {
 		t.Errorf("neither in the log nor spilled: %v", err)
 	}
 }
@@ -130,17 +114,17 @@ func TestCommandsShareAnEntry(t *testing.T) {
 	h.group("g")
 	p := h.partition("r")
 	g := p.Group()
-	h.publish(plain("r", "1"), plain("r", "2"))
+	h.publish(actorstest.PlainPacket("r", "1"), actorstest.PlainPacket("r", "2"))
 	ask := &repository.Grant{Group: 1, Repo: []byte("r"), Session: []byte("w"), MaxItems: 1, MaxBytes: 1 << 20}
 	first, err := h.grant(p, ask)
 	if err != nil || len(first.Items) != 1 {
 		t.Fatalf("grant: %+v %v", first, err)
 	}
-	before := h.proposer.last(g)
-	h.proposer.hold(g, true)
+	before := h.proposer.LastIndex(g)
+	h.proposer.Hold(g, true)
 	sink := newSink(t)
-	h.offer(sink, 0, plain("r", "in front")) // takes the one entry in flight
-	await(t, "the entry in front", func() bool { return h.proposer.last(g) == before+1 })
+	h.offer(sink, 0, actorstest.PlainPacket("r", "in front")) // takes the one entry in flight
+	actorstest.Await(t, "the entry in front", func() bool { return h.proposer.LastIndex(g) == before+1 })
 	settled, granted := make(chan repository.SettleOutcome, 1), make(chan repository.Token, 1)
 	p.Grant(ask, func(r *repository.GrantResult, err error) {
 		if err != nil || r.Code != repository.OK {
@@ -155,20 +139,20 @@ func TestCommandsShareAnEntry(t *testing.T) {
 			}
 			settled <- o
 		})
-	h.offer(sink, 1, plain("r", "behind"))
-	await(t, "the packet behind", func() bool { return p.queued(h.resident("r")) == 1 })
-	h.proposer.hold(g, false)
-	if o := waitFor(t, settled); o.Code != repository.OK || !o.Ended {
+	h.offer(sink, 1, actorstest.PlainPacket("r", "behind"))
+	actorstest.Await(t, "the packet behind", func() bool { return p.queued(h.resident("r")) == 1 })
+	h.proposer.Hold(g, false)
+	if o := actorstest.Receive(t, settled); o.Code != repository.OK || !o.Ended {
 		t.Errorf("settled: %+v", o)
 	}
-	if token := waitFor(t, granted); uint64(token) != before+2 {
+	if token := actorstest.Receive(t, granted); uint64(token) != before+2 {
 		t.Errorf("granted by entry %d, settled and published by %d", token, before+2)
 	}
 	if a := sink.await(1); a.refusal != nil || a.seq != 4 {
 		t.Errorf("published: %+v", a)
 	}
-	if h.proposer.last(g) != before+2 {
-		t.Errorf("%d entries, want 2", h.proposer.last(g)-before)
+	if h.proposer.LastIndex(g) != before+2 {
+		t.Errorf("%d entries, want 2", h.proposer.LastIndex(g)-before)
 	}
 }
 
@@ -178,7 +162,7 @@ func TestManyCommandsGetThrough(t *testing.T) {
 	h.group("g")
 	p := h.partition("r")
 	g := p.Group()
-	h.proposer.hold(g, true)
+	h.proposer.Hold(g, true)
 	var wg sync.WaitGroup
 	sink := newSink(t)
 	for i := range 200 {
@@ -202,17 +186,17 @@ func TestManyCommandsGetThrough(t *testing.T) {
 			}
 			wg.Done()
 		})
-		h.offer(sink, uint64(i), plain("r", "x"))
+		h.offer(sink, uint64(i), actorstest.PlainPacket("r", "x"))
 	}
-	before := h.proposer.last(g)
-	h.proposer.hold(g, false)
+	before := h.proposer.LastIndex(g)
+	h.proposer.Hold(g, false)
 	wg.Wait()
 	for i := range uint64(200) {
 		if a := sink.await(i); a.refusal != nil {
 			t.Fatalf("packet %d: %+v", i, a)
 		}
 	}
-	if n := h.proposer.last(g) - before; n < 10 {
+	if n := h.proposer.LastIndex(g) - before; n < 10 {
 		t.Errorf("%d entries: they cannot have kept their limit", n)
 	}
 }
@@ -225,6 +209,7 @@ type listening struct {
 }
 
 func (l *listening) LeaderStarted(p *Partition, term uint64) { l.note(p, term, "leads") }
+
 func (l *listening) LeaderStopped(p *Partition, term uint64) { l.note(p, term, "stops") }
 
 func (l *listening) note(p *Partition, term uint64, what string) {
@@ -259,19 +244,19 @@ func (l *listening) history() string {
 // end before the next one's start. Commands are taken in between only.
 func TestListenerIsTold(t *testing.T) {
 	l := &listening{}
-	h := startHarness(t, newState(), nil, func(*harness) PartitionListener { return l })
+	h := startHarness(t, actorstest.NewState(), nil, func(*harness) PartitionListener { return l })
 	h.group("g")
-	h.publish(plain("r", "x"))
-	await(t, "the lane", func() bool { return l.seen("r") })
+	h.publish(actorstest.PlainPacket("r", "x"))
+	actorstest.Await(t, "the lane", func() bool { return l.seen("r") })
 	p := h.relay.Partition(0)
 	term, ok := p.Leading()
 	if !ok {
 		t.Fatal("does not lead")
 	}
-	h.proposer.resign(p.Group())
-	await(t, "the end", func() bool { _, ok := p.Leading(); return !ok })
-	var refusal *Refusal
-	if _, err := h.grant(p, &repository.Grant{Group: 1, Repo: []byte("x")}); !errors.As(err, &refusal) || refusal.Code != CodeUnavailable {
+	h.proposer.Resign(p.Group())
+	actorstest.Await(t, "the end", func() bool { _, ok := p.Leading(); return !ok })
+	var refusal *refuse.Refusal
+	if _, err := h.grant(p, &repository.Grant{Group: 1, Repo: []byte("x")}); !errors.As(err, &refusal) || refusal.Code != refuse.CodeUnavailable {
 		t.Errorf("granted without leadership: %v", err)
 	}
 	if err := h.order(p, func(b *repository.EntryBuilder) { b.AddExpire(1) }); !errors.As(err, &refusal) {
@@ -280,11 +265,11 @@ func TestListenerIsTold(t *testing.T) {
 	if _, err := h.settle(p, &repository.Settle{Group: 1, Repo: []byte("x")}); !errors.As(err, &refusal) {
 		t.Errorf("settled without leadership: %v", err)
 	}
-	h.proposer.lead(p.Group())
+	h.proposer.Lead(p.Group())
 	h.awaitLeading()
 	again, _ := p.Leading()
 	want := fmt.Sprintf("[leads %d stops %d leads %d]", term, term, again)
-	await(t, want, func() bool { return l.history() == want })
+	actorstest.Await(t, want, func() bool { return l.history() == want })
 	if err := h.order(p, func(b *repository.EntryBuilder) { b.AddExpire(1) }); err != nil {
 		t.Errorf("in the new term: %v", err)
 	}
@@ -296,29 +281,29 @@ func TestBarrier(t *testing.T) {
 	p := h.relay.Partition(0)
 	done := make(chan error, 1)
 	p.Barrier(func(err error) { done <- err })
-	if err := waitFor(t, done); err != nil {
+	if err := actorstest.Receive(t, done); err != nil {
 		t.Errorf("barrier: %v", err)
 	}
-	h.proposer.resign(p.Group())
+	h.proposer.Resign(p.Group())
 	p.Barrier(func(err error) { done <- err })
-	var refusal *Refusal
-	if err := waitFor(t, done); !errors.As(err, &refusal) || !refusal.Retriable() {
+	var refusal *refuse.Refusal
+	if err := actorstest.Receive(t, done); !errors.As(err, &refusal) || !refusal.Retriable() {
 		t.Errorf("barrier without leadership: %v", err)
 	}
 }
 
 // After a restart over the same state and log everything is known again.
 func TestRestartKnowsAll(t *testing.T) {
-	state := newState()
+	state := actorstest.NewState()
 	h := startHarness(t, state, nil, nil)
-	pos, id := position("r", "p", 1, 1, "x"), packet(wire.PacketFields{RepoID: "r", PacketID: "i"})
+	pos, id := actorstest.PositionedPacket("r", "p", 1, 1, "x"), actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "i"})
 	first := h.publish(pos, id)
 	p := h.partition("r")
 	applied, _, err := p.Applied()
-	if last := h.proposer.last(p.Group()); err != nil || applied != last {
+	if last := h.proposer.LastIndex(p.Group()); err != nil || applied != last {
 		t.Fatalf("applied %d of %d: %v", applied, last, err)
 	}
-	h.proposer.truncate(t, p.Group(), applied)
+	h.proposer.Truncate(t, p.Group(), applied)
 	for upTo, want := range map[uint64]bool{applied: true, applied + 1: false} {
 		if err := state.Flush(); err != nil {
 			t.Fatal(err)
@@ -330,9 +315,9 @@ func TestRestartKnowsAll(t *testing.T) {
 		done()
 	}
 	h.close()
-	logs := h.proposer.logs
+	stopped := h.proposer
 	h = startHarness(t, state, nil, func(next *harness) PartitionListener {
-		next.proposer.logs = logs
+		next.proposer.InheritLogs(stopped)
 		return nil
 	})
 	for i, a := range h.publish(pos, id) {
@@ -340,7 +325,7 @@ func TestRestartKnowsAll(t *testing.T) {
 			t.Errorf("packet %d after the restart: %+v", i, a)
 		}
 	}
-	if a := h.publish(position("r", "p", 1, 2, "y")); a[0].seq != 3 {
+	if a := h.publish(actorstest.PositionedPacket("r", "p", 1, 2, "y")); a[0].seq != 3 {
 		t.Errorf("the next position: %+v", a)
 	}
 }
@@ -349,16 +334,14 @@ func TestRestartKnowsAll(t *testing.T) {
 // knows as unknown; both may be sent again, and then each has one number.
 func TestDroppedProposal(t *testing.T) {
 	h := newHarness(t, nil)
-	h.proposer.mu.Lock()
-	h.proposer.drop = 1
-	h.proposer.mu.Unlock()
-	a := h.publish(position("r", "p", 1, 1, "x"), position("r", "p", 1, 2, "y"))
+	h.proposer.DropNext(1)
+	a := h.publish(actorstest.PositionedPacket("r", "p", 1, 1, "x"), actorstest.PositionedPacket("r", "p", 1, 2, "y"))
 	for i := range a {
-		if a[i].code() != CodeUnavailable || !a[i].refusal.Retriable() {
+		if a[i].code() != refuse.CodeUnavailable || !a[i].refusal.Retriable() {
 			t.Errorf("dropped packet %d: %+v", i, a[i])
 		}
 	}
-	a = h.publish(position("r", "p", 1, 1, "x"), position("r", "p", 1, 2, "y"))
+	a = h.publish(actorstest.PositionedPacket("r", "p", 1, 1, "x"), actorstest.PositionedPacket("r", "p", 1, 2, "y"))
 	if a[0].seq != 1 || a[1].seq != 2 || a[0].duplicate || a[1].duplicate {
 		t.Errorf("sent again: %+v", a)
 	}
@@ -369,29 +352,29 @@ func TestDroppedProposal(t *testing.T) {
 func TestStopDrains(t *testing.T) {
 	h := newHarness(t, nil)
 	g := h.partition("r").Group()
-	h.proposer.hold(g, true)
+	h.proposer.Hold(g, true)
 	sink := newSink(t)
-	h.offer(sink, 0, plain("r", "1"))
-	await(t, "the proposal", func() bool { return h.proposer.waiting(g) == 1 })
-	h.offer(sink, 1, plain("r", "2"))
-	await(t, "the packet behind", func() bool { return h.partition("r").queued(h.resident("r")) == 1 })
+	h.offer(sink, 0, actorstest.PlainPacket("r", "1"))
+	actorstest.Await(t, "the proposal", func() bool { return h.proposer.Unapplied(g) == 1 })
+	h.offer(sink, 1, actorstest.PlainPacket("r", "2"))
+	actorstest.Await(t, "the packet behind", func() bool { return h.partition("r").queued(h.resident("r")) == 1 })
 	stopped := make(chan error, 2)
 	for range 2 {
 		go func() { stopped <- h.relay.Stop(context.Background()) }()
 	}
-	await(t, "draining", func() bool { return h.relay.draining.Load() })
-	h.offer(sink, 2, plain("r", "3"))
-	if a := sink.await(2); a.code() != CodeUnavailable {
+	actorstest.Await(t, "draining", func() bool { return h.relay.draining.Load() })
+	h.offer(sink, 2, actorstest.PlainPacket("r", "3"))
+	if a := sink.await(2); a.code() != refuse.CodeUnavailable {
 		t.Errorf("while stopping: %+v", a)
 	}
-	h.proposer.hold(g, false)
+	h.proposer.Hold(g, false)
 	for i := range uint64(2) {
 		if a := sink.await(i); a.refusal != nil {
 			t.Errorf("taken in before: %+v", a)
 		}
 	}
 	for range 2 {
-		if err := waitFor(t, stopped); err != nil {
+		if err := actorstest.Receive(t, stopped); err != nil {
 			t.Errorf("stop: %v", err)
 		}
 	}
@@ -404,21 +387,21 @@ func TestStopDrains(t *testing.T) {
 func TestStopOutOfTime(t *testing.T) {
 	h := newHarness(t, nil)
 	g := h.partition("r").Group()
-	h.proposer.hold(g, true)
+	h.proposer.Hold(g, true)
 	sink := newSink(t)
-	h.offer(sink, 0, plain("r", "1"))
-	await(t, "the proposal", func() bool { return h.proposer.waiting(g) == 1 })
-	h.offer(sink, 1, plain("r", "2"))
-	await(t, "the packet behind", func() bool { return h.partition("r").queued(h.resident("r")) == 1 })
+	h.offer(sink, 0, actorstest.PlainPacket("r", "1"))
+	actorstest.Await(t, "the proposal", func() bool { return h.proposer.Unapplied(g) == 1 })
+	h.offer(sink, 1, actorstest.PlainPacket("r", "2"))
+	actorstest.Await(t, "the packet behind", func() bool { return h.partition("r").queued(h.resident("r")) == 1 })
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if err := h.relay.Stop(ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("stop: %v", err)
 	}
-	if a := sink.await(0); a.code() != CodeUnknown {
+	if a := sink.await(0); a.code() != refuse.CodeUnknown {
 		t.Errorf("in flight: %+v", a)
 	}
-	if a := sink.await(1); a.code() != CodeUnavailable {
+	if a := sink.await(1); a.code() != refuse.CodeUnavailable {
 		t.Errorf("queued: %+v", a)
 	}
 }
@@ -433,15 +416,15 @@ func TestRestartedActorIsNotSureOfProducers(t *testing.T) {
 		}
 	}
 	g := h.partition("r").Group()
-	h.proposer.hold(g, true)
+	h.proposer.Hold(g, true)
 	sink := newSink(t)
-	h.offer(sink, 0, position("r", "p", 1, 1, "x"))
-	await(t, "the proposal", func() bool { return h.proposer.waiting(g) == 1 })
-	h.offer(sink, 1, plain("r", "poison"))
+	h.offer(sink, 0, actorstest.PositionedPacket("r", "p", 1, 1, "x"))
+	actorstest.Await(t, "the proposal", func() bool { return h.proposer.Unapplied(g) == 1 })
+	h.offer(sink, 1, actorstest.PlainPacket("r", "poison"))
 	sink.await(1)
-	h.offer(sink, 2, position("r", "p", 1, 2, "y"))
-	await(t, "the second packet", func() bool { return h.partition("r").queued(h.resident("r")) == 1 })
-	h.proposer.hold(g, false)
+	h.offer(sink, 2, actorstest.PositionedPacket("r", "p", 1, 2, "y"))
+	actorstest.Await(t, "the second packet", func() bool { return h.partition("r").queued(h.resident("r")) == 1 })
+	h.proposer.Hold(g, false)
 	if a := sink.await(0); a.refusal != nil || a.seq != 1 {
 		t.Errorf("the first: %+v", a)
 	}
@@ -460,16 +443,16 @@ func TestAttachedAreAnsweredAtAPanic(t *testing.T) {
 		}
 	}
 	g := h.partition("r").Group()
-	h.proposer.hold(g, true)
+	h.proposer.Hold(g, true)
 	sink := newSink(t)
-	id := packet(wire.PacketFields{RepoID: "r", PacketID: "i"})
+	id := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "i"})
 	h.offer(sink, 0, id, id)
-	await(t, "the resend", func() bool { return h.resident("r").attached.Load() == 1 })
-	h.offer(sink, 2, plain("r", "poison"))
-	if a := sink.await(1); a.code() != CodeUnavailable || !a.refusal.Retriable() {
+	actorstest.Await(t, "the resend", func() bool { return h.resident("r").attached.Load() == 1 })
+	h.offer(sink, 2, actorstest.PlainPacket("r", "poison"))
+	if a := sink.await(1); a.code() != refuse.CodeUnavailable || !a.refusal.Retriable() {
 		t.Errorf("the resend: %+v", a)
 	}
-	h.proposer.hold(g, false)
+	h.proposer.Hold(g, false)
 	if a := sink.await(0); a.refusal != nil {
 		t.Errorf("the first: %+v", a)
 	}
@@ -480,17 +463,17 @@ func TestAttachedAreAnsweredAtAPanic(t *testing.T) {
 func TestInvalidPackets(t *testing.T) {
 	h := newHarness(t, nil)
 	got := h.publish(
-		packet(wire.PacketFields{Content: []byte("x")}),
-		packet(wire.PacketFields{RepoID: "r", Content: []byte("x"), HasCRC: true, CRC: 1}),
+		actorstest.Packet(wire.PacketFields{Content: []byte("x")}),
+		actorstest.Packet(wire.PacketFields{RepoID: "r", Content: []byte("x"), HasCRC: true, CRC: 1}),
 		[]byte{0xff},
-		plain("r", "good"),
-		position("r", "p", 0, 1, "x"),
+		actorstest.PlainPacket("r", "good"),
+		actorstest.PositionedPacket("r", "p", 0, 1, "x"),
 	)
 	for i, field := range []string{"repo_id", "content_crc32c", "packet", "", "position.epoch"} {
 		switch a := got[i]; {
 		case field == "" && a.refusal != nil:
 			t.Errorf("the good packet: %+v", a.refusal)
-		case field != "" && (a.code() != CodeInvalidArgument || a.refusal.Field != field || a.refusal.Retriable()):
+		case field != "" && (a.code() != refuse.CodeInvalidArgument || a.refusal.Field != field || a.refusal.Retriable()):
 			t.Errorf("packet %d: %+v, want a fault in %s", i, a.refusal, field)
 		}
 	}

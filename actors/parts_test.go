@@ -8,36 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
+	"github.com/waystation/waystation/actors/internal/actorstest"
 )
-
-// Durations fall into the bucket whose upper bound is the next power of two.
-func TestDurations(t *testing.T) {
-	d := newDurations("x_seconds", "Some.")
-	var counted tally
-	for _, v := range []time.Duration{
-		-time.Second, 0, 64 * time.Microsecond, 65 * time.Microsecond, 128 * time.Microsecond, time.Second, time.Hour,
-	} {
-		counted.add(v)
-	}
-	d.add(&counted)
-	reg := prometheus.NewPedanticRegistry()
-	if err := reg.Register(d); err != nil {
-		t.Fatal(err)
-	}
-	got, err := reg.Gather()
-	if err != nil || len(got) != 1 {
-		t.Fatalf("gather: %v %v", got, err)
-	}
-	hist := got[0].GetMetric()[0].GetHistogram()
-	if hist.GetSampleCount() != 7 || hist.GetBucket()[0].GetCumulativeCount() != 3 ||
-		hist.GetBucket()[1].GetCumulativeCount() != 5 || hist.GetBucket()[durationBuckets-1].GetCumulativeCount() != 6 {
-		t.Errorf("histogram %v", hist)
-	}
-	if b := hist.GetBucket()[0].GetUpperBound(); b != 64e-6 {
-		t.Errorf("the first bucket ends at %v", b)
-	}
-}
 
 // countingSink counts its calls and results.
 type countingSink struct{ calls, results int }
@@ -81,7 +53,7 @@ func TestStuckActorsDoNotStopTheDispatcher(t *testing.T) {
 		d.Schedule(func() { <-block })
 	}
 	var ran atomic.Bool
-	await(t, "all workers to be stuck", func() bool {
+	actorstest.Await(t, "all workers to be stuck", func() bool {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		return d.queue.len() == 0
@@ -89,7 +61,7 @@ func TestStuckActorsDoNotStopTheDispatcher(t *testing.T) {
 	d.Schedule(func() { ran.Store(true) })
 	d.reinforce() // sees that work was taken
 	d.reinforce() // and now that none was
-	await(t, "the work behind the stuck", ran.Load)
+	actorstest.Await(t, "the work behind the stuck", ran.Load)
 	close(block)
 	d.close()
 }
@@ -117,8 +89,8 @@ func TestDispatcherRunsAll(t *testing.T) {
 func TestMetrics(t *testing.T) {
 	h := newHarness(t, nil)
 	h.group("g")
-	pos := position("r", "p", 1, 1, "x")
-	h.publish(pos, position("r", "p", 1, 2, "y"), position("r", "p", 1, 9, "z"), plain("", "no name"))
+	pos := actorstest.PositionedPacket("r", "p", 1, 1, "x")
+	h.publish(pos, actorstest.PositionedPacket("r", "p", 1, 2, "y"), actorstest.PositionedPacket("r", "p", 1, 9, "z"), actorstest.PlainPacket("", "no name"))
 	h.publish(pos)
 	for metric, want := range map[string]float64{
 		"waystation_deduplicated_total":                  1,
@@ -135,33 +107,13 @@ func TestMetrics(t *testing.T) {
 		"waystation_queue_depth group=g priority=normal": 2,
 		"waystation_queue_depth group=g priority=low":    0,
 	} {
-		if got, ok := gather(t, h.registry)[metric]; !ok || got != want {
+		if got, ok := actorstest.Gather(t, h.registry)[metric]; !ok || got != want {
 			t.Errorf("%s is %v (there: %v), want %v", metric, got, ok, want)
 		}
 	}
 	if _, err := NewRelay(testConfig(), h.proposer, h.state, h.relay.logger, h.registry); err == nil {
 		t.Error("a second relay registered the same metrics")
 	}
-}
-
-// gather lists all metrics by name and labels; a histogram has its count.
-func gather(t *testing.T, reg prometheus.Gatherer) map[string]float64 {
-	t.Helper()
-	families, err := reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
-	all := map[string]float64{}
-	for _, f := range families {
-		for _, m := range f.GetMetric() {
-			name := f.GetName()
-			for _, l := range m.GetLabel() {
-				name += " " + l.GetName() + "=" + l.GetValue()
-			}
-			all[name] = m.GetCounter().GetValue() + m.GetGauge().GetValue() + float64(m.GetHistogram().GetSampleCount())
-		}
-	}
-	return all
 }
 
 // All faults of a configuration are named at once.
@@ -198,4 +150,17 @@ func TestPartitionOfIsFixed(t *testing.T) {
 			t.Errorf("partition %d has %d of 16,000 repositories", p, n)
 		}
 	}
+}
+
+func TestSettingsRefuseZero(t *testing.T) {
+	cfg := DefaultConfig()
+	beat := map[int64]bool{-1: false, 0: true, 100e6: true, 100e6 + 1: false}
+	need := int64(cfg.Limits.MessageBytes())
+	actorstest.CheckSettings(t, &cfg, map[string]map[int64]bool{
+		"HashSeed": nil,
+		"Beat":     beat, "SoleBeat": beat, "OwnBeat": beat,
+		"Partitions":  {0: false, 65_536: true, 65_537: false},
+		"RestartMax":  {0: false, int64(cfg.RestartMin): true},
+		"IntakeBytes": {0: false, need: true, need - 1: false},
+	})
 }

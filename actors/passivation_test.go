@@ -9,22 +9,23 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/messages/wire"
 )
 
 func TestIdleActorsGo(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, nil)
-		h.publish(position("r", "p", 1, 1, "x"))
-		pass(h.relay.cfg.IdleAfter - time.Second)
+		h.publish(actorstest.PositionedPacket("r", "p", 1, 1, "x"))
+		actorstest.Pass(h.relay.cfg.IdleAfter - time.Second)
 		if !h.residents()["r"] {
 			t.Fatal("gone before its time")
 		}
-		pass(2 * time.Second)
+		actorstest.Pass(2 * time.Second)
 		if h.residents()["r"] {
 			t.Fatal("still there")
 		}
-		if a := h.publish(position("r", "p", 1, 2, "x"), position("r", "p", 1, 1, "x")); a[0].seq != 2 || !a[1].duplicate || a[1].seq != 1 {
+		if a := h.publish(actorstest.PositionedPacket("r", "p", 1, 2, "x"), actorstest.PositionedPacket("r", "p", 1, 1, "x")); a[0].seq != 2 || !a[1].duplicate || a[1].seq != 1 {
 			t.Errorf("the next incarnation answers %+v", a)
 		}
 	})
@@ -37,37 +38,37 @@ func TestBusyActorsStay(t *testing.T) {
 		name string
 		raw  func(i int) []byte
 	}{
-		{"positions", func(i int) []byte { return position("r", "p", 1, uint64(i+1), "x") }},
+		{"positions", func(i int) []byte { return actorstest.PositionedPacket("r", "p", 1, uint64(i+1), "x") }},
 		{"ids", func(i int) []byte {
-			return packet(wire.PacketFields{RepoID: "r", PacketID: fmt.Sprint(i), Content: []byte("x")})
+			return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: fmt.Sprint(i), Content: []byte("x")})
 		}},
-		{"neither", func(int) []byte { return packet(wire.PacketFields{RepoID: "r", Content: []byte("x")}) }},
+		{"neither", func(int) []byte { return actorstest.Packet(wire.PacketFields{RepoID: "r", Content: []byte("x")}) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			actorstest.Bubble(t, func(t *testing.T) {
 				h := newHarness(t, nil)
 				g := h.partition("r").Group()
-				h.proposer.hold(g, true)
+				h.proposer.Hold(g, true)
 				sink := newSink(t)
 				h.offer(sink, 0, c.raw(0)) // in flight
-				pass(time.Millisecond)
+				actorstest.Pass(time.Millisecond)
 				h.offer(sink, 1, c.raw(1)) // queued
-				pass(time.Millisecond)
+				actorstest.Pass(time.Millisecond)
 				x := h.resident("r")
 				x.askToGo()
-				pass(h.relay.cfg.IdleAfter * 2) // asked again and again
+				actorstest.Pass(h.relay.cfg.IdleAfter * 2) // asked again and again
 				select {
 				case <-x.done:
 					t.Fatal("gone with packets on their way")
 				default:
 				}
-				h.proposer.hold(g, false)
+				h.proposer.Hold(g, false)
 				for i := range 2 {
 					if a := sink.await(uint64(i)); a.refusal != nil || int(a.seq) != i+1 {
 						t.Errorf("packet %d: %+v", i, a)
 					}
 				}
-				pass(h.relay.cfg.IdleAfter * 2)
+				actorstest.Pass(h.relay.cfg.IdleAfter * 2)
 				select {
 				case <-x.done:
 				default:
@@ -81,12 +82,12 @@ func TestBusyActorsStay(t *testing.T) {
 // A request to go is not repeated while it waits: else an actor that is suspended
 // for long would gather thousands.
 func TestOneRequestToGoAtATime(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, func(c *Config) { c.RestartMin, c.RestartMax = time.Hour, time.Hour })
 		h.relay.onPacket = func(string, any) { panic("always") }
-		h.publish(position("r", "p", 1, 1, "x"))
+		h.publish(actorstest.PositionedPacket("r", "p", 1, 1, "x"))
 		x := h.resident("r")
-		pass(30 * time.Minute)
+		actorstest.Pass(30 * time.Minute)
 		if n := x.mailbox.UserMessageCount(); n != 1 {
 			t.Errorf("%d messages wait at a suspended actor, want the one request to go", n)
 		}
@@ -151,7 +152,7 @@ func TestOffersRacePassivation(t *testing.T) {
 				continue
 			}
 			round.Go(func() {
-				a := h.publish(position("r", fmt.Sprint("p", p), 1, n, "x"))[0]
+				a := h.publish(actorstest.PositionedPacket("r", fmt.Sprint("p", p), 1, n, "x"))[0]
 				if a.refusal != nil || a.duplicate || uint64(a.seq) <= last[p] {
 					t.Errorf("producer %d packet %d after number %d: %+v", p, n, last[p], a)
 				}
@@ -160,7 +161,7 @@ func TestOffersRacePassivation(t *testing.T) {
 		}
 		round.Wait()
 	}
-	if a := h.publish(position("r", "after", 1, 1, "x"))[0]; uint64(a.seq) != producers*n+1 {
+	if a := h.publish(actorstest.PositionedPacket("r", "after", 1, 1, "x"))[0]; uint64(a.seq) != producers*n+1 {
 		t.Errorf("the next number is %d, want %d", a.seq, producers*n+1)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
 )
@@ -13,7 +15,7 @@ func TestPublishInOrder(t *testing.T) {
 	h := newHarness(t, nil)
 	var raws [][]byte
 	for i := range 200 {
-		raws = append(raws, position(fmt.Sprintf("acme/%d", i%5), "p", 1, uint64(i/5+1), fmt.Sprint("content ", i)))
+		raws = append(raws, actorstest.PositionedPacket(fmt.Sprintf("acme/%d", i%5), "p", 1, uint64(i/5+1), fmt.Sprint("content ", i)))
 	}
 	for i, a := range h.publish(raws...) {
 		if a.refusal != nil || a.duplicate || a.seq != repository.Seq(i/5+1) || a.repo != fmt.Sprintf("acme/%d", i%5) {
@@ -25,13 +27,13 @@ func TestPublishInOrder(t *testing.T) {
 func TestResends(t *testing.T) {
 	h := newHarness(t, nil)
 	id := func(content string) []byte {
-		return packet(wire.PacketFields{RepoID: "r", PacketID: "the-id", Content: []byte(content)})
+		return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "the-id", Content: []byte(content)})
 	}
-	pos := position("r", "p", 1, 1, "x")
+	pos := actorstest.PositionedPacket("r", "p", 1, 1, "x")
 	first := h.publish(id("one"), pos)
-	before := h.proposer.last(h.partition("r").Group())
+	before := h.proposer.LastIndex(h.partition("r").Group())
 	again := h.publish(id("one"), id("two"), pos)
-	if h.proposer.last(h.partition("r").Group()) != before {
+	if h.proposer.LastIndex(h.partition("r").Group()) != before {
 		t.Error("a resend of what is known was proposed")
 	}
 	for i, want := range []answered{
@@ -48,14 +50,14 @@ func TestResends(t *testing.T) {
 func TestResendInFlightAttaches(t *testing.T) {
 	h := newHarness(t, nil)
 	g := h.partition("r").Group()
-	h.proposer.hold(g, true)
+	h.proposer.Hold(g, true)
 	sink := newSink(t)
-	id := packet(wire.PacketFields{RepoID: "r", PacketID: "a", Content: []byte("one")})
-	other := packet(wire.PacketFields{RepoID: "r", PacketID: "a", Content: []byte("two")})
-	h.offer(sink, 0, id, position("r", "p", 1, 1, "x"))
-	h.offer(sink, 2, id, other, position("r", "p", 1, 1, "x"))
-	await(t, "resends in the filter", func() bool { return h.resident("r").attached.Load() == 3 })
-	h.proposer.hold(g, false)
+	id := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "a", Content: []byte("one")})
+	other := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "a", Content: []byte("two")})
+	h.offer(sink, 0, id, actorstest.PositionedPacket("r", "p", 1, 1, "x"))
+	h.offer(sink, 2, id, other, actorstest.PositionedPacket("r", "p", 1, 1, "x"))
+	actorstest.Await(t, "resends in the filter", func() bool { return h.resident("r").attached.Load() == 3 })
+	h.proposer.Hold(g, false)
 	for i, want := range []answered{
 		{repo: "r", id: "a", seq: 1},
 		{repo: "r", seq: 2},
@@ -73,16 +75,16 @@ func TestResendInFlightAttaches(t *testing.T) {
 // says nothing about what the next leader has.
 func TestGapIsConfirmed(t *testing.T) {
 	h := newHarness(t, nil)
-	h.publish(position("r", "p", 1, 1, "x"))
-	gap, unknown := position("r", "p", 1, 5, "x"), position("r", "nobody", 1, 5, "x")
-	for i, want := range []string{CodeGap, CodeUnknownProducer} {
+	h.publish(actorstest.PositionedPacket("r", "p", 1, 1, "x"))
+	gap, unknown := actorstest.PositionedPacket("r", "p", 1, 5, "x"), actorstest.PositionedPacket("r", "nobody", 1, 5, "x")
+	for i, want := range []string{refuse.CodeGap, refuse.CodeUnknownProducer} {
 		if a := h.publish(gap, unknown); a[i].code() != want {
 			t.Errorf("a leader answers %q, want %q", a[i].code(), want)
 		}
 	}
-	h.proposer.deposed.Store(true)
+	h.proposer.Deposed.Store(true)
 	for _, a := range h.publish(gap, unknown) {
-		if a.code() != CodeUnavailable {
+		if a.code() != refuse.CodeUnavailable {
 			t.Errorf("a deposed leader answers %q", a.code())
 		}
 	}
@@ -90,11 +92,11 @@ func TestGapIsConfirmed(t *testing.T) {
 
 // A packet is not accepted whose retention ends before its delay.
 func TestDelayBeyondRetention(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+	actorstest.Bubble(t, func(t *testing.T) {
+		h := newHarness(t, nil)
 		retained := time.Duration(repository.DefaultConfig().RetentionMs) * time.Millisecond
-		for delay, code := range map[time.Duration]string{retained - time.Second: "OK", retained: CodeInvalidArgument, 2 * retained: CodeInvalidArgument} {
-			got := d.publish(packet(wire.PacketFields{RepoID: "r", DeliverAfter: delay}))[0]
+		for delay, code := range map[time.Duration]string{retained - time.Second: "OK", retained: refuse.CodeInvalidArgument, 2 * retained: refuse.CodeInvalidArgument} {
+			got := h.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", DeliverAfter: delay}))[0]
 			if got.code() != code || got.refusal != nil && got.refusal.Field != "deliver_after" {
 				t.Errorf("%v: %+v", delay, got)
 			}

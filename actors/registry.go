@@ -8,7 +8,9 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/hashtable"
 )
 
@@ -73,7 +75,7 @@ type registryShard struct {
 	mu        sync.Mutex
 	open      bool
 	residents hashtable.Table[resident]
-	parked    map[string]*Refusal
+	parked    map[string]*refuse.Refusal
 	blind     map[string]bool // unparked, and not started yet
 }
 
@@ -83,7 +85,7 @@ func (g *registry) shard(hash uint64) *registryShard {
 
 // find returns the repository's resident and starts its actor if there is none.
 // The error is why there can be none.
-func (g *registry) find(hash uint64, repo []byte) (*resident, *Refusal) {
+func (g *registry) find(hash uint64, repo []byte) (*resident, *refuse.Refusal) {
 	s, place := g.shard(hash), hashtable.Hash(repo)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,14 +95,14 @@ func (g *registry) find(hash uint64, repo []byte) (*resident, *Refusal) {
 	}
 	switch {
 	case !s.open:
-		return nil, refusedNotLeader
+		return nil, refuse.NotLeader
 	case s.parked[string(repo)] != nil:
 		return nil, s.parked[string(repo)]
 	}
 	relay := g.partition.relay
 	if relay.active.Load() >= int64(relay.cfg.MaxActors)+int64(relay.cfg.MaxActors/4)+1 {
 		relay.sweepSoon()
-		return nil, refusedActors.after(relay.retryActor())
+		return nil, refusedActors.WithRetryAfter(relay.retryActor())
 	}
 	r := g.start(s, string(repo), hash)
 	r.found++
@@ -129,7 +131,7 @@ func (g *registry) start(s *registryShard, repo string, hash uint64) *resident {
 func (g *registry) spawn(repo string, hash uint64, blind bool) *resident {
 	relay := g.partition.relay
 	x := &incarnation{resident: resident{
-		relay: relay, partition: g.partition, repo: bytesOf(repo), hash: hash, blind: blind, done: make(chan struct{}),
+		relay: relay, partition: g.partition, repo: nocopy.Bytes(repo), hash: hash, blind: blind, done: make(chan struct{}),
 	}}
 	r := &x.resident
 	r.mailbox.init(relay.cfg.MailboxPackets, relay.cfg.MailboxBytes)
@@ -182,7 +184,7 @@ func (g *registry) openAll() {
 
 // stopAll lets no actor start any more, answers what waits in the mailboxes with
 // refusal, and returns once all actors are gone.
-func (g *registry) stopAll(refusal *Refusal) {
+func (g *registry) stopAll(refusal *refuse.Refusal) {
 	var all []*resident
 	for i := range g.shards {
 		s := &g.shards[i]
@@ -203,7 +205,7 @@ func (g *registry) stopAll(refusal *Refusal) {
 
 // stop closes the mailbox, answers what waited in it, and stops the actor. What
 // is in hand is answered by the actor itself.
-func (r *resident) stop(refusal *Refusal) {
+func (r *resident) stop(refusal *refuse.Refusal) {
 	for _, message := range r.mailbox.Close() {
 		if o, ok := message.(*offer); ok {
 			o.refuse(refusal)
@@ -217,7 +219,7 @@ func (g *registry) park(r *resident) {
 	s := g.shard(r.hash)
 	s.mu.Lock()
 	if s.parked == nil {
-		s.parked = make(map[string]*Refusal)
+		s.parked = make(map[string]*refuse.Refusal)
 	}
 	s.parked[string(r.repo)] = refusedParked
 	s.mu.Unlock()

@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 // residents lists the repositories that have an actor.
@@ -20,11 +23,11 @@ func (h *harness) residents() map[string]bool {
 func (h *harness) wantTwice(repo string) {
 	h.t.Helper()
 	g, sink := h.partition(repo).Group(), newSink(h.t)
-	h.proposer.hold(g, true)
+	h.proposer.Hold(g, true)
 	for i := range uint64(2) {
-		h.offer(sink, i, position(repo, "p", 1, i+1, "x"))
+		h.offer(sink, i, actorstest.PositionedPacket(repo, "p", 1, i+1, "x"))
 	}
-	h.proposer.hold(g, false)
+	h.proposer.Hold(g, false)
 	for i := range uint64(2) {
 		if a := sink.await(i); a.refusal != nil {
 			h.t.Fatalf("%s: %+v", repo, a)
@@ -33,16 +36,16 @@ func (h *harness) wantTwice(repo string) {
 }
 
 func TestLeastRecentlyUsedActorsGoFirst(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, func(c *Config) { c.MaxActors = 16 })
 		for i := range 16 {
 			h.wantTwice(fmt.Sprint("r", i))
-			pass(time.Millisecond)
+			actorstest.Pass(time.Millisecond)
 		}
-		h.publish(position("r0", "p", 1, 3, "x")) // used again
-		pass(time.Millisecond)
+		h.publish(actorstest.PositionedPacket("r0", "p", 1, 3, "x")) // used again
+		actorstest.Pass(time.Millisecond)
 		h.wantTwice("new")
-		await(t, "room to be made", func() bool { return h.relay.active.Load() <= 14 })
+		actorstest.Await(t, "room to be made", func() bool { return h.relay.active.Load() <= 14 })
 		found := h.residents()
 		for i := range 16 {
 			repo := fmt.Sprint("r", i)
@@ -58,14 +61,14 @@ func TestLeastRecentlyUsedActorsGoFirst(t *testing.T) {
 
 // Who was wanted once makes room at once where there is hardly any, and not for who was there before.
 func TestActorsWantedOnceMakeRoom(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, func(c *Config) { c.MaxActors = 16 })
 		for i := range 100 {
 			repo := fmt.Sprint("r", i)
-			if a := h.publish(position(repo, "p", 1, 1, "x"))[0]; a.repo != repo || a.seq != 1 {
+			if a := h.publish(actorstest.PositionedPacket(repo, "p", 1, 1, "x"))[0]; a.repo != repo || a.seq != 1 {
 				t.Fatalf("%s: %+v", repo, a)
 			}
-			pass(time.Millisecond)
+			actorstest.Pass(time.Millisecond)
 			if found := h.residents(); len(found) > 12 || found[repo] != (i < 12) {
 				t.Fatalf("%d repositories are active, %s among them: %v", len(found), repo, found[repo])
 			}
@@ -73,7 +76,7 @@ func TestActorsWantedOnceMakeRoom(t *testing.T) {
 		if made := h.relay.incarnation.Load(); made != 13 {
 			t.Errorf("%d actors were made, want 13", made)
 		}
-		if a := h.publish(position("r99", "p", 1, 1, "x"), position("r99", "p", 1, 2, "y")); a[0].seq != 1 || !a[0].duplicate || a[1].seq != 2 {
+		if a := h.publish(actorstest.PositionedPacket("r99", "p", 1, 1, "x"), actorstest.PositionedPacket("r99", "p", 1, 2, "y")); a[0].seq != 1 || !a[0].duplicate || a[1].seq != 2 {
 			t.Errorf("a resend and the next packet: %+v", a)
 		}
 	})
@@ -82,31 +85,31 @@ func TestActorsWantedOnceMakeRoom(t *testing.T) {
 // Actors that are all at work can't make room: what is too much is refused, until
 // some have finished.
 func TestActiveRepositoriesAreBounded(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, func(c *Config) { c.MaxActors = 8 })
 		for _, p := range h.relay.Partitions() {
-			h.proposer.hold(p.Group(), true)
+			h.proposer.Hold(p.Group(), true)
 		}
 		const most = 8 + 8/4 + 1
 		sink := newSink(t)
 		for i := range most {
-			h.offer(sink, uint64(i), position(fmt.Sprint("r", i), "p", 1, 1, "x"))
+			h.offer(sink, uint64(i), actorstest.PositionedPacket(fmt.Sprint("r", i), "p", 1, 1, "x"))
 		}
-		h.offer(sink, most, position("one-more", "p", 1, 1, "x"))
-		if a := sink.await(most); a.code() != CodeResourceExhausted || a.refusal.RetryAfter <= 0 {
+		h.offer(sink, most, actorstest.PositionedPacket("one-more", "p", 1, 1, "x"))
+		if a := sink.await(most); a.code() != refuse.CodeResourceExhausted || a.refusal.RetryAfter <= 0 {
 			t.Errorf("over the limit: got %+v", a.refusal)
 		}
 		if n := h.relay.active.Load(); n != most {
 			t.Errorf("%d actors, want %d", n, most)
 		}
 		for _, p := range h.relay.Partitions() {
-			h.proposer.hold(p.Group(), false)
+			h.proposer.Hold(p.Group(), false)
 		}
 		for i := range most {
 			sink.await(uint64(i))
 		}
-		await(t, "room to be made", func() bool { return h.relay.active.Load() <= 8 })
-		if a := h.publish(position("one-more", "p", 1, 1, "x")); a[0].refusal != nil {
+		actorstest.Await(t, "room to be made", func() bool { return h.relay.active.Load() <= 8 })
+		if a := h.publish(actorstest.PositionedPacket("one-more", "p", 1, 1, "x")); a[0].refusal != nil {
 			t.Errorf("with room: got %+v", a[0].refusal)
 		}
 	})

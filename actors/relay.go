@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/partition"
 	"github.com/waystation/waystation/storage"
@@ -168,7 +169,9 @@ func (r *Relay) Config() Config { return r.cfg }
 func (r *Relay) Partitions() []*Partition { return r.partitions }
 
 // Partition returns a partition of this node.
-func (r *Relay) Partition(id repository.PartitionID) *Partition { return r.partitions[id] }
+func (r *Relay) Partition(id repository.PartitionID) *Partition {
+	return r.partitions[id]
+}
 
 // PartitionOf is the partition that a repository belongs to.
 func (r *Relay) PartitionOf(repo []byte) repository.PartitionID {
@@ -232,12 +235,12 @@ func (r *Relay) ParkedRepositories() (repos []string) {
 // Unpark lets a parked repository's actor start again, on the node that leads its
 // partition. It answers whether it was parked, and does not block.
 func (r *Relay) Unpark(_ context.Context, repo string) (was bool, err error) {
-	if err := checkRepo(repo); err != nil {
+	if err := refuse.CheckRepository(repo); err != nil {
 		return false, err
 	}
 	p := r.Partition(r.PartitionOf([]byte(repo)))
 	if _, leads := p.Leading(); !leads {
-		return false, refusedNotLeader
+		return false, refuse.NotLeader
 	}
 	if was = p.actors.unpark(repo); was {
 		r.logger.Info("repository unparked", "repository", repo)
@@ -250,11 +253,11 @@ func (r *Relay) notProposed(err error) bool {
 }
 
 // refusalOf maps an error of the Proposer.
-func (r *Relay) refusalOf(err error) *Refusal {
+func (r *Relay) refusalOf(err error) *refuse.Refusal {
 	if r.notProposed(err) {
-		return refusedNotLeader
+		return refuse.NotLeader
 	}
-	return refusedUnknown
+	return refuse.Unknown
 }
 
 // Stop refuses what is new, waits until what was taken in is answered or ctx ends,

@@ -8,6 +8,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/prefetch"
 	"github.com/waystation/waystation/messages/wire"
@@ -52,7 +53,7 @@ func (a *repositoryActor) Receive(ctx actor.Context) {
 	case passivate:
 		a.passivate()
 	case *actor.Restarting, *actor.Stopping:
-		a.abandon(refusedUnknown)
+		a.abandon(refuse.Unknown)
 	case *actor.Stopped:
 		a.r.partition.actors.remove(a.r)
 	}
@@ -128,7 +129,7 @@ func (a *repositoryActor) answer(w waiter, o intake.Outcome) {
 }
 
 // abandon answers the resends that wait in the filter, before it is thrown away.
-func (a *repositoryActor) abandon(refusal *Refusal) {
+func (a *repositoryActor) abandon(refusal *refuse.Refusal) {
 	a.filter.Abandon(func(w waiter) {
 		a.r.partition.relay.metrics.refused(refusal, 1)
 		w.sink.Results([]PublishResult{{Index: w.index, Repo: a.r.repo, ID: []byte(w.id), Refusal: refusal}})
@@ -184,7 +185,7 @@ func (t *turn) judge() {
 	v, err := a.filter.Offer(&view, a.r)
 	if err != nil {
 		a.r.partition.relay.logger.Error("applied state could not be read", "partition", a.r.partition.id, "error", err)
-		t.settle(in.result(i, refusedInternal))
+		t.settle(in.result(i, refuse.StateUnreadable))
 		return
 	}
 	switch v.Action {
@@ -196,7 +197,7 @@ func (t *turn) judge() {
 		a.filter.Attach(v.Flight, p.CRC, w)
 		t.leave(p)
 	case intake.Busy:
-		t.settle(in.result(i, refusedInFlight.about(a.r.repo, a.r.partition.relay.retryDrained(a.r))))
+		t.settle(in.result(i, refusedInFlight.ForRepository(a.r.repo, a.r.partition.relay.retryDrained(a.r))))
 	case intake.Answer:
 		res := in.result(i, refusalOf(v.Result.Code, v.Result.Expected))
 		if res.Refusal == nil {
@@ -254,7 +255,7 @@ func (t *turn) confirm() {
 	t.actor.r.partition.Barrier(func(err error) {
 		if err != nil {
 			for i := range list {
-				list[i].Refusal = refusedNotLeader
+				list[i].Refusal = refuse.NotLeader
 			}
 		}
 		relay.give(in.sink, list)
@@ -285,7 +286,7 @@ func (t *turn) push() {
 	t.emptyQueued()
 }
 
-func (t *turn) refuseQueued(refusal *Refusal) {
+func (t *turn) refuseQueued(refusal *refuse.Refusal) {
 	for i := range t.queued {
 		q := &t.queued[i]
 		if q.flight != nil {

@@ -5,28 +5,29 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/messages/wire"
 )
 
 func TestReusedIDIsAnEvent(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withRelay(t, nil, func(t *testing.T, h *harness) {
 		named := func(content string) []byte {
-			return packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte(content)})
+			return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte(content)})
 		}
 		logged := func() int {
-			return strings.Count(d.log.String(), `event=id_reused cause="a packet for \"r\" was not stored: its id \"id\" is that of packet 1,`)
+			return strings.Count(h.log.String(), `event=id_reused cause="a packet for \"r\" was not stored: its id \"id\" is that of packet 1,`)
 		}
-		d.publish(named("a"), named("b"))
-		equal(t, "while the first is in flight", logged(), 1)
-		d.publish(named("c"))
-		equal(t, "soon after", logged(), 1)
-		pass(11 * time.Second)
-		d.publish(named("a"))
-		equal(t, "a plain resend", logged(), 1)
-		d.publish(named("d"))
-		equal(t, "from the state", logged(), 2)
-		pass(11 * time.Second)
-		d.publish(packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte("e"), Producer: "p", Epoch: 1, Sequence: 1}))
-		equal(t, "decided by an entry", logged(), 3)
+		h.publish(named("a"), named("b"))
+		actorstest.Equal(t, "while the first is in flight", logged(), 1)
+		h.publish(named("c"))
+		actorstest.Equal(t, "soon after", logged(), 1)
+		actorstest.Pass(11 * time.Second)
+		h.publish(named("a"))
+		actorstest.Equal(t, "a plain resend", logged(), 1)
+		h.publish(named("d"))
+		actorstest.Equal(t, "from the state", logged(), 2)
+		actorstest.Pass(11 * time.Second)
+		h.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte("e"), Producer: "p", Epoch: 1, Sequence: 1}))
+		actorstest.Equal(t, "decided by an entry", logged(), 3)
 	})
 }

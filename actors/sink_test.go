@@ -4,22 +4,11 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"time"
 
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/awaiting"
 )
-
-// patience is how long a test waits for what must happen. It is long, because it
-// is only used up by a test that fails.
-const patience = 30 * time.Second
-
-// await waits until cond holds. It polls, because what it waits for has no one
-// place that could tell.
-func await(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	awaiting.Until(t, patience, 200*time.Microsecond, what, cond)
-}
 
 // answered is a PublishResult that may be kept.
 type answered struct {
@@ -27,7 +16,7 @@ type answered struct {
 	seq            repository.Seq
 	duplicate      bool
 	contentDiffers bool
-	refusal        *Refusal
+	refusal        *refuse.Refusal
 }
 
 func (a answered) code() string {
@@ -75,7 +64,7 @@ func (s *testSink) len() int {
 
 func (s *testSink) await(i uint64) answered {
 	s.t.Helper()
-	await(s.t, fmt.Sprintf("answer to packet %d", i), func() bool { _, ok := s.answer(i); return ok })
+	actorstest.Await(s.t, fmt.Sprintf("answer to packet %d", i), func() bool { _, ok := s.answer(i); return ok })
 	a, _ := s.answer(i)
 	return a
 }

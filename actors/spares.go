@@ -4,6 +4,8 @@ import (
 	"sync"
 
 	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/internal/nocopy"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
@@ -55,7 +57,7 @@ func (s *spares) take() *resident {
 // dismiss stops all spare actors.
 func (s *spares) dismiss() {
 	for r := s.take(); r != nil; r = s.take() {
-		r.stop(refusedStopping) // nothing waits there
+		r.stop(refuse.Stopping) // nothing waits there
 	}
 }
 
@@ -123,7 +125,7 @@ func (r *resident) rest(flights *flight) bool {
 
 // begin gives a spare actor its next repository.
 func (r *resident) begin(p *Partition, repo string, hash uint64) {
-	r.partition, r.repo, r.hash, r.found = p, bytesOf(repo), hash, 0
+	r.partition, r.repo, r.hash, r.found = p, nocopy.Bytes(repo), hash, 0
 	r.room, r.holding = room{}, intake.Holding{}
 	r.used.Store(int64(p.relay.now()))
 	r.flow.Renew()

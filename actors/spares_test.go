@@ -7,6 +7,9 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 // processes is how many actors the actor system has.
@@ -27,18 +30,18 @@ func (h *harness) spare() int {
 // Many repositories are served by as many actors as may be active at once; and by
 // none when nobody wants them any more.
 func TestPassivatedActorsAreUsedAgain(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, func(c *Config) { c.MaxActors = 8 })
-		h.publish(position("first", "p", 1, 1, "x"))
-		pass(2 * h.relay.cfg.IdleAfter)
+		h.publish(actorstest.PositionedPacket("first", "p", 1, 1, "x"))
+		actorstest.Pass(2 * h.relay.cfg.IdleAfter)
 		before := h.processes()
 		for round := range 3 {
 			for i := range 100 {
 				repo := fmt.Sprint("r", i)
-				if a := h.publish(position(repo, "p", 1, uint64(round+1), "x"))[0]; a.repo != repo || int(a.seq) != round+1 {
+				if a := h.publish(actorstest.PositionedPacket(repo, "p", 1, uint64(round+1), "x"))[0]; a.repo != repo || int(a.seq) != round+1 {
 					t.Fatalf("%s, round %d: %+v", repo, round, a)
 				}
-				pass(time.Millisecond)
+				actorstest.Pass(time.Millisecond)
 			}
 		}
 		if made := h.relay.incarnation.Load(); made > 8+8/4+1 {
@@ -47,7 +50,7 @@ func TestPassivatedActorsAreUsedAgain(t *testing.T) {
 		if h.spare() == 0 {
 			t.Error("none is spare")
 		}
-		pass(2 * h.relay.cfg.IdleAfter)
+		actorstest.Pass(2 * h.relay.cfg.IdleAfter)
 		if spare, left := h.spare(), h.processes()-before; spare != 0 || left != 0 {
 			t.Errorf("%d actors are spare, %d in the actor system, with nothing to do", spare, left)
 		}
@@ -67,19 +70,19 @@ func TestActorsThatMustNotBeUsedAgain(t *testing.T) {
 			return func() {}
 		}},
 		{"found, and not posted to yet", false, func(t *testing.T, h *harness) func() {
-			h.publish(position("r", "p", 1, 1, "x"))
-			audits = nil // an offer stays half done on purpose
+			h.publish(actorstest.PositionedPacket("r", "p", 1, 1, "x"))
+			actorstest.SkipAudits() // an offer stays half done on purpose
 			if _, refusal := h.partition("r").actors.find(hashRepo(h.relay.cfg.HashSeed, []byte("r")), []byte("r")); refusal != nil {
 				t.Fatal(refusal)
 			}
 			return func() {}
 		}},
 		{"a packet without position and id is in flight", false, func(t *testing.T, h *harness) func() {
-			h.proposer.hold(h.partition("r").Group(), true)
+			h.proposer.Hold(h.partition("r").Group(), true)
 			sink := newSink(t)
-			h.offer(sink, 0, plain("r", "x"))
+			h.offer(sink, 0, actorstest.PlainPacket("r", "x"))
 			return func() {
-				h.proposer.hold(h.partition("r").Group(), false)
+				h.proposer.Hold(h.partition("r").Group(), false)
 				if a := sink.await(0); a.repo != "r" || a.seq != 1 {
 					t.Errorf("the answer is %+v", a)
 				}
@@ -92,18 +95,18 @@ func TestActorsThatMustNotBeUsedAgain(t *testing.T) {
 					panic("once")
 				}
 			}
-			h.publish(position("r", "p", 1, 1, "x"))
+			h.publish(actorstest.PositionedPacket("r", "p", 1, 1, "x"))
 			return func() {}
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			actorstest.Bubble(t, func(t *testing.T) {
 				h := newHarness(t, func(c *Config) { c.MaxActors = 1 })
 				after := c.with(t, h)
-				pass(h.relay.cfg.RestartMax * 2)
+				actorstest.Pass(h.relay.cfg.RestartMax * 2)
 				x := h.resident("r")
 				x.askToGo()
-				pass(time.Millisecond)
+				actorstest.Pass(time.Millisecond)
 				stopped := false
 				select {
 				case <-x.done:
@@ -114,7 +117,7 @@ func TestActorsThatMustNotBeUsedAgain(t *testing.T) {
 					t.Errorf("spare %v, stopped %v", spare, stopped)
 				}
 				other := elsewhere(h, "r")
-				if a := h.publish(position(other, "p", 1, 1, "x"))[0]; a.repo != other || a.seq != 1 {
+				if a := h.publish(actorstest.PositionedPacket(other, "p", 1, 1, "x"))[0]; a.repo != other || a.seq != 1 {
 					t.Errorf("the next repository: %+v", a)
 				}
 				after()
@@ -140,15 +143,15 @@ func (s *failsOnce) Results([]PublishResult) {
 func TestFailedActorGoesWhenNothingFlies(t *testing.T) {
 	for _, again := range []bool{false, true} {
 		t.Run(fmt.Sprintf("fails again %v", again), func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			actorstest.Bubble(t, func(t *testing.T) {
 				h := newHarness(t, func(c *Config) { c.MaxActors = 1 })
-				h.proposer.hold(h.partition("r").Group(), true)
+				h.proposer.Hold(h.partition("r").Group(), true)
 				first, second := newSink(t), newSink(t)
-				h.offer(first, 0, position("r", "p", 1, 1, "x"))
-				pass(time.Millisecond)
+				h.offer(first, 0, actorstest.PositionedPacket("r", "p", 1, 1, "x"))
+				actorstest.Pass(time.Millisecond)
 				if again {
-					h.offer(&failsOnce{}, 0, position("r", "p", 1, 1, "x")) // waits in the filter
-					pass(time.Millisecond)
+					h.offer(&failsOnce{}, 0, actorstest.PositionedPacket("r", "p", 1, 1, "x")) // waits in the filter
+					actorstest.Pass(time.Millisecond)
 				}
 				var once atomic.Bool
 				h.relay.onPacket = func(string, any) {
@@ -156,14 +159,14 @@ func TestFailedActorGoesWhenNothingFlies(t *testing.T) {
 						panic("once")
 					}
 				}
-				h.offer(newSink(t), 0, position("r", "p", 1, 2, "x"))
-				pass(2 * h.relay.cfg.RestartMax)
+				h.offer(newSink(t), 0, actorstest.PositionedPacket("r", "p", 1, 2, "x"))
+				actorstest.Pass(2 * h.relay.cfg.RestartMax)
 				h.resident("r").askToGo()
-				pass(time.Millisecond)
-				h.publish(position(elsewhere(h, "r"), "p", 1, 1, "x"))
-				h.offer(second, 0, position("r", "p", 1, 2, "x"))
-				pass(time.Millisecond)
-				h.proposer.hold(h.partition("r").Group(), false)
+				actorstest.Pass(time.Millisecond)
+				h.publish(actorstest.PositionedPacket(elsewhere(h, "r"), "p", 1, 1, "x"))
+				h.offer(second, 0, actorstest.PositionedPacket("r", "p", 1, 2, "x"))
+				actorstest.Pass(time.Millisecond)
+				h.proposer.Hold(h.partition("r").Group(), false)
 				for i, sink := range []*testSink{first, second} {
 					if a := sink.await(0); a.repo != "r" || int(a.seq) != i+1 {
 						t.Errorf("packet %d: %+v, %v", i+1, a, a.refusal)
@@ -201,7 +204,7 @@ func TestRepositoriesRaceForActors(t *testing.T) {
 				var raws [][]byte
 				for i := range 3 {
 					repo := fmt.Sprintf("r%d-%d", s, first+i)
-					raws = append(raws, position(repo, "p", 1, sent[first+i]+1, "x"), position(repo, "p", 1, sent[first+i]+1, "x"))
+					raws = append(raws, actorstest.PositionedPacket(repo, "p", 1, sent[first+i]+1, "x"), actorstest.PositionedPacket(repo, "p", 1, sent[first+i]+1, "x"))
 				}
 				for i, a := range h.publish(raws...) {
 					at := first + i/2
@@ -224,9 +227,9 @@ func TestRepositoriesRaceForActors(t *testing.T) {
 	changes.Go(func() {
 		g := h.partition("r0-0").Group()
 		for !over.Load() {
-			await(t, "some packets", func() bool { return over.Load() || rand.IntN(20) == 0 })
-			h.proposer.resign(g)
-			h.proposer.lead(g)
+			actorstest.Await(t, "some packets", func() bool { return over.Load() || rand.IntN(20) == 0 })
+			h.proposer.Resign(g)
+			h.proposer.Lead(g)
 		}
 	})
 	all.Wait()
@@ -240,11 +243,11 @@ func TestRepositoriesRaceForActors(t *testing.T) {
 // With many repositories the state is not asked for a packet's position, and Apply finds out that it is a resend. That
 // needs an entry, which a partition that takes no packets would refuse: there the state is asked.
 func TestResendsAmongManyRepositories(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, func(c *Config) { c.MaxActors = 4 })
 		for i := range 40 {
-			h.publish(position(fmt.Sprint("r", i), "p", 1, 1, "x"))
-			pass(time.Millisecond)
+			h.publish(actorstest.PositionedPacket(fmt.Sprint("r", i), "p", 1, 1, "x"))
+			actorstest.Pass(time.Millisecond)
 		}
 		if !h.relay.isCrowded() {
 			t.Fatal("there is room for more actors")
@@ -252,16 +255,16 @@ func TestResendsAmongManyRepositories(t *testing.T) {
 		// resend sends a packet again, and returns how many entries that took.
 		resend := func(repo string) uint64 {
 			t.Helper()
-			before := h.proposer.last(h.partition(repo).Group())
-			if a := h.publish(position(repo, "p", 1, 1, "x"))[0]; a.refusal != nil || !a.duplicate || a.seq != 1 {
+			before := h.proposer.LastIndex(h.partition(repo).Group())
+			if a := h.publish(actorstest.PositionedPacket(repo, "p", 1, 1, "x"))[0]; a.refusal != nil || !a.duplicate || a.seq != 1 {
 				t.Errorf("%s again: %+v", repo, a)
 			}
-			return h.proposer.last(h.partition(repo).Group()) - before
+			return h.proposer.LastIndex(h.partition(repo).Group()) - before
 		}
 		if n := resend("r20"); n != 1 {
 			t.Errorf("%d entries", n)
 		}
-		h.partition("r21").Hold(func() *Refusal { return refusedStopping })
+		h.partition("r21").Hold(func() *refuse.Refusal { return refuse.Stopping })
 		if n := resend("r21"); n != 0 {
 			t.Errorf("%d entries, where none is to be", n)
 		}

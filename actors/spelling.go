@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/reponame"
 	"github.com/waystation/waystation/messages/wire"
@@ -8,8 +9,8 @@ import (
 
 // refusedSpelling is for a packet that was sent on under a name which nobody asked about, or before the partition
 // judged names: whoever forwards it finds the right name the next time.
-var refusedSpelling = &Refusal{
-	Code: CodeUnavailable, Field: "repo_id", RetryAfter: retrySoon, reason: reasonInvalid,
+var refusedSpelling = &refuse.Refusal{
+	Code: refuse.CodeUnavailable, Field: "repo_id", RetryAfter: refuse.RetrySoon, Reason: refuse.ReasonInvalid,
 	Message: "a new repository may not have this name; send again, and the node finds the right name or says what is wrong",
 }
 
@@ -20,7 +21,7 @@ func (r *Relay) Spelling(repo string) (spelling repository.Spelling, err error) 
 		spelling, err = m.Spelling([]byte(repo))
 		return err
 	})
-	return spelling, internal(err)
+	return spelling, refuse.OrInternal(err)
 }
 
 // mustExist says whether packets of the repository are for one that exists already. It is called while an entry is

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
 )
@@ -34,7 +36,7 @@ func (s *sender) run(t *testing.T) {
 			var raws [][]byte
 			for range 1 + rng.IntN(6) {
 				if first+n+uint64(len(raws)) <= s.total {
-					raws = append(raws, position(s.repo, s.producer, 1, first+n+uint64(len(raws)), "x"))
+					raws = append(raws, actorstest.PositionedPacket(s.repo, s.producer, 1, first+n+uint64(len(raws)), "x"))
 				}
 			}
 			s.h.offer(sink, n, raws...)
@@ -55,8 +57,8 @@ func (s *sender) take(t *testing.T, position, low uint64, a answered) {
 	if a.refusal != nil {
 		s.refused[a.refusal.Code]++
 		switch {
-		case a.refusal.Code == CodeGap:
-		case a.refusal.Code == CodeUnknownProducer && low == 1: // its first was refused
+		case a.refusal.Code == refuse.CodeGap:
+		case a.refusal.Code == refuse.CodeUnknownProducer && low == 1: // its first was refused
 		case a.refusal.Retriable():
 		default:
 			t.Errorf("%s %s/%d: refused for good: %v", s.repo, s.producer, position, a.refusal)
@@ -104,16 +106,14 @@ func TestStorm(t *testing.T) {
 			g := h.relay.Partition(repository.PartitionID(i % 2)).Group()
 			if i%4 < 2 && changes < 40 {
 				changes++
-				h.proposer.hold(g, true)
-				await(t, "an entry to lose", func() bool { return done.Load() || h.proposer.waiting(g) > 0 })
-				h.proposer.resign(g)
-				h.proposer.hold(g, false)
-				h.proposer.lead(g)
+				h.proposer.Hold(g, true)
+				actorstest.Await(t, "an entry to lose", func() bool { return done.Load() || h.proposer.Unapplied(g) > 0 })
+				h.proposer.Resign(g)
+				h.proposer.Hold(g, false)
+				h.proposer.Lead(g)
 				h.awaitLeading()
 			}
-			h.proposer.mu.Lock()
-			h.proposer.drop = rand.IntN(2)
-			h.proposer.mu.Unlock()
+			h.proposer.DropNext(rand.IntN(2))
 			h.relay.passivateOldest()
 		}
 	})
@@ -128,7 +128,7 @@ func TestStorm(t *testing.T) {
 			refused[code] += n
 		}
 	}
-	for _, code := range []string{CodeUnknown, CodeUnavailable, CodeGap} {
+	for _, code := range []string{refuse.CodeUnknown, refuse.CodeUnavailable, refuse.CodeGap} {
 		if refused[code] == 0 {
 			t.Errorf("nothing was refused as %s: the storm was too weak: %v", code, refused)
 		}
@@ -177,15 +177,15 @@ func TestFramesAreReleasedOnce(t *testing.T) {
 	}
 	for i, raws := range [][][]byte{
 		{},
-		{plain("r", "x")},
-		{plain("", "bad")},
-		{plain("r", "poison"), plain("r", "poison"), plain("s", "x")},
-		{plain("r", "1"), plain("r", "2"), plain("r", "3"), plain("s", "x"), plain("", "bad")},
-		{position("r", "p", 1, 9, "gap"), packet(wire.PacketFields{RepoID: "r", PacketID: "i"}), packet(wire.PacketFields{RepoID: "r", PacketID: "i"})},
+		{actorstest.PlainPacket("r", "x")},
+		{actorstest.PlainPacket("", "bad")},
+		{actorstest.PlainPacket("r", "poison"), actorstest.PlainPacket("r", "poison"), actorstest.PlainPacket("s", "x")},
+		{actorstest.PlainPacket("r", "1"), actorstest.PlainPacket("r", "2"), actorstest.PlainPacket("r", "3"), actorstest.PlainPacket("s", "x"), actorstest.PlainPacket("", "bad")},
+		{actorstest.PositionedPacket("r", "p", 1, 9, "gap"), actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "i"}), actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "i"})},
 	} {
 		sink := newSink(t)
 		released := h.offer(sink, 0, raws...)
-		await(t, fmt.Sprint("answers to frame ", i), func() bool { return sink.len() == len(raws) })
-		await(t, fmt.Sprint("release of frame ", i), released)
+		actorstest.Await(t, fmt.Sprint("answers to frame ", i), func() bool { return sink.len() == len(raws) })
+		actorstest.Await(t, fmt.Sprint("release of frame ", i), released)
 	}
 }

@@ -1,0 +1,116 @@
+package applied
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/storage"
+)
+
+// IndexIn is the same of partition id's records in any state.
+func IndexIn(r storage.Reader, id repository.PartitionID) (index uint64, conf []byte, err error) {
+	appliedKey, confKey := repository.PositionKeys(id)
+	v, err := r.Get(appliedKey)
+	switch {
+	case errors.Is(err, storage.ErrNotFound):
+		return 0, nil, nil
+	case err == nil:
+		index, err = repository.DecodeUint(v)
+	}
+	if err != nil {
+		return 0, nil, fmt.Errorf("partition %d: read applied index: %w", id, err)
+	}
+	conf, err = r.Get(confKey)
+	if err != nil && !errors.Is(err, storage.ErrNotFound) {
+		return 0, nil, fmt.Errorf("partition %d: read replicas: %w", id, err)
+	}
+	return index, conf, nil
+}
+
+// LogTimeIn is the log time that partition id's records in any state are of, in
+// milliseconds since the Unix epoch; 0 if none.
+func LogTimeIn(r storage.Reader, id repository.PartitionID) (int64, error) {
+	m, err := repository.New(id, Reader(r), repository.Options{})
+	if err != nil {
+		return 0, fmt.Errorf("partition %d: read log time: %w", id, err)
+	}
+	return m.LogTime(), nil
+}
+
+// recordOverhead is what a batch takes for a record beside key and value, at most.
+const recordOverhead = 24
+
+// Commit writes eff to db in one batch.
+func Commit(db *storage.State, eff *repository.Effects) error {
+	b := db.NewBatchSize(eff.Bytes() + eff.Len()*recordOverhead)
+	eff.Each(func(kind repository.OpKind, key, value []byte) {
+		switch kind {
+		case repository.OpSet:
+			b.Set(key, value)
+		case repository.OpSetNew:
+			b.SetNew(key, value)
+		case repository.OpDelete:
+			b.Delete(key)
+		case repository.OpDeleteRange:
+			b.DeleteRange(key, value)
+		}
+	})
+	return b.Commit()
+}
+
+// Reader adapts a view of the state database for the core.
+func Reader(r storage.Reader) repository.Reader { return stateReader{r} }
+
+// stateReader makes a repository.Reader of a storage.State. One goroutine at a
+// time: the partition's lock sees to that.
+type stateReader struct {
+	state storage.Reader
+}
+
+// Get returns the value of key, in memory of its own.
+func (r stateReader) Get(key []byte) ([]byte, bool, error) {
+	v, err := r.state.Get(key)
+	if errors.Is(err, storage.ErrNotFound) {
+		return nil, false, nil
+	}
+	return v, err == nil, err
+}
+
+// Scan visits the keys of [lower, upper) in order.
+func (r stateReader) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
+	return r.state.Scan(lower, upper, visit)
+}
+
+// Near implements repository.NearReader, where the state can.
+func (r stateReader) Near() (near repository.Reader, done func()) {
+	s, ok := r.state.(*storage.State)
+	if !ok {
+		return r, func() {}
+	}
+	n := s.Near()
+	return stateReader{n}, func() { _ = n.Close() } // whoever read has been told of errors
+}
+
+// emptyReader is a state without records.
+type emptyReader struct{}
+
+// Get implements storage.Reader.
+func (emptyReader) Get([]byte) ([]byte, error) { return nil, storage.ErrNotFound }
+
+// Scan implements storage.Reader.
+func (emptyReader) Scan(_, _ []byte, _ func(key, value []byte) bool) error { return nil }
+
+type standaloneReader struct {
+	storage.Reader
+	state   *State // only for WrapError
+	records repository.Standalone
+}
+
+// Scan implements storage.Reader.
+func (s standaloneReader) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
+	if err := s.records.Scan(lower, upper, visit); err != nil {
+		return s.state.WrapError(err)
+	}
+	return nil
+}

@@ -1,0 +1,47 @@
+package applied
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// idsPerRead is how many ids are read between two pauses. That takes a few milliseconds.
+const idsPerRead = 1 << 14
+
+// LoadIDs reads the stored packet ids into the core's in-memory filters and returns their number.
+// Until it has finished, each new id costs one database read for each bucket of the dedup window.
+// It pauses for a third of the time, and returns early when stop is closed.
+func (s *State) LoadIDs(stop <-chan struct{}, logger *slog.Logger) (ids int) {
+	for {
+		var load *repository.Lesson
+		_ = s.View(func(m *repository.Machine) error { load = m.Lesson(); return nil }) // the callback cannot fail
+		if load == nil || !s.readIDs(load, stop, logger) {
+			return ids
+		}
+		_ = s.View(func(m *repository.Machine) error { m.Learn(load); return nil })
+		ids += load.IDs()
+	}
+}
+
+// readIDs reports whether it has read all ids of load.
+func (s *State) readIDs(load *repository.Lesson, stop <-chan struct{}, logger *slog.Logger) bool {
+	for more := true; more; {
+		begin := time.Now()
+		var err error
+		if more, err = load.Read(Reader(s.db), idsPerRead); err != nil {
+			// These ids are looked up in the database until they expire. Those lookups report the damage.
+			logger.Warn("stored packet ids could not be loaded", "partition", s.id, "error", err)
+			return false
+		}
+		pause := time.NewTimer(time.Since(begin) / 2)
+		select {
+		case <-stop:
+			pause.Stop()
+			return false
+		case <-pause.C:
+		}
+	}
+	return true
+}

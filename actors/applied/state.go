@@ -1,0 +1,212 @@
+package applied
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/storage"
+)
+
+// Log is the raft log, which holds the payloads until they are spilled.
+type Log interface {
+	// ReadAt appends n bytes of an entry, from offset off, to dst. It returns storage.ErrCompacted
+	// for a truncated entry.
+	ReadAt(g storage.GroupID, index uint64, off, n int, dst []byte) ([]byte, error)
+}
+
+// Config connects a State to its partition. The callbacks must not block.
+type Config struct {
+	// Machine configures the partition's core.
+	Machine repository.Options
+	// Log is the source of payloads.
+	Log Log
+	// Damaged reports a payload that fails its checksum. It returns true if other replicas have the
+	// payload and this replica will be replaced. Nil means that there are no other replicas.
+	Damaged func(g storage.GroupID, err error) bool
+	// Reloaded is called when the core was rebuilt from the database. LoadIDs has work to do then.
+	Reloaded func()
+	// Leading reports whether this node leads the partition. It must return false before EndWatches
+	// is called.
+	Leading func() bool
+	// Refused counts a refusal of Watch.
+	Refused func(*refuse.Refusal)
+}
+
+// State is the applied state of one partition. It is safe for concurrent use.
+type State struct {
+	cfg          Config
+	id           repository.PartitionID
+	db           *storage.State
+	lower, upper []byte // the partition's keys are in [lower, upper)
+
+	mu      sync.Mutex // guards machine and loadErr
+	machine *repository.Machine
+	loadErr error // the records are damaged, and machine is an empty placeholder
+
+	results     freeList[Result]
+	retentionMs atomic.Int64
+	watches     watchTable
+}
+
+// Open loads a partition's state from db. Damaged records do not fail Open, so that the other
+// partitions can start: Applied returns the error, and the raft engine quarantines the replica.
+func Open(id repository.PartitionID, db *storage.State, cfg Config) (*State, error) {
+	m, err := repository.New(id, Reader(db), cfg.Machine)
+	loadErr := err
+	if isDamage(err) {
+		m, err = repository.New(id, Reader(emptyReader{}), cfg.Machine)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open partition: %w", err)
+	}
+	s := &State{cfg: cfg, id: id, db: db, machine: m, loadErr: loadErr}
+	s.lower, s.upper = m.KeyRange()
+	return s, nil
+}
+
+func isDamage(err error) bool {
+	var record *repository.CorruptError
+	return errors.As(err, &record) || errors.Is(err, storage.ErrCorrupt)
+}
+
+// ID is the partition's number.
+func (s *State) ID() repository.PartitionID { return s.id }
+
+// Group is the partition's raft group: its number + 1, because raft group 0 is meta.
+func (s *State) Group() storage.GroupID { return storage.GroupID(s.id) + 1 }
+
+// KeyRange bounds the partition's keys in the state database.
+func (s *State) KeyRange() (lower, upper []byte) { return s.lower, s.upper }
+
+// RetentionMs is the cluster's retention in milliseconds, or 0 before the first write. It takes no
+// lock.
+func (s *State) RetentionMs() int64 { return s.retentionMs.Load() }
+
+// Applied returns the index of the last applied entry and the raft configuration at that index.
+// conf is empty if the configuration never changed. If the records were damaged at the start,
+// Applied returns storage.ErrCorrupt until they are cleared or replaced.
+func (s *State) Applied() (index uint64, conf []byte, err error) {
+	if err := s.retryLoad(); err != nil {
+		return 0, nil, s.WrapError(err)
+	}
+	return s.AppliedIn(s.db)
+}
+
+// retryLoad reads the records again if Open found them damaged. They may have been cleared since,
+// to make room for a new replica.
+func (s *State) retryLoad() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.loadErr == nil {
+		return nil
+	}
+	m, err := repository.New(s.id, Reader(s.db), s.cfg.Machine)
+	if err != nil {
+		return err
+	}
+	s.machine, s.loadErr = m, nil
+	s.cfg.Reloaded()
+	return nil
+}
+
+// AppliedIn is like Applied, but reads only r, which may be a snapshot of the database.
+func (s *State) AppliedIn(r storage.Reader) (index uint64, conf []byte, err error) {
+	return IndexIn(r, s.id)
+}
+
+// Apply executes a committed entry and returns a *Result. All effects and the applied index go into
+// one batch. The lock is held until that batch is committed, because readers combine the database
+// with the core's caches.
+func (s *State) Apply(e storage.Entry) (any, error) {
+	res := s.newResult()
+	if err := s.apply(&e, &res.Effects); err != nil {
+		return nil, s.WrapError(err)
+	}
+	return res, nil
+}
+
+func (s *State) apply(e *storage.Entry, eff *repository.Effects) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	began := time.Now()
+	if err := s.machine.Apply(e.Index, e.Term, e.Data, eff); err != nil {
+		return err
+	}
+	if err := s.commit(eff); err != nil {
+		return err
+	}
+	eff.Results.TookNs = int64(time.Since(began))
+	s.watches.notify(eff)
+	return nil
+}
+
+// ApplyConf applies a committed entry that changes the partition's raft configuration.
+func (s *State) ApplyConf(e storage.Entry, conf []byte) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	res := s.newResult()
+	defer res.Drop()
+	if err := s.machine.ApplyConf(e.Index, conf, &res.Effects); err != nil {
+		return s.WrapError(err)
+	}
+	return s.commit(&res.Effects)
+}
+
+// Update calls f with the core, and commits the writes that f adds to eff unless f fails. It is for
+// changes that are local to this replica, such as the spill. Apply waits meanwhile.
+func (s *State) Update(f func(m *repository.Machine, eff *repository.Effects) error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	res := s.newResult()
+	defer res.Drop()
+	if err := f(s.machine, &res.Effects); err != nil || res.Effects.Len() == 0 {
+		return err
+	}
+	return s.commit(&res.Effects)
+}
+
+func (s *State) commit(eff *repository.Effects) error {
+	s.retentionMs.Store(int64(s.machine.Config().RetentionMs))
+	return Commit(s.db, eff)
+}
+
+// View calls f with the core, which f must not keep. Apply waits meanwhile, so f must be short.
+func (s *State) View(f func(m *repository.Machine) error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return f(s.machine)
+}
+
+// Standalone returns a view of the snapshot r that needs no log: the payloads that r refers to in
+// the log appear as if they were spilled. read returns the data of a log entry.
+func (s *State) Standalone(r storage.Reader, read func(index uint64) ([]byte, error)) storage.Reader {
+	return standaloneReader{r, s, repository.Standalone{Partition: s.id, State: Reader(r), Read: read}}
+}
+
+// Installed rebuilds the core after a snapshot has replaced the partition's records.
+func (s *State) Installed() error {
+	m, err := repository.New(s.id, Reader(s.db), s.cfg.Machine)
+	if err != nil {
+		return s.WrapError(err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.machine, s.loadErr = m, nil
+	s.cfg.Reloaded()
+	return nil
+}
+
+// WrapError adds the partition's number to err. A damaged record also becomes storage.ErrCorrupt,
+// which makes the raft engine quarantine the replica.
+func (s *State) WrapError(err error) error {
+	var damage *repository.CorruptError
+	if errors.As(err, &damage) {
+		return fmt.Errorf("partition %d: %w: %w", s.id, storage.ErrCorrupt, err)
+	}
+	return fmt.Errorf("partition %d: %w", s.id, err)
+}

@@ -1,0 +1,223 @@
+package delivery
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+func TestDeletedGroupIsForgotten(t *testing.T) {
+	atDesk(t, nil, func(t *testing.T, d *desk) {
+		d.open(SessionConfig{Worker: "gone"}).Close()
+		w, other := d.open(SessionConfig{Worker: "w", Credit: 1}), d.open(SessionConfig{Group: "h", Worker: "o"})
+		d.spread(2)
+		held, g := w.take(1), w.s.g
+		d.service.Forget(g.id)
+		d.service.Forget(g.id)
+		g.watch()
+		actorstest.Equal(t, "session", actorstest.CodeOf(w.Err()), "NOT_FOUND group")
+		actorstest.Equal(t, "session of another group", other.Err(), nil)
+		actorstest.Equal(t, "groups", len(d.service.all()), 1)
+		actorstest.Equal(t, "windows and new sessions", g.windows[0].Load() == nil && g.windows[1].Load() == nil && g.session("x", true) == nil, true)
+		list, _ := d.service.Workers(WorkerQuery{Limit: 9})
+		actorstest.Equal(t, "workers", len(list), 1)
+		for _, p := range d.relay.Partitions() {
+			d.command(p, func(e *repository.EntryBuilder) { e.AddDropGroup(g.id) })
+		}
+		w.settle(done(&held[0])).want(refuse.CodeStaleLease)
+		actorstest.Pass(3 * time.Second)
+		d.nothingDue()
+		actorstest.Equal(t, "not made again", actorstest.CodeOf(actorstest.ErrOf(d.service.Open(t.Context(), SessionConfig{Group: "x", Existing: true}))), "NOT_FOUND group")
+	})
+}
+
+func (d *desk) nothingDue() {
+	d.t.Helper()
+	for _, p := range d.relay.Partitions() {
+		_ = p.View(func(m *repository.Machine) error {
+			actorstest.Equal(d.t, "maintenance", actorstest.Must(m.Due(time.Now().UnixMilli())), repository.Due{})
+			return nil
+		})
+	}
+}
+
+// Maintenance has one command under way, survives its loss, and works off a backlog without waiting between commands.
+func TestMaintenanceCatchesUp(t *testing.T) {
+	atDesk(t, func(s *deskSettings) { s.delivery.MaintainItems = 2 }, func(t *testing.T, d *desk) {
+		d.configure(func(c *repository.Config) { c.DedupWindowMs, c.DeadRetentionMs = 60_000, 60_000 })
+		for i := range 20 {
+			d.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: fmt.Sprint(i), Content: []byte("x"), TimeToLive: time.Second}))
+		}
+		p := d.tap("r")
+		release := p.holdCommands()
+		actorstest.Pass(5 * time.Second)
+		p.mu.Lock()
+		actorstest.Equal(t, "commands under way", len(p.commands.calls), 1)
+		p.mu.Unlock()
+		d.proposer.DropNext(1)
+		release()
+		actorstest.Pass(time.Second)
+		actorstest.Equal(t, "expired", actorstest.Gather(t, d.registry)["waystation_dead_letters_total group=g reason=expired"], 20)
+		actorstest.Pass(3 * time.Minute)
+		d.nothingDue()
+	})
+}
+
+func TestOnlyNewerSettingsAreFollowed(t *testing.T) {
+	atDesk(t, nil, func(t *testing.T, d *desk) {
+		g := d.open(SessionConfig{}).s.g
+		for name, tell := range map[string]func(repository.GroupConfig){
+			"update":      d.service.Update,
+			"maintenance": func(c repository.GroupConfig) { d.service.learn([]repository.GroupConfig{c}) },
+			"request":     func(c repository.GroupConfig) { d.service.consumers(c) },
+		} {
+			old := *g.cfg.Load()
+			next := old
+			next.Version, next.RateLimit = old.Version+1, old.RateLimit+10
+			tell(next)
+			tell(old)
+			actorstest.Equal(t, name, []uint64{g.cfg.Load().Version, g.pace.limit.Load()}, []uint64{next.Version, next.RateLimit})
+		}
+	})
+}
+
+func TestUnusedCountsFromTheLastWorker(t *testing.T) {
+	atDesk(t, nil, func(t *testing.T, d *desk) {
+		unused := func(want string) {
+			t.Helper()
+			idle, ok := d.service.Unused(1)
+			actorstest.Equal(t, "unused", fmt.Sprint(idle.Round(time.Second), ok), want)
+		}
+		unused("0s false")
+		d.dead(query.DeadLetterQuery{Group: "g"})
+		unused("0s false")
+		d.pull(PullConfig{Group: "g"})
+		actorstest.Pass(999 * time.Millisecond)
+		unused("1s true")
+		w := d.open(SessionConfig{})
+		actorstest.Pass(10 * time.Second)
+		unused("0s true")
+		w.Close()
+		actorstest.Pass(3 * time.Second)
+		unused("3s true")
+	})
+}
+
+// inactiveGroups has no active group, and gives why as the reason.
+type inactiveGroups struct {
+	GroupSource
+	why *refuse.Refusal
+}
+
+func (inactiveGroups) Group(string) (c repository.GroupConfig, ok bool) { return c, false }
+
+func (g inactiveGroups) Missing(string) *refuse.Refusal { return g.why }
+
+func TestInactiveGroupIsNotMissing(t *testing.T) {
+	atDesk(t, nil, func(t *testing.T, d *desk) {
+		d.service.source = inactiveGroups{}
+		began := time.Now()
+		actorstest.Equal(t, "result", actorstest.CodeOf(actorstest.ErrOf(d.queries.Result(t.Context(), query.ResultQuery{Group: "g", Repo: "r", Seq: 1, WaitMs: 9000}))), "UNAVAILABLE group")
+		actorstest.Equal(t, "waited", time.Since(began), 5*time.Second)
+		d.service.source = inactiveGroups{why: refuse.Loading}
+		actorstest.Equal(t, "open", actorstest.RefusalIn(actorstest.ErrOf(d.service.Open(t.Context(), SessionConfig{Group: "g", Existing: true}))), refuse.Loading)
+	})
+}
+
+// Every call that waits ends with its context, and with the service.
+func TestWaitingCallsEnd(t *testing.T) {
+	for _, want := range []string{"context canceled", refuse.CodeUnavailable} {
+		atDesk(t, nil, func(t *testing.T, d *desk) {
+			d.send("r", 2)
+			held, s := d.open(SessionConfig{}).take(2), d.service
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			calls := []func() error{
+				func() error {
+					return actorstest.ErrOf(d.queries.Result(ctx, query.ResultQuery{Group: "g", Repo: "r", Seq: 1, WaitMs: 9000}))
+				},
+				func() error {
+					return actorstest.ErrOf(d.queries.Result(ctx, query.ResultQuery{Group: "h", Repo: "r", Seq: 1, WaitMs: 9000}))
+				},
+				func() error { return actorstest.ErrOf(s.Pull(ctx, PullConfig{Group: "g", WaitMs: 9000})) },
+				func() error { return actorstest.ErrOf(s.Settle(ctx, "g", dones(held[1:]))) },
+				func() error {
+					d.tap("r").holdBarriers()
+					return actorstest.ErrOf(s.Renew(ctx, "g", []LeaseRef{refOf(&held[0])}))
+				},
+			}
+			got := make(chan string, len(calls))
+			for _, call := range calls {
+				go func() { got <- actorstest.CodeOf(call()) }()
+				actorstest.Pass(0)
+			}
+			if want == refuse.CodeUnavailable {
+				d.stop()
+			} else {
+				cancel()
+			}
+			actorstest.Pass(0)
+			actorstest.Equal(t, "calls that ended", len(got), len(calls))
+			for range calls {
+				actorstest.Equal(t, "answer", actorstest.Receive(t, got), want)
+			}
+			actorstest.Equal(t, "watches", d.watching(), 0)
+		})
+	}
+}
+
+func TestDemandAndDepthAsMetrics(t *testing.T) {
+	atDesk(t, nil, func(t *testing.T, d *desk) {
+		repos, began := d.spread(2), float64(time.Now().UnixMilli())
+		metrics := func(want ...float64) {
+			t.Helper()
+			m := actorstest.Gather(t, d.registry)
+			actorstest.Equal(t, "depth, demand, delayed, next", []float64{
+				m["waystation_queue_depth group=g priority=normal"], m["waystation_actors_demand_repositories group=g"],
+				m["waystation_actors_delayed_partitions group=g"], m["waystation_actors_next_ready_timestamp_seconds group=g"],
+			}, want)
+		}
+		metrics(2, 2, 0, 0)
+		w := d.open(SessionConfig{})
+		var list []Settlement
+		for _, x := range w.atOnce() {
+			list = append(list, Settlement{Repo: x.Repo, Seq: x.Seq, Token: x.Token, Outcome: OutcomeRetry, RetryAfterMs: 10_000 << d.partition(x.Repo).ID()})
+		}
+		w.settle(list...).want("OK", "OK")
+		actorstest.Pass(0)
+		metrics(2, 0, 2, (began+10_000)/1000)
+		m := actorstest.Gather(t, d.registry)
+		actorstest.Equal(t, "durations", []float64{m["waystation_delivery_duration_seconds group=g"], m["waystation_process_duration_seconds group=g"]}, []float64{2, 2})
+		_, early := m["waystation_dead_letters_total group=g reason=parked"]
+		actorstest.Equal(t, "a series before its first dead letter", early, true)
+		d.proposer.Resign(1)
+		actorstest.Pass(0)
+		metrics(1, 0, 1, (began+20_000)/1000)
+		for _, repo := range repos {
+			actorstest.Equal(t, "unpark needs the leader", actorstest.ErrOf(d.relay.Unpark(t.Context(), repo)) == nil, d.partition(repo).ID() == 1)
+		}
+	})
+}
+
+func TestNamelessSeriesEndWithTheFirstGroup(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		for _, want := range []bool{true, false} {
+			m := actorstest.Gather(t, d.registry)
+			for _, name := range []string{
+				"queue_depth group= priority=low", "dead_letters_total group= reason=attempts", "delivery_duration_seconds group=", "process_duration_seconds group=",
+			} {
+				_, there := m["waystation_"+name]
+				actorstest.Equal(t, name, there, want)
+			}
+			d.open(SessionConfig{})
+		}
+	})
+}

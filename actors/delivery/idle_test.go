@@ -1,0 +1,117 @@
+package delivery
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/maintenance"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+// awake counts the groups, over all partitions, in whose lanes packets are looked for.
+func (d *desk) awake() (n int) {
+	for _, p := range d.relay.Partitions() {
+		_ = p.View(func(m *repository.Machine) error { n += m.Awake(); return nil })
+	}
+	return n
+}
+
+// Groups that nobody works for any more go to rest where there are many, and packets cost them nothing. Who comes back gets
+// all that came meanwhile, and what comes then.
+func TestManyIdleGroupsRest(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		partitions := len(d.relay.Partitions())
+		d.send("before", 1)
+		for i := range maintenance.MaxIdleGroups + 4 {
+			if got := d.pull(PullConfig{Group: fmt.Sprint("g", i), Max: 1}); len(got) != 1 {
+				t.Fatalf("group %d pulled %s", i, seqs(got))
+			}
+		}
+		if got := d.awake(); got == 0 {
+			t.Fatal("no group is awake that has just been worked for")
+		}
+		d.open(SessionConfig{Group: "g0", Credit: 1})
+		actorstest.Pass(3 * idleWindow)
+		if got := d.awake(); got != partitions {
+			t.Errorf("%d groups are awake in %d partitions, want the one that has a worker", got, partitions)
+		}
+		var want []string
+		for i := range 40 {
+			repo := fmt.Sprint("during/", i)
+			d.send(repo, 1)
+			want = append(want, repo)
+		}
+		back := d.open(SessionConfig{Group: "g1", Credit: 1000})
+		var got []string
+		for _, x := range back.take(41) {
+			got = append(got, x.Repo)
+		}
+		slices.Sort(got)
+		if want = append(want, "before"); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+			t.Errorf("who came back got %v", got)
+		}
+		start := time.Now()
+		for i := range 40 {
+			d.send(fmt.Sprint("after/", i), 1)
+		}
+		if got := back.take(40); time.Since(start) > time.Second {
+			t.Errorf("it took %v to get %d packets that came then", time.Since(start), len(got))
+		}
+	})
+}
+
+// A worker that has much to do hears of urgent packets, though its group was at rest, or is new, and not all that waits for
+// it is in the index.
+func TestUrgentPacketsPassABackfill(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, func(s *deskSettings) { s.delivery.WindowLanes, s.delivery.MaintainItems = 4, 4 })
+		for i := range 60 {
+			d.send(fmt.Sprint("old/", i), 1)
+		}
+		w := d.open(SessionConfig{Credit: 1})
+		first := w.take(1)
+		for i := range 6 { // in any partition
+			d.publish(actorstest.Packet(wire.PacketFields{RepoID: fmt.Sprint("urgent/", i), Priority: 1}))
+		}
+		actorstest.Pass(20 * time.Second)
+		urgent := 0
+		for range 20 {
+			w.allDone(first)
+			if first = w.take(1); strings.HasPrefix(first[0].Repo, "urgent/") {
+				urgent++
+			}
+		}
+		if urgent != 6 {
+			t.Errorf("%d of 6 urgent packets were among the next 20", urgent)
+		}
+	})
+}
+
+// Packets of a group that was given a time to live while it was at rest end with that, though nobody works for it.
+func TestTimeToLiveOfAGroupAtRest(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.group("g", nil)
+		d.send("before", 1)
+		d.group("g", func(c *repository.GroupConfig) { c.TimeToLiveMs = 5000 })
+		actorstest.Pass(2 * time.Second)
+		d.send("then", 1)
+		actorstest.Pass(20 * time.Second)
+		dead := uint64(0)
+		for _, p := range d.relay.Partitions() {
+			_ = p.View(func(m *repository.Machine) error {
+				m.Depths(func(_ *repository.GroupConfig, _ [repository.Ranks]uint64, n uint64) { dead += n })
+				return nil
+			})
+		}
+		if dead != 2 {
+			t.Errorf("%d packets are dead letters, want 2", dead)
+		}
+	})
+}

@@ -1,0 +1,67 @@
+package delivery
+
+import (
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+func TestFullPageGoesOnWithTheNextPriority(t *testing.T) {
+	for rank, want := range [][]byte{repository.RunnableAt(1), repository.RunnableAt(2), nil} {
+		r, w := repository.Rank(rank), &laneWindow{Window: lease.NewWindow(1), g: &consumers{variants: &variants{}}}
+		w.BeginPage()
+		next, full := w.fill([]repository.LaneEvent{{Repo: "r", Rank: r}}, []byte("more"))
+		w.EndPage(false, 0)
+		w.Take(r)
+		actorstest.Equal(t, "next, full, wants the rest", []any{next, full, w.wants(0)}, []any{want, true, true})
+	}
+}
+
+func TestGroupSentToRestIsPagedAgain(t *testing.T) {
+	w := &laneWindow{Window: lease.NewWindow(1)}
+	k := newKeeper(&Service{cfg: Config{NowMs: func() int64 { return 7 }}}, nil, 0)
+	k.windows[2] = w
+	actorstest.Equal(t, "unused", k.WithoutWorkers([]repository.GroupID{1, 2}), []repository.GroupID{1})
+	k.MaintenanceDone([]repository.GroupID{1, 2})
+	actorstest.Equal(t, "next page", w.NextMs(), 7)
+}
+
+// A grant that comes to nothing has its lane rest, and then asked for again.
+func TestLaneRestsAfterARefusedGrant(t *testing.T) {
+	for wait, code := range map[time.Duration]repository.Code{20 * time.Millisecond: repository.Void, 5 * time.Millisecond: repository.NotReady} {
+		atDesk(t, nil, func(t *testing.T, d *desk) {
+			d.send("r", 1)
+			a, k := d.asker("w"), d.service.keeper("r")
+			actorstest.Pass(0)
+			ws := &workset{d: d.service}
+			k.take(a.s.g, repository.RankNormal, 1, ws)
+			a.s.grant(ws, &ws.picks[0], nil, 0, 1000, false)
+			ws.grants[0].done(&repository.GrantResult{Code: code}, nil)
+			a.Close()
+			w := d.open(SessionConfig{})
+			actorstest.Pass(wait - time.Millisecond)
+			w.nothing()
+			actorstest.Pass(time.Millisecond)
+			actorstest.Equal(t, "afterwards", seqs(w.atOnce()), "[1]")
+		})
+	}
+}
+
+func TestFailedBackfillWaitsBeforeItsRetry(t *testing.T) {
+	atDesk(t, nil, func(t *testing.T, d *desk) {
+		d.send("r", 1)
+		d.group("late", nil)
+		p := d.tap("r")
+		p.mu.Lock()
+		p.refuse = 5
+		p.mu.Unlock()
+		w := d.open(SessionConfig{Group: "late"})
+		actorstest.Pass(150 * time.Millisecond)
+		w.nothing()
+		actorstest.Pass(350 * time.Millisecond)
+		actorstest.Equal(t, "after five retries", seqs(w.atOnce()), "[1]")
+	})
+}

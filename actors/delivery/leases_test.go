@@ -1,0 +1,318 @@
+package delivery
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/applied"
+	"github.com/waystation/waystation/actors/diagnosis"
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/storage"
+)
+
+// A delivery has all its fields, also from a leader that found the lease in the state.
+func TestDeliveryFields(t *testing.T) {
+	atDesk(t, nil, func(t *testing.T, d *desk) {
+		accepted := time.Now().UnixMilli()
+		d.send("r", 3)
+		actorstest.Pass(time.Second)
+		w := d.open(SessionConfig{Worker: "w", Name: "shown", LeaseMs: 7000})
+		want := Delivery{Repo: "r", Seq: 1, Attempt: 1, LeaseMs: 7000, AcceptedMs: accepted, ExpiresMs: accepted + 8000}
+		held := w.atOnce()
+		actorstest.Equal(t, "room behind a packet's bytes", cap(held[0].Packet), len(held[0].Packet))
+		want.Token, want.Packet = held[0].Token, held[0].Packet
+		actorstest.Equal(t, "delivery", held[0], want)
+		c := actorstest.Must(d.queries.Repository(t.Context(), "r")).Groups[0]
+		actorstest.Equal(t, "lease", []any{c.Worker, c.LeasedUntilMs, c.Token}, []any{"shown", want.ExpiresMs, want.Token})
+		w.allDone(held[:1])
+
+		p, k := d.partition("r"), d.service.keeper("r")
+		d.proposer.Resign(p.Group())
+		actorstest.Pass(time.Second)
+		l, _ := k.find(1, "r")
+		l.end(nil) // as on a node that never led
+		d.proposer.Lead(p.Group())
+		want.Seq, want.Packet, want.Redelivered, want.ExpiresMs = 2, held[1].Packet, true, time.Now().UnixMilli()+7000
+		actorstest.Equal(t, "redelivery", w.take(2)[0], want)
+		w.allDone(held)
+	})
+}
+
+func TestUnchargedRetryNeedsItsLevel(t *testing.T) {
+	for level, attempt := range map[uint64]uint32{repository.Level6: 1, repository.LevelCorrected: 2} {
+		atDesk(t, nil, func(t *testing.T, d *desk) {
+			d.configure(func(c *repository.Config) { c.FeatureLevel = level })
+			d.send("r", 1)
+			w := d.open(SessionConfig{})
+			x := retry(&w.take(1)[0], "busy")
+			x.Uncharged = true
+			w.settle(x).want("OK")
+			actorstest.Equal(t, "attempt", w.take(1)[0].Attempt, attempt)
+		})
+	}
+}
+
+func TestSettlementAfterItsLeaseIsRecognised(t *testing.T) {
+	for _, o := range []Outcome{OutcomeDone, OutcomeRetry, OutcomeDead, OutcomeRelease} {
+		atDesk(t, nil, func(t *testing.T, d *desk) {
+			d.send("r", 1)
+			x := done(&d.pull(PullConfig{Group: "g"})[0])
+			x.Outcome = o
+			for range 2 {
+				actorstest.Equal(t, fmt.Sprint("outcome ", o), actorstest.Must(d.service.Settle(t.Context(), "g", []Settlement{x})), []SettleReply{{Repo: "r", Seq: 1, Dead: o == OutcomeDead}})
+				actorstest.Pass(0)
+			}
+		})
+	}
+}
+
+// While a lease's expiry is being decided, nothing prolongs it. An expiry that was not proposed is tried again soon.
+func TestExpiringLease(t *testing.T) {
+	atDesk(t, nil, func(t *testing.T, d *desk) {
+		d.send("r", 2)
+		w, p := d.open(SessionConfig{LeaseMs: 1200, Credit: 2}), d.tap("r")
+		held := w.atOnce()
+		confirm := p.holdBarriers()
+		before := w.renew(refOf(&held[0]))
+		d.proposer.Hold(p.Group(), true)
+		w.settle(done(&held[0]))
+		actorstest.Pass(1200 * time.Millisecond)
+		after, _ := w.renew(refOf(&held[0])).answer(0)
+		actorstest.Equal(t, "renewal after the deadline", after.Refusal, refusedStale)
+		confirm(nil)
+		actorstest.Pass(0)
+		late, _ := before.answer(0)
+		actorstest.Equal(t, "renewal that is confirmed too late", late.Refusal, refusedStale)
+		l, _ := d.service.keeper("r").find(1, "r")
+		l.k.prolong(l)
+		actorstest.Pass(0)
+		d.proposer.DropNext(1)
+		d.proposer.Hold(p.Group(), false)
+		actorstest.Pass(100 * time.Millisecond)
+		actorstest.Equal(t, "expired", d.counter("waystation_actors_expired_leases_total"), 1)
+	})
+}
+
+// Each sign of life gives a worker the credit of its expired leases back, and is noted.
+func TestSignsOfLife(t *testing.T) {
+	for name, sign := range map[string]func(*worker){
+		"heartbeat": func(w *worker) { w.SetCredit(0) }, "renewal": func(w *worker) { w.renew() }, "settlement": func(w *worker) { w.settle() },
+	} {
+		atDesk(t, nil, func(t *testing.T, d *desk) {
+			d.send("r", 1)
+			w := d.open(SessionConfig{Worker: "w", LeaseMs: 1000, Credit: 1})
+			w.take(1)
+			actorstest.Pass(5 * time.Second)
+			w.nothing()
+			sign(w)
+			actorstest.Equal(t, name, seqs(w.atOnce()), "[1]")
+			actorstest.Equal(t, name, d.known("w").Heard, 0)
+		})
+	}
+	atDesk(t, nil, func(t *testing.T, d *desk) {
+		d.send("r", 1)
+		held := d.pull(PullConfig{Group: "g", Worker: "w", LeaseMs: 9000})
+		actorstest.Equal(t, "lease of a pull", held[0].LeaseMs, 9000)
+		for _, call := range []func(){
+			func() { actorstest.Must(d.service.Renew(t.Context(), "g", []LeaseRef{refOf(&held[0])})) },
+			func() { actorstest.Must(d.service.Settle(t.Context(), "g", dones(held))) },
+			func() { d.pull(PullConfig{Group: "g", Worker: "w", WaitMs: 500}) },
+		} {
+			actorstest.Pass(time.Second)
+			call()
+			actorstest.Equal(t, "heard", d.known("w").Heard, 0)
+		}
+	})
+}
+
+// A connection that was replaced has no say over its successor.
+func TestReplacedHandleChangesNothing(t *testing.T) {
+	for _, asks := range []bool{false, true} {
+		atDesk(t, nil, func(t *testing.T, d *desk) {
+			cfg := SessionConfig{Worker: "w", Credit: 1, Ask: asks}
+			old, w := d.open(cfg), d.open(cfg)
+			d.spread(2)
+			w.Ask(1)
+			old.nothing()
+			old.SetCredit(9)
+			old.Ask(9)
+			actorstest.Equal(t, "notes", fmt.Sprint(old.Notes()), "0 false")
+			old.Drain()
+			old.Release()
+			old.finish()
+			old.End(refuse.Stopping)
+			old.Close()
+			held := w.atOnce()
+			actorstest.Equal(t, "delivered", len(held), 1)
+			w.Return([]LeaseRef{{held[0].Repo, held[0].Token + 1}})
+			w.allDone(held)
+			w.End(refuse.Loading)
+			actorstest.Equal(t, "errors", []error{old.Err(), w.Err()}, []error{refusedTaken, refuse.Loading})
+		})
+	}
+}
+
+// A late word of an earlier lease or term leaves the present one alone.
+func TestKeeperIgnoresThePast(t *testing.T) {
+	atDesk(t, nil, func(t *testing.T, d *desk) {
+		d.send("r", 2)
+		w, k := d.open(SessionConfig{Credit: 1}), d.service.keeper("r")
+		first := w.take(1)
+		old, _ := k.find(1, "r")
+		w.allDone(first)
+		second := w.take(1)
+		term, _ := d.tap("r").Leading()
+		k.yield(term - 1)
+		k.forget(old)
+		k.prolong(old)
+		k.rearm(old)
+		_, why := k.prolonged(&renewal{l: old})
+		actorstest.Equal(t, "renewal", why, refusedStale)
+		f := diagnosis.Facts{Repo: "r"}
+		f.Group.ID, f.Lane.Token = 1, old.token
+		before := f
+		actorstest.Equal(t, "rate", d.service.DescribeLease(&f), 0)
+		actorstest.Equal(t, "description", f, before)
+		d.service.Expect(d.partition("r"), term-1, []actors.Arrival{{Repo: []byte("x"), Packets: 1}}, nil)
+		actorstest.Pass(0)
+
+		present, _ := k.find(1, "r")
+		k.register(old, term)
+		k.register(present, term) // replaces a lease whose end was not heard of
+		actorstest.Pass(0)
+
+		d.proposer.Resign(d.partition("r").Group())
+		actorstest.Pass(0)
+		actorstest.Equal(t, "loaded for a term that is over", k.load(term, nil) || k.serves(), false)
+		actorstest.Equal(t, "a suspended lease has nothing to hand out", present.pending()+w.s.underLease(), 0)
+		d.proposer.Lead(d.partition("r").Group())
+		actorstest.Pass(0)
+		w.allDone(second)
+	})
+}
+
+// Delivery goes on after the state could not be read: when leases are loaded, the index is paged, or a lane looked at.
+func TestDeliverySurvivesFailedReads(t *testing.T) {
+	atDesk(t, nil, func(t *testing.T, d *desk) {
+		p := d.tap("r")
+		d.send("r", 1)
+		p.failViews(storage.ErrUnavailable)
+		w := d.open(SessionConfig{})
+		w.nothing()
+		actorstest.Equal(t, "the index is still to be read", w.Pending(), true)
+		p.failViews(nil)
+		first := w.want(1, "[1]")
+		w.allDone(first)
+
+		p.failViews(storage.ErrUnavailable)
+		d.send("r", 1)
+		w.nothing()
+		w.settle(done(&first[0])).want(refuse.CodeInternal)
+		p.failViews(nil)
+		held := w.want(1, "[2]")
+
+		p.failViews(storage.ErrUnavailable)
+		d.proposer.Resign(p.Group())
+		for _, why := range []*refuse.Refusal{refuse.NotLeader, refuse.Loading} {
+			actorstest.Pass(time.Second)
+			actorstest.Equal(t, "settlement", actorstest.Must(d.service.Settle(t.Context(), "g", dones(held)))[0].Refusal, why)
+			actorstest.Equal(t, "renewal", actorstest.Must(d.service.Renew(t.Context(), "g", []LeaseRef{refOf(&held[0])}))[0].Refusal, why)
+			d.proposer.Lead(p.Group())
+		}
+		p.failViews(nil)
+		actorstest.Pass(time.Second)
+		w.allDone(held)
+	})
+}
+
+func TestUnreadablePayloadIsDeadOnlyIfLost(t *testing.T) {
+	for err, dead := range map[error]int{applied.ErrGone: 1, applied.ErrDamaged: 1, storage.ErrCorrupt: 1, applied.ErrGivenUp: 0} {
+		atDesk(t, nil, func(t *testing.T, d *desk) {
+			d.send("r", 3)
+			a := d.asker("w")
+			a.ask(3)
+			actorstest.Pass(0)
+			d.tap("r").failPayloads(err)
+			actorstest.Equal(t, "delivered", len(a.Take(2, nil)), 0)
+			d.tap("r").failPayloads(nil)
+			a.look()
+			actorstest.Equal(t, "dead letters", len(d.dead(query.DeadLetterQuery{Group: "g"})), dead)
+			actorstest.Equal(t, "counted", d.counter("waystation_actors_damaged_payloads_total"), float64(dead))
+			actorstest.Equal(t, "asked for and not returned", a.lent, 0)
+		})
+	}
+}
+
+// However a lease ends before its packets were handed out, the ask for them is served or returned.
+func TestAskOfUnseenPacketsComesBack(t *testing.T) {
+	for name, event := range map[string]func(*asker, *Delivery){
+		"retry":  func(a *asker, x *Delivery) { a.settle(retry(x, "")) },
+		"return": func(a *asker, x *Delivery) { a.Return([]LeaseRef{refOf(x)}) },
+		"drain":  func(a *asker, _ *Delivery) { a.Drain(); a.ask(2) },
+		"expiry": func(*asker, *Delivery) { actorstest.Pass(30 * time.Second) },
+		"resign": func(a *asker, _ *Delivery) { a.d.proposer.Resign(a.d.partition("r").Group()) },
+		"next term": func(a *asker, _ *Delivery) {
+			a.d.proposer.Lead(a.d.partition("r").Group())
+			actorstest.Pass(0)
+			a.d.proposer.Lead(a.d.partition("r").Group())
+		},
+		"drain during a grant": func(a *asker, _ *Delivery) {
+			a.d.send("s", 2)
+			defer a.d.tap("s").holdGrants()()
+			a.ask(2)
+			actorstest.Pass(0)
+			a.Drain()
+		},
+	} {
+		atDesk(t, nil, func(t *testing.T, d *desk) {
+			d.send("r", 4)
+			a := d.asker("w")
+			a.ask(6)
+			a.lent--
+			event(a, &a.take(1)[0])
+			a.look()
+			actorstest.Equal(t, name, a.lent, 0)
+		})
+	}
+}
+
+// A grant that brings less than was reserved gives the rest back: to the ask, the rate limit and the worker's rate.
+func TestShortGrantsCostNoTokens(t *testing.T) {
+	for _, rates := range [][2]uint64{{100, 200}, {200, 100}} {
+		for _, dropped := range []int{0, 1} {
+			atDesk(t, func(s *deskSettings) { s.delivery.GrantBytes = 1 }, func(t *testing.T, d *desk) {
+				d.update(func(c *repository.GroupConfig) {
+					c.RateLimit, c.WorkerRate, c.WorkerRateMin = rates[0], rates[1], rates[1]
+				})
+				d.send("r", 5)
+				a := d.asker("w")
+				actorstest.Pass(0)
+				d.proposer.DropNext(dropped)
+				a.ask(30)
+				a.look()
+				got := 1 - dropped
+				actorstest.Equal(t, "lent, got", []int{a.lent, len(a.got)}, []int{0, got})
+				actorstest.Equal(t, "tokens of the group", a.s.g.pace.take(a.s, 99), int(rates[0]/10)+1-got)
+				actorstest.Equal(t, "tokens of the worker", a.s.member.tempo.take(a.s, 99), int(rates[1]/10)+1-got)
+			})
+		}
+	}
+}
+
+func TestBucketFollowsItsLimit(t *testing.T) {
+	var b bucket
+	now := time.Now()
+	for _, limit := range []int{100, 1000, 2} {
+		b.tokens(now, float64(limit))
+		now = now.Add(time.Minute)
+		actorstest.Equal(t, "burst", b.tokens(now, float64(limit)), limit/10+1)
+	}
+	actorstest.Equal(t, "shortest wait", b.next(now), 10*time.Millisecond)
+	b.AllowN(now, 1)
+	actorstest.Equal(t, "wait for a token", b.next(now), 501*time.Millisecond)
+}

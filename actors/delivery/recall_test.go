@@ -1,0 +1,217 @@
+package delivery
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
+)
+
+// A leader that does not know yet that it is deposed hands nothing out again: the next
+// one may have done so, and have acknowledged the settlement.
+func TestDeposedLeaderGivesNothingAgain(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.send("r", 3)
+		first := d.open(SessionConfig{Worker: "ci", Credit: 10})
+		first.want(2, "[1 2]") // the third never reached it
+		first.Close()
+		d.proposer.Deposed.Store(true)
+		again := d.open(SessionConfig{Worker: "ci", Credit: 10})
+		actorstest.Pass(time.Second)
+		again.nothing()
+		if !again.Pending() {
+			t.Error("nothing is to be expected, it says")
+		}
+		again.Close()
+		_, err := d.service.Pull(context.Background(), PullConfig{Group: "g", Worker: "ci", WaitMs: 10_000})
+		if r := actorstest.RefusalIn(err); r == nil || r.Code != refuse.CodeUnavailable {
+			t.Errorf("the pull got %v, want a refusal", err)
+		}
+		again = d.open(SessionConfig{Worker: "ci", Credit: 10})
+		d.proposer.Resign(d.partition("r").Group()) // now it hears of it
+		actorstest.Pass(time.Second)
+		again.nothing()
+		d.proposer.Deposed.Store(false)
+		d.proposer.Lead(d.partition("r").Group())
+		again.allDone(again.want(3, "[1 2 3]"))
+		if n := again.Held(); n != 0 {
+			t.Errorf("%d packets count as held", n)
+		}
+	})
+}
+
+// A leader that was wrongly in doubt goes on by itself.
+func TestRecallIsAskedForAgain(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.send("r", 2)
+		d.open(SessionConfig{Worker: "ci", Credit: 10}).want(2, "[1 2]")
+		release := d.tap("r").holdBarriers()
+		again := d.open(SessionConfig{Worker: "ci", Credit: 10})
+		again.nothing()
+		release(refuse.Unknown)
+		again.nothing()
+		again.want(2, "[1 2]")
+	})
+}
+
+// Only a round that began after the worker came back counts for it. What else there is
+// comes meanwhile.
+func TestRecallWaitsForItsOwnRound(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.send("r", 2)
+		d.open(SessionConfig{Worker: "ci", Credit: 10}).want(2, "[1 2]")
+		p := d.tap("r")
+		release := p.holdBarriers()
+		d.open(SessionConfig{Worker: "ci", Credit: 10}).nothing()
+		p.mu.Lock()
+		early := p.barriers
+		p.barriers = nil
+		p.mu.Unlock()
+		if len(early) != 1 {
+			t.Fatalf("%d rounds for one that came back", len(early))
+		}
+		again := d.open(SessionConfig{Worker: "ci", Credit: 10})
+		early[0](nil)
+		again.nothing()
+		d.send("other", 1)
+		if b := again.want(1, "[1]"); b[0].Repo != "other" {
+			t.Errorf("got %+v before its round", b[0])
+		}
+		release(nil)
+		again.want(2, "[1 2]")
+	})
+}
+
+// A grant that was asked for before the worker came back is one that it may have had
+// from the next leader, too.
+func TestGrantOfTheConnectionBefore(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.send("r", 2)
+		p := d.tap("r")
+		grant := p.holdGrants()
+		d.open(SessionConfig{Worker: "ci", Credit: 10})
+		actorstest.Pass(time.Second)
+		again := d.open(SessionConfig{Worker: "ci", Credit: 10})
+		confirm := p.holdBarriers()
+		grant()
+		again.nothing()
+		confirm(nil)
+		again.allDone(again.want(2, "[1 2]"))
+	})
+}
+
+// A new leader waits for a round, too: the worker may have come to it after its term
+// was confirmed.
+func TestNewLeaderConfirmsBeforeItGivesAgain(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.send("r", 3)
+		w := d.open(SessionConfig{Worker: "ci", Credit: 10})
+		w.want(1, "[1]")
+		g := d.partition("r").Group()
+		d.proposer.Resign(g)
+		actorstest.Pass(time.Second)
+		release := d.tap("r").holdBarriers()
+		d.proposer.Lead(g)
+		actorstest.Pass(time.Second)
+		w.nothing()
+		release(nil)
+		w.want(2, "[2 3]")
+	})
+}
+
+// A lease that has run out is not handed out again, though nobody could take it away yet.
+func TestLeaseThatRanOutIsNotGivenAgain(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.send("r", 2)
+		first := d.open(SessionConfig{Worker: "ci", Credit: 10, LeaseMs: 5000})
+		first.want(2, "[1 2]")
+		g := d.partition("r").Group()
+		d.proposer.Hold(g, true)
+		actorstest.Pass(4 * time.Second)
+		release := d.tap("r").holdBarriers()
+		late := d.open(SessionConfig{Worker: "ci", Credit: 10}) // in time, but for its round
+		actorstest.Pass(2 * time.Second)
+		release(nil)
+		late.nothing()
+		again := d.open(SessionConfig{Worker: "ci", Credit: 10})
+		if n := again.Redelivered(); n != 0 {
+			t.Errorf("%d packets are said to come again", n)
+		}
+		again.nothing()
+		d.proposer.Hold(g, false)
+		if b := again.want(1, "[1]"); b[0].Attempt != 2 || b[0].Redelivered {
+			t.Errorf("after the lease: %+v", b[0])
+		}
+	})
+}
+
+// Nor is one handed out at last whose time was up before: it may be another worker's, under
+// a leader that this node has not heard of.
+func TestLeaseThatRanOutIsNotHandedOut(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.send("r", 2)
+		w := d.open(SessionConfig{Credit: 10, LeaseMs: 5000})
+		b := w.want(1, "[1]")
+		g := d.partition("r").Group()
+		d.proposer.Hold(g, true)
+		v := w.settle(done(&b[0]))
+		actorstest.Pass(6 * time.Second)
+		w.nothing()
+		d.proposer.Hold(g, false) // the settlement was in time, and says that the worker lives
+		v.want("OK")
+		w.want(1, "[2]")
+	})
+}
+
+// A worker that came back and drains may still be at work on what it has: that stays its
+// own, until it says that it is done.
+func TestDrainedBeforeItsRecall(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.send("r", 2)
+		b := d.open(SessionConfig{Worker: "ci", Credit: 10}).want(2, "[1 2]")
+		release := d.tap("r").holdBarriers()
+		again := d.open(SessionConfig{Worker: "ci", Credit: 10})
+		again.Drain()
+		other := d.open(SessionConfig{Credit: 10})
+		other.nothing()
+		release(nil)
+		again.nothing()
+		actorstest.Pass(time.Second)
+		again.settle(done(&b[0])).want("OK")
+		again.Release()
+		other.want(1, "[2]")
+		if n := again.Held(); n != 0 {
+			t.Errorf("%d packets count as held", n)
+		}
+	})
+}
+
+// Who holds nothing waits for no round.
+func TestNewSessionAsksForNoRound(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.send("r", 2)
+		p := d.tap("r")
+		defer p.holdBarriers()(nil)
+		w := d.open(SessionConfig{Worker: "ci", Credit: 10})
+		w.allDone(w.want(2, "[1 2]"))
+		w.Close()
+		d.send("r", 1)
+		d.open(SessionConfig{Worker: "ci", Credit: 10}).want(1, "[3]")
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.rounds != 0 {
+			t.Errorf("%d rounds", p.rounds)
+		}
+	})
+}

@@ -1,0 +1,261 @@
+package delivery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/written"
+	"github.com/waystation/waystation/messages/wire"
+	"github.com/waystation/waystation/storage"
+)
+
+// harness is a relay over fakeProposer and a state in memory, leading all its
+// partitions.
+type harness struct {
+	t        testing.TB
+	relay    *actors.Relay
+	proposer *actorstest.Proposer
+	state    *storage.State
+	registry *prometheus.Registry
+	log      *written.Text
+}
+
+// testConfig has few partitions and fast failures.
+func testConfig() actors.Config {
+	cfg := actors.DefaultConfig()
+	cfg.Partitions = 2
+	cfg.RestartMin, cfg.RestartMax = time.Millisecond, 4*time.Millisecond
+	cfg.NotProposed = func(err error) bool { return errors.Is(err, actorstest.ErrDropped) }
+	cfg.NowMs = func() int64 { return time.Now().UnixMilli() }
+	return cfg
+}
+
+// startHarness starts a relay over a given state. listen, if any, makes who hears of
+// the partitions before they lead.
+func startHarness(t testing.TB, state *storage.State, change func(*actors.Config), listen func(h *harness) actors.PartitionListener) *harness {
+	t.Helper()
+	cfg := testConfig()
+	if change != nil {
+		change(&cfg)
+	}
+	h := &harness{
+		t: t, proposer: actorstest.NewProposer(), state: state,
+		registry: prometheus.NewRegistry(), log: &written.Text{},
+	}
+	relay, err := actors.NewRelay(cfg, h.proposer, h.state, slog.New(slog.NewTextHandler(h.log, nil)), h.registry)
+	if err != nil {
+		t.Fatalf("new relay: %v", err)
+	}
+	h.relay = relay
+	if listen != nil {
+		relay.Listen(listen(h))
+	}
+	for _, p := range relay.Partitions() {
+		h.proposer.Attach(p)
+	}
+	for _, p := range relay.Partitions() { // from here on the proposer runs
+		h.proposer.Lead(p.Group())
+	}
+	h.awaitLeading()
+	t.Cleanup(h.close)
+	actorstest.AddAudit(t, h.audit)
+	return h
+}
+
+func (h *harness) awaitLeading() {
+	h.t.Helper()
+	for _, p := range h.relay.Partitions() {
+		actorstest.Await(h.t, "leadership", func() bool { _, ok := p.Leading(); return ok })
+	}
+}
+
+func (h *harness) close() {
+	for _, p := range h.relay.Partitions() {
+		h.proposer.Hold(p.Group(), false)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), actorstest.Patience)
+	defer cancel()
+	if err := h.relay.Stop(ctx); err != nil {
+		h.t.Errorf("stop relay: %v", err)
+	}
+	h.proposer.Stop()
+	if n := h.counter("waystation_intake_bytes"); n != 0 {
+		h.t.Errorf("intake holds %v bytes after everything was answered", n)
+	}
+	if n := h.counter("waystation_actors_active"); n != 0 {
+		h.t.Errorf("%v actors are left", n)
+	}
+}
+
+// configure changes the settings that Apply goes by, in all partitions.
+func (h *harness) configure(change func(c *repository.Config)) {
+	h.t.Helper()
+	for _, p := range h.relay.Partitions() {
+		c := repository.DefaultConfig()
+		_ = p.View(func(m *repository.Machine) error {
+			c.Version = m.Config().Version + 1
+			return nil
+		})
+		change(&c)
+		h.command(p, func(e *repository.EntryBuilder) { e.AddConfigure(&c) })
+	}
+}
+
+// command proposes commands to a partition and waits until they are applied.
+func (h *harness) command(p *actors.Partition, add func(*repository.EntryBuilder)) {
+	h.t.Helper()
+	done := make(chan error, 1)
+	p.Command(add, func(_ *repository.Results, err error) { done <- err })
+	select {
+	case err := <-done:
+		if err != nil {
+			h.t.Fatalf("command: %v", err)
+		}
+	case <-time.After(actorstest.Patience):
+		h.t.Fatal("gave up waiting for a command")
+	}
+}
+
+// partition is the partition of a repository.
+func (h *harness) partition(repo string) *actors.Partition {
+	return h.relay.Partition(h.relay.PartitionOf([]byte(repo)))
+}
+
+// offer offers packets as one frame and returns what was released and answered.
+func (h *harness) offer(sink actors.Sink, first uint64, raws ...[]byte) (released func() bool) {
+	h.t.Helper()
+	var mu sync.Mutex
+	n := 0
+	f := &actors.Frame{First: first, Release: func() {
+		mu.Lock()
+		defer mu.Unlock()
+		n++
+	}}
+	for _, raw := range raws {
+		var p wire.Packet
+		_ = p.Parse(raw) // Validate says it again
+		f.Packets = append(f.Packets, p)
+		f.Bytes += len(raw)
+	}
+	h.relay.Offer(f, sink)
+	return func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		if n > 1 {
+			h.t.Errorf("frame released %d times", n)
+		}
+		return n == 1
+	}
+}
+
+// publish offers packets and waits for all their answers, in the order given.
+func (h *harness) publish(raws ...[]byte) []answered {
+	h.t.Helper()
+	sink := newSink(h.t)
+	released := h.offer(sink, 0, raws...)
+	out := make([]answered, len(raws))
+	for i := range raws {
+		out[i] = sink.await(uint64(i))
+	}
+	actorstest.Await(h.t, "release of the frame", released)
+	return out
+}
+
+// counter is the sum of a metric over its labels.
+func (h *harness) counter(name string) (sum float64) {
+	h.t.Helper()
+	families, err := h.registry.Gather()
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	for _, f := range families {
+		for _, m := range f.GetMetric() {
+			if f.GetName() == name {
+				sum += m.GetCounter().GetValue() + m.GetGauge().GetValue()
+			}
+		}
+	}
+	return sum
+}
+
+// answered is a actors.PublishResult that may be kept.
+type answered struct {
+	repo, id       string
+	seq            repository.Seq
+	duplicate      bool
+	contentDiffers bool
+	refusal        *refuse.Refusal
+}
+
+func (a answered) code() string {
+	if a.refusal == nil {
+		return "OK"
+	}
+	return a.refusal.Code
+}
+
+// testSink keeps answers, and fails the test on a second one for a packet.
+type testSink struct {
+	t     testing.TB
+	mu    sync.Mutex
+	got   map[uint64]answered
+	calls int
+}
+
+func newSink(t testing.TB) *testSink { return &testSink{t: t, got: map[uint64]answered{}} }
+
+func (s *testSink) Results(rs []actors.PublishResult) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.calls++
+	for i := range rs {
+		r := &rs[i]
+		if old, twice := s.got[r.Index]; twice {
+			s.t.Errorf("packet %d answered twice: %+v, then %+v", r.Index, old, *r)
+		}
+		s.got[r.Index] = answered{string(r.Repo), string(r.ID), r.Seq, r.Duplicate, r.ContentDiffers, r.Refusal}
+	}
+}
+
+func (s *testSink) answer(i uint64) (answered, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a, ok := s.got[i]
+	return a, ok
+}
+
+func (s *testSink) await(i uint64) answered {
+	s.t.Helper()
+	actorstest.Await(s.t, fmt.Sprintf("answer to packet %d", i), func() bool { _, ok := s.answer(i); return ok })
+	a, _ := s.answer(i)
+	return a
+}
+
+// applying reports whether an entry is in flight.
+func (h *harness) applying() bool {
+	return slices.ContainsFunc(h.relay.Partitions(), func(p *actors.Partition) bool { return h.proposer.Unapplied(p.Group()) > 0 })
+}
+
+func (h *harness) audit() {
+	if err := h.relay.CheckInvariants(!h.applying()); err != nil {
+		h.t.Errorf("audit: %v", err)
+	}
+}
+
+func (s *testSink) len() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.got)
+}

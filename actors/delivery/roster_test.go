@@ -1,0 +1,193 @@
+package delivery
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// known is what the service says of a worker of group "g".
+func (d *desk) known(name string) *WorkerInfo {
+	d.t.Helper()
+	list, _ := d.service.Workers(WorkerQuery{Group: "g", Limit: 100})
+	for i := range list {
+		if list[i].Name == name {
+			return &list[i]
+		}
+	}
+	return nil
+}
+
+func TestWorkersAreKnown(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.send("r", 5)
+		w := d.open(SessionConfig{Worker: "w", Credit: 5, Self: &WorkerDescription{Version: "1.4", HeartbeatMs: 10_000}})
+		b := w.take(5)
+		x := d.known("w")
+		if x == nil || x.Self == nil || x.Self.Version != "1.4" || !x.Connected || x.Held != 5 || x.Done+x.Failed != 0 {
+			t.Fatalf("known as %+v", x)
+		}
+		actorstest.Pass(7 * time.Second)
+		if x = d.known("w"); x.Heard != 7*time.Second || x.Since != 7*time.Second {
+			t.Errorf("heard %v ago, here for %v: want 7 s both", x.Heard, x.Since)
+		}
+		w.SetCredit(0)
+		if x = d.known("w"); x.Heard != 0 || x.Since != 7*time.Second {
+			t.Errorf("after a heartbeat: heard %v ago, here for %v", x.Heard, x.Since)
+		}
+		w.settle(done(&b[0]), done(&b[1]), retry(&b[2], "no")).want("OK", "OK", "OK")
+		if x = d.known("w"); x.Done != 2 || x.Failed != 1 || x.Held != 0 {
+			t.Errorf("done %d, failed %d, held %d: want 2, 1, 0", x.Done, x.Failed, x.Held)
+		}
+		w.Close()
+		if x = d.known("w"); x == nil || x.Connected || x.Self == nil {
+			t.Errorf("after its stream broke: %+v", x)
+		}
+		actorstest.Pass(rememberFor + time.Second)
+		if x = d.known("w"); x != nil {
+			t.Errorf("long gone, and still known: %+v", x)
+		}
+	})
+}
+
+// A worker that is killed and started again under its name many times is in the list once.
+func TestWorkerIsReplaced(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		self := &WorkerDescription{Name: "indexer"}
+		for i := range 3 {
+			d.open(SessionConfig{Worker: fmt.Sprint("indexer-", i), Name: "indexer", Self: self}).Close()
+		}
+		d.open(SessionConfig{Worker: "indexer-3", Name: "indexer", Self: self})
+		d.open(SessionConfig{Worker: "indexer-4", Name: "indexer", Self: self})
+		actorstest.Pass(time.Millisecond)
+		list, _ := d.service.Workers(WorkerQuery{Limit: 100})
+		if len(list) != 2 || list[0].Name != "indexer-3" || list[1].Name != "indexer-4" {
+			t.Errorf("listed: %+v", list)
+		}
+	})
+}
+
+func TestWorkerThatSaysGoodbye(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		w := d.open(SessionConfig{Worker: "w", Self: &WorkerDescription{}})
+		w.Drain()
+		w.Release()
+		w.Close()
+		if x := d.known("w"); x != nil && x.Self != nil {
+			t.Errorf("said good-bye, and is missed: %+v", x)
+		}
+		w = d.open(SessionConfig{Worker: "w", Self: &WorkerDescription{Version: "2"}})
+		if x := d.known("w"); x == nil || x.Self == nil || x.Self.Version != "2" || !x.Connected {
+			t.Errorf("came back: %+v", x)
+		}
+		w.Close()
+	})
+}
+
+// A lease that runs out is a failure of who held it.
+func TestExpiredLeaseCountsAsFailed(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.send("r", 3)
+		w := d.open(SessionConfig{Worker: "w", LeaseMs: 5000, Credit: 3, Self: &WorkerDescription{}})
+		w.take(3)
+		actorstest.Pass(7 * time.Second)
+		if x := d.known("w"); x.Failed != 1 || x.Done != 0 || x.Held != 0 {
+			t.Errorf("done %d, failed %d, held %d: want 0, 1, 0", x.Done, x.Failed, x.Held)
+		}
+	})
+}
+
+func TestPullersAreKnownByName(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.send("r", 2)
+		for _, worker := range []string{"", "ci-7"} {
+			if _, err := d.service.Pull(t.Context(), PullConfig{Group: "g", Worker: worker, Max: 1}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		list, more := d.service.Workers(WorkerQuery{Limit: 10})
+		named := 0
+		for i := range list {
+			if list[i].Self != nil {
+				named++
+			}
+		}
+		if x := d.known("ci-7"); x == nil || x.Self == nil || x.Connected || named != 1 || more {
+			t.Errorf("known: %+v, more %v", list, more)
+		}
+	})
+}
+
+func TestRosterIsBounded(t *testing.T) {
+	now := time.Duration(0)
+	r := newRoster(func() time.Duration { return now })
+	r.limit = 3
+	enter := func(i int) *member { return r.enter(workerKey{1, fmt.Sprint(i)}, "g", false) }
+	all := []*member{enter(0), enter(1), enter(2)}
+	if extra := enter(3); extra == nil || len(r.known) != 3 || r.known[extra.workerKey] != nil {
+		t.Errorf("%d known of a full roster", len(r.known))
+	} else {
+		r.exit(extra) // unknown: nothing to forget
+	}
+	r.exit(all[1])
+	r.exit(all[0])
+	enter(4) // takes the place of 1, which has been gone for longest
+	for i, want := range []bool{true, false, true, false, true} {
+		if _, got := r.known[workerKey{1, fmt.Sprint(i)}]; got != want {
+			t.Errorf("worker %d known: %v, want %v", i, got, want)
+		}
+	}
+	if again := enter(0); again != all[0] || r.gone.Len() != 0 {
+		t.Error("a worker that came back is another one")
+	}
+	r.drop(repository.GroupID(1))
+	if len(r.known)+r.gone.Len() != 0 {
+		t.Errorf("%d known after their group was deleted", len(r.known))
+	}
+}
+
+func TestWorkersInPages(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		for _, at := range []string{"b/2", "a/2", "a/1", "b/1"} {
+			d.open(SessionConfig{Group: at[:1], Worker: at[2:], Self: &WorkerDescription{}})
+		}
+		got, q := "", WorkerQuery{Limit: 3}
+		for {
+			list, more := d.service.Workers(q)
+			for i := range list {
+				got += " " + list[i].Group + "/" + list[i].Name
+				q.AfterGroup, q.AfterName = list[i].Group, list[i].Name
+			}
+			if got += ";"; !more {
+				break
+			}
+		}
+		if want := " a/1 a/2 b/1; b/2;"; got != want {
+			t.Errorf("pages%s want%s", got, want)
+		}
+	})
+}
+
+func TestWorkerSelfIsChecked(t *testing.T) {
+	for field, self := range map[string]*WorkerDescription{
+		"version":      {Version: string(make([]byte, 129))},
+		"metadata":     {Metadata: map[string]string{"": "x"}},
+		"heartbeat_ms": {HeartbeatMs: 999},
+	} {
+		var r *refuse.Refusal
+		if err := (&SessionConfig{Self: self}).check(); !errors.As(err, &r) || r.Field != field {
+			t.Errorf("%s: %v", field, err)
+		}
+	}
+}

@@ -1,0 +1,214 @@
+package delivery
+
+import "github.com/waystation/waystation/actors/refuse"
+
+// Connection is a worker's connection to its session: one stream, or one pull.
+// Its methods are safe for concurrent use.
+type Connection struct {
+	s       *session
+	notify  func()
+	ready   chan struct{}
+	done    chan struct{}
+	err     *refuse.Refusal // why it ended; set before done is closed
+	pull    bool
+	again   int             // packets that it gets again
+	unled   *refuse.Refusal // why it does not get them now; guarded by s.mu
+	self    bool            // the worker is connected to this node
+	left    bool            // it said that it is done; guarded by s.mu
+	silent  bool            // see fallSilent; guarded by s.mu
+	variant string
+}
+
+func (h *Connection) end(why *refuse.Refusal) {
+	h.unvary()
+	if h.self {
+		h.s.mu.Lock()
+		left := h.left
+		h.s.mu.Unlock()
+		h.s.g.d.roster.disconnect(h.s.member, left)
+	}
+	h.err = why
+	close(h.done)
+	if h.notify != nil {
+		h.notify()
+	}
+}
+
+// refusedDeleted is why a session ends whose group was deleted.
+var refusedDeleted = &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", Message: "the group was deleted"}
+
+// refusedTaken is why a session ends whose worker's name another one uses.
+var refusedTaken = &refuse.Refusal{
+	Code: refuse.CodeUnavailable, Field: "worker", RetryAfter: refuse.RetrySoon,
+	Message: "another session was opened under the same worker name",
+}
+
+func (h *Connection) signal() {
+	select {
+	case h.ready <- struct{}{}:
+	default:
+	}
+	if h.notify != nil {
+		h.notify()
+	}
+}
+
+// Ready receives when Take may have something. One receiver at a time.
+func (h *Connection) Ready() <-chan struct{} { return h.ready }
+
+// Done is closed when the session ended without Close: the node stops, or another
+// session was opened under the same worker name. Err says which.
+func (h *Connection) Done() <-chan struct{} { return h.done }
+
+// Err is why Done was closed.
+func (h *Connection) Err() error {
+	select {
+	case <-h.done:
+		if h.err != nil {
+			return h.err
+		}
+	default:
+	}
+	return nil
+}
+
+// Name is the session's name: the worker's, or a random one.
+func (h *Connection) Name() string { return h.s.name }
+
+// SetCredit replaces the number of packets that the worker holds at once; 0
+// changes nothing: then it is a heartbeat.
+func (h *Connection) SetCredit(n uint32) {
+	s := h.s
+	s.hear()
+	s.mu.Lock()
+	if s.handle != h {
+		s.mu.Unlock()
+		return
+	}
+	s.speaks()
+	if n > 0 {
+		s.credit.SetLimit(int(min(n, uint32(s.g.d.cfg.MaxCredit))))
+	}
+	s.mu.Unlock()
+	s.poke()
+}
+
+// Held is the number of packets that the worker holds, or is about to.
+func (h *Connection) Held() int {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	return h.s.credit.Held()
+}
+
+// Settle ends deliveries of the session's group. done is called with the
+// outcomes, each settlement once, in one or more calls: some before Settle
+// returns, the others from a goroutine of the service's; it must not block. list
+// is not kept, but the results in it are.
+func (h *Connection) Settle(list []Settlement, done func([]SettleReply)) {
+	h.s.g.settle(h.s, list, done)
+}
+
+// Renew prolongs leases of the session's group by their full length. done is
+// called with the outcomes as in Settle.
+func (h *Connection) Renew(list []LeaseRef, done func([]RenewReply)) {
+	h.s.alive()
+	h.s.g.renew(list, done)
+}
+
+// Return gives leases of the group back, uncharged, of which the worker has begun nothing. A lease that is over is
+// passed by. The packets go to whoever has credit, this session included.
+func (h *Connection) Return(list []LeaseRef) {
+	h.s.hear()
+	g := h.s.g
+	ws := g.d.workset()
+	defer ws.submit()
+	for _, x := range list {
+		l, _ := g.d.keeper(x.Repo).find(g.id, x.Repo)
+		if l == nil || l.token != x.Token {
+			continue
+		}
+		l.mu.Lock()
+		unseen := l.batch.Pending()
+		freed := l.batch.GiveUp()
+		unseen -= l.batch.Pending()
+		l.advance(ws)
+		l.mu.Unlock()
+		l.s.mu.Lock()
+		l.s.giveBack(l, freed, unseen)
+		l.s.mu.Unlock()
+	}
+}
+
+// Returnable says that there is Return: this node knows it.
+func (h *Connection) Returnable() bool { return true }
+
+// alive notes that the worker said something.
+func (s *session) alive() {
+	s.hear()
+	s.mu.Lock()
+	before := s.credit.Held()
+	s.speaks()
+	freed := before > s.credit.Held()
+	s.mu.Unlock()
+	if freed {
+		s.poke()
+	}
+}
+
+// Drain ends deliveries: what was never handed out goes back at once, uncharged.
+// Settlements and renewals go on until Close. What the worker may have from before it
+// came back stays its own until it is settled, or Release.
+func (h *Connection) Drain() {
+	s := h.s
+	s.mu.Lock()
+	if s.handle != h {
+		s.mu.Unlock()
+		return
+	}
+	s.draining = true
+	told := s.asking.giveBack()
+	s.mu.Unlock()
+	if told {
+		h.signal()
+	}
+	s.release(true)
+}
+
+// Release gives everything back, uncharged, that the worker holds and has not
+// settled. It is for a worker that has drained and says so: of one whose stream
+// broke nobody knows what it still does.
+func (h *Connection) Release() {
+	s := h.s
+	ws := s.g.d.workset()
+	defer ws.submit()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.handle != h {
+		return
+	}
+	s.draining, h.left = true, true
+	for l := s.leases; l != nil; l = l.next {
+		l.letGo()
+		l.mu.Lock()
+		s.credit.Release(l.batch.GiveUp())
+		l.advance(ws)
+		l.mu.Unlock()
+	}
+	clear(s.queue)
+	s.queue = s.queue[:0]
+}
+
+// Close ends the handle. What the worker holds stays leased until it is settled,
+// or until the lease ends: a broken stream frees nothing. What was never handed
+// out goes back, unless the worker's name lets it come back for it.
+func (h *Connection) Close() {
+	s := h.s
+	s.detach(h, nil)
+	if !s.named {
+		s.release(false)
+	}
+}
+
+// End ends the session from the node's side, as if another one had taken its
+// name: Done is closed, and Err is why.
+func (h *Connection) End(why *refuse.Refusal) { h.s.detach(h, why) }

@@ -1,0 +1,56 @@
+package delivery
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/storage"
+)
+
+func TestDeliveryStopRunsOutOfTime(t *testing.T) {
+	atDesk(t, nil, func(t *testing.T, d *desk) {
+		began, s := time.Now(), d.service
+		s.spawn(func() { time.Sleep(3 * time.Second) })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		actorstest.Equal(t, "out of time", errors.Is(s.Stop(ctx), context.DeadlineExceeded), true)
+		actorstest.Equal(t, "starts a goroutine", s.spawn(func() {}), false)
+		actorstest.Equal(t, "request", actorstest.RefusalIn(actorstest.ErrOf(s.Renew(t.Context(), "g", nil))), refuse.Stopping)
+		actorstest.Equal(t, "second call", s.Stop(t.Context()), nil)
+		actorstest.Equal(t, "waited", time.Since(began), 3*time.Second)
+	})
+}
+
+func TestLoadingLeasesEndsWithTheTermAndTheService(t *testing.T) {
+	atDesk(t, nil, func(t *testing.T, d *desk) {
+		p := d.tap("r")
+		p.failViews(storage.ErrUnavailable)
+		d.proposer.Lead(p.Group())
+		actorstest.Pass(time.Second)
+		d.proposer.Resign(p.Group())
+		actorstest.Pass(0)
+		logged := len(d.log.String())
+		actorstest.Pass(time.Minute)
+		actorstest.Equal(t, "tries after the term", d.log.String()[logged:], "")
+		d.proposer.Lead(p.Group())
+		actorstest.Pass(time.Second)
+		d.stop()
+	})
+}
+
+func TestStopWaitsForGoroutines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var ended atomic.Bool
+		s := newDesk(t, nil).service
+		s.spawn(func() { time.Sleep(time.Second); ended.Store(true) })
+		actorstest.Equal(t, "error", s.Stop(t.Context()), nil)
+		actorstest.Equal(t, "has ended", ended.Load(), true)
+		time.Sleep(time.Second)
+	})
+}

@@ -1,0 +1,203 @@
+package delivery
+
+import (
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/actors/lease"
+)
+
+// tempoNap is the longest time that a worker sleeps over its rate, before it looks whether
+// there still is one.
+const tempoNap = time.Second
+
+// tempo keeps a worker to its rate, where its group has one for each: as far as this node
+// leads, like pace. The rate itself follows what this node sees of the worker's settlements.
+type tempo struct {
+	mu sync.Mutex // no session's or group's is taken under it
+	lease.Tempo
+	bucket  bucket
+	sleeper *session
+	alarm   *time.Timer
+}
+
+// allow answers how many of up to want packets, at least 1, the session may be granted now,
+// by its worker's rate and its group's limit. Where that is 0 it sleeps, and is poked once
+// there are some.
+func (s *session) allow(want int) int {
+	n := s.member.tempo.take(s, want)
+	if n == 0 {
+		s.cede()
+		return 0
+	}
+	allowed := s.g.pace.take(s, n)
+	s.member.tempo.give(s, n-allowed)
+	return allowed
+}
+
+// disallow returns what was allowed and not granted.
+func (s *session) disallow(n int) {
+	s.member.tempo.give(s, n)
+	s.g.pace.give(n)
+}
+
+// cede lets another worker have what this one was woken for, and may not have.
+func (s *session) cede() {
+	if s.lanes() > 0 {
+		s.g.wake(1)
+	}
+}
+
+// tokens is how many packets the worker may get at once; ok is false if its group has no
+// rate for each. The caller holds t.mu.
+func (t *tempo) tokens(s *session, now time.Time) (n int, ok bool) {
+	least, most := s.g.cfg.Load().WorkerRates()
+	if most == 0 {
+		return 0, false
+	}
+	t.Bound(float64(least), float64(most))
+	return t.bucket.tokens(now, t.Rate()*s.g.d.part()), true
+}
+
+func (t *tempo) take(s *session, want int) int {
+	if s.g.cfg.Load().WorkerRate == 0 {
+		return want
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := time.Now()
+	n, ok := t.tokens(s, now)
+	if !ok {
+		return want
+	}
+	if n = min(n, want); n > 0 {
+		t.bucket.AllowN(now, n)
+		return n
+	}
+	if s.lanes() > 0 {
+		t.Held()
+	}
+	t.sleep(s, now)
+	return 0
+}
+
+// ready says whether there is anything to take. Where there is not, s sleeps.
+func (t *tempo) ready(s *session) bool {
+	if s.g.cfg.Load().WorkerRate == 0 {
+		return true
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := time.Now()
+	if n, ok := t.tokens(s, now); n > 0 || !ok {
+		return true
+	}
+	t.sleep(s, now)
+	return false
+}
+
+// exhausted says whether the worker's rate holds packets back at the moment.
+func (t *tempo) exhausted(s *session) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n, ok := t.tokens(s, time.Now())
+	return ok && (n <= 0 || t.sleeper != nil)
+}
+
+func (t *tempo) give(s *session, n int) {
+	if n <= 0 || s.g.cfg.Load().WorkerRate == 0 {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := time.Now()
+	if _, ok := t.tokens(s, now); ok {
+		t.bucket.AllowN(now, -n) // adds them; what is over the burst is dropped
+	}
+}
+
+// sleep has s be poked once there is a token. The caller holds t.mu.
+func (t *tempo) sleep(s *session, now time.Time) {
+	if t.sleeper == s {
+		return
+	}
+	t.sleeper = s
+	wait := min(t.bucket.next(now), tempoNap)
+	if t.alarm == nil {
+		t.alarm = time.AfterFunc(wait, t.ring)
+		return
+	}
+	t.alarm.Reset(wait)
+}
+
+func (t *tempo) ring() {
+	t.mu.Lock()
+	s := t.sleeper
+	t.sleeper = nil
+	t.mu.Unlock()
+	if s != nil {
+		s.poke()
+	}
+}
+
+// note has the worker's rate follow n packets of a repository that were settled now as
+// done, and one more that failed if failed says so, since it began with them.
+func (s *session) note(since, now time.Duration, n int, failed bool) {
+	if s.g.cfg.Load().WorkerRate == 0 {
+		return
+	}
+	t := &s.member.tempo
+	t.mu.Lock()
+	change := t.Settled(since, now, n, failed)
+	t.mu.Unlock()
+	cuts, group := s.g.d.metrics.slowed, s.g.cfg.Load().Name
+	switch change {
+	case lease.Slow:
+		cuts.WithLabelValues(group, "slow").Inc()
+	case lease.Failing:
+		cuts.WithLabelValues(group, "failures").Inc()
+	}
+}
+
+// rate is how many packets a second the session's worker may get now from this node; 0:
+// any number.
+func (s *session) rate() float64 {
+	if s.g.cfg.Load().WorkerRate == 0 {
+		return 0
+	}
+	t := &s.member.tempo
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.Rate() * s.g.d.part()
+}
+
+// tempoCollector tells what the workers of each group may get together from this node,
+// where they have a rate.
+type tempoCollector struct {
+	d    *Service
+	desc *prometheus.Desc
+}
+
+// Describe sends the one descriptor.
+func (c *tempoCollector) Describe(ch chan<- *prometheus.Desc) { ch <- c.desc }
+
+// Collect sends each group's sum.
+func (c *tempoCollector) Collect(ch chan<- prometheus.Metric) {
+	for _, g := range c.d.all() {
+		if g.cfg.Load().WorkerRate == 0 {
+			continue
+		}
+		for _, cause := range []string{"slow", "failures"} {
+			c.d.metrics.slowed.WithLabelValues(g.cfg.Load().Name, cause) // an alert on growth needs the 0 before
+		}
+		sum := 0.0
+		g.mu.Lock()
+		for _, s := range g.sessions {
+			sum += s.rate()
+		}
+		g.mu.Unlock()
+		ch <- prometheus.MustNewConstMetric(c.desc, prometheus.GaugeValue, sum, g.cfg.Load().Name)
+	}
+}

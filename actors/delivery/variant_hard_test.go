@@ -1,0 +1,123 @@
+package delivery
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+// all is a variant that gets every repository.
+var all = repository.Variant{Name: "canary", Share: repository.Whole, Epoch: 1, Run: 1}
+
+// More of its repositories wait than a node keeps in memory, and there is nobody else.
+func TestVariantGetsWhatWaitsBeyondTheWindow(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, func(s *deskSettings) { s.delivery.WindowLanes = 8 })
+		d.vary(all)
+		canary := d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 1})
+		const repos = 200
+		for i := range repos {
+			d.send(fmt.Sprint("r", i), 1)
+		}
+		n := 0
+		for range 1000 {
+			actorstest.Pass(100 * time.Millisecond)
+			list := canary.Take(1000, nil)
+			canary.allDone(list)
+			n += len(list)
+		}
+		if n != repos {
+			t.Errorf("%d of %d after 100 s", n, repos)
+		}
+	})
+}
+
+// A window that is shut while a page is being read into it leaves nothing behind that
+// the variant's workers would look for.
+func TestVariantForgetsAShutWindow(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.vary(all)
+		canary := d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 10})
+		d.send("a", 1)
+		canary.allDone(canary.want(1, "[1]"))
+		actorstest.Pass(time.Second)
+		k := d.service.keeper("a")
+		k.mu.Lock()
+		w := k.windows[canary.s.g.id]
+		k.mu.Unlock()
+		d.proposer.Resign(d.partition("a").Group())
+		actorstest.Pass(time.Second)
+		k.mu.Lock()
+		w.fill([]repository.LaneEvent{{Repo: "a"}}, nil)
+		k.mu.Unlock()
+		if n := canary.s.g.variants.ready.Load(); n != 0 {
+			t.Fatalf("%d lanes count as ready, of no partition", n)
+		}
+		d.proposer.Lead(d.partition("a").Group())
+		actorstest.Pass(time.Second)
+		d.send("a", 1)
+		canary.allDone(canary.want(1, "[2]"))
+	})
+}
+
+// Workers of a variant that gets nothing do not stand in the way.
+func TestVariantBesideAnother(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.vary(all)
+		canary := d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 10})
+		actorstest.Pass(time.Second)
+		for i := range 40 {
+			d.open(SessionConfig{Worker: fmt.Sprint("b", i), Variant: "blue", Credit: 10})
+		}
+		actorstest.Pass(time.Second)
+		for i := range 4 {
+			d.send("a", 1)
+			canary.allDone(canary.want(1, fmt.Sprintf("[%d]", i+1)))
+		}
+	})
+}
+
+// One that hangs on an open connection is as good as none, until it speaks.
+func TestVariantThatHangs(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.vary(all)
+		stable := d.open(SessionConfig{Worker: "s", Credit: 100})
+		canary := d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 1, LeaseMs: 2000})
+		actorstest.Pass(time.Second)
+		d.send("a", 1)
+		canary.want(1, "[1]") // and hangs
+		d.send("b", 1)
+		actorstest.Pass(10 * time.Second)
+		if list := stable.Take(10, nil); len(list) != 2 {
+			t.Fatalf("the stable worker got %d packets, want both", len(list))
+		} else {
+			stable.allDone(list)
+		}
+		canary.SetCredit(0)
+		actorstest.Pass(2 * time.Second)
+		d.send("b", 1)
+		canary.allDone(canary.want(1, "[2]"))
+	})
+}
+
+// What matched is the variant's, however many matched before.
+func TestVariantKnowsTheNewestMatches(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.vary(repository.Variant{Name: "canary", MatchName: "tag", MatchValue: "x", Epoch: 1, Run: 1})
+		stable, canary := d.open(SessionConfig{Worker: "s", Credit: 100}), d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 100})
+		for i := range maxMatched {
+			canary.s.g.variants.learn(fmt.Sprint("x", i))
+		}
+		d.publish(actorstest.Packet(wire.PacketFields{RepoID: "a", Content: []byte("x"), Metadata: map[string]string{"tag": "x"}}))
+		canary.want(1, "[1]")
+		stable.nothing()
+	})
+}

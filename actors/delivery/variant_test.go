@@ -1,0 +1,370 @@
+package delivery
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+// vary gives group "g" a variant.
+func (d *desk) vary(v repository.Variant) {
+	d.t.Helper()
+	c := repository.DefaultGroupConfig("g")
+	c.Variant = v
+	d.service.Update(d.groups.set(c))
+}
+
+// reposOf lists the repositories of deliveries, in order.
+func reposOf(list []Delivery) (out []string) {
+	for i := range list {
+		out = append(out, list[i].Repo)
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// drainAll takes and settles what a worker is given, until there is no more. Only in a
+// bubble.
+func (w *worker) drainAll() (all []Delivery) {
+	w.d.t.Helper()
+	for {
+		actorstest.Pass(10 * time.Millisecond)
+		list := w.Take(1000, nil)
+		if len(list) == 0 {
+			return all
+		}
+		w.allDone(list)
+		all = append(all, list...)
+	}
+}
+
+func half(v *repository.Variant) {
+	v.Name, v.Share, v.Epoch, v.Run = "canary", repository.Whole/2, 1, 1
+}
+
+// TestVariantGetsItsShare: each repository goes to the same kind of worker whenever it
+// has something, and one of each is enough for all to be done.
+func TestVariantGetsItsShare(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		var v repository.Variant
+		half(&v)
+		d.vary(v)
+		stable, canary := d.open(SessionConfig{Worker: "s", Credit: 100}), d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 100})
+		other := d.open(SessionConfig{Worker: "o", Variant: "blue", Credit: 100})
+		const repos = 60
+		var first []string
+		for round := range 3 {
+			for i := range repos {
+				d.send(fmt.Sprintf("r%d", i), 2)
+			}
+			got, rest := reposOf(canary.drainAll()), reposOf(stable.drainAll())
+			if len(got)+len(rest) != repos || len(got) < repos/4 || len(rest) < repos/4 {
+				t.Fatalf("round %d: %d repositories went to the variant, %d to the others, of %d", round, len(got), len(rest), repos)
+			}
+			if first = append(first, got...); !slices.Equal(first[:len(got)], got) {
+				t.Errorf("round %d: another share: %v, and before %v", round, got, first[:len(got)])
+			}
+		}
+		other.nothing()
+	})
+}
+
+// TestVariantWithoutWorkers: its repositories are not left alone.
+func TestVariantWithoutWorkers(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.vary(repository.Variant{Name: "canary", Share: repository.Whole, Epoch: 1, Run: 1})
+		stable := d.open(SessionConfig{Worker: "s", Credit: 100})
+		d.send("a", 1)
+		stable.allDone(stable.want(1, "[1]"))
+		canary := d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 100})
+		actorstest.Pass(time.Second)
+		d.send("a", 1)
+		canary.allDone(canary.want(1, "[2]"))
+		stable.nothing()
+		canary.Close()
+		d.send("a", 1)
+		stable.nothing() // it may come back
+		actorstest.Pass(variantGrace + 2*time.Second)
+		stable.want(1, "[3]")
+	})
+}
+
+// TestPacketTakesItsRepositoryToTheVariant: from the first one on that asks for it, in
+// order, and for a worker that comes later too.
+func TestPacketTakesItsRepositoryToTheVariant(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.vary(repository.Variant{Name: "canary", MatchName: "x-debug-tag", MatchValue: "canary", Epoch: 1, Run: 1})
+		stable, canary := d.open(SessionConfig{Worker: "s", Credit: 100}), d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 100})
+		d.send("a", 1)
+		held := stable.want(1, "[1]")
+		tagged := actorstest.Packet(wire.PacketFields{RepoID: "a", Content: []byte("x"), Metadata: map[string]string{"x-debug-tag": "canary"}})
+		if got := d.publish(tagged); got[0].refusal != nil {
+			t.Fatal(got[0].refusal)
+		}
+		canary.nothing() // the stable worker has the lease
+		stable.allDone(held)
+		canary.allDone(canary.want(1, "[2]"))
+		for i := range 3 {
+			d.send("a", 1)
+			d.send("b", 1)
+			canary.allDone(canary.want(1, fmt.Sprintf("[%d]", i+3)))
+			stable.allDone(stable.want(1, fmt.Sprintf("[%d]", i+1)))
+		}
+	})
+}
+
+// TestNextLeaderKnowsWhatMatched: also where no stable worker is there to look at the
+// lane, and whatever became of the packet that asked for the variant.
+func TestNextLeaderKnowsWhatMatched(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.vary(repository.Variant{Name: "canary", MatchName: "tag", MatchValue: "x", Epoch: 1, Run: 1})
+		canary := d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 100})
+		d.send("a", 1) // nobody is there for it yet
+		canary.nothing()
+		d.publish(actorstest.Packet(wire.PacketFields{RepoID: "a", Content: []byte("x"), Metadata: map[string]string{"tag": "x"}}))
+		actorstest.Pass(2 * time.Second)
+		canary.allDone(canary.want(2, "[1 2]"))
+		g := d.partition("a").Group()
+		d.proposer.Resign(g)
+		actorstest.Pass(time.Second)
+		v := canary.s.g.variants
+		v.mu.Lock()
+		clear(v.matched) // as on another node
+		v.mu.Unlock()
+		d.proposer.Lead(g)
+		actorstest.Pass(time.Second)
+		d.send("a", 1)
+		canary.allDone(canary.want(1, "[3]"))
+		d.proposer.Resign(g)
+		actorstest.Pass(time.Second)
+		v.mu.Lock()
+		clear(v.matched)
+		v.mu.Unlock()
+		d.proposer.Lead(g)
+		actorstest.Pass(time.Second)
+		d.vary(repository.Variant{Name: "canary", Share: 1, MatchName: "tag", MatchValue: "x", Epoch: 1, Run: 2})
+		d.send("a", 1)
+		canary.want(1, "[4]")
+	})
+}
+
+// TestComingAndGoing: whatever workers of the variant and its share do, every packet is
+// worked off, each repository's in order.
+func TestComingAndGoing(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, func(s *deskSettings) { s.delivery.WindowLanes = 8 })
+		const repos, rounds = 40, 30
+		v := repository.Variant{Name: "canary", MatchName: "tag", MatchValue: "x", Epoch: 1}
+		last := map[string]repository.Seq{}
+		all := 0
+		work := func(w *worker) {
+			list := w.Take(1000, nil)
+			for i := range list {
+				x := &list[i]
+				if x.Seq != last[x.Repo]+1 {
+					t.Fatalf("%s: %d after %d", x.Repo, x.Seq, last[x.Repo])
+				}
+				last[x.Repo] = x.Seq
+			}
+			w.allDone(list)
+			all += len(list)
+		}
+		stable := d.open(SessionConfig{Worker: "s", Credit: 7})
+		var canary *worker
+		for round := range rounds {
+			v.Share, v.Run = uint64(round*1237%repository.Whole), v.Run+1
+			if round%3 == 0 {
+				d.vary(v)
+			}
+			switch round % 5 {
+			case 1:
+				canary = d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 5})
+			case 4:
+				canary.Drain()
+				work(canary)
+				canary.Release()
+				canary.Close()
+				canary = nil
+			}
+			for i := range repos {
+				f := wire.PacketFields{RepoID: fmt.Sprint("r", i), Content: []byte("x")}
+				if (i+round)%17 == 0 {
+					f.Metadata = map[string]string{"tag": "x"}
+				}
+				d.publish(actorstest.Packet(f))
+			}
+			for range 5 {
+				actorstest.Pass(100 * time.Millisecond)
+				work(stable)
+				if canary != nil {
+					work(canary)
+				}
+			}
+		}
+		if canary != nil {
+			canary.Close()
+		}
+		for range 200 {
+			actorstest.Pass(100 * time.Millisecond)
+			work(stable)
+		}
+		if all != repos*rounds {
+			t.Errorf("%d of %d packets were worked off", all, repos*rounds)
+		}
+	})
+}
+
+// TestFailingVariantIsStopped: once too many of its settlements failed the stable
+// workers get everything, and the group is told why.
+func TestFailingVariantIsStopped(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		stopped := make(chan string, 10)
+		d := newDesk(t, func(s *deskSettings) {
+			s.delivery.StopVariant = func(_ context.Context, group string, run uint64, why string) error {
+				stopped <- fmt.Sprint(group, " ", run, ": ", why)
+				return nil
+			}
+		})
+		d.vary(repository.Variant{Name: "canary", Share: repository.Whole, MaxFailures: 2000, Epoch: 1, Run: 7})
+		stable, canary := d.open(SessionConfig{Worker: "s", Credit: 1000}), d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 1000})
+		for i := range trialSettlements {
+			d.send(fmt.Sprintf("r%d", i), 1)
+		}
+		list := canary.take(trialSettlements)
+		for i := range list {
+			if i%4 == 0 {
+				canary.settle(dead(&list[i], "no")).want("OK")
+			} else {
+				canary.settle(done(&list[i])).want("OK")
+			}
+		}
+		actorstest.Pass(time.Second)
+		if len(stopped) != 1 {
+			t.Fatalf("stopped %d times", len(stopped))
+		}
+		if why := <-stopped; why != "g 7: 21 of 81 settlements failed" {
+			t.Errorf("stopped: %s", why)
+		}
+		actorstest.Equal(t, "event", strings.Contains(d.log.String(), `event=variant_stopped cause="variant \"canary\" of group \"g\": 21 of 81`), true)
+		d.send("again", 1)
+		stable.allDone(stable.want(1, "[1]"))
+		canary.nothing()
+		d.vary(repository.Variant{Name: "canary", Share: repository.Whole, MaxFailures: 2000, Epoch: 1, Run: 8})
+		actorstest.Pass(time.Second)
+		d.send("again", 1)
+		canary.want(1, "[2]")
+	})
+}
+
+// TestFailingVariantCostsNoPackets: in a quiet group too a variant that fails at everything is stopped before a packet has
+// used up its attempts, and stable workers do all packets.
+func TestFailingVariantCostsNoPackets(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDesk(t, nil)
+		d.vary(repository.Variant{Name: "canary", Share: repository.Whole, MaxFailures: 2000, Epoch: 1, Run: 7})
+		stable, canary := d.open(SessionConfig{Worker: "s", Credit: 1000}), d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 1000})
+		const repos, each = 3, 8
+		for i := range repos {
+			d.send(fmt.Sprintf("r%d", i), each)
+		}
+		all, failed := 0, 0
+		for range 600 {
+			actorstest.Pass(time.Second)
+			all += len(stable.drainAll())
+			list := canary.Take(1000, nil)
+			seen := map[string]bool{}
+			for i := range list {
+				if x := &list[i]; !seen[x.Repo] { // what comes behind it goes back
+					seen[x.Repo] = true
+					failed++
+					canary.settle(retry(x, "no")).want("OK")
+				}
+			}
+		}
+		if letters := d.dead(query.DeadLetterQuery{Group: "g"}); all != repos*each || len(letters) != 0 {
+			t.Errorf("%d of %d packets done, %d dead letters, after %d failures", all, repos*each, len(letters), failed)
+		}
+	})
+}
+
+func TestTrialCountsTheLastSettlements(t *testing.T) {
+	var x trial
+	if x.note(1, 20, settledFailed, 2000) || x.note(1, 80, settledDone, 2000) {
+		t.Error("20 of 100 are not more than 20 %")
+	}
+	if x.note(1, 60, settledDone, 2000) || x.failures != 0 {
+		t.Errorf("%d failures left of those that are long past", x.failures)
+	}
+	if x.note(1, 20, settledFailed, 2000) || !x.note(1, 1, settledFailed, 2000) || x.note(1, 50, settledFailed, 2000) || !x.failed(1) {
+		t.Errorf("the 21st failure stops it, once: %+v", x)
+	}
+	if x.note(2, 20, settledFailed, 2000) || x.failed(2) {
+		t.Error("another run begins with nothing")
+	}
+	if !x.note(2, 1, settledFailed, 2000) {
+		t.Error("after 21 failures 20 % of 100 can't be kept any more")
+	}
+	if x.note(3, 99, settledDead, 0) || x.note(4, 99, settledLast, repository.Whole) {
+		t.Error("stopped without a limit")
+	}
+}
+
+// TestTrialSparesPackets: a variant that fails at most of what it gets is stopped before a packet's last attempt, and soon
+// once it has packets made dead letters; one bad packet among good ones does not stop it.
+func TestTrialSparesPackets(t *testing.T) {
+	for name, x := range map[string]struct {
+		outcomes []outcome
+		stops    bool
+	}{
+		"the first packet's last attempt":     {[]outcome{settledFailed, settledFailed, settledFailed, settledLast}, true},
+		"one bad packet among good ones":      {[]outcome{settledDone, settledFailed, settledDone, settledFailed, settledDone, settledFailed, settledDone, settledLast}, false},
+		"a dead letter may be right":          {[]outcome{settledDead, settledDead, settledDead, settledDead}, false},
+		"everything is a dead letter":         {[]outcome{settledDead, settledDead, settledDead, settledDead, settledDead}, true},
+		"some dead letters, most things done": {[]outcome{settledDone, settledDone, settledDone, settledDone, settledDead, settledDead}, false},
+	} {
+		var tried trial
+		stopped := false
+		for _, o := range x.outcomes {
+			stopped = tried.note(1, 1, o, 2000)
+		}
+		if stopped != x.stops {
+			t.Errorf("%s: stopped %v", name, stopped)
+		}
+	}
+}
+
+func TestAsideLanesAreBounded(t *testing.T) {
+	var a asideLanes
+	for i, repo := range []string{"low", "normal", "high", "high", "more"} {
+		rank := repository.Rank(max(2-i, 0))
+		there, added := a.push(repo, rank, 3)
+		if there != (i < 4) || added != (i < 3) {
+			t.Errorf("push %d: there %v, added %v", i, there, added)
+		}
+	}
+	got := ""
+	for range 4 {
+		repo, _, ok := a.pop(0)
+		got += fmt.Sprint(repo, ok, " ")
+	}
+	if got != "hightrue normaltrue lowtrue false " {
+		t.Errorf("popped %s", got)
+	}
+	a.push("low", repository.RankLow, 3)
+	a.push("high", repository.RankHigh, 3)
+	if repo, _, _ := a.pop(7); repo != "low" {
+		t.Errorf("popped %s in the low ones' turn", repo)
+	}
+}

@@ -1,0 +1,89 @@
+package idfill
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/waystation/waystation/actors/applied"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/storage"
+)
+
+// fillSpan is how long ago the first of made-up ids came: with a window of an hour, none of them is
+// forgotten in the ten minutes after.
+const fillSpan = 50 * time.Minute
+
+// Fill has the partitions in a state that nothing else uses know that many ids in all, as if
+// packets of repos repositories had brought them evenly until nowMs. It leaves out partitions that
+// know ids already, and returns how many were written.
+func Fill(state *storage.State, partitions, repos, ids int, nowMs int64) (written int, err error) {
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	turn := make(chan struct{}, 2)
+	for i := range partitions {
+		turn <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-turn }()
+			f := filling{id: repository.PartitionID(i), state: state, repos: repos/partitions + 1}
+			n := ids*(i+1)/partitions - ids*i/partitions
+			filled, fault := f.run(n, nowMs)
+			mu.Lock()
+			defer mu.Unlock()
+			if filled {
+				written += n
+			}
+			if fault != nil {
+				err = errors.Join(err, fmt.Errorf("fill partition %d: %w", i, fault))
+			}
+		})
+	}
+	wg.Wait()
+	return written, errors.Join(err, state.Flush())
+}
+
+// filling is that of one partition: its ids are sorted from the beginning, and become tables at once.
+type filling struct {
+	id    repository.PartitionID
+	state *storage.State
+	repos int
+	buf   []byte
+}
+
+func (f *filling) run(ids int, nowMs int64) (filled bool, err error) {
+	m, err := repository.New(f.id, applied.Reader(f.state), repository.Options{})
+	if err != nil {
+		return false, err
+	}
+	group := storage.GroupID(f.id) + 1
+	stage, err := f.state.NewStage(group)
+	if err != nil {
+		return false, err
+	}
+	var eff repository.Effects
+	filled, err = m.Fill(&repository.Filling{
+		IDs: ids, NowMs: nowMs, SpanMs: fillSpan.Milliseconds(), Next: f.next, Write: stage.Add,
+	}, &eff)
+	if err != nil || !filled {
+		return false, errors.Join(err, stage.Discard())
+	}
+	if err := stage.Seal(); err != nil {
+		return false, err
+	}
+	lower, upper := m.IDRange()
+	if err := f.state.Install(group, lower, upper); err != nil {
+		return false, err
+	}
+	return true, applied.Commit(f.state, &eff)
+}
+
+// next makes names as long as usual ones, of which the ends are random.
+func (f *filling) next(i, n int) (string, []byte) {
+	repo := fmt.Appendf(f.buf[:0], "earlier/partition-%02d/repo-%06d", f.id, i*f.repos/n)
+	at := len(repo)
+	f.buf = strconv.AppendUint(repo, 1<<40+uint64(i), 16)
+	f.buf = strconv.AppendUint(append(f.buf, '.'), (uint64(i)+1)*0x9e3779b97f4a7c15|1<<63, 16)
+	return string(f.buf[:at]), f.buf[at:]
+}

@@ -1,0 +1,132 @@
+package actorstest
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"regexp"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/actors/refuse"
+)
+
+func Equal[T any](t testing.TB, what string, got, want T) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%s: got %+v, want %+v", what, got, want)
+	}
+}
+
+// Must returns the result of a call that has no reason to fail.
+func Must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// ErrOf returns the error of a call.
+func ErrOf[T any](_ T, err error) error { return err }
+
+// CodeOf is "OK", or the code and field of a refusal, or the text of another error.
+func CodeOf(err error) string {
+	var r *refuse.Refusal
+	switch is := errors.As(err, &r); {
+	case err == nil, is && r == nil:
+		return "OK"
+	case is:
+		return strings.TrimSpace(r.Code + " " + r.Field)
+	}
+	return err.Error()
+}
+
+// RefusalIn is the refusal that an error is; nil if it is none.
+func RefusalIn(err error) *refuse.Refusal {
+	var r *refuse.Refusal
+	if errors.As(err, &r) {
+		return r
+	}
+	return nil
+}
+
+// Gather lists all metrics by name and labels; a histogram has its count.
+func Gather(t *testing.T, reg prometheus.Gatherer) map[string]float64 {
+	t.Helper()
+	families, err := reg.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := map[string]float64{}
+	for _, f := range families {
+		for _, m := range f.GetMetric() {
+			name := f.GetName()
+			for _, l := range m.GetLabel() {
+				name += " " + l.GetName() + "=" + l.GetValue()
+			}
+			all[name] = m.GetCounter().GetValue() + m.GetGauge().GetValue() + float64(m.GetHistogram().GetSampleCount())
+		}
+	}
+	return all
+}
+
+// WaitsForLock says whether call blocks while mu is held. It reads the goroutine's state, so that it needs neither
+// the race detector nor lucky timing.
+func WaitsForLock(mu sync.Locker, call func()) bool {
+	blocked := regexp.MustCompile(`\[sync\.(RW)?Mutex\.R?Lock.*\n(.+\n)*.*WaitsForLock\.func`)
+	var running sync.WaitGroup
+	var returned atomic.Bool
+	defer running.Wait()
+	mu.Lock()
+	defer mu.Unlock()
+	running.Go(func() { call(); returned.Store(true) })
+	for stacks := make([]byte, 4<<20); !returned.Load(); {
+		runtime.Gosched()
+		if blocked.Match(stacks[:runtime.Stack(stacks, true)]) {
+			return true
+		}
+	}
+	return false
+}
+
+// FailingRegistry refuses its n-th collector.
+type FailingRegistry struct {
+	*prometheus.Registry
+	N int
+}
+
+func (r *FailingRegistry) Register(c prometheus.Collector) error {
+	if r.N--; r.N == 0 {
+		return errors.ErrUnsupported
+	}
+	return r.Registry.Register(c)
+}
+
+// CheckSettings sets each integer field of *cfg to several values in turn, and compares the verdict
+// of Validate. special says which values are valid for a field. Other fields must refuse 0 and
+// accept 1.
+func CheckSettings(t testing.TB, cfg interface{ Validate() error }, special map[string]map[int64]bool) {
+	t.Helper()
+	v := reflect.ValueOf(cfg).Elem()
+	for i := range v.NumField() {
+		f, name := v.Field(i), v.Type().Field(i).Name
+		if !f.CanInt() && !f.CanUint() {
+			continue
+		}
+		valid, ok := special[name]
+		if !ok {
+			valid = map[int64]bool{0: false, 1: true}
+		}
+		was := reflect.ValueOf(f.Interface())
+		for n, ok := range valid {
+			f.Set(reflect.ValueOf(n).Convert(f.Type()))
+			Equal(t, fmt.Sprint(name, " valid at ", n), cfg.Validate() == nil, ok)
+		}
+		f.Set(was)
+	}
+}

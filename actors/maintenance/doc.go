@@ -1,0 +1,13 @@
+// Package maintenance keeps a partition's state and log from growing without bounds.
+//
+// Start with scheduler.go. On the leader, a Scheduler proposes the periodic commands: expiry of
+// packets, the retention sweep, and the removal of old ids, old results and deleted groups. Apply
+// executes them on all replicas.
+//
+// On every replica, a Spiller (spill.go) copies the payloads that are still needed from the log to
+// the state, so that the log can be truncated. The spill is local and is not replicated.
+//
+// The package has no goroutine. Package delivery runs the Scheduler and the raft engine runs the
+// Spiller; the tests with real partitions are in packages delivery and actors. Leases expire in
+// package delivery, which has their deadlines.
+package maintenance

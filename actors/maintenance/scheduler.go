@@ -1,0 +1,162 @@
+package maintenance
+
+import (
+	"time"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// MaxIdleGroups is how many groups of a partition may stay awake without workers; above that
+// number, the idle groups are put to rest (ADR 0032). An awake group costs two records for each
+// packet of an idle repository, but shows at once how many repositories wait for it.
+const MaxIdleGroups = 16
+
+// Partition is the partition that a Scheduler maintains.
+type Partition interface {
+	// View calls f with the applied state.
+	View(f func(m *repository.Machine) error) error
+	// Command proposes the commands that add appends, and calls done with the entry's results.
+	Command(add func(*repository.EntryBuilder), done func(*repository.Results, error))
+}
+
+// Groups is the delivery side of the partition, which knows the groups that have workers.
+type Groups interface {
+	// RefreshWindows is called before each check, so that WithoutWorkers is up to date.
+	RefreshWindows()
+	// UpdateSettings receives the settings of all groups at each check.
+	UpdateSettings(groups []repository.GroupConfig)
+	// WithoutWorkers filters ids in place, keeping the groups that have had no worker recently.
+	WithoutWorkers(ids []repository.GroupID) []repository.GroupID
+	// MaintenanceDone is called from any goroutine when a command has finished or failed. rested
+	// lists the groups that it was to put to rest. MaintenanceDone must cause another call of Run.
+	MaintenanceDone(rested []repository.GroupID)
+}
+
+// Config configures a Scheduler.
+type Config struct {
+	// Interval is the time between two checks.
+	Interval time.Duration
+	// MaxItems bounds the items that one command works on, and Limit adapts that bound to the machine.
+	MaxItems uint32
+	Limit    *ItemLimit
+	// RestAfter is how long workers have to find a new leader before it puts their groups to rest.
+	RestAfter time.Duration
+	// NowMs returns the log time in Unix milliseconds.
+	NowMs func() int64
+}
+
+// Scheduler proposes the maintenance of one partition during one term. Only one command is in
+// flight at a time, so that a backlog of maintenance never fills the entries.
+type Scheduler struct {
+	cfg       Config
+	partition Partition
+	groups    Groups
+
+	startedAt time.Duration
+	checkAt   time.Duration
+	inFlight  bool
+	done      chan bool // true: the command reached its limit, so more work may be due
+}
+
+// NewScheduler returns the Scheduler of a term that starts at now. All times are readings of the
+// caller's monotonic clock.
+func NewScheduler(cfg Config, p Partition, groups Groups, now time.Duration) *Scheduler {
+	s := &Scheduler{cfg: cfg, partition: p, groups: groups, startedAt: now, done: make(chan bool, 1)}
+	s.checkAt = s.NextTick(now)
+	return s
+}
+
+// NextTick returns the next multiple of the interval. All partitions use the same ticks, so that an
+// idle node wakes once for all of them.
+func (s *Scheduler) NextTick(now time.Duration) time.Duration {
+	return now - now%s.cfg.Interval + s.cfg.Interval
+}
+
+// Run proposes the work that is due, and returns the time of its next call, which is next at the
+// latest. After an error the next tick tries again. Run must be called from a single goroutine.
+func (s *Scheduler) Run(now, next time.Duration) (time.Duration, error) {
+	select {
+	case more := <-s.done:
+		s.inFlight = false
+		if more {
+			s.checkAt = now
+		}
+	default:
+	}
+	if s.inFlight {
+		return next, nil // MaintenanceDone wakes the caller
+	}
+	if s.checkAt > now {
+		return min(next, s.checkAt), nil
+	}
+	s.checkAt = s.NextTick(now)
+	work, err := s.findWork(now)
+	if err == nil && (work.due.Any() || len(work.idle)+len(work.unindexed) > 0) {
+		s.propose(work)
+	}
+	return next, err
+}
+
+// dueWork is the content of one maintenance entry.
+type dueWork struct {
+	due       repository.Due
+	idle      []repository.GroupID // to be put to rest
+	unindexed []repository.GroupID // their lanes must be added to the ready index
+}
+
+func (s *Scheduler) findWork(now time.Duration) (work dueWork, err error) {
+	s.groups.RefreshWindows()
+	var groups []repository.GroupConfig
+	err = s.partition.View(func(m *repository.Machine) (err error) {
+		groups = m.Groups()
+		if m.Awake() > MaxIdleGroups && now-s.startedAt > s.cfg.RestAfter {
+			work.idle = m.MayRest()
+		}
+		work.unindexed = m.Unindexed()
+		work.due, err = m.Due(s.cfg.NowMs())
+		return err
+	})
+	s.groups.UpdateSettings(groups)
+	if err != nil {
+		return dueWork{}, err
+	}
+	work.idle, work.unindexed = s.groups.WithoutWorkers(work.idle), s.groups.WithoutWorkers(work.unindexed)
+	return work, nil
+}
+
+func (s *Scheduler) propose(work dueWork) {
+	s.inFlight = true
+	limit := s.cfg.Limit.Current(s.cfg.MaxItems)
+	s.partition.Command(func(e *repository.EntryBuilder) { work.addTo(e, limit) }, func(res *repository.Results, err error) {
+		more := err == nil && res.Worked >= int(limit)
+		if more {
+			s.cfg.Limit.Observe(limit, res.TookNs, s.cfg.MaxItems)
+		}
+		s.done <- more
+		s.groups.MaintenanceDone(work.idle)
+	})
+}
+
+func (w dueWork) addTo(e *repository.EntryBuilder, limit uint32) {
+	for _, id := range w.idle {
+		e.AddRest(id)
+	}
+	if len(w.unindexed) > 0 {
+		e.AddBackfill(w.unindexed[0], limit) // one group at a time
+	}
+	if w.due.Park {
+		e.AddPark(limit)
+	}
+	if w.due.Remove {
+		e.AddRemove(limit)
+	}
+	if w.due.Expire {
+		e.AddExpire(limit)
+	}
+	if w.due.Sweep {
+		e.AddSweep(limit)
+	}
+	if w.due.Housekeep {
+		e.AddHousekeep(limit)
+	}
+}

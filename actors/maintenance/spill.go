@@ -1,0 +1,118 @@
+package maintenance
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/storage"
+)
+
+const (
+	// spillBatchBytes bounds one batch of the spill. Memory use is bounded by this and one entry.
+	spillBatchBytes = 1 << 20
+	// spillBatchEntries bounds the entries of one batch, because most have nothing to spill.
+	spillBatchEntries = 256
+)
+
+// State is the applied state that a Spiller writes to.
+type State interface {
+	ID() repository.PartitionID
+	// View calls f with the core.
+	View(f func(m *repository.Machine) error) error
+	// Update calls f with the core, and commits eff unless f fails.
+	Update(f func(m *repository.Machine, eff *repository.Effects) error) error
+	// WrapError adds the partition to err, and marks a damaged record as storage.ErrCorrupt.
+	WrapError(err error) error
+}
+
+// Spiller prepares the truncation of a partition's log. The raft engine calls Settled to choose an
+// index and Spill to copy the live payloads up to it. It then flushes the state, and truncates the
+// log once Durable confirms that the copies are on disk.
+type Spiller struct {
+	state                  State
+	appliedKey, spilledKey []byte
+}
+
+// NewSpiller returns the Spiller of a partition.
+func NewSpiller(state State) *Spiller {
+	s := &Spiller{state: state}
+	_ = state.View(func(m *repository.Machine) error { // the callback cannot fail
+		s.appliedKey, s.spilledKey = m.AppliedKey(), m.SpilledKey()
+		return nil
+	})
+	return s
+}
+
+// Settled returns the index, at most upTo, up to which nearly all packets are settled. Spilling up
+// to that index copies very little.
+func (s *Spiller) Settled(upTo uint64, patient bool) (index uint64, err error) {
+	err = s.state.View(func(m *repository.Machine) (err error) {
+		index, err = m.Settled(upTo, patient)
+		return err
+	})
+	if err != nil {
+		return 0, s.state.WrapError(err)
+	}
+	return index, nil
+}
+
+// Spill copies the live payloads of the entries up to upTo into the state, and stops early after
+// about budget bytes. It returns the last entry that is spilled and the bytes copied. If read
+// returns storage.ErrNoRoom, Spill keeps the entries before that one and returns the error.
+func (s *Spiller) Spill(upTo uint64, budget int, read func(index uint64) ([]byte, error)) (reached uint64, copied int, err error) {
+	for {
+		var n int
+		n, reached, err = s.spillBatch(upTo, min(budget-copied, spillBatchBytes), read)
+		copied += n
+		if err != nil {
+			return reached, copied, s.state.WrapError(err)
+		}
+		if reached >= upTo || copied >= budget {
+			return reached, copied, nil
+		}
+	}
+}
+
+func (s *Spiller) spillBatch(upTo uint64, budget int, read func(index uint64) ([]byte, error)) (n int, reached uint64, err error) {
+	var noRoom error
+	err = s.state.Update(func(m *repository.Machine, eff *repository.Effects) error {
+		for i := 0; i < spillBatchEntries && m.Spilled() < upTo && eff.Bytes() < budget && noRoom == nil; i++ {
+			index := m.Spilled() + 1
+			err := m.Spill(index, func() ([]byte, error) { return read(index) }, eff)
+			if errors.Is(err, storage.ErrNoRoom) {
+				noRoom = err // the core reads before it changes anything, so the batch is still valid
+			} else if err != nil {
+				return err
+			}
+		}
+		n, reached = eff.Bytes(), m.Spilled()
+		return nil
+	})
+	if err != nil {
+		return 0, 0, err
+	}
+	return n, reached, noRoom
+}
+
+// Durable reports whether both the applied index and the spilled index are at least upTo in r. It
+// reads only r and takes no lock.
+func (s *Spiller) Durable(r storage.Reader, upTo uint64) (bool, error) {
+	for _, key := range [][]byte{s.appliedKey, s.spilledKey} {
+		v, err := r.Get(key)
+		if errors.Is(err, storage.ErrNotFound) {
+			return upTo == 0, nil
+		}
+		if err != nil {
+			return false, fmt.Errorf("partition %d: read durable index: %w", s.state.ID(), err)
+		}
+		index, err := repository.DecodeUint(v)
+		if err != nil {
+			return false, fmt.Errorf("partition %d: read durable index: %w", s.state.ID(), err)
+		}
+		if index < upTo {
+			return false, nil
+		}
+	}
+	return true, nil
+}

@@ -1,0 +1,11 @@
+// Package query answers questions about stored packets on the partitions that this node leads:
+// a packet's state (packets.go), its result (result.go), why a repository waits (repository.go),
+// and a group's dead letters (dead_letters.go). It also redrives and discards dead letters
+// (dead_letter_commands.go). Start with handler.go.
+//
+// A query first waits for a read barrier, so it sees everything that was acknowledged before the
+// call. A result that is already stored needs no barrier, because it never changes.
+//
+// Most queries are about the work of workers, so their tests run with real sessions: they are the
+// files query_*_test.go of package delivery.
+package query

@@ -1,0 +1,128 @@
+package query
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/actors/applied"
+	"github.com/waystation/waystation/actors/diagnosis"
+	"github.com/waystation/waystation/actors/internal/nocopy"
+	"github.com/waystation/waystation/actors/internal/resultcodec"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// Partition is what queries need from a partition; *actors.Partition implements it.
+type Partition interface {
+	ID() repository.PartitionID
+	Leading() (term uint64, ok bool)
+	Barrier(done func(error))
+	View(f func(m *repository.Machine) error) error
+	Payload(ref repository.Ref, dst []byte) ([]byte, error)
+	Watch(g repository.GroupID, repo string, rank repository.Rank, seq repository.Seq) (*applied.Watch, error)
+	Unwatch(w *applied.Watch)
+	Command(add func(*repository.EntryBuilder), done func(*repository.Results, error))
+	Parked(repo string) bool
+}
+
+// Delivery supplies the facts that are not in the replicated state; *delivery.Service implements it.
+type Delivery interface {
+	// GroupID returns the id of an active group, or a *refuse.Refusal.
+	GroupID(name string) (repository.GroupID, error)
+	// DescribeLease adds the deadline and the holder of the lane's lease to f. It returns the
+	// holder's rate limit in packets a second, or 0.
+	DescribeLease(f *diagnosis.Facts) (rate float64)
+	// DescribeWorkers adds the workers that could lease each lane, and the limits that delay them.
+	DescribeWorkers(ctx context.Context, lanes []diagnosis.Facts)
+	// Stopping is closed when the node stops. It ends the queries that wait.
+	Stopping() <-chan struct{}
+}
+
+// Config configures a Handler.
+type Config struct {
+	// ReplyBytes bounds one page of packets or dead letters. A larger packet is returned alone.
+	ReplyBytes int
+	// ResultCacheBytes bounds the memory for recently requested results.
+	ResultCacheBytes int
+	// MaxWait bounds how long Result may wait.
+	MaxWait time.Duration
+	// NowMs returns the log time in Unix milliseconds. Nil means the wall clock.
+	NowMs func() int64
+	// Mono is the monotonic clock that bounds the time spent counting. Nil means the time since New.
+	Mono func() time.Duration
+}
+
+// DefaultConfig returns the default limits.
+func DefaultConfig() Config {
+	return Config{ReplyBytes: 4 << 20, ResultCacheBytes: 16 << 20, MaxWait: time.Minute}
+}
+
+// Validate returns all faults of c, joined.
+func (c *Config) Validate() error {
+	var errs []error
+	for _, v := range []struct {
+		name  string
+		value int
+	}{
+		{"reply bytes", c.ReplyBytes},
+		{"result cache bytes", c.ResultCacheBytes},
+		{"longest wait", int(c.MaxWait)},
+	} {
+		if v.value <= 0 {
+			errs = append(errs, fmt.Errorf("%s: %d, must be positive", v.name, v.value))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Handler answers queries. It has no goroutine, and is safe for concurrent use. Its errors are
+// a *refuse.Refusal or the error of the context.
+type Handler struct {
+	cfg        Config
+	partitions []Partition
+	hash       func(repo []byte) repository.PartitionID
+	delivery   Delivery
+	log        *slog.Logger
+
+	decompressor *resultcodec.Decompressor
+	results      *hotResults
+	commandTag   atomic.Uint64 // tells apart the dead letter commands that share an entry
+}
+
+// New returns a Handler for partitions, which are ordered by id. hash maps a repository to its
+// partition.
+func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) repository.PartitionID, delivery Delivery, logger *slog.Logger, reg prometheus.Registerer) (*Handler, error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, fmt.Errorf("validate query settings: %w", err)
+	}
+	if cfg.NowMs == nil {
+		cfg.NowMs = func() int64 { return time.Now().UnixMilli() }
+	}
+	if cfg.Mono == nil {
+		start := time.Now()
+		cfg.Mono = func() time.Duration { return time.Since(start) }
+	}
+	h := &Handler{cfg: cfg, hash: hash, delivery: delivery, log: logger}
+	for _, p := range partitions {
+		h.partitions = append(h.partitions, p)
+	}
+	var err error
+	if h.decompressor, err = resultcodec.NewDecompressor(); err != nil {
+		return nil, err
+	}
+	if h.results, err = newHotResults(cfg.ResultCacheBytes, reg); err != nil {
+		return nil, err
+	}
+	return h, nil
+}
+
+func (h *Handler) partitionIndex(repo string) int {
+	return int(h.hash(nocopy.Bytes(repo))) % len(h.partitions)
+}
+
+func (h *Handler) partitionOf(repo string) Partition { return h.partitions[h.partitionIndex(repo)] }

@@ -1,0 +1,100 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/waystation/waystation/actors/internal/nocopy"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+// PacketName names a packet of a repository: by its number, or by its id if Seq is 0.
+type PacketName struct {
+	Seq repository.Seq
+	ID  string
+	// OrNumber says that ID was typed by somebody who may have meant the packet's number. It is an id first.
+	OrNumber bool
+}
+
+func (n *PacketName) check() error {
+	if n.Seq == 0 && n.ID == "" {
+		return refuse.Invalid("sequence", "is missing: give a sequence, or a packet_id")
+	}
+	return nil
+}
+
+// ParseSequence is the packet number that a text may be; 0 if it can only be an id.
+func ParseSequence(text string) repository.Seq {
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil || strconv.FormatUint(n, 10) != text {
+		return 0
+	}
+	return repository.Seq(n)
+}
+
+// resolve returns the number of a packet that is named by an id or by a number. Senders that count their packets
+// themselves give them numbers as ids: then a number that is no known id must not stand for another packet.
+func (h *Handler) resolve(ctx context.Context, p Partition, repo, name string) (seq repository.Seq, err error) {
+	find := func(m *repository.Machine) error { seq, err = findPacket(m, repo, name, h.cfg.NowMs()); return err }
+	if err := p.View(find); err == nil {
+		return seq, nil // what applied state knows is so
+	}
+	if err := barrier(ctx, p); err != nil {
+		return 0, err
+	}
+	number := ParseSequence(name)
+	var ref repository.Ref
+	err = p.View(func(m *repository.Machine) error {
+		err := find(m)
+		if r, ok := err.(*refuse.Refusal); !ok || r.Code != refuse.CodeNotFound || number == 0 { //nolint:errorlint // what findPacket returns
+			return err
+		}
+		seq = number
+		ref, err = payloadOf(m, repo, number)
+		return err
+	})
+	if err != nil || seq != number {
+		return seq, refuse.OrInternal(err)
+	}
+	id, err := h.idOf(p, repo, number, ref)
+	if err == nil && id != "" && strings.Trim(id, "0123456789") == "" {
+		err = refuse.Invalid("packet_id", fmt.Sprintf("%s may be an id or a number: no packet of this id is known, and packet number %s has the id %s. "+
+			"Say which is meant: ?by=id or ?by=sequence over HTTP, --by-id or --sequence on the command line", name, name, id))
+	}
+	return number, err
+}
+
+// payloadOf is where a packet's bytes lie that is retained, or a dead letter; the zero Ref if it is neither.
+func payloadOf(m *repository.Machine, repo string, seq repository.Seq) (ref repository.Ref, err error) {
+	items, err := m.Packets(nocopy.Bytes(repo), seq, 1, nil)
+	if err != nil || len(items) > 0 && items[0].Seq == seq {
+		if err == nil {
+			ref = items[0].Ref
+		}
+		return ref, err
+	}
+	for _, g := range m.Groups() {
+		if letter, ok, err := m.Dead(g.ID, nocopy.Bytes(repo), seq); err != nil || ok {
+			return letter.Ref, err
+		}
+	}
+	return ref, nil
+}
+
+// idOf is the id that a packet was sent under: its own, or, where its bytes are gone, a numeric one that is still
+// remembered.
+func (h *Handler) idOf(p Partition, repo string, seq repository.Seq, ref repository.Ref) (id string, err error) {
+	if ref != (repository.Ref{}) {
+		b, err := payload(p, ref)
+		var packet wire.Packet
+		if err != nil || b != nil && packet.Parse(b) == nil {
+			return string(packet.ID), err
+		}
+	}
+	err = p.View(func(m *repository.Machine) error { id, err = m.NumericID(nocopy.Bytes(repo), seq); return err })
+	return id, refuse.OrInternal(err)
+}

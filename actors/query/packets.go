@@ -1,0 +1,230 @@
+package query
+
+import (
+	"context"
+	"errors"
+
+	"github.com/waystation/waystation/actors/applied"
+	"github.com/waystation/waystation/actors/internal/nocopy"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// The bounds of reads.
+const (
+	defaultRead = 100
+	maxRead     = 1000
+	// deadBytes bounds what a page of dead letters reads for the packets' ids.
+	deadBytes = 64 << 20
+)
+
+// StoredPacket is a retained packet.
+type StoredPacket struct {
+	Seq        repository.Seq
+	AcceptedMs int64  // log time
+	Packet     []byte // its protobuf bytes as sent; the receiver owns them
+}
+
+// PacketState is a packet's state in one group: waiting, leased, done or dead.
+type PacketState struct {
+	Group     string
+	State     string
+	Attempts  uint32
+	Reason    string
+	LastError string
+	Result    []byte
+}
+
+// PacketInfo is what is known of a packet.
+type PacketInfo struct {
+	Seq repository.Seq
+	// Stored is nil when the content is no longer kept.
+	Stored *StoredPacket
+	Groups []PacketState
+}
+
+// barrier returns once what was committed before the call is applied here.
+func barrier(ctx context.Context, p Partition) error {
+	done := make(chan error, 1)
+	p.Barrier(func(err error) { done <- err })
+	select {
+	case err := <-done:
+		return asRefusalOf(err)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func asRefusalOf(err error) error {
+	if err == nil {
+		return nil
+	}
+	return refuse.OrUnavailable(err)
+}
+
+// read runs f on the state of the repository's partition, behind a barrier.
+func (h *Handler) read(ctx context.Context, repo string, f func(m *repository.Machine) error) (Partition, error) {
+	if err := refuse.CheckRepository(repo); err != nil {
+		return nil, err
+	}
+	p := h.partitionOf(repo)
+	if err := barrier(ctx, p); err != nil {
+		return nil, err
+	}
+	return p, refuse.OrInternal(p.View(f))
+}
+
+// payload reads what ref refers to; nil when it is not kept any more.
+func payload(p Partition, ref repository.Ref) ([]byte, error) {
+	b, err := p.Payload(ref, nil)
+	switch {
+	case errors.Is(err, applied.ErrGone):
+		return nil, nil
+	case err != nil:
+		return nil, &refuse.Refusal{Code: refuse.CodeInternal, Message: err.Error()}
+	case b == nil:
+		b = []byte{} // an empty packet is one, too
+	}
+	return b, nil
+}
+
+// Lookup returns one packet and its state in each group. It blocks for a quorum round.
+func (h *Handler) Lookup(ctx context.Context, repo string, name PacketName) (*PacketInfo, error) {
+	if err := name.check(); err != nil {
+		return nil, err
+	}
+	if err := refuse.CheckRepository(repo); err != nil {
+		return nil, err
+	}
+	if name.Seq == 0 && name.OrNumber {
+		var err error
+		if name.Seq, err = h.resolve(ctx, h.partitionOf(repo), repo, name.ID); err != nil {
+			return nil, err
+		}
+	}
+	info := &PacketInfo{Seq: name.Seq}
+	var ref repository.Ref
+	var accepted int64
+	kept := false
+	p, err := h.read(ctx, repo, func(m *repository.Machine) error {
+		if info.Seq == 0 {
+			found, err := findPacket(m, repo, name.ID, h.cfg.NowMs())
+			if err != nil {
+				return err
+			}
+			info.Seq = found
+		}
+		head, ok, err := m.Repo(nocopy.Bytes(repo))
+		if err != nil {
+			return err
+		}
+		if !ok || info.Seq > head.Head {
+			return &refuse.Refusal{Code: refuse.CodeNotFound, Field: "sequence", Message: "the repository has no packet of this number"}
+		}
+		items, err := m.Packets(nocopy.Bytes(repo), info.Seq, 1, nil)
+		if err != nil {
+			return err
+		}
+		if len(items) > 0 && items[0].Seq == info.Seq {
+			ref, accepted, kept = items[0].Ref, items[0].AcceptedMs, true
+		}
+		info.Groups, err = h.states(m, repo, info.Seq, func(r repository.Ref, acceptedMs int64) {
+			if !kept {
+				ref, accepted, kept = r, acceptedMs, true
+			}
+		})
+		return err
+	})
+	if err != nil || !kept {
+		return info, err
+	}
+	b, err := payload(p, ref)
+	if err != nil || b == nil {
+		return info, err
+	}
+	info.Stored = &StoredPacket{Seq: info.Seq, AcceptedMs: accepted, Packet: b}
+	return info, nil
+}
+
+// states lists what each group made of a packet, and follows it through redrives. It calls found for each dead letter
+// or redriven packet that keeps the content.
+func (h *Handler) states(m *repository.Machine, repo string, seq repository.Seq, found func(ref repository.Ref, acceptedMs int64)) ([]PacketState, error) {
+	var out []PacketState
+	for _, g := range m.Groups() {
+		x := PacketState{Group: g.Name, State: "done"}
+		at, err := m.Standing(g.ID, nocopy.Bytes(repo), seq)
+		if err != nil {
+			return nil, err
+		}
+		switch letter := &at.Dead; at.State {
+		case repository.StateDead:
+			found(letter.Ref, letter.AcceptedMs)
+			x.State, x.Attempts, x.Reason, x.LastError = "dead", letter.Attempts, letter.Reason.String(), letter.Error()
+		case repository.StateWaiting:
+			if at.Ref != (repository.Ref{}) {
+				found(at.Ref, at.AcceptedMs)
+			}
+			lane, err := m.Lane(g.ID, nocopy.Bytes(repo))
+			if err != nil {
+				return nil, err
+			}
+			x.State = "waiting"
+			if lane.Token != 0 && lane.Rank == at.Rank && at.Seq <= lane.Last {
+				x.State = "leased"
+			}
+			if lane.HeadSeq == at.Seq {
+				x.Attempts, x.LastError = lane.Attempts, lane.LastError
+			}
+		default:
+			kept, ok, err := m.ResultOf(g.ID, nocopy.Bytes(repo), seq, h.cfg.NowMs())
+			if err == nil && ok {
+				x.Result, err = h.decompressor.Decompress(&kept)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		out = append(out, x)
+	}
+	return out, nil
+}
+
+// ReadPackets returns a repository's retained packets in the order of their
+// numbers, without a lease, from a number on: at most limit of them (1,000; 0
+// means 100), and no more bytes than one answer may have. It blocks for a quorum
+// round.
+func (h *Handler) ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) (packets []StoredPacket, head repository.Seq, err error) {
+	if limit > maxRead {
+		return nil, 0, refuse.Invalid("limit", "must be at most 1,000")
+	}
+	if limit == 0 {
+		limit = defaultRead
+	}
+	var items []repository.StoredItem
+	p, err := h.read(ctx, repo, func(m *repository.Machine) error {
+		info, _, err := m.Repo(nocopy.Bytes(repo))
+		if err != nil {
+			return err
+		}
+		head = info.Head
+		items, err = m.Packets(nocopy.Bytes(repo), from, int(limit), nil)
+		return err
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	size := 0
+	for i := range items {
+		if size += int(items[i].Ref.Length); size > h.cfg.ReplyBytes && len(packets) > 0 {
+			break
+		}
+		b, err := payload(p, items[i].Ref)
+		if err != nil {
+			return nil, 0, err
+		}
+		if b != nil {
+			packets = append(packets, StoredPacket{Seq: items[i].Seq, AcceptedMs: items[i].AcceptedMs, Packet: b})
+		}
+	}
+	return packets, head, nil
+}

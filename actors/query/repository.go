@@ -1,0 +1,163 @@
+package query
+
+import (
+	"context"
+	"runtime"
+	"time"
+
+	"github.com/waystation/waystation/actors/diagnosis"
+	"github.com/waystation/waystation/actors/internal/nocopy"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+const (
+	// groupsPerView and recordsPerView bound what is read while the partition is locked.
+	groupsPerView  = 32
+	recordsPerView = 1024
+	// countFor bounds the time that one call spends counting. Numbers that are incomplete by then are marked as capped.
+	countFor = 3 * time.Second
+)
+
+// GroupCursor is where a group stands in a repository.
+type GroupCursor struct {
+	Group         string
+	Cursors       [repository.Ranks]repository.Seq
+	LeasedUntilMs int64 // wall clock; 0: no lease
+	Attempts      uint32
+	Token         repository.Token
+	ReadyMs       int64          // log time; 0: now, or nothing waits
+	Waiting       uint64         // at least so many if WaitingCapped
+	Worker        string         // that has the lease
+	Rate          float64        // packets a second that it gets at most; 0: as many as it takes
+	BlockedBy     repository.Seq // the dead letter that holds the lane; 0: none
+	DeadLetters   uint64         // at least so many if DeadCapped
+	LastError     string         // of the packet that is next, or holds the lane
+	Status        diagnosis.Status
+
+	WaitingCapped, DeadCapped bool
+}
+
+// RepositoryInfo describes a repository.
+type RepositoryInfo struct {
+	repository.RepoInfo
+	Partition repository.PartitionID
+	Groups    []GroupCursor
+	// Parked says that the repository's actor kept failing and is stopped, where
+	// another node told so; of this node's the Relay knows.
+	Parked bool
+	// Full says that the backlog is as large as it may be: packets are refused.
+	Full bool
+}
+
+// Repository describes a repository, and says for each group why its packets move or wait. It blocks for a quorum round,
+// and for DeliveryConfig.Workers if packets are leased or could be.
+func (h *Handler) Repository(ctx context.Context, repo string) (*RepositoryInfo, error) {
+	info := &RepositoryInfo{}
+	var lanes []diagnosis.Facts
+	read := 0
+	step := func(m *repository.Machine) error {
+		if read == 0 {
+			for _, g := range m.Groups() {
+				lanes = append(lanes, diagnosis.Facts{Repo: repo, Group: g, NowMs: max(h.cfg.NowMs(), m.LogTime())})
+			}
+		}
+		err := info.readHead(m, repo) // each time, so that no cursor is beyond the head
+		for end := min(read+groupsPerView, len(lanes)); err == nil && read < end; read++ {
+			f := &lanes[read]
+			f.Lane, err = m.LaneDetail(f.Group.ID, nocopy.Bytes(repo), f.NowMs)
+		}
+		return err
+	}
+	p, err := h.read(ctx, repo, step)
+	for err == nil && read < len(lanes) {
+		err = viewAgain(ctx, p, step)
+	}
+	if err != nil {
+		return nil, err
+	}
+	info.Partition = p.ID()
+	for i := range lanes { // before counting, which a lease may not outlast
+		info.Groups = append(info.Groups, h.cursor(&lanes[i]))
+	}
+	h.delivery.DescribeWorkers(ctx, lanes)
+	if err := h.count(ctx, p, lanes); err != nil {
+		return nil, err
+	}
+	info.diagnose(lanes, p.Parked(repo))
+	return info, nil
+}
+
+// viewAgain lets those who wait for the partition go first.
+func viewAgain(ctx context.Context, p Partition, f func(*repository.Machine) error) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	runtime.Gosched()
+	return refuse.OrInternal(p.View(f))
+}
+
+func (info *RepositoryInfo) readHead(m *repository.Machine, repo string) error {
+	head, ok, err := m.Repo(nocopy.Bytes(repo))
+	if err != nil {
+		return err
+	}
+	if !ok {
+		return &refuse.Refusal{Code: refuse.CodeNotFound, Field: "repo_id", Message: "nothing was ever accepted for this repository; " +
+			"compare the name with the sender's receipt: case, slashes and a .git ending count"}
+	}
+	// The limit in bytes is hardly ever reached exactly: the backlog is full once an average packet does not fit.
+	cfg, average := m.Config(), head.BacklogBytes/max(head.Backlog, 1)
+	info.RepoInfo, info.Full = head, head.Backlog >= cfg.BacklogPackets || head.BacklogBytes+average > cfg.BacklogBytes
+	return nil
+}
+
+// count completes the lanes' counts. They take turns, so that a long one does not use up the time of the others.
+func (h *Handler) count(ctx context.Context, p Partition, lanes []diagnosis.Facts) error {
+	for more, end := true, h.cfg.Mono()+countFor; more && h.cfg.Mono() < end; {
+		more = false
+		for i := range lanes {
+			c := &lanes[i].Lane.Count
+			if c.Done() {
+				continue
+			}
+			more = true
+			if err := viewAgain(ctx, p, func(m *repository.Machine) error { return m.Count(c, recordsPerView) }); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// diagnose adds the counts and the status to each group.
+func (info *RepositoryInfo) diagnose(lanes []diagnosis.Facts, stopped bool) {
+	slowest, most := "", uint64(0)
+	for i := range lanes {
+		if f := &lanes[i]; f.Lane.Count.Waiting > most {
+			slowest, most = f.Group.Name, f.Lane.Count.Waiting
+		}
+	}
+	for i := range lanes {
+		f, c := &lanes[i], &info.Groups[i]
+		f.Stopped, f.Full, f.Slowest = stopped, info.Full, slowest
+		n := &f.Lane.Count
+		c.Waiting, c.WaitingCapped, c.DeadLetters, c.DeadCapped = n.Waiting, !n.WaitingDone(), n.Dead, !n.DeadDone()
+		c.Status = diagnosis.Of(f)
+	}
+}
+
+// cursor is where a lane stands. It adds to f what only the leader knows of the lease.
+func (h *Handler) cursor(f *diagnosis.Facts) GroupCursor {
+	lane := &f.Lane
+	c := GroupCursor{
+		Group: f.Group.Name, Cursors: lane.Cursors, Attempts: lane.Next.Attempts, Token: lane.Token,
+		BlockedBy: lane.Blocked, LastError: lane.Next.Failure.Error,
+	}
+	if lane.ReadyMs > f.NowMs { // the log's time stands still while nothing happens
+		c.ReadyMs = lane.ReadyMs
+	}
+	c.Rate = h.delivery.DescribeLease(f)
+	c.LeasedUntilMs, c.Worker = f.LeasedUntilMs, lane.Holder.Name
+	return c
+}
