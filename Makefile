@@ -14,7 +14,7 @@ CONCURRENT := ./actors/... ./cluster/... ./storage/... ./client/... ./node/... .
 # detector. With Go 1.26 a bubble's timers share one context of the detector, and two of them that fire on two
 # threads at once end the process in its midst (runtime.(*timer).unlockAndRun). It goes by what happened before
 # what, and finds as much on one.
-BUBBLES := ./actors ./client ./loadtest/drive
+BUBBLES := ./actors ./actors/delivery ./client ./loadtest/drive
 
 # Whole clusters that live through something, and a store's conformance over a disk
 # that crashes: in the plain form they take their time, under the race detector

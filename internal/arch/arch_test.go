@@ -43,6 +43,8 @@ var table = map[string][]string{
 	"internal/planted":   {},
 	"internal/whole":     {},
 	"internal/docs":      {},
+
+	"actors/internal/actorstest": {"actors/refuse", "storage", "messages", "internal/awaiting"},
 }
 
 // exceptions are single files with one more import, each with its reason.
