@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/messages/codec"
 )
 
@@ -90,7 +90,7 @@ func (a *answers) full(n int64) error {
 	if last := a.collected.Load(); now-last > int64(collectEvery) && a.collected.CompareAndSwap(last, now) {
 		go runtime.GC()
 	}
-	return a.overloads.refuse(actors.ReasonAnswerMemory, "clients that wait for packets or results", a.budget, n)
+	return a.overloads.refuse(refuse.ReasonAnswerMemory, "clients that wait for packets or results", a.budget, n)
 }
 
 // heldAnswer lives as long as somebody may still give its room back: a connection that breaks forgets to.

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/messages/codec"
 )
 
@@ -35,7 +35,7 @@ func TestAnswersAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 		begin, refused := time.Now(), (*callError)(nil)
-		if _, err := read(size); !errors.As(err, &refused) || refused.Code != actors.CodeResourceExhausted || refused.RetryAfter <= 0 {
+		if _, err := read(size); !errors.As(err, &refused) || refused.Code != refuse.CodeResourceExhausted || refused.RetryAfter <= 0 {
 			t.Errorf("one too many: %v", err)
 		}
 		if took := time.Since(begin); took < answerWait || took > 2*answerWait {

@@ -83,7 +83,7 @@ type Calls struct {
 	claims    contested
 	overloads overloadCounter
 
-	// Memory that workers' streams use again: of *[]actors.Delivery, and of the messages that these
+	// Memory that workers' streams use again: of *[]delivery.Delivery, and of the messages that these
 	// make, *[]byte.
 	taken, messages sync.Pool
 }

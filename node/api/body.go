@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 // How slowly a body may arrive, so that neither a client that stops nor one that trickles holds memory: with pauses of
@@ -73,7 +73,7 @@ func (h *HTTP) readBody(w http.ResponseWriter, r *http.Request, limit int64, fie
 		size = limit
 	}
 	if !h.bodies.take(size) {
-		return nil, nil, h.calls.overloads.refuse(actors.ReasonHTTPMemory, "HTTP request bodies", h.bodies, size)
+		return nil, nil, h.calls.overloads.refuse(refuse.ReasonHTTPMemory, "HTTP request bodies", h.bodies, size)
 	}
 	body, err = h.readPaced(w, r, limit)
 	if int64(len(body)) > limit {
@@ -120,7 +120,7 @@ func bodyError(err error, field string, limit int64) error {
 }
 
 func late(message string) error {
-	return &callError{Code: actors.CodeUnavailable, Message: message, HTTP: http.StatusRequestTimeout}
+	return &callError{Code: refuse.CodeUnavailable, Message: message, HTTP: http.StatusRequestTimeout}
 }
 
 // readPaced reads the body under the deadlines above. Once all of it is there it

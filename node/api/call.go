@@ -9,7 +9,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
@@ -28,7 +30,7 @@ const (
 
 // result answers a GetResult.
 func (c *Calls) result(ctx context.Context, q *waystationv1.GetResultRequest) (*waystationv1.GetResultResponse, error) {
-	x, err := c.await(ctx, actors.ResultQuery{
+	x, err := c.await(ctx, query.ResultQuery{
 		Repo: q.GetRepoId(), Group: q.GetGroup(),
 		Seq: repository.Seq(q.GetSequence()), ID: q.GetPacketId(), OrNumber: q.GetOrSequence(),
 		WaitMs: q.GetWaitMs(), Empty: q.GetEmpty(),
@@ -40,7 +42,7 @@ func (c *Calls) result(ctx context.Context, q *waystationv1.GetResultRequest) (*
 }
 
 // await asks for a result. A drain ends its waiting: the caller goes on elsewhere.
-func (c *Calls) await(ctx context.Context, q actors.ResultQuery) (*waystationv1.PacketResult, error) {
+func (c *Calls) await(ctx context.Context, q query.ResultQuery) (*waystationv1.PacketResult, error) {
 	waiting, done := c.untilDrain(ctx)
 	defer done()
 	x, err := c.delivery.Result(waiting, q)
@@ -120,7 +122,7 @@ func (c *Calls) callFrame(ctx context.Context, frame []byte, group string, waitM
 		return nil, err
 	}
 	left := max(wait-time.Since(begun), time.Millisecond)
-	x, err := c.await(ctx, actors.ResultQuery{
+	x, err := c.await(ctx, query.ResultQuery{
 		Repo: receipt.GetRepoId(), Group: group, Seq: repository.Seq(receipt.GetSequence()), WaitMs: uint32(max(left.Milliseconds(), 1)), Empty: true,
 	})
 	if err != nil {
@@ -132,7 +134,7 @@ func (c *Calls) callFrame(ctx context.Context, frame []byte, group string, waitM
 // meetGroup waits for a group that is not there yet. Nothing is published for one that
 // does not come: a packet that nobody asks for would wait for its retention's end.
 func (c *Calls) meetGroup(ctx context.Context, name string, patience time.Duration) error {
-	if err := actors.CheckGroup(name); err != nil {
+	if err := delivery.CheckGroup(name); err != nil {
 		return err
 	}
 	for begun := time.Now(); ; {
@@ -171,7 +173,7 @@ func (c *Calls) publishSurely(ctx context.Context, frame []byte, until time.Time
 		if x.err == nil {
 			return x.receipt, nil
 		}
-		again := x.err.Code == actors.CodeUnavailable || x.err.Code == actors.CodeUnknown
+		again := x.err.Code == refuse.CodeUnavailable || x.err.Code == refuse.CodeUnknown
 		pause := max(x.err.RetryAfter, pauseCall)
 		if !again || time.Until(until) <= pause {
 			return nil, x.err

@@ -11,7 +11,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -19,19 +20,19 @@ import (
 func TestCallOverHTTP(t *testing.T) {
 	for _, x := range []struct {
 		name   string
-		result *actors.PacketResult
+		result *query.PacketResult
 		status int
 		want   map[string]any
 	}{
 		{
-			"done", &actors.PacketResult{State: actors.ResultDone, Kept: true, Result: []byte("hi"), ExpiresMs: accepted}, 200,
+			"done", &query.PacketResult{State: query.ResultDone, Kept: true, Result: []byte("hi"), ExpiresMs: accepted}, 200,
 			map[string]any{"state": "done", "pending": false, "result": "aGk=", "expires_at": "2026-09-21T14:13:20Z"},
 		},
-		{"done and empty", &actors.PacketResult{State: actors.ResultDone, Kept: true}, 200, map[string]any{"state": "done", "result": ""}},
-		{"done without one", &actors.PacketResult{State: actors.ResultDone}, 200, map[string]any{"state": "done", "result": nil}},
-		{"pending", &actors.PacketResult{State: actors.ResultPending}, 202, map[string]any{"state": "pending", "pending": true}},
+		{"done and empty", &query.PacketResult{State: query.ResultDone, Kept: true}, 200, map[string]any{"state": "done", "result": ""}},
+		{"done without one", &query.PacketResult{State: query.ResultDone}, 200, map[string]any{"state": "done", "result": nil}},
+		{"pending", &query.PacketResult{State: query.ResultPending}, 202, map[string]any{"state": "pending", "pending": true}},
 		{
-			"dead", &actors.PacketResult{State: actors.ResultDead, Reason: "rejected", Attempts: 2, LastError: "no"}, 200,
+			"dead", &query.PacketResult{State: query.ResultDead, Reason: "rejected", Attempts: 2, LastError: "no"}, 200,
 			map[string]any{"state": "dead", "reason": "rejected", "attempts": 2.0, "last_error": "no"},
 		},
 	} {
@@ -72,7 +73,7 @@ func TestCallOverHTTP(t *testing.T) {
 // A packet without an id gets one, and the paths and parameters say what they mean.
 func TestCallNamesItsPacket(t *testing.T) {
 	f := newFixture(t)
-	f.delivery.result = &actors.PacketResult{State: actors.ResultDone, Kept: true, Result: []byte("x")}
+	f.delivery.result = &query.PacketResult{State: query.ResultDone, Kept: true, Result: []byte("x")}
 	for range 2 {
 		if status, _, body := f.do(t, "POST", "/v1/repos/call/call?group=ci", `{"content":"aGk="}`, "Content-Type", "application/json"); status != 200 {
 			t.Fatalf("%d %s", status, body)
@@ -81,7 +82,7 @@ func TestCallNamesItsPacket(t *testing.T) {
 	if a, b := f.relay.taken[0], f.relay.taken[1]; len(a.PacketID) < 16 || a.PacketID == b.PacketID || a.RepoID != "call" {
 		t.Errorf("published %+v and %+v", a, b)
 	}
-	for path, want := range map[string]actors.ResultQuery{
+	for path, want := range map[string]query.ResultQuery{
 		"/v1/repos/acme/api/results/push-1?group=ci":          {Repo: "acme/api", Group: "ci", ID: "push-1"},
 		"/v1/repos/acme/api/results/a%2Fb?group=ci&wait_ms=5": {Repo: "acme/api", Group: "ci", ID: "a/b", WaitMs: 5},
 		"/v1/repos/acme/results/results/77?group=ci":          {Repo: "acme/results", Group: "ci", ID: "77", OrNumber: true},
@@ -126,16 +127,16 @@ func TestCallNamesItsPacket(t *testing.T) {
 // may wait, and one that is refused for load or for good is not.
 func TestCallSendsAgain(t *testing.T) {
 	f, _, c := grpcFixture(t)
-	f.delivery.result = &actors.PacketResult{State: actors.ResultDone, Kept: true, Result: []byte("x")}
+	f.delivery.result = &query.PacketResult{State: query.ResultDone, Kept: true, Result: []byte("x")}
 	req := func(waitMs uint32) *waystationv1.CallRequest {
 		return &waystationv1.CallRequest{Packet: &waystationv1.CodePacket{RepoId: "a", PacketId: "p"}, Group: "ci", WaitMs: waitMs}
 	}
-	setRefusal := func(r *actors.Refusal) {
+	setRefusal := func(r *refuse.Refusal) {
 		f.relay.mu.Lock()
 		defer f.relay.mu.Unlock()
 		f.relay.refuse = r
 	}
-	setRefusal(&actors.Refusal{Code: actors.CodeUnknown, RetryAfter: time.Millisecond})
+	setRefusal(&refuse.Refusal{Code: refuse.CodeUnknown, RetryAfter: time.Millisecond})
 	var work sync.WaitGroup
 	work.Go(func() {
 		await(t, "several tries", func() bool { return f.relay.count() >= 3 })
@@ -150,16 +151,16 @@ func TestCallSendsAgain(t *testing.T) {
 		code string
 		want codes.Code
 	}{
-		{actors.CodeResourceExhausted, codes.ResourceExhausted},
-		{actors.CodeInvalidArgument, codes.InvalidArgument},
+		{refuse.CodeResourceExhausted, codes.ResourceExhausted},
+		{refuse.CodeInvalidArgument, codes.InvalidArgument},
 	} {
-		setRefusal(&actors.Refusal{Code: x.code, RetryAfter: time.Millisecond})
+		setRefusal(&refuse.Refusal{Code: x.code, RetryAfter: time.Millisecond})
 		before := f.relay.count()
 		if _, err := c.Call(t.Context(), req(60_000)); status.Code(err) != x.want || f.relay.count() != before+1 {
 			t.Errorf("%s: %v, %d tries", x.code, err, f.relay.count()-before)
 		}
 	}
-	setRefusal(&actors.Refusal{Code: actors.CodeUnavailable, RetryAfter: time.Millisecond})
+	setRefusal(&refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Millisecond})
 	if _, err := c.Call(t.Context(), req(30)); status.Code(err) != codes.Unavailable && status.Code(err) != codes.Unknown {
 		t.Errorf("a call whose time is over: %v", err)
 	}

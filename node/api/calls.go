@@ -6,26 +6,26 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/messages/codec"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Session is a worker's connection. *actors.Session is one.
+// Session is a worker's connection. *delivery.Connection is one.
 type Session interface {
 	Ready() <-chan struct{}
 	Done() <-chan struct{}
 	Err() error
-	Take(limit int, dst []actors.Delivery) []actors.Delivery
+	Take(limit int, dst []delivery.Delivery) []delivery.Delivery
 	Held() int
 	// Pending says whether more may come at once. It does not block.
 	Pending() bool
 	SetCredit(n uint32)
-	Settle(list []actors.Settlement, done func([]actors.SettlementOutcome))
-	Renew(list []actors.LeaseRef, done func([]actors.RenewOutcome))
+	Settle(list []delivery.Settlement, done func([]delivery.SettleReply))
+	Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply))
 	// Return gives leases back, uncharged, of which the worker has begun nothing.
-	Return(list []actors.LeaseRef)
+	Return(list []delivery.LeaseRef)
 	// Returnable says whether all nodes understand that.
 	Returnable() bool
 	Drain()
@@ -33,13 +33,13 @@ type Session interface {
 	Close()
 }
 
-// Delivery hands packets out. actors.DeliveryService is one, with its sessions
+// Delivery hands packets out. delivery.Service is one, with its sessions
 // behind an interface.
 type Delivery interface {
-	Open(ctx context.Context, cfg actors.SessionConfig) (Session, error)
-	Pull(ctx context.Context, cfg actors.PullConfig) ([]actors.Delivery, error)
-	Settle(ctx context.Context, group string, list []actors.Settlement) ([]actors.SettlementOutcome, error)
-	Renew(ctx context.Context, group string, list []actors.LeaseRef) ([]actors.RenewOutcome, error)
+	Open(ctx context.Context, cfg delivery.SessionConfig) (Session, error)
+	Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.Delivery, error)
+	Settle(ctx context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error)
+	Renew(ctx context.Context, group string, list []delivery.LeaseRef) ([]delivery.RenewReply, error)
 	Reads
 }
 
@@ -53,7 +53,7 @@ func (c *Calls) pull(ctx context.Context, q *waystationv1.PullRequest) (*codec.R
 	}
 	waiting, done := c.untilDrain(ctx)
 	defer done()
-	list, err := c.delivery.Pull(waiting, actors.PullConfig{
+	list, err := c.delivery.Pull(waiting, delivery.PullConfig{
 		Group: q.GetGroup(), Max: q.GetMax(), WaitMs: q.GetWaitMs(), LeaseMs: q.GetLeaseMs(), Worker: q.GetWorker(), Variant: q.GetVariant(),
 	})
 	if err != nil {

@@ -6,7 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 // Clients that send no WorkOpen.name may use one string in several processes, as they do for a name. Each stream then ends the
@@ -34,8 +35,8 @@ type claim struct {
 
 // ended notes why a stream under a worker ended.
 func (c *contested) ended(w workerName, why error, now time.Time) {
-	var r *actors.Refusal
-	if w.worker == "" || !errors.As(why, &r) || r.Code != actors.CodeUnavailable || r.Field != "worker" {
+	var r *refuse.Refusal
+	if w.worker == "" || !errors.As(why, &r) || r.Code != refuse.CodeUnavailable || r.Field != "worker" {
 		return
 	}
 	c.mu.Lock()
@@ -55,7 +56,7 @@ func (c *contested) ended(w workerName, why error, now time.Time) {
 }
 
 // name gives a stream that says no name a worker of its own if others claim to be the same.
-func (c *contested) name(cfg *actors.SessionConfig, now time.Time) {
+func (c *contested) name(cfg *delivery.SessionConfig, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	x := c.workers[workerName{cfg.Group, cfg.Worker}]

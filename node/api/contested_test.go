@@ -5,13 +5,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 func TestContestedWorkers(t *testing.T) {
 	const s, h = time.Second, time.Hour
 	type times = []time.Duration
-	taken := &actors.Refusal{Code: actors.CodeUnavailable, Field: "worker"}
+	taken := &refuse.Refusal{Code: refuse.CodeUnavailable, Field: "worker"}
 	for what, x := range map[string]struct {
 		group, worker, name string
 		why                 error
@@ -28,17 +29,17 @@ func TestContestedWorkers(t *testing.T) {
 		"in another group":    {"other", "w", "", taken, times{0, s}, times{s}, false},
 		"without a worker":    {"g", "", "", taken, times{0, s}, times{s}, false},
 		"ended by its client": {"g", "w", "", nil, times{0, s}, times{s}, false},
-		"another field":       {"g", "w", "", &actors.Refusal{Code: actors.CodeUnavailable}, times{0, s}, times{s}, false},
-		"another code":        {"g", "w", "", &actors.Refusal{Code: actors.CodeNotFound, Field: "worker"}, times{0, s}, times{s}, false},
+		"another field":       {"g", "w", "", &refuse.Refusal{Code: refuse.CodeUnavailable}, times{0, s}, times{s}, false},
+		"another code":        {"g", "w", "", &refuse.Refusal{Code: refuse.CodeNotFound, Field: "worker"}, times{0, s}, times{s}, false},
 	} {
 		var c contested
-		var cfg actors.SessionConfig
+		var cfg delivery.SessionConfig
 		begin := time.Now()
 		for _, at := range x.ended {
 			c.ended(workerName{"g", x.worker}, x.why, begin.Add(at))
 		}
 		for _, at := range x.opened {
-			cfg = actors.SessionConfig{Group: x.group, Worker: x.worker, Name: x.name, Self: &actors.WorkerSelf{}}
+			cfg = delivery.SessionConfig{Group: x.group, Worker: x.worker, Name: x.name, Self: &delivery.WorkerDescription{}}
 			c.name(&cfg, begin.Add(at))
 		}
 		if cfg.Anonymous != x.own || (cfg.Worker != x.worker) != x.own || (cfg.Name == "w") != x.own || (cfg.Self.Name == "w") != x.own {

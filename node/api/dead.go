@@ -10,13 +10,13 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 func (c *Calls) deadLetters(ctx context.Context, q *waystationv1.ListDeadLettersRequest) (*waystationv1.ListDeadLettersResponse, error) {
-	list, next, err := c.delivery.DeadLetters(ctx, actors.DeadQuery{
+	list, next, err := c.delivery.DeadLetters(ctx, query.DeadLetterQuery{
 		Group: q.GetGroup(), Repo: q.GetRepoId(), Reason: q.GetReason(), Limit: q.GetLimit(), Cursor: q.GetCursor(),
 		SinceMs: stampMs(q.GetSince()), UntilMs: stampMs(q.GetUntil()), Packets: q.GetPackets(),
 	})
@@ -89,10 +89,10 @@ func deadOrder(action repository.DeadAction, q interface {
 	GetSince() *timestamppb.Timestamp
 	GetUntil() *timestamppb.Timestamp
 }, now int64,
-) actors.DeadOrder {
-	o := actors.DeadOrder{
+) query.DeadLetterCommand {
+	o := query.DeadLetterCommand{
 		Action: action, Seq: repository.Seq(q.GetSequence()),
-		DeadQuery: actors.DeadQuery{
+		DeadLetterQuery: query.DeadLetterQuery{
 			Group: q.GetGroup(), Repo: q.GetRepoId(), Reason: q.GetReason(), Cursor: q.GetCursor(),
 			SinceMs: stampMs(q.GetSince()), UntilMs: max(now, stampMs(q.GetSince())),
 		},
@@ -118,7 +118,7 @@ const (
 // endDead does all that is ordered, or limit of it if that is not 0, and not more
 // than rate a second if that is not 0. What an error ends half way is told of with a
 // cursor, and whoever goes on there is told of the error.
-func (c *Calls) endDead(ctx context.Context, o actors.DeadOrder, limit, rate uint32) (done actors.DeadDone, err error) {
+func (c *Calls) endDead(ctx context.Context, o query.DeadLetterCommand, limit, rate uint32) (done query.DeadLetterProgress, err error) {
 	if err := c.open(); err != nil {
 		return done, err
 	}

@@ -3,7 +3,7 @@ package api
 import (
 	"sync"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/messages/codec"
 	"github.com/waystation/waystation/messages/wire"
 )
@@ -23,9 +23,9 @@ func memoryOf[T any](pool *sync.Pool) *[]T {
 const asPart = 4 << 10
 
 // headSize is room for a message's deliveries, without the packets that are parts.
-func headSize(list []actors.Delivery) (size int) {
+func headSize(list []delivery.Delivery) (size int) {
 	for i := range list {
-		size += actors.DeliveryHead
+		size += delivery.OverheadBytes
 		if n := len(list[i].Packet); n < asPart {
 			size += n
 		}
@@ -34,7 +34,7 @@ func headSize(list []actors.Delivery) (size int) {
 }
 
 // deliveries is the message that begins with b and goes on with list.
-func deliveries(b []byte, list []actors.Delivery) *codec.Raw {
+func deliveries(b []byte, list []delivery.Delivery) *codec.Raw {
 	var parts [][]byte
 	begin := 0
 	for i := range list {
@@ -61,14 +61,14 @@ const (
 	mostAnswers  = 4096
 )
 
-func deliveriesSize(list []actors.Delivery) (size int) {
+func deliveriesSize(list []delivery.Delivery) (size int) {
 	for i := range list {
-		size += len(list[i].Packet) + actors.DeliveryHead
+		size += len(list[i].Packet) + delivery.OverheadBytes
 	}
 	return size
 }
 
-func deliveryView(d *actors.Delivery) wire.DeliveryView {
+func deliveryView(d *delivery.Delivery) wire.DeliveryView {
 	return wire.DeliveryView{
 		Packet: d.Packet, Sequence: uint64(d.Seq), LeaseToken: uint64(d.Token), Attempt: d.Attempt, LeaseMs: d.LeaseMs,
 		LeaseExpiresMs: d.ExpiresMs, AcceptedMs: d.AcceptedMs, Redelivered: d.Redelivered, RedriveOf: uint64(d.RedriveOf),

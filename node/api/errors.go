@@ -13,12 +13,12 @@ import (
 	"google.golang.org/protobuf/protoadapt"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Codes that only the transports know, beside those of actors.Refusal.
+// Codes that only the transports know, beside those of refuse.Refusal.
 const (
 	codePermissionDenied = "PERMISSION_DENIED"
 	codeUnimplemented    = "UNIMPLEMENTED"
@@ -44,17 +44,17 @@ func (e *callError) Error() string {
 }
 
 func invalid(field, message string) *callError {
-	return &callError{Code: actors.CodeInvalidArgument, Field: field, Message: message}
+	return &callError{Code: refuse.CodeInvalidArgument, Field: field, Message: message}
 }
 
 // tooLarge is INVALID_ARGUMENT and not RESOURCE_EXHAUSTED: waiting does not make
 // it smaller.
 func tooLarge(field, message string) *callError {
-	return &callError{Code: actors.CodeInvalidArgument, Field: field, Message: message, HTTP: http.StatusRequestEntityTooLarge}
+	return &callError{Code: refuse.CodeInvalidArgument, Field: field, Message: message, HTTP: http.StatusRequestEntityTooLarge}
 }
 
 func unavailable(message string, retryAfter time.Duration) *callError {
-	return &callError{Code: actors.CodeUnavailable, Message: message, RetryAfter: retryAfter}
+	return &callError{Code: refuse.CodeUnavailable, Message: message, RetryAfter: retryAfter}
 }
 
 // errDraining is for going on elsewhere at once: what this node led is led there
@@ -72,7 +72,7 @@ const retryUnknown = 100 * time.Millisecond
 func errorOf(err error) *callError {
 	var (
 		call    *callError
-		refusal *actors.Refusal
+		refusal *refuse.Refusal
 		field   *wire.FieldError
 	)
 	switch {
@@ -84,14 +84,14 @@ func errorOf(err error) *callError {
 		return invalid(field.Field, field.Message)
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return &callError{
-			Code: actors.CodeUnknown, RetryAfter: retryUnknown,
+			Code: refuse.CodeUnknown, RetryAfter: retryUnknown,
 			Message: "the call ended before its outcome was known; send again under the same id or position",
 		}
 	}
-	return &callError{Code: actors.CodeInternal, Message: err.Error()}
+	return &callError{Code: refuse.CodeInternal, Message: err.Error()}
 }
 
-func refused(r *actors.Refusal) *callError {
+func refused(r *refuse.Refusal) *callError {
 	return &callError{Code: r.Code, Field: r.Field, Message: r.Message, RetryAfter: r.RetryAfter, Expected: r.Expected, Leader: r.Leader}
 }
 
@@ -99,17 +99,17 @@ func refused(r *actors.Refusal) *callError {
 // and travel as they are in the details.
 func (e *callError) grpcCode() codes.Code {
 	switch e.Code {
-	case actors.CodeInvalidArgument:
+	case refuse.CodeInvalidArgument:
 		return codes.InvalidArgument
-	case actors.CodeNotFound:
+	case refuse.CodeNotFound:
 		return codes.NotFound
-	case actors.CodeResourceExhausted:
+	case refuse.CodeResourceExhausted:
 		return codes.ResourceExhausted
-	case actors.CodeUnavailable:
+	case refuse.CodeUnavailable:
 		return codes.Unavailable
-	case actors.CodeUnknown:
+	case refuse.CodeUnknown:
 		return codes.Unknown
-	case actors.CodeGap, actors.CodeFenced, actors.CodeUnknownProducer, actors.CodeStaleLease:
+	case refuse.CodeGap, refuse.CodeFenced, refuse.CodeUnknownProducer, refuse.CodeStaleLease:
 		return codes.FailedPrecondition
 	case codePermissionDenied:
 		return codes.PermissionDenied
@@ -125,15 +125,15 @@ func (e *callError) httpStatus() int {
 		return e.HTTP
 	}
 	switch e.Code {
-	case actors.CodeInvalidArgument:
+	case refuse.CodeInvalidArgument:
 		return http.StatusBadRequest
-	case actors.CodeNotFound:
+	case refuse.CodeNotFound:
 		return http.StatusNotFound
-	case actors.CodeResourceExhausted:
+	case refuse.CodeResourceExhausted:
 		return http.StatusTooManyRequests
-	case actors.CodeUnavailable, actors.CodeUnknown:
+	case refuse.CodeUnavailable, refuse.CodeUnknown:
 		return http.StatusServiceUnavailable
-	case actors.CodeGap, actors.CodeFenced, actors.CodeUnknownProducer, actors.CodeStaleLease:
+	case refuse.CodeGap, refuse.CodeFenced, refuse.CodeUnknownProducer, refuse.CodeStaleLease:
 		return http.StatusConflict
 	case codePermissionDenied:
 		return http.StatusForbidden

@@ -16,6 +16,9 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/awaiting"
 	"github.com/waystation/waystation/messages/wire"
@@ -27,7 +30,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // decides instead; hold keeps what is offered until release is called.
 type fakeRelay struct {
 	limits wire.Limits
-	refuse *actors.Refusal
+	refuse *refuse.Refusal
 	hold   bool
 	// refusals, if it is not 0, is how many packets are refused before the others are taken.
 	refusals int
@@ -66,7 +69,7 @@ func (r *fakeRelay) give(f *actors.Frame, sink actors.Sink) {
 		results[i] = actors.PublishResult{Index: f.First + uint64(i), Repo: p.Repo, ID: p.ID}
 		if err := p.Validate(&r.limits); err != nil {
 			field := err.(*wire.FieldError) //nolint:errorlint // what Validate returns
-			results[i].Refusal = &actors.Refusal{Code: actors.CodeInvalidArgument, Field: field.Field, Message: field.Message}
+			results[i].Refusal = &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: field.Field, Message: field.Message}
 			continue
 		}
 		if results[i].Refusal = r.refuse; r.refuse != nil {
@@ -139,15 +142,15 @@ func fields(p *wire.Packet) wire.PacketFields {
 
 // fakeDelivery has one packet for whoever asks.
 type fakeDelivery struct {
-	orders     []actors.DeadOrder
+	orders     []query.DeadLetterCommand
 	passed     int64 // log time since accepted, in milliseconds
 	err        error
 	session    *fakeSession
-	lastPull   actors.PullConfig
-	lastSettle []actors.Settlement
-	lastName   actors.PacketName
-	lastResult actors.ResultQuery
-	result     *actors.PacketResult
+	lastPull   delivery.PullConfig
+	lastSettle []delivery.Settlement
+	lastName   query.PacketName
+	lastResult query.ResultQuery
+	result     *query.PacketResult
 	pullWaits  bool
 }
 
@@ -161,39 +164,39 @@ func aPacket() []byte {
 	})
 }
 
-func aDelivery() actors.Delivery {
-	return actors.Delivery{
+func aDelivery() delivery.Delivery {
+	return delivery.Delivery{
 		Repo: "acme/api", Seq: 7, Token: 11, Attempt: 2, LeaseMs: 30_000, ExpiresMs: accepted + 30_000, AcceptedMs: accepted,
 		Redelivered: true, Packet: aPacket(),
 	}
 }
 
-func (d *fakeDelivery) Open(context.Context, actors.SessionConfig) (Session, error) {
+func (d *fakeDelivery) Open(context.Context, delivery.SessionConfig) (Session, error) {
 	if d.err != nil {
 		return nil, d.err
 	}
 	return d.session, nil
 }
 
-func (d *fakeDelivery) Pull(ctx context.Context, cfg actors.PullConfig) ([]actors.Delivery, error) {
+func (d *fakeDelivery) Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.Delivery, error) {
 	d.lastPull = cfg
 	if d.pullWaits {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	return []actors.Delivery{aDelivery()}, d.err
+	return []delivery.Delivery{aDelivery()}, d.err
 }
 
-func (d *fakeDelivery) Settle(_ context.Context, _ string, list []actors.Settlement) ([]actors.SettlementOutcome, error) {
+func (d *fakeDelivery) Settle(_ context.Context, _ string, list []delivery.Settlement) ([]delivery.SettleReply, error) {
 	d.lastSettle = list
 	return settleAll(list), d.err
 }
 
 // settleAll takes the token 11 for the right one.
-func settleAll(list []actors.Settlement) []actors.SettlementOutcome {
-	out := make([]actors.SettlementOutcome, len(list))
+func settleAll(list []delivery.Settlement) []delivery.SettleReply {
+	out := make([]delivery.SettleReply, len(list))
 	for i, s := range list {
-		out[i] = actors.SettlementOutcome{Index: i, Repo: s.Repo, Seq: s.Seq}
+		out[i] = delivery.SettleReply{Index: i, Repo: s.Repo, Seq: s.Seq}
 		if s.Token != 11 {
 			out[i].Refusal = stale
 		}
@@ -201,16 +204,16 @@ func settleAll(list []actors.Settlement) []actors.SettlementOutcome {
 	return out
 }
 
-var stale = &actors.Refusal{Code: actors.CodeStaleLease, Field: "lease_token", Message: "the lease is over"}
+var stale = &refuse.Refusal{Code: refuse.CodeStaleLease, Field: "lease_token", Message: "the lease is over"}
 
-func (d *fakeDelivery) Renew(_ context.Context, _ string, list []actors.LeaseRef) ([]actors.RenewOutcome, error) {
+func (d *fakeDelivery) Renew(_ context.Context, _ string, list []delivery.LeaseRef) ([]delivery.RenewReply, error) {
 	return renewAll(list), d.err
 }
 
-func renewAll(list []actors.LeaseRef) []actors.RenewOutcome {
-	out := make([]actors.RenewOutcome, len(list))
+func renewAll(list []delivery.LeaseRef) []delivery.RenewReply {
+	out := make([]delivery.RenewReply, len(list))
 	for i, l := range list {
-		out[i] = actors.RenewOutcome{Index: i, Repo: l.Repo, Token: l.Token, ExpiresMs: accepted + 60_000}
+		out[i] = delivery.RenewReply{Index: i, Repo: l.Repo, Token: l.Token, ExpiresMs: accepted + 60_000}
 		if l.Token != 11 {
 			out[i].ExpiresMs, out[i].Refusal = 0, stale
 		}
@@ -218,35 +221,35 @@ func renewAll(list []actors.LeaseRef) []actors.RenewOutcome {
 	return out
 }
 
-func (d *fakeDelivery) Lookup(_ context.Context, repo string, name actors.PacketName) (*actors.PacketInfo, error) {
+func (d *fakeDelivery) Lookup(_ context.Context, repo string, name query.PacketName) (*query.PacketInfo, error) {
 	d.lastName = name
-	seq := max(name.Seq, actors.BareNumber(name.ID))
+	seq := max(name.Seq, query.ParseSequence(name.ID))
 	if d.err != nil {
 		return nil, d.err
 	}
-	info := &actors.PacketInfo{Seq: seq, Groups: []actors.PacketState{{Group: "ci", State: "dead", Attempts: 5, Reason: "attempts", LastError: "exit 1"}}}
+	info := &query.PacketInfo{Seq: seq, Groups: []query.PacketState{{Group: "ci", State: "dead", Attempts: 5, Reason: "attempts", LastError: "exit 1"}}}
 	if repo != "gone" {
-		info.Stored = &actors.StoredPacket{Seq: seq, AcceptedMs: accepted, Packet: aPacket()}
+		info.Stored = &query.StoredPacket{Seq: seq, AcceptedMs: accepted, Packet: aPacket()}
 	}
 	return info, nil
 }
 
-func (d *fakeDelivery) ReadPackets(_ context.Context, _ string, from repository.Seq, limit uint32) ([]actors.StoredPacket, repository.Seq, error) {
+func (d *fakeDelivery) ReadPackets(_ context.Context, _ string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error) {
 	if limit > 1000 {
-		return nil, 0, &actors.Refusal{Code: actors.CodeInvalidArgument, Field: "limit", Message: "must be at most 1,000"}
+		return nil, 0, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "limit", Message: "must be at most 1,000"}
 	}
-	return []actors.StoredPacket{{Seq: max(from, 1), AcceptedMs: accepted, Packet: aPacket()}}, 9, d.err
+	return []query.StoredPacket{{Seq: max(from, 1), AcceptedMs: accepted, Packet: aPacket()}}, 9, d.err
 }
 
 // Result knows what became of a few packets.
-func (d *fakeDelivery) Result(ctx context.Context, q actors.ResultQuery) (*actors.PacketResult, error) {
+func (d *fakeDelivery) Result(ctx context.Context, q query.ResultQuery) (*query.PacketResult, error) {
 	d.lastResult = q
 	if d.pullWaits {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
 	if d.result == nil {
-		return nil, &actors.Refusal{Code: actors.CodeNotFound, Field: "sequence", Message: "no result"}
+		return nil, &refuse.Refusal{Code: refuse.CodeNotFound, Field: "sequence", Message: "no result"}
 	}
 	x := *d.result
 	if x.Seq == 0 {
@@ -255,21 +258,21 @@ func (d *fakeDelivery) Result(ctx context.Context, q actors.ResultQuery) (*actor
 	return &x, d.err
 }
 
-func (d *fakeDelivery) Repository(_ context.Context, repo string) (*actors.RepositoryInfo, error) {
+func (d *fakeDelivery) Repository(_ context.Context, repo string) (*query.RepositoryInfo, error) {
 	if strings.HasPrefix(repo, "absent") {
-		return nil, &actors.Refusal{Code: actors.CodeNotFound, Field: "repo_id", Message: "nothing was ever accepted"}
+		return nil, &refuse.Refusal{Code: refuse.CodeNotFound, Field: "repo_id", Message: "nothing was ever accepted"}
 	}
-	return &actors.RepositoryInfo{
+	return &query.RepositoryInfo{
 		RepoInfo: repository.RepoInfo{Head: 9, Backlog: 4, BacklogBytes: 400}, Partition: 3,
-		Groups: []actors.GroupCursor{
+		Groups: []query.GroupCursor{
 			{Group: "ci", Cursors: [repository.Ranks]repository.Seq{1, 2, 3}, LeasedUntilMs: accepted + 30_000, Attempts: 2, Token: 11, Waiting: 6},
 			{Group: "idle"},
 		},
 	}, d.err
 }
 
-func (d *fakeDelivery) DeadLetters(_ context.Context, q actors.DeadQuery) ([]actors.DeadLetter, string, error) {
-	return []actors.DeadLetter{{PacketID: "p1", DeadLetter: repository.DeadLetter{
+func (d *fakeDelivery) DeadLetters(_ context.Context, q query.DeadLetterQuery) ([]query.DeadLetter, string, error) {
+	return []query.DeadLetter{{PacketID: "p1", DeadLetter: repository.DeadLetter{
 		Repo: "acme/api", Seq: 7, Reason: repository.ReasonAttempts, Attempts: 5, AtMs: accepted, RedriveOf: 3,
 		Failures: []repository.Failure{{AtMs: accepted - 1000, Silent: true, Error: "lease expired"}, {AtMs: accepted, Error: "exit 1"}},
 	}}}, "next:" + q.Cursor + q.Repo + q.Reason, d.err
@@ -279,7 +282,7 @@ func (d *fakeDelivery) DeadLetters(_ context.Context, q actors.DeadQuery) ([]act
 func (d *fakeDelivery) LogTimeMs() int64 { return accepted + d.passed }
 
 // EndDead does to five dead letters what is ordered, at most two of them at a time.
-func (d *fakeDelivery) EndDead(_ context.Context, o actors.DeadOrder) (done actors.DeadDone, err error) {
+func (d *fakeDelivery) EndDead(_ context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	d.orders = append(d.orders, o)
 	if d.err != nil {
 		return done, d.err

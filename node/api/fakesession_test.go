@@ -9,7 +9,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -20,7 +21,7 @@ type fakeSession struct {
 	pending atomic.Bool
 
 	mu       sync.Mutex
-	waiting  []actors.Delivery
+	waiting  []delivery.Delivery
 	credit   uint32
 	held     int
 	drained  bool
@@ -28,7 +29,7 @@ type fakeSession struct {
 	settled  int
 	renewed  int
 	returned []string
-	onSettle func([]actors.Settlement, func([]actors.SettlementOutcome))
+	onSettle func([]delivery.Settlement, func([]delivery.SettleReply))
 	onHeld   func() // before the packets are counted that the worker holds
 }
 
@@ -36,7 +37,7 @@ func newFakeSession() *fakeSession {
 	return &fakeSession{ready: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
-func (s *fakeSession) put(list ...actors.Delivery) {
+func (s *fakeSession) put(list ...delivery.Delivery) {
 	s.mu.Lock()
 	s.waiting = append(s.waiting, list...)
 	s.mu.Unlock()
@@ -46,10 +47,10 @@ func (s *fakeSession) put(list ...actors.Delivery) {
 func (s *fakeSession) Ready() <-chan struct{} { return s.ready }
 func (s *fakeSession) Done() <-chan struct{}  { return s.done }
 func (s *fakeSession) Err() error {
-	return &actors.Refusal{Code: actors.CodeUnavailable, Field: "worker", Message: "taken over"}
+	return &refuse.Refusal{Code: refuse.CodeUnavailable, Field: "worker", Message: "taken over"}
 }
 
-func (s *fakeSession) Take(limit int, dst []actors.Delivery) []actors.Delivery {
+func (s *fakeSession) Take(limit int, dst []delivery.Delivery) []delivery.Delivery {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := min(limit, len(s.waiting))
@@ -79,7 +80,7 @@ func (s *fakeSession) SetCredit(n uint32) {
 	s.credit = n
 }
 
-func (s *fakeSession) Settle(list []actors.Settlement, done func([]actors.SettlementOutcome)) {
+func (s *fakeSession) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 	s.mu.Lock()
 	s.settled += len(list)
 	s.held -= len(list)
@@ -92,14 +93,14 @@ func (s *fakeSession) Settle(list []actors.Settlement, done func([]actors.Settle
 	done(settleAll(list))
 }
 
-func (s *fakeSession) Renew(list []actors.LeaseRef, done func([]actors.RenewOutcome)) {
+func (s *fakeSession) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
 	s.mu.Lock()
 	s.renewed += len(list)
 	s.mu.Unlock()
 	done(renewAll(list))
 }
 
-func (s *fakeSession) Return(list []actors.LeaseRef) {
+func (s *fakeSession) Return(list []delivery.LeaseRef) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.returned = append(s.returned, fmt.Sprint(list, " credit ", s.credit))
@@ -140,7 +141,7 @@ func (fakeCluster) Remove(context.Context, string) error { return nil }
 // CreateGroup has what is given and no defaults.
 func (fakeCluster) CreateGroup(_ context.Context, name string, s *waystationv1.GroupSettings) (*waystationv1.Group, error) {
 	if s.GetOrderPolicy() == "sideways" {
-		return nil, &actors.Refusal{Code: actors.CodeInvalidArgument, Field: "order_policy", Message: "must be skip, block or park"}
+		return nil, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "order_policy", Message: "must be skip, block or park"}
 	}
 	return &waystationv1.Group{Name: name, Version: 1, Settings: s}, nil
 }
@@ -151,7 +152,7 @@ func (fakeCluster) UpdateGroup(_ context.Context, name string, s *waystationv1.G
 
 func (fakeCluster) DeleteGroup(_ context.Context, name string) error {
 	if name != "ci" {
-		return &actors.Refusal{Code: actors.CodeNotFound, Field: "group", Message: "there is no such group"}
+		return &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", Message: "there is no such group"}
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 // FuzzHTTP: whatever request comes, the answer is JSON; what is refused says so as
@@ -102,7 +102,7 @@ func checkAnswer(t *testing.T, r *http.Request, w *httptest.ResponseRecorder) {
 	if err := json.Unmarshal(w.Body.Bytes(), &answer); w.Code >= 300 && (err != nil || answer.Error == nil) {
 		t.Fatalf("%s: %d without an error: %s", at, w.Code, w.Body)
 	}
-	if e := answer.Error; e != nil && (e.Code == "" || e.Message == "" || w.Code == 400 && e.Code == actors.CodeInvalidArgument && e.Field == "") {
+	if e := answer.Error; e != nil && (e.Code == "" || e.Message == "" || w.Code == 400 && e.Code == refuse.CodeInvalidArgument && e.Field == "") {
 		t.Fatalf("%s: %d does not say why: %s", at, w.Code, w.Body)
 	}
 }

@@ -16,7 +16,8 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/messages/codec"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
@@ -135,19 +136,19 @@ func TestInvalidUTF8InEveryCall(t *testing.T) {
 func TestErrorsHaveOneCodeEach(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	for _, x := range []struct {
-		refusal actors.Refusal
+		refusal refuse.Refusal
 		code    codes.Code
 	}{
-		{actors.Refusal{Code: actors.CodeInvalidArgument, Field: "f", Message: "m"}, codes.InvalidArgument},
-		{actors.Refusal{Code: actors.CodeNotFound}, codes.NotFound},
-		{actors.Refusal{Code: actors.CodeResourceExhausted, RetryAfter: time.Second}, codes.ResourceExhausted},
-		{actors.Refusal{Code: actors.CodeUnavailable, RetryAfter: time.Second}, codes.Unavailable},
-		{actors.Refusal{Code: actors.CodeUnknown, RetryAfter: time.Second}, codes.Unknown},
-		{actors.Refusal{Code: actors.CodeGap, Expected: 9}, codes.FailedPrecondition},
-		{actors.Refusal{Code: actors.CodeFenced}, codes.FailedPrecondition},
-		{actors.Refusal{Code: actors.CodeUnknownProducer}, codes.FailedPrecondition},
-		{actors.Refusal{Code: actors.CodeStaleLease}, codes.FailedPrecondition},
-		{actors.Refusal{Code: actors.CodeInternal}, codes.Internal},
+		{refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "f", Message: "m"}, codes.InvalidArgument},
+		{refuse.Refusal{Code: refuse.CodeNotFound}, codes.NotFound},
+		{refuse.Refusal{Code: refuse.CodeResourceExhausted, RetryAfter: time.Second}, codes.ResourceExhausted},
+		{refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Second}, codes.Unavailable},
+		{refuse.Refusal{Code: refuse.CodeUnknown, RetryAfter: time.Second}, codes.Unknown},
+		{refuse.Refusal{Code: refuse.CodeGap, Expected: 9}, codes.FailedPrecondition},
+		{refuse.Refusal{Code: refuse.CodeFenced}, codes.FailedPrecondition},
+		{refuse.Refusal{Code: refuse.CodeUnknownProducer}, codes.FailedPrecondition},
+		{refuse.Refusal{Code: refuse.CodeStaleLease}, codes.FailedPrecondition},
+		{refuse.Refusal{Code: refuse.CodeInternal}, codes.Internal},
 	} {
 		f.relay.refuse = &x.refusal
 		_, err := c.Publish(t.Context(), &waystationv1.PublishRequest{Packet: code("a", nil)})
@@ -172,7 +173,7 @@ func TestCallsOverGRPC(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	ctx := t.Context()
 	pull, err := c.Pull(ctx, &waystationv1.PullRequest{Group: "ci", Max: 3, WaitMs: 4, LeaseMs: 5000, Worker: "w"})
-	want := actors.PullConfig{Group: "ci", Max: 3, WaitMs: 4, LeaseMs: 5000, Worker: "w"}
+	want := delivery.PullConfig{Group: "ci", Max: 3, WaitMs: 4, LeaseMs: 5000, Worker: "w"}
 	if err != nil || len(pull.GetDeliveries()) != 1 || f.delivery.lastPull != want {
 		t.Fatalf("pull: %v, %v, %+v", pull, err, f.delivery.lastPull)
 	}
@@ -187,10 +188,10 @@ func TestCallsOverGRPC(t *testing.T) {
 		{RepoId: "a", Sequence: 1, LeaseToken: 11, Outcome: waystationv1.Outcome_DONE, Result: []byte("r")},
 		{RepoId: "b", Sequence: 2, LeaseToken: 1, Outcome: 77, RetryAfterMs: 5, Uncharged: true},
 	}})
-	if err != nil || settle.GetResults()[0].GetError() != nil || settle.GetResults()[1].GetError().GetCode() != actors.CodeStaleLease {
+	if err != nil || settle.GetResults()[0].GetError() != nil || settle.GetResults()[1].GetError().GetCode() != refuse.CodeStaleLease {
 		t.Errorf("settle: %v, %v", settle, err)
 	}
-	if got := f.delivery.lastSettle; got[0].Outcome != actors.OutcomeDone || string(got[0].Result) != "r" || got[1].Outcome != 0 || got[1].RetryAfterMs != 5 || got[0].Uncharged || !got[1].Uncharged {
+	if got := f.delivery.lastSettle; got[0].Outcome != delivery.OutcomeDone || string(got[0].Result) != "r" || got[1].Outcome != 0 || got[1].RetryAfterMs != 5 || got[0].Uncharged || !got[1].Uncharged {
 		t.Errorf("settlements: %+v", got)
 	}
 	renew, err := c.Renew(ctx, &waystationv1.RenewRequest{Group: "ci", Leases: []*waystationv1.LeaseRef{{RepoId: "a", LeaseToken: 11}, {RepoId: "a", LeaseToken: 1}}})

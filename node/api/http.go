@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/node/webhook"
 )
 
@@ -131,7 +131,7 @@ func (h *HTTP) writeError(w http.ResponseWriter, e *callError) {
 	if e.RetryAfter > 0 {
 		w.Header().Set("Retry-After", e.retryAfter())
 	}
-	if e.Code == actors.CodeInternal {
+	if e.Code == refuse.CodeInternal {
 		h.cfg.Logger.Error("call failed", slog.String("error", e.Error()))
 	}
 	h.write(w, e.httpStatus(), struct {

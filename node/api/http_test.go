@@ -11,7 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 // same compares two JSON texts, and shows both when they differ.
@@ -191,7 +192,7 @@ func TestPaths(t *testing.T) {
 // A number in a path is an id first, and by says which is meant.
 func TestPacketsByIDOrNumber(t *testing.T) {
 	f := newFixture(t)
-	for path, want := range map[string]actors.PacketName{
+	for path, want := range map[string]query.PacketName{
 		"packets/7":             {ID: "7", OrNumber: true},
 		"packets/7?by=sequence": {Seq: 7},
 		"packets/7?by=id":       {ID: "7"},
@@ -257,20 +258,20 @@ func TestRoutesThatAreNone(t *testing.T) {
 func TestErrorsHaveOneStatusEach(t *testing.T) {
 	f := newFixture(t)
 	for _, x := range []struct {
-		refusal    actors.Refusal
+		refusal    refuse.Refusal
 		status     int
 		retryAfter string
 	}{
-		{actors.Refusal{Code: actors.CodeInvalidArgument, Field: "f"}, 400, ""},
-		{actors.Refusal{Code: actors.CodeNotFound}, 404, ""},
-		{actors.Refusal{Code: actors.CodeFenced}, 409, ""},
-		{actors.Refusal{Code: actors.CodeStaleLease}, 409, ""},
-		{actors.Refusal{Code: actors.CodeGap, Expected: 5}, 409, ""},
-		{actors.Refusal{Code: actors.CodeUnknownProducer}, 409, ""},
-		{actors.Refusal{Code: actors.CodeResourceExhausted, RetryAfter: 1200 * time.Millisecond}, 429, "2"},
-		{actors.Refusal{Code: actors.CodeUnavailable, RetryAfter: 100 * time.Millisecond}, 503, "1"},
-		{actors.Refusal{Code: actors.CodeUnknown, RetryAfter: 100 * time.Millisecond}, 503, "1"},
-		{actors.Refusal{Code: actors.CodeInternal}, 500, ""},
+		{refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "f"}, 400, ""},
+		{refuse.Refusal{Code: refuse.CodeNotFound}, 404, ""},
+		{refuse.Refusal{Code: refuse.CodeFenced}, 409, ""},
+		{refuse.Refusal{Code: refuse.CodeStaleLease}, 409, ""},
+		{refuse.Refusal{Code: refuse.CodeGap, Expected: 5}, 409, ""},
+		{refuse.Refusal{Code: refuse.CodeUnknownProducer}, 409, ""},
+		{refuse.Refusal{Code: refuse.CodeResourceExhausted, RetryAfter: 1200 * time.Millisecond}, 429, "2"},
+		{refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: 100 * time.Millisecond}, 503, "1"},
+		{refuse.Refusal{Code: refuse.CodeUnknown, RetryAfter: 100 * time.Millisecond}, 503, "1"},
+		{refuse.Refusal{Code: refuse.CodeInternal}, 500, ""},
 	} {
 		f.relay.refuse = &x.refusal
 		status, header, body := f.do(t, "POST", "/v1/repos/a/packets", "x")

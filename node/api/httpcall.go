@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/query"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
 )
@@ -145,7 +145,7 @@ func (p *params) named() (sequence uint64, id string, or bool, err error) {
 	case "id":
 		return 0, p.packet, false, nil
 	case "":
-		return 0, p.packet, actors.BareNumber(p.packet) != 0, nil
+		return 0, p.packet, query.ParseSequence(p.packet) != 0, nil
 	case "sequence":
 		if sequence, err = strconv.ParseUint(p.packet, 10, 64); err == nil && sequence > 0 {
 			return sequence, "", false, nil

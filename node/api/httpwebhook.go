@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/webhook"
 )
@@ -62,7 +62,7 @@ func (h *HTTP) webhook(w http.ResponseWriter, r *http.Request, p params) error {
 func probed(get handler) handler {
 	return func(w http.ResponseWriter, r *http.Request, p params) error {
 		err := get(w, r, p)
-		if err != nil && r.Method == http.MethodHead && errorOf(err).Code == actors.CodeNotFound {
+		if err != nil && r.Method == http.MethodHead && errorOf(err).Code == refuse.CodeNotFound {
 			w.WriteHeader(http.StatusOK)
 			return nil
 		}
@@ -168,7 +168,7 @@ func later(err error) (wait time.Duration, again bool) {
 		return 0, false
 	}
 	switch e.Code {
-	case actors.CodeResourceExhausted, actors.CodeUnavailable, actors.CodeUnknown:
+	case refuse.CodeResourceExhausted, refuse.CodeUnavailable, refuse.CodeUnknown:
 		return max(e.RetryAfter, 10*time.Millisecond), true
 	}
 	return 0, false

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -147,13 +147,13 @@ func TestWebhookChallenge(t *testing.T) {
 func TestWebhookIsOfferedAgain(t *testing.T) {
 	f := newFixture(t)
 	f.relay.refusals = 3
-	f.relay.refuse = &actors.Refusal{Code: actors.CodeUnavailable, RetryAfter: time.Millisecond, Message: "no leader"}
+	f.relay.refuse = &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Millisecond, Message: "no leader"}
 	p := post(t, f, "/v1/repos/a/webhook", "x")
 	if string(p.Content) != "x" || f.relay.count() != 4 {
 		t.Errorf("%+v after %d offers", p, f.relay.count())
 	}
 	f.relay.refusals = 0 // for ever
-	f.relay.refuse = &actors.Refusal{Code: actors.CodeResourceExhausted, RetryAfter: time.Minute, Message: "full"}
+	f.relay.refuse = &refuse.Refusal{Code: refuse.CodeResourceExhausted, RetryAfter: time.Minute, Message: "full"}
 	status, header, body := f.do(t, "POST", "/v1/repos/a/webhook", "x")
 	if status != 429 || header.Get("Retry-After") != "60" || f.relay.count() != 5 {
 		t.Errorf("a delay beyond the sender's patience: %d %v %s, %d offers", status, header, body, f.relay.count())
@@ -162,7 +162,7 @@ func TestWebhookIsOfferedAgain(t *testing.T) {
 	if status, _, body := f.do(t, "POST", "/v1/repos/a/webhook", "x"); status != 429 && status != 503 {
 		t.Errorf("trouble that lasts: %d %s", status, body)
 	}
-	f.relay.refuse = &actors.Refusal{Code: actors.CodeInvalidArgument, Field: "repo_id", Message: "no"}
+	f.relay.refuse = &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "repo_id", Message: "no"}
 	before := f.relay.count()
 	if status, _, body := f.do(t, "POST", "/v1/repos/a/webhook", "x"); status != 400 || f.relay.count() != before+1 {
 		t.Errorf("refused for good: %d %s, %d offers", status, body, f.relay.count()-before)
@@ -173,7 +173,7 @@ func TestWebhookIsOfferedAgain(t *testing.T) {
 // The content counts as held until the last offer is answered; a node that drains is not asked again.
 func TestWebhookIsHeldWhileItWaits(t *testing.T) {
 	f := newFixture(t)
-	f.relay.refusals, f.relay.refuse = 3, &actors.Refusal{Code: actors.CodeUnavailable, RetryAfter: time.Millisecond}
+	f.relay.refusals, f.relay.refuse = 3, &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Millisecond}
 	released := make(chan int, 2)
 	packet := wire.PacketFields{RepoID: "a", PacketID: "p", Content: []byte("x")}
 	if _, err := f.http.offerPatiently(t.Context(), packet, func() { released <- f.relay.count() }); err != nil {

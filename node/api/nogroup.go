@@ -4,20 +4,21 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
 )
 
 // NoGroup returns a new refusal for a name that none of the groups has. It suggests the group that was probably meant.
-func NoGroup(name string, groups []string) *actors.Refusal {
+func NoGroup(name string, groups []string) *refuse.Refusal {
 	remedy := "see `group list`"
-	if actors.CheckGroup(name) == nil { // bounds the cost of comparing
+	if delivery.CheckGroup(name) == nil { // bounds the cost of comparing
 		if near := config.Nearest(name, groups); near != "" {
 			remedy = fmt.Sprintf("did you mean %q? See `group list`", near)
 		}
 	}
-	return &actors.Refusal{Code: actors.CodeNotFound, Field: "group", Message: "there is no such group: " + remedy}
+	return &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", Message: "there is no such group: " + remedy}
 }
 
 // GroupNames lists the names of groups.

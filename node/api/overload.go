@@ -3,7 +3,7 @@ package api
 import (
 	"fmt"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 // overloadCounter counts requests that are refused for lack of memory. It may be nil.
@@ -19,5 +19,5 @@ func (count overloadCounter) refuse(reason, purpose string, b *budget, bytes int
 	if count != nil {
 		count(reason, message, 1)
 	}
-	return &callError{Code: actors.CodeResourceExhausted, RetryAfter: b.retry(bytes), Message: message}
+	return &callError{Code: refuse.CodeResourceExhausted, RetryAfter: b.retry(bytes), Message: message}
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 func TestMemoryRefusalsAreCounted(t *testing.T) {
@@ -17,13 +17,13 @@ func TestMemoryRefusalsAreCounted(t *testing.T) {
 	check := func(err error, reason, text string) {
 		t.Helper()
 		e, ok := errors.AsType[*callError](err)
-		if !ok || e.Code != actors.CodeResourceExhausted || e.RetryAfter <= 0 || !strings.Contains(e.Message, text) || counted[reason] != 1 {
+		if !ok || e.Code != refuse.CodeResourceExhausted || e.RetryAfter <= 0 || !strings.Contains(e.Message, text) || counted[reason] != 1 {
 			t.Errorf("%s: %#v, counted %v", reason, err, counted)
 		}
 	}
-	check(c.answers.full(1), actors.ReasonAnswerMemory, "results is full (3 MiB")
+	check(c.answers.full(1), refuse.ReasonAnswerMemory, "results is full (3 MiB")
 	h := &HTTP{calls: c, bodies: newBudget(2 << 20)}
 	h.bodies.take(2 << 20)
 	_, _, err := h.readBody(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader("x")), 10, "content")
-	check(err, actors.ReasonHTTPMemory, "bodies is full (2 MiB")
+	check(err, refuse.ReasonHTTPMemory, "bodies is full (2 MiB")
 }

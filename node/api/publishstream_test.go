@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/messages/codec"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
@@ -358,7 +358,7 @@ func TestPublishStreamTellsRoutes(t *testing.T) {
 	expect("a")
 	r.tell(t, "b")
 	expect("b")
-	f.relay.refuse = &actors.Refusal{Code: actors.CodeUnavailable, RetryAfter: time.Second, Leader: "c:1"}
+	f.relay.refuse = &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Second, Leader: "c:1"}
 	send(t, s, code("a", nil))
 	if resp, err := s.Recv(); err != nil || resp.GetRoutes() != nil || resp.GetResults()[0].GetError().GetLeader() != "c:1" {
 		t.Fatalf("got %v, %v, want a refusal that names the leader", resp, err)

@@ -5,22 +5,23 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/diagnosis"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/codec"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Reads looks at what is there, and ends dead letters. actors.DeliveryService does it.
+// Reads looks at what is there, and ends dead letters. query.Handler does it.
 type Reads interface {
-	Lookup(ctx context.Context, repo string, name actors.PacketName) (*actors.PacketInfo, error)
-	ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]actors.StoredPacket, repository.Seq, error)
-	Repository(ctx context.Context, repo string) (*actors.RepositoryInfo, error)
-	DeadLetters(ctx context.Context, q actors.DeadQuery) ([]actors.DeadLetter, string, error)
-	Result(ctx context.Context, q actors.ResultQuery) (*actors.PacketResult, error)
-	EndDead(ctx context.Context, o actors.DeadOrder) (actors.DeadDone, error)
+	Lookup(ctx context.Context, repo string, name query.PacketName) (*query.PacketInfo, error)
+	ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error)
+	Repository(ctx context.Context, repo string) (*query.RepositoryInfo, error)
+	DeadLetters(ctx context.Context, q query.DeadLetterQuery) ([]query.DeadLetter, string, error)
+	Result(ctx context.Context, q query.ResultQuery) (*query.PacketResult, error)
+	EndDead(ctx context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error)
 	// LogTimeMs is the time that dead letters are dated by, in Unix milliseconds.
 	LogTimeMs() int64
 }
@@ -28,7 +29,7 @@ type Reads interface {
 // lookup answers a LookupPacketResponse, with the packet's bytes as they were sent.
 func (c *Calls) lookup(ctx context.Context, q *waystationv1.LookupPacketRequest) (*codec.Raw, error) {
 	info, err := c.delivery.Lookup(ctx, q.GetRepoId(),
-		actors.PacketName{Seq: repository.Seq(q.GetSequence()), ID: q.GetPacketId(), OrNumber: q.GetOrSequence()})
+		query.PacketName{Seq: repository.Seq(q.GetSequence()), ID: q.GetPacketId(), OrNumber: q.GetOrSequence()})
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +65,7 @@ func (c *Calls) readPackets(ctx context.Context, q *waystationv1.ReadPacketsRequ
 }
 
 // appendStored appends a packet as field 1, which it is in both answers.
-func appendStored(b []byte, p *actors.StoredPacket) []byte {
+func appendStored(b []byte, p *query.StoredPacket) []byte {
 	return wire.AppendStoredPacket(b, &wire.StoredView{
 		Packet: p.Packet, Sequence: uint64(p.Seq), AcceptedMs: p.AcceptedMs,
 	})
@@ -128,7 +129,7 @@ func (c *Calls) unpark(ctx context.Context, q *waystationv1.UnparkRepositoryRequ
 func appendRest(b []byte, rest proto.Message) (*codec.Raw, error) {
 	b, err := proto.MarshalOptions{}.MarshalAppend(b, rest)
 	if err != nil {
-		return nil, &callError{Code: actors.CodeInternal, Message: err.Error()}
+		return nil, &callError{Code: refuse.CodeInternal, Message: err.Error()}
 	}
 	return &codec.Raw{Bytes: b}, nil
 }

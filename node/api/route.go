@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 // params are what the path and the query of a request say.
@@ -51,7 +51,7 @@ func (m methods) allow() string {
 	return strings.Join(names, ", ")
 }
 
-var errNoRoute = &callError{Code: actors.CodeNotFound, Message: "no such route: see docs/http.md, such as POST /v1/repos/{repo}/packets"}
+var errNoRoute = &callError{Code: refuse.CodeNotFound, Message: "no such route: see docs/http.md, such as POST /v1/repos/{repo}/packets"}
 
 // match finds a path's handlers. It works on the escaped path, segment by
 // segment, as http.ServeMux would clean it and redirect: see repoOf.

@@ -24,7 +24,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/messages/codec"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
@@ -79,7 +79,7 @@ func TestScripts(t *testing.T) {
 func runScript(t *testing.T, d *datadriven.TestData, b *scriptBackend, draining bool) (code, body string) {
 	synctest.Test(t, func(t *testing.T) {
 		b.begun, b.flip, b.items = time.Now(), d.HasArg("flip"), d.HasArg("items")
-		b.refusal = &actors.Refusal{Code: actors.CodeFenced, Field: "Field", Message: "Message", Expected: 4, Leader: "Leader"}
+		b.refusal = &refuse.Refusal{Code: refuse.CodeFenced, Field: "Field", Message: "Message", Expected: 4, Leader: "Leader"}
 		drainAt, cancelAt := time.Hour, time.Hour
 		for name, into := range map[string]any{
 			"fail": &b.fail, "hang": &b.hang, "padding": &b.padding, "code": &b.refusal.Code, "retry": &b.refusal.RetryAfter,

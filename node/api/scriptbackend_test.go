@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
@@ -23,7 +26,7 @@ type scriptBackend struct {
 
 	begun   time.Time
 	log     []string
-	refusal *actors.Refusal
+	refusal *refuse.Refusal
 	fail    []int // the calls that are refused, from 1
 	hang    int   // the call that waits for the end of its context
 	flip    bool  // inverts the booleans of answers
@@ -129,20 +132,20 @@ func (b *scriptBackend) Groups() ([]*waystationv1.Group, error) {
 	return filled[[]*waystationv1.Group](context.Background(), b, "Groups")
 }
 
-func (b *scriptBackend) ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]actors.StoredPacket, repository.Seq, error) {
-	x, err := filled[[]actors.StoredPacket](ctx, b, "ReadPackets", repo, from, limit)
+func (b *scriptBackend) ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error) {
+	x, err := filled[[]query.StoredPacket](ctx, b, "ReadPackets", repo, from, limit)
 	return x, 9, err
 }
 
-func (b *scriptBackend) DeadLetters(ctx context.Context, q actors.DeadQuery) ([]actors.DeadLetter, string, error) {
-	x, err := filled[[]actors.DeadLetter](ctx, b, "DeadLetters", q)
+func (b *scriptBackend) DeadLetters(ctx context.Context, q query.DeadLetterQuery) ([]query.DeadLetter, string, error) {
+	x, err := filled[[]query.DeadLetter](ctx, b, "DeadLetters", q)
 	return x, "Next", err
 }
 
 // EndDead has 2,500 dead letters, of which every other one matches. A call that fails has ended one.
-func (b *scriptBackend) EndDead(ctx context.Context, o actors.DeadOrder) (done actors.DeadDone, err error) {
+func (b *scriptBackend) EndDead(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	if err := b.called(ctx, "EndDead", o); err != nil {
-		return actors.DeadDone{Looked: 1, Count: 1}, err
+		return query.DeadLetterProgress{Looked: 1, Count: 1}, err
 	}
 	at, _ := strconv.Atoi(o.Cursor)
 	done.Looked = min(2500-at, int(o.Limit))
@@ -173,28 +176,28 @@ func (b *scriptBackend) Resolve(ctx context.Context, repo string) (string, error
 	return filled[string](ctx, b, "Resolve", repo)
 }
 
-func (b *scriptBackend) Pull(ctx context.Context, cfg actors.PullConfig) ([]actors.Delivery, error) {
-	return filled[[]actors.Delivery](ctx, b, "Pull", cfg)
+func (b *scriptBackend) Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.Delivery, error) {
+	return filled[[]delivery.Delivery](ctx, b, "Pull", cfg)
 }
 
-func (b *scriptBackend) Settle(ctx context.Context, group string, list []actors.Settlement) ([]actors.SettlementOutcome, error) {
-	return filled[[]actors.SettlementOutcome](ctx, b, "Settle", group, list)
+func (b *scriptBackend) Settle(ctx context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error) {
+	return filled[[]delivery.SettleReply](ctx, b, "Settle", group, list)
 }
 
-func (b *scriptBackend) Renew(ctx context.Context, group string, list []actors.LeaseRef) ([]actors.RenewOutcome, error) {
-	return filled[[]actors.RenewOutcome](ctx, b, "Renew", group, list)
+func (b *scriptBackend) Renew(ctx context.Context, group string, list []delivery.LeaseRef) ([]delivery.RenewReply, error) {
+	return filled[[]delivery.RenewReply](ctx, b, "Renew", group, list)
 }
 
-func (b *scriptBackend) Lookup(ctx context.Context, repo string, name actors.PacketName) (*actors.PacketInfo, error) {
-	return filled[*actors.PacketInfo](ctx, b, "Lookup", repo, name)
+func (b *scriptBackend) Lookup(ctx context.Context, repo string, name query.PacketName) (*query.PacketInfo, error) {
+	return filled[*query.PacketInfo](ctx, b, "Lookup", repo, name)
 }
 
-func (b *scriptBackend) Repository(ctx context.Context, repo string) (*actors.RepositoryInfo, error) {
-	return filled[*actors.RepositoryInfo](ctx, b, "Repository", repo)
+func (b *scriptBackend) Repository(ctx context.Context, repo string) (*query.RepositoryInfo, error) {
+	return filled[*query.RepositoryInfo](ctx, b, "Repository", repo)
 }
 
-func (b *scriptBackend) Result(ctx context.Context, q actors.ResultQuery) (*actors.PacketResult, error) {
-	return filled[*actors.PacketResult](ctx, b, "Result", q)
+func (b *scriptBackend) Result(ctx context.Context, q query.ResultQuery) (*query.PacketResult, error) {
+	return filled[*query.PacketResult](ctx, b, "Result", q)
 }
 
 func (b *scriptBackend) OpenProducer(ctx context.Context, producer string) (uint64, error) {

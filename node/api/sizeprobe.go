@@ -6,12 +6,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 const (
 	// stockPacketBytes is the largest packet that a gRPC client with the default limit of 4 MiB receives.
-	stockPacketBytes = 4<<20 - actors.DeliveryHead
+	stockPacketBytes = 4<<20 - delivery.OverheadBytes
 	// longestProbeWait bounds how long a large packet waits for the worker to settle its other packets.
 	longestProbeWait = 30 * time.Second
 	// probeSurvived is how long a stream must outlive a large packet to show that its client received it.
@@ -43,22 +44,22 @@ type sizeProbe struct {
 
 	mu       sync.Mutex
 	state    probeState
-	until    time.Time         // the end of probeWaiting or probeSent
-	withheld []actors.Delivery // large packets, and the packets behind them under the same lease
-	renewing int               // leases whose renewal is not answered
-	settling int               // settlements that are not answered
+	until    time.Time           // the end of probeWaiting or probeSent
+	withheld []delivery.Delivery // large packets, and the packets behind them under the same lease
+	renewing int                 // leases whose renewal is not answered
+	settling int                 // settlements that are not answered
 	timer    *time.Timer
 }
 
-func newSizeProbe(s Session, cfg *actors.SessionConfig, wake func()) *sizeProbe {
+func newSizeProbe(s Session, cfg *delivery.SessionConfig, wake func()) *sizeProbe {
 	return &sizeProbe{
 		Session: s, wake: wake, anonymous: cfg.Worker == "" || cfg.Anonymous,
-		credit: cmp.Or(cfg.Credit, cfg.MaxBatch, actors.DefaultCredit),
+		credit: cmp.Or(cfg.Credit, cfg.MaxBatch, delivery.DefaultCredit),
 	}
 }
 
 // Take implements Session. One goroutine calls it, and only Take changes the state.
-func (p *sizeProbe) Take(limit int, dst []actors.Delivery) []actors.Delivery {
+func (p *sizeProbe) Take(limit int, dst []delivery.Delivery) []delivery.Delivery {
 	from := len(dst)
 	dst = p.Session.Take(limit, dst)
 	if p.state < probeSent {
@@ -83,14 +84,14 @@ func (p *sizeProbe) Take(limit int, dst []actors.Delivery) []actors.Delivery {
 }
 
 // withhold keeps d if it is large or follows a withheld packet, and reports whether it did.
-func (p *sizeProbe) withhold(d actors.Delivery) bool {
+func (p *sizeProbe) withhold(d delivery.Delivery) bool {
 	large := len(d.Packet) > stockPacketBytes
 	if !large && p.state == probeUnused {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !large && !slices.ContainsFunc(p.withheld, func(w actors.Delivery) bool { return leaseOf(&w) == leaseOf(&d) }) {
+	if !large && !slices.ContainsFunc(p.withheld, func(w delivery.Delivery) bool { return leaseOf(&w) == leaseOf(&d) }) {
 		return false
 	}
 	if p.state == probeUnused {
@@ -118,7 +119,7 @@ func (p *sizeProbe) renewIfAlone() {
 		p.mu.Unlock()
 		return
 	}
-	var list []actors.LeaseRef
+	var list []delivery.LeaseRef
 	for i := range p.withheld {
 		if d := &p.withheld[i]; !d.Redelivered && !slices.Contains(list, leaseOf(d)) {
 			list = append(list, leaseOf(d))
@@ -131,13 +132,13 @@ func (p *sizeProbe) renewIfAlone() {
 	}
 }
 
-func (p *sizeProbe) renewed(outcomes []actors.RenewOutcome) {
+func (p *sizeProbe) renewed(outcomes []delivery.RenewReply) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.renewing -= len(outcomes)
 	for _, o := range outcomes {
-		lease := actors.LeaseRef{Repo: o.Repo, Token: o.Token}
-		if o.Refusal != nil && o.Refusal.Code == actors.CodeStaleLease {
+		lease := delivery.LeaseRef{Repo: o.Repo, Token: o.Token}
+		if o.Refusal != nil && o.Refusal.Code == refuse.CodeStaleLease {
 			p.forget(lease)
 		}
 		for i := range p.withheld {
@@ -149,14 +150,14 @@ func (p *sizeProbe) renewed(outcomes []actors.RenewOutcome) {
 }
 
 // renewedPackets returns the withheld packets once all renewals are answered.
-func (p *sizeProbe) renewedPackets() (list []actors.Delivery) {
+func (p *sizeProbe) renewedPackets() (list []delivery.Delivery) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.renewing > 0 {
 		return nil
 	}
 	list, p.withheld, p.state = p.withheld, nil, probeUnused
-	if slices.ContainsFunc(list, func(d actors.Delivery) bool { return len(d.Packet) > stockPacketBytes }) {
+	if slices.ContainsFunc(list, func(d delivery.Delivery) bool { return len(d.Packet) > stockPacketBytes }) {
 		p.state, p.until = probeSent, time.Now().Add(probeSurvived)
 	}
 	return list
@@ -195,19 +196,19 @@ func (p *sizeProbe) SetCredit(n uint32) {
 }
 
 // Settle implements Session. The worker may have a withheld packet from an earlier stream, and a failure ends its lease.
-func (p *sizeProbe) Settle(list []actors.Settlement, done func([]actors.SettlementOutcome)) {
+func (p *sizeProbe) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 	p.mu.Lock()
 	if p.state == probeSent {
 		p.until = time.Time{} // the stream lives
 	}
 	for _, s := range list {
-		p.withheld = slices.DeleteFunc(p.withheld, func(d actors.Delivery) bool {
-			return d.Repo == s.Repo && d.Token == s.Token && (d.Seq == s.Seq || s.Outcome != actors.OutcomeDone)
+		p.withheld = slices.DeleteFunc(p.withheld, func(d delivery.Delivery) bool {
+			return d.Repo == s.Repo && d.Token == s.Token && (d.Seq == s.Seq || s.Outcome != delivery.OutcomeDone)
 		})
 	}
 	p.settling += len(list)
 	p.mu.Unlock()
-	p.Session.Settle(list, func(outcomes []actors.SettlementOutcome) {
+	p.Session.Settle(list, func(outcomes []delivery.SettleReply) {
 		done(outcomes)
 		p.mu.Lock()
 		p.settling -= len(outcomes)
@@ -216,7 +217,7 @@ func (p *sizeProbe) Settle(list []actors.Settlement, done func([]actors.Settleme
 }
 
 // Return implements Session.
-func (p *sizeProbe) Return(list []actors.LeaseRef) {
+func (p *sizeProbe) Return(list []delivery.LeaseRef) {
 	p.mu.Lock()
 	for _, lease := range list {
 		p.forget(lease)
@@ -226,22 +227,22 @@ func (p *sizeProbe) Return(list []actors.LeaseRef) {
 }
 
 // forget drops the withheld packets of a lease that has ended. The caller holds p.mu.
-func (p *sizeProbe) forget(lease actors.LeaseRef) {
-	p.withheld = slices.DeleteFunc(p.withheld, func(d actors.Delivery) bool { return leaseOf(&d) == lease })
+func (p *sizeProbe) forget(lease delivery.LeaseRef) {
+	p.withheld = slices.DeleteFunc(p.withheld, func(d delivery.Delivery) bool { return leaseOf(&d) == lease })
 }
 
 // Close implements Session. Withheld packets go back uncharged, unless the worker can come back for them.
 func (p *sizeProbe) Close() {
 	p.mu.Lock()
-	unsent := actors.Releases(p.withheld)
+	unsent := delivery.ReleaseSettlements(p.withheld)
 	p.mu.Unlock()
 	if p.anonymous && len(unsent) > 0 {
 		p.Drain() // or this session would get them again
-		p.Session.Settle(unsent, func([]actors.SettlementOutcome) {})
+		p.Session.Settle(unsent, func([]delivery.SettleReply) {})
 	}
 	p.Session.Close()
 }
 
-func leaseOf(d *actors.Delivery) actors.LeaseRef {
-	return actors.LeaseRef{Repo: d.Repo, Token: d.Token}
+func leaseOf(d *delivery.Delivery) delivery.LeaseRef {
+	return delivery.LeaseRef{Repo: d.Repo, Token: d.Token}
 }

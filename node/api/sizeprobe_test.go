@@ -8,7 +8,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
 )
@@ -18,8 +19,8 @@ type probedWorker struct {
 	*sizeProbe
 	t       *testing.T
 	session *fakeSession
-	refusal *actors.Refusal // of renewals
-	last    []actors.Delivery
+	refusal *refuse.Refusal // of renewals
+	last    []delivery.Delivery
 }
 
 type renewingSession struct {
@@ -27,10 +28,10 @@ type renewingSession struct {
 	p *probedWorker
 }
 
-func (s renewingSession) Renew(list []actors.LeaseRef, done func([]actors.RenewOutcome)) {
+func (s renewingSession) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
 	for _, l := range list {
 		s.renewed++
-		done([]actors.RenewOutcome{{Repo: l.Repo, Token: l.Token, ExpiresMs: time.Now().UnixMilli() + 10_000, Refusal: s.p.refusal}})
+		done([]delivery.RenewReply{{Repo: l.Repo, Token: l.Token, ExpiresMs: time.Now().UnixMilli() + 10_000, Refusal: s.p.refusal}})
 	}
 }
 
@@ -41,13 +42,13 @@ func (s renewingSession) SetCredit(n uint32) {
 	}
 }
 
-func sizedDelivery(repo string, seq repository.Seq, size int, redelivered bool) actors.Delivery {
-	return actors.Delivery{Repo: repo, Seq: seq, Token: 9, Packet: make([]byte, size), ExpiresMs: time.Now().UnixMilli() + 10_000, Redelivered: redelivered}
+func sizedDelivery(repo string, seq repository.Seq, size int, redelivered bool) delivery.Delivery {
+	return delivery.Delivery{Repo: repo, Seq: seq, Token: 9, Packet: make([]byte, size), ExpiresMs: time.Now().UnixMilli() + 10_000, Redelivered: redelivered}
 }
 
 func newProbed(t *testing.T, worker string, again bool) *probedWorker {
 	p := &probedWorker{t: t, session: newFakeSession()}
-	p.sizeProbe = newSizeProbe(renewingSession{p.session, p}, &actors.SessionConfig{Worker: worker, Credit: 8}, func() {})
+	p.sizeProbe = newSizeProbe(renewingSession{p.session, p}, &delivery.SessionConfig{Worker: worker, Credit: 8}, func() {})
 	p.session.put(sizedDelivery("b", 1, 1, again), sizedDelivery("b", 2, 4<<20, again), sizedDelivery("b", 3, 1, again), sizedDelivery("a", 1, 4<<20-100, again))
 	p.gets("b1 a1 ", 1)
 	return p
@@ -66,8 +67,8 @@ func (p *probedWorker) gets(want string, credit uint32) {
 	}
 }
 
-func (p *probedWorker) settles(repo string, seq repository.Seq, outcome actors.Outcome) {
-	p.Settle([]actors.Settlement{{Repo: repo, Seq: seq, Token: 9, Outcome: outcome}}, func([]actors.SettlementOutcome) {})
+func (p *probedWorker) settles(repo string, seq repository.Seq, outcome delivery.Outcome) {
+	p.Settle([]delivery.Settlement{{Repo: repo, Seq: seq, Token: 9, Outcome: outcome}}, func([]delivery.SettleReply) {})
 }
 
 func TestFirstLargePacketIsSentAlone(t *testing.T) {
@@ -75,11 +76,11 @@ func TestFirstLargePacketIsSentAlone(t *testing.T) {
 		"once the others are settled, and only the first": func(t *testing.T) {
 			p := newProbed(t, "", false)
 			p.SetCredit(20)
-			p.settles("a", 1, actors.OutcomeDone)
+			p.settles("a", 1, delivery.OutcomeDone)
 			p.gets("", 1)
-			p.settles("b", 1, actors.OutcomeDone)
+			p.settles("b", 1, delivery.OutcomeDone)
 			p.gets("b2 b3 ", 1)
-			p.settles("b", 2, actors.OutcomeDone)
+			p.settles("b", 2, delivery.OutcomeDone)
 			p.gets("", 20)
 			p.session.put(sizedDelivery("c", 1, 5<<20, false))
 			p.gets("c1 ", 20)
@@ -98,27 +99,27 @@ func TestFirstLargePacketIsSentAlone(t *testing.T) {
 		},
 		"not behind a failure": func(t *testing.T) {
 			p := newProbed(t, "", false)
-			p.settles("b", 1, actors.OutcomeRetry)
+			p.settles("b", 1, delivery.OutcomeRetry)
 			p.gets("", 8)
 			p.session.put(sizedDelivery("c", 1, 5<<20, false))
 			p.gets("", 1)
 		},
 		"not under a lease that was returned": func(t *testing.T) {
 			p := newProbed(t, "", false)
-			p.Return([]actors.LeaseRef{{Repo: "b", Token: 9}})
+			p.Return([]delivery.LeaseRef{{Repo: "b", Token: 9}})
 			p.gets("", 8)
 		},
 		"not under a lease that is lost": func(t *testing.T) {
 			p := newProbed(t, "", false)
-			p.refusal = &actors.Refusal{Code: actors.CodeStaleLease}
+			p.refusal = &refuse.Refusal{Code: refuse.CodeStaleLease}
 			time.Sleep(5 * time.Second)
 			p.gets("", 8)
 		},
 		"a redelivered packet is not renewed, and not sent once it is settled": func(t *testing.T) {
 			p := newProbed(t, "w", true)
-			p.settles("a", 1, actors.OutcomeDone)
-			p.settles("b", 1, actors.OutcomeDone)
-			p.settles("b", 2, actors.OutcomeDone)
+			p.settles("a", 1, delivery.OutcomeDone)
+			p.settles("b", 1, delivery.OutcomeDone)
+			p.settles("b", 2, delivery.OutcomeDone)
 			p.gets("b3 ", 8)
 			if p.session.renewed != 0 {
 				t.Error("renewed")

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/messages/codec"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
@@ -104,7 +104,7 @@ func TestWorkStreamWaitsForRoom(t *testing.T) {
 			w.session = newFakeSession()
 			w.reserve(16_383)
 			w.reserve(1)
-			w.renewed(make([]actors.RenewOutcome, 1))
+			w.renewed(make([]delivery.RenewReply, 1))
 			begin := time.Now()
 			time.AfterFunc(time.Second, map[string]func(){"sent": func() { _, _ = w.send() }, "closed": w.close, "canceled": cancel}[end])
 			if got := w.reserve(1); got != (end == "sent") || time.Since(begin) != time.Second {

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -90,10 +90,10 @@ func (w *workStream) open() (*waystationv1.WorkRequest, error) {
 	if c := first.GetCredit(); c != 0 {
 		credit = c
 	}
-	cfg := actors.SessionConfig{
+	cfg := delivery.SessionConfig{
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Credit: credit,
 		Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(), MustExist: o.GetExistingGroup(),
-		Self: &actors.WorkerSelf{
+		Self: &delivery.WorkerDescription{
 			Name: o.GetName(), Version: o.GetVersion(), Weight: o.GetWeight(), Metadata: o.GetMetadata(), HeartbeatMs: o.GetHeartbeatMs(),
 		},
 	}
@@ -194,9 +194,9 @@ func (w *workStream) send() (bool, error) {
 	w.returned = 0
 	w.mu.Unlock()
 	n := len(answers.GetSettlements()) + len(answers.GetRenewals())
-	var taken []actors.Delivery
+	var taken []delivery.Delivery
 	if !ended { // who says no more cannot settle either
-		pooled := memoryOf[actors.Delivery](&w.calls.taken)
+		pooled := memoryOf[delivery.Delivery](&w.calls.taken)
 		*pooled = w.session.Take(takeAtOnce, *pooled)
 		taken = *pooled
 		defer func() {
@@ -210,7 +210,7 @@ func (w *workStream) send() (bool, error) {
 	returnable := len(taken) > 0 && w.session.Returnable()
 	answers.Returnable = returnable
 	for list := taken; ; {
-		fit := actors.Fitting(list, messageBytes)
+		fit := delivery.CountFitting(list, messageBytes)
 		if fit == 1 && len(list[0].Packet) > messageBytes && len(answers.GetSettlements())+len(answers.GetRenewals()) > 0 {
 			fit = 0 // the answers go first, in a message that every client receives
 		}
@@ -231,7 +231,7 @@ func (w *workStream) send() (bool, error) {
 }
 
 // sendMessage sends n answers and deliveries in one message.
-func (w *workStream) sendMessage(answers *waystationv1.WorkResponse, n int, list []actors.Delivery) error {
+func (w *workStream) sendMessage(answers *waystationv1.WorkResponse, n int, list []delivery.Delivery) error {
 	pooled := memoryOf[byte](&w.calls.messages)
 	message, err := proto.MarshalOptions{}.MarshalAppend(slices.Grow(*pooled, headSize(list)+64*n), answers)
 	if err != nil {
@@ -333,7 +333,7 @@ func (w *workStream) reserve(n int) bool {
 	}
 }
 
-func (w *workStream) settled(outcomes []actors.SettlementOutcome) {
+func (w *workStream) settled(outcomes []delivery.SettleReply) {
 	results := make([]waystationv1.SettlementResult, len(outcomes)) // one allocation for all
 	w.mu.Lock()
 	for i := range outcomes {
@@ -343,7 +343,7 @@ func (w *workStream) settled(outcomes []actors.SettlementOutcome) {
 	w.answered(len(outcomes))
 }
 
-func (w *workStream) renewed(outcomes []actors.RenewOutcome) {
+func (w *workStream) renewed(outcomes []delivery.RenewReply) {
 	w.mu.Lock()
 	for i := range outcomes {
 		w.renewals = append(w.renewals, renewResult(&outcomes[i]))
@@ -377,10 +377,10 @@ func (w *workStream) close() {
 	signal(w.room)
 }
 
-func settlements(list []*waystationv1.Settlement) []actors.Settlement {
-	out := make([]actors.Settlement, len(list))
+func settlements(list []*waystationv1.Settlement) []delivery.Settlement {
+	out := make([]delivery.Settlement, len(list))
 	for i, s := range list {
-		out[i] = actors.Settlement{
+		out[i] = delivery.Settlement{
 			Repo: s.GetRepoId(), Seq: repository.Seq(s.GetSequence()), Token: repository.Token(s.GetLeaseToken()),
 			Outcome: outcomeCode(s.GetOutcome()), Error: s.GetError(), Result: s.GetResult(), RetryAfterMs: s.GetRetryAfterMs(),
 			Uncharged: s.GetUncharged(),
@@ -390,35 +390,35 @@ func settlements(list []*waystationv1.Settlement) []actors.Settlement {
 }
 
 // outcomeCode keeps what is out of range out of range.
-func outcomeCode(o waystationv1.Outcome) actors.Outcome {
+func outcomeCode(o waystationv1.Outcome) delivery.Outcome {
 	if o < 0 || o > waystationv1.Outcome_RELEASE {
 		return 0
 	}
-	return actors.Outcome(o)
+	return delivery.Outcome(o)
 }
 
-func leases(list []*waystationv1.LeaseRef) []actors.LeaseRef {
-	out := make([]actors.LeaseRef, len(list))
+func leases(list []*waystationv1.LeaseRef) []delivery.LeaseRef {
+	out := make([]delivery.LeaseRef, len(list))
 	for i, l := range list {
-		out[i] = actors.LeaseRef{Repo: l.GetRepoId(), Token: repository.Token(l.GetLeaseToken())}
+		out[i] = delivery.LeaseRef{Repo: l.GetRepoId(), Token: repository.Token(l.GetLeaseToken())}
 	}
 	return out
 }
 
-func settlementResult(o *actors.SettlementOutcome) *waystationv1.SettlementResult {
+func settlementResult(o *delivery.SettleReply) *waystationv1.SettlementResult {
 	r := &waystationv1.SettlementResult{}
 	fillSettlement(r, o)
 	return r
 }
 
-func fillSettlement(r *waystationv1.SettlementResult, o *actors.SettlementOutcome) {
+func fillSettlement(r *waystationv1.SettlementResult, o *delivery.SettleReply) {
 	r.RepoId, r.Sequence, r.Dead = o.Repo, uint64(o.Seq), o.Dead
 	if o.Refusal != nil {
 		r.Error = refused(o.Refusal).proto()
 	}
 }
 
-func renewResult(o *actors.RenewOutcome) *waystationv1.RenewResult {
+func renewResult(o *delivery.RenewReply) *waystationv1.RenewResult {
 	r := &waystationv1.RenewResult{RepoId: o.Repo, LeaseToken: uint64(o.Token)}
 	if o.Refusal != nil {
 		r.Error = refused(o.Refusal).proto()

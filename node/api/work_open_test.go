@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -19,7 +19,7 @@ type creditDelivery struct {
 	credit uint32
 }
 
-func (d *creditDelivery) Open(_ context.Context, cfg actors.SessionConfig) (Session, error) {
+func (d *creditDelivery) Open(_ context.Context, cfg delivery.SessionConfig) (Session, error) {
 	d.credit = cfg.Credit
 	return newFakeSession(), nil
 }

@@ -13,7 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
@@ -105,7 +106,7 @@ func TestWork(t *testing.T) {
 		}
 		for _, r := range resp.GetRenewals() {
 			renewed++
-			if (r.GetLeaseToken() == 3) != (r.GetError().GetCode() == actors.CodeStaleLease) {
+			if (r.GetLeaseToken() == 3) != (r.GetError().GetCode() == refuse.CodeStaleLease) {
 				t.Errorf("renewal: %v", r)
 			}
 		}
@@ -130,7 +131,7 @@ func TestWorkSendsLargePacketsAsTheyLie(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	s := openWork(t, c, opening())
 	var want []*waystationv1.Delivery
-	var put []actors.Delivery
+	var put []delivery.Delivery
 	for i, size := range []int{10, asPart, 5, 3 * asPart, asPart, 0, asPart - 100} {
 		d := aDelivery()
 		d.Seq = repository.Seq(i + 1)
@@ -158,7 +159,7 @@ func TestWorkSendsLargePacketsAsTheyLie(t *testing.T) {
 // although the worker has said its last word.
 func TestWorkAnswersBeforeItEnds(t *testing.T) {
 	f, _, c := grpcFixture(t)
-	f.delivery.session.onSettle = func(list []actors.Settlement, done func([]actors.SettlementOutcome)) {
+	f.delivery.session.onSettle = func(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 		time.AfterFunc(30*time.Millisecond, func() { done(settleAll(list)) })
 	}
 	s := openWork(t, c, opening())
@@ -187,7 +188,7 @@ func TestWorkRefusals(t *testing.T) {
 	}{
 		"no open":       {[]*waystationv1.WorkRequest{{Credit: 1}}, nil, codes.InvalidArgument, "open"},
 		"two opens":     {[]*waystationv1.WorkRequest{opening(), opening()}, nil, codes.InvalidArgument, "open"},
-		"unknown group": {[]*waystationv1.WorkRequest{opening()}, &actors.Refusal{Code: actors.CodeInvalidArgument, Field: "group"}, codes.InvalidArgument, "group"},
+		"unknown group": {[]*waystationv1.WorkRequest{opening()}, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "group"}, codes.InvalidArgument, "group"},
 	} {
 		f.delivery.err = x.err
 		s, err := c.Work(t.Context())
@@ -274,7 +275,7 @@ func TestWorkDrainsUnderSettlement(t *testing.T) {
 	}
 	settled := make(chan struct{})
 	session.is(func(fake *fakeSession) bool {
-		fake.onSettle = func(list []actors.Settlement, done func([]actors.SettlementOutcome)) {
+		fake.onSettle = func(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 			done(settleAll(list))
 			close(settled)
 		}
@@ -323,7 +324,7 @@ func TestWorkAnswersBeforeItIsTakenOver(t *testing.T) {
 		session := f.delivery.session
 		settled := make(chan struct{})
 		session.is(func(fake *fakeSession) bool {
-			fake.onSettle = func(list []actors.Settlement, answer func([]actors.SettlementOutcome)) {
+			fake.onSettle = func(list []delivery.Settlement, answer func([]delivery.SettleReply)) {
 				answer(settleAll(list))
 				close(session.done)
 				close(settled)
@@ -394,7 +395,7 @@ func TestWorkerThatNeverReads(t *testing.T) {
 	for i := range list {
 		list[i] = &waystationv1.Settlement{RepoId: "acme/api", Sequence: 7, LeaseToken: 11, Outcome: waystationv1.Outcome_DONE}
 	}
-	f.delivery.session.onSettle = func([]actors.Settlement, func([]actors.SettlementOutcome)) {} // none is ever answered
+	f.delivery.session.onSettle = func([]delivery.Settlement, func([]delivery.SettleReply)) {} // none is ever answered
 	over := make(chan struct{})
 	go func() {
 		defer close(over)

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/applied"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/cluster/identity"
@@ -94,13 +94,13 @@ func inspect(t *testing.T, dir string) (f folderContents) {
 		for g := range storage.GroupID(3) {
 			hard, err := log.HardState(g)
 			noError(t, err)
-			applied, _, err := store.Applied()
+			index, _, err := store.Applied()
 			if g > 0 {
-				applied, _, err = actors.AppliedIn(state, repository.PartitionID(g-1))
+				index, _, err = applied.IndexIn(state, repository.PartitionID(g-1))
 			}
 			noError(t, err)
 			_, last := log.Bounds(g)
-			f.hard, f.applied, f.last = append(f.hard, hard), append(f.applied, applied), append(f.last, last)
+			f.hard, f.applied, f.last = append(f.hard, hard), append(f.applied, index), append(f.last, last)
 		}
 	})
 	return f

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/applied"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
@@ -85,9 +85,9 @@ func (s *survivingFolder) copyOf(g storage.GroupID) (cluster.Copy, error) {
 		return cluster.FindCopy(s.log, g, func() (uint64, []byte, error) { return (*meta.Store)(nil).AppliedIn(s.state) })
 	}
 	part := repository.PartitionID(g - 1)
-	c, err := cluster.FindCopy(s.log, g, func() (uint64, []byte, error) { return actors.AppliedIn(s.state, part) })
+	c, err := cluster.FindCopy(s.log, g, func() (uint64, []byte, error) { return applied.IndexIn(s.state, part) })
 	if err == nil && c.TimeMs == 0 { // the log has only configuration and leader changes
-		c.TimeMs, err = actors.LogTimeIn(s.state, part)
+		c.TimeMs, err = applied.LogTimeIn(s.state, part)
 	}
 	return c, err
 }

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/applied"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
@@ -132,7 +132,7 @@ func TestReplicasStopWaitingWhenTheLeaderFails(t *testing.T) {
 
 func TestOnlyDamageGivesAReplicaUp(t *testing.T) {
 	for err, want := range map[error]bool{
-		storage.ErrCorrupt: true, cluster.ErrQuarantined: true, actors.ErrDamaged: true, actors.ErrGivenUp: true, &repository.CorruptError{}: true,
+		storage.ErrCorrupt: true, cluster.ErrQuarantined: true, applied.ErrDamaged: true, applied.ErrGivenUp: true, &repository.CorruptError{}: true,
 		context.Canceled: false, cluster.ErrNoGroup: false,
 	} {
 		told := false

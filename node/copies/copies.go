@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/applied"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
@@ -80,7 +81,7 @@ func (c *Copies) partition(g storage.GroupID) *actors.Partition {
 func isDamage(err error) bool {
 	var record *repository.CorruptError
 	return errors.Is(err, storage.ErrCorrupt) || errors.Is(err, cluster.ErrQuarantined) ||
-		errors.Is(err, actors.ErrDamaged) || errors.Is(err, actors.ErrGivenUp) || errors.As(err, &record)
+		errors.Is(err, applied.ErrDamaged) || errors.Is(err, applied.ErrGivenUp) || errors.As(err, &record)
 }
 
 var errNoGroup = errors.New("there is no such group")

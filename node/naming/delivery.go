@@ -4,22 +4,23 @@ import (
 	"context"
 	"slices"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/reponame"
 	"github.com/waystation/waystation/node/api"
 )
 
 // Delivery returns d for any spelling of names.
-func (n *Names) Delivery(d api.Delivery) api.Delivery { return &delivery{d, n} }
+func (n *Names) Delivery(d api.Delivery) api.Delivery { return &namedDelivery{d, n} }
 
-type delivery struct {
+type namedDelivery struct {
 	api.Delivery
 	names *Names
 }
 
 // Lookup implements api.Reads.
-func (x *delivery) Lookup(ctx context.Context, repo string, packet actors.PacketName) (*actors.PacketInfo, error) {
+func (x *namedDelivery) Lookup(ctx context.Context, repo string, packet query.PacketName) (*query.PacketInfo, error) {
 	name, err := x.names.Resolve(ctx, repo)
 	if err != nil {
 		return nil, err
@@ -28,7 +29,7 @@ func (x *delivery) Lookup(ctx context.Context, repo string, packet actors.Packet
 }
 
 // ReadPackets implements api.Reads.
-func (x *delivery) ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]actors.StoredPacket, repository.Seq, error) {
+func (x *namedDelivery) ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error) {
 	name, err := x.names.Resolve(ctx, repo)
 	if err != nil {
 		return nil, 0, err
@@ -37,7 +38,7 @@ func (x *delivery) ReadPackets(ctx context.Context, repo string, from repository
 }
 
 // Repository implements api.Reads.
-func (x *delivery) Repository(ctx context.Context, repo string) (*actors.RepositoryInfo, error) {
+func (x *namedDelivery) Repository(ctx context.Context, repo string) (*query.RepositoryInfo, error) {
 	name, err := x.names.Resolve(ctx, repo)
 	if err != nil {
 		return nil, err
@@ -46,7 +47,7 @@ func (x *delivery) Repository(ctx context.Context, repo string) (*actors.Reposit
 }
 
 // DeadLetters implements api.Reads. Without a repository it lists those of all.
-func (x *delivery) DeadLetters(ctx context.Context, q actors.DeadQuery) (dead []actors.DeadLetter, next string, err error) {
+func (x *namedDelivery) DeadLetters(ctx context.Context, q query.DeadLetterQuery) (dead []query.DeadLetter, next string, err error) {
 	if q.Repo, err = x.names.Resolve(ctx, q.Repo); err != nil {
 		return nil, "", err
 	}
@@ -54,7 +55,7 @@ func (x *delivery) DeadLetters(ctx context.Context, q actors.DeadQuery) (dead []
 }
 
 // EndDead implements api.Reads.
-func (x *delivery) EndDead(ctx context.Context, o actors.DeadOrder) (done actors.DeadDone, err error) {
+func (x *namedDelivery) EndDead(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	if o.Repo, err = x.names.Resolve(ctx, o.Repo); err != nil {
 		return done, err
 	}
@@ -62,7 +63,7 @@ func (x *delivery) EndDead(ctx context.Context, o actors.DeadOrder) (done actors
 }
 
 // Result implements api.Reads.
-func (x *delivery) Result(ctx context.Context, q actors.ResultQuery) (_ *actors.PacketResult, err error) {
+func (x *namedDelivery) Result(ctx context.Context, q query.ResultQuery) (_ *query.PacketResult, err error) {
 	if q.Repo, err = x.names.Resolve(ctx, q.Repo); err != nil {
 		return nil, err
 	}
@@ -70,7 +71,7 @@ func (x *delivery) Result(ctx context.Context, q actors.ResultQuery) (_ *actors.
 }
 
 // Settle implements api.Delivery. The outcomes name repositories as list does.
-func (x *delivery) Settle(ctx context.Context, group string, list []actors.Settlement) ([]actors.SettlementOutcome, error) {
+func (x *namedDelivery) Settle(ctx context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error) {
 	named, changed := rename(ctx, x.names, list, settled)
 	out, err := x.Delivery.Settle(ctx, group, named)
 	if changed {
@@ -80,7 +81,7 @@ func (x *delivery) Settle(ctx context.Context, group string, list []actors.Settl
 }
 
 // Renew implements api.Delivery.
-func (x *delivery) Renew(ctx context.Context, group string, list []actors.LeaseRef) ([]actors.RenewOutcome, error) {
+func (x *namedDelivery) Renew(ctx context.Context, group string, list []delivery.LeaseRef) ([]delivery.RenewReply, error) {
 	named, changed := rename(ctx, x.names, list, renewed)
 	out, err := x.Delivery.Renew(ctx, group, named)
 	if changed {
@@ -90,7 +91,7 @@ func (x *delivery) Renew(ctx context.Context, group string, list []actors.LeaseR
 }
 
 // Open implements api.Delivery.
-func (x *delivery) Open(ctx context.Context, cfg actors.SessionConfig) (api.Session, error) {
+func (x *namedDelivery) Open(ctx context.Context, cfg delivery.SessionConfig) (api.Session, error) {
 	s, err := x.Delivery.Open(ctx, cfg)
 	if err != nil {
 		return nil, err
@@ -106,39 +107,39 @@ type session struct {
 }
 
 // Settle implements api.Session.
-func (s *session) Settle(list []actors.Settlement, done func([]actors.SettlementOutcome)) {
+func (s *session) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 	named, changed := rename(s.ctx, s.names, list, settled)
 	if !changed {
 		s.Session.Settle(list, done)
 		return
 	}
-	s.Session.Settle(named, func(out []actors.SettlementOutcome) {
+	s.Session.Settle(named, func(out []delivery.SettleReply) {
 		nameAsSent(out, list)
 		done(out)
 	})
 }
 
 // Renew implements api.Session.
-func (s *session) Renew(list []actors.LeaseRef, done func([]actors.RenewOutcome)) {
+func (s *session) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
 	named, changed := rename(s.ctx, s.names, list, renewed)
 	if !changed {
 		s.Session.Renew(list, done)
 		return
 	}
-	s.Session.Renew(named, func(out []actors.RenewOutcome) {
+	s.Session.Renew(named, func(out []delivery.RenewReply) {
 		renewAsSent(out, list)
 		done(out)
 	})
 }
 
 // Return implements api.Session.
-func (s *session) Return(list []actors.LeaseRef) {
+func (s *session) Return(list []delivery.LeaseRef) {
 	named, _ := rename(s.ctx, s.names, list, renewed)
 	s.Session.Return(named)
 }
 
-func settled(s *actors.Settlement) *string { return &s.Repo }
-func renewed(l *actors.LeaseRef) *string   { return &l.Repo }
+func settled(s *delivery.Settlement) *string { return &s.Repo }
+func renewed(l *delivery.LeaseRef) *string   { return &l.Repo }
 
 // rename gives the items of a list their repositories' names, in a copy if any changes. A name that cannot be resolved
 // stays as it is: who knows the leases refuses it.
@@ -161,13 +162,13 @@ func rename[T any](ctx context.Context, names *Names, list []T, repo func(*T) *s
 	return named, changed
 }
 
-func nameAsSent(out []actors.SettlementOutcome, list []actors.Settlement) {
+func nameAsSent(out []delivery.SettleReply, list []delivery.Settlement) {
 	for i := range out {
 		out[i].Repo = list[out[i].Index].Repo
 	}
 }
 
-func renewAsSent(out []actors.RenewOutcome, list []actors.LeaseRef) {
+func renewAsSent(out []delivery.RenewReply, list []delivery.LeaseRef) {
 	for i := range out {
 		out[i].Repo = list[out[i].Index].Repo
 	}

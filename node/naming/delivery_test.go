@@ -5,7 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/node/api"
 )
@@ -26,36 +27,36 @@ func (s *spy) Parked(repo string) bool { return s.note(repo) == nil }
 
 func (s *spy) Unpark(_ context.Context, repo string) (bool, error) { return true, s.note(repo) }
 
-func (s *spy) Lookup(_ context.Context, repo string, p actors.PacketName) (*actors.PacketInfo, error) {
+func (s *spy) Lookup(_ context.Context, repo string, p query.PacketName) (*query.PacketInfo, error) {
 	return nil, s.note(repo, p.ID)
 }
 
-func (s *spy) ReadPackets(_ context.Context, repo string, from repository.Seq, limit uint32) ([]actors.StoredPacket, repository.Seq, error) {
+func (s *spy) ReadPackets(_ context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error) {
 	return nil, 0, s.note(repo, int(from), int(limit))
 }
 
-func (s *spy) Repository(_ context.Context, repo string) (*actors.RepositoryInfo, error) {
+func (s *spy) Repository(_ context.Context, repo string) (*query.RepositoryInfo, error) {
 	return nil, s.note(repo)
 }
 
-func (s *spy) DeadLetters(_ context.Context, q actors.DeadQuery) ([]actors.DeadLetter, string, error) {
+func (s *spy) DeadLetters(_ context.Context, q query.DeadLetterQuery) ([]query.DeadLetter, string, error) {
 	return nil, "", s.note(q.Repo, q.Group)
 }
 
-func (s *spy) EndDead(_ context.Context, o actors.DeadOrder) (actors.DeadDone, error) {
-	return actors.DeadDone{}, s.note(o.Repo, o.Group)
+func (s *spy) EndDead(_ context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error) {
+	return query.DeadLetterProgress{}, s.note(o.Repo, o.Group)
 }
 
-func (s *spy) Result(_ context.Context, q actors.ResultQuery) (*actors.PacketResult, error) {
+func (s *spy) Result(_ context.Context, q query.ResultQuery) (*query.PacketResult, error) {
 	return nil, s.note(q.Repo, q.Group)
 }
 
 // Renew answers only the second lease, so that an outcome's place differs from its index.
-func (s *spy) Renew(_ context.Context, _ string, list []actors.LeaseRef) ([]actors.RenewOutcome, error) {
-	return []actors.RenewOutcome{{Index: 1, Repo: list[1].Repo}}, s.note(list[0].Repo, list[1].Repo)
+func (s *spy) Renew(_ context.Context, _ string, list []delivery.LeaseRef) ([]delivery.RenewReply, error) {
+	return []delivery.RenewReply{{Index: 1, Repo: list[1].Repo}}, s.note(list[0].Repo, list[1].Repo)
 }
 
-func (s *spy) Open(context.Context, actors.SessionConfig) (api.Session, error) {
+func (s *spy) Open(context.Context, delivery.SessionConfig) (api.Session, error) {
 	return spySession{spy: s}, nil
 }
 
@@ -64,16 +65,16 @@ type spySession struct {
 	spy *spy
 }
 
-func (s spySession) Return(list []actors.LeaseRef) { s.spy.note(list[0].Repo, list[1].Repo) }
+func (s spySession) Return(list []delivery.LeaseRef) { s.spy.note(list[0].Repo, list[1].Repo) }
 
-func (s spySession) Renew(list []actors.LeaseRef, done func([]actors.RenewOutcome)) {
+func (s spySession) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
 	out, _ := s.spy.Renew(context.Background(), "", list)
 	done(out)
 }
 
-func (s spySession) Settle(list []actors.Settlement, done func([]actors.SettlementOutcome)) {
+func (s spySession) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 	s.spy.note(list[0].Repo, list[1].Repo)
-	done([]actors.SettlementOutcome{{Index: 1, Repo: list[1].Repo}})
+	done([]delivery.SettleReply{{Index: 1, Repo: list[1].Repo}})
 }
 
 func TestEveryCallResolvesItsName(t *testing.T) {
@@ -88,22 +89,22 @@ func TestEveryCallResolvesItsName(t *testing.T) {
 			}
 			inner.got = nil
 		}
-		q := actors.DeadQuery{Repo: repo, Group: "g"}
+		q := query.DeadLetterQuery{Repo: repo, Group: "g"}
 		check(r.Parked(repo))
 		check(succeeds(r.Unpark(ctx, repo)))
-		check(succeeds(d.Lookup(ctx, repo, actors.PacketName{ID: "id"})), "id")
+		check(succeeds(d.Lookup(ctx, repo, query.PacketName{ID: "id"})), "id")
 		check(succeeds(d.ReadPackets(ctx, repo, 1, 2)), 1, 2)
 		check(succeeds(d.Repository(ctx, repo)))
 		check(succeeds(d.DeadLetters(ctx, q)), "g")
-		check(succeeds(d.EndDead(ctx, actors.DeadOrder{DeadQuery: q})), "g")
-		check(succeeds(d.Result(ctx, actors.ResultQuery{Repo: repo, Group: "g"})), "g")
+		check(succeeds(d.EndDead(ctx, query.DeadLetterCommand{DeadLetterQuery: q})), "g")
+		check(succeeds(d.Result(ctx, query.ResultQuery{Repo: repo, Group: "g"})), "g")
 	}
 }
 
 func TestLeasesAreRenamedAndAnsweredAsSent(t *testing.T) {
 	inner := &spy{}
 	d := New((&partitions{}).look, 512).Delivery(inner)
-	s, _ := d.Open(t.Context(), actors.SessionConfig{})
+	s, _ := d.Open(t.Context(), delivery.SessionConfig{})
 	for _, repo := range []string{decomposed, composed} {
 		answers := 0
 		check := func(answered string) {
@@ -114,11 +115,11 @@ func TestLeasesAreRenamedAndAnsweredAsSent(t *testing.T) {
 			inner.got = nil
 			answers++
 		}
-		leases := []actors.LeaseRef{{Repo: repo + "2"}, {Repo: repo}}
+		leases := []delivery.LeaseRef{{Repo: repo + "2"}, {Repo: repo}}
 		out, _ := d.Renew(t.Context(), "g", leases)
 		check(out[0].Repo)
-		s.Renew(leases, func(out []actors.RenewOutcome) { check(out[0].Repo) })
-		s.Settle([]actors.Settlement{{Repo: repo + "2"}, {Repo: repo}}, func(out []actors.SettlementOutcome) { check(out[0].Repo) })
+		s.Renew(leases, func(out []delivery.RenewReply) { check(out[0].Repo) })
+		s.Settle([]delivery.Settlement{{Repo: repo + "2"}, {Repo: repo}}, func(out []delivery.SettleReply) { check(out[0].Repo) })
 		s.Return(leases)
 		check(leases[1].Repo)
 		if answers != 4 {

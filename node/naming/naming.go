@@ -16,7 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/reponame"
 )
@@ -44,13 +44,13 @@ type Names struct {
 // resolved is what a name stands for, or why it stands for nothing.
 type resolved struct {
 	name    string
-	refusal *actors.Refusal
+	refusal *refuse.Refusal
 }
 
 // New returns a resolver that asks look, of names that have so many bytes at most.
 func New(look Look, longest int) *Names { return &Names{look: look, longest: longest} }
 
-// Resolve returns the name of the repository that a sender calls repo. The error is a *actors.Refusal: the name is not
+// Resolve returns the name of the repository that a sender calls repo. The error is a *refuse.Refusal: the name is not
 // allowed, or nobody can say at the moment.
 func (n *Names) Resolve(ctx context.Context, repo string) (string, error) {
 	if reponame.Ordinary(repo) || len(repo) > n.longest { // the latter is refused for its length
@@ -79,7 +79,7 @@ func resolve(repo string, spelling repository.Spelling) resolved {
 	}
 	name, err := reponame.Canonical(repo)
 	if err != nil {
-		return resolved{refusal: &actors.Refusal{Code: actors.CodeInvalidArgument, Field: "repo_id", Message: err.Error()}}
+		return resolved{refusal: &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "repo_id", Message: err.Error()}}
 	}
 	return resolved{name: name}
 }
@@ -103,14 +103,14 @@ func (n *Names) remember(repo string, x resolved) {
 	n.known[repo] = x
 }
 
-var refusedAsking = &actors.Refusal{
-	Code: actors.CodeUnavailable, Field: "repo_id", RetryAfter: 100 * time.Millisecond,
+var refusedAsking = &refuse.Refusal{
+	Code: refuse.CodeUnavailable, Field: "repo_id", RetryAfter: 100 * time.Millisecond,
 	Message: "the partition that knows whether this repository exists did not answer in time; send again",
 }
 
 // refusalOf is why a name could not be looked up. Nothing was done under it, so that it can be tried again.
-func refusalOf(err error) *actors.Refusal {
-	var r *actors.Refusal
+func refusalOf(err error) *refuse.Refusal {
+	var r *refuse.Refusal
 	if errors.As(err, &r) {
 		return r
 	}

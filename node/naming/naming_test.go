@@ -10,6 +10,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/api"
@@ -48,10 +50,10 @@ func TestResolve(t *testing.T) {
 			{repo: decomposed, want: composed},
 			{repo: "old\n", want: "old\n"},
 			{repo: "new\n", want: "new\n"},
-			{repo: "bad\n", code: actors.CodeInvalidArgument},
+			{repo: "bad\n", code: refuse.CodeInvalidArgument},
 		} {
 			got, err := n.Resolve(t.Context(), x.repo)
-			var r *actors.Refusal
+			var r *refuse.Refusal
 			if got != x.want || x.code == "" && err != nil || x.code != "" && (!errors.As(err, &r) || r.Code != x.code || r.Field != "repo_id") {
 				t.Errorf("%q: got %q, %v", x.repo, got, err)
 			}
@@ -117,7 +119,7 @@ func TestPacketsAreRenamed(t *testing.T) {
 	inner, got := &taken{}, answers{}
 	relay := New((&partitions{known: map[string]repository.Spelling{"old\n": repository.SpellingTaken}}).look, 512).Relay(inner)
 	relay.Offer(frame(t, "acme/api", "bad\n", decomposed, "old\n"), &got)
-	if len(got) != 1 || got[0].Index != 11 || got[0].Refusal.Code != actors.CodeInvalidArgument || string(got[0].Repo) != "bad\n" {
+	if len(got) != 1 || got[0].Index != 11 || got[0].Refusal.Code != refuse.CodeInvalidArgument || string(got[0].Repo) != "bad\n" {
 		t.Errorf("refused: %+v", got)
 	}
 	f := inner.frames[0]
@@ -158,16 +160,16 @@ func TestSentAsIsTheRelays(t *testing.T) {
 // settles answers each settlement with the repository that it was given for.
 type settles struct{ api.Delivery }
 
-func (settles) Settle(_ context.Context, _ string, list []actors.Settlement) (out []actors.SettlementOutcome, _ error) {
+func (settles) Settle(_ context.Context, _ string, list []delivery.Settlement) (out []delivery.SettleReply, _ error) {
 	for i := range list {
-		out = append(out, actors.SettlementOutcome{Index: i, Repo: list[i].Repo, Refusal: &actors.Refusal{Message: list[i].Repo}})
+		out = append(out, delivery.SettleReply{Index: i, Repo: list[i].Repo, Refusal: &refuse.Refusal{Message: list[i].Repo}})
 	}
 	return out, nil
 }
 
 func TestSettlementsAreRenamedAndAnsweredAsSent(t *testing.T) {
 	d := New((&partitions{}).look, 512).Delivery(settles{})
-	list := []actors.Settlement{{Repo: "acme/api"}, {Repo: decomposed}, {Repo: "bad\n"}}
+	list := []delivery.Settlement{{Repo: "acme/api"}, {Repo: decomposed}, {Repo: "bad\n"}}
 	out, err := d.Settle(t.Context(), "g", list)
 	if err != nil {
 		t.Fatal(err)

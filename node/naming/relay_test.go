@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -24,7 +24,7 @@ func TestRenamedFrameKeepsIndexesAndCountsBytes(t *testing.T) {
 
 func TestFrameWaitsOneSecondForAllItsNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		got, begin, why := answers{}, time.Now(), &actors.Refusal{Code: actors.CodeUnavailable}
+		got, begin, why := answers{}, time.Now(), &refuse.Refusal{Code: refuse.CodeUnavailable}
 		New(func(ctx context.Context, _ string) (repository.Spelling, error) {
 			<-ctx.Done()
 			return repository.SpellingOpen, why

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -101,7 +101,7 @@ func (h *hold) find(seq repository.Seq) (at int, known bool) {
 func (h *hold) prolong(now time.Time) { h.until = now.Add(2*h.lease + time.Second) }
 
 // take counts a delivery as held, unless the worker has it, or had it.
-func (b *book) take(d *actors.Delivery, now time.Time) bool {
+func (b *book) take(d *delivery.Delivery, now time.Time) bool {
 	h := b.make(leaseKey{d.Repo, d.Token})
 	if h.over {
 		return false

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -15,8 +15,8 @@ func TestWhatIsBeingSettledIsNotTakenAgain(t *testing.T) {
 	var b book
 	b.init()
 	now := time.Now()
-	packet := func(seq, token uint64) *actors.Delivery {
-		return &actors.Delivery{Repo: "r", Seq: repository.Seq(seq), Token: repository.Token(token), LeaseMs: 60_000}
+	packet := func(seq, token uint64) *delivery.Delivery {
+		return &delivery.Delivery{Repo: "r", Seq: repository.Seq(seq), Token: repository.Token(token), LeaseMs: 60_000}
 	}
 	key := func(seq, token uint64) deliveryKey {
 		return deliveryKey{leaseKey{"r", repository.Token(token)}, repository.Seq(seq)}
@@ -60,7 +60,7 @@ func TestLeasesThatAreKeptCount(t *testing.T) {
 				var b book
 				b.init()
 				for _, repo := range []string{"kept", "left"} {
-					b.take(&actors.Delivery{Repo: repo, Seq: 1, Token: 7, LeaseMs: leaseMs}, time.Now())
+					b.take(&delivery.Delivery{Repo: repo, Seq: 1, Token: 7, LeaseMs: leaseMs}, time.Now())
 				}
 				for range 100 {
 					<-time.After(leaseMs * time.Millisecond)
@@ -83,7 +83,7 @@ func TestForgetfulBook(t *testing.T) {
 	now := time.Now()
 	work := func(token, seq int) {
 		t.Helper()
-		d := &actors.Delivery{Repo: "r", Seq: repository.Seq(seq), Token: repository.Token(token), LeaseMs: 60_000}
+		d := &delivery.Delivery{Repo: "r", Seq: repository.Seq(seq), Token: repository.Token(token), LeaseMs: 60_000}
 		if !b.take(d, now) {
 			t.Fatalf("packet %d under token %d is not taken", seq, token)
 		}
@@ -92,20 +92,20 @@ func TestForgetfulBook(t *testing.T) {
 		b.settled(k, false)
 	}
 	work(1, 1)
-	late := &actors.Delivery{Repo: "r", Seq: 2, Token: 1, LeaseMs: 60_000}
+	late := &delivery.Delivery{Repo: "r", Seq: 2, Token: 1, LeaseMs: 60_000}
 	if !b.take(late, now) {
 		t.Fatal("the second packet of the lease is not taken")
 	}
 	for token := 2; token <= 2+forgetful; token++ {
 		work(token, token)
 	}
-	if b.take(&actors.Delivery{Repo: "r", Seq: 4, Token: 4}, now) {
+	if b.take(&delivery.Delivery{Repo: "r", Seq: 4, Token: 4}, now) {
 		t.Error("a packet that was settled fewer than that many deliveries ago is taken again")
 	}
 	if b.take(late, now) || b.held != 1 {
 		t.Errorf("a packet that the worker has is taken again; %d held", b.held)
 	}
-	last := &actors.Delivery{Repo: "r", Seq: 2 + forgetful, Token: 2 + forgetful}
+	last := &delivery.Delivery{Repo: "r", Seq: 2 + forgetful, Token: 2 + forgetful}
 	if b.take(last, now) {
 		t.Error("a packet that was settled just now is taken again")
 	}
@@ -122,7 +122,7 @@ func TestSettledBeforeItComesAgain(t *testing.T) {
 	now := time.Now()
 	b.settle(deliveryKey{leaseKey{"r", 7}, 1}, now)
 	b.settled(deliveryKey{leaseKey{"r", 7}, 1}, false)
-	again := &actors.Delivery{Repo: "r", Seq: 2, Token: 7, LeaseMs: 3_600_000, Redelivered: true}
+	again := &delivery.Delivery{Repo: "r", Seq: 2, Token: 7, LeaseMs: 3_600_000, Redelivered: true}
 	if !b.take(again, now) {
 		t.Fatal("the second packet of the lease is not taken")
 	}
@@ -138,7 +138,7 @@ func TestLeasesThatRanOutAreForgotten(t *testing.T) {
 	b.init()
 	now := time.Now()
 	for token := range repository.Token(forgetful + 200) {
-		b.take(&actors.Delivery{Repo: "r", Seq: 1, Token: token + 1, LeaseMs: 1000}, now)
+		b.take(&delivery.Delivery{Repo: "r", Seq: 1, Token: token + 1, LeaseMs: 1000}, now)
 		now = now.Add(time.Minute)
 		b.alive(now)
 	}

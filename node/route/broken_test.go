@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -119,7 +119,7 @@ func TestWhatWasNotSentIsNotUnknown(t *testing.T) {
 	for range 3 { // streams that do not open
 		before := down()
 		await(t, "another try", func() bool {
-			if a := c.nodes[0].publish(t, packet)[0]; a.code() != actors.CodeUnavailable {
+			if a := c.nodes[0].publish(t, packet)[0]; a.code() != refuse.CodeUnavailable {
 				t.Errorf("answered %s: %v", a.code(), a.refusal)
 			}
 			return down() != before

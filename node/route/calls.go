@@ -6,7 +6,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/codec"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -53,8 +54,8 @@ func (r *Router) call(ctx context.Context, to place, p repository.PartitionID, m
 }
 
 // asUnavailable is err if it says that the node may not be the one to ask.
-func asUnavailable(err error) *actors.Refusal {
-	if r, ok := err.(*actors.Refusal); ok && r.Code == actors.CodeUnavailable { //nolint:errorlint // what callError returns
+func asUnavailable(err error) *refuse.Refusal {
+	if r, ok := err.(*refuse.Refusal); ok && r.Code == refuse.CodeUnavailable { //nolint:errorlint // what callError returns
 		return r
 	}
 	return nil
@@ -69,7 +70,7 @@ type part[T any] struct {
 }
 
 // parts divides a list by leaders, in order. refuse is told why something has none.
-func parts[T any](r *Router, list []T, repo func(*T) string, refuse func(i int, why *actors.Refusal)) (out []*part[T]) {
+func parts[T any](r *Router, list []T, repo func(*T) string, refuse func(i int, why *refuse.Refusal)) (out []*part[T]) {
 	for i := range list {
 		p := r.partitionOf([]byte(repo(&list[i])))
 		to, err := r.placeOf(p)
@@ -95,17 +96,17 @@ func parts[T any](r *Router, list []T, repo func(*T) string, refuse func(i int, 
 
 // Settle implements api.Delivery. What a leader does not answer is refused as
 // UNAVAILABLE: the same settlement twice is fine.
-func (x routedDelivery) Settle(ctx context.Context, group string, list []actors.Settlement) ([]actors.SettlementOutcome, error) {
+func (x routedDelivery) Settle(ctx context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error) {
 	r := x.r
 	if r.table.Load().here || len(list) == 0 {
 		return r.delivery.Settle(ctx, group, list)
 	}
-	out := make([]actors.SettlementOutcome, len(list))
+	out := make([]delivery.SettleReply, len(list))
 	for i := range list {
-		out[i] = actors.SettlementOutcome{Index: i, Repo: list[i].Repo, Seq: list[i].Seq, Refusal: refusedRepeat}
+		out[i] = delivery.SettleReply{Index: i, Repo: list[i].Repo, Seq: list[i].Seq, Refusal: refusedRepeat}
 	}
-	split := parts(r, list, func(s *actors.Settlement) string { return s.Repo }, func(i int, why *actors.Refusal) { out[i].Refusal = why })
-	err := each(split, func(p *part[actors.Settlement]) error {
+	split := parts(r, list, func(s *delivery.Settlement) string { return s.Repo }, func(i int, why *refuse.Refusal) { out[i].Refusal = why })
+	err := each(split, func(p *part[delivery.Settlement]) error {
 		got, err := r.settleAt(ctx, group, p)
 		if err != nil && !mayPass(err) {
 			return err
@@ -121,7 +122,7 @@ func (x routedDelivery) Settle(ctx context.Context, group string, list []actors.
 	return out, ctx.Err()
 }
 
-func (r *Router) settleAt(ctx context.Context, group string, p *part[actors.Settlement]) ([]actors.SettlementOutcome, error) {
+func (r *Router) settleAt(ctx context.Context, group string, p *part[delivery.Settlement]) ([]delivery.SettleReply, error) {
 	if p.to.addr == "" {
 		return r.delivery.Settle(ctx, group, p.list)
 	}
@@ -133,37 +134,37 @@ func (r *Router) settleAt(ctx context.Context, group string, p *part[actors.Sett
 	if err := r.call(ctx, p.to, p.partition, waystationv1.Waystation_Settle_FullMethodName, q, &a); err != nil {
 		return nil, err
 	}
-	out := make([]actors.SettlementOutcome, len(a.GetResults()))
+	out := make([]delivery.SettleReply, len(a.GetResults()))
 	for i, s := range a.GetResults() {
 		out[i].Refusal, out[i].Dead = refusalOf(s.GetError()), s.GetDead()
 	}
 	return out, nil
 }
 
-func settlementProto(s *actors.Settlement) *waystationv1.Settlement {
+func settlementProto(s *delivery.Settlement) *waystationv1.Settlement {
 	p := &waystationv1.Settlement{}
 	fillSettlement(p, s)
 	return p
 }
 
-func fillSettlement(p *waystationv1.Settlement, s *actors.Settlement) {
+func fillSettlement(p *waystationv1.Settlement, s *delivery.Settlement) {
 	p.RepoId, p.Sequence, p.LeaseToken = s.Repo, uint64(s.Seq), uint64(s.Token)
 	p.Outcome, p.Error, p.Result, p.RetryAfterMs = waystationv1.Outcome(s.Outcome), s.Error, s.Result, s.RetryAfterMs
 	p.Uncharged = s.Uncharged
 }
 
 // Renew implements api.Delivery.
-func (x routedDelivery) Renew(ctx context.Context, group string, list []actors.LeaseRef) ([]actors.RenewOutcome, error) {
+func (x routedDelivery) Renew(ctx context.Context, group string, list []delivery.LeaseRef) ([]delivery.RenewReply, error) {
 	r := x.r
 	if r.table.Load().here || len(list) == 0 {
 		return r.delivery.Renew(ctx, group, list)
 	}
-	out := make([]actors.RenewOutcome, len(list))
+	out := make([]delivery.RenewReply, len(list))
 	for i := range list {
-		out[i] = actors.RenewOutcome{Index: i, Repo: list[i].Repo, Token: list[i].Token, Refusal: refusedRepeat}
+		out[i] = delivery.RenewReply{Index: i, Repo: list[i].Repo, Token: list[i].Token, Refusal: refusedRepeat}
 	}
-	split := parts(r, list, func(l *actors.LeaseRef) string { return l.Repo }, func(i int, why *actors.Refusal) { out[i].Refusal = why })
-	err := each(split, func(p *part[actors.LeaseRef]) error {
+	split := parts(r, list, func(l *delivery.LeaseRef) string { return l.Repo }, func(i int, why *refuse.Refusal) { out[i].Refusal = why })
+	err := each(split, func(p *part[delivery.LeaseRef]) error {
 		got, err := r.renewAt(ctx, group, p)
 		if err != nil && !mayPass(err) {
 			return err
@@ -179,7 +180,7 @@ func (x routedDelivery) Renew(ctx context.Context, group string, list []actors.L
 	return out, ctx.Err()
 }
 
-func (r *Router) renewAt(ctx context.Context, group string, p *part[actors.LeaseRef]) ([]actors.RenewOutcome, error) {
+func (r *Router) renewAt(ctx context.Context, group string, p *part[delivery.LeaseRef]) ([]delivery.RenewReply, error) {
 	if p.to.addr == "" {
 		return r.delivery.Renew(ctx, group, p.list)
 	}
@@ -191,9 +192,9 @@ func (r *Router) renewAt(ctx context.Context, group string, p *part[actors.Lease
 	if err := r.call(ctx, p.to, p.partition, waystationv1.Waystation_Renew_FullMethodName, q, &a); err != nil {
 		return nil, err
 	}
-	out := make([]actors.RenewOutcome, len(a.GetResults()))
+	out := make([]delivery.RenewReply, len(a.GetResults()))
 	for i, l := range a.GetResults() {
-		out[i] = actors.RenewOutcome{Refusal: refusalOf(l.GetError())}
+		out[i] = delivery.RenewReply{Refusal: refusalOf(l.GetError())}
 		if t := l.GetLeaseExpiresAt(); t != nil {
 			out[i].ExpiresMs = t.AsTime().UnixMilli()
 		}
@@ -204,7 +205,7 @@ func (r *Router) renewAt(ctx context.Context, group string, p *part[actors.Lease
 // mayPass says whether the same call may succeed later: then only the items of the
 // node that failed are refused, and not the call.
 func mayPass(err error) bool {
-	r, ok := err.(*actors.Refusal) //nolint:errorlint // what callError returns
+	r, ok := err.(*refuse.Refusal) //nolint:errorlint // what callError returns
 	return ok && r.Retriable()
 }
 

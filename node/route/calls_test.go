@@ -7,17 +7,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
 )
 
-func refusalIn(err error) *actors.Refusal {
-	var r *actors.Refusal
+func refusalIn(err error) *refuse.Refusal {
+	var r *refuse.Refusal
 	if errors.As(err, &r) {
 		return r
 	}
-	return &actors.Refusal{}
+	return &refuse.Refusal{}
 }
 
 func TestReadsGoToTheLeader(t *testing.T) {
@@ -32,7 +34,7 @@ func TestReadsGoToTheLeader(t *testing.T) {
 		}
 		for at, n := range c.nodes {
 			d := n.router.Delivery()
-			info, err := d.Lookup(t.Context(), repo, actors.PacketName{ID: "id"})
+			info, err := d.Lookup(t.Context(), repo, query.PacketName{ID: "id"})
 			if err != nil || info.Seq != 1 || info.Stored == nil || info.Stored.AcceptedMs == 0 {
 				t.Fatalf("node %d, %s: %+v, %v", at, repo, info, err)
 			}
@@ -48,26 +50,26 @@ func TestReadsGoToTheLeader(t *testing.T) {
 			if err != nil || about.Head != 2 || about.Backlog != 2 || int(about.Partition) != p {
 				t.Errorf("node %d: %+v, %v", at, about, err)
 			}
-			if _, err := d.Lookup(t.Context(), repo, actors.PacketName{Seq: 9}); refusalIn(err).Code != actors.CodeNotFound || refusalIn(err).Field != "sequence" {
+			if _, err := d.Lookup(t.Context(), repo, query.PacketName{Seq: 9}); refusalIn(err).Code != refuse.CodeNotFound || refusalIn(err).Field != "sequence" {
 				t.Errorf("node %d looks up what is not there: %v", at, err)
 			}
-			if _, _, err := d.ReadPackets(t.Context(), repo, 1, 5000); refusalIn(err).Code != actors.CodeInvalidArgument || refusalIn(err).Field != "limit" {
+			if _, _, err := d.ReadPackets(t.Context(), repo, 1, 5000); refusalIn(err).Code != refuse.CodeInvalidArgument || refusalIn(err).Field != "limit" {
 				t.Errorf("node %d reads too many: %v", at, err)
 			}
 		}
 	}
 	c.w.lead(3, -1)
 	await(t, "the router to know", func() bool { return !c.nodes[1].router.table.Load().targets[3].ok })
-	if _, err := c.nodes[1].router.Delivery().Repository(t.Context(), c.repoIn(3, 0)); refusalIn(err).Code != actors.CodeUnavailable {
+	if _, err := c.nodes[1].router.Delivery().Repository(t.Context(), c.repoIn(3, 0)); refusalIn(err).Code != refuse.CodeUnavailable {
 		t.Errorf("without a leader: %v", err)
 	}
 }
 
 // pulled gets every partition's packets under lease, from the nodes themselves.
-func (c *trio) pulled(worker string) (list []actors.Delivery) {
+func (c *trio) pulled(worker string) (list []delivery.Delivery) {
 	c.t.Helper()
 	for _, n := range c.nodes {
-		got, err := n.delivery.Pull(c.t.Context(), actors.PullConfig{Group: "g", Worker: worker, WaitMs: 30_000, Max: 1000})
+		got, err := n.delivery.Pull(c.t.Context(), delivery.PullConfig{Group: "g", Worker: worker, WaitMs: 30_000, Max: 1000})
 		if err != nil {
 			c.t.Fatal(err)
 		}
@@ -88,13 +90,13 @@ func TestSettleAndRenewThroughAnyNode(t *testing.T) {
 		t.Fatalf("%d packets", len(list))
 	}
 	d := c.nodes[2].router.Delivery()
-	var refs []actors.LeaseRef
-	var settle []actors.Settlement
+	var refs []delivery.LeaseRef
+	var settle []delivery.Settlement
 	for i := range list {
-		refs = append(refs, actors.LeaseRef{Repo: list[i].Repo, Token: list[i].Token})
-		settle = append(settle, actors.Settlement{Repo: list[i].Repo, Seq: list[i].Seq, Token: list[i].Token, Outcome: actors.OutcomeDone})
+		refs = append(refs, delivery.LeaseRef{Repo: list[i].Repo, Token: list[i].Token})
+		settle = append(settle, delivery.Settlement{Repo: list[i].Repo, Seq: list[i].Seq, Token: list[i].Token, Outcome: delivery.OutcomeDone})
 	}
-	renewed, err := d.Renew(t.Context(), "g", append(refs, actors.LeaseRef{Repo: refs[0].Repo, Token: 1}))
+	renewed, err := d.Renew(t.Context(), "g", append(refs, delivery.LeaseRef{Repo: refs[0].Repo, Token: 1}))
 	if err != nil || len(renewed) != len(refs)+1 {
 		t.Fatalf("renewed %+v, %v", renewed, err)
 	}
@@ -103,7 +105,7 @@ func TestSettleAndRenewThroughAnyNode(t *testing.T) {
 			t.Errorf("renewal %d: %+v", i, x)
 		}
 	}
-	if x := renewed[len(refs)]; x.Refusal == nil || x.Refusal.Code != actors.CodeStaleLease {
+	if x := renewed[len(refs)]; x.Refusal == nil || x.Refusal.Code != refuse.CodeStaleLease {
 		t.Errorf("a wrong token: %+v", x)
 	}
 	stale := settle[1]
@@ -118,11 +120,11 @@ func TestSettleAndRenewThroughAnyNode(t *testing.T) {
 				t.Errorf("time %d, settlement %d: %+v (%v)", again, i, x, x.Refusal)
 			}
 		}
-		if x := out[len(settle)]; x.Refusal == nil || x.Refusal.Code != actors.CodeStaleLease {
+		if x := out[len(settle)]; x.Refusal == nil || x.Refusal.Code != refuse.CodeStaleLease {
 			t.Errorf("a wrong token: %+v", x)
 		}
 	}
-	if _, err := d.Settle(t.Context(), "no such", settle); refusalIn(err).Code != actors.CodeNotFound {
+	if _, err := d.Settle(t.Context(), "no such", settle); refusalIn(err).Code != refuse.CodeNotFound {
 		t.Errorf("a group that is not there: %v", err)
 	}
 }
@@ -131,9 +133,9 @@ func TestSettleOfANodeThatIsGone(t *testing.T) {
 	c := newTrio(t, nil)
 	c.nodes[0].publish(t, wire.PacketFields{RepoID: c.repoIn(0, 0), Content: []byte("x")}, wire.PacketFields{RepoID: c.repoIn(1, 0), Content: []byte("x")},
 		wire.PacketFields{RepoID: c.repoIn(2, 0), Content: []byte("x")})
-	var settle []actors.Settlement
+	var settle []delivery.Settlement
 	for _, x := range c.pulled("w") {
-		settle = append(settle, actors.Settlement{Repo: x.Repo, Seq: x.Seq, Token: x.Token, Outcome: actors.OutcomeDone})
+		settle = append(settle, delivery.Settlement{Repo: x.Repo, Seq: x.Seq, Token: x.Token, Outcome: delivery.OutcomeDone})
 	}
 	c.nodes[1].stopServing()
 	out, err := c.nodes[0].router.Delivery().Settle(t.Context(), "g", settle)
@@ -142,7 +144,7 @@ func TestSettleOfANodeThatIsGone(t *testing.T) {
 	}
 	for _, x := range out {
 		gone := x.Repo == c.repoIn(1, 0)
-		if gone && (x.Refusal == nil || x.Refusal.Code != actors.CodeUnavailable || !x.Refusal.Retriable()) || !gone && x.Refusal != nil {
+		if gone && (x.Refusal == nil || x.Refusal.Code != refuse.CodeUnavailable || !x.Refusal.Retriable()) || !gone && x.Refusal != nil {
 			t.Errorf("%+v: %v", x, x.Refusal)
 		}
 	}
@@ -156,10 +158,10 @@ func TestDeadLettersOfAllPartitions(t *testing.T) {
 			c.nodes[p%3].publish(t, wire.PacketFields{RepoID: c.repoIn(p, i), PacketID: fmt.Sprint(i), Content: []byte("x")})
 		}
 	}
-	var settle []actors.Settlement
+	var settle []delivery.Settlement
 	for len(settle) < testPartitions*each {
 		for _, x := range c.pulled("") {
-			settle = append(settle, actors.Settlement{Repo: x.Repo, Seq: x.Seq, Token: x.Token, Outcome: actors.OutcomeDead, Error: "why"})
+			settle = append(settle, delivery.Settlement{Repo: x.Repo, Seq: x.Seq, Token: x.Token, Outcome: delivery.OutcomeDead, Error: "why"})
 		}
 	}
 	out, err := c.nodes[1].router.Delivery().Settle(t.Context(), "g", settle)
@@ -177,7 +179,7 @@ func TestDeadLettersOfAllPartitions(t *testing.T) {
 			var all string
 			count := 0
 			for cursor := ""; ; {
-				list, next, err := n.router.Delivery().DeadLetters(t.Context(), actors.DeadQuery{Group: "g", Limit: limit, Cursor: cursor})
+				list, next, err := n.router.Delivery().DeadLetters(t.Context(), query.DeadLetterQuery{Group: "g", Limit: limit, Cursor: cursor})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -199,11 +201,11 @@ func TestDeadLettersOfAllPartitions(t *testing.T) {
 				t.Errorf("node %d, pages of %d: %d letters:\n%s\nwant\n%s", at, limit, count, all, first)
 			}
 		}
-		one, next, err := n.router.Delivery().DeadLetters(t.Context(), actors.DeadQuery{Group: "g", Repo: c.repoIn(2, 3)})
+		one, next, err := n.router.Delivery().DeadLetters(t.Context(), query.DeadLetterQuery{Group: "g", Repo: c.repoIn(2, 3)})
 		if err != nil || next != "" || len(one) != 1 || one[0].Reason != repository.ReasonRejected {
 			t.Errorf("node %d, of one repository: %+v, %q, %v", at, one, next, err)
 		}
-		for name, q := range map[string]actors.DeadQuery{
+		for name, q := range map[string]query.DeadLetterQuery{
 			"since later": {SinceMs: one[0].AtMs + time.Hour.Milliseconds()}, "until earlier": {UntilMs: one[0].AtMs - time.Hour.Milliseconds()},
 			"another reason": {Reason: repository.ReasonExpired.String()},
 		} {
@@ -212,15 +214,15 @@ func TestDeadLettersOfAllPartitions(t *testing.T) {
 				t.Errorf("node %d, %s: %d letters, %q, %v", at, name, len(list), next, err)
 			}
 			for _, action := range []repository.DeadAction{repository.DeadRedrive, repository.DeadDiscard} {
-				if done, err := n.router.Delivery().EndDead(t.Context(), actors.DeadOrder{Action: action, DeadQuery: q}); err != nil || done.Count != 0 {
+				if done, err := n.router.Delivery().EndDead(t.Context(), query.DeadLetterCommand{Action: action, DeadLetterQuery: q}); err != nil || done.Count != 0 {
 					t.Errorf("node %d, %s: %+v, %v", at, name, done, err)
 				}
 			}
 		}
-		if _, _, err := n.router.Delivery().DeadLetters(t.Context(), actors.DeadQuery{Group: "g", SinceMs: 2, UntilMs: 1}); refusalIn(err).Field != "since" {
+		if _, _, err := n.router.Delivery().DeadLetters(t.Context(), query.DeadLetterQuery{Group: "g", SinceMs: 2, UntilMs: 1}); refusalIn(err).Field != "since" {
 			t.Errorf("node %d, since after until: %v", at, err)
 		}
-		if _, _, err := n.router.Delivery().DeadLetters(t.Context(), actors.DeadQuery{Group: "g", Cursor: "rubbish"}); refusalIn(err).Field != "cursor" {
+		if _, _, err := n.router.Delivery().DeadLetters(t.Context(), query.DeadLetterQuery{Group: "g", Cursor: "rubbish"}); refusalIn(err).Field != "cursor" {
 			t.Errorf("node %d, a made-up cursor: %v", at, err)
 		}
 	}
@@ -238,7 +240,7 @@ func TestDeadLettersOfAllPartitions(t *testing.T) {
 // action says.
 func (c *trio) endDead(t *testing.T, n *node, action repository.DeadAction, most int) {
 	t.Helper()
-	count, o := 0, actors.DeadOrder{Action: action, DeadQuery: actors.DeadQuery{Group: "g"}}
+	count, o := 0, query.DeadLetterCommand{Action: action, DeadLetterQuery: query.DeadLetterQuery{Group: "g"}}
 	for count < most {
 		o.Limit = uint32(min(7, most-count))
 		done, err := n.router.Delivery().EndDead(t.Context(), o)

@@ -8,7 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -21,7 +22,7 @@ const (
 )
 
 // DeadLetters implements api.Reads.
-func (x routedDelivery) DeadLetters(ctx context.Context, q actors.DeadQuery) (dead []actors.DeadLetter, next string, err error) {
+func (x routedDelivery) DeadLetters(ctx context.Context, q query.DeadLetterQuery) (dead []query.DeadLetter, next string, err error) {
 	r := x.r
 	if r.table.Load().here || q.Limit > maxDead {
 		return r.delivery.DeadLetters(ctx, q) // which says what is wrong with it
@@ -45,7 +46,7 @@ func (x routedDelivery) DeadLetters(ctx context.Context, q actors.DeadQuery) (de
 }
 
 // EndDead implements api.Delivery. After an error it is not known what was done.
-func (x routedDelivery) EndDead(ctx context.Context, o actors.DeadOrder) (done actors.DeadDone, err error) {
+func (x routedDelivery) EndDead(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	r := x.r
 	if r.table.Load().here || o.Limit > maxDead || o.Seq != 0 && o.Repo == "" {
 		return r.delivery.EndDead(ctx, o)
@@ -53,7 +54,7 @@ func (x routedDelivery) EndDead(ctx context.Context, o actors.DeadOrder) (done a
 	if o.UntilMs == 0 { // the nodes that are asked would each take their own time, and add it to the cursor
 		o.UntilMs = max(r.delivery.LogTimeMs(), o.SinceMs)
 	}
-	done.Next, err = r.deadPages(&o.DeadQuery, func(p repository.PartitionID) (int, string, error) {
+	done.Next, err = r.deadPages(&o.DeadLetterQuery, func(p repository.PartitionID) (int, string, error) {
 		page, err := r.endDeadAt(ctx, p, o)
 		done.Looked += page.Looked
 		done.Count += page.Count
@@ -68,7 +69,7 @@ func (x routedDelivery) LogTimeMs() int64 { return x.r.delivery.LogTimeMs() }
 // deadPages goes through the partitions in order, whoever leads them: the cursor
 // says in which one the next page begins. page asks for q.Limit, which is what is
 // left, from q.Cursor on, and answers how many that came to.
-func (r *Router) deadPages(q *actors.DeadQuery, page func(p repository.PartitionID) (n int, cursor string, err error)) (next string, err error) {
+func (r *Router) deadPages(q *query.DeadLetterQuery, page func(p repository.PartitionID) (n int, cursor string, err error)) (next string, err error) {
 	if q.Limit == 0 {
 		q.Limit = defaultDead
 	}
@@ -79,7 +80,7 @@ func (r *Router) deadPages(q *actors.DeadQuery, page func(p repository.Partition
 	if q.Cursor != "" {
 		n, ok := r.partitionIn(q.Cursor)
 		if !ok || !whole && n != at {
-			return "", &actors.Refusal{Code: actors.CodeInvalidArgument, Field: "cursor", Message: "is not one that this list returned"}
+			return "", &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "cursor", Message: "is not one that this list returned"}
 		}
 		at = n
 	} else if whole {
@@ -109,7 +110,7 @@ func (r *Router) partitionIn(cursor string) (p int, ok bool) {
 	return p, err == nil && p >= 0 && p < r.cfg.Partitions
 }
 
-func (r *Router) deadAt(ctx context.Context, p repository.PartitionID, q actors.DeadQuery) ([]actors.DeadLetter, string, error) {
+func (r *Router) deadAt(ctx context.Context, p repository.PartitionID, q query.DeadLetterQuery) ([]query.DeadLetter, string, error) {
 	to, err := r.placeOf(p)
 	if err != nil {
 		return nil, "", err
@@ -125,7 +126,7 @@ func (r *Router) deadAt(ctx context.Context, p repository.PartitionID, q actors.
 	if err != nil {
 		return nil, "", err
 	}
-	list := make([]actors.DeadLetter, len(a.GetDead()))
+	list := make([]query.DeadLetter, len(a.GetDead()))
 	for i, d := range a.GetDead() {
 		x := &list[i]
 		x.Repo, x.Seq, x.PacketID, x.RedriveOf = d.GetRepoId(), repository.Seq(d.GetSequence()), d.GetPacketId(), repository.Seq(d.GetRedriveOf())
@@ -146,7 +147,7 @@ func (r *Router) deadAt(ctx context.Context, p repository.PartitionID, q actors.
 	return list, a.GetCursor(), nil
 }
 
-func (r *Router) endDeadAt(ctx context.Context, p repository.PartitionID, o actors.DeadOrder) (done actors.DeadDone, err error) {
+func (r *Router) endDeadAt(ctx context.Context, p repository.PartitionID, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	to, err := r.placeOf(p)
 	if err != nil {
 		return done, err
@@ -160,11 +161,11 @@ func (r *Router) endDeadAt(ctx context.Context, p repository.PartitionID, o acto
 		err = r.call(ctx, to, p, waystationv1.Waystation_DiscardDeadLetters_FullMethodName, &waystationv1.DiscardDeadLettersRequest{
 			Group: o.Group, RepoId: o.Repo, Sequence: uint64(o.Seq), Reason: o.Reason, Limit: o.Limit, Cursor: o.Cursor, Since: since, Until: until,
 		}, &a)
-		return actors.DeadDone{Looked: int(a.GetLooked()), Count: int(a.GetDiscarded()), Next: a.GetCursor()}, err
+		return query.DeadLetterProgress{Looked: int(a.GetLooked()), Count: int(a.GetDiscarded()), Next: a.GetCursor()}, err
 	}
 	var a waystationv1.RedriveDeadLettersResponse
 	err = r.call(ctx, to, p, waystationv1.Waystation_RedriveDeadLetters_FullMethodName, &waystationv1.RedriveDeadLettersRequest{
 		Group: o.Group, RepoId: o.Repo, Sequence: uint64(o.Seq), Reason: o.Reason, Limit: o.Limit, Cursor: o.Cursor, Since: since, Until: until,
 	}, &a)
-	return actors.DeadDone{Looked: int(a.GetLooked()), Count: int(a.GetRedriven()), Next: a.GetCursor()}, err
+	return query.DeadLetterProgress{Looked: int(a.GetLooked()), Count: int(a.GetRedriven()), Next: a.GetCursor()}, err
 }

@@ -11,7 +11,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/codec"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
@@ -58,7 +59,7 @@ func (v *Service) deliver(_ any, stream grpc.ServerStream) error {
 	if err := stream.Context().Err(); err != nil { // a broken stream must not take the session from its successor
 		return err
 	}
-	session, err := v.r.openLocal(stream.Context(), actors.SessionConfig{
+	session, err := v.r.openLocal(stream.Context(), delivery.SessionConfig{
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Anonymous: o.GetAnonymous(), Ask: true,
 		Existing: true, Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(),
 	})
@@ -91,7 +92,7 @@ func receive(stream grpc.ServerStream, m proto.Message) error {
 
 // statusOf is a session's error with its refusal in the details.
 func statusOf(err error) error {
-	var r *actors.Refusal
+	var r *refuse.Refusal
 	if !errors.As(err, &r) {
 		return status.FromContextError(err).Err()
 	}
@@ -139,7 +140,7 @@ func (d *deliverStream) serve() error {
 // ended is why a session ended that its stream did not end: ABORTED when another
 // one was opened under its name.
 func ended(err error) error {
-	var r *actors.Refusal
+	var r *refuse.Refusal
 	if errors.As(err, &r) && r.Field == "worker" {
 		return status.Error(codes.Aborted, r.Error())
 	}
@@ -154,7 +155,7 @@ func (d *deliverStream) send() (bool, error) {
 	d.settled, d.renewed = nil, nil
 	finished := d.finished
 	d.mu.Unlock()
-	var list []actors.Delivery
+	var list []delivery.Delivery
 	if !finished {
 		list = d.session.Take(takeAtOnce, nil)
 		returned, ready := d.session.Notes()
@@ -210,16 +211,16 @@ func (d *deliverStream) carryOut(q *peerv1.DeliverRequest) {
 		defer d.session.Release()
 	}
 	if list := q.GetSettlements(); len(list) > 0 {
-		what := make([]actors.Settlement, len(list))
+		what := make([]delivery.Settlement, len(list))
 		for i, x := range list {
 			s := x.GetSettlement()
-			what[i] = actors.Settlement{
+			what[i] = delivery.Settlement{
 				Repo: s.GetRepoId(), Seq: repository.Seq(s.GetSequence()), Token: repository.Token(s.GetLeaseToken()),
-				Outcome: actors.Outcome(max(0, min(s.GetOutcome(), 255))), Error: s.GetError(), Result: s.GetResult(),
+				Outcome: delivery.Outcome(max(0, min(s.GetOutcome(), 255))), Error: s.GetError(), Result: s.GetResult(),
 				RetryAfterMs: s.GetRetryAfterMs(), Uncharged: s.GetUncharged(),
 			}
 		}
-		d.session.Settle(what, func(out []actors.SettlementOutcome) {
+		d.session.Settle(what, func(out []delivery.SettleReply) {
 			outcomes := make([]peerv1.DeliverOutcome, len(out)) // one allocation for all
 			d.mu.Lock()
 			for i := range out {
@@ -232,11 +233,11 @@ func (d *deliverStream) carryOut(q *peerv1.DeliverRequest) {
 		})
 	}
 	if list := q.GetRenewals(); len(list) > 0 {
-		what := make([]actors.LeaseRef, len(list))
+		what := make([]delivery.LeaseRef, len(list))
 		for i, x := range list {
-			what[i] = actors.LeaseRef{Repo: x.GetLease().GetRepoId(), Token: repository.Token(x.GetLease().GetLeaseToken())}
+			what[i] = delivery.LeaseRef{Repo: x.GetLease().GetRepoId(), Token: repository.Token(x.GetLease().GetLeaseToken())}
 		}
-		d.session.Renew(what, func(out []actors.RenewOutcome) {
+		d.session.Renew(what, func(out []delivery.RenewReply) {
 			d.mu.Lock()
 			for i := range out {
 				d.renewed = append(d.renewed, &peerv1.DeliverOutcome{
@@ -248,9 +249,9 @@ func (d *deliverStream) carryOut(q *peerv1.DeliverRequest) {
 		})
 	}
 	if list := q.GetReturns(); len(list) > 0 {
-		what := make([]actors.LeaseRef, len(list))
+		what := make([]delivery.LeaseRef, len(list))
 		for i, x := range list {
-			what[i] = actors.LeaseRef{Repo: x.GetRepoId(), Token: repository.Token(x.GetLeaseToken())}
+			what[i] = delivery.LeaseRef{Repo: x.GetRepoId(), Token: repository.Token(x.GetLeaseToken())}
 		}
 		d.session.Return(what)
 	}
@@ -264,7 +265,7 @@ func (d *deliverStream) carryOut(q *peerv1.DeliverRequest) {
 	}
 }
 
-func errorProto(r *actors.Refusal) *waystationv1.Error {
+func errorProto(r *refuse.Refusal) *waystationv1.Error {
 	if r == nil {
 		return nil
 	}

@@ -9,7 +9,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/codec"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
@@ -27,7 +28,7 @@ func TestReaderWaitsUntilAnswersAreSent(t *testing.T) {
 		}()
 		admitted.expect(t, "up to the limit", true, true)
 		d.carryOut(&peerv1.DeliverRequest{Release: true, Renewals: []*peerv1.DeliverRenewal{{}}})
-		s.calls.expect(t, "the release is last", actors.LeaseRef{}, "release")
+		s.calls.expect(t, "the release is last", delivery.LeaseRef{}, "release")
 		s.answers.one(t)(nil)
 		d.send()
 		admitted.expect(t, "after an answer", true)
@@ -45,27 +46,27 @@ func TestReaderWaitsUntilAnswersAreSent(t *testing.T) {
 func TestAnswersInAnotherOrderFindTheirRequests(t *testing.T) {
 	withHeldLease(t, func(t *testing.T, h *heldLease) {
 		repo := h.lease.Repo
-		h.s.Settle([]actors.Settlement{{Repo: repo, Seq: 1}, {Repo: repo, Seq: 2}}, h.settled.addAll)
-		h.s.Renew([]actors.LeaseRef{{Repo: repo, Token: 1}, {Repo: repo, Token: 2}}, h.renewed.addAll)
+		h.s.Settle([]delivery.Settlement{{Repo: repo, Seq: 1}, {Repo: repo, Seq: 2}}, h.settled.addAll)
+		h.s.Renew([]delivery.LeaseRef{{Repo: repo, Token: 1}, {Repo: repo, Token: 2}}, h.renewed.addAll)
 		answers := h.leader.answers.take()
 		for _, i := range []int{1, 0} {
 			answers[i](nil)
 			answers[2+i](nil)
-			h.settled.expect(t, "settled", actors.SettlementOutcome{Index: i, Repo: repo, Seq: repository.Seq(i + 1)})
-			h.renewed.expect(t, "renewed", actors.RenewOutcome{Index: i, Repo: repo, Token: repository.Token(i + 1), ExpiresMs: 77})
+			h.settled.expect(t, "settled", delivery.SettleReply{Index: i, Repo: repo, Seq: repository.Seq(i + 1)})
+			h.renewed.expect(t, "renewed", delivery.RenewReply{Index: i, Repo: repo, Token: repository.Token(i + 1), ExpiresMs: 77})
 		}
-		var other record[actors.SettlementOutcome]
-		h.s.Settle([]actors.Settlement{{Repo: repo, Seq: 3}}, h.settled.addAll)
-		h.s.Settle([]actors.Settlement{{Repo: repo, Seq: 4}}, other.addAll)
+		var other record[delivery.SettleReply]
+		h.s.Settle([]delivery.Settlement{{Repo: repo, Seq: 3}}, h.settled.addAll)
+		h.s.Settle([]delivery.Settlement{{Repo: repo, Seq: 4}}, other.addAll)
 		h.s.Close()
 		equal(t, "each call gets its own", []repository.Seq{h.settled.one(t).Seq, other.one(t).Seq}, []repository.Seq{3, 4})
 	})
 }
 
 func TestSessionErrorSurvivesItsStatus(t *testing.T) {
-	why := refusalWith(actors.CodeNotFound)
+	why := refusalWith(refuse.CodeNotFound)
 	equal[error](t, "refusal", callError(t.Context(), statusOf(why)), why)
-	equal[error](t, "invalid", callError(t.Context(), status.Error(codes.InvalidArgument, "m")), &actors.Refusal{Code: actors.CodeInvalidArgument, Message: "m"})
+	equal[error](t, "invalid", callError(t.Context(), status.Error(codes.InvalidArgument, "m")), &refuse.Refusal{Code: refuse.CodeInvalidArgument, Message: "m"})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	equal(t, "canceled", callError(ctx, statusOf(why)), context.Canceled)

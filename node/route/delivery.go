@@ -5,11 +5,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/node/api"
 )
 
-// subSession is a session of this node that is asked for packets. *actors.Session
+// subSession is a session of this node that is asked for packets. *delivery.Connection
 // is one.
 type subSession interface {
 	api.Session
@@ -17,11 +18,11 @@ type subSession interface {
 	Notes() (returned int, ready bool)
 	Redelivered() int
 	Sticky() bool
-	End(why *actors.Refusal)
+	End(why *refuse.Refusal)
 }
 
 // openLocal opens a session of this node.
-func (r *Router) openLocal(ctx context.Context, cfg actors.SessionConfig) (subSession, error) {
+func (r *Router) openLocal(ctx context.Context, cfg delivery.SessionConfig) (subSession, error) {
 	s, err := r.delivery.Open(ctx, cfg)
 	if err != nil {
 		return nil, err
@@ -54,8 +55,8 @@ func (d *direct) Close() {
 	d.subSession.Close()
 }
 
-var refusedGrown = &actors.Refusal{
-	Code: actors.CodeUnavailable, RetryAfter: 50 * time.Millisecond,
+var refusedGrown = &refuse.Refusal{
+	Code: refuse.CodeUnavailable, RetryAfter: 50 * time.Millisecond,
 	Message: "other nodes lead partitions now; open the session again",
 }
 
@@ -73,7 +74,7 @@ func (r *Router) watchTable(told func()) (forget func()) {
 }
 
 // Open implements api.Delivery.
-func (x routedDelivery) Open(ctx context.Context, cfg actors.SessionConfig) (api.Session, error) {
+func (x routedDelivery) Open(ctx context.Context, cfg delivery.SessionConfig) (api.Session, error) {
 	r := x.r
 	if r.table.Load().elsewhere {
 		return r.open(ctx, cfg)

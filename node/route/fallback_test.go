@@ -12,6 +12,9 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/codec"
 	"github.com/waystation/waystation/node/peers"
@@ -49,7 +52,7 @@ func TestInterleavedAnswersReachTheirOwnSinks(t *testing.T) {
 func TestBookIgnoresUnexpectedAnswers(t *testing.T) {
 	var b book
 	b.init()
-	b.take(&actors.Delivery{Repo: "r", Seq: 1, Token: 7, LeaseMs: 60_000}, time.Now())
+	b.take(&delivery.Delivery{Repo: "r", Seq: 1, Token: 7, LeaseMs: 60_000}, time.Now())
 	lease := leaseKey{"r", 7}
 	for _, k := range []deliveryKey{{lease, 1}, {lease, 2}, {leaseKey{"r", 8}, 1}} {
 		b.settled(k, true)
@@ -63,13 +66,13 @@ func TestBookIgnoresUnexpectedAnswers(t *testing.T) {
 func TestEmptyPullReturnsWhyItEnded(t *testing.T) {
 	withStubs(t, func(t *testing.T, c *stubCluster) {
 		ctx, cancel := context.WithCancel(t.Context())
-		out, _ := c.pull(ctx, actors.PullConfig{WaitMs: 60_000})
+		out, _ := c.pull(ctx, delivery.PullConfig{WaitMs: 60_000})
 		cancel()
 		out.expect(t, "canceled", 0, context.Canceled)
-		out, subs := c.pull(t.Context(), actors.PullConfig{WaitMs: 60_000})
-		subs[0].End(refusalWith(actors.CodeNotFound))
+		out, subs := c.pull(t.Context(), delivery.PullConfig{WaitMs: 60_000})
+		subs[0].End(refusalWith(refuse.CodeNotFound))
 		subs[0].cfg.Notify()
-		out.expect(t, "group deleted", 0, refusalWith(actors.CodeNotFound))
+		out.expect(t, "group deleted", 0, refusalWith(refuse.CodeNotFound))
 	})
 }
 
@@ -78,7 +81,7 @@ func TestStopEndsTheWaitForAResult(t *testing.T) {
 		c.lead("a", "b", "")
 		begin := time.Now()
 		time.AfterFunc(time.Second, func() { _ = c.r.Stop(t.Context()) })
-		_, err := c.r.Delivery().Result(t.Context(), actors.ResultQuery{Repo: c.repos[2], WaitMs: 60_000})
+		_, err := c.r.Delivery().Result(t.Context(), query.ResultQuery{Repo: c.repos[2], WaitMs: 60_000})
 		equal(t, "failed, after", []any{err != nil, time.Since(begin)}, []any{true, time.Second})
 	})
 }

@@ -14,6 +14,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/awaiting"
 	"github.com/waystation/waystation/messages/wire"
@@ -32,7 +35,8 @@ type node struct {
 	addr     string
 	gone     bool // guarded by world.mu
 	relay    *actors.Relay
-	delivery *actors.DeliveryService
+	delivery *delivery.Service
+	queries  *query.Handler
 	router   *Router
 	pool     *peers.Pool
 	server   *grpc.Server
@@ -43,11 +47,14 @@ type node struct {
 }
 
 // local is a delivery service as the API wants it.
-type local struct{ *actors.DeliveryService }
+type local struct {
+	*delivery.Service
+	*query.Handler
+}
 
 // Open implements api.Delivery.
-func (d local) Open(ctx context.Context, cfg actors.SessionConfig) (api.Session, error) {
-	s, err := d.DeliveryService.Open(ctx, cfg)
+func (d local) Open(ctx context.Context, cfg delivery.SessionConfig) (api.Session, error) {
+	s, err := d.Service.Open(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -68,13 +75,13 @@ const testPartitions = 6
 type settings struct {
 	route    Config
 	relay    actors.Config
-	delivery actors.DeliveryConfig
+	delivery delivery.Config
 }
 
 // newTrio starts three nodes; partition i is led by node i modulo 3.
 func newTrio(t testing.TB, change func(*settings)) *trio {
 	t.Helper()
-	set := settings{DefaultConfig(), actors.DefaultConfig(), actors.DefaultDeliveryConfig()}
+	set := settings{DefaultConfig(), actors.DefaultConfig(), delivery.DefaultConfig()}
 	set.route.Partitions, set.relay.Partitions = testPartitions, testPartitions
 	set.relay.NotProposed = func(err error) bool { return errors.Is(err, errDropped) }
 	if change != nil {
@@ -107,11 +114,12 @@ func (c *trio) start(at int, set *settings) *node {
 	if n.relay, err = actors.NewRelay(set.relay, proposer{c.w, at}, storage.NewState(memstore.New(), logger), logger, prometheus.NewRegistry()); err != nil {
 		c.t.Fatal(err)
 	}
-	var list []actors.LanePartition
-	for _, p := range n.relay.Partitions() {
-		list = append(list, p)
+	if n.delivery, err = delivery.New(set.delivery, n.relay.Partitions(), n.relay.PartitionOf, c.groups, logger, prometheus.NewRegistry()); err != nil {
+		c.t.Fatal(err)
 	}
-	if n.delivery, err = actors.NewDelivery(set.delivery, list, n.relay.PartitionOf, c.groups, logger, prometheus.NewRegistry()); err != nil {
+	q := query.DefaultConfig()
+	q.ReplyBytes, q.MaxWait = set.delivery.TakeBytes, set.delivery.MaxWait
+	if n.queries, err = query.New(q, n.relay.Partitions(), n.relay.PartitionOf, n.delivery, logger, prometheus.NewRegistry()); err != nil {
 		c.t.Fatal(err)
 	}
 	n.relay.Listen(n.delivery)
@@ -123,7 +131,7 @@ func (c *trio) open(n *node, set *settings) {
 	c.t.Helper()
 	l := c.listen(n)
 	var err error
-	n.router, err = New(set.route, n.relay, local{n.delivery}, n.seen, n.pool, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
+	n.router, err = New(set.route, n.relay, local{n.delivery, n.queries}, n.seen, n.pool, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -234,7 +242,7 @@ func (c *trio) close() {
 	c.w.stop()
 }
 
-// EnsureGroup implements actors.GroupSource.
+// EnsureGroup implements delivery.GroupSource.
 func (g *groups) EnsureGroup(ctx context.Context, name string) (repository.GroupConfig, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -252,7 +260,7 @@ func (g *groups) EnsureGroup(ctx context.Context, name string) (repository.Group
 	return c, nil
 }
 
-// Group implements actors.GroupSource.
+// Group implements delivery.GroupSource.
 func (g *groups) Group(name string) (repository.GroupConfig, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -260,12 +268,12 @@ func (g *groups) Group(name string) (repository.GroupConfig, bool) {
 	return c, ok
 }
 
-// Missing implements actors.GroupSource.
-func (g *groups) Missing(name string) *actors.Refusal {
+// Missing implements delivery.GroupSource.
+func (g *groups) Missing(name string) *refuse.Refusal {
 	if _, ok := g.Group(name); ok {
 		return nil
 	}
-	return &actors.Refusal{Code: actors.CodeNotFound, Field: "group", Message: "there is no such group"}
+	return &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", Message: "there is no such group"}
 }
 
 // command has a partition's leader apply a command, whoever that is.
@@ -321,7 +329,7 @@ type answer struct {
 	seq       repository.Seq
 	duplicate bool
 	repo, id  string
-	refusal   *actors.Refusal
+	refusal   *refuse.Refusal
 }
 
 func (a answer) code() string {

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 )
 
 // A worker's credit is lent to the nodes that have packets for it. What comes from
@@ -45,7 +45,7 @@ func (s *session) others() float64 {
 
 // waited notes how long a packet waited at the node that delivers it. What had to wait
 // for another reason than workers does not count.
-func (x *sub) waited(d *actors.Delivery, nowMs int64) {
+func (x *sub) waited(d *delivery.Delivery, nowMs int64) {
 	if d.Attempt == 1 && d.RedriveOf == 0 {
 		x.wait += (float64(max(nowMs-d.AcceptedMs, 0)) - x.wait) / waitSamples
 	}
@@ -176,7 +176,7 @@ func (s *session) noted(x *sub, returned int, ready bool) {
 
 // arrived counts a delivery, and says whether it is the worker's: it is not if the
 // worker has it, or has settled it. The caller holds s.mu.
-func (s *session) arrived(x *sub, d *actors.Delivery, now time.Time) bool {
+func (s *session) arrived(x *sub, d *delivery.Delivery, now time.Time) bool {
 	if !d.Redelivered && x.lent > 0 {
 		x.lent--
 		s.lent--

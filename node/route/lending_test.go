@@ -3,7 +3,7 @@ package route
 import (
 	"testing"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 )
 
@@ -76,9 +76,9 @@ func TestLending(t *testing.T) {
 func TestWaited(t *testing.T) {
 	var x sub
 	for range 10 * waitSamples {
-		x.waited(&actors.Delivery{Attempt: 1, AcceptedMs: 1000}, 1500)
-		x.waited(&actors.Delivery{Attempt: 2, AcceptedMs: 1000}, 90_000)
-		x.waited(&actors.Delivery{Attempt: 1, RedriveOf: 7, AcceptedMs: 1000}, 90_000)
+		x.waited(&delivery.Delivery{Attempt: 1, AcceptedMs: 1000}, 1500)
+		x.waited(&delivery.Delivery{Attempt: 2, AcceptedMs: 1000}, 90_000)
+		x.waited(&delivery.Delivery{Attempt: 1, RedriveOf: 7, AcceptedMs: 1000}, 90_000)
 	}
 	if x.wait < 499 || x.wait > 501 {
 		t.Errorf("packets are said to wait %v ms, not 500", x.wait)
@@ -120,7 +120,7 @@ func TestFreshBesideOld(t *testing.T) {
 				if i != old {
 					longest = max(longest, now-since)
 				}
-				x.waited(&actors.Delivery{Attempt: 1, AcceptedMs: int64(since) * 1000}, int64(now)*1000)
+				x.waited(&delivery.Delivery{Attempt: 1, AcceptedMs: int64(since) * 1000}, int64(now)*1000)
 				x.lent, s.lent = 0, 0
 			}
 			for i := range waiting {

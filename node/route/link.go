@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -19,7 +20,7 @@ type link struct {
 	r    *Router
 	node Node
 	// The router's refusals with the node's address.
-	unsent, credit, moving *actors.Refusal
+	unsent, credit, moving *refuse.Refusal
 
 	ctx    context.Context // ends with the link
 	cancel context.CancelFunc
@@ -64,7 +65,7 @@ const packetOverhead = 64
 func (l *link) put(list []parcel, sink actors.Sink, refused []actors.PublishResult) []actors.PublishResult {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	why := (*actors.Refusal)(nil)
+	why := (*refuse.Refusal)(nil)
 	if l.closed || !l.down.IsZero() && time.Now().Before(l.down) {
 		why = l.unsent
 	} else if l.slots.open == 0 {

@@ -3,7 +3,7 @@ package route
 import (
 	"testing"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 // An abandoned packet stays in its frame, and the node accepts it if it leads again when the frame arrives.
@@ -12,7 +12,7 @@ func TestAbandonedPacketThatIsStillQueuedIsUnknown(t *testing.T) {
 	l.put([]parcel{{raw: packetOf("r")}}, out, nil)
 	l.abandon(0)
 	if f, _ := l.take(true); f != nil {
-		equal(t, "answer to a packet that is sent afterwards", out.list[0].Refusal.Code, actors.CodeUnknown)
+		equal(t, "answer to a packet that is sent afterwards", out.list[0].Refusal.Code, refuse.CodeUnknown)
 	}
 	equal(t, "load", l.flying[0], load{})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/messages/codec"
 	"github.com/waystation/waystation/messages/wire"
 )
@@ -51,12 +52,12 @@ func TestForwardedResultsKeepEveryField(t *testing.T) {
 			m := families[i].GetMetric()[0]
 			equal(t, families[i].GetName(), m.GetCounter().GetValue()+m.GetGauge().GetValue(), want)
 		}
-		answers[3](actors.PublishResult{Refusal: refusalWith(actors.CodeResourceExhausted)})
+		answers[3](actors.PublishResult{Refusal: refusalWith(refuse.CodeResourceExhausted)})
 		for next, hint := range map[string]string{"": "", "a": "a:2", "b": "", "c": "c:2"} {
 			c.lead("a", "b", "c")
 			out = c.offer(1)
 			c.lead("a", next, "c")
-			why := *refusalWith(actors.CodeUnavailable)
+			why := *refusalWith(refuse.CodeUnavailable)
 			why.Expected = 8
 			want := why
 			want.Leader = hint

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/codec"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -146,12 +147,12 @@ func (l *link) answer(message []byte, out *answers) error {
 			DeadGroup: v.DeadGroup, DeadSeq: repository.Seq(v.DeadSequence),
 		}
 		if v.Code != "" {
-			r.Refusal = &actors.Refusal{
+			r.Refusal = &refuse.Refusal{
 				Code: v.Code, Field: v.Field, Message: v.Message,
 				RetryAfter: time.Duration(v.RetryAfterMs) * time.Millisecond, Expected: v.Expected,
 				Leader: l.r.elsewhere(s.partition, l.node.ID),
 			}
-			if n := len(suspects); v.Code == actors.CodeUnavailable && (n == 0 || suspects[n-1] != s.partition) {
+			if n := len(suspects); v.Code == refuse.CodeUnavailable && (n == 0 || suspects[n-1] != s.partition) {
 				suspects = append(suspects, s.partition)
 			}
 		}

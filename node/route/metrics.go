@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 // metrics counts what passes.
@@ -43,11 +44,11 @@ func (r *Router) countRefused(refused []actors.PublishResult) {
 	r.metrics.refused.Add(float64(len(refused)))
 	full := 0
 	for i := range refused {
-		if refused[i].Refusal.Code == actors.CodeResourceExhausted {
+		if refused[i].Refusal.Code == refuse.CodeResourceExhausted {
 			full++
 		}
 	}
 	if full > 0 && r.cfg.CountOverload != nil {
-		r.cfg.CountOverload(actors.ReasonForwarding, refusedCredit.Message, full)
+		r.cfg.CountOverload(refuse.ReasonForwarding, refusedCredit.Message, full)
 	}
 }

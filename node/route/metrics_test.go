@@ -6,12 +6,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 func TestOnlyLackOfCreditCountsAsOverload(t *testing.T) {
 	r := &Router{}
 	equal(t, "registration", r.metrics.register(prometheus.NewRegistry(), r), nil)
-	refused := []actors.PublishResult{{Refusal: refusedCredit}, {Refusal: refusedCredit}, {Refusal: refusalWith(actors.CodeUnavailable)}}
+	refused := []actors.PublishResult{{Refusal: refusedCredit}, {Refusal: refusedCredit}, {Refusal: refusalWith(refuse.CodeUnavailable)}}
 	r.countRefused(refused) // the callback is optional
 	var got []any
 	r.cfg.CountOverload = func(reason, _ string, n int) { got = append(got, reason, n) }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
 )
@@ -30,7 +31,7 @@ func TestPublishThroughAnyNode(t *testing.T) {
 				t.Errorf("node %d, %s: %+v (%v), want number %d", round, list[i].PacketID, a, a.refusal, want)
 			}
 		}
-		if a := got[len(list)-1]; a.code() != actors.CodeInvalidArgument || a.refusal.Field != "repo_id" {
+		if a := got[len(list)-1]; a.code() != refuse.CodeInvalidArgument || a.refusal.Field != "repo_id" {
 			t.Errorf("a packet without a repository: %+v", a)
 		}
 		// The same again, through another node, is known.
@@ -77,7 +78,7 @@ func (p *producer) send(from, to uint64) (next uint64) {
 		case a.refusal == nil && uint64(a.seq) != at:
 			p.t.Errorf("position %d of %s has number %d", at, p.repo, a.seq)
 		case a.refusal == nil:
-		case !a.refusal.Retriable() && a.refusal.Code != actors.CodeGap && (a.refusal.Code != actors.CodeUnknownProducer || from > 1): // with nothing accepted yet it is a gap, too
+		case !a.refusal.Retriable() && a.refusal.Code != refuse.CodeGap && (a.refusal.Code != refuse.CodeUnknownProducer || from > 1): // with nothing accepted yet it is a gap, too
 			p.t.Fatalf("position %d of %s: %v", at, p.repo, a.refusal)
 		default:
 			next = min(next, at)
@@ -138,7 +139,7 @@ func TestNoLeaderRefusesAtOnce(t *testing.T) {
 	if got[0].code() != "OK" || got[2].code() != "OK" {
 		t.Errorf("other partitions: %v, %v", got[0].refusal, got[2].refusal)
 	}
-	if got[1].code() != actors.CodeUnavailable || !got[1].refusal.Retriable() {
+	if got[1].code() != refuse.CodeUnavailable || !got[1].refusal.Retriable() {
 		t.Errorf("without a leader: %+v", got[1].refusal)
 	}
 }
@@ -156,7 +157,7 @@ func TestForwardingIsOneHop(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.nodes[0].router.split(&wrong, &actors.Frame{Packets: []wire.Packet{p}}, s)
-	if a := s.await(0); a.code() != actors.CodeUnavailable || !a.refusal.Retriable() || a.refusal.Leader != "public-c:1" {
+	if a := s.await(0); a.code() != refuse.CodeUnavailable || !a.refusal.Retriable() || a.refusal.Leader != "public-c:1" {
 		t.Errorf("got %+v, %+v, want a refusal that names c", a, a.refusal)
 	}
 	await(t, "b to be suspected", func() bool {
@@ -185,7 +186,7 @@ func TestBrokenStreamIsUnknownAndSafeToResend(t *testing.T) {
 	})
 	c.nodes[1].server.Stop()
 	for i := range uint64(20) {
-		if a := s.await(i); a.code() != actors.CodeUnknown || !a.refusal.Retriable() {
+		if a := s.await(i); a.code() != refuse.CodeUnknown || !a.refusal.Retriable() {
 			t.Fatalf("packet %d: %+v", i, a.refusal)
 		}
 	}
@@ -224,11 +225,11 @@ func TestFormerLeaderThatHangs(t *testing.T) {
 	c.w.lead(1, 2)
 	c.settled()
 	if s.count() == 0 {
-		if a := c.nodes[0].publish(t, wire.PacketFields{RepoID: repo, Content: []byte("y")})[0]; a.code() != actors.CodeUnavailable && s.count() == 0 {
+		if a := c.nodes[0].publish(t, wire.PacketFields{RepoID: repo, Content: []byte("y")})[0]; a.code() != refuse.CodeUnavailable && s.count() == 0 {
 			t.Errorf("a packet overtook one in flight: %+v", a)
 		}
 	}
-	if a := s.await(7); a.code() != actors.CodeUnknown {
+	if a := s.await(7); a.code() != refuse.CodeUnknown {
 		t.Errorf("got %+v", a)
 	}
 	await(t, "the next leader to take packets", func() bool {
@@ -252,7 +253,7 @@ func TestCreditIsBounded(t *testing.T) {
 		c.nodes[0].offer(s, i, wire.PacketFields{RepoID: repo, PacketID: fmt.Sprint(i), Content: []byte("x")})
 	}
 	for i := range uint64(15) {
-		if a := s.await(10 + i); a.code() != actors.CodeResourceExhausted || !a.refusal.Retriable() {
+		if a := s.await(10 + i); a.code() != refuse.CodeResourceExhausted || !a.refusal.Retriable() {
 			t.Errorf("packet %d: %+v", 10+i, a.refusal)
 		}
 	}
@@ -339,7 +340,7 @@ func TestSilentNodeIsGivenUp(t *testing.T) {
 	c.w.hold(1, true)
 	s := newSink(t)
 	c.nodes[0].offer(s, 0, wire.PacketFields{RepoID: c.repoIn(1, 0), PacketID: "x", Content: []byte("x")})
-	if a := s.await(0); a.code() != actors.CodeUnknown || !a.refusal.Retriable() {
+	if a := s.await(0); a.code() != refuse.CodeUnknown || !a.refusal.Retriable() {
 		t.Errorf("got %+v", a)
 	}
 	c.w.hold(1, false)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 )
 
 // The bounds of a pull, as in actors; what is beyond them is refused there.
@@ -21,7 +21,7 @@ const (
 
 // Pull implements api.Delivery: a short session over all nodes. A worker's open
 // grants come first, and alone.
-func (x routedDelivery) Pull(ctx context.Context, cfg actors.PullConfig) ([]actors.Delivery, error) {
+func (x routedDelivery) Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.Delivery, error) {
 	r := x.r
 	if !r.table.Load().elsewhere || cfg.Max > maxPull || cfg.WaitMs > maxWaitMs {
 		return r.delivery.Pull(ctx, cfg)
@@ -29,7 +29,7 @@ func (x routedDelivery) Pull(ctx context.Context, cfg actors.PullConfig) ([]acto
 	if cfg.Max == 0 {
 		cfg.Max = defaultPull
 	}
-	s, err := r.openWith(ctx, actors.SessionConfig{Group: cfg.Group, Worker: cfg.Worker, LeaseMs: cfg.LeaseMs, Self: cfg.Self(), Variant: cfg.Variant}, 0)
+	s, err := r.openWith(ctx, delivery.SessionConfig{Group: cfg.Group, Worker: cfg.Worker, LeaseMs: cfg.LeaseMs, Self: cfg.Self(), Variant: cfg.Variant}, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -45,16 +45,16 @@ func (x routedDelivery) Pull(ctx context.Context, cfg actors.PullConfig) ([]acto
 		return nil, err
 	}
 	out, err := p.collect(ctx)
-	n := actors.Fitting(out, pullBytes)
-	if rest := actors.Releases(append(out[n:len(out):len(out)], s.unclaimed()...)); len(rest) > 0 {
+	n := delivery.CountFitting(out, pullBytes)
+	if rest := delivery.ReleaseSettlements(append(out[n:len(out):len(out)], s.unclaimed()...)); len(rest) > 0 {
 		s.Drain()
-		s.Settle(rest, func([]actors.SettlementOutcome) {})
+		s.Settle(rest, func([]delivery.SettleReply) {})
 	}
 	return out[:n], err
 }
 
 // unclaimed is what came from other nodes and was not taken.
-func (s *session) unclaimed() []actors.Delivery {
+func (s *session) unclaimed() []delivery.Delivery {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	list := s.queue
@@ -92,7 +92,7 @@ func (p *pull) meet(ctx context.Context) error {
 
 // collect takes packets until all that there is for the credit is there, or the
 // wait is over.
-func (p *pull) collect(ctx context.Context) (out []actors.Delivery, err error) {
+func (p *pull) collect(ctx context.Context) (out []delivery.Delivery, err error) {
 	room := pullBytes
 	for {
 		n := len(out)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -21,7 +21,7 @@ func TestPullAgainGetsWhatIsHeld(t *testing.T) {
 		}
 	}
 	pull := func(most uint32) (list []string) {
-		got, err := c.nodes[0].router.Delivery().Pull(t.Context(), actors.PullConfig{Group: "g", Worker: "ci", Max: most, WaitMs: 30_000})
+		got, err := c.nodes[0].router.Delivery().Pull(t.Context(), delivery.PullConfig{Group: "g", Worker: "ci", Max: most, WaitMs: 30_000})
 		if err != nil {
 			t.Error(err)
 		}

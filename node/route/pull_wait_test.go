@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/messages/wire"
 )
 
 // pull starts a pull. The record gets the number of its packets, and its error.
-func (c *stubCluster) pull(ctx context.Context, cfg actors.PullConfig) (*record[any], []*stubSession) {
+func (c *stubCluster) pull(ctx context.Context, cfg delivery.PullConfig) (*record[any], []*stubSession) {
 	out := new(record[any])
 	go func() {
 		list, err := c.r.Delivery().Pull(ctx, cfg)
@@ -27,9 +27,9 @@ func TestHowLongAPullWaits(t *testing.T) {
 		want             time.Duration
 	}{{true, true, 0}, {false, true, time.Second}, {true, false, 2 * time.Second}, {false, false, 3 * time.Second}} {
 		withStubs(t, func(t *testing.T, c *stubCluster) {
-			cfg := actors.PullConfig{Group: "g", Worker: "w", Variant: "v", LeaseMs: 9, Max: 30, WaitMs: 1000}
+			cfg := delivery.PullConfig{Group: "g", Worker: "w", Variant: "v", LeaseMs: 9, Max: 30, WaitMs: 1000}
 			out, subs := c.pull(t.Context(), cfg)
-			equal(t, "config", subs[1].cfg, actors.SessionConfig{Group: "g", Worker: "w", Variant: "v", LeaseMs: 9, Ask: true, Existing: true})
+			equal(t, "config", subs[1].cfg, delivery.SessionConfig{Group: "g", Worker: "w", Variant: "v", LeaseMs: 9, Ask: true, Existing: true})
 			equal(t, "worker", subs[0].cfg.Self, cfg.Self())
 			for _, s := range subs {
 				s.asks.expect(t, "an even share", 10)
@@ -58,7 +58,7 @@ func TestCanceledPullKeepsItsPackets(t *testing.T) {
 		c.b.again.Store(1)
 		c.a.again.Store(1)
 		ctx, cancel := context.WithCancel(t.Context())
-		out, subs := c.pull(ctx, actors.PullConfig{Max: 1024, WaitMs: 60_000})
+		out, subs := c.pull(ctx, delivery.PullConfig{Max: 1024, WaitMs: 60_000})
 		subs[1].say(0, false, deliveryOf(c.repos[1], 1))
 		subs[2].asks.expect(t, "asked beside redeliveries")
 		out.expect(t, "returned before the second redelivery")
@@ -70,15 +70,15 @@ func TestCanceledPullKeepsItsPackets(t *testing.T) {
 func TestPullReleasesWhatDoesNotFit(t *testing.T) {
 	for most, size := range map[uint32]int{1: 1, 0: 1600 << 10} {
 		withStubs(t, func(t *testing.T, c *stubCluster) {
-			out, subs := c.pull(t.Context(), actors.PullConfig{Max: most})
-			list := []actors.Delivery{deliveryOf(c.repos[1], 1), deliveryOf(c.repos[1], 2)}
+			out, subs := c.pull(t.Context(), delivery.PullConfig{Max: most})
+			list := []delivery.Delivery{deliveryOf(c.repos[1], 1), deliveryOf(c.repos[1], 2)}
 			for i := range list {
 				list[i].Packet = wire.AppendPacket(nil, &wire.PacketFields{RepoID: c.repos[1], Content: make([]byte, size)})
 			}
 			subs[1].say(0, false, list...)
 			out.expect(t, "pulled", 1, nil)
 			calls := slices.DeleteFunc(subs[1].calls.take(), func(v any) bool { return v == "drain" })
-			equal(t, "released", calls, []any{actors.Settlement{Repo: c.repos[1], Seq: 2, Token: 50, Outcome: actors.OutcomeRelease}})
+			equal(t, "released", calls, []any{delivery.Settlement{Repo: c.repos[1], Seq: 2, Token: 50, Outcome: delivery.OutcomeRelease}})
 			subs[1].answers.one(t)(nil)
 			subs[1].calls.expect(t, "after the last answer", "close")
 		})

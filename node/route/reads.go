@@ -7,15 +7,16 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/diagnosis"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
 )
 
 // Lookup implements api.Reads.
-func (x routedDelivery) Lookup(ctx context.Context, repo string, name actors.PacketName) (*actors.PacketInfo, error) {
+func (x routedDelivery) Lookup(ctx context.Context, repo string, name query.PacketName) (*query.PacketInfo, error) {
 	r := x.r
 	p := r.partitionOf([]byte(repo))
 	to, err := r.placeOf(p)
@@ -34,9 +35,9 @@ func (x routedDelivery) Lookup(ctx context.Context, repo string, name actors.Pac
 	if err := proto.Unmarshal(b, &a); err != nil {
 		return nil, damaged(err)
 	}
-	info := &actors.PacketInfo{Seq: repository.Seq(a.GetSequence())}
+	info := &query.PacketInfo{Seq: repository.Seq(a.GetSequence())}
 	for _, g := range a.GetGroups() {
-		info.Groups = append(info.Groups, actors.PacketState{
+		info.Groups = append(info.Groups, query.PacketState{
 			Group: g.GetGroup(), State: g.GetState(), Attempts: g.GetAttempts(), Reason: g.GetReason(), LastError: g.GetLastError(), Result: g.GetResult(),
 		})
 	}
@@ -51,13 +52,13 @@ func (x routedDelivery) Lookup(ctx context.Context, repo string, name actors.Pac
 }
 
 // stored reads the stored packets of an answer, in the bytes in which they were sent.
-func stored(answer []byte) (list []actors.StoredPacket, err error) {
+func stored(answer []byte) (list []query.StoredPacket, err error) {
 	err = wire.WalkFirst(answer, func(b []byte) error {
 		var v wire.StoredView
 		if err := v.Parse(b); err != nil {
 			return err
 		}
-		list = append(list, actors.StoredPacket{Seq: repository.Seq(v.Sequence), AcceptedMs: v.AcceptedMs, Packet: v.Packet})
+		list = append(list, query.StoredPacket{Seq: repository.Seq(v.Sequence), AcceptedMs: v.AcceptedMs, Packet: v.Packet})
 		return nil
 	})
 	if err != nil {
@@ -67,11 +68,11 @@ func stored(answer []byte) (list []actors.StoredPacket, err error) {
 }
 
 func damaged(err error) error {
-	return &actors.Refusal{Code: actors.CodeInternal, Message: "answer of another node: " + err.Error()}
+	return &refuse.Refusal{Code: refuse.CodeInternal, Message: "answer of another node: " + err.Error()}
 }
 
 // ReadPackets implements api.Reads.
-func (x routedDelivery) ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]actors.StoredPacket, repository.Seq, error) {
+func (x routedDelivery) ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error) {
 	r := x.r
 	p := r.partitionOf([]byte(repo))
 	to, err := r.placeOf(p)
@@ -99,7 +100,7 @@ func (x routedDelivery) ReadPackets(ctx context.Context, repo string, from repos
 }
 
 // Repository implements api.Reads.
-func (x routedDelivery) Repository(ctx context.Context, repo string) (*actors.RepositoryInfo, error) {
+func (x routedDelivery) Repository(ctx context.Context, repo string) (*query.RepositoryInfo, error) {
 	r := x.r
 	p := r.partitionOf([]byte(repo))
 	to, err := r.placeOf(p)
@@ -113,10 +114,10 @@ func (x routedDelivery) Repository(ctx context.Context, repo string) (*actors.Re
 	if err := r.call(ctx, to, p, waystationv1.Waystation_GetRepository_FullMethodName, &waystationv1.GetRepositoryRequest{RepoId: repo}, &a); err != nil {
 		return nil, err
 	}
-	info := &actors.RepositoryInfo{Partition: repository.PartitionID(a.GetPartition()), Parked: a.GetParked(), Full: a.GetFull()}
+	info := &query.RepositoryInfo{Partition: repository.PartitionID(a.GetPartition()), Parked: a.GetParked(), Full: a.GetFull()}
 	info.Head, info.Backlog, info.BacklogBytes = repository.Seq(a.GetHead()), a.GetBacklog(), a.GetBacklogBytes()
 	for _, g := range a.GetGroups() {
-		c := actors.GroupCursor{
+		c := query.GroupCursor{
 			Group: g.GetGroup(), Attempts: g.GetAttempts(), Token: repository.Token(g.GetLeaseToken()), Waiting: g.GetWaiting(),
 			LeasedUntilMs: stampMs(g.GetLeasedUntil()), ReadyMs: stampMs(g.GetReadyAt()),
 			Worker: g.GetWorker(), Rate: g.GetRate(), BlockedBy: repository.Seq(g.GetBlockedBy()),

@@ -7,7 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -25,13 +27,13 @@ func atEitherLeader(t *testing.T, test func(t *testing.T, c *stubCluster, leader
 func forwards[T any](c *stubCluster, leader *stubNode, want T, call func() (T, error), args ...any) {
 	t := c.t
 	t.Helper()
-	leader.replies.add(want, refusalWith(actors.CodeNotFound))
+	leader.replies.add(want, refusalWith(refuse.CodeNotFound))
 	got, err := call()
 	equal(t, "error", err, nil)
 	equal(t, "reply", got, want)
 	leader.calls.expect(t, "arguments", args...)
 	_, err = call()
-	equal[error](t, "refusal", err, refusalWith(actors.CodeNotFound))
+	equal[error](t, "refusal", err, refusalWith(refuse.CodeNotFound))
 	leader.calls.take()
 	c.suspects.expect(t, "suspected leaders")
 	c.lead("", "", "c")
@@ -43,25 +45,25 @@ func forwards[T any](c *stubCluster, leader *stubNode, want T, call func() (T, e
 func TestReadsKeepEveryField(t *testing.T) {
 	atEitherLeader(t, func(t *testing.T, c *stubCluster, n *stubNode, repo string) {
 		d, ctx := c.r.Delivery(), t.Context()
-		info := filled[*actors.PacketInfo]()
+		info := filled[*query.PacketInfo]()
 		info.Stored.Packet = packetOf(repo)
-		for _, name := range []actors.PacketName{{Seq: 3}, {ID: "4", OrNumber: true}} {
-			forwards(c, n, info, func() (*actors.PacketInfo, error) { return d.Lookup(ctx, repo, name) }, repo, name)
-			result := filled[*actors.PacketResult]()
-			q := actors.ResultQuery{Repo: repo, Group: "g", Seq: name.Seq, ID: name.ID, OrNumber: name.OrNumber, WaitMs: 30, Empty: true}
-			for _, r := range []*actors.PacketResult{result, {Seq: 1, State: "done"}, {Seq: 1, State: "done", Kept: true, Result: []byte{}}} {
-				forwards(c, n, r, func() (*actors.PacketResult, error) { return d.Result(ctx, q) }, q)
+		for _, name := range []query.PacketName{{Seq: 3}, {ID: "4", OrNumber: true}} {
+			forwards(c, n, info, func() (*query.PacketInfo, error) { return d.Lookup(ctx, repo, name) }, repo, name)
+			result := filled[*query.PacketResult]()
+			q := query.ResultQuery{Repo: repo, Group: "g", Seq: name.Seq, ID: name.ID, OrNumber: name.OrNumber, WaitMs: 30, Empty: true}
+			for _, r := range []*query.PacketResult{result, {Seq: 1, State: "done"}, {Seq: 1, State: "done", Kept: true, Result: []byte{}}} {
+				forwards(c, n, r, func() (*query.PacketResult, error) { return d.Result(ctx, q) }, q)
 			}
 		}
-		forwards(c, n, []actors.StoredPacket{*info.Stored, *info.Stored}, func() ([]actors.StoredPacket, error) {
+		forwards(c, n, []query.StoredPacket{*info.Stored, *info.Stored}, func() ([]query.StoredPacket, error) {
 			list, head, err := d.ReadPackets(ctx, repo, 5, 6)
 			equal(t, "head is passed on", err != nil || head == 99, true)
 			return list, err
 		}, repo, repository.Seq(5), uint32(6))
 
-		state := &actors.RepositoryInfo{Partition: 2, Parked: true, Full: true, Groups: append(filled[[]actors.GroupCursor](), actors.GroupCursor{})}
+		state := &query.RepositoryInfo{Partition: 2, Parked: true, Full: true, Groups: append(filled[[]query.GroupCursor](), query.GroupCursor{})}
 		state.Head, state.Backlog, state.BacklogBytes = 3, 4, 5
-		forwards(c, n, state, func() (*actors.RepositoryInfo, error) { return d.Repository(ctx, repo) }, repo)
+		forwards(c, n, state, func() (*query.RepositoryInfo, error) { return d.Repository(ctx, repo) }, repo)
 		forwards(c, n, true, func() (bool, error) { return c.r.Relay().Unpark(ctx, repo) }, repo)
 		equal(t, "parked", c.r.Relay().Parked(repo), n == c.a)
 	})
@@ -69,20 +71,20 @@ func TestReadsKeepEveryField(t *testing.T) {
 
 func TestDeadLetterCallsKeepEveryField(t *testing.T) {
 	atEitherLeader(t, func(t *testing.T, c *stubCluster, n *stubNode, repo string) {
-		q := filled[actors.DeadQuery]()
+		q := filled[query.DeadLetterQuery]()
 		q.Repo, q.Reason, q.Limit, q.Cursor = repo, "expired", 1000, fmt.Sprint(c.r.partitionOf([]byte(repo)), ".x")
-		x := actors.DeadLetter{PacketID: "id", Packet: packetOf(repo)}
+		x := query.DeadLetter{PacketID: "id", Packet: packetOf(repo)}
 		x.Repo, x.Seq, x.RedriveOf, x.Attempts, x.AtMs, x.FirstSeq = repo, 2, 3, 4, 5, 6
 		x.Reason, x.Failures = repository.ReasonOf("expired"), filled[[]repository.Failure]()
-		forwards(c, n, deadPage{[]actors.DeadLetter{x}, "2.y"}, func() (p deadPage, err error) {
+		forwards(c, n, deadPage{[]query.DeadLetter{x}, "2.y"}, func() (p deadPage, err error) {
 			p.dead, p.next, err = c.r.Delivery().DeadLetters(t.Context(), q)
 			return p, err
 		}, q)
 		q.Packets, q.Limit = false, 7
 		for _, action := range []repository.DeadAction{repository.DeadDiscard, repository.DeadRedrive} {
 			for seq, next := range map[repository.Seq]string{0: "2.y", 9: ""} {
-				o := actors.DeadOrder{Action: action, DeadQuery: q, Seq: seq}
-				forwards(c, n, actors.DeadDone{Looked: 7, Count: 5, Next: next}, func() (actors.DeadDone, error) {
+				o := query.DeadLetterCommand{Action: action, DeadLetterQuery: q, Seq: seq}
+				forwards(c, n, query.DeadLetterProgress{Looked: 7, Count: 5, Next: next}, func() (query.DeadLetterProgress, error) {
 					return c.r.Delivery().EndDead(t.Context(), o)
 				}, o)
 			}
@@ -94,7 +96,7 @@ func TestDeadLetterPagesSpanPartitions(t *testing.T) {
 	withStubs(t, func(t *testing.T, c *stubCluster) {
 		c.lead("a", "a", "c")
 		d := c.r.Delivery()
-		large, small := []actors.DeadLetter{{Packet: make([]byte, 4<<20)}}, make([]actors.DeadLetter, 50)
+		large, small := []query.DeadLetter{{Packet: make([]byte, 4<<20)}}, make([]query.DeadLetter, 50)
 		for name, x := range map[string]struct {
 			pages []any
 			n     int
@@ -107,33 +109,33 @@ func TestDeadLetterPagesSpanPartitions(t *testing.T) {
 			"a cursor goes back": {[]any{deadPage{nil, "1."}, deadPage{small, "0."}}, 50, "0."},
 		} {
 			c.a.replies.add(x.pages...)
-			dead, next, err := d.DeadLetters(t.Context(), actors.DeadQuery{Group: "g"})
+			dead, next, err := d.DeadLetters(t.Context(), query.DeadLetterQuery{Group: "g"})
 			equal(t, name, []any{len(dead), next, err, len(c.a.calls.take())}, []any{x.n, x.next, nil, 2})
 		}
-		for _, q := range []actors.DeadQuery{{Cursor: "3."}, {Cursor: "-1."}, {Cursor: "x"}, {Cursor: "0.", Repo: c.repos[1]}} {
-			var why *actors.Refusal
+		for _, q := range []query.DeadLetterQuery{{Cursor: "3."}, {Cursor: "-1."}, {Cursor: "x"}, {Cursor: "0.", Repo: c.repos[1]}} {
+			var why *refuse.Refusal
 			if _, _, err := d.DeadLetters(t.Context(), q); !errors.As(err, &why) || why.Field != "cursor" {
 				t.Errorf("%+v: %v", q, err)
 			}
 		}
 		for since, until := range map[int64]int64{0: 5000, 6000: 6000} {
-			c.a.replies.add(actors.DeadDone{Looked: 4, Count: 1, Next: "1."}, actors.DeadDone{Looked: 996, Count: 2, Next: "1.x"})
-			done, _ := d.EndDead(t.Context(), actors.DeadOrder{DeadQuery: actors.DeadQuery{Limit: 1000, SinceMs: since}})
-			equal(t, "sums", done, actors.DeadDone{Looked: 1000, Count: 3, Next: "1.x"})
+			c.a.replies.add(query.DeadLetterProgress{Looked: 4, Count: 1, Next: "1."}, query.DeadLetterProgress{Looked: 996, Count: 2, Next: "1.x"})
+			done, _ := d.EndDead(t.Context(), query.DeadLetterCommand{DeadLetterQuery: query.DeadLetterQuery{Limit: 1000, SinceMs: since}})
+			equal(t, "sums", done, query.DeadLetterProgress{Looked: 1000, Count: 3, Next: "1.x"})
 			c.a.calls.expect(t, "orders",
-				actors.DeadOrder{DeadQuery: actors.DeadQuery{Limit: 1000, Cursor: "0.", SinceMs: since, UntilMs: until}},
-				actors.DeadOrder{DeadQuery: actors.DeadQuery{Limit: 996, Cursor: "1.", SinceMs: since, UntilMs: until}})
+				query.DeadLetterCommand{DeadLetterQuery: query.DeadLetterQuery{Limit: 1000, Cursor: "0.", SinceMs: since, UntilMs: until}},
+				query.DeadLetterCommand{DeadLetterQuery: query.DeadLetterQuery{Limit: 996, Cursor: "1.", SinceMs: since, UntilMs: until}})
 		}
 	})
 }
 
 func TestResultIsAwaitedInParts(t *testing.T) {
 	withStubs(t, func(t *testing.T, c *stubCluster) {
-		pending := &actors.PacketResult{State: actors.ResultPending}
-		query := func(ms uint32, empty bool) actors.ResultQuery {
-			return actors.ResultQuery{Repo: c.repos[1], Group: "g", Seq: 1, WaitMs: ms, Empty: empty}
+		pending := &query.PacketResult{State: query.ResultPending}
+		query := func(ms uint32, empty bool) query.ResultQuery {
+			return query.ResultQuery{Repo: c.repos[1], Group: "g", Seq: 1, WaitMs: ms, Empty: empty}
 		}
-		c.b.replies.add(pending, refusalWith(actors.CodeUnavailable), &actors.Refusal{Code: actors.CodeUnknown}, pending)
+		c.b.replies.add(pending, refusalWith(refuse.CodeUnavailable), &refuse.Refusal{Code: refuse.CodeUnknown}, pending)
 		got, err := c.r.Delivery().Result(t.Context(), query(7000, false))
 		equal(t, "answer", []any{got, err}, []any{pending, nil})
 		c.b.calls.expect(t, "waits", query(5000, false), query(2000, true), query(1930, true), query(1910, true))
@@ -149,28 +151,28 @@ func TestResultIsAwaitedInParts(t *testing.T) {
 func TestListsAreSplitByLeader(t *testing.T) {
 	withStubs(t, func(t *testing.T, c *stubCluster) {
 		c.lead("a", "b", "")
-		d, stale := c.r.Delivery(), refusalWith(actors.CodeStaleLease)
-		var list []actors.Settlement
-		var leases []actors.LeaseRef
+		d, stale := c.r.Delivery(), refusalWith(refuse.CodeStaleLease)
+		var list []delivery.Settlement
+		var leases []delivery.LeaseRef
 		for i, p := range []int{2, 1, 0, 1} {
-			s := filled[actors.Settlement]()
-			s.Repo, s.Outcome, s.Token = c.repos[p], actors.OutcomeRetry, repository.Token(10+i)
-			list, leases = append(list, s), append(leases, actors.LeaseRef{Repo: s.Repo, Token: s.Token})
+			s := filled[delivery.Settlement]()
+			s.Repo, s.Outcome, s.Token = c.repos[p], delivery.OutcomeRetry, repository.Token(10+i)
+			list, leases = append(list, s), append(leases, delivery.LeaseRef{Repo: s.Repo, Token: s.Token})
 		}
-		away, missing := refusalWith(actors.CodeUnavailable), &actors.Refusal{Code: actors.CodeNotFound}
+		away, missing := refusalWith(refuse.CodeUnavailable), &refuse.Refusal{Code: refuse.CodeNotFound}
 		c.a.replies.add(away, away)
-		c.b.replies.add([]actors.SettlementOutcome{{Dead: true}, {Index: 1, Refusal: stale}}, []actors.RenewOutcome{{ExpiresMs: 77}, {Index: 1, Refusal: stale}})
+		c.b.replies.add([]delivery.SettleReply{{Dead: true}, {Index: 1, Refusal: stale}}, []delivery.RenewReply{{ExpiresMs: 77}, {Index: 1, Refusal: stale}})
 		settled, err1 := d.Settle(t.Context(), "g", list)
 		renewed, err2 := d.Renew(t.Context(), "g", leases)
 		if err1 != nil || err2 != nil {
 			t.Fatal(err1, err2)
 		}
 		c.a.calls.expect(t, "at a", "g", list[2:3], "g", leases[2:3])
-		c.b.calls.expect(t, "at b", "g", []actors.Settlement{list[1], list[3]}, "g", []actors.LeaseRef{leases[1], leases[3]})
-		for i, why := range []*actors.Refusal{refusedLeaderless, nil, refusedRepeat, stale} {
+		c.b.calls.expect(t, "at b", "g", []delivery.Settlement{list[1], list[3]}, "g", []delivery.LeaseRef{leases[1], leases[3]})
+		for i, why := range []*refuse.Refusal{refusedLeaderless, nil, refusedRepeat, stale} {
 			s := list[i]
-			equal(t, "settlement", settled[i], actors.SettlementOutcome{Index: i, Repo: s.Repo, Seq: s.Seq, Refusal: why, Dead: i == 1})
-			equal(t, "renewal", renewed[i], actors.RenewOutcome{Index: i, Repo: s.Repo, Token: s.Token, Refusal: why, ExpiresMs: []int64{0, 77, 0, 0}[i]})
+			equal(t, "settlement", settled[i], delivery.SettleReply{Index: i, Repo: s.Repo, Seq: s.Seq, Refusal: why, Dead: i == 1})
+			equal(t, "renewal", renewed[i], delivery.RenewReply{Index: i, Repo: s.Repo, Token: s.Token, Refusal: why, ExpiresMs: []int64{0, 77, 0, 0}[i]})
 		}
 		c.a.replies.add(missing, away)
 		c.b.replies.add(away, missing)

@@ -8,45 +8,45 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // The router's own refusals. All of them may be tried again.
 var (
-	refusedLeaderless = &actors.Refusal{
-		Code: actors.CodeUnavailable, RetryAfter: 20 * time.Millisecond,
+	refusedLeaderless = &refuse.Refusal{
+		Code: refuse.CodeUnavailable, RetryAfter: 20 * time.Millisecond,
 		Message: "the partition has no leader at the moment; send again",
 	}
-	refusedLost = &actors.Refusal{
-		Code: actors.CodeUnavailable, RetryAfter: 5 * time.Second,
+	refusedLost = &refuse.Refusal{
+		Code: refuse.CodeUnavailable, RetryAfter: 5 * time.Second,
 		Message: "the only copy of the repository's partition is damaged; `waystation nodes` names it, and `waystation recover` says what can be done",
 	}
-	refusedMoving = &actors.Refusal{
-		Code: actors.CodeUnavailable, RetryAfter: 20 * time.Millisecond,
+	refusedMoving = &refuse.Refusal{
+		Code: refuse.CodeUnavailable, RetryAfter: 20 * time.Millisecond,
 		Message: "the partition has a new leader, and the former one has not answered all yet; send again",
 	}
-	refusedCredit = &actors.Refusal{
-		Code: actors.CodeResourceExhausted, RetryAfter: 50 * time.Millisecond,
+	refusedCredit = &refuse.Refusal{
+		Code: refuse.CodeResourceExhausted, RetryAfter: 50 * time.Millisecond,
 		Message: "too much is on its way to the partition's leader; send again later",
 	}
-	refusedUnsent = &actors.Refusal{
-		Code: actors.CodeUnavailable, RetryAfter: 100 * time.Millisecond,
+	refusedUnsent = &refuse.Refusal{
+		Code: refuse.CodeUnavailable, RetryAfter: 100 * time.Millisecond,
 		Message: "the partition's leader cannot be reached; send again",
 	}
-	refusedUnknown = &actors.Refusal{
-		Code: actors.CodeUnknown, RetryAfter: 100 * time.Millisecond,
+	refusedUnknown = &refuse.Refusal{
+		Code: refuse.CodeUnknown, RetryAfter: 100 * time.Millisecond,
 		Message: "the partition's leader did not answer: the outcome is unknown; send again under the same id or position",
 	}
-	refusedRepeat = &actors.Refusal{
-		Code: actors.CodeUnavailable, RetryAfter: 100 * time.Millisecond,
+	refusedRepeat = &refuse.Refusal{
+		Code: refuse.CodeUnavailable, RetryAfter: 100 * time.Millisecond,
 		Message: "the partition's leader did not answer; send again",
 	}
 )
 
 // leaderless says why nobody leads a partition.
-func (r *Router) leaderless(p repository.PartitionID) *actors.Refusal {
+func (r *Router) leaderless(p repository.PartitionID) *refuse.Refusal {
 	if r.cluster.Lost(p) {
 		return refusedLost
 	}
@@ -54,18 +54,18 @@ func (r *Router) leaderless(p repository.PartitionID) *actors.Refusal {
 }
 
 // naming returns r with the leader's public address.
-func naming(r *actors.Refusal, leader string) *actors.Refusal {
+func naming(r *refuse.Refusal, leader string) *refuse.Refusal {
 	c := *r
 	c.Leader = leader
 	return &c
 }
 
 // refusalOf is the refusal that e carries; nil for none.
-func refusalOf(e *waystationv1.Error) *actors.Refusal {
+func refusalOf(e *waystationv1.Error) *refuse.Refusal {
 	if e == nil {
 		return nil
 	}
-	return &actors.Refusal{
+	return &refuse.Refusal{
 		Code: e.GetCode(), Field: e.GetField(), Message: e.GetMessage(),
 		RetryAfter: time.Duration(e.GetRetryAfterMs()) * time.Millisecond, Expected: e.GetExpectedSequence(), Leader: e.GetLeader(),
 	}
@@ -80,7 +80,7 @@ func callError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	var r *actors.Refusal
+	var r *refuse.Refusal
 	if errors.As(err, &r) {
 		return r
 	}
@@ -91,7 +91,7 @@ func callError(ctx context.Context, err error) error {
 		}
 	}
 	if st.Code() == codes.InvalidArgument {
-		return &actors.Refusal{Code: actors.CodeInvalidArgument, Message: st.Message()}
+		return &refuse.Refusal{Code: refuse.CodeInvalidArgument, Message: st.Message()}
 	}
 	return refusedRepeat
 }

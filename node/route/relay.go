@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
@@ -94,7 +95,7 @@ func (r *Router) split(t *table, f *actors.Frame, sink actors.Sink) {
 
 // goal is where a packet goes: over a link, or nowhere, for a reason; neither is
 // given for this node's own relay.
-func (r *Router) goal(t *table, p *wire.Packet) (*link, repository.PartitionID, *actors.Refusal) {
+func (r *Router) goal(t *table, p *wire.Packet) (*link, repository.PartitionID, *refuse.Refusal) {
 	if p.Bad != nil || len(p.Repo) == 0 { // this node can say as well why it is refused
 		return nil, 0, nil //nolint:nilerr // the relay says what is wrong with the packet
 	}

@@ -4,7 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -15,7 +16,7 @@ const pauseLost = 20 * time.Millisecond
 // Result implements api.Reads. A wait goes on at the partition's next leader when the one
 // that was asked is lost; a leader is asked for a part of a forwarded call's time only,
 // so that one which is gone without a word does not keep it.
-func (x routedDelivery) Result(ctx context.Context, q actors.ResultQuery) (*actors.PacketResult, error) {
+func (x routedDelivery) Result(ctx context.Context, q query.ResultQuery) (*query.PacketResult, error) {
 	r := x.r
 	begun, wait := time.Now(), time.Duration(q.WaitMs)*time.Millisecond
 	if r.table.Load().here || wait > time.Minute {
@@ -28,7 +29,7 @@ func (x routedDelivery) Result(ctx context.Context, q actors.ResultQuery) (*acto
 		got, err := r.resultAt(ctx, part)
 		left = wait - time.Since(begun)
 		switch {
-		case err == nil && (got.State != actors.ResultPending || left <= 0):
+		case err == nil && (got.State != query.ResultPending || left <= 0):
 			return got, nil
 		case err == nil:
 			q.Empty = true // it was seen waiting: when it is done next, that is the answer
@@ -48,19 +49,19 @@ func (x routedDelivery) Result(ctx context.Context, q actors.ResultQuery) (*acto
 
 // mayMove says whether another node, or the same one soon, may answer what failed.
 func mayMove(err error) bool {
-	r, ok := err.(*actors.Refusal) //nolint:errorlint // what resultAt returns
-	return ok && (r.Code == actors.CodeUnavailable || r.Code == actors.CodeUnknown)
+	r, ok := err.(*refuse.Refusal) //nolint:errorlint // what resultAt returns
+	return ok && (r.Code == refuse.CodeUnavailable || r.Code == refuse.CodeUnknown)
 }
 
 func retryAfter(err error) time.Duration {
-	r, ok := err.(*actors.Refusal) //nolint:errorlint // what resultAt returns
+	r, ok := err.(*refuse.Refusal) //nolint:errorlint // what resultAt returns
 	if !ok {
 		return 0
 	}
 	return r.RetryAfter
 }
 
-func (r *Router) resultAt(ctx context.Context, q actors.ResultQuery) (*actors.PacketResult, error) {
+func (r *Router) resultAt(ctx context.Context, q query.ResultQuery) (*query.PacketResult, error) {
 	p := r.partitionOf([]byte(q.Repo))
 	to, err := r.placeOf(p)
 	if err != nil {
@@ -77,8 +78,8 @@ func (r *Router) resultAt(ctx context.Context, q actors.ResultQuery) (*actors.Pa
 		return nil, err
 	}
 	x := a.GetResult()
-	return &actors.PacketResult{
-		Seq: repository.Seq(x.GetSequence()), State: actors.ResultState(x.GetState()), Kept: x != nil && x.Result != nil, Result: x.GetResult(),
+	return &query.PacketResult{
+		Seq: repository.Seq(x.GetSequence()), State: query.ResultState(x.GetState()), Kept: x != nil && x.Result != nil, Result: x.GetResult(),
 		ExpiresMs: stampMs(x.GetExpiresAt()), Reason: x.GetReason(), Attempts: x.GetAttempts(), LastError: x.GetLastError(),
 	}, nil
 }

@@ -1,7 +1,7 @@
 package route
 
 import (
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -10,9 +10,9 @@ func (s *session) Returnable() bool { return s.r.cluster.Level() >= repository.L
 
 // Return implements api.Session. A lease whose partition has no leader now is returned when the next leader hands it
 // out again.
-func (s *session) Return(list []actors.LeaseRef) {
+func (s *session) Return(list []delivery.LeaseRef) {
 	t := s.r.table.Load()
-	var here []actors.LeaseRef
+	var here []delivery.LeaseRef
 	s.mu.Lock()
 	for _, l := range list {
 		s.book.giveBack(leaseKey{l.Repo, l.Token})
@@ -31,14 +31,14 @@ func (s *session) Return(list []actors.LeaseRef) {
 }
 
 // returnAgain returns a lease once more of which x delivers a packet though the worker gave it back. The caller holds s.mu.
-func (s *session) returnAgain(x *sub, d *actors.Delivery) {
+func (s *session) returnAgain(x *sub, d *delivery.Delivery) {
 	if h := s.book.of(leaseKey{d.Repo, d.Token}); h == nil || !h.returned {
 		return
 	}
-	l := actors.LeaseRef{Repo: d.Repo, Token: d.Token}
+	l := delivery.LeaseRef{Repo: d.Repo, Token: d.Token}
 	if x.remote() {
 		x.giveBack(l)
 		return
 	}
-	s.r.spawn(func() { s.local.Return([]actors.LeaseRef{l}) }) // it answers settlements, which need s.mu
+	s.r.spawn(func() { s.local.Return([]delivery.LeaseRef{l}) }) // it answers settlements, which need s.mu
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 func TestStopAnswersPacketsAndWaitsForItsTasks(t *testing.T) {
@@ -17,7 +17,7 @@ func TestStopAnswersPacketsAndWaitsForItsTasks(t *testing.T) {
 		defer cancel()
 		equal(t, "the first Stop times out", errors.Is(c.r.Stop(ctx), context.DeadlineExceeded), true)
 		equal(t, "forwarded packet", out.one(t).Refusal, refusedUnknown)
-		equal(t, "later packet", c.offer(1).one(t).Refusal.Code, actors.CodeUnavailable)
+		equal(t, "later packet", c.offer(1).one(t).Refusal.Code, refuse.CodeUnavailable)
 		equal(t, "a later task runs", c.r.spawn(func() {}), false)
 		equal(t, "second Stop", c.r.Stop(t.Context()), nil)
 		equal(t, "waited", time.Since(begin), 5*time.Second)

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -17,7 +17,7 @@ import (
 // lent to its sub-sessions, one on each node, never exceed it together.
 type session struct {
 	r         *Router
-	cfg       actors.SessionConfig
+	cfg       delivery.SessionConfig
 	local     subSession
 	forget    func()
 	ready     chan struct{} // one place
@@ -34,9 +34,9 @@ type session struct {
 	limit    int
 	lent     int
 	book     book
-	queue    []actors.Delivery // from other nodes, counted as held
-	subs     map[string]*sub   // of other nodes
-	order    []*sub            // all, this node's own first
+	queue    []delivery.Delivery // from other nodes, counted as held
+	subs     map[string]*sub     // of other nodes
+	order    []*sub              // all, this node's own first
 	turn     int
 	even     bool                 // its credit is lent to all nodes alike
 	open     map[uint64]*settling // by number
@@ -45,19 +45,19 @@ type session struct {
 }
 
 // open opens a session over all nodes.
-func (r *Router) open(ctx context.Context, cfg actors.SessionConfig) (*session, error) {
+func (r *Router) open(ctx context.Context, cfg delivery.SessionConfig) (*session, error) {
 	limit := int(cfg.Credit)
 	if limit == 0 {
 		limit = int(cfg.MaxBatch)
 	}
 	if limit == 0 {
-		limit = actors.DefaultCredit
+		limit = delivery.DefaultCredit
 	}
 	return r.openWith(ctx, cfg, limit)
 }
 
 // openWith is open with a credit, which may be 0.
-func (r *Router) openWith(ctx context.Context, cfg actors.SessionConfig, limit int) (*session, error) {
+func (r *Router) openWith(ctx context.Context, cfg delivery.SessionConfig, limit int) (*session, error) {
 	if cfg.Worker == "" {
 		cfg.Worker, cfg.Anonymous = randomName(), true
 	}
@@ -221,7 +221,7 @@ func (s *session) Err() error {
 }
 
 // Take implements api.Session.
-func (s *session) Take(limit int, dst []actors.Delivery) []actors.Delivery {
+func (s *session) Take(limit int, dst []delivery.Delivery) []delivery.Delivery {
 	s.mu.Lock()
 	n := min(limit, len(s.queue))
 	dst = append(dst, s.queue[:n]...)
@@ -243,7 +243,7 @@ func (s *session) Take(limit int, dst []actors.Delivery) []actors.Delivery {
 	}
 	now := time.Now()
 	s.mu.Lock()
-	mine := slices.DeleteFunc(dst[from:], func(d actors.Delivery) bool { return !s.arrived(s.order[0], &d, now) })
+	mine := slices.DeleteFunc(dst[from:], func(d delivery.Delivery) bool { return !s.arrived(s.order[0], &d, now) })
 	s.lend()
 	s.mu.Unlock()
 	return dst[:from+len(mine)]

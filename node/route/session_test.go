@@ -6,13 +6,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/node/api"
 )
 
 // session opens a worker's session, and returns it with its parts on a, b and c. None has packets or credit.
-func (c *stubCluster) session(cfg actors.SessionConfig) (s api.Session, subs []*stubSession) {
+func (c *stubCluster) session(cfg delivery.SessionConfig) (s api.Session, subs []*stubSession) {
 	c.t.Helper()
 	s, err := c.r.Delivery().Open(c.t.Context(), cfg)
 	if err != nil {
@@ -43,8 +44,8 @@ func fired(c <-chan struct{}) bool {
 	}
 }
 
-func deliveryOf(repo string, seq repository.Seq) actors.Delivery {
-	d := filled[actors.Delivery]()
+func deliveryOf(repo string, seq repository.Seq) delivery.Delivery {
+	d := filled[delivery.Delivery]()
 	d.Repo, d.Seq, d.Token, d.LeaseMs, d.Redelivered, d.Packet = repo, seq, 50, 30_000, false, packetOf(repo)
 	return d
 }
@@ -54,20 +55,20 @@ type heldLease struct {
 	*stubCluster
 	s             api.Session
 	leader, other *stubSession // other is on c
-	lease         actors.LeaseRef
-	settled       record[actors.SettlementOutcome]
-	renewed       record[actors.RenewOutcome]
+	lease         delivery.LeaseRef
+	settled       record[delivery.SettleReply]
+	renewed       record[delivery.RenewReply]
 }
 
 func withHeldLease(t *testing.T, test func(*testing.T, *heldLease)) {
 	atEitherLeader(t, func(t *testing.T, c *stubCluster, _ *stubNode, repo string) {
-		s, subs := c.session(actors.SessionConfig{Group: "g", Credit: 2})
+		s, subs := c.session(delivery.SessionConfig{Group: "g", Credit: 2})
 		defer s.Close()
 		x := subs[c.r.partitionOf([]byte(repo))]
 		x.say(0, true)
 		x.asks.expect(t, "asked", 2)
 		equal(t, "held and pending while asking", []any{s.Held(), s.Pending()}, []any{2, true})
-		list := []actors.Delivery{deliveryOf(repo, 1), deliveryOf(repo, 2)}
+		list := []delivery.Delivery{deliveryOf(repo, 1), deliveryOf(repo, 2)}
 		x.say(0, false, list...)
 		for i := range list {
 			equal(t, "pending", s.Pending(), true)
@@ -75,23 +76,23 @@ func withHeldLease(t *testing.T, test func(*testing.T, *heldLease)) {
 			equal(t, "taken", s.Take(1, nil), list[i:i+1])
 		}
 		equal(t, "held and pending", []any{s.Held(), s.Pending()}, []any{2, false})
-		test(t, &heldLease{stubCluster: c, s: s, leader: x, other: subs[2], lease: actors.LeaseRef{Repo: repo, Token: 50}})
+		test(t, &heldLease{stubCluster: c, s: s, leader: x, other: subs[2], lease: delivery.LeaseRef{Repo: repo, Token: 50}})
 	})
 }
 
 // settle settles packet 1, and checks that the leader gets every field.
-func (h *heldLease) settle(outcome actors.Outcome) actors.Settlement {
+func (h *heldLease) settle(outcome delivery.Outcome) delivery.Settlement {
 	h.t.Helper()
-	s := filled[actors.Settlement]()
+	s := filled[delivery.Settlement]()
 	s.Repo, s.Seq, s.Token, s.Outcome = h.lease.Repo, 1, 50, outcome
-	h.s.Settle([]actors.Settlement{s}, h.settled.addAll)
+	h.s.Settle([]delivery.Settlement{s}, h.settled.addAll)
 	h.leader.calls.expect(h.t, "settlement", s)
 	return s
 }
 
 func TestSessionConfigReachesEveryNode(t *testing.T) {
 	withStubs(t, func(t *testing.T, c *stubCluster) {
-		cfg := filled[actors.SessionConfig]()
+		cfg := filled[delivery.SessionConfig]()
 		cfg.Ask, cfg.Existing = false, false
 		s, subs := c.session(cfg)
 		s.Close()
@@ -101,7 +102,7 @@ func TestSessionConfigReachesEveryNode(t *testing.T) {
 		cfg.Existing, cfg.MustExist, cfg.Self = true, false, nil
 		equal(t, "at another node", subs[1].cfg, cfg)
 		for batch, credit := range map[uint32]uint32{0: 32, 5: 5} {
-			s, subs = c.session(actors.SessionConfig{MaxBatch: batch})
+			s, subs = c.session(delivery.SessionConfig{MaxBatch: batch})
 			got := subs[1].cfg
 			equal(t, "a worker without a name gets one for all nodes", got.Anonymous && got.Worker != "" && got.Worker == subs[0].cfg.Worker, true)
 			subs[1].say(0, true)
@@ -117,21 +118,21 @@ func TestSessionConfigReachesEveryNode(t *testing.T) {
 
 func TestSettlementFreesCredit(t *testing.T) {
 	for _, x := range []struct {
-		outcome actors.Outcome
-		why     *actors.Refusal
+		outcome delivery.Outcome
+		why     *refuse.Refusal
 		asks    []uint32 // for packet 2, if the lease is over
 	}{
-		{actors.OutcomeDone, nil, nil},
-		{actors.OutcomeRetry, nil, []uint32{1}},
-		{actors.OutcomeDead, nil, []uint32{1}},
-		{actors.OutcomeDone, refusalWith(actors.CodeStaleLease), []uint32{1}},
-		{actors.OutcomeRetry, refusalWith(actors.CodeInvalidArgument), nil},
+		{delivery.OutcomeDone, nil, nil},
+		{delivery.OutcomeRetry, nil, []uint32{1}},
+		{delivery.OutcomeDead, nil, []uint32{1}},
+		{delivery.OutcomeDone, refusalWith(refuse.CodeStaleLease), []uint32{1}},
+		{delivery.OutcomeRetry, refusalWith(refuse.CodeInvalidArgument), nil},
 	} {
 		withHeldLease(t, func(t *testing.T, h *heldLease) {
 			h.settle(x.outcome)
 			h.leader.asks.expect(t, "asked before the answer", 1)
 			h.leader.answers.one(t)(x.why)
-			h.settled.expect(t, "answer", actors.SettlementOutcome{Repo: h.lease.Repo, Seq: 1, Refusal: x.why})
+			h.settled.expect(t, "answer", delivery.SettleReply{Repo: h.lease.Repo, Seq: 1, Refusal: x.why})
 			h.leader.asks.expect(t, "asked after the answer", x.asks...)
 			h.leader.say(0, false, deliveryOf(h.lease.Repo, 1), deliveryOf(h.lease.Repo, 2))
 			equal(t, "delivered twice", len(h.s.Take(9, nil)), 0)
@@ -145,8 +146,8 @@ func TestSettlementFreesCredit(t *testing.T) {
 
 func TestSettlementFollowsTheLeader(t *testing.T) {
 	withHeldLease(t, func(t *testing.T, h *heldLease) {
-		s := h.settle(actors.OutcomeDone)
-		for _, code := range []string{actors.CodeUnavailable, actors.CodeUnknown} {
+		s := h.settle(delivery.OutcomeDone)
+		for _, code := range []string{refuse.CodeUnavailable, refuse.CodeUnknown} {
 			h.leader.answers.one(t)(refusalWith(code))
 			elapse(50 * time.Millisecond)
 			h.leader.calls.expect(t, "sent again", s)
@@ -156,7 +157,7 @@ func TestSettlementFollowsTheLeader(t *testing.T) {
 		h.lead("a", "b", "c")
 		h.leader.calls.expect(t, "sent again to the same leader")
 		h.lead("c", "c", "c")
-		h.leader.answers.one(t)(refusalWith(actors.CodeUnavailable))
+		h.leader.answers.one(t)(refusalWith(refuse.CodeUnavailable))
 		elapse(time.Second)
 		h.other.calls.expect(t, "at the new leader", s)
 		h.lead("a", "b", "c")
@@ -170,10 +171,10 @@ func TestUndecidedSettlementIsHeldAgain(t *testing.T) {
 	withHeldLease(t, func(t *testing.T, h *heldLease) {
 		h.s.Drain()
 		h.leader.calls.expect(t, "calls", "drain")
-		h.settle(actors.OutcomeDone)
+		h.settle(delivery.OutcomeDone)
 		equal(t, "held while draining", h.s.Held(), 1)
 		h.lead("", "", "c")
-		h.leader.answers.one(t)(refusalWith(actors.CodeUnknown))
+		h.leader.answers.one(t)(refusalWith(refuse.CodeUnknown))
 		elapse(11 * time.Second)
 		equal(t, "answer", h.settled.one(t).Refusal, refusedRepeat)
 		equal(t, "held", h.s.Held(), 2)
@@ -181,17 +182,17 @@ func TestUndecidedSettlementIsHeldAgain(t *testing.T) {
 }
 
 func TestRenewalDecidesHowLongPacketsAreHeld(t *testing.T) {
-	for why, held := range map[*actors.Refusal][2]int{nil: {2, 2}, refusalWith(actors.CodeUnavailable): {2, 0}, refusalWith(actors.CodeStaleLease): {0, 0}} {
+	for why, held := range map[*refuse.Refusal][2]int{nil: {2, 2}, refusalWith(refuse.CodeUnavailable): {2, 0}, refusalWith(refuse.CodeStaleLease): {0, 0}} {
 		withHeldLease(t, func(t *testing.T, h *heldLease) {
 			h.s.Drain()
 			h.lead("a", "b", "")
 			elapse(time.Minute)
-			h.s.Renew([]actors.LeaseRef{{Repo: h.repos[2], Token: 1}, h.lease}, h.renewed.addAll)
+			h.s.Renew([]delivery.LeaseRef{{Repo: h.repos[2], Token: 1}, h.lease}, h.renewed.addAll)
 			h.leader.calls.expect(t, "calls", "drain", h.lease)
 			h.leader.answers.one(t)(why)
 			h.renewed.expect(t, "answers",
-				actors.RenewOutcome{Repo: h.repos[2], Token: 1, Refusal: refusedRepeat},
-				actors.RenewOutcome{Index: 1, Repo: h.lease.Repo, Token: 50, ExpiresMs: 77, Refusal: why})
+				delivery.RenewReply{Repo: h.repos[2], Token: 1, Refusal: refusedRepeat},
+				delivery.RenewReply{Index: 1, Repo: h.lease.Repo, Token: 50, ExpiresMs: 77, Refusal: why})
 			equal(t, "held after the answer", h.s.Held(), held[0])
 			elapse(time.Minute)
 			h.s.SetCredit(0)
@@ -215,7 +216,7 @@ func TestAnyWordOfTheWorkerDropsExpiredLeases(t *testing.T) {
 
 func TestReturnedLeaseStaysReturned(t *testing.T) {
 	withHeldLease(t, func(t *testing.T, h *heldLease) {
-		list := []actors.LeaseRef{h.lease}
+		list := []delivery.LeaseRef{h.lease}
 		h.s.Return(list)
 		h.leader.calls.expect(t, "returned", list)
 		h.leader.asks.expect(t, "asked", 2)
@@ -246,7 +247,7 @@ func TestDeclinedNodeIsAskedLater(t *testing.T) {
 func TestEndOfASessionAnswersItsSettlements(t *testing.T) {
 	for _, replaced := range []bool{false, true} {
 		withHeldLease(t, func(t *testing.T, h *heldLease) {
-			s := h.settle(actors.OutcomeDone)
+			s := h.settle(delivery.OutcomeDone)
 			if replaced {
 				h.leader.End(errTaken)
 				h.leader.say(0, false)
@@ -257,9 +258,9 @@ func TestEndOfASessionAnswersItsSettlements(t *testing.T) {
 				h.leader.calls.expect(t, "at the leader", "close")
 			}
 			h.other.calls.expect(t, "at another node", "close")
-			h.s.Settle([]actors.Settlement{s}, h.settled.addAll)
+			h.s.Settle([]delivery.Settlement{s}, h.settled.addAll)
 			h.leader.answers.one(t)(nil)
-			want := actors.SettlementOutcome{Repo: s.Repo, Seq: 1, Refusal: refusedRepeat}
+			want := delivery.SettleReply{Repo: s.Repo, Seq: 1, Refusal: refusedRepeat}
 			h.settled.expect(t, "answers", want, want)
 		})
 	}
@@ -279,15 +280,15 @@ func TestReleaseReachesEveryNode(t *testing.T) {
 
 func TestSubSessionIsOpenedAgain(t *testing.T) {
 	withStubs(t, func(t *testing.T, c *stubCluster) {
-		s, subs := c.session(actors.SessionConfig{Credit: 2})
+		s, subs := c.session(delivery.SessionConfig{Credit: 2})
 		defer s.Close()
-		x, open := subs[1], actors.Settlement{Repo: c.repos[1], Seq: 1, Token: 1}
-		s.Settle([]actors.Settlement{open}, func([]actors.SettlementOutcome) {})
-		var renewed record[actors.RenewOutcome]
+		x, open := subs[1], delivery.Settlement{Repo: c.repos[1], Seq: 1, Token: 1}
+		s.Settle([]delivery.Settlement{open}, func([]delivery.SettleReply) {})
+		var renewed record[delivery.RenewReply]
 		for range 3 {
-			s.Renew([]actors.LeaseRef{{Repo: c.repos[1]}}, renewed.addAll)
+			s.Renew([]delivery.LeaseRef{{Repo: c.repos[1]}}, renewed.addAll)
 			fired(s.Ready())
-			x.End(refusalWith(actors.CodeUnavailable))
+			x.End(refusalWith(refuse.CodeUnavailable))
 			equal(t, "open renewal", renewed.one(t).Refusal, refusedRepeat)
 			equal(t, "held, pending, woken", []any{s.Held(), s.Pending(), fired(s.Ready())}, []any{0, true, true})
 			elapse(20 * time.Millisecond)
@@ -308,7 +309,7 @@ func TestSubSessionIsOpenedAgain(t *testing.T) {
 func TestDirectSessionFollowsTheTable(t *testing.T) {
 	withStubs(t, func(t *testing.T, c *stubCluster) {
 		c.lead("a", "a", "")
-		s, _ := c.r.Delivery().Open(t.Context(), actors.SessionConfig{})
+		s, _ := c.r.Delivery().Open(t.Context(), delivery.SessionConfig{})
 		equal(t, "pending without a leader", s.Pending(), true)
 		c.lead("a", "a", "a")
 		equal(t, "pending or ended", s.Pending() || fired(s.Done()), false)

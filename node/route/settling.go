@@ -4,7 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 )
 
 // settling is a worker's settlement that is not answered. It goes to the leader of
@@ -12,7 +13,7 @@ import (
 // fine.
 type settling struct {
 	number uint64
-	what   actors.Settlement
+	what   delivery.Settlement
 	index  int
 	call   *settleCall
 	at     *sub // that it was sent to; nil: none
@@ -23,13 +24,13 @@ type settling struct {
 // settleAnswer is a leader's answer to the settlement of that number.
 type settleAnswer struct {
 	number  uint64
-	refusal *actors.Refusal
+	refusal *refuse.Refusal
 	dead    bool
 }
 
 // settleCall is one call of Settle.
 type settleCall struct {
-	answer func([]actors.SettlementOutcome)
+	answer func([]delivery.SettleReply)
 }
 
 // How long a settlement is sent again before its worker is told to, and how often.
@@ -43,16 +44,16 @@ func (x *settling) key() deliveryKey {
 }
 
 // Settle implements api.Session.
-func (s *session) Settle(list []actors.Settlement, done func([]actors.SettlementOutcome)) {
+func (s *session) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 	var acts actions
 	now := time.Now()
 	t := s.r.table.Load()
 	s.mu.Lock()
 	if s.ended {
 		s.mu.Unlock()
-		out := make([]actors.SettlementOutcome, len(list))
+		out := make([]delivery.SettleReply, len(list))
 		for i := range list {
-			out[i] = actors.SettlementOutcome{Index: i, Repo: list[i].Repo, Seq: list[i].Seq, Refusal: refusedRepeat}
+			out[i] = delivery.SettleReply{Index: i, Repo: list[i].Repo, Seq: list[i].Seq, Refusal: refusedRepeat}
 		}
 		done(out)
 		return
@@ -134,11 +135,11 @@ func (s *session) reroute(t *table) (acts actions) {
 
 // settleHere gives settlements to this node's own session.
 func (s *session) settleHere(list []*settling) {
-	what := make([]actors.Settlement, len(list))
+	what := make([]delivery.Settlement, len(list))
 	for i, x := range list {
 		what[i] = x.what
 	}
-	s.local.Settle(what, func(out []actors.SettlementOutcome) {
+	s.local.Settle(what, func(out []delivery.SettleReply) {
 		answers := make([]settleAnswer, len(out))
 		for i := range out {
 			answers[i] = settleAnswer{list[out[i].Index].number, out[i].Refusal, out[i].Dead}
@@ -149,7 +150,7 @@ func (s *session) settleHere(list []*settling) {
 
 // settled takes answers to settlements from a sub-session; nil: this node's own.
 func (s *session) settled(from *sub, answers []settleAnswer) {
-	over, why := make([]*settling, 0, len(answers)), make([]*actors.Refusal, 0, len(answers))
+	over, why := make([]*settling, 0, len(answers)), make([]*refuse.Refusal, 0, len(answers))
 	s.mu.Lock()
 	for _, a := range answers {
 		x := s.open[a.number]
@@ -175,19 +176,19 @@ func (s *session) settled(from *sub, answers []settleAnswer) {
 
 // passes says that a refusal is of a leader that does not lead, or does not know
 // yet: another try will tell.
-func passes(r *actors.Refusal) bool {
-	return r != nil && (r.Code == actors.CodeUnavailable || r.Code == actors.CodeUnknown)
+func passes(r *refuse.Refusal) bool {
+	return r != nil && (r.Code == refuse.CodeUnavailable || r.Code == refuse.CodeUnknown)
 }
 
 // close ends a settlement. The caller holds s.mu.
-func (s *session) close(x *settling, why *actors.Refusal) {
+func (s *session) close(x *settling, why *refuse.Refusal) {
 	delete(s.open, x.number)
 	if passes(why) {
 		s.book.unsettled(x.key())
 		return
 	}
-	stale := why != nil && why.Code == actors.CodeStaleLease
-	s.book.settled(x.key(), stale || why == nil && x.what.Outcome != actors.OutcomeDone)
+	stale := why != nil && why.Code == refuse.CodeStaleLease
+	s.book.settled(x.key(), stale || why == nil && x.what.Outcome != delivery.OutcomeDone)
 }
 
 // unsettled takes all that is open. The caller holds s.mu.
@@ -203,10 +204,10 @@ func (s *session) unsettled() (list []*settling) {
 }
 
 // answerEach gives settlements their answers, those of one call that stand together at once.
-func answerEach(list []*settling, why []*actors.Refusal) {
-	out := make([]actors.SettlementOutcome, 0, len(list))
+func answerEach(list []*settling, why []*refuse.Refusal) {
+	out := make([]delivery.SettleReply, 0, len(list))
 	for i, x := range list {
-		out = append(out, actors.SettlementOutcome{Index: x.index, Repo: x.what.Repo, Seq: x.what.Seq, Refusal: why[i], Dead: x.dead})
+		out = append(out, delivery.SettleReply{Index: x.index, Repo: x.what.Repo, Seq: x.what.Seq, Refusal: why[i], Dead: x.dead})
 		if i+1 == len(list) || list[i+1].call != x.call {
 			x.call.answer(slices.Clip(out))
 			out = out[len(out):]
@@ -214,26 +215,26 @@ func answerEach(list []*settling, why []*actors.Refusal) {
 	}
 }
 
-func answerAll(list []*settling, why *actors.Refusal) {
-	answerEach(list, slices.Repeat([]*actors.Refusal{why}, len(list)))
+func answerAll(list []*settling, why *refuse.Refusal) {
+	answerEach(list, slices.Repeat([]*refuse.Refusal{why}, len(list)))
 }
 
 // renewing is a worker's renewal on its way.
 type renewing struct {
-	what   actors.LeaseRef
+	what   delivery.LeaseRef
 	index  int
-	answer func([]actors.RenewOutcome)
+	answer func([]delivery.RenewReply)
 }
 
-func (x *renewing) say(expires int64, why *actors.Refusal) {
-	x.answer([]actors.RenewOutcome{{Index: x.index, Repo: x.what.Repo, Token: x.what.Token, ExpiresMs: expires, Refusal: why}})
+func (x *renewing) say(expires int64, why *refuse.Refusal) {
+	x.answer([]delivery.RenewReply{{Index: x.index, Repo: x.what.Repo, Token: x.what.Token, ExpiresMs: expires, Refusal: why}})
 }
 
 // Renew implements api.Session. What has no leader is refused: the worker's lease
 // does not hang on one renewal.
-func (s *session) Renew(list []actors.LeaseRef, done func([]actors.RenewOutcome)) {
+func (s *session) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
 	t := s.r.table.Load()
-	var here []actors.LeaseRef
+	var here []delivery.LeaseRef
 	var places []int
 	var lost []*renewing
 	s.mu.Lock()
@@ -259,7 +260,7 @@ func (s *session) Renew(list []actors.LeaseRef, done func([]actors.RenewOutcome)
 	if len(here) == 0 {
 		return
 	}
-	s.local.Renew(here, func(out []actors.RenewOutcome) {
+	s.local.Renew(here, func(out []delivery.RenewReply) {
 		s.mu.Lock()
 		for i := range out {
 			s.renewed(leaseKey{out[i].Repo, out[i].Token}, out[i].Refusal)
@@ -273,11 +274,11 @@ func (s *session) Renew(list []actors.LeaseRef, done func([]actors.RenewOutcome)
 }
 
 // renewed notes the answer to a renewal. The caller holds s.mu.
-func (s *session) renewed(k leaseKey, why *actors.Refusal) {
+func (s *session) renewed(k leaseKey, why *refuse.Refusal) {
 	switch {
 	case why == nil:
 		s.book.renewed(k)
-	case why.Code == actors.CodeStaleLease:
+	case why.Code == refuse.CodeStaleLease:
 		s.book.end(k)
 	}
 }

@@ -8,7 +8,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/messages/codec"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -22,8 +23,8 @@ func TestSettlementWithoutLeaderIsAnswered(t *testing.T) {
 		s := &session{r: r, ready: make(chan struct{}, 1), subs: map[string]*sub{}, open: map[uint64]*settling{}}
 		s.order = []*sub{{s: s}}
 		s.book.init()
-		begin, answered := time.Now(), make(chan *actors.Refusal, 1)
-		s.Settle([]actors.Settlement{{Repo: "r", Seq: 1, Token: 1, Outcome: actors.OutcomeDone}}, func(out []actors.SettlementOutcome) { answered <- out[0].Refusal })
+		begin, answered := time.Now(), make(chan *refuse.Refusal, 1)
+		s.Settle([]delivery.Settlement{{Repo: "r", Seq: 1, Token: 1, Outcome: delivery.OutcomeDone}}, func(out []delivery.SettleReply) { answered <- out[0].Refusal })
 		select {
 		case why := <-answered:
 			if why == nil || !why.Retriable() || time.Since(begin) < settleLimit {
@@ -38,15 +39,15 @@ func TestSettlementWithoutLeaderIsAnswered(t *testing.T) {
 // quickSession settles at once.
 type quickSession struct{ subSession }
 
-func (quickSession) Settle(list []actors.Settlement, done func([]actors.SettlementOutcome)) {
-	out := make([]actors.SettlementOutcome, len(list))
+func (quickSession) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
+	out := make([]delivery.SettleReply, len(list))
 	for i := range out {
 		out[i].Index = i
 	}
 	done(out)
 }
 
-func (quickSession) Take(_ int, dst []actors.Delivery) []actors.Delivery { return dst }
+func (quickSession) Take(_ int, dst []delivery.Delivery) []delivery.Delivery { return dst }
 
 func (quickSession) Notes() (returned int, ready bool) { return 0, false }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
 	resolver "github.com/waystation/waystation/node/naming"
@@ -102,7 +103,7 @@ func TestSpellingsThroughAnUpdate(t *testing.T) {
 		if a := n.spell(t, names[at], other, "p", uint64(1+at)); a.code() != "OK" || a.repo != "caf\u00e9" {
 			t.Errorf("a new repository: %+v", a)
 		}
-		if a := n.spell(t, names[at], "acme/web\n", "p", 1); a.code() != actors.CodeInvalidArgument || a.refusal.Field != "repo_id" {
+		if a := n.spell(t, names[at], "acme/web\n", "p", 1); a.code() != refuse.CodeInvalidArgument || a.refusal.Field != "repo_id" {
 			t.Errorf("a new name with a line break: %+v", a)
 		}
 	}
@@ -117,7 +118,7 @@ func TestNobodyMakesASpelling(t *testing.T) {
 	c.level(1, repository.LevelCorrected)
 	for _, n := range c.nodes {
 		a := n.publish(t, wire.PacketFields{RepoID: decomposed, Producer: "p", Epoch: 1, Sequence: 1})[0]
-		if a.code() != actors.CodeUnavailable || !a.refusal.Retriable() {
+		if a.code() != refuse.CodeUnavailable || !a.refusal.Retriable() {
 			t.Errorf("got %+v", a)
 		}
 		if spelling, err := n.router.Spelling(t.Context(), decomposed); spelling != repository.SpellingClosed || err != nil {

@@ -19,6 +19,9 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/codec"
 	"github.com/waystation/waystation/messages/wire"
@@ -214,54 +217,54 @@ func (n *stubNode) Spelling(repo string) (repository.Spelling, error) {
 	return reply[repository.Spelling](n, repo)
 }
 
-func (n *stubNode) Pull(_ context.Context, cfg actors.PullConfig) ([]actors.Delivery, error) {
-	return reply[[]actors.Delivery](n, cfg)
+func (n *stubNode) Pull(_ context.Context, cfg delivery.PullConfig) ([]delivery.Delivery, error) {
+	return reply[[]delivery.Delivery](n, cfg)
 }
 
-func (n *stubNode) Settle(_ context.Context, group string, list []actors.Settlement) ([]actors.SettlementOutcome, error) {
-	return reply[[]actors.SettlementOutcome](n, group, list)
+func (n *stubNode) Settle(_ context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error) {
+	return reply[[]delivery.SettleReply](n, group, list)
 }
 
-func (n *stubNode) Renew(_ context.Context, group string, list []actors.LeaseRef) ([]actors.RenewOutcome, error) {
-	return reply[[]actors.RenewOutcome](n, group, list)
+func (n *stubNode) Renew(_ context.Context, group string, list []delivery.LeaseRef) ([]delivery.RenewReply, error) {
+	return reply[[]delivery.RenewReply](n, group, list)
 }
 
-func (n *stubNode) Lookup(_ context.Context, repo string, name actors.PacketName) (*actors.PacketInfo, error) {
-	return reply[*actors.PacketInfo](n, repo, name)
+func (n *stubNode) Lookup(_ context.Context, repo string, name query.PacketName) (*query.PacketInfo, error) {
+	return reply[*query.PacketInfo](n, repo, name)
 }
 
-func (n *stubNode) ReadPackets(_ context.Context, repo string, from repository.Seq, limit uint32) ([]actors.StoredPacket, repository.Seq, error) {
-	list, err := reply[[]actors.StoredPacket](n, repo, from, limit)
+func (n *stubNode) ReadPackets(_ context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error) {
+	list, err := reply[[]query.StoredPacket](n, repo, from, limit)
 	return list, 99, err
 }
 
-func (n *stubNode) Repository(_ context.Context, repo string) (*actors.RepositoryInfo, error) {
-	return reply[*actors.RepositoryInfo](n, repo)
+func (n *stubNode) Repository(_ context.Context, repo string) (*query.RepositoryInfo, error) {
+	return reply[*query.RepositoryInfo](n, repo)
 }
 
 type deadPage struct {
-	dead []actors.DeadLetter
+	dead []query.DeadLetter
 	next string
 }
 
-func (n *stubNode) DeadLetters(_ context.Context, q actors.DeadQuery) ([]actors.DeadLetter, string, error) {
+func (n *stubNode) DeadLetters(_ context.Context, q query.DeadLetterQuery) ([]query.DeadLetter, string, error) {
 	page, err := reply[deadPage](n, q)
 	return page.dead, page.next, err
 }
 
-func (n *stubNode) EndDead(_ context.Context, o actors.DeadOrder) (actors.DeadDone, error) {
-	return reply[actors.DeadDone](n, o)
+func (n *stubNode) EndDead(_ context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error) {
+	return reply[query.DeadLetterProgress](n, o)
 }
 
-func (n *stubNode) Result(_ context.Context, q actors.ResultQuery) (*actors.PacketResult, error) {
-	r, err := reply[*actors.PacketResult](n, q)
-	if err == nil && r.State == actors.ResultPending {
+func (n *stubNode) Result(_ context.Context, q query.ResultQuery) (*query.PacketResult, error) {
+	r, err := reply[*query.PacketResult](n, q)
+	if err == nil && r.State == query.ResultPending {
 		time.Sleep(time.Duration(q.WaitMs) * time.Millisecond)
 	}
 	return r, err
 }
 
-func (n *stubNode) Open(_ context.Context, cfg actors.SessionConfig) (api.Session, error) {
+func (n *stubNode) Open(_ context.Context, cfg delivery.SessionConfig) (api.Session, error) {
 	s := &stubSession{cfg: cfg, again: int(n.again.Load()), ready: make(chan struct{}, 1), done: make(chan struct{})}
 	n.sessions.add(s)
 	return s, nil
@@ -269,23 +272,23 @@ func (n *stubNode) Open(_ context.Context, cfg actors.SessionConfig) (api.Sessio
 
 // stubSession is a node's own session. It says only what a test has it say.
 type stubSession struct {
-	cfg         actors.SessionConfig
+	cfg         delivery.SessionConfig
 	again       int
 	ready, done chan struct{}
 	err         error
 
 	asks    record[uint32]
 	calls   record[any]
-	answers record[func(*actors.Refusal)] // each answers one settlement or renewal
+	answers record[func(*refuse.Refusal)] // each answers one settlement or renewal
 
 	mu       sync.Mutex
-	queue    []actors.Delivery
+	queue    []delivery.Delivery
 	returned int
 	has      bool
 }
 
 // say delivers packets, returns credit, and reports whether more packets are ready.
-func (s *stubSession) say(returned int, ready bool, list ...actors.Delivery) {
+func (s *stubSession) say(returned int, ready bool, list ...delivery.Delivery) {
 	s.mu.Lock()
 	s.queue, s.returned, s.has = append(s.queue, list...), s.returned+returned, ready
 	s.mu.Unlock()
@@ -296,7 +299,7 @@ func (s *stubSession) say(returned int, ready bool, list ...actors.Delivery) {
 	synctest.Wait()
 }
 
-func (s *stubSession) Take(limit int, dst []actors.Delivery) []actors.Delivery {
+func (s *stubSession) Take(limit int, dst []delivery.Delivery) []delivery.Delivery {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := min(limit, len(s.queue))
@@ -311,43 +314,43 @@ func (s *stubSession) Notes() (returned int, ready bool) {
 	return returned, ready
 }
 
-func (s *stubSession) Settle(list []actors.Settlement, done func([]actors.SettlementOutcome)) {
+func (s *stubSession) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 	for i, x := range list {
 		s.calls.add(x)
-		s.answers.add(func(why *actors.Refusal) {
-			done([]actors.SettlementOutcome{{Index: i, Repo: x.Repo, Seq: x.Seq, Refusal: why}})
+		s.answers.add(func(why *refuse.Refusal) {
+			done([]delivery.SettleReply{{Index: i, Repo: x.Repo, Seq: x.Seq, Refusal: why}})
 		})
 	}
 }
 
-func (s *stubSession) Renew(list []actors.LeaseRef, done func([]actors.RenewOutcome)) {
+func (s *stubSession) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
 	for i, x := range list {
 		s.calls.add(x)
-		s.answers.add(func(why *actors.Refusal) {
-			done([]actors.RenewOutcome{{Index: i, Repo: x.Repo, Token: x.Token, ExpiresMs: 77, Refusal: why}})
+		s.answers.add(func(why *refuse.Refusal) {
+			done([]delivery.RenewReply{{Index: i, Repo: x.Repo, Token: x.Token, ExpiresMs: 77, Refusal: why}})
 		})
 	}
 }
 
-func (s *stubSession) End(why *actors.Refusal) {
+func (s *stubSession) End(why *refuse.Refusal) {
 	s.err = why
 	close(s.done)
 }
 
-func (s *stubSession) Ready() <-chan struct{}        { return s.ready }
-func (s *stubSession) Done() <-chan struct{}         { return s.done }
-func (s *stubSession) Err() error                    { return s.err }
-func (s *stubSession) Held() int                     { return 0 }
-func (s *stubSession) Pending() bool                 { return false }
-func (s *stubSession) Returnable() bool              { return true }
-func (s *stubSession) Sticky() bool                  { return false }
-func (s *stubSession) Redelivered() int              { return s.again }
-func (s *stubSession) Ask(n uint32)                  { s.asks.add(n) }
-func (s *stubSession) SetCredit(uint32)              { s.calls.add("heartbeat") }
-func (s *stubSession) Return(list []actors.LeaseRef) { s.calls.add(list) }
-func (s *stubSession) Drain()                        { s.calls.add("drain") }
-func (s *stubSession) Release()                      { s.calls.add("release") }
-func (s *stubSession) Close()                        { s.calls.add("close") }
+func (s *stubSession) Ready() <-chan struct{}          { return s.ready }
+func (s *stubSession) Done() <-chan struct{}           { return s.done }
+func (s *stubSession) Err() error                      { return s.err }
+func (s *stubSession) Held() int                       { return 0 }
+func (s *stubSession) Pending() bool                   { return false }
+func (s *stubSession) Returnable() bool                { return true }
+func (s *stubSession) Sticky() bool                    { return false }
+func (s *stubSession) Redelivered() int                { return s.again }
+func (s *stubSession) Ask(n uint32)                    { s.asks.add(n) }
+func (s *stubSession) SetCredit(uint32)                { s.calls.add("heartbeat") }
+func (s *stubSession) Return(list []delivery.LeaseRef) { s.calls.add(list) }
+func (s *stubSession) Drain()                          { s.calls.add("drain") }
+func (s *stubSession) Release()                        { s.calls.add("release") }
+func (s *stubSession) Close()                          { s.calls.add("close") }
 
 // filled returns a T in which every exported field has a value of its own, so that a conversion cannot drop or swap any.
 func filled[T any]() (v T) {
@@ -386,6 +389,6 @@ func fillValue(v reflect.Value, n *int) {
 
 func packetOf(repo string) []byte { return wire.AppendPacket(nil, &wire.PacketFields{RepoID: repo}) }
 
-func refusalWith(code string) *actors.Refusal {
-	return &actors.Refusal{Code: code, Field: "f", Message: "m", RetryAfter: 70 * time.Millisecond}
+func refusalWith(code string) *refuse.Refusal {
+	return &refuse.Refusal{Code: code, Field: "f", Message: "m", RetryAfter: 70 * time.Millisecond}
 }

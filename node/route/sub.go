@@ -11,7 +11,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -87,7 +88,7 @@ func (x *sub) renew(number uint64, y *renewing) {
 }
 
 // giveBack returns a lease. The caller holds session.mu.
-func (x *sub) giveBack(l actors.LeaseRef) {
+func (x *sub) giveBack(l delivery.LeaseRef) {
 	x.out.Returns = append(x.out.Returns, &waystationv1.LeaseRef{RepoId: l.Repo, LeaseToken: uint64(l.Token)})
 	x.ring()
 }
@@ -122,8 +123,8 @@ func (x *sub) run() {
 }
 
 // errTaken says that another session was opened under the worker's name.
-var errTaken = &actors.Refusal{
-	Code: actors.CodeUnavailable, Field: "worker", RetryAfter: 100 * time.Millisecond,
+var errTaken = &refuse.Refusal{
+	Code: refuse.CodeUnavailable, Field: "worker", RetryAfter: 100 * time.Millisecond,
 	Message: "another session was opened under the same worker name",
 }
 
@@ -314,8 +315,8 @@ func (x *sub) take(a *peerv1.DeliverResponse) error {
 }
 
 // deliveries reads deliveries, whose packets stay where they are.
-func deliveries(raw [][]byte) ([]actors.Delivery, error) {
-	list := make([]actors.Delivery, len(raw))
+func deliveries(raw [][]byte) ([]delivery.Delivery, error) {
+	list := make([]delivery.Delivery, len(raw))
 	repo := ""
 	for i := range raw {
 		var v wire.DeliveryView
@@ -329,7 +330,7 @@ func deliveries(raw [][]byte) ([]actors.Delivery, error) {
 		if repo != string(name) { // the packets of a lease come together
 			repo = string(name)
 		}
-		list[i] = actors.Delivery{
+		list[i] = delivery.Delivery{
 			Repo: repo, Seq: repository.Seq(v.Sequence), Token: repository.Token(v.LeaseToken), Attempt: v.Attempt, LeaseMs: v.LeaseMs,
 			ExpiresMs: v.LeaseExpiresMs, AcceptedMs: v.AcceptedMs, Redelivered: v.Redelivered, RedriveOf: repository.Seq(v.RedriveOf),
 			Suspect: v.Suspect, FirstSeq: repository.Seq(v.FirstSequence), Packet: v.Packet,

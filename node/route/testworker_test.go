@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/api"
@@ -23,7 +25,7 @@ type worker struct {
 	credit  int
 
 	mu      sync.Mutex
-	held    []actors.Delivery
+	held    []delivery.Delivery
 	seen    map[deliveryKey]bool
 	settled map[string]int // "repo seq" -> how often settled as done
 	order   map[string]repository.Seq
@@ -34,7 +36,7 @@ type worker struct {
 
 func (c *trio) worker(at int, name string, credit int) *worker {
 	c.t.Helper()
-	s, err := c.nodes[at].router.Delivery().Open(c.t.Context(), actors.SessionConfig{Group: "g", Worker: name, Credit: uint32(credit)})
+	s, err := c.nodes[at].router.Delivery().Open(c.t.Context(), delivery.SessionConfig{Group: "g", Worker: name, Credit: uint32(credit)})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -100,14 +102,14 @@ func (w *worker) balanced() {
 func (w *worker) settle(n int) {
 	w.mu.Lock()
 	n = min(n, len(w.held))
-	var list []actors.Settlement
+	var list []delivery.Settlement
 	for _, d := range w.held[:n] {
-		list = append(list, actors.Settlement{Repo: d.Repo, Seq: d.Seq, Token: d.Token, Outcome: actors.OutcomeDone})
+		list = append(list, delivery.Settlement{Repo: d.Repo, Seq: d.Seq, Token: d.Token, Outcome: delivery.OutcomeDone})
 	}
-	w.held = append([]actors.Delivery(nil), w.held[n:]...)
+	w.held = append([]delivery.Delivery(nil), w.held[n:]...)
 	w.open += n
 	w.mu.Unlock()
-	w.session.Settle(list, func(out []actors.SettlementOutcome) {
+	w.session.Settle(list, func(out []delivery.SettleReply) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.open -= len(out)
@@ -115,7 +117,7 @@ func (w *worker) settle(n int) {
 			switch {
 			case x.Refusal == nil:
 				w.settled[fmt.Sprint(x.Repo, " ", x.Seq)]++
-			case x.Refusal.Code == actors.CodeStaleLease:
+			case x.Refusal.Code == refuse.CodeStaleLease:
 				w.stale++
 				w.doubt[fmt.Sprint(x.Repo, " ", x.Seq)] = x.Repo
 			default:
@@ -140,7 +142,7 @@ func (w *worker) clearUp() {
 	w.mu.Unlock()
 	for packet, repo := range doubt {
 		info, err := w.c.nodes[0].router.Delivery().Repository(w.t.Context(), repo)
-		if err != nil || slices.ContainsFunc(info.Groups, func(g actors.GroupCursor) bool { return g.Waiting > 0 }) {
+		if err != nil || slices.ContainsFunc(info.Groups, func(g query.GroupCursor) bool { return g.Waiting > 0 }) {
 			continue // later, when all of the repository is done
 		}
 		w.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -36,7 +37,7 @@ func TestUnparkFromAnyNode(t *testing.T) {
 		if err != nil || !info.Parked && !n.router.Relay().Parked(repo) {
 			t.Errorf("node %d does not show it: %+v, %v", i, info, err)
 		}
-		if a := send(n, "b"); a.refusal == nil || a.refusal.Code != actors.CodeUnavailable {
+		if a := send(n, "b"); a.refusal == nil || a.refusal.Code != refuse.CodeUnavailable {
 			t.Errorf("node %d answers for it: %+v", i, a)
 		}
 	}

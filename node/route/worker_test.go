@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -250,9 +250,9 @@ func TestRetryAndDeadEndTheirLease(t *testing.T) {
 			continue
 		}
 		seen[d.Repo] = true
-		done := make(chan actors.SettlementOutcome, 1)
-		w.session.Settle([]actors.Settlement{{Repo: d.Repo, Seq: d.Seq, Token: d.Token, Outcome: actors.OutcomeDead, Error: "why"}},
-			func(out []actors.SettlementOutcome) { done <- out[0] })
+		done := make(chan delivery.SettleReply, 1)
+		w.session.Settle([]delivery.Settlement{{Repo: d.Repo, Seq: d.Seq, Token: d.Token, Outcome: delivery.OutcomeDead, Error: "why"}},
+			func(out []delivery.SettleReply) { done <- out[0] })
 		if x := <-done; x.Refusal != nil || x.Repo != d.Repo || x.Seq != d.Seq {
 			t.Errorf("%+v", x)
 		}
@@ -277,9 +277,9 @@ func TestRetryAfterOnAnyNode(t *testing.T) {
 	w.held = nil
 	w.mu.Unlock()
 	for _, d := range list {
-		done := make(chan actors.SettlementOutcome, 1)
-		w.session.Settle([]actors.Settlement{{Repo: d.Repo, Seq: d.Seq, Token: d.Token, Outcome: actors.OutcomeRetry, RetryAfterMs: hourMs, Uncharged: true}},
-			func(out []actors.SettlementOutcome) { done <- out[0] })
+		done := make(chan delivery.SettleReply, 1)
+		w.session.Settle([]delivery.Settlement{{Repo: d.Repo, Seq: d.Seq, Token: d.Token, Outcome: delivery.OutcomeRetry, RetryAfterMs: hourMs, Uncharged: true}},
+			func(out []delivery.SettleReply) { done <- out[0] })
 		if x := <-done; x.Refusal != nil {
 			t.Fatalf("%+v", x)
 		}
@@ -321,13 +321,13 @@ func TestRenewThroughASession(t *testing.T) {
 	for w.take(); len(w.held) < total; w.take() {
 		w.next()
 	}
-	var refs []actors.LeaseRef
+	var refs []delivery.LeaseRef
 	for _, d := range w.held {
-		refs = append(refs, actors.LeaseRef{Repo: d.Repo, Token: d.Token})
+		refs = append(refs, delivery.LeaseRef{Repo: d.Repo, Token: d.Token})
 	}
-	refs = append(refs, actors.LeaseRef{Repo: refs[1].Repo, Token: 1})
-	got := make(chan actors.RenewOutcome, len(refs))
-	w.session.Renew(refs, func(out []actors.RenewOutcome) {
+	refs = append(refs, delivery.LeaseRef{Repo: refs[1].Repo, Token: 1})
+	got := make(chan delivery.RenewReply, len(refs))
+	w.session.Renew(refs, func(out []delivery.RenewReply) {
 		for _, x := range out {
 			got <- x
 		}
@@ -351,21 +351,21 @@ func TestPullOverThreeNodes(t *testing.T) {
 	d := c.nodes[1].router.Delivery()
 	got := map[string]bool{}
 	for len(got) < total {
-		list, err := d.Pull(t.Context(), actors.PullConfig{Group: "g", Worker: "ci", Max: 7, WaitMs: 30_000})
+		list, err := d.Pull(t.Context(), delivery.PullConfig{Group: "g", Worker: "ci", Max: 7, WaitMs: 30_000})
 		if err != nil || len(list) == 0 || len(list) > 7 {
 			t.Fatalf("%d packets, %v", len(list), err)
 		}
-		again, err := c.nodes[2].router.Delivery().Pull(t.Context(), actors.PullConfig{Group: "g", Worker: "ci", Max: 7, WaitMs: 30_000})
+		again, err := c.nodes[2].router.Delivery().Pull(t.Context(), delivery.PullConfig{Group: "g", Worker: "ci", Max: 7, WaitMs: 30_000})
 		if err != nil || len(again) != len(list) {
 			t.Fatalf("%d packets again of %d, %v", len(again), len(list), err)
 		}
-		var settle []actors.Settlement
+		var settle []delivery.Settlement
 		for _, x := range again {
 			if !x.Redelivered {
 				t.Errorf("%s %d is not redelivered", x.Repo, x.Seq)
 			}
 			got[fmt.Sprint(x.Repo, x.Seq)] = true
-			settle = append(settle, actors.Settlement{Repo: x.Repo, Seq: x.Seq, Token: x.Token, Outcome: actors.OutcomeDone})
+			settle = append(settle, delivery.Settlement{Repo: x.Repo, Seq: x.Seq, Token: x.Token, Outcome: delivery.OutcomeDone})
 		}
 		out, err := d.Settle(t.Context(), "g", settle)
 		if err != nil {
@@ -378,11 +378,11 @@ func TestPullOverThreeNodes(t *testing.T) {
 		}
 	}
 	begun := time.Now()
-	list, err := d.Pull(t.Context(), actors.PullConfig{Group: "g", Worker: "ci", WaitMs: 50})
+	list, err := d.Pull(t.Context(), delivery.PullConfig{Group: "g", Worker: "ci", WaitMs: 50})
 	if err != nil || len(list) != 0 || time.Since(begun) < 50*time.Millisecond {
 		t.Errorf("%d packets after %v, %v", len(list), time.Since(begun), err)
 	}
-	if _, err := d.Pull(t.Context(), actors.PullConfig{Group: "g", Max: 5000}); refusalIn(err).Field != "max" {
+	if _, err := d.Pull(t.Context(), delivery.PullConfig{Group: "g", Max: 5000}); refusalIn(err).Field != "max" {
 		t.Errorf("too many: %v", err)
 	}
 }

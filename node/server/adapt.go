@@ -3,17 +3,21 @@ package server
 import (
 	"context"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/node/api"
 )
 
-// delivery is the delivery service as the API wants it: with its sessions behind
-// an interface, so that the API's tests need no partitions.
-type delivery struct{ *actors.DeliveryService }
+// localDelivery implements api.Delivery for the partitions that this node leads. It returns sessions
+// as an interface, so that the API's tests need no partitions.
+type localDelivery struct {
+	*delivery.Service
+	*query.Handler
+}
 
 // Open implements api.Delivery.
-func (d delivery) Open(ctx context.Context, cfg actors.SessionConfig) (api.Session, error) {
-	s, err := d.DeliveryService.Open(ctx, cfg)
+func (d localDelivery) Open(ctx context.Context, cfg delivery.SessionConfig) (api.Session, error) {
+	s, err := d.Service.Open(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/node/api"
 )
 
@@ -115,7 +115,7 @@ func (a *arrival) came(n int) bool {
 	case a.part > a.all.most || a.all.held.Load() > a.all.most && !a.turn.Load().Lasts():
 		why = "large messages that are not whole take half of this node's memory; send fewer at a time, or raise --memory-limit"
 		if a.all.refused != nil {
-			a.all.refused(actors.ReasonGRPCMemory, why, 1)
+			a.all.refused(refuse.ReasonGRPCMemory, why, 1)
 		}
 	default:
 		return true

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/storage"
@@ -59,18 +60,18 @@ func (b *brakes) look() {
 }
 
 // why is what a partition's packets are refused for, nil for nothing.
-func (b *brakes) why(g storage.GroupID) func() *actors.Refusal {
+func (b *brakes) why(g storage.GroupID) func() *refuse.Refusal {
 	if b.full(b.voters(g)) {
-		r := actors.RefusalDisk(diskRetry, b.behind(g), b.lowNodes(g)...)
-		return func() *actors.Refusal { return r }
+		r := refuse.DiskFull(diskRetry, b.behind(g), b.lowNodes(g)...)
+		return func() *refuse.Refusal { return r }
 	}
 	strain := b.strain(g)
 	if strain <= 0 {
 		return nil
 	}
-	return func() *actors.Refusal {
+	return func() *refuse.Refusal {
 		if wait := braked(strain, time.Now()); wait > 0 {
-			return actors.RefusalSnapshot(wait)
+			return refuse.SnapshotThrottle(wait)
 		}
 		return nil
 	}

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/meta"
 )
 
@@ -17,8 +17,8 @@ const catchUpLimit = 10 * time.Second
 
 var errBehind = errors.New("the cluster's state has not caught up yet")
 
-var refusedBehind = &actors.Refusal{
-	Code: actors.CodeUnavailable, RetryAfter: 200 * time.Millisecond,
+var refusedBehind = &refuse.Refusal{
+	Code: refuse.CodeUnavailable, RetryAfter: 200 * time.Millisecond,
 	Message: "this node has started and does not know the cluster's groups and nodes yet; send again",
 }
 

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"testing"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/messages/envelope"
@@ -52,24 +52,24 @@ func TestStartingNodeKnowsNoAbsence(t *testing.T) {
 			},
 			"drain": func() error { return view.Drain(ended, "late", false) },
 		}
-		if want == actors.CodeUnavailable {
+		if want == refuse.CodeUnavailable {
 			calls["list"] = func() error { _, err := view.Groups(); return err }
 			calls["pull"] = func() error { _, err := n.groups.EnsureGroup(ended, "late"); return err }
 		}
 		for name, call := range calls {
-			var r *actors.Refusal
-			if err := call(); !errors.As(err, &r) || r.Code != want || want == actors.CodeUnavailable && r.RetryAfter <= 0 {
+			var r *refuse.Refusal
+			if err := call(); !errors.As(err, &r) || r.Code != want || want == refuse.CodeUnavailable && r.RetryAfter <= 0 {
 				t.Errorf("%s: %v, want %s", name, err, want)
 			}
 		}
 	}
-	answers(actors.CodeUnavailable)
+	answers(refuse.CodeUnavailable)
 	if err := n.behind(catchUpLimit); err != nil {
 		t.Errorf("a start waits for ever: %v", err) // the partitions run without the cluster's state
 	}
 	self.Boot = 2
 	apply(&meta.StartNode{Node: self})
-	answers(actors.CodeNotFound)
+	answers(refuse.CodeNotFound)
 	if n.behind(0) != nil {
 		t.Error("a node that has caught up waits")
 	}

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
@@ -29,11 +30,11 @@ const maxProducer = 128
 // refuses the older ones before anybody learns it.
 func (c *clusterView) OpenProducer(ctx context.Context, producer string) (uint64, error) {
 	if producer == "" || len(producer) > maxProducer || !utf8.ValidString(producer) {
-		return 0, &actors.Refusal{Code: actors.CodeInvalidArgument, Field: "producer", Message: "must be 1 to 128 bytes of UTF-8"}
+		return 0, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "producer", Message: "must be 1 to 128 bytes of UTF-8"}
 	}
 	epoch, err := c.node.calls.OpenProducer(ctx, producer)
 	if errors.Is(err, meta.ErrTooMany) {
-		return 0, &actors.Refusal{Code: actors.CodeResourceExhausted, Field: "producer", Message: err.Error() + "; names are not freed: use fewer, or random ones without an epoch"}
+		return 0, &refuse.Refusal{Code: refuse.CodeResourceExhausted, Field: "producer", Message: err.Error() + "; names are not freed: use fewer, or random ones without an epoch"}
 	}
 	if err != nil {
 		return 0, err
@@ -99,10 +100,10 @@ func (c *clusterView) setState(ctx context.Context, node string, state meta.Node
 		return refusedBehind
 	}
 	if !ok {
-		return &actors.Refusal{Code: actors.CodeNotFound, Field: "node", Message: "no node of the cluster has this name or id: see `nodes`"}
+		return &refuse.Refusal{Code: refuse.CodeNotFound, Field: "node", Message: "no node of the cluster has this name or id: see `nodes`"}
 	}
 	if why := lastOne(v, n.ID, state); why != "" {
-		return &actors.Refusal{Code: actors.CodeInvalidArgument, Field: "node", Message: why}
+		return &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "node", Message: why}
 	}
 	if state == meta.NodeRemoved {
 		return c.removal(n.ID).run(ctx)

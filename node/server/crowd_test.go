@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/node/api"
 )
 
@@ -172,7 +172,7 @@ func TestConnectionsLeaveFilesToTheStores(t *testing.T) {
 // answer has more in it than the packets' bytes, however much memory the node has.
 func TestAnswersFitIntoClients(t *testing.T) {
 	for _, memory := range []int64{128 * mib, 2048 * mib, 65_536 * mib} {
-		d := actors.DefaultDeliveryConfig()
+		d := delivery.DefaultConfig()
 		sizes{memory: memory}.delivery(&d)
 		if d.TakeBytes > answerBytes {
 			t.Errorf("%d MiB: answers with %d KiB of packets", memory/mib, d.TakeBytes/kib)

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
@@ -114,9 +114,9 @@ func TestClusterListsItsMembersAndWorkers(t *testing.T) {
 	leader, _ := r.Leader(1)
 	equal(t, "leader", leader, route.Leader{Node: r.self.String(), Term: f.engine.Status(2).Term, Local: true})
 
-	self := actors.WorkerSelf{Name: "shown", Version: "v1", Weight: 3, Metadata: map[string]string{"a": "b"}, HeartbeatMs: 600_000}
+	self := delivery.WorkerDescription{Name: "shown", Version: "v1", Weight: 3, Metadata: map[string]string{"a": "b"}, HeartbeatMs: 600_000}
 	for _, name := range []string{"a1", "b1", "b2"} {
-		s, err := f.delivery.Open(f.ctx, actors.SessionConfig{Group: name[:1], Worker: name, Variant: "canary", Self: &self})
+		s, err := f.delivery.Open(f.ctx, delivery.SessionConfig{Group: name[:1], Worker: name, Variant: "canary", Self: &self})
 		must(t, err)
 		defer s.Close()
 	}

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
@@ -59,7 +59,7 @@ func errorOf[T any](_ T, err error) error { return err }
 
 // refusedField is the field that a refusal names, the text of another error, or empty for nil.
 func refusedField(err error) string {
-	if r, ok := errors.AsType[*actors.Refusal](err); ok && r.Field != "" {
+	if r, ok := errors.AsType[*refuse.Refusal](err); ok && r.Field != "" {
 		return r.Field
 	}
 	if err != nil {

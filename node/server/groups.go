@@ -10,7 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/node/api"
@@ -53,8 +54,8 @@ func (g *groups) Group(name string) (repository.GroupConfig, bool) {
 	return c, ok
 }
 
-// Missing implements actors.GroupSource.
-func (g *groups) Missing(name string) *actors.Refusal {
+// Missing implements delivery.GroupSource.
+func (g *groups) Missing(name string) *refuse.Refusal {
 	if _, ok := g.store.View().Group(name); ok {
 		return nil
 	}
@@ -62,7 +63,7 @@ func (g *groups) Missing(name string) *actors.Refusal {
 }
 
 // none is the answer for a group that this node does not find.
-func (g *groups) none(name string) *actors.Refusal {
+func (g *groups) none(name string) *refuse.Refusal {
 	if !g.caughtUp() {
 		return refusedBehind
 	}
@@ -112,7 +113,7 @@ func (g *groups) make(ctx context.Context, name string) (repository.GroupConfig,
 	if g.store.Await(ctx, func(*meta.View) bool { return g.caughtUp() }); !g.caughtUp() {
 		return repository.GroupConfig{}, refusedBehind
 	}
-	if err := actors.CheckNewGroup(name); err != nil {
+	if err := delivery.CheckNewGroup(name); err != nil {
 		return repository.GroupConfig{}, err
 	}
 	g.noteNew(name)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 )
@@ -25,8 +25,8 @@ func (g *groups) allow(ctx context.Context, c *repository.GroupConfig) error {
 	err := g.calls.RaiseFeature(ctx, level)
 	if errors.Is(err, meta.ErrFeature) {
 		what := map[string]string{"start": "a time", "worker_rate": "a rate for each worker"}[field]
-		return &actors.Refusal{
-			Code: actors.CodeInvalidArgument, Field: field,
+		return &refuse.Refusal{
+			Code: refuse.CodeInvalidArgument, Field: field,
 			Message: what + " can be given once all nodes run a build that knows it: update the older one: " + err.Error(),
 		}
 	}

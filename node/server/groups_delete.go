@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"maps"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 )
@@ -20,7 +20,7 @@ func (c *clusterView) DeleteGroup(ctx context.Context, name string) error {
 // remove deletes a group, and returns once no partition serves it. Where one has no
 // leader meanwhile, it is told as soon as it has one.
 func (g *groups) remove(ctx context.Context, name string) error {
-	if err := actors.CheckGroup(name); err != nil {
+	if err := delivery.CheckGroup(name); err != nil {
 		return err
 	}
 	record, ok := g.store.View().Group(name)

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -45,7 +45,7 @@ func TestWorkerRateSettings(t *testing.T) {
 				s.WorkerRate = new(uint32(c.most))
 			}
 			err := setGroup(&g, s, false)
-			var refused *actors.Refusal
+			var refused *refuse.Refusal
 			if errors.As(err, &refused) != (c.field != "") || refused != nil && refused.Field != c.field {
 				t.Fatalf("%+v, want field %q refused", refused, c.field)
 			}

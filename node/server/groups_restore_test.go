@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/storage"
@@ -123,7 +123,7 @@ func TestUnusedGroupsAreCheckedAtIntervals(t *testing.T) {
 	add("old", 2*time.Hour)
 	add("new", 0)
 	add("used", 2*time.Hour)
-	s, err := f.delivery.Open(f.ctx, actors.SessionConfig{Group: "used", Worker: "w"})
+	s, err := f.delivery.Open(f.ctx, delivery.SessionConfig{Group: "used", Worker: "w"})
 	must(t, err)
 	defer s.Close()
 	f.dropUnused(f.ctx)

@@ -9,7 +9,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -30,7 +31,7 @@ func (c *clusterView) Groups() ([]*waystationv1.Group, error) { return c.node.gr
 
 // create makes a group, and returns once every partition knows it.
 func (g *groups) create(ctx context.Context, name string, s *waystationv1.GroupSettings) (*waystationv1.Group, error) {
-	if err := actors.CheckNewGroup(name); err != nil {
+	if err := delivery.CheckNewGroup(name); err != nil {
 		return nil, err
 	}
 	cfg := groupSettings(g.seed, name)
@@ -46,7 +47,7 @@ func (g *groups) create(ctx context.Context, name string, s *waystationv1.GroupS
 // update changes a group's settings. What somebody else changes at the same time
 // stays as that one wants it, unless it is the same setting.
 func (g *groups) update(ctx context.Context, name string, s *waystationv1.GroupSettings) (*waystationv1.Group, error) {
-	if err := actors.CheckGroup(name); err != nil {
+	if err := delivery.CheckGroup(name); err != nil {
 		return nil, err
 	}
 	for {
@@ -76,13 +77,13 @@ func (g *groups) update(ctx context.Context, name string, s *waystationv1.GroupS
 	}
 }
 
-var refusedNoGroup = &actors.Refusal{Code: actors.CodeNotFound, Field: "group", Message: "there is no such group: see `group list`"}
+var refusedNoGroup = &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", Message: "there is no such group: see `group list`"}
 
 func (g *groups) put(ctx context.Context, name string, version uint32, cfg *repository.GroupConfig) (*waystationv1.Group, error) {
 	record, err := g.calls.SetGroup(ctx, name, version, cfg.Append(nil))
 	switch {
 	case errors.Is(err, meta.ErrGroupThere):
-		return nil, &actors.Refusal{Code: actors.CodeInvalidArgument, Field: "group", Message: "there is one of this name: change it with `group set`"}
+		return nil, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "group", Message: "there is one of this name: change it with `group set`"}
 	case errors.Is(err, meta.ErrNoGroup):
 		return nil, refusedNoGroup
 	case errors.Is(err, meta.ErrTooMany):
@@ -96,8 +97,8 @@ func (g *groups) put(ctx context.Context, name string, version uint32, cfg *repo
 	return publicGroup(record)
 }
 
-func tooManyGroups(err error) *actors.Refusal {
-	return &actors.Refusal{Code: actors.CodeResourceExhausted, Field: "group", Message: err.Error(), RetryAfter: time.Minute}
+func tooManyGroups(err error) *refuse.Refusal {
+	return &refuse.Refusal{Code: refuse.CodeResourceExhausted, Field: "group", Message: err.Error(), RetryAfter: time.Minute}
 }
 
 // list is the groups that meta knows, by name.

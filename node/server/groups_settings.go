@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
@@ -75,7 +75,7 @@ type setter struct {
 
 func (x *setter) refuse(field, format string, args ...any) {
 	if x.err == nil {
-		x.err = &actors.Refusal{Code: actors.CodeInvalidArgument, Field: field, Message: fmt.Sprintf(format, args...)}
+		x.err = &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: field, Message: fmt.Sprintf(format, args...)}
 	}
 }
 

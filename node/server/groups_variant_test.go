@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -45,7 +45,7 @@ func TestVariantSettings(t *testing.T) {
 		"variant_max_failures": {Variant: new("canary"), VariantMaxFailures: new(uint32(10_001))},
 	} {
 		c := repository.DefaultGroupConfig("ci")
-		var r *actors.Refusal
+		var r *refuse.Refusal
 		if err := setGroup(&c, set, false); !errors.As(err, &r) || r.Field != field {
 			t.Errorf("%s: %v", field, err)
 		}

@@ -2,13 +2,14 @@ package server
 
 import (
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
 )
 
 // listener tells the delivery service what happens in the partitions, and the
 // node when leaderships change.
 type listener struct {
-	delivery *actors.DeliveryService
+	delivery *delivery.Service
 	raise    func(logTimeMs int64)
 	changed  chan struct{} // one place
 }

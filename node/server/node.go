@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
@@ -39,7 +41,8 @@ type node struct {
 	calls    *meta.Calls
 	engine   *cluster.Engine
 	relay    *actors.Relay
-	delivery *actors.DeliveryService
+	delivery *delivery.Service
+	queries  *query.Handler
 	router   *route.Router
 	peers    *route.Service
 	spread   *spreader
@@ -266,16 +269,18 @@ func (n *node) startActors(b *member.Belonging, x *parts) (err error) {
 	}
 	n.groups = newGroups(n.calls, n.meta, n.spread, &n.cfg.Seed, n.logger)
 	n.groups.caughtUp = n.caughtUp
-	partitions := make([]actors.LanePartition, 0, len(n.relay.Partitions()))
-	for _, p := range n.relay.Partitions() {
-		partitions = append(partitions, p)
-	}
-	d := actors.DefaultDeliveryConfig()
+	d := delivery.DefaultConfig()
 	d.NowMs, d.Mono = n.clock.NowMs, n.engine.Awake
 	d.StopVariant, d.Groups = n.groups.stopVariant, n.groupNames
 	d.Workers = (&workerCensus{node: n}).workers
 	x.sizes.delivery(&d)
-	if n.delivery, err = actors.NewDelivery(d, partitions, n.relay.PartitionOf, n.groups, n.logger, x.reg); err != nil {
+	if n.delivery, err = delivery.New(d, n.relay.Partitions(), n.relay.PartitionOf, n.groups, n.logger, x.reg); err != nil {
+		return err
+	}
+	q := query.DefaultConfig()
+	q.NowMs, q.Mono = d.NowMs, d.Mono
+	x.sizes.queries(&q)
+	if n.queries, err = query.New(q, n.relay.Partitions(), n.relay.PartitionOf, n.delivery, n.logger, x.reg); err != nil {
 		return err
 	}
 	n.groups.forget, n.groups.changed = n.delivery.Forget, n.delivery.Update
@@ -290,7 +295,7 @@ func (n *node) startRouter(b *member.Belonging, x *parts) (err error) {
 	c.ClusterID, c.CountOverload = b.Cluster.String(), n.relay.CountOverload
 	c.FrameBytes = min(c.FrameBytes, c.Limits.FrameBytes)
 	view := routing{member: n.member, self: n.stores.id.Node, view: n.meta.View, lost: n.lost}
-	n.router, err = route.New(c, n.relay, delivery{n.delivery}, view, n.member.Pool(), n.logger, x.reg)
+	n.router, err = route.New(c, n.relay, localDelivery{n.delivery, n.queries}, view, n.member.Pool(), n.logger, x.reg)
 	return err
 }
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
@@ -70,8 +70,8 @@ func (r *removal) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-over.C:
-			return &actors.Refusal{
-				Code: actors.CodeUnavailable, Field: "node", RetryAfter: time.Second,
+			return &refuse.Refusal{
+				Code: refuse.CodeUnavailable, Field: "node", RetryAfter: time.Second,
 				Message: why + ": `drain` it first, until it holds none, or bring back those that are down; see `nodes`",
 			}
 		}

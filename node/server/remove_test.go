@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
@@ -121,8 +121,8 @@ func TestRemovalAsksBothEachTime(t *testing.T) {
 				if tries < x.tries || tries > x.tries+1 || time.Since(begin) > removeWait {
 					t.Errorf("meta was asked %d times in %v, want %d", tries, time.Since(begin), x.tries)
 				}
-				var refusal *actors.Refusal
-				if errors.As(err, &refusal) && refusal.Code != actors.CodeUnavailable {
+				var refusal *refuse.Refusal
+				if errors.As(err, &refusal) && refusal.Code != refuse.CodeUnavailable {
 					t.Errorf("code %v", refusal.Code)
 				}
 			})

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
@@ -157,7 +158,7 @@ func TestTooManyGroupsAreRefused(t *testing.T) {
 		_, err = g.create(t.Context(), fmt.Sprint("g", i), nil)
 	}
 	for _, err := range []error{err, errorOf(g.EnsureGroup(t.Context(), "more"))} {
-		if r, ok := errors.AsType[*actors.Refusal](err); !ok || r.Code != actors.CodeResourceExhausted || r.RetryAfter == 0 {
+		if r, ok := errors.AsType[*refuse.Refusal](err); !ok || r.Code != refuse.CodeResourceExhausted || r.RetryAfter == 0 {
 			t.Errorf("got %v", err)
 		}
 	}

@@ -2,6 +2,8 @@ package server
 
 import (
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/config"
@@ -100,11 +102,16 @@ func (s sizes) engine(c *cluster.Config, groups int) {
 	c.FollowerCacheBytes = min(c.CacheBytes, 2*mib)
 }
 
-func (s sizes) delivery(c *actors.DeliveryConfig) {
-	c.HotResultBytes = int(s.share(64, 2*mib, 64*mib))
+func (s sizes) delivery(c *delivery.Config) {
 	// A worker that does not read has two of these on their way.
-	c.TakeBytes = int(s.share(512, 512*kib, answerBytes))
+	c.TakeBytes = s.replyBytes()
 }
+
+func (s sizes) queries(c *query.Config) {
+	c.ReplyBytes, c.ResultCacheBytes = s.replyBytes(), int(s.share(64, 2*mib, 64*mib))
+}
+
+func (s sizes) replyBytes() int { return int(s.share(512, 512*kib, answerBytes)) }
 
 // cachedRepositories is how many repositories the partitions keep in memory together, at most, ready to be
 // used, with what is known of their lanes. shelvedBytes are for the records of others: a million take 130 MB.

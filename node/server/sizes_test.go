@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/storage"
@@ -39,12 +41,14 @@ func TestMemoryBudgets(t *testing.T) {
 			log    storage.LogConfig
 			state  storage.StateConfig
 			engine cluster.Config
-			d      actors.DeliveryConfig
+			d      delivery.Config
+			q      query.Config
 		)
 		s.log(&log)
 		s.state(&state)
 		s.engine(&engine, 32)
 		s.delivery(&d)
+		s.queries(&q)
 		s.relay(&relay, &config.Limits{Actors: 50_000})
 		check := func(what, want string, got ...any) {
 			t.Helper()
@@ -59,8 +63,9 @@ func TestMemoryBudgets(t *testing.T) {
 		check("stores", "16m 60m 176m", s.stores(), int64(state.MemTables)*int64(state.MemTableBytes)+state.CacheBytes)
 		check("leader's cache", "768k 4m 4m", engine.CacheBytes)
 		check("follower's cache", "768k 2m 2m", engine.FollowerCacheBytes)
-		check("results, headroom", "3m 24m 64m", d.HotResultBytes, s.headroom())
+		check("results, headroom", "3m 24m 64m", q.ResultCacheBytes, s.headroom())
 		check("take", "512k 3m 3m", d.TakeBytes)
+		check("reply", "512k 3m 3m", q.ReplyBytes)
 		check("intake, answers", "24m 192m 1536m", relay.IntakeBytes, s.answers())
 		check("bodies, arrivals", "16m 96m 768m", s.bodies(), newArrivals(s, nil).limit)
 		check("partial messages", "96m 768m 6g", newArrivals(s, nil).most)

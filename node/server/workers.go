@@ -6,7 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/meta"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -19,7 +20,7 @@ const (
 
 // knownWorkers is what this node says of the workers that it knows.
 func (n *node) knownWorkers(q *peerv1.WorkersRequest) *peerv1.WorkersResponse {
-	list, more := n.delivery.Workers(actors.WorkerQuery{
+	list, more := n.delivery.Workers(delivery.WorkerQuery{
 		Group: q.GetGroup(), AfterGroup: q.GetAfterGroup(), AfterName: q.GetAfterName(), Limit: int(max(1, min(q.GetLimit(), mostWorkers))),
 	})
 	out := &peerv1.WorkersResponse{More: more}
@@ -49,7 +50,7 @@ func (c *clusterView) Workers(ctx context.Context, q *waystationv1.ListWorkersRe
 		return nil, c.node.groups.none(q.GetGroup())
 	}
 	if q.GetLimit() > mostWorkers {
-		return nil, &actors.Refusal{Code: actors.CodeInvalidArgument, Field: "limit", Message: "must be at most 1,000"}
+		return nil, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "limit", Message: "must be at most 1,000"}
 	}
 	after, err := parseWorkersCursor(q.GetCursor())
 	if err != nil {

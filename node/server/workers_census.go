@@ -24,7 +24,7 @@ type lateCensus struct {
 	at      time.Time
 }
 
-// workers is actors.DeliveryConfig.Workers. It blocks for reportLimit at most.
+// workers is delivery.Config.Workers. It blocks for reportLimit at most.
 func (c *workerCensus) workers(ctx context.Context) map[string][]diagnosis.Worker {
 	if last := c.late.Load(); last != nil && time.Since(last.at) < censusReuse {
 		return last.byGroup

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -44,7 +44,7 @@ func parseWorkersCursor(s string) (w workerName, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(s)
 	size, n := binary.Uvarint(b)
 	if err != nil || n <= 0 || size > uint64(len(b)-n) {
-		return w, &actors.Refusal{Code: actors.CodeInvalidArgument, Field: "cursor", Message: "is none that an answer gave"}
+		return w, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "cursor", Message: "is none that an answer gave"}
 	}
 	return workerName{string(b[n : n+int(size)]), string(b[n+int(size):])}, nil
 }

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/idfill"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/storage"
 )
@@ -25,5 +25,5 @@ func FillIDs(cfg config.Config, ids, repos int) (written int, err error) {
 		return 0, fmt.Errorf("fill with ids: %w", err)
 	}
 	defer func() { err = errors.Join(err, state.Close()) }()
-	return actors.FillIDs(state, cfg.Partitions, repos, ids, time.Now().UnixMilli())
+	return idfill.Fill(state, cfg.Partitions, repos, ids, time.Now().UnixMilli())
 }
