@@ -3,6 +3,7 @@ package idfill
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"strconv"
 	"sync"
 	"time"
@@ -54,7 +55,7 @@ type filling struct {
 
 func (f *filling) run(ids int, nowMs int64) (filled bool, err error) {
 	m, err := repository.New(f.id, applied.Reader(f.state), repository.Options{})
-	if err != nil {
+	if err != nil || ids == 0 {
 		return false, err
 	}
 	group := storage.GroupID(f.id) + 1
@@ -63,9 +64,8 @@ func (f *filling) run(ids int, nowMs int64) (filled bool, err error) {
 		return false, err
 	}
 	var eff repository.Effects
-	filled, err = m.Fill(&repository.Filling{
-		IDs: ids, NowMs: nowMs, SpanMs: fillSpan.Milliseconds(), Next: f.next, Write: stage.Add,
-	}, &eff)
+	startMs := nowMs - fillSpan.Milliseconds()
+	filled, err = m.ImportIDs(startMs, nowMs, f.spread(ids, startMs), stage.Add, &eff)
 	if err != nil || !filled {
 		return false, errors.Join(err, stage.Discard())
 	}
@@ -77,6 +77,27 @@ func (f *filling) run(ids int, nowMs int64) (filled bool, err error) {
 		return false, err
 	}
 	return true, applied.Commit(f.state, &eff)
+}
+
+// spread returns the source of ids for ImportIDs. It spreads total ids evenly over the fillSpan
+// that begins at startMs.
+func (f *filling) spread(total int, startMs int64) func(fromMs, toMs int64) iter.Seq[repository.ImportedID] {
+	countBefore := func(ms int64) int { return int(int64(total) * (ms - startMs) / fillSpan.Milliseconds()) }
+	return func(fromMs, toMs int64) iter.Seq[repository.ImportedID] {
+		done := countBefore(fromMs)
+		n := countBefore(toMs) - done
+		return func(yield func(repository.ImportedID) bool) {
+			for i := range n {
+				repo, id := f.next(i, n)
+				if !yield(repository.ImportedID{
+					Repo: repo, ID: id, Seq: repository.Seq(done + i + 1), ContentCRC: uint32(i),
+					AtMs: fromMs + (toMs-fromMs)*int64(i)/int64(n),
+				}) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // next makes names as long as usual ones, of which the ends are random.

@@ -11,6 +11,7 @@
 // replica writes the same bytes.
 //
 // The other exported methods of [Machine] are mostly queries (query*.go).
+// [Machine.ImportIDs] is for load tests only.
 //
 // # What the caller must do
 //

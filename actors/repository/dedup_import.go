@@ -1,0 +1,47 @@
+package repository
+
+import "iter"
+
+// ImportedID is one packet id for [Machine.ImportIDs].
+type ImportedID struct {
+	Repo       string
+	ID         []byte
+	Seq        Seq
+	ContentCRC uint32
+	AtMs       int64 // the log time at which its dedup window starts
+}
+
+// ImportIDs encodes packet ids of the log times [fromMs, toMs) as Apply would have stored them.
+// It bypasses the log, so replicas would differ: it exists only for package actors/idfill, which
+// prepares a stopped node for a load test. It is here because keys and dedup buckets are private.
+//
+// ImportIDs calls ids once for each dedup bucket's part of the time range, oldest first. ids must
+// yield that part's ids sorted by repository and id, and may reuse their memory. write gets the
+// records in key order, all within [Machine.IDRange], and must not keep its arguments. The caller
+// must store those records first, then eff, and then discard m.
+//
+// If the partition already has dedup buckets, ImportIDs does nothing and returns false.
+func (m *Machine) ImportIDs(
+	fromMs, toMs int64, ids func(fromMs, toMs int64) iter.Seq[ImportedID],
+	write func(key, value []byte) error, eff *Effects,
+) (imported bool, err error) {
+	if len(m.buckets) > 0 {
+		return false, nil
+	}
+	m.eff = eff
+	defer func() { m.eff = nil }()
+	finalMs := max(m.logTimeMs, toMs)
+	for m.logTimeMs = fromMs; m.logTimeMs < toMs; {
+		bucket := m.currentBucket()
+		endMs := min(m.buckets[len(m.buckets)-1].endMs, toMs)
+		for x := range ids(m.logTimeMs, endMs) {
+			if err := write(m.keyID(bucket, x.Repo, x.ID), m.encodeIDRecord(x.Seq, x.ContentCRC, x.AtMs)); err != nil {
+				return false, err
+			}
+		}
+		m.logTimeMs = endMs
+	}
+	m.logTimeMs, m.statsDirty = finalMs, true
+	m.storeGroupsAndStats()
+	return true, nil
+}
