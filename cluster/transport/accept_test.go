@@ -7,11 +7,11 @@ import (
 )
 
 func TestLaneIsFreeAfterABreakDuringTheHello(t *testing.T) {
-	for _, lane := range []Lane{LaneRaft, LaneSnapshot} {
-		inBubble(t, func(t *testing.T, w *world) {
+	for _, lane := range []ConnKind{ConnRaft, ConnSnapshot} {
+		inBubble(t, func(t *testing.T, w *testNetwork) {
 			n := w.piped(1, nil)
 			h := n.helloFrom(2)
-			h.Lane = lane
+			h.Kind = lane
 			greet := func() net.Conn {
 				c, err := n.cfg.Dial(t.Context(), "", "pipe1")
 				if err != nil {
@@ -29,7 +29,7 @@ func TestLaneIsFreeAfterABreakDuringTheHello(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, refused, err := parseAnswer(b); refused != nil || err != nil {
+			if _, refused, err := parseHelloReply(b); refused != nil || err != nil {
 				t.Errorf("%s lane: refusal %v, error %v", lane, refused, err)
 			}
 		})

@@ -13,15 +13,15 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// meter counts what peers got, and says when there is room for more.
-type meter struct {
+// receiveMeter counts what peers got, and says when there is room for more.
+type receiveMeter struct {
 	got  atomic.Int64
 	bell chan struct{}
 }
 
-func newMeter() *meter { return &meter{bell: make(chan struct{}, 1)} }
+func newMeter() *receiveMeter { return &receiveMeter{bell: make(chan struct{}, 1)} }
 
-func (m *meter) count(c *Config) {
+func (m *receiveMeter) count(c *Config) {
 	c.Receive = func(_ storage.GroupID, ms []*pb.Message) {
 		m.got.Add(int64(len(ms)))
 		select {
@@ -31,7 +31,7 @@ func (m *meter) count(c *Config) {
 	}
 }
 
-func (m *meter) await(n int64) {
+func (m *receiveMeter) await(n int64) {
 	for m.got.Load() < n {
 		<-m.bell
 	}
@@ -89,7 +89,7 @@ func benchTwoPeers(b *testing.B, size int) {
 func BenchmarkEncode(b *testing.B) {
 	for name, m := range benchMessages() {
 		b.Run(name+"/hand", func(b *testing.B) {
-			var e encoder
+			var e frameEncoder
 			b.SetBytes(int64(sizeMessage(m)))
 			b.ReportAllocs()
 			for range b.N {
@@ -124,7 +124,7 @@ func BenchmarkDecode(b *testing.B) {
 			b.SetBytes(int64(len(raw)))
 			b.ReportAllocs()
 			for range b.N {
-				c := new(messageCell)
+				c := new(messageAlloc)
 				block := raw
 				if len(raw) > scratchBytes {
 					block = append(make([]byte, 0, len(raw)), raw...) // what reading it costs

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// samples is how many of the last measurements the best is taken from.
-const samples = 8
+// clockSamples is how many of the last measurements the best is taken from.
+const clockSamples = 8
 
 // clockJump is by how much a peer's clock may differ from what earlier
 // measurements say, beyond what their travel times explain, before these are
 // forgotten.
 const clockJump = 50 * time.Millisecond
 
-// sample is one measurement of a peer's clock.
-type sample struct {
+// clockSample is one measurement of a peer's clock.
+type clockSample struct {
 	rtt time.Duration
 	// base is what the peer's wall clock showed when this node's monotonic clock
 	// began: its own wall clock plays no part in it.
@@ -24,12 +24,12 @@ type sample struct {
 // peerClock is what is known of one peer's clock: of the last measurements the
 // one with the shortest travel time.
 type peerClock struct {
-	mu   sync.Mutex
-	last [samples]sample
-	n    int
-	best sample
-	at   time.Duration // monotonic, of the newest measurement
-	own  int64         // this node's wall clock less its monotonic one, at the newest measurement
+	mu            sync.Mutex
+	last          [clockSamples]clockSample
+	n             int
+	best          clockSample
+	measuredAt    time.Duration // monotonic, of the newest measurement
+	ownWallOffset int64         // this node's wall clock less its monotonic one, at the newest measurement
 }
 
 // add takes a pong: sent and now are this node's monotonic clock, wall the
@@ -39,7 +39,7 @@ func (c *peerClock) add(sent, now time.Duration, wall, own int64) {
 	if sent < 0 || sent > now {
 		return // no answer to anything that was asked
 	}
-	s := sample{rtt: now - sent, base: wall - int64(sent+(now-sent)/2)}
+	s := clockSample{rtt: now - sent, base: wall - int64(sent+(now-sent)/2)}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.n > 0 {
@@ -48,11 +48,11 @@ func (c *peerClock) add(sent, now time.Duration, wall, own int64) {
 			c.n = 0
 		}
 	}
-	c.last[c.n%samples] = s
+	c.last[c.n%clockSamples] = s
 	c.n++
-	c.at, c.own = now, own
+	c.measuredAt, c.ownWallOffset = now, own
 	c.best = s
-	for _, x := range c.last[:min(c.n, samples)] {
+	for _, x := range c.last[:min(c.n, clockSamples)] {
 		if x.rtt < c.best.rtt {
 			c.best = x
 		}
@@ -66,7 +66,7 @@ func (c *peerClock) add(sent, now time.Duration, wall, own int64) {
 func (c *peerClock) read(now, max time.Duration, own int64) (wall int64, rtt time.Duration, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.n == 0 || now-c.at > max || time.Duration(own-c.own).Abs() > clockJump {
+	if c.n == 0 || now-c.measuredAt > max || time.Duration(own-c.ownWallOffset).Abs() > clockJump {
 		return 0, 0, false
 	}
 	return c.best.base + int64(now), c.best.rtt, true

@@ -31,7 +31,7 @@ func TestPeerClock(t *testing.T) {
 	check(90*ms, 0, 0, 1*ms)
 	at(100*ms, 4*ms, time.Hour) // its clock was set
 	check(110*ms, time.Hour, 0, 4*ms)
-	for i := range 2 * samples { // the best is not kept for ever
+	for i := range 2 * clockSamples { // the best is not kept for ever
 		at(time.Duration(200+i*10)*ms, 6*ms, time.Hour)
 	}
 	check(time.Second, time.Hour, 0, 6*ms)
@@ -62,9 +62,9 @@ func TestClockAfterSuspend(t *testing.T) {
 }
 
 func FuzzClock(f *testing.F) {
-	f.Add(appendPulse(nil, framePing, pulse{1, 2, 3})[headerSize:], int64(5))
+	f.Add(appendPing(nil, framePing, pingBody{1, 2, 3})[headerSize:], int64(5))
 	f.Fuzz(func(_ *testing.T, b []byte, now int64) {
-		p, err := parsePulse(b)
+		p, err := parsePing(b)
 		if err != nil {
 			return
 		}

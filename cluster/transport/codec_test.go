@@ -34,7 +34,7 @@ func examples() []*pb.Message {
 // encode writes a frame of messages, each for the group of its number.
 func encode(t testing.TB, messages []*pb.Message) []byte {
 	t.Helper()
-	var e encoder
+	var e frameEncoder
 	e.begin()
 	for i, m := range messages {
 		if err := e.add(storage.GroupID(i/2), m, sizeMessage(m)); err != nil {
@@ -49,13 +49,13 @@ func encode(t testing.TB, messages []*pb.Message) []byte {
 	return frame
 }
 
-func decode(frame []byte) ([]batch, error) {
+func decode(frame []byte) ([]groupMessages, error) {
 	f := &frameReader{r: bufio.NewReaderSize(bytes.NewReader(frame), 16), limit: 1 << 20}
-	h, crc, err := f.header(1 << 20)
+	h, crc, err := f.readHeader(1 << 20)
 	if err != nil {
 		return nil, err
 	}
-	return f.messages(h, crc)
+	return f.readMessages(h, crc)
 }
 
 func TestFrameRoundTrip(t *testing.T) {
@@ -97,7 +97,7 @@ func TestDecodedMessagesOwnTheirBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var c messageCell
+	var c messageAlloc
 	if err := decodeMessage(&c, b, false); err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func FuzzMessage(f *testing.F) {
 		var want pb.Message
 		wantErr := proto.Unmarshal(b, &want)
 		for _, owned := range []bool{false, true} {
-			var c messageCell
+			var c messageAlloc
 			err := decodeMessage(&c, bytes.Clone(b), owned)
 			if (err == nil) != (wantErr == nil) {
 				t.Fatalf("%x: %v, protobuf says %v", b, err, wantErr)

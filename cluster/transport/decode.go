@@ -13,31 +13,31 @@ import (
 // allocate beyond the bytes that came.
 const maxEntries = 1 << 17
 
-// messageCell is a message with room for what its pointers point to: one
+// messageAlloc is a message with room for what its pointers point to: one
 // allocation, or a part of one, where protobuf makes ten.
-type messageCell struct {
-	m                                                pb.Message
-	typ                                              pb.MessageType
-	to, from, term, logTerm, index, commit, vote, hi uint64
-	reject                                           bool
+type messageAlloc struct {
+	m                                                        pb.Message
+	typ                                                      pb.MessageType
+	to, from, term, logTerm, index, commit, vote, rejectHint uint64
+	reject                                                   bool
 }
 
-type entryCell struct {
+type entryAlloc struct {
 	e           pb.Entry
 	term, index uint64
 	typ         pb.EntryType
 }
 
-// field is one field on the wire: a number or bytes.
-type field struct {
+// wireField is one wireField on the wire: a number or bytes.
+type wireField struct {
 	tag  uint64
 	num  uint64
 	data []byte
 }
 
-// next cuts a field off. It knows numbers and bytes only: all that the messages
+// nextField cuts a field off. It knows numbers and bytes only: all that the messages
 // here are made of.
-func next(b []byte) (f field, rest []byte, ok bool) {
+func nextField(b []byte) (f wireField, rest []byte, ok bool) {
 	tag, n := protowire.ConsumeVarint(b)
 	if n < 0 {
 		return f, nil, false
@@ -61,10 +61,10 @@ func next(b []byte) (f field, rest []byte, ok bool) {
 // decodeMessage reads a message into c, which must be zero. With owned set, the
 // message's payloads are parts of b, which then belongs to it; else they are
 // copied. What the decoding by hand does not know goes to protobuf's own.
-func decodeMessage(c *messageCell, b []byte, owned bool) error {
-	entries, ok := c.fields(b)
+func decodeMessage(c *messageAlloc, b []byte, owned bool) error {
+	entries, ok := c.decodeScalars(b)
 	if !ok {
-		*c = messageCell{}
+		*c = messageAlloc{}
 		if err := proto.Unmarshal(b, &c.m); err != nil {
 			return fmt.Errorf("%w: %w", errFrame, err)
 		}
@@ -80,18 +80,18 @@ func decodeMessage(c *messageCell, b []byte, owned bool) error {
 		b = bytes.Clone(b)
 	}
 	if entries > 0 || c.m.Context != nil {
-		return c.bulk(b, entries)
+		return c.decodeBytes(b, entries)
 	}
 	return nil
 }
 
-// fields reads the numbers and counts the entries. It says false for a
+// decodeScalars reads the numbers and counts the entries. It says false for a
 // message that it does not know how to read.
-func (c *messageCell) fields(b []byte) (entries int, ok bool) {
+func (c *messageAlloc) decodeScalars(b []byte) (entries int, ok bool) {
 	m := &c.m
 	for len(b) > 0 {
-		var f field
-		if f, b, ok = next(b); !ok {
+		var f wireField
+		if f, b, ok = nextField(b); !ok {
 			return 0, false
 		}
 		switch f.tag {
@@ -99,28 +99,28 @@ func (c *messageCell) fields(b []byte) (entries int, ok bool) {
 			c.typ = pb.MessageType(f.num)
 			m.Type = &c.typ
 		case tagTo:
-			m.To = set(&c.to, f.num)
+			m.To = setField(&c.to, f.num)
 		case tagFrom:
-			m.From = set(&c.from, f.num)
+			m.From = setField(&c.from, f.num)
 		case tagTerm:
-			m.Term = set(&c.term, f.num)
+			m.Term = setField(&c.term, f.num)
 		case tagLogTerm:
-			m.LogTerm = set(&c.logTerm, f.num)
+			m.LogTerm = setField(&c.logTerm, f.num)
 		case tagIndex:
-			m.Index = set(&c.index, f.num)
+			m.Index = setField(&c.index, f.num)
 		case tagEntry:
 			entries++
 		case tagCommit:
-			m.Commit = set(&c.commit, f.num)
+			m.Commit = setField(&c.commit, f.num)
 		case tagReject:
 			c.reject = protowire.DecodeBool(f.num)
 			m.Reject = &c.reject
 		case tagRejectHint:
-			m.RejectHint = set(&c.hi, f.num)
+			m.RejectHint = setField(&c.rejectHint, f.num)
 		case tagContext:
 			m.Context = f.data
 		case tagVote:
-			m.Vote = set(&c.vote, f.num)
+			m.Vote = setField(&c.vote, f.num)
 		default:
 			return 0, false
 		}
@@ -128,19 +128,19 @@ func (c *messageCell) fields(b []byte) (entries int, ok bool) {
 	return entries, true
 }
 
-func set(at *uint64, v uint64) *uint64 {
+func setField(at *uint64, v uint64) *uint64 {
 	*at = v
 	return at
 }
 
-// bulk reads what fields left: entries and the context, as parts of b.
-func (c *messageCell) bulk(b []byte, entries int) error {
-	cells := make([]entryCell, entries)
+// decodeBytes reads what fields left: entries and the context, as parts of b.
+func (c *messageAlloc) decodeBytes(b []byte, entries int) error {
+	cells := make([]entryAlloc, entries)
 	if entries > 0 {
 		c.m.Entries = make([]*pb.Entry, 0, entries)
 	}
 	for len(b) > 0 {
-		f, rest, ok := next(b)
+		f, rest, ok := nextField(b)
 		if !ok {
 			return errFrame
 		}
@@ -159,12 +159,12 @@ func (c *messageCell) bulk(b []byte, entries int) error {
 	return nil
 }
 
-func (c *entryCell) decode(b []byte) error {
+func (c *entryAlloc) decode(b []byte) error {
 	whole := b
 	for len(b) > 0 {
-		f, rest, ok := next(b)
+		f, rest, ok := nextField(b)
 		if !ok {
-			return c.slow(whole)
+			return c.decodeWithProtobuf(whole)
 		}
 		b = rest
 		switch f.tag {
@@ -172,20 +172,20 @@ func (c *entryCell) decode(b []byte) error {
 			c.typ = pb.EntryType(f.num)
 			c.e.Type = &c.typ
 		case tagEntryTerm:
-			c.e.Term = set(&c.term, f.num)
+			c.e.Term = setField(&c.term, f.num)
 		case tagEntryIndex:
-			c.e.Index = set(&c.index, f.num)
+			c.e.Index = setField(&c.index, f.num)
 		case tagEntryData:
 			c.e.Data = f.data[:len(f.data):len(f.data)]
 		default:
-			return c.slow(whole)
+			return c.decodeWithProtobuf(whole)
 		}
 	}
 	return nil
 }
 
-func (c *entryCell) slow(b []byte) error {
-	*c = entryCell{}
+func (c *entryAlloc) decodeWithProtobuf(b []byte) error {
+	*c = entryAlloc{}
 	if err := proto.Unmarshal(b, &c.e); err != nil {
 		return fmt.Errorf("%w: %w", errFrame, err)
 	}

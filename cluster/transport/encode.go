@@ -12,42 +12,42 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// vecBytes is the size from which on a payload is written from where it lies.
+// zeroCopyBytes is the size from which on a payload is written from where it lies.
 // A smaller one is copied: that is cheaper than one more vector.
-const vecBytes = 4 << 10
+const zeroCopyBytes = 4 << 10
 
 // Field tags of raftpb.Message and raftpb.Entry: the number, and in the lowest
 // bits the wire type.
 const (
-	asNumber = 0
-	asBytes  = 2
+	wireVarint = 0
+	wireBytes  = 2
 
-	tagType       = 1<<3 + asNumber
-	tagTo         = 2<<3 + asNumber
-	tagFrom       = 3<<3 + asNumber
-	tagTerm       = 4<<3 + asNumber
-	tagLogTerm    = 5<<3 + asNumber
-	tagIndex      = 6<<3 + asNumber
-	tagEntry      = 7<<3 + asBytes
-	tagCommit     = 8<<3 + asNumber
-	tagReject     = 10<<3 + asNumber
-	tagRejectHint = 11<<3 + asNumber
-	tagContext    = 12<<3 + asBytes
-	tagVote       = 13<<3 + asNumber
+	tagType       = 1<<3 + wireVarint
+	tagTo         = 2<<3 + wireVarint
+	tagFrom       = 3<<3 + wireVarint
+	tagTerm       = 4<<3 + wireVarint
+	tagLogTerm    = 5<<3 + wireVarint
+	tagIndex      = 6<<3 + wireVarint
+	tagEntry      = 7<<3 + wireBytes
+	tagCommit     = 8<<3 + wireVarint
+	tagReject     = 10<<3 + wireVarint
+	tagRejectHint = 11<<3 + wireVarint
+	tagContext    = 12<<3 + wireBytes
+	tagVote       = 13<<3 + wireVarint
 
-	tagEntryType  = 1<<3 + asNumber
-	tagEntryTerm  = 2<<3 + asNumber
-	tagEntryIndex = 3<<3 + asNumber
-	tagEntryData  = 4<<3 + asBytes
+	tagEntryType  = 1<<3 + wireVarint
+	tagEntryTerm  = 2<<3 + wireVarint
+	tagEntryIndex = 3<<3 + wireVarint
+	tagEntryData  = 4<<3 + wireBytes
 )
 
-// plain says that a message has only the fields that the encoding by hand
+// handEncodable says that a message has only the fields that the encoding by hand
 // knows. Messages that raft sends to other replicas do, but for MsgSnap.
-func plain(m *pb.Message) bool { return m.Snapshot == nil && len(m.Responses) == 0 }
+func handEncodable(m *pb.Message) bool { return m.Snapshot == nil && len(m.Responses) == 0 }
 
 // sizeMessage returns the size of m as protobuf encodes it.
 func sizeMessage(m *pb.Message) int {
-	if !plain(m) {
+	if !handEncodable(m) {
 		return proto.Size(m)
 	}
 	n := 0
@@ -89,31 +89,31 @@ func sizeField(v *uint64) int {
 	return 1 + protowire.SizeVarint(*v)
 }
 
-// encoder builds one frame of messages as a list of pieces: what it wrote
+// frameEncoder builds one frame of messages as a list of pieces: what it wrote
 // itself, and large payloads where they lie. Payloads must not change until
 // the frame is written. It is used again for the next frame.
-type encoder struct {
-	buf    []byte
-	mark   int // buf up to here is in pieces
-	pieces [][]byte
-	size   int // of all pieces
-	count  uint32
+type frameEncoder struct {
+	buf        []byte
+	pieceStart int // buf up to here is in pieces
+	pieces     [][]byte
+	size       int // of all pieces
+	count      uint32
 }
 
 // begin starts a frame.
-func (e *encoder) begin() {
+func (e *frameEncoder) begin() {
 	clear(e.pieces)
 	e.buf = append(e.buf[:0], make([]byte, headerSize+4)...)
-	e.pieces, e.mark, e.size, e.count = e.pieces[:0], 0, 0, 0
+	e.pieces, e.pieceStart, e.size, e.count = e.pieces[:0], 0, 0, 0
 }
 
 // add appends a message whose sizeMessage is size.
-func (e *encoder) add(g storage.GroupID, m *pb.Message, size int) error {
+func (e *frameEncoder) add(g storage.GroupID, m *pb.Message, size int) error {
 	e.buf = binary.BigEndian.AppendUint32(e.buf, uint32(g))
 	e.buf = binary.BigEndian.AppendUint32(e.buf, uint32(size))
 	e.count++
-	if plain(m) {
-		e.message(m)
+	if handEncodable(m) {
+		e.appendMessage(m)
 		return nil
 	}
 	before := len(e.buf)
@@ -126,8 +126,8 @@ func (e *encoder) add(g storage.GroupID, m *pb.Message, size int) error {
 }
 
 // end completes the frame and returns its pieces, valid until begin.
-func (e *encoder) end() [][]byte {
-	e.cut()
+func (e *frameEncoder) end() [][]byte {
+	e.endPiece()
 	first := e.pieces[0]
 	binary.BigEndian.PutUint32(first[headerSize:], e.count)
 	crc := putHeader(first, frameMessages, e.size-headerSize)
@@ -139,18 +139,18 @@ func (e *encoder) end() [][]byte {
 	return e.pieces
 }
 
-// cut ends a piece. A piece stays right if buf moves later: nothing is written
+// endPiece ends a piece. A piece stays right if buf moves later: nothing is written
 // to it again, but for the header, which end finds through the piece.
-func (e *encoder) cut() {
-	if piece := e.buf[e.mark:]; len(piece) > 0 {
+func (e *frameEncoder) endPiece() {
+	if piece := e.buf[e.pieceStart:]; len(piece) > 0 {
 		e.pieces = append(e.pieces, piece)
 		e.size += len(piece)
-		e.mark = len(e.buf)
+		e.pieceStart = len(e.buf)
 	}
 }
 
-// message appends a plain message, fields by number, as protobuf does.
-func (e *encoder) message(m *pb.Message) {
+// appendMessage appends a plain appendMessage, fields by number, as protobuf does.
+func (e *frameEncoder) appendMessage(m *pb.Message) {
 	b := e.buf
 	if m.Type != nil {
 		b = protowire.AppendVarint(append(b, tagType), uint64(*m.Type))
@@ -162,7 +162,7 @@ func (e *encoder) message(m *pb.Message) {
 	b = appendField(b, tagIndex, m.Index)
 	e.buf = b
 	for _, entry := range m.Entries {
-		e.entry(entry)
+		e.appendEntry(entry)
 	}
 	b = appendField(e.buf, tagCommit, m.Commit)
 	if m.Reject != nil {
@@ -175,7 +175,7 @@ func (e *encoder) message(m *pb.Message) {
 	e.buf = appendField(b, tagVote, m.Vote)
 }
 
-func (e *encoder) entry(x *pb.Entry) {
+func (e *frameEncoder) appendEntry(x *pb.Entry) {
 	b := protowire.AppendVarint(append(e.buf, tagEntry), uint64(sizeEntry(x)))
 	if x == nil {
 		e.buf = b
@@ -189,12 +189,12 @@ func (e *encoder) entry(x *pb.Entry) {
 	if x.Data != nil {
 		b = protowire.AppendVarint(append(b, tagEntryData), uint64(len(x.Data)))
 	}
-	if len(x.Data) < vecBytes {
+	if len(x.Data) < zeroCopyBytes {
 		e.buf = append(b, x.Data...)
 		return
 	}
 	e.buf = b
-	e.cut()
+	e.endPiece()
 	e.pieces = append(e.pieces, x.Data)
 	e.size += len(x.Data)
 }

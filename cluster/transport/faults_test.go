@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// proxy stands between two nodes and may swallow one direction.
-type proxy struct {
+// lossyProxy stands between two nodes and may swallow one direction.
+type lossyProxy struct {
 	listener net.Listener
 	to       string
 	running  sync.WaitGroup
@@ -27,17 +27,17 @@ type proxy struct {
 }
 
 // between puts a proxy in front of a node.
-func (w *world) between(i int) *proxy {
+func (w *testNetwork) between(i int) *lossyProxy {
 	w.t.Helper()
 	to, _ := w.address(nodeID(i))
-	p := &proxy{listener: listen(w.t, "127.0.0.1:0"), to: to}
+	p := &lossyProxy{listener: listen(w.t, "127.0.0.1:0"), to: to}
 	w.setAddress(nodeID(i), p.listener.Addr().String())
 	p.running.Go(p.accept)
 	w.t.Cleanup(p.close)
 	return p
 }
 
-func (p *proxy) accept() {
+func (p *lossyProxy) accept() {
 	for {
 		in, err := p.listener.Accept()
 		if err != nil {
@@ -56,7 +56,7 @@ func (p *proxy) accept() {
 	}
 }
 
-func (p *proxy) copy(to, from net.Conn, way int) {
+func (p *lossyProxy) copy(to, from net.Conn, way int) {
 	defer to.Close()
 	defer from.Close()
 	b := make([]byte, 32<<10)
@@ -77,13 +77,13 @@ func (p *proxy) copy(to, from net.Conn, way int) {
 	}
 }
 
-func (p *proxy) swallow(there, back bool) {
+func (p *lossyProxy) swallow(there, back bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.swallowed = [2]bool{there, back}
 }
 
-func (p *proxy) cut() {
+func (p *lossyProxy) cut() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.conns {
@@ -92,7 +92,7 @@ func (p *proxy) cut() {
 	p.conns = nil
 }
 
-func (p *proxy) close() {
+func (p *lossyProxy) close() {
 	p.listener.Close()
 	p.cut()
 	p.running.Wait()
@@ -171,7 +171,7 @@ func TestOneSidedBreak(t *testing.T) {
 
 // fakePeer accepts connections as node i and answers hellos, and does nothing
 // else.
-func (w *world) fakePeer(i int, then func(net.Conn)) {
+func (w *testNetwork) fakePeer(i int, then func(net.Conn)) {
 	l := listen(w.t, "127.0.0.1:0")
 	w.setAddress(nodeID(i), l.Addr().String())
 	var running sync.WaitGroup
@@ -200,7 +200,7 @@ func (w *world) fakePeer(i int, then func(net.Conn)) {
 	})
 }
 
-func (w *world) fakeAnswer(i int, c net.Conn, then func(net.Conn)) {
+func (w *testNetwork) fakeAnswer(i int, c net.Conn, then func(net.Conn)) {
 	if _, err := io.ReadFull(c, make([]byte, len(magic))); err != nil {
 		return
 	}
@@ -208,7 +208,7 @@ func (w *world) fakeAnswer(i int, c net.Conn, then func(net.Conn)) {
 		return
 	}
 	own := Hello{Version: Version, Oldest: OldestVersion, Cluster: testCluster, Node: nodeID(i), Boot: 1, Life: uint64(100 + i)}
-	if writeBlock(c, nil, appendAnswer(nil, nil, own)) == nil && then != nil {
+	if writeBlock(c, nil, appendHelloReply(nil, nil, own)) == nil && then != nil {
 		then(c)
 	}
 }
@@ -251,7 +251,7 @@ func TestPeerThatNeverReads(t *testing.T) {
 // A peer that dialled and then says nothing is hung up on.
 func TestSilentPeer(t *testing.T) {
 	n := newWorld(t).start(1, func(c *Config) { c.Timeout = 200 * time.Millisecond })
-	c, _, r := n.pose(n.helloFrom(2))
+	c, _, r := n.handshakeAs(n.helloFrom(2))
 	if r != nil {
 		t.Fatal(r)
 	}
@@ -262,15 +262,15 @@ func TestSilentPeer(t *testing.T) {
 // life closes what an earlier one has open.
 func TestConnectionsAreReplaced(t *testing.T) {
 	n := newWorld(t).start(1, nil)
-	first, _, _ := n.pose(n.helloFrom(2))
-	second, _, r := n.pose(n.helloFrom(2))
+	first, _, _ := n.handshakeAs(n.helloFrom(2))
+	second, _, r := n.handshakeAs(n.helloFrom(2))
 	if r != nil {
 		t.Fatal(r)
 	}
 	closed(t, first)
 	h := n.helloFrom(2)
 	h.Boot, h.Life = 2, 9
-	third, _, r := n.pose(h)
+	third, _, r := n.handshakeAs(h)
 	if r != nil {
 		t.Fatal(r)
 	}
@@ -278,7 +278,7 @@ func TestConnectionsAreReplaced(t *testing.T) {
 	if _, err := third.Write(encode(t, []*pb.Message{heartbeat(2, 1)})); err != nil {
 		t.Fatal(err)
 	}
-	n.await("a heartbeat", func(got []received) bool { return len(got) == 1 })
+	n.await("a heartbeat", func(got []receivedMessage) bool { return len(got) == 1 })
 	n.Forget(nodeID(2))
 	closed(t, third)
 }
@@ -346,7 +346,7 @@ func TestStopInTheMidst(t *testing.T) {
 			}
 		}
 	}
-	nodes[0].await("traffic", func(got []received) bool { return len(got) > 100 })
+	nodes[0].await("traffic", func(got []receivedMessage) bool { return len(got) > 100 })
 	var stops sync.WaitGroup
 	for _, n := range nodes {
 		stops.Go(n.stop)

@@ -38,10 +38,10 @@ const (
 	frameSnapEnd frameKind = 6
 	// frameSnapAbort: why the sender gave up, text.
 	frameSnapAbort frameKind = 7
-	// frameSnapAnswer: code u8 (0 is success), text.
-	frameSnapAnswer frameKind = 8
-	// frameWorking says that the sender is alive and has nothing to say.
-	frameWorking frameKind = 9
+	// frameSnapResult: code u8 (0 is success), text.
+	frameSnapResult frameKind = 8
+	// frameKeepalive says that the sender is alive and has nothing to say.
+	frameKeepalive frameKind = 9
 )
 
 // errFrame says that what came is no frame, or a damaged one.
@@ -49,7 +49,7 @@ var errFrame = errors.New("bad frame")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-type header struct {
+type frameHeader struct {
 	size int
 	kind frameKind
 	crc  uint32
@@ -64,7 +64,7 @@ func putHeader(b []byte, kind frameKind, size int) (crcSeed uint32) {
 }
 
 // parseHeader reads a header. limit is the largest body that is acceptable.
-func parseHeader(b []byte, limit int) (h header, crcSeed uint32, err error) {
+func parseHeader(b []byte, limit int) (h frameHeader, crcSeed uint32, err error) {
 	size := binary.BigEndian.Uint32(b)
 	if uint64(size) > uint64(limit) {
 		return h, 0, fmt.Errorf("%w: %d bytes, %d are the most", errFrame, size, limit)
@@ -72,7 +72,7 @@ func parseHeader(b []byte, limit int) (h header, crcSeed uint32, err error) {
 	if b[5]|b[6]|b[7] != 0 {
 		return h, 0, fmt.Errorf("%w: header %x", errFrame, b[:headerSize])
 	}
-	h = header{size: int(size), kind: frameKind(b[4]), crc: binary.BigEndian.Uint32(b[8:])}
+	h = frameHeader{size: int(size), kind: frameKind(b[4]), crc: binary.BigEndian.Uint32(b[8:])}
 	return h, crc32.Update(0, castagnoli, b[:8]), nil
 }
 
@@ -98,7 +98,7 @@ func readFrame(r io.Reader, buf []byte, limit int) (kind frameKind, body []byte,
 	return readBody(r, h, crc, buf)
 }
 
-func readBody(r io.Reader, h header, crc uint32, buf []byte) (frameKind, []byte, error) {
+func readBody(r io.Reader, h frameHeader, crc uint32, buf []byte) (frameKind, []byte, error) {
 	if cap(buf) < h.size {
 		buf = make([]byte, h.size)
 	}

@@ -8,11 +8,11 @@ import (
 
 // grpcListener gives accepted connections out a second time.
 type grpcListener struct {
-	addr  net.Addr
-	conns chan net.Conn
-	mu    sync.Mutex
-	over  bool
-	quit  chan struct{}
+	addr   net.Addr
+	conns  chan net.Conn
+	mu     sync.Mutex
+	closed bool
+	quit   chan struct{}
 }
 
 func newGRPCListener(addr net.Addr, backlog int) *grpcListener {
@@ -37,7 +37,7 @@ func (l *grpcListener) Accept() (net.Conn, error) {
 // Close ends Accept, and closes what was not accepted. The port stays open: it
 // is the transport's.
 func (l *grpcListener) Close() error {
-	l.shut()
+	l.shutdown()
 	return nil
 }
 
@@ -48,7 +48,7 @@ func (l *grpcListener) Addr() net.Addr { return l.addr }
 func (l *grpcListener) offer(c net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.over {
+	if l.closed {
 		return false
 	}
 	select {
@@ -59,13 +59,13 @@ func (l *grpcListener) offer(c net.Conn) bool {
 	}
 }
 
-func (l *grpcListener) shut() {
+func (l *grpcListener) shutdown() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.over {
+	if l.closed {
 		return
 	}
-	l.over = true
+	l.closed = true
 	close(l.quit)
 	for {
 		select {

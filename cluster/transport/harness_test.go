@@ -18,21 +18,21 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// patience is how long a test waits for what must happen.
-const patience = time.Minute
+// waitTimeout is how long a test waits for what must happen.
+const waitTimeout = time.Minute
 
 var testCluster = meta.ClusterID{0xc1}
 
 func nodeID(i int) identity.NodeID { return identity.NodeID{15: byte(i)} }
 
-// received is a message as a node got it.
-type received struct {
+// receivedMessage is a message as a node got it.
+type receivedMessage struct {
 	group storage.GroupID
 	m     *pb.Message
 }
 
-// world is a few nodes on loopback. Replica i of every group lives on node i.
-type world struct {
+// testNetwork is a few nodes on loopback. Replica i of every group lives on node i.
+type testNetwork struct {
 	t  testing.TB
 	mu sync.Mutex
 	// addresses may be changed: a node's next attempts go there.
@@ -42,35 +42,35 @@ type world struct {
 
 type testNode struct {
 	*Transport
-	w        *world
+	w        *testNetwork
 	i        int
 	registry *prometheus.Registry
 
 	mu          sync.Mutex
-	got         []received
+	got         []receivedMessage
 	unreachable int
 	change      chan struct{} // closed and replaced whenever something came
 }
 
-func newWorld(t testing.TB) *world {
-	return &world{t: t, addresses: map[identity.NodeID]string{}, nodes: map[int]*testNode{}}
+func newWorld(t testing.TB) *testNetwork {
+	return &testNetwork{t: t, addresses: map[identity.NodeID]string{}, nodes: map[int]*testNode{}}
 }
 
-func (w *world) address(n identity.NodeID) (string, bool) {
+func (w *testNetwork) address(n identity.NodeID) (string, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	a, ok := w.addresses[n]
 	return a, ok
 }
 
-func (w *world) setAddress(n identity.NodeID, a string) {
+func (w *testNetwork) setAddress(n identity.NodeID, a string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.addresses[n] = a
 }
 
 // config is what all nodes begin with: patient, for a loaded machine.
-func (w *world) config(i int, n *testNode) Config {
+func (w *testNetwork) config(i int, n *testNode) Config {
 	c := DefaultConfig()
 	c.Self, c.Cluster, c.Boot, c.Life, c.Name = nodeID(i), testCluster, 1, uint64(100+i), "node"
 	c.Resolve = func(_ storage.GroupID, r storage.ReplicaID) (identity.NodeID, bool) {
@@ -91,7 +91,7 @@ func (w *world) config(i int, n *testNode) Config {
 }
 
 // start runs node i. change may change its configuration.
-func (w *world) start(i int, change func(*Config)) *testNode {
+func (w *testNetwork) start(i int, change func(*Config)) *testNode {
 	w.t.Helper()
 	n := &testNode{w: w, i: i, registry: prometheus.NewRegistry(), change: make(chan struct{})}
 	c := w.config(i, n)
@@ -123,16 +123,16 @@ func listen(t testing.TB, address string) net.Listener {
 }
 
 func (n *testNode) stop() {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if err := n.Stop(ctx); err != nil {
 		n.w.t.Error(err)
 	}
 	n.Transport.mu.Lock()
 	defer n.Transport.mu.Unlock()
-	if len(n.conns)+len(n.incoming)+len(n.pending) > 0 || n.queuedBytes() != 0 {
+	if len(n.conns)+len(n.inbound)+len(n.pending) > 0 || n.queuedBytes() != 0 {
 		n.w.t.Errorf("node %d has after Stop: %d open, %d incoming and %d pending connections, %v queued bytes",
-			n.i, len(n.conns), len(n.incoming), len(n.pending), n.queuedBytes())
+			n.i, len(n.conns), len(n.inbound), len(n.pending), n.queuedBytes())
 	}
 }
 
@@ -140,16 +140,16 @@ func (n *testNode) receive(g storage.GroupID, messages []*pb.Message) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, m := range messages {
-		n.got = append(n.got, received{g, m})
+		n.got = append(n.got, receivedMessage{g, m})
 	}
 	close(n.change)
 	n.change = make(chan struct{})
 }
 
 // await returns what was received once ok is true of it.
-func (n *testNode) await(what string, ok func([]received) bool) []received {
+func (n *testNode) await(what string, ok func([]receivedMessage) bool) []receivedMessage {
 	n.w.t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
 		n.mu.Lock()
 		got, change := n.got, n.change
@@ -168,7 +168,7 @@ func (n *testNode) await(what string, ok func([]received) bool) []received {
 // until waits for a condition that nothing announces.
 func until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	awaiting.Until(t, patience, 2*time.Millisecond, what, ok)
+	awaiting.Until(t, waitTimeout, 2*time.Millisecond, what, ok)
 }
 
 // status of the way to node i.

@@ -26,8 +26,8 @@ const (
 // in all versions.
 var magic = [8]byte{'W', 'A', 'Y', 'S', 'T', 'N', 0, 1}
 
-// preface begins an HTTP/2 connection.
-const preface = "PRI * HTTP/2.0\r\n"
+// http2Preface begins an HTTP/2 connection.
+const http2Preface = "PRI * HTTP/2.0\r\n"
 
 const (
 	maxHello = 64 << 10
@@ -37,21 +37,21 @@ const (
 	MaxAcked = 48 << 10
 )
 
-// Lane says what a connection is for.
-type Lane uint8
+// ConnKind says what a connection is for.
+type ConnKind uint8
 
 // The lanes.
 const (
-	LaneRaft     Lane = 1
-	LaneSnapshot Lane = 2
+	ConnRaft     ConnKind = 1
+	ConnSnapshot ConnKind = 2
 )
 
 // String returns the lane's name.
-func (l Lane) String() string {
+func (l ConnKind) String() string {
 	switch l {
-	case LaneRaft:
+	case ConnRaft:
 		return "raft"
-	case LaneSnapshot:
+	case ConnSnapshot:
 		return "snapshot"
 	}
 	return fmt.Sprintf("lane %d", uint8(l))
@@ -70,7 +70,7 @@ type Hello struct {
 	Wall int64
 	// Dialled is the node that the sender means to talk to; zero in an answer.
 	Dialled identity.NodeID
-	Lane    Lane
+	Kind    ConnKind
 	// Acked is what the sender knows of what other nodes' replicas have acknowledged,
 	// see Config.Acked.
 	Acked string
@@ -95,7 +95,7 @@ const (
 	helloFormat
 	helloWall
 	helloDialled
-	helloLane
+	helloKind
 	helloAcked
 )
 
@@ -122,7 +122,7 @@ func (h *Hello) append(b []byte) []byte {
 	b = appendNumber(b, helloFormat, uint64(h.Format))
 	b = appendNumber(b, helloWall, uint64(h.Wall))
 	b = appendBytes(b, helloDialled, h.Dialled[:])
-	b = appendNumber(b, helloLane, uint64(h.Lane))
+	b = appendNumber(b, helloKind, uint64(h.Kind))
 	if h.Acked != "" {
 		b = appendBytes(b, helloAcked, []byte(h.Acked))
 	}
@@ -137,9 +137,9 @@ func parseHello(b []byte) (h Hello, err error) {
 		case helloOldest:
 			h.Oldest = uint32(v)
 		case helloCluster:
-			return fill(h.Cluster[:], data)
+			return copyExact(h.Cluster[:], data)
 		case helloNode:
-			return fill(h.Node[:], data)
+			return copyExact(h.Node[:], data)
 		case helloBoot:
 			h.Boot = v
 		case helloLife:
@@ -154,9 +154,9 @@ func parseHello(b []byte) (h Hello, err error) {
 		case helloWall:
 			h.Wall = int64(v)
 		case helloDialled:
-			return fill(h.Dialled[:], data)
-		case helloLane:
-			h.Lane = Lane(v)
+			return copyExact(h.Dialled[:], data)
+		case helloKind:
+			h.Kind = ConnKind(v)
 			return v <= 0xff
 		case helloAcked:
 			h.Acked = string(data)
@@ -169,12 +169,12 @@ func parseHello(b []byte) (h Hello, err error) {
 	return h, err
 }
 
-func fill(to, from []byte) bool { return copy(to, from) == len(to) && len(from) == len(to) }
+func copyExact(to, from []byte) bool { return copy(to, from) == len(to) && len(from) == len(to) }
 
 // eachField walks over fields. use says whether it takes a field's value.
 func eachField(b []byte, use func(num protowire.Number, v uint64, data []byte) bool) error {
 	for len(b) > 0 {
-		f, rest, ok := next(b)
+		f, rest, ok := nextField(b)
 		if !ok || !use(protowire.Number(f.tag>>3), f.num, f.data) {
 			return fmt.Errorf("%w: field %d", errHello, f.tag>>3)
 		}
@@ -215,31 +215,31 @@ func readBlock(r io.Reader) ([]byte, error) {
 
 // Fields of the answer to a hello.
 const (
-	answerCode = 1 + iota
-	answerText
-	answerHello
+	replyCode = 1 + iota
+	replyText
+	replyHello
 )
 
-// appendAnswer lays an answer out: the code, its text, and the own hello.
-func appendAnswer(b []byte, r *Refusal, own Hello) []byte {
+// appendHelloReply lays an answer out: the code, its text, and the own hello.
+func appendHelloReply(b []byte, r *Refusal, own Hello) []byte {
 	if r != nil {
-		b = appendNumber(b, answerCode, uint64(r.Code))
-		b = appendBytes(b, answerText, []byte(cutText(r.Text)))
+		b = appendNumber(b, replyCode, uint64(r.Code))
+		b = appendBytes(b, replyText, []byte(truncateText(r.Text)))
 	}
-	return appendBytes(b, answerHello, own.append(nil))
+	return appendBytes(b, replyHello, own.append(nil))
 }
 
-// parseAnswer returns the peer's hello, and its refusal if it is one.
-func parseAnswer(b []byte) (h Hello, r *Refusal, err error) {
+// parseHelloReply returns the peer's hello, and its refusal if it is one.
+func parseHelloReply(b []byte) (h Hello, r *Refusal, err error) {
 	code, text := RefusalCode(0), ""
 	var inner error
 	err = eachField(b, func(num protowire.Number, v uint64, data []byte) bool {
 		switch num {
-		case answerCode:
+		case replyCode:
 			code = RefusalCode(min(v, uint64(refusedOther)))
-		case answerText:
-			text = cutText(string(data))
-		case answerHello:
+		case replyText:
+			text = truncateText(string(data))
+		case replyHello:
 			h, inner = parseHello(data)
 		}
 		return true
@@ -253,4 +253,4 @@ func parseAnswer(b []byte) (h Hello, r *Refusal, err error) {
 	return h, r, err
 }
 
-func cutText(s string) string { return s[:min(len(s), maxText)] }
+func truncateText(s string) string { return s[:min(len(s), maxText)] }

@@ -17,7 +17,7 @@ import (
 func testHello() Hello {
 	return Hello{
 		Version: 3, Oldest: 2, Cluster: meta.ClusterID{1}, Node: identity.NodeID{2}, Boot: 4, Life: 1 << 63, Name: "n",
-		Feature: 5, Format: 6, Wall: -7, Dialled: identity.NodeID{8}, Lane: LaneSnapshot,
+		Feature: 5, Format: 6, Wall: -7, Dialled: identity.NodeID{8}, Kind: ConnSnapshot,
 	}
 }
 
@@ -29,15 +29,15 @@ func TestHelloRoundTrip(t *testing.T) {
 	if err != nil || got != h {
 		t.Fatalf("%+v: %v", got, err)
 	}
-	refused := refusal(fmt.Errorf("%w: because", ErrRemoved))
-	own, r, err := parseAnswer(appendAnswer(nil, refused, h))
+	refused := asRefusal(fmt.Errorf("%w: because", ErrRemoved))
+	own, r, err := parseHelloReply(appendHelloReply(nil, refused, h))
 	if err != nil || own != h || !errors.Is(r, ErrRemoved) || r.Text != refused.Text {
 		t.Fatalf("%+v %v: %v", own, r, err)
 	}
-	if own, r, err = parseAnswer(appendAnswer(nil, nil, h)); err != nil || own != h || r != nil {
+	if own, r, err = parseHelloReply(appendHelloReply(nil, nil, h)); err != nil || own != h || r != nil {
 		t.Fatalf("%+v %v: %v", own, r, err)
 	}
-	if h, r, err = parseAnswer(appendNumber(appendAnswer(nil, nil, h), answerCode, 1<<40)); err != nil || !errors.Is(r, ErrRefused) {
+	if h, r, err = parseHelloReply(appendNumber(appendHelloReply(nil, nil, h), replyCode, 1<<40)); err != nil || !errors.Is(r, ErrRefused) {
 		t.Fatalf("a later build's refusal: %v %v %v", h, r, err)
 	}
 }
@@ -55,7 +55,7 @@ func TestGoldenBytes(t *testing.T) {
 		t.Errorf("hello\n%s, want\n%s", got, hello)
 	}
 	const answer = "08051201781a48080110001a1000000000000000000000000000000000221000000000000000000000000000000000280030003a004000480050005a10000000000000000000000000000000006000"
-	if got := hex.EncodeToString(appendAnswer(nil, &Refusal{Code: refusedCopied, Text: "x"}, Hello{Version: 1})); got != answer {
+	if got := hex.EncodeToString(appendHelloReply(nil, &Refusal{Code: refusedCopied, Text: "x"}, Hello{Version: 1})); got != answer {
 		t.Errorf("answer\n%s, want\n%s", got, answer)
 	}
 	const frame = "000000240100000033f3e2ed000000010000000000000018080310021801200130033a0c080010011804220403040506"
@@ -63,7 +63,7 @@ func TestGoldenBytes(t *testing.T) {
 		t.Errorf("frame\n%s, want\n%s", got, frame)
 	}
 	const ping = "00000018020000008672ff09000000000000000100000000000000020000000000000003"
-	if got := hex.EncodeToString(appendPulse(nil, framePing, pulse{1, 2, 3})); got != ping {
+	if got := hex.EncodeToString(appendPing(nil, framePing, pingBody{1, 2, 3})); got != ping {
 		t.Errorf("ping\n%s, want\n%s", got, ping)
 	}
 }
@@ -75,13 +75,13 @@ func TestBadHellos(t *testing.T) {
 	nobody.Node, long.Name = identity.NodeID{}, strings.Repeat("x", maxName+1)
 	for name, b := range map[string][]byte{
 		"empty": {}, "cut": good[:len(good)-1], "no node": nobody.append(nil), "long name": long.append(nil),
-		"short id": appendBytes(bytes.Clone(good), helloCluster, []byte{1}), "lane": appendNumber(bytes.Clone(good), helloLane, 256),
+		"short id": appendBytes(bytes.Clone(good), helloCluster, []byte{1}), "lane": appendNumber(bytes.Clone(good), helloKind, 256),
 	} {
 		if _, err := parseHello(b); !errors.Is(err, errHello) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, _, err := parseAnswer(nil); !errors.Is(err, errHello) {
+	if _, _, err := parseHelloReply(nil); !errors.Is(err, errHello) {
 		t.Errorf("empty answer: %v", err)
 	}
 }
@@ -108,16 +108,16 @@ func TestBlocks(t *testing.T) {
 }
 
 func TestRefusalsKeepTheirReason(t *testing.T) {
-	for code, reason := range reasons() {
+	for code, reason := range refusalErrors() {
 		if reason == nil {
 			continue
 		}
-		r := refusal(fmt.Errorf("admit: %w: more", reason))
+		r := asRefusal(fmt.Errorf("admit: %w: more", reason))
 		if int(r.Code) != code || !errors.Is(r, reason) {
 			t.Errorf("%v has code %d", reason, r.Code)
 		}
 	}
-	if r := refusal(errors.New("no room")); !errors.Is(r, ErrRefused) || !strings.Contains(r.Error(), "no room") {
+	if r := asRefusal(errors.New("no room")); !errors.Is(r, ErrRefused) || !strings.Contains(r.Error(), "no room") {
 		t.Errorf("%v", r)
 	}
 }
@@ -137,8 +137,8 @@ func FuzzHello(f *testing.F) {
 }
 
 func FuzzAnswer(f *testing.F) {
-	f.Add(appendAnswer(nil, &Refusal{Code: 2, Text: "x"}, testHello()))
-	f.Fuzz(func(_ *testing.T, b []byte) { _, _, _ = parseAnswer(b) })
+	f.Add(appendHelloReply(nil, &Refusal{Code: 2, Text: "x"}, testHello()))
+	f.Fuzz(func(_ *testing.T, b []byte) { _, _, _ = parseHelloReply(b) })
 }
 
 func FuzzBlock(f *testing.F) {

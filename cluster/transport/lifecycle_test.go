@@ -16,7 +16,7 @@ import (
 )
 
 func TestPeersAddedBeforeStartAreServed(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *world) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
 		b := w.piped(2, nil)
 		c := unstarted(w)
 		c.Dial = b.cfg.Dial
@@ -39,7 +39,7 @@ func TestPeersAddedBeforeStartAreServed(t *testing.T) {
 
 func TestStopWaitsForCallbacks(t *testing.T) {
 	for _, callback := range []string{"Receive", "ReceiveSnapshot", "body", "done"} {
-		inBubble(t, func(t *testing.T, w *world) {
+		inBubble(t, func(t *testing.T, w *testNetwork) {
 			resume := make(chan struct{})
 			block := func(name string) error {
 				if name == callback {
@@ -65,31 +65,31 @@ func TestStopWaitsForCallbacks(t *testing.T) {
 				equal(t, "a snapshot after Stop", "true", errors.Is(<-n.offer(message(pb.MsgSnap, 2, to, 0)), ErrStopped))
 			}
 			late, _ := net.Pipe()
-			equal(t, "a connection is admitted after Stop", "false", n.enter(late))
+			equal(t, "a connection is admitted after Stop", "false", n.addPending(late))
 		})
 	}
 }
 
 func TestOnlyAClearAnswerConfirmsASnapshot(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *world) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
 		p := &peer{t: w.piped(1, nil).Transport}
 		for _, c := range []struct {
 			frame []byte
 			want  error
 		}{
-			{appendFrame(nil, frameSnapAnswer, 0), nil},
-			{appendFrame(nil, frameSnapAnswer, 2), ErrSnapshot},
-			{appendFrame(nil, frameSnapAnswer), errFrame},
+			{appendFrame(nil, frameSnapResult, 0), nil},
+			{appendFrame(nil, frameSnapResult, 2), ErrSnapshot},
+			{appendFrame(nil, frameSnapResult), errFrame},
 			{appendFrame(nil, framePong, 0), errFrame},
 			{nil, io.ErrUnexpectedEOF},
 		} {
 			here, there := net.Pipe()
 			go func() {
-				there.Write(append(appendFrame(nil, frameWorking), c.frame...))
+				there.Write(append(appendFrame(nil, frameKeepalive), c.frame...))
 				time.Sleep(time.Second)
 				there.Close()
 			}()
-			if err := (&snapWriter{p: p, conn: here}).awaitAnswer(); !errors.Is(err, c.want) {
+			if err := (&snapshotWriter{p: p, conn: here}).awaitResult(); !errors.Is(err, c.want) {
 				t.Errorf("answer %x: %v, want %v", c.frame, err, c.want)
 			}
 			elapse(time.Second)

@@ -18,7 +18,7 @@ import (
 func TestMostEntriesInAMessage(t *testing.T) {
 	for decoder, tail := range map[string]string{"own": "", "protobuf": "\xf8\x07\x01"} { // an unknown field
 		for n, want := range map[int]error{131072: nil, 131073: errFrame} {
-			var c messageCell
+			var c messageAlloc
 			err := decodeMessage(&c, append(bytes.Repeat([]byte{7<<3 | 2, 0}, n), tail...), true)
 			if !errors.Is(err, want) || err == nil && len(c.m.Entries) != n {
 				t.Errorf("%s decoder, %d entries: got %d, %v", decoder, n, len(c.m.Entries), err)
@@ -35,7 +35,7 @@ func (n *testNode) offer(m *pb.Message) chan error {
 }
 
 func TestLargestSnapshotHeader(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *world) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
 		a, b := w.piped(1, nil), w.piped(2, nil)
 		m := message(pb.MsgSnap, 1, 2, 0)
 		m.Context = make([]byte, 4<<20)
@@ -45,11 +45,11 @@ func TestLargestSnapshotHeader(t *testing.T) {
 		equal(t, "the sender refuses one byte more", "true", strings.Contains(fmt.Sprint(<-a.offer(m)), "header of 4194305 bytes"))
 		equal(t, "failures", "1 0", a.metric("snapshots_failed_total"), b.metric("snapshots_failed_total"))
 
-		conn, _, err := a.dial(t.Context(), nodeID(2), LaneSnapshot)
+		conn, _, err := a.dial(t.Context(), nodeID(2), ConnSnapshot)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer a.hang(conn)
+		defer a.closeConn(conn)
 		head := make([]byte, headerSize)
 		putHeader(head, frameSnapHeader, 4<<20+1)
 		conn.Write(head)
@@ -59,7 +59,7 @@ func TestLargestSnapshotHeader(t *testing.T) {
 }
 
 // unstarted is the configuration of a node without sockets.
-func unstarted(w *world) Config {
+func unstarted(w *testNetwork) Config {
 	c := w.config(1, &testNode{registry: prometheus.NewRegistry()})
 	c.Listener = newGRPCListener(nil, 1)
 	return c

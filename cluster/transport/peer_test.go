@@ -24,7 +24,7 @@ import (
 )
 
 // piped starts node i without sockets, for a synctest bubble. Its connections are pipes to other such nodes.
-func (w *world) piped(i int, change func(*Config)) *testNode {
+func (w *testNetwork) piped(i int, change func(*Config)) *testNode {
 	synctest.Wait()
 	return w.start(i, func(c *Config) {
 		c.Listener = newGRPCListener(&net.UnixAddr{Name: fmt.Sprint("pipe", i)}, 16)
@@ -42,7 +42,7 @@ func (w *world) piped(i int, change func(*Config)) *testNode {
 	})
 }
 
-func inBubble(t *testing.T, test func(t *testing.T, w *world)) {
+func inBubble(t *testing.T, test func(t *testing.T, w *testNetwork)) {
 	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t)) })
 }
 
@@ -57,7 +57,7 @@ func (n *testNode) send(messages ...*pb.Message) {
 }
 
 func TestPeerFromConnectToGone(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *world) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
 		var gone, open, frames atomic.Int32
 		a := w.piped(1, func(c *Config) { c.Gone = func(identity.NodeID) { gone.Add(1) } })
 		b := w.piped(2, func(c *Config) {
@@ -99,7 +99,7 @@ func TestPeerFromConnectToGone(t *testing.T) {
 }
 
 func TestGoneNeedsARefusalAfterAConnection(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *world) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
 		gone := 0
 		a := w.piped(1, func(c *Config) { c.Gone = func(identity.NodeID) { gone++ } })
 		p := newPeer(a.Transport, nodeID(2))
@@ -107,9 +107,9 @@ func TestGoneNeedsARefusalAfterAConnection(t *testing.T) {
 		var got []int
 		for _, err := range []error{syscall.ECONNREFUSED, syscall.ECONNREFUSED, nil, io.EOF, os.ErrDeadlineExceeded, syscall.ECONNREFUSED, syscall.ECONNREFUSED, nil} {
 			if err == nil {
-				p.up("there")
+				p.markConnected("there")
 			} else {
-				p.failed(err)
+				p.markFailed(err)
 			}
 			got = append(got, gone)
 		}
@@ -118,14 +118,14 @@ func TestGoneNeedsARefusalAfterAConnection(t *testing.T) {
 }
 
 func TestBackoffGrowsAndEndsEarly(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *world) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
 		tries := make(chan time.Time, 100)
 		var slow, reachable atomic.Bool
 		a := w.piped(1, func(c *Config) {
 			c.Cluster, c.BackoffMin, c.BackoffMax = meta.ClusterID{}, time.Second, 16*time.Second
 			c.Address = func(identity.NodeID) (string, bool) {
 				if slow.Swap(false) {
-					time.Sleep(2 * longLived)
+					time.Sleep(2 * stableConnTime)
 				}
 				tries <- time.Now()
 				return "pipe2", reachable.Load()
@@ -158,12 +158,12 @@ func TestBackoffGrowsAndEndsEarly(t *testing.T) {
 }
 
 func TestForgetDropsAllThatIsKnown(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *world) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
 		a, b := w.piped(1, nil), w.piped(2, nil)
 		b.send(appendMessage(200, 1, 1, 1))
 		a.send(appendMessage(1, 200, 1, 1))
 		equal(t, "answers on a learned route", "1", b.metric("messages_received_total"))
-		equal(t, "the same replica elsewhere, in another group", "false true", a.livesOn(7, 200, nodeID(3)), a.livesOn(8, 200, nodeID(3)))
+		equal(t, "the same replica elsewhere, in another group", "false true", a.checkOrigin(7, 200, nodeID(3)), a.checkOrigin(8, 200, nodeID(3)))
 		p := a.peer(nodeID(2))
 		a.send(heartbeat(1, 2))
 		w.mu.Lock()
@@ -171,17 +171,17 @@ func TestForgetDropsAllThatIsKnown(t *testing.T) {
 		w.mu.Unlock()
 		a.Forget(nodeID(2))
 		synctest.Wait()
-		equal(t, "peers, lives, routes, connections", "0 0 1 0", len(a.Peers()), len(a.lives.of), len(a.routes.to), len(a.conns))
-		equal(t, "drops, reported, closed", "1 0 true false", p.drops.Load(), a.told(), errors.Is(p.snaps.push(snapJob{}), ErrRefused), p.out.push(itemOf(heartbeat(1, 2), 1)))
+		equal(t, "peers, lives, routes, connections", "0 0 1 0", len(a.Peers()), len(a.incarnations.byNode), len(a.routes.to), len(a.conns))
+		equal(t, "drops, reported, closed", "1 0 true false", p.drops.Load(), a.told(), errors.Is(p.snaps.push(snapshotJob{}), ErrRefused), p.out.push(itemOf(heartbeat(1, 2), 1)))
 		a.send(appendMessage(1, 200, 1, 1))
 		equal(t, "reported without a route", "1", a.told())
 		a.Connect(nodeID(2))
-		equal(t, "former nodes", "0", len(a.former))
+		equal(t, "former nodes", "0", len(a.forgotten))
 	})
 }
 
 func TestTablesAreBounded(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *world) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
 		a := w.piped(1, func(c *Config) { c.MaxPeers, c.PendingConns, c.MessageBytes = 2, 2, 10 })
 		for i := range 5 {
 			a.Connect(nodeID(i))
@@ -190,13 +190,13 @@ func TestTablesAreBounded(t *testing.T) {
 		equal(t, "peers", "2 2 3 false", len(a.Peers()), a.Peers()[0].Node[15], a.Peers()[1].Node[15], known)
 		a.send(heartbeat(1, 2), message(pb.MsgHeartbeat, 1, 2, 200))
 		equal(t, "messages of 10 and 11 bytes", "10 1", a.status(2).WaitingBytes, a.status(2).Dropped)
-		for i := range maxFormer + 1 {
+		for i := range maxForgotten + 1 {
 			a.Forget(identity.NodeID{1, byte(i), byte(i >> 8)})
 		}
 		for i := range storage.ReplicaID(maxRoutes + 1) {
 			a.routes.learn(0, i, nodeID(2))
 		}
-		equal(t, "former nodes, routes", "1 1", len(a.former), len(a.routes.to))
+		equal(t, "former nodes, routes", "1 1", len(a.forgotten), len(a.routes.to))
 		var silent []net.Conn
 		for range 3 {
 			c, _ := a.cfg.Dial(t.Context(), "", "pipe1")
@@ -211,19 +211,19 @@ func TestTablesAreBounded(t *testing.T) {
 }
 
 func TestHelloAndLives(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *world) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
 		acked := strings.Repeat("a", MaxAcked)
 		a := w.piped(1, func(c *Config) { c.Feature, c.Format, c.Acked = 6, 7, func(identity.NodeID) string { return acked } })
 		want := Hello{
 			Version: 1, Oldest: 1, Cluster: testCluster, Node: nodeID(1), Boot: 1, Life: 101, Name: "node", Feature: 6, Format: 7,
-			Wall: time.Now().UnixNano(), Dialled: nodeID(2), Lane: LaneSnapshot, Acked: acked,
+			Wall: time.Now().UnixNano(), Dialled: nodeID(2), Kind: ConnSnapshot, Acked: acked,
 		}
-		equal(t, "hello is complete", "true", a.hello(LaneSnapshot, nodeID(2), true) == want)
+		equal(t, "hello is complete", "true", a.ownHello(ConnSnapshot, nodeID(2), true) == want)
 		acked += "a"
 		want.Acked, want.Dialled = "", identity.NodeID{}
-		equal(t, "answer omits a list that is too long", "true", a.hello(LaneSnapshot, nodeID(2), false) == want)
+		equal(t, "answer omits a list that is too long", "true", a.ownHello(ConnSnapshot, nodeID(2), false) == want)
 
-		l := lives{limit: 1, of: map[identity.NodeID]life{}}
+		l := incarnationTable{limit: 1, byNode: map[identity.NodeID]incarnation{}}
 		for _, c := range []struct {
 			boot, life uint64
 			want       string
@@ -232,40 +232,40 @@ func TestHelloAndLives(t *testing.T) {
 		} {
 			h := Hello{Node: nodeID(2), Boot: c.boot, Life: c.life}
 			err := l.check(h)
-			fresh, ok := l.admit(h)
+			fresh, ok := l.record(h)
 			equal(t, fmt.Sprint("checked, fresh, admitted ", c), c.want, err == nil, fresh, ok)
 		}
 
 		var conns []net.Conn
-		admit := func(from int, boot uint64, lane Lane) error {
+		admit := func(from int, boot uint64, lane ConnKind) error {
 			h := a.helloFrom(from)
-			h.Boot, h.Lane = boot, lane
+			h.Boot, h.Kind = boot, lane
 			conn, _ := net.Pipe()
 			conns = append(conns, conn)
 			in, err := a.admit(h, conn)
 			if err == nil {
-				t.Cleanup(func() { a.remove(in) })
+				t.Cleanup(func() { a.removeInbound(in) })
 			}
 			return err
 		}
 		isOpen := func(i int) bool { return conns[i].SetDeadline(time.Time{}) == nil }
-		equal(t, "admitted", "<nil> <nil> <nil> <nil>", admit(2, 1, LaneSnapshot), admit(3, 1, LaneSnapshot), admit(3, 1, LaneRaft), admit(2, 2, LaneRaft))
+		equal(t, "admitted", "<nil> <nil> <nil> <nil>", admit(2, 1, ConnSnapshot), admit(3, 1, ConnSnapshot), admit(3, 1, ConnRaft), admit(2, 2, ConnRaft))
 		equal(t, "a new life closes the old one's connections", "false true true true", isOpen(0), isOpen(1), isOpen(2), isOpen(3))
 		begin := time.Now()
-		equal(t, "an earlier connection does not end", "true 2s false", errors.Is(admit(3, 1, LaneRaft), ErrBusy), time.Since(begin), isOpen(2))
+		equal(t, "an earlier connection does not end", "true 2s false", errors.Is(admit(3, 1, ConnRaft), ErrBusy), time.Since(begin), isOpen(2))
 		h := a.helloFrom(4)
-		equal(t, "a dialled node", "true <nil>", errors.Is(a.agree(h, nodeID(5)), ErrWrongNode), a.agree(h, nodeID(4)))
+		equal(t, "a dialled node", "true <nil>", errors.Is(a.acceptHelloReply(h, nodeID(5)), ErrWrongNode), a.acceptHelloReply(h, nodeID(4)))
 		h.Life++
-		equal(t, "its copy", "true 2", errors.Is(a.agree(h, nodeID(4)), ErrCopied), a.metric("refused_total"))
+		equal(t, "its copy", "true 2", errors.Is(a.acceptHelloReply(h, nodeID(4)), ErrCopied), a.metric("refused_total"))
 	})
 }
 
 func TestGRPCConnectionHasNoDeadline(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *world) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
 		a := w.piped(1, func(c *Config) { c.GRPCBacklog = 1 })
 		dial := func() net.Conn {
 			c, _ := a.cfg.Dial(t.Context(), "", "pipe1")
-			io.WriteString(c, preface)
+			io.WriteString(c, http2Preface)
 			synctest.Wait()
 			return c
 		}
@@ -279,16 +279,16 @@ func TestGRPCConnectionHasNoDeadline(t *testing.T) {
 		equal(t, "open after Stop", "true false", isOpen(client), isOpen(waiting))
 		go func() { io.WriteString(client, "x"); client.Close() }()
 		got, err := io.ReadAll(iotest.OneByteReader(server))
-		equal(t, "read", "true <nil>", string(got) == preface+"x", err)
+		equal(t, "read", "true <nil>", string(got) == http2Preface+"x", err)
 	})
 }
 
 func TestSenderWritesAllFramesAndReportsLosses(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *world) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
 		a := w.piped(1, func(c *Config) { c.FrameBytes = 20 })
 		p := newPeer(a.Transport, nodeID(2))
 		here, there := net.Pipe()
-		s := newSender(p, here)
+		s := newConnWriter(p, here)
 		for range 7 {
 			p.out.push(itemOf(message(pb.MsgApp, 1, 2, 1), 10))
 		}
@@ -301,7 +301,7 @@ func TestSenderWritesAllFramesAndReportsLosses(t *testing.T) {
 
 // A frame that has begun may take WriteTimeout, the next one must begin within Timeout.
 func TestSlowFrameIsReceived(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *world) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
 		a := w.piped(1, func(c *Config) { c.MessageBytes = 10 })
 		here, there := net.Pipe()
 		frame := encode(t, []*pb.Message{heartbeat(2, 1)})
@@ -330,7 +330,7 @@ func TestMostMessagesInAFrame(t *testing.T) {
 }
 
 func TestSnapshotsShareTheRateAndAreCounted(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *world) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
 		a := w.piped(1, func(c *Config) { c.SnapshotBytesPerSecond, c.QueuedSnapshots = chunkBytes/4, 2 })
 		b := w.piped(2, func(c *Config) {
 			c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.GroupID, _ *pb.Message, body io.Reader) error {

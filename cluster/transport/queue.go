@@ -8,26 +8,26 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// item is a message that waits for its peer.
-type item struct {
+// queuedMessage is a message that waits for its peer.
+type queuedMessage struct {
 	group storage.GroupID
 	size  int // encoded
 	m     *pb.Message
 }
 
-// fifo is a bounded queue.
-type fifo struct {
-	items           []item
-	head            int
-	bytes           int
-	maxLen, maxSize int
+// messageQueue is a bounded queue.
+type messageQueue struct {
+	items            []queuedMessage
+	head             int
+	bytes            int
+	maxLen, maxBytes int
 }
 
-func (f *fifo) len() int { return len(f.items) - f.head }
+func (f *messageQueue) len() int { return len(f.items) - f.head }
 
 // push says whether there was room. One item is taken whatever its size.
-func (f *fifo) push(it item) bool {
-	if n := f.len(); n >= f.maxLen || n > 0 && f.bytes+it.size > f.maxSize {
+func (f *messageQueue) push(it queuedMessage) bool {
+	if n := f.len(); n >= f.maxLen || n > 0 && f.bytes+it.size > f.maxBytes {
 		return false
 	}
 	if f.head > 0 && f.head >= len(f.items)/2 {
@@ -40,9 +40,9 @@ func (f *fifo) push(it item) bool {
 	return true
 }
 
-func (f *fifo) pop() item {
+func (f *messageQueue) pop() queuedMessage {
 	it := f.items[f.head]
-	f.items[f.head] = item{}
+	f.items[f.head] = queuedMessage{}
 	f.head++
 	f.bytes -= it.size
 	if f.head == len(f.items) {
@@ -55,39 +55,39 @@ func (f *fifo) pop() item {
 // everything else, which is small and goes first.
 type outbox struct {
 	mu      sync.Mutex
-	control fifo
-	appends fifo
+	control messageQueue
+	appends messageQueue
 	// down says that the peer could not be reached: appends, which may be large,
 	// are not kept for it.
 	down   bool
 	closed bool
-	// kept says that what waits is there for company, until flush.
-	kept bool
-	bell chan struct{} // wakes the writer
+	// awaitingFlush says that what waits is there for company, until flush.
+	awaitingFlush bool
+	wakeup        chan struct{} // wakes the writer
 }
 
 func newOutbox(c *Config) *outbox {
 	return &outbox{
-		control: fifo{maxLen: c.ControlMessages, maxSize: c.ControlBytes},
-		appends: fifo{maxLen: c.QueuedMessages, maxSize: c.QueuedBytes},
-		bell:    make(chan struct{}, 1),
+		control: messageQueue{maxLen: c.ControlMessages, maxBytes: c.ControlBytes},
+		appends: messageQueue{maxLen: c.QueuedMessages, maxBytes: c.QueuedBytes},
+		wakeup:  make(chan struct{}, 1),
 	}
 }
 
 // push takes a message, or says false if it is dropped.
-func (o *outbox) push(it item) bool {
-	if !o.put(it) {
+func (o *outbox) push(it queuedMessage) bool {
+	if !o.enqueue(it) {
 		return false
 	}
-	if !patient(it.m) {
-		o.ring()
+	if !waitsForFlush(it.m) {
+		o.wake()
 	}
 	return true
 }
 
-func (o *outbox) ring() {
+func (o *outbox) wake() {
 	select {
-	case o.bell <- struct{}{}:
+	case o.wakeup <- struct{}{}:
 	default:
 	}
 }
@@ -95,22 +95,22 @@ func (o *outbox) ring() {
 // flush wakes the writer for what is kept.
 func (o *outbox) flush() {
 	o.mu.Lock()
-	kept := o.kept
-	o.kept = false
+	kept := o.awaitingFlush
+	o.awaitingFlush = false
 	o.mu.Unlock()
 	if kept {
-		o.ring()
+		o.wake()
 	}
 }
 
-func (o *outbox) put(it item) bool {
+func (o *outbox) enqueue(it queuedMessage) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch {
 	case o.closed:
 		return false
 	case !isAppend(it.m):
-		o.kept = o.kept || patient(it.m)
+		o.awaitingFlush = o.awaitingFlush || waitsForFlush(it.m)
 		return o.control.push(it)
 	case o.down:
 		return false
@@ -121,12 +121,12 @@ func (o *outbox) put(it item) bool {
 
 // take moves what waits to the end of items until these have about limit
 // bytes, and says whether more is left.
-func (o *outbox) take(items []item, limit int) (taken []item, more bool) {
+func (o *outbox) take(items []queuedMessage, limit int) (taken []queuedMessage, more bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	bytes := 0
-	o.kept = false
-	for _, f := range []*fifo{&o.control, &o.appends} {
+	o.awaitingFlush = false
+	for _, f := range []*messageQueue{&o.control, &o.appends} {
 		for f.len() > 0 && bytes < limit && len(items) < maxMessages {
 			it := f.pop()
 			bytes += it.size
@@ -138,7 +138,7 @@ func (o *outbox) take(items []item, limit int) (taken []item, more bool) {
 
 // setDown says whether the peer can be reached. If not, the appends that wait
 // are returned: they are dropped.
-func (o *outbox) setDown(down bool) (dropped []item) {
+func (o *outbox) setDown(down bool) (dropped []queuedMessage) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.down = down
@@ -149,14 +149,14 @@ func (o *outbox) setDown(down bool) (dropped []item) {
 }
 
 // close returns everything that waits; nothing is taken from now on.
-func (o *outbox) close() (dropped []item) {
+func (o *outbox) close() (dropped []queuedMessage) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.closed = true
 	return append(o.control.drain(), o.appends.drain()...)
 }
 
-func (f *fifo) drain() []item {
+func (f *messageQueue) drain() []queuedMessage {
 	items := f.items[f.head:]
 	f.items, f.head, f.bytes = nil, 0, 0
 	return items
@@ -171,9 +171,9 @@ func (o *outbox) waiting() (messages, bytes int) {
 
 func isAppend(m *pb.Message) bool { return m.GetType() == pb.MsgApp }
 
-// patient says that a message may wait for others: a heartbeat, or its answer,
+// waitsForFlush says that a message may wait for others: a heartbeat, or its answer,
 // that no reader waits for.
-func patient(m *pb.Message) bool {
+func waitsForFlush(m *pb.Message) bool {
 	t := m.GetType()
 	return (t == pb.MsgHeartbeat || t == pb.MsgHeartbeatResp) && len(m.Context) == 0
 }

@@ -16,7 +16,7 @@ func smallOutbox() *outbox {
 	return newOutbox(&c)
 }
 
-func itemOf(m *pb.Message, size int) item { return item{m: m, size: size} }
+func itemOf(m *pb.Message, size int) queuedMessage { return queuedMessage{m: m, size: size} }
 
 func TestControlGoesFirst(t *testing.T) {
 	o := smallOutbox()
@@ -28,7 +28,7 @@ func TestControlGoesFirst(t *testing.T) {
 	}
 	var types []pb.MessageType
 	for more := true; more; {
-		var items []item
+		var items []queuedMessage
 		items, more = o.take(nil, 40) // two fit, as the first is under the limit
 		for _, it := range items {
 			types = append(types, it.m.GetType())
@@ -77,7 +77,7 @@ func TestOutboxLimits(t *testing.T) {
 // Whatever is pushed comes out once, in order, and the counts agree.
 func TestFifo(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		f := fifo{maxLen: rapid.IntRange(1, 20).Draw(t, "len"), maxSize: 100}
+		f := messageQueue{maxLen: rapid.IntRange(1, 20).Draw(t, "len"), maxBytes: 100}
 		var model []int
 		bytes, n := 0, 0
 		for range rapid.IntRange(1, 200).Draw(t, "steps") {
@@ -85,7 +85,7 @@ func TestFifo(t *testing.T) {
 				n++
 				size := rapid.IntRange(0, 60).Draw(t, "size")
 				want := len(model) < f.maxLen && (len(model) == 0 || bytes+size <= 100)
-				if f.push(item{group: 0, size: size, m: heartbeat(n, 0)}) != want {
+				if f.push(queuedMessage{group: 0, size: size, m: heartbeat(n, 0)}) != want {
 					t.Fatalf("push of %d is %t", size, !want)
 				}
 				if want {
@@ -120,7 +120,7 @@ func TestHeartbeatsShareAFrame(t *testing.T) {
 	urgent := heartbeat(1, 2)
 	urgent.Context = []byte("a reader waits")
 	a.Send(1, []*pb.Message{urgent})
-	b.await("all", func(got []received) bool { return len(got) == groups+1 })
+	b.await("all", func(got []receivedMessage) bool { return len(got) == groups+1 })
 	if f := a.metric("frames_sent_total"); f > 2 { // a ping may have come between
 		t.Fatalf("%v frames", f)
 	}
@@ -129,62 +129,62 @@ func TestHeartbeatsShareAFrame(t *testing.T) {
 func TestHeartbeatsGoWithAFlush(t *testing.T) {
 	w := newWorld(t)
 	// No ping takes them along.
-	a, b := w.start(1, func(c *Config) { c.Keepalive, c.Timeout = patience, 2*patience }), w.start(2, nil)
+	a, b := w.start(1, func(c *Config) { c.Keepalive, c.Timeout = waitTimeout, 2*waitTimeout }), w.start(2, nil)
 	a.connected(2)
 	a.Send(1, []*pb.Message{heartbeat(1, 2), message(pb.MsgHeartbeatResp, 1, 2, 0)})
 	a.Flush()
-	b.await("both", func(got []received) bool { return len(got) == 2 })
+	b.await("both", func(got []receivedMessage) bool { return len(got) == 2 })
 }
 
 func TestPace(t *testing.T) {
-	p := pace{rate: 1000}
+	p := rateLimiter{rate: 1000}
 	start := time.Unix(1000, 0)
-	if d := p.take(100, start); d != 0 { // the burst
+	if d := p.reserve(100, start); d != 0 { // the burst
 		t.Fatal(d)
 	}
-	if d := p.take(500, start); d != 0 {
+	if d := p.reserve(500, start); d != 0 {
 		t.Fatal(d)
 	}
-	if d := p.take(500, start); d != 500*time.Millisecond {
+	if d := p.reserve(500, start); d != 500*time.Millisecond {
 		t.Fatal(d)
 	}
-	if d := p.take(1, start.Add(time.Second)); d != 0 {
+	if d := p.reserve(1, start.Add(time.Second)); d != 0 {
 		t.Fatal(d)
 	}
-	if d := p.take(1, start.Add(time.Hour)); d != 0 { // idle time is not saved up
+	if d := p.reserve(1, start.Add(time.Hour)); d != 0 { // idle time is not saved up
 		t.Fatal(d)
 	}
-	if d := p.take(1, start.Add(time.Hour)); d > time.Millisecond {
+	if d := p.reserve(1, start.Add(time.Hour)); d > time.Millisecond {
 		t.Fatal(d)
 	}
-	p.take(1<<20, start.Add(time.Hour))
-	if d := p.take(1, start.Add(time.Hour)); d < 1000*time.Second {
+	p.reserve(1<<20, start.Add(time.Hour))
+	if d := p.reserve(1, start.Add(time.Hour)); d < 1000*time.Second {
 		t.Fatal(d)
 	}
-	free := pace{}
-	if d := free.take(1<<40, start); d != 0 {
+	free := rateLimiter{}
+	if d := free.reserve(1<<40, start); d != 0 {
 		t.Fatal(d)
 	}
 }
 
 func TestSeldom(t *testing.T) {
 	var out strings.Builder
-	s := seldom{logger: slog.New(slog.NewTextHandler(&out, nil))}
+	s := logThrottle{logger: slog.New(slog.NewTextHandler(&out, nil))}
 	for range 5 {
-		s.about("a").Warn("first")
-		s.about("b").Warn("second")
+		s.loggerFor("a").Warn("first")
+		s.loggerFor("b").Warn("second")
 	}
 	if n := strings.Count(out.String(), "\n"); n != 2 {
 		t.Fatalf("%d lines", n)
 	}
-	skipped, ok := s.due("a", time.Now().Add(2*seldomEvery))
+	skipped, ok := s.allow("a", time.Now().Add(2*logThrottleInterval))
 	if !ok || skipped != 4 {
 		t.Fatalf("%t, %d skipped", ok, skipped)
 	}
-	for i := range 3 * maxSeldom {
-		s.due(strings.Repeat("x", i), time.Now())
+	for i := range 3 * maxLogSubjects {
+		s.allow(strings.Repeat("x", i), time.Now())
 	}
-	if len(s.last) > maxSeldom {
+	if len(s.last) > maxLogSubjects {
 		t.Fatalf("%d subjects", len(s.last))
 	}
 }

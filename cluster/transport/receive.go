@@ -29,8 +29,8 @@ const (
 
 func readerOf(conn net.Conn) *bufio.Reader { return bufio.NewReaderSize(conn, readBytes) }
 
-// batch is what a frame has for one group, in a row.
-type batch struct {
+// groupMessages is what a frame has for one group, in a row.
+type groupMessages struct {
 	group    storage.GroupID
 	messages []*pb.Message
 }
@@ -41,7 +41,7 @@ type frameReader struct {
 	limit   int // of a message
 	scratch [scratchBytes]byte
 	head    [headerSize]byte
-	batches []batch
+	batches []groupMessages
 }
 
 // serveRaft receives messages until the connection breaks.
@@ -56,7 +56,7 @@ func (t *Transport) serveRaft(conn net.Conn, h Hello) {
 	}
 	if errors.Is(err, errFrame) {
 		t.metrics.damaged.Inc()
-		t.seldom.about("damaged "+h.Node.String()).Warn("connection of a peer closed", "node", h.Node, "from", h.Remote, "err", err)
+		t.logThrottle.loggerFor("damaged "+h.Node.String()).Warn("connection of a peer closed", "node", h.Node, "from", h.Remote, "err", err)
 		return
 	}
 	t.cfg.Logger.Debug("connection of a peer ended", "node", h.Node, "from", h.Remote, "err", err)
@@ -66,11 +66,11 @@ func (t *Transport) serveFrame(conn net.Conn, fr *frameReader, from identity.Nod
 	if err := conn.SetDeadline(time.Now().Add(t.cfg.Timeout)); err != nil {
 		return err
 	}
-	h, crc, err := fr.header(t.bodyLimit())
+	h, crc, err := fr.readHeader(t.bodyLimit())
 	if err != nil {
 		return err
 	}
-	t.heard(from)
+	t.markHeard(from)
 	switch h.kind {
 	case frameMessages:
 		if h.size > fr.r.Buffered() { // the rest is still under way
@@ -78,7 +78,7 @@ func (t *Transport) serveFrame(conn net.Conn, fr *frameReader, from identity.Nod
 				return err
 			}
 		}
-		batches, err := fr.messages(h, crc)
+		batches, err := fr.readMessages(h, crc)
 		if err != nil {
 			return err
 		}
@@ -96,39 +96,39 @@ func (t *Transport) serveFrame(conn net.Conn, fr *frameReader, from identity.Nod
 // bodyLimit is the largest frame of messages that a peer makes.
 func (t *Transport) bodyLimit() int { return t.cfg.FrameBytes + t.cfg.MessageBytes + 4 + 8*maxMessages }
 
-func (t *Transport) answerPing(conn net.Conn, from identity.NodeID, fr *frameReader, h header, crc uint32) error {
-	if h.size != pulseBody {
+func (t *Transport) answerPing(conn net.Conn, from identity.NodeID, fr *frameReader, h frameHeader, crc uint32) error {
+	if h.size != pingBodySize {
 		return fmt.Errorf("%w: ping of %d bytes", errFrame, h.size)
 	}
 	_, body, err := readBody(fr.r, h, crc, fr.scratch[:])
 	if err != nil {
 		return err
 	}
-	ping, err := parsePulse(body)
+	ping, err := parsePing(body)
 	if err != nil {
 		return err
 	}
 	if p := (*t.peers.Load())[from]; p != nil {
-		p.felt(ping, t.now())
+		p.recordPing(ping, t.now())
 	}
-	_, err = conn.Write(appendPulse(fr.scratch[:0], framePong, t.pulse(ping.mono)))
+	_, err = conn.Write(appendPing(fr.scratch[:0], framePong, t.ownPing(ping.mono)))
 	return err
 }
 
 // deliver hands messages over, but for those of replicas that live elsewhere.
-func (t *Transport) deliver(from identity.NodeID, batches []batch) {
+func (t *Transport) deliver(from identity.NodeID, batches []groupMessages) {
 	if t.cfg.Together != nil {
 		defer t.cfg.Together()()
 	}
 	for _, b := range batches {
 		kept := b.messages[:0]
 		for _, m := range b.messages {
-			if t.livesOn(b.group, storage.ReplicaID(m.GetFrom()), from) {
+			if t.checkOrigin(b.group, storage.ReplicaID(m.GetFrom()), from) {
 				kept = append(kept, m)
 				continue
 			}
 			t.metrics.dropped.WithLabelValues(dropForeign).Inc()
-			t.seldom.about("elsewhere").Warn("message of a replica that lives elsewhere", "group", b.group, "replica", m.GetFrom(), "node", from)
+			t.logThrottle.loggerFor("elsewhere").Warn("message of a replica that lives elsewhere", "group", b.group, "replica", m.GetFrom(), "node", from)
 		}
 		if len(kept) > 0 {
 			t.metrics.messagesReceived.Add(float64(len(kept)))
@@ -137,26 +137,26 @@ func (t *Transport) deliver(from identity.NodeID, batches []batch) {
 	}
 }
 
-// livesOn says whether a replica's messages may come from n, and remembers
+// checkOrigin says whether a replica's messages may come from n, and remembers
 // where it lives if nobody knows.
-func (t *Transport) livesOn(g storage.GroupID, r storage.ReplicaID, n identity.NodeID) bool {
+func (t *Transport) checkOrigin(g storage.GroupID, r storage.ReplicaID, n identity.NodeID) bool {
 	if at, ok := t.cfg.Resolve(g, r); ok {
 		return at == n
 	}
 	return t.routes.learn(g, r, n)
 }
 
-// header reads the next frame's header.
-func (f *frameReader) header(limit int) (header, uint32, error) {
+// readHeader reads the next frame's readHeader.
+func (f *frameReader) readHeader(limit int) (frameHeader, uint32, error) {
 	if _, err := io.ReadFull(f.r, f.head[:]); err != nil {
-		return header{}, 0, err
+		return frameHeader{}, 0, err
 	}
 	return parseHeader(f.head[:], limit)
 }
 
-// messages reads a frame's body. Nothing of it is used unless the checksum is
-// right; the batches are valid until the next call, the messages for ever.
-func (f *frameReader) messages(h header, crc uint32) ([]batch, error) {
+// readMessages reads a frame's body. Nothing of it is used unless the checksum is
+// right; the batches are valid until the next call, the readMessages for ever.
+func (f *frameReader) readMessages(h frameHeader, crc uint32) ([]groupMessages, error) {
 	left := h.size - 4
 	if left < 0 {
 		return nil, fmt.Errorf("%w: %d bytes of messages", errFrame, h.size)
@@ -169,11 +169,11 @@ func (f *frameReader) messages(h header, crc uint32) ([]batch, error) {
 	if count > maxMessages || count*8 > left {
 		return nil, fmt.Errorf("%w: %d messages in %d bytes", errFrame, count, left)
 	}
-	cells, list := make([]messageCell, count), make([]*pb.Message, count)
+	cells, list := make([]messageAlloc, count), make([]*pb.Message, count)
 	clear(f.batches)
 	f.batches = f.batches[:0]
 	for i := range cells {
-		group, n, err := f.message(&cells[i], left, &crc)
+		group, n, err := f.readMessage(&cells[i], left, &crc)
 		if err != nil {
 			return nil, err
 		}
@@ -195,11 +195,11 @@ func (f *frameReader) collect(g storage.GroupID, list []*pb.Message) {
 		f.batches[k].messages = list[start:n:n]
 		return
 	}
-	f.batches = append(f.batches, batch{g, list[n-1 : n : n]})
+	f.batches = append(f.batches, groupMessages{g, list[n-1 : n : n]})
 }
 
-// message reads one message into c and returns how much of the body it was.
-func (f *frameReader) message(c *messageCell, left int, crc *uint32) (g storage.GroupID, n int, err error) {
+// readMessage reads one readMessage into c and returns how much of the body it was.
+func (f *frameReader) readMessage(c *messageAlloc, left int, crc *uint32) (g storage.GroupID, n int, err error) {
 	if left < 8 {
 		return 0, 0, fmt.Errorf("%w: %d bytes for a message", errFrame, left)
 	}

@@ -44,8 +44,8 @@ const (
 	refusedOther        RefusalCode = 9
 )
 
-// reasons has the error of each code.
-func reasons() [refusedOther + 1]error {
+// refusalErrors has the error of each code.
+func refusalErrors() [refusedOther + 1]error {
 	return [...]error{
 		refusedCluster: ErrAnotherCluster, refusedNode: ErrWrongNode, refusedIncompatible: ErrIncompatible,
 		refusedRemoved: ErrRemoved, refusedCopied: ErrCopied, refusedOneself: ErrOneself,
@@ -76,17 +76,17 @@ func (r *Refusal) Unwrap() error {
 	if r.Code == 0 || r.Code > refusedOther {
 		return ErrRefused
 	}
-	return reasons()[r.Code]
+	return refusalErrors()[r.Code]
 }
 
-// refusal makes a refusal out of a reason, with the code of the first sentinel
+// asRefusal makes a asRefusal out of a reason, with the code of the first sentinel
 // that it wraps.
-func refusal(err error) *Refusal {
+func asRefusal(err error) *Refusal {
 	var r *Refusal
 	if errors.As(err, &r) {
 		return r
 	}
-	for code, reason := range reasons() {
+	for code, reason := range refusalErrors() {
 		if reason != nil && errors.Is(err, reason) {
 			return &Refusal{Code: RefusalCode(code), Text: err.Error()}
 		}

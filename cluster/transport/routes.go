@@ -16,14 +16,14 @@ type replicaKey struct {
 	replica storage.ReplicaID
 }
 
-// routes remembers where messages of replicas came from that the resolver does
+// learnedRoutes remembers where messages of replicas came from that the resolver does
 // not know: a new replica answers its leader before it has read meta's map.
-type routes struct {
+type learnedRoutes struct {
 	mu sync.RWMutex
 	to map[replicaKey]identity.NodeID
 }
 
-func (r *routes) find(g storage.GroupID, id storage.ReplicaID) (identity.NodeID, bool) {
+func (r *learnedRoutes) find(g storage.GroupID, id storage.ReplicaID) (identity.NodeID, bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	n, ok := r.to[replicaKey{g, id}]
@@ -32,7 +32,7 @@ func (r *routes) find(g storage.GroupID, id storage.ReplicaID) (identity.NodeID,
 
 // learn remembers that a message of the replica came from n. It says false if
 // it lives elsewhere: replicas do not move.
-func (r *routes) learn(g storage.GroupID, id storage.ReplicaID, n identity.NodeID) bool {
+func (r *learnedRoutes) learn(g storage.GroupID, id storage.ReplicaID, n identity.NodeID) bool {
 	if known, ok := r.find(g, id); ok {
 		return known == n
 	}
@@ -45,7 +45,7 @@ func (r *routes) learn(g storage.GroupID, id storage.ReplicaID, n identity.NodeI
 	return true
 }
 
-func (r *routes) forget(n identity.NodeID) {
+func (r *learnedRoutes) forget(n identity.NodeID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.to, func(_ replicaKey, at identity.NodeID) bool { return at == n })

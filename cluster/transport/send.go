@@ -9,43 +9,43 @@ import (
 	"time"
 )
 
-// sender writes one connection's frames.
-type sender struct {
-	p      *peer
-	conn   net.Conn
-	enc    encoder
-	vec    net.Buffers
-	flat   []byte // for connections that cannot write a vector
-	items  []item
-	ping   *time.Timer
-	pinged time.Duration // monotonic, when the last ping went
-	broken chan error    // from the reader of pongs
+// connWriter writes one connection's frames.
+type connWriter struct {
+	p         *peer
+	conn      net.Conn
+	enc       frameEncoder
+	vec       net.Buffers
+	flat      []byte // for connections that cannot write a vector
+	messages  []queuedMessage
+	pingTimer *time.Timer
+	lastPing  time.Duration // monotonic, when the last ping went
+	readErr   chan error    // from the reader of pongs
 }
 
-func newSender(p *peer, conn net.Conn) *sender {
-	return &sender{
+func newConnWriter(p *peer, conn net.Conn) *connWriter {
+	return &connWriter{
 		p: p, conn: conn,
-		ping: time.NewTimer(p.t.cfg.Keepalive), broken: make(chan error, 1),
+		pingTimer: time.NewTimer(p.t.cfg.Keepalive), readErr: make(chan error, 1),
 	}
 }
 
 // run writes until the connection breaks or the peer is given up.
-func (s *sender) run() error {
-	stop := context.AfterFunc(s.p.ctx, func() { s.p.t.hang(s.conn) })
+func (s *connWriter) run() error {
+	stop := context.AfterFunc(s.p.ctx, func() { s.p.t.closeConn(s.conn) })
 	defer stop()
 	var reader sync.WaitGroup
-	reader.Go(func() { s.broken <- s.readPongs() })
-	err := s.pump()
-	s.ping.Stop()
-	s.p.t.hang(s.conn)
+	reader.Go(func() { s.readErr <- s.readPongs() })
+	err := s.writeLoop()
+	s.pingTimer.Stop()
+	s.p.t.closeConn(s.conn)
 	reader.Wait()
 	if errors.Is(err, net.ErrClosed) {
-		err = <-s.broken // the reader closed it, and knows why
+		err = <-s.readErr // the reader closed it, and knows why
 	}
 	return err
 }
 
-func (s *sender) pump() error {
+func (s *connWriter) writeLoop() error {
 	if err := s.sendPing(); err != nil {
 		return err
 	}
@@ -60,40 +60,40 @@ func (s *sender) pump() error {
 }
 
 // wait returns once there is something to write.
-func (s *sender) wait() error {
+func (s *connWriter) wait() error {
 	select {
-	case <-s.p.out.bell:
+	case <-s.p.out.wakeup:
 		return nil
-	case <-s.ping.C:
+	case <-s.pingTimer.C:
 		return s.sendPing()
-	case err := <-s.broken:
-		return s.brokenBy(err)
+	case err := <-s.readErr:
+		return s.keepReadErr(err)
 	case <-s.p.ctx.Done():
 		return s.p.ctx.Err()
 	}
 }
 
-// brokenBy keeps the error for whoever asks again.
-func (s *sender) brokenBy(err error) error {
-	s.broken <- err
+// keepReadErr keeps the error for whoever asks again.
+func (s *connWriter) keepReadErr(err error) error {
+	s.readErr <- err
 	return err
 }
 
 // drain writes frames until nothing waits. A ping that is due goes between two
 // of them.
-func (s *sender) drain() error {
+func (s *connWriter) drain() error {
 	for more := true; more; {
-		s.items, more = s.p.out.take(s.items[:0], s.p.t.cfg.FrameBytes)
-		if len(s.items) == 0 {
+		s.messages, more = s.p.out.take(s.messages[:0], s.p.t.cfg.FrameBytes)
+		if len(s.messages) == 0 {
 			return nil
 		}
-		err := s.writeItems()
-		clear(s.items)
+		err := s.writeFrame()
+		clear(s.messages)
 		if err != nil {
 			return err
 		}
 		select {
-		case <-s.ping.C:
+		case <-s.pingTimer.C:
 			if err := s.sendPing(); err != nil {
 				return err
 			}
@@ -103,34 +103,34 @@ func (s *sender) drain() error {
 	return nil
 }
 
-// writeItems writes all items as one frame.
-func (s *sender) writeItems() error {
+// writeFrame writes all items as one frame.
+func (s *connWriter) writeFrame() error {
 	s.enc.begin()
-	for _, it := range s.items {
+	for _, it := range s.messages {
 		if err := s.enc.add(it.group, it.m, it.size); err != nil {
-			s.p.dropAll(s.items, dropBroken)
+			s.p.dropAll(s.messages, dropBroken)
 			return err
 		}
 	}
 	pieces, size := s.enc.end(), s.enc.size
-	if t := s.p.t; t.now()-s.pinged >= t.cfg.Keepalive {
+	if t := s.p.t; t.now()-s.lastPing >= t.cfg.Keepalive {
 		// Along with a frame it wakes nobody for itself.
-		pieces = append(pieces, s.pulse())
-		size += headerSize + pulseBody
+		pieces = append(pieces, s.nextPing())
+		size += headerSize + pingBodySize
 	}
 	if err := s.write(pieces, size); err != nil {
-		s.p.dropAll(s.items, dropBroken)
-		return fmt.Errorf("write %d messages: %w", len(s.items), err)
+		s.p.dropAll(s.messages, dropBroken)
+		return fmt.Errorf("write %d messages: %w", len(s.messages), err)
 	}
 	m := s.p.t.metrics
 	m.framesSent.Inc()
-	m.messagesSent.Add(float64(len(s.items)))
+	m.messagesSent.Add(float64(len(s.messages)))
 	m.bytesSent.Add(float64(size))
 	return nil
 }
 
 // write writes pieces in one go: as a vector where the system can.
-func (s *sender) write(pieces [][]byte, size int) error {
+func (s *connWriter) write(pieces [][]byte, size int) error {
 	if err := s.conn.SetWriteDeadline(time.Now().Add(s.p.t.cfg.WriteTimeout)); err != nil {
 		return err
 	}
@@ -150,40 +150,40 @@ func (s *sender) write(pieces [][]byte, size int) error {
 	return err
 }
 
-func (s *sender) sendPing() error {
-	return s.write([][]byte{s.pulse()}, headerSize+pulseBody)
+func (s *connWriter) sendPing() error {
+	return s.write([][]byte{s.nextPing()}, headerSize+pingBodySize)
 }
 
-// pulse is a ping to be sent now. The next one has time until a frame goes after
+// nextPing is a ping to be sent now. The next one has time until a frame goes after
 // Keepalive, and a little longer where none does.
-func (s *sender) pulse() []byte {
+func (s *connWriter) nextPing() []byte {
 	t := s.p.t
-	s.pinged = t.now()
-	s.ping.Reset(t.cfg.Keepalive + t.cfg.Keepalive/4)
-	return appendPulse(nil, framePing, t.pulse(s.pinged))
+	s.lastPing = t.now()
+	s.pingTimer.Reset(t.cfg.Keepalive + t.cfg.Keepalive/4)
+	return appendPing(nil, framePing, t.ownPing(s.lastPing))
 }
 
 // readPongs takes the peer's answers until the connection breaks, which it
 // makes sure of: the writer may be in the midst of a write.
-func (s *sender) readPongs() error {
-	defer s.p.t.hang(s.conn)
+func (s *connWriter) readPongs() error {
+	defer s.p.t.closeConn(s.conn)
 	t := s.p.t
-	buf := make([]byte, pulseBody)
+	buf := make([]byte, pingBodySize)
 	for {
 		if err := s.conn.SetReadDeadline(time.Now().Add(t.cfg.Timeout)); err != nil {
 			return err
 		}
-		kind, body, err := readFrame(s.conn, buf, pulseBody)
+		kind, body, err := readFrame(s.conn, buf, pingBodySize)
 		if err != nil {
 			return fmt.Errorf("wait for pong: %w", err)
 		}
-		pong, err := parsePulse(body)
+		pong, err := parsePing(body)
 		if err != nil || kind != framePong {
 			return fmt.Errorf("%w: kind %d where a pong should be", errFrame, kind)
 		}
 		now := t.now()
-		s.p.felt(pong, now)
-		s.p.clock.add(pong.mono, now, pong.wall, t.wallAhead(now))
+		s.p.recordPing(pong, now)
+		s.p.clock.add(pong.mono, now, pong.wall, t.wallOffset(now))
 		t.metrics.roundTrip.Observe((now - pong.mono).Seconds())
 	}
 }

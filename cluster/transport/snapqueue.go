@@ -10,29 +10,29 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// snapJob is a snapshot that is to be sent. done is called once.
-type snapJob struct {
+// snapshotJob is a snapshot that is to be sent. done is called once.
+type snapshotJob struct {
 	group storage.GroupID
 	m     *pb.Message
 	body  func(io.Writer) error
 	done  func(error)
 }
 
-// snapQueue holds the snapshots that wait for one peer: one is sent at a time.
-type snapQueue struct {
-	mu    sync.Mutex
-	limit int
-	jobs  []snapJob
-	err   error // set once closed
-	bell  chan struct{}
+// snapshotQueue holds the snapshots that wait for one peer: one is sent at a time.
+type snapshotQueue struct {
+	mu     sync.Mutex
+	limit  int
+	jobs   []snapshotJob
+	err    error // set once closed
+	wakeup chan struct{}
 }
 
-func newSnapQueue(limit int) *snapQueue {
-	return &snapQueue{limit: limit, bell: make(chan struct{}, 1)}
+func newSnapshotQueue(limit int) *snapshotQueue {
+	return &snapshotQueue{limit: limit, wakeup: make(chan struct{}, 1)}
 }
 
 // push says why a job is not taken.
-func (q *snapQueue) push(j snapJob) error {
+func (q *snapshotQueue) push(j snapshotJob) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.err != nil {
@@ -43,26 +43,26 @@ func (q *snapQueue) push(j snapJob) error {
 	}
 	q.jobs = append(q.jobs, j)
 	select {
-	case q.bell <- struct{}{}:
+	case q.wakeup <- struct{}{}:
 	default:
 	}
 	return nil
 }
 
-func (q *snapQueue) pop() (snapJob, bool) {
+func (q *snapshotQueue) pop() (snapshotJob, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.jobs) == 0 {
-		return snapJob{}, false
+		return snapshotJob{}, false
 	}
 	j := q.jobs[0]
-	q.jobs[0] = snapJob{}
+	q.jobs[0] = snapshotJob{}
 	q.jobs = q.jobs[1:]
 	return j, true
 }
 
 // close fails what waits and whatever comes.
-func (q *snapQueue) close(err error) {
+func (q *snapshotQueue) close(err error) {
 	q.mu.Lock()
 	jobs := q.jobs
 	q.jobs, q.err = nil, err

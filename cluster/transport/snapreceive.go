@@ -23,64 +23,64 @@ var ErrSnapshot = errors.New("snapshot not taken")
 
 // serveSnapshot receives one snapshot and answers.
 func (t *Transport) serveSnapshot(conn net.Conn, h Hello) {
-	r := &snapReader{t: t, conn: conn, r: readerOf(conn)}
+	r := &snapshotReader{t: t, conn: conn, r: readerOf(conn)}
 	quit := make(chan struct{})
 	var helper sync.WaitGroup
 	helper.Go(func() { r.keepAlive(quit) })
-	g, err := t.takeSnapshot(r, h)
+	g, err := t.receiveSnapshot(r, h)
 	close(quit)
 	helper.Wait()
 	if err != nil {
 		t.metrics.snapshotsFailed.Inc()
 		t.cfg.Logger.Warn("snapshot not taken", "group", g, "node", h.Node, "bytes", r.size, "err", err)
-		_ = r.frame(frameSnapAnswer, append([]byte{1}, cutText(err.Error())...)) // it may be gone
+		_ = r.writeFrame(frameSnapResult, append([]byte{1}, truncateText(err.Error())...)) // it may be gone
 		return
 	}
 	t.metrics.snapshotsReceived.Inc()
 	t.cfg.Logger.Debug("snapshot taken", "group", g, "node", h.Node, "bytes", r.size)
-	_ = r.frame(frameSnapAnswer, []byte{0}) // it may be gone
+	_ = r.writeFrame(frameSnapResult, []byte{0}) // it may be gone
 }
 
-func (t *Transport) takeSnapshot(r *snapReader, h Hello) (storage.GroupID, error) {
-	g, m, err := r.header()
+func (t *Transport) receiveSnapshot(r *snapshotReader, h Hello) (storage.GroupID, error) {
+	g, m, err := r.readHeader()
 	if err != nil {
 		return g, err
 	}
-	if !t.livesOn(g, storage.ReplicaID(m.GetFrom()), h.Node) {
+	if !t.checkOrigin(g, storage.ReplicaID(m.GetFrom()), h.Node) {
 		return g, fmt.Errorf("replica %d does not live on %s", m.GetFrom(), h.Node)
 	}
 	if err := t.cfg.ReceiveSnapshot(h.Node, g, m, r); err != nil {
 		return g, err
 	}
-	if !r.over {
+	if !r.complete {
 		// Whoever knows where the body ends may not have looked what follows.
 		_, _ = r.Read(make([]byte, 1)) // what went wrong shows in over
 	}
-	if !r.over {
+	if !r.complete {
 		return g, fmt.Errorf("body was not read to its end, only %d bytes", r.size)
 	}
 	return g, nil
 }
 
-// snapReader reads a snapshot's body out of its frames.
-type snapReader struct {
+// snapshotReader reads a snapshot's body out of its frames.
+type snapshotReader struct {
 	t    *Transport
 	conn net.Conn
 	r    *bufio.Reader
 
-	chunk []byte // what is left of the chunk at hand, a part of buf
-	buf   []byte
-	size  int64
-	crc   uint32
-	err   error
-	over  bool // all of it came
+	chunk    []byte // what is left of the chunk at hand, a part of buf
+	buf      []byte
+	size     int64
+	crc      uint32
+	err      error
+	complete bool // all of it came
 
 	mu  sync.Mutex // frames are written by two goroutines
 	out []byte
 }
 
-func (r *snapReader) header() (storage.GroupID, *pb.Message, error) {
-	kind, body, err := r.next(maxSnapHeader)
+func (r *snapshotReader) readHeader() (storage.GroupID, *pb.Message, error) {
+	kind, body, err := r.nextFrame(maxSnapHeader)
 	if err != nil {
 		return 0, nil, fmt.Errorf("read header: %w", err)
 	}
@@ -102,7 +102,7 @@ func parseSnapHeader(kind frameKind, body []byte) (storage.GroupID, *pb.Message,
 }
 
 // Read returns io.EOF only after all of the body came undamaged.
-func (r *snapReader) Read(b []byte) (int, error) {
+func (r *snapshotReader) Read(b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, r.err
 	}
@@ -117,8 +117,8 @@ func (r *snapReader) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-func (r *snapReader) fill() error {
-	kind, body, err := r.next(chunkBytes)
+func (r *snapshotReader) fill() error {
+	kind, body, err := r.nextFrame(chunkBytes)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (r *snapReader) fill() error {
 		r.crc = crc32.Update(r.crc, castagnoli, body)
 		return nil
 	case frameSnapEnd:
-		return r.end(body)
+		return r.verifyEnd(body)
 	case frameSnapAbort:
 		return fmt.Errorf("sender gave up: %s", body)
 	default:
@@ -137,28 +137,28 @@ func (r *snapReader) fill() error {
 	}
 }
 
-func (r *snapReader) end(body []byte) error {
+func (r *snapshotReader) verifyEnd(body []byte) error {
 	if len(body) != 12 || binary.BigEndian.Uint64(body) != uint64(r.size) || binary.BigEndian.Uint32(body[8:]) != r.crc {
 		return fmt.Errorf("%w: body ends after %d bytes with another checksum or size: %x", errFrame, r.size, body)
 	}
-	r.over = true
+	r.complete = true
 	return io.EOF
 }
 
-// next returns the next frame that says something.
-func (r *snapReader) next(limit int) (frameKind, []byte, error) {
+// nextFrame returns the nextFrame frame that says something.
+func (r *snapshotReader) nextFrame(limit int) (frameKind, []byte, error) {
 	for {
 		if err := r.conn.SetReadDeadline(time.Now().Add(r.t.cfg.Timeout)); err != nil {
 			return 0, nil, err
 		}
 		kind, body, err := readFrame(r.r, r.buf, limit)
 		if err != nil {
-			return 0, nil, r.t.reason(noEOF(err))
+			return 0, nil, r.t.wrapIfStopped(noEOF(err))
 		}
 		if cap(body) > cap(r.buf) {
 			r.buf = body[:cap(body)]
 		}
-		if kind != frameWorking {
+		if kind != frameKeepalive {
 			return kind, body, nil
 		}
 	}
@@ -166,13 +166,13 @@ func (r *snapReader) next(limit int) (frameKind, []byte, error) {
 
 // keepAlive tells the sender that the receiver lives, however long it takes to
 // store what came.
-func (r *snapReader) keepAlive(quit <-chan struct{}) {
+func (r *snapshotReader) keepAlive(quit <-chan struct{}) {
 	tick := time.NewTicker(r.t.cfg.Keepalive)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			if r.frame(frameWorking, nil) != nil {
+			if r.writeFrame(frameKeepalive, nil) != nil {
 				return // the reader meets the same error
 			}
 		case <-quit:
@@ -181,7 +181,7 @@ func (r *snapReader) keepAlive(quit <-chan struct{}) {
 	}
 }
 
-func (r *snapReader) frame(kind frameKind, body []byte) error {
+func (r *snapshotReader) writeFrame(kind frameKind, body []byte) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.out = appendFrame(r.out[:0], kind, body...)

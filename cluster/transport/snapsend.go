@@ -39,7 +39,7 @@ func (t *Transport) SendSnapshot(g storage.GroupID, m *pb.Message, body func(io.
 		done(err)
 		return
 	}
-	if err := p.snaps.push(snapJob{group: g, m: m, body: body, done: done}); err != nil {
+	if err := p.snaps.push(snapshotJob{group: g, m: m, body: body, done: done}); err != nil {
 		done(fmt.Errorf("send snapshot of group %d: %w", g, err))
 	}
 }
@@ -48,7 +48,7 @@ func (t *Transport) SendSnapshot(g storage.GroupID, m *pb.Message, body func(io.
 func (p *peer) snapshotLoop() {
 	for {
 		select {
-		case <-p.snaps.bell:
+		case <-p.snaps.wakeup:
 		case <-p.ctx.Done():
 			return
 		}
@@ -62,12 +62,12 @@ func (p *peer) snapshotLoop() {
 	}
 }
 
-func (p *peer) sendSnapshot(j snapJob) {
+func (p *peer) sendSnapshot(j snapshotJob) {
 	began := time.Now()
 	bytes, err := p.trySnapshot(j)
 	if err != nil {
 		p.t.metrics.snapshotsFailed.Inc()
-		err = p.t.reason(fmt.Errorf("send snapshot of group %d to %s: %w", j.group, p.node, err))
+		err = p.t.wrapIfStopped(fmt.Errorf("send snapshot of group %d to %s: %w", j.group, p.node, err))
 		p.t.cfg.Logger.Warn("snapshot not sent", "group", j.group, "node", p.node, "bytes", bytes, "err", err)
 	} else {
 		p.t.metrics.snapshotsSent.Inc()
@@ -76,7 +76,7 @@ func (p *peer) sendSnapshot(j snapJob) {
 	j.done(err)
 }
 
-func (p *peer) trySnapshot(j snapJob) (bytes int64, err error) {
+func (p *peer) trySnapshot(j snapshotJob) (bytes int64, err error) {
 	head := binary.BigEndian.AppendUint32(nil, uint32(j.group))
 	if head, err = (proto.MarshalOptions{}).MarshalAppend(head, j.m); err != nil {
 		return 0, fmt.Errorf("marshal header: %w", err)
@@ -84,25 +84,25 @@ func (p *peer) trySnapshot(j snapJob) (bytes int64, err error) {
 	if len(head) > maxSnapHeader {
 		return 0, fmt.Errorf("header of %d bytes, %d are the most", len(head), maxSnapHeader)
 	}
-	conn, _, err := p.t.dial(p.ctx, p.node, LaneSnapshot)
+	conn, _, err := p.t.dial(p.ctx, p.node, ConnSnapshot)
 	if err != nil {
 		return 0, err
 	}
-	w := newSnapWriter(p, conn)
+	w := newSnapshotWriter(p, conn)
 	defer w.close()
 	err = w.send(head, j.body)
-	return w.size, w.outcome(err)
+	return w.size, w.finalError(err)
 }
 
-// snapWriter writes a snapshot's body in chunks.
-type snapWriter struct {
+// snapshotWriter writes a snapshot's body in chunks.
+type snapshotWriter struct {
 	p      *peer
 	conn   net.Conn
 	ctx    context.Context // done once it makes no sense to go on
 	cancel context.CancelFunc
 
 	helpers sync.WaitGroup
-	answer  chan error
+	result  chan error
 
 	mu  sync.Mutex // frames are written by two goroutines
 	buf []byte
@@ -111,48 +111,48 @@ type snapWriter struct {
 	size  int64
 	crc   uint32
 	err   error // of the connection
-	// failed is the body's own error.
-	failed error
+	// bodyErr is the body's own error.
+	bodyErr error
 }
 
-func newSnapWriter(p *peer, conn net.Conn) *snapWriter {
-	w := &snapWriter{p: p, conn: conn, answer: make(chan error, 1), chunk: make([]byte, 0, chunkBytes)}
+func newSnapshotWriter(p *peer, conn net.Conn) *snapshotWriter {
+	w := &snapshotWriter{p: p, conn: conn, result: make(chan error, 1), chunk: make([]byte, 0, chunkBytes)}
 	w.ctx, w.cancel = context.WithCancel(p.ctx)
-	w.helpers.Go(w.readAnswer)
+	w.helpers.Go(w.readResult)
 	w.helpers.Go(w.keepAlive)
-	w.helpers.Go(w.watch)
+	w.helpers.Go(w.closeOnCancel)
 	return w
 }
 
-func (w *snapWriter) close() {
+func (w *snapshotWriter) close() {
 	w.cancel()
 	w.helpers.Wait()
 }
 
-// watch closes the connection once there is no sense in going on: a write may
+// closeOnCancel closes the connection once there is no sense in going on: a write may
 // block until then.
-func (w *snapWriter) watch() {
+func (w *snapshotWriter) closeOnCancel() {
 	<-w.ctx.Done()
-	w.p.t.hang(w.conn)
+	w.p.t.closeConn(w.conn)
 }
 
-// outcome is the receiver's word if there is one: of a broken pipe and the
+// finalError is the receiver's word if there is one: of a broken pipe and the
 // reason that the receiver gave before it closed, the latter is meant.
-func (w *snapWriter) outcome(sent error) error {
+func (w *snapshotWriter) finalError(sent error) error {
 	if sent != nil {
 		giveUp := time.AfterFunc(w.p.t.cfg.Timeout, w.cancel)
 		defer giveUp.Stop()
 	}
-	answer := <-w.answer
-	if sent == nil || errors.Is(answer, ErrSnapshot) && w.failed == nil {
+	answer := <-w.result
+	if sent == nil || errors.Is(answer, ErrSnapshot) && w.bodyErr == nil {
 		return answer
 	}
 	return sent
 }
 
 // send writes header, body and end, or says that there will be no end.
-func (w *snapWriter) send(head []byte, body func(io.Writer) error) error {
-	if err := w.frame(frameSnapHeader, head); err != nil {
+func (w *snapshotWriter) send(head []byte, body func(io.Writer) error) error {
+	if err := w.writeFrame(frameSnapHeader, head); err != nil {
 		return err
 	}
 	err := body(w)
@@ -163,16 +163,16 @@ func (w *snapWriter) send(head []byte, body func(io.Writer) error) error {
 		return w.err
 	}
 	if err != nil {
-		w.failed = err
-		return errors.Join(err, w.frame(frameSnapAbort, []byte(cutText(err.Error()))))
+		w.bodyErr = err
+		return errors.Join(err, w.writeFrame(frameSnapAbort, []byte(truncateText(err.Error()))))
 	}
 	end := binary.BigEndian.AppendUint64(nil, uint64(w.size))
-	return w.frame(frameSnapEnd, binary.BigEndian.AppendUint32(end, w.crc))
+	return w.writeFrame(frameSnapEnd, binary.BigEndian.AppendUint32(end, w.crc))
 }
 
 // Write takes bytes of the body. It blocks for as long as the rate, the network
 // or the receiver makes it.
-func (w *snapWriter) Write(b []byte) (int, error) {
+func (w *snapshotWriter) Write(b []byte) (int, error) {
 	n := 0
 	for n < len(b) {
 		if w.err != nil {
@@ -188,23 +188,23 @@ func (w *snapWriter) Write(b []byte) (int, error) {
 	return n, w.err
 }
 
-func (w *snapWriter) flush() error {
+func (w *snapshotWriter) flush() error {
 	if len(w.chunk) == 0 {
 		return w.err
 	}
-	if err := w.p.t.pace.wait(w.ctx, len(w.chunk)); err != nil {
+	if err := w.p.t.snapshotRate.wait(w.ctx, len(w.chunk)); err != nil {
 		w.err = err
 		return err
 	}
 	w.crc = crc32.Update(w.crc, castagnoli, w.chunk)
 	w.size += int64(len(w.chunk))
 	w.p.t.metrics.snapshotBytes.Add(float64(len(w.chunk)))
-	w.err = w.frame(frameSnapChunk, w.chunk)
+	w.err = w.writeFrame(frameSnapChunk, w.chunk)
 	w.chunk = w.chunk[:0]
 	return w.err
 }
 
-func (w *snapWriter) frame(kind frameKind, body []byte) error {
+func (w *snapshotWriter) writeFrame(kind frameKind, body []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.buf = appendFrame(w.buf[:0], kind, body...)
@@ -217,13 +217,13 @@ func (w *snapWriter) frame(kind frameKind, body []byte) error {
 
 // keepAlive tells the receiver that the sender lives while its body function
 // has nothing to write.
-func (w *snapWriter) keepAlive() {
+func (w *snapshotWriter) keepAlive() {
 	tick := time.NewTicker(w.p.t.cfg.Keepalive)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			if w.frame(frameWorking, nil) != nil {
+			if w.writeFrame(frameKeepalive, nil) != nil {
 				return // the writer meets the same error
 			}
 		case <-w.ctx.Done():
@@ -232,17 +232,17 @@ func (w *snapWriter) keepAlive() {
 	}
 }
 
-// readAnswer waits for the receiver's word. Until it comes the receiver says
+// readResult waits for the receiver's word. Until it comes the receiver says
 // now and then that it lives; if not, the connection is closed.
-func (w *snapWriter) readAnswer() {
-	err := w.awaitAnswer()
-	w.answer <- err
+func (w *snapshotWriter) readResult() {
+	err := w.awaitResult()
+	w.result <- err
 	if err != nil {
 		w.cancel() // ends a write
 	}
 }
 
-func (w *snapWriter) awaitAnswer() error {
+func (w *snapshotWriter) awaitResult() error {
 	buf := make([]byte, maxText+1)
 	for {
 		if err := w.conn.SetReadDeadline(time.Now().Add(w.p.t.cfg.Timeout)); err != nil {
@@ -252,10 +252,10 @@ func (w *snapWriter) awaitAnswer() error {
 		switch {
 		case err != nil:
 			return fmt.Errorf("wait for the answer: %w", noEOF(err))
-		case kind == frameWorking:
-		case kind == frameSnapAnswer && len(body) > 0 && body[0] == 0:
+		case kind == frameKeepalive:
+		case kind == frameSnapResult && len(body) > 0 && body[0] == 0:
 			return nil
-		case kind == frameSnapAnswer && len(body) > 0:
+		case kind == frameSnapResult && len(body) > 0:
 			return fmt.Errorf("%w: %s", ErrSnapshot, body[1:])
 		default:
 			return fmt.Errorf("%w: kind %d where an answer should be", errFrame, kind)

@@ -41,7 +41,7 @@ func await[T any](t *testing.T, what string, c <-chan T) T {
 	select {
 	case v := <-c:
 		return v
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatalf("waited in vain for %s", what)
 		panic("not reached")
 	}
@@ -130,9 +130,9 @@ func TestSnapshotDoesNotBlockMessages(t *testing.T) {
 	})
 	for i := range uint64(rounds) {
 		a.Send(1, []*pb.Message{appendMessage(1, 2, i, 10_000)})
-		b.await("an append", func(got []received) bool { return len(got) == int(i)+1 })
+		b.await("an append", func(got []receivedMessage) bool { return len(got) == int(i)+1 })
 		b.Send(1, []*pb.Message{message(pb.MsgAppResp, 2, 1, i)})
-		a.await("an answer", func(got []received) bool { return len(got) == int(i)+1 })
+		a.await("an answer", func(got []receivedMessage) bool { return len(got) == int(i)+1 })
 	}
 	select {
 	case err := <-done:
@@ -263,7 +263,7 @@ func TestSnapshotNeverEndsEarly(t *testing.T) {
 					return err
 				}
 			})
-			c := snapLane(t, n, message(pb.MsgSnap, 2, 1, 0))
+			c := dialSnapshot(t, n, message(pb.MsgSnap, 2, 1, 0))
 			for _, b := range append([][]byte{appendFrame(nil, frameSnapChunk, part[:1000]...)}, x.frames...) {
 				_, _ = c.Write(b)
 			}
@@ -280,12 +280,12 @@ func damage(b []byte) []byte {
 	return b
 }
 
-// snapLane begins a snapshot by hand.
-func snapLane(t *testing.T, n *testNode, m *pb.Message) net.Conn {
+// dialSnapshot begins a snapshot by hand.
+func dialSnapshot(t *testing.T, n *testNode, m *pb.Message) net.Conn {
 	t.Helper()
 	h := n.helloFrom(2)
-	h.Lane = LaneSnapshot
-	c, _, r := n.pose(h)
+	h.Kind = ConnSnapshot
+	c, _, r := n.handshakeAs(h)
 	if r != nil {
 		t.Fatal(r)
 	}
@@ -385,11 +385,11 @@ func TestSnapshotWhileAnotherIsTaken(t *testing.T) {
 		}
 	})
 	defer close(stuck)
-	snapLane(t, n, message(pb.MsgSnap, 2, 1, 0))
+	dialSnapshot(t, n, message(pb.MsgSnap, 2, 1, 0))
 	await(t, "the first", begun)
 	h := n.helloFrom(2)
-	h.Lane = LaneSnapshot
-	if _, _, r := n.pose(h); !errors.Is(r, ErrBusy) {
+	h.Kind = ConnSnapshot
+	if _, _, r := n.handshakeAs(h); !errors.Is(r, ErrBusy) {
 		t.Fatal(r)
 	}
 }
@@ -411,7 +411,7 @@ func FuzzSnapHeader(f *testing.F) {
 func FuzzSnapBody(f *testing.F) {
 	end := appendFrame(nil, frameSnapEnd, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0)
 	f.Add(append(appendFrame(nil, frameSnapChunk, 1, 2, 3), end...))
-	f.Add(appendFrame(appendFrame(nil, frameWorking), frameSnapAbort, 'x'))
+	f.Add(appendFrame(appendFrame(nil, frameKeepalive), frameSnapAbort, 'x'))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		here, there := net.Pipe()
 		defer here.Close()
@@ -419,9 +419,9 @@ func FuzzSnapBody(f *testing.F) {
 			_, _ = there.Write(b)
 			there.Close()
 		}()
-		r := &snapReader{t: &Transport{cfg: DefaultConfig(), ctx: t.Context()}, conn: here, r: readerOf(here)}
+		r := &snapshotReader{t: &Transport{cfg: DefaultConfig(), ctx: t.Context()}, conn: here, r: readerOf(here)}
 		n, err := io.Copy(io.Discard, r)
-		if err == nil && (!r.over || n != r.size) {
+		if err == nil && (!r.complete || n != r.size) {
 			t.Fatalf("%d bytes of %d", n, r.size)
 		}
 	})

@@ -8,9 +8,9 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// stale is how many timeouts old a clock reading may be and still count. Clocks
+// staleAfterTimeouts is how many timeouts old a clock reading may be and still count. Clocks
 // drift little in that time, but one of a node that is gone says nothing.
-const stale = 10
+const staleAfterTimeouts = 10
 
 // PeerStatus is what is known of the way to another node.
 type PeerStatus struct {
@@ -59,7 +59,7 @@ func (t *Transport) Clock(n identity.NodeID) (wall int64, ok bool) {
 		return 0, false
 	}
 	now := t.now()
-	wall, _, ok = p.clock.read(now, stale*t.cfg.Timeout, t.wallAhead(now))
+	wall, _, ok = p.clock.read(now, staleAfterTimeouts*t.cfg.Timeout, t.wallOffset(now))
 	return wall, ok
 }
 
@@ -71,42 +71,42 @@ func (t *Transport) Headroom(n identity.NodeID) (bytes int64, ok bool) {
 	if p == nil {
 		return 0, false
 	}
-	at := time.Duration(p.pulsed.Load())
-	return p.headroom.Load(), at != 0 && t.now()-at <= stale*t.cfg.Timeout
+	at := time.Duration(p.lastPing.Load())
+	return p.headroom.Load(), at != 0 && t.now()-at <= staleAfterTimeouts*t.cfg.Timeout
 }
 
 func (p *peer) status() PeerStatus {
 	p.mu.Lock()
 	s := PeerStatus{
-		Node: p.node, Address: p.link.address, Connected: p.link.up, Since: p.link.since, Err: p.err,
+		Node: p.node, Address: p.conn.address, Connected: p.conn.up, Since: p.conn.since, Err: p.err,
 		Dropped: p.drops.Load(), Heard: -1, Headroom: p.headroom.Load(),
 	}
 	p.mu.Unlock()
 	s.Waiting, s.WaitingBytes = p.out.waiting()
 	now := p.t.now()
-	if at := p.heard.Load(); at != 0 {
+	if at := p.lastHeard.Load(); at != 0 {
 		s.Heard = max(0, now-time.Duration(at))
 	}
 	var wall int64
-	if wall, s.RTT, s.Measured = p.clock.read(now, stale*p.t.cfg.Timeout, p.t.wallAhead(now)); s.Measured {
+	if wall, s.RTT, s.Measured = p.clock.read(now, staleAfterTimeouts*p.t.cfg.Timeout, p.t.wallOffset(now)); s.Measured {
 		s.Offset = time.Duration(wall - p.t.cfg.Wall())
 	}
 	return s
 }
 
-// heard notes that something came from a node.
-func (t *Transport) heard(n identity.NodeID) {
+// markHeard notes that something came from a node.
+func (t *Transport) markHeard(n identity.NodeID) {
 	if p := (*t.peers.Load())[n]; p != nil {
-		p.heard.Store(int64(t.now()))
+		p.lastHeard.Store(int64(t.now()))
 	}
 }
 
-// connected and queuedBytes are gauges.
-func (t *Transport) connected() float64 {
+// connectedPeers and queuedBytes are gauges.
+func (t *Transport) connectedPeers() float64 {
 	n := 0.0
 	for _, p := range *t.peers.Load() {
 		p.mu.Lock()
-		if p.link.up {
+		if p.conn.up {
 			n++
 		}
 		p.mu.Unlock()

@@ -7,13 +7,13 @@ import (
 	"net"
 )
 
-// secure puts TLS over a connection that was dialled, if it is configured.
-func (t *Transport) secure(ctx context.Context, raw net.Conn, address string) (net.Conn, error) {
+// clientTLS puts TLS over a connection that was dialled, if it is configured.
+func (t *Transport) clientTLS(ctx context.Context, raw net.Conn, address string) (net.Conn, error) {
 	if t.cfg.TLS == nil {
 		return raw, nil
 	}
 	c := t.cfg.TLS.Clone()
-	c.NextProtos = []string{alpnOwn}
+	c.NextProtos = []string{alpnWaystation}
 	if c.ServerName == "" {
 		host, _, err := net.SplitHostPort(address)
 		if err != nil {

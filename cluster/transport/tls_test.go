@@ -28,16 +28,16 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// authority makes certificates for nodes.
-type authority struct {
+// certAuthority makes certificates for nodes.
+type certAuthority struct {
 	t    *testing.T
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 	pool *x509.CertPool
 }
 
-func newAuthority(t *testing.T) *authority {
-	a := &authority{t: t, pool: x509.NewCertPool()}
+func newAuthority(t *testing.T) *certAuthority {
+	a := &certAuthority{t: t, pool: x509.NewCertPool()}
 	a.cert, a.key = a.make(&x509.Certificate{
 		Subject: pkix.Name{CommonName: "ca"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	})
@@ -45,7 +45,7 @@ func newAuthority(t *testing.T) *authority {
 	return a
 }
 
-func (a *authority) make(c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
+func (a *certAuthority) make(c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -68,7 +68,7 @@ func (a *authority) make(c *x509.Certificate) (*x509.Certificate, *ecdsa.Private
 }
 
 // config is a node's, whose name is in its certificate.
-func (a *authority) config(name string) *tls.Config {
+func (a *certAuthority) config(name string) *tls.Config {
 	cert, key := a.make(&x509.Certificate{
 		Subject: pkix.Name{CommonName: name}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
@@ -95,7 +95,7 @@ func TestMutualTLS(t *testing.T) {
 	for i := range uint64(20) {
 		a.Send(storage.GroupID(i%3), []*pb.Message{appendMessage(1, 2, i, int(i*i)*1000)})
 	}
-	b.await("all messages", func(got []received) bool { return len(got) == 20 })
+	b.await("all messages", func(got []receivedMessage) bool { return len(got) == 20 })
 	if err := await(t, "the outcome", sendSnap(a, 2, bytesOf(make([]byte, 1<<20)))); err == nil {
 		t.Fatal("a body that nobody reads was taken")
 	}
@@ -148,7 +148,7 @@ func TestGRPCOnTheSamePort(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer client.Close()
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 			defer cancel()
 			err = client.Invoke(ctx, "/any/Call", nil, nil, grpc.ForceCodec(noCodec{}))
 			if s := status.Convert(err); s.Code() != codes.AlreadyExists || s.Message() != "/any/Call" {
@@ -174,9 +174,9 @@ func (noCodec) Name() string                { return "none" }
 // The listener gives out all bytes, in whatever pieces they come, and closes
 // what nobody takes.
 func TestGRPCListener(t *testing.T) {
-	n := newWorld(t).start(1, func(c *Config) { c.GRPCBacklog, c.HelloTimeout = 1, patience })
+	n := newWorld(t).start(1, func(c *Config) { c.GRPCBacklog, c.HelloTimeout = 1, waitTimeout })
 	c := n.raw()
-	for _, b := range []byte(preface) {
+	for _, b := range []byte(http2Preface) {
 		if _, err := c.Write([]byte{b}); err != nil {
 			t.Fatal(err)
 		}
@@ -193,16 +193,16 @@ func TestGRPCListener(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer got.Close()
-	all, err := io.ReadAll(io.LimitReader(bufio.NewReaderSize(got, 16), int64(len(preface)+5)))
-	if err != nil || string(all) != preface+"more\n" {
+	all, err := io.ReadAll(io.LimitReader(bufio.NewReaderSize(got, 16), int64(len(http2Preface)+5)))
+	if err != nil || string(all) != http2Preface+"more\n" {
 		t.Fatalf("%q: %v", all, err)
 	}
 	kept, over := n.raw(), n.raw()
-	if _, err := kept.Write([]byte(preface)); err != nil {
+	if _, err := kept.Write([]byte(http2Preface)); err != nil {
 		t.Fatal(err)
 	}
 	until(t, "a connection that waits", func() bool { return len(n.grpc.conns) == 1 })
-	if _, err := over.Write([]byte(preface)); err != nil {
+	if _, err := over.Write([]byte(http2Preface)); err != nil {
 		t.Fatal(err)
 	}
 	closed(t, over)
@@ -214,7 +214,7 @@ func TestGRPCListener(t *testing.T) {
 		t.Fatal(err)
 	}
 	late := n.raw()
-	if _, err := late.Write([]byte(preface)); err != nil {
+	if _, err := late.Write([]byte(http2Preface)); err != nil {
 		t.Fatal(err)
 	}
 	closed(t, late)

@@ -24,15 +24,15 @@ var ErrStopped = errors.New("transport stopped")
 // Transport talks to the other nodes of a cluster. All methods may be called at
 // the same time.
 type Transport struct {
-	cfg     Config
-	metrics *metrics
-	begin   time.Time
-	cluster atomic.Pointer[meta.ClusterID]
-	routes  routes
-	lives   lives
-	grpc    *grpcListener
-	pace    pace
-	seldom  seldom
+	cfg          Config
+	metrics      *metrics
+	createdAt    time.Time
+	cluster      atomic.Pointer[meta.ClusterID]
+	routes       learnedRoutes
+	incarnations incarnationTable
+	grpc         *grpcListener
+	snapshotRate rateLimiter
+	logThrottle  logThrottle
 
 	peers atomic.Pointer[map[identity.NodeID]*peer] // replaced whole, under mu
 
@@ -41,13 +41,13 @@ type Transport struct {
 	running sync.WaitGroup
 	ended   chan struct{}
 
-	mu       sync.Mutex
-	started  bool
-	stopped  bool
-	conns    map[net.Conn]struct{} // open ones, for Stop to close
-	incoming map[incomingKey]*incoming
-	pending  []net.Conn                   // accepted, without a hello yet, oldest first
-	former   map[identity.NodeID]struct{} // forgotten ones, maxFormer at most
+	mu        sync.Mutex
+	started   bool
+	stopped   bool
+	conns     map[net.Conn]struct{} // open ones, for Stop to close
+	inbound   map[inboundKey]*inboundConn
+	pending   []net.Conn                   // accepted, without a hello yet, oldest first
+	forgotten map[identity.NodeID]struct{} // forgotten ones, maxFormer at most
 }
 
 // New makes a transport, which owns c.Listener from then on. It talks to
@@ -63,19 +63,19 @@ func New(c Config) (*Transport, error) {
 		return nil, fmt.Errorf("make transport: %w", err)
 	}
 	t := &Transport{
-		cfg: c, begin: time.Now(), ended: make(chan struct{}),
-		lives: lives{limit: c.MaxPeers, of: map[identity.NodeID]life{}},
-		grpc:  newGRPCListener(c.Listener.Addr(), c.GRPCBacklog),
-		conns: map[net.Conn]struct{}{}, incoming: map[incomingKey]*incoming{},
-		former: map[identity.NodeID]struct{}{},
+		cfg: c, createdAt: time.Now(), ended: make(chan struct{}),
+		incarnations: incarnationTable{limit: c.MaxPeers, byNode: map[identity.NodeID]incarnation{}},
+		grpc:         newGRPCListener(c.Listener.Addr(), c.GRPCBacklog),
+		conns:        map[net.Conn]struct{}{}, inbound: map[inboundKey]*inboundConn{},
+		forgotten: map[identity.NodeID]struct{}{},
 	}
-	t.pace.rate = c.SnapshotBytesPerSecond
-	t.seldom.logger = c.Logger
+	t.snapshotRate.rate = c.SnapshotBytesPerSecond
+	t.logThrottle.logger = c.Logger
 	t.cluster.Store(&c.Cluster)
 	t.peers.Store(&map[identity.NodeID]*peer{})
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	var err error
-	if t.metrics, err = newMetrics(c.Registerer, t.connected, t.queuedBytes); err != nil {
+	if t.metrics, err = newMetrics(c.Registerer, t.connectedPeers, t.queuedBytes); err != nil {
 		t.cancel()
 		return nil, fmt.Errorf("make transport: %w", err)
 	}
@@ -110,7 +110,7 @@ func (t *Transport) Stop(ctx context.Context) error {
 			_ = c.Close()
 		}
 		started := t.started
-		go t.end(started) // ends with the goroutines; Stop waits for it below
+		go t.shutdown(started) // ends with the goroutines; Stop waits for it below
 	}
 	t.mu.Unlock()
 	select {
@@ -121,12 +121,12 @@ func (t *Transport) Stop(ctx context.Context) error {
 	}
 }
 
-func (t *Transport) end(started bool) {
+func (t *Transport) shutdown(started bool) {
 	defer close(t.ended)
 	t.running.Wait()
-	t.grpc.shut()
+	t.grpc.shutdown()
 	for _, p := range *t.peers.Load() {
-		p.end(ErrStopped)
+		p.shutdown(ErrStopped)
 	}
 	t.metrics.unregister(t.cfg.Registerer)
 }
@@ -147,7 +147,7 @@ func (t *Transport) SetCluster(id meta.ClusterID) error {
 		}
 	}
 	for _, p := range *t.peers.Load() {
-		p.kick()
+		p.retryNow()
 	}
 	return nil
 }
@@ -176,13 +176,13 @@ func (t *Transport) Flush() {
 }
 
 func (t *Transport) send(g storage.GroupID, m *pb.Message) {
-	it := item{group: g, size: sizeMessage(m), m: m}
+	it := queuedMessage{group: g, size: sizeMessage(m), m: m}
 	p := t.peerOf(g, storage.ReplicaID(m.GetTo()))
 	switch {
 	case p == nil:
 		t.drop(it, dropUnknown)
 	case it.size > t.cfg.MessageBytes:
-		t.seldom.about("large").Warn("raft message too large to be sent", "group", g, "type", m.GetType(), "bytes", it.size)
+		t.logThrottle.loggerFor("large").Warn("raft message too large to be sent", "group", g, "type", m.GetType(), "bytes", it.size)
 		p.drop(it, dropLarge)
 	case !p.out.push(it):
 		p.drop(it, dropFull)
@@ -193,10 +193,10 @@ func (t *Transport) send(g storage.GroupID, m *pb.Message) {
 // to it yet: its clock becomes known.
 func (t *Transport) Connect(n identity.NodeID) {
 	t.mu.Lock()
-	delete(t.former, n)
+	delete(t.forgotten, n)
 	t.mu.Unlock()
 	if p := t.peer(n); p != nil {
-		p.kick()
+		p.retryNow()
 	}
 }
 
@@ -206,10 +206,10 @@ func (t *Transport) Connect(n identity.NodeID) {
 // then, until Connect is called for it.
 func (t *Transport) Forget(n identity.NodeID) {
 	t.mu.Lock()
-	if len(t.former) >= maxFormer {
-		clear(t.former)
+	if len(t.forgotten) >= maxForgotten {
+		clear(t.forgotten)
 	}
-	t.former[n] = struct{}{}
+	t.forgotten[n] = struct{}{}
 	p := (*t.peers.Load())[n]
 	if p != nil {
 		peers := maps.Clone(*t.peers.Load())
@@ -217,21 +217,21 @@ func (t *Transport) Forget(n identity.NodeID) {
 		t.peers.Store(&peers)
 		p.cancel()
 	}
-	for key, in := range t.incoming {
+	for key, in := range t.inbound {
 		if key.node == n {
 			_ = in.conn.Close()
 		}
 	}
 	t.mu.Unlock()
-	t.lives.forget(n)
+	t.incarnations.forget(n)
 	t.routes.forget(n)
 	if p != nil {
-		p.end(fmt.Errorf("%w: node %s was forgotten", ErrRefused, n))
+		p.shutdown(fmt.Errorf("%w: node %s was forgotten", ErrRefused, n))
 	}
 }
 
-// maxFormer bounds the forgotten nodes that are remembered as such.
-const maxFormer = 1 << 12
+// maxForgotten bounds the forgotten nodes that are remembered as such.
+const maxForgotten = 1 << 12
 
 // peerOf returns the peer on which a replica lives, or nil.
 func (t *Transport) peerOf(g storage.GroupID, r storage.ReplicaID) *peer {
@@ -263,7 +263,7 @@ func (t *Transport) peer(n identity.NodeID) *peer {
 		return nil
 	}
 	p := newPeer(t, n)
-	_, p.former = t.former[n]
+	_, p.forgotten = t.forgotten[n]
 	peers := maps.Clone(old)
 	peers[n] = p
 	t.peers.Store(&peers)
@@ -274,7 +274,7 @@ func (t *Transport) peer(n identity.NodeID) *peer {
 }
 
 // drop counts a message that is not sent, and tells raft if it would wait.
-func (t *Transport) drop(it item, reason string) {
+func (t *Transport) drop(it queuedMessage, reason string) {
 	t.metrics.dropped.WithLabelValues(reason).Inc()
 	if isAppend(it.m) && t.cfg.Unreachable != nil {
 		t.cfg.Unreachable(it.group, storage.ReplicaID(it.m.GetTo()))
@@ -299,7 +299,7 @@ func (t *Transport) untrack(c net.Conn) {
 }
 
 // now is this process's monotonic clock.
-func (t *Transport) now() time.Duration { return time.Since(t.begin) }
+func (t *Transport) now() time.Duration { return time.Since(t.createdAt) }
 
-// wallAhead is by how much the wall clock is ahead of the monotonic one, which shows now.
-func (t *Transport) wallAhead(now time.Duration) int64 { return t.cfg.Wall() - int64(now) }
+// wallOffset is by how much the wall clock is ahead of the monotonic one, which shows now.
+func (t *Transport) wallOffset(now time.Duration) int64 { return t.cfg.Wall() - int64(now) }

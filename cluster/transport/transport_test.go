@@ -29,7 +29,7 @@ func TestMessagesArriveInOrder(t *testing.T) {
 			a.Send(g, []*pb.Message{m, appendMessage(1, 3, i, 10)})
 		}
 	}
-	all := func(got []received) bool { return len(got) == groups*each }
+	all := func(got []receivedMessage) bool { return len(got) == groups*each }
 	next := map[storage.GroupID]int{}
 	for _, r := range b.await("all messages", all) {
 		if want := sent[r.group][next[r.group]]; !proto.Equal(r.m, want) {
@@ -47,13 +47,13 @@ func TestLargeEntries(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.start(1, nil), w.start(2, nil)
 	var sent []*pb.Message
-	for i, size := range []int{0, 1, 511, 1 << 10, vecBytes - 1, vecBytes, 16 << 10, 64 << 10, 512 << 10, 2 << 20} {
+	for i, size := range []int{0, 1, 511, 1 << 10, zeroCopyBytes - 1, zeroCopyBytes, 16 << 10, 64 << 10, 512 << 10, 2 << 20} {
 		m := appendMessage(1, 2, uint64(i), size)
 		m.Entries = append(m.Entries, appendMessage(1, 2, uint64(i)+1, size/3).Entries...)
 		sent = append(sent, m)
 		a.Send(4, []*pb.Message{m})
 	}
-	for i, r := range b.await("all messages", func(got []received) bool { return len(got) == len(sent) }) {
+	for i, r := range b.await("all messages", func(got []receivedMessage) bool { return len(got) == len(sent) }) {
 		if !proto.Equal(r.m, sent[i]) {
 			t.Fatalf("message %d differs", i)
 		}

@@ -24,7 +24,7 @@ func (n *testNode) raw() net.Conn {
 		n.w.t.Fatal(err)
 	}
 	n.w.t.Cleanup(func() { c.Close() })
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		n.w.t.Fatal(err)
 	}
 	return c
@@ -34,12 +34,12 @@ func (n *testNode) raw() net.Conn {
 func (n *testNode) helloFrom(from int) Hello {
 	return Hello{
 		Version: Version, Oldest: OldestVersion, Cluster: testCluster, Node: nodeID(from), Boot: 1, Life: uint64(100 + from),
-		Dialled: n.cfg.Self, Lane: LaneRaft, Wall: 1,
+		Dialled: n.cfg.Self, Kind: ConnRaft, Wall: 1,
 	}
 }
 
-// pose introduces itself with h and returns the node's answer.
-func (n *testNode) pose(h Hello) (net.Conn, Hello, *Refusal) {
+// handshakeAs introduces itself with h and returns the node's answer.
+func (n *testNode) handshakeAs(h Hello) (net.Conn, Hello, *Refusal) {
 	n.w.t.Helper()
 	c := n.raw()
 	if err := writeBlock(c, magic[:], h.append(nil)); err != nil {
@@ -49,7 +49,7 @@ func (n *testNode) pose(h Hello) (net.Conn, Hello, *Refusal) {
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
-	own, r, err := parseAnswer(b)
+	own, r, err := parseHelloReply(b)
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func (n *testNode) pose(h Hello) (net.Conn, Hello, *Refusal) {
 // closed waits until the other side has closed c.
 func closed(t *testing.T, c net.Conn) {
 	t.Helper()
-	if err := c.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetReadDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	var b [4096]byte
@@ -125,7 +125,7 @@ func TestSilenceBeforeTheHello(t *testing.T) {
 // However many strangers hold connections, a peer gets in.
 func TestStrangersKeepNobodyOut(t *testing.T) {
 	w := newWorld(t)
-	a := w.start(1, func(c *Config) { c.PendingConns, c.HelloTimeout = 4, 10*patience })
+	a := w.start(1, func(c *Config) { c.PendingConns, c.HelloTimeout = 4, 10*waitTimeout })
 	strangers := make([]net.Conn, 12)
 	for i := range strangers {
 		strangers[i] = a.raw()
@@ -134,7 +134,7 @@ func TestStrangersKeepNobodyOut(t *testing.T) {
 	b := w.start(2, nil)
 	b.connected(1)
 	b.Send(1, []*pb.Message{heartbeat(2, 1)})
-	a.await("a heartbeat", func(got []received) bool { return len(got) == 1 })
+	a.await("a heartbeat", func(got []receivedMessage) bool { return len(got) == 1 })
 }
 
 func TestRefusals(t *testing.T) {
@@ -157,7 +157,7 @@ func TestRefusals(t *testing.T) {
 		"no cluster":          {func(h *Hello) { h.Cluster = meta.ClusterID{} }, ErrNotMember, ""},
 		"another node":        {func(h *Hello) { h.Dialled = nodeID(3) }, ErrWrongNode, nodeID(1).String()},
 		"a newer build":       {func(h *Hello) { h.Version, h.Oldest = Version+2, Version+1 }, ErrIncompatible, "protocols 2 to 3"},
-		"an unknown lane":     {func(h *Hello) { h.Lane = 9 }, ErrIncompatible, "lane 9"},
+		"an unknown lane":     {func(h *Hello) { h.Kind = 9 }, ErrIncompatible, "lane 9"},
 		"a removed node":      {func(h *Hello) { h.Node = removed }, ErrRemoved, "since monday"},
 		"whom admit refuses":  {func(h *Hello) { h.Node = nodeID(67) }, ErrRefused, "not on sundays"},
 		"oneself":             {func(h *Hello) { h.Node, h.Life = nodeID(1), 101 }, ErrOneself, ""},
@@ -170,18 +170,18 @@ func TestRefusals(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newWorld(t).start(1, func(c *Config) { c.Admit = admit })
-			_, own, r := n.pose(n.helloFrom(2))
+			_, own, r := n.handshakeAs(n.helloFrom(2))
 			if r != nil || own.Node != n.cfg.Self || own.Life != n.cfg.Life || own.Cluster != testCluster {
 				t.Fatalf("%v %+v", r, own)
 			}
 			three := n.helloFrom(3)
 			three.Boot = 5
-			if _, _, r := n.pose(three); r != nil {
+			if _, _, r := n.handshakeAs(three); r != nil {
 				t.Fatal(r)
 			}
 			h := n.helloFrom(2)
 			x.change(&h)
-			c, _, r := n.pose(h)
+			c, _, r := n.handshakeAs(h)
 			if x.want == nil {
 				if r != nil {
 					t.Fatal(r)
@@ -203,12 +203,12 @@ func TestTooManyNodes(t *testing.T) {
 		if i < 2 {
 			continue
 		}
-		if _, _, r := n.pose(n.helloFrom(i)); (r != nil) != (want != nil) || r != nil && !errors.Is(r, want) {
+		if _, _, r := n.handshakeAs(n.helloFrom(i)); (r != nil) != (want != nil) || r != nil && !errors.Is(r, want) {
 			t.Fatalf("node %d: %v", i, r)
 		}
 	}
 	n.Forget(nodeID(2))
-	if _, _, r := n.pose(n.helloFrom(4)); r != nil {
+	if _, _, r := n.handshakeAs(n.helloFrom(4)); r != nil {
 		t.Fatal(r)
 	}
 	until(t, "two peers", func() bool { return len(n.Peers()) == 2 })
@@ -271,7 +271,7 @@ func TestSetCluster(t *testing.T) {
 	if err := b.SetCluster(testCluster); err != nil {
 		t.Fatal(err)
 	}
-	b.await("the heartbeat that waited", func(got []received) bool { return len(got) == 1 })
+	b.await("the heartbeat that waited", func(got []receivedMessage) bool { return len(got) == 1 })
 	if err := b.SetCluster(testCluster); err != nil {
 		t.Fatal(err)
 	}
@@ -291,7 +291,7 @@ func TestDamageClosesTheConnection(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newWorld(t).start(1, nil)
-			c, _, r := n.pose(n.helloFrom(2))
+			c, _, r := n.handshakeAs(n.helloFrom(2))
 			if r != nil {
 				t.Fatal(r)
 			}
@@ -300,7 +300,7 @@ func TestDamageClosesTheConnection(t *testing.T) {
 			}
 			closed(t, c)
 			until(t, "a count", func() bool { return n.metric("damaged_frames_total") == 1 })
-			n.await("what came before", func(got []received) bool { return len(got) == 1 })
+			n.await("what came before", func(got []receivedMessage) bool { return len(got) == 1 })
 		})
 	}
 }
@@ -309,14 +309,14 @@ func TestHalfFrames(t *testing.T) {
 	n := newWorld(t).start(1, func(c *Config) { c.Timeout, c.WriteTimeout = 100*time.Millisecond, 100*time.Millisecond })
 	frame := encode(t, []*pb.Message{appendMessage(2, 1, 1, 5000)})
 	for _, cut := range []int{0, 1, headerSize, headerSize + 3, len(frame) - 1} {
-		gone, _, _ := n.pose(n.helloFrom(2))
+		gone, _, _ := n.handshakeAs(n.helloFrom(2))
 		_, _ = gone.Write(frame[:cut])
 		gone.Close()
-		silent, _, _ := n.pose(n.helloFrom(3))
+		silent, _, _ := n.handshakeAs(n.helloFrom(3))
 		_, _ = silent.Write(frame[:cut])
 		closed(t, silent)
 	}
-	if n.await("nothing", func([]received) bool { return true }); len(n.got) != 0 {
+	if n.await("nothing", func([]receivedMessage) bool { return true }); len(n.got) != 0 {
 		t.Fatalf("half a frame was taken: %v", n.got)
 	}
 }
@@ -324,13 +324,13 @@ func TestHalfFrames(t *testing.T) {
 // A message can come from the node only where its replica lives.
 func TestMessagesOfOthersReplicas(t *testing.T) {
 	n := newWorld(t).start(1, nil)
-	two, _, _ := n.pose(n.helloFrom(2))
-	three, _, _ := n.pose(n.helloFrom(3))
+	two, _, _ := n.handshakeAs(n.helloFrom(2))
+	three, _, _ := n.handshakeAs(n.helloFrom(3))
 	mixed := []*pb.Message{heartbeat(2, 1), heartbeat(3, 1), heartbeat(500, 1)}
 	if _, err := two.Write(encode(t, mixed)); err != nil {
 		t.Fatal(err)
 	}
-	got := n.await("two messages", func(got []received) bool { return len(got) == 2 })
+	got := n.await("two messages", func(got []receivedMessage) bool { return len(got) == 2 })
 	if got[0].m.GetFrom() != 2 || got[1].m.GetFrom() != 500 {
 		t.Fatalf("%v", got)
 	}
@@ -339,7 +339,7 @@ func TestMessagesOfOthersReplicas(t *testing.T) {
 	if _, err := three.Write(other); err != nil {
 		t.Fatal(err)
 	}
-	n.await("two more", func(got []received) bool { return len(got) == 4 })
+	n.await("two more", func(got []receivedMessage) bool { return len(got) == 4 })
 	if d := n.metric("messages_dropped_total"); d != 3 {
 		t.Fatalf("%v dropped", d)
 	}

@@ -52,7 +52,7 @@ func TestWhichFailuresAreNoNews(t *testing.T) {
 		{fmt.Errorf("connect: %w", &Refusal{Code: refusedRemoved, Theirs: true}), false, false},
 		{errors.New("reset"), true, false},
 	} {
-		if got := passing(c.err, c.first); got != c.want {
+		if got := isExpectedFailure(c.err, c.first); got != c.want {
 			t.Errorf("%v, first %v: %v", c.err, c.first, got)
 		}
 	}

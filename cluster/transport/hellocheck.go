@@ -7,8 +7,8 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// hello is how this node introduces itself to another one, which it has dialled, or which has dialled it.
-func (t *Transport) hello(lane Lane, to identity.NodeID, dials bool) Hello {
+// ownHello is how this node introduces itself to another one, which it has dialled, or which has dialled it.
+func (t *Transport) ownHello(kind ConnKind, to identity.NodeID, dials bool) Hello {
 	acked := ""
 	if t.cfg.Acked != nil {
 		if acked = t.cfg.Acked(to); len(acked) > MaxAcked {
@@ -23,13 +23,13 @@ func (t *Transport) hello(lane Lane, to identity.NodeID, dials bool) Hello {
 	return Hello{
 		Acked: acked, Version: Version, Oldest: OldestVersion, Cluster: *t.cluster.Load(), Node: t.cfg.Self,
 		Boot: t.cfg.Boot, Life: t.cfg.Life, Name: t.cfg.Name, Feature: t.cfg.Feature, Format: t.cfg.Format,
-		Wall: t.cfg.Wall(), Dialled: dialled, Lane: lane,
+		Wall: t.cfg.Wall(), Dialled: dialled, Kind: kind,
 	}
 }
 
-// judge says what is wrong with a peer's hello, if anything. What is wrong with
+// checkHello says what is wrong with a peer's hello, if anything. What is wrong with
 // both sides' builds is found first: nothing else can be trusted then.
-func (t *Transport) judge(h Hello) error {
+func (t *Transport) checkHello(h Hello) error {
 	cluster := *t.cluster.Load()
 	switch {
 	case h.Version < OldestVersion || h.Oldest > Version:
@@ -47,7 +47,7 @@ func (t *Transport) judge(h Hello) error {
 		return fmt.Errorf("%w: node %s runs as boot %d life %x here, as boot %d life %x at %v",
 			ErrCopied, h.Node, t.cfg.Boot, t.cfg.Life, h.Boot, h.Life, h.Remote)
 	}
-	if err := t.lives.check(h); err != nil {
+	if err := t.incarnations.check(h); err != nil {
 		return err
 	}
 	if t.cfg.Admit == nil {
@@ -56,47 +56,47 @@ func (t *Transport) judge(h Hello) error {
 	return t.cfg.Admit(h)
 }
 
-// judgeDialler judges the hello of a peer that dialled.
-func (t *Transport) judgeDialler(h Hello) error {
-	if err := t.judge(h); err != nil {
+// checkInboundHello judges the hello of a peer that dialled.
+func (t *Transport) checkInboundHello(h Hello) error {
+	if err := t.checkHello(h); err != nil {
 		return err
 	}
 	if h.Dialled != t.cfg.Self {
 		return fmt.Errorf("%w: this is %s, not %s", ErrWrongNode, t.cfg.Self, h.Dialled)
 	}
-	if h.Lane != LaneRaft && h.Lane != LaneSnapshot {
-		return fmt.Errorf("%w: %s", ErrIncompatible, h.Lane)
+	if h.Kind != ConnRaft && h.Kind != ConnSnapshot {
+		return fmt.Errorf("%w: %s", ErrIncompatible, h.Kind)
 	}
 	return nil
 }
 
-// judgeDialled judges the answer of a peer that was dialled.
-func (t *Transport) judgeDialled(h Hello, meant identity.NodeID) error {
-	if h.Node != meant && h.Node != t.cfg.Self {
-		return fmt.Errorf("%w: %s answers, not %s", ErrWrongNode, h.Node, meant)
+// checkOutboundHello judges the answer of a peer that was dialled.
+func (t *Transport) checkOutboundHello(h Hello, expected identity.NodeID) error {
+	if h.Node != expected && h.Node != t.cfg.Self {
+		return fmt.Errorf("%w: %s answers, not %s", ErrWrongNode, h.Node, expected)
 	}
-	return t.judge(h)
+	return t.checkHello(h)
 }
 
-// life is one start of a data folder.
-type life struct{ boot, life uint64 }
+// incarnation is one start of a data folder.
+type incarnation struct{ boot, life uint64 }
 
-// lives remembers the newest life of each node that was ever admitted, so that
+// incarnationTable remembers the newest life of each node that was ever admitted, so that
 // an older one, or another one with the same boot counter, is known for a copy.
-type lives struct {
-	limit int
-	mu    sync.Mutex
-	of    map[identity.NodeID]life
+type incarnationTable struct {
+	limit  int
+	mu     sync.Mutex
+	byNode map[identity.NodeID]incarnation
 }
 
 // check says whether h may be its node's life.
-func (l *lives) check(h Hello) error {
+func (l *incarnationTable) check(h Hello) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	known, ok := l.of[h.Node]
+	known, ok := l.byNode[h.Node]
 	switch {
-	case !ok && len(l.of) >= l.limit:
-		return fmt.Errorf("%w: %d nodes are known, no more are taken", ErrRefused, len(l.of))
+	case !ok && len(l.byNode) >= l.limit:
+		return fmt.Errorf("%w: %d nodes are known, no more are taken", ErrRefused, len(l.byNode))
 	case !ok, h.Boot > known.boot, h.Boot == known.boot && h.Life == known.life:
 		return nil
 	default:
@@ -105,22 +105,22 @@ func (l *lives) check(h Hello) error {
 	}
 }
 
-// admit records an admitted life. It says whether it is a new one, and false
+// record records an admitted life. It says whether it is a new one, and false
 // for ok if a newer one came first.
-func (l *lives) admit(h Hello) (fresh, ok bool) {
+func (l *incarnationTable) record(h Hello) (fresh, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	known, seen := l.of[h.Node]
-	now := life{h.Boot, h.Life}
+	known, seen := l.byNode[h.Node]
+	now := incarnation{h.Boot, h.Life}
 	if seen && known != now && known.boot >= h.Boot {
 		return false, false
 	}
-	l.of[h.Node] = now
+	l.byNode[h.Node] = now
 	return seen && known != now, true
 }
 
-func (l *lives) forget(n identity.NodeID) {
+func (l *incarnationTable) forget(n identity.NodeID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.of, n)
+	delete(l.byNode, n)
 }

@@ -37,7 +37,7 @@ func TestAckedComesFirst(t *testing.T) {
 	}
 	a, b := w.start(1, known("by a")), w.start(2, known("by b"))
 	a.Send(0, []*pb.Message{appendMessage(1, 2, 3, 4)})
-	b.await("the message", func(got []received) bool { return len(got) == 1 })
+	b.await("the message", func(got []receivedMessage) bool { return len(got) == 1 })
 	mu.Lock()
 	defer mu.Unlock()
 	if told[nodeID(1)] != "by a" || told[nodeID(2)] != "by b" {
