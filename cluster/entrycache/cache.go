@@ -68,7 +68,7 @@ func (c *Cache) Put(ents []*pb.Entry) {
 	if from < first || from > last+1 {
 		c.clear()
 	} else {
-		c.cutFrom(from)
+		c.dropFrom(from)
 	}
 	for _, e := range ents {
 		c.bytes += int64(len(e.GetData()))
@@ -154,7 +154,7 @@ func (c *Cache) bounds() (first, last uint64) {
 	return c.ents[c.head].GetIndex(), c.ents[len(c.ents)-1].GetIndex()
 }
 
-func (c *Cache) cutFrom(index uint64) {
+func (c *Cache) dropFrom(index uint64) {
 	for n := len(c.ents); n > c.head && c.ents[n-1].GetIndex() >= index; n = len(c.ents) {
 		c.bytes -= int64(len(c.ents[n-1].GetData()))
 		c.ents[n-1] = nil

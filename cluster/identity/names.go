@@ -11,8 +11,8 @@ type Names func(NodeID) string
 
 var idPattern = regexp.MustCompile(`\b[0-9a-f]{32}\b`)
 
-// shortID is how many digits stay beside a name: a new node may have the name of a removed one.
-const shortID = 8
+// shortIDDigits is how many digits stay beside a name: a new node may have the name of a removed one.
+const shortIDDigits = 8
 
 // Text replaces the ids of known nodes in s by "name (first digits)". If s is only an id, the result is only the name.
 func (names Names) Text(s string) string {
@@ -27,7 +27,7 @@ func (names Names) Text(s string) string {
 		case s == digits:
 			return name
 		default:
-			return name + " (" + digits[:shortID] + ")"
+			return name + " (" + digits[:shortIDDigits] + ")"
 		}
 	})
 }

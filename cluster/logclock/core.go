@@ -24,9 +24,9 @@ import "time"
 // it is not believed at once.
 const Jump = time.Minute
 
-// slewShare is the part of the passing time by which log time gains on a wall
+// slewDivisor is the part of the passing time by which log time gains on a wall
 // clock that jumped: an hour's jump is caught up with in ten hours.
-const slewShare = 10
+const slewDivisor = 10
 
 // Core computes log time. It is made by NewCore. Wall clocks and log time are
 // nanoseconds since the Unix epoch.
@@ -58,14 +58,14 @@ func (c *Core) Now(wall int64, mono time.Duration, v Voters) int64 {
 		c.now = max(c.now, min(max(c.now+int64(passed), least), most))
 		return c.now
 	}
-	c.alone(wall, passed, fresh)
+	c.advanceAlone(wall, passed, fresh)
 	return c.now
 }
 
-// alone is the rule of a single voter. The wall clock is measured against log
+// advanceAlone is the rule of a single voter. The wall clock is measured against log
 // time, not against its own last reading: one that is set back for a moment and
 // then right again has not jumped.
-func (c *Core) alone(wall int64, passed time.Duration, fresh bool) {
+func (c *Core) advanceAlone(wall int64, passed time.Duration, fresh bool) {
 	ahead := time.Duration(wall - c.now)
 	switch {
 	case ahead <= 0:
@@ -73,7 +73,7 @@ func (c *Core) alone(wall int64, passed time.Duration, fresh bool) {
 	case fresh, ahead <= passed+Jump:
 		c.now = wall
 	default:
-		c.now = min(wall, c.now+int64(passed+passed/slewShare))
+		c.now = min(wall, c.now+int64(passed+passed/slewDivisor))
 		c.lag = time.Duration(wall - c.now)
 	}
 }
