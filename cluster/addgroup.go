@@ -146,7 +146,7 @@ func (e *Engine) coreConfig(g *group, start replica.Start) replica.Config {
 	c.Group, c.ID = g.id, g.replica
 	c.Start, c.Log, c.Cache = start, e.cfg.Log, g.cache
 	c.ElectionTicks, c.HeartbeatTicks = e.cfg.ElectionTicks, e.cfg.HeartbeatTicks
-	c.Held, c.Begun = e.cfg.Held, uint64(max(0, e.cfg.Clock()/1000))
+	c.Held, c.StartedAt = e.cfg.Held, uint64(max(0, e.cfg.Clock()/1000))
 	c.LateCommits = e.cfg.Watched == nil || !e.cfg.Watched(g.id)
 	c.Logger = raftLogger{log: e.cfg.Logger.With("group", g.id)}
 	return c

@@ -57,7 +57,7 @@ func (e *Engine) Status(id storage.GroupID) Status {
 		Group: id, Replica: g.replica, Leader: s.Leader, Term: s.Term,
 		Commit: s.Commit, Applied: g.applied.Load(), First: s.First, Last: s.Last,
 		LogBytes: e.cfg.Log.Bytes(id), CacheBytes: g.cache.Bytes(),
-		Progress: s.progress, Busy: g.pace.lately(), Terms: s.AgreedTerms(),
+		Progress: s.progress, Busy: g.pace.lately(), Terms: s.CommittedTerms(),
 	}
 	if s.Conf != nil {
 		out.Conf = *s.Conf

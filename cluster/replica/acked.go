@@ -39,19 +39,19 @@ func MergeAcked(list []Acked, a Acked) ([]Acked, bool) {
 	return list, true
 }
 
-// learn notes what a message that raft has taken says about its sender's log: a
+// recordAcked notes what a message that raft has taken says about its sender's log: a
 // follower's acknowledgement, or a leader's heartbeat, which carries how far the
 // leader's own log is on disk (post).
-func (r *Replica) learn(m *pb.Message) {
+func (r *Replica) recordAcked(m *pb.Message) {
 	a := Acked{Replica: storage.ReplicaID(m.GetFrom()), Term: m.GetTerm()}
 	switch m.GetType() {
 	case pb.MsgAppResp:
-		if m.GetReject() || !r.change.Leads || m.GetTerm() != r.change.Term {
+		if m.GetReject() || !r.leadership.Leads || m.GetTerm() != r.leadership.Term {
 			return
 		}
 		a.Index = m.GetIndex()
 	case pb.MsgHeartbeat:
-		if m.GetTerm() < r.hard.Term {
+		if m.GetTerm() < r.hardState.Term {
 			return
 		}
 		a.Index = m.GetLogTerm()
@@ -61,25 +61,25 @@ func (r *Replica) learn(m *pb.Message) {
 	}
 	var news bool
 	if r.acked, news = MergeAcked(r.acked, a); news {
-		r.ackedShown = nil
+		r.ackedShared = nil
 	}
 }
 
-// showAcked returns the promises of the group's other replicas, in a slice that never
+// ackedSnapshot returns the promises of the group's other replicas, in a slice that never
 // changes.
-func (r *Replica) showAcked() []Acked {
-	if r.ackedShown == nil && len(r.acked) > 0 {
+func (r *Replica) ackedSnapshot() []Acked {
+	if r.ackedShared == nil && len(r.acked) > 0 {
 		r.acked = slices.DeleteFunc(r.acked, func(a Acked) bool { return !r.conf.Empty() && !r.conf.Has(a.Replica) })
-		r.ackedShown = slices.Clone(r.acked)
+		r.ackedShared = slices.Clone(r.acked)
 	}
-	return r.ackedShown
+	return r.ackedShared
 }
 
 // Reminded tells a replica that is held what another one knows of its promises. If it
 // has less than that on disk, it must not run: the error is ErrRolledBack.
 func (r *Replica) Reminded(a Acked) error {
 	has := Acked{Replica: r.cfg.ID, Term: r.cfg.Start.HardState.Term, Index: r.cfg.Start.Last.Index}
-	if !r.paused || a.Replica != has.Replica || a.Compare(has) <= 0 {
+	if !r.heldAtStart || a.Replica != has.Replica || a.Compare(has) <= 0 {
 		return nil
 	}
 	return fmt.Errorf("%w: it had entries up to %d in term %d on disk, and now ends at %d in term %d", ErrRolledBack, a.Index, a.Term, has.Index, has.Term)
@@ -87,26 +87,26 @@ func (r *Replica) Reminded(a Acked) error {
 
 // Admit lets a replica that was held take part. It does nothing for others.
 func (r *Replica) Admit() {
-	if !r.paused {
+	if !r.heldAtStart {
 		return
 	}
-	r.paused = false
-	r.leapAt = r.ticks + uint64(r.cfg.ElectionTicks) - 2 // raft's timeout is longer
+	r.heldAtStart = false
+	r.termJumpTick = r.ticks + uint64(r.cfg.ElectionTicks) - 2 // raft's timeout is longer
 	if r.SoleVoter() {
 		_ = r.Campaign() // fails only while a change of voters is not applied: the election timeout follows
 	}
 }
 
 // Held says that the replica does not take part yet.
-func (r *Replica) Held() bool { return r.paused }
+func (r *Replica) Held() bool { return r.heldAtStart }
 
 // CommitJob returns a job that writes the commit index if the log has an older one,
 // else nil. After a crash the replica then knows what was committed up to here.
 func (r *Replica) CommitJob() *AppendJob {
-	if !r.hardDirty || r.rn.HasReady() {
+	if !r.hardStateDirty || r.rn.HasReady() {
 		return nil
 	}
-	hard := r.hard
-	r.hardDirty = false
+	hard := r.hardState
+	r.hardStateDirty = false
 	return &AppendJob{HardState: &hard, Sync: true}
 }

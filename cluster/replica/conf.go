@@ -79,8 +79,8 @@ func (c Conf) Marshal() []byte {
 // State returns the configuration as raft wants it.
 func (c Conf) State() *pb.ConfState {
 	cs := &pb.ConfState{
-		Voters: numbers(c.Voters), VotersOutgoing: numbers(c.Outgoing),
-		Learners: numbers(c.Learners), LearnersNext: numbers(c.LearnersNext),
+		Voters: toRaftIDs(c.Voters), VotersOutgoing: toRaftIDs(c.Outgoing),
+		Learners: toRaftIDs(c.Learners), LearnersNext: toRaftIDs(c.LearnersNext),
 	}
 	if c.AutoLeave {
 		cs.AutoLeave = new(true)
@@ -90,13 +90,13 @@ func (c Conf) State() *pb.ConfState {
 
 func fromConfState(cs *pb.ConfState) Conf {
 	return Conf{
-		Voters: ids(cs.GetVoters()), Outgoing: ids(cs.GetVotersOutgoing()),
-		Learners: ids(cs.GetLearners()), LearnersNext: ids(cs.GetLearnersNext()),
+		Voters: fromRaftIDs(cs.GetVoters()), Outgoing: fromRaftIDs(cs.GetVotersOutgoing()),
+		Learners: fromRaftIDs(cs.GetLearners()), LearnersNext: fromRaftIDs(cs.GetLearnersNext()),
 		AutoLeave: cs.GetAutoLeave(),
 	}
 }
 
-func numbers(in []storage.ReplicaID) []uint64 {
+func toRaftIDs(in []storage.ReplicaID) []uint64 {
 	var out []uint64
 	for _, id := range in {
 		out = append(out, uint64(id))
@@ -104,7 +104,7 @@ func numbers(in []storage.ReplicaID) []uint64 {
 	return out
 }
 
-func ids(in []uint64) []storage.ReplicaID {
+func fromRaftIDs(in []uint64) []storage.ReplicaID {
 	var out []storage.ReplicaID
 	for _, id := range in {
 		out = append(out, storage.ReplicaID(id))

@@ -52,8 +52,8 @@ type Config struct {
 	// Held keeps the replica from taking part until Admit, unless it is new or has
 	// nobody beside it: the others are asked first what it acknowledged (Reminded).
 	Held bool
-	// Begun is when the process began, in seconds since 1970: see leapTerms. 0: not known.
-	Begun uint64
+	// StartedAt is when the process began, in seconds since 1970: see leapTerms. 0: not known.
+	StartedAt uint64
 
 	// ElectionTicks without a leader start an election; HeartbeatTicks part
 	// two heartbeats.

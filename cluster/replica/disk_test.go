@@ -4,9 +4,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// disk is a log as stupid as a disk: it does what the jobs say, entry by
+// fakeLog is a log as stupid as a fakeLog: it does what the jobs say, entry by
 // entry, so that a tail which no job deletes stays there.
-type disk struct {
+type fakeLog struct {
 	entries   map[uint64]storage.Entry
 	hard      storage.HardState
 	recorded  bool
@@ -17,7 +17,7 @@ type disk struct {
 	fail      error
 }
 
-func (d *disk) Entries(_ storage.GroupID, lo, hi, maxBytes uint64) ([]storage.Entry, error) {
+func (d *fakeLog) Entries(_ storage.GroupID, lo, hi, maxBytes uint64) ([]storage.Entry, error) {
 	if d.fail != nil {
 		return nil, d.fail
 	}
@@ -37,14 +37,14 @@ func (d *disk) Entries(_ storage.GroupID, lo, hi, maxBytes uint64) ([]storage.En
 	return out, nil
 }
 
-func (d *disk) Term(_ storage.GroupID, index uint64) (uint64, error) {
+func (d *fakeLog) Term(_ storage.GroupID, index uint64) (uint64, error) {
 	if e, ok := d.entries[index]; ok {
 		return e.Term, nil
 	}
 	return 0, storage.ErrUnavailable
 }
 
-func (d *disk) write(j *AppendJob) {
+func (d *fakeLog) write(j *AppendJob) {
 	for i := j.StaleFrom; j.StaleFrom != 0 && i <= j.StaleTo; i++ {
 		delete(d.entries, i)
 	}
@@ -59,7 +59,7 @@ func (d *disk) write(j *AppendJob) {
 	}
 }
 
-func (d *disk) truncate(j TruncateJob) {
+func (d *fakeLog) truncate(j TruncateJob) {
 	for i := range d.entries {
 		if i <= j.To.Index {
 			delete(d.entries, i)
@@ -68,12 +68,12 @@ func (d *disk) truncate(j TruncateJob) {
 	d.truncated = j.To
 }
 
-func (d *disk) reset(to storage.Position, hard storage.HardState) {
+func (d *fakeLog) reset(to storage.Position, hard storage.HardState) {
 	clear(d.entries)
 	d.truncated, d.hard, d.marker = to, hard, storage.Position{}
 }
 
-func (d *disk) last() storage.Position {
+func (d *fakeLog) last() storage.Position {
 	last := d.truncated
 	for i, e := range d.entries {
 		if i > last.Index {

@@ -33,6 +33,6 @@ var (
 
 	// errHeld says that a replica does not take part yet, see Config.Held.
 	errHeld = errors.New("replica waits until the other nodes were asked what it acknowledged")
-	// errRefused says that a message was answered without raft.
-	errRefused = errors.New("message refused: it follows an entry that differs from a committed one")
+	// errRejected says that a message was answered without raft.
+	errRejected = errors.New("message refused: it follows an entry that differs from a committed one")
 )

@@ -103,5 +103,5 @@ func InstallOf(s *pb.Snapshot) Install {
 	m := s.GetMetadata()
 	to := storage.Position{Index: m.GetIndex(), Term: m.GetTerm()}
 	terms, _ := ParseTerms(s.GetData()) // earlier builds send none: then little is known
-	return Install{To: to, Conf: fromConfState(m.GetConfState()), Terms: terms.ofLog(to)}
+	return Install{To: to, Conf: fromConfState(m.GetConfState()), Terms: terms.forLogEnding(to)}
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// machine is a replica with its disk and the jobs that nobody did yet.
-type machine struct {
+// testReplica is a replica with its disk and the jobs that nobody did yet.
+type testReplica struct {
 	id      storage.ReplicaID
-	disk    *disk
+	disk    *fakeLog
 	core    *Replica
-	state   state
-	staged  *state
+	state   appliedState
+	staged  *appliedState
 	appends []*AppendJob
 	applies []*ApplyJob
 	snaps   []*pb.Message
@@ -23,34 +23,34 @@ type machine struct {
 	late    bool // commits
 	begun   uint64
 	acked   []Acked
-	photo   *machine // a copy of disk and state, as a snapshot of a machine has it
+	backup  *testReplica // a copy of disk and state, as a snapshot of a machine has it
 }
 
-// take copies disk and state.
-func (m *machine) take() {
+// takeBackup copies disk and state.
+func (m *testReplica) takeBackup() {
 	d := *m.disk
 	d.entries = maps.Clone(d.entries)
-	m.photo = &machine{disk: &d, state: m.state, acked: m.acked}
+	m.backup = &testReplica{disk: &d, state: m.state, acked: m.acked}
 }
 
 // rollBack puts the copy back.
-func (m *machine) rollBack() {
-	m.disk, m.state, m.acked = m.photo.disk, m.photo.state, m.photo.acked
-	m.take()
+func (m *testReplica) rollBack() {
+	m.disk, m.state, m.acked = m.backup.disk, m.backup.state, m.backup.acked
+	m.takeBackup()
 }
 
-// state is what was applied.
-type state struct {
+// appliedState is what was applied.
+type appliedState struct {
 	words   []string
 	applied storage.Position
 	conf    []byte
 }
 
-func newMachine(id storage.ReplicaID) *machine {
-	return &machine{id: id, disk: &disk{entries: map[uint64]storage.Entry{}}}
+func newMachine(id storage.ReplicaID) *testReplica {
+	return &testReplica{id: id, disk: &fakeLog{entries: map[uint64]storage.Entry{}}}
 }
 
-func (m *machine) start(cacheBytes int64, join, held bool) error {
+func (m *testReplica) start(cacheBytes int64, join, held bool) error {
 	m.appends, m.applies, m.snaps = nil, nil, nil
 	found := Found{
 		Recorded: m.disk.recorded, Replica: m.id, Truncated: m.disk.truncated,
@@ -80,7 +80,7 @@ func (m *machine) start(cacheBytes int64, join, held bool) error {
 	}
 	c := DefaultConfig()
 	c.ID, c.Start, c.Log, c.Cache, c.LateCommits = m.id, start, m.disk, entrycache.New(cacheBytes), m.late
-	c.Held, c.Acked, c.Begun = held, m.acked, m.begun
+	c.Held, c.Acked, c.StartedAt = held, m.acked, m.begun
 	m.core, err = New(c)
 	return err
 }

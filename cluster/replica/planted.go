@@ -5,9 +5,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// reset is what a replica must not do, see invariant.Reset: it goes on from its
+// plantedReset is what a replica must not do, see invariant.Reset: it goes on from its
 // state, with an empty log and without its votes.
-func reset(f Found, applied uint64) Start {
+func plantedReset(f Found, applied uint64) Start {
 	p := storage.Position{Index: applied, Term: f.HardState.Term}
 	return Start{
 		Fresh: true, Truncated: p, Last: p, Applied: applied,

@@ -20,56 +20,56 @@ type Replica struct {
 	rn  *raft.RawNode
 	log *logView
 
-	// hard is the newest hard state; hardDirty that it is not yet handed out
+	// hardState is the newest hardState state; hardDirty that it is not yet handed out
 	// for writing.
-	hard      storage.HardState
-	hardDirty bool
-	change    Change
+	hardState      storage.HardState
+	hardStateDirty bool
+	leadership     Change
 	// termStart is the index of the first entry of the own term while this
 	// replica leads.
 	termStart uint64
-	// held reads wait until termStart is committed.
-	held []uint64
+	// pendingReads reads wait until termStart is committed.
+	pendingReads []uint64
 	// outbox are messages to peers that waited for an append.
 	outbox []*pb.Message
-	// late are appends without entries, at most one a peer, see hurries.
-	late []*pb.Message
+	// delayedAppends are appends without entries, at most one a peer, see hurries.
+	delayedAppends []*pb.Message
 
 	// conf is what raft runs under.
 	conf *Conf // never changed, only replaced
-	// changing is the index of the last change of configuration that was
-	// proposed here, in changingTerm, by the caller or by raft itself.
-	changing, changingTerm uint64
-	// anchor is the index behind which something must be committed, see anchored;
+	// confChangeIndex is the index of the last change of configuration that was
+	// proposed here, in confChangeTerm, by the caller or by raft itself.
+	confChangeIndex, confChangeTerm uint64
+	// removalIndex is the index behind which something must be committed, see anchored;
 	// 0 if nothing.
-	anchor uint64
-	// leaving says that raft may have proposed to leave the joint configuration
+	removalIndex uint64
+	// leavingJoint says that raft may have proposed to leave the joint configuration
 	// since the last Ready.
-	leaving bool
+	leavingJoint bool
 	// ticks ever counted, and at which of them each peer was last heard.
-	ticks uint64
-	heard map[uint64]uint64
-	// vouched is the highest index up to which the state is known to be durable;
-	// told is how far the leader lets its followers truncate.
-	vouched, told uint64
-	// heir is set for a while after the leader's process has ended.
-	heir *heir
+	ticks     uint64
+	lastHeard map[uint64]uint64
+	// durableState is the highest index up to which the state is known to be durable;
+	// leaderTruncateBound is how far the leader lets its followers truncate.
+	durableState, leaderTruncateBound uint64
+	// fastElection is set for a while after the leader's process has ended.
+	fastElection *fastElection
 	// snapshotAfter is the tick before which no snapshot is asked for.
 	snapshotAfter uint64
 
 	// paused says that the replica waits for Admit.
-	paused bool
-	// unsure says that it has heard no leader since, leapAt at which tick it raises its
+	heldAtStart bool
+	// termUntrusted says that it has heard no leader since, leapAt at which tick it raises its
 	// term, see leap.
-	unsure bool
-	leapAt uint64
-	// acked are the promises of the other replicas, see Acked; ackedShown is what
+	termUntrusted bool
+	termJumpTick  uint64
+	// acked are the promises of the other replicas, see Acked; ackedShared is what
 	// others were given of them, nil if it is out of date.
-	acked, ackedShown []Acked
+	acked, ackedShared []Acked
 	// terms are those of all entries that were handed out for writing.
 	terms Terms
-	// refusals are those in a row that refuse made.
-	refusals int
+	// rejections are those in a row that refuse made.
+	rejections int
 }
 
 // New makes a replica from cfg, which must be valid.
@@ -78,13 +78,13 @@ func New(cfg Config) (*Replica, error) {
 		return nil, fmt.Errorf("make replica: %w", err)
 	}
 	if cfg.Logger == nil {
-		cfg.Logger = silent{}
+		cfg.Logger = discardLogger{}
 	}
 	log := &logView{
 		group: cfg.Group, reader: cfg.Log, cache: cfg.Cache,
 		truncated: cfg.Start.Truncated, written: cfg.Start.Last.Index, start: cfg.Start,
 	}
-	r := &Replica{cfg: cfg, log: log, hard: cfg.Start.HardState, conf: &cfg.Start.Conf, heard: map[uint64]uint64{}}
+	r := &Replica{cfg: cfg, log: log, hardState: cfg.Start.HardState, conf: &cfg.Start.Conf, lastHeard: map[uint64]uint64{}}
 	log.snapshot = r.snapshot
 	rn, err := raft.NewRawNode(&raft.Config{
 		ID:                        uint64(cfg.ID),
@@ -108,13 +108,13 @@ func New(cfg Config) (*Replica, error) {
 		return nil, fmt.Errorf("make replica: %w", err)
 	}
 	r.rn = rn
-	r.change.Term = r.hard.Term
+	r.leadership.Term = r.hardState.Term
 	r.acked = slices.Clone(cfg.Acked)
 	r.terms = cfg.Start.Terms
-	r.paused = cfg.Held && !cfg.Start.Fresh && !r.Alone()
+	r.heldAtStart = cfg.Held && !cfg.Start.Fresh && !r.Alone()
 	// Entries that are not applied yet may have added others.
-	r.unsure = r.paused || cfg.Held && !cfg.Start.Fresh && cfg.Start.Applied < cfg.Start.Last.Index
-	r.leapAt = uint64(cfg.ElectionTicks) - 2
+	r.termUntrusted = r.heldAtStart || cfg.Held && !cfg.Start.Fresh && cfg.Start.Applied < cfg.Start.Last.Index
+	r.termJumpTick = uint64(cfg.ElectionTicks) - 2
 	return r, nil
 }
 
@@ -149,7 +149,7 @@ func (r *Replica) ReadIndex(id uint64) error {
 	if r.rn.BasicStatus().RaftState != raft.StateLeader {
 		return ErrNotLeader
 	}
-	r.held = append(r.held, id)
+	r.pendingReads = append(r.pendingReads, id)
 	r.releaseReads()
 	return nil
 }
@@ -169,28 +169,28 @@ func (r *Replica) step(m *pb.Message) error {
 		// was here before and is gone.
 		return fmt.Errorf("step message from replica %d: %w: it is for replica %d", m.GetFrom(), ErrMisdirected, m.GetTo())
 	}
-	if r.paused {
+	if r.heldAtStart {
 		return fmt.Errorf("step message from replica %d: %w", m.GetFrom(), errHeld)
 	}
-	r.hear(m.GetFrom())
-	r.leap(m)
-	r.judge(m)
-	err := r.doubt(m)
+	r.markHeard(m.GetFrom())
+	r.maybeJumpTerm(m)
+	r.relaxVoteCheck(m)
+	err := r.checkDivergence(m)
 	if err == nil {
 		err = r.rn.Step(m)
 	}
 	if err != nil {
 		return fmt.Errorf("step message from replica %d: %w", m.GetFrom(), err)
 	}
-	r.learn(m)
+	r.recordAcked(m)
 	if m.GetType() == pb.MsgHeartbeat && r.rn.BasicStatus().Lead == m.GetFrom() {
-		r.told = m.GetIndex()
+		r.leaderTruncateBound = m.GetIndex()
 	}
 	return nil
 }
 
-// hear notes that a replica lives.
-func (r *Replica) hear(from uint64) { r.heard[from] = r.ticks }
+// markHeard notes that a replica lives.
+func (r *Replica) markHeard(from uint64) { r.lastHeard[from] = r.ticks }
 
 // Tick lets n ticks pass, but only a fifth of an election timeout at a time:
 // who was stalled has not waited for a leader all that while.
@@ -200,12 +200,12 @@ func (r *Replica) Tick(n int) { r.tick(min(n, r.cfg.maxTicks())) }
 // heard its leader, and of a leader that keeps nothing back for its next tick.
 func (r *Replica) Calm() bool {
 	switch {
-	case r.change.Leads:
-		return len(r.late) == 0
-	case r.change.Leader == 0:
+	case r.leadership.Leads:
+		return len(r.delayedAppends) == 0
+	case r.leadership.Leader == 0:
 		return false
 	}
-	at, heard := r.heard[uint64(r.change.Leader)]
+	at, heard := r.lastHeard[uint64(r.leadership.Leader)]
 	return heard && at == r.ticks
 }
 
@@ -215,32 +215,32 @@ func (r *Replica) Calm() bool {
 func (r *Replica) Late(n int) { r.tick(min(n, max(0, r.cfg.ElectionTicks-2))) }
 
 func (r *Replica) tick(n int) {
-	if r.paused {
+	if r.heldAtStart {
 		return
 	}
 	for range n {
 		r.ticks++
-		r.leap(nil)
+		r.maybeJumpTerm(nil)
 		r.rn.Tick()
-		r.inherit()
+		r.tickFastElection()
 	}
-	r.seekAnchor()
-	if n > 0 && len(r.late) > 0 {
-		r.outbox = append(r.outbox, r.late...)
-		r.late = nil
+	r.proposeRemovalBarrier()
+	if n > 0 && len(r.delayedAppends) > 0 {
+		r.outbox = append(r.outbox, r.delayedAppends...)
+		r.delayedAppends = nil
 	}
 }
 
 // Campaign starts an election now. A sole voter does it when it starts, so
 // that it need not wait for a leader who cannot come.
 func (r *Replica) Campaign() error {
-	if r.paused {
+	if r.heldAtStart {
 		return errHeld
 	}
-	at := r.leapAt
-	r.leapAt = 0
-	r.leap(nil)
-	r.leapAt = at
+	at := r.termJumpTick
+	r.termJumpTick = 0
+	r.maybeJumpTerm(nil)
+	r.termJumpTick = at
 	if err := r.rn.Campaign(); err != nil {
 		return fmt.Errorf("campaign: %w", err)
 	}
@@ -269,7 +269,7 @@ func (r *Replica) Appended(job *AppendJob) {
 	if n := len(job.Entries); n > 0 && invariant.Broken(invariant.StaleTail) {
 		r.log.confirmed = job.Entries[n-1].Index
 	}
-	r.deliver(job.responses)
+	r.deliverResponses(job.responses)
 }
 
 // Applied says that job and all apply jobs before it are applied.
@@ -279,12 +279,12 @@ func (r *Replica) Applied(job *ApplyJob) {
 			r.applyConf(&job.Entries[i])
 		}
 	}
-	r.handOn()
-	r.deliver(job.responses)
-	r.leaving = r.conf.Joint() && r.conf.AutoLeave
+	r.transferIfOutgoing()
+	r.deliverResponses(job.responses)
+	r.leavingJoint = r.conf.Joint() && r.conf.AutoLeave
 }
 
-func (r *Replica) deliver(ms []*pb.Message) {
+func (r *Replica) deliverResponses(ms []*pb.Message) {
 	for _, m := range ms {
 		if m.GetTo() != uint64(r.cfg.ID) {
 			r.outbox = append(r.outbox, m)
@@ -298,7 +298,7 @@ func (r *Replica) deliver(ms []*pb.Message) {
 // Ready returns what is to be done next, and false if there is nothing. It is
 // called until it says so, after any other call.
 func (r *Replica) Ready() (Jobs, bool) {
-	r.leaving = false
+	r.leavingJoint = false
 	if !r.rn.HasReady() {
 		return r.flushOutbox()
 	}
@@ -313,10 +313,10 @@ func (r *Replica) Ready() (Jobs, bool) {
 		case raft.LocalApplyThread:
 			jobs.Apply = &ApplyJob{Entries: fromRaft(m.GetEntries()), responses: m.GetResponses()}
 		default:
-			r.post(m, &jobs)
+			r.routeMessage(m, &jobs)
 		}
 	}
-	r.keepCommit(&jobs)
+	r.syncCommitOfConfChange(&jobs)
 	for _, s := range rd.ReadStates {
 		jobs.Reads = append(jobs.Reads, Read{ID: binary.BigEndian.Uint64(s.RequestCtx), Index: s.Index})
 	}
@@ -325,39 +325,39 @@ func (r *Replica) Ready() (Jobs, bool) {
 	return jobs, true
 }
 
-// post puts a message of raft's where it belongs.
-func (r *Replica) post(m *pb.Message, jobs *Jobs) {
+// routeMessage puts a message of raft's where it belongs.
+func (r *Replica) routeMessage(m *pb.Message, jobs *Jobs) {
 	switch m.GetType() {
 	case pb.MsgSnap:
 		jobs.Snapshots = append(jobs.Snapshots, m)
 		return
 	case pb.MsgHeartbeat:
 		// Raft does not use a heartbeat's index, nor its log term.
-		m.Index, m.LogTerm = new(r.bound()), new(r.durable())
+		m.Index, m.LogTerm = new(r.truncateBound()), new(r.ownDurableIndex())
 	case pb.MsgApp:
-		if r.cfg.LateCommits && !r.hurries(m) {
+		if r.cfg.LateCommits && !r.sendNowOrDelay(m) {
 			return
 		}
 	}
 	r.outbox = append(r.outbox, m)
 }
 
-// hurries says whether an append is to be sent at once. One without entries is
+// sendNowOrDelay says whether an append is to be sent at once. One without entries is
 // kept until the next tick: most of them say no more than what is committed, and
 // under load the next entry comes long before, says it as well, and saves the
 // peer a message, its answer, and two wake-ups. The few with which raft asks for
 // a peer's place in the log come after a heartbeat's answer, and lose a tick.
-func (r *Replica) hurries(m *pb.Message) bool {
-	at := slices.IndexFunc(r.late, func(l *pb.Message) bool { return l.GetTo() == m.GetTo() })
+func (r *Replica) sendNowOrDelay(m *pb.Message) bool {
+	at := slices.IndexFunc(r.delayedAppends, func(l *pb.Message) bool { return l.GetTo() == m.GetTo() })
 	switch empty := len(m.Entries) == 0; {
 	case empty && at >= 0:
-		r.late[at] = m
+		r.delayedAppends[at] = m
 		return false
 	case empty:
-		r.late = append(r.late, m)
+		r.delayedAppends = append(r.delayedAppends, m)
 		return false
 	case at >= 0:
-		r.late = slices.Delete(r.late, at, at+1)
+		r.delayedAppends = slices.Delete(r.delayedAppends, at, at+1)
 	}
 	return true
 }
@@ -377,23 +377,23 @@ func (r *Replica) takeHardState(hs *pb.HardState) bool {
 		return false
 	}
 	next := storage.HardState{Term: hs.GetTerm(), Vote: hs.GetVote(), Commit: hs.GetCommit()}
-	promised := next.Term != r.hard.Term || next.Vote != r.hard.Vote
-	r.hard, r.hardDirty = next, true
-	return promised
+	mustSync := next.Term != r.hardState.Term || next.Vote != r.hardState.Vote
+	r.hardState, r.hardStateDirty = next, true
+	return mustSync
 }
 
 func (r *Replica) takeChange(rd raft.Ready) *Change {
-	next := r.change
-	next.Term = r.hard.Term
+	next := r.leadership
+	next.Term = r.hardState.Term
 	if rd.SoftState != nil {
 		next.Leader = storage.ReplicaID(rd.Lead)
 		next.Leads = rd.RaftState == raft.StateLeader
 	}
-	if next == r.change {
+	if next == r.leadership {
 		return nil
 	}
-	r.change = next
-	r.termStart, r.anchor, r.held, r.late = 0, 0, nil, nil
+	r.leadership = next
+	r.termStart, r.removalIndex, r.pendingReads, r.delayedAppends = 0, 0, nil, nil
 	if next.Leads {
 		// A leader's first entry comes with the ready that announces it, unless
 		// it was only the leader's name that had not been known.
@@ -423,22 +423,22 @@ func (r *Replica) appendJob(m *pb.Message, sync bool) *AppendJob {
 	job := &AppendJob{Entries: fromRaft(m.GetEntries()), Sync: sync, responses: m.GetResponses()}
 	if invariant.Broken(invariant.AckEarly) {
 		job.responses = nil
-		r.deliver(m.GetResponses())
+		r.deliverResponses(m.GetResponses())
 	}
 	if !raft.IsEmptySnap(snap) {
 		in := InstallOf(snap)
-		job.Install, r.conf, r.hardDirty = &in, &in.Conf, true
+		job.Install, r.conf, r.hardStateDirty = &in, &in.Conf, true
 		r.log.install(in.To)
 		r.terms, job.Terms = in.Terms, in.Terms
 	}
-	r.placeChange(job.Entries)
+	r.recordConfChange(job.Entries)
 	job.StaleFrom, job.StaleTo = r.log.append(m.GetEntries())
-	if terms, changed := r.terms.with(job.Entries); changed {
+	if terms, changed := r.terms.withAppended(job.Entries); changed {
 		r.terms, job.Terms = terms, terms
 	}
-	if sync && r.hardDirty {
-		hard := r.hard
-		job.HardState, r.hardDirty = &hard, false
+	if sync && r.hardStateDirty {
+		hard := r.hardState
+		job.HardState, r.hardStateDirty = &hard, false
 	}
 	return job
 }
@@ -446,11 +446,11 @@ func (r *Replica) appendJob(m *pb.Message, sync bool) *AppendJob {
 // releaseReads hands the held reads to raft once an entry of the own term is
 // committed. Raft does this by itself only where there is more than one voter.
 func (r *Replica) releaseReads() {
-	if len(r.held) == 0 || r.termStart == 0 || r.hard.Commit < r.termStart {
+	if len(r.pendingReads) == 0 || r.termStart == 0 || r.hardState.Commit < r.termStart {
 		return
 	}
-	for _, id := range r.held {
+	for _, id := range r.pendingReads {
 		r.rn.ReadIndex(binary.BigEndian.AppendUint64(nil, id))
 	}
-	r.held = r.held[:0]
+	r.pendingReads = r.pendingReads[:0]
 }

@@ -21,7 +21,7 @@ func messageTo(r *Replica, typ pb.MessageType, from, term, index, logTerm uint64
 // restarted is replica 1 of three in term 9. Its entries 6 to 10 are of the terms 6, 6, 7, 7, 8; 9 is committed and applied.
 func restarted(t *testing.T, change func(*Config)) *Replica {
 	t.Helper()
-	d := &disk{entries: map[uint64]storage.Entry{}, truncated: InitialPosition()}
+	d := &fakeLog{entries: map[uint64]storage.Entry{}, truncated: InitialPosition()}
 	d.write(&AppendJob{Entries: entriesOf(6, 6, 6, 7, 7, 8)})
 	c := DefaultConfig()
 	c.ID, c.Log, c.Cache = 1, d, entrycache.New(1<<20)
@@ -42,25 +42,25 @@ func restarted(t *testing.T, change func(*Config)) *Replica {
 func TestOnlyPromisesAreRemembered(t *testing.T) {
 	r := restarted(t, func(c *Config) { c.Acked = []Acked{{2, 8, 20}, {4, 8, 1}} })
 	shown := r.Status().Acked
-	r.learn(messageTo(r, pb.MsgAppResp, 3, 9, 7, 0)) // not the leader
-	r.change.Leads = true
+	r.recordAcked(messageTo(r, pb.MsgAppResp, 3, 9, 7, 0)) // not the leader
+	r.leadership.Leads = true
 	rejected := messageTo(r, pb.MsgAppResp, 3, 9, 7, 0)
 	rejected.Reject = new(true)
 	for _, m := range []*pb.Message{
 		rejected, messageTo(r, pb.MsgAppResp, 3, 8, 7, 0), messageTo(r, pb.MsgAppResp, 3, 10, 7, 0),
 		messageTo(r, pb.MsgHeartbeat, 3, 8, 0, 7), messageTo(r, pb.MsgHeartbeat, 3, 9, 7, 0), messageTo(r, pb.MsgVote, 3, 9, 7, 7),
 	} {
-		r.learn(m)
+		r.recordAcked(m)
 	}
 	equal(t, "without promises", "[{2 8 20}]", r.Status().Acked)
-	r.learn(messageTo(r, pb.MsgAppResp, 2, 9, 7, 0))
-	r.learn(messageTo(r, pb.MsgAppResp, 2, 9, 6, 0))
-	r.learn(messageTo(r, pb.MsgHeartbeat, 3, 9, 0, 8))
+	r.recordAcked(messageTo(r, pb.MsgAppResp, 2, 9, 7, 0))
+	r.recordAcked(messageTo(r, pb.MsgAppResp, 2, 9, 6, 0))
+	r.recordAcked(messageTo(r, pb.MsgHeartbeat, 3, 9, 0, 8))
 	equal(t, "now, and as shown before", "[{2 9 7} {3 9 8}] [{2 8 20}]", r.Status().Acked, shown)
 }
 
 func TestHeldReplicaWaitsAndLeaps(t *testing.T) {
-	r := restarted(t, func(c *Config) { c.Held, c.Begun = true, 3 })
+	r := restarted(t, func(c *Config) { c.Held, c.StartedAt = true, 3 })
 	for a, want := range map[Acked]string{{1, 9, 10}: "false", {1, 9, 11}: "true", {1, 8, 99}: "false", {1, 10, 1}: "true", {2, 10, 99}: "false"} {
 		equal(t, fmt.Sprint("rolled back behind ", a), want, errors.Is(r.Reminded(a), ErrRolledBack))
 	}
@@ -81,13 +81,13 @@ func TestHeldReplicaWaitsAndLeaps(t *testing.T) {
 			r.Step(messageTo(r, typ, 2, 9, 0, 0))
 		}
 		r.Tick(1)
-		equal(t, "term after "+typ.String(), want+" false", r.rn.BasicStatus().GetTerm(), r.unsure)
+		equal(t, "term after "+typ.String(), want+" false", r.rn.BasicStatus().GetTerm(), r.termUntrusted)
 	}
 	r = restarted(t, func(c *Config) { c.Held, c.Start.Conf = true, SoleVoter(1) })
 	r.Late(8)
-	equal(t, "alone, with entries that may add others", "false true", r.Held(), r.unsure)
+	equal(t, "alone, with entries that may add others", "false true", r.Held(), r.termUntrusted)
 	r = restarted(t, func(c *Config) { c.Held, c.Start.Fresh = true, true })
-	equal(t, "new", "false false", r.Held(), r.unsure)
+	equal(t, "new", "false false", r.Held(), r.termUntrusted)
 	r = restarted(t, func(c *Config) {
 		c.Held, c.Start.Conf = true, Conf{Voters: []storage.ReplicaID{1}, Learners: []storage.ReplicaID{2}}
 	})
@@ -134,11 +134,11 @@ func TestRefusalsAreCountedInARow(t *testing.T) {
 	step := func(index, term uint64, terms ...uint64) string {
 		m := messageTo(r, pb.MsgApp, 2, 11, index, term)
 		m.Entries = toRaft(entriesOf(index+1, terms...))
-		return contradiction(r.doubt(m))
+		return contradiction(r.checkDivergence(m))
 	}
 	for range 2 {
 		equal(t, "an uncommitted entry differs", "none", step(9, 7, 11))
-		for range maxRefusals {
+		for range maxRejections {
 			equal(t, "refused", "none", step(9, 6))
 		}
 	}
@@ -173,7 +173,7 @@ func TestCompareWithAgreedTerms(t *testing.T) {
 		}
 	}
 	s := restarted(t, nil).Status()
-	equal(t, "agreed terms", "[{5 5} {6 6} {7 8}]", s.AgreedTerms())
+	equal(t, "agreed terms", "[{5 5} {6 6} {7 8}]", s.CommittedTerms())
 }
 
 func TestFormerVoterJudgesByCommittedEntries(t *testing.T) {
@@ -188,13 +188,13 @@ func TestFormerVoterJudgesByCommittedEntries(t *testing.T) {
 		"has more":          {12, 8, func(*Config) {}, "12 8"},
 		"still votes":       {9, 7, func(c *Config) { c.Start.Conf.Outgoing = []storage.ReplicaID{1} }, "9 7"},
 		"not all applied":   {9, 7, func(c *Config) { c.Start.Applied = 8 }, "9 7"},
-		"a change follows":  {9, 7, func(c *Config) { c.Log.(*disk).entries[10] = storage.Entry{Index: 10, Term: 8, Type: 2} }, "9 7"},
+		"a change follows":  {9, 7, func(c *Config) { c.Log.(*fakeLog).entries[10] = storage.Entry{Index: 10, Term: 8, Type: 2} }, "9 7"},
 	} {
 		r := restarted(t, func(cfg *Config) { cfg.Start.Conf = SoleVoter(2); c.change(cfg) })
 		r.Ready()
 		for _, typ := range []pb.MessageType{pb.MsgVote, pb.MsgPreVote} {
 			m := messageTo(r, typ, 2, 10, c.index, c.term)
-			r.judge(m)
+			r.relaxVoteCheck(m)
 			equal(t, name, c.want, m.GetIndex(), m.GetLogTerm())
 		}
 	}
@@ -204,7 +204,7 @@ func TestLogThatAReplicaNeeds(t *testing.T) {
 	r := restarted(t, nil)
 	var got []uint64
 	for _, p := range []tracker.Progress{{State: tracker.StateSnapshot, PendingSnapshot: 8}, {Next: 9}, {Match: 4, Next: 6}, {Match: 4, Next: 7}, {Match: 5, Next: 6}, {Match: 7, Next: 11}} {
-		got = append(got, r.needs(&p))
+		got = append(got, r.neededAfter(&p))
 	}
 	equal(t, "needed behind", "[8 5 10 6 5 7]", got)
 	r.ReportSnapshot(2, true)
@@ -237,19 +237,19 @@ func TestLogViewForgetsWhatIsReplaced(t *testing.T) {
 func TestHeirsTakeTurns(t *testing.T) {
 	for group, want := range []string{"[1 5 13]", "[3 9 21]"} {
 		r := restarted(t, func(c *Config) { c.Group = storage.GroupID(group) })
-		r.change.Leader, r.ticks = 2, 100
+		r.leadership.Leader, r.ticks = 2, 100
 		r.Gone(2)
 		var turns []uint64
 		for waited := range uint64(25) {
-			if r.heir.turn(waited) {
+			if r.fastElection.isTurn(waited) {
 				turns = append(turns, waited)
 			}
 		}
 		equal(t, "turns", want, turns)
 		r.tick(10)
-		equal(t, "heir within the timeout", "true", r.heir != nil)
+		equal(t, "heir within the timeout", "true", r.fastElection != nil)
 		r.tick(1)
-		equal(t, "heir after it", "false", r.heir != nil)
+		equal(t, "heir after it", "false", r.fastElection != nil)
 	}
 }
 
@@ -260,23 +260,23 @@ func TestSuccessorAndEndOfLeadership(t *testing.T) {
 	r.Ready()
 	r.Step(messageTo(r, pb.MsgAppResp, 3, term, 7, 0))
 	m := messageTo(r, pb.MsgHeartbeat, 1, term, 0, 0)
-	r.post(m, &Jobs{})
+	r.routeMessage(m, &Jobs{})
 	equal(t, "a heartbeat promises only what is on disk", "6 6", m.GetIndex(), m.GetLogTerm())
 	r.ticks += 10
 	equal(t, "the most advanced", "3", r.Successor())
 	r.ticks++
 	equal(t, "nobody is active", "0", r.Successor())
-	r.hear(2)
+	r.markHeard(2)
 	equal(t, "the active one", "2", r.Successor())
 	equal(t, "change in another term", "true", errors.Is(r.ProposeConf(term-1, &pb.ConfChangeV2{}), ErrNotLeader))
-	r.hurries(messageTo(r, pb.MsgApp, 1, term, 6, 0))
-	r.hurries(messageTo(r, pb.MsgApp, 1, term, 7, 0))
+	r.sendNowOrDelay(messageTo(r, pb.MsgApp, 1, term, 6, 0))
+	r.sendNowOrDelay(messageTo(r, pb.MsgApp, 1, term, 7, 0))
 	r.Tick(0)
-	equal(t, "only the newest empty append waits", "1 7 false", len(r.late), r.late[0].GetIndex(), r.Calm())
-	r.anchor, r.held = 7, []uint64{1}
+	equal(t, "only the newest empty append waits", "1 7 false", len(r.delayedAppends), r.delayedAppends[0].GetIndex(), r.Calm())
+	r.removalIndex, r.pendingReads = 7, []uint64{1}
 	r.Step(messageTo(r, pb.MsgHeartbeat, 2, term+1, 0, 0))
 	r.Ready()
-	equal(t, "deposed", "0 0 [] [] []", r.termStart, r.anchor, r.held, r.late, r.Progress())
+	equal(t, "deposed", "0 0 [] [] []", r.termStart, r.removalIndex, r.pendingReads, r.delayedAppends, r.Progress())
 }
 
 func TestVoteAndCommittedChangeAreSynced(t *testing.T) {
@@ -285,10 +285,10 @@ func TestVoteAndCommittedChangeAreSynced(t *testing.T) {
 	jobs, _ := r.Ready()
 	equal(t, "a vote in a known term", "true 2 0", jobs.Append.Sync, jobs.Append.HardState.Vote, len(jobs.Send))
 	for _, job := range []*AppendJob{nil, {}} {
-		r.hardDirty = true
+		r.hardStateDirty = true
 		jobs := Jobs{Append: job, Apply: &ApplyJob{Entries: []storage.Entry{{}, {Type: 2}}}}
-		r.keepCommit(&jobs)
-		equal(t, "a committed change", "true 9 false", jobs.Append.Sync, jobs.Append.HardState.Commit, r.hardDirty)
+		r.syncCommitOfConfChange(&jobs)
+		equal(t, "a committed change", "true 9 false", jobs.Append.Sync, jobs.Append.HardState.Commit, r.hardStateDirty)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // ready takes all jobs of a machine without doing them.
-func (s *script) ready(m *machine, out *strings.Builder) {
+func (s *scriptRunner) ready(m *testReplica, out *strings.Builder) {
 	for {
 		jobs, ok := m.core.Ready()
 		if !ok {
@@ -71,7 +71,7 @@ func list(ents []storage.Entry) string {
 
 // write does the append jobs that wait, n of them or all. With noack the
 // machine's core does not learn of it: a crash comes first.
-func (s *script) write(d *datadriven.TestData, m *machine, out *strings.Builder) {
+func (s *scriptRunner) write(d *datadriven.TestData, m *testReplica, out *strings.Builder) {
 	n := len(m.appends)
 	d.MaybeScanArgs(s.t, "n", &n)
 	for range n {
@@ -85,7 +85,7 @@ func (s *script) write(d *datadriven.TestData, m *machine, out *strings.Builder)
 	fmt.Fprintf(out, "wrote %d\n", n)
 }
 
-func (s *script) applyOne(m *machine) {
+func (s *scriptRunner) applyOne(m *testReplica) {
 	j := m.applies[0]
 	m.applies = m.applies[1:]
 	for i := range j.Entries {

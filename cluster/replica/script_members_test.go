@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-func (m *machine) conf() Conf {
+func (m *testReplica) conf() Conf {
 	c, err := ParseConf(m.state.conf)
 	if err != nil {
 		panic(err)
@@ -21,7 +21,7 @@ func (m *machine) conf() Conf {
 }
 
 // join adds a machine with nothing.
-func (s *script) join(d *datadriven.TestData) error {
+func (s *scriptRunner) join(d *datadriven.TestData) error {
 	var id uint64
 	d.ScanArgs(s.t, "id", &id)
 	m := newMachine(storage.ReplicaID(id))
@@ -31,7 +31,7 @@ func (s *script) join(d *datadriven.TestData) error {
 }
 
 // conf proposes changes as raft's own tests write them: v2 l3 r1.
-func (s *script) conf(d *datadriven.TestData, m *machine) error {
+func (s *scriptRunner) conf(d *datadriven.TestData, m *testReplica) error {
 	changes, err := pb.ConfChangesFromString(d.Input)
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (s *script) conf(d *datadriven.TestData, m *machine) error {
 }
 
 // carry stages a machine's state on another one and hands over the message.
-func (s *script) carry(from, to *machine, m *pb.Message) error {
+func (s *scriptRunner) carry(from, to *testReplica, m *pb.Message) error {
 	staged := from.state
 	to.staged = &staged
 	m = proto.Clone(m).(*pb.Message)
@@ -53,7 +53,7 @@ func (s *script) carry(from, to *machine, m *pb.Message) error {
 }
 
 // snapshot sends the oldest snapshot that is wanted of id, or fails to.
-func (s *script) snapshot(d *datadriven.TestData, out *strings.Builder) error {
+func (s *scriptRunner) snapshot(d *datadriven.TestData, out *strings.Builder) error {
 	m := s.node(d)
 	if len(m.snaps) == 0 {
 		return errors.New("no snapshot is wanted")
@@ -74,7 +74,7 @@ func (s *script) snapshot(d *datadriven.TestData, out *strings.Builder) error {
 }
 
 // write does an append job.
-func (m *machine) write(j *AppendJob) {
+func (m *testReplica) write(j *AppendJob) {
 	if j.Install != nil {
 		for _, step := range InstallSteps() {
 			m.step(j, step)
@@ -84,7 +84,7 @@ func (m *machine) write(j *AppendJob) {
 	m.disk.write(j)
 }
 
-func (m *machine) step(j *AppendJob, step InstallStep) {
+func (m *testReplica) step(j *AppendJob, step InstallStep) {
 	switch step {
 	case InstallMark:
 		m.disk.marker, m.disk.terms = j.Install.To, j.Terms.Marshal()
@@ -98,7 +98,7 @@ func (m *machine) step(j *AppendJob, step InstallStep) {
 
 // install does the first steps of the install that waits, and no more: a crash
 // comes then.
-func (s *script) install(d *datadriven.TestData, m *machine, out *strings.Builder) {
+func (s *scriptRunner) install(d *datadriven.TestData, m *testReplica, out *strings.Builder) {
 	var n int
 	d.ScanArgs(s.t, "steps", &n)
 	if len(m.appends) == 0 || m.appends[0].Install == nil {

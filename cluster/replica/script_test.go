@@ -14,10 +14,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// script runs the commands of one file.
-type script struct {
+// scriptRunner runs the commands of one file.
+type scriptRunner struct {
 	t     *testing.T
-	nodes map[storage.ReplicaID]*machine
+	nodes map[storage.ReplicaID]*testReplica
 	ids   []storage.ReplicaID
 	net   []*pb.Message
 	cache int64
@@ -31,7 +31,7 @@ func TestScripts(t *testing.T) {
 		}
 		// raft draws its election timeouts from crypto/rand.
 		cryptotest.SetGlobalRandom(t, 1)
-		s := &script{t: t, nodes: map[storage.ReplicaID]*machine{}}
+		s := &scriptRunner{t: t, nodes: map[storage.ReplicaID]*testReplica{}}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			var out strings.Builder
 			if err := s.run(d, &out); err != nil {
@@ -45,13 +45,13 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-func (s *script) node(d *datadriven.TestData) *machine {
+func (s *scriptRunner) node(d *datadriven.TestData) *testReplica {
 	var id uint64
 	d.ScanArgs(s.t, "id", &id)
 	return s.nodes[storage.ReplicaID(id)]
 }
 
-func (s *script) run(d *datadriven.TestData, out *strings.Builder) error {
+func (s *scriptRunner) run(d *datadriven.TestData, out *strings.Builder) error {
 	switch d.Cmd {
 	case "nodes":
 		return s.make(d)
@@ -141,7 +141,7 @@ func (s *script) run(d *datadriven.TestData, out *strings.Builder) error {
 		d.MaybeScanArgs(s.t, "at", &m.begun)
 		return m.start(s.cache, false, d.HasArg("held"))
 	case "photo":
-		m.take()
+		m.takeBackup()
 	case "rollback":
 		m.rollBack()
 	case "remind":
@@ -178,7 +178,7 @@ func (s *script) run(d *datadriven.TestData, out *strings.Builder) error {
 	return nil
 }
 
-func (s *script) make(d *datadriven.TestData) error {
+func (s *scriptRunner) make(d *datadriven.TestData) error {
 	n := 1
 	d.MaybeScanArgs(s.t, "n", &n)
 	s.cache = 1 << 20
@@ -197,7 +197,7 @@ func (s *script) make(d *datadriven.TestData) error {
 	return nil
 }
 
-func (s *script) propose(d *datadriven.TestData, m *machine) error {
+func (s *scriptRunner) propose(d *datadriven.TestData, m *testReplica) error {
 	term := m.core.rn.BasicStatus().GetTerm()
 	d.MaybeScanArgs(s.t, "term", &term)
 	for _, data := range strings.Fields(d.Input) {
@@ -208,7 +208,7 @@ func (s *script) propose(d *datadriven.TestData, m *machine) error {
 	return nil
 }
 
-func (s *script) deliver(d *datadriven.TestData, out *strings.Builder) error {
+func (s *scriptRunner) deliver(d *datadriven.TestData, out *strings.Builder) error {
 	var from, to uint64
 	d.MaybeScanArgs(s.t, "from", &from)
 	d.MaybeScanArgs(s.t, "to", &to)
@@ -233,7 +233,7 @@ func (s *script) deliver(d *datadriven.TestData, out *strings.Builder) error {
 
 // stabilize does everything that the given replicas want done, until nothing is
 // left. What they send to others is lost. With hold, snapshots are not sent.
-func (s *script) stabilize(ids []storage.ReplicaID, hold bool) {
+func (s *scriptRunner) stabilize(ids []storage.ReplicaID, hold bool) {
 	for range 1000 {
 		before := len(s.net)
 		busy := false
@@ -283,14 +283,14 @@ func (s *script) stabilize(ids []storage.ReplicaID, hold bool) {
 }
 
 // quarantine stops a replica if err says so.
-func (s *script) quarantine(m *machine, err error) {
+func (s *scriptRunner) quarantine(m *testReplica, err error) {
 	if errors.Is(err, ErrQuarantined) {
 		s.ended = append(s.ended, fmt.Sprintf("replica %d stops: %v", m.id, err))
 		m.core = nil
 	}
 }
 
-func (s *script) truncate(d *datadriven.TestData, m *machine, out *strings.Builder) error {
+func (s *scriptRunner) truncate(d *datadriven.TestData, m *testReplica, out *strings.Builder) error {
 	var to uint64
 	d.ScanArgs(s.t, "to", &to)
 	var floor uint64
@@ -308,7 +308,7 @@ func (s *script) truncate(d *datadriven.TestData, m *machine, out *strings.Build
 }
 
 // lose damages what is on disk.
-func (s *script) lose(d *datadriven.TestData, m *machine) error {
+func (s *scriptRunner) lose(d *datadriven.TestData, m *testReplica) error {
 	var from uint64
 	d.MaybeScanArgs(s.t, "from", &from)
 	for i := range m.disk.entries {
@@ -320,7 +320,7 @@ func (s *script) lose(d *datadriven.TestData, m *machine) error {
 		m.disk.recorded, m.disk.truncated = false, storage.Position{}
 	}
 	if d.HasArg("state") {
-		m.state = state{conf: m.state.conf}
+		m.state = appliedState{conf: m.state.conf}
 	}
 	if d.HasArg("hard") {
 		m.disk.hard = storage.HardState{}
@@ -328,7 +328,7 @@ func (s *script) lose(d *datadriven.TestData, m *machine) error {
 	return nil
 }
 
-func (s *script) dump(m *machine, out *strings.Builder) {
+func (s *scriptRunner) dump(m *testReplica, out *strings.Builder) {
 	var ents []storage.Entry
 	for _, e := range m.disk.entries {
 		ents = append(ents, e)
@@ -339,7 +339,7 @@ func (s *script) dump(m *machine, out *strings.Builder) {
 }
 
 // entries reads what raft would read.
-func (s *script) entries(d *datadriven.TestData, m *machine, out *strings.Builder) error {
+func (s *scriptRunner) entries(d *datadriven.TestData, m *testReplica, out *strings.Builder) error {
 	var lo, hi uint64
 	d.ScanArgs(s.t, "lo", &lo)
 	d.ScanArgs(s.t, "hi", &hi)

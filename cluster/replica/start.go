@@ -72,7 +72,7 @@ func Reconcile(id storage.ReplicaID, f Found) (Start, error) {
 		f = Found{Join: true}
 	}
 	if !f.Recorded {
-		return create(id, f)
+		return startFresh(id, f)
 	}
 	if id < f.Replica {
 		// Ids grow: whoever asks goes by a map that is older than this disk. To take
@@ -85,7 +85,7 @@ func Reconcile(id storage.ReplicaID, f Found) (Start, error) {
 	s := Start{Drop: f.Install.Index != 0}
 	if s.Drop && f.Applied >= f.Install.Index {
 		s.Redo, s.Drop = true, false
-		f = redone(f)
+		f = afterInstall(f)
 	}
 	applied := f.Applied
 	if applied == 0 && f.Truncated == InitialPosition() {
@@ -98,16 +98,16 @@ func Reconcile(id storage.ReplicaID, f Found) (Start, error) {
 	if len(f.Conf) == 0 && f.Truncated.Index != 0 {
 		conf = SoleVoter(id) // a group that was made here and never changed
 	}
-	if why := gap(f, applied); why != "" {
+	if why := describeGap(f, applied); why != "" {
 		if invariant.Broken(invariant.Reset) {
-			s = reset(f, applied)
+			s = plantedReset(f, applied)
 			s.Conf = conf
 			return s, nil
 		}
 		return Start{}, fmt.Errorf("start replica %d: %s: %w", id, why, ErrQuarantined)
 	}
 	s.Truncated, s.HardState, s.Last, s.Applied, s.Conf = f.Truncated, f.HardState, f.Last, applied, conf
-	s.Terms = f.Terms.ofLog(f.Last)
+	s.Terms = f.Terms.forLogEnding(f.Last)
 	// The commit index is written lazily, the state's applied index is not:
 	// raft panics if it finds more applied than committed.
 	if !invariant.Broken(invariant.CommitBehind) {
@@ -116,10 +116,10 @@ func Reconcile(id storage.ReplicaID, f Found) (Start, error) {
 	return s, nil
 }
 
-// redone is what is found once the log is reset to the snapshot. No promise of
+// afterInstall is what is found once the log is reset to the snapshot. No promise of
 // the term in which the snapshot came was ever made if its hard state was not
 // written: the last step comes before the answer.
-func redone(f Found) Found {
+func afterInstall(f Found) Found {
 	f.Truncated, f.Last = f.Install, f.Install
 	f.HardState.Commit = f.Install.Index
 	if f.HardState.Term < f.Install.Term {
@@ -128,23 +128,23 @@ func redone(f Found) Found {
 	return f
 }
 
-func create(id storage.ReplicaID, f Found) (Start, error) {
+func startFresh(id storage.ReplicaID, f Found) (Start, error) {
 	if f.Applied != 0 || f.HardState != (storage.HardState{}) || f.Last.Index != 0 {
 		return Start{}, fmt.Errorf("start replica: state applied to %d, last entry %d, but no creation record: %w",
 			f.Applied, f.Last.Index, ErrQuarantined)
 	}
 	if f.Join {
-		return Start{Fresh: true, Terms: Terms(nil).ofLog(storage.Position{})}, nil
+		return Start{Fresh: true, Terms: Terms(nil).forLogEnding(storage.Position{})}, nil
 	}
 	p := InitialPosition()
 	return Start{
-		Fresh: true, Truncated: p, Last: p, Applied: p.Index, Conf: SoleVoter(id), Terms: Terms(nil).ofLog(p),
+		Fresh: true, Truncated: p, Last: p, Applied: p.Index, Conf: SoleVoter(id), Terms: Terms(nil).forLogEnding(p),
 		HardState: storage.HardState{Term: p.Term, Commit: p.Index},
 	}, nil
 }
 
-// gap says what is missing between the log and the state, or "".
-func gap(f Found, applied uint64) string {
+// describeGap says what is missing between the log and the state, or "".
+func describeGap(f Found, applied uint64) string {
 	switch {
 	case f.Last.Index < f.Truncated.Index:
 		return fmt.Sprintf("the log ends at %d, before it begins at %d", f.Last.Index, f.Truncated.Index+1)

@@ -48,11 +48,11 @@ type Progress struct {
 func (r *Replica) Status() Status {
 	applied := r.rn.BasicStatus().Applied
 	return Status{
-		Change: r.change, Commit: r.hard.Commit, Applied: applied,
+		Change: r.leadership, Commit: r.hardState.Commit, Applied: applied,
 		First: r.log.truncated.Index + 1, Last: r.log.written,
 		Conf: r.conf, Alone: r.Alone(), SoleVoter: r.SoleVoter(),
-		Opened: r.change.Leads && r.termStart != 0 && applied >= r.termStart && r.anchored(),
-		Acked:  r.showAcked(),
+		Opened: r.leadership.Leads && r.termStart != 0 && applied >= r.termStart && r.removalConfirmed(),
+		Acked:  r.ackedSnapshot(),
 		Terms:  r.terms,
 	}
 }
@@ -71,7 +71,7 @@ func (r *Replica) Progress() []Progress {
 		if id == uint64(r.cfg.ID) {
 			return
 		}
-		at, heard := r.heard[id]
+		at, heard := r.lastHeard[id]
 		out = append(out, Progress{
 			Replica: storage.ReplicaID(id), Match: pr.Match, Learner: typ == raft.ProgressTypeLearner,
 			Active:   heard && r.ticks-at <= uint64(r.cfg.ElectionTicks),
@@ -94,8 +94,8 @@ func (r *Replica) Successor() (id storage.ReplicaID) {
 	return id
 }
 
-// durable is how far a leader has its own log on disk.
-func (r *Replica) durable() (match uint64) {
+// ownDurableIndex is how far a leader has its own log on disk.
+func (r *Replica) ownDurableIndex() (match uint64) {
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if id == uint64(r.cfg.ID) {
 			match = pr.Match

@@ -43,9 +43,9 @@ func (t Terms) upTo(index uint64) Terms {
 	return t[:n:n]
 }
 
-// ofLog returns what t says of a log that ends with last: t may have been written for an
+// forLogEnding returns what t says of a log that ends with last: t may have been written for an
 // older or a newer log, or by a build that did not keep it.
-func (t Terms) ofLog(last storage.Position) Terms {
+func (t Terms) forLogEnding(last storage.Position) Terms {
 	t = t.upTo(last.Index)
 	if term, known := t.at(last.Index); known && term == last.Term {
 		return t
@@ -53,9 +53,9 @@ func (t Terms) ofLog(last storage.Position) Terms {
 	return Terms{{Term: last.Term, First: last.Index}}
 }
 
-// with returns the terms after entries were appended, which may overwrite others, and
+// withAppended returns the terms after entries were appended, which may overwrite others, and
 // says whether that changed anything.
-func (t Terms) with(entries []storage.Entry) (Terms, bool) {
+func (t Terms) withAppended(entries []storage.Entry) (Terms, bool) {
 	if len(entries) == 0 {
 		return t, false
 	}
@@ -127,8 +127,8 @@ type Agreed struct {
 	Term uint64
 }
 
-// AgreedTerms returns the terms of the entries that a replica knows to be committed.
-func (s *Status) AgreedTerms() Terms { return s.Terms.upTo(s.Commit) }
+// CommittedTerms returns the terms of the entries that a replica knows to be committed.
+func (s *Status) CommittedTerms() Terms { return s.Terms.upTo(s.Commit) }
 
 // Compare looks for committed entries of this replica that differ from those of its group. The error is a Contradicted then. Entries
 // behind a.To are not compared.
@@ -136,7 +136,7 @@ func (r *Replica) Compare(a Agreed) error {
 	if len(a.Terms) == 0 {
 		return nil
 	}
-	upTo, first := min(r.hard.Commit, a.To), r.log.truncated.Index
+	upTo, first := min(r.hardState.Commit, a.To), r.log.truncated.Index
 	differs := func(index uint64) bool {
 		own, known := r.terms.at(index)
 		if !known && index >= first {
@@ -149,11 +149,11 @@ func (r *Replica) Compare(a Agreed) error {
 		return nil
 	}
 	if upTo <= first {
-		return r.contradicted(a.By, a.Term, first)
+		return r.divergenceError(a.By, a.Term, first)
 	}
 	from := first + uint64(sort.Search(int(upTo-first), func(i int) bool { return differs(first + uint64(i)) }))
 	if from <= a.Terms[0].First {
 		from = first // what is before may differ as well
 	}
-	return r.contradicted(a.By, a.Term, from)
+	return r.divergenceError(a.By, a.Term, from)
 }

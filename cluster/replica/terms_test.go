@@ -34,14 +34,14 @@ func TestTermsFollowTheLog(t *testing.T) {
 		{nil, Terms{{5, 5}, {6, 6}, {10, 8}}, false},
 	} {
 		before, kept := terms, slices.Clone(terms)
-		next, changed := terms.with(c.entries)
+		next, changed := terms.withAppended(c.entries)
 		if !slices.Equal(next, c.want) || changed != c.changed || !slices.Equal(before, kept) {
 			t.Fatalf("%v and %v: %v, %t", kept, c.entries, next, changed)
 		}
 		terms = next
 	}
 	for i := range uint64(2 * maxTerms) {
-		terms, _ = terms.with(entriesOf(9+i, 11+i))
+		terms, _ = terms.withAppended(entriesOf(9+i, 11+i))
 	}
 	if len(terms) != maxTerms || terms[maxTerms-1] != (TermStart{10 + 2*maxTerms, 8 + 2*maxTerms}) {
 		t.Errorf("%d terms are kept, the last is %v", len(terms), terms[len(terms)-1])
@@ -65,7 +65,7 @@ func TestTermsOfALog(t *testing.T) {
 		{kept, storage.Position{}, Terms{{0, 0}}},
 		{nil, storage.Position{Index: 30, Term: 8}, Terms{{8, 30}}},
 	} {
-		if got := c.kept.ofLog(c.last); !slices.Equal(got, c.want) {
+		if got := c.kept.forLogEnding(c.last); !slices.Equal(got, c.want) {
 			t.Errorf("%v for a log that ends with %v: %v, want %v", c.kept, c.last, got, c.want)
 		}
 	}

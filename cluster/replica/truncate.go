@@ -15,8 +15,8 @@ import (
 // upTo is durable. What another replica still lacks is kept, except at or below
 // floor: who lacks that gets a snapshot.
 func (r *Replica) Truncate(upTo, floor uint64) (TruncateJob, bool, error) {
-	r.vouched = max(r.vouched, upTo)
-	upTo = min(r.vouched, r.rn.BasicStatus().Applied, r.log.written, max(r.bound(), floor))
+	r.durableState = max(r.durableState, upTo)
+	upTo = min(r.durableState, r.rn.BasicStatus().Applied, r.log.written, max(r.truncateBound(), floor))
 	if upTo <= r.log.truncated.Index {
 		return TruncateJob{}, false, nil
 	}
@@ -33,26 +33,26 @@ func (r *Replica) Truncate(upTo, floor uint64) (TruncateJob, bool, error) {
 	return TruncateJob{To: to}, true, nil
 }
 
-// bound is the highest index that no other replica needs, as far as this one
+// truncateBound is the highest index that no other replica needs, as far as this one
 // knows. A leader tells its own to the followers: they cannot know it.
-func (r *Replica) bound() uint64 {
+func (r *Replica) truncateBound() uint64 {
 	if r.Alone() {
 		return r.log.written
 	}
 	if r.rn.BasicStatus().RaftState != raft.StateLeader {
-		return r.told
+		return r.leaderTruncateBound
 	}
 	bound := r.log.written
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if id != uint64(r.cfg.ID) {
-			bound = min(bound, r.needs(&pr))
+			bound = min(bound, r.neededAfter(&pr))
 		}
 	})
 	return max(bound, r.log.truncated.Index)
 }
 
-// needs is the index behind which a replica needs the log.
-func (r *Replica) needs(pr *tracker.Progress) uint64 {
+// neededAfter is the index behind which a replica neededAfter the log.
+func (r *Replica) neededAfter(pr *tracker.Progress) uint64 {
 	first := r.log.truncated.Index
 	switch {
 	case pr.State == tracker.StateSnapshot:

@@ -12,7 +12,7 @@ import (
 // A leader that hears of a lost append sends one at a time to that replica, until
 // it answers.
 func TestUnreachableEndsPipelining(t *testing.T) {
-	s := &script{t: t, nodes: map[storage.ReplicaID]*machine{}}
+	s := &scriptRunner{t: t, nodes: map[storage.ReplicaID]*testReplica{}}
 	if err := s.make(&datadriven.TestData{CmdArgs: []datadriven.CmdArg{{Key: "n", Vals: []string{"3"}}}}); err != nil {
 		t.Fatal(err)
 	}

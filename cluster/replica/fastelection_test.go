@@ -13,9 +13,9 @@ import (
 )
 
 // three makes a group of three voters, which the first one leads.
-func three(t *testing.T) *script {
+func three(t *testing.T) *scriptRunner {
 	t.Helper()
-	s := &script{t: t, nodes: map[storage.ReplicaID]*machine{}}
+	s := &scriptRunner{t: t, nodes: map[storage.ReplicaID]*testReplica{}}
 	if err := s.make(&datadriven.TestData{CmdArgs: []datadriven.CmdArg{{Key: "n", Vals: []string{"3"}}}}); err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func three(t *testing.T) *script {
 }
 
 // pass has ticks pass for the two that are left, until one leads.
-func pass(s *script, most int) (ticks int) {
+func pass(s *scriptRunner, most int) (ticks int) {
 	left := []storage.ReplicaID{2, 3}
 	for ticks = 1; ticks <= most; ticks++ {
 		for _, id := range left {

@@ -35,15 +35,15 @@ func (c *Contradicted) Error() string {
 // Unwrap returns ErrQuarantined.
 func (*Contradicted) Unwrap() error { return ErrQuarantined }
 
-// maxRefusals is how many messages are refused to find where two logs part.
-const maxRefusals = 32
+// maxRejections is how many messages are refused to find where two logs part.
+const maxRejections = 32
 
-// doubt compares a leader's message with what this replica has. Raft itself relies on
+// checkDivergence compares a leader's message with what this replica has. Raft itself relies on
 // it that no replica ever forgets: it panics when a leader counts on entries that are
 // not here, and where committed entries differ it may acknowledge the leader's without
 // having them.
-func (r *Replica) doubt(m *pb.Message) error {
-	if m.GetTerm() < r.hard.Term {
+func (r *Replica) checkDivergence(m *pb.Message) error {
+	if m.GetTerm() < r.hardState.Term {
 		return nil // a leader that is deposed: raft ignores it
 	}
 	switch m.GetType() {
@@ -53,35 +53,35 @@ func (r *Replica) doubt(m *pb.Message) error {
 			return fmt.Errorf("%w: the leader knows that it had entry %d on disk, and it ends at %d", ErrRolledBack, m.GetCommit(), r.log.written)
 		}
 	case pb.MsgApp:
-		return r.compare(m)
+		return r.compareAppend(m)
 	case pb.MsgSnap:
 		return r.compareSnapshot(m)
 	}
 	return nil
 }
 
-// compare looks for committed entries that differ from those of an append message.
-func (r *Replica) compare(m *pb.Message) error {
-	if m.GetIndex() > r.hard.Commit {
+// compareAppend looks for committed entries that differ from those of an append message.
+func (r *Replica) compareAppend(m *pb.Message) error {
+	if m.GetIndex() > r.hardState.Commit {
 		return nil
 	}
-	if r.differs(m.GetIndex(), m.GetLogTerm()) {
-		return r.refuse(m)
+	if r.termDiffers(m.GetIndex(), m.GetLogTerm()) {
+		return r.rejectAppend(m)
 	}
 	for _, e := range m.GetEntries() {
-		if e.GetIndex() > r.hard.Commit {
+		if e.GetIndex() > r.hardState.Commit {
 			break
 		}
-		if r.differs(e.GetIndex(), e.GetTerm()) {
-			return r.contradicted(storage.ReplicaID(m.GetFrom()), m.GetTerm(), e.GetIndex())
+		if r.termDiffers(e.GetIndex(), e.GetTerm()) {
+			return r.divergenceError(storage.ReplicaID(m.GetFrom()), m.GetTerm(), e.GetIndex())
 		}
 	}
-	r.refusals = 0
+	r.rejections = 0
 	return nil
 }
 
-// differs says that the log has an entry of another term at index.
-func (r *Replica) differs(index, term uint64) bool {
+// termDiffers says that the log has an entry of another term at index.
+func (r *Replica) termDiffers(index, term uint64) bool {
 	if index < r.log.truncated.Index {
 		return false // cut off: nobody knows
 	}
@@ -99,22 +99,22 @@ func (r *Replica) termAt(index uint64) (uint64, bool) {
 	return term, err == nil
 }
 
-// contradicted names the entries from index from on. by has others, in term.
-func (r *Replica) contradicted(by storage.ReplicaID, term, from uint64) error {
+// divergenceError names the entries from index from on. by has others, in term.
+func (r *Replica) divergenceError(by storage.ReplicaID, term, from uint64) error {
 	first := r.log.truncated.Index + 1
 	return &Contradicted{
-		From: max(from, first), Before: from < first, Commit: r.hard.Commit, Last: r.log.written,
+		From: max(from, first), Before: from < first, Commit: r.hardState.Commit, Last: r.log.written,
 		Leader: by, Term: term,
 	}
 }
 
-// refuse answers an append that follows an entry which differs from a committed one,
+// rejectAppend answers an append that follows an entry which differs from a committed one,
 // as raft refuses one that follows an uncommitted: the leader then goes back to where
 // both logs agree, so that the first missing entry is known.
-func (r *Replica) refuse(m *pb.Message) error {
+func (r *Replica) rejectAppend(m *pb.Message) error {
 	first := r.log.truncated.Index
-	if r.refusals++; r.refusals > maxRefusals || m.GetIndex() <= first {
-		return r.contradicted(storage.ReplicaID(m.GetFrom()), m.GetTerm(), first)
+	if r.rejections++; r.rejections > maxRejections || m.GetIndex() <= first {
+		return r.divergenceError(storage.ReplicaID(m.GetFrom()), m.GetTerm(), first)
 	}
 	// The last entry that may be the leader's: terms only grow along a log.
 	n := sort.Search(int(m.GetIndex()-first), func(i int) bool {
@@ -124,11 +124,11 @@ func (r *Replica) refuse(m *pb.Message) error {
 	hint := m.GetIndex() - uint64(n)
 	term, known := r.termAt(hint)
 	if !known {
-		return r.contradicted(storage.ReplicaID(m.GetFrom()), m.GetTerm(), first)
+		return r.divergenceError(storage.ReplicaID(m.GetFrom()), m.GetTerm(), first)
 	}
 	r.outbox = append(r.outbox, &pb.Message{
 		Type: pb.MsgAppResp.Enum(), To: new(m.GetFrom()), From: new(uint64(r.cfg.ID)), Term: new(m.GetTerm()),
 		Index: new(m.GetIndex()), Reject: new(true), RejectHint: &hint, LogTerm: &term,
 	})
-	return errRefused
+	return errRejected
 }

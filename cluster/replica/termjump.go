@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// leapTerms is by how much the term grows when replicas that have just started elect a
+// termJump is by how much the term grows when replicas that have just started elect a
 // leader: more elections than there can have been since a copy of a disk was made.
 //
 // A replica whose disk was rolled back has forgotten terms, too. Elected with its vote, a
@@ -22,30 +22,30 @@ import (
 // The multiple is that of the second in which the process began. What was forgotten is
 // older than that, while a number counted from the term on disk may have been used: by an
 // election after the copy was made, of which this replica has forgotten that, too.
-const leapTerms = 1 << 20
+const termJump = 1 << 20
 
-// leap raises the term of a replica that has started and heard no leader since, before it
+// maybeJumpTerm raises the term of a replica that has started and heard no leader since, before it
 // takes part in an election. m is the message of a candidate, nil for its own candidacy.
-func (r *Replica) leap(m *pb.Message) {
-	if !r.unsure || r.paused {
+func (r *Replica) maybeJumpTerm(m *pb.Message) {
+	if !r.termUntrusted || r.heldAtStart {
 		return
 	}
 	if r.rn.BasicStatus().Lead != 0 {
-		r.unsure = false // its term is in use
+		r.termUntrusted = false // its term is in use
 		return
 	}
-	if m == nil && r.ticks < r.leapAt {
+	if m == nil && r.ticks < r.termJumpTick {
 		return
 	}
 	if t := m.GetType(); m != nil && t != pb.MsgVote && t != pb.MsgPreVote {
 		return
 	}
-	to := max(r.cfg.Start.HardState.Term/leapTerms+1, r.cfg.Begun) * leapTerms
+	to := max(r.cfg.Start.HardState.Term/termJump+1, r.cfg.StartedAt) * termJump
 	other := slices.IndexFunc(slices.Concat(r.conf.Voters, r.conf.Outgoing, r.conf.Learners), func(id storage.ReplicaID) bool { return id != r.cfg.ID })
 	if other < 0 {
 		return // it is alone, or has not applied yet who is there
 	}
-	if r.unsure = false; r.rn.BasicStatus().GetTerm() >= to {
+	if r.termUntrusted = false; r.rn.BasicStatus().GetTerm() >= to {
 		return
 	}
 	from := slices.Concat(r.conf.Voters, r.conf.Outgoing, r.conf.Learners)[other]

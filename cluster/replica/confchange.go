@@ -12,8 +12,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// unplaced is a proposed entry that has not yet come out of Ready.
-const unplaced = math.MaxUint64
+// indexUnknown is a proposed entry that has not yet come out of Ready.
+const indexUnknown = math.MaxUint64
 
 // ProposeConf appends a change of the configuration if this replica leads in
 // term, under ErrNotLeader and ErrDropped as in Propose. ErrConf says that the
@@ -28,13 +28,13 @@ func (r *Replica) ProposeConf(term uint64, cc *pb.ConfChangeV2) error {
 	if s.RaftState != raft.StateLeader || s.GetTerm() != term {
 		return ErrNotLeader
 	}
-	if r.termStart == 0 || s.Applied < r.termStart || r.leaving || r.changingTerm == term && s.Applied < r.changing {
+	if r.termStart == 0 || s.Applied < r.termStart || r.leavingJoint || r.confChangeTerm == term && s.Applied < r.confChangeIndex {
 		return fmt.Errorf("%w: an earlier one is under way", ErrConf)
 	}
 	if r.conf.Joint() != cc.LeaveJoint() {
 		return fmt.Errorf("%w: a joint configuration is left before the next change", ErrConf)
 	}
-	if !r.anchored() {
+	if !r.removalConfirmed() {
 		return fmt.Errorf("%w: too few voters know of the one before", ErrConf)
 	}
 	next, refused := r.conf.Next(cc)
@@ -49,7 +49,7 @@ func (r *Replica) ProposeConf(term uint64, cc *pb.ConfChangeV2) error {
 		return ErrDropped
 	}
 	if err == nil {
-		r.changing, r.changingTerm = unplaced, term
+		r.confChangeIndex, r.confChangeTerm = indexUnknown, term
 	}
 	return err
 }
@@ -69,18 +69,18 @@ func (r *Replica) applyConf(e *storage.Entry) {
 	}
 	before := r.conf
 	r.conf = &next
-	if r.change.Leads && !next.Joint() && before.losesVotes(next) {
-		r.anchor = r.log.written
-		r.seekAnchor()
+	if r.leadership.Leads && !next.Joint() && before.losesVotes(next) {
+		r.removalIndex = r.log.written
+		r.proposeRemovalBarrier()
 	}
 }
 
-// handOn has a leader that is to vote no more begin to hand over before it hears
+// transferIfOutgoing has a leader that is to vote no more begin to hand over before it hears
 // that its joint configuration can be left: until it has, raft leaves none. It
 // would step down where the change is applied, with entries behind it that nobody
 // else has; and those that do not know yet that it is committed need its vote,
 // which it gives to nobody whose log ends before its own.
-func (r *Replica) handOn() {
+func (r *Replica) transferIfOutgoing() {
 	if !r.conf.Joint() || !r.conf.AutoLeave || slices.Contains(r.conf.Voters, r.cfg.ID) {
 		return
 	}
@@ -98,7 +98,7 @@ func (r *Replica) handOn() {
 	}
 }
 
-// anchored says that the last change which took a vote away is known to a
+// removalConfirmed says that the last change which took a vote away is known to a
 // majority of the voters who are left, on their disks. Before, they may need the
 // votes of those who went: to elect somebody who then finds out. So nobody is
 // reported out, and nothing else is changed.
@@ -106,46 +106,48 @@ func (r *Replica) handOn() {
 // An entry that was proposed after the change was applied here is sent with a
 // commit index that covers the change, and both are written together: once it is
 // committed, the change is known. The first entry of a term is such a one, too.
-func (r *Replica) anchored() bool { return r.anchor == 0 || r.hard.Commit > r.anchor }
+func (r *Replica) removalConfirmed() bool {
+	return r.removalIndex == 0 || r.hardState.Commit > r.removalIndex
+}
 
-// seekAnchor proposes an empty entry where none would come. It may be dropped, as
+// proposeRemovalBarrier proposes an empty entry where none would come. It may be dropped, as
 // while the leadership is handed over.
-func (r *Replica) seekAnchor() {
-	if r.anchor != 0 && r.log.written == r.anchor && !r.anchored() {
+func (r *Replica) proposeRemovalBarrier() {
+	if r.removalIndex != 0 && r.log.written == r.removalIndex && !r.removalConfirmed() {
 		_ = r.rn.Propose(nil)
 	}
 }
 
-// keepCommit has the commit index written, with a sync, when it says that a
+// syncCommitOfConfChange has the commit index written, with a sync, when it says that a
 // configuration is in force. Elsewhere it goes along with the next append; but
 // who is left alone by a configuration, and forgets in a crash that it was
 // committed, would wait for votes of those who were deleted since.
-func (r *Replica) keepCommit(jobs *Jobs) {
+func (r *Replica) syncCommitOfConfChange(jobs *Jobs) {
 	if jobs.Apply == nil || !slices.ContainsFunc(jobs.Apply.Entries, changesMembers) {
 		return
 	}
 	if jobs.Append == nil {
-		if !r.hardDirty {
+		if !r.hardStateDirty {
 			return
 		}
 		jobs.Append = &AppendJob{}
 	}
 	jobs.Append.Sync = true
-	if r.hardDirty {
-		hard := r.hard
-		jobs.Append.HardState, r.hardDirty = &hard, false
+	if r.hardStateDirty {
+		hard := r.hardState
+		jobs.Append.HardState, r.hardStateDirty = &hard, false
 	}
 }
 
 func changesMembers(e storage.Entry) bool { return pb.EntryType(e.Type) != pb.EntryNormal }
 
-// placeChange notes where the newest change of configuration is in the log. One
+// recordConfChange notes where the newest change of configuration is in the log. One
 // of raft's own counts too: it would put an empty entry in the place of another
 // one beside it, and nobody would ever hear what became of that.
-func (r *Replica) placeChange(ents []storage.Entry) {
+func (r *Replica) recordConfChange(ents []storage.Entry) {
 	for i := range ents {
 		if IsConfChange(&ents[i]) {
-			r.changing, r.changingTerm = ents[i].Index, ents[i].Term
+			r.confChangeIndex, r.confChangeTerm = ents[i].Index, ents[i].Term
 		}
 	}
 }

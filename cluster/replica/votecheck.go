@@ -4,7 +4,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// judge has a replica that has no vote any more judge a candidate by what is
+// relaxVoteCheck has a replica that has no vote any more relaxVoteCheck a candidate by what is
 // committed, and no longer by all that it has in its own log.
 //
 // Who was voted out and knows it may have a longer log than every voter: a leader
@@ -29,31 +29,31 @@ import (
 //
 // The candidate has all that this replica knows to be committed, y among it. So it
 // counts votes as x or y says, or a later change; each time it needs a majority of
-// those who vote after it, who judge it by their logs.
-func (r *Replica) judge(m *pb.Message) {
+// those who vote after it, who relaxVoteCheck it by their logs.
+func (r *Replica) relaxVoteCheck(m *pb.Message) {
 	if t := m.GetType(); t != pb.MsgVote && t != pb.MsgPreVote || r.conf.Empty() || r.conf.Votes(r.cfg.ID) {
 		return
 	}
 	s := r.rn.BasicStatus()
-	if r.rn.HasReady() || s.Applied != s.GetCommit() || !r.covers(m, s.GetCommit()) || r.covers(m, r.log.written) {
+	if r.rn.HasReady() || s.Applied != s.GetCommit() || !r.candidateHas(m, s.GetCommit()) || r.candidateHas(m, r.log.written) {
 		return // HasReady: there may be entries that the log does not show yet
 	}
 	last, err := r.log.Term(r.log.written)
-	if err != nil || r.mayChange(s.Applied+1) {
+	if err != nil || r.mayHaveConfChange(s.Applied+1) {
 		return
 	}
 	m.LogTerm, m.Index = &last, new(r.log.written)
 }
 
-// covers says that a candidate has all entries up to index, if they are committed.
-func (r *Replica) covers(m *pb.Message, index uint64) bool {
+// candidateHas says that a candidate has all entries up to index, if they are committed.
+func (r *Replica) candidateHas(m *pb.Message, index uint64) bool {
 	term, err := r.log.Term(index)
 	return err == nil && (m.GetLogTerm() > term || m.GetLogTerm() == term && m.GetIndex() >= index)
 }
 
-// mayChange says that the log has a change of configuration from an index on, or
+// mayHaveConfChange says that the log has a change of configuration from an index on, or
 // cannot be read.
-func (r *Replica) mayChange(from uint64) bool {
+func (r *Replica) mayHaveConfChange(from uint64) bool {
 	for from <= r.log.written {
 		ents, err := r.log.Entries(from, r.log.written+1, r.cfg.MaxMessageBytes)
 		if err != nil || len(ents) == 0 {

@@ -6,12 +6,12 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// heir is a voter whose leader is gone, and who is to take its place before an
+// fastElection is a voter whose leader is gone, and who is to take its place before an
 // election timeout has passed.
-type heir struct {
-	gone       uint64
-	since      uint64 // ticks
-	rank, most uint64 // which of how many voters are left it is
+type fastElection struct {
+	exitedLeader uint64
+	since        uint64 // ticks
+	rank, voters uint64 // which of how many voters are left it is
 }
 
 // Gone says that the process of replica id has ended, and not only that nobody
@@ -21,7 +21,7 @@ type heir struct {
 // is lost if it was a mistake: who still hears a leader gives no vote, and the
 // leader's next heartbeat is believed.
 func (r *Replica) Gone(id storage.ReplicaID) {
-	if id == 0 || id == r.cfg.ID || r.change.Leader != id {
+	if id == 0 || id == r.cfg.ID || r.leadership.Leader != id {
 		return
 	}
 	_ = r.rn.ForgetLeader() // errs only where reads rely on leases
@@ -34,40 +34,40 @@ func (r *Replica) Gone(id storage.ReplicaID) {
 	// Whose turn it is first differs from group to group, so that one node does not
 	// get all that another one led.
 	n := uint64(len(left))
-	r.heir = &heir{gone: uint64(id), since: r.ticks, rank: (uint64(at) + uint64(r.cfg.Group)) % n, most: n}
+	r.fastElection = &fastElection{exitedLeader: uint64(id), since: r.ticks, rank: (uint64(at) + uint64(r.cfg.Group)) % n, voters: n}
 }
 
-// echo is for how many ticks the last words of who is gone may still come in.
-const echo = 2
+// lateMessageTicks is for how many ticks the last words of who is gone may still come in.
+const lateMessageTicks = 2
 
-// inherit campaigns when it is this replica's turn, until there is a leader, or an
+// tickFastElection campaigns when it is this replica's turn, until there is a leader, or an
 // election timeout has passed.
-func (r *Replica) inherit() {
-	h := r.heir
+func (r *Replica) tickFastElection() {
+	h := r.fastElection
 	if h == nil {
 		return
 	}
 	s, waited := r.rn.BasicStatus(), r.ticks-h.since
-	if s.Lead == h.gone && waited <= echo {
+	if s.Lead == h.exitedLeader && waited <= lateMessageTicks {
 		_ = r.rn.ForgetLeader()
 		s = r.rn.BasicStatus()
 	}
 	switch {
 	case s.Lead != 0 || waited > uint64(r.cfg.ElectionTicks):
-		r.heir = nil
-	case h.turn(waited):
+		r.fastElection = nil
+	case h.isTurn(waited):
 		_ = r.rn.Campaign() // it cannot as long as a change of voters is not applied
 	}
 }
 
-// turn says whether a replica campaigns after that many ticks. Each is given two
+// isTurn says whether a replica campaigns after that many ticks. Each is given two
 // ticks, then four, and so on: candidates that stood at once have split the votes
-// and wait for good, and where messages or disks take longer than a turn, they do
+// and wait for good, and where messages or disks take longer than a isTurn, they do
 // so again.
-func (h *heir) turn(waited uint64) bool {
+func (h *fastElection) isTurn(waited uint64) bool {
 	length := uint64(2)
-	for waited >= length*h.most {
-		waited -= length * h.most
+	for waited >= length*h.voters {
+		waited -= length * h.voters
 		length *= 2
 	}
 	return waited == length*h.rank+1
