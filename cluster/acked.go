@@ -16,8 +16,8 @@ import (
 // into the log about once a second while there is news, and at a clean end, together
 // with the groups' commit indexes.
 
-// ackedEvery is how many ticks pass between two looks at what is to be written.
-const ackedEvery = 20
+// persistAckedEveryTicks is how many ticks pass between two looks at what is to be written.
+const persistAckedEveryTicks = 20
 
 // ackedKey is where the log keeps a group's list.
 func ackedKey(g storage.GroupID) []byte {
@@ -77,7 +77,7 @@ func StoredAcked(log *storage.Log, g storage.GroupID) ([]replica.Acked, error) {
 // Acked returns what this node knows of the promises of other nodes' replicas, of all
 // groups: replica ids are unique in a cluster.
 func (e *Engine) Acked() (all []replica.Acked) {
-	for _, g := range e.list() {
+	for _, g := range e.allGroups() {
 		all = append(all, g.status.Load().Acked...)
 	}
 	return all
@@ -89,31 +89,31 @@ func (e *Engine) Acked() (all []replica.Acked) {
 func (e *Engine) Remind(known []replica.Acked) {
 	e.mu.Lock()
 	for _, a := range known {
-		e.reminders, _ = replica.MergeAcked(e.reminders, a)
+		e.ownAcked, _ = replica.MergeAcked(e.ownAcked, a)
 	}
 	e.mu.Unlock()
-	for _, g := range e.list() {
-		g.remind(known)
+	for _, g := range e.allGroups() {
+		g.postOwnAcked(known)
 	}
 }
 
-// unheardOf says that a replica may begin with nothing. It may not if another node knows that it has acknowledged something: the data folder
+// checkFreshReplica says that a replica may begin with nothing. It may not if another node knows that it has acknowledged something: the data folder
 // was made, or copied, before that, and the replica would vote without what it had.
-func (e *Engine) unheardOf(g *group, fresh bool) error {
+func (e *Engine) checkFreshReplica(g *group, fresh bool) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	i := slices.IndexFunc(e.reminders, func(a replica.Acked) bool { return a.Replica == g.replica && a.Index > 0 })
+	i := slices.IndexFunc(e.ownAcked, func(a replica.Acked) bool { return a.Replica == g.replica && a.Index > 0 })
 	if !fresh || i < 0 {
 		return nil
 	}
-	a := e.reminders[i]
+	a := e.ownAcked[i]
 	return fmt.Errorf("%w: it had entries up to %d in term %d on disk, and the folder knows nothing of it", ErrRolledBack, a.Index, a.Term)
 }
 
-func (g *group) remind(known []replica.Acked) {
+func (g *group) postOwnAcked(known []replica.Acked) {
 	for _, a := range known {
 		if a.Replica == g.replica {
-			g.post(func(in *input) { in.reminders = append(in.reminders, a) })
+			g.post(func(in *groupInput) { in.ownAcked = append(in.ownAcked, a) })
 		}
 	}
 }
@@ -122,30 +122,30 @@ func (g *group) remind(known []replica.Acked) {
 // that can be reached. It does not block.
 func (e *Engine) Admit() {
 	e.admitted.Store(true)
-	for _, g := range e.list() {
-		g.post(func(in *input) { in.admit = true })
+	for _, g := range e.allGroups() {
+		g.post(func(in *groupInput) { in.admit = true })
 	}
 }
 
-// enroll tells a group that has just been added what the engine was told before.
-func (e *Engine) enroll(g *group) {
+// sendStartupChecks tells a group that has just been added what the engine was told before.
+func (e *Engine) sendStartupChecks(g *group) {
 	e.mu.Lock()
-	known := slices.Clone(e.reminders)
+	known := slices.Clone(e.ownAcked)
 	e.mu.Unlock()
-	g.remind(known)
+	g.postOwnAcked(known)
 	if e.admitted.Load() {
-		g.post(func(in *input) { in.admit = true })
+		g.post(func(in *groupInput) { in.admit = true })
 	}
 }
 
-// admit has a held replica compare what it has with what it is said to have had.
-func (w *worker) admit(g *group, in *input) error {
-	for _, a := range in.reminders {
+// runStartupChecks has a held replica compare what it has with what it is said to have had.
+func (d *raftDriver) runStartupChecks(g *group, in *groupInput) error {
+	for _, a := range in.ownAcked {
 		if err := g.core.Reminded(a); err != nil {
 			return err
 		}
 	}
-	for _, a := range in.agreed {
+	for _, a := range in.committedTerms {
 		if err := g.core.Compare(a); err != nil {
 			return err
 		}
@@ -156,37 +156,37 @@ func (w *worker) admit(g *group, in *input) error {
 	return nil
 }
 
-// keepAcked has written what is new since the last time.
-func (e *Engine) keepAcked() {
-	for _, g := range e.list() {
+// persistAcked has written what is new since the last time.
+func (e *Engine) persistAcked() {
+	for _, g := range e.allGroups() {
 		s := g.status.Load()
 		if s.Alone || g.failure.Load() != nil {
 			continue
 		}
-		if s.Commit != g.keptCommit {
-			g.keptCommit = s.Commit
-			g.post(func(in *input) { in.keepCommit = true })
+		if s.Commit != g.persistedCommit {
+			g.persistedCommit = s.Commit
+			g.post(func(in *groupInput) { in.persistCommit = true })
 		}
-		if !slices.Equal(s.Acked, g.kept) {
-			g.kept = s.Acked
-			e.writer.order(func(b *storage.LogBatch) { b.PutNode(ackedKey(g.id), AppendAcked(nil, s.Acked)) }, nil)
+		if !slices.Equal(s.Acked, g.persistedAcked) {
+			g.persistedAcked = s.Acked
+			e.writer.enqueueSynced(func(b *storage.LogBatch) { b.PutNode(ackedKey(g.id), AppendAcked(nil, s.Acked)) }, nil)
 		}
 	}
 }
 
-// endAcked writes at a clean end what keepAcked has not. The loops have ended.
-func (e *Engine) endAcked(groups []*group) error {
-	batch, some := e.cfg.Log.NewBatch(), false
+// persistAckedAtStop writes at a clean end what keepAcked has not. The loops have ended.
+func (e *Engine) persistAckedAtStop(groups []*group) error {
+	batch, changed := e.cfg.Log.NewBatch(), false
 	for _, g := range groups {
 		if g.core == nil || g.failure.Load() != nil || g.core.Alone() {
 			continue
 		}
-		if list := g.core.Status().Acked; !slices.Equal(list, g.kept) {
+		if list := g.core.Status().Acked; !slices.Equal(list, g.persistedAcked) {
 			batch.PutNode(ackedKey(g.id), AppendAcked(nil, list))
-			some = true
+			changed = true
 		}
 	}
-	if !some {
+	if !changed {
 		batch.Discard()
 		return nil
 	}

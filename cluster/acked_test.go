@@ -20,9 +20,9 @@ func held(c *cluster.Config) { c.Held = true }
 // comes back with less than that does not take part: neither now nor after a restart
 // at which nobody reminds it.
 func TestRolledBackDisk(t *testing.T) {
-	c := newCell(t).trio()
+	c := newTestCluster(t).growToThree()
 	c.propose(1)
-	old := c.nodes[2].fs.(*crashable).CrashClone(vfs.CrashCloneCfg{})
+	old := c.nodes[2].fs.(*crashableFS).CrashClone(vfs.CrashCloneCfg{})
 	last := uint64(0)
 	for range 3 {
 		last = c.propose(1)
@@ -65,9 +65,9 @@ func TestRolledBackDisk(t *testing.T) {
 // A replica that has what it acknowledged takes part once all were asked; one that has
 // nobody beside it does not wait.
 func TestHeldReplica(t *testing.T) {
-	c := newCell(t, held)
+	c := newTestCluster(t, held)
 	c.leader()
-	c.trio()
+	c.growToThree()
 	c.propose(1)
 	fs := c.close(3)
 	n := c.open(3, fs, 33, true)
@@ -84,12 +84,12 @@ func TestHeldReplica(t *testing.T) {
 // TestCopiedReplicaBeginsWithNothing: another node knows that a replica has acknowledged entries, and the data folder has never had it. It may
 // not begin there: it would vote without what it had. One that nobody knows may.
 func TestCopiedReplicaBeginsWithNothing(t *testing.T) {
-	c := newCell(t).trio()
+	c := newTestCluster(t).growToThree()
 	c.propose(1)
 	c.agree()
 	known := append(c.nodes[1].engine.Acked(), c.nodes[2].engine.Acked()...)
 	c.close(3)
-	n := openStores(t, newDisk(), func(cfg *cluster.Config) { cfg.Transport = port{c.mesh, 3} })
+	n := openStores(t, newDisk(), func(cfg *cluster.Config) { cfg.Transport = memTransport{c.mesh, 3} })
 	defer n.close()
 	n.engine.Start()
 	n.engine.Remind(known)
@@ -123,13 +123,13 @@ func TestAckedCodec(t *testing.T) {
 // without what it has forgotten, in a term that was never used: so the other node, which
 // has it, notices.
 func TestOnlyVoterIsRolledBack(t *testing.T) {
-	c := newCell(t, held)
+	c := newTestCluster(t, held)
 	c.leader()
 	c.open(2, newDisk(), 22, true)
 	c.change("l22")
 	c.propose(1)
 	c.agree()
-	copied := func() vfs.FS { return c.nodes[1].fs.(*crashable).CrashClone(vfs.CrashCloneCfg{}) }
+	copied := func() vfs.FS { return c.nodes[1].fs.(*crashableFS).CrashClone(vfs.CrashCloneCfg{}) }
 	old, crashed := copied(), copied()
 	c.close(1)
 	c.open(1, crashed, 11, false).engine.Admit()
@@ -153,10 +153,10 @@ func TestOnlyVoterIsRolledBack(t *testing.T) {
 // snapshot that it is sent says by its terms that they are missing. They are known after
 // a restart, too.
 func TestForgottenBehindASnapshot(t *testing.T) {
-	c := newCell(t, smallLogs, func(cfg *cluster.Config) { cfg.HoldBytes = 8 << 10 }).trio()
+	c := newTestCluster(t, smallLogs, func(cfg *cluster.Config) { cfg.HoldBytes = 8 << 10 }).growToThree()
 	c.propose(1)
 	c.agree()
-	old := c.nodes[2].fs.(*crashable).CrashClone(vfs.CrashCloneCfg{})
+	old := c.nodes[2].fs.(*crashableFS).CrashClone(vfs.CrashCloneCfg{})
 	third := c.close(3)
 	first := c.propose(1)
 	last := c.propose(1)
@@ -166,7 +166,7 @@ func TestForgottenBehindASnapshot(t *testing.T) {
 	for k, fs := range map[int]vfs.FS{2: old, 3: third} {
 		c.open(k, fs, storage.ReplicaID(11*k), true, held).engine.Admit()
 	}
-	c.outrun(1)
+	c.truncatePast(1)
 	// What was cut off is known after the end of those who cut it.
 	for _, k := range []int{2, 3} {
 		fs := c.close(k)
@@ -174,7 +174,7 @@ func TestForgottenBehindASnapshot(t *testing.T) {
 	}
 	n := c.open(1, disk, 11, false, held)
 	n.engine.Admit()
-	missing := func(n *node) *cluster.Contradicted {
+	missing := func(n *testNode) *cluster.Contradicted {
 		m, err := n.engine.Missing(0)
 		if err != nil {
 			t.Fatal(err)

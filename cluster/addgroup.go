@@ -37,59 +37,59 @@ func (e *Engine) addGroup(g storage.GroupID, id storage.ReplicaID, sm StateMachi
 	if err != nil && !errors.Is(err, ErrQuarantined) {
 		return fmt.Errorf("add group %d: %w", g, err)
 	}
-	if err := e.publish(gr); err != nil {
+	if err := e.register(gr); err != nil {
 		return fmt.Errorf("add group %d: %w", g, err)
 	}
 	if err != nil {
 		gr.fail(err)
 		return fmt.Errorf("add group %d: %w", g, err)
 	}
-	e.enroll(gr)
-	gr.post(func(in *input) { in.campaign = gr.status.Load().SoleVoter })
-	if gr.extent.retained() > e.cfg.GroupLogBytes {
-		e.truncator.check()
+	e.sendStartupChecks(gr)
+	gr.post(func(in *groupInput) { in.campaign = gr.status.Load().SoleVoter })
+	if gr.sizes.retained() > e.cfg.GroupLogBytes {
+		e.truncator.wake()
 	}
 	return nil
 }
 
-// publish puts a prepared group among those that run.
-func (e *Engine) publish(gr *group) error {
+// register puts a prepared group among those that run.
+func (e *Engine) register(gr *group) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
 	case e.stopped:
 		return ErrStopped
 	case e.group(gr.id) != nil:
-		return errRunning
+		return errAlreadyRunning
 	}
-	gr.worker = e.workers[len(e.list())%len(e.workers)]
-	e.insert(gr)
+	gr.driver = e.drivers[len(e.allGroups())%len(e.drivers)]
+	e.insertLocked(gr)
 	return nil
 }
 
-var errRunning = errors.New("it runs already")
+var errAlreadyRunning = errors.New("it runs already")
 
 // prepare makes a group that does not run yet. With ErrQuarantined the group
 // is there as well, to be refused.
 func (e *Engine) prepare(g storage.GroupID, id storage.ReplicaID, sm StateMachine, join bool) (*group, error) {
 	if e.group(g) != nil {
-		return nil, errRunning
+		return nil, errAlreadyRunning
 	}
-	gr := &group{engine: e, id: g, replica: id, sm: sm, cache: entrycache.New(e.cfg.FollowerCacheBytes), pace: pace{born: time.Now()}}
-	gr.status.Store(&published{})
+	gr := &group{engine: e, id: g, replica: id, sm: sm, cache: entrycache.New(e.cfg.FollowerCacheBytes), applyTimer: applyTimer{origin: time.Now()}}
+	gr.status.Store(&publishedStatus{})
 	start, err := e.reconcile(gr, join)
 	if err != nil {
-		return gr, quarantine(err)
+		return gr, quarantineIfCorrupt(err)
 	}
-	if err := e.unheardOf(gr, start.Fresh && join); err != nil {
+	if err := e.checkFreshReplica(gr, start.Fresh && join); err != nil {
 		return gr, err
 	}
 	gr.applied.Store(start.Applied)
 	gr.conf = start.Conf
-	if gr.at, err = e.position(g, start); err != nil {
-		return gr, quarantine(err)
+	if gr.appliedPos, err = e.appliedPosition(g, start); err != nil {
+		return gr, quarantineIfCorrupt(err)
 	}
-	gr.extent.found(start.Truncated.Index+1, start.Applied, e.cfg.Log.Bytes(g), max(1, min(e.cfg.GroupLogBytes/16, e.cfg.SettledLogBytes/64)))
+	gr.sizes.init(start.Truncated.Index+1, start.Applied, e.cfg.Log.Bytes(g), max(1, min(e.cfg.GroupLogBytes/16, e.cfg.SettledLogBytes/64)))
 	c := e.coreConfig(gr, start)
 	if c.Acked, err = StoredAcked(e.cfg.Log, g); err != nil {
 		return nil, err
@@ -97,15 +97,15 @@ func (e *Engine) prepare(g storage.GroupID, id storage.ReplicaID, sm StateMachin
 	if gr.core, err = replica.New(c); err != nil {
 		return nil, err
 	}
-	gr.kept, gr.keptCommit = c.Acked, start.HardState.Commit
-	gr.publish(true)
+	gr.persistedAcked, gr.persistedCommit = c.Acked, start.HardState.Commit
+	gr.publishStatus(true)
 	return gr, nil
 }
 
 // reconcile finds out from where a replica may run, and first brings the stores
 // into that state.
 func (e *Engine) reconcile(gr *group, join bool) (replica.Start, error) {
-	found, err := find(e.cfg.Log, gr.id, gr.sm.Applied)
+	found, err := readStored(e.cfg.Log, gr.id, gr.sm.Applied)
 	if found.Recorded && gr.replica < found.Replica { // what is there, damaged or not, belongs to the one that has followed it
 		return replica.Reconcile(gr.replica, found)
 	}
@@ -113,7 +113,7 @@ func (e *Engine) reconcile(gr *group, join bool) (replica.Start, error) {
 		return replica.Start{}, err
 	}
 	found.Join = join
-	why, err := quarantined(e.cfg.Log, gr.id, gr.replica)
+	why, err := storedQuarantine(e.cfg.Log, gr.id, gr.replica)
 	if err != nil { // the caller quarantines the replica if the record is damaged
 		return replica.Start{}, err
 	}
@@ -125,15 +125,15 @@ func (e *Engine) reconcile(gr *group, join bool) (replica.Start, error) {
 		return start, err
 	}
 	if start.Fresh && found.Recorded {
-		if err := e.clear(gr); err != nil {
+		if err := e.deleteReplicaData(gr); err != nil {
 			return start, err
 		}
 	}
-	return start, e.record(gr, start)
+	return start, e.persistStart(gr, start)
 }
 
-// position is where the state is, with the term of the entry.
-func (e *Engine) position(g storage.GroupID, s replica.Start) (storage.Position, error) {
+// appliedPosition is where the state is, with the term of the entry.
+func (e *Engine) appliedPosition(g storage.GroupID, s replica.Start) (storage.Position, error) {
 	if s.Applied == s.Truncated.Index {
 		return s.Truncated, nil
 	}
@@ -152,8 +152,8 @@ func (e *Engine) coreConfig(g *group, start replica.Start) replica.Config {
 	return c
 }
 
-// find gathers what the two stores hold of a group.
-func find(log *storage.Log, g storage.GroupID, applied func() (uint64, []byte, error)) (replica.Found, error) {
+// readStored gathers what the two stores hold of a group.
+func readStored(log *storage.Log, g storage.GroupID, applied func() (uint64, []byte, error)) (replica.Found, error) {
 	var f replica.Found
 	records, err := log.Replicas()
 	if err != nil {
@@ -176,7 +176,7 @@ func find(log *storage.Log, g storage.GroupID, applied func() (uint64, []byte, e
 			return f, err
 		}
 	}
-	if f.Install, err = marker(log, g, f.Replica); err != nil {
+	if f.Install, err = installMarker(log, g, f.Replica); err != nil {
 		return f, err
 	}
 	if f.Terms, err = storedTerms(log, g); err != nil {
@@ -204,8 +204,8 @@ func storedTerms(log *storage.Log, g storage.GroupID) (replica.Terms, error) {
 	return replica.ParseTerms(b)
 }
 
-// marker returns the position of a snapshot that was being installed.
-func marker(log *storage.Log, g storage.GroupID, id storage.ReplicaID) (storage.Position, error) {
+// installMarker returns the position of a snapshot that was being installed.
+func installMarker(log *storage.Log, g storage.GroupID, id storage.ReplicaID) (storage.Position, error) {
 	all, err := log.Installs()
 	for _, i := range all {
 		if i.Group == g && i.Replica == id {
@@ -215,10 +215,10 @@ func marker(log *storage.Log, g storage.GroupID, id storage.ReplicaID) (storage.
 	return storage.Position{}, err
 }
 
-// record writes what must be on disk before a replica runs: for a new one its
-// creation record, from which on this node may vote in the group.
-func (e *Engine) record(gr *group, s replica.Start) error {
-	if err := e.unstage(gr); err != nil {
+// persistStart writes what must be on disk before a replica runs: for a new one its
+// creation persistStart, from which on this node may vote in the group.
+func (e *Engine) persistStart(gr *group, s replica.Start) error {
+	if err := e.dropStaged(gr); err != nil {
 		return err
 	}
 	batch := e.cfg.Log.NewBatch()
@@ -235,7 +235,7 @@ func (e *Engine) record(gr *group, s replica.Start) error {
 		return nil
 	}
 	if err := batch.Commit(true); err != nil {
-		return e.broken(fmt.Errorf("record replica %d: %w", gr.replica, err))
+		return e.fatalIfSyncFailed(fmt.Errorf("record replica %d: %w", gr.replica, err))
 	}
 	return nil
 }

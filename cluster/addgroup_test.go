@@ -12,20 +12,20 @@ import (
 )
 
 func TestAddGroupPassesSettingsOn(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		r.cfg.ElectionTicks, r.cfg.HeartbeatTicks, r.cfg.Held = 17, 4, true
 		r.cfg.Watched = func(g storage.GroupID) bool { return g == 3 }
 		r.writeLog(func(b *storage.LogBatch) { b.PutNode(ackedKey(3), []byte{1, 2, 5, 4}) })
 		a, b := r.add(3), r.add(2)
 		c := r.coreConfig(a, replica.Start{})
-		r.equal("core", all(c.Group, c.ID, c.ElectionTicks, c.HeartbeatTicks, c.Held, c.Begun, c.LateCommits), all(3, 1, 17, 4, true, 77, false))
+		r.equal("core", all(c.Group, c.ID, c.ElectionTicks, c.HeartbeatTicks, c.Held, c.StartedAt, c.LateCommits), all(3, 1, 17, 4, true, 77, false))
 		r.equal("late commits if not watched", r.coreConfig(b, replica.Start{}).LateCommits, true)
-		r.equal("groups", all(r.Groups(), r.Ranges(), r.Acked(), a.worker != b.worker), "[[2 3] [{2 [0 2] [0 3]} {3 [0 3] [0 4]}] [{2 5 4}] true]")
-		r.is(r.AddGroup(3, 1, a.sm), errRunning)
+		r.equal("groups", all(r.Groups(), r.Ranges(), r.Acked(), a.driver != b.driver), "[[2 3] [{2 [0 2] [0 3]} {3 [0 3] [0 4]}] [{2 5 4}] true]")
+		r.is(r.AddGroup(3, 1, a.sm), errAlreadyRunning)
 		r.Remind([]replica.Acked{{Replica: 1, Term: 5, Index: 5}, {Replica: 9, Term: 5, Index: 1}})
 		r.Admit()
 		for _, g := range []*group{a, r.add(4)} {
-			r.equal("reminders, admitted", all(g.inbox.in.reminders, g.inbox.in.admit), "[[{1 5 5}] true]")
+			r.equal("reminders, admitted", all(g.inbox.in.ownAcked, g.inbox.in.admit), "[[{1 5 5}] true]")
 		}
 		r.is(r.JoinGroup(5, 9, &tracedMachine{r: r, id: 5}), ErrRolledBack)
 		r.expect("sync")
@@ -37,7 +37,7 @@ func TestAddGroupPassesSettingsOn(t *testing.T) {
 
 func TestStartAfterAnInterruptedInstall(t *testing.T) {
 	for applied, term := range map[uint64]int{5: 5, 9: 6} {
-		withRig(t, func(r *rig) {
+		withRig(t, func(r *engineRig) {
 			sm := r.seed(0)
 			r.must(sm.store(r.state, applied, nil))
 			r.writeLog(func(b *storage.LogBatch) {
@@ -50,21 +50,21 @@ func TestStartAfterAnInterruptedInstall(t *testing.T) {
 			r.expect("sync")
 			r.equal("markers", all(r.cfg.Log.Installs()), "[[] <nil>]")
 			r.equal("log", all(r.cfg.Log.Bounds(0)), all(applied+1, applied))
-			r.equal("staged, position", all(r.state.Staged(0), r.group(0).at.Index, r.group(0).at.Term), all(false, applied, term))
+			r.equal("staged, position", all(r.state.Staged(0), r.group(0).appliedPos.Index, r.group(0).appliedPos.Term), all(false, applied, term))
 		})
 	}
 }
 
 func TestRemovalWaitsAndSuccessorClears(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		g := r.follower()
-		g.enter()
+		g.acquireStores()
 		resume := r.blockAt("applying")
 		r.applier.call(func() { r.note("applying") })
 		r.failAt("install", errInjected)
 		go func() { r.is(r.RemoveGroup(0), errInjected) }()
 		r.expect("applying")
-		g.busy.Done()
+		g.storeUsers.Done()
 		r.expect("sync")
 		resume()
 		r.expect("install")
@@ -76,14 +76,14 @@ func TestRemovalWaitsAndSuccessorClears(t *testing.T) {
 }
 
 func TestMissingEntriesBelongToOneReplica(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		g := r.follower()
 		want := &Contradicted{From: 6, Before: true, Commit: 7, Last: 8, Leader: 2, Term: 9}
 		g.fail(fmt.Errorf("%600s: %w", "long", want))
 		r.expect("sync")
-		why, _ := quarantined(r.cfg.Log, 0, 1)
+		why, _ := storedQuarantine(r.cfg.Log, 0, 1)
 		r.equal("length of the stored reason", len(why), 500)
-		r.drop(g)
+		r.unregister(g)
 		r.is(r.AddGroup(0, 1, g.sm), ErrQuarantined)
 		r.expect()
 		if got, err := r.Missing(0); got == nil || *got != *want {
@@ -96,8 +96,8 @@ func TestMissingEntriesBelongToOneReplica(t *testing.T) {
 }
 
 func TestConfigRequiresItsFields(t *testing.T) {
-	optional := strings.Fields("Changed Watched Held Transport MostLogBytes Free Spare Room Full")
-	withRig(t, func(r *rig) {
+	optional := strings.Fields("Changed Watched Held Transport MaxLogBytes Free Spare Room Full")
+	withRig(t, func(r *engineRig) {
 		for _, f := range reflect.VisibleFields(reflect.TypeFor[Config]()) {
 			c := r.cfg
 			reflect.ValueOf(&c).Elem().FieldByIndex(f.Index).SetZero()

@@ -16,85 +16,85 @@ import (
 // of all groups, tells their state machines about leadership, and spills in
 // slices between them.
 type applier struct {
-	engine *Engine
-	items  queue[applyItem]
-	losses queue[loss]
-	orders queue[*spill]
-	calls  queue[func()]
-	spills []*spill
-	// rested is when the next slice of a spill that nobody waits for may be, and
+	engine          *Engine
+	jobs            workQueue[applyRequest]
+	lostLeaderships workQueue[lostLeadership]
+	spillRequests   workQueue[*spillRequest]
+	calls           workQueue[func()]
+	activeSpills    []*spillRequest
+	// nextCheapSpill is when the next slice of a spill that nobody waits for may be, and
 	// rest wakes the loop then.
-	rested time.Time
-	rest   *time.Timer
+	nextCheapSpill  time.Time
+	cheapSpillTimer *time.Timer
 }
 
-// loss is a leadership that ended.
-type loss struct {
+// lostLeadership is a leadership that ended.
+type lostLeadership struct {
 	group *group
 	term  uint64
 }
 
-// spill is an order to copy what a group's entries up to upTo hold. The answer goes
+// spillRequest is an order to copy what a group's entries up to upTo hold. The answer goes
 // to done, which has room for it.
-type spill struct {
+type spillRequest struct {
 	group *group
 	upTo  uint64
-	// cheap is set, to the last entry that may be spilled, if that is to be done as
+	// cheapUpTo is set, to the last entry that may be spilled, if that is to be done as
 	// far as hardly anything refers to the entries: upTo then follows. It is in no
 	// hurry.
-	cheap uint64
-	// patient is handed to Settled.
-	patient bool
-	// room is how many bytes may still be copied, nil for any number. Orders may share it:
+	cheapUpTo uint64
+	// canWait is handed to Settled.
+	canWait bool
+	// bytesLeft is how many bytes may still be copied, nil for any number. Orders may share it:
 	// only the apply loop uses it.
-	room *int64
-	done chan<- spillDone
-	// photo, if it is set, gets the state at a moment at which all of it is
+	bytesLeft *int64
+	done      chan<- spillResult
+	// view, if it is set, gets the state at a moment at which all of it is
 	// spilled, instead of an answer to done.
-	photo chan<- photo
-	turns int
+	view   chan<- viewResult
+	rounds int
 }
 
-type spillDone struct {
-	spill *spill
-	err   error
+type spillResult struct {
+	request *spillRequest
+	err     error
 }
 
 func newApplier(e *Engine) *applier {
-	a := &applier{engine: e, items: newQueue[applyItem](), losses: newQueue[loss](), orders: newQueue[*spill](), calls: newQueue[func()]()}
-	a.rest = time.AfterFunc(time.Hour, a.items.ring)
-	a.rest.Stop()
+	a := &applier{engine: e, jobs: newWorkQueue[applyRequest](), lostLeaderships: newWorkQueue[lostLeadership](), spillRequests: newWorkQueue[*spillRequest](), calls: newWorkQueue[func()]()}
+	a.cheapSpillTimer = time.AfterFunc(time.Hour, a.jobs.wake)
+	a.cheapSpillTimer.Stop()
 	return a
 }
 
-// lost orders LeaderStop. It goes past the entries that wait.
-func (a *applier) lost(g *group, term uint64) {
-	a.losses.push(loss{g, term})
-	a.items.ring()
+// notifyLeadershipLost orders LeaderStop. It goes past the entries that wait.
+func (a *applier) notifyLeadershipLost(g *group, term uint64) {
+	a.lostLeaderships.push(lostLeadership{g, term})
+	a.jobs.wake()
 }
 
-// order asks for a spill.
-func (a *applier) order(s *spill) {
-	a.orders.push(s)
-	a.items.ring()
+// requestSpill asks for a spill.
+func (a *applier) requestSpill(s *spillRequest) {
+	a.spillRequests.push(s)
+	a.jobs.wake()
 }
 
 // call has done called by the loop once it has applied all that waits.
 func (a *applier) call(done func()) {
 	a.calls.push(done)
-	a.items.ring()
+	a.jobs.wake()
 }
 
 func (a *applier) loop() {
-	for a.items.wait(a.engine.quit) {
+	for a.jobs.wait(a.engine.quit) {
 		calls := a.calls.take()
 		a.stopLeaders()
-		items := a.items.take()
+		items := a.jobs.take()
 		for i := range items {
 			a.apply(&items[i])
 			a.stopLeaders()
 		}
-		a.items.recycle(items)
+		a.jobs.recycle(items)
 		for _, done := range calls {
 			done()
 		}
@@ -103,57 +103,57 @@ func (a *applier) loop() {
 	}
 }
 
-// end tells all state machines that still lead that it is over. The loop has
+// shutdown tells all state machines that still lead that it is over. The loop has
 // ended.
-func (a *applier) end(groups []*group) {
+func (a *applier) shutdown(groups []*group) {
 	for _, g := range groups {
-		if g.started != 0 {
+		if g.startedTerm != 0 {
 			a.stopLeader(g)
 		}
 	}
 }
 
 func (a *applier) stopLeaders() {
-	losses := a.losses.take()
+	losses := a.lostLeaderships.take()
 	for _, l := range losses {
-		if l.group.started == l.term {
+		if l.group.startedTerm == l.term {
 			a.stopLeader(l.group)
 		}
 	}
-	a.losses.recycle(losses)
+	a.lostLeaderships.recycle(losses)
 }
 
 func (a *applier) stopLeader(g *group) {
-	term := g.started
-	g.started = 0
-	if err := guarded(func() error { g.sm.LeaderStop(term); return nil }); err != nil {
+	term := g.startedTerm
+	g.startedTerm = 0
+	if err := catchPanic(func() error { g.sm.LeaderStop(term); return nil }); err != nil {
 		g.fail(fmt.Errorf("stop leading in term %d: %w", term, err))
 	}
 }
 
 // apply applies a run of entries and reports it, unless the replica failed:
 // its core then runs no more.
-func (a *applier) apply(it *applyItem) {
-	g := it.group
-	for i := range it.job.Entries {
+func (a *applier) apply(req *applyRequest) {
+	g := req.group
+	for i := range req.job.Entries {
 		if g.failure.Load() != nil {
 			return
 		}
-		if err := a.applyOne(g, it.job.Entries[i]); err != nil {
-			g.fail(fmt.Errorf("apply entry %d: %w", it.job.Entries[i].Index, err))
+		if err := a.applyOne(g, req.job.Entries[i]); err != nil {
+			g.fail(fmt.Errorf("apply entry %d: %w", req.job.Entries[i].Index, err))
 			return
 		}
 	}
-	g.confirms.release(g.applied.Load())
-	job := it.job
-	g.post(func(in *input) { in.applied = append(in.applied, job) })
+	g.confirmedReads.release(g.applied.Load())
+	job := req.job
+	g.post(func(in *groupInput) { in.applied = append(in.applied, job) })
 }
 
 func (a *applier) applyOne(g *group, e storage.Entry) error {
 	var result any
 	change := replica.IsConfChange(&e)
-	began := g.pace.begin()
-	err := guarded(func() (err error) {
+	began := g.applyTimer.begin()
+	err := catchPanic(func() (err error) {
 		if change {
 			return a.applyConf(g, e)
 		}
@@ -163,43 +163,43 @@ func (a *applier) applyOne(g *group, e storage.Entry) error {
 	if err != nil {
 		return err
 	}
-	a.engine.metrics.applySeconds.Observe(g.pace.end(began).Seconds())
-	g.at = storage.Position{Index: e.Index, Term: e.Term}
+	a.engine.metrics.applySeconds.Observe(g.applyTimer.end(began).Seconds())
+	g.appliedPos = storage.Position{Index: e.Index, Term: e.Term}
 	g.applied.Store(e.Index)
 	a.engine.metrics.applied.Inc()
-	if len(g.shots) > 0 {
-		a.shoot(g)
+	if len(g.pendingViews) > 0 {
+		a.completeViews(g)
 	}
-	if g.extent.grow(e.Index, len(e.Data)) {
-		a.engine.truncator.check()
+	if g.sizes.add(e.Index, len(e.Data)) {
+		a.engine.truncator.wake()
 	}
 	switch {
 	case change:
 		return nil
 	case len(e.Data) == 0:
-		return a.opened(g, e.Term)
+		return a.startLeader(g, e.Term)
 	}
-	a.answer(g, e, result)
+	a.completeProposal(g, e, result)
 	return nil
 }
 
-// opened tells the state machine that it leads, if the term that the entry
-// opened is still this replica's own.
-func (a *applier) opened(g *group, term uint64) error {
-	if g.leads.Load() != term || g.started == term {
+// startLeader tells the state machine that it leads, if the term that the entry
+// startLeader is still this replica's own.
+func (a *applier) startLeader(g *group, term uint64) error {
+	if g.leaderTerm.Load() != term || g.startedTerm == term {
 		return nil
 	}
-	if g.started != 0 {
+	if g.startedTerm != 0 {
 		a.stopLeader(g)
 	}
-	g.started = term
-	return guarded(func() error { g.sm.LeaderStart(term); return nil })
+	g.startedTerm = term
+	return catchPanic(func() error { g.sm.LeaderStart(term); return nil })
 }
 
-// answer gives the result to who proposed the entry. An entry that came into
+// completeProposal gives the result to who proposed the entry. An entry that came into
 // the log in another term than it was proposed in has nobody: its proposer was
 // told ErrUnknown.
-func (a *applier) answer(g *group, e storage.Entry, result any) {
+func (a *applier) completeProposal(g *group, e storage.Entry, result any) {
 	env, _, err := envelope.Parse(e.Data)
 	if err == nil && env.Term == e.Term { // else it is the state machine's business what to make of it
 		if done := g.waiters.take(env.Term, env.Proposal); done != nil {
@@ -212,88 +212,88 @@ func (a *applier) answer(g *group, e storage.Entry, result any) {
 	}
 }
 
-// A slice that nobody waits for is followed by a rest of spillRest times as long as
-// it took, at most maxSpillRest: entries of all groups wait while there is one, and
+// A slice that nobody waits for is followed by a rest of spillPauseFactor times as long as
+// it took, at most maxSpillPause: entries of all groups wait while there is one, and
 // a hundred in a row were an episode that everybody noticed.
 const (
-	spillRest    = 4
-	maxSpillRest = 4 * time.Millisecond
+	spillPauseFactor = 4
+	maxSpillPause    = 4 * time.Millisecond
 )
 
 // spillSlice does one slice of one group's spill, and sees to it that the loop
 // comes back for the next.
 func (a *applier) spillSlice() {
-	orders := a.orders.take()
-	a.spills = append(a.spills, orders...)
-	a.orders.recycle(orders)
-	if len(a.spills) == 0 {
+	requests := a.spillRequests.take()
+	a.activeSpills = append(a.activeSpills, requests...)
+	a.spillRequests.recycle(requests)
+	if len(a.activeSpills) == 0 {
 		return
 	}
-	next := max(0, slices.IndexFunc(a.spills, func(s *spill) bool { return s.cheap == 0 }))
-	s := a.spills[next]
-	if s.cheap != 0 {
-		if rest := time.Until(a.rested); rest > 0 {
-			a.rest.Reset(rest)
+	next := max(0, slices.IndexFunc(a.activeSpills, func(s *spillRequest) bool { return s.cheapUpTo == 0 }))
+	s := a.activeSpills[next]
+	if s.cheapUpTo != 0 {
+		if rest := time.Until(a.nextCheapSpill); rest > 0 {
+			a.cheapSpillTimer.Reset(rest)
 			return
 		}
 	}
 	begin := time.Now()
 	done, err := a.spillOnce(s)
-	if s.cheap != 0 {
+	if s.cheapUpTo != 0 {
 		end := time.Now()
-		a.rested = end.Add(min(spillRest*end.Sub(begin), maxSpillRest))
+		a.nextCheapSpill = end.Add(min(spillPauseFactor*end.Sub(begin), maxSpillPause))
 	}
 	if done || err != nil {
-		if s.photo != nil {
-			a.takePhoto(s, err)
+		if s.view != nil {
+			a.completeSpilledView(s, err)
 		} else {
-			s.done <- spillDone{s, err}
+			s.done <- spillResult{s, err}
 		}
-		a.spills = slices.Delete(a.spills, next, next+1)
+		a.activeSpills = slices.Delete(a.activeSpills, next, next+1)
 	}
-	if len(a.spills) > 0 {
-		a.items.ring()
+	if len(a.activeSpills) > 0 {
+		a.jobs.wake()
 	}
 }
 
-func (a *applier) spillOnce(s *spill) (done bool, err error) {
+func (a *applier) spillOnce(s *spillRequest) (done bool, err error) {
 	g := s.group
-	if err := g.unfit(); err != nil {
+	if err := g.checkStateUsable(); err != nil {
 		return false, err
 	}
 	budget := a.engine.cfg.SpillBytes
-	if s.photo != nil {
+	if s.view != nil {
 		// What is applied moves on meanwhile, and is the next turn's. Each turn does more
 		// at a time, up to 64 times as much, so that it is caught up with.
-		if s.turns == 0 {
-			s.turns, s.upTo = 1, g.applied.Load()
+		if s.rounds == 0 {
+			s.rounds, s.upTo = 1, g.applied.Load()
 		}
-		budget <<= min(s.turns-1, 6)
+		budget <<= min(s.rounds-1, 6)
 	}
-	if s.room != nil {
-		budget = int(min(int64(budget), max(*s.room, leastSlice)))
+	if s.bytesLeft != nil {
+		budget = int(min(int64(budget), max(*s.bytesLeft, minSpillSliceBytes)))
 	}
-	err = guarded(func() (err error) {
+	err = catchPanic(func() (err error) {
 		before := s.upTo
-		if s.cheap != 0 {
-			if s.upTo, err = g.sm.Settled(s.cheap, s.patient); err != nil {
+		if s.cheapUpTo != 0 {
+			if s.upTo, err = g.sm.Settled(s.cheapUpTo, s.canWait); err != nil {
 				return err
 			}
 		}
-		reached, copied, err := g.sm.Spill(s.upTo, budget, s.entry)
-		if s.room != nil {
-			*s.room -= int64(copied)
+		reached, copied, err := g.sm.Spill(s.upTo, budget, s.readEntry)
+		if s.bytesLeft != nil {
+			*s.bytesLeft -= int64(copied)
 		}
-		if errors.Is(err, storage.ErrNoRoom) && s.photo == nil {
+		if errors.Is(err, storage.ErrNoRoom) && s.view == nil {
 			s.upTo, done = reached, true // as far as there is room
 			return nil
 		}
 		done = reached >= s.upTo
 		// Settled looks at some entries at a time: there may be more. That is left to
 		// another round if a log is too long: it is cut once this one has ended.
-		done = done && (s.upTo >= s.cheap || s.upTo == before || len(a.engine.truncator.due()) > 0)
-		if now := g.applied.Load(); done && s.photo != nil && s.upTo < now {
-			s.turns, s.upTo, done = s.turns+1, now, false
+		done = done && (s.upTo >= s.cheapUpTo || s.upTo == before || len(a.engine.truncator.oversizeTruncations()) > 0)
+		if now := g.applied.Load(); done && s.view != nil && s.upTo < now {
+			s.rounds, s.upTo, done = s.rounds+1, now, false
 		}
 		return err
 	})
@@ -303,28 +303,28 @@ func (a *applier) spillOnce(s *spill) (done bool, err error) {
 	return done, err
 }
 
-// leastSlice is what a slice may copy at least, whatever room there is: its batch holds more than copies.
-const leastSlice = 64 << 10
+// minSpillSliceBytes is what a slice may copy at least, whatever room there is: its batch holds more than copies.
+const minSpillSliceBytes = 64 << 10
 
-// mostlySettled is how long an entry may be for which there is no room as a whole: there may be for what is
+// spillOvershootBytes is how long an entry may be for which there is no room as a whole: there may be for what is
 // left of it.
-const mostlySettled = 1 << 20
+const spillOvershootBytes = 1 << 20
 
-// entry returns the data of an entry that is to be copied, if there is room for it.
-func (s *spill) entry(index uint64) ([]byte, error) {
-	if s.room != nil && *s.room <= 0 {
+// readEntry returns the data of an readEntry that is to be copied, if there is room for it.
+func (s *spillRequest) readEntry(index uint64) ([]byte, error) {
+	if s.bytesLeft != nil && *s.bytesLeft <= 0 {
 		return nil, storage.ErrNoRoom
 	}
-	data, err := s.group.entry(index)
-	if s.room != nil && int64(len(data))-mostlySettled > *s.room {
+	data, err := s.group.readEntry(index)
+	if s.bytesLeft != nil && int64(len(data))-spillOvershootBytes > *s.bytesLeft {
 		return nil, storage.ErrNoRoom
 	}
 	return data, err
 }
 
-// entry returns the data of an applied entry, from the cache or the log. Where it is damaged, and
+// readEntry returns the data of an applied readEntry, from the cache or the log. Where it is damaged, and
 // there is no other voter to take it from, that is left out: whoever reads a payload checks it.
-func (g *group) entry(index uint64) ([]byte, error) {
+func (g *group) readEntry(index uint64) ([]byte, error) {
 	if data, ok := g.cache.Data(index); ok {
 		return data, nil
 	}
@@ -339,8 +339,8 @@ func (g *group) entry(index uint64) ([]byte, error) {
 	return ents[0].Data, nil
 }
 
-// guarded turns a panic of a state machine into an error with its stack.
-func guarded(f func() error) (err error) {
+// catchPanic turns a panic of a state machine into an error with its stack.
+func catchPanic(f func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = fmt.Errorf("state machine panicked: %v\n%s", v, debug.Stack())

@@ -25,26 +25,26 @@ func changeEntry(index, term uint64, change *pb.ConfChangeV2) storage.Entry {
 }
 
 func TestApplierIgnoresOtherTerms(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		g := r.add(0)
 		apply := func(e storage.Entry, want ...string) {
 			r.t.Helper()
-			r.applier.apply(&applyItem{g, &replica.ApplyJob{Entries: []storage.Entry{e}}})
+			r.applier.apply(&applyRequest{g, &replica.ApplyJob{Entries: []storage.Entry{e}}})
 			r.applier.stopLeaders()
 			r.expect(want...)
 		}
-		g.leads.Store(6)
+		g.leaderTerm.Store(6)
 		apply(storage.Entry{Index: 6, Term: 5}, "apply 6")
 		apply(storage.Entry{Index: 7, Term: 6}, "apply 7", "lead 6")
 		apply(storage.Entry{Index: 8, Term: 6}, "apply 8")
-		g.waiters.add(waiter{6, 1, func(result any, err error) { r.answered("answer", result, err) }})
+		g.waiters.add(proposalWaiter{6, 1, func(result any, err error) { r.answered("answer", result, err) }})
 		apply(proposedEntry(9, 7, 6), "apply 9")
 		apply(proposedEntry(10, 7, 7), "apply 10")
 		apply(changeEntry(11, 7, learnerChange(4)), "conf 11")
 		apply(changeEntry(12, 6, &pb.ConfChangeV2{}), "conf 12", "answer refused")
 		r.equal("configuration", g.conf, withLearner())
-		g.leads.Store(8)
-		r.applier.lost(g, 6)
+		g.leaderTerm.Store(8)
+		r.applier.notifyLeadershipLost(g, 6)
 		apply(storage.Entry{Index: 13, Term: 8}, "apply 13", "resign 6", "lead 8")
 		r.failAt("conf 14", storage.ErrCorrupt)
 		apply(changeEntry(14, 8, learnerChange(5)), "conf 14", "resign 8")
@@ -55,25 +55,25 @@ func TestApplierIgnoresOtherTerms(t *testing.T) {
 }
 
 func TestUrgentSpillsGoFirstAndOthersRest(t *testing.T) {
-	withRig(t, func(r *rig) {
-		g, done, begin := r.add(0), make(chan spillDone, 3), time.Now()
+	withRig(t, func(r *engineRig) {
+		g, done, begin := r.add(0), make(chan spillResult, 3), time.Now()
 		g.sm.(*tracedMachine).spill = func(upTo uint64, _ int) (uint64, int, error) {
 			time.Sleep(2 * time.Millisecond)
 			return upTo, 0, nil
 		}
-		r.applier.order(&spill{group: g, cheap: 7, done: done})
-		r.applier.order(&spill{group: g, cheap: 8, done: done})
-		r.applier.order(&spill{group: g, upTo: 9, done: done})
+		r.applier.requestSpill(&spillRequest{group: g, cheapUpTo: 7, done: done})
+		r.applier.requestSpill(&spillRequest{group: g, cheapUpTo: 8, done: done})
+		r.applier.requestSpill(&spillRequest{group: g, upTo: 9, done: done})
 		r.running.Go(r.applier.loop)
 		for _, want := range []string{"[9 2ms]", "[7 4ms]", "[8 10ms]"} {
 			d := <-done
-			r.equal("spilled to, at", all(d.spill.upTo, time.Since(begin)), want)
+			r.equal("spilled to, at", all(d.request.upTo, time.Since(begin)), want)
 		}
 	})
 }
 
 func TestSpillBudgets(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		g := r.add(0)
 		sm := g.sm.(*tracedMachine)
 		var budgets []int
@@ -83,7 +83,7 @@ func TestSpillBudgets(t *testing.T) {
 			}
 			return 7, budget, nil
 		}
-		s := &spill{group: g, upTo: 9, room: new(int64(1124 << 10))}
+		s := &spillRequest{group: g, upTo: 9, bytesLeft: new(int64(1124 << 10))}
 		for _, done := range []bool{false, false, true} {
 			r.equal("done", all(r.applier.spillOnce(s)), all(done, nil))
 		}
@@ -95,8 +95,8 @@ func TestSpillBudgets(t *testing.T) {
 			room  int64
 			want  error
 		}{{6, 0, storage.ErrNoRoom}, {6, 1, nil}, {7, 1, storage.ErrNoRoom}, {7, 2, nil}} {
-			*s.room = c.room
-			_, err := s.entry(c.index)
+			*s.bytesLeft = c.room
+			_, err := s.readEntry(c.index)
 			r.is(err, c.want)
 		}
 
@@ -108,7 +108,7 @@ func TestSpillBudgets(t *testing.T) {
 			}
 			return upTo, 0, nil
 		}
-		s = &spill{group: g, photo: make(chan photo)}
+		s = &spillRequest{group: g, view: make(chan viewResult)}
 		for i := range 8 {
 			r.equal("photo done", all(r.applier.spillOnce(s)), all(i == 7, nil))
 		}

@@ -5,39 +5,39 @@ import (
 	"time"
 )
 
-// awake is a monotonic clock that does not count the time in which this process was paused: with its
+// awakeClock is a monotonic clock that does not count the time in which this process was paused: with its
 // host, its virtual machine, or by SIGSTOP. A limit on how long others may take is measured with it,
 // since nobody could be heard during a pause.
-type awake struct {
-	real  func() time.Duration // monotonic
-	limit time.Duration        // between two beats; what is beyond it was a pause
-	last  atomic.Pointer[beat]
+type awakeClock struct {
+	monotonic func() time.Duration // monotonic
+	maxGap    time.Duration        // between two beats; what is beyond it was a pause
+	last      atomic.Pointer[clockReading]
 }
 
-// beat is a moment on both clocks.
-type beat struct{ real, awake time.Duration }
+// clockReading is a moment on both clocks.
+type clockReading struct{ monotonic, awake time.Duration }
 
-// pausedAfter is the least time without a beat that counts as a pause. The ticker beats several times a second.
-const pausedAfter = 500 * time.Millisecond
+// minPause is the least time without a beat that counts as a pause. The ticker beats several times a second.
+const minPause = 500 * time.Millisecond
 
-func newAwake(real func() time.Duration, every time.Duration) *awake {
-	a := &awake{real: real, limit: max(pausedAfter, 3*every)}
-	a.last.Store(&beat{real: real()})
+func newAwakeClock(monotonic func() time.Duration, every time.Duration) *awakeClock {
+	a := &awakeClock{monotonic: monotonic, maxGap: max(minPause, 3*every)}
+	a.last.Store(&clockReading{monotonic: monotonic()})
 	return a
 }
 
 // now may be called from several goroutines; it never falls.
-func (a *awake) now() time.Duration {
+func (a *awakeClock) now() time.Duration {
 	b := a.last.Load()
-	return b.awake + min(a.real()-b.real, a.limit)
+	return b.awake + min(a.monotonic()-b.monotonic, a.maxGap)
 }
 
-// beat says that the process runs, and returns for how long it was paused before. Only one goroutine calls it.
-func (a *awake) beat() (paused time.Duration) {
-	last, real := a.last.Load(), a.real()
-	gap := real - last.real
-	counted := min(gap, a.limit)
-	a.last.Store(&beat{real: real, awake: last.awake + counted})
+// advance says that the process runs, and returns for how long it was paused before. Only one goroutine calls it.
+func (a *awakeClock) advance() (paused time.Duration) {
+	last, monotonic := a.last.Load(), a.monotonic()
+	gap := monotonic - last.monotonic
+	counted := min(gap, a.maxGap)
+	a.last.Store(&clockReading{monotonic: monotonic, awake: last.awake + counted})
 	return gap - counted
 }
 

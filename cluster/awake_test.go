@@ -10,28 +10,28 @@ import (
 // for as long while the process runs has.
 func TestPauseIsNoDiskTime(t *testing.T) {
 	const every, limit = 150 * time.Millisecond, 20 * time.Second
-	e, _ := dozer()
+	e, _ := idleEngine()
 	e.cfg.SyncLimit, e.cfg.HandoverAfter, e.cfg.Logger = limit, time.Second, slog.New(slog.DiscardHandler)
 	e.groups.Store(&groupSet{})
 	var died error
 	e.cfg.Fatal = func(err error) { died = err }
 	var real time.Duration
-	e.awake = newAwake(func() time.Duration { return real }, every)
+	e.awake = newAwakeClock(func() time.Duration { return real }, every)
 	pass := func(d time.Duration) (paused time.Duration) {
 		real += d
 		before := e.Awake()
-		paused = e.awake.beat()
+		paused = e.awake.advance()
 		if now := e.Awake(); now != before {
 			t.Errorf("a beat changes the clock from %v to %v", before, now)
 		}
-		e.ticker.watch()
+		e.ticker.checkLogWriter()
 		return paused
 	}
-	e.writer.busy.Store(int64(e.awake.now()) + 1)
+	e.writer.writeStart.Store(int64(e.awake.now()) + 1)
 	if paused := pass(time.Hour); paused < time.Hour-time.Second {
 		t.Errorf("%v of a pause of an hour were noticed", paused)
 	}
-	if stuck := e.writer.stuck(); died != nil || stuck > e.cfg.HandoverAfter {
+	if stuck := e.writer.currentWriteTime(); died != nil || stuck > e.cfg.HandoverAfter {
 		t.Fatalf("after a pause the disk seems to hang for %v: %v", stuck, died)
 	}
 	for range limit / every {
@@ -40,6 +40,6 @@ func TestPauseIsNoDiskTime(t *testing.T) {
 		}
 	}
 	if died == nil {
-		t.Errorf("a write of %v went unnoticed", e.writer.stuck())
+		t.Errorf("a write of %v went unnoticed", e.writer.currentWriteTime())
 	}
 }

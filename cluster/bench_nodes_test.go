@@ -25,7 +25,7 @@ import (
 type benchNode struct {
 	engine *cluster.Engine
 	state  *storage.State
-	groups []*referrer
+	groups []*referenceMachine
 }
 
 // benchNodes share all groups. Their messages go over the loopback.
@@ -61,7 +61,7 @@ func openBenchNode(b *testing.B, k int, ports []net.Listener, log *storage.Log) 
 		b.Fatal(err)
 	}
 	var gate cluster.Gate
-	way := openBenchWay(b, k, ports, &gate)
+	way := openBenchTransport(b, k, ports, &gate)
 	cfg := cluster.DefaultConfig()
 	cfg.Log, cfg.State, cfg.Transport = log, state, way
 	cfg.Logger, cfg.Registerer = quiet(), prometheus.NewRegistry()
@@ -83,8 +83,8 @@ func openBenchNode(b *testing.B, k int, ports []net.Listener, log *storage.Log) 
 	return &benchNode{engine: e, state: state}
 }
 
-// openBenchWay makes the way from node k to the others.
-func openBenchWay(b *testing.B, k int, ports []net.Listener, gate *cluster.Gate) *transport.Transport {
+// openBenchTransport makes the way from node k to the others.
+func openBenchTransport(b *testing.B, k int, ports []net.Listener, gate *cluster.Gate) *transport.Transport {
 	c := transport.DefaultConfig()
 	c.Self, c.Cluster, c.Boot, c.Life = benchID(k), meta.ClusterID{1}, 1, 1
 	c.Listener, c.Logger, c.Registerer = ports[k], quiet(), prometheus.NewRegistry()
@@ -113,7 +113,7 @@ func (all benchNodes) add(b *testing.B, g storage.GroupID) {
 			add = all[k].engine.JoinGroup
 			others = append(others, fmt.Sprint(id))
 		}
-		sm := &referrer{group: g, state: all[k].state, repos: 1000 / 16}
+		sm := &referenceMachine{group: g, state: all[k].state, repos: 1000 / 16}
 		all[k].groups = append(all[k].groups, sm)
 		if err := add(g, id, sm); err != nil {
 			b.Fatal(err)

@@ -37,7 +37,7 @@ func inPebble(b *testing.B) *storage.Log {
 		// The memtables are taken out of the cache's budget.
 		Cache:                       pebble.NewCache(32<<20 + benchMemTables*benchMemTable),
 		FormatMajorVersion:          pebble.FormatValueSeparation,
-		Logger:                      mute{pebble.DefaultLogger},
+		Logger:                      errorsOnlyLogger{pebble.DefaultLogger},
 		MemTableSize:                benchMemTable,
 		MemTableStopWritesThreshold: benchMemTables,
 		L0CompactionThreshold:       8,
@@ -48,7 +48,7 @@ func inPebble(b *testing.B) *storage.Log {
 	for i := range o.Levels {
 		o.Levels[i].Compression = func() *sstable.CompressionProfile { return sstable.NoCompression }
 	}
-	o.Experimental.ValueSeparationPolicy = apart
+	o.Experimental.ValueSeparationPolicy = separateValues
 	db, err := pebble.Open(b.TempDir(), o)
 	if err != nil {
 		b.Fatal(err)
@@ -60,8 +60,8 @@ func inPebble(b *testing.B) *storage.Log {
 	return log
 }
 
-// apart keeps the data of entries out of compactions, which then move keys only.
-func apart() pebble.ValueSeparationPolicy {
+// separateValues keeps the data of entries out of compactions, which then move keys only.
+func separateValues() pebble.ValueSeparationPolicy {
 	return pebble.ValueSeparationPolicy{
 		Enabled: true, MinimumSize: 4 << 10, MaxBlobReferenceDepth: 10,
 		RewriteMinimumAge: 5 * time.Minute, TargetGarbageRatio: 0.5,
@@ -127,7 +127,7 @@ func (b pebbleLogBatch) Discard() {
 	b.log.free.Store(b.b)
 }
 
-// mute is a logger of errors only: the rest would stand between the results.
-type mute struct{ pebble.Logger }
+// errorsOnlyLogger is a logger of errors only: the rest would stand between the results.
+type errorsOnlyLogger struct{ pebble.Logger }
 
-func (mute) Infof(string, ...any) {}
+func (errorsOnlyLogger) Infof(string, ...any) {}

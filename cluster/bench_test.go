@@ -20,22 +20,22 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// referrer is a state machine that writes what a repository machine has to
+// referenceMachine is a state machine that writes what a repository machine has to
 // write at the least: one reference for each repository and entry.
-type referrer struct {
+type referenceMachine struct {
 	group storage.GroupID
 	state *storage.State
 	repos int
 	leads atomic.Uint64 // the term, 0 if it does not
 }
 
-func (r *referrer) key(kind byte) []byte {
+func (r *referenceMachine) key(kind byte) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(r.group)), kind)
 }
 
-func (r *referrer) Applied() (uint64, []byte, error) { return r.AppliedIn(r.state) }
+func (r *referenceMachine) Applied() (uint64, []byte, error) { return r.AppliedIn(r.state) }
 
-func (r *referrer) AppliedIn(rd storage.Reader) (uint64, []byte, error) {
+func (r *referenceMachine) AppliedIn(rd storage.Reader) (uint64, []byte, error) {
 	applied, err := rd.Get(r.key('a'))
 	if errors.Is(err, storage.ErrNotFound) {
 		return 0, nil, nil
@@ -50,20 +50,20 @@ func (r *referrer) AppliedIn(rd storage.Reader) (uint64, []byte, error) {
 	return binary.BigEndian.Uint64(applied), conf, err
 }
 
-func (r *referrer) ApplyConf(e storage.Entry, conf []byte) error {
+func (r *referenceMachine) ApplyConf(e storage.Entry, conf []byte) error {
 	b := r.state.NewBatch()
 	b.Set(r.key('c'), conf)
 	b.Set(r.key('a'), binary.BigEndian.AppendUint64(nil, e.Index))
 	return b.Commit()
 }
 
-func (r *referrer) KeyRange() (lower, upper []byte) {
+func (r *referenceMachine) KeyRange() (lower, upper []byte) {
 	return binary.BigEndian.AppendUint32(nil, uint32(r.group)), binary.BigEndian.AppendUint32(nil, uint32(r.group)+1)
 }
 
-func (r *referrer) Installed() error { return nil }
+func (r *referenceMachine) Installed() error { return nil }
 
-func (r *referrer) Apply(e storage.Entry) (any, error) {
+func (r *referenceMachine) Apply(e storage.Entry) (any, error) {
 	b := r.state.NewBatch()
 	if len(e.Data) > 0 {
 		packets := (len(e.Data) - envelope.Size) / 1024
@@ -82,23 +82,23 @@ func (r *referrer) Apply(e storage.Entry) (any, error) {
 	return nil, b.Commit()
 }
 
-func (r *referrer) Settled(upTo uint64, _ bool) (uint64, error) { return upTo, nil }
+func (r *referenceMachine) Settled(upTo uint64, _ bool) (uint64, error) { return upTo, nil }
 
-func (r *referrer) Standalone(state storage.Reader, _ func(uint64) ([]byte, error)) storage.Reader {
+func (r *referenceMachine) Standalone(state storage.Reader, _ func(uint64) ([]byte, error)) storage.Reader {
 	return state
 }
 
-func (r *referrer) Spill(upTo uint64, _ int, _ func(uint64) ([]byte, error)) (uint64, int, error) {
+func (r *referenceMachine) Spill(upTo uint64, _ int, _ func(uint64) ([]byte, error)) (uint64, int, error) {
 	return upTo, 0, nil
 }
 
-func (r *referrer) Durable(rd storage.Reader, upTo uint64) (bool, error) {
+func (r *referenceMachine) Durable(rd storage.Reader, upTo uint64) (bool, error) {
 	applied, _, err := r.AppliedIn(rd)
 	return applied >= upTo, err
 }
 
-func (r *referrer) LeaderStart(term uint64) { r.leads.Store(term) }
-func (r *referrer) LeaderStop(uint64)       { r.leads.Store(0) }
+func (r *referenceMachine) LeaderStart(term uint64) { r.leads.Store(term) }
+func (r *referenceMachine) LeaderStop(uint64)       { r.leads.Store(0) }
 
 // cpuTime is what this process has used. On a busy machine it says more than
 // packets per second do.

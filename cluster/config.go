@@ -69,8 +69,8 @@ type Config struct {
 	// start an election, HeartbeatTicks part two heartbeats.
 	Tick                          time.Duration
 	ElectionTicks, HeartbeatTicks int
-	// Workers is the number of goroutines that share the groups' raft cores.
-	Workers int
+	// Drivers is the number of goroutines that share the groups' raft cores.
+	Drivers int
 
 	// CacheBytes of each group's newest entries are kept in memory where it is led:
 	// that is where packets are delivered. FollowerCacheBytes where it is not, and
@@ -81,11 +81,11 @@ type Config struct {
 	// half; TotalLogBytes the same for all groups together. What is still referred
 	// to is spilled then, a second write. Payload bytes.
 	GroupLogBytes, TotalLogBytes int64
-	// MostLogBytes is what all logs may have instead of TotalLogBytes where the disk has
+	// MaxLogBytes is what all logs may have instead of TotalLogBytes where the disk has
 	// room: a quarter of what is free and theirs; a single group may have half of it.
 	// What nobody has settled takes as much room in the log as where it is spilled to,
 	// and costs no second write there.
-	MostLogBytes int64
+	MaxLogBytes int64
 	// Free is how many bytes may still be written, and whether that is known. What is
 	// spilled at once is never more than half of it. It must be quick; nil: not known.
 	Free func() (bytes int64, known bool)
@@ -135,12 +135,12 @@ func DefaultConfig() Config {
 		Tick:               50 * time.Millisecond,
 		ElectionTicks:      10,
 		HeartbeatTicks:     3,
-		Workers:            2,
+		Drivers:            2,
 		CacheBytes:         8 << 20,
 		FollowerCacheBytes: 2 << 20,
 		GroupLogBytes:      256 << 20,
 		TotalLogBytes:      2 << 30,
-		MostLogBytes:       16 << 30,
+		MaxLogBytes:        16 << 30,
 		LogEntries:         1 << 18,
 		SettledLogBytes:    64 << 20,
 		HoldBytes:          256 << 20,
@@ -170,7 +170,7 @@ func (c *Config) Validate() error {
 	need(c.Registerer != nil, "registerer is missing")
 	need(c.Tick > 0, "tick must be positive")
 	need(c.HeartbeatTicks > 0 && c.ElectionTicks > c.HeartbeatTicks, "election ticks must be more than heartbeat ticks")
-	need(c.Workers > 0, "workers must be positive")
+	need(c.Drivers > 0, "workers must be positive")
 	need(c.CacheBytes > 0 && c.FollowerCacheBytes > 0, "cache bytes must be positive")
 	need(c.GroupLogBytes > 0 && c.TotalLogBytes >= c.GroupLogBytes, "total log bytes must be at least a group's log bytes")
 	need(c.LogEntries > 0, "log entries must be positive")

@@ -34,9 +34,9 @@ type Copy struct {
 // applied reads. Nothing is changed. ErrNoGroup says that there is none, or that
 // it never got anything; ErrQuarantined, that it cannot be relied on.
 func FindCopy(log *storage.Log, g storage.GroupID, applied func() (uint64, []byte, error)) (Copy, error) {
-	f, err := find(log, g, applied)
+	f, err := readStored(log, g, applied)
 	if err != nil {
-		return Copy{}, fmt.Errorf("copy of group %d: %w", g, quarantine(err))
+		return Copy{}, fmt.Errorf("copy of group %d: %w", g, quarantineIfCorrupt(err))
 	}
 	if !f.Recorded || f.Tombstone {
 		return Copy{}, fmt.Errorf("copy of group %d: %w", g, ErrNoGroup)
@@ -48,9 +48,9 @@ func FindCopy(log *storage.Log, g storage.GroupID, applied func() (uint64, []byt
 	if s.Conf.Empty() {
 		return Copy{}, fmt.Errorf("copy of group %d: nothing came yet: %w", g, ErrNoGroup)
 	}
-	why, err := quarantined(log, g, f.Replica)
+	why, err := storedQuarantine(log, g, f.Replica)
 	if err != nil {
-		return Copy{}, fmt.Errorf("copy of group %d: %w", g, quarantine(err))
+		return Copy{}, fmt.Errorf("copy of group %d: %w", g, quarantineIfCorrupt(err))
 	}
 	c := Copy{
 		Quarantined: why, Group: g, Replica: f.Replica, Applied: s.Applied, Commit: s.HardState.Commit, Truncated: s.Truncated, Last: s.Last,
@@ -62,7 +62,7 @@ func FindCopy(log *storage.Log, g storage.GroupID, applied func() (uint64, []byt
 	if c.TimeMs, err = c.lastTime(log); err != nil {
 		return Copy{}, err
 	}
-	err = c.Each(log, c.follow)
+	err = c.Each(log, c.applyConfChange)
 	return c, err
 }
 
@@ -71,7 +71,7 @@ func (c Copy) Each(log *storage.Log, visit func(storage.Entry) error) error {
 	for next := c.Applied + 1; next <= c.Last.Index; {
 		ents, err := log.Entries(c.Group, next, c.Last.Index+1, replayBytes)
 		if err != nil {
-			return fmt.Errorf("copy of group %d: %w", c.Group, quarantine(err))
+			return fmt.Errorf("copy of group %d: %w", c.Group, quarantineIfCorrupt(err))
 		}
 		for _, e := range ents {
 			if err := visit(e); err != nil {
@@ -83,8 +83,8 @@ func (c Copy) Each(log *storage.Log, visit func(storage.Entry) error) error {
 	return nil
 }
 
-// follow changes the configuration as an entry that is known to be committed says.
-func (c *Copy) follow(e storage.Entry) error {
+// applyConfChange changes the configuration as an entry that is known to be committed says.
+func (c *Copy) applyConfChange(e storage.Entry) error {
 	if e.Index > c.Commit || !replica.IsConfChange(&e) {
 		return nil
 	}
@@ -108,14 +108,14 @@ func (c Copy) Better(o Copy) bool {
 	return c.Last.Index > o.Last.Index
 }
 
-// maxTimeless bounds the entries without a time that lastTime looks at.
-const maxTimeless = 256
+// maxUntimedEntries bounds the entries without a time that lastTime looks at.
+const maxUntimedEntries = 256
 
 func (c Copy) lastTime(log *storage.Log) (int64, error) {
-	for i, n := c.Last.Index, 0; i > c.Truncated.Index && n < maxTimeless; i, n = i-1, n+1 {
+	for i, n := c.Last.Index, 0; i > c.Truncated.Index && n < maxUntimedEntries; i, n = i-1, n+1 {
 		ents, err := log.Entries(c.Group, i, i+1, 0)
 		if err != nil {
-			return 0, fmt.Errorf("copy of group %d: %w", c.Group, quarantine(err))
+			return 0, fmt.Errorf("copy of group %d: %w", c.Group, quarantineIfCorrupt(err))
 		}
 		if replica.IsConfChange(&ents[0]) {
 			continue
@@ -127,11 +127,11 @@ func (c Copy) lastTime(log *storage.Log) (int64, error) {
 	return 0, nil
 }
 
-// replayBytes is how much of the log is read at a time, replaySpill how much is
+// replayBytes is how much of the log is read at a time, replaySpillBytes how much is
 // spilled.
 const (
-	replayBytes = 4 << 20
-	replaySpill = 64 << 20
+	replayBytes      = 4 << 20
+	replaySpillBytes = 64 << 20
 )
 
 // Replay applies to sm, whose state is a copy of c's, all entries of c's log that
@@ -140,7 +140,7 @@ const (
 // the disk.
 func (c Copy) Replay(log *storage.Log, sm StateMachine) error {
 	err := c.Each(log, func(e storage.Entry) error {
-		if err := guarded(func() error { return c.replayOne(e, sm) }); err != nil {
+		if err := catchPanic(func() error { return c.replayOne(e, sm) }); err != nil {
 			return fmt.Errorf("replay group %d: apply entry %d: %w", c.Group, e.Index, err)
 		}
 		return nil
@@ -156,9 +156,9 @@ func (c Copy) Replay(log *storage.Log, sm StateMachine) error {
 		return ents[0].Data, nil
 	}
 	for {
-		reached, _, err := sm.Spill(c.Last.Index, replaySpill, read)
+		reached, _, err := sm.Spill(c.Last.Index, replaySpillBytes, read)
 		if err != nil {
-			return fmt.Errorf("replay group %d: spill: %w", c.Group, quarantine(err))
+			return fmt.Errorf("replay group %d: spill: %w", c.Group, quarantineIfCorrupt(err))
 		}
 		if reached >= c.Last.Index {
 			return nil

@@ -7,7 +7,7 @@ import (
 )
 
 func TestCopyIsFoundAndReplayed(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		sm, log := r.seed(2), r.cfg.Log
 		r.writeLog(func(b *storage.LogBatch) {
 			b.Append(2, []storage.Entry{proposedEntry(6, 6, 6), changeEntry(7, 6, learnerChange(4)), proposedEntry(8, 6, 6), changeEntry(9, 6, learnerChange(5)), {Index: 10, Term: 7}})

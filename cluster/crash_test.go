@@ -15,25 +15,25 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ledger is what proposers were told.
-type ledger struct {
+// ackLedger is what proposers were told.
+type ackLedger struct {
 	mu    sync.Mutex
-	acked map[place]uint64 // entry → the stamp in its payload
+	acked map[entryID]uint64 // entry → the stamp in its payload
 	stamp uint64
 	count chan struct{}
 }
 
-type place struct {
+type entryID struct {
 	group storage.GroupID
 	index uint64
 }
 
-func newLedger() *ledger {
-	return &ledger{acked: map[place]uint64{}, count: make(chan struct{}, 1<<16)}
+func newAckLedger() *ackLedger {
+	return &ackLedger{acked: map[entryID]uint64{}, count: make(chan struct{}, 1<<16)}
 }
 
 // copy returns what was acknowledged up to now.
-func (l *ledger) copy() map[place]uint64 {
+func (l *ackLedger) copy() map[entryID]uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return maps.Clone(l.acked)
@@ -41,7 +41,7 @@ func (l *ledger) copy() map[place]uint64 {
 
 // produce keeps proposals of up to size bytes going, a few in flight, until
 // stop is closed.
-func (l *ledger) produce(n *node, g storage.GroupID, term uint64, size int, seed uint64, stop <-chan struct{}) {
+func (l *ackLedger) produce(n *testNode, g storage.GroupID, term uint64, size int, seed uint64, stop <-chan struct{}) {
 	r := rand.New(rand.NewPCG(seed, uint64(g)))
 	slots := make(chan struct{}, 4)
 	for {
@@ -60,9 +60,9 @@ func (l *ledger) produce(n *node, g storage.GroupID, term uint64, size int, seed
 		data := packet(8+r.IntN(size), byte(stamp))
 		binary.BigEndian.PutUint64(data[envelope.Size:], stamp)
 		n.engine.Propose(g, term, data, func(result any, err error) {
-			if o, ok := result.(outcome); ok && err == nil && !o.Void {
+			if o, ok := result.(toyResult); ok && err == nil && !o.Void {
 				l.mu.Lock()
-				l.acked[place{g, o.Index}] = stamp
+				l.acked[entryID{g, o.Index}] = stamp
 				l.mu.Unlock()
 				select {
 				case l.count <- struct{}{}:
@@ -75,7 +75,7 @@ func (l *ledger) produce(n *node, g storage.GroupID, term uint64, size int, seed
 }
 
 // verify compares a node with what was acknowledged.
-func verify(n *node, acked map[place]uint64) error {
+func verify(n *testNode, acked map[entryID]uint64) error {
 	for p, stamp := range acked {
 		toy := n.toys[p.group]
 		v, err := n.state.Get(toy.key('e', p.index))
@@ -110,7 +110,7 @@ func TestCrashLosesNothingAcknowledged(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 99))
 			fs := newDisk()
-			book := newLedger()
+			book := newAckLedger()
 			for round := range 6 {
 				n := openNode(t, fs, groups, smallLogs)
 				terms := make([]uint64, groups)

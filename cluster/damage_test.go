@@ -17,9 +17,9 @@ import (
 )
 
 // openMemory opens a node with one group, 0, over stores in memory.
-func openMemory(t *testing.T, log, state *memstore.Store) *node {
+func openMemory(t *testing.T, log, state *memstore.Store) *testNode {
 	t.Helper()
-	n := &node{t: t, toys: map[storage.GroupID]*toy{}, fatal: make(chan error, 8)}
+	n := &testNode{t: t, toys: map[storage.GroupID]*toyMachine{}, fatal: make(chan error, 8)}
 	var err error
 	if n.log, err = storage.NewLog(log, quiet()); err != nil {
 		t.Fatal(err)

@@ -21,21 +21,21 @@ type Engine struct {
 	cfg       Config
 	metrics   *metrics
 	transport Transport
-	begin     time.Time
-	awake     *awake // the ticker beats it
+	openedAt  time.Time
+	awake     *awakeClock // the ticker beats it
 
-	workers   []*worker
-	writer    *logWriter
-	applier   *applier
-	truncator *truncator
-	sender    *sender
-	ticker    *ticker
-	receiving chan struct{} // has one place
+	drivers          []*raftDriver
+	writer           *logWriter
+	applier          *applier
+	truncator        *truncator
+	snapshotSender   *snapshotSender
+	ticker           *ticker
+	receiveSemaphore chan struct{} // has one place
 
 	groups atomic.Pointer[groupSet] // replaced whole, under mu
-	// holding counts who may yet give messages to the transport: workers with
+	// flushHolds counts who may yet give messages to the transport: workers with
 	// groups to run, and who is giving them some.
-	holding atomic.Int32
+	flushHolds atomic.Int32
 
 	mu      sync.Mutex
 	started bool
@@ -44,12 +44,12 @@ type Engine struct {
 	quit    chan struct{} // closed by Stop
 	ended   chan struct{} // closed once everything has ended
 
-	dying atomic.Bool
+	failed atomic.Bool
 
-	// reminders is what other nodes said of the promises that were made here, guarded
+	// ownAcked is what other nodes said of the promises that were made here, guarded
 	// by mu; admitted that replicas are held no longer.
-	reminders []replica.Acked
-	admitted  atomic.Bool
+	ownAcked []replica.Acked
+	admitted atomic.Bool
 }
 
 // groupSet is immutable.
@@ -65,22 +65,22 @@ func Open(cfg Config) (*Engine, error) {
 		return nil, fmt.Errorf("open engine: %w", err)
 	}
 	e := &Engine{
-		cfg: cfg, transport: cfg.Transport, begin: time.Now(),
-		quit: make(chan struct{}), ended: make(chan struct{}), receiving: make(chan struct{}, 1),
+		cfg: cfg, transport: cfg.Transport, openedAt: time.Now(),
+		quit: make(chan struct{}), ended: make(chan struct{}), receiveSemaphore: make(chan struct{}, 1),
 	}
-	e.awake = newAwake(e.now, time.Duration(cfg.HeartbeatTicks)*cfg.Tick)
+	e.awake = newAwakeClock(e.now, time.Duration(cfg.HeartbeatTicks)*cfg.Tick)
 	e.groups.Store(&groupSet{})
 	var err error
-	if e.metrics, err = newMetrics(cfg.Registerer, e.quarantines, e.strains, e.busiest); err != nil {
+	if e.metrics, err = newMetrics(cfg.Registerer, e.countQuarantined, e.maxHoldPressure, e.longestCurrentApply); err != nil {
 		return nil, fmt.Errorf("open engine: %w", err)
 	}
 	if e.transport == nil {
 		e.transport = noTransport{}
 	}
 	e.writer, e.applier, e.truncator = newLogWriter(e), newApplier(e), newTruncator(e)
-	e.sender, e.ticker = newSender(e), newTicker(e)
-	for range cfg.Workers {
-		e.workers = append(e.workers, newWorker(e))
+	e.snapshotSender, e.ticker = newSnapshotSender(e), newTicker(e)
+	for range cfg.Drivers {
+		e.drivers = append(e.drivers, newRaftDriver(e))
 	}
 	return e, nil
 }
@@ -94,8 +94,8 @@ func (e *Engine) Start() {
 		return
 	}
 	e.started = true
-	loops := []func(){e.writer.loop, e.applier.loop, e.truncator.loop, e.sender.loop, e.ticker.loop}
-	for _, w := range e.workers {
+	loops := []func(){e.writer.loop, e.applier.loop, e.truncator.loop, e.snapshotSender.loop, e.ticker.loop}
+	for _, w := range e.drivers {
 		loops = append(loops, w.loop)
 	}
 	for _, loop := range loops {
@@ -113,7 +113,7 @@ func (e *Engine) Stop(ctx context.Context) error {
 	if !e.stopped {
 		e.stopped = true
 		close(e.quit)
-		go e.end() // ends with the loops; Stop waits for it below
+		go e.shutdown() // ends with the loops; Stop waits for it below
 	}
 	e.mu.Unlock()
 	select {
@@ -124,24 +124,24 @@ func (e *Engine) Stop(ctx context.Context) error {
 	}
 }
 
-// end answers what is left once all loops have ended.
-func (e *Engine) end() {
+// shutdown answers what is left once all loops have ended.
+func (e *Engine) shutdown() {
 	defer close(e.ended)
 	e.running.Wait()
-	groups := e.list()
-	e.applier.end(groups)
-	e.sender.end()
+	groups := e.allGroups()
+	e.applier.shutdown(groups)
+	e.snapshotSender.shutdown()
 	for _, g := range groups {
 		g.refuse(g.inbox.close())
 		g.waiters.close(ErrUnknown)
-		g.asked.fail(ErrStopped)
-		g.confirms.fail(ErrStopped)
+		g.readRounds.fail(ErrStopped)
+		g.confirmedReads.fail(ErrStopped)
 	}
 	e.metrics.unregister(e.cfg.Registerer)
-	if e.dying.Load() {
+	if e.failed.Load() {
 		return
 	}
-	if err := e.endAcked(groups); err != nil {
+	if err := e.persistAckedAtStop(groups); err != nil {
 		e.cfg.Logger.Error("the list of what other nodes acknowledged was not written at stop", "err", err)
 	}
 	if err := e.cfg.State.Flush(); err != nil {
@@ -153,11 +153,11 @@ func (e *Engine) end() {
 // fatal reports, once, that the log can no longer be trusted. Nothing is
 // acknowledged from here on: the log writer has ended, or hangs.
 func (e *Engine) fatal(err error) {
-	if !e.dying.CompareAndSwap(false, true) {
+	if !e.failed.CompareAndSwap(false, true) {
 		return
 	}
 	e.cfg.Logger.Error("engine cannot go on", "err", err)
-	for _, g := range e.list() {
+	for _, g := range e.allGroups() {
 		g.fail(err)
 	}
 	e.cfg.Fatal(err)
@@ -226,7 +226,7 @@ func (e *Engine) Receive(g storage.GroupID, messages []*pb.Message) {
 		if e.cfg.Full != nil && e.cfg.Full() {
 			messages = withoutAppends(messages)
 		}
-		gr.post(func(in *input) {
+		gr.post(func(in *groupInput) {
 			room := max(0, maxMessages-len(in.messages))
 			in.messages = append(in.messages, messages[:min(room, len(messages))]...)
 		})
@@ -243,12 +243,12 @@ func withoutAppends(messages []*pb.Message) []*pb.Message {
 // does not block.
 func (e *Engine) Unreachable(g storage.GroupID, to storage.ReplicaID) {
 	gr := e.group(g)
-	if gr == nil || gr.leads.Load() == 0 {
+	if gr == nil || gr.leaderTerm.Load() == 0 {
 		return // only a leader keeps account of the others
 	}
-	gr.post(func(in *input) {
-		if !slices.Contains(in.lost, to) && len(in.lost) < maxLost {
-			in.lost = append(in.lost, to)
+	gr.post(func(in *groupInput) {
+		if !slices.Contains(in.unreachable, to) && len(in.unreachable) < maxUnreachable {
+			in.unreachable = append(in.unreachable, to)
 		}
 	})
 }
@@ -257,23 +257,23 @@ func (e *Engine) Unreachable(g storage.GroupID, to storage.ReplicaID) {
 // a replica of a group lived there. What it led is led by others as soon as they
 // were told as well. It does not block.
 func (e *Engine) Gone(lived func(g storage.GroupID, r storage.ReplicaID) bool) {
-	for _, g := range e.list() {
+	for _, g := range e.allGroups() {
 		leader := g.status.Load().Leader
 		if leader != 0 && leader != g.replica && lived(g.id, leader) {
-			g.post(func(in *input) { in.gone = leader })
+			g.post(func(in *groupInput) { in.exitedLeader = leader })
 		}
 	}
 }
 
-// maxLost bounds the replicas that wait to be reported: a group has few.
-const maxLost = 64
+// maxUnreachable bounds the replicas that wait to be reported: a group has few.
+const maxUnreachable = 64
 
 func (e *Engine) group(id storage.GroupID) *group { return e.groups.Load().byID[id] }
 
-func (e *Engine) list() []*group { return e.groups.Load().list }
+func (e *Engine) allGroups() []*group { return e.groups.Load().list }
 
-// insert publishes a group; e.mu is held.
-func (e *Engine) insert(g *group) {
+// insertLocked publishes a group; e.mu is held.
+func (e *Engine) insertLocked(g *group) {
 	old := e.groups.Load()
 	set := &groupSet{byID: maps.Clone(old.byID), list: append(slices.Clone(old.list), g)}
 	if set.byID == nil {
@@ -284,13 +284,13 @@ func (e *Engine) insert(g *group) {
 	e.groups.Store(set)
 }
 
-// hold keeps what is sent for company back until release.
-func (e *Engine) hold() { e.holding.Add(1) }
+// holdFlush keeps what is sent for company back until release.
+func (e *Engine) holdFlush() { e.flushHolds.Add(1) }
 
-// release undoes one hold, and says whether it was the last: then what was kept
+// releaseFlush undoes one hold, and says whether it was the last: then what was kept
 // back goes.
-func (e *Engine) release() bool {
-	last := e.holding.Add(-1) == 0
+func (e *Engine) releaseFlush() bool {
+	last := e.flushHolds.Add(-1) == 0
 	if last {
 		e.transport.Flush()
 	}
@@ -298,4 +298,4 @@ func (e *Engine) release() bool {
 }
 
 // now is the engine's own monotonic clock.
-func (e *Engine) now() time.Duration { return time.Since(e.begin) }
+func (e *Engine) now() time.Duration { return time.Since(e.openedAt) }

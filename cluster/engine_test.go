@@ -20,27 +20,27 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience is how long a test waits for what must happen.
-const patience = 30 * time.Second
+// waitTimeout is how long a test waits for what must happen.
+const waitTimeout = 30 * time.Second
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// node is an engine over two Pebbles on one file system.
-type node struct {
+// testNode is an engine over two Pebbles on one file system.
+type testNode struct {
 	t      testing.TB
 	fs     vfs.FS
 	log    *storage.Log
 	state  *storage.State
 	store  cluster.StateStore // what the engine has for state
 	engine *cluster.Engine
-	toys   map[storage.GroupID]*toy
+	toys   map[storage.GroupID]*toyMachine
 	fatal  chan error
 	shut   bool
 }
 
-type change func(*cluster.Config)
+type configOption func(*cluster.Config)
 
-func openNode(t testing.TB, fs vfs.FS, groups int, changes ...change) *node {
+func openNode(t testing.TB, fs vfs.FS, groups int, changes ...configOption) *testNode {
 	t.Helper()
 	n := openStores(t, fs, changes...)
 	for g := range storage.GroupID(groups) {
@@ -53,9 +53,9 @@ func openNode(t testing.TB, fs vfs.FS, groups int, changes ...change) *node {
 }
 
 // openStores opens a node without groups, not started.
-func openStores(t testing.TB, fs vfs.FS, changes ...change) *node {
+func openStores(t testing.TB, fs vfs.FS, changes ...configOption) *testNode {
 	t.Helper()
-	n := &node{t: t, fs: fs, toys: map[storage.GroupID]*toy{}, fatal: make(chan error, 8)}
+	n := &testNode{t: t, fs: fs, toys: map[storage.GroupID]*toyMachine{}, fatal: make(chan error, 8)}
 	lc := storage.DefaultLogConfig("log")
 	lc.FS, lc.Logger, lc.SegmentBytes = fs, quiet(), 1<<20
 	sc := storage.DefaultStateConfig("state")
@@ -83,17 +83,17 @@ func openStores(t testing.TB, fs vfs.FS, changes ...change) *node {
 	return n
 }
 
-func (n *node) add(g storage.GroupID) error {
+func (n *testNode) add(g storage.GroupID) error {
 	n.toys[g] = newToy(g, n.state)
 	return n.engine.AddGroup(g, storage.ReplicaID(100+g), n.toys[g])
 }
 
-func (n *node) close() {
+func (n *testNode) close() {
 	if n.shut {
 		return
 	}
 	n.shut = true
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if err := n.engine.Stop(ctx); err != nil {
 		n.t.Error(err)
@@ -103,18 +103,18 @@ func (n *node) close() {
 }
 
 // leader waits until group g leads and returns the term.
-func (n *node) leader(g storage.GroupID) uint64 {
+func (n *testNode) leader(g storage.GroupID) uint64 {
 	n.t.Helper()
 	select {
 	case term := <-n.toys[g].lead:
 		return term
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		n.t.Fatalf("group %d does not lead: %+v", g, n.engine.Status(g))
 		return 0
 	}
 }
 
-type answer struct {
+type proposalResult struct {
 	index uint64
 	err   error
 }
@@ -128,11 +128,11 @@ func packet(size int, fill byte) []byte {
 }
 
 // propose proposes and returns where the answer will be.
-func (n *node) propose(g storage.GroupID, term uint64, data []byte) <-chan answer {
-	out := make(chan answer, 2) // room for an answer too many
+func (n *testNode) propose(g storage.GroupID, term uint64, data []byte) <-chan proposalResult {
+	out := make(chan proposalResult, 2) // room for an answer too many
 	n.engine.Propose(g, term, data, func(result any, err error) {
-		a := answer{err: err}
-		if o, ok := result.(outcome); ok {
+		a := proposalResult{err: err}
+		if o, ok := result.(toyResult); ok {
 			a.index = o.Index
 		}
 		out <- a
@@ -140,7 +140,7 @@ func (n *node) propose(g storage.GroupID, term uint64, data []byte) <-chan answe
 	return out
 }
 
-func (n *node) mustPropose(g storage.GroupID, term uint64, data []byte) uint64 {
+func (n *testNode) mustPropose(g storage.GroupID, term uint64, data []byte) uint64 {
 	n.t.Helper()
 	a := n.wait(n.propose(g, term, data))
 	if a.err != nil {
@@ -149,28 +149,28 @@ func (n *node) mustPropose(g storage.GroupID, term uint64, data []byte) uint64 {
 	return a.index
 }
 
-func (n *node) wait(c <-chan answer) answer {
+func (n *testNode) wait(c <-chan proposalResult) proposalResult {
 	n.t.Helper()
 	select {
 	case a := <-c:
 		return a
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		n.t.Fatal("no answer")
-		return answer{}
+		return proposalResult{}
 	}
 }
 
-func (n *node) readIndex(g storage.GroupID) answer {
+func (n *testNode) readIndex(g storage.GroupID) proposalResult {
 	n.t.Helper()
-	out := make(chan answer, 2)
-	n.engine.ReadIndex(g, func(index uint64, err error) { out <- answer{index, err} })
+	out := make(chan proposalResult, 2)
+	n.engine.ReadIndex(g, func(index uint64, err error) { out <- proposalResult{index, err} })
 	return n.wait(out)
 }
 
 // eventually waits for a condition.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	awaiting.Until(t, patience, time.Millisecond, what, ok)
+	awaiting.Until(t, waitTimeout, time.Millisecond, what, ok)
 }
 
 func TestProposeApplyRead(t *testing.T) {
@@ -213,8 +213,8 @@ func TestReadBehindAWriteThatIsNotApplied(t *testing.T) {
 	}
 	written := n.propose(0, term, packet(10, 2))
 	index := <-committed
-	read := make(chan answer, 1)
-	n.engine.ReadIndex(0, func(index uint64, err error) { read <- answer{index, err} })
+	read := make(chan proposalResult, 1)
+	n.engine.ReadIndex(0, func(index uint64, err error) { read <- proposalResult{index, err} })
 	n.readIndex(1) // by then the first read is confirmed as well
 	n.readIndex(2)
 	select {

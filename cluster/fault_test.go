@@ -17,13 +17,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// syncs is a file system whose syncs of the raft log can fail or hang.
-type syncs struct {
+// faultySyncFS is a file system whose faultySyncFS of the raft log can fail or hang.
+type faultySyncFS struct {
 	fail atomic.Bool
 	hang atomic.Pointer[chan struct{}]
 }
 
-func (s *syncs) wrap(fs vfs.FS) vfs.FS {
+func (s *faultySyncFS) wrap(fs vfs.FS) vfs.FS {
 	return errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind != errorfs.OpFileSync && op.Kind != errorfs.OpFileSyncData && op.Kind != errorfs.OpFileSyncTo {
 			return nil
@@ -41,19 +41,19 @@ func (s *syncs) wrap(fs vfs.FS) vfs.FS {
 	}))
 }
 
-func (n *node) wantFatal() error {
+func (n *testNode) wantFatal() error {
 	n.t.Helper()
 	select {
 	case err := <-n.fatal:
 		return err
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		n.t.Fatal("the process was not ended")
 		return nil
 	}
 }
 
 func TestFailedSyncIsFatal(t *testing.T) {
-	var s syncs
+	var s faultySyncFS
 	n := openNode(t, s.wrap(vfs.NewMem()), 2)
 	n.leader(0)
 	term := n.leader(1)
@@ -80,7 +80,7 @@ func TestFailedSyncIsFatal(t *testing.T) {
 }
 
 func TestHungSyncIsFatal(t *testing.T) {
-	var s syncs
+	var s faultySyncFS
 	n := openNode(t, s.wrap(vfs.NewMem()), 1, func(c *cluster.Config) {
 		c.SyncLimit, c.Tick = 2*time.Second, 5*time.Millisecond // longer than a busy machine takes
 	})
@@ -105,7 +105,7 @@ func TestHungSyncIsFatal(t *testing.T) {
 }
 
 // depose makes a replica believe that somebody leads in a later term.
-func (n *node) depose(g storage.GroupID, term uint64) {
+func (n *testNode) depose(g storage.GroupID, term uint64) {
 	id := uint64(100 + g)
 	n.engine.Receive(g, []*pb.Message{{
 		Type: pb.MsgHeartbeat.Enum(), From: new(uint64(999)), To: &id, Term: &term,
@@ -274,7 +274,7 @@ func TestLargeEntries(t *testing.T) {
 	fs := vfs.NewMem()
 	n := openNode(t, fs, 1)
 	term := n.leader(0)
-	var answers []<-chan answer
+	var answers []<-chan proposalResult
 	for i := range 4 {
 		answers = append(answers, n.propose(0, term, packet(9<<20, byte(i))))
 	}

@@ -35,8 +35,8 @@ func (g *Gate) Together() (end func()) {
 	if e == nil {
 		return func() {}
 	}
-	e.hold()
-	return func() { e.release() }
+	e.holdFlush()
+	return func() { e.releaseFlush() }
 }
 
 // Unreachable is Engine.Unreachable.

@@ -22,92 +22,92 @@ type group struct {
 	replica storage.ReplicaID
 	sm      StateMachine
 	cache   *entrycache.Cache
-	worker  *worker
+	driver  *raftDriver
 
 	// Of the worker alone.
-	core      *replica.Replica
-	proposals uint64
-	asked     reads
-	inStep    uint64    // the term whose heartbeats come with those of other groups
-	incoming  *incoming // a snapshot that raft was just given
+	core           *replica.Replica
+	lastProposal   uint64
+	readRounds     readRounds
+	alignedTerm    uint64          // the term whose heartbeats come with those of other groups
+	stagedSnapshot *stagedSnapshot // a snapshot that raft was just given
 
 	// Of the ticker alone: what keepAcked had written last.
-	kept       []replica.Acked
-	keptCommit uint64
+	persistedAcked  []replica.Acked
+	persistedCommit uint64
 
 	// Of the apply loop alone: the term in which sm was told that it leads, what
 	// is applied, and the configuration that is stored with it.
-	started uint64
-	at      storage.Position
-	conf    replica.Conf
+	startedTerm uint64
+	appliedPos  storage.Position
+	conf        replica.Conf
 	// installing says that the state is being replaced.
-	installing bool
-	shots      []*Shot // that wait for an entry
+	installing   bool
+	pendingViews []*PendingView // that wait for an entry
 
-	inbox    inbox
-	waiters  waiters
-	confirms confirms
-	extent   extent
+	inbox          groupInbox
+	waiters        proposalWaiters
+	confirmedReads confirmedReads
+	sizes          logSizes
 
-	leads   atomic.Uint64 // the term in which this replica leads, or 0
-	calm    atomic.Bool   // ticks may wait, see tick
-	sends   atomic.Int32  // snapshots that are wanted or under way
-	photo   atomic.Int64  // the log's growth when the newest of them was taken
-	held    atomic.Bool   // one is being sent, and reads the log: it is not cut
-	applied atomic.Uint64
-	pace    pace          // of the entries that are applied
-	cutTo   atomic.Uint64 // the log is truncated up to here, or about to be
-	status  atomic.Pointer[published]
-	failure atomic.Pointer[failure]
+	leaderTerm      atomic.Uint64 // the term in which this replica leads, or 0
+	deferTicks      atomic.Bool   // ticks may wait, see tick
+	snapshotSends   atomic.Int32  // snapshots that are wanted or under way
+	bytesAtSnapshot atomic.Int64  // the log's growth when the newest of them was taken
+	logPinned       atomic.Bool   // one is being sent, and reads the log: it is not cut
+	applied         atomic.Uint64
+	applyTimer      applyTimer    // of the entries that are applied
+	truncateTo      atomic.Uint64 // the log is truncated up to here, or about to be
+	status          atomic.Pointer[publishedStatus]
+	failure         atomic.Pointer[replicaFailure]
 
-	door sync.Mutex
-	shut bool           // nobody may begin to; guarded by door
-	busy sync.WaitGroup // who works on the group's stores beside the loops
+	storeUsersMu sync.Mutex
+	storesClosed bool           // nobody may begin to; guarded by door
+	storeUsers   sync.WaitGroup // who works on the group's stores beside the loops
 }
 
-// entries is how many applied entries the log has, but for those about to be truncated.
-func (g *group) entries() uint64 {
-	first, applied := max(g.status.Load().First, g.cutTo.Load()+1), g.applied.Load()
+// appliedEntries is how many applied appliedEntries the log has, but for those about to be truncated.
+func (g *group) appliedEntries() uint64 {
+	first, applied := max(g.status.Load().First, g.truncateTo.Load()+1), g.applied.Load()
 	return max(applied+1, first) - first
 }
 
-// published is what others may know of a core.
-type published struct {
+// publishedStatus is what others may know of a core.
+type publishedStatus struct {
 	replica.Status
 	progress []replica.Progress
 }
 
-// failure is why a replica runs no more.
-type failure struct{ err error }
+// replicaFailure is why a replica runs no more.
+type replicaFailure struct{ err error }
 
-// input is what waits for the worker.
-type input struct {
-	proposals []proposal
-	bytes     int
-	reads     []func(uint64, error)
-	messages  []*pb.Message
-	appended  []*replica.AppendJob
-	applied   []*replica.ApplyJob
-	ticks     int
-	campaign  bool
-	truncate  uint64
-	floor     uint64 // who lacks what is below gets a snapshot
-	changes   []confProposal
-	transfer  storage.ReplicaID
-	handover  bool
-	reports   []report
-	lost      []storage.ReplicaID // messages to them were
-	gone      storage.ReplicaID   // its process has ended
-	snapshot  *incoming
-	reminders []replica.Acked  // what this replica promised, as others know it
-	admit     bool             // it may take part
-	agreed    []replica.Agreed // what its group has committed, for a replica that hears of no leader
-	// keepCommit has the commit index written.
-	keepCommit bool
+// groupInput is what waits for the worker.
+type groupInput struct {
+	proposals       []proposal
+	proposalBytes   int
+	reads           []func(uint64, error)
+	messages        []*pb.Message
+	appended        []*replica.AppendJob
+	applied         []*replica.ApplyJob
+	ticks           int
+	campaign        bool
+	truncate        uint64
+	floor           uint64 // who lacks what is below gets a snapshot
+	confChanges     []confProposal
+	transferTo      storage.ReplicaID
+	handover        bool
+	snapshotReports []snapshotReport
+	unreachable     []storage.ReplicaID // messages to them were
+	exitedLeader    storage.ReplicaID   // its process has ended
+	snapshot        *stagedSnapshot
+	ownAcked        []replica.Acked  // what this replica promised, as others know it
+	admit           bool             // it may take part
+	committedTerms  []replica.Agreed // what its group has committed, for a replica that hears of no leader
+	// persistCommit has the commit index written.
+	persistCommit bool
 }
 
-// report is what came of a snapshot that was to be sent.
-type report struct {
+// snapshotReport is what came of a snapshot that was to be sent.
+type snapshotReport struct {
 	to storage.ReplicaID
 	ok bool
 }
@@ -118,19 +118,19 @@ type proposal struct {
 	done func(any, error)
 }
 
-// inbox gathers input for the worker. A group with a full inbox is on its
+// groupInbox gathers input for the worker. A group with a full groupInbox is on its
 // worker's list exactly once.
-type inbox struct {
-	mu     sync.Mutex
-	in     input
-	spare  input
-	listed bool
-	closed bool
+type groupInbox struct {
+	mu        sync.Mutex
+	in        groupInput
+	spare     groupInput
+	scheduled bool
+	closed    bool
 }
 
 // post lets add change the waiting input, and calls the worker if it does not
 // know yet. It returns false, without having called add, after close.
-func (g *group) post(add func(*input)) bool {
+func (g *group) post(add func(*groupInput)) bool {
 	b := &g.inbox
 	b.mu.Lock()
 	if b.closed {
@@ -138,27 +138,27 @@ func (g *group) post(add func(*input)) bool {
 		return false
 	}
 	add(&b.in)
-	call := !b.listed
-	b.listed = true
+	call := !b.scheduled
+	b.scheduled = true
 	b.mu.Unlock()
 	if call {
-		g.worker.push(g)
+		g.driver.schedule(g)
 	}
 	return true
 }
 
 // take returns all that waits. It is valid until recycle.
-func (b *inbox) take() input {
+func (b *groupInbox) take() groupInput {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	in := b.in
-	b.in, b.spare, b.listed = b.spare, input{}, false
+	b.in, b.spare, b.scheduled = b.spare, groupInput{}, false
 	return in
 }
 
 // recycle gives the slices of a taken input back, so that a busy group does
 // not allocate them anew each time.
-func (b *inbox) recycle(in input) {
+func (b *groupInbox) recycle(in groupInput) {
 	clear(in.proposals)
 	clear(in.reads)
 	clear(in.messages)
@@ -166,19 +166,19 @@ func (b *inbox) recycle(in input) {
 	clear(in.applied)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.spare = input{
+	b.spare = groupInput{
 		proposals: in.proposals[:0], reads: in.reads[:0], messages: in.messages[:0],
 		appended: in.appended[:0], applied: in.applied[:0],
 	}
 }
 
 // close refuses input from now on and returns what waits.
-func (b *inbox) close() input {
+func (b *groupInbox) close() groupInput {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.closed = true
 	in := b.in
-	b.in = input{}
+	b.in = groupInput{}
 	return in
 }
 
@@ -186,17 +186,17 @@ func (b *inbox) close() input {
 func (g *group) propose(p proposal) {
 	cfg := &g.engine.cfg
 	full := false
-	ok := g.post(func(in *input) {
+	ok := g.post(func(in *groupInput) {
 		n := len(in.proposals)
-		if full = n > 0 && (n >= cfg.QueuedProposals || in.bytes+len(p.data) > cfg.QueuedBytes); full {
+		if full = n > 0 && (n >= cfg.QueuedProposals || in.proposalBytes+len(p.data) > cfg.QueuedBytes); full {
 			return
 		}
 		in.proposals = append(in.proposals, p)
-		in.bytes += len(p.data)
+		in.proposalBytes += len(p.data)
 	})
 	switch {
 	case !ok:
-		p.done(nil, g.stopped())
+		p.done(nil, g.stoppedErr())
 	case full:
 		p.done(nil, ErrDropped)
 	}
@@ -204,14 +204,14 @@ func (g *group) propose(p proposal) {
 
 func (g *group) readIndex(done func(uint64, error)) {
 	full := false
-	ok := g.post(func(in *input) {
+	ok := g.post(func(in *groupInput) {
 		if full = len(in.reads) >= maxReads; !full {
 			in.reads = append(in.reads, done)
 		}
 	})
 	switch {
 	case !ok:
-		done(0, g.stopped())
+		done(0, g.stoppedErr())
 	case full:
 		done(0, ErrDropped)
 	}
@@ -226,8 +226,8 @@ const (
 	maxMessages = 1024
 )
 
-// stopped says why the group takes nothing any more.
-func (g *group) stopped() error {
+// stoppedErr says why the group takes nothing any more.
+func (g *group) stoppedErr() error {
 	if f := g.failure.Load(); f != nil {
 		return fmt.Errorf("replica of group %d: %w: %w", g.id, ErrStopped, f.err)
 	}
@@ -237,11 +237,11 @@ func (g *group) stopped() error {
 // fail stops this replica for good: it never skips what it cannot do.
 // It may be called from any goroutine, and more than once.
 func (g *group) fail(err error) {
-	if !g.failure.CompareAndSwap(nil, &failure{quarantine(err)}) {
+	if !g.failure.CompareAndSwap(nil, &replicaFailure{quarantineIfCorrupt(err)}) {
 		return
 	}
 	e := g.engine
-	g.keepQuarantine(g.failure.Load().err)
+	g.persistQuarantine(g.failure.Load().err)
 	if errors.Is(err, ErrRemoved) {
 		e.cfg.Logger.Info("replica removed", "group", g.id, "replica", g.replica, "applied", g.applied.Load())
 	} else {
@@ -249,35 +249,35 @@ func (g *group) fail(err error) {
 		e.cfg.Logger.Error("replica stopped", slog.Any("group", g.id), slog.Any("replica", g.replica), slog.Uint64("applied", g.applied.Load()),
 			slog.Any("err", err), StopEvent(g.id, err))
 	}
-	if term := g.leads.Swap(0); term != 0 {
-		e.applier.lost(g, term)
+	if term := g.leaderTerm.Swap(0); term != 0 {
+		e.applier.notifyLeadershipLost(g, term)
 	}
 	g.refuse(g.inbox.close())
 	g.waiters.close(ErrUnknown)
-	g.confirms.fail(g.stopped())
+	g.confirmedReads.fail(g.stoppedErr())
 	// The rounds that raft was asked for are the worker's: it gives them up.
-	g.worker.push(g)
+	g.driver.schedule(g)
 }
 
 // refuse answers what waited for the worker and will not be seen by it. What
 // was answered already is zero.
-func (g *group) refuse(in input) {
+func (g *group) refuse(in groupInput) {
 	for _, p := range in.proposals {
 		if p.done != nil {
-			p.done(nil, g.stopped())
+			p.done(nil, g.stoppedErr())
 		}
 	}
 	for _, done := range in.reads {
 		if done != nil {
-			done(0, g.stopped())
+			done(0, g.stoppedErr())
 		}
 	}
-	for _, p := range in.changes {
+	for _, p := range in.confChanges {
 		if p.done != nil {
-			p.done(g.stopped())
+			p.done(g.stoppedErr())
 		}
 	}
 	if in.snapshot != nil {
-		in.snapshot.done <- g.stopped()
+		in.snapshot.done <- g.stoppedErr()
 	}
 }

@@ -8,31 +8,31 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// install puts a snapshot in the place of a group's state and log, step by step
+// snapshotInstall puts a snapshot in the place of a group's state and log, step by step
 // as the core says. It runs beside the loops: other groups are written and
 // applied meanwhile, and what is to be written of this one waits in the log
 // writer. Whoever brought the snapshot waits for the answer, and keeps the
 // group from being deleted meanwhile.
-type install struct {
-	engine *Engine
-	group  *group
-	job    *replica.AppendJob
-	in     *incoming
+type snapshotInstall struct {
+	engine   *Engine
+	group    *group
+	job      *replica.AppendJob
+	snapshot *stagedSnapshot
 }
 
-func (i *install) run() {
+func (i *snapshotInstall) run() {
 	for _, step := range replica.InstallSteps() {
 		if err := i.step(step); err != nil {
-			i.failed(step, err)
+			i.abort(step, err)
 			return
 		}
 	}
 }
 
-// failed stops the replica: its state and its log may be of different ages,
+// abort stops the replica: its state and its log may be of different ages,
 // which a start sorts out.
-func (i *install) failed(step replica.InstallStep, err error) {
-	i.in.done <- err
+func (i *snapshotInstall) abort(step replica.InstallStep, err error) {
+	i.snapshot.done <- err
 	if errors.Is(err, ErrStopped) {
 		return
 	}
@@ -42,10 +42,10 @@ func (i *install) failed(step replica.InstallStep, err error) {
 		return
 	}
 	i.group.fail(err)
-	i.engine.writer.items.push(logItem{group: i.group, release: true})
+	i.engine.writer.requests.push(logRequest{group: i.group, installDone: true})
 }
 
-func (i *install) step(step replica.InstallStep) error {
+func (i *snapshotInstall) step(step replica.InstallStep) error {
 	switch step {
 	case replica.InstallMark:
 		return i.write(func(b *storage.LogBatch) {
@@ -53,28 +53,28 @@ func (i *install) step(step replica.InstallStep) error {
 			b.PutNode(termsKey(i.group.id), i.job.Terms.Marshal())
 		})
 	case replica.InstallState:
-		return i.state()
+		return i.replaceState()
 	case replica.InstallLog:
 		return i.write(func(b *storage.LogBatch) {
 			b.Reset(i.group.id, i.job.Install.To, *i.job.HardState)
 			b.Append(i.group.id, i.job.Entries)
 		})
 	case replica.InstallReload:
-		return i.applier(i.reload)
+		return i.inApplyLoop(i.reload)
 	case replica.InstallAnswer:
-		i.answer()
+		i.finish()
 		return nil
 	}
 	return fmt.Errorf("step %d is unknown", step)
 }
 
 // write has the log writer sync what stage adds.
-func (i *install) write(stage func(*storage.LogBatch)) error {
-	return i.engine.await(func(done func()) { i.engine.writer.order(stage, done) })
+func (i *snapshotInstall) write(stage func(*storage.LogBatch)) error {
+	return i.engine.await(func(done func()) { i.engine.writer.enqueueSynced(stage, done) })
 }
 
-// applier has the apply loop call f, once it has applied what waits.
-func (i *install) applier(f func() error) error {
+// inApplyLoop has the apply loop call f, once it has applied what waits.
+func (i *snapshotInstall) inApplyLoop(f func() error) error {
 	var err error
 	if stopped := i.engine.await(func(done func()) {
 		i.engine.applier.call(func() { err = f(); done() })
@@ -84,9 +84,9 @@ func (i *install) applier(f func() error) error {
 	return err
 }
 
-func (i *install) state() error {
+func (i *snapshotInstall) replaceState() error {
 	g := i.group
-	if err := i.applier(func() error { g.installing = true; return nil }); err != nil {
+	if err := i.inApplyLoop(func() error { g.installing = true; return nil }); err != nil {
 		return err
 	}
 	lower, upper := g.sm.KeyRange()
@@ -95,11 +95,11 @@ func (i *install) state() error {
 	}
 	durable, release := i.engine.cfg.State.Durable()
 	defer release()
-	return i.check(durable)
+	return i.verifyState(durable)
 }
 
-// check holds a state against what was announced.
-func (i *install) check(r storage.Reader) error {
+// verifyState holds a state against what was announced.
+func (i *snapshotInstall) verifyState(r storage.Reader) error {
 	index, bytes, err := i.group.sm.AppliedIn(r)
 	if err != nil {
 		return err
@@ -113,58 +113,58 @@ func (i *install) check(r storage.Reader) error {
 }
 
 // reload runs in the apply loop.
-func (i *install) reload() error {
+func (i *snapshotInstall) reload() error {
 	g, to := i.group, i.job.Install.To
-	if err := guarded(g.sm.Installed); err != nil {
+	if err := catchPanic(g.sm.Installed); err != nil {
 		return err
 	}
-	g.extent.restart()
-	g.at, g.conf, g.installing = to, i.job.Install.Conf, false
+	g.sizes.reset()
+	g.appliedPos, g.conf, g.installing = to, i.job.Install.Conf, false
 	g.applied.Store(to.Index)
-	i.engine.applier.shoot(g)
-	g.confirms.release(to.Index)
+	i.engine.applier.completeViews(g)
+	g.confirmedReads.release(to.Index)
 	return nil
 }
 
-// answer tells the core, and lets the log writer go on with the group behind
+// finish tells the core, and lets the log writer go on with the group behind
 // that.
-func (i *install) answer() {
+func (i *snapshotInstall) finish() {
 	i.engine.cfg.Logger.Debug("snapshot installed", "group", i.group.id, "replica", i.group.replica,
 		"index", i.job.Install.To.Index, "replicas", i.job.Install.Conf)
-	i.group.post(func(in *input) { in.appended = append(in.appended, i.job) })
-	i.engine.writer.items.push(logItem{group: i.group, release: true})
-	i.in.done <- nil
+	i.group.post(func(in *groupInput) { in.appended = append(in.appended, i.job) })
+	i.engine.writer.requests.push(logRequest{group: i.group, installDone: true})
+	i.snapshot.done <- nil
 }
 
-// apart says whether an item is not simply written: it begins or ends an
+// needsDiversion says whether an item is not simply written: it begins or ends an
 // install, which runs by itself, or its group has one under way.
-func (w *logWriter) apart(it *logItem) bool {
-	if it.release || it.job != nil && it.job.Install != nil {
+func (w *logWriter) needsDiversion(req *logRequest) bool {
+	if req.installDone || req.job != nil && req.job.Install != nil {
 		return true
 	}
-	if len(w.waiting) == 0 {
+	if len(w.heldForInstall) == 0 {
 		return false
 	}
-	_, under := w.waiting[it.group]
-	return under
+	_, installing := w.heldForInstall[req.group]
+	return installing
 }
 
 // divert takes an item that is apart, and returns what comes instead of it.
-func (w *logWriter) divert(it *logItem) (instead []logItem) {
-	g := it.group
-	waiting, under := w.waiting[g]
+func (w *logWriter) divert(req *logRequest) (released []logRequest) {
+	g := req.group
+	waiting, installing := w.heldForInstall[g]
 	switch {
-	case it.release:
-		delete(w.waiting, g)
+	case req.installDone:
+		delete(w.heldForInstall, g)
 		if g.failure.Load() == nil {
-			instead = waiting
+			released = waiting
 		}
-	case under:
-		w.waiting[g] = append(waiting, *it)
-	case it.job != nil && it.job.Install != nil:
-		w.waiting[g] = nil
-		i := &install{engine: w.engine, group: g, job: it.job, in: it.incoming}
+	case installing:
+		w.heldForInstall[g] = append(waiting, *req)
+	case req.job != nil && req.job.Install != nil:
+		w.heldForInstall[g] = nil
+		i := &snapshotInstall{engine: w.engine, group: g, job: req.job, snapshot: req.snapshot}
 		w.engine.running.Go(i.run) // ends with the loops: it waits for nothing else
 	}
-	return instead
+	return released
 }

@@ -12,18 +12,18 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// moments is a state store that says when a step of an install begins or ends.
-type moments struct {
+// hookedStateStore is a state store that says when a step of an install begins or ends.
+type hookedStateStore struct {
 	*storage.State
 	at func(moment string)
 }
 
-func (m *moments) NewStage(g storage.GroupID) (*storage.Stage, error) {
+func (m *hookedStateStore) NewStage(g storage.GroupID) (*storage.Stage, error) {
 	m.at("before the staging")
 	return m.State.NewStage(g)
 }
 
-func (m *moments) Install(g storage.GroupID, lower, upper []byte) error {
+func (m *hookedStateStore) Install(g storage.GroupID, lower, upper []byte) error {
 	m.at("behind the marker")
 	err := m.State.Install(g, lower, upper)
 	m.at("behind the state")
@@ -44,13 +44,13 @@ func TestCrashDuringInstall(t *testing.T) {
 }
 
 func crashInstall(t *testing.T, moment string, stays int) {
-	c := newCell(t, smallLogs, func(cfg *cluster.Config) { cfg.HoldBytes = 8 << 10 }).trio()
+	c := newTestCluster(t, smallLogs, func(cfg *cluster.Config) { cfg.HoldBytes = 8 << 10 }).growToThree()
 	for range 20 {
 		c.propose(500)
 	}
 	c.agree()
-	disk := c.close(3).(*crashable)
-	c.outrun(3)
+	disk := c.close(3).(*crashableFS)
+	c.truncatePast(3)
 
 	crashed := make(chan vfs.FS, 1)
 	at := func(now string) {
@@ -61,8 +61,8 @@ func crashInstall(t *testing.T, moment string, stays int) {
 		crashed <- disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: stays, RNG: rng(uint64(stays))})
 	}
 	n := openStores(t, disk, append(c.changes, func(cfg *cluster.Config) {
-		cfg.Transport = port{c.mesh, 3}
-		cfg.State = &moments{cfg.State.(*storage.State), at}
+		cfg.Transport = memTransport{c.mesh, 3}
+		cfg.State = &hookedStateStore{cfg.State.(*storage.State), at}
 	})...)
 	n.toys[0] = newToy(0, n.state)
 	n.toys[0].installed = func() { at("behind the log") }
@@ -88,7 +88,7 @@ func crashInstall(t *testing.T, moment string, stays int) {
 	c.mesh.attach(3, nil)
 	n.close()
 
-	n = openStores(t, fs, append(c.changes, func(cfg *cluster.Config) { cfg.Transport = port{c.mesh, 3} })...)
+	n = openStores(t, fs, append(c.changes, func(cfg *cluster.Config) { cfg.Transport = memTransport{c.mesh, 3} })...)
 	n.toys[0] = newToy(0, n.state)
 	if err := n.engine.AddGroup(0, 33, n.toys[0]); err != nil {
 		t.Fatal(err)
@@ -108,8 +108,8 @@ func crashInstall(t *testing.T, moment string, stays int) {
 	c.agree()
 }
 
-// outrun goes on until the others have cut off what node k lacks.
-func (c *cell) outrun(k int) {
+// truncatePast goes on until the others have cut off what node k lacks.
+func (c *testCluster) truncatePast(k int) {
 	c.t.Helper()
 	last := c.lastOf[k]
 	eventually(c.t, "the log is cut", func() bool {
@@ -126,13 +126,13 @@ func (c *cell) outrun(k int) {
 // A replica that was down for longer than the log is held for it comes back by a
 // snapshot, while the load goes on over a net that loses messages.
 func TestDownForLongerThanTheHold(t *testing.T) {
-	c := newCell(t, smallLogs, func(cfg *cluster.Config) { cfg.HoldBytes = 8 << 10 }).trio()
+	c := newTestCluster(t, smallLogs, func(cfg *cluster.Config) { cfg.HoldBytes = 8 << 10 }).growToThree()
 	c.mesh.loses(true)
 	for range 3 {
 		c.propose(100)
 		c.agree()
 		fs := c.close(3)
-		c.outrun(3)
+		c.truncatePast(3)
 		stop := c.load(1000)
 		n := c.open(3, fs, 33, false)
 		eventually(t, "node 3 is back", func() bool {
@@ -150,9 +150,9 @@ func TestDownForLongerThanTheHold(t *testing.T) {
 // A replica that is away for a little while is waited for, by all the others:
 // whoever leads then can bring it up from the log.
 func TestHeldForWhoIsAway(t *testing.T) {
-	c := newCell(t, smallLogs, func(cfg *cluster.Config) {
+	c := newTestCluster(t, smallLogs, func(cfg *cluster.Config) {
 		cfg.GroupLogBytes, cfg.TotalLogBytes, cfg.HoldBytes = 64<<10, 256<<10, 64<<10
-	}).trio()
+	}).growToThree()
 	c.agree()
 	fs := c.close(3)
 	for range 30 {
@@ -184,7 +184,7 @@ func TestHeldForWhoIsAway(t *testing.T) {
 
 // There is no room for a snapshot: it is refused, and comes again.
 func TestSnapshotWaitsForRoom(t *testing.T) {
-	c := newCell(t, smallLogs)
+	c := newTestCluster(t, smallLogs)
 	c.leader()
 	for range 100 {
 		c.propose(1000)
@@ -218,7 +218,7 @@ func TestSnapshotWaitsForRoom(t *testing.T) {
 
 // The power fails on all nodes at once. What was acknowledged is there.
 func TestPowerLossOfAll(t *testing.T) {
-	c := newCell(t, smallLogs).trio()
+	c := newTestCluster(t, smallLogs).growToThree()
 	for round := range uint64(4) {
 		stop := c.load(1000)
 		for range 50 {
@@ -236,7 +236,7 @@ func TestPowerLossOfAll(t *testing.T) {
 		}
 		disks := map[int]vfs.FS{}
 		for k, n := range c.nodes {
-			disks[k] = n.fs.(*crashable).CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: r.IntN(101), RNG: r})
+			disks[k] = n.fs.(*crashableFS).CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: r.IntN(101), RNG: r})
 		}
 		stop()
 		for k := range disks {

@@ -65,12 +65,12 @@ func (i *flakyIter) ValueAndErr() ([]byte, error) {
 
 // Each read of the log fails in turn. The caller must get the error, not a partial result.
 func TestEveryLogReadErrorIsReturned(t *testing.T) {
-	for name, run := range map[string]func(*rig, *flakyStore, *tracedMachine) error{
-		"open": func(r *rig, s *flakyStore, _ *tracedMachine) error {
+	for name, run := range map[string]func(*engineRig, *flakyStore, *tracedMachine) error{
+		"open": func(r *engineRig, s *flakyStore, _ *tracedMachine) error {
 			_, err := storage.NewLog(s, r.cfg.Logger)
 			return err
 		},
-		"add": func(r *rig, _ *flakyStore, sm *tracedMachine) error {
+		"add": func(r *engineRig, _ *flakyStore, sm *tracedMachine) error {
 			if err := r.AddGroup(0, 1, sm); err != nil {
 				r.equal("the replica runs", r.Status(0).Err == nil, false)
 				r.equal("an intact replica is quarantined", errors.Is(err, ErrQuarantined), false)
@@ -79,18 +79,18 @@ func TestEveryLogReadErrorIsReturned(t *testing.T) {
 			_, err := r.Missing(0)
 			return err
 		},
-		"replay": func(r *rig, _ *flakyStore, sm *tracedMachine) error {
+		"replay": func(r *engineRig, _ *flakyStore, sm *tracedMachine) error {
 			c, err := FindCopy(r.cfg.Log, 0, sm.Applied)
 			if err != nil {
 				return err
 			}
 			return c.Replay(r.cfg.Log, sm)
 		},
-		"read": func(r *rig, _ *flakyStore, _ *tracedMachine) error {
+		"read": func(r *engineRig, _ *flakyStore, _ *tracedMachine) error {
 			_, err := r.cfg.Log.ReadAt(0, 8, 100, 19_000, nil)
 			return err
 		},
-		"truncate and overwrite": func(r *rig, _ *flakyStore, _ *tracedMachine) error {
+		"truncate and overwrite": func(r *engineRig, _ *flakyStore, _ *tracedMachine) error {
 			b := r.cfg.Log.NewBatch()
 			b.Truncate(0, storage.Position{Index: 6, Term: 6})
 			b.Append(0, []storage.Entry{{Index: 8, Term: 7}})
@@ -98,7 +98,7 @@ func TestEveryLogReadErrorIsReturned(t *testing.T) {
 		},
 	} {
 		for n, reached := 1, true; reached && !t.Failed(); n++ {
-			withRig(t, func(r *rig) {
+			withRig(t, func(r *engineRig) {
 				s := &flakyStore{Store: memstore.New()}
 				var err error
 				r.cfg.Log, err = storage.NewLog(s, r.cfg.Logger)

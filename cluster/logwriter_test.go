@@ -27,7 +27,7 @@ func TestLogWriterOverwritesInOnePass(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.Log = log
 	e := &Engine{cfg: cfg, metrics: m}
-	e.awake = newAwake(e.now, time.Second)
+	e.awake = newAwakeClock(e.now, time.Second)
 	w := newLogWriter(e)
 	g := &group{id: 3}
 	batch := log.NewBatch()
@@ -41,7 +41,7 @@ func TestLogWriterOverwritesInOnePass(t *testing.T) {
 		}
 		return out
 	}
-	items := []logItem{
+	items := []logRequest{
 		{group: g, job: &replica.AppendJob{Entries: entries(6, 6, 7, 8, 9, 10), Sync: true}},
 		{group: g, job: &replica.AppendJob{Entries: entries(7, 8), StaleFrom: 8, StaleTo: 10, Sync: true}},
 		{group: g, job: &replica.AppendJob{Entries: entries(8, 8), StaleFrom: 8, StaleTo: 8, Sync: true}},
@@ -49,7 +49,7 @@ func TestLogWriterOverwritesInOnePass(t *testing.T) {
 		{group: g, job: &replica.AppendJob{}},
 	}
 	for rest := items; len(rest) > 0; {
-		n, err := w.write(rest)
+		n, err := w.writeBatch(rest)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,10 +65,10 @@ func TestLogWriterOverwritesInOnePass(t *testing.T) {
 }
 
 func TestExtent(t *testing.T) {
-	var x extent
-	x.found(1, 100, 1000, 100)
+	var x logSizes
+	x.init(1, 100, 1000, 100)
 	for i := range uint64(20) {
-		x.grow(101+i, 50) // a mark every second entry
+		x.add(101+i, 50) // a mark every second entry
 	}
 	if x.retained() != 2000 {
 		t.Fatalf("retained %d", x.retained())
@@ -92,26 +92,26 @@ func TestExtent(t *testing.T) {
 		{0, 0, 350, 30},
 		{0, 0, 1, 10}, // as much as may be cut at once, and one mark at least
 	} {
-		if got := x.target(c.keep, c.below, c.atOnce); got != c.want {
+		if got := x.truncationTarget(c.keep, c.below, c.atOnce); got != c.want {
 			t.Errorf("keep %d, below %d, at once %d: %d, want %d", c.keep, c.below, c.atOnce, got, c.want)
 		}
 	}
-	x.ask(110)
-	if got := x.target(500, 0, 2000); got != 0 {
+	x.markRequested(110)
+	if got := x.truncationTarget(500, 0, 2000); got != 0 {
 		t.Errorf("asked again for %d", got)
 	}
-	if got := x.target(0, 0, 200); got != 114 {
+	if got := x.truncationTarget(0, 0, 200); got != 114 {
 		t.Errorf("behind what was asked for: %d", got)
 	}
-	x.cut(110)
+	x.markTruncated(110)
 	if x.retained() != 500 {
 		t.Errorf("retained %d after a cut", x.retained())
 	}
-	x.cut(90)
+	x.markTruncated(90)
 	if x.retained() != 500 {
 		t.Errorf("retained %d after an old cut", x.retained())
 	}
-	if x.grow(121, 99) || !x.grow(122, 1) {
+	if x.add(121, 99) || !x.add(122, 1) {
 		t.Error("marks are not a step apart")
 	}
 }

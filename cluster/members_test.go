@@ -19,7 +19,7 @@ import (
 // and doubles messages. The log is truncated all the while, so that those who
 // join get snapshots.
 func TestGrowAndShrink(t *testing.T) {
-	c := newCell(t, smallLogs)
+	c := newTestCluster(t, smallLogs)
 	c.leader()
 	for range 100 {
 		c.propose(1000)
@@ -66,7 +66,7 @@ func TestGrowAndShrink(t *testing.T) {
 // A leader that dies is replaced, and what was acknowledged is there. It comes
 // back and catches up.
 func TestFailover(t *testing.T) {
-	c := newCell(t).trio()
+	c := newTestCluster(t).growToThree()
 	for range 3 {
 		for range 20 {
 			c.propose(100)
@@ -90,7 +90,7 @@ func TestFailover(t *testing.T) {
 // comes then is refused, and it answers no read. Its tail, which was never
 // committed, is overwritten, on the disk too.
 func TestIsolatedLeader(t *testing.T) {
-	c := newCell(t).trio()
+	c := newTestCluster(t).growToThree()
 	for round := 0; !c.overwrite(round); round++ {
 		if round == 20 {
 			t.Fatal("there never was a tail to be overwritten")
@@ -100,13 +100,13 @@ func TestIsolatedLeader(t *testing.T) {
 
 // overwrite isolates a leader for a while, and says whether it had a tail that
 // was overwritten then. It has none if it steps down before it writes.
-func (c *cell) overwrite(round int) bool {
+func (c *testCluster) overwrite(round int) bool {
 	t := c.t
 	c.propose(100)
 	k, term := c.leader()
 	c.mesh.isolate(k, true)
 	old := c.nodes[k]
-	var waiting []<-chan answer
+	var waiting []<-chan proposalResult
 	for i := range 50 {
 		waiting = append(waiting, old.propose(0, term, packet(100, byte(i))))
 	}
@@ -130,7 +130,7 @@ func (c *cell) overwrite(round int) bool {
 	c.agree()
 	// After a crash the disk has nothing of the old tail.
 	c.mesh.isolate(k, true) // what is said after the disk's last moment is not heard
-	crashed := old.fs.(*crashable).CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rng(uint64(round))})
+	crashed := old.fs.(*crashableFS).CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rng(uint64(round))})
 	c.close(k)
 	c.mesh.isolate(k, false)
 	c.open(k, crashed, c.ids[k], false)
@@ -140,7 +140,7 @@ func (c *cell) overwrite(round int) bool {
 
 // Who follows answers neither reads nor proposals.
 func TestFollowerRefuses(t *testing.T) {
-	c := newCell(t).trio()
+	c := newTestCluster(t).growToThree()
 	k, term := c.leader()
 	for i, n := range c.nodes {
 		if i == k {
@@ -163,7 +163,7 @@ func TestFollowerRefuses(t *testing.T) {
 
 // What an entry led to goes to its proposer, and is dropped, once, where there is none.
 func TestResultsThatNobodyWaitsForAreDropped(t *testing.T) {
-	c := newCell(t).trio()
+	c := newTestCluster(t).growToThree()
 	index := c.propose(100)
 	c.agree() // with a later entry: what became of this one's result is settled
 	total := 0
@@ -180,7 +180,7 @@ func TestResultsThatNobodyWaitsForAreDropped(t *testing.T) {
 }
 
 func TestTransferLeader(t *testing.T) {
-	c := newCell(t).trio()
+	c := newTestCluster(t).growToThree()
 	stop := c.load(100)
 	for _, to := range []int{3, 1, 2} {
 		eventually(t, "the leadership moves", func() bool {
@@ -199,7 +199,7 @@ func TestTransferLeader(t *testing.T) {
 // A change that makes no sense, or comes while another one is under way, is
 // refused, and changes nothing.
 func TestRefusedChanges(t *testing.T) {
-	c := newCell(t)
+	c := newTestCluster(t)
 	k, term := c.leader()
 	propose := func(term uint64, what string) error {
 		changes, err := pb.ConfChangesFromString(what)
@@ -211,7 +211,7 @@ func TestRefusedChanges(t *testing.T) {
 		select {
 		case err := <-out:
 			return err
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatal("no answer")
 			return nil
 		}
@@ -241,7 +241,7 @@ func TestRefusedChanges(t *testing.T) {
 // A replica whose log and state do not fit is not there as far as the others
 // are concerned, and its node lives on. Another one takes its place.
 func TestQuarantinedReplicaIsReplaced(t *testing.T) {
-	c := newCell(t, smallLogs).trio()
+	c := newTestCluster(t, smallLogs).growToThree()
 	for range 100 {
 		c.propose(1000)
 	}
@@ -250,7 +250,7 @@ func TestQuarantinedReplicaIsReplaced(t *testing.T) {
 	if err := fs.RemoveAll("state"); err != nil {
 		t.Fatal(err)
 	}
-	n := openStores(t, fs, append(c.changes, func(cfg *cluster.Config) { cfg.Transport = port{c.mesh, 3} })...)
+	n := openStores(t, fs, append(c.changes, func(cfg *cluster.Config) { cfg.Transport = memTransport{c.mesh, 3} })...)
 	c.nodes[3] = n
 	n.engine.Start()
 	n.toys[0] = newToy(0, n.state)
@@ -278,10 +278,10 @@ func TestQuarantinedReplicaIsReplaced(t *testing.T) {
 // though nothing has met the damage yet; its successor does. The only voter of a
 // group, which nobody can replace, may try again.
 func TestQuarantineOutlivesRestart(t *testing.T) {
-	c := newCell(t)
+	c := newTestCluster(t)
 	c.propose(1)
 	restart := func(k int, id storage.ReplicaID) error {
-		n := openStores(t, c.close(k), append(c.changes, func(cfg *cluster.Config) { cfg.Transport = port{c.mesh, k} })...)
+		n := openStores(t, c.close(k), append(c.changes, func(cfg *cluster.Config) { cfg.Transport = memTransport{c.mesh, k} })...)
 		c.nodes[k] = n
 		n.engine.Start()
 		n.toys[0] = newToy(0, n.state)
@@ -292,7 +292,7 @@ func TestQuarantineOutlivesRestart(t *testing.T) {
 	if err := restart(1, 11); err != nil {
 		t.Fatalf("the only voter: %v", err)
 	}
-	c.trio()
+	c.growToThree()
 	c.nodes[3].engine.Damaged(storage.Damage{Group: 0, Err: fmt.Errorf("table 7: %w", storage.ErrCorrupt)})
 	eventually(t, "the record", func() bool {
 		_, err := c.nodes[3].log.Node([]byte("quarantine/\x00\x00\x00\x00"))
@@ -320,8 +320,8 @@ func TestQuarantineOutlivesRestart(t *testing.T) {
 // A leader whose disk hangs hands over to one that can write, long before its
 // process is ended.
 func TestHungDiskHandsOver(t *testing.T) {
-	var s syncs
-	c := newCell(t, func(cfg *cluster.Config) { cfg.HandoverAfter = 50 * time.Millisecond })
+	var s faultySyncFS
+	c := newTestCluster(t, func(cfg *cluster.Config) { cfg.HandoverAfter = 50 * time.Millisecond })
 	c.leader()
 	c.open(2, s.wrap(vfs.NewMem()), 22, true)
 	c.open(3, newDisk(), 33, true)
@@ -338,7 +338,7 @@ func TestHungDiskHandsOver(t *testing.T) {
 
 // hangs has the disk of node 2 hang while it leads, until another one leads. It
 // says whether it still led when that began: a busy machine may take that away.
-func (c *cell) hangs(s *syncs) bool {
+func (c *testCluster) hangs(s *faultySyncFS) bool {
 	c.t.Helper()
 	var term uint64
 	eventually(c.t, "node 2 leads", func() bool {

@@ -34,21 +34,21 @@ func (e *Engine) ProposeConf(g storage.GroupID, term uint64, change *pb.ConfChan
 		return
 	}
 	full := false
-	ok := gr.post(func(in *input) {
-		if full = len(in.changes) >= maxChanges; !full {
-			in.changes = append(in.changes, confProposal{term, change, done})
+	ok := gr.post(func(in *groupInput) {
+		if full = len(in.confChanges) >= maxConfChanges; !full {
+			in.confChanges = append(in.confChanges, confProposal{term, change, done})
 		}
 	})
 	switch {
 	case !ok:
-		done(gr.stopped())
+		done(gr.stoppedErr())
 	case full:
 		done(ErrDropped)
 	}
 }
 
-// maxChanges bounds the changes that wait: only one can be under way.
-const maxChanges = 16
+// maxConfChanges bounds the changes that wait: only one can be under way.
+const maxConfChanges = 16
 
 // TransferLeader asks that replica to takes over the leadership of group g,
 // which this node has. It does not block. Until that has happened, or has not
@@ -58,34 +58,34 @@ func (e *Engine) TransferLeader(g storage.GroupID, to storage.ReplicaID) error {
 	switch {
 	case gr == nil:
 		return fmt.Errorf("transfer leadership of group %d: %w", g, ErrNoGroup)
-	case gr.leads.Load() == 0:
+	case gr.leaderTerm.Load() == 0:
 		return fmt.Errorf("transfer leadership of group %d: %w", g, ErrNotLeader)
-	case !gr.post(func(in *input) { in.transfer = to }):
-		return fmt.Errorf("transfer leadership of group %d: %w", g, gr.stopped())
+	case !gr.post(func(in *groupInput) { in.transferTo = to }):
+		return fmt.Errorf("transfer leadership of group %d: %w", g, gr.stoppedErr())
 	}
 	return nil
 }
 
-// change hands changes of the configuration to raft.
-func (w *worker) change(g *group, in *input) {
-	for i, p := range in.changes {
-		in.changes[i] = confProposal{}
-		w.changeOne(g, p)
+// proposeConfChanges hands changes of the configuration to raft.
+func (d *raftDriver) proposeConfChanges(g *group, in *groupInput) {
+	for i, p := range in.confChanges {
+		in.confChanges[i] = confProposal{}
+		d.proposeConfChange(g, p)
 	}
-	if in.transfer != 0 {
-		if err := g.core.TransferLeader(in.transfer); err != nil {
-			w.engine.cfg.Logger.Debug("leadership not transferred", "group", g.id, "err", err)
+	if in.transferTo != 0 {
+		if err := g.core.TransferLeader(in.transferTo); err != nil {
+			d.engine.cfg.Logger.Debug("leadership not transferred", "group", g.id, "err", err)
 		}
 	}
 }
 
-func (w *worker) changeOne(g *group, p confProposal) {
-	g.proposals++
-	id := waiterID{term: p.term, proposal: g.proposals}
+func (d *raftDriver) proposeConfChange(g *group, p confProposal) {
+	g.lastProposal++
+	id := waiterID{term: p.term, proposal: g.lastProposal}
 	p.change.Context = id.context()
 	done := func(_ any, err error) { p.done(err) }
-	if !g.waiters.add(waiter{term: id.term, proposal: id.proposal, done: done}) {
-		p.done(g.stopped())
+	if !g.waiters.add(proposalWaiter{term: id.term, proposal: id.proposal, done: done}) {
+		p.done(g.stoppedErr())
 		return
 	}
 	if err := g.core.ProposeConf(p.term, p.change); err != nil {
@@ -103,7 +103,7 @@ func (id waiterID) context() []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, id.term), id.proposal)
 }
 
-func waiterOf(context []byte) (id waiterID, ok bool) {
+func parseWaiterID(context []byte) (id waiterID, ok bool) {
 	if len(context) != 16 {
 		return id, false // raft itself made it, to leave a joint configuration
 	}
@@ -122,7 +122,7 @@ func (a *applier) applyConf(g *group, e storage.Entry) error {
 	}
 	a.engine.cfg.Logger.Debug("replicas changed", "group", g.id, "index", e.Index, "from", g.conf, "to", next, "refused", refused)
 	g.conf = next
-	id, ok := waiterOf(change.GetContext())
+	id, ok := parseWaiterID(change.GetContext())
 	if !ok || id.term != e.Term {
 		return nil
 	}
@@ -143,28 +143,28 @@ func (e *Engine) RemoveGroup(g storage.GroupID) error {
 		return fmt.Errorf("remove group %d: %w", g, ErrNoGroup)
 	}
 	gr.fail(ErrRemoved)
-	if err := e.bury(gr); err != nil {
+	if err := e.writeTombstone(gr); err != nil {
 		return fmt.Errorf("remove group %d: %w", g, err)
 	}
-	err := e.clear(gr)
-	e.drop(gr)
+	err := e.deleteReplicaData(gr)
+	e.unregister(gr)
 	if err != nil {
 		return fmt.Errorf("remove group %d: %w", g, err)
 	}
 	return nil
 }
 
-// bury waits until nothing touches the group any more, and writes its
+// writeTombstone waits until nothing touches the group any more, and writes its
 // tombstone.
-func (e *Engine) bury(gr *group) error {
-	if err := e.await(gr.worker.call); err != nil {
+func (e *Engine) writeTombstone(gr *group) error {
+	if err := e.await(gr.driver.call); err != nil {
 		return err
 	}
-	gr.leave()
+	gr.closeStores()
 	tombstone := func(b *storage.LogBatch) {
 		b.PutReplica(storage.ReplicaMeta{Group: gr.id, Replica: gr.replica, State: storage.ReplicaTombstone})
 	}
-	if err := e.await(func(done func()) { e.writer.order(tombstone, done) }); err != nil {
+	if err := e.await(func(done func()) { e.writer.enqueueSynced(tombstone, done) }); err != nil {
 		return err
 	}
 	return e.await(e.applier.call)
@@ -188,9 +188,9 @@ func (e *Engine) await(start func(done func())) error {
 	}
 }
 
-// clear deletes what a removed replica had. Only its tombstone stays. The state
+// deleteReplicaData deletes what a removed replica had. Only its tombstone stays. The state
 // is cut out by installing nothing in its place: that gets rid of damage too.
-func (e *Engine) clear(gr *group) error {
+func (e *Engine) deleteReplicaData(gr *group) error {
 	lower, upper := gr.sm.KeyRange()
 	stage, err := e.cfg.State.NewStage(gr.id)
 	if err == nil {
@@ -200,26 +200,26 @@ func (e *Engine) clear(gr *group) error {
 		err = e.cfg.State.Install(gr.id, lower, upper)
 	}
 	if err != nil {
-		return e.broken(fmt.Errorf("delete state of replica %d: %w", gr.replica, err))
+		return e.fatalIfSyncFailed(fmt.Errorf("delete state of replica %d: %w", gr.replica, err))
 	}
 	entries := e.cfg.Log.NewBatch()
 	entries.DropGroup(gr.id)
 	if err := entries.Commit(true); err != nil {
-		return e.broken(fmt.Errorf("delete log of replica %d: %w", gr.replica, err))
+		return e.fatalIfSyncFailed(fmt.Errorf("delete log of replica %d: %w", gr.replica, err))
 	}
-	return guarded(gr.sm.Installed)
+	return catchPanic(gr.sm.Installed)
 }
 
-// broken ends the process if a store can no longer be relied on, and returns err.
-func (e *Engine) broken(err error) error {
+// fatalIfSyncFailed ends the process if a store can no longer be relied on, and returns err.
+func (e *Engine) fatalIfSyncFailed(err error) error {
 	if errors.Is(err, storage.ErrSync) {
 		e.fatal(err)
 	}
 	return err
 }
 
-// drop takes a group out of those that run.
-func (e *Engine) drop(gr *group) {
+// unregister takes a group out of those that run.
+func (e *Engine) unregister(gr *group) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	old := e.groups.Load()

@@ -18,8 +18,8 @@ type metrics struct {
 	snapshotsSent     prometheus.Counter
 	snapshotsReceived prometheus.Counter
 	quarantined       prometheus.GaugeFunc
-	strain            prometheus.GaugeFunc
-	busy              prometheus.GaugeFunc
+	holdPressure      prometheus.GaugeFunc
+	applyBusy         prometheus.GaugeFunc
 	applySeconds      prometheus.Histogram
 }
 
@@ -39,11 +39,11 @@ func newMetrics(r prometheus.Registerer, quarantined, strain, busy func() float6
 			Namespace: "waystation", Subsystem: "cluster", Name: "quarantined_replicas",
 			Help: "Replicas of this node that are damaged and wait for their successors.",
 		}, quarantined),
-		strain: prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		holdPressure: prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Namespace: "waystation", Subsystem: "cluster", Name: "log_hold_strain_ratio",
 			Help: "How near the log kept for a snapshot under way is to its limit, 0 to 1: publishing slows down with it.",
 		}, strain),
-		busy: prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		applyBusy: prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Namespace: "waystation", Subsystem: "cluster", Name: "apply_busy_seconds",
 			Help: "For how long the slowest entry that is being applied now has kept its partition busy.",
 		}, busy),
@@ -75,7 +75,7 @@ func newMetrics(r prometheus.Registerer, quarantined, strain, busy func() float6
 func (m *metrics) all() []prometheus.Collector {
 	return []prometheus.Collector{
 		m.proposals, m.applied, m.logEntries, m.logSync, m.logBatchBytes, m.truncations, m.replicasFailed,
-		m.snapshotsSent, m.snapshotsReceived, m.quarantined, m.strain, m.busy, m.applySeconds,
+		m.snapshotsSent, m.snapshotsReceived, m.quarantined, m.holdPressure, m.applyBusy, m.applySeconds,
 	}
 }
 

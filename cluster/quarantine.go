@@ -25,18 +25,18 @@ func (e *Engine) Damaged(d storage.Damage) {
 // Ranges returns where the keys of all groups lie that run here, likewise.
 func (e *Engine) Ranges() []storage.GroupRange {
 	var out []storage.GroupRange
-	for _, g := range e.list() {
+	for _, g := range e.allGroups() {
 		lower, upper := g.sm.KeyRange()
 		out = append(out, storage.GroupRange{Group: g.id, Lower: lower, Upper: upper})
 	}
 	return out
 }
 
-// quarantine marks an error after which a replica's log or state can no longer
+// quarantineIfCorrupt marks an error after which a replica's log or state can no longer
 // be relied on: it is damaged, or the two do not fit together. The replica
 // neither votes nor acknowledges any more, and is to be replaced by one under a
 // new id. Whatever else stops a replica would stop its successor as well.
-func quarantine(err error) error {
+func quarantineIfCorrupt(err error) error {
 	if errors.Is(err, storage.ErrCorrupt) && !errors.Is(err, ErrQuarantined) {
 		return fmt.Errorf("%w: %w", ErrQuarantined, err)
 	}
@@ -46,7 +46,7 @@ func quarantine(err error) error {
 // StopEvent marks a log line as the event that group g's replica does not run because of err.
 func StopEvent(g storage.GroupID, err error) slog.Attr {
 	name, subject := event.ReplicaStopped, "cluster state"
-	if errors.Is(quarantine(err), ErrQuarantined) {
+	if errors.Is(quarantineIfCorrupt(err), ErrQuarantined) {
 		name = event.ReplicaQuarantined
 	}
 	if g > 0 {
@@ -62,28 +62,28 @@ func quarantineKey(g storage.GroupID) []byte {
 	return binary.BigEndian.AppendUint32([]byte("quarantine/"), uint32(g))
 }
 
-// keepQuarantine has a quarantine synced, so that the replica does not come back to
+// persistQuarantine has a quarantine synced, so that the replica does not come back to
 // vote after a restart, when nobody has met the damage yet. The only voter of a
 // group has nobody to be replaced from: it may try again. It does not block.
-func (g *group) keepQuarantine(err error) {
+func (g *group) persistQuarantine(err error) {
 	s := g.status.Load()
 	if !errors.Is(err, ErrQuarantined) || s.Conf == nil || s.SoleVoter {
 		return
 	}
 	text := err.Error()
 	value := append(binary.BigEndian.AppendUint64([]byte{1}, uint64(g.replica)), text[:min(len(text), maxQuarantineReason)]...)
-	missing, _ := errors.AsType[*Contradicted](err)
-	g.engine.writer.order(func(b *storage.LogBatch) {
+	diverged, _ := errors.AsType[*Contradicted](err)
+	g.engine.writer.enqueueSynced(func(b *storage.LogBatch) {
 		b.PutNode(quarantineKey(g.id), value)
-		if missing != nil {
-			b.PutNode(missingKey(g.id), appendMissing(nil, g.replica, missing))
+		if diverged != nil {
+			b.PutNode(divergenceKey(g.id), appendDivergence(nil, g.replica, diverged))
 		}
 	}, nil)
 }
 
-// quarantined returns why replica id of group g was quarantined before, nothing if
+// storedQuarantine returns why replica id of group g was storedQuarantine before, nothing if
 // it was not.
-func quarantined(log *storage.Log, g storage.GroupID, id storage.ReplicaID) (why string, err error) {
+func storedQuarantine(log *storage.Log, g storage.GroupID, id storage.ReplicaID) (why string, err error) {
 	v, err := log.Node(quarantineKey(g))
 	switch {
 	case errors.Is(err, storage.ErrNotFound):
@@ -98,10 +98,10 @@ func quarantined(log *storage.Log, g storage.GroupID, id storage.ReplicaID) (why
 	return string(v[9:]), nil
 }
 
-// quarantines counts the replicas that are quarantined.
-func (e *Engine) quarantines() float64 {
+// countQuarantined counts the replicas that are quarantined.
+func (e *Engine) countQuarantined() float64 {
 	n := 0
-	for _, g := range e.list() {
+	for _, g := range e.allGroups() {
 		if f := g.failure.Load(); f != nil && errors.Is(f.err, ErrQuarantined) {
 			n++
 		}

@@ -5,31 +5,31 @@ import (
 	"sync"
 )
 
-// reads are the rounds that a worker asked raft for. All that waited when a
+// readRounds are the rounds that a worker asked raft for. All that waited when a
 // round began share it.
-type reads struct {
-	last   uint64
+type readRounds struct {
+	lastID uint64
 	rounds map[uint64][]func(uint64, error)
 }
 
 // begin opens a round for dones, which it copies, and returns its id.
-func (r *reads) begin(dones []func(uint64, error)) uint64 {
+func (r *readRounds) begin(dones []func(uint64, error)) uint64 {
 	if r.rounds == nil {
 		r.rounds = map[uint64][]func(uint64, error){}
 	}
-	r.last++
-	r.rounds[r.last] = slices.Clone(dones)
-	return r.last
+	r.lastID++
+	r.rounds[r.lastID] = slices.Clone(dones)
+	return r.lastID
 }
 
-func (r *reads) end(id uint64) []func(uint64, error) {
+func (r *readRounds) end(id uint64) []func(uint64, error) {
 	dones := r.rounds[id]
 	delete(r.rounds, id)
 	return dones
 }
 
 // fail answers all open rounds. Their order does not matter to anyone.
-func (r *reads) fail(err error) {
+func (r *readRounds) fail(err error) {
 	for id, dones := range r.rounds {
 		delete(r.rounds, id)
 		for _, done := range dones {
@@ -38,15 +38,15 @@ func (r *reads) fail(err error) {
 	}
 }
 
-// confirms are reads that raft has confirmed and that wait until their index
-// is applied. Raft confirms with indexes that never fall.
-type confirms struct {
+// confirmedReads are reads that raft has confirmed and that wait until their index
+// is applied. Raft confirmedReads with indexes that never fall.
+type confirmedReads struct {
 	mu     sync.Mutex
 	closed error
-	list   []confirm
+	list   []confirmedRead
 }
 
-type confirm struct {
+type confirmedRead struct {
 	index uint64
 	dones []func(uint64, error)
 }
@@ -54,12 +54,12 @@ type confirm struct {
 // add keeps dones until index is applied, or answers them at once. applied is
 // read under the lock: release, which comes after it has grown, cannot have
 // missed them.
-func (c *confirms) add(index uint64, dones []func(uint64, error), applied func() uint64) {
+func (c *confirmedReads) add(index uint64, dones []func(uint64, error), applied func() uint64) {
 	c.mu.Lock()
 	err := c.closed
 	now := applied()
 	if err == nil && now < index {
-		c.list = append(c.list, confirm{index, dones})
+		c.list = append(c.list, confirmedRead{index, dones})
 		c.mu.Unlock()
 		return
 	}
@@ -73,7 +73,7 @@ func (c *confirms) add(index uint64, dones []func(uint64, error), applied func()
 }
 
 // release answers the reads whose index is applied.
-func (c *confirms) release(applied uint64) {
+func (c *confirmedReads) release(applied uint64) {
 	c.mu.Lock()
 	n := 0
 	for n < len(c.list) && c.list[n].index <= applied {
@@ -83,7 +83,7 @@ func (c *confirms) release(applied uint64) {
 		c.mu.Unlock()
 		return
 	}
-	ready := append([]confirm(nil), c.list[:n]...)
+	ready := append([]confirmedRead(nil), c.list[:n]...)
 	rest := copy(c.list, c.list[n:])
 	clear(c.list[rest:])
 	c.list = c.list[:rest]
@@ -96,7 +96,7 @@ func (c *confirms) release(applied uint64) {
 }
 
 // fail answers all reads, now and later, with err.
-func (c *confirms) fail(err error) {
+func (c *confirmedReads) fail(err error) {
 	c.mu.Lock()
 	list := c.list
 	c.list, c.closed = nil, err

@@ -7,7 +7,7 @@ func TestReadsWaitForTheirIndex(t *testing.T) {
 	const most = 4
 	for applied := range uint64(most) {
 		for index := range uint64(most + 1) {
-			var c confirms
+			var c confirmedReads
 			var answers []uint64
 			done := func(now uint64, err error) {
 				if err != nil || now < index {

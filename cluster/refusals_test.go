@@ -15,7 +15,7 @@ import (
 func errorOf[T any](_ T, err error) error { return err }
 
 func TestCallsNeedAGroupAndARunningEngine(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		g := r.add(0)
 		for id, want := range map[storage.GroupID]error{0: ErrStopped, 1: ErrNoGroup} {
 			r.is(errorOf(r.ArmPhoto(id, 9)), want)
@@ -26,7 +26,7 @@ func TestCallsNeedAGroupAndARunningEngine(t *testing.T) {
 		r.is(errorOf(r.ReadAt(1, 6, 0, 0, nil)), ErrNoGroup)
 		r.is(r.TransferLeader(1, 2), ErrNoGroup)
 		r.is(r.RemoveGroup(1), ErrNoGroup)
-		r.is(r.publish(g), errRunning)
+		r.is(r.register(g), errAlreadyRunning)
 		r.equal("an empty configuration is refused", errorOf(Open(Config{})) != nil, true)
 		r.must(r.Stop(context.Background()))
 		r.is(r.Compare(0, replica.Agreed{}), nil)
@@ -34,7 +34,7 @@ func TestCallsNeedAGroupAndARunningEngine(t *testing.T) {
 }
 
 func TestRequestsAfterTheWaitersCloseAreAnswered(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		r.leader().waiters.close(ErrUnknown)
 		r.propose(6, 100)
 		r.expect("proposal stopped")
@@ -44,7 +44,7 @@ func TestRequestsAfterTheWaitersCloseAreAnswered(t *testing.T) {
 }
 
 func TestPanicInLeaderStopStopsTheReplica(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		r.leader()
 		r.on("resign 6", func() error { panic("broken") })
 		r.deliver(pb.MsgHeartbeat, 2, 7, 0)
@@ -53,7 +53,7 @@ func TestPanicInLeaderStopStopsTheReplica(t *testing.T) {
 }
 
 func TestFailedSyncOfARemovalIsFatal(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		r.follower()
 		r.on("install", func() error { r.failAt("sync", storage.ErrSync); return nil })
 		r.is(r.RemoveGroup(0), storage.ErrSync)
@@ -61,33 +61,33 @@ func TestFailedSyncOfARemovalIsFatal(t *testing.T) {
 	})
 }
 
-type unreadable struct {
+type failingReader struct {
 	storage.Reader
 	err error
 }
 
-func (u unreadable) Scan(_, _ []byte, _ func(k, v []byte) bool) error { return u.err }
+func (u failingReader) Scan(_, _ []byte, _ func(k, v []byte) bool) error { return u.err }
 
 func TestOnlyDamageInASnapshotQuarantinesItsSender(t *testing.T) {
-	withRig(t, func(r *rig) {
-		x := wanted{group: r.leader(), term: 6, m: &pb.Message{}}
+	withRig(t, func(r *engineRig) {
+		x := snapshotRequest{group: r.leader(), term: 6, m: &pb.Message{}}
 		for i, err := range []error{errInjected, storage.ErrCorrupt} {
 			r.is(r.Status(0).Err, nil)
-			r.is(r.sender.stream(x, unreadable{err: err}), err)
+			r.is(r.snapshotSender.stream(x, failingReader{err: err}), err)
 			r.equal("quarantined", errors.Is(r.Status(0).Err, ErrQuarantined), i == 1)
 		}
 		r.must(r.Stop(context.Background()))
-		r.is(r.sender.pointless(x), ErrStopped)
+		r.is(r.snapshotSender.checkStillNeeded(x), ErrStopped)
 		noTransport{}.SendSnapshot(0, nil, nil, func(err error) { r.is(err, errNoTransport) })
 	})
 }
 
 func TestUnknownFreeSpaceRefusesNothing(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		r.cfg.Free = func() (int64, bool) { return 0, false }
 		g := r.leader()
-		r.equal("limits", all(r.truncator.room(0)), all(r.cfg.GroupLogBytes, r.cfg.TotalLogBytes, int64(math.MaxInt64)))
-		r.must(r.sender.pointless(wanted{group: g, term: 6}))
+		r.equal("limits", all(r.truncator.limits(0)), all(r.cfg.GroupLogBytes, r.cfg.TotalLogBytes, int64(math.MaxInt64)))
+		r.must(r.snapshotSender.checkStillNeeded(snapshotRequest{group: g, term: 6}))
 		g.sm.(*tracedMachine).spill = func(upTo uint64, budget int) (uint64, int, error) {
 			r.equal("there is a budget", budget > 1000, true)
 			return upTo, 1000, nil

@@ -21,7 +21,7 @@ func TestTombstoneComesFirst(t *testing.T) {
 	disk := newDisk()
 	var left vfs.FS
 	n := openNode(t, disk, 1, func(cfg *cluster.Config) {
-		cfg.State = &moments{cfg.State.(*storage.State), func(moment string) {
+		cfg.State = &hookedStateStore{cfg.State.(*storage.State), func(moment string) {
 			if moment == "before the staging" && left == nil {
 				left = disk.CrashClone(vfs.CrashCloneCfg{})
 			}
@@ -97,7 +97,7 @@ func TestComparedBeforeItIsDeleted(t *testing.T) {
 // TestSuccessorIsNotTakenForTheQuarantined: a replica was quarantined, and another one has followed it. After a loss of power the node's map
 // may still have the first: what is there belongs to the other one, and must be neither quarantined nor deleted.
 func TestSuccessorIsNotTakenForTheQuarantined(t *testing.T) {
-	c := newCell(t).trio()
+	c := newTestCluster(t).growToThree()
 	c.propose(1)
 	c.agree()
 	n := c.nodes[3]

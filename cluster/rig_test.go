@@ -22,9 +22,9 @@ import (
 
 var errInjected = errors.New("injected error")
 
-// rig is one engine whose stores, state machines and transport record their calls as events.
+// engineRig is one engine whose stores, state machines and transport record their calls as events.
 // A test can make any event fail or block. The test plays replicas 2 and 3; the engine runs replica 1.
-type rig struct {
+type engineRig struct {
 	*Engine
 	t        *testing.T
 	state    *storage.State
@@ -39,10 +39,10 @@ type rig struct {
 }
 
 // withRig runs test in a synctest bubble, with an engine that is not started yet.
-func withRig(t *testing.T, test func(r *rig)) {
+func withRig(t *testing.T, test func(r *engineRig)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		r := &rig{t: t, registry: prometheus.NewRegistry(), hooks: map[string]func() error{}}
+		r := &engineRig{t: t, registry: prometheus.NewRegistry(), hooks: map[string]func() error{}}
 		cfg := DefaultConfig()
 		cfg.Logger, cfg.Registerer, cfg.Transport = slog.New(slog.DiscardHandler), r.registry, tracedTransport{r}
 		var err error
@@ -58,7 +58,7 @@ func withRig(t *testing.T, test func(r *rig)) {
 		defer func() {
 			r.must(r.Stop(context.Background()))
 			r.equal("open snapshots of the state", r.readers, 0)
-			r.equal("snapshots being received", len(r.receiving), 0)
+			r.equal("snapshots being received", len(r.receiveSemaphore), 0)
 			families, _ := r.registry.Gather()
 			r.equal("metrics registered after Stop", len(families), 0)
 			cfg.Log.Close()
@@ -68,7 +68,7 @@ func withRig(t *testing.T, test func(r *rig)) {
 	})
 }
 
-func (r *rig) must(err error) {
+func (r *engineRig) must(err error) {
 	r.t.Helper()
 	if err != nil {
 		r.t.Fatal(err)
@@ -76,14 +76,14 @@ func (r *rig) must(err error) {
 }
 
 // equal compares the printed forms of two values.
-func (r *rig) equal(what string, got, want any) {
+func (r *engineRig) equal(what string, got, want any) {
 	r.t.Helper()
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		r.t.Errorf("%s: %v, want %v", what, got, want)
 	}
 }
 
-func (r *rig) is(err, want error) {
+func (r *engineRig) is(err, want error) {
 	r.t.Helper()
 	if !errors.Is(err, want) {
 		r.t.Errorf("error %v, want %v", err, want)
@@ -93,7 +93,7 @@ func (r *rig) is(err, want error) {
 func all(values ...any) []any { return values }
 
 // note records an event and runs its hook.
-func (r *rig) note(words ...any) error {
+func (r *engineRig) note(words ...any) error {
 	event := strings.TrimSpace(fmt.Sprintln(words...))
 	r.guard.Lock()
 	r.events = append(r.events, event)
@@ -107,22 +107,22 @@ func (r *rig) note(words ...any) error {
 }
 
 // on sets a hook for the next occurrence of an event.
-func (r *rig) on(event string, hook func() error) {
+func (r *engineRig) on(event string, hook func() error) {
 	r.guard.Lock()
 	defer r.guard.Unlock()
 	r.hooks[event] = hook
 }
 
-func (r *rig) failAt(event string, err error) { r.on(event, func() error { return err }) }
+func (r *engineRig) failAt(event string, err error) { r.on(event, func() error { return err }) }
 
-func (r *rig) blockAt(event string) (resume func()) {
+func (r *engineRig) blockAt(event string) (resume func()) {
 	c := make(chan struct{})
 	r.on(event, func() error { <-c; return nil })
 	return func() { close(c); synctest.Wait() }
 }
 
 // take waits until the engine is idle and returns the events since the last call.
-func (r *rig) take() []string {
+func (r *engineRig) take() []string {
 	synctest.Wait()
 	r.guard.Lock()
 	defer r.guard.Unlock()
@@ -131,13 +131,13 @@ func (r *rig) take() []string {
 	return events
 }
 
-func (r *rig) expect(events ...string) {
+func (r *engineRig) expect(events ...string) {
 	r.t.Helper()
 	r.equal("events", strings.Join(r.take(), ", "), strings.Join(events, ", "))
 }
 
 // expectAnyOrder is for concurrent events. It ignores syncs, whose number depends on batching.
-func (r *rig) expectAnyOrder(events ...string) {
+func (r *engineRig) expectAnyOrder(events ...string) {
 	r.t.Helper()
 	got := slices.DeleteFunc(r.take(), func(e string) bool { return e == "sync" })
 	slices.Sort(got)
@@ -146,7 +146,7 @@ func (r *rig) expectAnyOrder(events ...string) {
 }
 
 // messages returns the messages of one type that were sent since the last call.
-func (r *rig) messages(typ pb.MessageType) []*pb.Message {
+func (r *engineRig) messages(typ pb.MessageType) []*pb.Message {
 	synctest.Wait()
 	r.guard.Lock()
 	defer r.guard.Unlock()
@@ -155,7 +155,7 @@ func (r *rig) messages(typ pb.MessageType) []*pb.Message {
 	return slices.DeleteFunc(sent, func(m *pb.Message) bool { return m.GetType() != typ })
 }
 
-func (r *rig) metric(name string) float64 {
+func (r *engineRig) metric(name string) float64 {
 	families, err := r.registry.Gather()
 	r.must(err)
 	for _, f := range families {
@@ -168,7 +168,7 @@ func (r *rig) metric(name string) float64 {
 
 func threeVoters() replica.Conf { return replica.Conf{Voters: []storage.ReplicaID{1, 2, 3}} }
 
-func (r *rig) writeLog(stage func(b *storage.LogBatch)) {
+func (r *engineRig) writeLog(stage func(b *storage.LogBatch)) {
 	b := r.cfg.Log.NewBatch()
 	stage(b)
 	r.must(b.Commit(true))
@@ -176,7 +176,7 @@ func (r *rig) writeLog(stage func(b *storage.LogBatch)) {
 }
 
 // seed stores replica 1 of a group of three voters, at index 5 and term 5.
-func (r *rig) seed(id storage.GroupID) *tracedMachine {
+func (r *engineRig) seed(id storage.GroupID) *tracedMachine {
 	sm := &tracedMachine{r: r, id: byte(id)}
 	r.must(sm.store(r.state, 5, threeVoters().Marshal()))
 	r.writeLog(func(b *storage.LogBatch) {
@@ -186,7 +186,7 @@ func (r *rig) seed(id storage.GroupID) *tracedMachine {
 	return sm
 }
 
-func (r *rig) add(id storage.GroupID) *group {
+func (r *engineRig) add(id storage.GroupID) *group {
 	r.must(r.AddGroup(id, 1, r.seed(id)))
 	r.take()
 	return r.group(id)
@@ -196,14 +196,14 @@ func raftMessage(typ pb.MessageType, from, term, index uint64) *pb.Message {
 	return &pb.Message{Type: &typ, From: &from, To: new(uint64(1)), Term: &term, Index: &index}
 }
 
-func (r *rig) deliver(typ pb.MessageType, from, term, index uint64) {
+func (r *engineRig) deliver(typ pb.MessageType, from, term, index uint64) {
 	synctest.Wait()
 	r.Receive(0, []*pb.Message{raftMessage(typ, from, term, index)})
 	synctest.Wait()
 }
 
 // follower starts the engine with group 0, which replica 2 leads in term 6.
-func (r *rig) follower() *group {
+func (r *engineRig) follower() *group {
 	g := r.add(0)
 	r.Start()
 	r.deliver(pb.MsgHeartbeat, 2, 6, 0)
@@ -212,9 +212,9 @@ func (r *rig) follower() *group {
 }
 
 // leader starts the engine with group 0, which it leads in term 6. Replica 2 has entry 6; replica 3 is silent.
-func (r *rig) leader() *group {
+func (r *engineRig) leader() *group {
 	g := r.add(0)
-	g.post(func(in *input) { in.campaign = true })
+	g.post(func(in *groupInput) { in.campaign = true })
 	r.Start()
 	r.deliver(pb.MsgPreVoteResp, 2, 6, 0)
 	r.deliver(pb.MsgVoteResp, 2, 6, 0)
@@ -225,7 +225,7 @@ func (r *rig) leader() *group {
 }
 
 // answered records the answer to a request as an event.
-func (r *rig) answered(request string, result any, err error) {
+func (r *engineRig) answered(request string, result any, err error) {
 	for name, known := range map[string]error{
 		"unknown": ErrUnknown, "stopped": ErrStopped, "not leader": ErrNotLeader, "dropped": ErrDropped,
 		"no group": ErrNoGroup, "refused": ErrConf, "short": envelope.ErrShort,
@@ -241,11 +241,11 @@ func (r *rig) answered(request string, result any, err error) {
 	r.note(request, result)
 }
 
-func (r *rig) propose(term uint64, size int) {
+func (r *engineRig) propose(term uint64, size int) {
 	r.Propose(0, term, make([]byte, size), func(result any, err error) { r.answered("proposal", result, err) })
 }
 
-func (r *rig) read() {
+func (r *engineRig) read() {
 	r.ReadIndex(0, func(index uint64, err error) { r.answered("read", index, err) })
 }
 
@@ -253,12 +253,12 @@ func learnerChange(id uint64) *pb.ConfChangeV2 {
 	return &pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddLearnerNode.Enum(), NodeId: &id}}}
 }
 
-func (r *rig) addLearner() {
+func (r *engineRig) addLearner() {
 	r.ProposeConf(0, 6, learnerChange(4), func(err error) { r.answered("change", "done", err) })
 }
 
 // confirmRead answers the heartbeat of the last read as replica 2.
-func (r *rig) confirmRead() {
+func (r *engineRig) confirmRead() {
 	beats := r.messages(pb.MsgHeartbeat)
 	m := raftMessage(pb.MsgHeartbeatResp, 2, 6, 0)
 	m.Context = beats[len(beats)-1].GetContext()

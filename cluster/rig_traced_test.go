@@ -12,7 +12,7 @@ import (
 // tracedLog records each commit to the log as "sync" or "write".
 type tracedLog struct {
 	*memstore.Store
-	r *rig
+	r *engineRig
 }
 
 func (l tracedLog) NewBatch(size int) storage.KVBatch {
@@ -21,7 +21,7 @@ func (l tracedLog) NewBatch(size int) storage.KVBatch {
 
 type tracedBatch struct {
 	storage.KVBatch
-	r *rig
+	r *engineRig
 }
 
 func (b tracedBatch) Commit(sync bool) error {
@@ -38,7 +38,7 @@ func (b tracedBatch) Commit(sync bool) error {
 // countedStore counts its open snapshots.
 type countedStore struct {
 	*memstore.Store
-	r *rig
+	r *engineRig
 }
 
 func (s countedStore) count(n int) {
@@ -75,7 +75,7 @@ func (s countedSnapshot) Close() error {
 
 type tracedState struct {
 	*storage.State
-	r *rig
+	r *engineRig
 }
 
 func (s tracedState) Flush() error {
@@ -92,7 +92,7 @@ func (s tracedState) Install(g storage.GroupID, lower, upper []byte) error {
 	return s.State.Install(g, lower, upper)
 }
 
-type tracedTransport struct{ r *rig }
+type tracedTransport struct{ r *engineRig }
 
 func (t tracedTransport) Send(_ storage.GroupID, ms []*pb.Message) {
 	t.r.guard.Lock()
@@ -118,7 +118,7 @@ func (t tracedTransport) SendSnapshot(g storage.GroupID, m *pb.Message, body fun
 // tracedMachine is a state machine that stores only the applied index, up to 255, and the configuration.
 // The result of an entry is its index.
 type tracedMachine struct {
-	r  *rig
+	r  *engineRig
 	id byte
 	// spill and settled replace the default answers: everything is done at once.
 	spill    func(upTo uint64, budget int) (uint64, int, error)

@@ -20,8 +20,8 @@ var ErrBusy = errors.New("another snapshot is being received")
 // none or its message is out of date.
 var ErrSnapshot = replica.ErrSnapshot
 
-// incoming is a snapshot all of whose data is staged.
-type incoming struct {
+// stagedSnapshot is a snapshot all of whose data is staged.
+type stagedSnapshot struct {
 	m    *pb.Message
 	done chan error // has room for the one answer
 }
@@ -36,22 +36,22 @@ func (e *Engine) ReceiveSnapshot(g storage.GroupID, m *pb.Message, body io.Reade
 	if gr == nil || gr.replica != storage.ReplicaID(m.GetTo()) {
 		return fmt.Errorf("receive snapshot of group %d: %w", g, ErrNoGroup)
 	}
-	if err := e.receive(gr, m, body); err != nil {
+	if err := e.receiveSnapshot(gr, m, body); err != nil {
 		return fmt.Errorf("receive snapshot of group %d: %w", g, err)
 	}
 	e.metrics.snapshotsReceived.Inc()
 	return nil
 }
 
-func (e *Engine) receive(gr *group, m *pb.Message, body io.Reader) error {
-	if err := e.takeTurn(); err != nil {
+func (e *Engine) receiveSnapshot(gr *group, m *pb.Message, body io.Reader) error {
+	if err := e.acquireReceive(); err != nil {
 		return err
 	}
-	defer func() { <-e.receiving }()
-	if !gr.enter() {
-		return gr.stopped()
+	defer func() { <-e.receiveSemaphore }()
+	if !gr.acquireStores() {
+		return gr.stoppedErr()
 	}
-	defer gr.busy.Done()
+	defer gr.storeUsers.Done()
 	if m.GetType() != pb.MsgSnap {
 		return ErrSnapshot
 	}
@@ -59,31 +59,31 @@ func (e *Engine) receive(gr *group, m *pb.Message, body io.Reader) error {
 	// tells the leader what is here. A leader that never heard so would send it again
 	// and again, as long as nothing is proposed.
 	if replica.InstallOf(m.GetSnapshot()).To.Index > gr.applied.Load() {
-		if err := e.stage(gr, body); err != nil {
-			return errors.Join(err, e.unstage(gr))
+		if err := e.stageSnapshot(gr, body); err != nil {
+			return errors.Join(err, e.dropStaged(gr))
 		}
 	}
-	in := &incoming{m: m, done: make(chan error, 1)}
-	if !gr.post(func(i *input) { i.snapshot = in }) {
-		return errors.Join(gr.stopped(), e.unstage(gr))
+	in := &stagedSnapshot{m: m, done: make(chan error, 1)}
+	if !gr.post(func(i *groupInput) { i.snapshot = in }) {
+		return errors.Join(gr.stoppedErr(), e.dropStaged(gr))
 	}
 	select {
 	case <-e.quit:
 		return ErrStopped // the next start sees what became of it
 	case err := <-in.done:
 		if errors.Is(err, ErrSnapshot) {
-			err = errors.Join(err, e.unstage(gr))
+			err = errors.Join(err, e.dropStaged(gr))
 		}
 		return err
 	}
 }
 
-// takeTurn waits a moment for the one place that there is.
-func (e *Engine) takeTurn() error {
+// acquireReceive waits a moment for the one place that there is.
+func (e *Engine) acquireReceive() error {
 	wait := time.NewTimer(e.cfg.SnapshotWait)
 	defer wait.Stop()
 	select {
-	case e.receiving <- struct{}{}:
+	case e.receiveSemaphore <- struct{}{}:
 		return nil
 	case <-e.quit:
 		return ErrStopped
@@ -92,32 +92,32 @@ func (e *Engine) takeTurn() error {
 	}
 }
 
-// enter says that somebody works on the group's stores, unless it is over.
-func (g *group) enter() bool {
-	g.door.Lock()
-	defer g.door.Unlock()
-	if g.shut || g.failure.Load() != nil {
+// acquireStores says that somebody works on the group's stores, unless it is over.
+func (g *group) acquireStores() bool {
+	g.storeUsersMu.Lock()
+	defer g.storeUsersMu.Unlock()
+	if g.storesClosed || g.failure.Load() != nil {
 		return false
 	}
-	g.busy.Add(1)
+	g.storeUsers.Add(1)
 	return true
 }
 
-// leave waits until nobody does any more.
-func (g *group) leave() {
-	g.door.Lock()
-	g.shut = true
-	g.door.Unlock()
-	g.busy.Wait()
+// closeStores waits until nobody does any more.
+func (g *group) closeStores() {
+	g.storeUsersMu.Lock()
+	g.storesClosed = true
+	g.storeUsersMu.Unlock()
+	g.storeUsers.Wait()
 }
 
-// roomStep is how much is staged between two looks at the free space.
-const roomStep = 32 << 20
+// spaceCheckBytes is how much is staged between two looks at the free space.
+const spaceCheckBytes = 32 << 20
 
-// stage writes a snapshot's data beside the state.
-func (e *Engine) stage(gr *group, body io.Reader) error {
+// stageSnapshot writes a snapshot's data beside the state.
+func (e *Engine) stageSnapshot(gr *group, body io.Reader) error {
 	lower, upper := gr.sm.KeyRange()
-	if err := e.room(); err != nil {
+	if err := e.checkSpace(); err != nil {
 		return err
 	}
 	stage, err := e.cfg.State.NewStage(gr.id)
@@ -129,7 +129,7 @@ func (e *Engine) stage(gr *group, body io.Reader) error {
 	for {
 		key, value, err := r.Next()
 		if errors.Is(err, io.EOF) {
-			if err = ended(body); err == nil {
+			if err = expectEOF(body); err == nil {
 				return stage.Seal()
 			}
 		}
@@ -139,12 +139,12 @@ func (e *Engine) stage(gr *group, body io.Reader) error {
 		if err == nil {
 			err = stage.Add(key, value)
 		}
-		if err == nil && stage.Bytes()-checked >= roomStep {
+		if err == nil && stage.Bytes()-checked >= spaceCheckBytes {
 			checked = stage.Bytes()
-			err = e.room()
+			err = e.checkSpace()
 		}
 		if err == nil && gr.failure.Load() != nil {
-			err = gr.stopped()
+			err = gr.stoppedErr()
 		}
 		if err != nil {
 			return errors.Join(err, stage.Discard())
@@ -152,9 +152,9 @@ func (e *Engine) stage(gr *group, body io.Reader) error {
 	}
 }
 
-// ended sees to it that nothing comes any more: the transport may find only now
+// expectEOF sees to it that nothing comes any more: the transport may find only now
 // that not all of it came.
-func ended(body io.Reader) error {
+func expectEOF(body io.Reader) error {
 	n, err := io.Copy(io.Discard, body)
 	if err == nil && n > 0 {
 		err = fmt.Errorf("%d bytes behind the end", n)
@@ -162,8 +162,8 @@ func ended(body io.Reader) error {
 	return err
 }
 
-// room says whether more may be staged.
-func (e *Engine) room() error {
+// checkSpace says whether more may be staged.
+func (e *Engine) checkSpace() error {
 	select {
 	case <-e.quit:
 		return ErrStopped
@@ -172,29 +172,29 @@ func (e *Engine) room() error {
 	if e.cfg.Room == nil {
 		return nil
 	}
-	return e.cfg.Room(roomStep)
+	return e.cfg.Room(spaceCheckBytes)
 }
 
-func (e *Engine) unstage(gr *group) error { return e.cfg.State.DropStage(gr.id) }
+func (e *Engine) dropStaged(gr *group) error { return e.cfg.State.DropStage(gr.id) }
 
-// snapshot gives raft a snapshot's message. What comes of it is seen in what the
+// stepSnapshot gives raft a stepSnapshot's message. What comes of it is seen in what the
 // core wants done next.
-func (w *worker) snapshot(g *group, in *incoming) error {
-	g.incoming = in
+func (d *raftDriver) stepSnapshot(g *group, in *stagedSnapshot) error {
+	g.stagedSnapshot = in
 	err := g.core.StepSnapshot(in.m)
 	if errors.Is(err, ErrQuarantined) {
 		return err
 	}
 	if err != nil {
-		w.engine.cfg.Logger.Debug("snapshot refused", "group", g.id, "err", err)
+		d.engine.cfg.Logger.Debug("snapshot refused", "group", g.id, "err", err)
 	}
 	return nil
 }
 
-// declined answers a snapshot of which nothing came.
-func (g *group) declined() {
-	if in := g.incoming; in != nil {
-		g.incoming = nil
+// declineSnapshot answers a snapshot of which nothing came.
+func (g *group) declineSnapshot() {
+	if in := g.stagedSnapshot; in != nil {
+		g.stagedSnapshot = nil
 		in.done <- ErrSnapshot
 	}
 }

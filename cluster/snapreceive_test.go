@@ -13,10 +13,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// megabytes is a state of group 0 with 100 records of 1 MiB.
-type megabytes struct{ storage.Reader }
+// largeState is a state of group 0 with 100 records of 1 MiB.
+type largeState struct{ storage.Reader }
 
-func (megabytes) Scan(_, _ []byte, visit func(k, v []byte) bool) error {
+func (largeState) Scan(_, _ []byte, visit func(k, v []byte) bool) error {
 	value := make([]byte, 1<<20)
 	for i := range byte(100) {
 		if !visit([]byte{0, 0, i}, value) {
@@ -38,12 +38,12 @@ func (c *countingReader) Read(b []byte) (int, error) {
 }
 
 func TestFreeSpaceIsCheckedWhileASnapshotArrives(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		r.follower()
 		in, out := io.Pipe()
 		defer in.Close()
 		go func() {
-			_, err := storage.ExportRange(out, megabytes{}, []byte{0, 0}, []byte{0, 1})
+			_, err := storage.ExportRange(out, largeState{}, []byte{0, 0}, []byte{0, 1})
 			out.CloseWithError(err)
 		}()
 		body := &countingReader{Reader: in}
@@ -66,41 +66,41 @@ func TestFreeSpaceIsCheckedWhileASnapshotArrives(t *testing.T) {
 }
 
 func TestSnapshotWaitsForItsTurn(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		r.follower()
 		r.cfg.SnapshotWait = 70 * time.Millisecond
-		r.receiving <- struct{}{}
+		r.receiveSemaphore <- struct{}{}
 		begin := time.Now()
 		r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrBusy)
 		r.equal("waited", time.Since(begin), "70ms")
-		time.AfterFunc(69*time.Millisecond, func() { <-r.receiving })
+		time.AfterFunc(69*time.Millisecond, func() { <-r.receiveSemaphore })
 		r.must(r.snapshotAt9(6, 0, 9, withLearner(), ""))
-		r.receiving <- struct{}{}
+		r.receiveSemaphore <- struct{}{}
 		time.AfterFunc(time.Millisecond, func() { r.Stop(context.Background()) })
 		r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrStopped)
-		r.is(r.room(), ErrStopped)
-		<-r.receiving
+		r.is(r.checkSpace(), ErrStopped)
+		<-r.receiveSemaphore
 	})
 }
 
 func TestGatePassesNothingUntilOpened(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		g := r.add(0)
 		var gate Gate
-		held := r.holding.Load() // by the group, which waits for its worker
+		held := r.flushHolds.Load() // by the group, which waits for its worker
 		for opened, want := range []error{errNoEngine, ErrSnapshot} {
 			m := raftMessage(pb.MsgHeartbeat, 2, 6, 0)
-			g.leads.Store(6)
+			g.leaderTerm.Store(6)
 			end := gate.Together()
 			gate.Receive(0, []*pb.Message{m})
 			gate.Unreachable(0, 3)
 			gate.Gone(func(storage.GroupID, storage.ReplicaID) bool { return true })
-			r.equal("holds, messages, losses", all(r.holding.Load()-held, len(g.inbox.in.messages), len(g.inbox.in.lost)), all(opened, opened, opened))
+			r.equal("holds, messages, losses", all(r.flushHolds.Load()-held, len(g.inbox.in.messages), len(g.inbox.in.unreachable)), all(opened, opened, opened))
 			r.is(gate.ReceiveSnapshot(identity.NodeID{}, 0, m, nil), want)
 			gate.Open(r.Engine)
 			end()
-			r.equal("holds", r.holding.Load(), held)
+			r.equal("holds", r.flushHolds.Load(), held)
 		}
-		g.leads.Store(0)
+		g.leaderTerm.Store(0)
 	})
 }

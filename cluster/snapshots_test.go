@@ -19,7 +19,7 @@ import (
 )
 
 // snapshotAt9 offers group 0 a snapshot that is announced for index 9, with the keys of group owner, applied to index.
-func (r *rig) snapshotAt9(term uint64, owner byte, index uint64, conf replica.Conf, tail string) error {
+func (r *engineRig) snapshotAt9(term uint64, owner byte, index uint64, conf replica.Conf, tail string) error {
 	state := storage.NewState(memstore.New(), r.cfg.Logger)
 	defer state.Close()
 	sm := &tracedMachine{id: owner}
@@ -41,17 +41,17 @@ func withLearner() replica.Conf {
 }
 
 func TestInstallOrderAndEffects(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		g := r.follower()
-		g.extent.grow(5, 100)
-		g.confirms.add(9, []func(uint64, error){func(i uint64, err error) { r.answered("read", i, err) }}, g.applied.Load)
+		g.sizes.add(5, 100)
+		g.confirmedReads.add(9, []func(uint64, error){func(i uint64, err error) { r.answered("read", i, err) }}, g.applied.Load)
 		passed, err := r.ArmPhoto(0, 8)
 		r.must(err)
 		resume := r.blockAt("install")
 		go func() { r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), nil) }()
 		r.expect("sync", "install")
-		r.equal("marker", all(marker(r.cfg.Log, 0, 1)), all(storage.Position{Index: 9, Term: 6}, nil))
-		r.equal("marker of another replica", all(marker(r.cfg.Log, 0, 2)), all(storage.Position{}, nil))
+		r.equal("marker", all(installMarker(r.cfg.Log, 0, 1)), all(storage.Position{Index: 9, Term: 6}, nil))
+		r.equal("marker of another replica", all(installMarker(r.cfg.Log, 0, 2)), all(storage.Position{}, nil))
 		_, err = r.WholePhoto(context.Background(), 0)
 		r.is(err, errInstalling)
 		for _, index := range []uint64{10, 11} {
@@ -64,10 +64,10 @@ func TestInstallOrderAndEffects(t *testing.T) {
 		resume()
 		r.expect("sync", "reload", "read 9", "sync")
 		r.equal("acknowledgements", len(r.messages(pb.MsgAppResp)), 3)
-		r.equal("group", all(g.at.Index, g.at.Term, g.applied.Load(), g.conf, g.installing, g.extent.retained()), all(9, 6, 9, withLearner(), false, 0))
+		r.equal("group", all(g.appliedPos.Index, g.appliedPos.Term, g.applied.Load(), g.conf, g.installing, g.sizes.retained()), all(9, 6, 9, withLearner(), false, 0))
 		r.equal("log", all(r.cfg.Log.Bounds(0)), all(10, 11))
 		r.equal("terms", all(storedTerms(r.cfg.Log, 0)), "[[{5 5} {6 6}] <nil>]")
-		r.equal("installed, waiting", all(r.metric("snapshots_installed_total"), len(r.writer.waiting)), all(1, 0))
+		r.equal("installed, waiting", all(r.metric("snapshots_installed_total"), len(r.writer.heldForInstall)), all(1, 0))
 		r.is(passed.err, ErrPassed)
 	})
 }
@@ -87,21 +87,21 @@ func TestFailedInstallStopsTheReplica(t *testing.T) {
 		{"", ErrQuarantined, 10, withLearner(), "[sync install sync]"},
 		{"", ErrQuarantined, 9, threeVoters(), "[sync install sync]"},
 	} {
-		withRig(t, func(r *rig) {
+		withRig(t, func(r *engineRig) {
 			r.follower()
 			r.failAt(c.at, c.err)
 			r.is(r.snapshotAt9(6, 0, c.index, c.conf, ""), c.err)
 			r.equal("events", r.take(), c.want)
 			r.is(r.Status(0).Err, c.err)
 			r.equal("acknowledgements", len(r.messages(pb.MsgAppResp)), 0)
-			r.equal("the writer has released the group", r.dying.Load() || len(r.writer.waiting) == 0, true)
+			r.equal("the writer has released the group", r.failed.Load() || len(r.writer.heldForInstall) == 0, true)
 			r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrStopped)
 		})
 	}
 }
 
 func TestRefusedSnapshotIsNotStaged(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		g := r.follower()
 		refused := func(err error, text string) {
 			r.t.Helper()
@@ -115,12 +115,12 @@ func TestRefusedSnapshotIsNotStaged(t *testing.T) {
 		refused(r.ReceiveSnapshot(0, raftMessage(pb.MsgHeartbeat, 2, 7, 0), nil), "not taken")
 		refused(r.ReceiveSnapshot(0, &pb.Message{To: new(uint64(2))}, nil), "no replica")
 		refused(r.snapshotAt9(6, 0, 9, withLearner(), strings.Repeat("x", 2<<20)), "behind the end")
-		r.is(ended(iotest.ErrReader(errInjected)), errInjected)
-		r.receiving <- struct{}{}
+		r.is(expectEOF(iotest.ErrReader(errInjected)), errInjected)
+		r.receiveSemaphore <- struct{}{}
 		r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrBusy)
-		<-r.receiving
-		g.leave()
-		r.equal("entered after leave", g.enter(), false)
+		<-r.receiveSemaphore
+		g.closeStores()
+		r.equal("entered after leave", g.acquireStores(), false)
 	})
 }
 
@@ -128,12 +128,12 @@ func TestRefusedSnapshotIsNotStaged(t *testing.T) {
 func TestSnapshotSender(t *testing.T) {
 	for _, outcome := range []string{"sent", "broken", "deposed", "disk full", "state differs"} {
 		t.Run(outcome, func(t *testing.T) {
-			withRig(t, func(r *rig) {
+			withRig(t, func(r *engineRig) {
 				var free atomic.Int64
 				free.Store(1)
 				r.cfg.Free = func() (int64, bool) { return free.Load(), true }
 				g := r.leader()
-				g.extent.grow(6, 100)
+				g.sizes.add(6, 100)
 				if outcome == "state differs" {
 					r.must(g.sm.(*tracedMachine).store(r.state, 7, nil))
 				}
@@ -145,7 +145,7 @@ func TestSnapshotSender(t *testing.T) {
 				if sent := r.messages(pb.MsgSnap); len(sent) == 1 {
 					in := replica.InstallOf(sent[0].GetSnapshot())
 					r.equal("snapshot", all(in.To.Index, in.To.Term, in.Conf, in.Terms), "[6 6 voters [1 2 3] [{5 5} {6 6}]]")
-					r.equal("while sending", all(g.held.Load(), g.sends.Load(), g.photo.Load()), all(true, 1, 100))
+					r.equal("while sending", all(g.logPinned.Load(), g.snapshotSends.Load(), g.bytesAtSnapshot.Load()), all(true, 1, 100))
 				}
 				switch outcome {
 				case "broken":
@@ -157,7 +157,7 @@ func TestSnapshotSender(t *testing.T) {
 				}
 				close(result)
 				r.take()
-				r.equal("afterwards", all(g.held.Load(), g.sends.Load()), all(false, 0))
+				r.equal("afterwards", all(g.logPinned.Load(), g.snapshotSends.Load()), all(false, 0))
 				r.equal("counted", r.metric("snapshots_sent_total") == 1, outcome == "sent")
 				r.equal("stopped", r.Status(0).Err != nil, outcome == "state differs")
 				r.propose(6, 100)
@@ -171,16 +171,16 @@ func TestSnapshotSender(t *testing.T) {
 
 // The rig checks at the end that every snapshot of the state was closed.
 func TestPhotosAreBoundedAndReleased(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		r.cfg.Free = func() (int64, bool) { return 300_000, true }
 		g := r.leader()
-		arm := func(index uint64) *Shot {
+		arm := func(index uint64) *PendingView {
 			s, err := r.ArmPhoto(0, index)
 			r.must(err)
 			return s
 		}
-		var shots []*Shot
-		for range maxShots {
+		var shots []*PendingView
+		for range maxPendingViews {
 			shots = append(shots, arm(7))
 		}
 		_, err := r.ArmPhoto(0, 7)
@@ -197,7 +197,7 @@ func TestPhotosAreBoundedAndReleased(t *testing.T) {
 		for _, s := range shots[2:] {
 			s.Close()
 		}
-		r.equal("open snapshots, waiting shots", all(r.readers, len(g.shots)), all(1, 1))
+		r.equal("open snapshots, waiting shots", all(r.readers, len(g.pendingViews)), all(1, 1))
 		g.sm.(*tracedMachine).spill = func(upTo uint64, budget int) (uint64, int, error) {
 			r.equal("budget", budget, 150_000)
 			return upTo, 0, nil

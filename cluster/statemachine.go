@@ -63,7 +63,7 @@ type StateMachine interface {
 	// early, and is called again, with the same upTo, once what it named is spilled:
 	// what is little is so of all that these calls name together. Who is patient has
 	// room, and would rather wait than have copied what is about to be settled.
-	Settled(upTo uint64, patient bool) (index uint64, err error)
+	Settled(upTo uint64, canWait bool) (index uint64, err error)
 	// Durable says whether r holds an applied index of at least upTo, and all
 	// that was spilled up to there. It is called beside Apply, from another
 	// goroutine, and may use nothing but r.

@@ -57,12 +57,12 @@ func (e *Engine) Status(id storage.GroupID) Status {
 		Group: id, Replica: g.replica, Leader: s.Leader, Term: s.Term,
 		Commit: s.Commit, Applied: g.applied.Load(), First: s.First, Last: s.Last,
 		LogBytes: e.cfg.Log.Bytes(id), CacheBytes: g.cache.Bytes(),
-		Progress: s.progress, Busy: g.pace.lately(), Terms: s.CommittedTerms(),
+		Progress: s.progress, Busy: g.applyTimer.recentMax(), Terms: s.CommittedTerms(),
 	}
 	if s.Conf != nil {
 		out.Conf = *s.Conf
 	}
-	out.Leads = g.leads.Load() == s.Term && s.Leads
+	out.Leads = g.leaderTerm.Load() == s.Term && s.Leads
 	out.Opened = out.Leads && s.Opened
 	if f := g.failure.Load(); f != nil {
 		out.Err, out.Leads, out.Opened, out.Leader, out.Progress = f.err, false, false, 0, nil
@@ -79,7 +79,7 @@ func (e *Engine) Alone(g storage.GroupID) bool {
 
 // Groups returns the groups of which this node holds a replica, in order.
 func (e *Engine) Groups() []storage.GroupID {
-	groups := e.list()
+	groups := e.allGroups()
 	ids := make([]storage.GroupID, len(groups))
 	for i, g := range groups {
 		ids[i] = g.id

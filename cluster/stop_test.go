@@ -10,7 +10,7 @@ import (
 
 // A photo that the apply loop takes while the engine stops is closed; the rig checks that.
 func TestStopDuringAPhoto(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		g := r.leader()
 		shot, err := r.ArmPhoto(0, 9)
 		r.must(err)
@@ -20,7 +20,7 @@ func TestStopDuringAPhoto(t *testing.T) {
 			r.answered("photo", nil, err)
 		}()
 		r.expect("spill 6")
-		r.sender.photos <- r.applier.holdPhoto(g)
+		r.snapshotSender.views <- r.applier.openSnapshotView(g)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
 		defer cancel()
 		r.is(r.Stop(ctx), context.DeadlineExceeded)
@@ -36,20 +36,20 @@ func TestStopDuringAPhoto(t *testing.T) {
 }
 
 func TestReplicaStopsWhileASnapshotArrives(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		g := r.follower()
 		r.cfg.Room = func(int64) error { g.fail(errInjected); return nil }
 		r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrStopped)
-		g.confirms.add(9, []func(uint64, error){func(i uint64, err error) { r.answered("read", i, err) }}, g.applied.Load)
+		g.confirmedReads.add(9, []func(uint64, error){func(i uint64, err error) { r.answered("read", i, err) }}, g.applied.Load)
 		r.expect("read stopped")
-		r.is(r.applier.holdPhoto(g).err, ErrStopped)
-		r.equal("staged, held", all(r.state.Staged(0), g.held.Load()), all(false, false))
+		r.is(r.applier.openSnapshotView(g).err, ErrStopped)
+		r.equal("staged, held", all(r.state.Staged(0), g.logPinned.Load()), all(false, false))
 	})
 }
 
 func TestUnreadableRecordStopsAStart(t *testing.T) {
 	for _, key := range [][]byte{ackedKey(0), termsKey(0), quarantineKey(0)} {
-		withRig(t, func(r *rig) {
+		withRig(t, func(r *engineRig) {
 			sm := r.seed(0)
 			r.writeLog(func(b *storage.LogBatch) { b.PutNode(key, []byte{1, 1}) })
 			if r.AddGroup(0, 1, sm) == nil || r.Status(0).Err == nil {
@@ -62,7 +62,7 @@ func TestUnreadableRecordStopsAStart(t *testing.T) {
 func TestRaftAssertionsPanic(t *testing.T) {
 	var l raftLogger
 	for i, assert := range []func(){func() { l.Fatal("a") }, func() { l.Fatalf("a") }, func() { l.Panic("a") }, func() { l.Panicf("a") }} {
-		if guarded(func() error { assert(); return nil }) == nil {
+		if catchPanic(func() error { assert(); return nil }) == nil {
 			t.Errorf("assertion %d returned", i)
 		}
 	}

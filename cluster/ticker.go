@@ -19,17 +19,17 @@ import (
 // the others. A group that misses its leader has each tick again, and these come at
 // a moment of the node's own: nodes that campaign in step would split the votes.
 type ticker struct {
-	engine  *Engine
-	phase   time.Duration // of the ticks while something waits for each
-	count   atomic.Uint64
-	dozing  atomic.Bool
-	hurried chan struct{} // a group wants each tick again, one place
+	engine *Engine
+	phase  time.Duration // of the ticks while something waits for each
+	count  atomic.Uint64
+	idle   atomic.Bool
+	wakeup chan struct{} // a group wants each tick again, one place
 
 	quietUntil time.Duration // a slow disk is not logged again before this awake time
 }
 
 func newTicker(e *Engine) *ticker {
-	return &ticker{engine: e, phase: rand.N(e.cfg.Tick), hurried: make(chan struct{}, 1)}
+	return &ticker{engine: e, phase: rand.N(e.cfg.Tick), wakeup: make(chan struct{}, 1)}
 }
 
 func (t *ticker) loop() {
@@ -41,23 +41,23 @@ func (t *ticker) loop() {
 		select {
 		case <-t.engine.quit:
 			return
-		case <-t.hurried:
+		case <-t.wakeup:
 			ticks = min(ticks, int((t.engine.now()-last)/every)+1)
 			timer.Reset(t.phase)
 			continue
 		case <-timer.C:
 		}
-		if paused := t.engine.awake.beat(); paused > longPause {
+		if paused := t.engine.awake.advance(); paused > longPause {
 			t.logPause(paused)
 		}
-		t.watch()
+		t.checkLogWriter()
 		for range ticks { // not more after a stall: that was no time for anybody
-			t.pass()
+			t.tickGroups()
 		}
 		last, ticks = t.engine.now(), 1
 		wait := every
-		if t.doze() {
-			ticks, wait = t.untilBeat()
+		if t.tryIdle() {
+			ticks, wait = t.untilHeartbeat()
 		}
 		timer.Reset(wait)
 	}
@@ -67,68 +67,68 @@ func (t *ticker) loop() {
 const longPause = 2 * time.Second
 
 func (t *ticker) logPause(paused time.Duration) {
-	gap := (paused + t.engine.awake.limit).Round(time.Second)
+	gap := (paused + t.engine.awake.maxGap).Round(time.Second)
 	t.engine.cfg.Logger.Warn("this process was paused, with its host or by a signal", slog.Duration("for", paused.Round(time.Millisecond)),
 		event.NodePaused.Because(fmt.Sprintf("the process did not run for %v: it was stopped by a signal, or its host was suspended or overloaded", gap)))
 }
 
-// doze says whether nothing waits for the next tick by itself.
-func (t *ticker) doze() bool {
-	t.dozing.Store(true) // before the groups are looked at: who stirs later sees it
-	for _, g := range t.engine.list() {
-		if !g.calm.Load() && !g.status.Load().Alone && g.failure.Load() == nil {
-			t.dozing.Store(false)
+// tryIdle says whether nothing waits for the next tick by itself.
+func (t *ticker) tryIdle() bool {
+	t.idle.Store(true) // before the groups are looked at: who stirs later sees it
+	for _, g := range t.engine.allGroups() {
+		if !g.deferTicks.Load() && !g.status.Load().Alone && g.failure.Load() == nil {
+			t.idle.Store(false)
 			return false
 		}
 	}
 	return true
 }
 
-// untilBeat returns how many ticks from now the next heartbeats are due with, and
+// untilHeartbeat returns how many ticks from now the next heartbeats are due with, and
 // when: at the nearest moment that all nodes have in common.
-func (t *ticker) untilBeat() (ticks int, wait time.Duration) {
-	apart := t.engine.cfg.HeartbeatTicks
-	ticks = apart - int((t.count.Load()+1)%uint64(apart))
-	every, all := t.engine.cfg.Tick, time.Duration(apart)*t.engine.cfg.Tick
-	if wait = cadence.Until(time.Now(), all); wait < time.Duration(ticks)*every-all/2 {
-		wait += all
+func (t *ticker) untilHeartbeat() (ticks int, wait time.Duration) {
+	period := t.engine.cfg.HeartbeatTicks
+	ticks = period - int((t.count.Load()+1)%uint64(period))
+	every, interval := t.engine.cfg.Tick, time.Duration(period)*t.engine.cfg.Tick
+	if wait = cadence.Until(time.Now(), interval); wait < time.Duration(ticks)*every-interval/2 {
+		wait += interval
 	}
 	return ticks, wait
 }
 
-// hurry ends a doze.
-func (t *ticker) hurry() {
-	if t.dozing.CompareAndSwap(true, false) {
+// leaveIdle ends a doze.
+func (t *ticker) leaveIdle() {
+	if t.idle.CompareAndSwap(true, false) {
 		select {
-		case t.hurried <- struct{}{}:
+		case t.wakeup <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// pass has a tick pass in all groups, and then wakes the workers of those for
+// tickGroups has a tick tickGroups in all groups, and then wakes the workers of those for
 // which something is due.
-func (t *ticker) pass() {
-	apart := uint64(t.engine.cfg.HeartbeatTicks)
-	beat := t.count.Add(1)%apart == apart-1
-	t.engine.hold()
-	for _, g := range t.engine.list() {
-		g.tick(beat)
+func (t *ticker) tickGroups() {
+	period := uint64(t.engine.cfg.HeartbeatTicks)
+	heartbeatDue := t.count.Add(1)%period == period-1
+	t.engine.holdFlush()
+	for _, g := range t.engine.allGroups() {
+		g.tick(heartbeatDue)
 	}
-	for _, w := range t.engine.workers {
-		w.groups.remind()
+	for _, w := range t.engine.drivers {
+		w.groups.wakeIfPending()
 	}
-	t.engine.release()
-	if t.count.Load()%ackedEvery == 0 {
-		t.engine.keepAcked()
+	t.engine.releaseFlush()
+	if t.count.Load()%persistAckedEveryTicks == 0 {
+		t.engine.persistAcked()
 	}
 }
 
-// watch ends a process whose disk hangs; time in which the process was paused does not count. Its heartbeats would go on, and with
+// checkLogWriter ends a process whose disk hangs; time in which the process was paused does not count. Its heartbeats would go on, and with
 // them a leadership under which nothing can be acknowledged: so first, after a
 // much shorter time, the leaderships go to whoever can take them.
-func (t *ticker) watch() {
-	d := t.engine.writer.stuck()
+func (t *ticker) checkLogWriter() {
+	d := t.engine.writer.currentWriteTime()
 	if d > t.engine.cfg.HandoverAfter {
 		t.logSlowDisk(d, t.handOver())
 	}
@@ -142,9 +142,9 @@ func (t *ticker) watch() {
 // The others have what this node proposed: it is sent before it is written.
 // It returns the number of these groups.
 func (t *ticker) handOver() (groups int) {
-	for _, g := range t.engine.list() {
-		if g.leads.Load() != 0 && !g.status.Load().SoleVoter {
-			g.post(func(in *input) { in.handover = true })
+	for _, g := range t.engine.allGroups() {
+		if g.leaderTerm.Load() != 0 && !g.status.Load().SoleVoter {
+			g.post(func(in *groupInput) { in.handover = true })
 			groups++
 		}
 	}
@@ -171,12 +171,12 @@ func (t *ticker) logSlowDisk(stuck time.Duration, handedOver int) {
 // nobody to send a heartbeat to and nobody who could depose it: it is left
 // asleep. So is a calm one until its ticks matter: with a leader's heartbeats,
 // or when a follower should have heard one.
-func (g *group) tick(beat bool) {
-	leads := g.leads.Load() != 0
+func (g *group) tick(heartbeatDue bool) {
+	leads := g.leaderTerm.Load() != 0
 	if leads && g.status.Load().Alone {
 		return
 	}
-	calm := g.calm.Load() && (!leads || !beat)
+	deferred := g.deferTicks.Load() && (!leads || !heartbeatDue)
 	b := &g.inbox
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -184,37 +184,37 @@ func (g *group) tick(beat bool) {
 		return
 	}
 	b.in.ticks++
-	if !b.listed && (!calm || b.in.ticks >= g.engine.patience()) {
-		b.listed = true
-		g.worker.list(g)
+	if !b.scheduled && (!deferred || b.in.ticks >= g.engine.maxDeferredTicks()) {
+		b.scheduled = true
+		g.driver.scheduleQuietly(g)
 	}
 }
 
-// patience is how many ticks wait for a calm follower to have other input: with
+// maxDeferredTicks is how many ticks wait for a calm follower to have other input: with
 // more of them it should have heard its leader.
-func (e *Engine) patience() int { return max(1, e.cfg.ElectionTicks/2) }
+func (e *Engine) maxDeferredTicks() int { return max(1, e.cfg.ElectionTicks/2) }
 
-// calmed notes after a run whether the group's next ticks may wait.
-func (g *group) calmed() {
-	leads := g.leads.Load()
-	calm := g.core.Calm() && (leads == 0 || leads == g.inStep)
-	g.calm.Store(calm)
-	if !calm {
-		g.engine.ticker.hurry()
+// updateDeferTicks notes after a run whether the group's next ticks may wait.
+func (g *group) updateDeferTicks() {
+	leads := g.leaderTerm.Load()
+	deferred := g.core.Calm() && (leads == 0 || leads == g.alignedTerm)
+	g.deferTicks.Store(deferred)
+	if !deferred {
+		g.engine.ticker.leaveIdle()
 	}
 }
 
-// beats says how many of n ticks a group is to count. Raft counts from when a
+// alignTicks says how many of n ticks a group is to count. Raft counts from when a
 // replica became leader; a new leader waits a tick or two, so that the heartbeats
 // of all groups of this node come with the same tick, in one frame a peer.
-func (t *ticker) beats(g *group, n int) int {
-	leads := g.leads.Load()
+func (t *ticker) alignTicks(g *group, n int) int {
+	leads := g.leaderTerm.Load()
 	switch {
-	case n == 0 || leads == g.inStep:
+	case n == 0 || leads == g.alignedTerm:
 		return n
 	case leads != 0 && t.count.Load()%uint64(t.engine.cfg.HeartbeatTicks) != 0:
 		return 0
 	}
-	g.inStep = leads
+	g.alignedTerm = leads
 	return n
 }

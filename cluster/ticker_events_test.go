@@ -10,16 +10,16 @@ import (
 
 func TestSlowDiskIsAnEvent(t *testing.T) {
 	var log strings.Builder
-	e, g := dozer()
+	e, g := idleEngine()
 	e.cfg.SyncLimit, e.cfg.HandoverAfter, e.cfg.Logger = time.Minute, time.Second, slog.New(slog.NewTextHandler(&log, nil))
 	var now time.Duration
-	e.awake = newAwake(func() time.Duration { return now }, time.Minute)
-	g.leads.Store(1)
-	e.writer.busy.Store(1)
+	e.awake = newAwakeClock(func() time.Duration { return now }, time.Minute)
+	g.leaderTerm.Store(1)
+	e.writer.writeStart.Store(1)
 	for now = 0; now < 15*time.Second; now += time.Second {
-		e.ticker.watch()
+		e.ticker.checkLogWriter()
 		if log.Len() > 0 {
-			g.leads.Store(0)
+			g.leaderTerm.Store(0)
 		}
 	}
 	const line = `event=disk_slow cause="a write to the log has not finished after `
@@ -31,9 +31,9 @@ func TestSlowDiskIsAnEvent(t *testing.T) {
 func TestPauseIsAnEvent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		e, _ := dozer()
+		e, _ := idleEngine()
 		e.cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
-		e.begin = e.begin.Add(-15 * time.Second)
+		e.openedAt = e.openedAt.Add(-15 * time.Second)
 		time.AfterFunc(time.Second, func() { close(e.quit) })
 		e.ticker.loop()
 		if strings.Count(log.String(), `event=node_paused cause="the process did not run for 15s`) != 1 {

@@ -17,12 +17,12 @@ func TestHeartbeatsComeTogether(t *testing.T) {
 		tk.count.Add(1)
 		switch n {
 		case apart + 1:
-			early.leads.Store(7)
+			early.leaderTerm.Store(7)
 		case apart + 2:
-			late.leads.Store(9)
+			late.leaderTerm.Store(9)
 		}
 		for _, g := range []*group{&early, &late, &follower} {
-			counted[g] += tk.beats(g, 1)
+			counted[g] += tk.alignTicks(g, 1)
 		}
 		if n <= apart && counted[&early] != n || n > 2*apart && counted[&early] != counted[&late]-1 {
 			t.Errorf("tick %d: %d and %d counted", n, counted[&early], counted[&late])
@@ -40,14 +40,14 @@ type silentTransport struct{ Transport }
 
 func (silentTransport) Flush() {}
 
-// dozer is an engine of nothing but a ticker and one calm follower.
-func dozer() (*Engine, *group) {
-	e := &Engine{cfg: Config{Tick: 50 * time.Millisecond, HeartbeatTicks: 3, ElectionTicks: 100}, begin: time.Now()}
+// idleEngine is an engine of nothing but a ticker and one calm follower.
+func idleEngine() (*Engine, *group) {
+	e := &Engine{cfg: Config{Tick: 50 * time.Millisecond, HeartbeatTicks: 3, ElectionTicks: 100}, openedAt: time.Now()}
 	e.quit, e.transport = make(chan struct{}), silentTransport{}
-	e.ticker, e.writer, e.awake = newTicker(e), newLogWriter(e), newAwake(e.now, time.Second)
-	g := &group{engine: e, worker: newWorker(e)}
-	g.calm.Store(true)
-	g.status.Store(&published{})
+	e.ticker, e.writer, e.awake = newTicker(e), newLogWriter(e), newAwakeClock(e.now, time.Second)
+	g := &group{engine: e, driver: newRaftDriver(e)}
+	g.deferTicks.Store(true)
+	g.status.Store(&publishedStatus{})
 	e.groups.Store(&groupSet{list: []*group{g}})
 	return e, g
 }
@@ -57,7 +57,7 @@ func dozer() (*Engine, *group) {
 func TestTickerDozes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(20 * time.Millisecond) // the bubble's clock begins at such a moment
-		e, g := dozer()
+		e, g := idleEngine()
 		e.ticker.phase = 10 * time.Millisecond
 		go e.ticker.loop()
 		check := func(after time.Duration, want int) {
@@ -77,12 +77,12 @@ func TestTickerDozes(t *testing.T) {
 		check(279*time.Millisecond, 2)
 		check(281*time.Millisecond, 5)
 		check(300*time.Millisecond, 5)
-		g.calm.Store(false)
-		e.ticker.hurry()
+		g.deferTicks.Store(false)
+		e.ticker.leaveIdle()
 		check(309*time.Millisecond, 5)
 		check(311*time.Millisecond, 6)
 		check(361*time.Millisecond, 7)
-		g.calm.Store(true)
+		g.deferTicks.Store(true)
 		check(411*time.Millisecond, 8)
 		check(579*time.Millisecond, 8)
 		close(e.quit)

@@ -20,7 +20,7 @@ import (
 func TestTruncationUnderLoad(t *testing.T) {
 	const groups = 3
 	n := openNode(t, vfs.NewMem(), groups, smallLogs)
-	book := newLedger()
+	book := newAckLedger()
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	for g := range storage.GroupID(groups) {
@@ -128,7 +128,7 @@ func TestSettledLogIsCutBehindTheWorkers(t *testing.T) {
 // What was kept for a follower that lacked it is given back to a full disk once it has caught
 // up, though nothing is proposed any more.
 func TestMakeRoomAfterAFollowerWasAway(t *testing.T) {
-	c := newCell(t).trio()
+	c := newTestCluster(t).growToThree()
 	c.propose(1)
 	k, _ := c.leader()
 	for _, n := range c.nodes {

@@ -7,42 +7,42 @@ import (
 )
 
 // sized adds a group that counts n applied entries of 100 bytes, from index 6 on. The log does not hold them.
-func (r *rig) sized(id storage.GroupID, n int) *group {
+func (r *engineRig) sized(id storage.GroupID, n int) *group {
 	g := r.add(id)
-	g.extent = extent{step: 100}
+	g.sizes = logSizes{markSpacing: 100}
 	grow(g, n)
 	return g
 }
 
 func grow(g *group, n int) {
 	for range n {
-		g.extent.grow(g.applied.Add(1), 100)
+		g.sizes.add(g.applied.Add(1), 100)
 	}
 }
 
 func TestDueCuts(t *testing.T) {
-	free := func(n int64) func(*rig) {
-		return func(r *rig) { r.cfg.Free = func() (int64, bool) { return n, true } }
+	free := func(n int64) func(*engineRig) {
+		return func(r *engineRig) { r.cfg.Free = func() (int64, bool) { return n, true } }
 	}
 	for name, c := range map[string]struct {
 		a, b   int // entries of two groups
-		change func(*rig)
+		change func(*engineRig)
 		want   string // the last entry to cut, by group
 	}{
 		"at both limits":   {10, 6, nil, "map[]"},
 		"one too long":     {11, 2, nil, "map[0:9]"},
 		"far too long":     {15, 0, nil, "map[0:10]"},
 		"total too large":  {10, 7, nil, "map[0:9 1:8]"},
-		"held":             {10, 7, func(r *rig) { r.group(0).held.Store(true) }, "map[1:8]"},
-		"stopped":          {10, 7, func(r *rig) { r.group(0).fail(errInjected) }, "map[1:8]"},
+		"held":             {10, 7, func(r *engineRig) { r.group(0).logPinned.Store(true) }, "map[1:8]"},
+		"stopped":          {10, 7, func(r *engineRig) { r.group(0).fail(errInjected) }, "map[1:8]"},
 		"disk full":        {11, 2, free(-1), "map[]"},
 		"little room":      {11, 2, free(800), "map[0:7]"},
 		"much room":        {11, 2, free(7500), "map[]"},
-		"entries at limit": {5, 3, func(r *rig) { r.cfg.LogEntries = 8 }, "map[]"},
-		"too many entries": {5, 4, func(r *rig) { r.cfg.LogEntries = 8 }, "map[0:7]"},
-		"already cut":      {5, 4, func(r *rig) { r.cfg.LogEntries = 8; r.group(1).cutTo.Store(6) }, "map[]"},
+		"entries at limit": {5, 3, func(r *engineRig) { r.cfg.LogEntries = 8 }, "map[]"},
+		"too many entries": {5, 4, func(r *engineRig) { r.cfg.LogEntries = 8 }, "map[0:7]"},
+		"already cut":      {5, 4, func(r *engineRig) { r.cfg.LogEntries = 8; r.group(1).truncateTo.Store(6) }, "map[]"},
 	} {
-		withRig(t, func(r *rig) {
+		withRig(t, func(r *engineRig) {
 			r.cfg.GroupLogBytes, r.cfg.TotalLogBytes = 1000, 1600
 			r.sized(0, c.a)
 			r.sized(1, c.b)
@@ -50,7 +50,7 @@ func TestDueCuts(t *testing.T) {
 				c.change(r)
 			}
 			got := map[storage.GroupID]uint64{}
-			for _, x := range r.truncator.due() {
+			for _, x := range r.truncator.oversizeTruncations() {
 				got[x.group.id] = x.upTo
 			}
 			r.equal(name, got, c.want)
@@ -67,28 +67,28 @@ func TestTruncationStopsAtAnError(t *testing.T) {
 		"flush":      "[[spill 10 flush fatal] 0 0 true]",
 		"durable 10": "[[spill 10 flush durable 10] 0 0 true]",
 	} {
-		withRig(t, func(r *rig) {
+		withRig(t, func(r *engineRig) {
 			r.cfg.GroupLogBytes = 1000
 			g := r.sized(0, 11)
 			g.sm.(*tracedMachine).volatile = at == "volatile"
 			r.failAt(at, errInjected)
 			r.running.Go(r.applier.loop)
-			r.truncator.round()
-			r.equal(at, all(r.take(), g.cutTo.Load(), g.inbox.in.truncate, r.Status(0).Err != nil), want)
-			r.equal("asked for", g.extent.asked, 10)
+			r.truncator.runRound()
+			r.equal(at, all(r.take(), g.truncateTo.Load(), g.inbox.in.truncate, r.Status(0).Err != nil), want)
+			r.equal("asked for", g.sizes.requested, 10)
 		})
 	}
 }
 
 func TestSettledRounds(t *testing.T) {
-	withRig(t, func(r *rig) {
-		r.cfg.SettledLogBytes, r.truncator.next = 1000, 1000
+	withRig(t, func(r *engineRig) {
+		r.cfg.SettledLogBytes, r.truncator.nextSettledCheck = 1000, 1000
 		g := r.sized(0, 0)
 		r.running.Go(r.applier.loop)
 		round := func(entries int, want ...string) {
 			r.t.Helper()
 			grow(g, entries)
-			r.truncator.round()
+			r.truncator.runRound()
 			r.expect(want...)
 		}
 		round(9)
@@ -104,13 +104,13 @@ func TestSettledRounds(t *testing.T) {
 		r.equal("truncations", r.metric("log_truncations_total"), 2)
 		for spare, want := range map[int64]string{100: "[100 100]", 900: "[250 900]"} {
 			r.cfg.Spare = func() int64 { return spare }
-			r.equal("room for copies", all(*r.truncator.cheapRoom(false), *r.truncator.cheapRoom(true)), want)
+			r.equal("room for copies", all(*r.truncator.cheapSpillBudget(false), *r.truncator.cheapSpillBudget(true)), want)
 		}
 	})
 }
 
 func TestLogKeptForOtherReplicas(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		r.cfg.HoldBytes, r.cfg.TotalLogBytes = 1000, 4000
 		g := r.sized(0, 10)
 		r.sized(1, 0)
@@ -119,33 +119,33 @@ func TestLogKeptForOtherReplicas(t *testing.T) {
 			in := g.inbox.take()
 			r.equal("truncation, floor", all(in.truncate, in.floor), all(upTo, floor))
 		}
-		g.cutTo.Store(6)
-		r.truncator.again()
+		g.truncateTo.Store(6)
+		r.truncator.retryTruncations()
 		asked(6, 0)
 		grow(g, 1)
 		r.truncator.truncate(g, 9)
 		r.truncator.truncate(g, 8)
 		asked(9, 11)
-		g.held.Store(true)
+		g.logPinned.Store(true)
 		r.truncator.truncate(g, 9)
 		asked(0, 0)
-		r.truncator.let(g)
+		r.truncator.unpinLog(g)
 		asked(6, 11)
 
-		g.sends.Store(1)
-		g.leads.Store(6)
-		g.photo.Store(1100)
+		g.snapshotSends.Store(1)
+		g.leaderTerm.Store(6)
+		g.bytesAtSnapshot.Store(1100)
 		for _, want := range []float64{0, 0, 0.5, 1} {
 			grow(g, 5)
 			r.equal("strain", all(r.Strain(0), r.metric("log_hold_strain_ratio")), all(want, want))
-			r.truncator.again()
+			r.truncator.retryTruncations()
 			asked(6, 0)
 		}
 		grow(g, 1)
-		r.truncator.again()
+		r.truncator.retryTruncations()
 		asked(6, 27)
 		r.equal("strain beyond the limit", r.Strain(0), 1)
-		g.leads.Store(0)
+		g.leaderTerm.Store(0)
 		r.equal("strain of a follower", r.Strain(0), 0)
 	})
 }

@@ -7,7 +7,7 @@ import (
 
 // TestWaitersAfterClose: whoever comes after the end is told so, and does not wait for an answer that never comes.
 func TestWaitersAfterClose(t *testing.T) {
-	var w waiters
+	var w proposalWaiters
 	over, answers := errors.New("over"), 0
 	done := func(_ any, err error) {
 		if !errors.Is(err, over) {
@@ -15,11 +15,11 @@ func TestWaitersAfterClose(t *testing.T) {
 		}
 		answers++
 	}
-	if !w.add(waiter{term: 1, proposal: 1, done: done}) {
+	if !w.add(proposalWaiter{term: 1, proposal: 1, done: done}) {
 		t.Fatal("an open list takes nobody")
 	}
 	w.close(over)
-	if w.add(waiter{term: 1, proposal: 2, done: done}) {
+	if w.add(proposalWaiter{term: 1, proposal: 2, done: done}) {
 		t.Error("a closed list takes another one, whom nobody answers")
 	}
 	if answers != 1 || w.take(1, 2) != nil {

@@ -14,15 +14,15 @@ import (
 // TestPhotosOfOneIndex: photos that three replicas take of themselves at one
 // index under load have the same in them.
 func TestPhotosOfOneIndex(t *testing.T) {
-	c := newCell(t)
-	c.trio()
+	c := newTestCluster(t)
+	c.growToThree()
 	stop := c.load(64)
 	defer stop()
 	sums := map[storage.Sum]int{}
 	for try := 0; len(sums) == 0; try++ {
 		k, _ := c.leader()
 		index := c.nodes[k].engine.Status(0).Applied + 200<<try
-		shots := map[int]*cluster.Shot{}
+		shots := map[int]*cluster.PendingView{}
 		for k, n := range c.nodes {
 			s, err := n.engine.ArmPhoto(0, index)
 			switch {
@@ -47,18 +47,18 @@ func TestPhotosOfOneIndex(t *testing.T) {
 // TestPhotoDuringAnInstall: a replica whose state is just being replaced takes its
 // photo when it gets to the index, as any other does that is behind.
 func TestPhotoDuringAnInstall(t *testing.T) {
-	c := newCell(t, smallLogs, func(cfg *cluster.Config) { cfg.HoldBytes = 8 << 10 }).trio()
+	c := newTestCluster(t, smallLogs, func(cfg *cluster.Config) { cfg.HoldBytes = 8 << 10 }).growToThree()
 	for range 20 {
 		c.propose(500)
 	}
 	c.agree()
 	disk := c.close(3)
-	c.outrun(3)
+	c.truncatePast(3)
 	began, end := make(chan struct{}), make(chan struct{})
 	at := sync.OnceFunc(func() { close(began); <-end })
 	n := openStores(t, disk, append(c.changes, func(cfg *cluster.Config) {
-		cfg.Transport = port{c.mesh, 3}
-		cfg.State = &moments{cfg.State.(*storage.State), func(moment string) {
+		cfg.Transport = memTransport{c.mesh, 3}
+		cfg.State = &hookedStateStore{cfg.State.(*storage.State), func(moment string) {
 			if moment == "behind the marker" {
 				at()
 			}
@@ -74,7 +74,7 @@ func TestPhotoDuringAnInstall(t *testing.T) {
 	n.engine.Start()
 	select {
 	case <-began:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("no snapshot is installed")
 	}
 	k, _ := c.leader()
@@ -91,7 +91,7 @@ func TestPhotoDuringAnInstall(t *testing.T) {
 	sumOf(t, n, s, index)
 }
 
-func sumOf(t *testing.T, n *node, s *cluster.Shot, index uint64) storage.Sum {
+func sumOf(t *testing.T, n *testNode, s *cluster.PendingView, index uint64) storage.Sum {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -113,7 +113,7 @@ func sumOf(t *testing.T, n *node, s *cluster.Shot, index uint64) storage.Sum {
 
 // TestPhotoThatCannotBe: it is refused, or ends with its waiter.
 func TestPhotoThatCannotBe(t *testing.T) {
-	c := newCell(t)
+	c := newTestCluster(t)
 	at := c.propose(8)
 	e := c.nodes[1].engine
 	if _, err := e.ArmPhoto(7, at); !errors.Is(err, cluster.ErrNoGroup) {

@@ -11,7 +11,7 @@ import (
 // With an election timeout that nobody would wait for, a leader whose process has
 // ended is succeeded all the same.
 func TestGone(t *testing.T) {
-	c := newCell(t, func(cfg *cluster.Config) { cfg.ElectionTicks = int(time.Hour / cfg.Tick) }).trio()
+	c := newTestCluster(t, func(cfg *cluster.Config) { cfg.ElectionTicks = int(time.Hour / cfg.Tick) }).growToThree()
 	c.propose(100)
 	c.agree()
 	old, _ := c.leader()

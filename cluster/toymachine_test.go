@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// toy is a state machine that keeps a reference for each entry and refers to
+// toyMachine is a state machine that keeps a reference for each entry and refers to
 // some payloads for ever, like packets that nobody has worked off.
 //
 //	group 'a'            applied index
@@ -23,7 +23,7 @@ import (
 //	group 's'            spilled to
 //	group 'e' index      what an entry was: term, proposal, checksum
 //	group 'p' index      the spilled payload
-type toy struct {
+type toyMachine struct {
 	group  storage.GroupID
 	state  *storage.State
 	keep   func(index uint64) bool // what must be spilled
@@ -44,7 +44,7 @@ type toy struct {
 }
 
 // drops tells whether the result of an entry was dropped, and how often.
-func (t *toy) drops(index uint64) (times int) {
+func (t *toyMachine) drops(index uint64) (times int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, i := range t.dropped {
@@ -56,17 +56,17 @@ func (t *toy) drops(index uint64) (times int) {
 }
 
 // spilledTo is the last entry that was looked through for what must be spilled.
-func (t *toy) spilledTo() uint64 {
+func (t *toyMachine) spilledTo() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.spilled
 }
 
-func newToy(g storage.GroupID, s *storage.State) *toy {
-	return &toy{group: g, state: s, keep: func(i uint64) bool { return i%3 == 0 }, lead: make(chan uint64, 16)}
+func newToy(g storage.GroupID, s *storage.State) *toyMachine {
+	return &toyMachine{group: g, state: s, keep: func(i uint64) bool { return i%3 == 0 }, lead: make(chan uint64, 16)}
 }
 
-func (t *toy) key(kind byte, index uint64) []byte {
+func (t *toyMachine) key(kind byte, index uint64) []byte {
 	k := binary.BigEndian.AppendUint32(nil, uint32(t.group))
 	k = append(k, kind)
 	if kind == 'e' || kind == 'p' {
@@ -75,7 +75,7 @@ func (t *toy) key(kind byte, index uint64) []byte {
 	return k
 }
 
-func (t *toy) number(r storage.Reader, kind byte) (uint64, error) {
+func (t *toyMachine) number(r storage.Reader, kind byte) (uint64, error) {
 	v, err := r.Get(t.key(kind, 0))
 	if errors.Is(err, storage.ErrNotFound) {
 		return 0, nil
@@ -86,7 +86,7 @@ func (t *toy) number(r storage.Reader, kind byte) (uint64, error) {
 	return binary.BigEndian.Uint64(v), nil
 }
 
-func (t *toy) Applied() (uint64, []byte, error) {
+func (t *toyMachine) Applied() (uint64, []byte, error) {
 	var err error
 	if t.applied, err = t.number(t.state, 'a'); err != nil {
 		return 0, nil, err
@@ -97,7 +97,7 @@ func (t *toy) Applied() (uint64, []byte, error) {
 	return t.AppliedIn(t.state)
 }
 
-func (t *toy) AppliedIn(r storage.Reader) (uint64, []byte, error) {
+func (t *toyMachine) AppliedIn(r storage.Reader) (uint64, []byte, error) {
 	applied, err := t.number(r, 'a')
 	if err != nil {
 		return 0, nil, err
@@ -109,7 +109,7 @@ func (t *toy) AppliedIn(r storage.Reader) (uint64, []byte, error) {
 	return applied, conf, err
 }
 
-func (t *toy) ApplyConf(e storage.Entry, conf []byte) error {
+func (t *toyMachine) ApplyConf(e storage.Entry, conf []byte) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.applied != 0 && e.Index != t.applied+1 {
@@ -122,11 +122,11 @@ func (t *toy) ApplyConf(e storage.Entry, conf []byte) error {
 	return b.Commit()
 }
 
-func (t *toy) KeyRange() (lower, upper []byte) {
+func (t *toyMachine) KeyRange() (lower, upper []byte) {
 	return binary.BigEndian.AppendUint32(nil, uint32(t.group)), binary.BigEndian.AppendUint32(nil, uint32(t.group)+1)
 }
 
-func (t *toy) Installed() error {
+func (t *toyMachine) Installed() error {
 	if t.installed != nil {
 		t.installed()
 	}
@@ -136,20 +136,20 @@ func (t *toy) Installed() error {
 	return err
 }
 
-type outcome struct {
+type toyResult struct {
 	Index uint64
 	Void  bool
-	toy   *toy
+	toy   *toyMachine
 }
 
 // Drop implements cluster.Unwanted.
-func (o outcome) Drop() {
+func (o toyResult) Drop() {
 	o.toy.mu.Lock()
 	defer o.toy.mu.Unlock()
 	o.toy.dropped = append(o.toy.dropped, o.Index)
 }
 
-func (t *toy) Apply(e storage.Entry) (any, error) {
+func (t *toyMachine) Apply(e storage.Entry) (any, error) {
 	if t.before != nil {
 		if err := t.before(e); err != nil {
 			return nil, err
@@ -161,7 +161,7 @@ func (t *toy) Apply(e storage.Entry) (any, error) {
 		return nil, fmt.Errorf("entry %d after %d", e.Index, t.applied)
 	}
 	b := t.state.NewBatch()
-	out := outcome{Index: e.Index, toy: t}
+	out := toyResult{Index: e.Index, toy: t}
 	if len(e.Data) > 0 {
 		env, body, err := envelope.Parse(e.Data)
 		if err != nil {
@@ -183,14 +183,14 @@ func (t *toy) Apply(e storage.Entry) (any, error) {
 	return out, nil
 }
 
-// toyLook is how many entries Settled looks at.
-const toyLook = 4
+// settledScanEntries is how many entries Settled looks at.
+const settledScanEntries = 4
 
-func (t *toy) Settled(upTo uint64, _ bool) (uint64, error) {
+func (t *toyMachine) Settled(upTo uint64, _ bool) (uint64, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	i := max(t.spilled, cluster.FirstIndex-1)
-	for upTo = min(upTo, i+toyLook); i < upTo && !t.keep(i+1); {
+	for upTo = min(upTo, i+settledScanEntries); i < upTo && !t.keep(i+1); {
 		i++
 	}
 	if t.settled != nil {
@@ -199,7 +199,7 @@ func (t *toy) Settled(upTo uint64, _ bool) (uint64, error) {
 	return i, nil
 }
 
-func (t *toy) Spill(upTo uint64, budget int, read func(uint64) ([]byte, error)) (uint64, int, error) {
+func (t *toyMachine) Spill(upTo uint64, budget int, read func(uint64) ([]byte, error)) (uint64, int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.spillErr != nil {
@@ -233,18 +233,18 @@ func (t *toy) Spill(upTo uint64, budget int, read func(uint64) ([]byte, error)) 
 	return i, copied, refused
 }
 
-func (t *toy) Standalone(r storage.Reader, read func(uint64) ([]byte, error)) storage.Reader {
-	return alone{r, t, read}
+func (t *toyMachine) Standalone(r storage.Reader, read func(uint64) ([]byte, error)) storage.Reader {
+	return standaloneReader{r, t, read}
 }
 
-// alone is a toy's state with what it refers to in the log.
-type alone struct {
+// standaloneReader is a toy's state with what it refers to in the log.
+type standaloneReader struct {
 	storage.Reader
-	toy  *toy
+	toy  *toyMachine
 	read func(uint64) ([]byte, error)
 }
 
-func (a alone) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
+func (a standaloneReader) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
 	applied, err := a.toy.number(a.Reader, 'a')
 	if err != nil {
 		return err
@@ -275,7 +275,7 @@ func (a alone) Scan(lower, upper []byte, visit func(key, value []byte) bool) err
 	return nil
 }
 
-func (t *toy) Durable(r storage.Reader, upTo uint64) (bool, error) {
+func (t *toyMachine) Durable(r storage.Reader, upTo uint64) (bool, error) {
 	a, err := t.number(r, 'a')
 	if err != nil {
 		return false, err
@@ -284,13 +284,13 @@ func (t *toy) Durable(r storage.Reader, upTo uint64) (bool, error) {
 	return a >= upTo && s >= upTo, err
 }
 
-func (t *toy) leading() uint64 {
+func (t *toyMachine) leading() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.term
 }
 
-func (t *toy) LeaderStart(term uint64) {
+func (t *toyMachine) LeaderStart(term uint64) {
 	t.mu.Lock()
 	t.term = term
 	t.mu.Unlock()
@@ -300,7 +300,7 @@ func (t *toy) LeaderStart(term uint64) {
 	}
 }
 
-func (t *toy) LeaderStop(term uint64) {
+func (t *toyMachine) LeaderStop(term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.stops = append(t.stops, term)
@@ -308,11 +308,11 @@ func (t *toy) LeaderStop(term uint64) {
 }
 
 // checkAny is check for an entry whose size Apply noted.
-func (t *toy) checkAny(e *cluster.Engine, index uint64) error { return t.check(e, index, -1) }
+func (t *toyMachine) checkAny(e *cluster.Engine, index uint64) error { return t.check(e, index, -1) }
 
 // check reads an applied entry back, from the log or the spill, and compares
 // it with what Apply saw.
-func (t *toy) check(e *cluster.Engine, index uint64, size int) error {
+func (t *toyMachine) check(e *cluster.Engine, index uint64, size int) error {
 	v, err := t.state.Get(t.key('e', index))
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", index, err)

@@ -17,13 +17,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// cell is some nodes that share one group, 0.
-type cell struct {
+// testCluster is some nodes that share one group, 0.
+type testCluster struct {
 	t       *testing.T
-	mesh    *mesh
-	nodes   map[int]*node
+	mesh    *memNetwork
+	nodes   map[int]*testNode
 	ids     map[int]storage.ReplicaID
-	changes []change
+	changes []configOption
 	lastOf  map[int]uint64 // the last index of a node that was closed
 
 	mu    sync.Mutex
@@ -31,11 +31,11 @@ type cell struct {
 	stamp uint64
 }
 
-// newCell starts a group with one replica, on node 1.
-func newCell(t *testing.T, changes ...change) *cell {
-	c := &cell{
-		t: t, mesh: newMesh(t), nodes: map[int]*node{}, ids: map[int]storage.ReplicaID{},
-		changes: append([]change{quickTicks}, changes...), acked: map[uint64]uint64{},
+// newTestCluster starts a group with one replica, on node 1.
+func newTestCluster(t *testing.T, changes ...configOption) *testCluster {
+	c := &testCluster{
+		t: t, mesh: newMesh(t), nodes: map[int]*testNode{}, ids: map[int]storage.ReplicaID{},
+		changes: append([]configOption{quickTicks}, changes...), acked: map[uint64]uint64{},
 		lastOf: map[int]uint64{},
 	}
 	c.open(1, newDisk(), 11, false)
@@ -43,10 +43,10 @@ func newCell(t *testing.T, changes ...change) *cell {
 }
 
 // open starts a node on a disk, with its replica.
-func (c *cell) open(k int, fs vfs.FS, id storage.ReplicaID, join bool, changes ...change) *node {
+func (c *testCluster) open(k int, fs vfs.FS, id storage.ReplicaID, join bool, changes ...configOption) *testNode {
 	c.t.Helper()
-	n := openStores(c.t, fs, append(append([]change{func(cfg *cluster.Config) {
-		cfg.Transport = port{c.mesh, k}
+	n := openStores(c.t, fs, append(append([]configOption{func(cfg *cluster.Config) {
+		cfg.Transport = memTransport{c.mesh, k}
 	}}, c.changes...), changes...)...)
 	c.nodes[k] = n
 	n.engine.Start()
@@ -55,7 +55,7 @@ func (c *cell) open(k int, fs vfs.FS, id storage.ReplicaID, join bool, changes .
 	return n
 }
 
-func (c *cell) place(k int, id storage.ReplicaID, join bool) {
+func (c *testCluster) place(k int, id storage.ReplicaID, join bool) {
 	c.t.Helper()
 	n := c.nodes[k]
 	c.ids[k] = id
@@ -70,7 +70,7 @@ func (c *cell) place(k int, id storage.ReplicaID, join bool) {
 }
 
 // close stops a node and forgets it.
-func (c *cell) close(k int) vfs.FS {
+func (c *testCluster) close(k int) vfs.FS {
 	c.mesh.attach(k, nil)
 	c.nodes[k].close()
 	c.lastOf[k] = c.nodes[k].engine.Status(0).Last
@@ -80,7 +80,7 @@ func (c *cell) close(k int) vfs.FS {
 }
 
 // leading is the node that leads and takes proposals, 0 if there is none.
-func (c *cell) leading() (k int, term uint64) {
+func (c *testCluster) leading() (k int, term uint64) {
 	for i, n := range c.nodes {
 		if s := n.engine.Status(0); s.Leads && n.toys[0].leading() == s.Term && s.Term > term {
 			k, term = i, s.Term
@@ -90,7 +90,7 @@ func (c *cell) leading() (k int, term uint64) {
 }
 
 // leader waits for one.
-func (c *cell) leader() (k int, term uint64) {
+func (c *testCluster) leader() (k int, term uint64) {
 	c.t.Helper()
 	eventually(c.t, "a leader", func() bool {
 		k, term = c.leading()
@@ -100,9 +100,9 @@ func (c *cell) leader() (k int, term uint64) {
 }
 
 // propose proposes until it is acknowledged, and notes what was.
-func (c *cell) propose(size int) uint64 {
+func (c *testCluster) propose(size int) uint64 {
 	c.t.Helper()
-	for end := time.Now().Add(patience); time.Now().Before(end); {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); {
 		k, term := c.leader()
 		if index, err := c.try(k, term, size); err == nil {
 			return index
@@ -113,7 +113,7 @@ func (c *cell) propose(size int) uint64 {
 }
 
 // try proposes once.
-func (c *cell) try(k int, term uint64, size int) (uint64, error) {
+func (c *testCluster) try(k int, term uint64, size int) (uint64, error) {
 	c.mu.Lock()
 	c.stamp++
 	stamp := c.stamp
@@ -132,7 +132,7 @@ func (c *cell) try(k int, term uint64, size int) (uint64, error) {
 }
 
 // change changes the replicas, as raft's tests write it, until it is done.
-func (c *cell) change(what string) {
+func (c *testCluster) change(what string) {
 	c.t.Helper()
 	changeConf(c.t, 0, what, func() (*cluster.Engine, uint64) {
 		k, term := c.leader()
@@ -153,7 +153,7 @@ func changeConf(t testing.TB, g storage.GroupID, what string, leader func() (*cl
 		e.ProposeConf(g, term, &pb.ConfChangeV2{Changes: changes}, func(err error) { out <- err })
 		select {
 		case err = <-out:
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatal("no answer")
 		}
 		return err == nil
@@ -161,7 +161,7 @@ func changeConf(t testing.TB, g storage.GroupID, what string, leader func() (*cl
 }
 
 // members waits until node k sees such replicas.
-func (c *cell) members(k int, want string) {
+func (c *testCluster) members(k int, want string) {
 	c.t.Helper()
 	defer func() {
 		for i, n := range c.nodes {
@@ -175,8 +175,8 @@ func (c *cell) members(k int, want string) {
 	})
 }
 
-// trio makes voters of three nodes.
-func (c *cell) trio() *cell {
+// growToThree makes voters of three nodes.
+func (c *testCluster) growToThree() *testCluster {
 	c.t.Helper()
 	c.leader()
 	c.open(2, newDisk(), 22, true)
@@ -190,7 +190,7 @@ func (c *cell) trio() *cell {
 }
 
 // agree waits until all nodes have applied the same, and compares it.
-func (c *cell) agree() {
+func (c *testCluster) agree() {
 	c.t.Helper()
 	c.propose(1)
 	eventually(c.t, "all apply the same", func() bool {
@@ -229,7 +229,7 @@ func (c *cell) agree() {
 }
 
 // sameLog compares a node's log with the first one's, where both have one.
-func (c *cell) sameLog(k int, n *node) {
+func (c *testCluster) sameLog(k int, n *testNode) {
 	other := c.nodes[first(c.nodes)]
 	a, b := n.engine.Status(0), other.engine.Status(0)
 	for i := max(a.First, b.First); i <= min(a.Last, b.Last); i++ {
@@ -244,7 +244,7 @@ func (c *cell) sameLog(k int, n *node) {
 	}
 }
 
-func first(nodes map[int]*node) int {
+func first(nodes map[int]*testNode) int {
 	k := 10
 	for i := range nodes {
 		k = min(k, i)
@@ -253,7 +253,7 @@ func first(nodes map[int]*node) int {
 }
 
 // dump is the replicated part of a node's state: all but the spill.
-func (c *cell) dump(n *node) string {
+func (c *testCluster) dump(n *testNode) string {
 	lower, upper := n.toys[0].KeyRange()
 	var b strings.Builder
 	err := n.state.Scan(lower, upper, func(k, v []byte) bool {
@@ -269,15 +269,15 @@ func (c *cell) dump(n *node) string {
 }
 
 // load proposes all the time, until the returned function is called.
-func (c *cell) load(size int) (stop func()) {
+func (c *testCluster) load(size int) (stop func()) {
 	quit := make(chan struct{})
 	var wg sync.WaitGroup
-	nodes := map[int]*node{} // those of now: others may come and go
+	nodes := map[int]*testNode{} // those of now: others may come and go
 	for k, n := range c.nodes {
 		nodes[k] = n
 	}
 	wg.Go(func() {
-		side := &cell{t: c.t, nodes: nodes, acked: map[uint64]uint64{}, stamp: 1 << 32}
+		side := &testCluster{t: c.t, nodes: nodes, acked: map[uint64]uint64{}, stamp: 1 << 32}
 		for {
 			select {
 			case <-quit:

@@ -15,21 +15,21 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// mesh carries messages between the engines of one process, as badly as it is
+// memNetwork carries messages between the engines of one process, as badly as it is
 // told to.
-type mesh struct {
+type memNetwork struct {
 	mu      sync.Mutex
 	engines map[int]*cluster.Engine
 	cut     map[[2]int]bool                   // from, to
 	lossy   bool                              // every fifth message is lost, every fifth doubled
 	sending func(from int, body func() error) // sends a snapshot, which body reads; nil: without more ado
 	rng     *rand.Rand
-	queues  map[[2]int]chan parcel
+	queues  map[[2]int]chan messageBatch
 	quit    chan struct{}
 	running sync.WaitGroup
 }
 
-type parcel struct {
+type messageBatch struct {
 	g  storage.GroupID
 	ms []*pb.Message
 }
@@ -37,9 +37,9 @@ type parcel struct {
 // nodeOf says on which node a replica lives: the tests give them such ids.
 func nodeOf(id storage.ReplicaID) int { return int(id) % 10 }
 
-func newMesh(t testing.TB) *mesh {
-	m := &mesh{
-		engines: map[int]*cluster.Engine{}, cut: map[[2]int]bool{}, queues: map[[2]int]chan parcel{},
+func newMesh(t testing.TB) *memNetwork {
+	m := &memNetwork{
+		engines: map[int]*cluster.Engine{}, cut: map[[2]int]bool{}, queues: map[[2]int]chan messageBatch{},
 		rng: rand.New(rand.NewPCG(1, 2)), quit: make(chan struct{}),
 	}
 	t.Cleanup(func() {
@@ -49,21 +49,21 @@ func newMesh(t testing.TB) *mesh {
 	return m
 }
 
-// port is one node's way to the others.
-type port struct {
-	mesh *mesh
+// memTransport is one node's way to the others.
+type memTransport struct {
+	mesh *memNetwork
 	node int
 }
 
-func (p port) Send(g storage.GroupID, ms []*pb.Message) {
+func (p memTransport) Send(g storage.GroupID, ms []*pb.Message) {
 	for _, m := range ms {
 		p.mesh.send(p.node, nodeOf(storage.ReplicaID(m.GetTo())), g, m)
 	}
 }
 
-func (p port) Flush() {}
+func (p memTransport) Flush() {}
 
-func (m *mesh) send(from, to int, g storage.GroupID, x *pb.Message) {
+func (m *memNetwork) send(from, to int, g storage.GroupID, x *pb.Message) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	copies := 1
@@ -75,19 +75,19 @@ func (m *mesh) send(from, to int, g storage.GroupID, x *pb.Message) {
 	}
 	q := m.queues[[2]int{from, to}]
 	if q == nil {
-		q = make(chan parcel, 4096)
+		q = make(chan messageBatch, 4096)
 		m.queues[[2]int{from, to}] = q
 		m.running.Go(func() { m.deliver(to, q) })
 	}
 	for range copies {
 		select {
-		case q <- parcel{g, []*pb.Message{proto.Clone(x).(*pb.Message)}}:
+		case q <- messageBatch{g, []*pb.Message{proto.Clone(x).(*pb.Message)}}:
 		default:
 		}
 	}
 }
 
-func (m *mesh) deliver(to int, q chan parcel) {
+func (m *memNetwork) deliver(to int, q chan messageBatch) {
 	for {
 		select {
 		case <-m.quit:
@@ -100,20 +100,20 @@ func (m *mesh) deliver(to int, q chan parcel) {
 	}
 }
 
-func (m *mesh) engine(node int) *cluster.Engine {
+func (m *memNetwork) engine(node int) *cluster.Engine {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.engines[node]
 }
 
-func (m *mesh) attach(node int, e *cluster.Engine) {
+func (m *memNetwork) attach(node int, e *cluster.Engine) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.engines[node] = e
 }
 
 // isolate cuts a node off from all others, or joins it again.
-func (m *mesh) isolate(node int, cut bool) {
+func (m *memNetwork) isolate(node int, cut bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for other := range 10 {
@@ -121,13 +121,13 @@ func (m *mesh) isolate(node int, cut bool) {
 	}
 }
 
-func (m *mesh) loses(lossy bool) {
+func (m *memNetwork) loses(lossy bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.lossy = lossy
 }
 
-func (m *mesh) blocked(from, to int) bool {
+func (m *memNetwork) blocked(from, to int) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.cut[[2]int{from, to}]
@@ -135,7 +135,7 @@ func (m *mesh) blocked(from, to int) bool {
 
 var errCut = errors.New("the line is cut")
 
-func (p port) SendSnapshot(g storage.GroupID, x *pb.Message, body func(io.Writer) error, done func(error)) {
+func (p memTransport) SendSnapshot(g storage.GroupID, x *pb.Message, body func(io.Writer) error, done func(error)) {
 	m, to := p.mesh, nodeOf(storage.ReplicaID(x.GetTo()))
 	e := m.engine(to)
 	if e == nil || m.blocked(p.node, to) {
@@ -148,7 +148,7 @@ func (p port) SendSnapshot(g storage.GroupID, x *pb.Message, body func(io.Writer
 	r, w := io.Pipe()
 	m.running.Go(func() {
 		send := func() error {
-			err := body(line{w, func() bool { return m.blocked(p.node, to) }})
+			err := body(breakableWriter{w, func() bool { return m.blocked(p.node, to) }})
 			_ = w.CloseWithError(err)
 			return err
 		}
@@ -165,13 +165,13 @@ func (p port) SendSnapshot(g storage.GroupID, x *pb.Message, body func(io.Writer
 	})
 }
 
-// line is a writer that may be cut.
-type line struct {
+// breakableWriter is a writer that may be cut.
+type breakableWriter struct {
 	io.Writer
 	cut func() bool
 }
 
-func (l line) Write(b []byte) (int, error) {
+func (l breakableWriter) Write(b []byte) (int, error) {
 	if l.cut() {
 		return 0, errCut
 	}

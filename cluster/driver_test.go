@@ -20,17 +20,17 @@ import (
 // However a leadership ends, each open request is answered exactly once.
 func TestOpenRequestsAreAnswered(t *testing.T) {
 	for name, c := range map[string]struct {
-		end  func(r *rig)
+		end  func(r *engineRig)
 		want []string
 	}{
-		"deposed":     {func(r *rig) { r.deliver(pb.MsgHeartbeat, 2, 7, 0) }, []string{"read not leader"}},
-		"quorum lost": {func(*rig) { time.Sleep(3 * time.Second) }, []string{"read not leader"}},
-		"damaged":     {func(r *rig) { r.Damaged(storage.Damage{Err: errInjected}) }, []string{"read stopped"}},
-		"fatal":       {func(r *rig) { r.fatal(errInjected); r.fatal(errInjected) }, []string{"fatal", "read stopped"}},
-		"stopped":     {func(r *rig) { r.Stop(context.Background()) }, []string{"flush", "read stopped"}},
+		"deposed":     {func(r *engineRig) { r.deliver(pb.MsgHeartbeat, 2, 7, 0) }, []string{"read not leader"}},
+		"quorum lost": {func(*engineRig) { time.Sleep(3 * time.Second) }, []string{"read not leader"}},
+		"damaged":     {func(r *engineRig) { r.Damaged(storage.Damage{Err: errInjected}) }, []string{"read stopped"}},
+		"fatal":       {func(r *engineRig) { r.fatal(errInjected); r.fatal(errInjected) }, []string{"fatal", "read stopped"}},
+		"stopped":     {func(r *engineRig) { r.Stop(context.Background()) }, []string{"flush", "read stopped"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withRig(t, func(r *rig) {
+			withRig(t, func(r *engineRig) {
 				g := r.leader()
 				r.propose(6, 100)
 				r.addLearner()
@@ -38,7 +38,7 @@ func TestOpenRequestsAreAnswered(t *testing.T) {
 				r.take()
 				c.end(r)
 				r.expectAnyOrder(append(c.want, "proposal unknown", "change unknown", "resign 6")...)
-				r.equal("waiters, rounds, holds", all(g.waiters.n.Load(), len(g.asked.rounds), r.holding.Load()), all(0, 0, 0))
+				r.equal("waiters, rounds, holds", all(g.waiters.count.Load(), len(g.readRounds.rounds), r.flushHolds.Load()), all(0, 0, 0))
 				if s := r.Status(0); name != "stopped" && (s.Leads || s.Opened || s.Leader == 1 || s.Progress != nil) {
 					r.t.Errorf("still leads: %+v", s)
 				}
@@ -49,7 +49,7 @@ func TestOpenRequestsAreAnswered(t *testing.T) {
 
 func TestConfirmedReadWaitsForApply(t *testing.T) {
 	for _, fails := range []bool{false, true} {
-		withRig(t, func(r *rig) {
+		withRig(t, func(r *engineRig) {
 			g := r.leader()
 			resume := r.blockAt("apply 7")
 			r.propose(6, 100)
@@ -57,7 +57,7 @@ func TestConfirmedReadWaitsForApply(t *testing.T) {
 			r.read()
 			r.confirmRead()
 			r.expect("sync", "apply 7")
-			r.equal("commit, applied, rounds", all(r.Status(0).Commit, r.Status(0).Applied, len(g.asked.rounds)), all(7, 6, 0))
+			r.equal("commit, applied, rounds", all(r.Status(0).Commit, r.Status(0).Applied, len(g.readRounds.rounds)), all(7, 6, 0))
 			_, err := r.ReadAt(0, 7, 0, 1, nil)
 			r.is(err, storage.ErrUnavailable)
 			want := []string{"proposal 7", "read 7"}
@@ -67,13 +67,13 @@ func TestConfirmedReadWaitsForApply(t *testing.T) {
 			}
 			resume()
 			r.expect(want...)
-			r.equal("confirmed reads left", len(g.confirms.list), 0)
+			r.equal("confirmed reads left", len(g.confirmedReads.list), 0)
 		})
 	}
 }
 
 func TestRefusedRequestsLeaveNothing(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		ask := func(answer string) {
 			r.t.Helper()
 			r.propose(6, 100)
@@ -97,7 +97,7 @@ func TestRefusedRequestsLeaveNothing(t *testing.T) {
 }
 
 func TestLeaderStatusAndMetrics(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		var changes atomic.Int32
 		r.cfg.Changed = func(storage.GroupID) { changes.Add(1) }
 		r.cfg.FollowerCacheBytes = 1
@@ -122,7 +122,7 @@ func TestLeaderStatusAndMetrics(t *testing.T) {
 		r.equal("status", all(s.Replica, s.Leader, s.Leads, s.Opened, s.Term, s.Commit, s.Applied, s.First, s.Last, s.Conf, s.Terms),
 			"[1 1 true true 6 7 7 6 8 voters [1 2 3] [{5 5} {6 6}]]")
 		r.equal("progress", s.Progress, "[{2 7 false true false} {3 0 false false true}]")
-		r.equal("sizes", all(s.LogBytes > 100, s.CacheBytes > 100, g.extent.retained()), all(true, true, envelope.Size))
+		r.equal("sizes", all(s.LogBytes > 100, s.CacheBytes > 100, g.sizes.retained()), all(true, true, envelope.Size))
 		r.equal("alone", all(r.Alone(0), r.Alone(9)), all(false, true))
 		for name, want := range map[string]int{
 			"proposals_total": 2, "entries_applied_total": 2, "apply_seconds": 2, "log_entries_total": 3, "log_sync_seconds": 4, "log_batch_bytes": 4,
@@ -136,7 +136,7 @@ func TestLeaderStatusAndMetrics(t *testing.T) {
 }
 
 func TestInboxLimits(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		r.cfg.QueuedProposals, r.cfg.QueuedBytes = 3, 100
 		g := r.add(0)
 		for _, sizes := range [][]int{{1, 1, 1, 1}, {60, 40, 1}, {500, 1}, {50, 50, 1}} {
@@ -149,26 +149,26 @@ func TestInboxLimits(t *testing.T) {
 		for range maxReads + 1 {
 			r.read()
 		}
-		for range maxChanges + 1 {
+		for range maxConfChanges + 1 {
 			r.addLearner()
 		}
 		r.expect("read dropped", "change dropped")
 		r.Receive(0, make([]*pb.Message, maxMessages-1))
 		r.Receive(0, make([]*pb.Message, 2))
 		r.Unreachable(0, 999) // ignored by a follower
-		g.leads.Store(6)
-		for i := range storage.ReplicaID(4 * maxLost) {
+		g.leaderTerm.Store(6)
+		for i := range storage.ReplicaID(4 * maxUnreachable) {
 			r.Unreachable(0, i/2)
 		}
 		in := g.inbox.take()
-		r.equal("messages, unreachable replicas", all(len(in.messages), len(in.lost), in.lost[:3]), all(maxMessages, maxLost, "[0 1 2]"))
+		r.equal("messages, unreachable replicas", all(len(in.messages), len(in.unreachable), in.unreachable[:3]), all(maxMessages, maxUnreachable, "[0 1 2]"))
 
 		r.propose(6, 100)
 		r.read()
 		r.addLearner()
-		g.confirms.add(9, []func(uint64, error){func(_ uint64, err error) { r.answered("confirmed", 0, err) }}, g.applied.Load)
-		snapshot := &incoming{done: make(chan error, 1)}
-		g.post(func(in *input) { in.snapshot = snapshot })
+		g.confirmedReads.add(9, []func(uint64, error){func(_ uint64, err error) { r.answered("confirmed", 0, err) }}, g.applied.Load)
+		snapshot := &stagedSnapshot{done: make(chan error, 1)}
+		g.post(func(in *groupInput) { in.snapshot = snapshot })
 		r.must(r.Stop(context.Background()))
 		r.expect("proposal stopped", "read stopped", "change stopped", "confirmed stopped", "flush")
 		r.is(<-snapshot.done, ErrStopped)
@@ -178,7 +178,7 @@ func TestInboxLimits(t *testing.T) {
 // Requests that the worker has already taken are answered once, also if a later step stops the replica.
 func TestReplicaStopsDuringAPass(t *testing.T) {
 	for _, early := range []bool{true, false} {
-		withRig(t, func(r *rig) {
+		withRig(t, func(r *engineRig) {
 			r.cfg.Changed = func(storage.GroupID) { panic("on purpose") }
 			r.add(0)
 			r.propose(6, 100)
@@ -198,7 +198,7 @@ func TestReplicaStopsDuringAPass(t *testing.T) {
 }
 
 func TestGateAndFlushes(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		var gate Gate
 		lived := func(_ storage.GroupID, id storage.ReplicaID) bool { return id == 2 }
 		gate.Together()()
@@ -215,7 +215,7 @@ func TestGateAndFlushes(t *testing.T) {
 			r.equal("flushes of a busy worker", r.flushes-before, want)
 		}
 		end()
-		r.equal("flushes, holds", all(r.flushes-before, r.holding.Load()), all(3, 0))
+		r.equal("flushes, holds", all(r.flushes-before, r.flushHolds.Load()), all(3, 0))
 		gate.Gone(func(storage.GroupID, storage.ReplicaID) bool { return false })
 		synctest.Wait()
 		r.equal("leader after another process ended", r.Status(0).Leader, 2)
@@ -226,7 +226,7 @@ func TestGateAndFlushes(t *testing.T) {
 }
 
 func TestSlowDiskLimits(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		r.cfg.ElectionTicks, r.cfg.SyncLimit = 1000, 2*time.Second
 		r.leader()
 		time.Sleep(3 * time.Second) // an idle writer is not stuck
@@ -249,7 +249,7 @@ func TestSlowDiskLimits(t *testing.T) {
 }
 
 func TestTickWakesOnlyWhenDue(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		g := r.add(0)
 		for _, c := range []struct {
 			leads      uint64
@@ -257,23 +257,23 @@ func TestTickWakesOnlyWhenDue(t *testing.T) {
 			want       int
 		}{{0, false, false, 1}, {0, true, true, 5}, {6, true, true, 1}, {6, true, false, 5}, {6, false, false, 1}} {
 			g.inbox.take()
-			g.leads.Store(c.leads)
-			g.calm.Store(c.calm)
-			for i := 0; i < 20 && !g.inbox.listed; i++ {
+			g.leaderTerm.Store(c.leads)
+			g.deferTicks.Store(c.calm)
+			for i := 0; i < 20 && !g.inbox.scheduled; i++ {
 				g.tick(c.beat)
 			}
 			r.equal(fmt.Sprintf("ticks of %+v", c), g.inbox.in.ticks, c.want)
 		}
-		r.ticker.dozing.Store(true)
-		g.calmed()
-		r.equal("a group without a leader wakes the ticker", all(len(r.ticker.hurried), r.ticker.doze()), all(1, false))
+		r.ticker.idle.Store(true)
+		g.updateDeferTicks()
+		r.equal("a group without a leader wakes the ticker", all(len(r.ticker.wakeup), r.ticker.tryIdle()), all(1, false))
 		g.fail(errInjected)
-		r.equal("a stopped group lets it doze", r.ticker.doze(), true)
+		r.equal("a stopped group lets it doze", r.ticker.tryIdle(), true)
 	})
 }
 
 func TestAcknowledgementsAndCommitAreStored(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		r.cfg.ElectionTicks = 1000
 		r.leader()
 		time.Sleep(1500 * time.Millisecond)
@@ -291,29 +291,29 @@ func TestAcknowledgementsAndCommitAreStored(t *testing.T) {
 }
 
 func TestLogWriterBatches(t *testing.T) {
-	withRig(t, func(r *rig) {
+	withRig(t, func(r *engineRig) {
 		r.cfg.BatchBytes = 1000
 		g := r.add(0)
-		entry := func(index uint64, size int) logItem {
-			return logItem{group: g, job: &replica.AppendJob{Entries: []storage.Entry{{Index: index, Term: 5, Data: make([]byte, size)}}, Sync: true}}
+		entry := func(index uint64, size int) logRequest {
+			return logRequest{group: g, job: &replica.AppendJob{Entries: []storage.Entry{{Index: index, Term: 5, Data: make([]byte, size)}}, Sync: true}}
 		}
-		empty := logItem{group: g, job: &replica.AppendJob{}}
+		empty := logRequest{group: g, job: &replica.AppendJob{}}
 		for _, c := range []struct {
-			items []logItem
+			items []logRequest
 			want  string
 		}{
-			{[]logItem{entry(6, 1), empty}, "[2 [sync]]"},
-			{[]logItem{empty, empty}, "[2 []]"},
-			{[]logItem{entry(7, 600), entry(8, 600), entry(9, 1)}, "[2 [sync]]"},
-			{[]logItem{entry(9, 1), {group: g, release: true}}, "[1 [sync]]"},
-			{[]logItem{{group: g, truncate: storage.Position{Index: 6, Term: 5}}, empty}, "[2 [write]]"},
+			{[]logRequest{entry(6, 1), empty}, "[2 [sync]]"},
+			{[]logRequest{empty, empty}, "[2 []]"},
+			{[]logRequest{entry(7, 600), entry(8, 600), entry(9, 1)}, "[2 [sync]]"},
+			{[]logRequest{entry(9, 1), {group: g, installDone: true}}, "[1 [sync]]"},
+			{[]logRequest{{group: g, truncate: storage.Position{Index: 6, Term: 5}}, empty}, "[2 [write]]"},
 		} {
-			n, err := r.writer.write(c.items)
+			n, err := r.writer.writeBatch(c.items)
 			r.must(err)
 			r.equal("items written, commits", all(n, r.take()), c.want)
 		}
 		r.failAt("sync", errInjected)
-		r.writer.order(func(b *storage.LogBatch) { b.PutNode([]byte("k"), []byte("v")) }, func() { r.note("done") })
+		r.writer.enqueueSynced(func(b *storage.LogBatch) { b.PutNode([]byte("k"), []byte("v")) }, func() { r.note("done") })
 		r.Start()
 		r.expect("sync", "fatal")
 	})

@@ -14,10 +14,10 @@ import (
 // come in, and the leader says so until the snapshot is there. It reads the log, of
 // which nothing goes until then, however much comes in.
 func TestStrainOfASnapshot(t *testing.T) {
-	c := newCell(t, smallLogs, func(cfg *cluster.Config) { cfg.HoldBytes = 16 << 10 }).trio()
+	c := newTestCluster(t, smallLogs, func(cfg *cluster.Config) { cfg.HoldBytes = 16 << 10 }).growToThree()
 	c.propose(500)
-	disk := c.close(3).(*crashable)
-	c.outrun(3)
+	disk := c.close(3).(*crashableFS)
+	c.truncatePast(3)
 	k, _ := c.leader()
 	if s := c.nodes[k].engine.Strain(0); s != 0 {
 		t.Errorf("strain %v without a snapshot", s)
@@ -26,8 +26,8 @@ func TestStrainOfASnapshot(t *testing.T) {
 	goOn, stall := sync.OnceFunc(func() { close(going) }), sync.OnceFunc(func() { close(stalled) })
 	t.Cleanup(goOn)
 	n := openStores(t, disk, append(c.changes, func(cfg *cluster.Config) {
-		cfg.Transport = port{c.mesh, 3}
-		cfg.State = &moments{cfg.State.(*storage.State), func(moment string) {
+		cfg.Transport = memTransport{c.mesh, 3}
+		cfg.State = &hookedStateStore{cfg.State.(*storage.State), func(moment string) {
 			if moment == "before the staging" {
 				stall()
 				<-going
@@ -68,9 +68,9 @@ func TestStrainOfASnapshot(t *testing.T) {
 // with room, it catches up.
 func TestFullFollower(t *testing.T) {
 	var full sync.Map // node → true
-	c := newCell(t, func(cfg *cluster.Config) {
+	c := newTestCluster(t, func(cfg *cluster.Config) {
 		cfg.Full = func() bool { _, ok := full.Load(cfg.Log); return ok }
-	}).trio()
+	}).growToThree()
 	c.propose(1)
 	k, _ := c.leader()
 	follower := c.nodes[k%3+1]
@@ -94,7 +94,7 @@ func TestFullFollower(t *testing.T) {
 func TestUnreachable(t *testing.T) {
 	var gate cluster.Gate
 	gate.Unreachable(0, 22)
-	c := newCell(t).trio()
+	c := newTestCluster(t).growToThree()
 	c.propose(1)
 	for k, n := range c.nodes {
 		if k == 1 {

@@ -9,12 +9,12 @@ import (
 // TestBusy shows a slow entry while it is being applied, and for a minute after.
 func TestBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := pace{born: time.Now()}
+		b := applyTimer{origin: time.Now()}
 		pass := func(d time.Duration, now, lately time.Duration) {
 			t.Helper()
 			<-time.After(d) // of the bubble's clock
-			if b.now() != now || b.lately() != lately {
-				t.Errorf("now %v, lately %v; want %v and %v", b.now(), b.lately(), now, lately)
+			if b.current() != now || b.recentMax() != lately {
+				t.Errorf("now %v, lately %v; want %v and %v", b.current(), b.recentMax(), now, lately)
 			}
 		}
 		pass(time.Second, 0, 0)
@@ -26,7 +26,7 @@ func TestBusy(t *testing.T) {
 		at = b.begin()
 		pass(time.Second, time.Second, 3*time.Second)
 		b.end(at)
-		pass(busyWindow-time.Second, 0, 3*time.Second)
+		pass(slowApplyPeriod-time.Second, 0, 3*time.Second)
 		pass(time.Second, 0, 0)
 		b.end(b.begin())
 		pass(0, 0, 0)

@@ -13,28 +13,28 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// listening is a way to the others that notes how far its node says to be.
-type listening struct {
-	port
+// ackRecorder is a way to the others that notes how far its node says to be.
+type ackRecorder struct {
+	memTransport
 	said *atomic.Uint64
 }
 
-func (l listening) Send(g storage.GroupID, ms []*pb.Message) {
+func (l ackRecorder) Send(g storage.GroupID, ms []*pb.Message) {
 	for _, m := range ms {
 		if m.GetType() == pb.MsgAppResp && !m.GetReject() {
 			l.said.Store(m.GetIndex())
 		}
 	}
-	l.port.Send(g, ms)
+	l.memTransport.Send(g, ms)
 }
 
 // A snapshot of what a replica has already is not taken, and the leader is told
 // what there is: one that never heard so would send it for ever in an idle group.
 func TestASnapshotThatIsNotNewerIsAnswered(t *testing.T) {
-	c := newCell(t)
+	c := newTestCluster(t)
 	c.leader()
 	var said atomic.Uint64
-	c.open(2, newDisk(), 22, true, func(cfg *cluster.Config) { cfg.Transport = listening{port{c.mesh, 2}, &said} })
+	c.open(2, newDisk(), 22, true, func(cfg *cluster.Config) { cfg.Transport = ackRecorder{memTransport{c.mesh, 2}, &said} })
 	c.change("l22")
 	c.agree()
 	eventually(t, "the leader is told what the learner has", func() bool {

@@ -13,21 +13,21 @@ import (
 func TestMissingRecord(t *testing.T) {
 	t.Parallel()
 	c := Contradicted{From: 300, Before: true, Commit: 301, Last: 400, Leader: 17, Term: 1 << 20}
-	b := appendMissing(nil, 5, &c)
+	b := appendDivergence(nil, 5, &c)
 	if got := hex.EncodeToString(b); got != "0105ac0201ad02900311808040" {
 		t.Errorf("written: %s", got)
 	}
-	id, got, err := parseMissing(b)
+	id, got, err := parseDivergence(b)
 	if err != nil || id != 5 || *got != c {
 		t.Errorf("read: replica %d, %+v, %v", id, got, err)
 	}
 	for n := range b {
-		if _, _, err := parseMissing(b[:n]); !errors.Is(err, storage.ErrCorrupt) {
+		if _, _, err := parseDivergence(b[:n]); !errors.Is(err, storage.ErrCorrupt) {
 			t.Errorf("%d bytes: %v", n, err)
 		}
 	}
 	b[0]++
-	if _, _, err := parseMissing(b); !errors.Is(err, storage.ErrCorrupt) {
+	if _, _, err := parseDivergence(b); !errors.Is(err, storage.ErrCorrupt) {
 		t.Errorf("another version: %v", err)
 	}
 }

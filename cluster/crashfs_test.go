@@ -7,28 +7,28 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// crashable is a disk in memory of which a copy may be taken at any moment, as a loss of
+// crashableFS is a disk in memory of which a copy may be taken at any moment, as a loss of
 // power leaves it. vfs.MemFS alone would block for ever where that moment lies within Link,
 // which installs call: it takes a lock there twice for reading.
-type crashable struct {
+type crashableFS struct {
 	*vfs.MemFS
 	mu sync.Mutex
 }
 
-func newDisk() *crashable { return &crashable{MemFS: vfs.NewCrashableMem()} }
+func newDisk() *crashableFS { return &crashableFS{MemFS: vfs.NewCrashableMem()} }
 
 // Link implements vfs.FS.
-func (d *crashable) Link(from, to string) error {
+func (d *crashableFS) Link(from, to string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.MemFS.Link(from, to)
 }
 
 // CrashClone is the copy; the disk itself goes on.
-func (d *crashable) CrashClone(c vfs.CrashCloneCfg) *crashable {
+func (d *crashableFS) CrashClone(c vfs.CrashCloneCfg) *crashableFS {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return &crashable{MemFS: d.MemFS.CrashClone(c)}
+	return &crashableFS{MemFS: d.MemFS.CrashClone(c)}
 }
 
 func TestDiskIsCopiedWhileFilesAreLinked(t *testing.T) {

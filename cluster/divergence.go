@@ -12,31 +12,31 @@ import (
 // Contradicted says which committed entries a replica has that its group has forgotten.
 type Contradicted = replica.Contradicted
 
-// missingKey is where the log keeps what a replica has that its group has forgotten,
+// divergenceKey is where the log keeps what a replica has that its group has forgotten,
 // until that is set aside.
-func missingKey(g storage.GroupID) []byte {
+func divergenceKey(g storage.GroupID) []byte {
 	return binary.BigEndian.AppendUint32([]byte("missing/"), uint32(g))
 }
 
-const missingVersion = 1
+const divergenceVersion = 1
 
-// appendMissing lays the record out: version u8, then as uvarints the replica, the first
+// appendDivergence lays the record out: version u8, then as uvarints the replica, the first
 // entry, whether earlier ones may be missing too (1) or not (0), the last that is known
 // to be committed, the last one, the leader that has others, and its term.
-func appendMissing(b []byte, id storage.ReplicaID, c *Contradicted) []byte {
+func appendDivergence(b []byte, id storage.ReplicaID, c *Contradicted) []byte {
 	before := uint64(0)
 	if c.Before {
 		before = 1
 	}
-	b = append(b, missingVersion)
+	b = append(b, divergenceVersion)
 	for _, v := range []uint64{uint64(id), c.From, before, c.Commit, c.Last, uint64(c.Leader), c.Term} {
 		b = binary.AppendUvarint(b, v)
 	}
 	return b
 }
 
-func parseMissing(b []byte) (id storage.ReplicaID, c *Contradicted, err error) {
-	if len(b) == 0 || b[0] != missingVersion {
+func parseDivergence(b []byte) (id storage.ReplicaID, c *Contradicted, err error) {
+	if len(b) == 0 || b[0] != divergenceVersion {
 		return 0, nil, fmt.Errorf("read which entries are missing elsewhere: %d bytes: %w", len(b), storage.ErrCorrupt)
 	}
 	var v [7]uint64
@@ -60,10 +60,10 @@ func (e *Engine) Compare(g storage.GroupID, a replica.Agreed) error {
 	if gr == nil {
 		return fmt.Errorf("compare group %d: %w", g, ErrNoGroup)
 	}
-	if !gr.post(func(in *input) { in.agreed = append(in.agreed, a) }) {
+	if !gr.post(func(in *groupInput) { in.committedTerms = append(in.committedTerms, a) }) {
 		return nil // it has stopped: it is damaged, or was compared
 	}
-	if err := e.await(gr.worker.call); err != nil {
+	if err := e.await(gr.driver.call); err != nil {
 		return fmt.Errorf("compare group %d: %w", g, err)
 	}
 	return nil
@@ -82,14 +82,14 @@ func (e *Engine) Missing(g storage.GroupID) (*Contradicted, error) {
 			return c, nil
 		}
 	}
-	b, err := e.cfg.Log.Node(missingKey(g))
+	b, err := e.cfg.Log.Node(divergenceKey(g))
 	if errors.Is(err, storage.ErrNotFound) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read which entries of group %d are missing elsewhere: %w", g, err)
 	}
-	id, c, err := parseMissing(b)
+	id, c, err := parseDivergence(b)
 	if err != nil || id != gr.replica {
 		return nil, err // of an earlier replica, which is gone
 	}

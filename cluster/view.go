@@ -32,18 +32,18 @@ func (p *Photo) Close() {
 // wanted.
 var ErrPassed = errors.New("the replica is past that index")
 
-// maxShots bounds how many photos of one replica may wait for their index.
-const maxShots = 8
+// maxPendingViews bounds how many photos of one replica may wait for their index.
+const maxPendingViews = 8
 
-// Shot is a photo that waits for its index. It must be closed; the photo that
+// PendingView is a photo that waits for its index. It must be closed; the photo that
 // Wait returned stays the caller's.
-type Shot struct {
+type PendingView struct {
 	group *group
 	index uint64
-	taken chan struct{} // closed once photo or err is there
+	ready chan struct{} // closed once photo or err is there
 
 	mu     sync.Mutex
-	photo  *Photo
+	view   *Photo
 	err    error
 	closed bool
 }
@@ -52,19 +52,19 @@ type Shot struct {
 // index is applied, and at once if that is the last one applied; while a snapshot
 // is being installed, once that is done. ErrPassed says that it is too late. It
 // waits for the apply loop's turn.
-func (e *Engine) ArmPhoto(g storage.GroupID, index uint64) (*Shot, error) {
+func (e *Engine) ArmPhoto(g storage.GroupID, index uint64) (*PendingView, error) {
 	gr := e.group(g)
 	if gr == nil {
 		return nil, fmt.Errorf("photo of group %d: %w", g, ErrNoGroup)
 	}
-	s := &Shot{group: gr, index: index, taken: make(chan struct{})}
+	s := &PendingView{group: gr, index: index, ready: make(chan struct{})}
 	var err error
-	called := e.await(func(done func()) {
-		e.applier.call(func() { err = e.applier.arm(s); done() })
+	awaitErr := e.await(func(done func()) {
+		e.applier.call(func() { err = e.applier.addPendingView(s); done() })
 	})
-	if called != nil {
+	if awaitErr != nil {
 		s.Close()
-		err = called
+		err = awaitErr
 	}
 	if err != nil {
 		return nil, fmt.Errorf("photo of group %d at %d: %w", g, index, err)
@@ -73,16 +73,16 @@ func (e *Engine) ArmPhoto(g storage.GroupID, index uint64) (*Shot, error) {
 }
 
 // Wait returns the photo once it is taken, or ctx's error, or why it never will be.
-func (s *Shot) Wait(ctx context.Context) (*Photo, error) {
+func (s *PendingView) Wait(ctx context.Context) (*Photo, error) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		select {
-		case <-s.taken:
+		case <-s.ready:
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			p := s.photo
-			s.photo = nil
+			p := s.view
+			s.view = nil
 			return p, s.err
 		case <-ctx.Done():
 			return nil, fmt.Errorf("wait for entry %d of group %d: %w", s.index, s.group.id, ctx.Err())
@@ -90,98 +90,98 @@ func (s *Shot) Wait(ctx context.Context) (*Photo, error) {
 			return nil, ErrStopped
 		case <-tick.C: // who fails a replica knows of no photos
 			if s.group.failure.Load() != nil {
-				return nil, s.group.stopped()
+				return nil, s.group.stoppedErr()
 			}
 		}
 	}
 }
 
 // Close gives the photo up, if nobody has it yet.
-func (s *Shot) Close() {
+func (s *PendingView) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
-	if s.photo != nil {
-		s.photo.Close()
-		s.photo = nil
+	if s.view != nil {
+		s.view.Close()
+		s.view = nil
 	}
 }
 
-func (s *Shot) over() bool {
+func (s *PendingView) isClosed() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.closed
 }
 
-// end answers a shot, which has no answer yet.
-func (s *Shot) end(p *Photo, err error) {
+// complete answers a shot, which has no answer yet.
+func (s *PendingView) complete(p *Photo, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed && p != nil {
 		p.Close()
 		p = nil
 	}
-	s.photo, s.err = p, err
-	close(s.taken)
+	s.view, s.err = p, err
+	close(s.ready)
 }
 
-// arm is called by the apply loop.
-func (a *applier) arm(s *Shot) error {
+// addPendingView is called by the apply loop.
+func (a *applier) addPendingView(s *PendingView) error {
 	g := s.group
 	switch {
 	case g.failure.Load() != nil:
-		return g.stopped()
-	case g.at.Index > s.index:
-		return fmt.Errorf("%w: it is at %d", ErrPassed, g.at.Index)
+		return g.stoppedErr()
+	case g.appliedPos.Index > s.index:
+		return fmt.Errorf("%w: it is at %d", ErrPassed, g.appliedPos.Index)
 	}
-	kept := g.shots[:0]
-	for _, x := range g.shots {
-		if !x.over() {
+	kept := g.pendingViews[:0]
+	for _, x := range g.pendingViews {
+		if !x.isClosed() {
 			kept = append(kept, x)
 		}
 	}
-	clear(g.shots[len(kept):])
-	if g.shots = kept; len(kept) >= maxShots {
+	clear(g.pendingViews[len(kept):])
+	if g.pendingViews = kept; len(kept) >= maxPendingViews {
 		return fmt.Errorf("%w: %d photos wait already", ErrDropped, len(kept))
 	}
-	g.shots = append(g.shots, s)
+	g.pendingViews = append(g.pendingViews, s)
 	if !g.installing { // the state is being replaced: what comes of it, the install says
-		a.shoot(g)
+		a.completeViews(g)
 	}
 	return nil
 }
 
-// shoot answers the shots whose index is reached.
-func (a *applier) shoot(g *group) {
-	kept := g.shots[:0]
-	for _, s := range g.shots {
+// completeViews answers the shots whose index is reached.
+func (a *applier) completeViews(g *group) {
+	kept := g.pendingViews[:0]
+	for _, s := range g.pendingViews {
 		switch {
-		case g.at.Index == s.index:
-			s.end(a.photograph(g), nil)
-		case g.at.Index > s.index:
-			s.end(nil, fmt.Errorf("photo of group %d: %w: it is at %d", g.id, ErrPassed, g.at.Index))
+		case g.appliedPos.Index == s.index:
+			s.complete(a.openView(g), nil)
+		case g.appliedPos.Index > s.index:
+			s.complete(nil, fmt.Errorf("photo of group %d: %w: it is at %d", g.id, ErrPassed, g.appliedPos.Index))
 		default:
 			kept = append(kept, s)
 		}
 	}
-	clear(g.shots[len(kept):])
-	g.shots = kept
+	clear(g.pendingViews[len(kept):])
+	g.pendingViews = kept
 }
 
-// photograph is called by the apply loop, between entries.
-func (a *applier) photograph(g *group) *Photo {
+// openView is called by the apply loop, between entries.
+func (a *applier) openView(g *group) *Photo {
 	lower, upper := g.sm.KeyRange()
-	return &Photo{State: a.engine.cfg.State.SnapshotRange(lower, upper), Lower: lower, Upper: upper, At: g.at, Conf: g.conf}
+	return &Photo{State: a.engine.cfg.State.SnapshotRange(lower, upper), Lower: lower, Upper: upper, At: g.appliedPos, Conf: g.conf}
 }
 
-// takePhoto ends an order for one, if all is spilled: this and the snapshot are
+// completeSpilledView ends an order for one, if all is spilled: this and the snapshot are
 // one turn of the apply loop, so that nothing was applied in between.
-func (a *applier) takePhoto(s *spill, err error) {
-	p := photo{at: s.group.at, conf: s.group.conf, err: err}
+func (a *applier) completeSpilledView(s *spillRequest, err error) {
+	p := viewResult{at: s.group.appliedPos, conf: s.group.conf, err: err}
 	if err == nil {
-		p.state = a.photograph(s.group).State
+		p.state = a.openView(s.group).State
 	}
-	s.photo <- p
+	s.view <- p
 }
 
 // WholePhoto returns a photo of now in which all is spilled: payloads too, as far
@@ -196,15 +196,15 @@ func (e *Engine) WholePhoto(ctx context.Context, g storage.GroupID) (*Photo, err
 	if err := e.await(e.applier.call); err != nil { // the engine runs: the order is carried out
 		return nil, fmt.Errorf("photo of group %d: %w", g, err)
 	}
-	got := make(chan photo, 1)
-	order := &spill{group: gr, photo: got}
+	got := make(chan viewResult, 1)
+	req := &spillRequest{group: gr, view: got}
 	if free := e.cfg.Free; free != nil {
 		if left, known := free(); known {
-			order.room = new(max(left, 0) / 2)
+			req.bytesLeft = new(max(left, 0) / 2)
 		}
 	}
-	e.applier.order(order)
-	var p photo
+	e.applier.requestSpill(req)
+	var p viewResult
 	select {
 	case p = <-got:
 	case <-e.quit:
