@@ -10,24 +10,24 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Each node remembers what the replicas of other nodes acknowledged (replica.Acked), so
-// that it can tell them when they start: a data folder that was rolled back is then
-// found out before it votes. The memory is exact while the process runs. It is written
-// into the log about once a second while there is news, and at a clean end, together
-// with the groups' commit indexes.
+// This file detects data folders that were rolled back. Each node records how far the replicas of
+// other nodes have acknowledged their logs (replica.Acked), and reports that to those nodes when
+// they connect. A replica that has less than it acknowledged is quarantined before it votes. The
+// record in memory is exact. It is written to the log, with the groups' commit indexes, about once
+// a second if it has changed, and at a clean stop.
 
-// persistAckedEveryTicks is how many ticks pass between two looks at what is to be written.
+// persistAckedEveryTicks is the interval between two calls of persistAcked.
 const persistAckedEveryTicks = 20
 
-// ackedKey is where the log keeps a group's list.
+// ackedKey is the log key of a group's list of acknowledged indexes.
 func ackedKey(g storage.GroupID) []byte {
 	return binary.BigEndian.AppendUint32([]byte("acked/"), uint32(g))
 }
 
 const ackedVersion = 1
 
-// AppendAcked lays a list out, for the log and for other nodes: version u8, and for
-// each replica its id, term and index, each a uvarint.
+// AppendAcked encodes list for the log and for other nodes: version u8, then each replica's id,
+// term and index as uvarints.
 func AppendAcked(b []byte, list []replica.Acked) []byte {
 	b = append(b, ackedVersion)
 	for _, a := range list {
@@ -38,10 +38,10 @@ func AppendAcked(b []byte, list []replica.Acked) []byte {
 	return b
 }
 
-// ErrAcked says that a list cannot be read.
+// ErrAcked means that ParseAcked cannot decode its input.
 var ErrAcked = errors.New("unreadable list of what replicas acknowledged")
 
-// ParseAcked reads what AppendAcked wrote.
+// ParseAcked decodes the output of AppendAcked.
 func ParseAcked(b []byte) ([]replica.Acked, error) {
 	if len(b) == 0 || b[0] != ackedVersion {
 		return nil, fmt.Errorf("%w: %d bytes", ErrAcked, len(b))
@@ -61,8 +61,7 @@ func ParseAcked(b []byte) ([]replica.Acked, error) {
 	return list, nil
 }
 
-// StoredAcked returns what log has of the promises that replicas of other nodes made
-// in group g.
+// StoredAcked reads from log how far the other replicas of group g have acknowledged their logs.
 func StoredAcked(log *storage.Log, g storage.GroupID) ([]replica.Acked, error) {
 	b, err := log.Node(ackedKey(g))
 	if errors.Is(err, storage.ErrNotFound) {
@@ -74,8 +73,8 @@ func StoredAcked(log *storage.Log, g storage.GroupID) ([]replica.Acked, error) {
 	return ParseAcked(b)
 }
 
-// Acked returns what this node knows of the promises of other nodes' replicas, of all
-// groups: replica ids are unique in a cluster.
+// Acked returns how far the replicas of other nodes have acknowledged their logs. One list covers
+// all groups, because replica ids are unique in a cluster.
 func (e *Engine) Acked() (all []replica.Acked) {
 	for _, g := range e.allGroups() {
 		all = append(all, g.status.Load().Acked...)
@@ -83,9 +82,8 @@ func (e *Engine) Acked() (all []replica.Acked) {
 	return all
 }
 
-// Remind tells the engine what another node knows of the promises that replicas of
-// this one made. With Config.Held a replica that has less on disk is quarantined, as
-// long as it does not take part yet. It does not block.
+// Remind passes on another node's record of the indexes that this node's replicas acknowledged. A
+// replica that is still held (Config.Held) and has less on disk is quarantined. It does not block.
 func (e *Engine) Remind(known []replica.Acked) {
 	e.mu.Lock()
 	for _, a := range known {
@@ -97,8 +95,9 @@ func (e *Engine) Remind(known []replica.Acked) {
 	}
 }
 
-// checkFreshReplica says that a replica may begin with nothing. It may not if another node knows that it has acknowledged something: the data folder
-// was made, or copied, before that, and the replica would vote without what it had.
+// checkFreshReplica returns ErrRolledBack if g would start empty although another node has recorded
+// an acknowledgement from it. The data folder is then older than the replica, which would vote
+// without the entries that it acknowledged.
 func (e *Engine) checkFreshReplica(g *group, fresh bool) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -118,8 +117,8 @@ func (g *group) postOwnAcked(known []replica.Acked) {
 	}
 }
 
-// Admit lets replicas take part that were held, see Config.Held: all nodes were asked
-// that can be reached. It does not block.
+// Admit ends the hold of Config.Held. Call it when every reachable node has reported its record. It
+// does not block.
 func (e *Engine) Admit() {
 	e.admitted.Store(true)
 	for _, g := range e.allGroups() {
@@ -127,7 +126,8 @@ func (e *Engine) Admit() {
 	}
 }
 
-// sendStartupChecks tells a group that has just been added what the engine was told before.
+// sendStartupChecks gives a newly added group the records and the end of the hold that the engine
+// received earlier.
 func (e *Engine) sendStartupChecks(g *group) {
 	e.mu.Lock()
 	known := slices.Clone(e.ownAcked)
@@ -138,7 +138,8 @@ func (e *Engine) sendStartupChecks(g *group) {
 	}
 }
 
-// runStartupChecks has a held replica compare what it has with what it is said to have had.
+// runStartupChecks compares the replica's log with the records of other nodes, and then ends the
+// replica's hold if that was requested.
 func (d *raftDriver) runStartupChecks(g *group, in *groupInput) error {
 	for _, a := range in.ownAcked {
 		if err := g.core.Reminded(a); err != nil {
@@ -156,7 +157,8 @@ func (d *raftDriver) runStartupChecks(g *group, in *groupInput) error {
 	return nil
 }
 
-// persistAcked has written what is new since the last time.
+// persistAcked queues writes for the commit indexes and acknowledged indexes that changed since the
+// last call.
 func (e *Engine) persistAcked() {
 	for _, g := range e.allGroups() {
 		s := g.status.Load()
@@ -174,7 +176,8 @@ func (e *Engine) persistAcked() {
 	}
 }
 
-// persistAckedAtStop writes at a clean end what keepAcked has not. The loops have ended.
+// persistAckedAtStop writes the acknowledged indexes that changed since persistAcked last ran. The
+// loops must have ended.
 func (e *Engine) persistAckedAtStop(groups []*group) error {
 	batch, changed := e.cfg.Log.NewBatch(), false
 	for _, g := range groups {

@@ -11,23 +11,21 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// AddGroup begins to run this node's replica of group g, with sm as its state
-// machine. A replica that was here before goes on from its log and state. One
-// that is new here makes the group, as its only voter, and leads as soon as the
-// engine runs; it is recorded and synced first. It blocks for the disk.
+// AddGroup starts this node's replica of group g, with sm as its state machine. An existing replica
+// resumes from its log and state. A new replica creates the group as its only voter: its record is
+// synced first, and it leads as soon as the engine runs. AddGroup blocks on the disk.
 //
-// If log and state do not fit together, or either is damaged, the error is
-// ErrQuarantined, and the group is there all the same, without doing anything:
-// its Status says why, and RemoveGroup clears it away for a successor.
+// If log and state are inconsistent or damaged, the error is ErrQuarantined. The group is then
+// registered but stopped: its Status has the reason, and RemoveGroup deletes it so that a new
+// replica can replace it.
 func (e *Engine) AddGroup(g storage.GroupID, id storage.ReplicaID, sm StateMachine) error {
 	return e.addGroup(g, id, sm, false)
 }
 
-// JoinGroup is AddGroup for a replica that is new in a group which exists: it
-// begins with nothing, takes part in no vote until its leader has sent it a
-// snapshot, and is of use once a change of configuration has made it a learner.
-// What a removed replica of the group left here is deleted first; sm must not
-// have been used. It may be called again after a restart, as AddGroup may.
+// JoinGroup is AddGroup for a new replica of an existing group. The replica starts empty and does
+// not vote until its leader has sent it a snapshot. The leader does so after a configuration change
+// has added the replica as a learner. The data of a removed replica of the group is deleted first;
+// sm must be unused. Like AddGroup, JoinGroup may be called again after a restart.
 func (e *Engine) JoinGroup(g storage.GroupID, id storage.ReplicaID, sm StateMachine) error {
 	return e.addGroup(g, id, sm, true)
 }
@@ -52,7 +50,7 @@ func (e *Engine) addGroup(g storage.GroupID, id storage.ReplicaID, sm StateMachi
 	return nil
 }
 
-// register puts a prepared group among those that run.
+// register adds a prepared group to the running groups and assigns it a driver.
 func (e *Engine) register(gr *group) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -69,8 +67,8 @@ func (e *Engine) register(gr *group) error {
 
 var errAlreadyRunning = errors.New("it runs already")
 
-// prepare makes a group that does not run yet. With ErrQuarantined the group
-// is there as well, to be refused.
+// prepare builds a group that is not running yet. With ErrQuarantined it returns the group too, so
+// that the caller can register it as stopped.
 func (e *Engine) prepare(g storage.GroupID, id storage.ReplicaID, sm StateMachine, join bool) (*group, error) {
 	if e.group(g) != nil {
 		return nil, errAlreadyRunning
@@ -102,11 +100,11 @@ func (e *Engine) prepare(g storage.GroupID, id storage.ReplicaID, sm StateMachin
 	return gr, nil
 }
 
-// reconcile finds out from where a replica may run, and first brings the stores
-// into that state.
+// reconcile determines the point from which a replica can start, and brings log and state to that
+// point.
 func (e *Engine) reconcile(gr *group, join bool) (replica.Start, error) {
 	found, err := readStored(e.cfg.Log, gr.id, gr.sm.Applied)
-	if found.Recorded && gr.replica < found.Replica { // what is there, damaged or not, belongs to the one that has followed it
+	if found.Recorded && gr.replica < found.Replica { // the stored data, damaged or not, belongs to a newer replica
 		return replica.Reconcile(gr.replica, found)
 	}
 	if err != nil {
@@ -132,7 +130,7 @@ func (e *Engine) reconcile(gr *group, join bool) (replica.Start, error) {
 	return start, e.persistStart(gr, start)
 }
 
-// appliedPosition is where the state is, with the term of the entry.
+// appliedPosition returns the index and term of the last applied entry.
 func (e *Engine) appliedPosition(g storage.GroupID, s replica.Start) (storage.Position, error) {
 	if s.Applied == s.Truncated.Index {
 		return s.Truncated, nil
@@ -152,7 +150,7 @@ func (e *Engine) coreConfig(g *group, start replica.Start) replica.Config {
 	return c
 }
 
-// readStored gathers what the two stores hold of a group.
+// readStored reads the metadata that log and state hold about a group.
 func readStored(log *storage.Log, g storage.GroupID, applied func() (uint64, []byte, error)) (replica.Found, error) {
 	var f replica.Found
 	records, err := log.Replicas()
@@ -188,7 +186,7 @@ func readStored(log *storage.Log, g storage.GroupID, applied func() (uint64, []b
 	return f, nil
 }
 
-// termsKey is where the log keeps the terms of a group's entries.
+// termsKey is the log key of a group's replica.Terms.
 func termsKey(g storage.GroupID) []byte {
 	return binary.BigEndian.AppendUint32([]byte("terms/"), uint32(g))
 }
@@ -204,7 +202,7 @@ func storedTerms(log *storage.Log, g storage.GroupID) (replica.Terms, error) {
 	return replica.ParseTerms(b)
 }
 
-// installMarker returns the position of a snapshot that was being installed.
+// installMarker returns the position of a snapshot whose install was interrupted, or zero.
 func installMarker(log *storage.Log, g storage.GroupID, id storage.ReplicaID) (storage.Position, error) {
 	all, err := log.Installs()
 	for _, i := range all {
@@ -215,8 +213,8 @@ func installMarker(log *storage.Log, g storage.GroupID, id storage.ReplicaID) (s
 	return storage.Position{}, err
 }
 
-// persistStart writes what must be on disk before a replica runs: for a new one its
-// creation persistStart, from which on this node may vote in the group.
+// persistStart syncs the records that must be on disk before a replica runs: the creation record of
+// a new replica, which may vote from then on, or the end of an interrupted snapshot install.
 func (e *Engine) persistStart(gr *group, s replica.Start) error {
 	if err := e.dropStaged(gr); err != nil {
 		return err

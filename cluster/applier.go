@@ -12,9 +12,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// applier is the apply loop: one goroutine that applies the committed entries
-// of all groups, tells their state machines about leadership, and spills in
-// slices between them.
+// applier is the apply loop. This one goroutine applies the committed entries of all groups and
+// notifies their state machines of leadership changes. Between entries it spills, one slice at a
+// time.
 type applier struct {
 	engine          *Engine
 	jobs            workQueue[applyRequest]
@@ -22,35 +22,35 @@ type applier struct {
 	spillRequests   workQueue[*spillRequest]
 	calls           workQueue[func()]
 	activeSpills    []*spillRequest
-	// nextCheapSpill is when the next slice of a spill that nobody waits for may be, and
-	// rest wakes the loop then.
+	// nextCheapSpill is the earliest time for the next slice of a cheap spill. cheapSpillTimer
+	// wakes the loop at that time.
 	nextCheapSpill  time.Time
 	cheapSpillTimer *time.Timer
 }
 
-// lostLeadership is a leadership that ended.
 type lostLeadership struct {
 	group *group
 	term  uint64
 }
 
-// spillRequest is an order to copy what a group's entries up to upTo hold. The answer goes
-// to done, which has room for it.
+// spillRequest asks the apply loop to copy the payloads that are still needed from a group's
+// entries up to upTo into the state. The result is sent to done, which must have buffer space for
+// it.
 type spillRequest struct {
 	group *group
 	upTo  uint64
-	// cheapUpTo is set, to the last entry that may be spilled, if that is to be done as
-	// far as hardly anything refers to the entries: upTo then follows. It is in no
-	// hurry.
+	// cheapUpTo, if not 0, makes this a cheap spill. It covers only entries that are almost
+	// entirely settled, and at most up to cheapUpTo; upTo tracks how far that is. A cheap spill has
+	// low priority.
 	cheapUpTo uint64
-	// canWait is handed to Settled.
+	// canWait is passed to StateMachine.Settled.
 	canWait bool
-	// bytesLeft is how many bytes may still be copied, nil for any number. Orders may share it:
-	// only the apply loop uses it.
+	// bytesLeft is how many bytes may still be copied; nil means no limit. Requests may share the
+	// counter, because only the apply loop uses it.
 	bytesLeft *int64
 	done      chan<- spillResult
-	// view, if it is set, gets the state at a moment at which all of it is
-	// spilled, instead of an answer to done.
+	// view, if set, is used instead of done. It receives a view of the state at a moment when all
+	// applied entries are spilled.
 	view   chan<- viewResult
 	rounds int
 }
@@ -67,19 +67,18 @@ func newApplier(e *Engine) *applier {
 	return a
 }
 
-// notifyLeadershipLost orders LeaderStop. It goes past the entries that wait.
+// notifyLeadershipLost schedules LeaderStop, ahead of the queued entries.
 func (a *applier) notifyLeadershipLost(g *group, term uint64) {
 	a.lostLeaderships.push(lostLeadership{g, term})
 	a.jobs.wake()
 }
 
-// requestSpill asks for a spill.
 func (a *applier) requestSpill(s *spillRequest) {
 	a.spillRequests.push(s)
 	a.jobs.wake()
 }
 
-// call has done called by the loop once it has applied all that waits.
+// call runs done in the apply loop, after the entries that are queued now.
 func (a *applier) call(done func()) {
 	a.calls.push(done)
 	a.jobs.wake()
@@ -103,8 +102,7 @@ func (a *applier) loop() {
 	}
 }
 
-// shutdown tells all state machines that still lead that it is over. The loop has
-// ended.
+// shutdown calls LeaderStop on all state machines that still lead. The loop must have ended.
 func (a *applier) shutdown(groups []*group) {
 	for _, g := range groups {
 		if g.startedTerm != 0 {
@@ -131,8 +129,8 @@ func (a *applier) stopLeader(g *group) {
 	}
 }
 
-// apply applies a run of entries and reports it, unless the replica failed:
-// its core then runs no more.
+// apply applies a job's entries and reports the job to the driver. It reports nothing for a failed
+// replica, whose core no longer runs.
 func (a *applier) apply(req *applyRequest) {
 	g := req.group
 	for i := range req.job.Entries {
@@ -183,8 +181,8 @@ func (a *applier) applyOne(g *group, e storage.Entry) error {
 	return nil
 }
 
-// startLeader tells the state machine that it leads, if the term that the entry
-// startLeader is still this replica's own.
+// startLeader is called after the empty entry that begins a term. It calls LeaderStart if this
+// replica still leads in that term.
 func (a *applier) startLeader(g *group, term uint64) error {
 	if g.leaderTerm.Load() != term || g.startedTerm == term {
 		return nil
@@ -196,12 +194,11 @@ func (a *applier) startLeader(g *group, term uint64) error {
 	return catchPanic(func() error { g.sm.LeaderStart(term); return nil })
 }
 
-// completeProposal gives the result to who proposed the entry. An entry that came into
-// the log in another term than it was proposed in has nobody: its proposer was
-// told ErrUnknown.
+// completeProposal passes an entry's result to its proposer. An entry that was appended in a
+// different term than it was proposed in has no waiter: its proposer received ErrUnknown.
 func (a *applier) completeProposal(g *group, e storage.Entry, result any) {
 	env, _, err := envelope.Parse(e.Data)
-	if err == nil && env.Term == e.Term { // else it is the state machine's business what to make of it
+	if err == nil && env.Term == e.Term { // the state machine decides what any other entry means
 		if done := g.waiters.take(env.Term, env.Proposal); done != nil {
 			done(result, nil)
 			return
@@ -212,16 +209,16 @@ func (a *applier) completeProposal(g *group, e storage.Entry, result any) {
 	}
 }
 
-// A slice that nobody waits for is followed by a rest of spillPauseFactor times as long as
-// it took, at most maxSpillPause: entries of all groups wait while there is one, and
-// a hundred in a row were an episode that everybody noticed.
+// After each slice of a cheap spill, spilling pauses for spillPauseFactor times the duration of the
+// slice, at most maxSpillPause. A slice delays the entries of all groups, so many slices in a row
+// would cause a latency spike.
 const (
 	spillPauseFactor = 4
 	maxSpillPause    = 4 * time.Millisecond
 )
 
-// spillSlice does one slice of one group's spill, and sees to it that the loop
-// comes back for the next.
+// spillSlice runs one slice of one spill request, urgent requests first, and wakes the loop again
+// if work remains.
 func (a *applier) spillSlice() {
 	requests := a.spillRequests.take()
 	a.activeSpills = append(a.activeSpills, requests...)
@@ -263,8 +260,8 @@ func (a *applier) spillOnce(s *spillRequest) (done bool, err error) {
 	}
 	budget := a.engine.cfg.SpillBytes
 	if s.view != nil {
-		// What is applied moves on meanwhile, and is the next turn's. Each turn does more
-		// at a time, up to 64 times as much, so that it is caught up with.
+		// Entries that are applied during a round are left to the next round. Each round doubles
+		// the budget, up to 64 times, so that the spill catches up.
 		if s.rounds == 0 {
 			s.rounds, s.upTo = 1, g.applied.Load()
 		}
@@ -285,12 +282,13 @@ func (a *applier) spillOnce(s *spillRequest) (done bool, err error) {
 			*s.bytesLeft -= int64(copied)
 		}
 		if errors.Is(err, storage.ErrNoRoom) && s.view == nil {
-			s.upTo, done = reached, true // as far as there is room
+			s.upTo, done = reached, true // stop at the last entry that fitted
 			return nil
 		}
 		done = reached >= s.upTo
-		// Settled looks at some entries at a time: there may be more. That is left to
-		// another round if a log is too long: it is cut once this one has ended.
+		// Settled examines only some entries per call, so continue while it advances. Stop early if
+		// a log is too long: that log cannot be truncated before this round of the truncator has
+		// ended.
 		done = done && (s.upTo >= s.cheapUpTo || s.upTo == before || len(a.engine.truncator.oversizeTruncations()) > 0)
 		if now := g.applied.Load(); done && s.view != nil && s.upTo < now {
 			s.rounds, s.upTo, done = s.rounds+1, now, false
@@ -303,14 +301,16 @@ func (a *applier) spillOnce(s *spillRequest) (done bool, err error) {
 	return done, err
 }
 
-// minSpillSliceBytes is what a slice may copy at least, whatever room there is: its batch holds more than copies.
+// minSpillSliceBytes is the smallest budget of a slice, however small bytesLeft is. The slice's
+// batch holds other records besides payloads.
 const minSpillSliceBytes = 64 << 10
 
-// spillOvershootBytes is how long an entry may be for which there is no room as a whole: there may be for what is
-// left of it.
+// spillOvershootBytes is by how much an entry may exceed bytesLeft and still be read. Only its
+// unsettled part is copied, and that part may fit.
 const spillOvershootBytes = 1 << 20
 
-// readEntry returns the data of an readEntry that is to be copied, if there is room for it.
+// readEntry returns the data of an entry to spill, or storage.ErrNoRoom if bytesLeft does not allow
+// it.
 func (s *spillRequest) readEntry(index uint64) ([]byte, error) {
 	if s.bytesLeft != nil && *s.bytesLeft <= 0 {
 		return nil, storage.ErrNoRoom
@@ -322,8 +322,9 @@ func (s *spillRequest) readEntry(index uint64) ([]byte, error) {
 	return data, err
 }
 
-// readEntry returns the data of an applied readEntry, from the cache or the log. Where it is damaged, and
-// there is no other voter to take it from, that is left out: whoever reads a payload checks it.
+// readEntry returns the data of an applied entry, from the cache or the log. If the entry is
+// damaged and no other voter has a copy, it returns the readable parts. That is safe because each
+// payload's checksum is verified when the payload is read.
 func (g *group) readEntry(index uint64) ([]byte, error) {
 	if data, ok := g.cache.Data(index); ok {
 		return data, nil
@@ -339,7 +340,7 @@ func (g *group) readEntry(index uint64) ([]byte, error) {
 	return ents[0].Data, nil
 }
 
-// catchPanic turns a panic of a state machine into an error with its stack.
+// catchPanic runs f and turns a state machine's panic into an error with the stack trace.
 func catchPanic(f func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {

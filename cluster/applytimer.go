@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// slowApplyPeriod is for how long a slow entry is reported after its end.
+// slowApplyPeriod is how long a slow entry is still reported after it was applied.
 const slowApplyPeriod = time.Minute
 
-// applyTimer is how long a group takes to apply an entry: all others of the group wait that long. The applier writes it, and
-// anybody reads it, also while an entry is being applied.
+// applyTimer measures how long a group takes to apply an entry, which delays all later entries. The
+// apply loop writes it. Any goroutine may read it, also while an entry is being applied.
 type applyTimer struct {
 	origin       time.Time
-	currentStart atomic.Int64 // when the present entry's turn began, since born; 0: none is being applied
-	slowest      atomic.Int64 // of the last busyWindow
-	slowestEnd   atomic.Int64 // when that one was applied, since born
+	currentStart atomic.Int64 // start of the current entry, since origin; 0 if there is none
+	slowest      atomic.Int64 // longest duration within slowApplyPeriod
+	slowestEnd   atomic.Int64 // end of that slowest entry, since origin
 }
 
 func (p *applyTimer) begin() time.Duration {
@@ -23,7 +23,7 @@ func (p *applyTimer) begin() time.Duration {
 	return at
 }
 
-// end returns how long the entry took that began at a time.
+// end records and returns the duration of the entry that started at the given time.
 func (p *applyTimer) end(at time.Duration) time.Duration {
 	now := time.Since(p.origin)
 	took := now - at
@@ -35,7 +35,7 @@ func (p *applyTimer) end(at time.Duration) time.Duration {
 	return took
 }
 
-// current is for how long the present entry is being applied.
+// current returns how long the current entry has taken so far, or 0.
 func (p *applyTimer) current() time.Duration {
 	if began := p.currentStart.Load(); began != 0 {
 		return time.Since(p.origin) - time.Duration(began)
@@ -43,7 +43,8 @@ func (p *applyTimer) current() time.Duration {
 	return 0
 }
 
-// recentMax is the longest time that one entry took within the last minute, or takes now.
+// recentMax returns the longest duration of an entry within slowApplyPeriod, including the current
+// entry.
 func (p *applyTimer) recentMax() time.Duration {
 	took := p.current()
 	if time.Since(p.origin)-time.Duration(p.slowestEnd.Load()) <= slowApplyPeriod {
@@ -52,7 +53,7 @@ func (p *applyTimer) recentMax() time.Duration {
 	return took
 }
 
-// longestCurrentApply is for how long any group's present entry is being applied.
+// longestCurrentApply returns the seconds that the entry now being applied has taken so far.
 func (e *Engine) longestCurrentApply() (most float64) {
 	for _, g := range e.allGroups() {
 		most = max(most, g.applyTimer.current().Seconds())

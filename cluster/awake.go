@@ -5,19 +5,20 @@ import (
 	"time"
 )
 
-// awakeClock is a monotonic clock that does not count the time in which this process was paused: with its
-// host, its virtual machine, or by SIGSTOP. A limit on how long others may take is measured with it,
-// since nobody could be heard during a pause.
+// awakeClock is a monotonic clock that excludes the time during which this process was paused, by
+// SIGSTOP or with its host or virtual machine. Timeouts on disks and other nodes use it, because a
+// paused process cannot observe their progress.
 type awakeClock struct {
-	monotonic func() time.Duration // monotonic
-	maxGap    time.Duration        // between two beats; what is beyond it was a pause
+	monotonic func() time.Duration
+	maxGap    time.Duration // longest normal gap between calls of advance; any excess was a pause
 	last      atomic.Pointer[clockReading]
 }
 
-// clockReading is a moment on both clocks.
+// clockReading is one moment on both clocks.
 type clockReading struct{ monotonic, awake time.Duration }
 
-// minPause is the least time without a beat that counts as a pause. The ticker beats several times a second.
+// minPause is the shortest gap that counts as a pause. The ticker calls advance several times a
+// second.
 const minPause = 500 * time.Millisecond
 
 func newAwakeClock(monotonic func() time.Duration, every time.Duration) *awakeClock {
@@ -26,13 +27,14 @@ func newAwakeClock(monotonic func() time.Duration, every time.Duration) *awakeCl
 	return a
 }
 
-// now may be called from several goroutines; it never falls.
+// now never decreases. It is safe for concurrent use.
 func (a *awakeClock) now() time.Duration {
 	b := a.last.Load()
 	return b.awake + min(a.monotonic()-b.monotonic, a.maxGap)
 }
 
-// advance says that the process runs, and returns for how long it was paused before. Only one goroutine calls it.
+// advance records that the process is running, and returns how long it was paused since the last
+// call. Only one goroutine may call it.
 func (a *awakeClock) advance() (paused time.Duration) {
 	last, monotonic := a.last.Load(), a.monotonic()
 	gap := monotonic - last.monotonic
@@ -41,5 +43,6 @@ func (a *awakeClock) advance() (paused time.Duration) {
 	return gap - counted
 }
 
-// Awake is the time since the engine was opened, without that in which this process was paused. It never falls.
+// Awake returns the time since the engine was opened, minus the time during which this process was
+// paused. It never decreases.
 func (e *Engine) Awake() time.Duration { return e.awake.now() }

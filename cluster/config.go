@@ -11,125 +11,120 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// StateStore is what the engine needs of the state before it truncates a log.
-// *storage.State is one.
+// StateStore is the part of the state that the engine uses for truncation and snapshots.
+// *storage.State implements it.
 type StateStore interface {
-	// Flush blocks until all that was committed to the state is durable. An error
-	// is final: the process must end.
+	// Flush blocks until everything committed to the state is durable. An error is final: the
+	// process must end.
 	Flush() error
-	// Durable returns a reader of what a crash could not take any more, and what
-	// to call when done with it.
+	// Durable returns a reader that sees only data which would survive a crash, and a function that
+	// releases the reader.
 	Durable() (r storage.Reader, release func())
-	// Snapshot returns the state as it is now, to be closed.
+	// Snapshot returns a consistent view of the current state. The caller closes it.
 	Snapshot() *storage.StateSnapshot
-	// SnapshotRange is Snapshot of the keys in [lower, upper), for a long read.
+	// SnapshotRange is Snapshot limited to the keys in [lower, upper), for long reads.
 	SnapshotRange(lower, upper []byte) *storage.StateSnapshot
-	// NewStage, Install and DropStage put what was staged in the place of a
-	// group's keys, see storage.Stage.
+	// NewStage, Install and DropStage replace a group's keys with staged data. See storage.Stage.
 	NewStage(g storage.GroupID) (*storage.Stage, error)
 	Install(g storage.GroupID, lower, upper []byte) error
 	DropStage(g storage.GroupID) error
 }
 
-// Config is what an engine is made from. The zero value of a size or a time is
-// not a default: begin with DefaultConfig.
+// Config configures an Engine. Zero sizes and durations are not defaults: start from DefaultConfig.
 type Config struct {
-	// Log holds the entries of all groups; State what is applied. The engine
-	// closes neither.
+	// Log stores the entries of all groups, State the result of applying them. The engine closes
+	// neither.
 	Log   *storage.Log
 	State StateStore
-	// Clock returns log time in milliseconds since the Unix epoch. It must
-	// never fall, may be called from several goroutines and must not block.
+	// Clock returns log time in milliseconds since the Unix epoch. It must never decrease, must be
+	// safe for concurrent use and must not block.
 	Clock func() int64
-	// Fatal is called at most once, when the log can no longer be trusted: it
-	// should end the process. It is called from one of the engine's own
-	// goroutines, and must not wait for Stop.
+	// Fatal is called at most once, when a write to the log or a flush of the state has failed or
+	// hangs. It should end the process. It may run on one of the engine's goroutines, so it must
+	// not wait for Stop.
 	Fatal func(error)
 
-	// Changed, if set, is called when the term, the leader or the role of this
-	// node's replica of a group is another one. It must not block.
+	// Changed, if set, is called when a group's term or leader, or the role of this node's replica,
+	// has changed. It must not block.
 	Changed func(g storage.GroupID)
 
-	// Watched says of which groups the followers' states are looked at: these learn
-	// at once how far is committed, others with the next entries or the next tick.
-	// nil: of none.
+	// Watched reports whether a group's state is also read on followers. Such followers are sent
+	// each new commit index at once; others receive it with the next entries or the next tick. nil
+	// means no group.
 	Watched func(g storage.GroupID) bool
 
-	// Held keeps replicas that were here before from taking part until Engine.Admit,
-	// unless they have nobody beside them: other nodes may know that they have
-	// forgotten something (Engine.Remind).
+	// Held keeps restarted replicas out of their groups until Engine.Admit, so that other nodes can
+	// first report whether the data folder was rolled back (Engine.Remind). The only replica of a
+	// group is never held.
 	Held bool
 
-	// Transport reaches other nodes; nil while there are none.
+	// Transport connects to other nodes. It may be nil if there are none.
 	Transport  Transport
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 
-	// Tick is the time between two raft ticks. ElectionTicks without a leader
-	// start an election, HeartbeatTicks part two heartbeats.
+	// Tick is the interval between raft ticks. A follower starts an election after ElectionTicks
+	// without a leader. A leader sends heartbeats every HeartbeatTicks.
 	Tick                          time.Duration
 	ElectionTicks, HeartbeatTicks int
-	// Drivers is the number of goroutines that share the groups' raft cores.
+	// Drivers is the number of goroutines that run the groups' raft cores.
 	Drivers int
 
-	// CacheBytes of each group's newest entries are kept in memory where it is led:
-	// that is where packets are delivered. FollowerCacheBytes where it is not, and
-	// entries only wait to be written and applied: an entry until the next one has come,
-	// which says that it is committed. Each keeps one entry in any case.
+	// CacheBytes limits the entry cache of a group on its leader, which reads recent entries to
+	// deliver packets. FollowerCacheBytes is the limit on a follower, which needs an entry only
+	// until it is applied, usually when the next append has carried its commit index. A cache
+	// always keeps the newest entry.
 	CacheBytes, FollowerCacheBytes int64
-	// GroupLogBytes is the size at which a group's log is truncated, to about
-	// half; TotalLogBytes the same for all groups together. What is still referred
-	// to is spilled then, a second write. Payload bytes.
+	// GroupLogBytes is the size, in payload bytes, at which a group's log is truncated to about
+	// half. TotalLogBytes is the same limit for all groups together. Payloads that are still needed
+	// are then spilled, which writes them a second time.
 	GroupLogBytes, TotalLogBytes int64
-	// MaxLogBytes is what all logs may have instead of TotalLogBytes where the disk has
-	// room: a quarter of what is free and theirs; a single group may have half of it.
-	// What nobody has settled takes as much room in the log as where it is spilled to,
-	// and costs no second write there.
+	// MaxLogBytes raises TotalLogBytes on a disk with enough space: the logs may then grow to a
+	// quarter of the free space plus their own size, up to MaxLogBytes, and one group may use half
+	// of that. An unsettled payload takes the same space in the log as in the spill, and leaving it
+	// in the log saves a write.
 	MaxLogBytes int64
-	// Free is how many bytes may still be written, and whether that is known. What is
-	// spilled at once is never more than half of it. It must be quick; nil: not known.
+	// Free returns the bytes that may still be written, and whether that is known. One round of
+	// truncation spills at most half of them. It must be fast. nil means unknown.
 	Free func() (bytes int64, known bool)
-	// Spare is how many bytes may be written so that logs can be truncated, whatever else
-	// there is no room for any more. It must be quick; nil: there is no bound.
+	// Spare returns the bytes that a spill may write so that logs can be truncated, even when the
+	// disk is too full for other writes. It must be fast. nil means no limit.
 	Spare func() int64
-	// LogEntries is how many entries all logs together hold before they are truncated
-	// whatever their size: each takes memory, and time at a start.
+	// LogEntries is the number of entries in all logs together at which they are truncated
+	// regardless of size. Each entry costs memory, and time at startup.
 	LogEntries uint64
-	// SettledLogBytes is by how much all logs together grow until they are
-	// truncated as far as hardly anything refers to them. Half as much is left for
-	// the time after.
+	// SettledLogBytes is how much all logs together grow between two truncations of settled
+	// entries. Such a truncation keeps the newest SettledLogBytes/2.
 	SettledLogBytes int64
-	// HoldBytes of a group's log are kept at most for a replica that lacks them,
-	// and never more than the logs may hold in any case. One that was away for
-	// longer gets a snapshot. Payload bytes.
+	// HoldBytes is the most of a group's log, in payload bytes, that is kept for a lagging replica.
+	// GroupLogBytes and TotalLogBytes still apply. A replica that is further behind gets a
+	// snapshot.
 	HoldBytes int64
-	// SpillBytes is the most that one slice of spilling copies.
+	// SpillBytes is the most that one slice of a spill copies.
 	SpillBytes int
-	// BatchBytes ends a log batch. A larger entry has a batch of its own.
+	// BatchBytes is the size at which the log writer stops adding to a batch. A batch always takes
+	// at least one request.
 	BatchBytes int
 
-	// QueuedProposals and QueuedBytes bound what waits of one group for its
-	// worker. What is beyond is refused with ErrDropped; a single proposal is
-	// taken whatever its size.
+	// QueuedProposals and QueuedBytes limit the proposals of one group that wait for its driver.
+	// Further proposals fail with ErrDropped. An empty queue accepts a proposal of any size.
 	QueuedProposals, QueuedBytes int
-	// SnapshotWait is how long a snapshot that comes in waits for another one.
+	// SnapshotWait is how long an incoming snapshot waits while another is being received.
 	SnapshotWait time.Duration
-	// Room says, with an error, that bytes more must not be written, and is asked
-	// before a snapshot is received and while it comes in; nil: there is always
-	// room.
+	// Room returns an error if the disk has no space for that many more bytes. It is called before
+	// and while a snapshot is received. nil means no limit.
 	Room func(bytes int64) error
-	// Full says that nothing must be written any more that others could write
-	// instead: followers here stop acknowledging entries. It must be quick; nil:
-	// never.
+	// Full reports that the disk has reached its reserve. Followers on this node then drop appends,
+	// and so stop acknowledging entries. It must be fast. nil means never.
 	Full func() bool
-	// HandoverAfter is how long one synced write may take before this node hands
-	// its leaderships over to others.
+	// HandoverAfter is how long one write to the log may take before this node transfers its
+	// leaderships to other nodes.
 	HandoverAfter time.Duration
-	// SyncLimit is how long one synced write may take before the process ends.
+	// SyncLimit is how long one write to the log may take before Fatal is called.
 	SyncLimit time.Duration
 }
 
-// DefaultConfig returns the settings of a node, without its stores.
+// DefaultConfig returns a node's default settings. The caller adds the stores and the callbacks.
 func DefaultConfig() Config {
 	return Config{
 		Tick:               50 * time.Millisecond,
@@ -154,7 +149,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate reports all that is wrong with c.
+// Validate returns all errors in c, joined.
 func (c *Config) Validate() error {
 	var errs []error
 	need := func(ok bool, what string) {

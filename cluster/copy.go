@@ -8,31 +8,30 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Copy is what a node's stores hold of a group while no engine runs on them.
+// Copy describes a replica as it is stored in a data folder on which no engine runs.
 type Copy struct {
 	Group   storage.GroupID
 	Replica storage.ReplicaID
-	// Applied is the last entry whose effects are in the state, Commit the last one
-	// that this replica knows to be committed.
+	// Applied is the last entry applied to the state. Commit is the last entry that this replica
+	// knows to be committed.
 	Applied, Commit uint64
-	// Truncated and Last bound the log: entries (Truncated, Last] are there. Those
-	// behind Commit may have been committed by others.
+	// The log holds the entries in (Truncated, Last]. Those after Commit may have been committed
+	// without this replica's knowledge.
 	Truncated, Last storage.Position
 	Term            uint64
 	// Conf is the configuration as of Commit.
 	Conf replica.Conf
-	// TimeMs is log time, in milliseconds since the Unix epoch, of the last entry
-	// that has one: about when this replica last heard of its leader. 0 if the log
-	// has no such entry.
+	// TimeMs is the log time of the last entry that has one, in milliseconds since the Unix epoch,
+	// or 0. It is roughly when this replica last heard from its leader.
 	TimeMs int64
-	// Quarantined says why the replica was quarantined while it ran, nothing if it
-	// was not: its records may be damaged.
+	// Quarantined is the reason why the replica was quarantined, or "". The records of a
+	// quarantined replica may be damaged.
 	Quarantined string
 }
 
-// FindCopy returns the copy of group g that lies in log and in the state that
-// applied reads. Nothing is changed. ErrNoGroup says that there is none, or that
-// it never got anything; ErrQuarantined, that it cannot be relied on.
+// FindCopy describes the stored replica of group g. applied reads the state's applied index and
+// configuration. FindCopy writes nothing. It returns ErrNoGroup if there is no replica or the
+// replica is still empty, and ErrQuarantined if its data cannot be trusted.
 func FindCopy(log *storage.Log, g storage.GroupID, applied func() (uint64, []byte, error)) (Copy, error) {
 	f, err := readStored(log, g, applied)
 	if err != nil {
@@ -66,7 +65,7 @@ func FindCopy(log *storage.Log, g storage.GroupID, applied func() (uint64, []byt
 	return c, err
 }
 
-// Each visits the entries that the state lacks, committed or not.
+// Each visits the entries that are not applied yet, committed or not.
 func (c Copy) Each(log *storage.Log, visit func(storage.Entry) error) error {
 	for next := c.Applied + 1; next <= c.Last.Index; {
 		ents, err := log.Entries(c.Group, next, c.Last.Index+1, replayBytes)
@@ -83,7 +82,7 @@ func (c Copy) Each(log *storage.Log, visit func(storage.Entry) error) error {
 	return nil
 }
 
-// applyConfChange changes the configuration as an entry that is known to be committed says.
+// applyConfChange updates c.Conf if e is a committed configuration change.
 func (c *Copy) applyConfChange(e storage.Entry) error {
 	if e.Index > c.Commit || !replica.IsConfChange(&e) {
 		return nil
@@ -92,12 +91,12 @@ func (c *Copy) applyConfChange(e storage.Entry) error {
 	if err != nil {
 		return fmt.Errorf("copy of group %d: %w", c.Group, err)
 	}
-	c.Conf, _ = c.Conf.Next(change) // one that is refused changes nothing
+	c.Conf, _ = c.Conf.Next(change) // a refused change leaves Conf as it is
 	return nil
 }
 
-// Better says whether c is to be preferred to o: one that was not quarantined, then
-// the one that has more.
+// Better reports whether c is a better source for a recovery than o. A replica that is not
+// quarantined wins; otherwise the more up-to-date log wins.
 func (c Copy) Better(o Copy) bool {
 	if whole := c.Quarantined == ""; whole != (o.Quarantined == "") {
 		return whole
@@ -108,7 +107,7 @@ func (c Copy) Better(o Copy) bool {
 	return c.Last.Index > o.Last.Index
 }
 
-// maxUntimedEntries bounds the entries without a time that lastTime looks at.
+// maxUntimedEntries limits how far lastTime searches backwards.
 const maxUntimedEntries = 256
 
 func (c Copy) lastTime(log *storage.Log) (int64, error) {
@@ -127,17 +126,15 @@ func (c Copy) lastTime(log *storage.Log) (int64, error) {
 	return 0, nil
 }
 
-// replayBytes is how much of the log is read at a time, replaySpillBytes how much is
-// spilled.
+// Replay reads replayBytes of the log and spills replaySpillBytes at a time.
 const (
 	replayBytes      = 4 << 20
 	replaySpillBytes = 64 << 20
 )
 
-// Replay applies to sm, whose state is a copy of c's, all entries of c's log that
-// it lacks, committed or not, and spills what the state then refers to: it needs
-// the log no more. Changes of the group's replicas are passed over. It blocks for
-// the disk.
+// Replay applies all unapplied entries of c's log, committed or not, to sm, whose state must be a
+// copy of c's. It then spills all payloads that the state refers to, so that the state no longer
+// needs the log. Configuration changes only advance the applied index. Replay blocks on the disk.
 func (c Copy) Replay(log *storage.Log, sm StateMachine) error {
 	err := c.Each(log, func(e storage.Entry) error {
 		if err := catchPanic(func() error { return c.replayOne(e, sm) }); err != nil {
@@ -174,6 +171,6 @@ func (c Copy) replayOne(e storage.Entry, sm StateMachine) error {
 	return err
 }
 
-// IsChange says whether an entry changes a group's replicas: it is none of its
-// state machine's.
+// IsChange reports whether e is a configuration change, which holds no commands for the state
+// machine.
 func IsChange(e storage.Entry) bool { return replica.IsConfChange(&e) }

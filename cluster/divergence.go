@@ -9,20 +9,18 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Contradicted says which committed entries a replica has that its group has forgotten.
+// Contradicted describes committed entries that a replica has and the rest of its group has lost.
 type Contradicted = replica.Contradicted
 
-// divergenceKey is where the log keeps what a replica has that its group has forgotten,
-// until that is set aside.
+// divergenceKey is the log key of the record that describes those entries until they are exported.
 func divergenceKey(g storage.GroupID) []byte {
 	return binary.BigEndian.AppendUint32([]byte("missing/"), uint32(g))
 }
 
 const divergenceVersion = 1
 
-// appendDivergence lays the record out: version u8, then as uvarints the replica, the first
-// entry, whether earlier ones may be missing too (1) or not (0), the last that is known
-// to be committed, the last one, the leader that has others, and its term.
+// appendDivergence encodes the record: version u8, then as uvarints the replica id, From, Before (1
+// or 0), Commit, Last, Leader and Term.
 func appendDivergence(b []byte, id storage.ReplicaID, c *Contradicted) []byte {
 	before := uint64(0)
 	if c.Before {
@@ -52,16 +50,17 @@ func parseDivergence(b []byte) (id storage.ReplicaID, c *Contradicted, err error
 	}, nil
 }
 
-// Compare has this node's replica of group g compare its committed entries with those of its group, as replicas of other nodes know them.
-// One that is a member no longer hears of no leader, and would not find out otherwise that its group has forgotten some. See Missing
-// afterwards. It blocks until that is done; the engine must run.
+// Compare compares the committed entries of this node's replica of group g with those that another
+// node reports. A replica that is no longer a member receives no messages from a leader, so it has
+// no other way to find that the group has lost entries. Call Missing for the result. Compare blocks
+// until the comparison is done; the engine must be running.
 func (e *Engine) Compare(g storage.GroupID, a replica.Agreed) error {
 	gr := e.group(g)
 	if gr == nil {
 		return fmt.Errorf("compare group %d: %w", g, ErrNoGroup)
 	}
 	if !gr.post(func(in *groupInput) { in.committedTerms = append(in.committedTerms, a) }) {
-		return nil // it has stopped: it is damaged, or was compared
+		return nil // the replica has stopped: it is damaged, or has already diverged
 	}
 	if err := e.await(gr.driver.call); err != nil {
 		return fmt.Errorf("compare group %d: %w", g, err)
@@ -69,9 +68,8 @@ func (e *Engine) Compare(g storage.GroupID, a replica.Agreed) error {
 	return nil
 }
 
-// Missing returns which entries this node's replica of group g has that the group has
-// forgotten, nil if there are none. They must be set aside before RemoveGroup deletes
-// them.
+// Missing returns the committed entries that this node's replica of group g has and the group has
+// lost, or nil. The caller must export them before RemoveGroup deletes them.
 func (e *Engine) Missing(g storage.GroupID) (*Contradicted, error) {
 	gr := e.group(g)
 	if gr == nil {
@@ -91,7 +89,7 @@ func (e *Engine) Missing(g storage.GroupID) (*Contradicted, error) {
 	}
 	id, c, err := parseDivergence(b)
 	if err != nil || id != gr.replica {
-		return nil, err // of an earlier replica, which is gone
+		return nil, err // a record of an earlier replica does not apply
 	}
 	return c, nil
 }

@@ -1,61 +1,119 @@
-// Package cluster runs the raft groups of a node: it carries out what the
-// deterministic cores in package replica ask for.
+// Package cluster runs all raft groups of a node. Package replica decides what
+// each replica must do; this package does it, with goroutines, timers and disks.
+// Open driver.go first, then logwriter.go and applier.go. docs/replication.md
+// lists the rules that the code must keep.
 //
-// # Who does what
+// # The raft loop
 //
-//	Propose, ReadIndex ─► inbox of the group ─► raft worker ─┬─► log writer ─┐
-//	                                  ▲                      ├─► apply loop ─┤
-//	                                  │                      └─► transport   │
-//	                                  └──────────── "is done" ◄──────────────┘
+// The loop turns a proposal into an entry that is durable on a majority and
+// applied. The expensive steps are the fsync and the network round trip. The
+// design shares both between all groups, and never makes a raft core wait for
+// either.
 //
-// A few raft workers share the groups; each group belongs to one of them, and
-// only that one touches its core. One log writer takes all appends that wait,
-// of all groups, into one batch with one sync: while it syncs, the next batch
-// gathers, so that the load decides the batch size and no timer does. One
-// apply loop hands committed entries to the groups' state machines. One ticker
-// drives raft's clocks and watches the log writer. One truncator keeps the
-// logs short. One sender sends snapshots.
+//	Propose, ReadIndex, ─► groupInbox ─► raftDriver ─┬─► Transport ─► other nodes
+//	Receive, ticks             ▲                     ├─► logWriter ─┐  append, fsync
+//	                           │                     └─► applier ───┤  Apply, done
+//	                           └────────── completed jobs ──────────┘
 //
-// # What is promised
+// 1. Queue (group.go). [Engine.Propose] adds the proposal to its group's inbox
+// and returns. Messages from other replicas, reads, ticks and completed jobs
+// arrive in the same inbox. A full inbox rejects a proposal at once, so a slow
+// disk never blocks the caller.
 //
-// A proposal's done function is called exactly once. A nil error means that
-// the entry was synced on a majority and applied here. [ErrNotLeader] and
-// [ErrDropped] mean that it was never proposed. [ErrUnknown] means that nobody
-// can tell: the term or the leadership changed, or the engine ended, while it
-// was in flight; the entry may still be applied later.
+// 2. Step (driver.go). Each group belongs to one of a few raftDrivers, and only
+// that goroutine touches its core, so the core needs no lock. The driver takes
+// the whole inbox and feeds it to the core. It stamps each proposal with the
+// term, a proposal number and log time, and registers a waiter under (term,
+// proposal). The core returns jobs: append, apply, send. The driver does not
+// write or apply them itself. It collects the jobs of all groups in its pass
+// and queues them together. With one goroutine per group, the jobs would reach
+// the log writer one by one and share fewer fsyncs.
 //
-// A state machine is told that it leads only after the first entry of the new
-// term is applied: by then everything that was ever acknowledged is.
+// 3. Replicate and write, in parallel. The leader sends new entries to its
+// followers before it has written them, so a commit costs the slower of the
+// local fsync and a follower's round trip with fsync, not their sum. This is
+// safe because the leader counts itself towards the majority only after its own
+// fsync. The single logWriter (logwriter.go) puts the queued appends of all
+// groups into one batch with one fsync. Appends that arrive during the fsync
+// form the next batch, so batches grow with the load and no timer is needed.
 //
-// # Replicas that come and go
+// 4. Acknowledge. After the fsync the log writer posts each job back to its
+// inbox. Only then does the core release the responses attached to the job: a
+// follower's acknowledgement, a vote, or the leader's acknowledgement to
+// itself. No replica therefore promises anything that a crash could undo.
 //
-// Which replicas a group has is part of its state ([Engine.ProposeConf]). A new
-// one ([Engine.JoinGroup]) has nothing and waits for a snapshot. A snapshot is
-// the group's key range in the state at one turn of the apply loop, in which
-// everything that the state refers to in the log was spilled before: so nothing
-// else has to be sent, and the receiver's log begins behind it. The receiver
-// stages it beside the state, and asks Config.Room for space as it comes; how
-// large it will be, nobody knows before. It is installed by a goroutine of its
-// own, in the steps that package replica gives; the log writer holds back what
-// is to be written of that group, the other groups go on. One snapshot is sent
-// and one received at a time. [Engine.RemoveGroup] buries a replica for good.
+// 5. Apply (applier.go). When a majority has acknowledged an entry and it is in
+// the local log, the core returns an apply job. The single applier passes the
+// entry to the group's [StateMachine], usually straight from the entry cache.
+// The state machine writes the effects and the applied index in one batch,
+// without an fsync: the raft log is the state's write-ahead log, and a restart
+// replays it from the durable applied index. The applier then calls the
+// proposal's done function with the result, and completes the reads that waited
+// for this index.
 //
-// # How long logs are
+// 6. Truncate (truncator.go). The state refers to payloads in the log instead
+// of copying them. Before a prefix of the log is dropped, the payloads that are
+// still needed are spilled into the state, and the state is flushed and checked
+// to be durable. Settled entries are truncated early, unsettled ones only when
+// the log is too large. Entries that a lagging replica needs are kept, up to
+// Config.HoldBytes; a replica that is further behind gets a snapshot. Followers
+// truncate where their leader does.
 //
-// Settled entries are cut soon, on every replica, and what is not settled when
-// the log has grown long enough, after a spill. Neither takes what another
-// replica lacks, except that this may hold no more than Config.HoldBytes of a
-// group: then it needs a snapshot. Followers cut where their leader does.
+// The ticker (ticker.go) drives the raft clocks. It aligns the heartbeats of all
+// groups, so that they share one network frame per peer and an idle node rarely
+// wakes. The queues between driver, log writer and applier never block their
+// producer, so the cycle above cannot deadlock. Raft's limits on uncommitted
+// and unapplied bytes bound them.
 //
-// # What ends the process
+// # Results of a proposal
 //
-// A failed sync, or one that takes longer than Config.SyncLimit: a leader
-// whose disk hangs would keep its leadership, since its heartbeats go on. It
-// hands its leaderships over before that, after Config.HandoverAfter.
-// Config.Fatal is called once; nothing is acknowledged afterwards. Damage and
-// panics in one group stop that replica alone: it says so in its [Status] and
-// in the log, and never skips an entry. If its log or its state can no longer be
-// relied on, it is quarantined ([ErrQuarantined], [Engine.Damaged]): that is synced,
-// so that it does not come back after a restart; it is to be removed, and a new one
-// to take its place.
+// A proposal's done function is called exactly once. A nil error means that the
+// entry is synced on a majority and applied on this replica. [ErrNotLeader],
+// [ErrDropped] and [ErrStopped] mean that it was never proposed. [ErrUnknown]
+// means that the term or the leadership changed, or the replica stopped, while
+// the entry was in flight: it may still be applied later.
+//
+// LeaderStart is called only after the first entry of the new term is applied.
+// By then the state includes every entry that an earlier leader acknowledged.
+//
+// # A failed fsync ends the process
+//
+// After a failed fsync the kernel may have dropped the unwritten pages, so a
+// retry could report success for data that is lost. The engine never retries.
+// Package storage returns storage.ErrSync from the commit, and logWriter.loop
+// calls Engine.fatal (engine.go) and ends without reporting the batch. Engine.fatal
+// stops every replica and calls Config.Fatal. Package node/server sets that
+// callback: it closes the API, stops the node and returns the error, so that
+// the process exits with a failure. The stores report their own failures to the
+// same callback, including those of background flushes.
+//
+// Engine.fatal is also called when the truncator cannot flush the state, when a
+// sync fails while a replica is created, removed or replaced by a snapshot, and
+// by ticker.checkLogWriter when one write takes longer than Config.SyncLimit. A
+// leader with a hung disk still sends heartbeats, so it transfers its
+// leaderships long before that, after Config.HandoverAfter.
+//
+// # Other failures stop one replica
+//
+// An error or a panic in one group stops that replica alone (group.fail). The
+// reason is logged and shown in its [Status]. A replica never skips an entry. If
+// its log or state cannot be trusted, it is quarantined ([ErrQuarantined]). The
+// quarantine is synced, so it survives a restart, and lasts until the replica
+// is removed and a new one replaces it.
+//
+// # Membership and snapshots
+//
+// A group's configuration is part of its state ([Engine.ProposeConf]). A new
+// replica ([Engine.JoinGroup]) starts empty and waits for a snapshot, and
+// [Engine.RemoveGroup] deletes a replica permanently.
+//
+// A snapshot is the group's key range of the state between two entries, plus
+// the payloads that the state refers to in the log. The sender (snapsend.go)
+// pins its log and streams those payloads as if they were spilled, so the
+// receiver needs none of the earlier entries. The size is not known in advance,
+// so the receiver (snapreceive.go) checks the free space repeatedly while it
+// stages the data. A separate goroutine (install.go) then installs it, in the
+// order that package replica defines. Meanwhile the log writer holds back this
+// group's writes, and other groups continue. A node sends one snapshot and
+// receives one at a time.
 package cluster

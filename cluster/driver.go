@@ -11,17 +11,18 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// raftDriver owns the raft cores of some groups. It takes the groups that have
-// input, feeds their cores, and hands on what these want done: once for all
-// groups of a pass, so that one sync serves them all.
+// raftDriver is a goroutine that owns the raft cores of some groups. In each pass it takes the
+// groups that have input, feeds their cores and collects the resulting jobs. It queues the jobs of
+// all these groups together, so that they share one fsync. The package documentation describes the
+// whole loop.
 type raftDriver struct {
 	engine *Engine
 	groups workQueue[*group]
 	calls  workQueue[func()]
 
-	// in is the input of the group at hand; what of it was answered is zero.
+	// in is the input of the current group. Requests are zeroed as they are handled.
 	in           groupInput
-	flushSkipped bool // the pass before left to others what is sent for company
+	flushSkipped bool // the previous pass did not flush the transport
 	appends      []logRequest
 	applies      []applyRequest
 }
@@ -35,14 +36,14 @@ func (d *raftDriver) schedule(g *group) {
 	d.groups.wake()
 }
 
-// scheduleQuietly is push without waking the worker.
+// scheduleQuietly queues g without waking the driver.
 func (d *raftDriver) scheduleQuietly(g *group) {
 	if d.groups.pushQuietly(g) {
 		d.engine.holdFlush()
 	}
 }
 
-// call has done called by the loop once it has handed on all that waits.
+// call runs done in the driver's loop, after the input that is queued now has been processed.
 func (d *raftDriver) call(done func()) {
 	d.calls.push(done)
 	d.groups.wake()
@@ -56,8 +57,8 @@ func (d *raftDriver) loop() {
 			d.runGuarded(g)
 		}
 		d.groups.recycle(groups)
-		// In this order: an install begins in the log writer, and waits for what is
-		// to be applied before it.
+		// Apply jobs first: the log writer starts snapshot installs, and an install must find the
+		// group's earlier apply jobs already queued.
 		d.engine.applier.jobs.push(d.applies...)
 		d.engine.writer.requests.push(d.appends...)
 		clear(d.appends)
@@ -71,8 +72,8 @@ func (d *raftDriver) loop() {
 	}
 }
 
-// endPass ends a pass. What is sent for company only (see Transport.Flush) goes
-// once nobody is about to add to it, or with every other pass of a busy worker.
+// endPass releases the driver's flush hold. Held-back heartbeats (see Transport.Flush) are sent
+// when no other goroutine is about to add more, and at the latest after every second pass.
 func (d *raftDriver) endPass(ranGroups bool) {
 	if ranGroups && !d.engine.releaseFlush() {
 		if d.flushSkipped = !d.flushSkipped; d.flushSkipped {
@@ -83,8 +84,8 @@ func (d *raftDriver) endPass(ranGroups bool) {
 	d.flushSkipped = false
 }
 
-// runGuarded runs a group and turns a panic, raft's way to say that its invariants
-// do not hold, into the end of that replica.
+// runGuarded runs a group's pass. Raft panics when one of its invariants is violated; such a panic
+// stops only this replica.
 func (d *raftDriver) runGuarded(g *group) {
 	d.in = g.inbox.take()
 	defer func() {
@@ -141,14 +142,14 @@ func (d *raftDriver) runGroup(g *group) {
 		}
 	}
 	if len(d.in.applied) > 0 && g.leaderTerm.Load() != 0 && !g.status.Load().Opened {
-		g.publishStatus(false) // the term's first entry may be applied, and in an idle group nothing else comes
+		g.publishStatus(false) // the term's first entry may now be applied, and an idle group has no later Ready
 	}
 	g.updateDeferTicks()
 	g.declineSnapshot()
 }
 
-// raftPanicError says why raft gave up. It has only the text of an error of the disk:
-// whether that is damage is in the error itself.
+// raftPanicError converts a panic of raft into an error. Raft panics with only the text of a disk
+// error, so the original error is wrapped too: it shows whether the data is damaged.
 func raftPanicError(g *group, v any) error {
 	err := fmt.Errorf("raft panicked: %v\n%s", v, debug.Stack())
 	if fault := g.core.Fault(); fault != nil {
@@ -157,9 +158,9 @@ func raftPanicError(g *group, v any) error {
 	return err
 }
 
-// feedCore gives the core what happened: what was done first, so that the ready
-// which follows already has its consequences. It returns an error if a message shows
-// that this replica or the others have forgotten something.
+// feedCore passes the input to the core. Completed jobs go first, so that the next Ready includes
+// their consequences. It returns an error if a message shows that this replica, or the rest of its
+// group, has lost entries.
 func (d *raftDriver) feedCore(g *group, in *groupInput) error {
 	for _, job := range in.appended {
 		g.core.Appended(job)
@@ -197,7 +198,6 @@ func (d *raftDriver) campaign(g *group) {
 	}
 }
 
-// propose hands proposals to raft.
 func (d *raftDriver) propose(g *group, in *groupInput) {
 	for i, p := range in.proposals {
 		in.proposals[i] = proposal{}
@@ -205,8 +205,8 @@ func (d *raftDriver) propose(g *group, in *groupInput) {
 	}
 }
 
-// proposeOne has the waiter there before raft knows of the entry, and takes it
-// away again if raft does not want it.
+// proposeOne registers the waiter before it passes the entry to raft, and removes the waiter if
+// raft rejects the entry.
 func (d *raftDriver) proposeOne(g *group, p proposal) {
 	if len(p.data) < envelope.Size {
 		p.done(nil, fmt.Errorf("propose %d bytes: %w", len(p.data), envelope.ErrShort))
@@ -252,12 +252,12 @@ func (d *raftDriver) truncate(g *group, upTo, floor uint64) {
 	case ok:
 		g.sizes.markTruncated(job.To.Index)
 		d.appends = append(d.appends, logRequest{group: g, truncate: job.To})
-		g.publishStatus(false) // no ready may follow that would
+		g.publishStatus(false) // a truncation causes no Ready that would publish the status
 	}
 }
 
-// dispatchJobs takes all that the core wants done. With look, what it knows of the
-// other replicas is published as well.
+// dispatchJobs takes all jobs from the core and routes them. If withProgress is set, it also
+// publishes the progress of the other replicas.
 func (d *raftDriver) dispatchJobs(g *group, withProgress bool) {
 	worked, leaderChanged := withProgress, false
 	for {
@@ -309,8 +309,8 @@ func (d *raftDriver) queueAppend(g *group, job *replica.AppendJob) {
 	d.appends = append(d.appends, req)
 }
 
-// onLeaderChange answers what an ended leadership leaves behind. The new one is
-// published before its first entry can be applied.
+// onLeaderChange handles a new term, leader or role, and fails the requests of a leadership that
+// has ended. It sets leaderTerm before the new term's first entry can be applied.
 func (d *raftDriver) onLeaderChange(g *group, c replica.Change) {
 	leads, cache := uint64(0), d.engine.cfg.FollowerCacheBytes
 	if c.Leads {
@@ -325,13 +325,12 @@ func (d *raftDriver) onLeaderChange(g *group, c replica.Change) {
 		g.waiters.fail(0, ErrUnknown)
 	}
 	g.readRounds.fail(ErrNotLeader)
-	// With a line for each group, nobody would see what happens: who owns the engine
-	// sums it up.
+	// Debug only: one line per group would flood the log. The engine's owner logs a summary.
 	d.engine.cfg.Logger.Debug("raft changed", "group", g.id, "term", c.Term, "leader", c.Leader, "leads", c.Leads)
 }
 
-// publishStatus shows the core's state to others; what it knows of the other
-// replicas only now and then.
+// publishStatus makes the core's status visible to other goroutines. The other replicas' progress
+// is refreshed only if withProgress is set.
 func (g *group) publishStatus(withProgress bool) {
 	p := &publishedStatus{Status: g.core.Status()}
 	switch {
@@ -344,19 +343,19 @@ func (g *group) publishStatus(withProgress bool) {
 	g.status.Store(p)
 }
 
-// logRequest is what the log writer gets: an append, or a truncation, or what
-// stage adds to a batch that is then synced.
+// logRequest is one request to the log writer: an append job, a truncation, or a stage function
+// that adds to a synced batch.
 type logRequest struct {
 	group       *group
 	job         *replica.AppendJob
 	truncate    storage.Position
 	stage       func(*storage.LogBatch)
 	done        func()
-	snapshot    *stagedSnapshot // of a job that installs a snapshot
-	installDone bool            // the group's install is over
+	snapshot    *stagedSnapshot // set if job installs a snapshot
+	installDone bool            // resume the group's held-back writes
 }
 
-// applyRequest is a run of committed entries.
+// applyRequest is one apply job for the apply loop.
 type applyRequest struct {
 	group *group
 	job   *replica.ApplyJob

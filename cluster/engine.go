@@ -15,14 +15,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Engine runs the raft groups of one node. All methods may be called at the
-// same time.
+// Engine runs the raft groups of one node. It is safe for concurrent use.
 type Engine struct {
 	cfg       Config
 	metrics   *metrics
 	transport Transport
 	openedAt  time.Time
-	awake     *awakeClock // the ticker beats it
+	awake     *awakeClock // advanced by the ticker
 
 	drivers          []*raftDriver
 	writer           *logWriter
@@ -30,11 +29,12 @@ type Engine struct {
 	truncator        *truncator
 	snapshotSender   *snapshotSender
 	ticker           *ticker
-	receiveSemaphore chan struct{} // has one place
+	receiveSemaphore chan struct{} // capacity 1: one snapshot is received at a time
 
-	groups atomic.Pointer[groupSet] // replaced whole, under mu
-	// flushHolds counts who may yet give messages to the transport: workers with
-	// groups to run, and who is giving them some.
+	groups atomic.Pointer[groupSet] // copied on write, under mu
+	// flushHolds counts the goroutines that may be about to send heartbeats: drivers with scheduled
+	// groups, and callers that are posting input. The transport is flushed when the count drops to
+	// 0.
 	flushHolds atomic.Int32
 
 	mu      sync.Mutex
@@ -42,12 +42,12 @@ type Engine struct {
 	stopped bool
 	running sync.WaitGroup
 	quit    chan struct{} // closed by Stop
-	ended   chan struct{} // closed once everything has ended
+	ended   chan struct{} // closed when shutdown has finished
 
 	failed atomic.Bool
 
-	// ownAcked is what other nodes said of the promises that were made here, guarded
-	// by mu; admitted that replicas are held no longer.
+	// ownAcked is how far this node's replicas acknowledged their logs, according to other nodes;
+	// guarded by mu. admitted is set when the hold of Config.Held has ended.
 	ownAcked []replica.Acked
 	admitted atomic.Bool
 }
@@ -58,8 +58,7 @@ type groupSet struct {
 	list []*group
 }
 
-// Open makes an engine. It runs after Start; groups may be added before and
-// after.
+// Open creates an engine, which runs after Start. Groups may be added before or after Start.
 func Open(cfg Config) (*Engine, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("open engine: %w", err)
@@ -85,8 +84,7 @@ func Open(cfg Config) (*Engine, error) {
 	return e, nil
 }
 
-// Start lets the engine run. A second call does nothing, nor does one after
-// Stop.
+// Start starts the engine's goroutines. It does nothing if called again or after Stop.
 func (e *Engine) Start() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -103,17 +101,16 @@ func (e *Engine) Start() {
 	}
 }
 
-// Stop ends the engine and waits until it has, or until ctx is done. What is
-// in flight is answered with ErrUnknown, what still waits with ErrStopped. The
-// state is flushed, so that the next start has nothing to apply again. The
-// stores stay open; they may be closed once Stop has returned nil. It may be
-// called before Start, and again.
+// Stop stops the engine and waits until it has stopped or ctx is done. Proposals in flight fail
+// with ErrUnknown, queued requests with ErrStopped. The state is flushed, so that the next start
+// has nothing to replay. The stores stay open and may be closed once Stop has returned nil. Stop
+// may be called before Start, and more than once.
 func (e *Engine) Stop(ctx context.Context) error {
 	e.mu.Lock()
 	if !e.stopped {
 		e.stopped = true
 		close(e.quit)
-		go e.shutdown() // ends with the loops; Stop waits for it below
+		go e.shutdown() // Stop waits for it below
 	}
 	e.mu.Unlock()
 	select {
@@ -124,7 +121,7 @@ func (e *Engine) Stop(ctx context.Context) error {
 	}
 }
 
-// shutdown answers what is left once all loops have ended.
+// shutdown waits for all loops to end, fails the remaining requests and flushes the state.
 func (e *Engine) shutdown() {
 	defer close(e.ended)
 	e.running.Wait()
@@ -145,13 +142,13 @@ func (e *Engine) shutdown() {
 		e.cfg.Logger.Error("the list of what other nodes acknowledged was not written at stop", "err", err)
 	}
 	if err := e.cfg.State.Flush(); err != nil {
-		// Nothing is lost: what was applied is in the log.
+		// No data is lost: the next start replays the log.
 		e.cfg.Logger.Error("state not flushed at stop", "err", err)
 	}
 }
 
-// fatal reports, once, that the log can no longer be trusted. Nothing is
-// acknowledged from here on: the log writer has ended, or hangs.
+// fatal stops all replicas and calls Config.Fatal, which ends the process. It is called when an
+// fsync has failed or hangs. Only the first call has an effect. Nothing is acknowledged afterwards.
 func (e *Engine) fatal(err error) {
 	if !e.failed.CompareAndSwap(false, true) {
 		return
@@ -163,16 +160,14 @@ func (e *Engine) fatal(err error) {
 	e.cfg.Fatal(err)
 }
 
-// Propose appends one entry to group g, if this node leads it in term, which
-// is the one given by LeaderStart. The first envelope.Size bytes of data are
-// filled in by the engine, except for the kind, which is the caller's. data
-// belongs to the engine until done is called; the caller may use it again after
-// a result, ErrNotLeader or ErrDropped, and never again after another error.
+// Propose appends one entry to group g if this node leads the group in term, the term passed to
+// LeaderStart. The engine fills in the first envelope.Size bytes of data, except for the kind,
+// which the caller sets. The engine owns data until done is called. The caller may reuse data after
+// a result, ErrNotLeader or ErrDropped, but never after another error.
 //
-// done is called exactly once, and must be short: with the result from the
-// apply loop, or with an error, see the package documentation. A refusal may
-// come before Propose returns, so that the caller may hold no lock that done
-// takes.
+// done is called exactly once and must be fast. It receives either the result of Apply, in the
+// apply loop, or an error (see the package documentation). It may be called before Propose returns,
+// so the caller must not hold a lock that done takes.
 func (e *Engine) Propose(g storage.GroupID, term uint64, data []byte, done func(result any, err error)) {
 	gr := e.group(g)
 	if gr == nil {
@@ -182,11 +177,10 @@ func (e *Engine) Propose(g storage.GroupID, term uint64, data []byte, done func(
 	gr.propose(proposal{term: term, data: data, done: done})
 }
 
-// ReadIndex calls done once everything that was committed in group g at the
-// time of the call is applied here, with the applied index, or with an error:
-// ErrNotLeader when another replica must be asked. The quorum's round begins
-// after the call; all calls that wait share one. For done the same holds as in
-// Propose.
+// ReadIndex calls done with the applied index once this replica has applied everything that group g
+// had committed at the time of the call. The error is ErrNotLeader if another replica must be
+// asked. The quorum round that confirms the leadership starts after the call; all queued calls
+// share one round. The rules for done are those of Propose.
 func (e *Engine) ReadIndex(g storage.GroupID, done func(index uint64, err error)) {
 	gr := e.group(g)
 	if gr == nil {
@@ -196,10 +190,10 @@ func (e *Engine) ReadIndex(g storage.GroupID, done func(index uint64, err error)
 	gr.readIndex(done)
 }
 
-// ReadAt appends n bytes of an applied entry's data, from off on, to dst. An
-// entry that was truncated gives storage.ErrCompacted: what still refers to it
-// finds it in the spill. One that is not applied gives storage.ErrUnavailable,
-// a range outside of the entry storage.ErrRange. It may read the disk.
+// ReadAt appends n bytes of an applied entry's data, starting at off, to dst. It may read the disk.
+// It returns storage.ErrCompacted if the entry was truncated; payloads that are still needed are
+// then in the spill. It returns storage.ErrUnavailable if the entry is not applied, and
+// storage.ErrRange if the range is outside the entry.
 func (e *Engine) ReadAt(g storage.GroupID, index uint64, off, n int, dst []byte) ([]byte, error) {
 	gr := e.group(g)
 	if gr == nil {
@@ -218,9 +212,8 @@ func (e *Engine) ReadAt(g storage.GroupID, index uint64, off, n int, dst []byte)
 	return append(dst, data[off:off+n]...), nil
 }
 
-// Receive takes messages of other replicas for group g. They belong to the
-// engine from then on. What a busy group cannot take is dropped, as a network
-// would: raft sends it again.
+// Receive queues messages from other replicas of group g and takes ownership of them. Messages that
+// do not fit in the group's inbox are dropped; raft resends them.
 func (e *Engine) Receive(g storage.GroupID, messages []*pb.Message) {
 	if gr := e.group(g); gr != nil {
 		if e.cfg.Full != nil && e.cfg.Full() {
@@ -233,18 +226,17 @@ func (e *Engine) Receive(g storage.GroupID, messages []*pb.Message) {
 	}
 }
 
-// withoutAppends drops what would have to be written: a replica that has no room
-// acknowledges nothing, and still hears its leader.
+// withoutAppends removes the append messages. A replica on a full disk acknowledges no entries but
+// still receives its leader's heartbeats.
 func withoutAppends(messages []*pb.Message) []*pb.Message {
 	return slices.DeleteFunc(messages, func(m *pb.Message) bool { return m.GetType() == pb.MsgApp })
 }
 
-// Unreachable says that a message of group g to replica to was lost on its way. It
-// does not block.
+// Unreachable reports that a message of group g to replica to was dropped. It does not block.
 func (e *Engine) Unreachable(g storage.GroupID, to storage.ReplicaID) {
 	gr := e.group(g)
 	if gr == nil || gr.leaderTerm.Load() == 0 {
-		return // only a leader keeps account of the others
+		return // only a leader tracks the other replicas
 	}
 	gr.post(func(in *groupInput) {
 		if !slices.Contains(in.unreachable, to) && len(in.unreachable) < maxUnreachable {
@@ -253,9 +245,9 @@ func (e *Engine) Unreachable(g storage.GroupID, to storage.ReplicaID) {
 	})
 }
 
-// Gone says that a process has ended, not only that nobody hears it; lived, that
-// a replica of a group lived there. What it led is led by others as soon as they
-// were told as well. It does not block.
+// Gone reports that another node's process has certainly ended; it is not merely unreachable. lived
+// reports whether a replica ran in that process. The groups that it led elect a new leader without
+// waiting for the election timeout, once their other voters were notified too. It does not block.
 func (e *Engine) Gone(lived func(g storage.GroupID, r storage.ReplicaID) bool) {
 	for _, g := range e.allGroups() {
 		leader := g.status.Load().Leader
@@ -265,14 +257,14 @@ func (e *Engine) Gone(lived func(g storage.GroupID, r storage.ReplicaID) bool) {
 	}
 }
 
-// maxUnreachable bounds the replicas that wait to be reported: a group has few.
+// maxUnreachable limits the queued reports of unreachable replicas. A group has few replicas.
 const maxUnreachable = 64
 
 func (e *Engine) group(id storage.GroupID) *group { return e.groups.Load().byID[id] }
 
 func (e *Engine) allGroups() []*group { return e.groups.Load().list }
 
-// insertLocked publishes a group; e.mu is held.
+// insertLocked adds g to the group set. The caller holds e.mu.
 func (e *Engine) insertLocked(g *group) {
 	old := e.groups.Load()
 	set := &groupSet{byID: maps.Clone(old.byID), list: append(slices.Clone(old.list), g)}
@@ -284,11 +276,12 @@ func (e *Engine) insertLocked(g *group) {
 	e.groups.Store(set)
 }
 
-// holdFlush keeps what is sent for company back until release.
+// holdFlush delays Transport.Flush until the matching releaseFlush, so that the heartbeats of
+// several groups share a network frame.
 func (e *Engine) holdFlush() { e.flushHolds.Add(1) }
 
-// releaseFlush undoes one hold, and says whether it was the last: then what was kept
-// back goes.
+// releaseFlush undoes one holdFlush. If that was the last hold, it flushes the transport and
+// returns true.
 func (e *Engine) releaseFlush() bool {
 	last := e.flushHolds.Add(-1) == 0
 	if last {
@@ -297,5 +290,5 @@ func (e *Engine) releaseFlush() bool {
 	return last
 }
 
-// now is the engine's own monotonic clock.
+// now returns the monotonic time since Open.
 func (e *Engine) now() time.Duration { return time.Since(e.openedAt) }

@@ -7,29 +7,28 @@ import (
 )
 
 var (
-	// ErrUnknown says that the outcome of a proposal cannot be known. To try
-	// again is safe only for what Apply recognises as the same.
+	// ErrUnknown means that a proposal may or may not be applied. A retry is safe only for commands
+	// that Apply deduplicates.
 	ErrUnknown = errors.New("outcome unknown")
-	// ErrStopped says that the engine, or the replica, runs no more. Nothing
-	// was proposed.
+	// ErrStopped means that the engine or the replica has stopped. Nothing was proposed.
 	ErrStopped = errors.New("engine is stopped")
-	// ErrNoGroup says that this node holds no replica of the group.
+	// ErrNoGroup means that this node has no replica of the group.
 	ErrNoGroup = errors.New("no replica of this group")
 
-	// ErrNotLeader says that this node does not lead in the term that was
-	// named. Nothing was proposed.
+	// ErrNotLeader means that this node does not lead in the given term. Nothing was proposed.
 	ErrNotLeader = replica.ErrNotLeader
-	// ErrDropped says that too much waits already. Nothing was proposed.
+	// ErrDropped means that a queue is full or the leadership is being transferred. Nothing was
+	// proposed.
 	ErrDropped = replica.ErrDropped
-	// ErrQuarantined says that a replica's log and state do not fit together, or
-	// that one of them is damaged.
+	// ErrQuarantined means that a replica's log or state is damaged, or that the two are
+	// inconsistent.
 	ErrQuarantined = replica.ErrQuarantined
-	// ErrRolledBack says that a replica has less on disk than it once acknowledged. It
-	// wraps ErrQuarantined.
+	// ErrRolledBack means that a replica has less on disk than it acknowledged. It wraps
+	// ErrQuarantined.
 	ErrRolledBack = replica.ErrRolledBack
-	// ErrConf says that a change of a group's replicas makes no sense, or comes
-	// while another one is under way: nothing was changed.
+	// ErrConf means that a configuration change is invalid, or that another one is in progress.
+	// Nothing was changed.
 	ErrConf = replica.ErrConf
-	// ErrTombstone says that a replica was removed from this node.
+	// ErrTombstone means that the replica was removed from this node.
 	ErrTombstone = replica.ErrTombstone
 )

@@ -11,25 +11,24 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Gate lets a transport run before there is an engine: until Open it drops
-// messages, as a network may, and refuses snapshots. Its methods may be called
-// at the same time.
+// Gate lets the transport start before the engine exists. Until Open is called it drops messages,
+// as a network may, and refuses snapshots. It is safe for concurrent use.
 type Gate struct {
 	engine atomic.Pointer[Engine]
 }
 
-// Open lets everything through to e from now on.
+// Open forwards all later calls to e.
 func (g *Gate) Open(e *Engine) { g.engine.Store(e) }
 
-// Receive is Engine.Receive.
+// Receive forwards to Engine.Receive.
 func (g *Gate) Receive(id storage.GroupID, messages []*pb.Message) {
 	if e := g.engine.Load(); e != nil {
 		e.Receive(id, messages)
 	}
 }
 
-// Together brackets several calls of Receive: the answers to what they bring may
-// go in one frame. It returns what ends the bracket.
+// Together starts a batch of Receive calls, so that the responses can share one network frame. The
+// returned function ends the batch.
 func (g *Gate) Together() (end func()) {
 	e := g.engine.Load()
 	if e == nil {
@@ -39,21 +38,21 @@ func (g *Gate) Together() (end func()) {
 	return func() { e.releaseFlush() }
 }
 
-// Unreachable is Engine.Unreachable.
+// Unreachable forwards to Engine.Unreachable.
 func (g *Gate) Unreachable(id storage.GroupID, to storage.ReplicaID) {
 	if e := g.engine.Load(); e != nil {
 		e.Unreachable(id, to)
 	}
 }
 
-// Gone is Engine.Gone.
+// Gone forwards to Engine.Gone.
 func (g *Gate) Gone(lived func(storage.GroupID, storage.ReplicaID) bool) {
 	if e := g.engine.Load(); e != nil {
 		e.Gone(lived)
 	}
 }
 
-// ReceiveSnapshot is Engine.ReceiveSnapshot; who sends it is all the same.
+// ReceiveSnapshot forwards to Engine.ReceiveSnapshot. It ignores the sender's node id.
 func (g *Gate) ReceiveSnapshot(_ identity.NodeID, id storage.GroupID, m *pb.Message, body io.Reader) error {
 	e := g.engine.Load()
 	if e == nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// group is one replica and what surrounds it. Fields without a word about
-// their guard never change.
+// group is this node's replica of one raft group, with its queues. The fields of the first block
+// never change once the group is registered.
 type group struct {
 	engine  *Engine
 	id      storage.GroupID
@@ -24,25 +24,25 @@ type group struct {
 	cache   *entrycache.Cache
 	driver  *raftDriver
 
-	// Of the worker alone.
+	// Owned by the driver.
 	core           *replica.Replica
 	lastProposal   uint64
 	readRounds     readRounds
-	alignedTerm    uint64          // the term whose heartbeats come with those of other groups
-	stagedSnapshot *stagedSnapshot // a snapshot that raft was just given
+	alignedTerm    uint64          // the leader term whose heartbeats are aligned with other groups'
+	stagedSnapshot *stagedSnapshot // just passed to raft, not yet accepted or declined
 
-	// Of the ticker alone: what keepAcked had written last.
+	// Owned by the ticker: the values that persistAcked last queued for writing.
 	persistedAcked  []replica.Acked
 	persistedCommit uint64
 
-	// Of the apply loop alone: the term in which sm was told that it leads, what
-	// is applied, and the configuration that is stored with it.
+	// Owned by the apply loop: the term passed to LeaderStart (0 after LeaderStop), the last
+	// applied entry, and the configuration stored with that entry.
 	startedTerm uint64
 	appliedPos  storage.Position
 	conf        replica.Conf
-	// installing says that the state is being replaced.
+	// installing is set while a snapshot replaces the state.
 	installing   bool
-	pendingViews []*PendingView // that wait for an entry
+	pendingViews []*PendingView // waiting for their index to be applied
 
 	inbox          groupInbox
 	waiters        proposalWaiters
@@ -50,37 +50,38 @@ type group struct {
 	sizes          logSizes
 
 	leaderTerm      atomic.Uint64 // the term in which this replica leads, or 0
-	deferTicks      atomic.Bool   // ticks may wait, see tick
-	snapshotSends   atomic.Int32  // snapshots that are wanted or under way
-	bytesAtSnapshot atomic.Int64  // the log's growth when the newest of them was taken
-	logPinned       atomic.Bool   // one is being sent, and reads the log: it is not cut
+	deferTicks      atomic.Bool   // ticks need not wake the driver; see tick
+	snapshotSends   atomic.Int32  // snapshots that are queued or being sent
+	bytesAtSnapshot atomic.Int64  // sizes.totalBytes when the newest of those snapshots was taken
+	logPinned       atomic.Bool   // a snapshot being sent reads the log: do not truncate
 	applied         atomic.Uint64
-	applyTimer      applyTimer    // of the entries that are applied
-	truncateTo      atomic.Uint64 // the log is truncated up to here, or about to be
+	applyTimer      applyTimer
+	truncateTo      atomic.Uint64 // the log is, or is about to be, truncated up to this index
 	status          atomic.Pointer[publishedStatus]
 	failure         atomic.Pointer[replicaFailure]
 
 	storeUsersMu sync.Mutex
-	storesClosed bool           // nobody may begin to; guarded by door
-	storeUsers   sync.WaitGroup // who works on the group's stores beside the loops
+	storesClosed bool           // acquireStores fails from now on; guarded by storeUsersMu
+	storeUsers   sync.WaitGroup // goroutines other than the loops that use the group's stores
 }
 
-// appliedEntries is how many applied appliedEntries the log has, but for those about to be truncated.
+// appliedEntries returns the number of applied entries in the log, excluding those about to be
+// truncated.
 func (g *group) appliedEntries() uint64 {
 	first, applied := max(g.status.Load().First, g.truncateTo.Load()+1), g.applied.Load()
 	return max(applied+1, first) - first
 }
 
-// publishedStatus is what others may know of a core.
+// publishedStatus is an immutable copy of a core's status, for other goroutines.
 type publishedStatus struct {
 	replica.Status
 	progress []replica.Progress
 }
 
-// replicaFailure is why a replica runs no more.
+// replicaFailure is the reason why a replica has stopped.
 type replicaFailure struct{ err error }
 
-// groupInput is what waits for the worker.
+// groupInput is the input that a group has accumulated for its driver's next pass.
 type groupInput struct {
 	proposals       []proposal
 	proposalBytes   int
@@ -91,22 +92,22 @@ type groupInput struct {
 	ticks           int
 	campaign        bool
 	truncate        uint64
-	floor           uint64 // who lacks what is below gets a snapshot
+	floor           uint64 // replicas that lack entries up to this index get a snapshot
 	confChanges     []confProposal
 	transferTo      storage.ReplicaID
 	handover        bool
 	snapshotReports []snapshotReport
-	unreachable     []storage.ReplicaID // messages to them were
-	exitedLeader    storage.ReplicaID   // its process has ended
+	unreachable     []storage.ReplicaID // replicas to which messages were dropped
+	exitedLeader    storage.ReplicaID   // a leader whose process has ended
 	snapshot        *stagedSnapshot
-	ownAcked        []replica.Acked  // what this replica promised, as others know it
-	admit           bool             // it may take part
-	committedTerms  []replica.Agreed // what its group has committed, for a replica that hears of no leader
-	// persistCommit has the commit index written.
+	ownAcked        []replica.Acked  // what this replica acknowledged, according to other nodes
+	admit           bool             // end the hold of Config.Held
+	committedTerms  []replica.Agreed // the group's committed terms, for a replica without a leader
+	// persistCommit requests a write of the commit index.
 	persistCommit bool
 }
 
-// snapshotReport is what came of a snapshot that was to be sent.
+// snapshotReport is the result of sending a snapshot.
 type snapshotReport struct {
 	to storage.ReplicaID
 	ok bool
@@ -118,8 +119,8 @@ type proposal struct {
 	done func(any, error)
 }
 
-// groupInbox gathers input for the worker. A group with a full groupInbox is on its
-// worker's list exactly once.
+// groupInbox collects input for the driver. While scheduled is set, the group is in its driver's
+// queue exactly once.
 type groupInbox struct {
 	mu        sync.Mutex
 	in        groupInput
@@ -128,8 +129,8 @@ type groupInbox struct {
 	closed    bool
 }
 
-// post lets add change the waiting input, and calls the worker if it does not
-// know yet. It returns false, without having called add, after close.
+// post calls add on the group's queued input, under the inbox's lock, and schedules the group. If
+// the inbox is closed, post returns false without calling add.
 func (g *group) post(add func(*groupInput)) bool {
 	b := &g.inbox
 	b.mu.Lock()
@@ -147,7 +148,7 @@ func (g *group) post(add func(*groupInput)) bool {
 	return true
 }
 
-// take returns all that waits. It is valid until recycle.
+// take returns the queued input, which is valid until recycle.
 func (b *groupInbox) take() groupInput {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -156,8 +157,8 @@ func (b *groupInbox) take() groupInput {
 	return in
 }
 
-// recycle gives the slices of a taken input back, so that a busy group does
-// not allocate them anew each time.
+// recycle returns the slices of a taken input for reuse, so that a busy group does not allocate on
+// every pass.
 func (b *groupInbox) recycle(in groupInput) {
 	clear(in.proposals)
 	clear(in.reads)
@@ -172,7 +173,7 @@ func (b *groupInbox) recycle(in groupInput) {
 	}
 }
 
-// close refuses input from now on and returns what waits.
+// close rejects all further input and returns the queued input.
 func (b *groupInbox) close() groupInput {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -182,7 +183,7 @@ func (b *groupInbox) close() groupInput {
 	return in
 }
 
-// propose queues p, or answers it at once.
+// propose queues p, or fails it at once.
 func (g *group) propose(p proposal) {
 	cfg := &g.engine.cfg
 	full := false
@@ -218,15 +219,14 @@ func (g *group) readIndex(done func(uint64, error)) {
 }
 
 const (
-	// maxReads bounds the reads that wait for one group's worker. They share
-	// one round.
+	// maxReads limits the reads queued for one group. They share one quorum round.
 	maxReads = 64 << 10
-	// maxMessages bounds the messages of other replicas that wait. Raft itself
-	// bounds the bytes of what a leader sends ahead.
+	// maxMessages limits the raft messages queued for one group. Raft's flow control limits their
+	// bytes.
 	maxMessages = 1024
 )
 
-// stoppedErr says why the group takes nothing any more.
+// stoppedErr returns the error for requests to a stopped group.
 func (g *group) stoppedErr() error {
 	if f := g.failure.Load(); f != nil {
 		return fmt.Errorf("replica of group %d: %w: %w", g.id, ErrStopped, f.err)
@@ -234,8 +234,8 @@ func (g *group) stoppedErr() error {
 	return ErrStopped
 }
 
-// fail stops this replica for good: it never skips what it cannot do.
-// It may be called from any goroutine, and more than once.
+// fail stops this replica permanently. A replica never skips an entry that it cannot process. fail
+// may be called from any goroutine, and more than once.
 func (g *group) fail(err error) {
 	if !g.failure.CompareAndSwap(nil, &replicaFailure{quarantineIfCorrupt(err)}) {
 		return
@@ -255,12 +255,12 @@ func (g *group) fail(err error) {
 	g.refuse(g.inbox.close())
 	g.waiters.close(ErrUnknown)
 	g.confirmedReads.fail(g.stoppedErr())
-	// The rounds that raft was asked for are the worker's: it gives them up.
+	// The driver owns the open read rounds. Schedule the group so that the driver fails them.
 	g.driver.schedule(g)
 }
 
-// refuse answers what waited for the worker and will not be seen by it. What
-// was answered already is zero.
+// refuse fails the requests in an input that the driver will not process. Requests that were
+// already handled are zero values.
 func (g *group) refuse(in groupInput) {
 	for _, p := range in.proposals {
 		if p.done != nil {

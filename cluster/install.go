@@ -8,11 +8,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// snapshotInstall puts a snapshot in the place of a group's state and log, step by step
-// as the core says. It runs beside the loops: other groups are written and
-// applied meanwhile, and what is to be written of this one waits in the log
-// writer. Whoever brought the snapshot waits for the answer, and keeps the
-// group from being deleted meanwhile.
+// snapshotInstall replaces a group's state and log with a snapshot, following replica.InstallSteps.
+// It runs in its own goroutine. Other groups continue meanwhile, and the log writer holds back this
+// group's writes. The caller of ReceiveSnapshot waits for the result, which keeps the group from
+// being deleted during the install.
 type snapshotInstall struct {
 	engine   *Engine
 	group    *group
@@ -29,8 +28,7 @@ func (i *snapshotInstall) run() {
 	}
 }
 
-// abort stops the replica: its state and its log may be of different ages,
-// which a start sorts out.
+// abort stops the replica. Its state may now be newer than its log; the next start repairs that.
 func (i *snapshotInstall) abort(step replica.InstallStep, err error) {
 	i.snapshot.done <- err
 	if errors.Is(err, ErrStopped) {
@@ -68,12 +66,12 @@ func (i *snapshotInstall) step(step replica.InstallStep) error {
 	return fmt.Errorf("step %d is unknown", step)
 }
 
-// write has the log writer sync what stage adds.
+// write passes stage to the log writer and waits for the sync.
 func (i *snapshotInstall) write(stage func(*storage.LogBatch)) error {
 	return i.engine.await(func(done func()) { i.engine.writer.enqueueSynced(stage, done) })
 }
 
-// inApplyLoop has the apply loop call f, once it has applied what waits.
+// inApplyLoop runs f in the apply loop, after the queued entries, and waits for it.
 func (i *snapshotInstall) inApplyLoop(f func() error) error {
 	var err error
 	if stopped := i.engine.await(func(done func()) {
@@ -98,7 +96,8 @@ func (i *snapshotInstall) replaceState() error {
 	return i.verifyState(durable)
 }
 
-// verifyState holds a state against what was announced.
+// verifyState checks that r has the applied index and the configuration that the snapshot's message
+// announced.
 func (i *snapshotInstall) verifyState(r storage.Reader) error {
 	index, bytes, err := i.group.sm.AppliedIn(r)
 	if err != nil {
@@ -126,8 +125,7 @@ func (i *snapshotInstall) reload() error {
 	return nil
 }
 
-// finish tells the core, and lets the log writer go on with the group behind
-// that.
+// finish reports the job to the core, and then lets the log writer resume the group's writes.
 func (i *snapshotInstall) finish() {
 	i.engine.cfg.Logger.Debug("snapshot installed", "group", i.group.id, "replica", i.group.replica,
 		"index", i.job.Install.To.Index, "replicas", i.job.Install.Conf)
@@ -136,8 +134,8 @@ func (i *snapshotInstall) finish() {
 	i.snapshot.done <- nil
 }
 
-// needsDiversion says whether an item is not simply written: it begins or ends an
-// install, which runs by itself, or its group has one under way.
+// needsDiversion reports whether a request cannot join a batch: it starts or ends an install, or
+// its group has an install in progress.
 func (w *logWriter) needsDiversion(req *logRequest) bool {
 	if req.installDone || req.job != nil && req.job.Install != nil {
 		return true
@@ -149,7 +147,8 @@ func (w *logWriter) needsDiversion(req *logRequest) bool {
 	return installing
 }
 
-// divert takes an item that is apart, and returns what comes instead of it.
+// divert handles a request for which needsDiversion is true. When an install ends, it returns the
+// requests that were held back.
 func (w *logWriter) divert(req *logRequest) (released []logRequest) {
 	g := req.group
 	waiting, installing := w.heldForInstall[g]
@@ -164,7 +163,7 @@ func (w *logWriter) divert(req *logRequest) (released []logRequest) {
 	case req.job != nil && req.job.Install != nil:
 		w.heldForInstall[g] = nil
 		i := &snapshotInstall{engine: w.engine, group: g, job: req.job, snapshot: req.snapshot}
-		w.engine.running.Go(i.run) // ends with the loops: it waits for nothing else
+		w.engine.running.Go(i.run) // waits only for the loops, so it ends when they do
 	}
 	return released
 }

@@ -2,28 +2,27 @@ package cluster
 
 import "sync"
 
-// logSizes measures the applied part of a group's log, so that the truncator can
-// say which index leaves how many bytes. It keeps marks some distance apart
-// instead of a size for each entry.
+// logSizes tracks the size of the applied part of a group's log, so that the truncator can find the
+// index that leaves a given number of bytes. It keeps one mark per markSpacing bytes instead of a
+// size for each entry.
 type logSizes struct {
 	mu             sync.Mutex
 	markSpacing    int64
-	total          int64 // payload bytes of all entries ever counted
-	truncatedBytes int64 // those that were truncated
+	total          int64 // payload bytes of all entries ever added
+	truncatedBytes int64 // the part of total that was truncated
 	requested      uint64
 	marks          []sizeMark
 }
 
-// sizeMark says that the entries up to index hold bytes, counted like total.
+// sizeMark records the value of total after the entry at index.
 type sizeMark struct {
 	index uint64
 	bytes int64
 }
 
-// init begins with what is on disk from first to applied. The sizes in between
-// are not known: the marks assume that all entries are alike. Entries behind
-// applied are counted here and again when they are applied. Both only shift the
-// first truncations a little.
+// init counts the entries from first to applied that are on disk at startup. Their individual sizes
+// are unknown, so the marks assume equal sizes. Entries after applied are counted twice: in bytes,
+// and when they are applied. Both errors only shift the first truncations slightly.
 func (x *logSizes) init(first, applied uint64, bytes, step int64) {
 	x.markSpacing, x.total = step, bytes
 	if applied < first || bytes == 0 {
@@ -36,7 +35,7 @@ func (x *logSizes) init(first, applied uint64, bytes, step int64) {
 	}
 }
 
-// add counts an applied entry and says whether it made a mark.
+// add counts an applied entry and reports whether it created a mark.
 func (x *logSizes) add(index uint64, bytes int) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -52,17 +51,17 @@ func (x *logSizes) add(index uint64, bytes int) bool {
 	return true
 }
 
-// retained returns the bytes that are not truncated.
+// retained returns the bytes that are not truncated yet.
 func (x *logSizes) retained() int64 {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.total - x.truncatedBytes
 }
 
-// truncationTarget returns the highest mark that leaves at least keep bytes, or lies below an
-// index, or 0: one that is at most atOnce bytes from what was asked for before, if
-// there is one. An index that is asked for is returned no more: what could not be
-// truncated is tried again when the log has grown.
+// truncationTarget returns the index of the highest mark that leaves at least keep bytes or is
+// lower than below, or 0. It advances at most maxSpill bytes past the last requested index, but at
+// least one mark. A requested index is never returned again, so a failed truncation is retried only
+// after the log has grown.
 func (x *logSizes) truncationTarget(keep int64, below uint64, maxSpill int64) (index uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -80,7 +79,7 @@ func (x *logSizes) truncationTarget(keep int64, below uint64, maxSpill int64) (i
 	return index
 }
 
-// indexLeaving returns the highest mark that leaves at least keep bytes, or 0.
+// indexLeaving returns the index of the highest mark that leaves at least keep bytes, or 0.
 func (x *logSizes) indexLeaving(keep int64) uint64 {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -92,9 +91,9 @@ func (x *logSizes) indexLeaving(keep int64) uint64 {
 	return 0
 }
 
-// floor returns the index below which nothing is kept for those who lack it: 0
-// as long as not more than hold is retained, else what leaves half of that, so
-// that not every entry moves it.
+// floor returns the index up to which entries are no longer kept for lagging replicas. It is 0
+// while at most hold bytes are retained. Otherwise it leaves hold/2 bytes, so that the floor does
+// not move with every entry.
 func (x *logSizes) floor(hold int64) uint64 {
 	if x.retained() <= hold {
 		return 0
@@ -102,28 +101,27 @@ func (x *logSizes) floor(hold int64) uint64 {
 	return x.indexLeaving(hold / 2)
 }
 
-// totalBytes returns the bytes ever counted.
+// totalBytes returns the bytes ever added.
 func (x *logSizes) totalBytes() int64 {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.total
 }
 
-// markRequested notes that a truncation up to index is under way.
+// markRequested records that a truncation up to index has started.
 func (x *logSizes) markRequested(index uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.requested = max(x.requested, index)
 }
 
-// reset forgets all that was counted: the log begins anew.
+// reset counts all entries as truncated, after a snapshot has replaced the log.
 func (x *logSizes) reset() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.truncatedBytes, x.marks = x.total, x.marks[:0]
 }
 
-// markTruncated notes that the log was truncated up to index.
 func (x *logSizes) markTruncated(index uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -8,16 +8,16 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// logWriter is the one that writes the log. It takes all that waits, of all
-// groups, into one batch and one sync; what comes meanwhile is the next batch.
+// logWriter is the goroutine that writes the raft log. It puts the queued requests of all groups
+// into one batch with one fsync. Requests that arrive meanwhile form the next batch. If a write
+// fails, it calls Engine.fatal and ends.
 type logWriter struct {
 	engine   *Engine
 	requests workQueue[logRequest]
-	// writeStart is when the write under way began, in nanoseconds of the time that the
-	// process was awake plus one; 0 while there is none.
+	// writeStart is the awakeClock time at which the current write began, in nanoseconds plus one.
+	// It is 0 between writes.
 	writeStart atomic.Int64
-	// heldForInstall holds back what is to be written of groups that have an install
-	// under way.
+	// heldForInstall holds back the requests of groups that are installing a snapshot.
 	heldForInstall map[*group][]logRequest
 }
 
@@ -25,7 +25,8 @@ func newLogWriter(e *Engine) *logWriter {
 	return &logWriter{engine: e, requests: newWorkQueue[logRequest](), heldForInstall: map[*group][]logRequest{}}
 }
 
-// enqueueSynced has stage add to a batch, and done be called once that is synced.
+// enqueueSynced queues a write: stage adds it to a batch, and done, if not nil, is called after
+// that batch is synced.
 func (w *logWriter) enqueueSynced(stage func(*storage.LogBatch), done func()) {
 	w.requests.push(logRequest{stage: stage, done: done})
 }
@@ -53,8 +54,7 @@ func (w *logWriter) loop() {
 	}
 }
 
-// writeBatch puts as many items as fit into one batch, at least one, and returns
-// how many are on disk.
+// writeBatch writes as many requests as fit into one batch, at least one, and returns their number.
 func (w *logWriter) writeBatch(reqs []logRequest) (int, error) {
 	batch := w.engine.cfg.Log.NewBatch()
 	sync, dirty, n, entries := false, false, 0, 0
@@ -79,7 +79,7 @@ func (w *logWriter) writeBatch(reqs []logRequest) (int, error) {
 		entries += len(req.job.Entries)
 	}
 	if !dirty {
-		// Nothing to write: these only wait for what went before.
+		// Nothing to write: these jobs only wait for earlier ones.
 		batch.Discard()
 		return n, nil
 	}
@@ -116,7 +116,7 @@ func (w *logWriter) commit(batch *storage.LogBatch, sync bool, entries int) erro
 	return nil
 }
 
-// notifyWritten tells the cores what is done, in the order in which it was asked for.
+// notifyWritten reports the written requests, in order.
 func (w *logWriter) notifyWritten(reqs []logRequest) {
 	for i := range reqs {
 		if job := reqs[i].job; job != nil {
@@ -128,7 +128,8 @@ func (w *logWriter) notifyWritten(reqs []logRequest) {
 	}
 }
 
-// currentWriteTime returns how long the write under way has taken so far, without pauses of this process.
+// currentWriteTime returns how long the current write has taken so far, excluding pauses of this
+// process.
 func (w *logWriter) currentWriteTime() time.Duration {
 	since := w.writeStart.Load()
 	if since == 0 {

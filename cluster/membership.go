@@ -13,20 +13,21 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// confProposal is a change of the configuration that waits for the worker.
+// confProposal is a configuration change that waits for the driver.
 type confProposal struct {
 	term   uint64
 	change *pb.ConfChangeV2
 	done   func(error)
 }
 
-// ProposeConf changes the replicas of group g, if this node leads it in term.
-// The change belongs to the engine from then on; its context is the engine's.
-// One with several steps is made by joint consensus, which the leader leaves by
-// itself unless it says otherwise. done is called exactly once, under the same
-// rules as in Propose: a nil error means that the change is applied here, though
-// not that a joint configuration is left already. ErrConf means that it was
-// refused, because it makes no sense or another one is under way.
+// ProposeConf proposes a configuration change for group g, if this node leads the group in term.
+// The engine takes ownership of change and overwrites its Context. A change with several steps uses
+// joint consensus; the leader leaves the joint configuration automatically unless the change's
+// Transition forbids that.
+//
+// done is called exactly once, under the rules of Propose. A nil error means that the change is
+// applied on this replica; the configuration may still be joint. ErrConf means that the change is
+// invalid or that another one is in progress.
 func (e *Engine) ProposeConf(g storage.GroupID, term uint64, change *pb.ConfChangeV2, done func(error)) {
 	gr := e.group(g)
 	if gr == nil {
@@ -47,12 +48,11 @@ func (e *Engine) ProposeConf(g storage.GroupID, term uint64, change *pb.ConfChan
 	}
 }
 
-// maxConfChanges bounds the changes that wait: only one can be under way.
+// maxConfChanges limits the queued configuration changes. Only one can be in progress.
 const maxConfChanges = 16
 
-// TransferLeader asks that replica to takes over the leadership of group g,
-// which this node has. It does not block. Until that has happened, or has not
-// for an election timeout, proposals are answered with ErrDropped.
+// TransferLeader asks replica to to take over this node's leadership of group g. It does not block.
+// Proposals fail with ErrDropped until the transfer is complete or an election timeout has passed.
 func (e *Engine) TransferLeader(g storage.GroupID, to storage.ReplicaID) error {
 	gr := e.group(g)
 	switch {
@@ -66,7 +66,7 @@ func (e *Engine) TransferLeader(g storage.GroupID, to storage.ReplicaID) error {
 	return nil
 }
 
-// proposeConfChanges hands changes of the configuration to raft.
+// proposeConfChanges passes the queued configuration changes and leadership transfer to raft.
 func (d *raftDriver) proposeConfChanges(g *group, in *groupInput) {
 	for i, p := range in.confChanges {
 		in.confChanges[i] = confProposal{}
@@ -95,8 +95,8 @@ func (d *raftDriver) proposeConfChange(g *group, p confProposal) {
 	}
 }
 
-// waiterID is what a change of the configuration carries instead of an
-// envelope.
+// waiterID identifies the proposer of a configuration change. Such an entry has no envelope, so the
+// id is stored in the change's Context.
 type waiterID struct{ term, proposal uint64 }
 
 func (id waiterID) context() []byte {
@@ -105,12 +105,12 @@ func (id waiterID) context() []byte {
 
 func parseWaiterID(context []byte) (id waiterID, ok bool) {
 	if len(context) != 16 {
-		return id, false // raft itself made it, to leave a joint configuration
+		return id, false // raft proposed it, to leave a joint configuration
 	}
 	return waiterID{binary.BigEndian.Uint64(context), binary.BigEndian.Uint64(context[8:])}, true
 }
 
-// applyConf applies an entry that changes the configuration.
+// applyConf applies a configuration change.
 func (a *applier) applyConf(g *group, e storage.Entry) error {
 	change, err := replica.ConfChange(&e)
 	if err != nil {
@@ -132,11 +132,12 @@ func (a *applier) applyConf(g *group, e storage.Entry) error {
 	return nil
 }
 
-// RemoveGroup stops this node's replica of group g for good and deletes what
-// the node has of it: first a tombstone is synced, so that the replica can never
-// run again, then the state goes, then the log. It must only be called when the
-// meta group says so, and blocks until all is deleted; what it did not get to
-// is deleted when another replica of the group joins here. The engine must run.
+// RemoveGroup stops this node's replica of group g permanently and deletes its data. It first syncs
+// a tombstone, so that the replica can never run again, then deletes the state, then the log. It
+// blocks until all of that is done. If it is interrupted, the remaining data is deleted when
+// another replica of the group joins on this node.
+//
+// Call it only when the meta group has ordered the removal. The engine must be running.
 func (e *Engine) RemoveGroup(g storage.GroupID) error {
 	gr := e.group(g)
 	if gr == nil {
@@ -154,8 +155,8 @@ func (e *Engine) RemoveGroup(g storage.GroupID) error {
 	return nil
 }
 
-// writeTombstone waits until nothing touches the group any more, and writes its
-// tombstone.
+// writeTombstone waits until the driver and incoming snapshots have finished with the group, syncs
+// its tombstone, and waits for the apply loop to finish with it too.
 func (e *Engine) writeTombstone(gr *group) error {
 	if err := e.await(gr.driver.call); err != nil {
 		return err
@@ -170,7 +171,8 @@ func (e *Engine) writeTombstone(gr *group) error {
 	return e.await(e.applier.call)
 }
 
-// await gives start a function to call, and waits until it is called.
+// await calls start and waits until start's callback is called. It returns ErrStopped if the engine
+// is not running or stops meanwhile.
 func (e *Engine) await(start func(done func())) error {
 	e.mu.Lock()
 	runs := e.started && !e.stopped
@@ -188,8 +190,8 @@ func (e *Engine) await(start func(done func())) error {
 	}
 }
 
-// deleteReplicaData deletes what a removed replica had. Only its tombstone stays. The state
-// is cut out by installing nothing in its place: that gets rid of damage too.
+// deleteReplicaData deletes everything of a removed replica except its tombstone. It deletes the
+// state by installing an empty snapshot, which also removes damaged blocks.
 func (e *Engine) deleteReplicaData(gr *group) error {
 	lower, upper := gr.sm.KeyRange()
 	stage, err := e.cfg.State.NewStage(gr.id)
@@ -210,7 +212,7 @@ func (e *Engine) deleteReplicaData(gr *group) error {
 	return catchPanic(gr.sm.Installed)
 }
 
-// fatalIfSyncFailed ends the process if a store can no longer be relied on, and returns err.
+// fatalIfSyncFailed ends the process if err is storage.ErrSync. It returns err.
 func (e *Engine) fatalIfSyncFailed(err error) error {
 	if errors.Is(err, storage.ErrSync) {
 		e.fatal(err)
@@ -218,7 +220,7 @@ func (e *Engine) fatalIfSyncFailed(err error) error {
 	return err
 }
 
-// unregister takes a group out of those that run.
+// unregister removes a group from the running groups.
 func (e *Engine) unregister(gr *group) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -229,5 +231,5 @@ func (e *Engine) unregister(gr *group) {
 	e.groups.Store(set)
 }
 
-// ErrRemoved is why a replica runs no more that was removed from this node.
+// ErrRemoved is the Status.Err of a replica that is being removed from this node.
 var ErrRemoved = errors.New("replica was removed")

@@ -10,19 +10,18 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Damaged stops the replica whose records a store found to be damaged: it is
-// quarantined, and stays so over restarts, until RemoveGroup clears it away for a
-// successor. This is the one way in for whoever finds damage, in log or state: it
-// may be called from any goroutine, at any time, more than once, and does not
-// block; a group that does not run here is ignored. It fits into
-// storage.StateConfig.
+// Damaged quarantines the replica whose records a store found damaged, in the log or in the state.
+// The quarantine lasts across restarts, until RemoveGroup deletes the replica. All damage found
+// outside the engine is reported here; the method fits storage.StateConfig. It may be called from
+// any goroutine, at any time and more than once, and does not block. Unknown groups are ignored.
 func (e *Engine) Damaged(d storage.Damage) {
 	if gr := e.group(d.Group); gr != nil {
 		gr.fail(fmt.Errorf("%w: %w", ErrQuarantined, d.Err))
 	}
 }
 
-// Ranges returns where the keys of all groups lie that run here, likewise.
+// Ranges returns the key ranges of all groups on this node. Like Damaged, it fits
+// storage.StateConfig and may be called at any time.
 func (e *Engine) Ranges() []storage.GroupRange {
 	var out []storage.GroupRange
 	for _, g := range e.allGroups() {
@@ -32,10 +31,9 @@ func (e *Engine) Ranges() []storage.GroupRange {
 	return out
 }
 
-// quarantineIfCorrupt marks an error after which a replica's log or state can no longer
-// be relied on: it is damaged, or the two do not fit together. The replica
-// neither votes nor acknowledges any more, and is to be replaced by one under a
-// new id. Whatever else stops a replica would stop its successor as well.
+// quarantineIfCorrupt wraps storage.ErrCorrupt in ErrQuarantined. A quarantined replica neither
+// votes nor acknowledges, and is replaced by a replica with a new id. Other errors only stop the
+// replica, because they would stop its replacement too.
 func quarantineIfCorrupt(err error) error {
 	if errors.Is(err, storage.ErrCorrupt) && !errors.Is(err, ErrQuarantined) {
 		return fmt.Errorf("%w: %w", ErrQuarantined, err)
@@ -43,7 +41,7 @@ func quarantineIfCorrupt(err error) error {
 	return err
 }
 
-// StopEvent marks a log line as the event that group g's replica does not run because of err.
+// StopEvent returns the log attribute for the event that err has stopped group g's replica.
 func StopEvent(g storage.GroupID, err error) slog.Attr {
 	name, subject := event.ReplicaStopped, "cluster state"
 	if errors.Is(quarantineIfCorrupt(err), ErrQuarantined) {
@@ -55,16 +53,16 @@ func StopEvent(g storage.GroupID, err error) slog.Attr {
 	return name.Of(subject, subject+": "+err.Error())
 }
 
-// maxQuarantineReason bounds the text that is kept of a quarantine, in bytes.
+// maxQuarantineReason limits the stored reason of a quarantine, in bytes.
 const maxQuarantineReason = 500
 
 func quarantineKey(g storage.GroupID) []byte {
 	return binary.BigEndian.AppendUint32([]byte("quarantine/"), uint32(g))
 }
 
-// persistQuarantine has a quarantine synced, so that the replica does not come back to
-// vote after a restart, when nobody has met the damage yet. The only voter of a
-// group has nobody to be replaced from: it may try again. It does not block.
+// persistQuarantine queues a synced record of a quarantine. Without the record the replica would
+// vote again after a restart, until the damage is next read. A group's only voter cannot be
+// replaced, so it gets no record and may try again. persistQuarantine does not block.
 func (g *group) persistQuarantine(err error) {
 	s := g.status.Load()
 	if !errors.Is(err, ErrQuarantined) || s.Conf == nil || s.SoleVoter {
@@ -81,8 +79,7 @@ func (g *group) persistQuarantine(err error) {
 	}, nil)
 }
 
-// storedQuarantine returns why replica id of group g was storedQuarantine before, nothing if
-// it was not.
+// storedQuarantine returns the recorded reason why replica id of group g was quarantined, or "".
 func storedQuarantine(log *storage.Log, g storage.GroupID, id storage.ReplicaID) (why string, err error) {
 	v, err := log.Node(quarantineKey(g))
 	switch {
@@ -93,12 +90,11 @@ func storedQuarantine(log *storage.Log, g storage.GroupID, id storage.ReplicaID)
 	case len(v) < 9 || v[0] != 1:
 		return "", fmt.Errorf("quarantine record of group %d: %w", g, storage.ErrCorrupt)
 	case storage.ReplicaID(binary.BigEndian.Uint64(v[1:])) != id:
-		return "", nil // of one before it
+		return "", nil // the record is about an earlier replica
 	}
 	return string(v[9:]), nil
 }
 
-// countQuarantined counts the replicas that are quarantined.
 func (e *Engine) countQuarantined() float64 {
 	n := 0
 	for _, g := range e.allGroups() {

@@ -5,10 +5,9 @@ import (
 	"sync"
 )
 
-// workQueue hands work to one goroutine, which takes all that waits at once. It
-// has no limit of its own: what goes through the queues between worker, log
-// writer and apply loop is bounded by raft's limits on what is uncommitted and
-// on what is being applied.
+// workQueue passes work to one consumer goroutine, which takes all queued items at once. It has no
+// limit of its own: raft's limits on uncommitted and unapplied entries bound the queues between
+// driver, log writer and apply loop.
 type workQueue[T any] struct {
 	mu     sync.Mutex
 	items  []T
@@ -18,7 +17,7 @@ type workQueue[T any] struct {
 
 func newWorkQueue[T any]() workQueue[T] { return workQueue[T]{wakeup: make(chan struct{}, 1)} }
 
-// push adds items, which it copies.
+// push copies items into the queue and wakes the consumer.
 func (q *workQueue[T]) push(items ...T) {
 	if len(items) == 0 {
 		return
@@ -29,7 +28,7 @@ func (q *workQueue[T]) push(items ...T) {
 	q.wake()
 }
 
-// pushQuietly is push without waking the taker. It says whether nothing waited before.
+// pushQuietly adds item without waking the consumer. It reports whether the queue was empty.
 func (q *workQueue[T]) pushQuietly(item T) (first bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -37,7 +36,6 @@ func (q *workQueue[T]) pushQuietly(item T) (first bool) {
 	return len(q.items) == 1
 }
 
-// wakeIfPending wakes the taker if something waits.
 func (q *workQueue[T]) wakeIfPending() {
 	q.mu.Lock()
 	n := len(q.items)
@@ -47,7 +45,7 @@ func (q *workQueue[T]) wakeIfPending() {
 	}
 }
 
-// wake wakes the taker without giving it anything.
+// wake wakes the consumer, even if the queue is empty.
 func (q *workQueue[T]) wake() {
 	select {
 	case q.wakeup <- struct{}{}:
@@ -55,7 +53,7 @@ func (q *workQueue[T]) wake() {
 	}
 }
 
-// take returns all items, without waiting. They are valid until recycle.
+// take returns all items without blocking. They are valid until recycle.
 func (q *workQueue[T]) take() []T {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -64,7 +62,7 @@ func (q *workQueue[T]) take() []T {
 	return items
 }
 
-// recycle gives a taken slice back.
+// recycle returns a taken slice for reuse.
 func (q *workQueue[T]) recycle(items []T) {
 	clear(items)
 	q.mu.Lock()
@@ -72,8 +70,7 @@ func (q *workQueue[T]) recycle(items []T) {
 	q.spare = items[:0]
 }
 
-// wait blocks until something was pushed since the last take, or quit is
-// closed, which it tells by false.
+// wait blocks until the consumer is woken. It returns false once quit is closed.
 func (q *workQueue[T]) wait(quit <-chan struct{}) bool {
 	select {
 	case <-quit:
@@ -84,8 +81,8 @@ func (q *workQueue[T]) wait(quit <-chan struct{}) bool {
 	case <-quit:
 		return false
 	case <-q.wakeup:
-		// Who rang is often about to push more, or others are: what all of them have is
-		// taken at once, in a process that has nothing else to run at no cost.
+		// Producers are often about to push more. Yielding lets the consumer take all of it in one
+		// batch, and costs nothing in an idle process.
 		runtime.Gosched()
 		return true
 	}

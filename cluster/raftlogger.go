@@ -8,9 +8,8 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// raftLogger passes on what raft says. Its Info is what happens all the time,
-// and is Debug here. Its Fatal and Panic are assertions: they panic, and the
-// worker stops the replica.
+// raftLogger adapts slog to raft.Logger. Raft logs routine events at Info, so Info maps to Debug.
+// Fatal and Panic are raft's assertions: they panic, and the driver stops the replica.
 type raftLogger struct{ log *slog.Logger }
 
 var _ raft.Logger = raftLogger{}

@@ -5,14 +5,14 @@ import (
 	"sync"
 )
 
-// readRounds are the rounds that a worker asked raft for. All that waited when a
-// round began share it.
+// readRounds holds the ReadIndex rounds that raft has not confirmed yet. All reads that were queued
+// when a round began share that round.
 type readRounds struct {
 	lastID uint64
 	rounds map[uint64][]func(uint64, error)
 }
 
-// begin opens a round for dones, which it copies, and returns its id.
+// begin copies dones into a new round and returns the round's id.
 func (r *readRounds) begin(dones []func(uint64, error)) uint64 {
 	if r.rounds == nil {
 		r.rounds = map[uint64][]func(uint64, error){}
@@ -28,7 +28,7 @@ func (r *readRounds) end(id uint64) []func(uint64, error) {
 	return dones
 }
 
-// fail answers all open rounds. Their order does not matter to anyone.
+// fail fails all open rounds, in no particular order.
 func (r *readRounds) fail(err error) {
 	for id, dones := range r.rounds {
 		delete(r.rounds, id)
@@ -38,8 +38,8 @@ func (r *readRounds) fail(err error) {
 	}
 }
 
-// confirmedReads are reads that raft has confirmed and that wait until their index
-// is applied. Raft confirmedReads with indexes that never fall.
+// confirmedReads holds the reads that raft has confirmed until their index is applied. The list is
+// sorted, because raft confirms with non-decreasing indexes.
 type confirmedReads struct {
 	mu     sync.Mutex
 	closed error
@@ -51,9 +51,8 @@ type confirmedRead struct {
 	dones []func(uint64, error)
 }
 
-// add keeps dones until index is applied, or answers them at once. applied is
-// read under the lock: release, which comes after it has grown, cannot have
-// missed them.
+// add keeps dones until index is applied, or calls them at once. It calls applied under the lock,
+// and release is called after the applied index has grown, so release cannot miss a read.
 func (c *confirmedReads) add(index uint64, dones []func(uint64, error), applied func() uint64) {
 	c.mu.Lock()
 	err := c.closed
@@ -72,7 +71,7 @@ func (c *confirmedReads) add(index uint64, dones []func(uint64, error), applied 
 	}
 }
 
-// release answers the reads whose index is applied.
+// release completes the reads whose index is applied.
 func (c *confirmedReads) release(applied uint64) {
 	c.mu.Lock()
 	n := 0
@@ -95,7 +94,7 @@ func (c *confirmedReads) release(applied uint64) {
 	}
 }
 
-// fail answers all reads, now and later, with err.
+// fail fails all current and future reads with err.
 func (c *confirmedReads) fail(err error) {
 	c.mu.Lock()
 	list := c.list

@@ -13,24 +13,24 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ErrBusy says that another snapshot is being received: try again later.
+// ErrBusy means that another snapshot is being received. The sender should retry later.
 var ErrBusy = errors.New("another snapshot is being received")
 
-// ErrSnapshot says that a snapshot was not taken, because this replica needs
-// none or its message is out of date.
+// ErrSnapshot means that a snapshot was declined, because this replica does not need it or its
+// message is outdated.
 var ErrSnapshot = replica.ErrSnapshot
 
-// stagedSnapshot is a snapshot all of whose data is staged.
+// stagedSnapshot is a received snapshot whose data is completely staged.
 type stagedSnapshot struct {
 	m    *pb.Message
-	done chan error // has room for the one answer
+	done chan error // buffered for the one result
 }
 
-// ReceiveSnapshot takes a snapshot of group g: m as another engine gave it to
-// its transport, and what that one's body wrote. It blocks until the snapshot is
-// installed, and then returns nil, or until it is clear that it will not be.
-// Applying goes on while the data comes in. One is received at a time, others
-// wait a moment and are refused with ErrBusy.
+// ReceiveSnapshot receives a snapshot of group g. m and body are the message and the bytes that the
+// sending engine passed to Transport.SendSnapshot. It blocks until the snapshot is installed, and
+// returns nil, or until the snapshot has failed. The replica keeps applying entries while the data
+// arrives. One snapshot is received at a time; another waits for Config.SnapshotWait and then fails
+// with ErrBusy.
 func (e *Engine) ReceiveSnapshot(g storage.GroupID, m *pb.Message, body io.Reader) error {
 	gr := e.group(g)
 	if gr == nil || gr.replica != storage.ReplicaID(m.GetTo()) {
@@ -55,9 +55,9 @@ func (e *Engine) receiveSnapshot(gr *group, m *pb.Message, body io.Reader) error
 	if m.GetType() != pb.MsgSnap {
 		return ErrSnapshot
 	}
-	// One that is not newer is not staged, and shown to the core all the same: it
-	// tells the leader what is here. A leader that never heard so would send it again
-	// and again, as long as nothing is proposed.
+	// A snapshot that is not newer than the state is not staged. The core still gets its message,
+	// and answers with this replica's index. Without that answer the leader of an idle group would
+	// resend the snapshot forever.
 	if replica.InstallOf(m.GetSnapshot()).To.Index > gr.applied.Load() {
 		if err := e.stageSnapshot(gr, body); err != nil {
 			return errors.Join(err, e.dropStaged(gr))
@@ -69,7 +69,7 @@ func (e *Engine) receiveSnapshot(gr *group, m *pb.Message, body io.Reader) error
 	}
 	select {
 	case <-e.quit:
-		return ErrStopped // the next start sees what became of it
+		return ErrStopped // the next start completes or drops the install
 	case err := <-in.done:
 		if errors.Is(err, ErrSnapshot) {
 			err = errors.Join(err, e.dropStaged(gr))
@@ -78,7 +78,7 @@ func (e *Engine) receiveSnapshot(gr *group, m *pb.Message, body io.Reader) error
 	}
 }
 
-// acquireReceive waits a moment for the one place that there is.
+// acquireReceive acquires receiveSemaphore, waiting at most Config.SnapshotWait.
 func (e *Engine) acquireReceive() error {
 	wait := time.NewTimer(e.cfg.SnapshotWait)
 	defer wait.Stop()
@@ -92,7 +92,7 @@ func (e *Engine) acquireReceive() error {
 	}
 }
 
-// acquireStores says that somebody works on the group's stores, unless it is over.
+// acquireStores adds the caller to storeUsers. It returns false if the replica has stopped.
 func (g *group) acquireStores() bool {
 	g.storeUsersMu.Lock()
 	defer g.storeUsersMu.Unlock()
@@ -103,7 +103,7 @@ func (g *group) acquireStores() bool {
 	return true
 }
 
-// closeStores waits until nobody does any more.
+// closeStores rejects new users of the group's stores and waits for the current ones.
 func (g *group) closeStores() {
 	g.storeUsersMu.Lock()
 	g.storesClosed = true
@@ -111,10 +111,10 @@ func (g *group) closeStores() {
 	g.storeUsers.Wait()
 }
 
-// spaceCheckBytes is how much is staged between two looks at the free space.
+// spaceCheckBytes is how much is staged between two checks of the free disk space.
 const spaceCheckBytes = 32 << 20
 
-// stageSnapshot writes a snapshot's data beside the state.
+// stageSnapshot writes a snapshot's data to staging files, apart from the state.
 func (e *Engine) stageSnapshot(gr *group, body io.Reader) error {
 	lower, upper := gr.sm.KeyRange()
 	if err := e.checkSpace(); err != nil {
@@ -152,8 +152,8 @@ func (e *Engine) stageSnapshot(gr *group, body io.Reader) error {
 	}
 }
 
-// expectEOF sees to it that nothing comes any more: the transport may find only now
-// that not all of it came.
+// expectEOF reads body to its end and fails if there is more data. The transport verifies the
+// length and the checksum only at the end.
 func expectEOF(body io.Reader) error {
 	n, err := io.Copy(io.Discard, body)
 	if err == nil && n > 0 {
@@ -162,7 +162,7 @@ func expectEOF(body io.Reader) error {
 	return err
 }
 
-// checkSpace says whether more may be staged.
+// checkSpace returns an error if no more data may be staged.
 func (e *Engine) checkSpace() error {
 	select {
 	case <-e.quit:
@@ -177,8 +177,8 @@ func (e *Engine) checkSpace() error {
 
 func (e *Engine) dropStaged(gr *group) error { return e.cfg.State.DropStage(gr.id) }
 
-// stepSnapshot gives raft a stepSnapshot's message. What comes of it is seen in what the
-// core wants done next.
+// stepSnapshot passes a snapshot's message to raft. If raft accepts the snapshot, the next append
+// job has an Install.
 func (d *raftDriver) stepSnapshot(g *group, in *stagedSnapshot) error {
 	g.stagedSnapshot = in
 	err := g.core.StepSnapshot(in.m)
@@ -191,7 +191,7 @@ func (d *raftDriver) stepSnapshot(g *group, in *stagedSnapshot) error {
 	return nil
 }
 
-// declineSnapshot answers a snapshot of which nothing came.
+// declineSnapshot fails the staged snapshot, if raft has not accepted it.
 func (g *group) declineSnapshot() {
 	if in := g.stagedSnapshot; in != nil {
 		g.stagedSnapshot = nil

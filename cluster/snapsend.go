@@ -12,25 +12,25 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// snapshotSender sends snapshots to replicas that lack what was cut off the log, one at
-// a time. Raft asks for one for each such replica, and not again before it is
-// told what came of it: that bounds the queue.
+// snapshotSender sends snapshots, one at a time, to replicas that need truncated entries. Its queue
+// is bounded: raft requests one snapshot per replica, and no other until the result is reported.
 type snapshotSender struct {
 	engine   *Engine
 	requests workQueue[snapshotRequest]
-	// views has room for the one that is being taken.
+	// views is buffered for the one view that is being opened.
 	views chan viewResult
 }
 
-// snapshotRequest is a snapshot that raft asks for: m is addressed to who is to have it.
+// snapshotRequest is raft's request for a snapshot. m is addressed to the receiver.
 type snapshotRequest struct {
 	group *group
 	term  uint64
 	m     *pb.Message
 }
 
-// viewResult is a group's state at one moment of the apply loop. Where all that it refers to
-// in the log was not spilled before, the log is held: see StateMachine.Standalone.
+// viewResult is the apply loop's answer to a request for a view of a group's state. Either the
+// state's payloads are all spilled, or the log is pinned and StateMachine.Standalone reads them
+// there.
 type viewResult struct {
 	state *storage.StateSnapshot
 	at    storage.Position
@@ -58,7 +58,7 @@ func (s *snapshotSender) loop() {
 	}
 }
 
-// shutdown frees what was taken and not sent. The loops have ended.
+// shutdown closes a view that was opened but not sent. The loops must have ended.
 func (s *snapshotSender) shutdown() {
 	select {
 	case p := <-s.views:
@@ -69,7 +69,7 @@ func (s *snapshotSender) shutdown() {
 
 func (p viewResult) close() {
 	if p.state != nil {
-		_ = p.state.Close() // read-only: nothing to lose
+		_ = p.state.Close() // read-only, so an error loses no data
 	}
 }
 
@@ -96,7 +96,8 @@ func (s *snapshotSender) send(req snapshotRequest) error {
 	return s.stream(req, req.group.sm.Standalone(p.state, req.group.readEntry))
 }
 
-// checkStillNeeded says why a snapshot is not to be sent any more.
+// checkStillNeeded returns an error if sending should stop: the engine is stopping, the leadership
+// has ended, or the disk is too full to keep the log pinned.
 func (s *snapshotSender) checkStillNeeded(req snapshotRequest) error {
 	select {
 	case <-s.engine.quit:
@@ -114,8 +115,8 @@ func (s *snapshotSender) checkStillNeeded(req snapshotRequest) error {
 	return nil
 }
 
-// verifyView holds what the apply loop thinks it applied against what the state
-// says.
+// verifyView checks that the view has the applied index and the configuration that the apply loop
+// recorded. A mismatch stops the replica.
 func (s *snapshotSender) verifyView(g *group, p *viewResult) error {
 	index, bytes, err := g.sm.AppliedIn(p.state)
 	if err != nil {
@@ -129,11 +130,11 @@ func (s *snapshotSender) verifyView(g *group, p *viewResult) error {
 	return err
 }
 
-// stream waits until the transport is done with the snapshot, which is soon once
-// there is no point in it.
+// stream sends the snapshot and waits for the transport's result. Every write calls
+// checkStillNeeded, so an obsolete transfer ends soon.
 func (s *snapshotSender) stream(req snapshotRequest, state storage.Reader) error {
 	lower, upper := req.group.sm.KeyRange()
-	var stateMu sync.Mutex // the state is, by the body
+	var stateMu sync.Mutex // held while body reads the state
 	finished := false
 	body := func(w io.Writer) error {
 		stateMu.Lock()
@@ -159,7 +160,7 @@ func (s *snapshotSender) stream(req snapshotRequest, state storage.Reader) error
 	return err
 }
 
-// checkedWriter writes as long as check finds nothing wrong.
+// checkedWriter calls check before each write and fails with its error.
 type checkedWriter struct {
 	w     io.Writer
 	check func() error
@@ -172,10 +173,10 @@ func (g checkedWriter) Write(b []byte) (int, error) {
 	return g.w.Write(b)
 }
 
-// errNoSpaceToPinLog ends a snapshot that keeps the log from being cut.
+// errNoSpaceToPinLog aborts a snapshot that prevents truncation on a full disk.
 var errNoSpaceToPinLog = errors.New("there is no room on the disk to hold the log for a snapshot")
 
-// openSnapshotView takes a photo of now, and holds the log for it. It is called by the apply loop,
+// openSnapshotView opens a view of the current state and pins the log. It runs in the apply loop,
 // between entries.
 func (a *applier) openSnapshotView(g *group) viewResult {
 	if err := g.checkStateUsable(); err != nil {
@@ -186,11 +187,11 @@ func (a *applier) openSnapshotView(g *group) viewResult {
 	return viewResult{state: a.engine.cfg.State.Snapshot(), at: g.appliedPos, conf: g.conf}
 }
 
-// errInstalling refuses what would write into a state that is being replaced.
+// errInstalling rejects spills and views while a snapshot replaces the state.
 var errInstalling = errors.New("a snapshot is being installed")
 
-// checkStateUsable says why the group's state is not to be spilled into or photographed now, or nil. It
-// is for the apply loop.
+// checkStateUsable returns an error if the group's state cannot be spilled into or viewed now. It
+// runs in the apply loop.
 func (g *group) checkStateUsable() error {
 	switch {
 	case g.failure.Load() != nil:

@@ -9,87 +9,77 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// StateMachine is what a group's entries are applied to. All methods are
-// called from the engine's one apply loop, except where they say otherwise;
-// while one runs, no entry of any group is applied.
+// StateMachine applies a group's committed entries. Unless noted otherwise, its methods are called
+// from the engine's single apply loop, so a slow call delays all groups.
 type StateMachine interface {
-	// Applied returns the last index whose effects are in the state, durable
-	// or not, and 0 for a state to which nothing was ever applied; and the bytes
-	// that ApplyConf last stored, nothing if it never did. It is called by
-	// AddGroup and JoinGroup, and after a snapshot was installed.
+	// Applied returns the last applied index, durable or not, or 0 for an empty state. conf is the
+	// value that ApplyConf last stored, or empty. It is called by AddGroup and JoinGroup.
 	Applied() (index uint64, conf []byte, err error)
-	// AppliedIn is the same of r, a snapshot of the state or its durable part. It
-	// is called from any goroutine, and may use nothing but r.
+	// AppliedIn is Applied for r, which is a snapshot of the state or its durable part. It is
+	// called from any goroutine and may read only r.
 	AppliedIn(r storage.Reader) (index uint64, conf []byte, err error)
 
-	// Apply applies one committed entry and stores its effects together with
-	// the applied index, in one batch. Entries come in order and without gaps.
-	// An entry without data opens a term. What Apply returns goes to the
-	// proposer, or is dropped where nobody waits for it, as on followers: see
-	// Unwanted. An error, or a panic, stops the replica.
-	// e.Data is shared and must not be changed; it may be kept.
+	// Apply applies one committed entry. It stores the effects and the applied index in one batch.
+	// Entries arrive in order and without gaps. An entry without data, such as the first of a term,
+	// has no commands. The result is passed to the proposer, or dropped if none waits, as on
+	// followers (see Unwanted). An error or a panic stops the replica. e.Data is shared: Apply may
+	// keep it but must not modify it.
 	Apply(e storage.Entry) (result any, err error)
 
-	// ApplyConf applies an entry that changes the group's replicas: it stores
-	// conf, which means nothing to the state machine, and the applied index, in
-	// one batch.
+	// ApplyConf applies a configuration change. It stores conf, which is opaque to the state
+	// machine, and the applied index in one batch.
 	ApplyConf(e storage.Entry, conf []byte) error
 
-	// KeyRange bounds all keys of the group in the state, [lower, upper): that is
-	// what a snapshot holds. It never changes, and may be called from anywhere.
+	// KeyRange returns the range [lower, upper) of the group's keys in the state, which is the
+	// content of a snapshot. The range never changes. It is called from any goroutine.
 	KeyRange() (lower, upper []byte)
-	// Installed says that another replica's state took the place of this one's:
-	// whatever was read from it before is void.
+	// Installed reports that the group's state was replaced. Everything cached from the old state
+	// is invalid.
 	Installed() error
 
-	// Spill copies what the entries up to upTo hold and something still refers
-	// to into the state, about budget bytes of it, and returns the entry up to
-	// which that is done, and how many bytes it was; it is called again after
-	// other work if there is more. read returns an entry's data, shared and not
-	// to be changed, and is called for entries alone that something refers to.
-	// Where it returns storage.ErrNoRoom, so does Spill, once what it has read
-	// before is copied.
+	// Spill copies the payloads that are still needed from the entries up to upTo into the state,
+	// about budget bytes per call. It returns the index that it has reached and the bytes copied.
+	// If reached is below upTo, it is called again after other work.
+	//
+	// read returns an entry's data, which is shared and must not be modified. Spill calls it only
+	// for entries with needed payloads. If read returns storage.ErrNoRoom, Spill stores the
+	// payloads that it has read so far and returns that error.
 	Spill(upTo uint64, budget int, read func(index uint64) ([]byte, error)) (reached uint64, copied int, err error)
 
-	// Standalone is r, a snapshot of the state, as it would be if all that is applied in
-	// it were spilled: a replica that has nothing of the log needs no more. read returns
-	// an entry's data, as in Spill. It is called from any goroutine, and may use nothing
-	// but its arguments.
+	// Standalone wraps r, a snapshot of the state, so that it reads as if all applied entries were
+	// spilled. The result is enough for a replica without a log. read is as in Spill. Standalone is
+	// called from any goroutine and may use only its arguments.
 	Standalone(r storage.Reader, read func(index uint64) ([]byte, error)) storage.Reader
 
-	// Settled is the highest index, at most upTo, up to which spilling costs next
-	// to nothing, because hardly anything refers to these entries any more. It is
-	// called from the apply loop, between entries, and must be quick: it may stop
-	// early, and is called again, with the same upTo, once what it named is spilled:
-	// what is little is so of all that these calls name together. Who is patient has
-	// room, and would rather wait than have copied what is about to be settled.
+	// Settled returns the highest index, at most upTo, up to which a spill is cheap because almost
+	// all payloads are settled. It is called between entries and must be fast. It may stop early:
+	// after a spill up to the returned index it is called again with the same upTo, and "almost
+	// all" then applies to these calls together. canWait means that the log has space, so it is
+	// better to wait than to copy payloads that will soon be settled.
 	Settled(upTo uint64, canWait bool) (index uint64, err error)
-	// Durable says whether r holds an applied index of at least upTo, and all
-	// that was spilled up to there. It is called beside Apply, from another
-	// goroutine, and may use nothing but r.
+	// Durable reports whether r has an applied index of at least upTo and all payloads spilled up
+	// to that index. It is called concurrently with Apply and may read only r.
 	Durable(r storage.Reader, upTo uint64) (bool, error)
 
-	// LeaderStart says that this replica leads in term and has applied the
-	// term's first entry: proposals may begin. It must not block.
+	// LeaderStart reports that this replica leads in term and has applied the term's first entry.
+	// Proposals may start. It must not block.
 	LeaderStart(term uint64)
-	// LeaderStop follows every LeaderStart, once the leadership of term is
-	// lost. It must not block.
+	// LeaderStop is called once after each LeaderStart, when that leadership has ended. It must not
+	// block.
 	LeaderStop(term uint64)
 }
 
-// Transport carries messages to other replicas. A group with one replica never
-// uses it.
+// Transport sends messages to other replicas. A group with one replica never uses it.
 type Transport interface {
-	// Send takes over messages of one group. It must not block: what cannot be
-	// sent is dropped, raft sends it again.
+	// Send takes ownership of messages of one group. It must not block. It may drop messages; raft
+	// resends them.
 	Send(g storage.GroupID, messages []*pb.Message)
-	// Flush lets go what Send kept for company: plain heartbeats and their
-	// answers, of which those of many groups come together. It must not block.
+	// Flush sends the routine heartbeats and heartbeat responses that Send has held back, so that
+	// those of many groups share a network frame. It must not block.
 	Flush()
-	// SendSnapshot has body write a snapshot to the node of the replica that m is
-	// addressed to, m itself before it, and calls done exactly once: with nil if
-	// the other engine's ReceiveSnapshot returned nil. It must not block; body
-	// does, and fails when its writer does.
+	// SendSnapshot sends m, followed by the bytes that body writes, to the replica that m is
+	// addressed to. It calls done exactly once, with nil if the receiver's ReceiveSnapshot returned
+	// nil. SendSnapshot must not block. body blocks, and fails if its writer fails.
 	SendSnapshot(g storage.GroupID, m *pb.Message, body func(io.Writer) error, done func(error))
 }
 
@@ -106,8 +96,8 @@ func (noTransport) SendSnapshot(_ storage.GroupID, _ *pb.Message, _ func(io.Writ
 
 var errNoTransport = errors.New("there is no way to other nodes")
 
-// Unwanted is a result of Apply that wants to know when nobody waits for it.
+// Unwanted is optionally implemented by a result of Apply that holds resources.
 type Unwanted interface {
-	// Drop is called from the apply loop, once, instead of a proposer's answer.
+	// Drop is called once, from the apply loop, if no proposer waits for the result.
 	Drop()
 }

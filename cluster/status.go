@@ -7,46 +7,45 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Status is what the engine knows of one group. Its parts are read one after
-// the other while the group runs on.
+// Status describes this node's replica of one group. The fields are read one after another while
+// the group runs, so they are not an atomic snapshot.
 type Status struct {
 	Group   storage.GroupID
 	Replica storage.ReplicaID
-	// Leader is the leading replica, 0 while none is known; Leads says that it
-	// is this one, in Term.
+	// Leader is the leading replica, or 0 if unknown. Leads is set if this replica leads in Term.
 	Leader storage.ReplicaID
 	Leads  bool
 	Term   uint64
-	// Opened says that it leads and that Conf has in it all that earlier leaders
-	// changed: the first entry of Term is applied. If the last change took a vote
-	// away, enough of the voters know of it for those who went to be deleted.
+	// Opened is set if this replica leads and has applied the first entry of Term, so that Conf
+	// includes all changes by earlier leaders. If the last change removed a voter, enough voters
+	// have also stored that change for the removed replica to be deleted safely.
 	Opened bool
-	// Commit is the last index known to be committed, Applied the last one
-	// applied here.
+	// Commit is the last index known to be committed. Applied is the last index applied by this
+	// replica.
 	Commit, Applied uint64
-	// First and Last bound the log: it is empty when First is Last+1.
+	// First and Last are the indexes of the log's first and last entries. The log is empty if First
+	// is Last+1.
 	First, Last uint64
-	// LogBytes is what the group's entries take in the log.
+	// LogBytes is the size of the group's entries in the log.
 	LogBytes int64
-	// CacheBytes is what of them is kept in memory.
+	// CacheBytes is the size of the group's entry cache.
 	CacheBytes int64
-	// Conf is the group's replicas as raft here sees them: those of the last
-	// change that is applied.
+	// Conf is the configuration after the last applied change.
 	Conf replica.Conf
-	// Busy is the longest time that one entry took to apply within the last minute, or takes now: all others of the
-	// group waited that long.
+	// Busy is the longest time that applying one entry took within the last minute, including the
+	// current entry. Later entries waited that long.
 	Busy time.Duration
-	// Terms are those of the entries up to Commit, shared: they must not be changed.
+	// Terms holds the terms of the entries up to Commit. It is shared and must not be modified.
 	Terms replica.Terms
-	// Progress is what the leader knows of the other replicas, by their ids, as
-	// of its last tick; nil elsewhere. It must not be changed.
+	// Progress is the leader's view of the other replicas at its last tick, sorted by id. It is nil
+	// on followers and must not be modified.
 	Progress []replica.Progress
-	// Err says why the replica runs no more, nil while it runs: ErrQuarantined if
-	// it must be replaced.
+	// Err is the reason why the replica has stopped, or nil. It wraps ErrQuarantined if the replica
+	// must be replaced.
 	Err error
 }
 
-// Status returns the state of group g; Err is ErrNoGroup if there is none.
+// Status returns the status of a group. Err is ErrNoGroup if this node has no replica of it.
 func (e *Engine) Status(id storage.GroupID) Status {
 	g := e.group(id)
 	if g == nil {
@@ -70,14 +69,14 @@ func (e *Engine) Status(id storage.GroupID) Status {
 	return out
 }
 
-// Alone says that no other replica has the entries that group g is given here:
-// there is none, or g is not here.
+// Alone reports whether entries proposed to group g here have no other replica to go to: the group
+// has only this one, or this node has none.
 func (e *Engine) Alone(g storage.GroupID) bool {
 	gr := e.group(g)
 	return gr == nil || gr.status.Load().Alone
 }
 
-// Groups returns the groups of which this node holds a replica, in order.
+// Groups returns the groups of which this node has a replica, sorted by id.
 func (e *Engine) Groups() []storage.GroupID {
 	groups := e.allGroups()
 	ids := make([]storage.GroupID, len(groups))

@@ -11,21 +11,21 @@ import (
 	"github.com/waystation/waystation/internal/event"
 )
 
-// ticker drives the clocks of all groups and watches the log writer.
+// ticker drives the raft clocks of all groups and watches for a hung log writer.
 //
-// While all groups are calm it wakes with the heartbeats only, and the ticks before
-// them pass at once. Heartbeats are due at the same moments of the wall clock on all
-// nodes, so that a node which does nothing else wakes once for its own and those of
-// the others. A group that misses its leader has each tick again, and these come at
-// a moment of the node's own: nodes that campaign in step would split the votes.
+// While every group can defer its ticks, the ticker is idle: it wakes only when heartbeats are due,
+// and then counts the ticks in between at once. Heartbeats are due at the same wall-clock times on
+// all nodes, so an idle node wakes once for its own heartbeats and those of its peers. When a group
+// misses its leader, the ticker fires every tick again, with a random phase per node, because nodes
+// that campaign at the same time split the vote.
 type ticker struct {
 	engine *Engine
-	phase  time.Duration // of the ticks while something waits for each
+	phase  time.Duration // random delay of the first tick after an idle period
 	count  atomic.Uint64
 	idle   atomic.Bool
-	wakeup chan struct{} // a group wants each tick again, one place
+	wakeup chan struct{} // capacity 1; ends an idle period
 
-	quietUntil time.Duration // a slow disk is not logged again before this awake time
+	quietUntil time.Duration // awakeClock time before which a slow disk is not logged again
 }
 
 func newTicker(e *Engine) *ticker {
@@ -34,7 +34,7 @@ func newTicker(e *Engine) *ticker {
 
 func (t *ticker) loop() {
 	every := t.engine.cfg.Tick
-	last, ticks := t.engine.now(), 1 // so many have passed when the timer fires
+	last, ticks := t.engine.now(), 1 // the number of ticks to count when the timer fires
 	timer := time.NewTimer(every)
 	defer timer.Stop()
 	for {
@@ -51,7 +51,7 @@ func (t *ticker) loop() {
 			t.logPause(paused)
 		}
 		t.checkLogWriter()
-		for range ticks { // not more after a stall: that was no time for anybody
+		for range ticks { // a stall adds no ticks: this node could not receive heartbeats during it
 			t.tickGroups()
 		}
 		last, ticks = t.engine.now(), 1
@@ -63,7 +63,8 @@ func (t *ticker) loop() {
 	}
 }
 
-// longPause is worth a line of the log: the other nodes have elected new leaders by then.
+// longPause is the length of a pause that is logged. By then the other nodes have elected new
+// leaders.
 const longPause = 2 * time.Second
 
 func (t *ticker) logPause(paused time.Duration) {
@@ -72,9 +73,9 @@ func (t *ticker) logPause(paused time.Duration) {
 		event.NodePaused.Because(fmt.Sprintf("the process did not run for %v: it was stopped by a signal, or its host was suspended or overloaded", gap)))
 }
 
-// tryIdle says whether nothing waits for the next tick by itself.
+// tryIdle enters the idle state, unless a group needs every tick.
 func (t *ticker) tryIdle() bool {
-	t.idle.Store(true) // before the groups are looked at: who stirs later sees it
+	t.idle.Store(true) // set first, so that a group that changes after its check calls leaveIdle with effect
 	for _, g := range t.engine.allGroups() {
 		if !g.deferTicks.Load() && !g.status.Load().Alone && g.failure.Load() == nil {
 			t.idle.Store(false)
@@ -84,8 +85,8 @@ func (t *ticker) tryIdle() bool {
 	return true
 }
 
-// untilHeartbeat returns how many ticks from now the next heartbeats are due with, and
-// when: at the nearest moment that all nodes have in common.
+// untilHeartbeat returns the number of ticks until the next heartbeats, and the time until the
+// nearest wall-clock moment that all nodes use for them.
 func (t *ticker) untilHeartbeat() (ticks int, wait time.Duration) {
 	period := t.engine.cfg.HeartbeatTicks
 	ticks = period - int((t.count.Load()+1)%uint64(period))
@@ -96,7 +97,6 @@ func (t *ticker) untilHeartbeat() (ticks int, wait time.Duration) {
 	return ticks, wait
 }
 
-// leaveIdle ends a doze.
 func (t *ticker) leaveIdle() {
 	if t.idle.CompareAndSwap(true, false) {
 		select {
@@ -106,8 +106,7 @@ func (t *ticker) leaveIdle() {
 	}
 }
 
-// tickGroups has a tick tickGroups in all groups, and then wakes the workers of those for
-// which something is due.
+// tickGroups counts one tick in all groups, and then wakes the drivers that have scheduled groups.
 func (t *ticker) tickGroups() {
 	period := uint64(t.engine.cfg.HeartbeatTicks)
 	heartbeatDue := t.count.Add(1)%period == period-1
@@ -124,9 +123,10 @@ func (t *ticker) tickGroups() {
 	}
 }
 
-// checkLogWriter ends a process whose disk hangs; time in which the process was paused does not count. Its heartbeats would go on, and with
-// them a leadership under which nothing can be acknowledged: so first, after a
-// much shorter time, the leaderships go to whoever can take them.
+// checkLogWriter ends the process if a write to the log has hung for Config.SyncLimit. Pauses of
+// the process do not count. A leader with a hung disk still sends heartbeats, so it would keep a
+// leadership under which it cannot apply or acknowledge anything. It therefore transfers its
+// leaderships much earlier, after Config.HandoverAfter.
 func (t *ticker) checkLogWriter() {
 	d := t.engine.writer.currentWriteTime()
 	if d > t.engine.cfg.HandoverAfter {
@@ -138,9 +138,9 @@ func (t *ticker) checkLogWriter() {
 	}
 }
 
-// handOver asks the most advanced of each group's other voters to take over.
-// The others have what this node proposed: it is sent before it is written.
-// It returns the number of these groups.
+// handOver asks each group that this node leads to transfer the leadership to its most up-to-date
+// voter, and returns the number of these groups. The other voters have this node's proposals,
+// because entries are sent before they are written.
 func (t *ticker) handOver() (groups int) {
 	for _, g := range t.engine.allGroups() {
 		if g.leaderTerm.Load() != 0 && !g.status.Load().SoleVoter {
@@ -151,7 +151,7 @@ func (t *ticker) handOver() (groups int) {
 	return groups
 }
 
-// logSlowDiskEvery is the least time between two log lines about a slow disk.
+// logSlowDiskEvery is the minimum interval between log lines about a slow disk.
 const logSlowDiskEvery = 10 * time.Second
 
 func (t *ticker) logSlowDisk(stuck time.Duration, handedOver int) {
@@ -161,16 +161,16 @@ func (t *ticker) logSlowDisk(stuck time.Duration, handedOver int) {
 	}
 	t.quietUntil = now + logSlowDiskEvery
 	subject, cause := "", fmt.Sprintf("a write to the log has not finished after %v", stuck.Round(10*time.Millisecond))
-	if handedOver > 0 { // a subject of its own, so that later slow writes do not replace it
+	if handedOver > 0 { // a separate subject, so that later slow writes do not replace this event
 		subject, cause = "handover", cause+": the node hands its leaderships over"
 	}
 	t.engine.cfg.Logger.Warn("the disk is slow", slog.Int("leaderships", handedOver), event.DiskSlow.Of(subject, cause))
 }
 
-// tick lets one tick pass. The only replica of a group, when it leads, has
-// nobody to send a heartbeat to and nobody who could depose it: it is left
-// asleep. So is a calm one until its ticks matter: with a leader's heartbeats,
-// or when a follower should have heard one.
+// tick counts one tick, and schedules the group only if necessary. A leader without other replicas
+// needs no ticks, because it sends no heartbeats and cannot be deposed. A group with deferTicks is
+// scheduled only when its heartbeats are due, or when it is a follower that should have received
+// one.
 func (g *group) tick(heartbeatDue bool) {
 	leads := g.leaderTerm.Load() != 0
 	if leads && g.status.Load().Alone {
@@ -190,11 +190,11 @@ func (g *group) tick(heartbeatDue bool) {
 	}
 }
 
-// maxDeferredTicks is how many ticks wait for a calm follower to have other input: with
-// more of them it should have heard its leader.
+// maxDeferredTicks is how many ticks a follower may accumulate without other input. By then it
+// should have received a heartbeat.
 func (e *Engine) maxDeferredTicks() int { return max(1, e.cfg.ElectionTicks/2) }
 
-// updateDeferTicks notes after a run whether the group's next ticks may wait.
+// updateDeferTicks records, after a driver's pass, whether the group's next ticks may be deferred.
 func (g *group) updateDeferTicks() {
 	leads := g.leaderTerm.Load()
 	deferred := g.core.Calm() && (leads == 0 || leads == g.alignedTerm)
@@ -204,9 +204,9 @@ func (g *group) updateDeferTicks() {
 	}
 }
 
-// alignTicks says how many of n ticks a group is to count. Raft counts from when a
-// replica became leader; a new leader waits a tick or two, so that the heartbeats
-// of all groups of this node come with the same tick, in one frame a peer.
+// alignTicks returns how many of n ticks a group should count. Raft times heartbeats from the
+// moment of the election. A new leader skips a tick or two, so that all groups of this node send
+// heartbeats on the same tick, in one network frame per peer.
 func (t *ticker) alignTicks(g *group, n int) int {
 	leads := g.leaderTerm.Load()
 	switch {

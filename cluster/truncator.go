@@ -9,19 +9,18 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// truncator keeps the logs short. A round takes every group that is worth it,
-// so that they share one flush of the state: spill (by the apply loop), flush,
-// look whether applied index and spill are durable, then truncate.
+// truncator keeps the logs short. It works in rounds that cover several groups, so that they share
+// one flush of the state. A round has four steps: spill (in the apply loop), flush the state,
+// verify that applied index and spill are durable, truncate.
 //
-// There are two kinds of rounds. What is settled anyway is truncated soon, while
-// most of it never left the memtable: workers that keep up cost no second write.
-// What is not settled stays in the log as long as there is room, because spilling
-// it is a second write.
+// There are two kinds of rounds. Settled entries are truncated early, while most of their records
+// are still in the memtable; if workers keep up, no payload is written twice. Unsettled entries
+// stay in the log until it is too large, because spilling them is a second write.
 type truncator struct {
 	engine           *Engine
 	wakeup           chan struct{}
-	nextSettledCheck int64 // bytes ever counted, of all groups, when settled entries are next looked for
-	nextFlush        int64 // and when the state is next flushed, though nothing can be truncated
+	nextSettledCheck int64 // the totalBytes at which to look for settled entries again
+	nextFlush        int64 // the totalBytes at which to flush the state even if nothing can be truncated
 	diskFull         atomic.Bool
 }
 
@@ -31,7 +30,7 @@ func newTruncator(e *Engine) *truncator {
 	return t
 }
 
-// wake asks for a look at the logs' sizes. It does not block.
+// wake makes the truncator check the logs' sizes. It does not block.
 func (t *truncator) wake() {
 	select {
 	case t.wakeup <- struct{}{}:
@@ -39,10 +38,9 @@ func (t *truncator) wake() {
 	}
 }
 
-// MakeRoom has what is settled truncated now, and what the log keeps to be faster given
-// back. It is for a disk without room, and to be called again as long as there is none: when
-// nothing is published the logs hardly grow, and it is their growth that they are otherwise
-// truncated by. It does not block.
+// MakeRoom truncates the settled entries now and makes the log release the disk space that it keeps
+// for speed. Call it repeatedly while the disk is full: truncation is normally triggered by log
+// growth, and the logs hardly grow while publishing is refused. It does not block.
 func (e *Engine) MakeRoom() {
 	e.truncator.diskFull.Store(true)
 	e.truncator.wake()
@@ -55,18 +53,18 @@ func (t *truncator) loop() {
 			return
 		case <-t.wakeup:
 		}
-		if t.diskFull.Load() { // for what the round before has truncated
+		if t.diskFull.Load() { // also frees the space that the previous round truncated
 			t.retryTruncations()
-			_ = t.engine.cfg.Log.MakeRoom() // a failure is the log's, which tells the process
+			_ = t.engine.cfg.Log.MakeRoom() // the log reports its own failures as fatal
 		}
 		for t.runRound() {
-			// What came in meanwhile may be worth another one.
+			// The logs may have grown enough for another round.
 		}
 	}
 }
 
-// retryTruncations has truncated what could go before but for a replica that lacked it: it may have
-// caught up since then, and without new entries nobody else would ask.
+// retryTruncations repeats the truncations that a lagging replica prevented. The replica may have
+// caught up, and without new entries nothing else would trigger them.
 func (t *truncator) retryTruncations() {
 	for _, g := range t.engine.allGroups() {
 		if upTo, s := g.truncateTo.Load(), g.status.Load(); s != nil && upTo >= s.First && g.failure.Load() == nil {
@@ -75,10 +73,11 @@ func (t *truncator) retryTruncations() {
 	}
 }
 
-// truncate asks for a truncation up to an index up to which the state is durable.
+// truncate asks the driver to truncate g's log up to upTo. The state must be durable up to that
+// index.
 func (t *truncator) truncate(g *group, upTo uint64) {
 	if g.logPinned.Load() {
-		return // let goes on with it
+		return // unpinLog retries
 	}
 	var floor uint64
 	if hold := t.holdLimit(g); t.heldBytes(g) > hold {
@@ -89,7 +88,8 @@ func (t *truncator) truncate(g *group, upTo uint64) {
 	})
 }
 
-// unpinLog has truncated what could not go while a snapshot was sent, see group.held.
+// unpinLog is called after a snapshot was sent. It retries the truncation that group.logPinned
+// prevented.
 func (t *truncator) unpinLog(g *group) {
 	g.logPinned.Store(false)
 	if upTo, s := g.truncateTo.Load(), g.status.Load(); upTo >= s.First && g.failure.Load() == nil {
@@ -97,24 +97,24 @@ func (t *truncator) unpinLog(g *group) {
 	}
 }
 
-// truncation is a truncation in the making.
+// truncation is a planned truncation of one group's log.
 type truncation struct {
 	group *group
 	upTo  uint64
-	cheap bool // only as far as spilling costs next to nothing
-	// canWait says that there is room for what may be settled soon.
+	cheap bool // only as far as the entries are almost entirely settled
+	// canWait means that the log has space for entries that may be settled soon.
 	canWait bool
 }
 
-// settledInterval is how much the logs may grow until settled entries are looked for. The nodes'
-// logs grow alike: that no two steps are the same keeps their flushes from coming at
-// the same moments.
+// settledInterval returns how much the logs may grow before the next check for settled entries. The
+// logs of all nodes grow at the same rate, so the interval has jitter to keep the nodes from
+// flushing at the same time.
 func (t *truncator) settledInterval() int64 {
 	most := t.engine.cfg.SettledLogBytes
 	return most - rand.Int64N(most/4+1)
 }
 
-// totalBytes is how many bytes the logs ever took in.
+// totalBytes returns the bytes ever applied, over all groups.
 func (t *truncator) totalBytes() (n int64) {
 	for _, g := range t.engine.allGroups() {
 		n += g.sizes.totalBytes()
@@ -122,12 +122,13 @@ func (t *truncator) totalBytes() (n int64) {
 	return n
 }
 
-// idleFlushIntervals is how many times the logs grow by SettledLogBytes until the state is flushed though nothing
-// can be truncated: so much is applied again after a crash. Each flush leaves a table, and many small ones
-// are merged again and again.
+// idleFlushIntervals times SettledLogBytes is how much the logs may grow before the state is
+// flushed although nothing can be truncated. It limits the replay after a crash. A lower value
+// would create many small tables, which are compacted repeatedly.
 const idleFlushIntervals = 2
 
-// settledTruncations looks at all groups once their logs have grown by some bytes together.
+// settledTruncations plans a cheap truncation for every group, if the logs have grown by
+// settledInterval or the disk is full.
 func (t *truncator) settledTruncations() []truncation {
 	written, groups, diskFull := t.totalBytes(), t.engine.allGroups(), t.diskFull.Load()
 	if written < t.nextSettledCheck && !diskFull {
@@ -136,8 +137,8 @@ func (t *truncator) settledTruncations() []truncation {
 	t.nextSettledCheck = written + t.settledInterval()
 	var truncations []truncation
 	for _, g := range groups {
-		// Workers that keep up still have some of what came last, which would be spilled for
-		// the moment until they settle it. A full disk does not wait for them.
+		// Keep the newest entries: workers are still handling them, and a spill would copy payloads
+		// that are about to be settled. On a full disk, do not wait for that.
 		c := truncation{group: g, upTo: g.applied.Load(), cheap: true}
 		if !diskFull {
 			c.upTo = g.sizes.indexLeaving(t.engine.cfg.SettledLogBytes / 2 / int64(len(groups)))
@@ -150,7 +151,7 @@ func (t *truncator) settledTruncations() []truncation {
 	return truncations
 }
 
-// runRound truncates what is due, and says whether there was anything.
+// runRound runs one round and reports whether it had anything to truncate.
 func (t *truncator) runRound() bool {
 	truncations := t.oversizeTruncations()
 	for _, c := range truncations {
@@ -195,8 +196,9 @@ func (t *truncator) runRound() bool {
 	return len(truncations) > 0
 }
 
-// holdLimit is how much of a group's log may be kept for replicas that lack it: more for one
-// that is being sent a snapshot, which would be for nothing if it came too late.
+// holdLimit returns how many bytes of g's log may be kept for lagging replicas. The limit is higher
+// while a snapshot is being sent, because the snapshot is useless if the entries after it are
+// truncated.
 func (t *truncator) holdLimit(g *group) int64 {
 	cfg, groups := &t.engine.cfg, t.engine.allGroups()
 	groupCount := int64(max(1, len(groups)))
@@ -211,8 +213,8 @@ func (t *truncator) holdLimit(g *group) int64 {
 	return total / groupCount
 }
 
-// heldBytes is how much of a group's log replicas lack at most: what came since the snapshot
-// that is being sent was taken, or all of it.
+// heldBytes returns the most that a lagging replica can need of g's log: the entries after the
+// snapshot that is being sent, or else the whole log.
 func (t *truncator) heldBytes(g *group) int64 {
 	if g.snapshotSends.Load() == 0 {
 		return g.sizes.retained()
@@ -220,12 +222,11 @@ func (t *truncator) heldBytes(g *group) int64 {
 	return max(g.sizes.totalBytes()-g.bytesAtSnapshot.Load(), 0)
 }
 
-// holdPressure is how near to its limit the log is that g, as its leader, keeps for
-// replicas which are being sent a snapshot: 0 up to strainFrom of the limit, 1 at
-// it and beyond, where they will need another snapshot. 0 without any.
+// holdPressure returns how close the log that leader g keeps for a snapshot's receiver is to
+// holdLimit. It is 0 up to holdPressureFrom of the limit, and 1 at the limit, beyond which the
+// receiver will need another snapshot. It is 0 if no snapshot is being sent.
 //
-// Nothing else holds the log: a backup and a long read have all that they need
-// spilled before they begin.
+// Only snapshots hold the log. Backups and other long reads that need payloads spill them first.
 func (t *truncator) holdPressure(g *group) float64 {
 	if g.snapshotSends.Load() == 0 || g.leaderTerm.Load() == 0 {
 		return 0
@@ -234,12 +235,12 @@ func (t *truncator) holdPressure(g *group) float64 {
 	return min(max(share-holdPressureFrom, 0)/(1-holdPressureFrom), 1)
 }
 
-// holdPressureFrom is the share of the hold from which on it is said to be strained.
+// holdPressureFrom is the fraction of holdLimit at which the pressure starts to rise.
 const holdPressureFrom = 0.5
 
-// Strain says how near the log of group g is to what may be kept of it for replicas
-// that are being sent a snapshot: from 0, far or not at all, to 1, at it. Whoever
-// proposes should slow down with it, or they never catch up.
+// Strain returns how close group g's log is to the limit of what is kept for replicas that are
+// receiving a snapshot: from 0 (far from it, or no snapshot) to 1 (at the limit). Proposers should
+// slow down in proportion, or those replicas never catch up.
 func (e *Engine) Strain(g storage.GroupID) float64 {
 	if gr := e.group(g); gr != nil {
 		return e.truncator.holdPressure(gr)
@@ -247,7 +248,6 @@ func (e *Engine) Strain(g storage.GroupID) float64 {
 	return 0
 }
 
-// maxHoldPressure is the greatest strain of all groups.
 func (e *Engine) maxHoldPressure() (most float64) {
 	for _, g := range e.allGroups() {
 		most = max(most, e.truncator.holdPressure(g))
@@ -255,8 +255,8 @@ func (e *Engine) maxHoldPressure() (most float64) {
 	return most
 }
 
-// limits is how much one group's log may hold, and all of them together, which hold
-// retained bytes now; and how much may be spilled at once.
+// limits returns the size limits of one group's log and of all logs together, given their current
+// total size, and how many bytes one round may spill.
 func (t *truncator) limits(retained int64) (group, total, maxSpill int64) {
 	cfg := &t.engine.cfg
 	group, total, maxSpill = cfg.GroupLogBytes, cfg.TotalLogBytes, math.MaxInt64
@@ -274,14 +274,14 @@ func (t *truncator) limits(retained int64) (group, total, maxSpill int64) {
 	return group, total, free / 2
 }
 
-// freeSpaceDivisor of what is free may become log.
+// The logs may use 1/freeSpaceDivisor of the free space plus their own size.
 const freeSpaceDivisor = 4
 
-// oversizeTruncations picks the cuts of a round, as far as they were not asked for. A group's share
-// is its own limit, or an equal part of the total when that is exceeded; half of the
-// share is left. Where there are too many entries, half of an equal part of their
-// number is, whatever their size. Of a log that is hardly too long no more is cut at
-// once than is spilled soon: until then nothing of it makes room.
+// oversizeTruncations plans the truncations of logs that exceed a limit, omitting those already
+// requested. A group's share is its own limit, or an equal part of the total limit if that is
+// exceeded. Its log is cut to half of the share. If there are too many entries, a log is cut to
+// half of an equal part of LogEntries, regardless of size. A log that is only slightly too long is
+// cut in steps that are quick to spill, because no space is freed until the spill has ended.
 func (t *truncator) oversizeTruncations() []truncation {
 	cfg := &t.engine.cfg
 	groups := t.engine.allGroups()
@@ -319,8 +319,9 @@ func (t *truncator) oversizeTruncations() []truncation {
 	return truncations
 }
 
-// cheapSpillBudget is how many bytes may be copied of what is as good as settled: few packets may be large. Where room
-// is scarce, that is all that is spare; else it should not be much beside what is cut.
+// cheapSpillBudget returns how many bytes the cheap spills of one round may copy. The limit is
+// needed because a few unsettled packets can be large. On a full disk it is Config.Spare. Otherwise
+// it is also kept small compared with the bytes that are truncated.
 func (t *truncator) cheapSpillBudget(diskFull bool) *int64 {
 	limit := int64(math.MaxInt64)
 	if spare := t.engine.cfg.Spare; spare != nil {
@@ -332,8 +333,8 @@ func (t *truncator) cheapSpillBudget(diskFull bool) *int64 {
 	return &limit
 }
 
-// spill has the apply loop copy what the cuts would lose, and returns the cuts
-// for which that went well, or nil when the engine ends.
+// spill has the apply loop spill the entries to be truncated. It returns the truncations whose
+// spill succeeded, or nil if the engine stops.
 func (t *truncator) spill(truncations []truncation, diskFull bool) []truncation {
 	done := make(chan spillResult, len(truncations))
 	limit := t.cheapSpillBudget(diskFull)

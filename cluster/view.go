@@ -11,36 +11,36 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Photo is a replica's state at one applied index, for a long read. It must be
-// closed.
+// Photo is a read-only view of a replica's state at one applied index, for long reads. The caller
+// must close it.
 type Photo struct {
-	// State holds the keys in [Lower, Upper), the group's own, and no others.
+	// State holds only the group's keys, which are those in [Lower, Upper).
 	State        *storage.StateSnapshot
 	Lower, Upper []byte
 	At           storage.Position
 	Conf         replica.Conf
 }
 
-// Close frees the photo.
+// Close releases the view.
 func (p *Photo) Close() {
 	if p.State != nil {
-		_ = p.State.Close() // read-only: nothing to lose
+		_ = p.State.Close() // read-only, so an error loses no data
 	}
 }
 
-// ErrPassed says that a replica is beyond the index at which a photo of it was
-// wanted.
+// ErrPassed means that the replica has already applied entries after the index for which a view was
+// requested.
 var ErrPassed = errors.New("the replica is past that index")
 
-// maxPendingViews bounds how many photos of one replica may wait for their index.
+// maxPendingViews limits the pending views of one replica.
 const maxPendingViews = 8
 
-// PendingView is a photo that waits for its index. It must be closed; the photo that
-// Wait returned stays the caller's.
+// PendingView is a request for a view at an index that may not be applied yet. The caller must
+// close it. A view that Wait has returned must be closed separately.
 type PendingView struct {
 	group *group
 	index uint64
-	ready chan struct{} // closed once photo or err is there
+	ready chan struct{} // closed once view or err is set
 
 	mu     sync.Mutex
 	view   *Photo
@@ -48,10 +48,10 @@ type PendingView struct {
 	closed bool
 }
 
-// ArmPhoto has a photo taken of this node's replica of group g right after entry
-// index is applied, and at once if that is the last one applied; while a snapshot
-// is being installed, once that is done. ErrPassed says that it is too late. It
-// waits for the apply loop's turn.
+// ArmPhoto requests a view of this node's replica of group g right after entry index is applied. If
+// index is the last applied entry, the view is opened at once, or after the current snapshot
+// install. It returns ErrPassed if a later entry is already applied. It blocks until the apply loop
+// has taken the request.
 func (e *Engine) ArmPhoto(g storage.GroupID, index uint64) (*PendingView, error) {
 	gr := e.group(g)
 	if gr == nil {
@@ -72,7 +72,8 @@ func (e *Engine) ArmPhoto(g storage.GroupID, index uint64) (*PendingView, error)
 	return s, nil
 }
 
-// Wait returns the photo once it is taken, or ctx's error, or why it never will be.
+// Wait blocks until the view is open and returns it. It fails if ctx is done, the replica skips the
+// index, or the replica or the engine stops.
 func (s *PendingView) Wait(ctx context.Context) (*Photo, error) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -88,7 +89,7 @@ func (s *PendingView) Wait(ctx context.Context) (*Photo, error) {
 			return nil, fmt.Errorf("wait for entry %d of group %d: %w", s.index, s.group.id, ctx.Err())
 		case <-s.group.engine.quit:
 			return nil, ErrStopped
-		case <-tick.C: // who fails a replica knows of no photos
+		case <-tick.C: // poll: group.fail does not notify pending views
 			if s.group.failure.Load() != nil {
 				return nil, s.group.stoppedErr()
 			}
@@ -96,7 +97,7 @@ func (s *PendingView) Wait(ctx context.Context) (*Photo, error) {
 	}
 }
 
-// Close gives the photo up, if nobody has it yet.
+// Close cancels the request and closes the view, unless Wait has returned it.
 func (s *PendingView) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,7 +114,7 @@ func (s *PendingView) isClosed() bool {
 	return s.closed
 }
 
-// complete answers a shot, which has no answer yet.
+// complete sets the result. It must be called at most once.
 func (s *PendingView) complete(p *Photo, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,7 +126,7 @@ func (s *PendingView) complete(p *Photo, err error) {
 	close(s.ready)
 }
 
-// addPendingView is called by the apply loop.
+// addPendingView runs in the apply loop.
 func (a *applier) addPendingView(s *PendingView) error {
 	g := s.group
 	switch {
@@ -145,13 +146,13 @@ func (a *applier) addPendingView(s *PendingView) error {
 		return fmt.Errorf("%w: %d photos wait already", ErrDropped, len(kept))
 	}
 	g.pendingViews = append(g.pendingViews, s)
-	if !g.installing { // the state is being replaced: what comes of it, the install says
+	if !g.installing { // otherwise the install calls completeViews when it has replaced the state
 		a.completeViews(g)
 	}
 	return nil
 }
 
-// completeViews answers the shots whose index is reached.
+// completeViews completes the pending views whose index is reached or passed.
 func (a *applier) completeViews(g *group) {
 	kept := g.pendingViews[:0]
 	for _, s := range g.pendingViews {
@@ -168,14 +169,14 @@ func (a *applier) completeViews(g *group) {
 	g.pendingViews = kept
 }
 
-// openView is called by the apply loop, between entries.
+// openView runs in the apply loop, between entries.
 func (a *applier) openView(g *group) *Photo {
 	lower, upper := g.sm.KeyRange()
 	return &Photo{State: a.engine.cfg.State.SnapshotRange(lower, upper), Lower: lower, Upper: upper, At: g.appliedPos, Conf: g.conf}
 }
 
-// completeSpilledView ends an order for one, if all is spilled: this and the snapshot are
-// one turn of the apply loop, so that nothing was applied in between.
+// completeSpilledView answers a spill request that asked for a view. It runs directly after the
+// spill's last slice, so no entry is applied between the spill and the view.
 func (a *applier) completeSpilledView(s *spillRequest, err error) {
 	p := viewResult{at: s.group.appliedPos, conf: s.group.conf, err: err}
 	if err == nil {
@@ -184,16 +185,16 @@ func (a *applier) completeSpilledView(s *spillRequest, err error) {
 	s.view <- p
 }
 
-// WholePhoto returns a photo of now in which all is spilled: payloads too, as far
-// as anything refers to them, so that it needs no log. It takes as long as the
-// spill; when ctx ends, its error comes after that. storage.ErrNoRoom says that
-// half of what is free on the disk is too little for what would be copied.
+// WholePhoto spills all payloads of group g that are still needed and returns a view of the current
+// state, which therefore does not depend on the log. It blocks until the spill has ended, even if
+// ctx is done earlier. It returns storage.ErrNoRoom if the spill needs more than half of the free
+// disk space.
 func (e *Engine) WholePhoto(ctx context.Context, g storage.GroupID) (*Photo, error) {
 	gr := e.group(g)
 	if gr == nil {
 		return nil, fmt.Errorf("photo of group %d: %w", g, ErrNoGroup)
 	}
-	if err := e.await(e.applier.call); err != nil { // the engine runs: the order is carried out
+	if err := e.await(e.applier.call); err != nil { // make sure that the apply loop runs
 		return nil, fmt.Errorf("photo of group %d: %w", g, err)
 	}
 	got := make(chan viewResult, 1)

@@ -5,17 +5,15 @@ import (
 	"sync/atomic"
 )
 
-// proposalWaiter is a proposal whose outcome is awaited. The proposal number alone
-// would do within one life of the engine; the term says which ones a change
-// of leadership leaves unknown.
+// proposalWaiter waits for the result of one proposal. The proposal number is unique while the
+// engine runs. The term identifies the waiters that a change of leadership must fail.
 type proposalWaiter struct {
 	term, proposal uint64
 	done           func(any, error)
 }
 
-// proposalWaiters are the proposals in flight of one group, in the order in which they
-// were proposed. There are few of them, and entries come back in that order:
-// a slice beats a map.
+// proposalWaiters holds one group's proposals in flight, in proposal order. They are few and
+// complete in that order, so a slice is faster than a map.
 type proposalWaiters struct {
 	count  atomic.Int32
 	mu     sync.Mutex
@@ -23,8 +21,7 @@ type proposalWaiters struct {
 	closed bool
 }
 
-// add registers x, which must happen before its entry can be applied. It
-// returns false after close.
+// add registers x. It must be called before x's entry can be applied. It returns false after close.
 func (w *proposalWaiters) add(x proposalWaiter) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -36,7 +33,7 @@ func (w *proposalWaiters) add(x proposalWaiter) bool {
 	return true
 }
 
-// take returns and forgets who waits for an entry, or nil.
+// take removes an entry's waiter and returns its callback, or nil.
 func (w *proposalWaiters) take(term, proposal uint64) func(any, error) {
 	if w.count.Load() == 0 {
 		return nil
@@ -53,7 +50,7 @@ func (w *proposalWaiters) take(term, proposal uint64) func(any, error) {
 	return nil
 }
 
-// fail answers all waiters of other terms than keep with err. No term is 0.
+// fail fails all waiters with err, except those of term keep. With keep 0 it fails all.
 func (w *proposalWaiters) fail(keep uint64, err error) {
 	w.mu.Lock()
 	var failed []proposalWaiter
@@ -73,7 +70,7 @@ func (w *proposalWaiters) fail(keep uint64, err error) {
 	}
 }
 
-// close answers all waiters with err and takes no more.
+// close fails all waiters with err and rejects new ones.
 func (w *proposalWaiters) close(err error) {
 	w.mu.Lock()
 	w.closed = true

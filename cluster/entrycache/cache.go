@@ -1,9 +1,9 @@
-// Package entrycache keeps the newest entries of a raft log in memory. Raft's
-// asynchronous mode applies from storage alone, and delivery reads what was just
-// written: neither should cost a read of the disk.
+// Package entrycache keeps the newest entries of a raft log in memory. In its asynchronous mode
+// raft reads the entries to apply from storage, and delivery reads entries that were just written.
+// The cache saves both a disk read.
 //
-// It is apart from the core in package replica because it has a lock: the core
-// writes it, and others read it meanwhile.
+// It is separate from package replica, which has no locks: the core writes the cache while other
+// goroutines read it. The package is the one file cache.go.
 package entrycache
 
 import (
@@ -12,25 +12,23 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Cache holds the newest entries of one group's log, bounded by the bytes of
-// their payloads. All methods may be called at the same time.
+// Cache holds the newest entries of one group's log, limited by the size of their data. It is safe
+// for concurrent use.
 //
-// It may hold entries that are not yet on disk, or not committed: a reader
-// asks only for what it knows to be applied. It may also hold entries that were
-// cut off the log; they are as good as ever.
+// It may hold entries that are not yet written or committed, so readers other than raft must ask
+// only for applied entries. It may also hold truncated entries, which remain valid.
 type Cache struct {
 	mu    sync.RWMutex
 	limit int64
-	ents  []*pb.Entry // ents[head:] are live, of contiguous indexes
+	ents  []*pb.Entry // ents[head:] are cached, with contiguous indexes
 	head  int
 	bytes int64
 }
 
-// New returns a cache of about limit bytes; the newest entry is kept
-// whatever its size.
+// New returns a cache of about limit bytes. It always keeps the newest entry, whatever its size.
 func New(limit int64) *Cache { return &Cache{limit: limit} }
 
-// Limit sets the bytes that are held from now on, as New does.
+// Limit changes the size limit.
 func (c *Cache) Limit(limit int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -38,14 +36,14 @@ func (c *Cache) Limit(limit int64) {
 	c.trim()
 }
 
-// Bytes returns the payload bytes held.
+// Bytes returns the size of the cached entries' data.
 func (c *Cache) Bytes() int64 {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return c.bytes
 }
 
-// Data returns the payload of the entry at index. It must not be changed.
+// Data returns the data of the entry at index. The caller must not modify it.
 func (c *Cache) Data(index uint64) ([]byte, bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -55,8 +53,8 @@ func (c *Cache) Data(index uint64) ([]byte, bool) {
 	return nil, false
 }
 
-// Put appends ents, after it dropped what they overwrite. Entries that do not
-// join what is held replace it.
+// Put drops the entries that ents overwrite, and appends ents. If ents are not contiguous with the
+// cached entries, they replace all of them.
 func (c *Cache) Put(ents []*pb.Entry) {
 	if len(ents) == 0 {
 		return
@@ -77,7 +75,7 @@ func (c *Cache) Put(ents []*pb.Entry) {
 	c.trim()
 }
 
-// trim drops the oldest entries beyond the limit.
+// trim drops the oldest entries until the cache is within its limit.
 func (c *Cache) trim() {
 	for c.bytes > c.limit && len(c.ents)-c.head > 1 {
 		c.dropFirst()
@@ -85,16 +83,15 @@ func (c *Cache) trim() {
 	c.compact()
 }
 
-// Clear drops all that is held.
+// Clear drops all entries.
 func (c *Cache) Clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.clear()
 }
 
-// Slice returns entries from lo on, below hi, of at most maxBytes (but one in
-// any case), or nil if lo is not held. The slice belongs to the caller, the
-// entries do not.
+// Slice returns entries in [lo, hi): at least one, and more only within maxBytes. It returns nil if
+// lo is not cached. The caller owns the slice; the entries are shared.
 func (c *Cache) Slice(lo, hi, maxBytes uint64) []*pb.Entry {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -116,7 +113,7 @@ func (c *Cache) Slice(lo, hi, maxBytes uint64) []*pb.Entry {
 	return out
 }
 
-// First returns the oldest index held, or 0.
+// First returns the oldest cached index, or 0.
 func (c *Cache) First() uint64 {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -173,8 +170,8 @@ func (c *Cache) clear() {
 	c.ents, c.head, c.bytes = c.ents[:0], 0, 0
 }
 
-// compact moves the live entries to the front once more than half of the
-// array is dead, so that it does not grow for ever.
+// compact moves the cached entries to the front once half of the slice is unused, so that the slice
+// does not grow forever.
 func (c *Cache) compact() {
 	if c.head < 64 || c.head < len(c.ents)/2 {
 		return
@@ -184,6 +181,5 @@ func (c *Cache) compact() {
 	c.ents, c.head = c.ents[:n], 0
 }
 
-// entryBytes is about what raft counts for an entry; it is exact enough for
-// limits.
+// entryBytes approximates raft's size of an entry, closely enough for limits.
 func entryBytes(e *pb.Entry) uint64 { return uint64(len(e.GetData())) + 24 }

@@ -1,12 +1,11 @@
-// Package identity tells data folders apart. A folder gets a random node id
-// when it is first used, and counts its starts: the counter is raised and
-// synced before anything else happens. Meta records each node's counter, so
-// that a copy of a folder, or one put back from an old backup, is found out
-// when it comes with a counter that was used before.
+// Package identity distinguishes data folders. A folder gets a random node id at first use, and
+// counts its starts. The boot counter is raised and synced before anything else happens. The meta
+// group records each node's counter, so a copy of a folder is detected when it presents a counter
+// that was already used. Open identity.go first.
 //
-// The id and the counter are one record in `log`, which holds all else that a
-// node may not forget; a folder whose log is lost has no identity left either,
-// and must not have one: its votes are gone.
+// The id and the counter are one record in the raft log's store, with everything else that a node
+// must not forget. A folder that loses its log therefore loses its identity too. That is intended,
+// because it has also lost its votes.
 package identity
 
 import (
@@ -19,16 +18,16 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// NodeID names a data folder.
+// NodeID identifies a data folder.
 type NodeID [16]byte
 
 // String returns the id as 32 hexadecimal digits.
 func (n NodeID) String() string { return hex.EncodeToString(n[:]) }
 
-// IsZero says that there is no id.
+// IsZero reports whether the id is unset.
 func (n NodeID) IsZero() bool { return n == NodeID{} }
 
-// ParseNodeID reads what String wrote.
+// ParseNodeID parses the output of String.
 func ParseNodeID(s string) (NodeID, error) {
 	var n NodeID
 	b, err := hex.DecodeString(s)
@@ -42,17 +41,17 @@ func ParseNodeID(s string) (NodeID, error) {
 	return n, nil
 }
 
-// Identity is a data folder in one of its lives.
+// Identity identifies one start of a data folder.
 type Identity struct {
 	Node NodeID
 	// Boot counts the starts of this folder, from 1.
 	Boot uint64
-	// Life is random in each start. It tells a start that is reported twice
-	// from two starts with the same counter.
+	// Life is random for each start. It distinguishes one start that is reported twice from two
+	// starts with the same counter.
 	Life uint64
 }
 
-// ErrRecord says that the identity record cannot be read.
+// ErrRecord means that the identity record cannot be decoded.
 var ErrRecord = errors.New("identity record unreadable")
 
 const (
@@ -60,12 +59,11 @@ const (
 	recordSize = 1 + 16 + 8 + 8
 )
 
-// key of the record among the node's own ones in `log`.
+// key returns the record's key among the log's node records.
 func key() []byte { return []byte("identity") }
 
-// Start begins a life of the data folder that log belongs to: it makes an
-// identity or raises its counter, with a sync. random is crypto/rand.Reader,
-// or a seeded source in a simulation.
+// Start records a new start of log's data folder: it creates the identity or raises its boot
+// counter, and syncs it. random is crypto/rand.Reader, or a seeded source in a simulation.
 func Start(log *storage.Log, random io.Reader) (Identity, error) {
 	id, err := Load(log)
 	switch {
@@ -90,8 +88,7 @@ func Start(log *storage.Log, random io.Reader) (Identity, error) {
 	return id, nil
 }
 
-// Keep writes an identity, with a sync, into the log that takes the place of the
-// one it was loaded from.
+// Keep writes and syncs id to a log that replaces the log that id was loaded from.
 func Keep(log *storage.Log, id Identity) error {
 	batch := log.NewBatch()
 	batch.PutNode(key(), id.append(nil))
@@ -101,8 +98,7 @@ func Keep(log *storage.Log, id Identity) error {
 	return nil
 }
 
-// Load returns the identity as the last start left it, or
-// storage.ErrNotFound for a folder that was never used.
+// Load returns the identity of the last start, or storage.ErrNotFound if the folder was never used.
 func Load(log *storage.Log) (Identity, error) {
 	b, err := log.Node(key())
 	if err != nil {
@@ -111,8 +107,7 @@ func Load(log *storage.Log) (Identity, error) {
 	return parse(b)
 }
 
-// append lays the record out: version u8, node id 16 bytes, boot u64, life
-// u64, all big endian.
+// append encodes the record: version u8, node id 16 bytes, boot u64, life u64, all big endian.
 func (i Identity) append(b []byte) []byte {
 	b = append(b, version1)
 	b = append(b, i.Node[:]...)

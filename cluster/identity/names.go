@@ -5,16 +5,18 @@ import (
 	"strings"
 )
 
-// Names returns the name of a node, or "" if it is unknown. Packages that know only ids put these into their errors and
-// log lines; Names translates such a text before a person reads it.
+// Names returns the name of a node, or "" if it is unknown. Packages that know only node ids put
+// those into errors and log lines. Names translates such text for people.
 type Names func(NodeID) string
 
 var idPattern = regexp.MustCompile(`\b[0-9a-f]{32}\b`)
 
-// shortIDDigits is how many digits stay beside a name: a new node may have the name of a removed one.
+// shortIDDigits is how many digits of the id stay next to a name. They are needed because a new
+// node may reuse the name of a removed one.
 const shortIDDigits = 8
 
-// Text replaces the ids of known nodes in s by "name (first digits)". If s is only an id, the result is only the name.
+// Text replaces each id of a known node in s with "name (first digits)". If s is only an id, the
+// result is only the name.
 func (names Names) Text(s string) string {
 	return idPattern.ReplaceAllStringFunc(s, func(digits string) string {
 		id, err := ParseNodeID(digits)
@@ -22,7 +24,7 @@ func (names Names) Text(s string) string {
 			return digits
 		}
 		switch name := names(id); {
-		case name == "", strings.Contains(s, name+" ("+digits), strings.Contains(s, "/"+digits): // named already, or a path
+		case name == "", strings.Contains(s, name+" ("+digits), strings.Contains(s, "/"+digits): // already named, or part of a path
 			return digits
 		case s == digits:
 			return name

@@ -1,54 +1,50 @@
-// Package logclock gives log time: the time that the replicated core counts
-// retention, time to live and dedup windows in.
+// Package logclock computes log time, the clock by which Apply measures retention, time to live and
+// dedup windows.
 //
-// Log time never falls. Among several voters it is the median of their clocks:
-// a minority of wrong clocks changes nothing, whichever way and however far they
-// are wrong, and a jump of this node's own clock is not followed at all. While
-// too few clocks are known for an exact median, it goes on with the time that
-// passes here, within the bounds that the known ones leave.
+// Log time never decreases. With several voters it is the median of their clocks. A minority of
+// wrong clocks has no effect, however wrong they are, and a jump of this node's own clock is
+// ignored. While too few clocks are known for an exact median, log time advances with the local
+// monotonic clock, within the bounds set by the known clocks.
 //
-// A single voter follows its wall clock, with one exception: if that jumps
-// forward by more than a minute while the node runs (somebody set the clock, or
-// a virtual machine was paused), log time does not jump with it but gains on it
-// slowly, since a jump would expire in one moment what was promised to be kept.
-// Time that passed while the node was down is taken as it is: it really passed,
-// as far as anyone can tell.
+// A single voter follows its wall clock, with one exception. If the wall clock jumps forward by
+// more than a minute while the node runs, because it was set or a virtual machine was paused, log
+// time catches up slowly. A jump would at once expire data that should still be kept. Time that
+// passed while the node was down is accepted, because nothing suggests that it is wrong.
 //
-// [Core] is the rule, a pure function of the clocks that it is given. [Clock]
-// reads them and may be used by many goroutines.
+// [Core], in core.go, is the rule: a pure function of the clock readings. [Clock] reads the clocks
+// and is safe for concurrent use.
 package logclock
 
 import "time"
 
-// Jump is how far the wall clock may run ahead of the time that passed before
-// it is not believed at once.
+// Jump is the largest forward jump of the wall clock that a single voter follows at once.
 const Jump = time.Minute
 
-// slewDivisor is the part of the passing time by which log time gains on a wall
-// clock that jumped: an hour's jump is caught up with in ten hours.
+// After a larger jump, log time runs faster by 1/slewDivisor, so it catches up with a jump of one
+// hour in ten hours.
 const slewDivisor = 10
 
-// Core computes log time. It is made by NewCore. Wall clocks and log time are
-// nanoseconds since the Unix epoch.
+// Core computes log time. Create it with NewCore. Wall clocks and log time are in nanoseconds since
+// the Unix epoch.
 type Core struct {
 	now   int64         // last log time
-	mono  time.Duration // last monotonic clock
-	lag   time.Duration // by how much the wall clock was not believed
-	fresh bool          // no time was given out yet
+	mono  time.Duration // last reading of the monotonic clock
+	lag   time.Duration // how far log time is behind a wall clock that jumped
+	fresh bool          // Now has not been called yet
 }
 
-// NewCore begins at last, the greatest log time known from before. mono is the
-// monotonic clock's reading at this moment.
+// NewCore returns a core that starts at last, the highest log time known. mono is the current
+// reading of the monotonic clock.
 func NewCore(last int64, mono time.Duration) *Core {
 	return &Core{now: last, mono: mono, fresh: true}
 }
 
-// Raise makes log time at least t: what others have seen must not come again.
+// Raise raises log time to at least t, so that it never falls behind a time that another node has
+// used.
 func (c *Core) Raise(t int64) { c.now = max(c.now, t) }
 
-// Now returns log time for a moment at which the two clocks read wall and
-// mono, and the other voters' ones what v says. mono never falls from call to
-// call; wall and v may do anything.
+// Now returns log time, given this node's wall and monotonic clocks and the other voters' clocks.
+// mono must never decrease between calls; wall and v may change arbitrarily.
 func (c *Core) Now(wall int64, mono time.Duration, v Voters) int64 {
 	passed := max(0, mono-c.mono)
 	fresh := c.fresh
@@ -62,14 +58,14 @@ func (c *Core) Now(wall int64, mono time.Duration, v Voters) int64 {
 	return c.now
 }
 
-// advanceAlone is the rule of a single voter. The wall clock is measured against log
-// time, not against its own last reading: one that is set back for a moment and
-// then right again has not jumped.
+// advanceAlone is the rule for a single voter. It compares the wall clock with log time, not with
+// its previous reading, so a clock that is set back briefly and then corrected does not count as a
+// jump.
 func (c *Core) advanceAlone(wall int64, passed time.Duration, fresh bool) {
 	ahead := time.Duration(wall - c.now)
 	switch {
 	case ahead <= 0:
-		// Set back: log time waits for it.
+		// The clock was set back. Log time stands still until the clock catches up.
 	case fresh, ahead <= passed+Jump:
 		c.now = wall
 	default:
@@ -78,6 +74,5 @@ func (c *Core) advanceAlone(wall int64, passed time.Duration, fresh bool) {
 	}
 }
 
-// Lag returns by how much a single voter's wall clock was not believed at the
-// last call.
+// Lag returns how far log time was behind a single voter's wall clock at the last call of Now.
 func (c *Core) Lag() time.Duration { return c.lag }

@@ -6,26 +6,23 @@ import (
 	"time"
 )
 
-// Limit is how far a node's clock may be off the median before the node should
-// not lead.
+// Limit is how far a node's clock may differ from the median before the node should stop leading.
 const Limit = time.Second
 
-// Voters is what is known of the voters' clocks at one moment. The zero value
-// is a single voter, this node.
+// Voters holds the known clocks of the voters at one moment. The zero value means that this node is
+// the only voter.
 type Voters struct {
-	// Count is how many voters there are, this node among them.
+	// Count is the number of voters, including this node.
 	Count int
-	// Others are the clocks of the other voters, Unix nanoseconds, as far as they
-	// are known, in any order. They must not be derived from this node's wall
-	// clock: if that jumps, they must not jump with it.
+	// Others holds the known clocks of the other voters, in Unix nanoseconds and in any order. They
+	// must not be derived from this node's wall clock, or they would jump with it.
 	Others []int64
 }
 
 func (v Voters) alone() bool { return v.Count <= 1 && len(v.Others) == 0 }
 
-// median returns what the median of all voters' clocks is at least and at
-// most: the same if enough of them are known and they are odd in number. A
-// clock that is not known may show anything.
+// median returns a lower and an upper bound on the median of all voters' clocks. An unknown clock
+// may have any value. The bounds are equal if the number of voters is odd and all clocks are known.
 func (v Voters) median(own int64) (least, most int64) {
 	known := slices.Sorted(slices.Values(append(v.Others[:len(v.Others):len(v.Others)], own)))
 	n := max(v.Count, len(known))
@@ -40,8 +37,8 @@ func (v Voters) median(own int64) (least, most int64) {
 	return least, most
 }
 
-// Skew returns by how much a wall clock is ahead of the median, negative if it
-// is behind; zero if it may be the median, as far as the known clocks tell.
+// Skew returns how far the wall clock own is ahead of the median, negative if it is behind. It is
+// zero if own could be the median, given the known clocks.
 func (v Voters) Skew(own int64) time.Duration {
 	if v.alone() {
 		return 0

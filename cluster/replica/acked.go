@@ -10,23 +10,22 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Acked is a promise that a replica made: in Term it had the log of that term's
-// leader on disk, up to Index. Such promises only grow, by term and then by index,
-// since nobody overwrites what it acknowledged to a leader while that leads. So a
-// replica that starts with less than it once acknowledged has lost a part of its log:
-// its data folder was rolled back, or its disk dropped writes that it had confirmed.
+// Acked records that a replica had the log of Term's leader on disk up to Index. A replica's Acked
+// only grows, by term and then by index, because acknowledged entries are not overwritten during
+// their leader's term. A replica that starts with less has therefore lost part of its log: its data
+// folder was rolled back, or its disk lost synced writes.
 type Acked struct {
 	Replica     storage.ReplicaID
 	Term, Index uint64
 }
 
-// Compare orders promises of one replica by their age.
+// Compare orders two records of one replica, older first.
 func (a Acked) Compare(b Acked) int {
 	return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index))
 }
 
-// MergeAcked adds the promise a to a list that has one for each replica, and says
-// whether it was news.
+// MergeAcked merges a into list, which has one record per replica, and reports whether the list
+// changed.
 func MergeAcked(list []Acked, a Acked) ([]Acked, bool) {
 	i := slices.IndexFunc(list, func(x Acked) bool { return x.Replica == a.Replica })
 	switch {
@@ -39,9 +38,8 @@ func MergeAcked(list []Acked, a Acked) ([]Acked, bool) {
 	return list, true
 }
 
-// recordAcked notes what a message that raft has taken says about its sender's log: a
-// follower's acknowledgement, or a leader's heartbeat, which carries how far the
-// leader's own log is on disk (post).
+// recordAcked records how far the sender of an accepted message has its log on disk. A follower
+// reports that in its acknowledgements, a leader in its heartbeats (see routeMessage).
 func (r *Replica) recordAcked(m *pb.Message) {
 	a := Acked{Replica: storage.ReplicaID(m.GetFrom()), Term: m.GetTerm()}
 	switch m.GetType() {
@@ -65,8 +63,7 @@ func (r *Replica) recordAcked(m *pb.Message) {
 	}
 }
 
-// ackedSnapshot returns the promises of the group's other replicas, in a slice that never
-// changes.
+// ackedSnapshot returns the records of the group's other replicas in an immutable slice.
 func (r *Replica) ackedSnapshot() []Acked {
 	if r.ackedShared == nil && len(r.acked) > 0 {
 		r.acked = slices.DeleteFunc(r.acked, func(a Acked) bool { return !r.conf.Empty() && !r.conf.Has(a.Replica) })
@@ -75,8 +72,8 @@ func (r *Replica) ackedSnapshot() []Acked {
 	return r.ackedShared
 }
 
-// Reminded tells a replica that is held what another one knows of its promises. If it
-// has less than that on disk, it must not run: the error is ErrRolledBack.
+// Reminded checks a held replica against another node's record of what it acknowledged. If the
+// replica started with less on disk, it must not run, and the error is ErrRolledBack.
 func (r *Replica) Reminded(a Acked) error {
 	has := Acked{Replica: r.cfg.ID, Term: r.cfg.Start.HardState.Term, Index: r.cfg.Start.Last.Index}
 	if !r.heldAtStart || a.Replica != has.Replica || a.Compare(has) <= 0 {
@@ -85,23 +82,23 @@ func (r *Replica) Reminded(a Acked) error {
 	return fmt.Errorf("%w: it had entries up to %d in term %d on disk, and now ends at %d in term %d", ErrRolledBack, a.Index, a.Term, has.Index, has.Term)
 }
 
-// Admit lets a replica that was held take part. It does nothing for others.
+// Admit ends the hold of Config.Held. It does nothing if the replica is not held.
 func (r *Replica) Admit() {
 	if !r.heldAtStart {
 		return
 	}
 	r.heldAtStart = false
-	r.termJumpTick = r.ticks + uint64(r.cfg.ElectionTicks) - 2 // raft's timeout is longer
+	r.termJumpTick = r.ticks + uint64(r.cfg.ElectionTicks) - 2 // before raft's earliest election timeout
 	if r.SoleVoter() {
-		_ = r.Campaign() // fails only while a change of voters is not applied: the election timeout follows
+		_ = r.Campaign() // fails only while a configuration change is unapplied; the election timeout then retries
 	}
 }
 
-// Held says that the replica does not take part yet.
+// Held reports whether the replica is still kept out of its group.
 func (r *Replica) Held() bool { return r.heldAtStart }
 
-// CommitJob returns a job that writes the commit index if the log has an older one,
-// else nil. After a crash the replica then knows what was committed up to here.
+// CommitJob returns a job that writes the commit index, or nil if the log already has it. The
+// replica then still knows after a crash which entries were committed.
 func (r *Replica) CommitJob() *AppendJob {
 	if !r.hardStateDirty || r.rn.HasReady() {
 		return nil

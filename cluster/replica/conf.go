@@ -12,52 +12,52 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Conf says which replicas a group has. It is what raft calls a ConfState, in
-// a form that can be compared and kept; all lists are in order.
+// Conf is a group's configuration: its replicas and their roles. It is raft's ConfState in a form
+// that can be compared and stored. All lists are sorted.
 type Conf struct {
-	// Voters decide. While a joint change is under way, a majority of Outgoing,
-	// the voters before the change, is needed as well.
+	// Voters form the majority. In a joint configuration a majority of Outgoing, the voters before
+	// the change, is needed too.
 	Voters, Outgoing []storage.ReplicaID
-	// Learners get the log and do not vote. LearnersNext become learners when
-	// the joint change ends; they are still in Outgoing.
+	// Learners receive the log and do not vote. LearnersNext are still in Outgoing, and become
+	// learners when the joint configuration ends.
 	Learners, LearnersNext []storage.ReplicaID
-	// AutoLeave says that the leader ends the joint change by itself.
+	// AutoLeave means that the leader leaves the joint configuration automatically.
 	AutoLeave bool
 }
 
-// SoleVoter is the configuration of a new group.
+// SoleVoter returns the configuration of a new group.
 func SoleVoter(id storage.ReplicaID) Conf { return Conf{Voters: []storage.ReplicaID{id}} }
 
-// Empty says that there are no voters: a replica that has not yet been told.
+// Empty reports whether there are no voters, as on a new replica before its first snapshot.
 func (c Conf) Empty() bool { return len(c.Voters) == 0 }
 
-// Joint says that a joint change is under way.
+// Joint reports whether c is a joint configuration.
 func (c Conf) Joint() bool { return len(c.Outgoing) > 0 }
 
-// Votes says whether id is a voter, before or after a joint change.
+// Votes reports whether id is a voter, incoming or outgoing.
 func (c Conf) Votes(id storage.ReplicaID) bool {
 	return slices.Contains(c.Voters, id) || slices.Contains(c.Outgoing, id)
 }
 
-// Has says whether id belongs to the group.
+// Has reports whether id is a voter or a learner.
 func (c Conf) Has(id storage.ReplicaID) bool {
 	return c.Votes(id) || slices.Contains(c.Learners, id)
 }
 
-// losesVotes says that somebody votes in c, and not in next.
+// losesVotes reports whether some voter of c is not a voter in next.
 func (c Conf) losesVotes(next Conf) bool {
 	gone := func(id storage.ReplicaID) bool { return !slices.Contains(next.Voters, id) }
 	return slices.ContainsFunc(c.Voters, gone) || slices.ContainsFunc(c.Outgoing, gone)
 }
 
-// Equal says whether two configurations are the same.
+// Equal reports whether c and o are the same configuration.
 func (c Conf) Equal(o Conf) bool {
 	return slices.Equal(c.Voters, o.Voters) && slices.Equal(c.Outgoing, o.Outgoing) &&
 		slices.Equal(c.Learners, o.Learners) && slices.Equal(c.LearnersNext, o.LearnersNext) &&
 		c.AutoLeave == o.AutoLeave
 }
 
-// ParseConf reads what Marshal wrote; nothing gives an empty configuration.
+// ParseConf decodes the output of Marshal. Empty input gives an empty configuration.
 func ParseConf(b []byte) (Conf, error) {
 	var cs pb.ConfState
 	if err := proto.Unmarshal(b, &cs); err != nil {
@@ -66,8 +66,7 @@ func ParseConf(b []byte) (Conf, error) {
 	return fromConfState(&cs), nil
 }
 
-// Marshal returns the configuration as it is kept in the state, a
-// raftpb.ConfState: the same bytes for the same configuration.
+// Marshal encodes c for the state, as a raftpb.ConfState. Equal configurations give equal bytes.
 func (c Conf) Marshal() []byte {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(c.State())
 	if err != nil {
@@ -76,7 +75,7 @@ func (c Conf) Marshal() []byte {
 	return b
 }
 
-// State returns the configuration as raft wants it.
+// State converts c to raft's type.
 func (c Conf) State() *pb.ConfState {
 	cs := &pb.ConfState{
 		Voters: toRaftIDs(c.Voters), VotersOutgoing: toRaftIDs(c.Outgoing),
@@ -113,11 +112,11 @@ func fromRaftIDs(in []uint64) []storage.ReplicaID {
 	return out
 }
 
-// IsConfChange says whether an entry changes the configuration.
+// IsConfChange reports whether e is a configuration change.
 func IsConfChange(e *storage.Entry) bool { return e.Type != uint8(pb.EntryNormal) }
 
-// ConfChange reads the change that a committed entry asks for. One that raft
-// made by itself, to leave a joint configuration, has no data.
+// ConfChange decodes the configuration change in e. The entry with which raft leaves a joint
+// configuration has no data.
 func ConfChange(e *storage.Entry) (*pb.ConfChangeV2, error) {
 	cc := &pb.ConfChangeV2{}
 	if e.Type != uint8(pb.EntryConfChangeV2) {
@@ -129,11 +128,10 @@ func ConfChange(e *storage.Entry) (*pb.ConfChangeV2, error) {
 	return cc, nil
 }
 
-// Next returns the configuration after a change. It depends on nothing else, so
-// that every replica comes to the same one: the apply loop, which stores it
-// with the entry's index, and the core, which makes raft switch to it. A change
-// that makes no sense (a joint one in a joint configuration, one that leaves no
-// voter) changes nothing on any replica, and refused says why.
+// Next returns the configuration after a change. It is a pure function, so all replicas get the
+// same result, and so do its two callers: the apply loop, which stores the configuration, and the
+// core, which switches raft to it. An invalid change, such as a joint change in a joint
+// configuration or one that leaves no voter, changes nothing on any replica; refused is the reason.
 func (c Conf) Next(cc *pb.ConfChangeV2) (next Conf, refused error) {
 	if t := cc.GetTransition(); t < pb.ConfChangeTransitionAuto || t > pb.ConfChangeTransitionJointExplicit {
 		return c, fmt.Errorf("%w: transition %d", ErrConf, t)
@@ -166,8 +164,7 @@ func (c Conf) changer() (confchange.Changer, error) {
 	return changer, err
 }
 
-// String lists the replicas: voters, then "&" and the outgoing ones, then
-// learners, and those that become learners.
+// String lists the voters, then "&" and the outgoing voters, then Learners and LearnersNext.
 func (c Conf) String() string {
 	s := fmt.Sprint("voters ", c.Voters)
 	if c.Joint() {

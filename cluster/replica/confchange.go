@@ -12,17 +12,16 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// indexUnknown is a proposed entry that has not yet come out of Ready.
+// indexUnknown stands for the index of a proposed entry that Ready has not returned yet.
 const indexUnknown = math.MaxUint64
 
-// ProposeConf appends a change of the configuration if this replica leads in
-// term, under ErrNotLeader and ErrDropped as in Propose. ErrConf says that the
-// change makes no sense, or that the one before is not yet applied here: raft
-// itself would put an empty entry in its place; or that too few voters know of
-// that one.
+// ProposeConf proposes a configuration change if this replica leads in term. ErrNotLeader and
+// ErrDropped are as in Propose. It returns ErrConf if the change is invalid, if the previous change
+// is not applied yet (raft would silently replace the new one with an empty entry), or if too few
+// voters have stored the previous change.
 //
-// A change that takes a vote away is made one that goes through a joint
-// configuration: see judge.
+// A change that removes a voter always goes through a joint configuration; relaxVoteCheck depends
+// on that.
 func (r *Replica) ProposeConf(term uint64, cc *pb.ConfChangeV2) error {
 	s := r.rn.BasicStatus()
 	if s.RaftState != raft.StateLeader || s.GetTerm() != term {
@@ -54,11 +53,11 @@ func (r *Replica) ProposeConf(term uint64, cc *pb.ConfChangeV2) error {
 	return err
 }
 
-// applyConf has raft switch to the configuration that the apply loop stored.
+// applyConf switches raft to the configuration that the apply loop has stored.
 func (r *Replica) applyConf(e *storage.Entry) {
 	cc, err := ConfChange(e)
 	if err != nil {
-		panic(err) // the apply loop would not have come past it
+		panic(err) // the apply loop would have failed on this entry
 	}
 	next, refused := r.conf.Next(cc)
 	if refused != nil {
@@ -75,11 +74,11 @@ func (r *Replica) applyConf(e *storage.Entry) {
 	}
 }
 
-// transferIfOutgoing has a leader that is to vote no more begin to hand over before it hears
-// that its joint configuration can be left: until it has, raft leaves none. It
-// would step down where the change is applied, with entries behind it that nobody
-// else has; and those that do not know yet that it is committed need its vote,
-// which it gives to nobody whose log ends before its own.
+// transferIfOutgoing starts a leadership transfer if this leader is only an outgoing voter. It runs
+// before raft learns that the joint configuration is applied, and raft does not leave that
+// configuration during a transfer. Otherwise the leader would step down on applying its own
+// removal, possibly with later entries that no other replica has. Voters that do not know yet that
+// the removal is committed would need its vote, which raft denies to candidates with shorter logs.
 func (r *Replica) transferIfOutgoing() {
 	if !r.conf.Joint() || !r.conf.AutoLeave || slices.Contains(r.conf.Voters, r.cfg.ID) {
 		return
@@ -98,30 +97,29 @@ func (r *Replica) transferIfOutgoing() {
 	}
 }
 
-// removalConfirmed says that the last change which took a vote away is known to a
-// majority of the voters who are left, on their disks. Before, they may need the
-// votes of those who went: to elect somebody who then finds out. So nobody is
-// reported out, and nothing else is changed.
+// removalConfirmed reports whether a majority of the remaining voters know, on disk, that the last
+// removal of a voter is committed. Until then they may need the removed voter's vote to elect a
+// leader. So the removal is not reported, and no other change is accepted.
 //
-// An entry that was proposed after the change was applied here is sent with a
-// commit index that covers the change, and both are written together: once it is
-// committed, the change is known. The first entry of a term is such a one, too.
+// An entry proposed after the removal was applied here is sent with a commit index that covers the
+// removal, and followers write both together. Once that entry is committed, the removal is
+// confirmed. The first entry of a term has the same effect.
 func (r *Replica) removalConfirmed() bool {
 	return r.removalIndex == 0 || r.hardState.Commit > r.removalIndex
 }
 
-// proposeRemovalBarrier proposes an empty entry where none would come. It may be dropped, as
-// while the leadership is handed over.
+// proposeRemovalBarrier proposes an empty entry to confirm a removal, if no other entry has
+// followed. The proposal may be dropped, for example during a leadership transfer; the next tick
+// retries.
 func (r *Replica) proposeRemovalBarrier() {
 	if r.removalIndex != 0 && r.log.written == r.removalIndex && !r.removalConfirmed() {
 		_ = r.rn.Propose(nil)
 	}
 }
 
-// syncCommitOfConfChange has the commit index written, with a sync, when it says that a
-// configuration is in force. Elsewhere it goes along with the next append; but
-// who is left alone by a configuration, and forgets in a crash that it was
-// committed, would wait for votes of those who were deleted since.
+// syncCommitOfConfChange syncs the commit index when it covers a configuration change. Normally the
+// commit index is written with the next append. But a replica that forgot in a crash that a removal
+// was committed would wait for votes from replicas that have been deleted since.
 func (r *Replica) syncCommitOfConfChange(jobs *Jobs) {
 	if jobs.Apply == nil || !slices.ContainsFunc(jobs.Apply.Entries, changesMembers) {
 		return
@@ -141,9 +139,9 @@ func (r *Replica) syncCommitOfConfChange(jobs *Jobs) {
 
 func changesMembers(e storage.Entry) bool { return pb.EntryType(e.Type) != pb.EntryNormal }
 
-// recordConfChange notes where the newest change of configuration is in the log. One
-// of raft's own counts too: it would put an empty entry in the place of another
-// one beside it, and nobody would ever hear what became of that.
+// recordConfChange records the position of the newest configuration change, including one that raft
+// proposed itself. While that change is unapplied, raft would replace another change with an empty
+// entry, and its proposer would never get a result.
 func (r *Replica) recordConfChange(ents []storage.Entry) {
 	for i := range ents {
 		if IsConfChange(&ents[i]) {

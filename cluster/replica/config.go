@@ -10,74 +10,73 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// LogReader reads the written part of the raft logs. *storage.Log is one.
+// LogReader reads the written part of the raft logs. *storage.Log implements it.
 //
-// Entries returns entries from lo on, below hi: at least one, and not more
-// than maxBytes of them beyond the first. It returns storage.ErrCompacted when
-// lo was cut off. The result and its data belong to the caller.
+// Entries returns entries in [lo, hi): at least one, and more only within maxBytes. It returns
+// storage.ErrCompacted if lo was truncated. The caller owns the result and its data.
 type LogReader interface {
 	Entries(g storage.GroupID, lo, hi, maxBytes uint64) ([]storage.Entry, error)
 	Term(g storage.GroupID, index uint64) (uint64, error)
 }
 
-// Cache keeps the newest entries that were handed out for writing.
-// *entrycache.Cache is one. The entries are shared and must not be changed.
+// Cache keeps the newest entries of append jobs in memory. *entrycache.Cache implements it. The
+// entries are shared and must not be modified.
 type Cache interface {
-	// Put appends entries, after it dropped what they overwrite.
+	// Put drops the entries that ents overwrite, and appends ents.
 	Put(ents []*pb.Entry)
-	// Slice returns entries from lo on, below hi, of at most maxBytes (but one
-	// in any case), or nil if lo is not held. The slice is the caller's.
+	// Slice returns entries in [lo, hi): at least one, and more only within maxBytes. It returns
+	// nil if lo is not cached. The caller owns the slice.
 	Slice(lo, hi, maxBytes uint64) []*pb.Entry
-	// First returns the oldest index held, or 0.
+	// First returns the oldest cached index, or 0.
 	First() uint64
 	Term(index uint64) (term uint64, held bool)
-	// Clear drops all: a snapshot took the place of the log.
+	// Clear drops all entries, when a snapshot replaces the log.
 	Clear()
 }
 
-// Config is what a replica is made from.
+// Config configures a Replica.
 type Config struct {
 	// Group is the raft group, ID this replica's id in it.
 	Group storage.GroupID
 	ID    storage.ReplicaID
-	// Start is what Reconcile made of the disk, the configuration too.
+	// Start is the result of Reconcile.
 	Start Start
-	// Log reads entries that have left the cache.
+	// Log reads entries that are no longer cached.
 	Log LogReader
-	// Cache keeps what was written last.
+	// Cache keeps the newest entries.
 	Cache Cache
-	// Acked is what was known of the other replicas when the process before ended,
-	// see Status.
+	// Acked is the Status.Acked that was stored before the restart.
 	Acked []Acked
-	// Held keeps the replica from taking part until Admit, unless it is new or has
-	// nobody beside it: the others are asked first what it acknowledged (Reminded).
+	// Held keeps the replica out of its group until Admit, so that it can first be checked against
+	// other nodes' records of what it acknowledged. A new replica, or the only one of its group, is
+	// never held.
 	Held bool
-	// StartedAt is when the process began, in seconds since 1970: see leapTerms. 0: not known.
+	// StartedAt is the process's start time in Unix seconds, or 0 if unknown. See termJump.
 	StartedAt uint64
 
-	// ElectionTicks without a leader start an election; HeartbeatTicks part
-	// two heartbeats.
+	// A follower starts an election after ElectionTicks without a leader. A leader sends heartbeats
+	// every HeartbeatTicks.
 	ElectionTicks, HeartbeatTicks int
-	// MaxMessageBytes bounds one append message. A larger entry travels alone.
+	// MaxMessageBytes limits one append message. A larger entry is sent alone.
 	MaxMessageBytes uint64
-	// MaxUncommittedBytes bounds what is proposed and not yet committed; more
-	// is dropped. A larger entry is taken when it is the only one.
+	// MaxUncommittedBytes limits the proposed entries that are not committed yet. Further proposals
+	// are dropped. A larger entry is accepted if it is the only one.
 	MaxUncommittedBytes uint64
-	// MaxApplyingBytes bounds what is handed out for applying at a time.
+	// MaxApplyingBytes limits the entries in unfinished apply jobs.
 	MaxApplyingBytes uint64
-	// MaxInflightMessages bounds the unanswered append messages to one peer.
+	// MaxInflightMessages limits the unacknowledged append messages to one peer.
 	MaxInflightMessages int
-	// LateCommits keeps what only says how far is committed until the next tick,
-	// unless entries go to the same peer before: nobody waits for a follower to
+	// LateCommits delays an append that carries only a new commit index until the next tick, and
+	// drops it if entries are sent to the same peer first. Use it if nothing waits for followers to
 	// apply.
 	LateCommits bool
 
-	// Logger takes what raft has to say; nil discards it, except panics.
+	// Logger receives raft's log lines. nil discards them; raft's assertions still panic.
 	Logger raft.Logger
 }
 
-// DefaultConfig returns the sizes and ticks for ticks of 50 ms: elections
-// after 0.5 to 1 s, heartbeats each 100 ms.
+// DefaultConfig returns the default limits. With ticks of 50 ms, elections start after 0.5 to 1 s
+// and heartbeats are sent every 100 ms.
 func DefaultConfig() Config {
 	return Config{
 		ElectionTicks:       10,
@@ -89,7 +88,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate reports all that is wrong with c.
+// Validate returns all errors in c, joined.
 func (c *Config) Validate() error {
 	var errs []error
 	if c.ID == 0 {
@@ -108,6 +107,6 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// maxTicks is how many ticks one call of Tick may count. A process that slept
-// would otherwise campaign for all the time that it slept.
+// maxTicks is the most ticks that one call of Tick counts. Without the limit, a process would start
+// elections as soon as it resumed from a stall.
 func (c *Config) maxTicks() int { return max(1, c.ElectionTicks/5) }

@@ -9,19 +9,19 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Contradicted says that the group's leader has other entries in places where those of
-// this replica were committed: a majority has forgotten them, and the group went on
-// without. Entries From to Last of this replica's log are in no other one, unless a
-// further replica is down that has them as well. It wraps ErrQuarantined.
+// Contradicted is the error of a replica whose committed entries differ from its leader's. A
+// majority has lost those entries, and the group has continued without them. The entries From to
+// Last exist only in this replica's log, unless another replica that is down has them too. It wraps
+// ErrQuarantined.
 type Contradicted struct {
-	// From is the first entry that differs, or the first that the log still has if
-	// Before is set: then earlier ones, which are cut off, may differ too.
+	// From is the first entry that differs. If Before is set, From is the first entry of the log,
+	// and truncated entries may differ too.
 	From   uint64
 	Before bool
-	// Commit is the last entry that this replica knows to be committed, Last the last
-	// one that it has. What lies between may have been acknowledged as well.
+	// Commit is the last entry that this replica knows to be committed. Last is the last entry of
+	// its log. The entries in between may have been acknowledged to clients too.
 	Commit, Last uint64
-	// Leader contradicts, in Term.
+	// Leader is the replica that has different entries, and Term is its term.
 	Leader storage.ReplicaID
 	Term   uint64
 }
@@ -35,20 +35,20 @@ func (c *Contradicted) Error() string {
 // Unwrap returns ErrQuarantined.
 func (*Contradicted) Unwrap() error { return ErrQuarantined }
 
-// maxRejections is how many messages are refused to find where two logs part.
+// maxRejections limits the appends that are rejected in search of the index where two logs diverge.
 const maxRejections = 32
 
-// checkDivergence compares a leader's message with what this replica has. Raft itself relies on
-// it that no replica ever forgets: it panics when a leader counts on entries that are
-// not here, and where committed entries differ it may acknowledge the leader's without
-// having them.
+// checkDivergence compares a leader's message with this replica's log before raft sees it. Raft
+// assumes that no replica ever loses data. It panics if a leader relies on entries that are missing
+// here, and if committed entries differ, it may acknowledge the leader's entries without having
+// them.
 func (r *Replica) checkDivergence(m *pb.Message) error {
 	if m.GetTerm() < r.hardState.Term {
-		return nil // a leader that is deposed: raft ignores it
+		return nil // from a deposed leader; raft ignores it
 	}
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
-		// A leader tells each follower no more than that has acknowledged.
+		// A heartbeat's commit index never exceeds what this follower has acknowledged.
 		if m.GetCommit() > r.log.written {
 			return fmt.Errorf("%w: the leader knows that it had entry %d on disk, and it ends at %d", ErrRolledBack, m.GetCommit(), r.log.written)
 		}
@@ -80,17 +80,17 @@ func (r *Replica) compareAppend(m *pb.Message) error {
 	return nil
 }
 
-// termDiffers says that the log has an entry of another term at index.
+// termDiffers reports whether the log's entry at index is known to have a different term.
 func (r *Replica) termDiffers(index, term uint64) bool {
 	if index < r.log.truncated.Index {
-		return false // cut off: nobody knows
+		return false // truncated, so the term is unknown
 	}
 	own, known := r.termAt(index)
 	return known && own != term
 }
 
-// termAt returns the term of the entry at index, or false if it is not known. Of entries that are still being written
-// only r.terms tells it: the log may still have those that they replace.
+// termAt returns the term of the entry at index, or false if it is unknown. It asks r.terms first:
+// while new entries are being written, the disk may still have the entries that they overwrite.
 func (r *Replica) termAt(index uint64) (uint64, bool) {
 	if term, known := r.terms.at(index); known {
 		return term, true
@@ -99,7 +99,7 @@ func (r *Replica) termAt(index uint64) (uint64, bool) {
 	return term, err == nil
 }
 
-// divergenceError names the entries from index from on. by has others, in term.
+// divergenceError reports that replica by, in term, has different entries starting at index from.
 func (r *Replica) divergenceError(by storage.ReplicaID, term, from uint64) error {
 	first := r.log.truncated.Index + 1
 	return &Contradicted{
@@ -108,15 +108,15 @@ func (r *Replica) divergenceError(by storage.ReplicaID, term, from uint64) error
 	}
 }
 
-// rejectAppend answers an append that follows an entry which differs from a committed one,
-// as raft refuses one that follows an uncommitted: the leader then goes back to where
-// both logs agree, so that the first missing entry is known.
+// rejectAppend rejects an append whose preceding entry differs from a committed entry, as raft
+// would for an uncommitted one. The leader then backs up to where the logs agree, which reveals the
+// first lost entry.
 func (r *Replica) rejectAppend(m *pb.Message) error {
 	first := r.log.truncated.Index
 	if r.rejections++; r.rejections > maxRejections || m.GetIndex() <= first {
 		return r.divergenceError(storage.ReplicaID(m.GetFrom()), m.GetTerm(), first)
 	}
-	// The last entry that may be the leader's: terms only grow along a log.
+	// Find the last entry that can match the leader's log. Terms never decrease along a log.
 	n := sort.Search(int(m.GetIndex()-first), func(i int) bool {
 		term, known := r.termAt(m.GetIndex() - uint64(i))
 		return !known || term <= m.GetLogTerm()

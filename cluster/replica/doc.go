@@ -1,89 +1,85 @@
-// Package replica is the deterministic core of one raft replica: it holds the
-// state machine of go.etcd.io/raft and says, as data, what has to be written,
-// applied, sent and cut off. It has no goroutine, no clock, no randomness of
-// its own and does no IO except through [LogReader]; package cluster carries
-// its jobs out, the simulator does the same from one goroutine and one seed.
+// Package replica is the deterministic core of one raft replica. It wraps go.etcd.io/raft and
+// returns, as data, what must be written, applied, sent and truncated. It has no goroutine, clock
+// or randomness of its own, and its only IO is through [LogReader]. Package cluster executes its
+// jobs; the simulator does the same from one goroutine and one seed. Open replica.go first.
 //
 // # Inputs
 //
 // [Replica.Propose], [Replica.ProposeConf], [Replica.ReadIndex], [Replica.Step],
-// [Replica.StepSnapshot], [Replica.Tick], [Replica.Campaign],
-// [Replica.TransferLeader] and [Replica.Truncate] feed the replica.
-// [Replica.Appended], [Replica.Applied] and [Replica.ReportSnapshot] tell it that
-// a job is done. None of them may be called
-// while another one runs: the caller gives each replica one owner.
+// [Replica.StepSnapshot], [Replica.Tick], [Replica.Campaign], [Replica.TransferLeader] and
+// [Replica.Truncate] feed the replica. [Replica.Appended], [Replica.Applied] and
+// [Replica.ReportSnapshot] report completed jobs. Calls must not overlap, so each replica has one
+// owning goroutine.
 //
 // # Outputs
 //
-// [Replica.Ready] returns the next [Jobs], until it has none. Of one replica
+// [Replica.Ready] returns the next [Jobs] until there are none. For each replica:
 //
-//   - append jobs must be written in the order in which they were given out,
-//     and [Replica.Appended] be called in that order, after the job, and all
-//     those before it, are on disk (synced if the job asks for it);
-//   - apply jobs must be applied in their order and answered with
-//     [Replica.Applied], after which the effects need not be durable;
-//   - messages may be lost, doubled and reordered;
-//   - a truncation must be written after all append jobs given out before it.
+//   - Append jobs must be written in order. [Replica.Appended] must be called in
+//     that order, after the job and all earlier ones are on disk (synced, if the
+//     job requires it).
+//   - Apply jobs must be applied in order and reported with [Replica.Applied].
+//     Their effects need not be durable by then.
+//   - Messages may be lost, duplicated and reordered.
+//   - A truncation must be written after all append jobs returned before it.
 //
-// Append and apply jobs run beside each other: that is raft's asynchronous
-// storage mode. An entry is applied only once it is in this replica's own
-// synced log, because raft reads what it hands out for applying from Storage
-// alone, never from what is still being written. So that this is not a disk
-// read for each entry, the replica puts what it hands out for writing into a
-// [Cache], which is bounded by bytes.
+// Append and apply jobs run concurrently; this is raft's asynchronous storage mode. An entry is
+// applied only once it is in this replica's own synced log, because raft reads the entries to apply
+// from Storage alone. To avoid a disk read per entry, the replica puts the entries of append jobs
+// into a [Cache] of limited size.
 //
 // # The stale tail
 //
-// A new leader may overwrite entries that were never committed. What is on
-// disk beyond the overwritten index must go in the same batch, or an entry of
-// an old term would be found behind the new ones after a crash. The tail is
-// counted from the last index that was ever handed out for writing, not from
-// the last one that was confirmed: both appends can be in one batch.
+// A new leader may overwrite entries that were never committed. All entries on disk from the first
+// overwritten index on must be deleted in the same batch. Otherwise a restart could find an entry
+// of an old term after the new ones. The tail ends at the last index of any append job returned so
+// far, not at the last completed one, because both appends can be in one batch.
 //
 // # Commit indexes on disk
 //
-// A ready that changes nothing but the commit index is not written on its own:
-// the index travels with the next append. After a crash the commit index may
-// therefore be far behind the applied one; [Reconcile] raises it.
+// A change of the commit index alone is not written; the next append includes it. After a crash the
+// stored commit index may therefore be far behind the applied index, and [Reconcile] raises it.
 //
 // # Reads
 //
-// With a single voter raft answers ReadIndex from its commit index at once,
-// which after a restart may be behind what an earlier life acknowledged. The
-// replica holds reads back until an entry of its own term is committed.
+// With a single voter, raft answers ReadIndex at once from its commit index. After a restart, that
+// index may be behind entries that were already acknowledged. The replica therefore holds reads
+// back until an entry of its own term is committed.
 //
-// # Members
+// # Membership
 //
-// [Conf] says which replicas a group has. It is part of the state: whoever
-// applies an entry for which [IsConfChange] holds stores what [Conf.Next] makes
-// of it together with the applied index, and only then calls [Replica.Applied],
-// upon which raft switches. Both come from one pure function, so that a restart
-// between the two finds the same configuration. A change that makes no sense
-// changes nothing, on every replica alike.
+// [Conf] lists a group's replicas and is part of the state. To apply a configuration change
+// ([IsConfChange]), the caller stores the result of [Conf.Next] together with the applied index.
+// Only then does it call [Replica.Applied], which switches raft to the new configuration. Both use
+// the same pure function, so a restart in between finds the same configuration. An invalid change
+// is a no-op on every replica.
 //
-// A vote is taken away through a joint configuration, whose leaving is known to
-// those who go as soon as to those who stay, or sooner: the leader may crash before
-// it has that on its own disk. Then those who stay need the votes of those who went.
-// So these give them (judge), and are deleted, and anything else is changed, only
-// after it is known on the disks of a majority of those who stay (Status.Opened).
+// A voter is always removed through a joint configuration. The removed voter may learn of its end
+// before the remaining voters do, because the leader can crash before it has written that entry
+// itself. The remaining voters then still need the removed voter's vote. So a removed voter keeps
+// granting votes (relaxVoteCheck). It is deleted, and further changes are accepted, only after a
+// majority of the remaining voters have stored that the removal is committed (Status.Opened).
 //
 // # Truncation
 //
-// A leader keeps what any other replica lacks. A follower cannot know that, and
-// might keep everything, or next to nothing: the one fills its disk, the other
-// makes every election cost a snapshot for each replica that is a moment behind.
-// So the leader's bound travels in its heartbeats (in their index, which raft
-// does not use), and all replicas cut at about the same place. What a follower
-// was told only decides who will need a snapshot: it never cuts more than its
-// own caller vouches for. Whoever is away for too long loses its claim: what
-// may be held for it is the caller's floor.
+// A leader keeps the entries that any other replica still needs. A follower cannot know which those
+// are. Keeping everything would fill its disk, and keeping almost nothing would cost a snapshot for
+// each slightly lagging replica after an election. So the leader sends its bound in the Index field
+// of its heartbeats, which raft does not use, and all replicas truncate at about the same index.
+// The bound only affects which replicas will need a snapshot: a follower never truncates beyond its
+// own durable state. The caller's floor limits how much is kept for a replica that stays away.
 //
 // # Snapshots
 //
-// Raft hands out a message with metadata only ([Jobs].Snapshots); the caller
-// sends its newest state behind it and answers with [Replica.ReportSnapshot].
-// The receiver stages all of the data, then hands the message to
-// [Replica.StepSnapshot], and installs only what comes out as [AppendJob].Install,
-// in the order of [InstallSteps]. A start after a crash in between redoes the
-// last step or drops it all ([Start]).
+// Raft returns a message with metadata only ([Jobs].Snapshots). The caller sends it, followed by
+// the current state, and calls [Replica.ReportSnapshot]. The receiver stages all the data and
+// passes the message to [Replica.StepSnapshot]. It installs the data only if an [AppendJob] has an
+// Install, and follows [InstallSteps]. After a crash during the install, the next start either
+// completes it or drops it ([Start]).
+//
+// # Lost data
+//
+// Raft assumes that a replica never loses synced data. A rolled-back data folder breaks that
+// assumption. acked.go detects it before the replica votes, termjump.go keeps forgotten terms from
+// being reused, and divergence.go detects committed entries that the rest of the group has lost.
 package replica

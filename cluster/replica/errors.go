@@ -6,33 +6,30 @@ import (
 )
 
 var (
-	// ErrNotLeader says that this replica does not lead in the term that was
-	// named: nothing was proposed.
+	// ErrNotLeader means that this replica does not lead in the given term. Nothing was proposed.
 	ErrNotLeader = errors.New("replica is not the leader of this term")
-	// ErrDropped says that raft did not take the proposal (too much is
-	// uncommitted, or leadership is being handed over): nothing was proposed.
+	// ErrDropped means that raft rejected the proposal, because too much is uncommitted or the
+	// leadership is being transferred. Nothing was proposed.
 	ErrDropped = errors.New("proposal dropped")
-	// ErrQuarantined says that a replica's log and state do not fit together.
-	// Such a replica may neither vote nor acknowledge: what it once promised
-	// is no longer in its log.
+	// ErrQuarantined means that a replica's log and state are inconsistent or damaged. The replica
+	// must neither vote nor acknowledge, because it may have lost votes and acknowledged entries.
 	ErrQuarantined = errors.New("replica is quarantined")
-	// ErrRolledBack says that a replica has less on disk than it once acknowledged. It
-	// wraps ErrQuarantined.
+	// ErrRolledBack means that a replica has less on disk than it acknowledged. It wraps
+	// ErrQuarantined.
 	ErrRolledBack = fmt.Errorf("%w: its data folder is older than what it acknowledged to others", ErrQuarantined)
-	// ErrTombstone says that the replica was removed from this node; its id is
-	// never used again.
+	// ErrTombstone means that the replica was removed from this node. Its id is never reused.
 	ErrTombstone = errors.New("replica was removed from this node")
-	// ErrSnapshot says that a snapshot was not taken: it is not newer than what
-	// this replica has, or its message came without its data.
+	// ErrSnapshot means that a snapshot was declined: it is not newer than this replica's log, or
+	// its message arrived without its data.
 	ErrSnapshot = errors.New("snapshot not taken")
-	// ErrMisdirected says that a message is for another replica.
+	// ErrMisdirected means that a message is addressed to another replica.
 	ErrMisdirected = errors.New("message misdirected")
-	// ErrConf says that a change of the configuration makes no sense, or comes
-	// while another one is under way: nothing was changed.
+	// ErrConf means that a configuration change is invalid, or that another one is in progress.
+	// Nothing was changed.
 	ErrConf = errors.New("change of configuration refused")
 
-	// errHeld says that a replica does not take part yet, see Config.Held.
+	// errHeld means that the replica is still held; see Config.Held.
 	errHeld = errors.New("replica waits until the other nodes were asked what it acknowledged")
-	// errRejected says that a message was answered without raft.
+	// errRejected means that rejectAppend answered a message, which raft must not see.
 	errRejected = errors.New("message refused: it follows an entry that differs from a committed one")
 )

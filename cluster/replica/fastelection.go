@@ -6,42 +6,43 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// fastElection is a voter whose leader is gone, and who is to take its place before an
-// election timeout has passed.
+// fastElection is the state of a voter that knows that its leader's process has ended, and
+// campaigns without waiting for the election timeout.
 type fastElection struct {
 	exitedLeader uint64
-	since        uint64 // ticks
-	rank, voters uint64 // which of how many voters are left it is
+	since        uint64 // the tick at which the exit was reported
+	rank, voters uint64 // this replica's turn, and the number of remaining voters
 }
 
-// Gone says that the process of replica id has ended, and not only that nobody
-// hears it. If it led, this replica forgets it, so that it gives its vote at once,
-// and campaigns within a few ticks, if it votes. The voters that are left do that in
-// turn: one may lack what was committed, or be told later than the others. Nothing
-// is lost if it was a mistake: who still hears a leader gives no vote, and the
-// leader's next heartbeat is believed.
+// Gone reports that the process of replica id has certainly ended; it is not merely unreachable. If
+// id was the leader, this replica forgets it, so that it can grant its vote at once. A voter also
+// campaigns within a few ticks. The remaining voters take turns, because one of them may lack
+// committed entries or be notified later than the others.
+//
+// A false report is harmless: replicas that still hear the leader grant no vote, and this replica
+// follows the leader again after a later heartbeat.
 func (r *Replica) Gone(id storage.ReplicaID) {
 	if id == 0 || id == r.cfg.ID || r.leadership.Leader != id {
 		return
 	}
-	_ = r.rn.ForgetLeader() // errs only where reads rely on leases
+	_ = r.rn.ForgetLeader() // fails only with lease-based reads, which are off
 	left := slices.DeleteFunc(slices.Clone(r.conf.Voters), func(v storage.ReplicaID) bool { return v == id })
 	slices.Sort(left)
 	at := slices.Index(left, r.cfg.ID)
 	if at < 0 {
 		return
 	}
-	// Whose turn it is first differs from group to group, so that one node does not
-	// get all that another one led.
+	// The order of turns depends on the group, so that one node does not take over all leaderships
+	// of the ended node.
 	n := uint64(len(left))
 	r.fastElection = &fastElection{exitedLeader: uint64(id), since: r.ticks, rank: (uint64(at) + uint64(r.cfg.Group)) % n, voters: n}
 }
 
-// lateMessageTicks is for how many ticks the last words of who is gone may still come in.
+// lateMessageTicks is how long messages that the ended leader had already sent may still arrive.
 const lateMessageTicks = 2
 
-// tickFastElection campaigns when it is this replica's turn, until there is a leader, or an
-// election timeout has passed.
+// tickFastElection campaigns on this replica's turns, until there is a leader or an election
+// timeout has passed.
 func (r *Replica) tickFastElection() {
 	h := r.fastElection
 	if h == nil {
@@ -56,14 +57,13 @@ func (r *Replica) tickFastElection() {
 	case s.Lead != 0 || waited > uint64(r.cfg.ElectionTicks):
 		r.fastElection = nil
 	case h.isTurn(waited):
-		_ = r.rn.Campaign() // it cannot as long as a change of voters is not applied
+		_ = r.rn.Campaign() // fails while a configuration change is unapplied
 	}
 }
 
-// isTurn says whether a replica campaigns after that many ticks. Each is given two
-// ticks, then four, and so on: candidates that stood at once have split the votes
-// and wait for good, and where messages or disks take longer than a isTurn, they do
-// so again.
+// isTurn reports whether this replica campaigns after that many ticks. Turns last two ticks in the
+// first round, and twice as long in each further round. Simultaneous candidates split the vote, and
+// would do so again if messages or disks take longer than a turn.
 func (h *fastElection) isTurn(waited uint64) bool {
 	length := uint64(2)
 	for waited >= length*h.voters {

@@ -8,40 +8,39 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Install is a snapshot that raft has accepted: what was staged of it takes the
-// place of the group's state, and its position that of the log. While it is
-// under way nothing of the group is applied, and no later append job written.
+// Install is a snapshot that raft has accepted. Its staged data replaces the group's state, and the
+// log restarts after To. During the install, none of the group's entries is applied and none of its
+// later append jobs is written.
 type Install struct {
 	To   storage.Position
 	Conf Conf
-	// Terms are those of the entries that the snapshot stands for.
+	// Terms holds the terms of the entries that the snapshot covers.
 	Terms Terms
 }
 
-// InstallStep is one step of an Install. The next one begins when what the one
-// before wrote can no longer be lost.
+// InstallStep is one step of an Install. A step may start only when the writes of the previous step
+// are durable.
 type InstallStep uint8
 
 const (
-	// InstallMark writes the position into the log as a marker, synced: from
-	// here on a start knows that state and log may be of different ages.
+	// InstallMark syncs a marker with the snapshot's position to the log. The marker tells a
+	// restart that the state may be newer than the log.
 	InstallMark InstallStep = iota + 1
-	// InstallState puts what was staged in the place of the group's state, and
-	// confirms that a crash could not take it back.
+	// InstallState replaces the group's state with the staged data, and verifies that the new state
+	// is durable.
 	InstallState
-	// InstallLog writes one synced batch: the hard state, the position as the
-	// log's truncation, all entries gone, the marker removed.
+	// InstallLog syncs one batch that writes the hard state, sets the log's truncation point to the
+	// snapshot's position, and deletes all entries and the marker.
 	InstallLog
-	// InstallReload has the state machine read its state anew.
+	// InstallReload makes the state machine reload its state.
 	InstallReload
-	// InstallAnswer is [Replica.Appended]: the leader may be told.
+	// InstallAnswer calls [Replica.Appended], which acknowledges the snapshot to the leader.
 	InstallAnswer
 )
 
-// InstallSteps returns the steps in their order. To clear the log first would
-// lose entries that this replica has acknowledged, if a crash came before the
-// state is there; to answer before the log is reset would promise what a crash
-// can still take.
+// InstallSteps returns the steps in order. Clearing the log first would lose acknowledged entries
+// in a crash before the new state is durable. Answering before the log is reset would acknowledge
+// data that a crash can still lose.
 func InstallSteps() []InstallStep {
 	if invariant.Broken(invariant.SnapshotOrder) {
 		return []InstallStep{InstallMark, InstallLog, InstallState, InstallReload, InstallAnswer}
@@ -49,19 +48,19 @@ func InstallSteps() []InstallStep {
 	return []InstallStep{InstallMark, InstallState, InstallLog, InstallReload, InstallAnswer}
 }
 
-// String is for logs and tests.
+// String returns the step's name, for logs and tests.
 func (s InstallStep) String() string {
 	return [...]string{"?", "mark", "state", "log", "reload", "answer"}[min(int(s), 5)]
 }
 
-// StepSnapshot takes a snapshot's message from another replica, all of whose
-// data is staged. If raft takes it, the next append job has an Install of that
-// position; if none of the following jobs has, the staged data is of no use.
+// StepSnapshot steps a snapshot's message. All of the snapshot's data must be staged. If raft
+// accepts the snapshot, the next append job has an Install for its position. Otherwise the caller
+// drops the staged data.
 func (r *Replica) StepSnapshot(m *pb.Message) error { return r.step(m) }
 
-// ReportSnapshot says what came of a snapshot that was asked for by
-// Jobs.Snapshots. After a failure there is none for an election timeout: whoever
-// cannot take it now is not to be tried all the time.
+// ReportSnapshot reports the result of sending one of Jobs.Snapshots. After a failure no snapshot
+// is requested for one election timeout, so that a receiver that cannot take it is not retried
+// continuously.
 func (r *Replica) ReportSnapshot(to storage.ReplicaID, ok bool) {
 	status := raft.SnapshotFinish
 	if !ok {
@@ -71,12 +70,12 @@ func (r *Replica) ReportSnapshot(to storage.ReplicaID, ok bool) {
 	r.rn.ReportSnapshot(uint64(to), status)
 }
 
-// ReportUnreachable says that a message to a replica was lost: raft sends to it one
-// at a time until it answers, instead of going on with what follows.
+// ReportUnreachable reports that a message to a replica was lost. Raft then stops pipelining
+// appends to that replica until it responds.
 func (r *Replica) ReportUnreachable(to storage.ReplicaID) { r.rn.ReportUnreachable(uint64(to)) }
 
-// snapshot is what raft gets for one: where the state is now. What is sent will
-// be a little newer.
+// snapshot returns the metadata of the current state for raft, or nil if no snapshot is available.
+// The state that is actually sent may be slightly newer.
 func (r *Replica) snapshot() *pb.Snapshot {
 	if r.ticks < r.snapshotAfter {
 		return nil
@@ -89,8 +88,8 @@ func (r *Replica) snapshot() *pb.Snapshot {
 	return SnapshotOf(storage.Position{Index: index, Term: term}, *r.conf, r.terms)
 }
 
-// SnapshotOf returns what raft is told of a state that is applied to p under c, by a
-// replica whose log has the terms t (Status.Terms). Raft does not use a snapshot's data.
+// SnapshotOf returns raft's description of a state that is applied up to p with configuration c. t
+// is the sender's Status.Terms. It is stored in the snapshot's Data, which raft does not use.
 func SnapshotOf(p storage.Position, c Conf, t Terms) *pb.Snapshot {
 	return &pb.Snapshot{
 		Data:     t.upTo(p.Index).Marshal(),
@@ -98,10 +97,10 @@ func SnapshotOf(p storage.Position, c Conf, t Terms) *pb.Snapshot {
 	}
 }
 
-// InstallOf returns what a snapshot's message is to install.
+// InstallOf returns the Install that a snapshot describes.
 func InstallOf(s *pb.Snapshot) Install {
 	m := s.GetMetadata()
 	to := storage.Position{Index: m.GetIndex(), Term: m.GetTerm()}
-	terms, _ := ParseTerms(s.GetData()) // earlier builds send none: then little is known
+	terms, _ := ParseTerms(s.GetData()) // older builds send no terms; then only the last one is known
 	return Install{To: to, Conf: fromConfState(m.GetConfState()), Terms: terms.forLogEnding(to)}
 }

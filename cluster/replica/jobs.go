@@ -6,76 +6,73 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Jobs is what a replica wants done. Append and Apply are nil when there is
-// nothing to do; the parts may run beside each other.
+// Jobs is the work that a replica asks its caller to do. Append and Apply may be nil. The parts may
+// run concurrently.
 type Jobs struct {
 	Append *AppendJob
 	Apply  *ApplyJob
-	// Send goes to other replicas at once, whether or not Append is done.
+	// Send holds messages to send at once, without waiting for Append.
 	Send []*pb.Message
-	// Reads are confirmed: each may be answered once its index is applied.
+	// Reads holds confirmed reads. Each may be answered once its index is applied.
 	Reads []Read
-	// Change is set when term, leader or this replica's role changed.
+	// Change is set if the term, the leader or this replica's role has changed.
 	Change *Change
-	// Snapshots are to be sent to replicas that lack what was cut off: the
-	// message's index, term and configuration are to be replaced by those of the
-	// state that is sent. Each is answered with ReportSnapshot, whatever comes of
-	// it, or with nothing once the leadership is lost.
+	// Snapshots holds messages for replicas that need truncated entries. The caller replaces each
+	// message's snapshot metadata with that of the state it sends. It reports success or failure
+	// with ReportSnapshot, unless the leadership has ended.
 	Snapshots []*pb.Message
 }
 
-// AppendJob is written into the log in one batch: first the stale tail goes,
-// then Entries and HardState are set. If Install is set, that goes before all
-// else, and HardState is written with it.
+// AppendJob is written to the log in one batch: the stale tail is deleted, then Entries and
+// HardState are written. If Install is set, the install runs first and writes HardState.
 type AppendJob struct {
-	// Install is a snapshot that takes the place of state and log.
+	// Install is a snapshot that replaces state and log.
 	Install *Install
-	// StaleFrom to StaleTo, both inclusive, are written entries that Entries
-	// overwrite. There are none if StaleFrom is 0.
+	// StaleFrom to StaleTo, inclusive, are written entries that must be deleted because Entries
+	// overwrites them. StaleFrom is 0 if there are none.
 	StaleFrom, StaleTo uint64
-	// Entries and their payloads are shared: they must not be changed.
+	// Entries and their payloads are shared and must not be modified.
 	Entries   []storage.Entry
 	HardState *storage.HardState
-	// Terms are the terms of all entries, if they have changed; else nil. They are written
-	// in the same batch, or with an Install's mark, and are Found.Terms at the next start.
+	// Terms holds the terms of all entries if they have changed, and is nil otherwise. It is
+	// written in the same batch, or with an Install's marker, and becomes Found.Terms at the next
+	// start.
 	Terms Terms
-	// Sync says that the job must be synced before Appended is called. A job
-	// that does not ask for it, and writes nothing, still waits for the jobs
-	// before it.
+	// Sync means that the job must be synced before Appended is called. A job without Sync, even an
+	// empty one, still completes only after the jobs before it.
 	Sync bool
 
 	responses []*pb.Message
 }
 
-// Empty says that nothing is to be written: the job only waits for those
-// before it.
+// Empty reports whether the job writes nothing and only waits for earlier jobs.
 func (j *AppendJob) Empty() bool {
 	return len(j.Entries) == 0 && j.HardState == nil && j.Install == nil
 }
 
-// ApplyJob is a run of committed entries. Normal ones without data are a new
-// leader's first; those for which IsConfChange holds change the configuration:
-// who applies them stores what Conf.Next makes of them with the applied index.
+// ApplyJob is a sequence of committed entries to apply. A normal entry without data has no
+// commands; each leader begins its term with one. For a configuration change (IsConfChange), the
+// caller stores the result of Conf.Next with the applied index.
 type ApplyJob struct {
-	// Entries and their payloads are shared: they must not be changed.
+	// Entries and their payloads are shared and must not be modified.
 	Entries []storage.Entry
 
 	responses []*pb.Message
 }
 
-// TruncateJob cuts the log off up to To, inclusive.
+// TruncateJob truncates the log up to and including To.
 type TruncateJob struct{ To storage.Position }
 
-// Read is a confirmed read: who asked with ID may be answered from a state
-// that is applied to Index or further.
+// Read is a confirmed read. The request with this ID may be answered from a state that is applied
+// at least up to Index.
 type Read struct{ ID, Index uint64 }
 
 // Change is a new term, leader or role.
 type Change struct {
 	Term uint64
-	// Leader is 0 while none is known.
+	// Leader is 0 if unknown.
 	Leader storage.ReplicaID
-	// Leads says that this replica is the leader. Its own term's first entry
-	// may not be committed yet.
+	// Leads is set if this replica is the leader. The first entry of its term may not be committed
+	// yet.
 	Leads bool
 }

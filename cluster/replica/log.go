@@ -11,24 +11,23 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// logView is the log as raft sees it: what was handed out for writing, from
-// the cache or else from the disk. raft looks for what is still being written
-// in its own memory first, so that it never asks here for an entry that is on
-// its way.
+// logView implements raft.Storage. It serves the entries of all append jobs returned so far, from
+// the cache or else from the disk. Raft keeps entries in its own memory until they are written, so
+// it never asks here for an entry whose write is in progress.
 type logView struct {
 	group     storage.GroupID
 	reader    LogReader
 	cache     Cache
 	truncated storage.Position
-	// written is the last index that was handed out for writing. It counts the
-	// stale tail, see the package documentation.
+	// written is the last index returned in an append job, whether or not the job is complete. The
+	// stale tail is measured from it; see the package documentation.
 	written uint64
-	// confirmed is used only where invariant.StaleTail is planted.
+	// confirmed is used only by the planted bug invariant.StaleTail.
 	confirmed uint64
 	start     Start
-	// snapshot is what a replica that lacks what was cut off is to be sent.
+	// snapshot returns the metadata for a replica that needs truncated entries.
 	snapshot func() *pb.Snapshot
-	// fault is the last error of the disk: raft only panics with its text.
+	// fault is the last disk error. Raft's panic keeps only its text.
 	fault error
 }
 
@@ -88,17 +87,16 @@ func (l *logView) Snapshot() (*pb.Snapshot, error) {
 	return nil, raft.ErrSnapshotTemporarilyUnavailable
 }
 
-// install puts a snapshot in the place of the whole log.
+// install replaces the whole log with a snapshot at position to.
 func (l *logView) install(to storage.Position) {
 	l.cache.Clear()
 	l.truncated, l.written = to, to.Index
 	l.start.Last = storage.Position{}
 }
 
-// readErr maps the storage's sentinels to raft's, which compares with ==.
-// What was cut off while it was read must be ErrCompacted: ErrUnavailable
-// makes raft panic. Anything else makes it panic as well, and rightly: the log
-// cannot be read.
+// readErr maps storage errors to raft's, which raft compares with ==. An entry that was truncated
+// during the read must give ErrCompacted, because ErrUnavailable makes raft panic. Any other error
+// makes raft panic too, as it should: the log cannot be read.
 func (l *logView) readErr(verb string, index uint64, err error) error {
 	switch {
 	case err == nil:
@@ -113,8 +111,8 @@ func (l *logView) readErr(verb string, index uint64, err error) error {
 	}
 }
 
-// append takes over entries that are handed out for writing and returns the
-// range of written entries that they overwrite; from is 0 if there is none.
+// append records the entries of a new append job. It returns the range of written entries that they
+// overwrite; from is 0 if there is none.
 func (l *logView) append(ents []*pb.Entry) (from, to uint64) {
 	if len(ents) == 0 {
 		return 0, 0
@@ -124,8 +122,7 @@ func (l *logView) append(ents []*pb.Entry) (from, to uint64) {
 	}
 	l.cache.Put(ents)
 	l.written = ents[len(ents)-1].GetIndex()
-	// The term remembered for the last entry found at start is only good as
-	// long as that entry is the last one.
+	// The term that was read at startup for the last entry may no longer be valid.
 	l.start.Last = storage.Position{}
 	return from, to
 }

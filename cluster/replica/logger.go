@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// discardLogger discards what raft says, but keeps its panics: they are its
+// discardLogger discards raft's log lines. Fatal and Panic still panic, because they are raft's
 // assertions.
 type discardLogger struct{}
 

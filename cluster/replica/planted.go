@@ -5,8 +5,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// plantedReset is what a replica must not do, see invariant.Reset: it goes on from its
-// state, with an empty log and without its votes.
+// plantedReset implements the planted bug invariant.Reset: the replica continues from its state
+// with an empty log, and forgets its vote.
 func plantedReset(f Found, applied uint64) Start {
 	p := storage.Position{Index: applied, Term: f.HardState.Term}
 	return Start{
@@ -15,7 +15,7 @@ func plantedReset(f Found, applied uint64) Start {
 	}
 }
 
-// staleTo is the last index of a stale tail.
+// staleTo returns the last index of a stale tail.
 func (l *logView) staleTo() uint64 {
 	if invariant.Broken(invariant.StaleTail) {
 		return min(l.confirmed, l.written)

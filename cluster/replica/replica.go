@@ -13,66 +13,64 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Replica is one raft replica. See the package documentation for who may call
-// what when.
+// Replica is one raft replica. It is not safe for concurrent use. The package documentation gives
+// the order of calls.
 type Replica struct {
 	cfg Config
 	rn  *raft.RawNode
 	log *logView
 
-	// hardState is the newest hardState state; hardDirty that it is not yet handed out
-	// for writing.
+	// hardState is the newest hard state. hardStateDirty is set until an append job includes it.
 	hardState      storage.HardState
 	hardStateDirty bool
 	leadership     Change
-	// termStart is the index of the first entry of the own term while this
-	// replica leads.
+	// termStart is the index of the first entry of this replica's term, while it leads.
 	termStart uint64
-	// pendingReads reads wait until termStart is committed.
+	// pendingReads wait until termStart is committed.
 	pendingReads []uint64
-	// outbox are messages to peers that waited for an append.
+	// outbox holds the messages for the next Jobs.Send.
 	outbox []*pb.Message
-	// delayedAppends are appends without entries, at most one a peer, see hurries.
+	// delayedAppends holds appends without entries, at most one per peer. See sendNowOrDelay.
 	delayedAppends []*pb.Message
 
-	// conf is what raft runs under.
-	conf *Conf // never changed, only replaced
-	// confChangeIndex is the index of the last change of configuration that was
-	// proposed here, in confChangeTerm, by the caller or by raft itself.
+	// conf is raft's current configuration.
+	conf *Conf // replaced, never modified
+	// confChangeIndex and confChangeTerm locate the last configuration change that the caller or
+	// raft proposed.
 	confChangeIndex, confChangeTerm uint64
-	// removalIndex is the index behind which something must be committed, see anchored;
-	// 0 if nothing.
+	// removalIndex is the last index of the log when a voter's removal was applied, or 0. See
+	// removalConfirmed.
 	removalIndex uint64
-	// leavingJoint says that raft may have proposed to leave the joint configuration
-	// since the last Ready.
+	// leavingJoint is set if raft may have proposed to leave the joint configuration since the last
+	// Ready.
 	leavingJoint bool
-	// ticks ever counted, and at which of them each peer was last heard.
+	// ticks counts all ticks. lastHeard holds the tick of each peer's last message.
 	ticks     uint64
 	lastHeard map[uint64]uint64
-	// durableState is the highest index up to which the state is known to be durable;
-	// leaderTruncateBound is how far the leader lets its followers truncate.
+	// durableState is the highest index up to which the state is known to be durable.
+	// leaderTruncateBound is how far the leader allows its followers to truncate.
 	durableState, leaderTruncateBound uint64
-	// fastElection is set for a while after the leader's process has ended.
+	// fastElection is set for a short time after the leader's process has ended.
 	fastElection *fastElection
-	// snapshotAfter is the tick before which no snapshot is asked for.
+	// snapshotAfter is the tick before which no snapshot is requested.
 	snapshotAfter uint64
 
-	// paused says that the replica waits for Admit.
+	// heldAtStart is set until Admit; see Config.Held.
 	heldAtStart bool
-	// termUntrusted says that it has heard no leader since, leapAt at which tick it raises its
-	// term, see leap.
+	// termUntrusted is set from a restart until the replica hears from a leader or raises its term,
+	// which it does at termJumpTick at the latest. See maybeJumpTerm.
 	termUntrusted bool
 	termJumpTick  uint64
-	// acked are the promises of the other replicas, see Acked; ackedShared is what
-	// others were given of them, nil if it is out of date.
+	// acked records what the other replicas have acknowledged. ackedShared is an immutable copy for
+	// Status, or nil if that is outdated.
 	acked, ackedShared []Acked
-	// terms are those of all entries that were handed out for writing.
+	// terms holds the terms of all entries returned in append jobs.
 	terms Terms
-	// rejections are those in a row that refuse made.
+	// rejections counts consecutive calls of rejectAppend.
 	rejections int
 }
 
-// New makes a replica from cfg, which must be valid.
+// New creates a replica. It fails if cfg is invalid.
 func New(cfg Config) (*Replica, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("make replica: %w", err)
@@ -112,14 +110,14 @@ func New(cfg Config) (*Replica, error) {
 	r.acked = slices.Clone(cfg.Acked)
 	r.terms = cfg.Start.Terms
 	r.heldAtStart = cfg.Held && !cfg.Start.Fresh && !r.Alone()
-	// Entries that are not applied yet may have added others.
+	// Unapplied entries may have added other replicas.
 	r.termUntrusted = r.heldAtStart || cfg.Held && !cfg.Start.Fresh && cfg.Start.Applied < cfg.Start.Last.Index
 	r.termJumpTick = uint64(cfg.ElectionTicks) - 2
 	return r, nil
 }
 
-// Propose appends data as one entry if this replica leads in term. data is
-// copied. ErrNotLeader and ErrDropped both say that nothing was proposed.
+// Propose appends a copy of data as one entry, if this replica leads in term. After ErrNotLeader or
+// ErrDropped nothing was proposed.
 func (r *Replica) Propose(term uint64, data []byte) error {
 	if s := r.rn.BasicStatus(); s.RaftState != raft.StateLeader || s.GetTerm() != term {
 		return ErrNotLeader
@@ -131,9 +129,8 @@ func (r *Replica) Propose(term uint64, data []byte) error {
 	return err
 }
 
-// TransferLeader hands leadership over to another voter, once that has the
-// whole log. Until it has, or an election timeout has passed, proposals are
-// dropped.
+// TransferLeader transfers the leadership to another voter as soon as that voter has the whole log.
+// Proposals are dropped until then, for at most one election timeout.
 func (r *Replica) TransferLeader(to storage.ReplicaID) error {
 	if r.rn.BasicStatus().RaftState != raft.StateLeader {
 		return ErrNotLeader
@@ -142,9 +139,9 @@ func (r *Replica) TransferLeader(to storage.ReplicaID) error {
 	return nil
 }
 
-// ReadIndex asks for a read that sees all that is committed now. It appears in
-// Jobs.Reads under id, or never if leadership is lost: the caller gives its
-// reads up when Jobs.Change says so.
+// ReadIndex requests a read that sees every entry committed so far. The read appears in Jobs.Reads
+// under id. It never appears if the leadership is lost, so the caller must fail its open reads on
+// Jobs.Change.
 func (r *Replica) ReadIndex(id uint64) error {
 	if r.rn.BasicStatus().RaftState != raft.StateLeader {
 		return ErrNotLeader
@@ -154,8 +151,8 @@ func (r *Replica) ReadIndex(id uint64) error {
 	return nil
 }
 
-// Step takes a message from another replica of the group. The message belongs
-// to the replica from then on. A snapshot's comes through StepSnapshot.
+// Step processes a message from another replica of the group and takes ownership of it. Snapshot
+// messages must go to StepSnapshot.
 func (r *Replica) Step(m *pb.Message) error {
 	if m.GetType() == pb.MsgSnap {
 		return fmt.Errorf("step message from replica %d: %w", m.GetFrom(), ErrSnapshot)
@@ -165,8 +162,8 @@ func (r *Replica) Step(m *pb.Message) error {
 
 func (r *Replica) step(m *pb.Message) error {
 	if m.GetTo() != uint64(r.cfg.ID) {
-		// Raft does not look: it would believe what was said to a replica that
-		// was here before and is gone.
+		// Raft does not check the recipient, and would accept a message for an earlier replica on
+		// this node.
 		return fmt.Errorf("step message from replica %d: %w: it is for replica %d", m.GetFrom(), ErrMisdirected, m.GetTo())
 	}
 	if r.heldAtStart {
@@ -189,15 +186,14 @@ func (r *Replica) step(m *pb.Message) error {
 	return nil
 }
 
-// markHeard notes that a replica lives.
 func (r *Replica) markHeard(from uint64) { r.lastHeard[from] = r.ticks }
 
-// Tick lets n ticks pass, but only a fifth of an election timeout at a time:
-// who was stalled has not waited for a leader all that while.
+// Tick counts n ticks, but at most a fifth of an election timeout per call: a stalled process could
+// not receive heartbeats during the stall.
 func (r *Replica) Tick(n int) { r.tick(min(n, r.cfg.maxTicks())) }
 
-// Calm says that ticks may be counted late, with Late: of a follower that has just
-// heard its leader, and of a leader that keeps nothing back for its next tick.
+// Calm reports whether the next ticks may be deferred and counted later. That holds for a follower
+// that has just heard from its leader, and for a leader without delayed appends.
 func (r *Replica) Calm() bool {
 	switch {
 	case r.leadership.Leads:
@@ -209,9 +205,8 @@ func (r *Replica) Calm() bool {
 	return heard && at == r.ticks
 }
 
-// Late counts n ticks that passed while the replica was calm, before it is given
-// what came meanwhile. They never suffice for an election: the leader may be among
-// what came.
+// Late counts n deferred ticks. Call it before stepping the input that arrived meanwhile. It never
+// counts enough ticks to start an election, because that input may include a heartbeat.
 func (r *Replica) Late(n int) { r.tick(min(n, max(0, r.cfg.ElectionTicks-2))) }
 
 func (r *Replica) tick(n int) {
@@ -231,8 +226,8 @@ func (r *Replica) tick(n int) {
 	}
 }
 
-// Campaign starts an election now. A sole voter does it when it starts, so
-// that it need not wait for a leader who cannot come.
+// Campaign starts an election now. A sole voter calls it at startup, because waiting for another
+// leader would be pointless.
 func (r *Replica) Campaign() error {
 	if r.heldAtStart {
 		return errHeld
@@ -247,24 +242,21 @@ func (r *Replica) Campaign() error {
 	return nil
 }
 
-// SoleVoter says that this replica is the group's only voter.
+// SoleVoter reports whether this replica is the group's only voter.
 func (r *Replica) SoleVoter() bool {
 	return len(r.conf.Voters) == 1 && r.conf.Voters[0] == r.cfg.ID && !r.conf.Joint()
 }
 
-// Alone says that this replica is the group's only one: there is nobody to
-// send a heartbeat to.
+// Alone reports whether this replica is the group's only replica, and so sends no heartbeats.
 func (r *Replica) Alone() bool { return r.SoleVoter() && len(r.conf.Learners) == 0 }
 
-// Conf is the configuration that raft runs under: that of the last change which
-// was reported as applied.
+// Conf returns raft's current configuration, that of the last change reported to Applied.
 func (r *Replica) Conf() Conf { return *r.conf }
 
-// Fault is the last error of the disk, of which a panic of raft has only the
-// text.
+// Fault returns the last disk error. Raft's panic keeps only its text.
 func (r *Replica) Fault() error { return r.log.fault }
 
-// Appended says that job and all append jobs before it are on disk.
+// Appended reports that job and all earlier append jobs are on disk.
 func (r *Replica) Appended(job *AppendJob) {
 	if n := len(job.Entries); n > 0 && invariant.Broken(invariant.StaleTail) {
 		r.log.confirmed = job.Entries[n-1].Index
@@ -272,7 +264,7 @@ func (r *Replica) Appended(job *AppendJob) {
 	r.deliverResponses(job.responses)
 }
 
-// Applied says that job and all apply jobs before it are applied.
+// Applied reports that job and all earlier apply jobs are applied.
 func (r *Replica) Applied(job *ApplyJob) {
 	for i := range job.Entries {
 		if IsConfChange(&job.Entries[i]) {
@@ -290,13 +282,13 @@ func (r *Replica) deliverResponses(ms []*pb.Message) {
 			r.outbox = append(r.outbox, m)
 			continue
 		}
-		// The only errors are about messages that may not come from outside.
+		// Step fails only for messages that are invalid from the network; these are local.
 		_ = r.rn.Step(m)
 	}
 }
 
-// Ready returns what is to be done next, and false if there is nothing. It is
-// called until it says so, after any other call.
+// Ready returns the next jobs, or false if there are none. After any other call, the caller calls
+// Ready until it returns false.
 func (r *Replica) Ready() (Jobs, bool) {
 	r.leavingJoint = false
 	if !r.rn.HasReady() {
@@ -325,14 +317,15 @@ func (r *Replica) Ready() (Jobs, bool) {
 	return jobs, true
 }
 
-// routeMessage puts a message of raft's where it belongs.
+// routeMessage adds an outgoing raft message to jobs, the outbox or the delayed appends.
 func (r *Replica) routeMessage(m *pb.Message, jobs *Jobs) {
 	switch m.GetType() {
 	case pb.MsgSnap:
 		jobs.Snapshots = append(jobs.Snapshots, m)
 		return
 	case pb.MsgHeartbeat:
-		// Raft does not use a heartbeat's index, nor its log term.
+		// Raft does not use a heartbeat's Index and LogTerm. They carry the truncation bound and
+		// the end of the leader's synced log.
 		m.Index, m.LogTerm = new(r.truncateBound()), new(r.ownDurableIndex())
 	case pb.MsgApp:
 		if r.cfg.LateCommits && !r.sendNowOrDelay(m) {
@@ -342,11 +335,10 @@ func (r *Replica) routeMessage(m *pb.Message, jobs *Jobs) {
 	r.outbox = append(r.outbox, m)
 }
 
-// sendNowOrDelay says whether an append is to be sent at once. One without entries is
-// kept until the next tick: most of them say no more than what is committed, and
-// under load the next entry comes long before, says it as well, and saves the
-// peer a message, its answer, and two wake-ups. The few with which raft asks for
-// a peer's place in the log come after a heartbeat's answer, and lose a tick.
+// sendNowOrDelay reports whether an append must be sent at once. It delays an append without
+// entries until the next tick. Most of those only carry the commit index. Under load the next
+// entries carry it sooner, which saves a message, its response and two wake-ups. The few empty
+// appends with which raft probes a peer's log follow a heartbeat response, and lose one tick.
 func (r *Replica) sendNowOrDelay(m *pb.Message) bool {
 	at := slices.IndexFunc(r.delayedAppends, func(l *pb.Message) bool { return l.GetTo() == m.GetTo() })
 	switch empty := len(m.Entries) == 0; {
@@ -371,7 +363,8 @@ func (r *Replica) flushOutbox() (Jobs, bool) {
 	return jobs, true
 }
 
-// takeHardState says whether term or vote changed, which must be synced.
+// takeHardState records hs and reports whether the term or the vote has changed, which requires a
+// sync.
 func (r *Replica) takeHardState(hs *pb.HardState) bool {
 	if raft.IsEmptyHardState(hs) {
 		return false
@@ -395,8 +388,7 @@ func (r *Replica) takeChange(rd raft.Ready) *Change {
 	r.leadership = next
 	r.termStart, r.removalIndex, r.pendingReads, r.delayedAppends = 0, 0, nil, nil
 	if next.Leads {
-		// A leader's first entry comes with the ready that announces it, unless
-		// it was only the leader's name that had not been known.
+		// A leader's first entry is in the same Ready that announces its leadership.
 		r.termStart = firstOfTerm(rd.Entries, next.Term)
 	}
 	return &next
@@ -411,9 +403,8 @@ func firstOfTerm(ents []*pb.Entry, term uint64) uint64 {
 	return 0
 }
 
-// appendJob takes over what is to be written, or returns nil if that is
-// nothing but a commit index for which nobody waits: it then goes along with
-// the next job.
+// appendJob converts raft's storage message into a job. It returns nil if only the commit index has
+// changed and no response waits for the write. The next job then writes the commit index.
 func (r *Replica) appendJob(m *pb.Message, sync bool) *AppendJob {
 	snap := m.GetSnapshot()
 	sync = sync || !raft.IsEmptySnap(snap)
@@ -443,8 +434,8 @@ func (r *Replica) appendJob(m *pb.Message, sync bool) *AppendJob {
 	return job
 }
 
-// releaseReads hands the held reads to raft once an entry of the own term is
-// committed. Raft does this by itself only where there is more than one voter.
+// releaseReads passes the pending reads to raft once an entry of this replica's term is committed.
+// Raft enforces that wait only in groups with several voters.
 func (r *Replica) releaseReads() {
 	if len(r.pendingReads) == 0 || r.termStart == 0 || r.hardState.Commit < r.termStart {
 		return

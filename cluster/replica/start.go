@@ -7,50 +7,46 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// InitialPosition returns where the log of a new group begins: nothing at or
-// below it ever existed. It is not zero, so that a replica without any log,
-// which begins at zero, is never taken for a member that has all of it.
+// InitialPosition returns the position after which the log of a new group starts. It is not zero,
+// so that a joining replica, whose empty log starts at zero, is never mistaken for one that is up
+// to date and always gets a snapshot.
 func InitialPosition() storage.Position { return storage.Position{Index: 5, Term: 5} }
 
-// Found is what a start finds on disk of one replica.
+// Found is the metadata of one replica that is read from disk at startup.
 type Found struct {
-	// Recorded says that a creation record exists; Replica, Tombstone and
-	// Truncated are then what it says.
+	// Recorded is set if a creation record exists. Replica, Tombstone and Truncated come from that
+	// record.
 	Recorded  bool
 	Replica   storage.ReplicaID
 	Tombstone bool
 	Truncated storage.Position
-	// HardState is what was last written; zero if nothing was.
+	// HardState is the last hard state written, or zero.
 	HardState storage.HardState
-	// Last is the last entry in the log; Truncated if there is none.
+	// Last is the last entry of the log, or Truncated if the log is empty.
 	Last storage.Position
-	// Applied is the index that the state has applied; 0 if there is none. Conf
-	// is the configuration that it holds, as Conf.Marshal wrote it; nothing if
-	// it never changed.
+	// Applied is the state's applied index, or 0. Conf is the state's configuration as encoded by
+	// Conf.Marshal, or empty if it never changed.
 	Applied uint64
 	Conf    []byte
-	// Install is the marker of a snapshot whose installation did not come to its
-	// end; zero if there is none.
+	// Install is the marker of an interrupted snapshot install, or zero.
 	Install storage.Position
-	// Terms are what was last written of AppendJob.Terms; nil if nothing was.
+	// Terms is the last AppendJob.Terms written, or nil.
 	Terms Terms
-	// Join says that this replica is new in a group that exists: it begins with
-	// nothing and waits for its leader. It means nothing once it is recorded.
+	// Join marks a new replica of an existing group, which starts empty and waits for a snapshot.
+	// It is ignored once the replica is recorded.
 	Join bool
 }
 
-// Start is a replica's state when it begins to run.
+// Start is the state from which a replica starts.
 type Start struct {
-	// Fresh says that the creation record and HardState must be written and
-	// synced before the replica runs. What a replica with a tombstone left must
-	// be deleted before that.
+	// Fresh means that the creation record and HardState must be synced before the replica runs.
+	// The data of a removed replica must be deleted first.
 	Fresh bool
-	// Redo says that a snapshot was installed in the state, but not in the log:
-	// its last step (InstallLog), with Truncated and HardState, must be done
-	// again before the replica runs.
+	// Redo means that a snapshot was installed in the state but not in the log. InstallLog must be
+	// repeated, with Truncated and HardState, before the replica runs.
 	Redo bool
-	// Drop says that a snapshot was not installed: its marker must be removed.
-	// Whatever is staged goes in any case.
+	// Drop means that a snapshot was not installed, and its marker must be removed. Staged data is
+	// deleted in any case.
 	Drop      bool
 	Truncated storage.Position
 	HardState storage.HardState
@@ -60,23 +56,23 @@ type Start struct {
 	Terms     Terms
 }
 
-// Reconcile decides whether replica id may run from what was found, and from
-// where. A log and a state that do not fit together end in ErrQuarantined:
-// running on would forget votes or acknowledged entries.
+// Reconcile decides whether replica id can start from f, and from which point. It returns
+// ErrQuarantined if log and state are inconsistent: the replica may have lost votes or acknowledged
+// entries.
 func Reconcile(id storage.ReplicaID, f Found) (Start, error) {
 	if f.Recorded && f.Tombstone {
 		if !f.Join || id <= f.Replica {
 			return Start{}, fmt.Errorf("start replica %d: %w", id, ErrTombstone)
 		}
-		// Another one was here. What it left goes before this one is recorded.
+		// A removed replica was here. The caller deletes its data before it records the new one.
 		f = Found{Join: true}
 	}
 	if !f.Recorded {
 		return startFresh(id, f)
 	}
 	if id < f.Replica {
-		// Ids grow: whoever asks goes by a map that is older than this disk. To take
-		// the replica that is here for damaged would end in its deletion.
+		// Replica ids only grow, so the caller's placement map is older than this disk. Reporting
+		// the stored replica as damaged would get it deleted.
 		return Start{}, fmt.Errorf("start replica %d: replica %d has followed it: %w", id, f.Replica, ErrTombstone)
 	}
 	if f.Replica != id {
@@ -96,7 +92,7 @@ func Reconcile(id storage.ReplicaID, f Found) (Start, error) {
 		return Start{}, fmt.Errorf("start replica %d: %w: %w", id, err, ErrQuarantined)
 	}
 	if len(f.Conf) == 0 && f.Truncated.Index != 0 {
-		conf = SoleVoter(id) // a group that was made here and never changed
+		conf = SoleVoter(id) // the group was created here and never changed
 	}
 	if why := describeGap(f, applied); why != "" {
 		if invariant.Broken(invariant.Reset) {
@@ -108,17 +104,17 @@ func Reconcile(id storage.ReplicaID, f Found) (Start, error) {
 	}
 	s.Truncated, s.HardState, s.Last, s.Applied, s.Conf = f.Truncated, f.HardState, f.Last, applied, conf
 	s.Terms = f.Terms.forLogEnding(f.Last)
-	// The commit index is written lazily, the state's applied index is not:
-	// raft panics if it finds more applied than committed.
+	// The commit index is written lazily and may be behind the state's applied index. Raft panics
+	// if more is applied than committed.
 	if !invariant.Broken(invariant.CommitBehind) {
 		s.HardState.Commit = max(s.HardState.Commit, applied)
 	}
 	return s, nil
 }
 
-// afterInstall is what is found once the log is reset to the snapshot. No promise of
-// the term in which the snapshot came was ever made if its hard state was not
-// written: the last step comes before the answer.
+// afterInstall returns f as it will be once the log is reset to the snapshot. Raising the term and
+// clearing the vote is safe: if the hard state of the snapshot's term was not written, the replica
+// has neither voted nor acknowledged in that term.
 func afterInstall(f Found) Found {
 	f.Truncated, f.Last = f.Install, f.Install
 	f.HardState.Commit = f.Install.Index
@@ -143,7 +139,7 @@ func startFresh(id storage.ReplicaID, f Found) (Start, error) {
 	}, nil
 }
 
-// describeGap says what is missing between the log and the state, or "".
+// describeGap describes an inconsistency between log and state, or returns "".
 func describeGap(f Found, applied uint64) string {
 	switch {
 	case f.Last.Index < f.Truncated.Index:

@@ -10,41 +10,42 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Status is a view of a replica.
+// Status describes a replica.
 type Status struct {
 	Change
 	Commit, Applied uint64
-	// First and Last bound the log; it is empty when First is Last+1.
+	// First and Last are the indexes of the log's first and last entries. The log is empty if First
+	// is Last+1.
 	First, Last uint64
-	// Conf is the configuration that raft runs under, shared: it must not be
-	// changed. Alone and SoleVoter are what it says of this replica.
+	// Conf is raft's current configuration. It is shared and must not be modified. Alone and
+	// SoleVoter are derived from it.
 	Conf             *Conf
 	Alone, SoleVoter bool
-	// Opened says that this replica leads and has applied the first entry of its
-	// term: Conf has in it all that earlier leaders changed. If the last change took
-	// a vote away, enough of the voters know of it for those who went to be deleted.
+	// Opened is set if this replica leads and has applied the first entry of its term, so that Conf
+	// includes all changes by earlier leaders. If the last change removed a voter, enough voters
+	// have also stored that change for the removed replica to be deleted safely.
 	Opened bool
-	// Acked is the newest that this replica knows of each other one's log, shared: it
-	// must not be changed. It is to be kept on disk now and then, for Config.Acked.
+	// Acked records how far each other replica has its log on disk. It is shared and must not be
+	// modified. The caller stores it periodically, for Config.Acked.
 	Acked []Acked
-	// Terms are those of the log's entries, also of those that were cut off.
+	// Terms holds the terms of the log's entries, including truncated ones.
 	Terms Terms
 }
 
-// Progress is what a leader knows of another replica.
+// Progress is a leader's view of another replica.
 type Progress struct {
 	Replica storage.ReplicaID
 	// Match is the last index that the replica is known to have on disk.
 	Match uint64
-	// Learner says that it does not vote.
+	// Learner is set if the replica does not vote.
 	Learner bool
-	// Active says that it was heard of within an election timeout.
+	// Active is set if the replica has sent a message within the last election timeout.
 	Active bool
-	// Snapshot says that it is being sent a snapshot, or waits for one.
+	// Snapshot is set if the replica is receiving a snapshot or needs one.
 	Snapshot bool
 }
 
-// Status returns the replica's state as it last came out of Ready.
+// Status returns the replica's status as of the last Ready.
 func (r *Replica) Status() Status {
 	applied := r.rn.BasicStatus().Applied
 	return Status{
@@ -57,11 +58,11 @@ func (r *Replica) Status() Status {
 	}
 }
 
-// Progress returns what this replica, if it leads, knows of the others, in the
-// order of their ids; nil if it does not lead.
+// Progress returns the leader's view of the other replicas, sorted by id, or nil if this replica
+// does not lead.
 //
-// Who is active is counted here and not taken from raft, which forgets it at
-// each of its own checks: a look at the same time would find nobody.
+// Active is computed here. Raft clears its own flag at every quorum check, so all replicas would
+// look inactive just after one.
 func (r *Replica) Progress() []Progress {
 	if r.rn.BasicStatus().RaftState != raft.StateLeader {
 		return nil
@@ -82,8 +83,8 @@ func (r *Replica) Progress() []Progress {
 	return out
 }
 
-// Successor is the voter that could take the leadership over soonest: one that
-// is active and has the most of the log. It is 0 if there is none.
+// Successor returns the active voter with the longest log, which can take over the leadership
+// soonest, or 0.
 func (r *Replica) Successor() (id storage.ReplicaID) {
 	var match uint64
 	for _, p := range r.Progress() {
@@ -94,7 +95,7 @@ func (r *Replica) Successor() (id storage.ReplicaID) {
 	return id
 }
 
-// ownDurableIndex is how far a leader has its own log on disk.
+// ownDurableIndex returns how far a leader has synced its own log.
 func (r *Replica) ownDurableIndex() (match uint64) {
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if id == uint64(r.cfg.ID) {

@@ -10,25 +10,24 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// TermStart says that a log's entries are of Term from index First on, up to the next
-// TermStart.
+// TermStart records that the entries from index First up to the next TermStart have term Term.
 type TermStart struct{ Term, First uint64 }
 
-// Terms are the terms of a log's entries, oldest first. They reach back behind the log's
-// truncation. Of entries before the first TermStart only one thing is known: their terms
-// are not above it. A leader sends its Terms with a snapshot, so that a replica that was
-// away can compare its committed entries with those that the snapshot stands for.
+// Terms lists the terms of a log's entries, oldest first, including truncated entries. For entries
+// before the first TermStart, only an upper bound is known: that TermStart's term. A leader sends
+// its Terms with a snapshot, so that the receiver can compare its own committed entries with those
+// that the snapshot covers.
 //
-// Two logs that have the same term at one index are the same up to there. So a list that
-// agrees with a log at its last entry describes all of that log.
+// Two logs with the same term at one index are identical up to that index. So a list that matches a
+// log's last entry describes the whole log.
 //
-// The slices are shared: they are never changed, only replaced.
+// Terms slices are shared: they are replaced, never modified.
 type Terms []TermStart
 
-// maxTerms bounds the list: older terms are forgotten.
+// maxTerms limits the list. Older terms are dropped.
 const maxTerms = 1024
 
-// at returns the term of the entry at index, or false if it is not known.
+// at returns the term of the entry at index, or false if it is unknown.
 func (t Terms) at(index uint64) (uint64, bool) {
 	t = t.upTo(index)
 	if len(t) == 0 {
@@ -43,8 +42,9 @@ func (t Terms) upTo(index uint64) Terms {
 	return t[:n:n]
 }
 
-// forLogEnding returns what t says of a log that ends with last: t may have been written for an
-// older or a newer log, or by a build that did not keep it.
+// forLogEnding returns the terms of a log whose last entry is last. t may be from an older or newer
+// log, or outdated by a build that did not maintain it. If t does not match, the result describes
+// only the last entry.
 func (t Terms) forLogEnding(last storage.Position) Terms {
 	t = t.upTo(last.Index)
 	if term, known := t.at(last.Index); known && term == last.Term {
@@ -53,8 +53,8 @@ func (t Terms) forLogEnding(last storage.Position) Terms {
 	return Terms{{Term: last.Term, First: last.Index}}
 }
 
-// withAppended returns the terms after entries were appended, which may overwrite others, and
-// says whether that changed anything.
+// withAppended returns the terms after entries are appended, possibly overwriting others, and
+// reports whether they changed.
 func (t Terms) withAppended(entries []storage.Entry) (Terms, bool) {
 	if len(entries) == 0 {
 		return t, false
@@ -74,9 +74,8 @@ func (t Terms) withAppended(entries []storage.Entry) (Terms, bool) {
 
 const termsVersion = 1
 
-// Marshal lays the terms out, for the log and for snapshots: version u8, and for each
-// TermStart by how much its term and its index are above those of the one before, each a
-// uvarint.
+// Marshal encodes t for the log and for snapshots: version u8, then for each TermStart the increase
+// of Term and of First over the previous one, as uvarints.
 func (t Terms) Marshal() []byte {
 	b, before := []byte{termsVersion}, TermStart{}
 	for _, s := range t {
@@ -89,7 +88,7 @@ func (t Terms) Marshal() []byte {
 
 var errTerms = errors.New("unreadable list of a log's terms")
 
-// ParseTerms reads what Marshal wrote.
+// ParseTerms decodes the output of Marshal.
 func ParseTerms(b []byte) (Terms, error) {
 	if len(b) == 0 || b[0] != termsVersion {
 		return nil, errTerms
@@ -109,29 +108,29 @@ func ParseTerms(b []byte) (Terms, error) {
 	return t, nil
 }
 
-// compareSnapshot looks for committed entries that differ from those for which a snapshot
-// stands. Raft would replace them, or, where the snapshot is the older one, acknowledge
-// the leader's entries without having them.
+// compareSnapshot looks for committed entries that differ from those that a snapshot covers. Raft
+// would silently replace them or, if the snapshot is older than the log, acknowledge the leader's
+// entries without having them.
 func (r *Replica) compareSnapshot(m *pb.Message) error {
 	in := InstallOf(m.GetSnapshot())
 	return r.Compare(Agreed{To: in.To.Index, Terms: in.Terms, By: storage.ReplicaID(m.GetFrom()), Term: m.GetTerm()})
 }
 
-// Agreed are the terms of the entries that a group has committed, as one of its replicas knows them.
+// Agreed holds the terms of a group's committed entries, as reported by one of its replicas.
 type Agreed struct {
-	// To is the last of these entries. Terms says of which term it is.
+	// To is the index of the last of these entries.
 	To    uint64
 	Terms Terms
-	// By is the replica, Term the one that it is in.
+	// By is the reporting replica, and Term is its current term.
 	By   storage.ReplicaID
 	Term uint64
 }
 
-// CommittedTerms returns the terms of the entries that a replica knows to be committed.
+// CommittedTerms returns the terms of the entries that the replica knows to be committed.
 func (s *Status) CommittedTerms() Terms { return s.Terms.upTo(s.Commit) }
 
-// Compare looks for committed entries of this replica that differ from those of its group. The error is a Contradicted then. Entries
-// behind a.To are not compared.
+// Compare returns a *Contradicted if this replica has committed entries that differ from those in
+// a. Entries after a.To are not compared.
 func (r *Replica) Compare(a Agreed) error {
 	if len(a.Terms) == 0 {
 		return nil
@@ -153,7 +152,7 @@ func (r *Replica) Compare(a Agreed) error {
 	}
 	from := first + uint64(sort.Search(int(upTo-first), func(i int) bool { return differs(first + uint64(i)) }))
 	if from <= a.Terms[0].First {
-		from = first // what is before may differ as well
+		from = first // earlier entries may differ too
 	}
 	return r.divergenceError(a.By, a.Term, from)
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Truncate cuts the log off up to at most upTo, and returns what is to be
-// written, or false if nothing can go. The caller vouches that the state up to
-// upTo is durable. What another replica still lacks is kept, except at or below
-// floor: who lacks that gets a snapshot.
+// Truncate truncates the log up to at most upTo and returns the job to write, or false if nothing
+// can be truncated. The caller guarantees that the state is durable up to upTo. Entries that
+// another replica still needs are kept, except those at or below floor. A replica that needs those
+// gets a snapshot.
 func (r *Replica) Truncate(upTo, floor uint64) (TruncateJob, bool, error) {
 	r.durableState = max(r.durableState, upTo)
 	upTo = min(r.durableState, r.rn.BasicStatus().Applied, r.log.written, max(r.truncateBound(), floor))
@@ -24,8 +24,8 @@ func (r *Replica) Truncate(upTo, floor uint64) (TruncateJob, bool, error) {
 	if err != nil {
 		return TruncateJob{}, false, fmt.Errorf("truncate log to %d: %w", upTo, err)
 	}
-	// The bound moves before the log does: who reads below it from now on is
-	// told ErrCompacted, however far the writing has come.
+	// Move the truncation point before the job is written, so that reads below it return
+	// ErrCompacted regardless of the write's progress.
 	to := storage.Position{Index: upTo, Term: term}
 	if !invariant.Broken(invariant.Unavailable) {
 		r.log.truncated = to
@@ -33,8 +33,8 @@ func (r *Replica) Truncate(upTo, floor uint64) (TruncateJob, bool, error) {
 	return TruncateJob{To: to}, true, nil
 }
 
-// truncateBound is the highest index that no other replica needs, as far as this one
-// knows. A leader tells its own to the followers: they cannot know it.
+// truncateBound returns the highest index that no other replica needs. Only the leader can compute
+// it; followers receive it in heartbeats.
 func (r *Replica) truncateBound() uint64 {
 	if r.Alone() {
 		return r.log.written
@@ -51,21 +51,21 @@ func (r *Replica) truncateBound() uint64 {
 	return max(bound, r.log.truncated.Index)
 }
 
-// neededAfter is the index behind which a replica neededAfter the log.
+// neededAfter returns the index after which a replica needs the log's entries.
 func (r *Replica) neededAfter(pr *tracker.Progress) uint64 {
 	first := r.log.truncated.Index
 	switch {
 	case pr.State == tracker.StateSnapshot:
-		// What is on its way to it is no older than this.
+		// The snapshot in transit is at least this new.
 		return pr.PendingSnapshot
 	case pr.Match == 0:
-		// Nothing was heard of it in this term: it may need everything.
+		// The replica has not responded in this term, and may need everything.
 		return first
 	case pr.Match < first && pr.Next <= first+1:
-		// It waits for a snapshot, which will be newer than all that can be cut.
+		// The replica waits for a snapshot, which will cover all that can be truncated.
 		return r.log.written
 	case pr.Match < first:
-		// It has just had one.
+		// The replica has just installed a snapshot.
 		return pr.Next - 1
 	}
 	return pr.Match

@@ -14,16 +14,17 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// acceptPause follows a failed Accept: out of file descriptors, mostly.
+// acceptPause is the delay after a failed Accept, which usually means that file descriptors ran
+// out.
 const acceptPause = 50 * time.Millisecond
 
-// Protocols of TLS's negotiation.
+// ALPN protocol names.
 const (
 	alpnWaystation = "waystation"
 	alpnGRPC       = "h2"
 )
 
-// errForeign says that a connection speaks something else.
+// errForeign means that a connection speaks neither this protocol nor HTTP/2.
 var errForeign = errors.New("foreign protocol")
 
 type inboundKey struct {
@@ -31,11 +32,11 @@ type inboundKey struct {
 	kind ConnKind
 }
 
-// inboundConn is a connection that a peer dialled and that was accepted.
+// inboundConn is an accepted connection from a peer.
 type inboundConn struct {
 	key  inboundKey
 	conn net.Conn
-	done chan struct{} // closed once nothing is received from it any more
+	done chan struct{} // closed once the connection delivers no more messages
 }
 
 func (t *Transport) acceptLoop() {
@@ -59,7 +60,7 @@ func (t *Transport) acceptLoop() {
 	}
 }
 
-// sleep waits. It says false after Stop.
+// sleep waits for d. It returns false if the transport stops first.
 func (t *Transport) sleep(d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -71,8 +72,8 @@ func (t *Transport) sleep(d time.Duration) bool {
 	}
 }
 
-// addPending counts a connection among those that have not said anything yet. The
-// oldest of too many is closed: strangers must not keep peers out.
+// addPending registers a connection that has not identified itself yet. If there are too many, it
+// closes the oldest, so that silent connections cannot lock peers out. It returns false after Stop.
 func (t *Transport) addPending(c net.Conn) bool {
 	if !t.track(c) {
 		return false
@@ -87,7 +88,7 @@ func (t *Transport) addPending(c net.Conn) bool {
 	return true
 }
 
-// removePending is called once a connection has said what it is.
+// removePending is called once a connection has identified itself or failed to.
 func (t *Transport) removePending(c net.Conn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -96,7 +97,7 @@ func (t *Transport) removePending(c net.Conn) {
 	}
 }
 
-// serveConn finds out what an accepted connection is, and serves it.
+// serveConn detects an accepted connection's protocol and serves it.
 func (t *Transport) serveConn(raw net.Conn) {
 	defer t.untrack(raw)
 	conn, first, err := t.detectProtocol(raw)
@@ -116,7 +117,7 @@ func (t *Transport) serveConn(raw net.Conn) {
 	_ = raw.Close()
 }
 
-// reportForeign counts a connection that is none of ours.
+// reportForeign counts and logs a connection that is not from a peer.
 func (t *Transport) reportForeign(c net.Conn, err error) {
 	if t.ctx.Err() != nil {
 		return
@@ -125,8 +126,8 @@ func (t *Transport) reportForeign(c net.Conn, err error) {
 	t.logThrottle.loggerFor("stranger").Warn("connection to the peer port closed", "from", c.RemoteAddr(), "err", err)
 }
 
-// detectProtocol reads how a connection begins: with our magic, or with HTTP/2's
-// preface, which it returns.
+// detectProtocol completes the TLS handshake, if any, and reads the first bytes. For HTTP/2 it
+// returns those bytes in first. For a peer's magic, first is nil.
 func (t *Transport) detectProtocol(raw net.Conn) (conn net.Conn, first []byte, err error) {
 	conn = raw
 	if err := raw.SetDeadline(time.Now().Add(t.cfg.HelloTimeout)); err != nil {
@@ -156,7 +157,7 @@ func (t *Transport) detectProtocol(raw net.Conn) (conn net.Conn, first []byte, e
 	return nil, nil, fmt.Errorf("%w: it begins with %q", errForeign, b)
 }
 
-// servePeer reads the hello, answers it and serves the connection.
+// servePeer reads a peer's hello, replies, and serves the connection.
 func (t *Transport) servePeer(raw, conn net.Conn) {
 	h, err := t.readHello(conn)
 	t.removePending(raw)
@@ -165,7 +166,7 @@ func (t *Transport) servePeer(raw, conn net.Conn) {
 		return
 	}
 	in, err := t.admit(h, raw)
-	_ = conn.SetDeadline(time.Now().Add(t.cfg.HelloTimeout)) // an error shows in the write
+	_ = conn.SetDeadline(time.Now().Add(t.cfg.HelloTimeout)) // on failure the next write fails too
 	if err != nil {
 		t.refuse(conn, h, err)
 		return
@@ -180,7 +181,7 @@ func (t *Transport) servePeer(raw, conn net.Conn) {
 		return
 	}
 	if p := t.peer(h.Node); p != nil {
-		p.retryNow() // the network is there again
+		p.retryNow() // the peer is reachable again
 	}
 	t.serveRaft(conn, h)
 }
@@ -200,15 +201,14 @@ func (t *Transport) refuse(conn net.Conn, h Hello, err error) {
 	t.metrics.refused.Inc()
 	level := slog.LevelWarn
 	if errors.Is(err, ErrNotMember) {
-		level = slog.LevelDebug // this node is about to join
+		level = slog.LevelDebug // normal while a node is joining
 	}
 	t.logThrottle.loggerFor("refused "+h.Node.String()).Log(t.ctx, level, "peer refused", "node", h.Node, "name", h.Name, "from", h.Remote, "err", r)
-	_ = writeBlock(conn, nil, appendHelloReply(nil, r, t.ownHello(h.Kind, h.Node, false))) // it may be gone
+	_ = writeBlock(conn, nil, appendHelloReply(nil, r, t.ownHello(h.Kind, h.Node, false))) // best effort
 }
 
-// admit judges a hello and makes its connection the one of its node and lane.
-// An earlier one is closed, and has delivered all that it will before this one
-// begins.
+// admit checks a hello and registers its connection as the only one of that node and kind. It
+// closes an earlier connection and waits for it to end, so that messages stay in order.
 func (t *Transport) admit(h Hello, conn net.Conn) (*inboundConn, error) {
 	if err := t.checkInboundHello(h); err != nil {
 		return nil, err
@@ -221,7 +221,7 @@ func (t *Transport) admit(h Hello, conn net.Conn) (*inboundConn, error) {
 		t.closeInbound(h.Node)
 	}
 	in := &inboundConn{key: inboundKey{h.Node, h.Kind}, conn: conn, done: make(chan struct{})}
-	deadline := time.NewTimer(t.cfg.HelloTimeout / 2) // the dialler waits a whole one
+	deadline := time.NewTimer(t.cfg.HelloTimeout / 2) // reply before the dialler's HelloTimeout expires
 	defer deadline.Stop()
 	for {
 		old := t.addInbound(in)
@@ -239,7 +239,7 @@ func (t *Transport) admit(h Hello, conn net.Conn) (*inboundConn, error) {
 	}
 }
 
-// addInbound returns the connection that stands in the way, if any.
+// addInbound registers in, or returns the existing connection of the same node and kind.
 func (t *Transport) addInbound(in *inboundConn) *inboundConn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -259,7 +259,7 @@ func (t *Transport) removeInbound(in *inboundConn) {
 	close(in.done)
 }
 
-// closeInbound closes what an earlier life of a node has open.
+// closeInbound closes all connections from a node that has restarted.
 func (t *Transport) closeInbound(n identity.NodeID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

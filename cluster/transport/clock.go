@@ -5,39 +5,36 @@ import (
 	"time"
 )
 
-// clockSamples is how many of the last measurements the best is taken from.
+// clockSamples is the number of recent samples from which the best is chosen.
 const clockSamples = 8
 
-// clockJump is by how much a peer's clock may differ from what earlier
-// measurements say, beyond what their travel times explain, before these are
-// forgotten.
+// clockJump is how far a sample may differ from the best earlier one, beyond what their round trips
+// explain, before the earlier samples are discarded.
 const clockJump = 50 * time.Millisecond
 
 // clockSample is one measurement of a peer's clock.
 type clockSample struct {
 	rtt time.Duration
-	// base is what the peer's wall clock showed when this node's monotonic clock
-	// began: its own wall clock plays no part in it.
+	// base is the peer's wall clock at the zero of this node's monotonic clock. It does not depend
+	// on this node's wall clock.
 	base int64
 }
 
-// peerClock is what is known of one peer's clock: of the last measurements the
-// one with the shortest travel time.
+// peerClock estimates a peer's clock from the recent sample with the shortest round trip.
 type peerClock struct {
 	mu            sync.Mutex
 	last          [clockSamples]clockSample
 	n             int
 	best          clockSample
-	measuredAt    time.Duration // monotonic, of the newest measurement
-	ownWallOffset int64         // this node's wall clock less its monotonic one, at the newest measurement
+	measuredAt    time.Duration // monotonic time of the newest sample
+	ownWallOffset int64         // Transport.wallOffset at the newest sample
 }
 
-// add takes a pong: sent and now are this node's monotonic clock, wall the
-// peer's in between. own is by how much this node's wall clock is ahead of its
-// monotonic one.
+// add records a pong. sent and now are this node's monotonic times of the ping and the pong. wall
+// is the peer's clock in between. own is the current Transport.wallOffset.
 func (c *peerClock) add(sent, now time.Duration, wall, own int64) {
 	if sent < 0 || sent > now {
-		return // no answer to anything that was asked
+		return // not a reply to any ping of this process
 	}
 	s := clockSample{rtt: now - sent, base: wall - int64(sent+(now-sent)/2)}
 	c.mu.Lock()
@@ -59,10 +56,9 @@ func (c *peerClock) add(sent, now time.Duration, wall, own int64) {
 	}
 }
 
-// read returns the peer's clock at now, and the travel time there and back. It
-// says false if nothing was measured for longer than max, or since this node's
-// wall clock jumped: while a host is suspended its monotonic clock stands still,
-// and every other node's clock would seem to be behind.
+// read returns the peer's clock at now, and the round-trip time. ok is false if the newest sample
+// is older than max, or this node's wall clock has jumped since. The monotonic clock stops while a
+// host is suspended, so after a resume all peers' clocks would seem to be behind.
 func (c *peerClock) read(now, max time.Duration, own int64) (wall int64, rtt time.Duration, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -18,111 +18,106 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Config is what a transport is made from. The zero value of a size or a time
-// is not a default: begin with DefaultConfig. The functions are called from the
-// transport's goroutines, several at a time, and must not call Stop.
+// Config configures a Transport. Zero sizes and durations are not defaults: start from
+// DefaultConfig. The callbacks are called concurrently from the transport's goroutines, and must
+// not call Stop.
 type Config struct {
-	// Self, Boot and Life are this data folder's identity, Name its label.
+	// Self, Boot and Life are this data folder's identity. Name is the node's label.
 	Self       identity.NodeID
 	Boot, Life uint64
 	Name       string
-	// Cluster is zero as long as this node belongs to none: until SetCluster it
-	// takes gRPC connections only.
+	// Cluster is zero if this node has not joined a cluster yet. Until SetCluster, it then accepts
+	// only gRPC connections.
 	Cluster meta.ClusterID
-	// Feature is the highest feature level that this build supports, Format its
-	// storage format. Both are told to peers, for their Admit to judge.
+	// Feature is the highest feature level that this build supports, and Format is its storage
+	// format. Both are sent to peers, whose Admit checks them.
 	Feature, Format uint32
 
-	// Listener takes all connections of peers. Stop closes it.
+	// Listener accepts all connections from peers. Stop closes it.
 	Listener net.Listener
-	// Dial connects to a peer's port; nil: over the network as it is.
+	// Dial connects to a peer's port. nil means net.Dialer.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// TLS is used in both directions, nil for none. With ClientAuth set it is
-	// mutual. Without a ServerName the address that was dialled is verified.
+	// TLS is used in both directions; nil disables it. With ClientAuth set it is mutual. Without a
+	// ServerName, the dialled host is verified.
 	TLS *tls.Config
 
-	// Resolve says on which node a replica lives. It must be quick. For replicas
-	// that it does not know, the transport remembers where their messages came
-	// from.
+	// Resolve returns the node of a replica. It must be fast. For a replica that it does not know,
+	// the transport uses the node that the replica's messages came from.
 	Resolve func(storage.GroupID, storage.ReplicaID) (identity.NodeID, bool)
-	// Address returns where a node listens, host:port. It is asked before each
-	// attempt to connect and may block for a while.
+	// Address returns a node's host:port. It is called before each attempt to connect, and may
+	// block briefly.
 	Address func(identity.NodeID) (string, bool)
-	// Admit decides about a peer whose hello is otherwise in order, on both ends
-	// of a connection; nil admits all. Its error is told to the peer; one that
-	// wraps ErrRemoved, ErrCopied or ErrIncompatible keeps that meaning there.
+	// Admit is the last check of a peer's hello, on both ends of a connection; nil admits all. Its
+	// error is sent to the peer. An error that wraps ErrRemoved, ErrCopied or ErrIncompatible wraps
+	// the same sentinel there.
 	Admit func(Hello) error
-	// Receive takes messages of one group, which belong to it from then on. It
-	// must not block.
+	// Receive takes ownership of received messages of one group. It must not block.
 	Receive func(storage.GroupID, []*pb.Message)
-	// Together, if set, is called before a frame's messages are given to Receive,
-	// and what it returns after it.
+	// Together, if set, is called before a network frame's messages are passed to Receive. The
+	// function that it returns is called afterwards.
 	Together func() (end func())
-	// ReceiveSnapshot takes a snapshot. m is the MsgSnap as it was sent; body ends
-	// with io.EOF only if all of it came, undamaged. The sender is told the result;
-	// a nil error counts only once body was read to its end.
+	// ReceiveSnapshot receives a snapshot. m is the MsgSnap as it was sent. body returns io.EOF
+	// only if all data arrived intact. The result is sent to the sender; nil counts as success only
+	// if body was read to its end.
 	ReceiveSnapshot func(from identity.NodeID, g storage.GroupID, m *pb.Message, body io.Reader) error
-	// Unreachable, if set, is told of append messages that were dropped, for
-	// raft's ReportUnreachable. It must not block, and is called from Send too.
+	// Unreachable, if set, is called for each dropped append message, for raft's ReportUnreachable.
+	// It must not block. Send may call it too.
 	Unreachable func(storage.GroupID, storage.ReplicaID)
-	// Gone, if set, is told of a node that was connected and whose port then
-	// refuses connections: its process has ended. It must not block.
+	// Gone, if set, is called when the port of a previously connected node refuses connections,
+	// which means that its process has ended. It must not block.
 	Gone func(identity.NodeID)
-	// Acked, if set, is told to each peer before any message: what this node knows of
-	// what that peer's replicas have acknowledged, in at most MaxAcked bytes. Met,
-	// if set, is called with the hello of each peer that is accepted, before the first
-	// message of that connection. Both must be quick.
+	// Acked, if set, returns this node's record of what a peer's replicas have acknowledged, in at
+	// most MaxAcked bytes. It is sent in the hello. Met, if set, is called with the hello of each
+	// accepted peer, before the first message of that connection. Both must be fast.
 	Acked func(peer identity.NodeID) string
 	Met   func(Hello)
-	// Headroom is how many bytes this node may still write until its disk reserve
-	// begins, negative under it: peers are told. It must be quick; nil says that
-	// there is no end.
+	// Headroom returns how many bytes this node may write before it reaches its disk reserve,
+	// negative if it is below the reserve. The value is sent to peers. It must be fast. nil means
+	// no limit.
 	Headroom func() int64
-	// Wall is this node's clock, Unix nanoseconds; nil is the system's.
+	// Wall returns this node's clock in Unix nanoseconds. nil means the system clock.
 	Wall func() int64
 
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 
-	// QueuedMessages and QueuedBytes bound the append messages that wait for one
-	// peer, ControlMessages and ControlBytes all others.
+	// QueuedMessages and QueuedBytes limit the append messages queued for one peer. ControlMessages
+	// and ControlBytes limit all other messages.
 	QueuedMessages, QueuedBytes   int
 	ControlMessages, ControlBytes int
-	// FrameBytes ends a frame: no more messages are added to one of that size.
+	// FrameBytes is the size at which no more messages are added to a network frame.
 	FrameBytes int
-	// MessageBytes is the largest message, and the largest frame that is
-	// accepted is one of FrameBytes with one such message more.
+	// MessageBytes is the size limit of one message. The largest accepted network frame has
+	// FrameBytes plus one such message.
 	MessageBytes int
 
-	// Keepalive is the time between two pings, up to a quarter more where no frame
-	// takes them along; a connection on which nothing
-	// came for Timeout is closed, and one on which a frame cannot be written for
-	// WriteTimeout.
+	// Keepalive is the interval between pings. A ping waits up to a quarter longer for a frame to
+	// share a write with. A connection is closed if nothing arrives for Timeout, or if transferring
+	// a frame takes longer than WriteTimeout.
 	Keepalive, Timeout, WriteTimeout time.Duration
-	// DialTimeout bounds an attempt to connect. Attempts are BackoffMin apart at
-	// first, doubling up to BackoffMax, each with jitter.
+	// DialTimeout limits one attempt to connect. The delay between attempts starts at BackoffMin
+	// and doubles up to BackoffMax, with jitter.
 	DialTimeout, BackoffMin, BackoffMax time.Duration
 
-	// HelloTimeout is how long a new connection may take to say who it is, and
-	// PendingConns how many may be about to: the oldest has to leave.
+	// HelloTimeout is how long a new connection may take to identify itself. PendingConns limits
+	// such connections; beyond it, the oldest is closed.
 	HelloTimeout time.Duration
 	PendingConns int
-	// GRPCBacklog bounds the gRPC connections that wait for GRPCListener's Accept.
+	// GRPCBacklog limits the gRPC connections that wait for GRPCListener's Accept.
 	GRPCBacklog int
-	// MaxPeers bounds the nodes that are known at a time.
+	// MaxPeers limits the number of known nodes.
 	MaxPeers int
 
-	// SnapshotBytesPerSecond limits all snapshots that this node sends together;
-	// 0 is no limit. QueuedSnapshots bounds those that wait for one peer.
+	// SnapshotBytesPerSecond limits the total rate of the snapshots that this node sends; 0 means
+	// no limit. QueuedSnapshots limits the snapshots queued for one peer.
 	SnapshotBytesPerSecond int64
 	QueuedSnapshots        int
-	// SnapshotStall is how long a receiver may take no bytes of a snapshot, while
-	// it is alive otherwise.
+	// SnapshotStall is how long a live receiver may accept no bytes of a snapshot before the
+	// transfer fails.
 	SnapshotStall time.Duration
 }
 
-// DefaultConfig returns the limits of a node in a local network; the rest is
-// for the caller to fill in.
+// DefaultConfig returns limits suited to a local network. The caller sets the other fields.
 func DefaultConfig() Config {
 	return Config{
 		QueuedMessages:  8192,
@@ -150,7 +145,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate reports all that is wrong with c.
+// Validate returns all errors in c, joined.
 func (c *Config) Validate() error {
 	var errs []error
 	need := func(ok bool, what string) {

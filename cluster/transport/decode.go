@@ -9,12 +9,12 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// maxEntries bounds the entries of a message, and with them what decoding may
-// allocate beyond the bytes that came.
+// maxEntries limits the entries of a message, and so the memory that decoding allocates beyond the
+// received bytes.
 const maxEntries = 1 << 17
 
-// messageAlloc is a message with room for what its pointers point to: one
-// allocation, or a part of one, where protobuf makes ten.
+// messageAlloc holds a message and the values that its pointer fields point to. That needs one
+// allocation, or part of one, where protobuf needs ten.
 type messageAlloc struct {
 	m                                                        pb.Message
 	typ                                                      pb.MessageType
@@ -28,15 +28,15 @@ type entryAlloc struct {
 	typ         pb.EntryType
 }
 
-// wireField is one wireField on the wire: a number or bytes.
+// wireField is one protobuf field: a varint or bytes.
 type wireField struct {
 	tag  uint64
 	num  uint64
 	data []byte
 }
 
-// nextField cuts a field off. It knows numbers and bytes only: all that the messages
-// here are made of.
+// nextField parses the first field of b. It supports only varints and bytes, the only wire types
+// that these messages use.
 func nextField(b []byte) (f wireField, rest []byte, ok bool) {
 	tag, n := protowire.ConsumeVarint(b)
 	if n < 0 {
@@ -58,9 +58,9 @@ func nextField(b []byte) (f wireField, rest []byte, ok bool) {
 	return f, b[n:], true
 }
 
-// decodeMessage reads a message into c, which must be zero. With owned set, the
-// message's payloads are parts of b, which then belongs to it; else they are
-// copied. What the decoding by hand does not know goes to protobuf's own.
+// decodeMessage decodes b into c, which must be zero. If owned is set, the message takes ownership
+// of b and its payloads point into it; otherwise they are copied. A message with other fields than
+// the hand-written decoder knows is decoded by protobuf.
 func decodeMessage(c *messageAlloc, b []byte, owned bool) error {
 	entries, ok := c.decodeScalars(b)
 	if !ok {
@@ -85,8 +85,8 @@ func decodeMessage(c *messageAlloc, b []byte, owned bool) error {
 	return nil
 }
 
-// decodeScalars reads the numbers and counts the entries. It says false for a
-// message that it does not know how to read.
+// decodeScalars decodes the scalar fields and counts the entries. It returns false if it meets an
+// unknown or malformed field.
 func (c *messageAlloc) decodeScalars(b []byte) (entries int, ok bool) {
 	m := &c.m
 	for len(b) > 0 {
@@ -133,7 +133,7 @@ func setField(at *uint64, v uint64) *uint64 {
 	return at
 }
 
-// decodeBytes reads what fields left: entries and the context, as parts of b.
+// decodeBytes decodes the entries and the context, which point into b.
 func (c *messageAlloc) decodeBytes(b []byte, entries int) error {
 	cells := make([]entryAlloc, entries)
 	if entries > 0 {

@@ -1,51 +1,48 @@
-// Package transport carries raft messages, snapshots and clock readings between
-// the nodes of a cluster, over TCP connections of its own, and hands every
-// gRPC connection that comes to the same port to a gRPC server.
+// Package transport carries raft messages, snapshots and clock readings between the nodes of a
+// cluster, over its own TCP connections. It passes gRPC connections that arrive on the same port to
+// a gRPC server. Open transport.go first; peer.go and send.go dial and write, accept.go and
+// receive.go accept and read.
 //
 // # Connections
 //
-//	A ── raft lane, dialled by A ─────────► B    messages, pings; B answers pongs
-//	A ◄───────── raft lane, dialled by B ── B
-//	A ── snapshot lane, one a snapshot ───► B    header, chunks, end; B answers
+//	A ── raft connection, dialled by A ───────► B   messages, pings; B returns pongs
+//	A ◄────── raft connection, dialled by B ─── B
+//	A ── snapshot connection, one for each ───► B   header, chunks, end; B returns the result
 //
-// A connection carries messages in one direction, from who dialled it. What
-// goes back on it is small and belongs to the connection: the answer to the
-// hello, pongs, the outcome of a snapshot. So a peer that is alive and one that
-// only keeps its sockets open are told apart from either end: who dialled
-// misses the pongs, who accepted misses the pings. A snapshot has a connection
-// of its own, so that no raft message ever waits for one.
+// A connection carries messages in one direction, from the node that dialled it. Only small control
+// frames go back: the reply to the hello, pongs, and a snapshot's result. Both ends can therefore
+// detect a dead peer whose sockets are still open: the dialler misses the pongs, and the acceptor
+// misses the pings. Each snapshot has its own connection, so raft messages never wait for one.
 //
-// # Bytes
+// # Wire format
 //
-// Both sides begin with a hello, see [Hello]; its layout does not change with
-// the protocol version, so that incompatible builds can still say so. Frames
-// follow, see frame.go: length, kind, CRC32C, body. A frame that is damaged
-// closes its connection. A raft message is in protobuf's own encoding, written
-// and read by hand (encode.go, decode.go): in four allocations a message where
-// protobuf makes 12 to 91, and the payload of a large entry goes from raft's
-// memory to the socket without a copy, and from the socket into the one block
-// that its message lives in.
+// Both sides start with a [Hello]. Its layout is the same in all protocol versions, so that
+// incompatible builds can report that. Network frames follow (frame.go): length, kind, CRC32C,
+// body. A damaged frame closes its connection.
+//
+// Raft messages use the protobuf encoding, with a hand-written encoder and decoder (encode.go,
+// decode.go). Decoding takes four allocations per message where protobuf takes 12 to 91. A large
+// entry's payload goes from raft's memory to the socket without a copy, and from the socket into
+// one allocation per message.
 //
 // # Order and loss
 //
-// Append messages of a group to a peer arrive in the order in which Send got
-// them, or not at all. Everything else (heartbeats, votes, answers) is small,
-// has a queue of its own, and goes first, so that it may overtake an append:
-// raft does not mind, and a leader with 64 MiB under way would otherwise lose
-// its followers. What is over a limit, or waits for a peer that cannot be
-// reached, is dropped and counted: raft sends it again.
+// A group's append messages to a peer arrive in the order of Send, or not at all. All other
+// messages (heartbeats, votes, responses) are small, have their own queue and are sent first, so
+// they may overtake appends. Raft tolerates that, and a leader with 64 MiB of queued appends would
+// otherwise lose its followers. Messages over a limit, and appends for an unreachable peer, are
+// dropped and counted; raft resends them.
 //
 // # Coalescing
 //
-// One goroutine per peer takes everything that waits into one frame. A plain
-// heartbeat, or its answer, does not wake it: it waits for [Transport.Flush], so
-// that those of all groups share a frame; whatever is urgent goes immediately
-// and takes them along, and so does a ping.
+// One goroutine per peer writes the queued messages in one frame. A routine heartbeat or its
+// response does not wake that goroutine. It waits for [Transport.Flush], so that the heartbeats of
+// all groups share a frame. Any other message, and any ping, causes a write at once, and the
+// waiting heartbeats go with it.
 //
-// # Pulses
+// # Clocks
 //
-// A ping carries the sender's clock and how much room its disk has, its pong the
-// receiver's. From these each
-// node knows its peers' clocks, measured against its own monotonic clock, so
-// that a jump of its own wall clock changes nothing: see [Transport.Clock].
+// Pings and pongs carry their sender's wall clock and disk headroom. Each node measures its peers'
+// clocks against its own monotonic clock, so a jump of its own wall clock does not affect them. See
+// [Transport.Clock].
 package transport

@@ -12,12 +12,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// zeroCopyBytes is the size from which on a payload is written from where it lies.
-// A smaller one is copied: that is cheaper than one more vector.
+// zeroCopyBytes is the size from which a payload is written without a copy. For a smaller payload,
+// copying is cheaper than another element in the vectored write.
 const zeroCopyBytes = 4 << 10
 
-// Field tags of raftpb.Message and raftpb.Entry: the number, and in the lowest
-// bits the wire type.
+// Field tags of raftpb.Message and raftpb.Entry: the field number, with the wire type in the lowest
+// bits. The encoder silently drops any field that is not listed here, so TestEncodingCoversRaftpb
+// fails when a new version of raft adds one.
 const (
 	wireVarint = 0
 	wireBytes  = 2
@@ -41,8 +42,8 @@ const (
 	tagEntryData  = 4<<3 + wireBytes
 )
 
-// handEncodable says that a message has only the fields that the encoding by hand
-// knows. Messages that raft sends to other replicas do, but for MsgSnap.
+// handEncodable reports whether m has only fields that the hand-written encoder supports. That
+// holds for all messages between replicas except MsgSnap.
 func handEncodable(m *pb.Message) bool { return m.Snapshot == nil && len(m.Responses) == 0 }
 
 // sizeMessage returns the size of m as protobuf encodes it.
@@ -89,14 +90,14 @@ func sizeField(v *uint64) int {
 	return 1 + protowire.SizeVarint(*v)
 }
 
-// frameEncoder builds one frame of messages as a list of pieces: what it wrote
-// itself, and large payloads where they lie. Payloads must not change until
-// the frame is written. It is used again for the next frame.
+// frameEncoder builds one frame of messages as a list of pieces for a vectored write: parts of its
+// own buffer, and large payloads in place. The payloads must not change until the frame is written.
+// The encoder is reused for the next frame.
 type frameEncoder struct {
 	buf        []byte
-	pieceStart int // buf up to here is in pieces
+	pieceStart int // buf[:pieceStart] is already in pieces
 	pieces     [][]byte
-	size       int // of all pieces
+	size       int // total bytes in pieces
 	count      uint32
 }
 
@@ -107,7 +108,7 @@ func (e *frameEncoder) begin() {
 	e.pieces, e.pieceStart, e.size, e.count = e.pieces[:0], 0, 0, 0
 }
 
-// add appends a message whose sizeMessage is size.
+// add appends a message. size must be sizeMessage(m).
 func (e *frameEncoder) add(g storage.GroupID, m *pb.Message, size int) error {
 	e.buf = binary.BigEndian.AppendUint32(e.buf, uint32(g))
 	e.buf = binary.BigEndian.AppendUint32(e.buf, uint32(size))
@@ -125,7 +126,7 @@ func (e *frameEncoder) add(g storage.GroupID, m *pb.Message, size int) error {
 	return nil
 }
 
-// end completes the frame and returns its pieces, valid until begin.
+// end completes the frame and returns its pieces, which are valid until begin.
 func (e *frameEncoder) end() [][]byte {
 	e.endPiece()
 	first := e.pieces[0]
@@ -139,8 +140,8 @@ func (e *frameEncoder) end() [][]byte {
 	return e.pieces
 }
 
-// endPiece ends a piece. A piece stays right if buf moves later: nothing is written
-// to it again, but for the header, which end finds through the piece.
+// endPiece adds the rest of buf to pieces. A piece stays valid if buf is reallocated later, because
+// it is never written again, except for the header, which end writes through the piece.
 func (e *frameEncoder) endPiece() {
 	if piece := e.buf[e.pieceStart:]; len(piece) > 0 {
 		e.pieces = append(e.pieces, piece)
@@ -149,7 +150,8 @@ func (e *frameEncoder) endPiece() {
 	}
 }
 
-// appendMessage appends a plain appendMessage, fields by number, as protobuf does.
+// appendMessage encodes a handEncodable message. Like protobuf, it writes the fields in order of
+// their numbers.
 func (e *frameEncoder) appendMessage(m *pb.Message) {
 	b := e.buf
 	if m.Type != nil {

@@ -8,18 +8,18 @@ import (
 	"io"
 )
 
-// A frame is
+// In this package a frame is a network frame, with this layout:
 //
-//	length u32   of the body
-//	kind   u8
-//	zero   3 bytes
-//	crc    u32   CRC32C of the eight bytes before and of the body
+//	length  u32  of the body
+//	kind    u8
+//	zero    3 bytes
+//	crc     u32  CRC32C of the eight bytes before it and of the body
 //	body
 //
-// and every number that is not inside of a message is big endian.
+// All numbers outside raft messages are big endian.
 const headerSize = 12
 
-// maxBody bounds every body, whatever is configured.
+// maxBody limits every frame's body, regardless of the configuration.
 const maxBody = 256 << 20
 
 type frameKind uint8
@@ -27,24 +27,24 @@ type frameKind uint8
 const (
 	// frameMessages: count u32, then count times group u32, size u32, message.
 	frameMessages frameKind = 1
-	// framePing and framePong: pulses, see pulse.go.
+	// framePing and framePong: a pingBody.
 	framePing frameKind = 2
 	framePong frameKind = 3
 	// frameSnapHeader: group u32, then the message.
 	frameSnapHeader frameKind = 4
-	// frameSnapChunk: bytes of the body.
+	// frameSnapChunk: the next bytes of the snapshot.
 	frameSnapChunk frameKind = 5
-	// frameSnapEnd: length of the body u64, its CRC32C u32.
+	// frameSnapEnd: the snapshot's length u64 and CRC32C u32.
 	frameSnapEnd frameKind = 6
-	// frameSnapAbort: why the sender gave up, text.
+	// frameSnapAbort: the sender's error, as text.
 	frameSnapAbort frameKind = 7
 	// frameSnapResult: code u8 (0 is success), text.
 	frameSnapResult frameKind = 8
-	// frameKeepalive says that the sender is alive and has nothing to say.
+	// frameKeepalive: empty. It shows that a snapshot connection's other end is alive.
 	frameKeepalive frameKind = 9
 )
 
-// errFrame says that what came is no frame, or a damaged one.
+// errFrame means that the received bytes are not a valid frame.
 var errFrame = errors.New("bad frame")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -55,15 +55,15 @@ type frameHeader struct {
 	crc  uint32
 }
 
-// putHeader fills the header in front of a body whose CRC continues what
-// seedHeader returned.
+// putHeader writes a header's length and kind, and returns their CRC. The caller continues the CRC
+// over the body and stores it.
 func putHeader(b []byte, kind frameKind, size int) (crcSeed uint32) {
 	binary.BigEndian.PutUint32(b, uint32(size))
 	binary.BigEndian.PutUint32(b[4:], uint32(kind)<<24)
 	return crc32.Update(0, castagnoli, b[:8])
 }
 
-// parseHeader reads a header. limit is the largest body that is acceptable.
+// parseHeader parses a header. limit is the largest acceptable body.
 func parseHeader(b []byte, limit int) (h frameHeader, crcSeed uint32, err error) {
 	size := binary.BigEndian.Uint32(b)
 	if uint64(size) > uint64(limit) {
@@ -76,7 +76,7 @@ func parseHeader(b []byte, limit int) (h frameHeader, crcSeed uint32, err error)
 	return h, crc32.Update(0, castagnoli, b[:8]), nil
 }
 
-// appendFrame appends a whole frame: for small ones.
+// appendFrame appends a whole frame to b, copying the body.
 func appendFrame(b []byte, kind frameKind, body ...byte) []byte {
 	at := len(b)
 	b = append(b, make([]byte, headerSize)...)
@@ -85,7 +85,7 @@ func appendFrame(b []byte, kind frameKind, body ...byte) []byte {
 	return append(b, body...)
 }
 
-// readFrame reads a small frame into buf, which it may replace.
+// readFrame reads a whole frame. The body is in buf if it fits.
 func readFrame(r io.Reader, buf []byte, limit int) (kind frameKind, body []byte, err error) {
 	var head [headerSize]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -112,7 +112,7 @@ func readBody(r io.Reader, h frameHeader, crc uint32, buf []byte) (frameKind, []
 	return h.kind, body, nil
 }
 
-// noEOF is for reads in the midst of something.
+// noEOF converts io.EOF to io.ErrUnexpectedEOF, for reads where more data must follow.
 func noEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

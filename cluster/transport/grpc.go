@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// grpcListener gives accepted connections out a second time.
+// grpcListener passes the HTTP/2 connections that the transport accepted to a gRPC server.
 type grpcListener struct {
 	addr   net.Addr
 	conns  chan net.Conn
@@ -34,17 +34,17 @@ func (l *grpcListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close ends Accept, and closes what was not accepted. The port stays open: it
-// is the transport's.
+// Close unblocks Accept and closes the connections that were not accepted. The port stays open,
+// because the transport owns it.
 func (l *grpcListener) Close() error {
 	l.shutdown()
 	return nil
 }
 
-// Addr is the transport's own address.
+// Addr returns the transport's address.
 func (l *grpcListener) Addr() net.Addr { return l.addr }
 
-// offer says false if the connection cannot be taken.
+// offer queues c for Accept. It returns false if the listener is closed or its backlog is full.
 func (l *grpcListener) offer(c net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -77,14 +77,13 @@ func (l *grpcListener) shutdown() {
 	}
 }
 
-// replayConn gives bytes that were read already once more.
+// replayConn replays the bytes that protocol detection has consumed.
 type replayConn struct {
 	net.Conn
 	first []byte
 }
 
-// Read returns first what was read before. It is for one reader, as any
-// connection's.
+// Read returns the consumed bytes first. It is not safe for concurrent use.
 func (c *replayConn) Read(b []byte) (int, error) {
 	if len(c.first) == 0 {
 		return c.Conn.Read(b)
@@ -94,8 +93,7 @@ func (c *replayConn) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// ConnectionState says what TLS knows of the peer, and the zero state without
-// it.
+// ConnectionState returns the TLS state, or the zero value without TLS.
 func (c *replayConn) ConnectionState() tls.ConnectionState {
 	if s := tlsState(c.Conn); s != nil {
 		return *s

@@ -15,38 +15,38 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// Version is the protocol that this build speaks, OldestVersion the oldest one
-// that it still understands. Two builds that understand a common one can talk.
+// Version is this build's protocol version, and OldestVersion is the oldest that it supports. Two
+// builds can connect if their ranges overlap.
 const (
 	Version       = 1
 	OldestVersion = 1
 )
 
-// magic begins a connection of ours. It and the hello's layout stay as they are
-// in all versions.
+// magic starts every peer connection. The magic and the hello's layout are the same in all
+// versions.
 var magic = [8]byte{'W', 'A', 'Y', 'S', 'T', 'N', 0, 1}
 
-// http2Preface begins an HTTP/2 connection.
+// http2Preface starts an HTTP/2 connection.
 const http2Preface = "PRI * HTTP/2.0\r\n"
 
 const (
 	maxHello = 64 << 10
 	maxName  = 1 << 10
 	maxText  = 4 << 10
-	// MaxAcked leaves room in a hello for all else.
+	// MaxAcked limits Hello.Acked, leaving space for the hello's other fields.
 	MaxAcked = 48 << 10
 )
 
-// ConnKind says what a connection is for.
+// ConnKind is the purpose of a connection.
 type ConnKind uint8
 
-// The lanes.
+// The kinds of connections.
 const (
 	ConnRaft     ConnKind = 1
 	ConnSnapshot ConnKind = 2
 )
 
-// String returns the lane's name.
+// String returns the kind's name.
 func (l ConnKind) String() string {
 	switch l {
 	case ConnRaft:
@@ -57,32 +57,31 @@ func (l ConnKind) String() string {
 	return fmt.Sprintf("lane %d", uint8(l))
 }
 
-// Hello is how a node introduces itself, when it dials and when it answers.
+// Hello identifies a node. Both ends of a new connection send one.
 type Hello struct {
-	// Version and Oldest bound the protocol versions that it understands.
+	// Version and Oldest are the newest and the oldest protocol version that the sender supports.
 	Version, Oldest uint32
 	Cluster         meta.ClusterID
 	Node            identity.NodeID
 	Boot, Life      uint64
 	Name            string
 	Feature, Format uint32
-	// Wall is its clock, Unix nanoseconds.
+	// Wall is the sender's clock in Unix nanoseconds.
 	Wall int64
-	// Dialled is the node that the sender means to talk to; zero in an answer.
+	// Dialled is the node that the sender wants to reach. It is zero in a reply.
 	Dialled identity.NodeID
 	Kind    ConnKind
-	// Acked is what the sender knows of what other nodes' replicas have acknowledged,
-	// see Config.Acked.
+	// Acked is the sender's record of what the receiver's replicas have acknowledged. See
+	// Config.Acked.
 	Acked string
 
-	// Remote and TLS are what the connection says about the peer. They are not
-	// sent. TLS is nil without it.
+	// Remote and TLS come from the connection and are not sent. TLS is nil on a plain connection.
 	Remote net.Addr
 	TLS    *tls.ConnectionState
 }
 
-// Fields of a hello. Numbers are never used again; one that is not known is
-// skipped, so that later builds may add some.
+// Field numbers of a hello. They are never reused. Unknown fields are skipped, so later builds can
+// add some.
 const (
 	helloVersion = 1 + iota
 	helloOldest
@@ -99,7 +98,7 @@ const (
 	helloAcked
 )
 
-// errHello says that what came is no hello.
+// errHello means that the received bytes are not a valid hello.
 var errHello = errors.New("bad hello")
 
 func appendNumber(b []byte, num protowire.Number, v uint64) []byte {
@@ -171,7 +170,7 @@ func parseHello(b []byte) (h Hello, err error) {
 
 func copyExact(to, from []byte) bool { return copy(to, from) == len(to) && len(from) == len(to) }
 
-// eachField walks over fields. use says whether it takes a field's value.
+// eachField calls use for each field of b. use returns false if the value is invalid.
 func eachField(b []byte, use func(num protowire.Number, v uint64, data []byte) bool) error {
 	for len(b) > 0 {
 		f, rest, ok := nextField(b)
@@ -183,8 +182,8 @@ func eachField(b []byte, use func(num protowire.Number, v uint64, data []byte) b
 	return nil
 }
 
-// writeBlock writes a hello or the answer to one: length u32, CRC32C u32, body.
-// prefix goes in front, in the same write.
+// writeBlock writes prefix and then a hello or its reply, in one write: length u32, CRC32C u32,
+// body.
 func writeBlock(w io.Writer, prefix, body []byte) error {
 	b := append(make([]byte, 0, len(prefix)+8+len(body)), prefix...)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(body)))
@@ -213,14 +212,15 @@ func readBlock(r io.Reader) ([]byte, error) {
 	return body, nil
 }
 
-// Fields of the answer to a hello.
+// Field numbers of the reply to a hello.
 const (
 	replyCode = 1 + iota
 	replyText
 	replyHello
 )
 
-// appendHelloReply lays an answer out: the code, its text, and the own hello.
+// appendHelloReply encodes a reply: the code and text of the refusal, if any, and this node's
+// hello.
 func appendHelloReply(b []byte, r *Refusal, own Hello) []byte {
 	if r != nil {
 		b = appendNumber(b, replyCode, uint64(r.Code))
@@ -229,7 +229,7 @@ func appendHelloReply(b []byte, r *Refusal, own Hello) []byte {
 	return appendBytes(b, replyHello, own.append(nil))
 }
 
-// parseHelloReply returns the peer's hello, and its refusal if it is one.
+// parseHelloReply returns the peer's hello, and its refusal, if any.
 func parseHelloReply(b []byte) (h Hello, r *Refusal, err error) {
 	code, text := RefusalCode(0), ""
 	var inner error

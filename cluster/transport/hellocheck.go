@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// ownHello is how this node introduces itself to another one, which it has dialled, or which has dialled it.
+// ownHello returns this node's hello for node to. dials is set if this node dialled the connection.
 func (t *Transport) ownHello(kind ConnKind, to identity.NodeID, dials bool) Hello {
 	acked := ""
 	if t.cfg.Acked != nil {
@@ -27,8 +27,8 @@ func (t *Transport) ownHello(kind ConnKind, to identity.NodeID, dials bool) Hell
 	}
 }
 
-// checkHello says what is wrong with a peer's hello, if anything. What is wrong with
-// both sides' builds is found first: nothing else can be trusted then.
+// checkHello returns an error if a peer must be refused. It checks the protocol versions first,
+// because the other fields mean nothing without a common version.
 func (t *Transport) checkHello(h Hello) error {
 	cluster := *t.cluster.Load()
 	switch {
@@ -56,7 +56,7 @@ func (t *Transport) checkHello(h Hello) error {
 	return t.cfg.Admit(h)
 }
 
-// checkInboundHello judges the hello of a peer that dialled.
+// checkInboundHello checks the hello of a peer that dialled this node.
 func (t *Transport) checkInboundHello(h Hello) error {
 	if err := t.checkHello(h); err != nil {
 		return err
@@ -70,7 +70,7 @@ func (t *Transport) checkInboundHello(h Hello) error {
 	return nil
 }
 
-// checkOutboundHello judges the answer of a peer that was dialled.
+// checkOutboundHello checks the hello of a peer that this node dialled.
 func (t *Transport) checkOutboundHello(h Hello, expected identity.NodeID) error {
 	if h.Node != expected && h.Node != t.cfg.Self {
 		return fmt.Errorf("%w: %s answers, not %s", ErrWrongNode, h.Node, expected)
@@ -78,18 +78,18 @@ func (t *Transport) checkOutboundHello(h Hello, expected identity.NodeID) error 
 	return t.checkHello(h)
 }
 
-// incarnation is one start of a data folder.
+// incarnation identifies one start of a data folder.
 type incarnation struct{ boot, life uint64 }
 
-// incarnationTable remembers the newest life of each node that was ever admitted, so that
-// an older one, or another one with the same boot counter, is known for a copy.
+// incarnationTable remembers the newest admitted incarnation of each node. An older incarnation, or
+// a different one with the same boot counter, is a copied data folder.
 type incarnationTable struct {
 	limit  int
 	mu     sync.Mutex
 	byNode map[identity.NodeID]incarnation
 }
 
-// check says whether h may be its node's life.
+// check returns an error if h is from a copied data folder, or the table is full.
 func (l *incarnationTable) check(h Hello) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -105,8 +105,8 @@ func (l *incarnationTable) check(h Hello) error {
 	}
 }
 
-// record records an admitted life. It says whether it is a new one, and false
-// for ok if a newer one came first.
+// record stores h's incarnation. fresh is set if it replaces an older one. ok is false if a
+// conflicting incarnation was recorded first.
 func (l *incarnationTable) record(h Hello) (fresh, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// logThrottleInterval is the time between two lines about the same.
+// logThrottleInterval is the minimum interval between log lines about one subject.
 const logThrottleInterval = 10 * time.Second
 
-// maxLogSubjects bounds the subjects that are told apart.
+// maxLogSubjects limits the subjects that are remembered.
 const maxLogSubjects = 256
 
-// logThrottle logs what strangers can cause as often as they like.
+// logThrottle limits the rate of log lines that remote hosts can trigger at will.
 type logThrottle struct {
 	logger *slog.Logger
 	mu     sync.Mutex
@@ -24,8 +24,8 @@ type lastLogLine struct {
 	skipped int
 }
 
-// loggerFor returns a logger for a subject, which says nothing if there was
-// something loggerFor it a moment ago.
+// loggerFor returns the logger for one line about subject. It discards the line if the subject was
+// logged recently.
 func (s *logThrottle) loggerFor(subject string) *slog.Logger {
 	skipped, ok := s.allow(subject, time.Now())
 	switch {

@@ -6,14 +6,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Why messages are dropped.
+// Reasons for dropping a message, used as label values.
 const (
-	dropFull    = "full"        // the queue for the peer was
-	dropDown    = "unreachable" // the peer was
-	dropBroken  = "broken"      // the connection broke while they were written
-	dropUnknown = "unknown"     // nobody knows where the replica lives
-	dropLarge   = "large"       // over MessageBytes
-	dropForeign = "foreign"     // received from a node where the sender does not live
+	dropFull    = "full"        // the peer's queue was full
+	dropDown    = "unreachable" // the peer was unreachable
+	dropBroken  = "broken"      // the connection broke during the write
+	dropUnknown = "unknown"     // the recipient's node is unknown
+	dropLarge   = "large"       // larger than MessageBytes
+	dropForeign = "foreign"     // received from a node that does not host the sending replica
 )
 
 type metrics struct {
@@ -70,7 +70,7 @@ func newMetrics(r prometheus.Registerer, peers, queued func() float64) (*metrics
 		queued: gauge("queued_bytes", "Bytes of raft messages that wait for all peers.", queued),
 	}
 	for _, reason := range []string{dropFull, dropDown, dropBroken, dropUnknown, dropLarge, dropForeign} {
-		m.dropped.WithLabelValues(reason) // an alert on growth needs the 0 before
+		m.dropped.WithLabelValues(reason) // export 0, so that an alert sees the first increase
 	}
 	for _, c := range m.all() {
 		if err := r.Register(c); err != nil {

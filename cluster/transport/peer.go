@@ -15,37 +15,37 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// stableConnTime is how long a connection has to hold for the next attempt to come
-// without a pause.
+// stableConnTime is how long a connection must last to reset the back-off to its minimum.
 const stableConnTime = time.Second
 
-// peer is one other node: what waits for it, and the goroutine that keeps a
-// connection to it and writes.
+// peer is another node: its outgoing queues, and the goroutine that keeps a connection to it and
+// writes them.
 type peer struct {
 	t         *Transport
 	node      identity.NodeID
 	out       *outbox
 	snaps     *snapshotQueue
 	clock     peerClock
-	wake      chan struct{} // ends a pause between two attempts
-	forgotten bool          // it was forgotten, and messages to it made it known again
+	wake      chan struct{} // interrupts the back-off
+	forgotten bool          // re-created by a message after Forget
 	ctx       context.Context
 	cancel    context.CancelFunc
 
 	drops     atomic.Uint64
-	lastHeard atomic.Int64 // monotonic, when something came from it; 0 is never
-	// headroom is what its last pulse said, lastPing when that came; 0 is never.
+	lastHeard atomic.Int64 // monotonic time of the last frame from the peer; 0 if none
+	// headroom is the value in the peer's last ping or pong. lastPing is the monotonic time of its
+	// arrival, or 0.
 	headroom, lastPing atomic.Int64
 
 	mu   sync.Mutex
 	conn connState
-	// connBroke says that the last connection broke and none was tried since that told
-	// whether there is a process still.
+	// connBroke is set from a broken connection until a later attempt connects or is refused, which
+	// shows whether the peer's process still runs.
 	connBroke bool
-	err       error // of the last attempt, or what broke the last connection
+	err       error // why the last attempt failed or the last connection broke
 }
 
-// connState is the state of the connection to a peer.
+// connState is the state of the outbound connection to a peer.
 type connState struct {
 	up      bool
 	address string
@@ -59,7 +59,7 @@ func newPeer(t *Transport, n identity.NodeID) *peer {
 	return p
 }
 
-// retryNow ends a pause between two attempts to connect.
+// retryNow interrupts the back-off between attempts to connect.
 func (p *peer) retryNow() {
 	select {
 	case p.wake <- struct{}{}:
@@ -67,7 +67,7 @@ func (p *peer) retryNow() {
 	}
 }
 
-// recordPing notes that a pulse came from the peer, on whichever connection.
+// recordPing records a ping or pong from the peer, on either connection.
 func (p *peer) recordPing(ping pingBody, now time.Duration) {
 	p.headroom.Store(ping.headroom)
 	p.lastPing.Store(int64(now))
@@ -85,7 +85,7 @@ func (p *peer) dropAll(items []queuedMessage, reason string) {
 	}
 }
 
-// loop keeps a connection until the peer is forgotten or the transport stops.
+// loop keeps a connection open until the peer is forgotten or the transport stops.
 func (p *peer) loop() {
 	var snapshots sync.WaitGroup
 	snapshots.Go(p.snapshotLoop)
@@ -109,7 +109,7 @@ func (p *peer) loop() {
 	}
 }
 
-// backOff waits about d, less if there is a reason to hurry.
+// backOff waits for about d, or until retryNow. It returns false if the peer is shut down.
 func (p *peer) backOff(d time.Duration) bool {
 	timer := time.NewTimer(d/2 + rand.N(d))
 	defer timer.Stop()
@@ -122,7 +122,7 @@ func (p *peer) backOff(d time.Duration) bool {
 	return true
 }
 
-// connectAndSend connects and writes until something breaks.
+// connectAndSend connects and writes until the connection fails.
 func (p *peer) connectAndSend() error {
 	conn, address, err := p.t.dial(p.ctx, p.node, ConnRaft)
 	if err != nil {
@@ -145,8 +145,7 @@ func (p *peer) markConnected(address string) {
 	p.t.cfg.Logger.Info("connected to peer", "node", p.node, "address", address)
 }
 
-// markFailed records why there is no connection, and says so when the reason is a
-// new one.
+// markFailed records why there is no connection, and logs the reason if it is new.
 func (p *peer) markFailed(err error) {
 	p.dropAll(p.out.setDown(true), dropDown)
 	p.mu.Lock()
@@ -170,9 +169,8 @@ func (p *peer) markFailed(err error) {
 	}
 }
 
-// isExpectedFailure says that a failure is no news to people: of a node that is about to join
-// or to be heard of, and what follows the first one of a node that is away, unless
-// it says what is wrong.
+// isExpectedFailure reports whether a failure to connect needs no warning. That holds for a node
+// that is still joining or has no known address, and for repeated failures other than refusals.
 func isExpectedFailure(err error, first bool) bool {
 	var r *Refusal
 	switch {
@@ -186,15 +184,14 @@ func isExpectedFailure(err error, first bool) bool {
 
 var errUnknownAddress = errors.New("address unknown")
 
-// shutdown gives up what waits, once the loop has ended or never ran.
+// shutdown stops the peer's loop, drops its queued messages and fails its queued snapshots.
 func (p *peer) shutdown(err error) {
 	p.cancel()
 	p.dropAll(p.out.close(), dropDown)
 	p.snaps.close(err)
 }
 
-// dial connects to a node and introduces this one. The connection is tracked:
-// hang ends it.
+// dial connects to a node and exchanges hellos. The connection is tracked; close it with closeConn.
 func (t *Transport) dial(ctx context.Context, n identity.NodeID, kind ConnKind) (net.Conn, string, error) {
 	if t.cluster.Load().IsZero() {
 		return nil, "", fmt.Errorf("dial %s: %w", n, ErrNotMember)
@@ -225,9 +222,9 @@ func (t *Transport) dial(ctx context.Context, n identity.NodeID, kind ConnKind) 
 	return conn, address, nil
 }
 
-// handshake says hello and reads the answer.
+// handshake sends this node's hello and checks the reply.
 func (t *Transport) handshake(ctx context.Context, raw net.Conn, address string, n identity.NodeID, kind ConnKind) (net.Conn, error) {
-	// The other side may wait for an earlier connection to end.
+	// The peer may have to wait for an earlier connection to end.
 	if err := raw.SetDeadline(time.Now().Add(t.cfg.HelloTimeout)); err != nil {
 		return nil, err
 	}
@@ -256,7 +253,7 @@ func (t *Transport) handshake(ctx context.Context, raw net.Conn, address string,
 	return conn, t.acceptHelloReply(h, n)
 }
 
-// acceptHelloReply judges who answered.
+// acceptHelloReply checks and records the hello of the dialled peer.
 func (t *Transport) acceptHelloReply(h Hello, n identity.NodeID) error {
 	if err := t.checkOutboundHello(h, n); err != nil {
 		t.metrics.refused.Inc()
@@ -275,16 +272,16 @@ func (t *Transport) notifyHello(h Hello) {
 	}
 }
 
-// closeConn closes a connection that dial made.
+// closeConn closes a connection that dial returned.
 func (t *Transport) closeConn(c net.Conn) {
 	if o, ok := c.(interface{ NetConn() net.Conn }); ok {
-		c = o.NetConn() // below TLS: no farewell, which could block
+		c = o.NetConn() // bypass TLS, whose close notification could block
 	}
 	t.untrack(c)
 	_ = c.Close()
 }
 
-// wrapIfStopped unwraps what a broken connection says at Stop.
+// wrapIfStopped wraps err in ErrStopped if the transport has stopped, which is then the real cause.
 func (t *Transport) wrapIfStopped(err error) error {
 	if t.ctx.Err() != nil && err != nil && !errors.Is(err, ErrStopped) {
 		return fmt.Errorf("%w: %w", ErrStopped, err)

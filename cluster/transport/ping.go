@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// pingBody is what a ping and a pong say: the monotonic clock of who pings, which
-// the pong sends back, then the wall clock and the disk headroom of who writes
-// the frame. i64 each, nanoseconds and bytes.
+// pingBody is the body of a ping or a pong. mono is the monotonic clock of the ping's sender, which
+// the pong echoes. wall and headroom are the wall clock and the disk headroom of the node that
+// writes the frame. Each is an i64, in nanoseconds or bytes.
 type pingBody struct {
 	mono     time.Duration
 	wall     int64
@@ -35,7 +35,7 @@ func parsePing(b []byte) (pingBody, error) {
 	}, nil
 }
 
-// ownPing is this node's, at this moment.
+// ownPing returns a body with this node's current clock and headroom.
 func (t *Transport) ownPing(mono time.Duration) pingBody {
 	return pingBody{mono: mono, wall: t.cfg.Wall(), headroom: t.cfg.Headroom()}
 }

@@ -8,14 +8,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// queuedMessage is a message that waits for its peer.
 type queuedMessage struct {
 	group storage.GroupID
-	size  int // encoded
+	size  int // encoded size in bytes
 	m     *pb.Message
 }
 
-// messageQueue is a bounded queue.
+// messageQueue is a FIFO queue limited by count and by bytes.
 type messageQueue struct {
 	items            []queuedMessage
 	head             int
@@ -25,7 +24,7 @@ type messageQueue struct {
 
 func (f *messageQueue) len() int { return len(f.items) - f.head }
 
-// push says whether there was room. One item is taken whatever its size.
+// push returns false if the queue is full. An empty queue accepts a message of any size.
 func (f *messageQueue) push(it queuedMessage) bool {
 	if n := f.len(); n >= f.maxLen || n > 0 && f.bytes+it.size > f.maxBytes {
 		return false
@@ -51,19 +50,18 @@ func (f *messageQueue) pop() queuedMessage {
 	return it
 }
 
-// outbox holds what waits for one peer: append messages, and apart from them
-// everything else, which is small and goes first.
+// outbox holds the messages queued for one peer. Appends have their own queue. All other messages
+// are small and are sent first.
 type outbox struct {
 	mu      sync.Mutex
 	control messageQueue
 	appends messageQueue
-	// down says that the peer could not be reached: appends, which may be large,
-	// are not kept for it.
+	// down is set while the peer is unreachable. Appends, which may be large, are then dropped.
 	down   bool
 	closed bool
-	// awaitingFlush says that what waits is there for company, until flush.
+	// awaitingFlush is set if heartbeats were queued without waking the writer.
 	awaitingFlush bool
-	wakeup        chan struct{} // wakes the writer
+	wakeup        chan struct{} // wakes the connWriter
 }
 
 func newOutbox(c *Config) *outbox {
@@ -74,7 +72,7 @@ func newOutbox(c *Config) *outbox {
 	}
 }
 
-// push takes a message, or says false if it is dropped.
+// push queues a message. It returns false if the message is dropped.
 func (o *outbox) push(it queuedMessage) bool {
 	if !o.enqueue(it) {
 		return false
@@ -92,7 +90,7 @@ func (o *outbox) wake() {
 	}
 }
 
-// flush wakes the writer for what is kept.
+// flush wakes the writer if heartbeats are waiting.
 func (o *outbox) flush() {
 	o.mu.Lock()
 	kept := o.awaitingFlush
@@ -119,8 +117,7 @@ func (o *outbox) enqueue(it queuedMessage) bool {
 	}
 }
 
-// take moves what waits to the end of items until these have about limit
-// bytes, and says whether more is left.
+// take appends about limit bytes of queued messages to items, and reports whether more remain.
 func (o *outbox) take(items []queuedMessage, limit int) (taken []queuedMessage, more bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -136,8 +133,8 @@ func (o *outbox) take(items []queuedMessage, limit int) (taken []queuedMessage, 
 	return items, o.control.len()+o.appends.len() > 0
 }
 
-// setDown says whether the peer can be reached. If not, the appends that wait
-// are returned: they are dropped.
+// setDown records whether the peer is unreachable. If so, it removes and returns the queued
+// appends.
 func (o *outbox) setDown(down bool) (dropped []queuedMessage) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -148,7 +145,7 @@ func (o *outbox) setDown(down bool) (dropped []queuedMessage) {
 	return dropped
 }
 
-// close returns everything that waits; nothing is taken from now on.
+// close removes and returns all queued messages, and rejects new ones.
 func (o *outbox) close() (dropped []queuedMessage) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -162,7 +159,7 @@ func (f *messageQueue) drain() []queuedMessage {
 	return items
 }
 
-// waiting returns count and bytes of what waits.
+// waiting returns the number and the size of the queued messages.
 func (o *outbox) waiting() (messages, bytes int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -171,8 +168,8 @@ func (o *outbox) waiting() (messages, bytes int) {
 
 func isAppend(m *pb.Message) bool { return m.GetType() == pb.MsgApp }
 
-// waitsForFlush says that a message may wait for others: a heartbeat, or its answer,
-// that no reader waits for.
+// waitsForFlush reports whether m may be delayed to share a frame: it is a heartbeat or a heartbeat
+// response that no read waits for.
 func waitsForFlush(m *pb.Message) bool {
 	t := m.GetType()
 	return (t == pb.MsgHeartbeat || t == pb.MsgHeartbeatResp) && len(m.Context) == 0

@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// rateBurst is how far the bytes may be ahead of their time.
+// rateBurst is how much unused time a rateLimiter saves up for a burst.
 const rateBurst = 100 * time.Millisecond
 
-// rateLimiter spreads bytes over time. One is shared by all snapshots that are sent.
+// rateLimiter limits bytes per second. All outgoing snapshots share one.
 type rateLimiter struct {
-	rate     int64 // bytes a second, 0 is no limit
+	rate     int64 // bytes per second; 0 means no limit
 	mu       sync.Mutex
-	nextSend time.Time // when what was taken so far is paid for
+	nextSend time.Time // when the bytes reserved so far will have been sent at that rate
 }
 
-// reserve books n bytes and says how long to wait before they are sent.
+// reserve reserves n bytes and returns how long to wait before sending them.
 func (p *rateLimiter) reserve(n int, now time.Time) time.Duration {
 	if p.rate == 0 {
 		return 0
@@ -31,7 +31,7 @@ func (p *rateLimiter) reserve(n int, now time.Time) time.Duration {
 	return wait
 }
 
-// wait takes n bytes and waits, or returns ctx's error.
+// wait reserves n bytes and waits until they may be sent, or returns ctx's error.
 func (p *rateLimiter) wait(ctx context.Context, n int) error {
 	d := p.reserve(n, time.Now())
 	if d <= 0 {

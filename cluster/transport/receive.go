@@ -17,19 +17,18 @@ import (
 )
 
 const (
-	// maxMessages bounds the messages of a frame.
+	// maxMessages limits the messages in one frame.
 	maxMessages = 8192
-	// scratchBytes is up to which size a message is read into a buffer that is
-	// used again; a larger one has a block of its own, in which its payloads stay.
+	// scratchBytes is the largest message that is read into a reused buffer. A larger message gets
+	// its own allocation, which its payloads point into.
 	scratchBytes = 1 << 10
-	// readBytes is the size of the read buffer. What is larger is mostly read past
-	// it.
+	// readBytes is the size of the read buffer. Larger reads mostly bypass it.
 	readBytes = 64 << 10
 )
 
 func readerOf(conn net.Conn) *bufio.Reader { return bufio.NewReaderSize(conn, readBytes) }
 
-// groupMessages is what a frame has for one group, in a row.
+// groupMessages holds consecutive messages of one group from one frame.
 type groupMessages struct {
 	group    storage.GroupID
 	messages []*pb.Message
@@ -38,7 +37,7 @@ type groupMessages struct {
 // frameReader reads frames of messages.
 type frameReader struct {
 	r       *bufio.Reader
-	limit   int // of a message
+	limit   int // largest acceptable message, in bytes
 	scratch [scratchBytes]byte
 	head    [headerSize]byte
 	batches []groupMessages
@@ -73,7 +72,7 @@ func (t *Transport) serveFrame(conn net.Conn, fr *frameReader, from identity.Nod
 	t.markHeard(from)
 	switch h.kind {
 	case frameMessages:
-		if h.size > fr.r.Buffered() { // the rest is still under way
+		if h.size > fr.r.Buffered() { // the rest of the body is still in transit
 			if err := conn.SetDeadline(time.Now().Add(t.cfg.WriteTimeout)); err != nil {
 				return err
 			}
@@ -93,7 +92,7 @@ func (t *Transport) serveFrame(conn net.Conn, fr *frameReader, from identity.Nod
 	return nil
 }
 
-// bodyLimit is the largest frame of messages that a peer makes.
+// bodyLimit returns the largest body of a message frame that a peer can send.
 func (t *Transport) bodyLimit() int { return t.cfg.FrameBytes + t.cfg.MessageBytes + 4 + 8*maxMessages }
 
 func (t *Transport) answerPing(conn net.Conn, from identity.NodeID, fr *frameReader, h frameHeader, crc uint32) error {
@@ -115,7 +114,8 @@ func (t *Transport) answerPing(conn net.Conn, from identity.NodeID, fr *frameRea
 	return err
 }
 
-// deliver hands messages over, but for those of replicas that live elsewhere.
+// deliver passes messages to Config.Receive. It drops those whose sending replica is on a different
+// node.
 func (t *Transport) deliver(from identity.NodeID, batches []groupMessages) {
 	if t.cfg.Together != nil {
 		defer t.cfg.Together()()
@@ -137,8 +137,8 @@ func (t *Transport) deliver(from identity.NodeID, batches []groupMessages) {
 	}
 }
 
-// checkOrigin says whether a replica's messages may come from n, and remembers
-// where it lives if nobody knows.
+// checkOrigin reports whether replica r is on node n. If the replica is unknown, it learns that
+// route.
 func (t *Transport) checkOrigin(g storage.GroupID, r storage.ReplicaID, n identity.NodeID) bool {
 	if at, ok := t.cfg.Resolve(g, r); ok {
 		return at == n
@@ -146,7 +146,6 @@ func (t *Transport) checkOrigin(g storage.GroupID, r storage.ReplicaID, n identi
 	return t.routes.learn(g, r, n)
 }
 
-// readHeader reads the next frame's readHeader.
 func (f *frameReader) readHeader(limit int) (frameHeader, uint32, error) {
 	if _, err := io.ReadFull(f.r, f.head[:]); err != nil {
 		return frameHeader{}, 0, err
@@ -154,8 +153,8 @@ func (f *frameReader) readHeader(limit int) (frameHeader, uint32, error) {
 	return parseHeader(f.head[:], limit)
 }
 
-// readMessages reads a frame's body. Nothing of it is used unless the checksum is
-// right; the batches are valid until the next call, the readMessages for ever.
+// readMessages reads a frame's body. It returns nothing unless the checksum matches. The result is
+// valid until the next call; the messages in it stay valid.
 func (f *frameReader) readMessages(h frameHeader, crc uint32) ([]groupMessages, error) {
 	left := h.size - 4
 	if left < 0 {
@@ -187,7 +186,8 @@ func (f *frameReader) readMessages(h frameHeader, crc uint32) ([]groupMessages, 
 	return f.batches, nil
 }
 
-// collect adds the last message of list to the batch of its group.
+// collect adds the last message of list to the last batch, or starts a new batch if the group
+// differs.
 func (f *frameReader) collect(g storage.GroupID, list []*pb.Message) {
 	n := len(list)
 	if k := len(f.batches) - 1; k >= 0 && f.batches[k].group == g {
@@ -198,7 +198,7 @@ func (f *frameReader) collect(g storage.GroupID, list []*pb.Message) {
 	f.batches = append(f.batches, groupMessages{g, list[n-1 : n : n]})
 }
 
-// readMessage reads one readMessage into c and returns how much of the body it was.
+// readMessage reads one message into c and returns how many bytes of the body it consumed.
 func (f *frameReader) readMessage(c *messageAlloc, left int, crc *uint32) (g storage.GroupID, n int, err error) {
 	if left < 8 {
 		return 0, 0, fmt.Errorf("%w: %d bytes for a message", errFrame, left)
@@ -218,7 +218,7 @@ func (f *frameReader) readMessage(c *messageAlloc, left int, crc *uint32) (g sto
 	return g, n + 8, decodeMessage(c, b, n > scratchBytes)
 }
 
-// read reads n bytes: into scratch if they fit, else into a block of their own.
+// read reads n bytes, into scratch if they fit and otherwise into a new slice.
 func (f *frameReader) read(n int, crc *uint32) ([]byte, error) {
 	b := f.scratch[:min(n, scratchBytes)]
 	if n > scratchBytes {

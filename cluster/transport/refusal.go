@@ -5,31 +5,32 @@ import (
 	"fmt"
 )
 
-// Why a node does not talk to another. A [Refusal] wraps one of them.
+// Reasons for refusing a connection. A [Refusal] wraps one of them.
 var (
-	// ErrAnotherCluster says that the peer belongs to another cluster.
+	// ErrAnotherCluster means that the peer belongs to another cluster.
 	ErrAnotherCluster = errors.New("another cluster")
-	// ErrWrongNode says that another node than the one meant was reached.
+	// ErrWrongNode means that the address belongs to a different node than the dialler expected.
 	ErrWrongNode = errors.New("another node than dialled")
-	// ErrIncompatible says that the builds have no protocol version in common, or
-	// that Admit found their formats or feature levels incompatible.
+	// ErrIncompatible means that the builds have no common protocol version, or that Admit found
+	// their formats or feature levels incompatible.
 	ErrIncompatible = errors.New("incompatible version")
-	// ErrRemoved says that the node is no longer part of the cluster.
+	// ErrRemoved means that the node was removed from the cluster.
 	ErrRemoved = errors.New("removed node")
-	// ErrCopied says that two data folders have the same node id: one is a copy,
-	// or was put back from a backup.
+	// ErrCopied means that two data folders have the same node id: one is a copy or was restored
+	// from a backup.
 	ErrCopied = errors.New("copied data folder")
-	// ErrOneself says that a node reached itself.
+	// ErrOneself means that a node dialled itself.
 	ErrOneself = errors.New("oneself")
-	// ErrNotMember says that a side belongs to no cluster yet.
+	// ErrNotMember means that one of the two nodes has not joined a cluster yet.
 	ErrNotMember = errors.New("not in a cluster yet")
-	// ErrBusy says that an earlier connection still has to end.
+	// ErrBusy means that an earlier connection has not ended yet, or that too many snapshots are
+	// queued.
 	ErrBusy = errors.New("earlier connection still open")
-	// ErrRefused stands for all other reasons, those of Admit above all.
+	// ErrRefused covers all other reasons, mainly those of Admit.
 	ErrRefused = errors.New("refused")
 )
 
-// RefusalCode is a reason on the wire. Numbers are never used again.
+// RefusalCode is a reason's number on the wire. Numbers are never reused.
 type RefusalCode uint32
 
 const (
@@ -44,7 +45,7 @@ const (
 	refusedOther        RefusalCode = 9
 )
 
-// refusalErrors has the error of each code.
+// refusalErrors returns the sentinel for each code.
 func refusalErrors() [refusedOther + 1]error {
 	return [...]error{
 		refusedCluster: ErrAnotherCluster, refusedNode: ErrWrongNode, refusedIncompatible: ErrIncompatible,
@@ -53,16 +54,15 @@ func refusalErrors() [refusedOther + 1]error {
 	}
 }
 
-// Refusal is the answer to a hello that was not accepted, by this node or by
-// its peer.
+// Refusal is the error for a hello that this node or its peer rejected.
 type Refusal struct {
 	Code RefusalCode
 	Text string
-	// Theirs says that the peer refused.
+	// Theirs is set if the peer refused.
 	Theirs bool
 }
 
-// Error says who refused and why.
+// Error names the side that refused and the reason.
 func (r *Refusal) Error() string {
 	who := "refused"
 	if r.Theirs {
@@ -71,7 +71,7 @@ func (r *Refusal) Error() string {
 	return fmt.Sprintf("%s: %s", who, r.Text)
 }
 
-// Unwrap returns the reason: ErrAnotherCluster and the like.
+// Unwrap returns the reason's sentinel, such as ErrAnotherCluster.
 func (r *Refusal) Unwrap() error {
 	if r.Code == 0 || r.Code > refusedOther {
 		return ErrRefused
@@ -79,8 +79,7 @@ func (r *Refusal) Unwrap() error {
 	return refusalErrors()[r.Code]
 }
 
-// asRefusal makes a asRefusal out of a reason, with the code of the first sentinel
-// that it wraps.
+// asRefusal converts err to a Refusal with the code of the first sentinel that err wraps.
 func asRefusal(err error) *Refusal {
 	var r *Refusal
 	if errors.As(err, &r) {

@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// maxRoutes bounds what is learned; there is one route for a replica.
+// maxRoutes limits the learned routes, one per replica. At the limit all are forgotten.
 const maxRoutes = 1 << 16
 
 type replicaKey struct {
@@ -16,8 +16,8 @@ type replicaKey struct {
 	replica storage.ReplicaID
 }
 
-// learnedRoutes remembers where messages of replicas came from that the resolver does
-// not know: a new replica answers its leader before it has read meta's map.
+// learnedRoutes remembers the nodes of replicas that Config.Resolve does not know. A new replica
+// must answer its leader before it has read the placement map.
 type learnedRoutes struct {
 	mu sync.RWMutex
 	to map[replicaKey]identity.NodeID
@@ -30,8 +30,8 @@ func (r *learnedRoutes) find(g storage.GroupID, id storage.ReplicaID) (identity.
 	return n, ok
 }
 
-// learn remembers that a message of the replica came from n. It says false if
-// it lives elsewhere: replicas do not move.
+// learn records that a message of the replica came from n. It returns false if the replica is known
+// to be on another node; replicas never move.
 func (r *learnedRoutes) learn(g storage.GroupID, id storage.ReplicaID, n identity.NodeID) bool {
 	if known, ok := r.find(g, id); ok {
 		return known == n

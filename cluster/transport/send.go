@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// connWriter writes one connection's frames.
+// connWriter writes the frames of one raft connection.
 type connWriter struct {
 	p         *peer
 	conn      net.Conn
 	enc       frameEncoder
 	vec       net.Buffers
-	flat      []byte // for connections that cannot write a vector
+	flat      []byte // buffer for connections without vectored writes
 	messages  []queuedMessage
 	pingTimer *time.Timer
-	lastPing  time.Duration // monotonic, when the last ping went
-	readErr   chan error    // from the reader of pongs
+	lastPing  time.Duration // monotonic time of the last ping
+	readErr   chan error    // the result of readPongs
 }
 
 func newConnWriter(p *peer, conn net.Conn) *connWriter {
@@ -29,7 +29,7 @@ func newConnWriter(p *peer, conn net.Conn) *connWriter {
 	}
 }
 
-// run writes until the connection breaks or the peer is given up.
+// run writes until the connection breaks or the peer is shut down.
 func (s *connWriter) run() error {
 	stop := context.AfterFunc(s.p.ctx, func() { s.p.t.closeConn(s.conn) })
 	defer stop()
@@ -40,7 +40,7 @@ func (s *connWriter) run() error {
 	s.p.t.closeConn(s.conn)
 	reader.Wait()
 	if errors.Is(err, net.ErrClosed) {
-		err = <-s.readErr // the reader closed it, and knows why
+		err = <-s.readErr // readPongs closed the connection and has the cause
 	}
 	return err
 }
@@ -59,7 +59,7 @@ func (s *connWriter) writeLoop() error {
 	}
 }
 
-// wait returns once there is something to write.
+// wait blocks until there are messages to write or it has sent a ping.
 func (s *connWriter) wait() error {
 	select {
 	case <-s.p.out.wakeup:
@@ -73,14 +73,13 @@ func (s *connWriter) wait() error {
 	}
 }
 
-// keepReadErr keeps the error for whoever asks again.
+// keepReadErr puts err back into readErr, where run may read it again.
 func (s *connWriter) keepReadErr(err error) error {
 	s.readErr <- err
 	return err
 }
 
-// drain writes frames until nothing waits. A ping that is due goes between two
-// of them.
+// drain writes frames until the outbox is empty. It sends a due ping between two frames.
 func (s *connWriter) drain() error {
 	for more := true; more; {
 		s.messages, more = s.p.out.take(s.messages[:0], s.p.t.cfg.FrameBytes)
@@ -103,7 +102,7 @@ func (s *connWriter) drain() error {
 	return nil
 }
 
-// writeFrame writes all items as one frame.
+// writeFrame writes s.messages as one frame.
 func (s *connWriter) writeFrame() error {
 	s.enc.begin()
 	for _, it := range s.messages {
@@ -114,7 +113,7 @@ func (s *connWriter) writeFrame() error {
 	}
 	pieces, size := s.enc.end(), s.enc.size
 	if t := s.p.t; t.now()-s.lastPing >= t.cfg.Keepalive {
-		// Along with a frame it wakes nobody for itself.
+		// A ping that shares this write causes no extra wake-up.
 		pieces = append(pieces, s.nextPing())
 		size += headerSize + pingBodySize
 	}
@@ -129,7 +128,7 @@ func (s *connWriter) writeFrame() error {
 	return nil
 }
 
-// write writes pieces in one go: as a vector where the system can.
+// write writes pieces in one call, vectored on a plain TCP connection.
 func (s *connWriter) write(pieces [][]byte, size int) error {
 	if err := s.conn.SetWriteDeadline(time.Now().Add(s.p.t.cfg.WriteTimeout)); err != nil {
 		return err
@@ -154,8 +153,8 @@ func (s *connWriter) sendPing() error {
 	return s.write([][]byte{s.nextPing()}, headerSize+pingBodySize)
 }
 
-// nextPing is a ping to be sent now. The next one has time until a frame goes after
-// Keepalive, and a little longer where none does.
+// nextPing returns a ping frame to send now, and schedules the following ping. That ping joins the
+// first frame after Keepalive, or is sent alone a quarter of Keepalive later.
 func (s *connWriter) nextPing() []byte {
 	t := s.p.t
 	s.lastPing = t.now()
@@ -163,8 +162,8 @@ func (s *connWriter) nextPing() []byte {
 	return appendPing(nil, framePing, t.ownPing(s.lastPing))
 }
 
-// readPongs takes the peer's answers until the connection breaks, which it
-// makes sure of: the writer may be in the midst of a write.
+// readPongs reads pongs until an error occurs. It then closes the connection, to interrupt a
+// blocked write.
 func (s *connWriter) readPongs() error {
 	defer s.p.t.closeConn(s.conn)
 	t := s.p.t

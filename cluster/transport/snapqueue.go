@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// snapshotJob is a snapshot that is to be sent. done is called once.
+// snapshotJob is a snapshot to send. done is called once.
 type snapshotJob struct {
 	group storage.GroupID
 	m     *pb.Message
@@ -18,7 +18,7 @@ type snapshotJob struct {
 	done  func(error)
 }
 
-// snapshotQueue holds the snapshots that wait for one peer: one is sent at a time.
+// snapshotQueue holds the snapshots queued for one peer. They are sent one at a time.
 type snapshotQueue struct {
 	mu     sync.Mutex
 	limit  int
@@ -31,7 +31,7 @@ func newSnapshotQueue(limit int) *snapshotQueue {
 	return &snapshotQueue{limit: limit, wakeup: make(chan struct{}, 1)}
 }
 
-// push says why a job is not taken.
+// push queues j, or returns an error if the queue is full or closed.
 func (q *snapshotQueue) push(j snapshotJob) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -61,7 +61,7 @@ func (q *snapshotQueue) pop() (snapshotJob, bool) {
 	return j, true
 }
 
-// close fails what waits and whatever comes.
+// close fails all queued and future jobs with err.
 func (q *snapshotQueue) close(err error) {
 	q.mu.Lock()
 	jobs := q.jobs

@@ -17,11 +17,11 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ErrSnapshot says that the receiver of a snapshot did not take it, and wraps
-// its reason as text.
+// ErrSnapshot means that the receiver rejected a snapshot. The error that wraps it has the
+// receiver's reason as text.
 var ErrSnapshot = errors.New("snapshot not taken")
 
-// serveSnapshot receives one snapshot and answers.
+// serveSnapshot receives one snapshot and sends the result.
 func (t *Transport) serveSnapshot(conn net.Conn, h Hello) {
 	r := &snapshotReader{t: t, conn: conn, r: readerOf(conn)}
 	quit := make(chan struct{})
@@ -33,12 +33,12 @@ func (t *Transport) serveSnapshot(conn net.Conn, h Hello) {
 	if err != nil {
 		t.metrics.snapshotsFailed.Inc()
 		t.cfg.Logger.Warn("snapshot not taken", "group", g, "node", h.Node, "bytes", r.size, "err", err)
-		_ = r.writeFrame(frameSnapResult, append([]byte{1}, truncateText(err.Error())...)) // it may be gone
+		_ = r.writeFrame(frameSnapResult, append([]byte{1}, truncateText(err.Error())...)) // best effort
 		return
 	}
 	t.metrics.snapshotsReceived.Inc()
 	t.cfg.Logger.Debug("snapshot taken", "group", g, "node", h.Node, "bytes", r.size)
-	_ = r.writeFrame(frameSnapResult, []byte{0}) // it may be gone
+	_ = r.writeFrame(frameSnapResult, []byte{0}) // best effort
 }
 
 func (t *Transport) receiveSnapshot(r *snapshotReader, h Hello) (storage.GroupID, error) {
@@ -53,8 +53,8 @@ func (t *Transport) receiveSnapshot(r *snapshotReader, h Hello) (storage.GroupID
 		return g, err
 	}
 	if !r.complete {
-		// Whoever knows where the body ends may not have looked what follows.
-		_, _ = r.Read(make([]byte, 1)) // what went wrong shows in over
+		// A callback that knows the body's length may not have read the end frame.
+		_, _ = r.Read(make([]byte, 1)) // r.complete shows the result
 	}
 	if !r.complete {
 		return g, fmt.Errorf("body was not read to its end, only %d bytes", r.size)
@@ -62,20 +62,20 @@ func (t *Transport) receiveSnapshot(r *snapshotReader, h Hello) (storage.GroupID
 	return g, nil
 }
 
-// snapshotReader reads a snapshot's body out of its frames.
+// snapshotReader reads a snapshot's body from its frames.
 type snapshotReader struct {
 	t    *Transport
 	conn net.Conn
 	r    *bufio.Reader
 
-	chunk    []byte // what is left of the chunk at hand, a part of buf
+	chunk    []byte // unread rest of the current chunk; points into buf
 	buf      []byte
 	size     int64
 	crc      uint32
 	err      error
-	complete bool // all of it came
+	complete bool // the whole body arrived and was verified
 
-	mu  sync.Mutex // frames are written by two goroutines
+	mu  sync.Mutex // guards writes, which two goroutines make
 	out []byte
 }
 
@@ -101,7 +101,7 @@ func parseSnapHeader(kind frameKind, body []byte) (storage.GroupID, *pb.Message,
 	return g, m, nil
 }
 
-// Read returns io.EOF only after all of the body came undamaged.
+// Read returns io.EOF only after the whole body has arrived intact.
 func (r *snapshotReader) Read(b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, r.err
@@ -145,7 +145,7 @@ func (r *snapshotReader) verifyEnd(body []byte) error {
 	return io.EOF
 }
 
-// nextFrame returns the nextFrame frame that says something.
+// nextFrame returns the next frame that is not a keepalive.
 func (r *snapshotReader) nextFrame(limit int) (frameKind, []byte, error) {
 	for {
 		if err := r.conn.SetReadDeadline(time.Now().Add(r.t.cfg.Timeout)); err != nil {
@@ -164,8 +164,7 @@ func (r *snapshotReader) nextFrame(limit int) (frameKind, []byte, error) {
 	}
 }
 
-// keepAlive tells the sender that the receiver lives, however long it takes to
-// store what came.
+// keepAlive shows the sender that the receiver is alive, however long it takes to store the data.
 func (r *snapshotReader) keepAlive(quit <-chan struct{}) {
 	tick := time.NewTicker(r.t.cfg.Keepalive)
 	defer tick.Stop()
@@ -173,7 +172,7 @@ func (r *snapshotReader) keepAlive(quit <-chan struct{}) {
 		select {
 		case <-tick.C:
 			if r.writeFrame(frameKeepalive, nil) != nil {
-				return // the reader meets the same error
+				return // Read will fail too
 			}
 		case <-quit:
 			return

@@ -20,15 +20,15 @@ import (
 // chunkBytes is the size of a snapshot's chunks.
 const chunkBytes = 128 << 10
 
-// maxSnapHeader bounds a snapshot's header, the message without its body.
+// maxSnapHeader limits a snapshot's header, which holds the raft message.
 const maxSnapHeader = 4 << 20
 
-// SendSnapshot sends a snapshot to the replica that m is for, beside all other
-// messages and one at a time for each peer; more wait. It does not block. body
-// is called from another goroutine and writes the snapshot; it should end with
-// the writer's error if there is one. done is called exactly once: with nil
-// once the receiver has taken all of it, or with what went wrong. It may be
-// called before SendSnapshot returns, and must not block.
+// SendSnapshot queues a snapshot for the replica that m is addressed to. Snapshots use their own
+// connection and are sent one at a time per peer. It does not block.
+//
+// body is called from another goroutine and writes the snapshot. It should return the writer's
+// error, if any. done is called exactly once, with nil after the receiver has accepted the whole
+// snapshot. It may be called before SendSnapshot returns, and must not block.
 func (t *Transport) SendSnapshot(g storage.GroupID, m *pb.Message, body func(io.Writer) error, done func(error)) {
 	p := t.peerOf(g, storage.ReplicaID(m.GetTo()))
 	if p == nil {
@@ -44,7 +44,7 @@ func (t *Transport) SendSnapshot(g storage.GroupID, m *pb.Message, body func(io.
 	}
 }
 
-// snapshotLoop sends what waits, one after the other.
+// snapshotLoop sends the queued snapshots, one at a time.
 func (p *peer) snapshotLoop() {
 	for {
 		select {
@@ -98,20 +98,20 @@ func (p *peer) trySnapshot(j snapshotJob) (bytes int64, err error) {
 type snapshotWriter struct {
 	p      *peer
 	conn   net.Conn
-	ctx    context.Context // done once it makes no sense to go on
+	ctx    context.Context // done when the transfer is aborted or complete
 	cancel context.CancelFunc
 
 	helpers sync.WaitGroup
 	result  chan error
 
-	mu  sync.Mutex // frames are written by two goroutines
+	mu  sync.Mutex // guards writes, which two goroutines make
 	buf []byte
 
 	chunk []byte
 	size  int64
 	crc   uint32
-	err   error // of the connection
-	// bodyErr is the body's own error.
+	err   error // the connection's error
+	// bodyErr is the body function's own error.
 	bodyErr error
 }
 
@@ -129,15 +129,15 @@ func (w *snapshotWriter) close() {
 	w.helpers.Wait()
 }
 
-// closeOnCancel closes the connection once there is no sense in going on: a write may
-// block until then.
+// closeOnCancel closes the connection when ctx is done, to interrupt a blocked write.
 func (w *snapshotWriter) closeOnCancel() {
 	<-w.ctx.Done()
 	w.p.t.closeConn(w.conn)
 }
 
-// finalError is the receiver's word if there is one: of a broken pipe and the
-// reason that the receiver gave before it closed, the latter is meant.
+// finalError waits for the receiver's result and combines it with the error of sending. A rejection
+// explains more than the broken pipe that follows it, so it takes precedence, unless the body
+// function failed.
 func (w *snapshotWriter) finalError(sent error) error {
 	if sent != nil {
 		giveUp := time.AfterFunc(w.p.t.cfg.Timeout, w.cancel)
@@ -150,7 +150,7 @@ func (w *snapshotWriter) finalError(sent error) error {
 	return sent
 }
 
-// send writes header, body and end, or says that there will be no end.
+// send writes the header, the body and the end frame, or an abort frame if body fails.
 func (w *snapshotWriter) send(head []byte, body func(io.Writer) error) error {
 	if err := w.writeFrame(frameSnapHeader, head); err != nil {
 		return err
@@ -170,8 +170,7 @@ func (w *snapshotWriter) send(head []byte, body func(io.Writer) error) error {
 	return w.writeFrame(frameSnapEnd, binary.BigEndian.AppendUint32(end, w.crc))
 }
 
-// Write takes bytes of the body. It blocks for as long as the rate, the network
-// or the receiver makes it.
+// Write sends bytes of the body. It blocks on the rate limit, the network and the receiver.
 func (w *snapshotWriter) Write(b []byte) (int, error) {
 	n := 0
 	for n < len(b) {
@@ -215,8 +214,7 @@ func (w *snapshotWriter) writeFrame(kind frameKind, body []byte) error {
 	return err
 }
 
-// keepAlive tells the receiver that the sender lives while its body function
-// has nothing to write.
+// keepAlive shows the receiver that the sender is alive while the body function writes nothing.
 func (w *snapshotWriter) keepAlive() {
 	tick := time.NewTicker(w.p.t.cfg.Keepalive)
 	defer tick.Stop()
@@ -224,7 +222,7 @@ func (w *snapshotWriter) keepAlive() {
 		select {
 		case <-tick.C:
 			if w.writeFrame(frameKeepalive, nil) != nil {
-				return // the writer meets the same error
+				return // Write will fail too
 			}
 		case <-w.ctx.Done():
 			return
@@ -232,13 +230,13 @@ func (w *snapshotWriter) keepAlive() {
 	}
 }
 
-// readResult waits for the receiver's word. Until it comes the receiver says
-// now and then that it lives; if not, the connection is closed.
+// readResult waits for the receiver's result. Until then the receiver must send keepalives, or the
+// connection is closed.
 func (w *snapshotWriter) readResult() {
 	err := w.awaitResult()
 	w.result <- err
 	if err != nil {
-		w.cancel() // ends a write
+		w.cancel() // interrupts a blocked write
 	}
 }
 

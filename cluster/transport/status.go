@@ -8,37 +8,36 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// staleAfterTimeouts is how many timeouts old a clock reading may be and still count. Clocks
-// drift little in that time, but one of a node that is gone says nothing.
+// staleAfterTimeouts times Config.Timeout is the age at which a peer's clock and headroom no longer
+// count. Clocks drift little in that time, but the readings of an absent node must expire.
 const staleAfterTimeouts = 10
 
-// PeerStatus is what is known of the way to another node.
+// PeerStatus describes the connection to another node.
 type PeerStatus struct {
 	Node    identity.NodeID
-	Address string // last tried
-	// Connected says that this node has a connection to it, Since when that began
-	// to be so, or not to be.
+	Address string // of the last successful connection
+	// Connected is set if this node has an outbound connection to the peer. Since is when that last
+	// changed.
 	Connected bool
 	Since     time.Time
-	// Err is why there is no connection; it wraps a Refusal if that is it.
+	// Err is why there is no connection. It wraps a Refusal if a hello was rejected.
 	Err error
-	// RTT is the best travel time there and back, Offset by how much the peer's
-	// clock is ahead of this node's. Both are good only if Measured.
+	// RTT is the best recent round-trip time. Offset is how far the peer's clock is ahead of this
+	// node's. Both are valid only if Measured is set.
 	Measured bool
 	RTT      time.Duration
 	Offset   time.Duration
-	// Headroom is how many bytes it may still write until its disk reserve
-	// begins, negative under it, as it said last; good only if Measured.
+	// Headroom is the peer's last reported Config.Headroom. It is valid only if Measured is set.
 	Headroom int64
-	// Heard is how long ago something came from it, on any connection; negative
-	// for never.
+	// Heard is the time since the last frame from the peer, on either raft connection. It is
+	// negative if there was none.
 	Heard time.Duration
-	// Waiting messages and their bytes, and how many were dropped ever.
+	// Waiting and WaitingBytes measure the queued messages. Dropped counts all dropped messages.
 	Waiting, WaitingBytes int
 	Dropped               uint64
 }
 
-// Peers returns the state of all known peers, by node id.
+// Peers returns the status of all known peers, sorted by node id.
 func (t *Transport) Peers() []PeerStatus {
 	peers := *t.peers.Load()
 	out := make([]PeerStatus, 0, len(peers))
@@ -49,10 +48,9 @@ func (t *Transport) Peers() []PeerStatus {
 	return out
 }
 
-// Clock returns what a node's wall clock shows at this moment, Unix
-// nanoseconds, as far as can be told from here: it is measured against this
-// process's monotonic clock, and its own wall clock plays no part in it. It is
-// false for a node that was not heard of for a while, and for this one.
+// Clock estimates a node's current wall clock, in Unix nanoseconds. The estimate is based on this
+// process's monotonic clock, not on its wall clock. ok is false for this node, and for a node
+// without a recent sample.
 func (t *Transport) Clock(n identity.NodeID) (wall int64, ok bool) {
 	p := (*t.peers.Load())[n]
 	if p == nil {
@@ -63,9 +61,8 @@ func (t *Transport) Clock(n identity.NodeID) (wall int64, ok bool) {
 	return wall, ok
 }
 
-// Headroom returns how many bytes a node may still write until its disk reserve
-// begins, negative under it, as it said last. It is false for a node that was
-// not heard of for a while, and for this one.
+// Headroom returns a node's last reported Config.Headroom. ok is false for this node, and for a
+// node without a recent report.
 func (t *Transport) Headroom(n identity.NodeID) (bytes int64, ok bool) {
 	p := (*t.peers.Load())[n]
 	if p == nil {
@@ -94,14 +91,14 @@ func (p *peer) status() PeerStatus {
 	return s
 }
 
-// markHeard notes that something came from a node.
+// markHeard records that a frame arrived from a node.
 func (t *Transport) markHeard(n identity.NodeID) {
 	if p := (*t.peers.Load())[n]; p != nil {
 		p.lastHeard.Store(int64(t.now()))
 	}
 }
 
-// connectedPeers and queuedBytes are gauges.
+// connectedPeers and queuedBytes compute gauges.
 func (t *Transport) connectedPeers() float64 {
 	n := 0.0
 	for _, p := range *t.peers.Load() {

@@ -7,7 +7,7 @@ import (
 	"net"
 )
 
-// clientTLS puts TLS over a connection that was dialled, if it is configured.
+// clientTLS runs the TLS handshake on a dialled connection, if TLS is configured.
 func (t *Transport) clientTLS(ctx context.Context, raw net.Conn, address string) (net.Conn, error) {
 	if t.cfg.TLS == nil {
 		return raw, nil

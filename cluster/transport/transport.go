@@ -18,11 +18,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ErrStopped is given to what a Stop interrupted.
+// ErrStopped is the error of operations that Stop interrupted.
 var ErrStopped = errors.New("transport stopped")
 
-// Transport talks to the other nodes of a cluster. All methods may be called at
-// the same time.
+// Transport connects this node to the other nodes of its cluster. It is safe for concurrent use.
 type Transport struct {
 	cfg          Config
 	metrics      *metrics
@@ -34,9 +33,9 @@ type Transport struct {
 	snapshotRate rateLimiter
 	logThrottle  logThrottle
 
-	peers atomic.Pointer[map[identity.NodeID]*peer] // replaced whole, under mu
+	peers atomic.Pointer[map[identity.NodeID]*peer] // copied on write, under mu
 
-	ctx     context.Context // done from Stop on
+	ctx     context.Context // cancelled by Stop
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	ended   chan struct{}
@@ -44,14 +43,14 @@ type Transport struct {
 	mu        sync.Mutex
 	started   bool
 	stopped   bool
-	conns     map[net.Conn]struct{} // open ones, for Stop to close
+	conns     map[net.Conn]struct{} // open connections, for Stop to close
 	inbound   map[inboundKey]*inboundConn
-	pending   []net.Conn                   // accepted, without a hello yet, oldest first
-	forgotten map[identity.NodeID]struct{} // forgotten ones, maxFormer at most
+	pending   []net.Conn                   // accepted but not yet identified, oldest first
+	forgotten map[identity.NodeID]struct{} // nodes passed to Forget, at most maxForgotten
 }
 
-// New makes a transport, which owns c.Listener from then on. It talks to
-// nobody before Start.
+// New creates a transport, which takes ownership of c.Listener. It neither accepts nor dials before
+// Start.
 func New(c Config) (*Transport, error) {
 	if c.Wall == nil {
 		c.Wall = func() int64 { return time.Now().UnixNano() }
@@ -82,8 +81,7 @@ func New(c Config) (*Transport, error) {
 	return t, nil
 }
 
-// Start lets the transport take and make connections. A second call does
-// nothing, nor does one after Stop.
+// Start starts accepting and dialling connections. It does nothing if called again or after Stop.
 func (t *Transport) Start() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -97,20 +95,20 @@ func (t *Transport) Start() {
 	}
 }
 
-// Stop closes the listener and all connections but those that a gRPC server
-// took, and waits until every goroutine has ended, or ctx is done. Snapshots
-// under way fail with ErrStopped. It may be called before Start, and again.
+// Stop closes the listener and all connections except those that a gRPC server has accepted. It
+// waits until all goroutines have ended or ctx is done. Snapshots in progress fail with ErrStopped.
+// Stop may be called before Start, and more than once.
 func (t *Transport) Stop(ctx context.Context) error {
 	t.mu.Lock()
 	if !t.stopped {
 		t.stopped = true
 		t.cancel()
-		_ = t.cfg.Listener.Close() // nothing can be done about it
+		_ = t.cfg.Listener.Close() // no way to handle an error here
 		for c := range t.conns {
 			_ = c.Close()
 		}
 		started := t.started
-		go t.shutdown(started) // ends with the goroutines; Stop waits for it below
+		go t.shutdown(started) // Stop waits for it below
 	}
 	t.mu.Unlock()
 	select {
@@ -131,8 +129,8 @@ func (t *Transport) shutdown(started bool) {
 	t.metrics.unregister(t.cfg.Registerer)
 }
 
-// SetCluster says which cluster this node belongs to, once it does. A node
-// never changes its cluster: it returns an error if another one is known.
+// SetCluster sets the cluster that this node has joined. A node never changes its cluster, so it
+// fails if a different one is set.
 func (t *Transport) SetCluster(id meta.ClusterID) error {
 	for {
 		old := t.cluster.Load()
@@ -152,23 +150,21 @@ func (t *Transport) SetCluster(id meta.ClusterID) error {
 	return nil
 }
 
-// GRPCListener returns where connections that speak HTTP/2 come out, TLS done
-// already: a gRPC server on it needs no credentials of its own. While nobody
-// accepts, a few wait and the rest is closed.
+// GRPCListener returns a listener for the HTTP/2 connections that arrive on the transport's port.
+// Their TLS handshake is complete, so the gRPC server needs no credentials. Up to
+// Config.GRPCBacklog connections wait for Accept; further ones are closed.
 func (t *Transport) GRPCListener() net.Listener { return t.grpc }
 
-// Send takes over messages of one group, and what they point to, which must not
-// be changed any more. It does not block: what cannot be sent is dropped, raft
-// sends it again. Plain heartbeats and their answers go with what is sent next, or
-// at Flush.
+// Send queues messages of one group and takes ownership of them and of the data that they point to.
+// It does not block. Messages that cannot be sent are dropped; raft resends them. Routine
+// heartbeats and their responses wait for the next other message or for Flush.
 func (t *Transport) Send(g storage.GroupID, messages []*pb.Message) {
 	for _, m := range messages {
 		t.send(g, m)
 	}
 }
 
-// Flush has the plain heartbeats and their answers sent that Send kept so far. It
-// does not block.
+// Flush sends the heartbeats and heartbeat responses that Send has held back. It does not block.
 func (t *Transport) Flush() {
 	for _, p := range *t.peers.Load() {
 		p.out.flush()
@@ -189,8 +185,8 @@ func (t *Transport) send(g storage.GroupID, m *pb.Message) {
 	}
 }
 
-// Connect begins to keep a connection to a node, though nothing is to be sent
-// to it yet: its clock becomes known.
+// Connect keeps a connection to a node even if there is nothing to send, so that the node's clock
+// is measured.
 func (t *Transport) Connect(n identity.NodeID) {
 	t.mu.Lock()
 	delete(t.forgotten, n)
@@ -200,10 +196,9 @@ func (t *Transport) Connect(n identity.NodeID) {
 	}
 }
 
-// Forget ends the connections to and from a node that is no longer part of the
-// cluster, and what is known of it. Messages to it make it known again, as long as
-// a group's configuration has a replica there; that it cannot be reached is no news
-// then, until Connect is called for it.
+// Forget closes the connections to and from a node that has left the cluster, and drops its state.
+// While a group's configuration still has a replica on that node, messages to it re-create the
+// peer. Failures to reach it are then logged only at debug level, until Connect is called for it.
 func (t *Transport) Forget(n identity.NodeID) {
 	t.mu.Lock()
 	if len(t.forgotten) >= maxForgotten {
@@ -230,10 +225,10 @@ func (t *Transport) Forget(n identity.NodeID) {
 	}
 }
 
-// maxForgotten bounds the forgotten nodes that are remembered as such.
+// maxForgotten limits Transport.forgotten.
 const maxForgotten = 1 << 12
 
-// peerOf returns the peer on which a replica lives, or nil.
+// peerOf returns the peer that hosts a replica, or nil.
 func (t *Transport) peerOf(g storage.GroupID, r storage.ReplicaID) *peer {
 	n, ok := t.cfg.Resolve(g, r)
 	if !ok {
@@ -244,8 +239,8 @@ func (t *Transport) peerOf(g storage.GroupID, r storage.ReplicaID) *peer {
 	return t.peer(n)
 }
 
-// peer returns a node's peer and makes it if need be. It is nil for this node
-// itself, and when there are too many.
+// peer returns a node's peer, creating it if necessary. It returns nil for this node itself, after
+// Stop, and at Config.MaxPeers.
 func (t *Transport) peer(n identity.NodeID) *peer {
 	if p := (*t.peers.Load())[n]; p != nil {
 		return p
@@ -273,7 +268,8 @@ func (t *Transport) peer(n identity.NodeID) *peer {
 	return p
 }
 
-// drop counts a message that is not sent, and tells raft if it would wait.
+// drop counts a dropped message. It reports a dropped append to raft, which would otherwise wait
+// for the response.
 func (t *Transport) drop(it queuedMessage, reason string) {
 	t.metrics.dropped.WithLabelValues(reason).Inc()
 	if isAppend(it.m) && t.cfg.Unreachable != nil {
@@ -281,7 +277,7 @@ func (t *Transport) drop(it queuedMessage, reason string) {
 	}
 }
 
-// track has Stop close a connection. It says false after Stop.
+// track registers a connection for Stop to close. It returns false after Stop.
 func (t *Transport) track(c net.Conn) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -298,8 +294,8 @@ func (t *Transport) untrack(c net.Conn) {
 	delete(t.conns, c)
 }
 
-// now is this process's monotonic clock.
+// now returns the monotonic time since New.
 func (t *Transport) now() time.Duration { return time.Since(t.createdAt) }
 
-// wallOffset is by how much the wall clock is ahead of the monotonic one, which shows now.
+// wallOffset returns the wall clock minus now, the current monotonic time.
 func (t *Transport) wallOffset(now time.Duration) int64 { return t.cfg.Wall() - int64(now) }

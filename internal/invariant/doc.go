@@ -1,33 +1,32 @@
-// Package invariant breaks the rules of PROTOCOL.md on purpose, one at a time, so
-// that the simulator can show that it notices. Without the build tag planted,
-// which no binary that anybody runs has, [Broken] is a constant false, and what
-// stands behind it is not compiled.
+// Package invariant breaks rules of docs/replication.md on purpose, one at a time, to show that the
+// simulator detects each violation. Without the build tag planted, which no released binary has,
+// [Broken] is constantly false and the compiler removes the code that it guards. This file lists
+// the bugs.
 package invariant
 
-// Bug is a rule that can be broken.
+// Bug names a deliberate violation of one rule.
 type Bug string
 
-// The bugs, each with the rule that it breaks.
+// The bugs that can be planted.
 const (
-	// CommitBehind leaves the hard state's commit index behind the applied index
-	// at start (pitfall 2 of the engine).
+	// CommitBehind leaves the hard state's commit index behind the applied index at startup.
 	CommitBehind Bug = "commit-behind"
-	// StaleTail counts a log's stale tail from the last index that was confirmed,
-	// and not from the last that was handed out (pitfall 3).
+	// StaleTail ends a log's stale tail at the last completed append instead of the last requested
+	// one.
 	StaleTail Bug = "stale-tail"
-	// Unavailable answers a read that a truncation overtook as if the entry were
-	// still to come (pitfall 4).
+	// Unavailable answers a read of a just truncated entry with "unavailable" instead of
+	// "compacted".
 	Unavailable Bug = "unavailable"
-	// SnapshotOrder clears the log before the snapshot's state is durable (5.2).
+	// SnapshotOrder clears the log before the snapshot's state is durable.
 	SnapshotOrder Bug = "snapshot-order"
-	// Reset lets a replica whose log and state do not fit go on (5.3).
+	// Reset lets a replica with inconsistent log and state continue instead of quarantining it.
 	Reset Bug = "reset"
-	// DedupOnLeader has Apply believe what the leader's filter let through (1.1).
+	// DedupOnLeader makes Apply trust the leader's filter instead of checking for duplicates.
 	DedupOnLeader Bug = "dedup-on-leader"
-	// DedupApart writes a packet's id with the entry after it (P3).
+	// DedupApart writes a packet's id with the next entry instead of the packet's own (P3).
 	DedupApart Bug = "dedup-apart"
-	// LeasesLost keeps open leases out of the replicated state (3.2).
+	// LeasesLost keeps open leases out of the replicated state.
 	LeasesLost Bug = "leases-lost"
-	// AckEarly says that entries are in the log before they are synced (P1).
+	// AckEarly acknowledges entries before they are synced (P1).
 	AckEarly Bug = "ack-early"
 )

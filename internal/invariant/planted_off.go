@@ -2,5 +2,5 @@
 
 package invariant
 
-// Broken says whether the bug is planted: never.
+// Broken reports whether a bug is planted. In this build none is.
 func Broken(Bug) bool { return false }

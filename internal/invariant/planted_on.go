@@ -4,9 +4,9 @@ package invariant
 
 var planted Bug
 
-// Plant breaks one rule from now on; "" mends it. It is for a test with one
-// goroutine.
+// Plant activates bug b in place of any other; "" deactivates it. It is not safe for concurrent
+// use.
 func Plant(b Bug) { planted = b }
 
-// Broken says whether the bug is planted.
+// Broken reports whether b is planted.
 func Broken(b Bug) bool { return planted == b }
