@@ -109,14 +109,6 @@ func (e *Engine) checkFreshReplica(g *group, fresh bool) error {
 	return fmt.Errorf("%w: it had entries up to %d in term %d on disk, and the folder knows nothing of it", ErrRolledBack, a.Index, a.Term)
 }
 
-func (g *group) postOwnAcked(known []replica.Acked) {
-	for _, a := range known {
-		if a.Replica == g.replica {
-			g.post(func(in *groupInput) { in.ownAcked = append(in.ownAcked, a) })
-		}
-	}
-}
-
 // Admit ends the hold of Config.Held. Call it when every reachable node has reported its record. It
 // does not block.
 func (e *Engine) Admit() {
@@ -136,25 +128,6 @@ func (e *Engine) sendStartupChecks(g *group) {
 	if e.admitted.Load() {
 		g.post(func(in *groupInput) { in.admit = true })
 	}
-}
-
-// runStartupChecks compares the replica's log with the records of other nodes, and then ends the
-// replica's hold if that was requested.
-func (d *raftDriver) runStartupChecks(g *group, in *groupInput) error {
-	for _, a := range in.ownAcked {
-		if err := g.core.Reminded(a); err != nil {
-			return err
-		}
-	}
-	for _, a := range in.committedTerms {
-		if err := g.core.Compare(a); err != nil {
-			return err
-		}
-	}
-	if in.admit {
-		g.core.Admit()
-	}
-	return nil
 }
 
 // persistAcked queues writes for the commit indexes and acknowledged indexes that changed since the

@@ -50,23 +50,6 @@ func (e *Engine) addGroup(g storage.GroupID, id storage.ReplicaID, sm StateMachi
 	return nil
 }
 
-// register adds a prepared group to the running groups and assigns it a driver.
-func (e *Engine) register(gr *group) error {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	switch {
-	case e.stopped:
-		return ErrStopped
-	case e.group(gr.id) != nil:
-		return errAlreadyRunning
-	}
-	gr.driver = e.drivers[len(e.allGroups())%len(e.drivers)]
-	e.insertLocked(gr)
-	return nil
-}
-
-var errAlreadyRunning = errors.New("it runs already")
-
 // prepare builds a group that is not running yet. With ErrQuarantined it returns the group too, so
 // that the caller can register it as stopped.
 func (e *Engine) prepare(g storage.GroupID, id storage.ReplicaID, sm StateMachine, join bool) (*group, error) {

@@ -1,10 +1,8 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"runtime/debug"
-	"slices"
 	"time"
 
 	"github.com/waystation/waystation/cluster/replica"
@@ -28,36 +26,15 @@ type applier struct {
 	cheapSpillTimer *time.Timer
 }
 
+// applyRequest is one apply job for the apply loop.
+type applyRequest struct {
+	group *group
+	job   *replica.ApplyJob
+}
+
 type lostLeadership struct {
 	group *group
 	term  uint64
-}
-
-// spillRequest asks the apply loop to copy the payloads that are still needed from a group's
-// entries up to upTo into the state. The result is sent to done, which must have buffer space for
-// it.
-type spillRequest struct {
-	group *group
-	upTo  uint64
-	// cheapUpTo, if not 0, makes this a cheap spill. It covers only entries that are almost
-	// entirely settled, and at most up to cheapUpTo; upTo tracks how far that is. A cheap spill has
-	// low priority.
-	cheapUpTo uint64
-	// canWait is passed to StateMachine.Settled.
-	canWait bool
-	// bytesLeft is how many bytes may still be copied; nil means no limit. Requests may share the
-	// counter, because only the apply loop uses it.
-	bytesLeft *int64
-	done      chan<- spillResult
-	// view, if set, is used instead of done. It receives a view of the state at a moment when all
-	// applied entries are spilled.
-	view   chan<- viewResult
-	rounds int
-}
-
-type spillResult struct {
-	request *spillRequest
-	err     error
 }
 
 func newApplier(e *Engine) *applier {
@@ -70,11 +47,6 @@ func newApplier(e *Engine) *applier {
 // notifyLeadershipLost schedules LeaderStop, ahead of the queued entries.
 func (a *applier) notifyLeadershipLost(g *group, term uint64) {
 	a.lostLeaderships.push(lostLeadership{g, term})
-	a.jobs.wake()
-}
-
-func (a *applier) requestSpill(s *spillRequest) {
-	a.spillRequests.push(s)
 	a.jobs.wake()
 }
 
@@ -99,15 +71,6 @@ func (a *applier) loop() {
 		}
 		a.calls.recycle(calls)
 		a.spillSlice()
-	}
-}
-
-// shutdown calls LeaderStop on all state machines that still lead. The loop must have ended.
-func (a *applier) shutdown(groups []*group) {
-	for _, g := range groups {
-		if g.startedTerm != 0 {
-			a.stopLeader(g)
-		}
 	}
 }
 
@@ -181,6 +144,28 @@ func (a *applier) applyOne(g *group, e storage.Entry) error {
 	return nil
 }
 
+// applyConf applies a configuration change.
+func (a *applier) applyConf(g *group, e storage.Entry) error {
+	change, err := replica.ConfChange(&e)
+	if err != nil {
+		return err
+	}
+	next, refused := g.conf.Next(change)
+	if err := g.sm.ApplyConf(e, next.Marshal()); err != nil {
+		return err
+	}
+	a.engine.cfg.Logger.Debug("replicas changed", "group", g.id, "index", e.Index, "from", g.conf, "to", next, "refused", refused)
+	g.conf = next
+	id, ok := parseWaiterID(change.GetContext())
+	if !ok || id.term != e.Term {
+		return nil
+	}
+	if done := g.waiters.take(id.term, id.proposal); done != nil {
+		done(nil, refused)
+	}
+	return nil
+}
+
 // startLeader is called after the empty entry that begins a term. It calls LeaderStart if this
 // replica still leads in that term.
 func (a *applier) startLeader(g *group, term uint64) error {
@@ -209,135 +194,83 @@ func (a *applier) completeProposal(g *group, e storage.Entry, result any) {
 	}
 }
 
-// After each slice of a cheap spill, spilling pauses for spillPauseFactor times the duration of the
-// slice, at most maxSpillPause. A slice delays the entries of all groups, so many slices in a row
-// would cause a latency spike.
-const (
-	spillPauseFactor = 4
-	maxSpillPause    = 4 * time.Millisecond
-)
-
-// spillSlice runs one slice of one spill request, urgent requests first, and wakes the loop again
-// if work remains.
-func (a *applier) spillSlice() {
-	requests := a.spillRequests.take()
-	a.activeSpills = append(a.activeSpills, requests...)
-	a.spillRequests.recycle(requests)
-	if len(a.activeSpills) == 0 {
-		return
-	}
-	next := max(0, slices.IndexFunc(a.activeSpills, func(s *spillRequest) bool { return s.cheapUpTo == 0 }))
-	s := a.activeSpills[next]
-	if s.cheapUpTo != 0 {
-		if rest := time.Until(a.nextCheapSpill); rest > 0 {
-			a.cheapSpillTimer.Reset(rest)
-			return
-		}
-	}
-	begin := time.Now()
-	done, err := a.spillOnce(s)
-	if s.cheapUpTo != 0 {
-		end := time.Now()
-		a.nextCheapSpill = end.Add(min(spillPauseFactor*end.Sub(begin), maxSpillPause))
-	}
-	if done || err != nil {
-		if s.view != nil {
-			a.completeSpilledView(s, err)
-		} else {
-			s.done <- spillResult{s, err}
-		}
-		a.activeSpills = slices.Delete(a.activeSpills, next, next+1)
-	}
-	if len(a.activeSpills) > 0 {
-		a.jobs.wake()
-	}
-}
-
-func (a *applier) spillOnce(s *spillRequest) (done bool, err error) {
+// addPendingView runs in the apply loop.
+func (a *applier) addPendingView(s *PendingView) error {
 	g := s.group
+	switch {
+	case g.failure.Load() != nil:
+		return g.stoppedErr()
+	case g.appliedPos.Index > s.index:
+		return fmt.Errorf("%w: it is at %d", ErrPassed, g.appliedPos.Index)
+	}
+	kept := g.pendingViews[:0]
+	for _, x := range g.pendingViews {
+		if !x.isClosed() {
+			kept = append(kept, x)
+		}
+	}
+	clear(g.pendingViews[len(kept):])
+	if g.pendingViews = kept; len(kept) >= maxPendingViews {
+		return fmt.Errorf("%w: %d photos wait already", ErrDropped, len(kept))
+	}
+	g.pendingViews = append(g.pendingViews, s)
+	if !g.installing { // otherwise the install calls completeViews when it has replaced the state
+		a.completeViews(g)
+	}
+	return nil
+}
+
+// completeViews completes the pending views whose index is reached or passed.
+func (a *applier) completeViews(g *group) {
+	kept := g.pendingViews[:0]
+	for _, s := range g.pendingViews {
+		switch {
+		case g.appliedPos.Index == s.index:
+			s.complete(a.openView(g), nil)
+		case g.appliedPos.Index > s.index:
+			s.complete(nil, fmt.Errorf("photo of group %d: %w: it is at %d", g.id, ErrPassed, g.appliedPos.Index))
+		default:
+			kept = append(kept, s)
+		}
+	}
+	clear(g.pendingViews[len(kept):])
+	g.pendingViews = kept
+}
+
+// openView runs in the apply loop, between entries.
+func (a *applier) openView(g *group) *Photo {
+	lower, upper := g.sm.KeyRange()
+	return &Photo{State: a.engine.cfg.State.SnapshotRange(lower, upper), Lower: lower, Upper: upper, At: g.appliedPos, Conf: g.conf}
+}
+
+// completeSpilledView answers a spill request that asked for a view. It runs directly after the
+// spill's last slice, so no entry is applied between the spill and the view.
+func (a *applier) completeSpilledView(s *spillRequest, err error) {
+	p := viewResult{at: s.group.appliedPos, conf: s.group.conf, err: err}
+	if err == nil {
+		p.state = a.openView(s.group).State
+	}
+	s.view <- p
+}
+
+// openSnapshotView opens a view of the current state and pins the log. It runs in the apply loop,
+// between entries.
+func (a *applier) openSnapshotView(g *group) viewResult {
 	if err := g.checkStateUsable(); err != nil {
-		return false, err
+		return viewResult{err: err}
 	}
-	budget := a.engine.cfg.SpillBytes
-	if s.view != nil {
-		// Entries that are applied during a round are left to the next round. Each round doubles
-		// the budget, up to 64 times, so that the spill catches up.
-		if s.rounds == 0 {
-			s.rounds, s.upTo = 1, g.applied.Load()
-		}
-		budget <<= min(s.rounds-1, 6)
-	}
-	if s.bytesLeft != nil {
-		budget = int(min(int64(budget), max(*s.bytesLeft, minSpillSliceBytes)))
-	}
-	err = catchPanic(func() (err error) {
-		before := s.upTo
-		if s.cheapUpTo != 0 {
-			if s.upTo, err = g.sm.Settled(s.cheapUpTo, s.canWait); err != nil {
-				return err
-			}
-		}
-		reached, copied, err := g.sm.Spill(s.upTo, budget, s.readEntry)
-		if s.bytesLeft != nil {
-			*s.bytesLeft -= int64(copied)
-		}
-		if errors.Is(err, storage.ErrNoRoom) && s.view == nil {
-			s.upTo, done = reached, true // stop at the last entry that fitted
-			return nil
-		}
-		done = reached >= s.upTo
-		// Settled examines only some entries per call, so continue while it advances. Stop early if
-		// a log is too long: that log cannot be truncated before this round of the truncator has
-		// ended.
-		done = done && (s.upTo >= s.cheapUpTo || s.upTo == before || len(a.engine.truncator.oversizeTruncations()) > 0)
-		if now := g.applied.Load(); done && s.view != nil && s.upTo < now {
-			s.rounds, s.upTo, done = s.rounds+1, now, false
-		}
-		return err
-	})
-	if err != nil && !errors.Is(err, storage.ErrNoRoom) {
-		g.fail(fmt.Errorf("spill entries up to %d: %w", s.upTo, err))
-	}
-	return done, err
+	g.logPinned.Store(true)
+	g.bytesAtSnapshot.Store(g.sizes.totalBytes())
+	return viewResult{state: a.engine.cfg.State.Snapshot(), at: g.appliedPos, conf: g.conf}
 }
 
-// minSpillSliceBytes is the smallest budget of a slice, however small bytesLeft is. The slice's
-// batch holds other records besides payloads.
-const minSpillSliceBytes = 64 << 10
-
-// spillOvershootBytes is by how much an entry may exceed bytesLeft and still be read. Only its
-// unsettled part is copied, and that part may fit.
-const spillOvershootBytes = 1 << 20
-
-// readEntry returns the data of an entry to spill, or storage.ErrNoRoom if bytesLeft does not allow
-// it.
-func (s *spillRequest) readEntry(index uint64) ([]byte, error) {
-	if s.bytesLeft != nil && *s.bytesLeft <= 0 {
-		return nil, storage.ErrNoRoom
+// shutdown calls LeaderStop on all state machines that still lead. The loop must have ended.
+func (a *applier) shutdown(groups []*group) {
+	for _, g := range groups {
+		if g.startedTerm != 0 {
+			a.stopLeader(g)
+		}
 	}
-	data, err := s.group.readEntry(index)
-	if s.bytesLeft != nil && int64(len(data))-spillOvershootBytes > *s.bytesLeft {
-		return nil, storage.ErrNoRoom
-	}
-	return data, err
-}
-
-// readEntry returns the data of an applied entry, from the cache or the log. If the entry is
-// damaged and no other voter has a copy, it returns the readable parts. That is safe because each
-// payload's checksum is verified when the payload is read.
-func (g *group) readEntry(index uint64) ([]byte, error) {
-	if data, ok := g.cache.Data(index); ok {
-		return data, nil
-	}
-	ents, err := g.engine.cfg.Log.Entries(g.id, index, index+1, 0)
-	if errors.Is(err, storage.ErrCorrupt) && g.status.Load().SoleVoter {
-		g.engine.cfg.Logger.Error("entry damaged: what can be read of it is kept", "group", g.id, "index", index, "err", err)
-		return g.engine.cfg.Log.Salvage(g.id, index)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read entry %d of group %d: %w", index, g.id, err)
-	}
-	return ents[0].Data, nil
 }
 
 // catchPanic runs f and turns a state machine's panic into an error with the stack trace.

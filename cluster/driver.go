@@ -8,7 +8,6 @@ import (
 
 	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/messages/envelope"
-	"github.com/waystation/waystation/storage"
 )
 
 // raftDriver is a goroutine that owns the raft cores of some groups. In each pass it takes the
@@ -148,14 +147,23 @@ func (d *raftDriver) runGroup(g *group) {
 	g.declineSnapshot()
 }
 
-// raftPanicError converts a panic of raft into an error. Raft panics with only the text of a disk
-// error, so the original error is wrapped too: it shows whether the data is damaged.
-func raftPanicError(g *group, v any) error {
-	err := fmt.Errorf("raft panicked: %v\n%s", v, debug.Stack())
-	if fault := g.core.Fault(); fault != nil {
-		err = fmt.Errorf("%w: %w", fault, err)
+// runStartupChecks compares the replica's log with the records of other nodes, and then ends the
+// replica's hold if that was requested.
+func (d *raftDriver) runStartupChecks(g *group, in *groupInput) error {
+	for _, a := range in.ownAcked {
+		if err := g.core.Reminded(a); err != nil {
+			return err
+		}
 	}
-	return err
+	for _, a := range in.committedTerms {
+		if err := g.core.Compare(a); err != nil {
+			return err
+		}
+	}
+	if in.admit {
+		g.core.Admit()
+	}
+	return nil
 }
 
 // feedCore passes the input to the core. Completed jobs go first, so that the next Ready includes
@@ -188,6 +196,20 @@ func (d *raftDriver) feedCore(g *group, in *groupInput) error {
 		m := in.snapshot
 		in.snapshot = nil
 		return d.stepSnapshot(g, m)
+	}
+	return nil
+}
+
+// stepSnapshot passes a snapshot's message to raft. If raft accepts the snapshot, the next append
+// job has an Install.
+func (d *raftDriver) stepSnapshot(g *group, in *stagedSnapshot) error {
+	g.stagedSnapshot = in
+	err := g.core.StepSnapshot(in.m)
+	if errors.Is(err, ErrQuarantined) {
+		return err
+	}
+	if err != nil {
+		d.engine.cfg.Logger.Debug("snapshot refused", "group", g.id, "err", err)
 	}
 	return nil
 }
@@ -229,6 +251,35 @@ func (d *raftDriver) proposeOne(g *group, p proposal) {
 		return
 	}
 	d.engine.metrics.proposals.Inc()
+}
+
+// proposeConfChanges passes the queued configuration changes and leadership transfer to raft.
+func (d *raftDriver) proposeConfChanges(g *group, in *groupInput) {
+	for i, p := range in.confChanges {
+		in.confChanges[i] = confProposal{}
+		d.proposeConfChange(g, p)
+	}
+	if in.transferTo != 0 {
+		if err := g.core.TransferLeader(in.transferTo); err != nil {
+			d.engine.cfg.Logger.Debug("leadership not transferred", "group", g.id, "err", err)
+		}
+	}
+}
+
+func (d *raftDriver) proposeConfChange(g *group, p confProposal) {
+	g.lastProposal++
+	id := waiterID{term: p.term, proposal: g.lastProposal}
+	p.change.Context = id.context()
+	done := func(_ any, err error) { p.done(err) }
+	if !g.waiters.add(proposalWaiter{term: id.term, proposal: id.proposal, done: done}) {
+		p.done(g.stoppedErr())
+		return
+	}
+	if err := g.core.ProposeConf(p.term, p.change); err != nil {
+		if done := g.waiters.take(id.term, id.proposal); done != nil {
+			done(nil, err)
+		}
+	}
 }
 
 func (d *raftDriver) startReadRound(g *group, in *groupInput) {
@@ -329,34 +380,12 @@ func (d *raftDriver) onLeaderChange(g *group, c replica.Change) {
 	d.engine.cfg.Logger.Debug("raft changed", "group", g.id, "term", c.Term, "leader", c.Leader, "leads", c.Leads)
 }
 
-// publishStatus makes the core's status visible to other goroutines. The other replicas' progress
-// is refreshed only if withProgress is set.
-func (g *group) publishStatus(withProgress bool) {
-	p := &publishedStatus{Status: g.core.Status()}
-	switch {
-	case !p.Leads || p.Alone:
-	case withProgress:
-		p.progress = g.core.Progress()
-	default:
-		p.progress = g.status.Load().progress
+// raftPanicError converts a panic of raft into an error. Raft panics with only the text of a disk
+// error, so the original error is wrapped too: it shows whether the data is damaged.
+func raftPanicError(g *group, v any) error {
+	err := fmt.Errorf("raft panicked: %v\n%s", v, debug.Stack())
+	if fault := g.core.Fault(); fault != nil {
+		err = fmt.Errorf("%w: %w", fault, err)
 	}
-	g.status.Store(p)
-}
-
-// logRequest is one request to the log writer: an append job, a truncation, or a stage function
-// that adds to a synced batch.
-type logRequest struct {
-	group       *group
-	job         *replica.AppendJob
-	truncate    storage.Position
-	stage       func(*storage.LogBatch)
-	done        func()
-	snapshot    *stagedSnapshot // set if job installs a snapshot
-	installDone bool            // resume the group's held-back writes
-}
-
-// applyRequest is one apply job for the apply loop.
-type applyRequest struct {
-	group *group
-	job   *replica.ApplyJob
+	return err
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -160,6 +161,14 @@ func (e *Engine) fatal(err error) {
 	e.cfg.Fatal(err)
 }
 
+// fatalIfSyncFailed ends the process if err is storage.ErrSync. It returns err.
+func (e *Engine) fatalIfSyncFailed(err error) error {
+	if errors.Is(err, storage.ErrSync) {
+		e.fatal(err)
+	}
+	return err
+}
+
 // Propose appends one entry to group g if this node leads the group in term, the term passed to
 // LeaderStart. The engine fills in the first envelope.Size bytes of data, except for the kind,
 // which the caller sets. The engine owns data until done is called. The caller may reuse data after
@@ -264,6 +273,23 @@ func (e *Engine) group(id storage.GroupID) *group { return e.groups.Load().byID[
 
 func (e *Engine) allGroups() []*group { return e.groups.Load().list }
 
+// register adds a prepared group to the running groups and assigns it a driver.
+func (e *Engine) register(gr *group) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	switch {
+	case e.stopped:
+		return ErrStopped
+	case e.group(gr.id) != nil:
+		return errAlreadyRunning
+	}
+	gr.driver = e.drivers[len(e.allGroups())%len(e.drivers)]
+	e.insertLocked(gr)
+	return nil
+}
+
+var errAlreadyRunning = errors.New("it runs already")
+
 // insertLocked adds g to the group set. The caller holds e.mu.
 func (e *Engine) insertLocked(g *group) {
 	old := e.groups.Load()
@@ -274,6 +300,36 @@ func (e *Engine) insertLocked(g *group) {
 	set.byID[g.id] = g
 	slices.SortFunc(set.list, func(a, b *group) int { return int(a.id) - int(b.id) })
 	e.groups.Store(set)
+}
+
+// unregister removes a group from the running groups.
+func (e *Engine) unregister(gr *group) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	old := e.groups.Load()
+	set := &groupSet{byID: maps.Clone(old.byID), list: slices.Clone(old.list)}
+	delete(set.byID, gr.id)
+	set.list = slices.DeleteFunc(set.list, func(g *group) bool { return g == gr })
+	e.groups.Store(set)
+}
+
+// await calls start and waits until start's callback is called. It returns ErrStopped if the engine
+// is not running or stops meanwhile.
+func (e *Engine) await(start func(done func())) error {
+	e.mu.Lock()
+	runs := e.started && !e.stopped
+	e.mu.Unlock()
+	if !runs {
+		return ErrStopped
+	}
+	done := make(chan struct{})
+	start(func() { close(done) })
+	select {
+	case <-done:
+		return nil
+	case <-e.quit:
+		return ErrStopped
+	}
 }
 
 // holdFlush delays Transport.Flush until the matching releaseFlush, so that the heartbeats of

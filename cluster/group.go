@@ -7,8 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	pb "go.etcd.io/raft/v3/raftpb"
-
 	"github.com/waystation/waystation/cluster/entrycache"
 	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/storage"
@@ -65,13 +63,6 @@ type group struct {
 	storeUsers   sync.WaitGroup // goroutines other than the loops that use the group's stores
 }
 
-// appliedEntries returns the number of applied entries in the log, excluding those about to be
-// truncated.
-func (g *group) appliedEntries() uint64 {
-	first, applied := max(g.status.Load().First, g.truncateTo.Load()+1), g.applied.Load()
-	return max(applied+1, first) - first
-}
-
 // publishedStatus is an immutable copy of a core's status, for other goroutines.
 type publishedStatus struct {
 	replica.Status
@@ -80,54 +71,6 @@ type publishedStatus struct {
 
 // replicaFailure is the reason why a replica has stopped.
 type replicaFailure struct{ err error }
-
-// groupInput is the input that a group has accumulated for its driver's next pass.
-type groupInput struct {
-	proposals       []proposal
-	proposalBytes   int
-	reads           []func(uint64, error)
-	messages        []*pb.Message
-	appended        []*replica.AppendJob
-	applied         []*replica.ApplyJob
-	ticks           int
-	campaign        bool
-	truncate        uint64
-	floor           uint64 // replicas that lack entries up to this index get a snapshot
-	confChanges     []confProposal
-	transferTo      storage.ReplicaID
-	handover        bool
-	snapshotReports []snapshotReport
-	unreachable     []storage.ReplicaID // replicas to which messages were dropped
-	exitedLeader    storage.ReplicaID   // a leader whose process has ended
-	snapshot        *stagedSnapshot
-	ownAcked        []replica.Acked  // what this replica acknowledged, according to other nodes
-	admit           bool             // end the hold of Config.Held
-	committedTerms  []replica.Agreed // the group's committed terms, for a replica without a leader
-	// persistCommit requests a write of the commit index.
-	persistCommit bool
-}
-
-// snapshotReport is the result of sending a snapshot.
-type snapshotReport struct {
-	to storage.ReplicaID
-	ok bool
-}
-
-type proposal struct {
-	term uint64
-	data []byte
-	done func(any, error)
-}
-
-// groupInbox collects input for the driver. While scheduled is set, the group is in its driver's
-// queue exactly once.
-type groupInbox struct {
-	mu        sync.Mutex
-	in        groupInput
-	spare     groupInput
-	scheduled bool
-	closed    bool
-}
 
 // post calls add on the group's queued input, under the inbox's lock, and schedules the group. If
 // the inbox is closed, post returns false without calling add.
@@ -146,41 +89,6 @@ func (g *group) post(add func(*groupInput)) bool {
 		g.driver.schedule(g)
 	}
 	return true
-}
-
-// take returns the queued input, which is valid until recycle.
-func (b *groupInbox) take() groupInput {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	in := b.in
-	b.in, b.spare, b.scheduled = b.spare, groupInput{}, false
-	return in
-}
-
-// recycle returns the slices of a taken input for reuse, so that a busy group does not allocate on
-// every pass.
-func (b *groupInbox) recycle(in groupInput) {
-	clear(in.proposals)
-	clear(in.reads)
-	clear(in.messages)
-	clear(in.appended)
-	clear(in.applied)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.spare = groupInput{
-		proposals: in.proposals[:0], reads: in.reads[:0], messages: in.messages[:0],
-		appended: in.appended[:0], applied: in.applied[:0],
-	}
-}
-
-// close rejects all further input and returns the queued input.
-func (b *groupInbox) close() groupInput {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.closed = true
-	in := b.in
-	b.in = groupInput{}
-	return in
 }
 
 // propose queues p, or fails it at once.
@@ -218,20 +126,126 @@ func (g *group) readIndex(done func(uint64, error)) {
 	}
 }
 
-const (
-	// maxReads limits the reads queued for one group. They share one quorum round.
-	maxReads = 64 << 10
-	// maxMessages limits the raft messages queued for one group. Raft's flow control limits their
-	// bytes.
-	maxMessages = 1024
-)
-
-// stoppedErr returns the error for requests to a stopped group.
-func (g *group) stoppedErr() error {
-	if f := g.failure.Load(); f != nil {
-		return fmt.Errorf("replica of group %d: %w: %w", g.id, ErrStopped, f.err)
+func (g *group) postOwnAcked(known []replica.Acked) {
+	for _, a := range known {
+		if a.Replica == g.replica {
+			g.post(func(in *groupInput) { in.ownAcked = append(in.ownAcked, a) })
+		}
 	}
-	return ErrStopped
+}
+
+// tick counts one tick, and schedules the group only if necessary. A leader without other replicas
+// needs no ticks, because it sends no heartbeats and cannot be deposed. A group with deferTicks is
+// scheduled only when its heartbeats are due, or when it is a follower that should have received
+// one.
+func (g *group) tick(heartbeatDue bool) {
+	leads := g.leaderTerm.Load() != 0
+	if leads && g.status.Load().Alone {
+		return
+	}
+	deferred := g.deferTicks.Load() && (!leads || !heartbeatDue)
+	b := &g.inbox
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed {
+		return
+	}
+	b.in.ticks++
+	if !b.scheduled && (!deferred || b.in.ticks >= g.engine.maxDeferredTicks()) {
+		b.scheduled = true
+		g.driver.scheduleQuietly(g)
+	}
+}
+
+// updateDeferTicks records, after a driver's pass, whether the group's next ticks may be deferred.
+func (g *group) updateDeferTicks() {
+	leads := g.leaderTerm.Load()
+	deferred := g.core.Calm() && (leads == 0 || leads == g.alignedTerm)
+	g.deferTicks.Store(deferred)
+	if !deferred {
+		g.engine.ticker.leaveIdle()
+	}
+}
+
+// publishStatus makes the core's status visible to other goroutines. The other replicas' progress
+// is refreshed only if withProgress is set.
+func (g *group) publishStatus(withProgress bool) {
+	p := &publishedStatus{Status: g.core.Status()}
+	switch {
+	case !p.Leads || p.Alone:
+	case withProgress:
+		p.progress = g.core.Progress()
+	default:
+		p.progress = g.status.Load().progress
+	}
+	g.status.Store(p)
+}
+
+// appliedEntries returns the number of applied entries in the log, excluding those about to be
+// truncated.
+func (g *group) appliedEntries() uint64 {
+	first, applied := max(g.status.Load().First, g.truncateTo.Load()+1), g.applied.Load()
+	return max(applied+1, first) - first
+}
+
+// readEntry returns the data of an applied entry, from the cache or the log. If the entry is
+// damaged and no other voter has a copy, it returns the readable parts. That is safe because each
+// payload's checksum is verified when the payload is read.
+func (g *group) readEntry(index uint64) ([]byte, error) {
+	if data, ok := g.cache.Data(index); ok {
+		return data, nil
+	}
+	ents, err := g.engine.cfg.Log.Entries(g.id, index, index+1, 0)
+	if errors.Is(err, storage.ErrCorrupt) && g.status.Load().SoleVoter {
+		g.engine.cfg.Logger.Error("entry damaged: what can be read of it is kept", "group", g.id, "index", index, "err", err)
+		return g.engine.cfg.Log.Salvage(g.id, index)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read entry %d of group %d: %w", index, g.id, err)
+	}
+	return ents[0].Data, nil
+}
+
+// errInstalling rejects spills and views while a snapshot replaces the state.
+var errInstalling = errors.New("a snapshot is being installed")
+
+// checkStateUsable returns an error if the group's state cannot be spilled into or viewed now. It
+// runs in the apply loop.
+func (g *group) checkStateUsable() error {
+	switch {
+	case g.failure.Load() != nil:
+		return g.stoppedErr()
+	case g.installing:
+		return errInstalling
+	}
+	return nil
+}
+
+// acquireStores adds the caller to storeUsers. It returns false if the replica has stopped.
+func (g *group) acquireStores() bool {
+	g.storeUsersMu.Lock()
+	defer g.storeUsersMu.Unlock()
+	if g.storesClosed || g.failure.Load() != nil {
+		return false
+	}
+	g.storeUsers.Add(1)
+	return true
+}
+
+// closeStores rejects new users of the group's stores and waits for the current ones.
+func (g *group) closeStores() {
+	g.storeUsersMu.Lock()
+	g.storesClosed = true
+	g.storeUsersMu.Unlock()
+	g.storeUsers.Wait()
+}
+
+// declineSnapshot fails the staged snapshot, if raft has not accepted it.
+func (g *group) declineSnapshot() {
+	if in := g.stagedSnapshot; in != nil {
+		g.stagedSnapshot = nil
+		in.done <- ErrSnapshot
+	}
 }
 
 // fail stops this replica permanently. A replica never skips an entry that it cannot process. fail
@@ -280,4 +294,12 @@ func (g *group) refuse(in groupInput) {
 	if in.snapshot != nil {
 		in.snapshot.done <- g.stoppedErr()
 	}
+}
+
+// stoppedErr returns the error for requests to a stopped group.
+func (g *group) stoppedErr() error {
+	if f := g.failure.Load(); f != nil {
+		return fmt.Errorf("replica of group %d: %w: %w", g.id, ErrStopped, f.err)
+	}
+	return ErrStopped
 }

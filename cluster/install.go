@@ -133,37 +133,3 @@ func (i *snapshotInstall) finish() {
 	i.engine.writer.requests.push(logRequest{group: i.group, installDone: true})
 	i.snapshot.done <- nil
 }
-
-// needsDiversion reports whether a request cannot join a batch: it starts or ends an install, or
-// its group has an install in progress.
-func (w *logWriter) needsDiversion(req *logRequest) bool {
-	if req.installDone || req.job != nil && req.job.Install != nil {
-		return true
-	}
-	if len(w.heldForInstall) == 0 {
-		return false
-	}
-	_, installing := w.heldForInstall[req.group]
-	return installing
-}
-
-// divert handles a request for which needsDiversion is true. When an install ends, it returns the
-// requests that were held back.
-func (w *logWriter) divert(req *logRequest) (released []logRequest) {
-	g := req.group
-	waiting, installing := w.heldForInstall[g]
-	switch {
-	case req.installDone:
-		delete(w.heldForInstall, g)
-		if g.failure.Load() == nil {
-			released = waiting
-		}
-	case installing:
-		w.heldForInstall[g] = append(waiting, *req)
-	case req.job != nil && req.job.Install != nil:
-		w.heldForInstall[g] = nil
-		i := &snapshotInstall{engine: w.engine, group: g, job: req.job, snapshot: req.snapshot}
-		w.engine.running.Go(i.run) // waits only for the loops, so it ends when they do
-	}
-	return released
-}

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -19,6 +20,18 @@ type logWriter struct {
 	writeStart atomic.Int64
 	// heldForInstall holds back the requests of groups that are installing a snapshot.
 	heldForInstall map[*group][]logRequest
+}
+
+// logRequest is one request to the log writer: an append job, a truncation, or a stage function
+// that adds to a synced batch.
+type logRequest struct {
+	group       *group
+	job         *replica.AppendJob
+	truncate    storage.Position
+	stage       func(*storage.LogBatch)
+	done        func()
+	snapshot    *stagedSnapshot // set if job installs a snapshot
+	installDone bool            // resume the group's held-back writes
 }
 
 func newLogWriter(e *Engine) *logWriter {
@@ -52,6 +65,40 @@ func (w *logWriter) loop() {
 		}
 		w.requests.recycle(all)
 	}
+}
+
+// needsDiversion reports whether a request cannot join a batch: it starts or ends an install, or
+// its group has an install in progress.
+func (w *logWriter) needsDiversion(req *logRequest) bool {
+	if req.installDone || req.job != nil && req.job.Install != nil {
+		return true
+	}
+	if len(w.heldForInstall) == 0 {
+		return false
+	}
+	_, installing := w.heldForInstall[req.group]
+	return installing
+}
+
+// divert handles a request for which needsDiversion is true. When an install ends, it returns the
+// requests that were held back.
+func (w *logWriter) divert(req *logRequest) (released []logRequest) {
+	g := req.group
+	waiting, installing := w.heldForInstall[g]
+	switch {
+	case req.installDone:
+		delete(w.heldForInstall, g)
+		if g.failure.Load() == nil {
+			released = waiting
+		}
+	case installing:
+		w.heldForInstall[g] = append(waiting, *req)
+	case req.job != nil && req.job.Install != nil:
+		w.heldForInstall[g] = nil
+		i := &snapshotInstall{engine: w.engine, group: g, job: req.job, snapshot: req.snapshot}
+		w.engine.running.Go(i.run) // waits only for the loops, so it ends when they do
+	}
+	return released
 }
 
 // writeBatch writes as many requests as fit into one batch, at least one, and returns their number.

@@ -4,12 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -66,35 +63,6 @@ func (e *Engine) TransferLeader(g storage.GroupID, to storage.ReplicaID) error {
 	return nil
 }
 
-// proposeConfChanges passes the queued configuration changes and leadership transfer to raft.
-func (d *raftDriver) proposeConfChanges(g *group, in *groupInput) {
-	for i, p := range in.confChanges {
-		in.confChanges[i] = confProposal{}
-		d.proposeConfChange(g, p)
-	}
-	if in.transferTo != 0 {
-		if err := g.core.TransferLeader(in.transferTo); err != nil {
-			d.engine.cfg.Logger.Debug("leadership not transferred", "group", g.id, "err", err)
-		}
-	}
-}
-
-func (d *raftDriver) proposeConfChange(g *group, p confProposal) {
-	g.lastProposal++
-	id := waiterID{term: p.term, proposal: g.lastProposal}
-	p.change.Context = id.context()
-	done := func(_ any, err error) { p.done(err) }
-	if !g.waiters.add(proposalWaiter{term: id.term, proposal: id.proposal, done: done}) {
-		p.done(g.stoppedErr())
-		return
-	}
-	if err := g.core.ProposeConf(p.term, p.change); err != nil {
-		if done := g.waiters.take(id.term, id.proposal); done != nil {
-			done(nil, err)
-		}
-	}
-}
-
 // waiterID identifies the proposer of a configuration change. Such an entry has no envelope, so the
 // id is stored in the change's Context.
 type waiterID struct{ term, proposal uint64 }
@@ -108,28 +76,6 @@ func parseWaiterID(context []byte) (id waiterID, ok bool) {
 		return id, false // raft proposed it, to leave a joint configuration
 	}
 	return waiterID{binary.BigEndian.Uint64(context), binary.BigEndian.Uint64(context[8:])}, true
-}
-
-// applyConf applies a configuration change.
-func (a *applier) applyConf(g *group, e storage.Entry) error {
-	change, err := replica.ConfChange(&e)
-	if err != nil {
-		return err
-	}
-	next, refused := g.conf.Next(change)
-	if err := g.sm.ApplyConf(e, next.Marshal()); err != nil {
-		return err
-	}
-	a.engine.cfg.Logger.Debug("replicas changed", "group", g.id, "index", e.Index, "from", g.conf, "to", next, "refused", refused)
-	g.conf = next
-	id, ok := parseWaiterID(change.GetContext())
-	if !ok || id.term != e.Term {
-		return nil
-	}
-	if done := g.waiters.take(id.term, id.proposal); done != nil {
-		done(nil, refused)
-	}
-	return nil
 }
 
 // RemoveGroup stops this node's replica of group g permanently and deletes its data. It first syncs
@@ -171,25 +117,6 @@ func (e *Engine) writeTombstone(gr *group) error {
 	return e.await(e.applier.call)
 }
 
-// await calls start and waits until start's callback is called. It returns ErrStopped if the engine
-// is not running or stops meanwhile.
-func (e *Engine) await(start func(done func())) error {
-	e.mu.Lock()
-	runs := e.started && !e.stopped
-	e.mu.Unlock()
-	if !runs {
-		return ErrStopped
-	}
-	done := make(chan struct{})
-	start(func() { close(done) })
-	select {
-	case <-done:
-		return nil
-	case <-e.quit:
-		return ErrStopped
-	}
-}
-
 // deleteReplicaData deletes everything of a removed replica except its tombstone. It deletes the
 // state by installing an empty snapshot, which also removes damaged blocks.
 func (e *Engine) deleteReplicaData(gr *group) error {
@@ -210,25 +137,6 @@ func (e *Engine) deleteReplicaData(gr *group) error {
 		return e.fatalIfSyncFailed(fmt.Errorf("delete log of replica %d: %w", gr.replica, err))
 	}
 	return catchPanic(gr.sm.Installed)
-}
-
-// fatalIfSyncFailed ends the process if err is storage.ErrSync. It returns err.
-func (e *Engine) fatalIfSyncFailed(err error) error {
-	if errors.Is(err, storage.ErrSync) {
-		e.fatal(err)
-	}
-	return err
-}
-
-// unregister removes a group from the running groups.
-func (e *Engine) unregister(gr *group) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	old := e.groups.Load()
-	set := &groupSet{byID: maps.Clone(old.byID), list: slices.Clone(old.list)}
-	delete(set.byID, gr.id)
-	set.list = slices.DeleteFunc(set.list, func(g *group) bool { return g == gr })
-	e.groups.Store(set)
 }
 
 // ErrRemoved is the Status.Err of a replica that is being removed from this node.

@@ -92,25 +92,6 @@ func (e *Engine) acquireReceive() error {
 	}
 }
 
-// acquireStores adds the caller to storeUsers. It returns false if the replica has stopped.
-func (g *group) acquireStores() bool {
-	g.storeUsersMu.Lock()
-	defer g.storeUsersMu.Unlock()
-	if g.storesClosed || g.failure.Load() != nil {
-		return false
-	}
-	g.storeUsers.Add(1)
-	return true
-}
-
-// closeStores rejects new users of the group's stores and waits for the current ones.
-func (g *group) closeStores() {
-	g.storeUsersMu.Lock()
-	g.storesClosed = true
-	g.storeUsersMu.Unlock()
-	g.storeUsers.Wait()
-}
-
 // spaceCheckBytes is how much is staged between two checks of the free disk space.
 const spaceCheckBytes = 32 << 20
 
@@ -176,25 +157,3 @@ func (e *Engine) checkSpace() error {
 }
 
 func (e *Engine) dropStaged(gr *group) error { return e.cfg.State.DropStage(gr.id) }
-
-// stepSnapshot passes a snapshot's message to raft. If raft accepts the snapshot, the next append
-// job has an Install.
-func (d *raftDriver) stepSnapshot(g *group, in *stagedSnapshot) error {
-	g.stagedSnapshot = in
-	err := g.core.StepSnapshot(in.m)
-	if errors.Is(err, ErrQuarantined) {
-		return err
-	}
-	if err != nil {
-		d.engine.cfg.Logger.Debug("snapshot refused", "group", g.id, "err", err)
-	}
-	return nil
-}
-
-// declineSnapshot fails the staged snapshot, if raft has not accepted it.
-func (g *group) declineSnapshot() {
-	if in := g.stagedSnapshot; in != nil {
-		g.stagedSnapshot = nil
-		in.done <- ErrSnapshot
-	}
-}

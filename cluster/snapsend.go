@@ -28,16 +28,6 @@ type snapshotRequest struct {
 	m     *pb.Message
 }
 
-// viewResult is the apply loop's answer to a request for a view of a group's state. Either the
-// state's payloads are all spilled, or the log is pinned and StateMachine.Standalone reads them
-// there.
-type viewResult struct {
-	state *storage.StateSnapshot
-	at    storage.Position
-	conf  replica.Conf
-	err   error
-}
-
 func newSnapshotSender(e *Engine) *snapshotSender {
 	return &snapshotSender{engine: e, requests: newWorkQueue[snapshotRequest](), views: make(chan viewResult, 1)}
 }
@@ -64,12 +54,6 @@ func (s *snapshotSender) shutdown() {
 	case p := <-s.views:
 		p.close()
 	default:
-	}
-}
-
-func (p viewResult) close() {
-	if p.state != nil {
-		_ = p.state.Close() // read-only, so an error loses no data
 	}
 }
 
@@ -175,29 +159,3 @@ func (g checkedWriter) Write(b []byte) (int, error) {
 
 // errNoSpaceToPinLog aborts a snapshot that prevents truncation on a full disk.
 var errNoSpaceToPinLog = errors.New("there is no room on the disk to hold the log for a snapshot")
-
-// openSnapshotView opens a view of the current state and pins the log. It runs in the apply loop,
-// between entries.
-func (a *applier) openSnapshotView(g *group) viewResult {
-	if err := g.checkStateUsable(); err != nil {
-		return viewResult{err: err}
-	}
-	g.logPinned.Store(true)
-	g.bytesAtSnapshot.Store(g.sizes.totalBytes())
-	return viewResult{state: a.engine.cfg.State.Snapshot(), at: g.appliedPos, conf: g.conf}
-}
-
-// errInstalling rejects spills and views while a snapshot replaces the state.
-var errInstalling = errors.New("a snapshot is being installed")
-
-// checkStateUsable returns an error if the group's state cannot be spilled into or viewed now. It
-// runs in the apply loop.
-func (g *group) checkStateUsable() error {
-	switch {
-	case g.failure.Load() != nil:
-		return g.stoppedErr()
-	case g.installing:
-		return errInstalling
-	}
-	return nil
-}

@@ -167,42 +167,9 @@ func (t *ticker) logSlowDisk(stuck time.Duration, handedOver int) {
 	t.engine.cfg.Logger.Warn("the disk is slow", slog.Int("leaderships", handedOver), event.DiskSlow.Of(subject, cause))
 }
 
-// tick counts one tick, and schedules the group only if necessary. A leader without other replicas
-// needs no ticks, because it sends no heartbeats and cannot be deposed. A group with deferTicks is
-// scheduled only when its heartbeats are due, or when it is a follower that should have received
-// one.
-func (g *group) tick(heartbeatDue bool) {
-	leads := g.leaderTerm.Load() != 0
-	if leads && g.status.Load().Alone {
-		return
-	}
-	deferred := g.deferTicks.Load() && (!leads || !heartbeatDue)
-	b := &g.inbox
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.closed {
-		return
-	}
-	b.in.ticks++
-	if !b.scheduled && (!deferred || b.in.ticks >= g.engine.maxDeferredTicks()) {
-		b.scheduled = true
-		g.driver.scheduleQuietly(g)
-	}
-}
-
 // maxDeferredTicks is how many ticks a follower may accumulate without other input. By then it
 // should have received a heartbeat.
 func (e *Engine) maxDeferredTicks() int { return max(1, e.cfg.ElectionTicks/2) }
-
-// updateDeferTicks records, after a driver's pass, whether the group's next ticks may be deferred.
-func (g *group) updateDeferTicks() {
-	leads := g.leaderTerm.Load()
-	deferred := g.core.Calm() && (leads == 0 || leads == g.alignedTerm)
-	g.deferTicks.Store(deferred)
-	if !deferred {
-		g.engine.ticker.leaveIdle()
-	}
-}
 
 // alignTicks returns how many of n ticks a group should count. Raft times heartbeats from the
 // moment of the election. A new leader skips a tick or two, so that all groups of this node send

@@ -126,65 +126,6 @@ func (s *PendingView) complete(p *Photo, err error) {
 	close(s.ready)
 }
 
-// addPendingView runs in the apply loop.
-func (a *applier) addPendingView(s *PendingView) error {
-	g := s.group
-	switch {
-	case g.failure.Load() != nil:
-		return g.stoppedErr()
-	case g.appliedPos.Index > s.index:
-		return fmt.Errorf("%w: it is at %d", ErrPassed, g.appliedPos.Index)
-	}
-	kept := g.pendingViews[:0]
-	for _, x := range g.pendingViews {
-		if !x.isClosed() {
-			kept = append(kept, x)
-		}
-	}
-	clear(g.pendingViews[len(kept):])
-	if g.pendingViews = kept; len(kept) >= maxPendingViews {
-		return fmt.Errorf("%w: %d photos wait already", ErrDropped, len(kept))
-	}
-	g.pendingViews = append(g.pendingViews, s)
-	if !g.installing { // otherwise the install calls completeViews when it has replaced the state
-		a.completeViews(g)
-	}
-	return nil
-}
-
-// completeViews completes the pending views whose index is reached or passed.
-func (a *applier) completeViews(g *group) {
-	kept := g.pendingViews[:0]
-	for _, s := range g.pendingViews {
-		switch {
-		case g.appliedPos.Index == s.index:
-			s.complete(a.openView(g), nil)
-		case g.appliedPos.Index > s.index:
-			s.complete(nil, fmt.Errorf("photo of group %d: %w: it is at %d", g.id, ErrPassed, g.appliedPos.Index))
-		default:
-			kept = append(kept, s)
-		}
-	}
-	clear(g.pendingViews[len(kept):])
-	g.pendingViews = kept
-}
-
-// openView runs in the apply loop, between entries.
-func (a *applier) openView(g *group) *Photo {
-	lower, upper := g.sm.KeyRange()
-	return &Photo{State: a.engine.cfg.State.SnapshotRange(lower, upper), Lower: lower, Upper: upper, At: g.appliedPos, Conf: g.conf}
-}
-
-// completeSpilledView answers a spill request that asked for a view. It runs directly after the
-// spill's last slice, so no entry is applied between the spill and the view.
-func (a *applier) completeSpilledView(s *spillRequest, err error) {
-	p := viewResult{at: s.group.appliedPos, conf: s.group.conf, err: err}
-	if err == nil {
-		p.state = a.openView(s.group).State
-	}
-	s.view <- p
-}
-
 // WholePhoto spills all payloads of group g that are still needed and returns a view of the current
 // state, which therefore does not depend on the log. It blocks until the spill has ended, even if
 // ctx is done earlier. It returns storage.ErrNoRoom if the spill needs more than half of the free
@@ -228,4 +169,20 @@ func (e *Engine) WholePhoto(ctx context.Context, g storage.GroupID) (*Photo, err
 	}
 	lower, upper := gr.sm.KeyRange()
 	return &Photo{State: p.state, Lower: lower, Upper: upper, At: p.at, Conf: p.conf}, nil
+}
+
+// viewResult is the apply loop's answer to a request for a view of a group's state. Either the
+// state's payloads are all spilled, or the log is pinned and StateMachine.Standalone reads them
+// there.
+type viewResult struct {
+	state *storage.StateSnapshot
+	at    storage.Position
+	conf  replica.Conf
+	err   error
+}
+
+func (p viewResult) close() {
+	if p.state != nil {
+		_ = p.state.Close() // read-only, so an error loses no data
+	}
 }

@@ -132,3 +132,49 @@ func (r *Replica) rejectAppend(m *pb.Message) error {
 	})
 	return errRejected
 }
+
+// compareSnapshot looks for committed entries that differ from those that a snapshot covers. Raft
+// would silently replace them or, if the snapshot is older than the log, acknowledge the leader's
+// entries without having them.
+func (r *Replica) compareSnapshot(m *pb.Message) error {
+	in := InstallOf(m.GetSnapshot())
+	return r.Compare(Agreed{To: in.To.Index, Terms: in.Terms, By: storage.ReplicaID(m.GetFrom()), Term: m.GetTerm()})
+}
+
+// Agreed holds the terms of a group's committed entries, as reported by one of its replicas.
+type Agreed struct {
+	// To is the index of the last of these entries.
+	To    uint64
+	Terms Terms
+	// By is the reporting replica, and Term is its current term.
+	By   storage.ReplicaID
+	Term uint64
+}
+
+// Compare returns a *Contradicted if this replica has committed entries that differ from those in
+// a. Entries after a.To are not compared.
+func (r *Replica) Compare(a Agreed) error {
+	if len(a.Terms) == 0 {
+		return nil
+	}
+	upTo, first := min(r.hardState.Commit, a.To), r.log.truncated.Index
+	differs := func(index uint64) bool {
+		own, known := r.terms.at(index)
+		if !known && index >= first {
+			own, known = r.termAt(index)
+		}
+		theirs, exact := a.Terms.at(index)
+		return known && (exact && own != theirs || own > a.Terms[0].Term && !exact)
+	}
+	if !differs(upTo) {
+		return nil
+	}
+	if upTo <= first {
+		return r.divergenceError(a.By, a.Term, first)
+	}
+	from := first + uint64(sort.Search(int(upTo-first), func(i int) bool { return differs(first + uint64(i)) }))
+	if from <= a.Terms[0].First {
+		from = first // earlier entries may differ too
+	}
+	return r.divergenceError(a.By, a.Term, from)
+}

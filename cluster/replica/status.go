@@ -32,6 +32,9 @@ type Status struct {
 	Terms Terms
 }
 
+// CommittedTerms returns the terms of the entries that the replica knows to be committed.
+func (s *Status) CommittedTerms() Terms { return s.Terms.upTo(s.Commit) }
+
 // Progress is a leader's view of another replica.
 type Progress struct {
 	Replica storage.ReplicaID

@@ -3,10 +3,8 @@ package transport
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"net"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -182,109 +180,9 @@ func isExpectedFailure(err error, first bool) bool {
 	return !first
 }
 
-var errUnknownAddress = errors.New("address unknown")
-
 // shutdown stops the peer's loop, drops its queued messages and fails its queued snapshots.
 func (p *peer) shutdown(err error) {
 	p.cancel()
 	p.dropAll(p.out.close(), dropDown)
 	p.snaps.close(err)
-}
-
-// dial connects to a node and exchanges hellos. The connection is tracked; close it with closeConn.
-func (t *Transport) dial(ctx context.Context, n identity.NodeID, kind ConnKind) (net.Conn, string, error) {
-	if t.cluster.Load().IsZero() {
-		return nil, "", fmt.Errorf("dial %s: %w", n, ErrNotMember)
-	}
-	address, ok := t.cfg.Address(n)
-	if !ok {
-		return nil, "", fmt.Errorf("dial %s: %w", n, errUnknownAddress)
-	}
-	ctx, cancel := context.WithTimeout(ctx, t.cfg.DialTimeout)
-	defer cancel()
-	dialer := t.cfg.Dial
-	if dialer == nil {
-		dialer = (&net.Dialer{}).DialContext
-	}
-	raw, err := dialer(ctx, "tcp", address)
-	if err != nil {
-		return nil, address, fmt.Errorf("dial %s: %w", n, err)
-	}
-	if !t.track(raw) {
-		_ = raw.Close()
-		return nil, address, ErrStopped
-	}
-	conn, err := t.handshake(ctx, raw, address, n, kind)
-	if err != nil {
-		t.closeConn(raw)
-		return nil, address, fmt.Errorf("connect to %s at %s: %w", n, address, err)
-	}
-	return conn, address, nil
-}
-
-// handshake sends this node's hello and checks the reply.
-func (t *Transport) handshake(ctx context.Context, raw net.Conn, address string, n identity.NodeID, kind ConnKind) (net.Conn, error) {
-	// The peer may have to wait for an earlier connection to end.
-	if err := raw.SetDeadline(time.Now().Add(t.cfg.HelloTimeout)); err != nil {
-		return nil, err
-	}
-	conn, err := t.clientTLS(ctx, raw, address)
-	if err != nil {
-		return nil, err
-	}
-	own := t.ownHello(kind, n, true)
-	if err := writeBlock(conn, magic[:], own.append(nil)); err != nil {
-		return nil, fmt.Errorf("write hello: %w", err)
-	}
-	b, err := readBlock(conn)
-	if err != nil {
-		return nil, fmt.Errorf("read answer: %w", err)
-	}
-	h, r, err := parseHelloReply(b)
-	if err != nil {
-		return nil, err
-	}
-	if r != nil {
-		r.Theirs = true
-		t.metrics.refused.Inc()
-		return nil, r
-	}
-	h.Kind, h.Remote, h.TLS = kind, conn.RemoteAddr(), tlsState(conn)
-	return conn, t.acceptHelloReply(h, n)
-}
-
-// acceptHelloReply checks and records the hello of the dialled peer.
-func (t *Transport) acceptHelloReply(h Hello, n identity.NodeID) error {
-	if err := t.checkOutboundHello(h, n); err != nil {
-		t.metrics.refused.Inc()
-		return asRefusal(err)
-	}
-	if _, ok := t.incarnations.record(h); !ok {
-		return asRefusal(fmt.Errorf("%w: node %s has a newer life", ErrCopied, h.Node))
-	}
-	t.notifyHello(h)
-	return nil
-}
-
-func (t *Transport) notifyHello(h Hello) {
-	if t.cfg.Met != nil {
-		t.cfg.Met(h)
-	}
-}
-
-// closeConn closes a connection that dial returned.
-func (t *Transport) closeConn(c net.Conn) {
-	if o, ok := c.(interface{ NetConn() net.Conn }); ok {
-		c = o.NetConn() // bypass TLS, whose close notification could block
-	}
-	t.untrack(c)
-	_ = c.Close()
-}
-
-// wrapIfStopped wraps err in ErrStopped if the transport has stopped, which is then the real cause.
-func (t *Transport) wrapIfStopped(err error) error {
-	if t.ctx.Err() != nil && err != nil && !errors.Is(err, ErrStopped) {
-		return fmt.Errorf("%w: %w", ErrStopped, err)
-	}
-	return err
 }

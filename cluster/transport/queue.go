@@ -50,6 +50,12 @@ func (f *messageQueue) pop() queuedMessage {
 	return it
 }
 
+func (f *messageQueue) drain() []queuedMessage {
+	items := f.items[f.head:]
+	f.items, f.head, f.bytes = nil, 0, 0
+	return items
+}
+
 // outbox holds the messages queued for one peer. Appends have their own queue. All other messages
 // are small and are sent first.
 type outbox struct {
@@ -151,12 +157,6 @@ func (o *outbox) close() (dropped []queuedMessage) {
 	defer o.mu.Unlock()
 	o.closed = true
 	return append(o.control.drain(), o.appends.drain()...)
-}
-
-func (f *messageQueue) drain() []queuedMessage {
-	items := f.items[f.head:]
-	f.items, f.head, f.bytes = nil, 0, 0
-	return items
 }
 
 // waiting returns the number and the size of the queued messages.

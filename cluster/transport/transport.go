@@ -294,6 +294,14 @@ func (t *Transport) untrack(c net.Conn) {
 	delete(t.conns, c)
 }
 
+// wrapIfStopped wraps err in ErrStopped if the transport has stopped, which is then the real cause.
+func (t *Transport) wrapIfStopped(err error) error {
+	if t.ctx.Err() != nil && err != nil && !errors.Is(err, ErrStopped) {
+		return fmt.Errorf("%w: %w", ErrStopped, err)
+	}
+	return err
+}
+
 // now returns the monotonic time since New.
 func (t *Transport) now() time.Duration { return time.Since(t.createdAt) }
 
