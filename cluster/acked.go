@@ -39,7 +39,7 @@ func AppendAcked(b []byte, list []replica.Acked) []byte {
 }
 
 // ErrAcked means that ParseAcked cannot decode its input.
-var ErrAcked = errors.New("unreadable list of what replicas acknowledged")
+var ErrAcked = errors.New("malformed list of acknowledged indexes")
 
 // ParseAcked decodes the output of AppendAcked.
 func ParseAcked(b []byte) ([]replica.Acked, error) {
@@ -68,7 +68,7 @@ func StoredAcked(log *storage.Log, g storage.GroupID) ([]replica.Acked, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read what other replicas of group %d acknowledged: %w", g, err)
+		return nil, fmt.Errorf("read acknowledged indexes of group %d: %w", g, err)
 	}
 	return ParseAcked(b)
 }
@@ -106,7 +106,7 @@ func (e *Engine) checkFreshReplica(g *group, fresh bool) error {
 		return nil
 	}
 	a := e.ownAcked[i]
-	return fmt.Errorf("%w: it had entries up to %d in term %d on disk, and the folder knows nothing of it", ErrRolledBack, a.Index, a.Term)
+	return fmt.Errorf("%w: it had entries up to %d in term %d on disk, but the data folder has no record of the replica", ErrRolledBack, a.Index, a.Term)
 }
 
 // Admit ends the hold of Config.Held. Call it when every reachable node has reported its record. It

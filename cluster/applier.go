@@ -211,7 +211,7 @@ func (a *applier) addPendingView(s *PendingView) error {
 	}
 	clear(g.pendingViews[len(kept):])
 	if g.pendingViews = kept; len(kept) >= maxPendingViews {
-		return fmt.Errorf("%w: %d photos wait already", ErrDropped, len(kept))
+		return fmt.Errorf("%w: %d views are already pending", ErrDropped, len(kept))
 	}
 	g.pendingViews = append(g.pendingViews, s)
 	if !g.installing { // otherwise the install calls completeViews when it has replaced the state
@@ -228,7 +228,7 @@ func (a *applier) completeViews(g *group) {
 		case g.appliedPos.Index == s.index:
 			s.complete(a.openView(g), nil)
 		case g.appliedPos.Index > s.index:
-			s.complete(nil, fmt.Errorf("photo of group %d: %w: it is at %d", g.id, ErrPassed, g.appliedPos.Index))
+			s.complete(nil, fmt.Errorf("view state of group %d: %w: it is at %d", g.id, ErrPassed, g.appliedPos.Index))
 		default:
 			kept = append(kept, s)
 		}

@@ -165,7 +165,7 @@ func (c *Config) Validate() error {
 	need(c.Registerer != nil, "registerer is missing")
 	need(c.Tick > 0, "tick must be positive")
 	need(c.HeartbeatTicks > 0 && c.ElectionTicks > c.HeartbeatTicks, "election ticks must be more than heartbeat ticks")
-	need(c.Drivers > 0, "workers must be positive")
+	need(c.Drivers > 0, "drivers must be positive")
 	need(c.CacheBytes > 0 && c.FollowerCacheBytes > 0, "cache bytes must be positive")
 	need(c.GroupLogBytes > 0 && c.TotalLogBytes >= c.GroupLogBytes, "total log bytes must be at least a group's log bytes")
 	need(c.LogEntries > 0, "log entries must be positive")

@@ -45,7 +45,7 @@ func FindCopy(log *storage.Log, g storage.GroupID, applied func() (uint64, []byt
 		return Copy{}, fmt.Errorf("copy of group %d: %w", g, err)
 	}
 	if s.Conf.Empty() {
-		return Copy{}, fmt.Errorf("copy of group %d: nothing came yet: %w", g, ErrNoGroup)
+		return Copy{}, fmt.Errorf("copy of group %d: the replica is still empty: %w", g, ErrNoGroup)
 	}
 	why, err := storedQuarantine(log, g, f.Replica)
 	if err != nil {

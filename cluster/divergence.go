@@ -35,13 +35,13 @@ func appendDivergence(b []byte, id storage.ReplicaID, c *Contradicted) []byte {
 
 func parseDivergence(b []byte) (id storage.ReplicaID, c *Contradicted, err error) {
 	if len(b) == 0 || b[0] != divergenceVersion {
-		return 0, nil, fmt.Errorf("read which entries are missing elsewhere: %d bytes: %w", len(b), storage.ErrCorrupt)
+		return 0, nil, fmt.Errorf("decode record of lost entries: %d bytes: %w", len(b), storage.ErrCorrupt)
 	}
 	var v [7]uint64
 	for b, i := b[1:], 0; i < len(v); i++ {
 		field, n := binary.Uvarint(b)
 		if n <= 0 {
-			return 0, nil, fmt.Errorf("read which entries are missing elsewhere: cut short: %w", storage.ErrCorrupt)
+			return 0, nil, fmt.Errorf("decode record of lost entries: cut short: %w", storage.ErrCorrupt)
 		}
 		v[i], b = field, b[n:]
 	}
@@ -85,7 +85,7 @@ func (e *Engine) Missing(g storage.GroupID) (*Contradicted, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read which entries of group %d are missing elsewhere: %w", g, err)
+		return nil, fmt.Errorf("read record of lost entries of group %d: %w", g, err)
 	}
 	id, c, err := parseDivergence(b)
 	if err != nil || id != gr.replica {

@@ -377,7 +377,7 @@ func (d *raftDriver) onLeaderChange(g *group, c replica.Change) {
 	}
 	g.readRounds.fail(ErrNotLeader)
 	// Debug only: one line per group would flood the log. The engine's owner logs a summary.
-	d.engine.cfg.Logger.Debug("raft changed", "group", g.id, "term", c.Term, "leader", c.Leader, "leads", c.Leads)
+	d.engine.cfg.Logger.Debug("term or leader changed", "group", g.id, "term", c.Term, "leader", c.Leader, "leads", c.Leads)
 }
 
 // raftPanicError converts a panic of raft into an error. Raft panics with only the text of a disk

@@ -140,7 +140,7 @@ func (e *Engine) shutdown() {
 		return
 	}
 	if err := e.persistAckedAtStop(groups); err != nil {
-		e.cfg.Logger.Error("the list of what other nodes acknowledged was not written at stop", "err", err)
+		e.cfg.Logger.Error("acknowledged indexes of other nodes not saved at stop", "err", err)
 	}
 	if err := e.cfg.State.Flush(); err != nil {
 		// No data is lost: the next start replays the log.
@@ -154,7 +154,7 @@ func (e *Engine) fatal(err error) {
 	if !e.failed.CompareAndSwap(false, true) {
 		return
 	}
-	e.cfg.Logger.Error("engine cannot go on", "err", err)
+	e.cfg.Logger.Error("raft engine failed, the node must stop", "err", err)
 	for _, g := range e.allGroups() {
 		g.fail(err)
 	}
@@ -288,7 +288,7 @@ func (e *Engine) register(gr *group) error {
 	return nil
 }
 
-var errAlreadyRunning = errors.New("it runs already")
+var errAlreadyRunning = errors.New("the group is already running")
 
 // insertLocked adds g to the group set. The caller holds e.mu.
 func (e *Engine) insertLocked(g *group) {

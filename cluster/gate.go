@@ -61,4 +61,4 @@ func (g *Gate) ReceiveSnapshot(_ identity.NodeID, id storage.GroupID, m *pb.Mess
 	return e.ReceiveSnapshot(id, m, body)
 }
 
-var errNoEngine = errors.New("the node is starting: it takes no snapshots yet")
+var errNoEngine = errors.New("the node is starting and does not accept snapshots yet")

@@ -197,7 +197,7 @@ func (g *group) readEntry(index uint64) ([]byte, error) {
 	}
 	ents, err := g.engine.cfg.Log.Entries(g.id, index, index+1, 0)
 	if errors.Is(err, storage.ErrCorrupt) && g.status.Load().SoleVoter {
-		g.engine.cfg.Logger.Error("entry damaged: what can be read of it is kept", "group", g.id, "index", index, "err", err)
+		g.engine.cfg.Logger.Error("entry damaged: keeping its readable parts", "group", g.id, "index", index, "err", err)
 		return g.engine.cfg.Log.Salvage(g.id, index)
 	}
 	if err != nil {

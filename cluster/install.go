@@ -105,7 +105,7 @@ func (i *snapshotInstall) verifyState(r storage.Reader) error {
 	}
 	conf, err := replica.ParseConf(bytes)
 	if want := i.job.Install; err == nil && (index != want.To.Index || !conf.Equal(want.Conf)) {
-		err = fmt.Errorf("the state is applied to %d under %v, announced was %d under %v: %w",
+		err = fmt.Errorf("the state is applied to %d under %v, but the snapshot announced %d under %v: %w",
 			index, conf, want.To.Index, want.Conf, ErrQuarantined)
 	}
 	return err

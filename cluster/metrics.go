@@ -37,19 +37,19 @@ func newMetrics(r prometheus.Registerer, quarantined, strain, busy func() float6
 		snapshotsReceived: counter("snapshots_installed_total", "Snapshots of other replicas that were installed here."),
 		quarantined: prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Namespace: "waystation", Subsystem: "cluster", Name: "quarantined_replicas",
-			Help: "Replicas of this node that are damaged and wait for their successors.",
+			Help: "Replicas on this node that are quarantined and wait to be replaced.",
 		}, quarantined),
 		holdPressure: prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Namespace: "waystation", Subsystem: "cluster", Name: "log_hold_strain_ratio",
-			Help: "How near the log kept for a snapshot under way is to its limit, 0 to 1: publishing slows down with it.",
+			Help: "How close the log kept for a snapshot in progress is to its limit, from 0 to 1. Publishing slows down as it rises.",
 		}, strain),
 		applyBusy: prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Namespace: "waystation", Subsystem: "cluster", Name: "apply_busy_seconds",
-			Help: "For how long the slowest entry that is being applied now has kept its partition busy.",
+			Help: "How long the entry that is being applied now has taken so far; 0 if there is none.",
 		}, busy),
 		applySeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Namespace: "waystation", Subsystem: "cluster", Name: "apply_seconds",
-			Help:    "Time to apply one entry: everything else of its partition waits for so long.",
+			Help:    "Time to apply one entry. All later entries wait that long.",
 			Buckets: prometheus.ExponentialBuckets(250e-6, 4, 10),
 		}),
 		logSync: prometheus.NewHistogram(prometheus.HistogramOpts{

@@ -138,7 +138,7 @@ func (e *Engine) stageSnapshot(gr *group, body io.Reader) error {
 func expectEOF(body io.Reader) error {
 	n, err := io.Copy(io.Discard, body)
 	if err == nil && n > 0 {
-		err = fmt.Errorf("%d bytes behind the end", n)
+		err = fmt.Errorf("%d extra bytes after the end of the snapshot", n)
 	}
 	return err
 }

@@ -158,4 +158,4 @@ func (g checkedWriter) Write(b []byte) (int, error) {
 }
 
 // errNoSpaceToPinLog aborts a snapshot that prevents truncation on a full disk.
-var errNoSpaceToPinLog = errors.New("there is no room on the disk to hold the log for a snapshot")
+var errNoSpaceToPinLog = errors.New("the disk is too full to keep the log while a snapshot is sent")

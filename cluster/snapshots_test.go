@@ -114,7 +114,7 @@ func TestRefusedSnapshotIsNotStaged(t *testing.T) {
 		refused(r.snapshotAt9(6, 1, 9, withLearner(), ""), "another group's")
 		refused(r.ReceiveSnapshot(0, raftMessage(pb.MsgHeartbeat, 2, 7, 0), nil), "not taken")
 		refused(r.ReceiveSnapshot(0, &pb.Message{To: new(uint64(2))}, nil), "no replica")
-		refused(r.snapshotAt9(6, 0, 9, withLearner(), strings.Repeat("x", 2<<20)), "behind the end")
+		refused(r.snapshotAt9(6, 0, 9, withLearner(), strings.Repeat("x", 2<<20)), "after the end of the snapshot")
 		r.is(expectEOF(iotest.ErrReader(errInjected)), errInjected)
 		r.receiveSemaphore <- struct{}{}
 		r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrBusy)

@@ -94,7 +94,7 @@ func (noTransport) SendSnapshot(_ storage.GroupID, _ *pb.Message, _ func(io.Writ
 	done(errNoTransport)
 }
 
-var errNoTransport = errors.New("there is no way to other nodes")
+var errNoTransport = errors.New("no transport to other nodes is configured")
 
 // Unwanted is optionally implemented by a result of Apply that holds resources.
 type Unwanted interface {

@@ -55,7 +55,7 @@ type PendingView struct {
 func (e *Engine) ArmPhoto(g storage.GroupID, index uint64) (*PendingView, error) {
 	gr := e.group(g)
 	if gr == nil {
-		return nil, fmt.Errorf("photo of group %d: %w", g, ErrNoGroup)
+		return nil, fmt.Errorf("view state of group %d: %w", g, ErrNoGroup)
 	}
 	s := &PendingView{group: gr, index: index, ready: make(chan struct{})}
 	var err error
@@ -67,7 +67,7 @@ func (e *Engine) ArmPhoto(g storage.GroupID, index uint64) (*PendingView, error)
 		err = awaitErr
 	}
 	if err != nil {
-		return nil, fmt.Errorf("photo of group %d at %d: %w", g, index, err)
+		return nil, fmt.Errorf("view state of group %d at %d: %w", g, index, err)
 	}
 	return s, nil
 }
@@ -133,10 +133,10 @@ func (s *PendingView) complete(p *Photo, err error) {
 func (e *Engine) WholePhoto(ctx context.Context, g storage.GroupID) (*Photo, error) {
 	gr := e.group(g)
 	if gr == nil {
-		return nil, fmt.Errorf("photo of group %d: %w", g, ErrNoGroup)
+		return nil, fmt.Errorf("view state of group %d: %w", g, ErrNoGroup)
 	}
 	if err := e.await(e.applier.call); err != nil { // make sure that the apply loop runs
-		return nil, fmt.Errorf("photo of group %d: %w", g, err)
+		return nil, fmt.Errorf("view state of group %d: %w", g, err)
 	}
 	got := make(chan viewResult, 1)
 	req := &spillRequest{group: gr, view: got}
@@ -161,11 +161,11 @@ func (e *Engine) WholePhoto(ctx context.Context, g storage.GroupID) (*Photo, err
 		p.err = ctx.Err()
 	}
 	if errors.Is(p.err, storage.ErrNoRoom) {
-		p.err = fmt.Errorf("%w for a copy of what its log holds", p.err)
+		p.err = fmt.Errorf("%w to copy the payloads from its log", p.err)
 	}
 	if p.err != nil {
 		p.close()
-		return nil, fmt.Errorf("photo of group %d: %w", g, p.err)
+		return nil, fmt.Errorf("view state of group %d: %w", g, p.err)
 	}
 	lower, upper := gr.sm.KeyRange()
 	return &Photo{State: p.state, Lower: lower, Upper: upper, At: p.at, Conf: p.conf}, nil

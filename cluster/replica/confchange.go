@@ -28,13 +28,13 @@ func (r *Replica) ProposeConf(term uint64, cc *pb.ConfChangeV2) error {
 		return ErrNotLeader
 	}
 	if r.termStart == 0 || s.Applied < r.termStart || r.leavingJoint || r.confChangeTerm == term && s.Applied < r.confChangeIndex {
-		return fmt.Errorf("%w: an earlier one is under way", ErrConf)
+		return fmt.Errorf("%w: an earlier change is in progress", ErrConf)
 	}
 	if r.conf.Joint() != cc.LeaveJoint() {
-		return fmt.Errorf("%w: a joint configuration is left before the next change", ErrConf)
+		return fmt.Errorf("%w: a joint configuration must be left before the next change", ErrConf)
 	}
 	if !r.removalConfirmed() {
-		return fmt.Errorf("%w: too few voters know of the one before", ErrConf)
+		return fmt.Errorf("%w: too few voters have stored the previous change", ErrConf)
 	}
 	next, refused := r.conf.Next(cc)
 	if refused != nil {

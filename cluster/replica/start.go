@@ -73,7 +73,7 @@ func Reconcile(id storage.ReplicaID, f Found) (Start, error) {
 	if id < f.Replica {
 		// Replica ids only grow, so the caller's placement map is older than this disk. Reporting
 		// the stored replica as damaged would get it deleted.
-		return Start{}, fmt.Errorf("start replica %d: replica %d has followed it: %w", id, f.Replica, ErrTombstone)
+		return Start{}, fmt.Errorf("start replica %d: replica %d has replaced it: %w", id, f.Replica, ErrTombstone)
 	}
 	if f.Replica != id {
 		return Start{}, fmt.Errorf("start replica %d: the log belongs to replica %d: %w", id, f.Replica, ErrQuarantined)

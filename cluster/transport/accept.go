@@ -144,7 +144,7 @@ func (t *Transport) detectProtocol(raw net.Conn) (conn net.Conn, first []byte, e
 	}
 	b := make([]byte, len(magic), len(http2Preface))
 	if n, err := io.ReadFull(conn, b); err != nil {
-		return nil, nil, fmt.Errorf("%w: %d bytes came: %w", errForeign, n, err)
+		return nil, nil, fmt.Errorf("%w: only %d bytes received: %w", errForeign, n, err)
 	}
 	if bytes.Equal(b, magic[:]) {
 		return conn, nil, nil
@@ -215,7 +215,7 @@ func (t *Transport) admit(h Hello, conn net.Conn) (*inboundConn, error) {
 	}
 	fresh, ok := t.incarnations.record(h)
 	if !ok {
-		return nil, fmt.Errorf("%w: node %s has a newer life", ErrCopied, h.Node)
+		return nil, fmt.Errorf("%w: node %s has started again since this hello", ErrCopied, h.Node)
 	}
 	if fresh {
 		t.closeInbound(h.Node)
@@ -232,7 +232,7 @@ func (t *Transport) admit(h Hello, conn net.Conn) (*inboundConn, error) {
 		select {
 		case <-old.done:
 		case <-deadline.C:
-			return nil, fmt.Errorf("%w: %s lane of node %s", ErrBusy, h.Kind, h.Node)
+			return nil, fmt.Errorf("%w: %s connection of node %s", ErrBusy, h.Kind, h.Node)
 		case <-t.ctx.Done():
 			return nil, ErrStopped
 		}

@@ -163,9 +163,9 @@ func (c *Config) Validate() error {
 	need(c.QueuedMessages > 0 && c.QueuedBytes > 0 && c.ControlMessages > 0 && c.ControlBytes > 0, "queue limits must be positive")
 	need(c.FrameBytes > 0 && c.MessageBytes > 0, "frame and message bytes must be positive")
 	need(c.FrameBytes+c.MessageBytes <= maxBody, fmt.Sprintf("frame and message bytes must be at most %d together", maxBody))
-	need(c.Keepalive > 0 && c.Timeout > c.Keepalive, "timeout must be more than keepalive, and that positive")
+	need(c.Keepalive > 0 && c.Timeout > c.Keepalive, "keepalive must be positive and less than the timeout")
 	need(c.WriteTimeout > 0 && c.DialTimeout > 0 && c.HelloTimeout > 0, "timeouts must be positive")
-	need(c.BackoffMin > 0 && c.BackoffMax >= c.BackoffMin, "greatest back-off must be at least the least, and that positive")
+	need(c.BackoffMin > 0 && c.BackoffMax >= c.BackoffMin, "minimum back-off must be positive and at most the maximum")
 	need(c.PendingConns > 0 && c.GRPCBacklog > 0 && c.MaxPeers > 0, "connection limits must be positive")
 	need(c.SnapshotBytesPerSecond >= 0 && c.QueuedSnapshots > 0 && c.SnapshotStall > 0, "snapshot limits must be positive")
 	if err := errors.Join(errs...); err != nil {

@@ -81,7 +81,7 @@ func (t *Transport) acceptHelloReply(h Hello, n identity.NodeID) error {
 		return asRefusal(err)
 	}
 	if _, ok := t.incarnations.record(h); !ok {
-		return asRefusal(fmt.Errorf("%w: node %s has a newer life", ErrCopied, h.Node))
+		return asRefusal(fmt.Errorf("%w: node %s has started again since this hello", ErrCopied, h.Node))
 	}
 	t.notifyHello(h)
 	return nil

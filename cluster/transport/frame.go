@@ -67,7 +67,7 @@ func putHeader(b []byte, kind frameKind, size int) (crcSeed uint32) {
 func parseHeader(b []byte, limit int) (h frameHeader, crcSeed uint32, err error) {
 	size := binary.BigEndian.Uint32(b)
 	if uint64(size) > uint64(limit) {
-		return h, 0, fmt.Errorf("%w: %d bytes, %d are the most", errFrame, size, limit)
+		return h, 0, fmt.Errorf("%w: %d bytes, the limit is %d", errFrame, size, limit)
 	}
 	if b[5]|b[6]|b[7] != 0 {
 		return h, 0, fmt.Errorf("%w: header %x", errFrame, b[:headerSize])

@@ -54,7 +54,7 @@ func (l ConnKind) String() string {
 	case ConnSnapshot:
 		return "snapshot"
 	}
-	return fmt.Sprintf("lane %d", uint8(l))
+	return fmt.Sprintf("connection kind %d", uint8(l))
 }
 
 // Hello identifies a node. Both ends of a new connection send one.
@@ -200,7 +200,7 @@ func readBlock(r io.Reader) ([]byte, error) {
 	}
 	size := binary.BigEndian.Uint32(head[:])
 	if size > maxHello {
-		return nil, fmt.Errorf("%w: %d bytes, %d are the most", errHello, size, maxHello)
+		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", errHello, size, maxHello)
 	}
 	body := make([]byte, size)
 	if _, err := io.ReadFull(r, body); err != nil {

@@ -12,7 +12,7 @@ func (t *Transport) ownHello(kind ConnKind, to identity.NodeID, dials bool) Hell
 	acked := ""
 	if t.cfg.Acked != nil {
 		if acked = t.cfg.Acked(to); len(acked) > MaxAcked {
-			t.cfg.Logger.Error("a node is not told what its replicas acknowledged: the list is too long", "node", to, "bytes", len(acked), "most", MaxAcked)
+			t.cfg.Logger.Error("list of acknowledged indexes not sent to a peer: it is too long", "node", to, "bytes", len(acked), "most", MaxAcked)
 			acked = ""
 		}
 	}
@@ -96,7 +96,7 @@ func (l *incarnationTable) check(h Hello) error {
 	known, ok := l.byNode[h.Node]
 	switch {
 	case !ok && len(l.byNode) >= l.limit:
-		return fmt.Errorf("%w: %d nodes are known, no more are taken", ErrRefused, len(l.byNode))
+		return fmt.Errorf("%w: the limit of %d known nodes is reached", ErrRefused, len(l.byNode))
 	case !ok, h.Boot > known.boot, h.Boot == known.boot && h.Life == known.life:
 		return nil
 	default:

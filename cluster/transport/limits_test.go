@@ -54,7 +54,7 @@ func TestLargestSnapshotHeader(t *testing.T) {
 		putHeader(head, frameSnapHeader, 4<<20+1)
 		conn.Write(head)
 		_, answer, err := readFrame(conn, nil, 1<<10)
-		equal(t, "the receiver refuses one byte more", "true <nil>", bytes.Contains(answer, []byte("4194304 are the most")), err)
+		equal(t, "the receiver refuses one byte more", "true <nil>", bytes.Contains(answer, []byte("the limit is 4194304")), err)
 	})
 }
 

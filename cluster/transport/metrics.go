@@ -55,19 +55,19 @@ func newMetrics(r prometheus.Registerer, peers, queued func() float64) (*metrics
 		connects:          counter("connects_total", "Connections to peers that were made."),
 		disconnects:       counter("disconnects_total", "Connections to peers that broke."),
 		refused:           counter("refused_total", "Hellos that were refused, here or by peers."),
-		foreign:           counter("foreign_connections_total", "Connections closed because they spoke something else, or nothing."),
-		damaged:           counter("damaged_frames_total", "Connections closed because of a frame that made no sense."),
-		snapshotsSent:     counter("snapshots_sent_total", "Snapshots that a peer took."),
-		snapshotsReceived: counter("snapshots_received_total", "Snapshots taken from peers."),
+		foreign:           counter("foreign_connections_total", "Connections closed because they sent nothing or used another protocol."),
+		damaged:           counter("damaged_frames_total", "Connections closed because of a malformed frame."),
+		snapshotsSent:     counter("snapshots_sent_total", "Snapshots that a peer accepted."),
+		snapshotsReceived: counter("snapshots_received_total", "Snapshots accepted from peers."),
 		snapshotsFailed:   counter("snapshots_failed_total", "Snapshots that failed, sent or received."),
 		snapshotBytes:     counter("snapshot_sent_bytes_total", "Bytes of snapshots written to peers."),
 		roundTrip: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Namespace: "waystation", Subsystem: "transport", Name: "round_trip_seconds",
-			Help:    "Travel time of a ping and its pong.",
+			Help:    "Round-trip time of a ping and its pong.",
 			Buckets: prometheus.ExponentialBuckets(50e-6, 2, 16),
 		}),
 		peers:  gauge("connected_peers", "Peers that this node has a connection to.", peers),
-		queued: gauge("queued_bytes", "Bytes of raft messages that wait for all peers.", queued),
+		queued: gauge("queued_bytes", "Bytes of raft messages queued for all peers.", queued),
 	}
 	for _, reason := range []string{dropFull, dropDown, dropBroken, dropUnknown, dropLarge, dropForeign} {
 		m.dropped.WithLabelValues(reason) // export 0, so that an alert sees the first increase

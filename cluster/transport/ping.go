@@ -27,7 +27,7 @@ func appendPing(b []byte, kind frameKind, p pingBody) []byte {
 
 func parsePing(b []byte) (pingBody, error) {
 	if len(b) != pingBodySize {
-		return pingBody{}, fmt.Errorf("%w: pulse of %d bytes", errFrame, len(b))
+		return pingBody{}, fmt.Errorf("%w: ping or pong of %d bytes", errFrame, len(b))
 	}
 	return pingBody{
 		mono: time.Duration(binary.BigEndian.Uint64(b)), wall: int64(binary.BigEndian.Uint64(b[8:])),

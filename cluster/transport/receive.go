@@ -87,7 +87,7 @@ func (t *Transport) serveFrame(conn net.Conn, fr *frameReader, from identity.Nod
 	case framePing:
 		return t.answerPing(conn, from, fr, h, crc)
 	default:
-		return fmt.Errorf("%w: kind %d on the raft lane", errFrame, h.kind)
+		return fmt.Errorf("%w: kind %d on a raft connection", errFrame, h.kind)
 	}
 	return nil
 }
@@ -128,7 +128,7 @@ func (t *Transport) deliver(from identity.NodeID, batches []groupMessages) {
 				continue
 			}
 			t.metrics.dropped.WithLabelValues(dropForeign).Inc()
-			t.logThrottle.loggerFor("elsewhere").Warn("message of a replica that lives elsewhere", "group", b.group, "replica", m.GetFrom(), "node", from)
+			t.logThrottle.loggerFor("elsewhere").Warn("message dropped: its replica is on another node", "group", b.group, "replica", m.GetFrom(), "node", from)
 		}
 		if len(kept) > 0 {
 			t.metrics.messagesReceived.Add(float64(len(kept)))
@@ -181,7 +181,7 @@ func (f *frameReader) readMessages(h frameHeader, crc uint32) ([]groupMessages, 
 		f.collect(group, list[:i+1])
 	}
 	if left != 0 || crc != h.crc {
-		return nil, fmt.Errorf("%w: checksum differs, or %d bytes are too many", errFrame, left)
+		return nil, fmt.Errorf("%w: checksum differs, or %d bytes are left over", errFrame, left)
 	}
 	return f.batches, nil
 }

@@ -10,7 +10,7 @@ var (
 	// ErrAnotherCluster means that the peer belongs to another cluster.
 	ErrAnotherCluster = errors.New("another cluster")
 	// ErrWrongNode means that the address belongs to a different node than the dialler expected.
-	ErrWrongNode = errors.New("another node than dialled")
+	ErrWrongNode = errors.New("reached a different node than dialled")
 	// ErrIncompatible means that the builds have no common protocol version, or that Admit found
 	// their formats or feature levels incompatible.
 	ErrIncompatible = errors.New("incompatible version")
@@ -20,7 +20,7 @@ var (
 	// from a backup.
 	ErrCopied = errors.New("copied data folder")
 	// ErrOneself means that a node dialled itself.
-	ErrOneself = errors.New("oneself")
+	ErrOneself = errors.New("node dialled itself")
 	// ErrNotMember means that one of the two nodes has not joined a cluster yet.
 	ErrNotMember = errors.New("not in a cluster yet")
 	// ErrBusy means that an earlier connection has not ended yet, or that too many snapshots are

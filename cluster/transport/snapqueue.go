@@ -39,7 +39,7 @@ func (q *snapshotQueue) push(j snapshotJob) error {
 		return q.err
 	}
 	if len(q.jobs) >= q.limit {
-		return fmt.Errorf("%w: %d snapshots wait already", ErrBusy, len(q.jobs))
+		return fmt.Errorf("%w: %d snapshots are already queued", ErrBusy, len(q.jobs))
 	}
 	q.jobs = append(q.jobs, j)
 	select {

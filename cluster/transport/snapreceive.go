@@ -47,7 +47,7 @@ func (t *Transport) receiveSnapshot(r *snapshotReader, h Hello) (storage.GroupID
 		return g, err
 	}
 	if !t.checkOrigin(g, storage.ReplicaID(m.GetFrom()), h.Node) {
-		return g, fmt.Errorf("replica %d does not live on %s", m.GetFrom(), h.Node)
+		return g, fmt.Errorf("replica %d is not on node %s", m.GetFrom(), h.Node)
 	}
 	if err := t.cfg.ReceiveSnapshot(h.Node, g, m, r); err != nil {
 		return g, err
@@ -133,7 +133,7 @@ func (r *snapshotReader) fill() error {
 	case frameSnapAbort:
 		return fmt.Errorf("sender gave up: %s", body)
 	default:
-		return fmt.Errorf("%w: kind %d on the snapshot lane", errFrame, kind)
+		return fmt.Errorf("%w: kind %d on a snapshot connection", errFrame, kind)
 	}
 }
 

@@ -32,7 +32,7 @@ const maxSnapHeader = 4 << 20
 func (t *Transport) SendSnapshot(g storage.GroupID, m *pb.Message, body func(io.Writer) error, done func(error)) {
 	p := t.peerOf(g, storage.ReplicaID(m.GetTo()))
 	if p == nil {
-		err := fmt.Errorf("send snapshot of group %d: replica %d lives nowhere", g, m.GetTo())
+		err := fmt.Errorf("send snapshot of group %d: the node of replica %d is unknown", g, m.GetTo())
 		if t.ctx.Err() != nil {
 			err = fmt.Errorf("send snapshot of group %d: %w", g, ErrStopped)
 		}
@@ -82,7 +82,7 @@ func (p *peer) trySnapshot(j snapshotJob) (bytes int64, err error) {
 		return 0, fmt.Errorf("marshal header: %w", err)
 	}
 	if len(head) > maxSnapHeader {
-		return 0, fmt.Errorf("header of %d bytes, %d are the most", len(head), maxSnapHeader)
+		return 0, fmt.Errorf("header of %d bytes, the limit is %d", len(head), maxSnapHeader)
 	}
 	conn, _, err := p.t.dial(p.ctx, p.node, ConnSnapshot)
 	if err != nil {

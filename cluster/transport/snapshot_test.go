@@ -81,7 +81,7 @@ func TestSnapshotSizes(t *testing.T) {
 	}
 }
 
-// A receiver that knows how much comes need not read the end as well.
+// A receiver that knows the body's length need not read its end.
 func TestSnapshotOfKnownSize(t *testing.T) {
 	w := newWorld(t)
 	a := w.start(1, nil)
@@ -99,8 +99,8 @@ func TestSnapshotOfKnownSize(t *testing.T) {
 	}
 }
 
-// A large snapshot is under way, and rounds of raft messages complete all the
-// same: many more than could if they waited for it.
+// Raft messages make many more round trips during a large snapshot than they could if they waited
+// for it.
 func TestSnapshotDoesNotBlockMessages(t *testing.T) {
 	w := newWorld(t)
 	const size, rounds = 100 << 20, 100
@@ -208,9 +208,9 @@ func TestSnapshotFailures(t *testing.T) {
 		"the receiver does not read":  {2, func(identity.NodeID, storage.GroupID, *pb.Message, io.Reader) error { return nil }, bytesOf(big), "not read to its end"},
 		"the body fails at once":      {2, takes(&sink), func(io.Writer) error { return errors.New("cannot read state") }, "cannot read state"},
 		"the body fails later":        {2, takes(&sink), func(w io.Writer) error { return errors.Join(bytesOf(big)(w), errors.New("cannot go on")) }, "cannot go on"},
-		"the replica lives nowhere":   {900, nil, noBody, "lives nowhere"},
+		"the replica lives nowhere":   {900, nil, noBody, "the node of replica 900 is unknown"},
 		"the node cannot be reached":  {3, nil, noBody, "address unknown"},
-		"the replica lives elsewhere": {2, nil, noBody, "does not live on"},
+		"the replica lives elsewhere": {2, nil, noBody, "is not on node"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			sink.Reset()
@@ -234,22 +234,22 @@ func TestSnapshotFailures(t *testing.T) {
 	}
 }
 
-// What the sender gives up never looks like an end to the receiver.
+// An aborted snapshot never looks complete to the receiver.
 func TestSnapshotNeverEndsEarly(t *testing.T) {
 	part := bytes.Repeat([]byte("x"), 3*chunkBytes)
 	for name, x := range map[string]struct {
 		frames [][]byte
 		want   string
 	}{
-		"the connection breaks":   {nil, io.ErrUnexpectedEOF.Error()},
-		"half a chunk":            {[][]byte{appendFrame(nil, frameSnapChunk, part[:100]...)[:50]}, io.ErrUnexpectedEOF.Error()},
-		"the sender gives up":     {[][]byte{appendFrame(nil, frameSnapAbort, []byte("tired")...)}, "tired"},
-		"another size":            {[][]byte{appendFrame(nil, frameSnapEnd, make([]byte, 12)...)}, "another checksum"},
-		"an end without numbers":  {[][]byte{appendFrame(nil, frameSnapEnd)}, "another checksum"},
-		"a frame of another lane": {[][]byte{appendFrame(nil, frameMessages, 0, 0, 0, 0)}, "snapshot lane"},
-		"a second header":         {[][]byte{appendFrame(nil, frameSnapHeader, 0, 0, 0, 0)}, "snapshot lane"},
-		"a huge chunk":            {[][]byte{appendFrame(nil, frameSnapChunk, part...)}, "are the most"},
-		"a damaged chunk":         {[][]byte{damage(appendFrame(nil, frameSnapChunk, part[:100]...))}, "checksum differs"},
+		"the connection breaks":        {nil, io.ErrUnexpectedEOF.Error()},
+		"half a chunk":                 {[][]byte{appendFrame(nil, frameSnapChunk, part[:100]...)[:50]}, io.ErrUnexpectedEOF.Error()},
+		"the sender gives up":          {[][]byte{appendFrame(nil, frameSnapAbort, []byte("tired")...)}, "tired"},
+		"another size":                 {[][]byte{appendFrame(nil, frameSnapEnd, make([]byte, 12)...)}, "another checksum"},
+		"an end without numbers":       {[][]byte{appendFrame(nil, frameSnapEnd)}, "another checksum"},
+		"a frame of a raft connection": {[][]byte{appendFrame(nil, frameMessages, 0, 0, 0, 0)}, "snapshot connection"},
+		"a second header":              {[][]byte{appendFrame(nil, frameSnapHeader, 0, 0, 0, 0)}, "snapshot connection"},
+		"a huge chunk":                 {[][]byte{appendFrame(nil, frameSnapChunk, part...)}, "the limit is"},
+		"a damaged chunk":              {[][]byte{damage(appendFrame(nil, frameSnapChunk, part[:100]...))}, "checksum differs"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			outcome := make(chan error, 1)
@@ -299,7 +299,7 @@ func dialSnapshot(t *testing.T, n *testNode, m *pb.Message) net.Conn {
 	return c
 }
 
-// Whoever takes longer than a connection may be silent is not mistaken for dead.
+// A sender or receiver that is slower than the connection's timeout is not mistaken for dead.
 func TestSlowSnapshot(t *testing.T) {
 	for _, slow := range []string{"before it reads", "after it read", "before it writes", "after it wrote"} {
 		t.Run(slow, func(t *testing.T) {
@@ -336,7 +336,7 @@ func TestSlowSnapshot(t *testing.T) {
 	}
 }
 
-// A dead receiver, and a forgotten one, do not hold a snapshot up.
+// A snapshot to a dead or forgotten receiver fails instead of hanging.
 func TestSnapshotToTheDead(t *testing.T) {
 	for name, end := range map[string]func(*testNode){
 		"silence":   nil,
@@ -371,8 +371,8 @@ func TestSnapshotToTheDead(t *testing.T) {
 	}
 }
 
-// A second snapshot of a sender that lost its first connection waits for that
-// to end, and is told if it does not.
+// After a sender has lost its connection, its next snapshot waits for the receiver to finish the
+// first, and is refused if that takes too long.
 func TestSnapshotWhileAnotherIsTaken(t *testing.T) {
 	stuck := make(chan struct{})
 	begun := make(chan struct{}, 1)
@@ -407,7 +407,7 @@ func FuzzSnapHeader(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, kind uint8, b []byte) { _, _, _ = parseSnapHeader(frameKind(kind), b) })
 }
 
-// FuzzSnapBody feeds whatever comes to a receiver.
+// FuzzSnapBody feeds arbitrary bytes to a receiver.
 func FuzzSnapBody(f *testing.F) {
 	end := appendFrame(nil, frameSnapEnd, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0)
 	f.Add(append(appendFrame(nil, frameSnapChunk, 1, 2, 3), end...))
