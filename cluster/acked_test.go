@@ -16,9 +16,8 @@ import (
 
 func held(c *cluster.Config) { c.Held = true }
 
-// A node remembers over its own end what the others acknowledged, and a replica that
-// comes back with less than that does not take part: neither now nor after a restart
-// at which nobody reminds it.
+// A node's record of what the others acknowledged survives its restart. A replica that returns with
+// less is quarantined, and stays so after a restart at which no node reports the record.
 func TestRolledBackDisk(t *testing.T) {
 	c := newTestCluster(t).growToThree()
 	c.propose(1)
@@ -29,7 +28,7 @@ func TestRolledBackDisk(t *testing.T) {
 	}
 	c.agree()
 	k, _ := c.leader()
-	if k == 2 { // its followers know it by its heartbeats
+	if k == 2 { // its followers learn its index from its heartbeats
 		k = 1
 	}
 	eventually(t, "the record of what replica 22 acknowledged", func() bool {
@@ -41,7 +40,7 @@ func TestRolledBackDisk(t *testing.T) {
 	})
 	c.close(2)
 	c.open(k, c.close(k), c.ids[k], k != 1, held)
-	known := c.nodes[k].engine.Acked() // as it is on disk: nothing was heard yet
+	known := c.nodes[k].engine.Acked() // read from disk: no message has arrived yet
 	n := c.open(2, old, 22, true, held)
 	if s := n.engine.Status(0); s.Err != nil || s.Leader != 0 {
 		t.Errorf("before anybody is asked: %+v", s)
@@ -62,8 +61,8 @@ func TestRolledBackDisk(t *testing.T) {
 	}
 }
 
-// A replica that has what it acknowledged takes part once all were asked; one that has
-// nobody beside it does not wait.
+// A replica that has all it acknowledged runs once the hold ends. The only replica of a group is
+// not held.
 func TestHeldReplica(t *testing.T) {
 	c := newTestCluster(t, held)
 	c.leader()
@@ -81,8 +80,9 @@ func TestHeldReplica(t *testing.T) {
 	c.agree()
 }
 
-// TestCopiedReplicaBeginsWithNothing: another node knows that a replica has acknowledged entries, and the data folder has never had it. It may
-// not begin there: it would vote without what it had. One that nobody knows may.
+// Another node has recorded acknowledgements from a replica that this data folder never had. That
+// replica must not start empty here, because it would vote without its entries. A replica without
+// such a record may.
 func TestCopiedReplicaBeginsWithNothing(t *testing.T) {
 	c := newTestCluster(t).growToThree()
 	c.propose(1)
@@ -119,9 +119,9 @@ func TestAckedCodec(t *testing.T) {
 	}
 }
 
-// The only voter of two nodes is rolled back to a time before its last start. It goes on
-// without what it has forgotten, in a term that was never used: so the other node, which
-// has it, notices.
+// The only voter of two nodes is rolled back to before its last start. It continues without the
+// lost entries, in a term that was never used, so the other node, which has the entries, detects
+// the loss.
 func TestOnlyVoterIsRolledBack(t *testing.T) {
 	c := newTestCluster(t, held)
 	c.leader()
@@ -148,10 +148,9 @@ func TestOnlyVoterIsRolledBack(t *testing.T) {
 	})
 }
 
-// Replica 22 has forgotten entries, 33 never had them, and both go on without. When 11
-// comes back, which has them, the others have cut those places off their logs: the
-// snapshot that it is sent says by its terms that they are missing. They are known after
-// a restart, too.
+// Replica 22 has lost entries, 33 never had them, and both continue. When 11 returns with the
+// entries, the others have truncated those indexes. The terms in the snapshot reveal the loss, and
+// the result survives a restart.
 func TestForgottenBehindASnapshot(t *testing.T) {
 	c := newTestCluster(t, smallLogs, func(cfg *cluster.Config) { cfg.HoldBytes = 8 << 10 }).growToThree()
 	c.propose(1)
@@ -167,7 +166,7 @@ func TestForgottenBehindASnapshot(t *testing.T) {
 		c.open(k, fs, storage.ReplicaID(11*k), true, held).engine.Admit()
 	}
 	c.truncatePast(1)
-	// What was cut off is known after the end of those who cut it.
+	// The terms of truncated entries survive a restart.
 	for _, k := range []int{2, 3} {
 		fs := c.close(k)
 		c.open(k, fs, storage.ReplicaID(11*k), true)

@@ -100,7 +100,7 @@ func TestSpillBudgets(t *testing.T) {
 			r.is(err, c.want)
 		}
 
-		// A photo follows the applied index, with a budget that doubles up to a limit.
+		// The spill for a view follows the applied index, with a budget that doubles up to a limit.
 		budgets = nil
 		sm.spill = func(upTo uint64, budget int) (uint64, int, error) {
 			if budgets = append(budgets, budget>>20); len(budgets) < 8 {

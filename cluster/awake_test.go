@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestPauseIsNoDiskTime: a write that was under way while the process was paused has not hung, and one that is under way
-// for as long while the process runs has.
+// A write that spans a pause of the process does not count as hung. A write that takes as long
+// while the process runs does.
 func TestPauseIsNoDiskTime(t *testing.T) {
 	const every, limit = 150 * time.Millisecond, 20 * time.Second
 	e, _ := idleEngine()

@@ -21,7 +21,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// benchNode is an engine on the disk, with nothing on it but its groups.
+// benchNode is an engine on a real disk, without the rest of a node.
 type benchNode struct {
 	engine *cluster.Engine
 	state  *storage.State
@@ -83,7 +83,7 @@ func openBenchNode(b *testing.B, k int, ports []net.Listener, log *storage.Log) 
 	return &benchNode{engine: e, state: state}
 }
 
-// openBenchTransport makes the way from node k to the others.
+// openBenchTransport creates node k's transport.
 func openBenchTransport(b *testing.B, k int, ports []net.Listener, gate *cluster.Gate) *transport.Transport {
 	c := transport.DefaultConfig()
 	c.Self, c.Cluster, c.Boot, c.Life = benchID(k), meta.ClusterID{1}, 1, 1
@@ -101,8 +101,7 @@ func openBenchTransport(b *testing.B, k int, ports []net.Listener, gate *cluster
 
 func benchID(k int) identity.NodeID { return identity.NodeID{1, byte(k)} }
 
-// add gives each node a replica of g. Who makes a group leads it: by turns, so that
-// the leaders are spread.
+// add gives each node a replica of g. The nodes take turns creating, and so leading, the groups.
 func (all benchNodes) add(b *testing.B, g storage.GroupID) {
 	var others []string
 	for i := range all {
@@ -139,7 +138,7 @@ func (all benchNodes) leader(b *testing.B, g storage.GroupID) (e *cluster.Engine
 	return e, term
 }
 
-// agree says whether all replicas of g vote, and have applied the same.
+// agree reports whether all replicas of g are voters and have the same applied index.
 func (all benchNodes) agree(g storage.GroupID) bool {
 	first := all[0].engine.Status(g)
 	for _, n := range all {

@@ -19,8 +19,7 @@ import (
 type pebbleLog struct {
 	db    *pebble.DB
 	cache *pebble.Cache
-	// free is a batch to be used again: there is one writer, and Pebble's own pool
-	// keeps no large ones.
+	// free is a batch for reuse: there is one writer, and Pebble's own pool keeps no large batches.
 	free atomic.Pointer[pebble.Batch]
 }
 
@@ -60,7 +59,7 @@ func inPebble(b *testing.B) *storage.Log {
 	return log
 }
 
-// separateValues keeps the data of entries out of compactions, which then move keys only.
+// separateValues keeps entry data out of compactions, which then move only keys.
 func separateValues() pebble.ValueSeparationPolicy {
 	return pebble.ValueSeparationPolicy{
 		Enabled: true, MinimumSize: 4 << 10, MaxBlobReferenceDepth: 10,
@@ -82,7 +81,7 @@ func (p *pebbleLog) Iter(lower, upper []byte) (storage.KVIter, error) {
 
 func (p *pebbleLog) DiskBytes() int64 { return int64(p.db.Metrics().DiskSpaceUsage()) }
 
-// Fault has nothing to tell: the first commit that fails ends the benchmark.
+// Fault returns nil: the first failed commit ends the benchmark.
 func (p *pebbleLog) Fault() error { return nil }
 
 func (p *pebbleLog) Close() error {
@@ -127,7 +126,7 @@ func (b pebbleLogBatch) Discard() {
 	b.log.free.Store(b.b)
 }
 
-// errorsOnlyLogger is a logger of errors only: the rest would stand between the results.
+// errorsOnlyLogger keeps Pebble's other log lines out of the results.
 type errorsOnlyLogger struct{ pebble.Logger }
 
 func (errorsOnlyLogger) Infof(string, ...any) {}

@@ -20,13 +20,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// referenceMachine is a state machine that writes what a repository machine has to
-// write at the least: one reference for each repository and entry.
+// referenceMachine writes the minimum that a partition's state machine must write: one reference
+// per repository and entry.
 type referenceMachine struct {
 	group storage.GroupID
 	state *storage.State
 	repos int
-	leads atomic.Uint64 // the term, 0 if it does not
+	leads atomic.Uint64 // the term in which it leads, or 0
 }
 
 func (r *referenceMachine) key(kind byte) []byte {
@@ -100,8 +100,8 @@ func (r *referenceMachine) Durable(rd storage.Reader, upTo uint64) (bool, error)
 func (r *referenceMachine) LeaderStart(term uint64) { r.leads.Store(term) }
 func (r *referenceMachine) LeaderStop(uint64)       { r.leads.Store(0) }
 
-// cpuTime is what this process has used. On a busy machine it says more than
-// packets per second do.
+// cpuTime returns this process's CPU time. On a busy machine it is more reliable than packets per
+// second.
 func cpuTime(b *testing.B) time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -110,18 +110,17 @@ func cpuTime(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// noise is what entries are made of: packets that do not compress.
+// noise returns incompressible data for entries.
 func noise(n int) []byte {
 	b := make([]byte, n)
 	_, _ = rand.NewChaCha8([32]byte{7}).Read(b)
 	return b
 }
 
-// BenchmarkEngine is the yardstick for what stands on the engine: raft and Pebble
-// on the disk, entries of 1 KiB packets, state writes the size of references, one
-// entry in flight for each partition, and nothing else. Instead of in Pebble the
-// log may be in the segment files that a node has. Three nodes share this machine
-// and its disk, and each leads a third of the groups. An operation is an entry.
+// BenchmarkEngine is the baseline for the layers above the engine: raft and Pebble on a disk,
+// entries of 1 KiB packets, state writes the size of references, and one entry in flight per
+// partition. The log is either in Pebble or in a node's segment files. Three nodes share this
+// machine and its disk, and each leads a third of the groups. One operation is one entry.
 func BenchmarkEngine(b *testing.B) {
 	const groups = 16
 	logs := []struct {
@@ -132,8 +131,7 @@ func BenchmarkEngine(b *testing.B) {
 		for _, log := range logs {
 			b.Run(fmt.Sprintf("nodes=%d/log=%s", nodes, log.name), func(b *testing.B) {
 				all := openBench(b, nodes, groups, log.open)
-				// Files and memory cost more the first time that they are written, which on a
-				// node is soon over.
+				// Warm up: files and memory cost more when they are first written.
 				all.propose(b, groups, noise(256<<10), 1024)
 				for _, size := range []struct{ groups, packets int }{{1, 256}, {groups, 1}, {groups, 256}} {
 					b.Run(fmt.Sprintf("groups=%d/packets=%d", size.groups, size.packets), func(b *testing.B) {
@@ -167,7 +165,7 @@ func benchPackets(b *testing.B, all benchNodes, groups, packets int) {
 	b.ReportMetric(float64((cpuTime(b)-cpu).Nanoseconds())/1000/float64(b.N*packets), "cpu-µs/packet")
 }
 
-// propose proposes so many entries to the first groups, to all of them at once.
+// propose proposes that many entries to the first groups, concurrently.
 func (all benchNodes) propose(b *testing.B, groups int, payload []byte, entries int) {
 	var left atomic.Int64
 	left.Store(int64(entries))
@@ -178,9 +176,9 @@ func (all benchNodes) propose(b *testing.B, groups int, payload []byte, entries 
 	wg.Wait()
 }
 
-// keepOneInFlight does what a batcher does: it builds the next entry while the
-// last one is on its way, in two buffers by turns. On a busy machine another node
-// may come to lead; what was under way then is proposed again.
+// keepOneInFlight acts like a batcher: it builds the next entry while the last one is in flight,
+// alternating between two buffers. On a busy machine the leader may change; the entry in flight is
+// then proposed again.
 func (all benchNodes) keepOneInFlight(b *testing.B, g storage.GroupID, payload []byte, left *atomic.Int64) {
 	done := make(chan error, 1)
 	build := func(buf []byte) []byte {

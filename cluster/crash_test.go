@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ackLedger is what proposers were told.
+// ackLedger records the acknowledged proposals.
 type ackLedger struct {
 	mu    sync.Mutex
 	acked map[entryID]uint64 // entry → the stamp in its payload
@@ -97,13 +97,12 @@ func smallLogs(c *cluster.Config) {
 	c.SpillBytes, c.CacheBytes = 4<<10, 16<<10
 }
 
-// After a crash at any moment, with any part of what was not synced, nothing
-// that was acknowledged is missing, and log and state still fit together.
-// Logs are truncated all the while.
+// After a crash at any moment, which keeps any part of the unsynced writes, no acknowledged entry
+// is missing and log and state are consistent. Logs are truncated throughout.
 func TestCrashLosesNothingAcknowledged(t *testing.T) {
 	const groups = 3
 	seeds := uint64(4)
-	if testing.Short() { // for the race detector: what happens at the same time is the same in each
+	if testing.Short() { // for the race detector: every round has the same concurrency
 		seeds = 2
 	}
 	for seed := range seeds {
@@ -133,7 +132,7 @@ func TestCrashLosesNothingAcknowledged(t *testing.T) {
 				close(stop)
 				wg.Wait()
 				n.close()
-				// What was acknowledged after the clone is not in it.
+				// Entries acknowledged after the clone are not in it.
 				book.acked = before
 			}
 		})

@@ -7,9 +7,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// crashableFS is a disk in memory of which a copy may be taken at any moment, as a loss of
-// power leaves it. vfs.MemFS alone would block for ever where that moment lies within Link,
-// which installs call: it takes a lock there twice for reading.
+// crashableFS is an in-memory disk that can be cloned at any moment, as a power loss would leave
+// it. vfs.MemFS alone deadlocks if that happens during Link, which installs call, because Link
+// takes a read lock twice.
 type crashableFS struct {
 	*vfs.MemFS
 	mu sync.Mutex
@@ -24,7 +24,7 @@ func (d *crashableFS) Link(from, to string) error {
 	return d.MemFS.Link(from, to)
 }
 
-// CrashClone is the copy; the disk itself goes on.
+// CrashClone returns the copy. The disk itself is unaffected.
 func (d *crashableFS) CrashClone(c vfs.CrashCloneCfg) *crashableFS {
 	d.mu.Lock()
 	defer d.mu.Unlock()

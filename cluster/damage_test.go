@@ -69,8 +69,8 @@ func TestDamagedEntryQuarantines(t *testing.T) {
 	}
 }
 
-// An entry that is damaged after it was applied does not stop the only copy when its log is
-// cut: what can be read of it is spilled, and what is behind it.
+// An entry that is damaged after it was applied does not stop the only replica at truncation. Its
+// readable parts and the later entries are spilled.
 func TestOnlyCopyIsCutPastDamage(t *testing.T) {
 	log, state := memstore.New(), memstore.New()
 	n := openMemory(t, log, state)
@@ -114,14 +114,14 @@ func TestOnlyCopyIsCutPastDamage(t *testing.T) {
 	}
 }
 
-// What a store finds by itself quarantines too.
+// Damage that a store reports also quarantines the replica.
 func TestDamageFoundByTheStoreQuarantines(t *testing.T) {
 	n := openMemory(t, memstore.New(), memstore.New())
 	term := n.leader(0)
 	if r := n.engine.Ranges(); len(r) != 1 || r[0].Group != 0 || string(r[0].Lower) >= string(r[0].Upper) {
 		t.Fatalf("%+v", r)
 	}
-	n.engine.Damaged(storage.Damage{Group: 7, Err: storage.ErrCorrupt}) // nobody's
+	n.engine.Damaged(storage.Damage{Group: 7, Err: storage.ErrCorrupt}) // an unknown group
 	n.mustPropose(0, term, packet(1, 1))
 	n.engine.Damaged(storage.Damage{Group: 0, Err: storage.ErrCorrupt})
 	if s := n.engine.Status(0); !errors.Is(s.Err, cluster.ErrQuarantined) || s.Leads {

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// TestMissingRecord: the record is what storage-format.md says, is read as it was written,
-// and is refused when it is cut short or of a version that is not known.
+// The record has the layout given in storage-format.md, survives a round trip, and is refused if it
+// is truncated or has an unknown version.
 func TestMissingRecord(t *testing.T) {
 	t.Parallel()
 	c := Contradicted{From: 300, Before: true, Commit: 301, Last: 400, Leader: 17, Term: 1 << 20}

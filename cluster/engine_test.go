@@ -20,7 +20,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// waitTimeout is how long a test waits for what must happen.
+// waitTimeout is how long a test waits for an expected event.
 const waitTimeout = 30 * time.Second
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
@@ -31,7 +31,7 @@ type testNode struct {
 	fs     vfs.FS
 	log    *storage.Log
 	state  *storage.State
-	store  cluster.StateStore // what the engine has for state
+	store  cluster.StateStore // the engine's Config.State
 	engine *cluster.Engine
 	toys   map[storage.GroupID]*toyMachine
 	fatal  chan error
@@ -127,9 +127,9 @@ func packet(size int, fill byte) []byte {
 	return data
 }
 
-// propose proposes and returns where the answer will be.
+// propose proposes data and returns a channel for the result.
 func (n *testNode) propose(g storage.GroupID, term uint64, data []byte) <-chan proposalResult {
-	out := make(chan proposalResult, 2) // room for an answer too many
+	out := make(chan proposalResult, 2) // space for a wrong second result
 	n.engine.Propose(g, term, data, func(result any, err error) {
 		a := proposalResult{err: err}
 		if o, ok := result.(toyResult); ok {
@@ -197,7 +197,7 @@ func TestProposeApplyRead(t *testing.T) {
 	}
 }
 
-// TestReadBehindAWriteThatIsNotApplied: a read is answered by a state that has all that was committed.
+// A read is answered from a state that has all committed entries.
 func TestReadBehindAWriteThatIsNotApplied(t *testing.T) {
 	n := openNode(t, vfs.NewMem(), 3)
 	term := n.leader(0)
@@ -355,7 +355,7 @@ func TestServesQuicklyAfterStart(t *testing.T) {
 	}
 }
 
-// A group in which nothing happens is open to changes all the same, once its leader has applied what there was.
+// An idle group accepts configuration changes once its leader has applied its log.
 func TestIdleGroupOpens(t *testing.T) {
 	n := openStores(t, newDisk())
 	for g := range storage.GroupID(4) {

@@ -104,7 +104,7 @@ func TestHungSyncIsFatal(t *testing.T) {
 	close(release)
 }
 
-// depose makes a replica believe that somebody leads in a later term.
+// depose makes a replica believe that another one leads in a later term.
 func (n *testNode) depose(g storage.GroupID, term uint64) {
 	id := uint64(100 + g)
 	n.engine.Receive(g, []*pb.Message{{
@@ -153,7 +153,7 @@ func TestLostTermLeavesOutcomesUnknown(t *testing.T) {
 	if a := n.readIndex(0); a.err != nil {
 		t.Fatal(a.err)
 	}
-	// Unknown meant that it may have been applied; it was.
+	// ErrUnknown allows that the entry is applied, and here it was.
 	if err := toy.check(n.engine, cluster.FirstIndex+1, -1); err != nil {
 		t.Fatal(err)
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// The log that is kept for a snapshot under way comes near its limit as entries
-// come in, and the leader says so until the snapshot is there. It reads the log, of
-// which nothing goes until then, however much comes in.
+// The log kept for a snapshot in progress approaches its limit as entries arrive, and the leader
+// reports that until the snapshot is installed. The snapshot reads the log, so nothing is truncated
+// until then.
 func TestStrainOfASnapshot(t *testing.T) {
 	c := newTestCluster(t, smallLogs, func(cfg *cluster.Config) { cfg.HoldBytes = 16 << 10 }).growToThree()
 	c.propose(500)
@@ -64,8 +64,8 @@ func TestStrainOfASnapshot(t *testing.T) {
 	c.agree()
 }
 
-// A follower without room acknowledges nothing, and does not disturb the others;
-// with room, it catches up.
+// A follower on a full disk acknowledges nothing and does not disturb the others. It catches up
+// once it has space.
 func TestFullFollower(t *testing.T) {
 	var full sync.Map // node → true
 	c := newTestCluster(t, func(cfg *cluster.Config) {
@@ -79,7 +79,7 @@ func TestFullFollower(t *testing.T) {
 		c.propose(100)
 	}
 	have, last := follower.engine.Status(0).Last, c.nodes[k].engine.Status(0).Last
-	if have > last-15 { // what was on its way may have come
+	if have > last-15 { // entries already in transit may have arrived
 		t.Errorf("the follower has %d of %d entries", have, last)
 	}
 	if l, _ := c.leader(); l != k {
@@ -90,7 +90,7 @@ func TestFullFollower(t *testing.T) {
 	c.agree()
 }
 
-// What is said of messages that were lost is taken at any time, of anybody.
+// Reports of lost messages are accepted at any time and for any replica.
 func TestUnreachable(t *testing.T) {
 	var gate cluster.Gate
 	gate.Unreachable(0, 22)

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// hookedStateStore is a state store that says when a step of an install begins or ends.
+// hookedStateStore reports the start and the end of each step of an install.
 type hookedStateStore struct {
 	*storage.State
 	at func(moment string)
@@ -30,9 +30,9 @@ func (m *hookedStateStore) Install(g storage.GroupID, lower, upper []byte) error
 	return err
 }
 
-// A crash between any two steps of an install, with any part of what was not
-// synced, leaves a replica that has either nothing of it or all of it. It still
-// has what it acknowledged before, and goes on in the cell.
+// A crash between any two steps of an install, which keeps any part of the unsynced writes, leaves
+// the replica with either all or none of the snapshot. It still has what it acknowledged, and
+// rejoins its group.
 func TestCrashDuringInstall(t *testing.T) {
 	for _, moment := range []string{"before the staging", "behind the marker", "behind the state", "behind the log", "behind the answer"} {
 		for _, stays := range []int{0, 50, 100} {
@@ -57,7 +57,7 @@ func crashInstall(t *testing.T, moment string, stays int) {
 		if now != moment || len(crashed) > 0 {
 			return
 		}
-		c.mesh.isolate(3, true) // the others hear of nothing that comes after
+		c.mesh.isolate(3, true) // the others receive nothing sent after this moment
 		crashed <- disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: stays, RNG: rng(uint64(stays))})
 	}
 	n := openStores(t, disk, append(c.changes, func(cfg *cluster.Config) {
@@ -108,7 +108,7 @@ func crashInstall(t *testing.T, moment string, stays int) {
 	c.agree()
 }
 
-// truncatePast goes on until the others have cut off what node k lacks.
+// truncatePast proposes until the others have truncated entries that node k lacks.
 func (c *testCluster) truncatePast(k int) {
 	c.t.Helper()
 	last := c.lastOf[k]
@@ -147,8 +147,8 @@ func TestDownForLongerThanTheHold(t *testing.T) {
 	}
 }
 
-// A replica that is away for a little while is waited for, by all the others:
-// whoever leads then can bring it up from the log.
+// All replicas keep the log for a replica that is briefly away, so that any leader can update it
+// without a snapshot.
 func TestHeldForWhoIsAway(t *testing.T) {
 	c := newTestCluster(t, smallLogs, func(cfg *cluster.Config) {
 		cfg.GroupLogBytes, cfg.TotalLogBytes, cfg.HoldBytes = 64<<10, 256<<10, 64<<10
@@ -169,7 +169,7 @@ func TestHeldForWhoIsAway(t *testing.T) {
 	if s := n.engine.Status(0); s.First > c.lastOf[3]+1 && first <= c.lastOf[3] {
 		t.Logf("cut since then: %+v", s)
 	}
-	// Now nobody holds anything, and followers cut as well.
+	// No replica lags now, so followers truncate too.
 	eventually(t, "all cut", func() bool {
 		c.propose(1000)
 		for _, n := range c.nodes {
@@ -182,7 +182,7 @@ func TestHeldForWhoIsAway(t *testing.T) {
 	c.agree()
 }
 
-// There is no room for a snapshot: it is refused, and comes again.
+// A snapshot is refused while the disk has no space, and is sent again.
 func TestSnapshotWaitsForRoom(t *testing.T) {
 	c := newTestCluster(t, smallLogs)
 	c.leader()
@@ -216,7 +216,7 @@ func TestSnapshotWaitsForRoom(t *testing.T) {
 	c.agree()
 }
 
-// The power fails on all nodes at once. What was acknowledged is there.
+// The power fails on all nodes at once. No acknowledged entry is lost.
 func TestPowerLossOfAll(t *testing.T) {
 	c := newTestCluster(t, smallLogs).growToThree()
 	for round := range uint64(4) {
@@ -232,7 +232,7 @@ func TestPowerLossOfAll(t *testing.T) {
 		}
 		c.mu.Unlock()
 		for k := range c.nodes {
-			c.mesh.isolate(k, true) // what is said after a disk's last moment is not heard
+			c.mesh.isolate(k, true) // messages sent after the disk's last moment must not arrive
 		}
 		disks := map[int]vfs.FS{}
 		for k, n := range c.nodes {

@@ -9,15 +9,16 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// TestLogIsHeldForASnapshot: while a snapshot is sent, the log grows far beyond its limit, and the disk is full. What the snapshot
-// has still to read of the log stays: else each would fail under load, and whoever needs one would never come back.
+// While a snapshot is sent, the log grows far beyond its limit and the disk is full. The entries
+// that the snapshot must still read are kept. Otherwise every snapshot would fail under load, and
+// its receiver would never catch up.
 func TestLogIsHeldForASnapshot(t *testing.T) {
 	c := newTestCluster(t, smallLogs, func(cfg *cluster.Config) { cfg.HoldBytes, cfg.CacheBytes = 8<<10, 1<<10 }).growToThree()
 	c.agree()
 	disk := c.close(3)
 	c.truncatePast(3)
 	nodes := map[int]*testNode{1: c.nodes[1], 2: c.nodes[2]}
-	var later atomic.Bool // the second snapshot, if there is one, is for what came during the first
+	var later atomic.Bool // a second snapshot, if any, covers the entries added during the first
 	c.mesh.mu.Lock()
 	c.mesh.sending = func(from int, send func() error) {
 		if later.Swap(true) {

@@ -12,8 +12,8 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// What overwrites entries that wait in the same pass leaves nothing of them,
-// and a truncation follows what was appended before it.
+// An append that overwrites entries of the same batch leaves none of them, and a truncation is
+// written after the appends queued before it.
 func TestLogWriterOverwritesInOnePass(t *testing.T) {
 	log, err := storage.NewLog(memstore.New(), slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -90,7 +90,7 @@ func TestExtent(t *testing.T) {
 		{2000, 110, 2000, 108},
 		{400, 110, 2000, 112}, // few bytes, but many entries
 		{0, 0, 350, 30},
-		{0, 0, 1, 10}, // as much as may be cut at once, and one mark at least
+		{0, 0, 1, 10}, // limited by maxSpill, but at least one mark
 	} {
 		if got := x.truncationTarget(c.keep, c.below, c.atOnce); got != c.want {
 			t.Errorf("keep %d, below %d, at once %d: %d, want %d", c.keep, c.below, c.atOnce, got, c.want)

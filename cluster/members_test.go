@@ -15,9 +15,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// One replica becomes three and is one again, under load, over a net that loses
-// and doubles messages. The log is truncated all the while, so that those who
-// join get snapshots.
+// A group grows from one replica to three and shrinks back, under load, on a network that loses and
+// duplicates messages. The log is truncated throughout, so joining replicas get snapshots.
 func TestGrowAndShrink(t *testing.T) {
 	c := newTestCluster(t, smallLogs)
 	c.leader()
@@ -63,8 +62,7 @@ func TestGrowAndShrink(t *testing.T) {
 	c.agree()
 }
 
-// A leader that dies is replaced, and what was acknowledged is there. It comes
-// back and catches up.
+// A dead leader is replaced without losing an acknowledged entry. It returns and catches up.
 func TestFailover(t *testing.T) {
 	c := newTestCluster(t).growToThree()
 	for range 3 {
@@ -86,9 +84,8 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// A leader that is cut off steps down: what it has in flight is unknown, what
-// comes then is refused, and it answers no read. Its tail, which was never
-// committed, is overwritten, on the disk too.
+// An isolated leader steps down. Its proposals in flight end as unknown, new ones are refused, and
+// it answers no read. Its uncommitted tail is overwritten, also on disk.
 func TestIsolatedLeader(t *testing.T) {
 	c := newTestCluster(t).growToThree()
 	for round := 0; !c.overwrite(round); round++ {
@@ -98,8 +95,8 @@ func TestIsolatedLeader(t *testing.T) {
 	}
 }
 
-// overwrite isolates a leader for a while, and says whether it had a tail that
-// was overwritten then. It has none if it steps down before it writes.
+// overwrite isolates a leader for a while, and reports whether it had a tail that was then
+// overwritten. It has none if it steps down before it writes.
 func (c *testCluster) overwrite(round int) bool {
 	t := c.t
 	c.propose(100)
@@ -129,7 +126,7 @@ func (c *testCluster) overwrite(round int) bool {
 	c.mesh.isolate(k, false)
 	c.agree()
 	// After a crash the disk has nothing of the old tail.
-	c.mesh.isolate(k, true) // what is said after the disk's last moment is not heard
+	c.mesh.isolate(k, true) // messages sent after the disk's last moment must not arrive
 	crashed := old.fs.(*crashableFS).CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rng(uint64(round))})
 	c.close(k)
 	c.mesh.isolate(k, false)
@@ -138,7 +135,7 @@ func (c *testCluster) overwrite(round int) bool {
 	return overwritten
 }
 
-// Who follows answers neither reads nor proposals.
+// A follower refuses reads and proposals.
 func TestFollowerRefuses(t *testing.T) {
 	c := newTestCluster(t).growToThree()
 	k, term := c.leader()
@@ -161,11 +158,11 @@ func TestFollowerRefuses(t *testing.T) {
 	}
 }
 
-// What an entry led to goes to its proposer, and is dropped, once, where there is none.
+// An entry's result is passed to its proposer, or dropped exactly once if there is none.
 func TestResultsThatNobodyWaitsForAreDropped(t *testing.T) {
 	c := newTestCluster(t).growToThree()
 	index := c.propose(100)
-	c.agree() // with a later entry: what became of this one's result is settled
+	c.agree() // applies a later entry, so this entry's result has been handled
 	total := 0
 	for k, n := range c.nodes {
 		got := n.toys[0].drops(index)
@@ -196,8 +193,7 @@ func TestTransferLeader(t *testing.T) {
 	c.agree()
 }
 
-// A change that makes no sense, or comes while another one is under way, is
-// refused, and changes nothing.
+// A configuration change that is invalid, or overlaps another one, is refused and has no effect.
 func TestRefusedChanges(t *testing.T) {
 	c := newTestCluster(t)
 	k, term := c.leader()
@@ -230,7 +226,8 @@ func TestRefusedChanges(t *testing.T) {
 	}
 	c.propose(1)
 	c.change("l22")
-	// The second voter is not there: the change to it is made, and then nothing is.
+	// The second voter is absent: the change that adds it is applied, and nothing commits
+	// afterwards.
 	c.change("v22")
 	eventually(t, "leadership without a majority ends", func() bool { return !c.nodes[k].engine.Status(0).Leads })
 	if err := propose(term, "r22"); !errors.Is(err, cluster.ErrNotLeader) {
@@ -238,8 +235,8 @@ func TestRefusedChanges(t *testing.T) {
 	}
 }
 
-// A replica whose log and state do not fit is not there as far as the others
-// are concerned, and its node lives on. Another one takes its place.
+// A replica with inconsistent log and state looks absent to the others, while its node keeps
+// running. A new replica replaces it.
 func TestQuarantinedReplicaIsReplaced(t *testing.T) {
 	c := newTestCluster(t, smallLogs).growToThree()
 	for range 100 {
@@ -274,9 +271,8 @@ func TestQuarantinedReplicaIsReplaced(t *testing.T) {
 	}
 }
 
-// A replica that was found damaged while it ran does not come back after a restart,
-// though nothing has met the damage yet; its successor does. The only voter of a
-// group, which nobody can replace, may try again.
+// A quarantined replica stays stopped after a restart, even before the damage is read again; its
+// replacement runs. A group's only voter cannot be replaced and may try again.
 func TestQuarantineOutlivesRestart(t *testing.T) {
 	c := newTestCluster(t)
 	c.propose(1)
@@ -317,8 +313,7 @@ func TestQuarantineOutlivesRestart(t *testing.T) {
 	c.agree()
 }
 
-// A leader whose disk hangs hands over to one that can write, long before its
-// process is ended.
+// A leader whose disk hangs transfers its leadership long before its process ends.
 func TestHungDiskHandsOver(t *testing.T) {
 	var s faultySyncFS
 	c := newTestCluster(t, func(cfg *cluster.Config) { cfg.HandoverAfter = 50 * time.Millisecond })
@@ -336,8 +331,8 @@ func TestHungDiskHandsOver(t *testing.T) {
 	}
 }
 
-// hangs has the disk of node 2 hang while it leads, until another one leads. It
-// says whether it still led when that began: a busy machine may take that away.
+// hangs makes node 2's disk hang until another node leads. It reports whether node 2 still led when
+// the hang began, which a busy machine can prevent.
 func (c *testCluster) hangs(s *faultySyncFS) bool {
 	c.t.Helper()
 	var term uint64

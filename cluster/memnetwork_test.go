@@ -15,14 +15,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// memNetwork carries messages between the engines of one process, as badly as it is
-// told to.
+// memNetwork carries messages between the engines of one process, with injected faults.
 type memNetwork struct {
 	mu      sync.Mutex
 	engines map[int]*cluster.Engine
 	cut     map[[2]int]bool                   // from, to
 	lossy   bool                              // every fifth message is lost, every fifth doubled
-	sending func(from int, body func() error) // sends a snapshot, which body reads; nil: without more ado
+	sending func(from int, body func() error) // wraps the sending of a snapshot's body; may be nil
 	rng     *rand.Rand
 	queues  map[[2]int]chan messageBatch
 	quit    chan struct{}
@@ -34,7 +33,7 @@ type messageBatch struct {
 	ms []*pb.Message
 }
 
-// nodeOf says on which node a replica lives: the tests give them such ids.
+// nodeOf returns a replica's node, which the tests encode in its id.
 func nodeOf(id storage.ReplicaID) int { return int(id) % 10 }
 
 func newMesh(t testing.TB) *memNetwork {
@@ -49,7 +48,7 @@ func newMesh(t testing.TB) *memNetwork {
 	return m
 }
 
-// memTransport is one node's way to the others.
+// memTransport is one node's Transport.
 type memTransport struct {
 	mesh *memNetwork
 	node int
@@ -165,7 +164,7 @@ func (p memTransport) SendSnapshot(g storage.GroupID, x *pb.Message, body func(i
 	})
 }
 
-// breakableWriter is a writer that may be cut.
+// breakableWriter fails once its link is cut.
 type breakableWriter struct {
 	io.Writer
 	cut func() bool
@@ -178,5 +177,5 @@ func (l breakableWriter) Write(b []byte) (int, error) {
 	return l.Writer.Write(b)
 }
 
-// tick is short here: elections take 50 to 100 ms.
+// quickTicks shortens the tick, so that elections take 50 to 100 ms.
 func quickTicks(c *cluster.Config) { c.Tick = 5 * time.Millisecond }

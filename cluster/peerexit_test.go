@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// With an election timeout that nobody would wait for, a leader whose process has
-// ended is succeeded all the same.
+// A leader whose process has ended is replaced without waiting for the election timeout, which is
+// very long here.
 func TestGone(t *testing.T) {
 	c := newTestCluster(t, func(cfg *cluster.Config) { cfg.ElectionTicks = int(time.Hour / cfg.Tick) }).growToThree()
 	c.propose(100)
@@ -17,7 +17,7 @@ func TestGone(t *testing.T) {
 	old, _ := c.leader()
 	c.close(old)
 	eventually(t, "another leader", func() bool {
-		// Again and again: on a busy machine its last words come late.
+		// Repeat: on a busy machine the old leader's last messages arrive late.
 		for _, n := range c.nodes {
 			n.engine.Gone(func(g storage.GroupID, r storage.ReplicaID) bool { return g == 0 && nodeOf(r) == old })
 		}

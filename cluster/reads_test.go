@@ -2,7 +2,7 @@ package cluster
 
 import "testing"
 
-// TestReadsWaitForTheirIndex: a read is answered once, by a state that has all that was committed when it was asked for.
+// A read is answered once, from a state that has all entries committed before the read.
 func TestReadsWaitForTheirIndex(t *testing.T) {
 	const most = 4
 	for applied := range uint64(most) {

@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// TestTombstoneComesFirst: when a removed replica's state is about to be deleted, a loss of power leaves its
-// tombstone. Without it the replica would run again, and vote, with nothing of what it had acknowledged.
+// A power loss just before a removed replica's state is deleted leaves its tombstone. Without it
+// the replica would run and vote again, without the entries that it acknowledged.
 func TestTombstoneComesFirst(t *testing.T) {
 	disk := newDisk()
 	var left vfs.FS
@@ -40,8 +40,8 @@ func TestTombstoneComesFirst(t *testing.T) {
 	}
 }
 
-// TestRefusedSnapshotsGiveTheirPlaceBack: one snapshot is received at a time. Whatever one fails for, the next one is
-// received: else this node would refuse all.
+// One snapshot is received at a time. However one fails, the next must be received, or this node
+// would refuse all snapshots.
 func TestRefusedSnapshotsGiveTheirPlaceBack(t *testing.T) {
 	n := openNode(t, vfs.NewMem(), 2, func(cfg *cluster.Config) { cfg.SnapshotWait = 10 * time.Millisecond })
 	term := n.leader(0)
@@ -66,8 +66,8 @@ func TestRefusedSnapshotsGiveTheirPlaceBack(t *testing.T) {
 	}
 }
 
-// TestComparedBeforeItIsDeleted: a replica that hears of no leader any more is told what its group has committed. As long as that is what it
-// has, nothing is missing; where the group has other entries, its own are named.
+// A replica without a leader is compared with its group's committed terms. If they match, nothing
+// is lost. Otherwise its differing entries are reported.
 func TestComparedBeforeItIsDeleted(t *testing.T) {
 	n := openNode(t, newDisk(), 1)
 	term := n.leader(0)
@@ -78,7 +78,7 @@ func TestComparedBeforeItIsDeleted(t *testing.T) {
 	agreed := replica.Agreed{To: s.Commit, Terms: s.Terms, By: 99, Term: s.Term + 1}
 	for _, x := range []struct {
 		terms replica.Terms
-		from  uint64 // of what is missing; 0: nothing
+		from  uint64 // first lost entry; 0 if none
 	}{
 		{s.Terms, 0},
 		{append(slices.Clone(s.Terms), replica.TermStart{Term: s.Term + 1, First: s.Commit - 1}), s.Commit - 1},
@@ -94,8 +94,8 @@ func TestComparedBeforeItIsDeleted(t *testing.T) {
 	}
 }
 
-// TestSuccessorIsNotTakenForTheQuarantined: a replica was quarantined, and another one has followed it. After a loss of power the node's map
-// may still have the first: what is there belongs to the other one, and must be neither quarantined nor deleted.
+// A quarantined replica was replaced. After a power loss the node's map may still name the old one.
+// The stored data belongs to the new one, and must be neither quarantined nor deleted.
 func TestSuccessorIsNotTakenForTheQuarantined(t *testing.T) {
 	c := newTestCluster(t).growToThree()
 	c.propose(1)

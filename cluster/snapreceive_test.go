@@ -87,7 +87,7 @@ func TestGatePassesNothingUntilOpened(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		g := r.add(0)
 		var gate Gate
-		held := r.flushHolds.Load() // by the group, which waits for its worker
+		held := r.flushHolds.Load() // held by the group, which waits for its driver
 		for opened, want := range []error{errNoEngine, ErrSnapshot} {
 			m := raftMessage(pb.MsgHeartbeat, 2, 6, 0)
 			g.leaderTerm.Store(6)

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ackRecorder is a way to the others that notes how far its node says to be.
+// ackRecorder is a Transport that records the index that its node acknowledges.
 type ackRecorder struct {
 	memTransport
 	said *atomic.Uint64
@@ -28,8 +28,8 @@ func (l ackRecorder) Send(g storage.GroupID, ms []*pb.Message) {
 	l.memTransport.Send(g, ms)
 }
 
-// A snapshot of what a replica has already is not taken, and the leader is told
-// what there is: one that never heard so would send it for ever in an idle group.
+// A replica declines a snapshot that is not newer than its state, and answers with its index.
+// Without the answer, the leader of an idle group would resend the snapshot forever.
 func TestASnapshotThatIsNotNewerIsAnswered(t *testing.T) {
 	c := newTestCluster(t)
 	c.leader()

@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// A photo that the apply loop takes while the engine stops is closed; the rig checks that.
+// A view that the apply loop opens while the engine stops is closed; the rig checks that.
 func TestStopDuringAPhoto(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		g := r.leader()

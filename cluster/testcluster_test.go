@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// testCluster is some nodes that share one group, 0.
+// testCluster is a set of nodes that share one group, 0.
 type testCluster struct {
 	t       *testing.T
 	mesh    *memNetwork
@@ -89,7 +89,7 @@ func (c *testCluster) leading() (k int, term uint64) {
 	return k, term
 }
 
-// leader waits for one.
+// leader waits for a leader.
 func (c *testCluster) leader() (k int, term uint64) {
 	c.t.Helper()
 	eventually(c.t, "a leader", func() bool {
@@ -99,7 +99,7 @@ func (c *testCluster) leader() (k int, term uint64) {
 	return k, term
 }
 
-// propose proposes until it is acknowledged, and notes what was.
+// propose retries a proposal until it is acknowledged, and records it.
 func (c *testCluster) propose(size int) uint64 {
 	c.t.Helper()
 	for end := time.Now().Add(waitTimeout); time.Now().Before(end); {
@@ -131,7 +131,8 @@ func (c *testCluster) try(k int, term uint64, size int) (uint64, error) {
 	return a.index, nil
 }
 
-// change changes the replicas, as raft's tests write it, until it is done.
+// change applies a configuration change, in the notation of raft's tests, and retries until it
+// succeeds.
 func (c *testCluster) change(what string) {
 	c.t.Helper()
 	changeConf(c.t, 0, what, func() (*cluster.Engine, uint64) {
@@ -140,7 +141,7 @@ func (c *testCluster) change(what string) {
 	})
 }
 
-// changeConf has a group's leader, which may be another one each time, change the replicas until it is done.
+// changeConf retries a configuration change on the group's current leader until it succeeds.
 func changeConf(t testing.TB, g storage.GroupID, what string, leader func() (*cluster.Engine, uint64)) {
 	t.Helper()
 	changes, err := pb.ConfChangesFromString(what)
@@ -160,7 +161,7 @@ func changeConf(t testing.TB, g storage.GroupID, what string, leader func() (*cl
 	})
 }
 
-// members waits until node k sees such replicas.
+// members waits until node k has the configuration want.
 func (c *testCluster) members(k int, want string) {
 	c.t.Helper()
 	defer func() {
@@ -175,7 +176,7 @@ func (c *testCluster) members(k int, want string) {
 	})
 }
 
-// growToThree makes voters of three nodes.
+// growToThree makes three nodes voters.
 func (c *testCluster) growToThree() *testCluster {
 	c.t.Helper()
 	c.leader()
@@ -189,7 +190,7 @@ func (c *testCluster) growToThree() *testCluster {
 	return c
 }
 
-// agree waits until all nodes have applied the same, and compares it.
+// agree waits until all nodes have the same applied index, and compares their data.
 func (c *testCluster) agree() {
 	c.t.Helper()
 	c.propose(1)
@@ -272,7 +273,7 @@ func (c *testCluster) dump(n *testNode) string {
 func (c *testCluster) load(size int) (stop func()) {
 	quit := make(chan struct{})
 	var wg sync.WaitGroup
-	nodes := map[int]*testNode{} // those of now: others may come and go
+	nodes := map[int]*testNode{} // a copy: nodes may be added and removed meanwhile
 	for k, n := range c.nodes {
 		nodes[k] = n
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Two groups that become led here at different ticks beat together from then on,
-// and lose fewer ticks than part two heartbeats. A follower loses none.
+// Two groups that elect this node at different ticks send their heartbeats together from then on,
+// and skip less than one heartbeat interval. A follower skips no tick.
 func TestHeartbeatsComeTogether(t *testing.T) {
 	const apart = 3
 	tk := &ticker{engine: &Engine{cfg: Config{HeartbeatTicks: apart}}}
@@ -40,7 +40,7 @@ type silentTransport struct{ Transport }
 
 func (silentTransport) Flush() {}
 
-// idleEngine is an engine of nothing but a ticker and one calm follower.
+// idleEngine returns an engine with only a ticker and one follower that defers its ticks.
 func idleEngine() (*Engine, *group) {
 	e := &Engine{cfg: Config{Tick: 50 * time.Millisecond, HeartbeatTicks: 3, ElectionTicks: 100}, openedAt: time.Now()}
 	e.quit, e.transport = make(chan struct{}), silentTransport{}
@@ -52,11 +52,10 @@ func idleEngine() (*Engine, *group) {
 	return e, g
 }
 
-// While all is calm the ticker wakes with the heartbeats alone, which come at the
-// same moments on all nodes, and no tick is lost.
+// An idle ticker wakes only for heartbeats, at the same moments on all nodes, and loses no tick.
 func TestTickerDozes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(20 * time.Millisecond) // the bubble's clock begins at such a moment
+		time.Sleep(20 * time.Millisecond) // the bubble's clock starts at a heartbeat moment
 		e, g := idleEngine()
 		e.ticker.phase = 10 * time.Millisecond
 		go e.ticker.loop()
@@ -70,7 +69,7 @@ func TestTickerDozes(t *testing.T) {
 				t.Errorf("%d ticks after %v, want %d", n, after, want)
 			}
 		}
-		// Of the wall clock the heartbeats are due at 150, 300 and 450 ms.
+		// By the wall clock, heartbeats are due at 150, 300 and 450 ms.
 		check(60*time.Millisecond, 1)
 		check(129*time.Millisecond, 1)
 		check(131*time.Millisecond, 2)

@@ -28,7 +28,7 @@ type toyMachine struct {
 	state  *storage.State
 	keep   func(index uint64) bool // what must be spilled
 	before func(e storage.Entry) error
-	// settled, if it is set, is what Settled answers of what it would have answered.
+	// settled, if set, changes the result of Settled.
 	settled func(index uint64) uint64
 
 	mu      sync.Mutex
@@ -43,7 +43,7 @@ type toyMachine struct {
 	dropped   []uint64 // entries whose result nobody waited for
 }
 
-// drops tells whether the result of an entry was dropped, and how often.
+// drops returns how often an entry's result was dropped.
 func (t *toyMachine) drops(index uint64) (times int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -55,7 +55,7 @@ func (t *toyMachine) drops(index uint64) (times int) {
 	return times
 }
 
-// spilledTo is the last entry that was looked through for what must be spilled.
+// spilledTo returns the last entry that Spill has processed.
 func (t *toyMachine) spilledTo() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -237,7 +237,7 @@ func (t *toyMachine) Standalone(r storage.Reader, read func(uint64) ([]byte, err
 	return standaloneReader{r, t, read}
 }
 
-// standaloneReader is a toy's state with what it refers to in the log.
+// standaloneReader is a toyMachine's state plus the payloads that it refers to in the log.
 type standaloneReader struct {
 	storage.Reader
 	toy  *toyMachine

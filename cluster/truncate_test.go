@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// While logs are truncated under load, everything that something refers to can
-// be read, from the log or the spill.
+// While logs are truncated under load, every referenced payload stays readable, from the log or the
+// spill.
 func TestTruncationUnderLoad(t *testing.T) {
 	const groups = 3
 	n := openNode(t, vfs.NewMem(), groups, smallLogs)
@@ -52,15 +52,15 @@ func TestTruncationUnderLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	for g := range storage.GroupID(groups) {
-		eventually(t, "a short log", func() bool { // whoever proposes may be ahead of who truncates
+		eventually(t, "a short log", func() bool { // truncation may lag behind the proposers
 			s := n.engine.Status(g)
 			return s.First > cluster.FirstIndex+150 && s.LogBytes <= 256<<10 && s.CacheBytes <= 16<<10
 		})
 	}
 }
 
-// What nobody refers to any more is cut long before a log is long, up to the first
-// entry that somebody does: in many short slices, as Settled looks at few entries.
+// Settled entries are truncated long before the log is large, up to the first entry that is still
+// needed. That takes many short slices, because Settled examines few entries per call.
 func TestSettledLogIsCutSoon(t *testing.T) {
 	n := openStores(t, vfs.NewMem(), func(c *cluster.Config) { c.SettledLogBytes = 32 << 10 })
 	if err := n.add(0); err != nil {
@@ -76,8 +76,8 @@ func TestSettledLogIsCutSoon(t *testing.T) {
 	eventually(t, "truncation", func() bool { return n.log.Truncated(0).Index == living-1 })
 }
 
-// What is as good as settled by number may be large: no more of it is copied than the disk has to spare,
-// and the log is cut up to there.
+// The few unsettled payloads may be large. No more is copied than the disk can spare, and the log
+// is truncated up to that point.
 func TestNoMoreIsCopiedThanIsSpare(t *testing.T) {
 	const size, spare = 40_000, 200_000
 	n := openStores(t, vfs.NewMem(), func(c *cluster.Config) { c.Spare = func() int64 { return spare } })
@@ -106,8 +106,8 @@ func TestNoMoreIsCopiedThanIsSpare(t *testing.T) {
 	}
 }
 
-// What came last is left alone: workers are about to settle it, and until then it would have
-// to be spilled.
+// The newest entries are kept: workers are about to settle them, and truncating earlier would spill
+// them.
 func TestSettledLogIsCutBehindTheWorkers(t *testing.T) {
 	n := openStores(t, vfs.NewMem(), func(c *cluster.Config) { c.SettledLogBytes = 64 << 10 })
 	if err := n.add(0); err != nil {
@@ -125,8 +125,8 @@ func TestSettledLogIsCutBehindTheWorkers(t *testing.T) {
 	eventually(t, "truncation", func() bool { return n.log.Truncated(0).Index > cluster.FirstIndex+300 })
 }
 
-// What was kept for a follower that lacked it is given back to a full disk once it has caught
-// up, though nothing is proposed any more.
+// On a full disk, entries kept for a lagging follower are truncated once it has caught up, even
+// without new proposals.
 func TestMakeRoomAfterAFollowerWasAway(t *testing.T) {
 	c := newTestCluster(t).growToThree()
 	c.propose(1)
@@ -165,7 +165,7 @@ func TestMakeRoomAfterAFollowerWasAway(t *testing.T) {
 	}
 }
 
-// A log that is too long is cut, however long it takes to spill what is settled.
+// An oversized log is truncated, however long the spill of settled entries takes.
 func TestSettledHoldsUpNoLongLog(t *testing.T) {
 	n := openStores(t, vfs.NewMem(), smallLogs, func(c *cluster.Config) { c.SettledLogBytes = 8 << 10 })
 	if err := n.add(0); err != nil {
@@ -181,8 +181,8 @@ func TestSettledHoldsUpNoLongLog(t *testing.T) {
 	eventually(t, "truncation", func() bool { return n.log.Truncated(0).Index > cluster.FirstIndex+50 })
 }
 
-// Where there is room the log keeps what nobody has settled. Once there is none, it is
-// cut as far as it must be, and all is there still.
+// The log keeps unsettled entries while there is space. Without space it is truncated as far as
+// necessary, and no payload is lost.
 func TestLogRoom(t *testing.T) {
 	var free atomic.Int64
 	free.Store(4 << 20)
@@ -197,7 +197,7 @@ func TestLogRoom(t *testing.T) {
 		t.Fatalf("%d are spilled, with room for all: %+v", n.toys[0].spilledTo(), s)
 	}
 	free.Store(0)
-	n.mustPropose(0, term, packet(5000, 0)) // what comes next has it looked at
+	n.mustPropose(0, term, packet(5000, 0)) // the next entry triggers the check
 	n.mustPropose(0, term, packet(5000, 0))
 	if to := n.toys[0].spilledTo(); to > cluster.FirstIndex {
 		t.Fatalf("%d are spilled, with room for none", to)
@@ -210,7 +210,7 @@ func TestLogRoom(t *testing.T) {
 	}
 }
 
-// Many small entries are cut for their number.
+// Many small entries are truncated because of their number.
 func TestManyEntriesAreCut(t *testing.T) {
 	n := openNode(t, vfs.NewMem(), 1, func(c *cluster.Config) { c.LogEntries, c.SettledLogBytes = 100, 16<<10 })
 	term := n.leader(0)

@@ -11,8 +11,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// TestPhotosOfOneIndex: photos that three replicas take of themselves at one
-// index under load have the same in them.
+// The views of three replicas at one index have the same content, under load.
 func TestPhotosOfOneIndex(t *testing.T) {
 	c := newTestCluster(t)
 	c.growToThree()
@@ -44,8 +43,8 @@ func TestPhotosOfOneIndex(t *testing.T) {
 	}
 }
 
-// TestPhotoDuringAnInstall: a replica whose state is just being replaced takes its
-// photo when it gets to the index, as any other does that is behind.
+// A replica that is installing a snapshot opens its view when it reaches the index, like any
+// lagging replica.
 func TestPhotoDuringAnInstall(t *testing.T) {
 	c := newTestCluster(t, smallLogs, func(cfg *cluster.Config) { cfg.HoldBytes = 8 << 10 }).growToThree()
 	for range 20 {
@@ -111,7 +110,7 @@ func sumOf(t *testing.T, n *testNode, s *cluster.PendingView, index uint64) stor
 	return sum
 }
 
-// TestPhotoThatCannotBe: it is refused, or ends with its waiter.
+// A view that cannot be opened is refused, or ends when its waiter gives up.
 func TestPhotoThatCannotBe(t *testing.T) {
 	c := newTestCluster(t)
 	at := c.propose(8)
@@ -132,7 +131,7 @@ func TestPhotoThatCannotBe(t *testing.T) {
 		t.Errorf("after its waiter gave up: %v", err)
 	}
 	s.Close()
-	for range 100 { // what was given up takes no room
+	for range 100 { // closed requests do not count towards the limit
 		s, err := e.ArmPhoto(0, at+1000)
 		if err != nil {
 			t.Fatal(err)
@@ -143,7 +142,7 @@ func TestPhotoThatCannotBe(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Close() // taken, and nobody came for it: the store would complain at its end
+	s.Close() // opened but never collected: the store would report a leak on close
 	whole, err := e.WholePhoto(t.Context(), 0)
 	if err != nil {
 		t.Fatal(err)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestWaitersAfterClose: whoever comes after the end is told so, and does not wait for an answer that never comes.
+// A waiter added after close is rejected, instead of waiting forever.
 func TestWaitersAfterClose(t *testing.T) {
 	var w proposalWaiters
 	over, answers := errors.New("over"), 0

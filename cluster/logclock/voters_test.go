@@ -69,7 +69,7 @@ func TestAmongSeveral(t *testing.T) {
 		"one of two is ahead, nobody knows which": {
 			{0, 2 * h, []time.Duration{0}, 0},
 			{s, 2*h + s, []time.Duration{s}, s},
-			{2 * s, 2*h + 2*s, []time.Duration{2*h + 2*s, 2 * s}, 2*h + 2*s}, // the third says
+			{2 * s, 2*h + 2*s, []time.Duration{2*h + 2*s, 2 * s}, 2*h + 2*s}, // the third clock decides
 		},
 		"never falls": {{9 * s, 9 * s, []time.Duration{9 * s, 9 * s}, 9 * s}, {10 * s, 0, []time.Duration{0, 0}, 9 * s}},
 	} {
@@ -88,7 +88,7 @@ func TestAmongSeveral(t *testing.T) {
 	}
 }
 
-// A cluster that shrinks to one node goes on with the rule of one.
+// A cluster that shrinks to one node switches to the rule for a single voter.
 func TestFromSeveralToOne(t *testing.T) {
 	c := NewCore(0, 0)
 	c.Now(epoch+int64(2*time.Hour), 0, Voters{3, []int64{epoch, epoch}})
@@ -100,10 +100,9 @@ func TestFromSeveralToOne(t *testing.T) {
 	}
 }
 
-// With a minority of wrong clocks, which may show anything at any time, and
-// with any of the others unheard, log time never falls, never runs ahead of
-// the right clocks faster than time passes, and is right whenever all are
-// known.
+// With a minority of arbitrarily wrong clocks, and any of the others unknown, log time never
+// decreases, never gains on the correct clocks faster than time passes, and is correct whenever all
+// clocks are known.
 func TestMinorityOfWrongClocks(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		count := rapid.SampledFrom([]int{3, 5}).Draw(t, "voters")

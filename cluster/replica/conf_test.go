@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// The bytes are in the state of every partition.
+// The encoding is stored in every partition's state, so it must not change.
 func TestConfIsKeptAsItWas(t *testing.T) {
 	for want, c := range map[string]Conf{
 		"":     {},

@@ -4,8 +4,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// fakeLog is a log as stupid as a fakeLog: it does what the jobs say, entry by
-// entry, so that a tail which no job deletes stays there.
+// fakeLog executes jobs literally, entry by entry, so that a stale tail stays unless a job deletes
+// it.
 type fakeLog struct {
 	entries   map[uint64]storage.Entry
 	hard      storage.HardState

@@ -29,7 +29,7 @@ func three(t *testing.T) *scriptRunner {
 	return s
 }
 
-// pass has ticks pass for the two that are left, until one leads.
+// pass ticks the two remaining replicas until one leads.
 func pass(s *scriptRunner, most int) (ticks int) {
 	left := []storage.ReplicaID{2, 3}
 	for ticks = 1; ticks <= most; ticks++ {
@@ -47,12 +47,11 @@ func pass(s *scriptRunner, most int) (ticks int) {
 	return ticks
 }
 
-// Those who were told that their leader's process is gone do not wait for an
-// election timeout.
+// Replicas that know that their leader's process has ended do not wait for the election timeout.
 func TestGoneLeaderIsSucceededAtOnce(t *testing.T) {
 	s := three(t)
 	for _, id := range []storage.ReplicaID{2, 3} {
-		s.nodes[id].core.Gone(9) // nobody's business
+		s.nodes[id].core.Gone(9) // an unknown replica
 		s.nodes[id].core.Gone(1)
 	}
 	s.stabilize([]storage.ReplicaID{2, 3}, false)
@@ -61,7 +60,7 @@ func TestGoneLeaderIsSucceededAtOnce(t *testing.T) {
 	}
 }
 
-// What a leader said before it ended may come in after it was said to be gone.
+// A leader's last messages may arrive after its exit was reported.
 func TestGoneLeaderIsNotBelieved(t *testing.T) {
 	s := three(t)
 	for range 3 { // until it sends heartbeats
@@ -80,7 +79,7 @@ func TestGoneLeaderIsNotBelieved(t *testing.T) {
 	}
 }
 
-// One that is told later than the other gives its vote when it asks again.
+// A voter that is notified later grants its vote when the candidate asks again.
 func TestGoneLeaderIsSucceededOnceBothKnow(t *testing.T) {
 	s := three(t)
 	s.nodes[2].core.Gone(1)
@@ -93,8 +92,7 @@ func TestGoneLeaderIsSucceededOnceBothKnow(t *testing.T) {
 	}
 }
 
-// Two that stand at the same time promise each other their votes and then give them
-// to themselves.
+// Two simultaneous candidates grant each other pre-votes and then vote for themselves.
 func TestGoneLeaderIsSucceededAfterASplitVote(t *testing.T) {
 	s := three(t)
 	left := []storage.ReplicaID{2, 3}
@@ -117,7 +115,7 @@ func TestGoneLeaderIsSucceededAfterASplitVote(t *testing.T) {
 	}
 }
 
-// Whoever was told a mistake goes on under its leader.
+// After a false report, a replica keeps following its leader.
 func TestGoneByMistake(t *testing.T) {
 	s := three(t)
 	s.nodes[2].core.Gone(1)

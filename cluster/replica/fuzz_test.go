@@ -6,7 +6,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// FuzzConf: what is read is written as what reads the same.
+// FuzzConf checks that every parsed configuration survives a round trip.
 func FuzzConf(f *testing.F) {
 	f.Add(Conf{Voters: []storage.ReplicaID{1, 2, 3}, Outgoing: []storage.ReplicaID{1}, Learners: []storage.ReplicaID{4}, AutoLeave: true}.Marshal())
 	f.Add([]byte{})

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// TestLogAndStateThatDoNotFit: a replica whose log and state cannot both be whole is quarantined. To start it
-// would have raft panic, or forget what the replica acknowledged.
+// A replica with inconsistent log and state is quarantined. Starting it would make raft panic, or
+// lose acknowledged entries.
 func TestLogAndStateThatDoNotFit(t *testing.T) {
 	sound := Found{
 		Recorded: true, Replica: 7, Truncated: storage.Position{Index: 10, Term: 2}, Last: storage.Position{Index: 20, Term: 3},

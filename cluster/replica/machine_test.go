@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// testReplica is a replica with its disk and the jobs that nobody did yet.
+// testReplica is a replica with its disk and its pending jobs.
 type testReplica struct {
 	id      storage.ReplicaID
 	disk    *fakeLog
@@ -20,10 +20,10 @@ type testReplica struct {
 	applies []*ApplyJob
 	snaps   []*pb.Message
 	reads   uint64
-	late    bool // commits
+	late    bool // Config.LateCommits
 	begun   uint64
 	acked   []Acked
-	backup  *testReplica // a copy of disk and state, as a snapshot of a machine has it
+	backup  *testReplica // a copy of log and state, like a disk image
 }
 
 // takeBackup copies disk and state.

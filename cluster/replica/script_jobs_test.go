@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ready takes all jobs of a machine without doing them.
+// ready takes a replica's jobs without executing them.
 func (s *scriptRunner) ready(m *testReplica, out *strings.Builder) {
 	for {
 		jobs, ok := m.core.Ready()
@@ -69,8 +69,8 @@ func list(ents []storage.Entry) string {
 	return "[" + strings.Join(out, " ") + "]"
 }
 
-// write does the append jobs that wait, n of them or all. With noack the
-// machine's core does not learn of it: a crash comes first.
+// write executes n pending append jobs, or all. With noack the core is not notified, as if it
+// crashed first.
 func (s *scriptRunner) write(d *datadriven.TestData, m *testReplica, out *strings.Builder) {
 	n := len(m.appends)
 	d.MaybeScanArgs(s.t, "n", &n)

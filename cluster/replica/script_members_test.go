@@ -20,7 +20,7 @@ func (m *testReplica) conf() Conf {
 	return c
 }
 
-// join adds a machine with nothing.
+// join adds an empty replica.
 func (s *scriptRunner) join(d *datadriven.TestData) error {
 	var id uint64
 	d.ScanArgs(s.t, "id", &id)
@@ -43,7 +43,7 @@ func (s *scriptRunner) conf(d *datadriven.TestData, m *testReplica) error {
 	return m.core.ProposeConf(m.core.rn.BasicStatus().GetTerm(), cc)
 }
 
-// carry stages a machine's state on another one and hands over the message.
+// carry stages one replica's state on another and steps the snapshot's message.
 func (s *scriptRunner) carry(from, to *testReplica, m *pb.Message) error {
 	staged := from.state
 	to.staged = &staged
@@ -52,7 +52,7 @@ func (s *scriptRunner) carry(from, to *testReplica, m *pb.Message) error {
 	return to.core.StepSnapshot(m)
 }
 
-// snapshot sends the oldest snapshot that is wanted of id, or fails to.
+// snapshot sends, or fails, the oldest snapshot that a replica has requested.
 func (s *scriptRunner) snapshot(d *datadriven.TestData, out *strings.Builder) error {
 	m := s.node(d)
 	if len(m.snaps) == 0 {
@@ -96,8 +96,7 @@ func (m *testReplica) step(j *AppendJob, step InstallStep) {
 	}
 }
 
-// install does the first steps of the install that waits, and no more: a crash
-// comes then.
+// install executes only the first steps of the pending install, to simulate a crash.
 func (s *scriptRunner) install(d *datadriven.TestData, m *testReplica, out *strings.Builder) {
 	var n int
 	d.ScanArgs(s.t, "steps", &n)

@@ -27,7 +27,7 @@ type scriptRunner struct {
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		if !strings.HasSuffix(path, ".txt") {
-			return // what go test -fuzz keeps here
+			return // the corpus of go test -fuzz
 		}
 		// raft draws its election timeouts from crypto/rand.
 		cryptotest.SetGlobalRandom(t, 1)
@@ -231,8 +231,8 @@ func (s *scriptRunner) deliver(d *datadriven.TestData, out *strings.Builder) err
 	return errors.Join(errs...)
 }
 
-// stabilize does everything that the given replicas want done, until nothing is
-// left. What they send to others is lost. With hold, snapshots are not sent.
+// stabilize executes the given replicas' jobs until none is left. Their messages to other replicas
+// are lost. With hold, snapshots are not sent.
 func (s *scriptRunner) stabilize(ids []storage.ReplicaID, hold bool) {
 	for range 1000 {
 		before := len(s.net)

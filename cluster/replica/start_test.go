@@ -7,9 +7,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// A node may come up with a map that is older than its log: the state has no log of
-// its own. A replica that such a map still wants is over; the one that followed it
-// is sound, and must be left alone.
+// A node may start with a placement map that is older than its log, because the state has no
+// write-ahead log. A replica that only the old map names is gone. Its replacement is intact and
+// must be left alone.
 func TestAReplicaThatWasFollowed(t *testing.T) {
 	at := storage.Position{Index: 9, Term: 6}
 	f := Found{

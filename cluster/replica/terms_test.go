@@ -16,8 +16,8 @@ func entriesOf(first uint64, terms ...uint64) (out []storage.Entry) {
 	return out
 }
 
-// TestTermsFollowTheLog: entries are appended and overwrite others, and the terms are
-// always those of what is there. Lists that were given out before do not change.
+// The terms always match the log as entries are appended and overwritten. Lists returned earlier do
+// not change.
 func TestTermsFollowTheLog(t *testing.T) {
 	t.Parallel()
 	terms := Terms{{5, 5}}
@@ -48,8 +48,7 @@ func TestTermsFollowTheLog(t *testing.T) {
 	}
 }
 
-// TestTermsOfALog: what was written for another log, or by a build that did not keep it,
-// is not believed.
+// Terms written for another log, or left outdated by an older build, are ignored.
 func TestTermsOfALog(t *testing.T) {
 	t.Parallel()
 	kept := Terms{{5, 5}, {6, 6}, {8, 20}}

@@ -9,8 +9,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// A leader that hears of a lost append sends one at a time to that replica, until
-// it answers.
+// After a lost append, a leader stops pipelining to that replica until it responds.
 func TestUnreachableEndsPipelining(t *testing.T) {
 	s := &scriptRunner{t: t, nodes: map[storage.ReplicaID]*testReplica{}}
 	if err := s.make(&datadriven.TestData{CmdArgs: []datadriven.CmdArg{{Key: "n", Vals: []string{"3"}}}}); err != nil {
@@ -26,7 +25,7 @@ func TestUnreachableEndsPipelining(t *testing.T) {
 		t.Fatalf("before: %v, %v", state(2), state(3))
 	}
 	l.core.ReportUnreachable(2)
-	l.core.ReportUnreachable(9) // nobody's
+	l.core.ReportUnreachable(9) // an unknown replica
 	if state(2) != tracker.StateProbe || state(3) != tracker.StateReplicate {
 		t.Errorf("after: %v, %v", state(2), state(3))
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Both ends of a connection learn what the other one knows of their replicas before
-// the first message.
+// Both ends of a connection receive the other's record of acknowledged indexes before the first
+// message.
 func TestAckedComesFirst(t *testing.T) {
 	w := newWorld(t)
 	var mu sync.Mutex

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// receiveMeter counts what peers got, and says when there is room for more.
+// receiveMeter counts what peers have received, and signals when more may be sent.
 type receiveMeter struct {
 	got  atomic.Int64
 	bell chan struct{}

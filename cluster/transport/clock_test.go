@@ -12,7 +12,7 @@ func TestPeerClock(t *testing.T) {
 		t.Fatal("a clock without a measurement")
 	}
 	base := int64(1_700_000_000_000_000_000)
-	// The peer's clock shows base when ours begins. Half of the way each way.
+	// The peer's clock shows base when ours starts. Each direction takes half of the round trip.
 	at := func(sent, rtt, error time.Duration) {
 		c.add(sent, sent+rtt, base+int64(sent+rtt/2+error), 0)
 	}
@@ -25,7 +25,7 @@ func TestPeerClock(t *testing.T) {
 	}
 	at(10*ms, 2*ms, 0)
 	check(20*ms, 0, 0, 2*ms)
-	at(20*ms, 40*ms, 15*ms) // a slow way there
+	at(20*ms, 40*ms, 15*ms) // a slow ping
 	check(70*ms, 0, 0, 2*ms)
 	at(80*ms, 1*ms, 0)
 	check(90*ms, 0, 0, 1*ms)
@@ -43,8 +43,8 @@ func TestPeerClock(t *testing.T) {
 	}
 }
 
-// TestClockAfterSuspend: the monotonic clock of a suspended host stands still, so that what it has measured
-// puts all other nodes behind it, until they are measured again.
+// A suspended host's monotonic clock stops, so its old samples would put all other clocks behind
+// until they are measured again.
 func TestClockAfterSuspend(t *testing.T) {
 	const ms, suspended = time.Millisecond, time.Hour
 	var c peerClock

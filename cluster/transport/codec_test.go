@@ -76,7 +76,7 @@ func TestFrameRoundTrip(t *testing.T) {
 	}
 }
 
-// What was encoded by hand is what protobuf encodes, byte for byte.
+// The hand-written encoding equals protobuf's, byte for byte.
 func TestEncodingIsProtobufs(t *testing.T) {
 	for _, m := range examples() {
 		want, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
@@ -133,7 +133,7 @@ func FuzzFrame(f *testing.F) {
 	})
 }
 
-// FuzzMessage holds the decoding and encoding by hand against protobuf's own.
+// FuzzMessage compares the hand-written decoder and encoder with protobuf's.
 func FuzzMessage(f *testing.F) {
 	for _, m := range examples() {
 		b, err := proto.Marshal(m)
@@ -166,7 +166,7 @@ func FuzzMessage(f *testing.F) {
 	})
 }
 
-// known says that a message has no unknown fields: raft makes none.
+// known reports whether m has no unknown fields. Raft creates none.
 func known(m *pb.Message) bool {
 	if len(m.ProtoReflect().GetUnknown()) > 0 {
 		return false

@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// lossyProxy stands between two nodes and may swallow one direction.
+// lossyProxy sits between two nodes and can discard the bytes of one direction.
 type lossyProxy struct {
 	listener net.Listener
 	to       string
@@ -98,7 +98,7 @@ func (p *lossyProxy) close() {
 	p.running.Wait()
 }
 
-// sendUntil sends messages until one arrives that was sent by now.
+// sendUntil sends messages until one of them arrives.
 func sendUntil(t *testing.T, a, b *testNode) {
 	t.Helper()
 	b.mu.Lock()
@@ -116,7 +116,7 @@ func TestRestart(t *testing.T) {
 	for name, samePort := range map[string]bool{"same port": true, "another port": false} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
-			address, err := freeport.Addr() // nobody gets it between the two lives
+			address, err := freeport.Addr() // stays free between the node's two starts
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -150,8 +150,8 @@ func TestBrokenConnection(t *testing.T) {
 	}
 }
 
-// A connection on which one direction is dead is given up, whichever it is,
-// and made anew once the network is whole.
+// A connection that is dead in either direction is closed, and reopened once the network works
+// again.
 func TestOneSidedBreak(t *testing.T) {
 	for name, there := range map[string]bool{"there": true, "back": false} {
 		t.Run(name, func(t *testing.T) {
@@ -213,8 +213,7 @@ func (w *testNetwork) fakeAnswer(i int, c net.Conn, then func(net.Conn)) {
 	}
 }
 
-// A peer that says hello and never reads: what waits for it stays bounded, and
-// nobody else notices.
+// A peer that sends its hello and never reads has a bounded queue and does not affect other peers.
 func TestPeerThatNeverReads(t *testing.T) {
 	for name, change := range map[string]func(*Config){
 		"seen by the pongs":  func(c *Config) { c.Timeout = 300 * time.Millisecond },
@@ -248,7 +247,7 @@ func TestPeerThatNeverReads(t *testing.T) {
 	}
 }
 
-// A peer that dialled and then says nothing is hung up on.
+// The connection of a peer that dials and then stays silent is closed.
 func TestSilentPeer(t *testing.T) {
 	n := newWorld(t).start(1, func(c *Config) { c.Timeout = 200 * time.Millisecond })
 	c, _, r := n.handshakeAs(n.helloFrom(2))
@@ -258,8 +257,8 @@ func TestSilentPeer(t *testing.T) {
 	closed(t, c)
 }
 
-// A second connection of the same life takes the first one's place, and a new
-// life closes what an earlier one has open.
+// A second connection of the same incarnation replaces the first. A new incarnation closes the
+// connections of the old one.
 func TestConnectionsAreReplaced(t *testing.T) {
 	n := newWorld(t).start(1, nil)
 	first, _, _ := n.handshakeAs(n.helloFrom(2))
@@ -289,7 +288,7 @@ func TestDropsOnlyOverLimits(t *testing.T) {
 		c.QueuedMessages, c.QueuedBytes, c.ControlMessages = 10, 4<<20, 5
 		c.MessageBytes = 2 << 20
 	})
-	// Nobody answers the hello: all waits.
+	// The hello gets no reply, so all messages stay queued.
 	l := listen(t, "127.0.0.1:0")
 	w.setAddress(nodeID(2), l.Addr().String())
 	for i := range uint64(15) {
@@ -310,7 +309,7 @@ func TestDropsOnlyOverLimits(t *testing.T) {
 	if d := a.metric("messages_dropped_total"); d != 17 {
 		t.Fatalf("%v dropped: one is for nobody", d)
 	}
-	a.stop() // all that waits is counted as dropped
+	a.stop() // all queued messages count as dropped
 	if d := a.status(2); d.Dropped != 31 || d.Waiting != 0 {
 		t.Fatalf("%+v", d)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// raw connects to a node without saying anything.
+// raw connects to a node without sending anything.
 func (n *testNode) raw() net.Conn {
 	n.w.t.Helper()
 	c, err := net.Dial("tcp", n.cfg.Listener.Addr().String())
@@ -103,7 +103,7 @@ func TestSilenceBeforeTheHello(t *testing.T) {
 	if _, err := half.Write(magic[:5]); err != nil {
 		t.Fatal(err)
 	}
-	// A byte now and then does not help.
+	// Sending an occasional byte does not extend the deadline.
 	go func() {
 		h := n.helloFrom(2)
 		var b bytes.Buffer
@@ -122,7 +122,7 @@ func TestSilenceBeforeTheHello(t *testing.T) {
 	until(t, "counts", func() bool { return n.metric("foreign_connections_total") == 3 })
 }
 
-// However many strangers hold connections, a peer gets in.
+// A peer can connect however many foreign connections are open.
 func TestStrangersKeepNobodyOut(t *testing.T) {
 	w := newWorld(t)
 	a := w.start(1, func(c *Config) { c.PendingConns, c.HelloTimeout = 4, 10*waitTimeout })
@@ -217,7 +217,7 @@ func TestTooManyNodes(t *testing.T) {
 	}
 }
 
-// A refusal is told to who dialled, whichever side it came from.
+// The dialler learns the reason for a refusal, whichever side refused.
 func TestDiallerLearnsWhy(t *testing.T) {
 	for name, x := range map[string]struct {
 		one, two func(*Config)
@@ -321,7 +321,7 @@ func TestHalfFrames(t *testing.T) {
 	}
 }
 
-// A message can come from the node only where its replica lives.
+// A replica's messages are accepted only from its own node.
 func TestMessagesOfOthersReplicas(t *testing.T) {
 	n := newWorld(t).start(1, nil)
 	two, _, _ := n.handshakeAs(n.helloFrom(2))
@@ -334,7 +334,7 @@ func TestMessagesOfOthersReplicas(t *testing.T) {
 	if got[0].m.GetFrom() != 2 || got[1].m.GetFrom() != 500 {
 		t.Fatalf("%v", got)
 	}
-	// Replica 500 is not known to the resolver: it lives where it was heard first.
+	// The resolver does not know replica 500, so the first node that sends for it is its node.
 	other := encode(t, append(mixed, heartbeat(3, 1)))
 	if _, err := three.Write(other); err != nil {
 		t.Fatal(err)

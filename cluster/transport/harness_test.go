@@ -18,7 +18,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// waitTimeout is how long a test waits for what must happen.
+// waitTimeout is how long a test waits for an expected event.
 const waitTimeout = time.Minute
 
 var testCluster = meta.ClusterID{0xc1}
@@ -49,7 +49,7 @@ type testNode struct {
 	mu          sync.Mutex
 	got         []receivedMessage
 	unreachable int
-	change      chan struct{} // closed and replaced whenever something came
+	change      chan struct{} // closed and replaced whenever a message arrives
 }
 
 func newWorld(t testing.TB) *testNetwork {
@@ -69,7 +69,7 @@ func (w *testNetwork) setAddress(n identity.NodeID, a string) {
 	w.addresses[n] = a
 }
 
-// config is what all nodes begin with: patient, for a loaded machine.
+// config returns the default settings of test nodes, with long timeouts for a loaded machine.
 func (w *testNetwork) config(i int, n *testNode) Config {
 	c := DefaultConfig()
 	c.Self, c.Cluster, c.Boot, c.Life, c.Name = nodeID(i), testCluster, 1, uint64(100+i), "node"
@@ -165,13 +165,13 @@ func (n *testNode) await(what string, ok func([]receivedMessage) bool) []receive
 	}
 }
 
-// until waits for a condition that nothing announces.
+// until polls for a condition.
 func until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	awaiting.Until(t, waitTimeout, 2*time.Millisecond, what, ok)
 }
 
-// status of the way to node i.
+// status returns the status of the connection to node i.
 func (n *testNode) status(i int) PeerStatus {
 	for _, s := range n.Peers() {
 		if s.Node == nodeID(i) {
@@ -187,7 +187,7 @@ func (n *testNode) connected(i int) {
 	until(n.w.t, "a connection", func() bool { return n.status(i).Connected })
 }
 
-// told is how many dropped appends raft was told of.
+// told returns how many dropped appends were reported to raft.
 func (n *testNode) told() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()

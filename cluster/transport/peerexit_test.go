@@ -6,13 +6,13 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// A port that refuses connections after one broke says that the process behind it
-// has ended: once, until there is one again.
+// A port that refuses connections after one broke means that its process has ended. That is
+// reported once per connection.
 func TestGone(t *testing.T) {
 	w := newWorld(t)
 	gone := make(chan identity.NodeID, 16)
 	a := w.start(1, func(c *Config) { c.Gone = func(n identity.NodeID) { gone <- n } })
-	a.Connect(nodeID(3)) // nobody was ever there
+	a.Connect(nodeID(3)) // never connected
 	for range 2 {
 		b := w.start(2, nil)
 		a.connected(2)

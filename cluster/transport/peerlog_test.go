@@ -13,8 +13,8 @@ import (
 	"github.com/waystation/waystation/internal/written"
 )
 
-// A node that was removed is down, and some group still has a replica there: each
-// message to it has it dialled again, which nobody needs to be told of every time.
+// A removed node is down while a group still has a replica on it. Each message to it causes a new
+// attempt to connect, which must not be logged as a warning.
 func TestFormerNodesAreNoNews(t *testing.T) {
 	var log written.Text // of warnings and above
 	w := newWorld(t)
@@ -23,7 +23,7 @@ func TestFormerNodesAreNoNews(t *testing.T) {
 	})
 	l := listen(t, "127.0.0.1:0")
 	w.setAddress(nodeID(2), l.Addr().String())
-	_ = l.Close() // nobody is there
+	_ = l.Close() // nothing listens
 	attempt := func() {
 		n.Send(1, []*pb.Message{heartbeat(1, 2)})
 		until(t, "a failure", func() bool { return n.status(2).Err != nil })
@@ -35,7 +35,7 @@ func TestFormerNodesAreNoNews(t *testing.T) {
 		attempt()
 	}
 	n.Forget(nodeID(2))
-	n.Connect(nodeID(2)) // it is one of the cluster again
+	n.Connect(nodeID(2)) // it is a member again
 	until(t, "another warning", func() bool { return strings.Count(log.String(), "no connection to peer") == 2 })
 }
 
@@ -45,7 +45,7 @@ func TestWhichFailuresAreNoNews(t *testing.T) {
 		first, want bool
 	}{
 		{io.EOF, true, false},
-		{io.EOF, false, true}, // the node is away: that was said
+		{io.EOF, false, true}, // the node is down, which was already logged
 		{fmt.Errorf("dial: %w", errUnknownAddress), true, true},
 		{&Refusal{Code: refusedNotMember, Theirs: true}, true, true},
 		{&Refusal{Code: refusedCluster, Theirs: true}, true, false},

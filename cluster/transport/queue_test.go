@@ -53,7 +53,7 @@ func TestOutboxLimits(t *testing.T) {
 	}
 	push(app, 5000, true) // one, whatever its size
 	push(app, 1, false)
-	push(vote, 60, true) // appends do not stand in its way
+	push(vote, 60, true) // appends do not block it
 	push(vote, 60, false)
 	push(vote, 30, true)
 	push(vote, 1, true)
@@ -74,7 +74,7 @@ func TestOutboxLimits(t *testing.T) {
 	push(vote, 1, false)
 }
 
-// Whatever is pushed comes out once, in order, and the counts agree.
+// Every pushed message is popped once, in order, and the counts agree.
 func TestFifo(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f := messageQueue{maxLen: rapid.IntRange(1, 20).Draw(t, "len"), maxBytes: 100}
@@ -106,8 +106,8 @@ func TestFifo(t *testing.T) {
 	})
 }
 
-// Heartbeats of all groups share a frame; one that somebody waits for goes at
-// once, and takes the others along.
+// Heartbeats of all groups share a frame. A heartbeat that a read waits for is sent at once,
+// together with the others.
 func TestHeartbeatsShareAFrame(t *testing.T) {
 	w := newWorld(t)
 	a := w.start(1, nil)
@@ -128,7 +128,7 @@ func TestHeartbeatsShareAFrame(t *testing.T) {
 
 func TestHeartbeatsGoWithAFlush(t *testing.T) {
 	w := newWorld(t)
-	// No ping takes them along.
+	// No ping flushes them.
 	a, b := w.start(1, func(c *Config) { c.Keepalive, c.Timeout = waitTimeout, 2*waitTimeout }), w.start(2, nil)
 	a.connected(2)
 	a.Send(1, []*pb.Message{heartbeat(1, 2), message(pb.MsgHeartbeatResp, 1, 2, 0)})

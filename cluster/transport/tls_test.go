@@ -83,7 +83,7 @@ func TestMutualTLS(t *testing.T) {
 	w, ca := newWorld(t), newAuthority(t)
 	secure := func(c *Config) {
 		c.TLS = ca.config(c.Self.String())
-		// Who has a certificate for one node can't be another one.
+		// A node's certificate cannot be used to pose as another node.
 		c.Admit = func(h Hello) error {
 			if name := h.TLS.PeerCertificates[0].Subject.CommonName; name != h.Node.String() {
 				return fmt.Errorf("certificate of %s", name)
@@ -164,15 +164,15 @@ func TestGRPCOnTheSamePort(t *testing.T) {
 	}
 }
 
-// noCodec has nothing to say.
+// noCodec encodes nothing.
 type noCodec struct{}
 
 func (noCodec) Marshal(any) ([]byte, error) { return nil, nil }
 func (noCodec) Unmarshal([]byte, any) error { return nil }
 func (noCodec) Name() string                { return "none" }
 
-// The listener gives out all bytes, in whatever pieces they come, and closes
-// what nobody takes.
+// The listener's connections return all bytes, however they are split. Connections that are not
+// accepted are closed.
 func TestGRPCListener(t *testing.T) {
 	n := newWorld(t).start(1, func(c *Config) { c.GRPCBacklog, c.HelloTimeout = 1, waitTimeout })
 	c := n.raw()

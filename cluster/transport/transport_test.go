@@ -104,8 +104,8 @@ func TestClocksOfPeers(t *testing.T) {
 	}
 }
 
-// A node whose clock is two hours off learns it from the others, and changes
-// nobody's log time, its own included.
+// A node whose clock is two hours off learns that from its peers, and affects no node's log time,
+// including its own.
 func TestClockTwoHoursOff(t *testing.T) {
 	w := newWorld(t)
 	voters := []identity.NodeID{nodeID(1), nodeID(2), nodeID(3)}
