@@ -110,7 +110,7 @@ func TestSpillBudgets(t *testing.T) {
 		}
 		s = &spillRequest{group: g, view: make(chan viewResult)}
 		for i := range 8 {
-			r.equal("photo done", all(r.applier.spillOnce(s)), all(i == 7, nil))
+			r.equal("view done", all(r.applier.spillOnce(s)), all(i == 7, nil))
 		}
 		r.equal("budgets in MiB, reached", all(budgets, s.upTo), "[[1 2 4 8 16 32 64 64] 12]")
 	})

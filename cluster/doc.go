@@ -20,7 +20,7 @@
 // arrive in the same inbox. A full inbox rejects a proposal at once, so a slow
 // disk never blocks the caller.
 //
-// 2. Step (driver.go). Each group belongs to one of a few raftDrivers, and only
+// 2. Step (driver.go). Each group belongs to one raftDriver, and only
 // that goroutine touches its core, so the core needs no lock. The driver takes
 // the whole inbox and feeds it to the core. It stamps each proposal with the
 // term, a proposal number and log time, and registers a waiter under (term,

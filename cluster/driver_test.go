@@ -175,7 +175,7 @@ func TestInboxLimits(t *testing.T) {
 	})
 }
 
-// Requests that the worker has already taken are answered once, also if a later step stops the replica.
+// Requests that the driver has already taken are answered once, also if a later step stops the replica.
 func TestReplicaStopsDuringAPass(t *testing.T) {
 	for _, early := range []bool{true, false} {
 		withRig(t, func(r *engineRig) {
@@ -212,7 +212,7 @@ func TestGateAndFlushes(t *testing.T) {
 		for _, want := range []int{0, 1, 1, 2} {
 			gate.Receive(0, []*pb.Message{raftMessage(pb.MsgHeartbeat, 2, 6, 0)})
 			synctest.Wait()
-			r.equal("flushes of a busy worker", r.flushes-before, want)
+			r.equal("flushes of a busy driver", r.flushes-before, want)
 		}
 		end()
 		r.equal("flushes, holds", all(r.flushes-before, r.flushHolds.Load()), all(3, 0))

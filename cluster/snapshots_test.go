@@ -205,7 +205,7 @@ func TestPhotosAreBoundedAndReleased(t *testing.T) {
 		whole, err := r.WholePhoto(ctx, 0)
 		r.must(err)
 		for _, p := range []*Photo{p, whole} {
-			r.equal("photo", all(p.At.Index, p.At.Term, p.Conf, p.Lower, p.Upper), "[7 6 voters [1 2 3] [0 0] [0 1]]")
+			r.equal("view", all(p.At.Index, p.At.Term, p.Conf, p.Lower, p.Upper), "[7 6 voters [1 2 3] [0 0] [0 1]]")
 			p.Close()
 		}
 		over, end := context.WithCancel(ctx)

@@ -17,7 +17,7 @@ func TestStopDuringAPhoto(t *testing.T) {
 		resume := r.blockAt("spill 6")
 		go func() {
 			_, err := r.WholePhoto(context.Background(), 0)
-			r.answered("photo", nil, err)
+			r.answered("view", nil, err)
 		}()
 		r.expect("spill 6")
 		r.snapshotSender.views <- r.applier.openSnapshotView(g)
@@ -26,7 +26,7 @@ func TestStopDuringAPhoto(t *testing.T) {
 		r.is(r.Stop(ctx), context.DeadlineExceeded)
 		resume()
 		r.must(r.Stop(context.Background()))
-		r.expectAnyOrder("resign 6", "flush", "photo stopped")
+		r.expectAnyOrder("resign 6", "flush", "view stopped")
 		_, err = shot.Wait(context.Background())
 		r.is(err, ErrStopped)
 		r.is(r.RemoveGroup(0), ErrStopped)

@@ -16,7 +16,7 @@ import (
 )
 
 // toyMachine is a state machine that keeps a reference for each entry and refers to
-// some payloads for ever, like packets that nobody has worked off.
+// some payloads for ever, like unsettled packets.
 //
 //	group 'a'            applied index
 //	group 'c'            the group's replicas
@@ -40,7 +40,7 @@ type toyMachine struct {
 	installed func() // called by Installed
 	stops     []uint64
 	spillErr  error
-	dropped   []uint64 // entries whose result nobody waited for
+	dropped   []uint64 // entries whose result had no waiter
 }
 
 // drops returns how often an entry's result was dropped.

@@ -101,7 +101,7 @@ func sumOf(t *testing.T, n *testNode, s *cluster.PendingView, index uint64) stor
 	defer p.Close()
 	applied, _, err := n.toys[0].AppliedIn(p.State)
 	if err != nil || applied != index || p.At.Index != index {
-		t.Fatalf("a photo of %d, at %d, for %d: %v", applied, p.At.Index, index, err)
+		t.Fatalf("a view of %d, at %d, for %d: %v", applied, p.At.Index, index, err)
 	}
 	sum, err := storage.Checksum(ctx, p.State, p.Lower, p.Upper, func(k []byte) bool { return k[4] == 's' || k[4] == 'p' })
 	if err != nil || sum.Keys == 0 {
@@ -150,6 +150,6 @@ func TestPhotoThatCannotBe(t *testing.T) {
 	defer whole.Close()
 	toy := c.nodes[1].toys[0]
 	if spilled, err := toy.number(whole.State, 's'); err != nil || spilled != whole.At.Index {
-		t.Errorf("a whole photo at %d is spilled to %d: %v", whole.At.Index, spilled, err)
+		t.Errorf("a spilled view at %d is spilled to %d: %v", whole.At.Index, spilled, err)
 	}
 }

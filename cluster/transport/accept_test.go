@@ -7,11 +7,11 @@ import (
 )
 
 func TestLaneIsFreeAfterABreakDuringTheHello(t *testing.T) {
-	for _, lane := range []ConnKind{ConnRaft, ConnSnapshot} {
+	for _, kind := range []ConnKind{ConnRaft, ConnSnapshot} {
 		inBubble(t, func(t *testing.T, w *testNetwork) {
 			n := w.piped(1, nil)
 			h := n.helloFrom(2)
-			h.Kind = lane
+			h.Kind = kind
 			greet := func() net.Conn {
 				c, err := n.cfg.Dial(t.Context(), "", "pipe1")
 				if err != nil {
@@ -30,7 +30,7 @@ func TestLaneIsFreeAfterABreakDuringTheHello(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, refused, err := parseHelloReply(b); refused != nil || err != nil {
-				t.Errorf("%s lane: refusal %v, error %v", lane, refused, err)
+				t.Errorf("%s kind: refusal %v, error %v", kind, refused, err)
 			}
 		})
 	}

@@ -75,7 +75,7 @@ func TestBadHellos(t *testing.T) {
 	nobody.Node, long.Name = identity.NodeID{}, strings.Repeat("x", maxName+1)
 	for name, b := range map[string][]byte{
 		"empty": {}, "cut": good[:len(good)-1], "no node": nobody.append(nil), "long name": long.append(nil),
-		"short id": appendBytes(bytes.Clone(good), helloCluster, []byte{1}), "lane": appendNumber(bytes.Clone(good), helloKind, 256),
+		"short id": appendBytes(bytes.Clone(good), helloCluster, []byte{1}), "kind": appendNumber(bytes.Clone(good), helloKind, 256),
 	} {
 		if _, err := parseHello(b); !errors.Is(err, errHello) {
 			t.Errorf("%s: %v", name, err)

@@ -237,9 +237,9 @@ func TestHelloAndLives(t *testing.T) {
 		}
 
 		var conns []net.Conn
-		admit := func(from int, boot uint64, lane ConnKind) error {
+		admit := func(from int, boot uint64, kind ConnKind) error {
 			h := a.helloFrom(from)
-			h.Boot, h.Kind = boot, lane
+			h.Boot, h.Kind = boot, kind
 			conn, _ := net.Pipe()
 			conns = append(conns, conn)
 			in, err := a.admit(h, conn)
