@@ -202,11 +202,10 @@ func BenchmarkStateGet(b *testing.B) {
 		b.Fatal(err)
 	}
 	r := rand.New(rand.NewPCG(5, 6))
-	dst := make([]byte, 0, 64)
 	b.Run("present", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			if _, err := s.AppendGet(dst, key(r.Uint64N(keys))); err != nil {
+			if _, err := s.Get(key(r.Uint64N(keys))); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -216,7 +215,7 @@ func BenchmarkStateGet(b *testing.B) {
 		for b.Loop() {
 			k := key(r.Uint64N(keys))
 			k[8]++
-			if _, err := s.AppendGet(dst, k); err != storage.ErrNotFound { //nolint:errorlint // never wrapped
+			if _, err := s.Get(k); err != storage.ErrNotFound { //nolint:errorlint // never wrapped
 				b.Fatal(err)
 			}
 		}

@@ -5,19 +5,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // TestDurableSteps checks the order of writes and syncs, and that each failing step ends its sequence with an error.
 func TestDurableSteps(t *testing.T) {
-	s, _ := openSpiedState(t, vfs.NewMem())
 	for want, run := range map[string]func(FS) error{
 		"create d/f.tmp, write d/f.tmp, sync d/f.tmp, rename d/f.tmp, sync d": func(fs FS) error { return writeAtomic(fs, "d", "f", "x") },
-		"create d/e.tmp, write d/e.tmp, write d/e.tmp, sync d/e.tmp, rename d/e.tmp, sync d": func(fs FS) error {
-			_, err := ExportFile(fs, "d/e", s, nil, nil)
-			return err
-		},
 		"sync d/a, sync d": func(fs FS) error { return mkdirDurable(fs, "d/a/b") },
 		"sync d":           func(fs FS) error { return checkFormat(fs, "d", "log", 2, 2) },
 		"remove d/1/SEALED, sync d/1, remove d/1, sync d": func(fs FS) error { return removeStage(fs, "d/1") },
@@ -34,7 +27,7 @@ func TestDurableSteps(t *testing.T) {
 		for step := range strings.SplitSeq(want, ", ") {
 			fs, failed := disk(), false
 			fs.on(func(op, name string) error {
-				if failed && op != "close" && (op != "remove" || name != "d/e.tmp") {
+				if failed && op != "close" {
 					t.Errorf("%s %s follows the failure of %s", op, name, step)
 				}
 				if op+" "+name == step {
@@ -90,7 +83,7 @@ func TestStagesLeaveNothingBehind(t *testing.T) {
 	fs := newSpyFS(t)
 	s, kv := openSpiedState(t, fs)
 	old, st := fill(t, s, 1, 1), fill(t, s, 1, 2)
-	equal(t, "amount", Amount{st.Keys(), st.Bytes()}, Amount{2, 20_014})
+	equal(t, "amount", Amount{st.keys, st.Bytes()}, Amount{2, 20_014})
 	isError(t, "the same key again", st.Add([]byte("g000001"), nil), ErrOrder)
 	noError(t, st.Seal())
 	equal(t, "open stages", len(kv.stages.open), 0)

@@ -55,9 +55,6 @@ func (d *RangeReader) Next() (key, value []byte, err error) {
 	return key, value, nil
 }
 
-// Amount is what was read so far.
-func (d *RangeReader) Amount() Amount { return d.amount }
-
 // piece takes a string with its length from the payload.
 func (d *RangeReader) piece() ([]byte, bool) {
 	n, size := binary.Uvarint(d.rest)

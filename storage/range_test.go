@@ -36,9 +36,9 @@ func readStream(r io.Reader) (Amount, error) {
 	d := NewRangeReader(r)
 	for {
 		if _, _, err := d.Next(); err == io.EOF { //nolint:errorlint // bare
-			return d.Amount(), nil
+			return d.amount, nil
 		} else if err != nil {
-			return d.Amount(), err
+			return d.amount, err
 		}
 	}
 }

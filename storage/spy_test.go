@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
 	"log/slog"
 	"reflect"
@@ -154,4 +155,16 @@ func (f *spyFile) Close() error {
 	f.fs.open.Add(-1)
 	err := f.File.Close()
 	return f.fs.do("close", f.name, func() error { return err })
+}
+
+func write(t *testing.T, fs FS, name string, data []byte) {
+	t.Helper()
+	f, err := fs.Create(name, vfs.WriteCategoryUnspecified)
+	if err == nil {
+		// Built with the race detector, Pebble's file in memory spoils what it was given.
+		_, err = f.Write(bytes.Clone(data))
+	}
+	if err := errors.Join(err, f.Sync(), f.Close(), syncDir(fs, "")); err != nil {
+		t.Fatal(err)
+	}
 }

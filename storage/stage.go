@@ -51,9 +51,6 @@ func (t *Stage) Add(key, value []byte) error {
 	return nil
 }
 
-// Keys is the number of records that were added.
-func (t *Stage) Keys() uint64 { return t.keys }
-
 // Bytes is the length of all keys and values that were added.
 func (t *Stage) Bytes() uint64 { return t.bytes }
 

@@ -211,33 +211,29 @@ func (s *State) settle(lower, upper []byte) {
 }
 
 // Get returns a copy of the value, which belongs to the caller, or ErrNotFound.
-func (s *State) Get(key []byte) ([]byte, error) { return s.AppendGet(nil, key) }
-
-// AppendGet appends the value to dst: Get without an allocation. Without such a key it
-// returns dst and ErrNotFound.
-func (s *State) AppendGet(dst, key []byte) ([]byte, error) {
+func (s *State) Get(key []byte) ([]byte, error) {
 	if len(key) >= familyKey {
 		if b := s.buffers.get(familyOf(key)); b != nil {
-			if got, known, err := b.appendGet(dst, key); known {
-				return got, err
+			if value, known, err := b.getCopy(key); known {
+				return value, err
 			}
 		}
 	}
 	// What is drained meanwhile is in the KV before it leaves the buffer.
-	return s.reader.AppendGet(dst, key)
+	return s.reader.Get(key)
 }
 
-func (b *buffer) appendGet(dst, key []byte) (got []byte, known bool, err error) {
+func (b *buffer) getCopy(key []byte) (value []byte, known bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	v, deleted, known := b.get(key)
-	if deleted {
-		return dst, true, ErrNotFound
+	switch {
+	case deleted:
+		return nil, true, ErrNotFound
+	case known:
+		return cloneValue(v), true, nil
 	}
-	if known && dst == nil {
-		dst = make([]byte, 0, len(v)) // so that an empty value is not nil
-	}
-	return append(dst, v...), known, nil
+	return nil, false, nil
 }
 
 // Scan visits the keys in [lower, upper) in order until visit returns false.

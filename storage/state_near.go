@@ -65,7 +65,7 @@ func (n *Near) Get(key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read state key %x: %w", key, err)
 	}
-	return append(make([]byte, 0, len(v)), v...), nil
+	return cloneValue(v), nil
 }
 
 // look asks the buffer, and has the cursor know the rest.
@@ -77,7 +77,7 @@ func (n *Near) look(b *buffer, key []byte) (value []byte, known bool, err error)
 	case deleted:
 		return nil, true, ErrNotFound
 	case known:
-		return append(make([]byte, 0, len(v)), v...), true, nil
+		return cloneValue(v), true, nil
 	}
 	return nil, false, n.fresh(b)
 }

@@ -12,24 +12,20 @@ type reader struct {
 }
 
 // Get returns a copy of the value, which belongs to the caller, or ErrNotFound.
-func (r *reader) Get(key []byte) ([]byte, error) { return r.AppendGet(nil, key) }
-
-// AppendGet appends the value to dst: Get without an allocation. Without such a key it
-// returns dst and ErrNotFound.
-func (r *reader) AppendGet(dst, key []byte) ([]byte, error) {
+func (r *reader) Get(key []byte) ([]byte, error) {
 	v, closer, err := r.r.Get(key)
 	if errors.Is(err, ErrNotFound) {
-		return dst, ErrNotFound // the common answer of a filter's false positive: no wrapping
+		return nil, ErrNotFound // the common answer of a filter's false positive: no wrapping
 	}
 	if err != nil {
-		return dst, fmt.Errorf("read state key %x: %w", key, err)
+		return nil, fmt.Errorf("read state key %x: %w", key, err)
 	}
-	if dst == nil {
-		dst = make([]byte, 0, len(v)) // so that an empty value is not nil
-	}
-	dst = append(dst, v...)
-	return dst, closer.Close()
+	value := cloneValue(v)
+	return value, closer.Close()
 }
+
+// cloneValue copies a value. The copy of an empty value is not nil.
+func cloneValue(v []byte) []byte { return append(make([]byte, 0, len(v)), v...) }
 
 // Scan visits the keys in [lower, upper) in order until visit returns false.
 func (r *reader) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {

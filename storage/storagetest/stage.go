@@ -173,8 +173,8 @@ func testStageLarge(t *testing.T, d Disk) {
 	for i := range 4000 {
 		must(t, st.Add(fmt.Appendf(nil, "g%05d", i), data(uint64(i)+7, 1000)))
 	}
-	if st.Keys() != 4000 || st.Bytes() != 4000*1006 {
-		t.Fatalf("staged %d keys and %d bytes", st.Keys(), st.Bytes())
+	if st.Bytes() != 4000*1006 {
+		t.Fatalf("staged %d bytes", st.Bytes())
 	}
 	must(t, st.Seal())
 	install(t, s, 1, "g", "h")

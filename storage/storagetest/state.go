@@ -78,9 +78,6 @@ func testStateGet(t *testing.T, s *storage.State) {
 	if v, err := s.Get([]byte("b")); err != storage.ErrNotFound || v != nil { //nolint:errorlint // it must not be wrapped
 		t.Fatalf("get of an absent key: %q, %v", v, err)
 	}
-	if v, err := s.AppendGet([]byte("x"), []byte("a")); err != nil || string(v) != "x1" {
-		t.Fatalf("append: %q, %v", v, err)
-	}
 	v, err := s.Get([]byte("a"))
 	must(t, err)
 	v[0] = 'X'
