@@ -296,3 +296,19 @@ func TestLockErrors(t *testing.T) {
 		}
 	}
 }
+
+func readFile(t *testing.T, fs storage.FS, name string) string {
+	t.Helper()
+	f, err := fs.Open(name)
+	if errors.Is(err, os.ErrNotExist) {
+		return "-"
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, err := io.ReadAll(f)
+	if err = errors.Join(err, f.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}

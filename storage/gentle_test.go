@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/waystation/waystation/storage/faultfs"
 )
 
 // A table that is made of memtables is written with pauses while there are commits, and without
@@ -51,10 +53,10 @@ func TestGentleWritesPauseForCommits(t *testing.T) {
 
 // In a bubble, time must not be needed for a flush on a disk in memory.
 func TestNoPausesInMemory(t *testing.T) {
-	if !newGentle(NewSlowFS(vfs.NewMem())).hurried {
+	if !newGentle(faultfs.NewSlowFS(vfs.NewMem())).hurried {
 		t.Error("a disk in memory has pauses")
 	}
-	if newGentle(nil).hurried || newGentle(NewSlowFS(nil)).hurried {
+	if newGentle(nil).hurried || newGentle(faultfs.NewSlowFS(nil)).hurried {
 		t.Error("the machine's own disk has no pauses")
 	}
 }

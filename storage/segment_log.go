@@ -36,7 +36,7 @@ type segmentLog struct {
 	writing sync.Mutex
 	seq     uint64 // of the last frame
 	durable uint64 // the last frame that was synced
-	slow    *SlowFS
+	slow    syncDelayer
 	witness *witness
 	spares  []spare
 	leaving []leaving
@@ -75,7 +75,7 @@ func newSegmentLog(c segmentConfig) *segmentLog {
 	if l.fs == nil {
 		l.fs = vfs.Default
 	}
-	l.slow = slowFS(l.fs)
+	l.slow = findSyncDelayer(l.fs)
 	l.fs = &patientFS{FS: l.fs, dir: l.dir, store: "log", log: l.log}
 	if l.nonce == nil {
 		l.nonce = randomNonce

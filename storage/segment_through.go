@@ -39,7 +39,7 @@ func (s *segment) prepare(off, end int64) error {
 // and back between a write and its sync, in which a busy machine does other things first.
 type writeThrough struct {
 	segment *segment
-	slow    *SlowFS       // nil: the disk is as fast as it is
+	slow    syncDelayer   // nil: the disk is as fast as it is
 	may     bool          // nothing else waits to be made durable, and it is a single write
 	durable bool          // it was
 	took    time.Duration // if so
@@ -51,7 +51,7 @@ func (w *writeThrough) WriteAt(p []byte, off int64) (int, error) {
 	}
 	begin := time.Now()
 	if w.slow != nil {
-		w.slow.wait()
+		w.slow.DelaySync()
 	}
 	n, err := w.segment.direct.writeDurably(p, off)
 	switch {
@@ -62,4 +62,18 @@ func (w *writeThrough) WriteAt(p []byte, off int64) (int, error) {
 	}
 	w.durable, w.took = true, time.Since(begin)
 	return n, nil
+}
+
+// syncDelayer is a file system that simulates slow syncs, such as faultfs.SlowFS. A synced direct
+// write bypasses the file system, so the log asks it for the delay.
+type syncDelayer interface{ DelaySync() }
+
+// findSyncDelayer returns the first layer of fs that is a syncDelayer, or nil.
+func findSyncDelayer(fs FS) syncDelayer {
+	for ; fs != nil; fs = fs.Unwrap() {
+		if d, ok := fs.(syncDelayer); ok {
+			return d
+		}
+	}
+	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/waystation/waystation/storage/faultfs"
 )
 
 // syncsFS counts the syncs of what files hold.
@@ -74,5 +76,16 @@ func TestWriteThrough(t *testing.T) {
 		if got := commit(c.bytes, c.sync); got != c.want {
 			t.Errorf("%s: %d syncs, want %d", c.name, got, c.want)
 		}
+	}
+}
+
+// The log finds a slow disk by its method alone, so the compiler would not notice a renamed method.
+func TestSlowDiskIsFound(t *testing.T) {
+	slow := faultfs.NewSlowFS(nil)
+	if got := findSyncDelayer(&patientFS{FS: slow}); got != slow {
+		t.Errorf("found %v in a wrapped slow disk", got)
+	}
+	if got := findSyncDelayer(vfs.Default); got != nil {
+		t.Errorf("found %v in the real disk", got)
 	}
 }

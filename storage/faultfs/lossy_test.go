@@ -1,8 +1,9 @@
-package storage_test
+package faultfs_test
 
 import (
 	"errors"
 	"io"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
@@ -11,46 +12,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/waystation/waystation/storage"
-	"github.com/waystation/waystation/storage/storagetest"
+	"github.com/waystation/waystation/storage/faultfs"
 )
 
-func newLossy(t *testing.T, fs storage.FS, seed uint64, through int) *storage.LossyFS {
+func newLossy(t *testing.T, fs storage.FS, seed uint64, through int) *faultfs.LossyFS {
 	t.Helper()
-	l, err := storage.NewLossyFS(storage.LossyConfig{FS: fs, Dir: "data", Seed: seed, Through: through})
+	l, err := faultfs.NewLossyFS(faultfs.LossyConfig{FS: fs, Dir: "data", Seed: seed, Through: through})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return l
-}
-
-// lossyDisk is a disk below a process that dies: whatever the lossy file system let through is
-// there afterwards, to the last byte, and nothing else.
-type lossyDisk struct {
-	crashDisk
-	below *vfs.MemFS
-}
-
-func (d *lossyDisk) start(seed uint64) {
-	through := []int{0, 20, 100}[seed%3]
-	d.fsys = newLossy(d.t, d.below, seed, through)
-}
-
-func (d *lossyDisk) Crash(seed uint64) {
-	left := d.below.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: newRNG(seed, 5)})
-	d.abandon()
-	d.below = left
-	d.start(seed)
-}
-
-func TestLossyConformance(t *testing.T) {
-	seed := uint64(0)
-	storagetest.Run(t, func(t *testing.T) storagetest.Disk {
-		d := &lossyDisk{crashDisk: crashDisk{t: t}, below: vfs.NewCrashableMem()}
-		t.Cleanup(d.abandon)
-		seed++
-		d.start(seed)
-		return d
-	})
 }
 
 func create(t *testing.T, fs storage.FS, name, text string, sync bool) {
@@ -191,7 +162,7 @@ func TestLossyContent(t *testing.T) {
 		seeds = 5
 	}
 	for seed := range seeds {
-		r := newRNG(seed, 6)
+		r := rand.New(rand.NewPCG(seed, 6))
 		below := vfs.NewMem()
 		if err := below.MkdirAll("data", 0o755); err != nil {
 			t.Fatal(err)
@@ -247,8 +218,8 @@ func TestLossyContent(t *testing.T) {
 
 func TestLossyScratch(t *testing.T) {
 	dir := t.TempDir()
-	c := storage.LossyConfig{Dir: dir, Seed: 1}
-	first, err := storage.NewLossyFS(c)
+	c := faultfs.LossyConfig{Dir: dir, Seed: 1}
+	first, err := faultfs.NewLossyFS(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -256,7 +227,7 @@ func TestLossyScratch(t *testing.T) {
 	if left, err := os.ReadDir(dir + "/.unsynced"); err != nil || len(left) != 1 {
 		t.Fatalf("a synced file without a durable name lies in %v, %v", left, err)
 	}
-	second, err := storage.NewLossyFS(c)
+	second, err := faultfs.NewLossyFS(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -279,8 +250,8 @@ func TestLossyScratch(t *testing.T) {
 	if err := lock.Close(); err != nil {
 		t.Fatal(err)
 	}
-	for _, bad := range []storage.LossyConfig{{}, {Dir: "x", Through: 101}, {Dir: "x", Through: -1}} {
-		if _, err := storage.NewLossyFS(bad); err == nil {
+	for _, bad := range []faultfs.LossyConfig{{}, {Dir: "x", Through: 101}, {Dir: "x", Through: -1}} {
+		if _, err := faultfs.NewLossyFS(bad); err == nil {
 			t.Errorf("%+v is accepted", bad)
 		}
 	}

@@ -1,4 +1,4 @@
-package storage_test
+package faultfs_test
 
 import (
 	"testing"
@@ -7,12 +7,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/faultfs"
 )
 
 func TestSlowFS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fs := storage.NewSlowFS(vfs.NewMem())
+		fs := faultfs.NewSlowFS(vfs.NewMem())
 		if err := fs.MkdirAll("d", 0o755); err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package storage
+package faultfs
 
 import (
 	"sync/atomic"
@@ -16,7 +16,7 @@ type SlowFS struct {
 
 // NewSlowFS returns a file system over another one, nil for the disk, that is as
 // fast as that until Slow.
-func NewSlowFS(fs FS) *SlowFS {
+func NewSlowFS(fs vfs.FS) *SlowFS {
 	if fs == nil {
 		fs = vfs.Default
 	}
@@ -26,17 +26,9 @@ func NewSlowFS(fs FS) *SlowFS {
 // Slow adds delay to each sync that begins from now on; 0 adds nothing.
 func (s *SlowFS) Slow(delay time.Duration) { s.delay.Store(int64(delay)) }
 
-// slowFS returns the SlowFS that is a part of a file system, or nil.
-func slowFS(fs FS) *SlowFS {
-	for ; fs != nil; fs = fs.Unwrap() {
-		if s, ok := fs.(*SlowFS); ok {
-			return s
-		}
-	}
-	return nil
-}
-
-func (s *SlowFS) wait() {
+// DelaySync sleeps for the current delay. The log calls it before a synced direct write, which
+// bypasses the vfs.File and so would not be delayed otherwise.
+func (s *SlowFS) DelaySync() {
 	if d := s.delay.Load(); d > 0 {
 		time.Sleep(time.Duration(d))
 	}
@@ -76,11 +68,11 @@ type slowFile struct {
 }
 
 func (f *slowFile) Sync() error {
-	f.fs.wait()
+	f.fs.DelaySync()
 	return f.File.Sync()
 }
 
 func (f *slowFile) SyncData() error {
-	f.fs.wait()
+	f.fs.DelaySync()
 	return f.File.SyncData()
 }

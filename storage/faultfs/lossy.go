@@ -1,4 +1,4 @@
-package storage
+package faultfs
 
 import (
 	"errors"
@@ -43,7 +43,7 @@ const scratchDir = ".unsynced"
 
 // LossyConfig says what is lost.
 type LossyConfig struct {
-	FS  FS     // nil: the disk
+	FS  vfs.FS // nil: the disk
 	Dir string // the data folder: its own folder .unsynced takes files whose name is not durable
 	// Seed decides what is let through at once: Through percent of the writes (pieces of them) and
 	// of the changes of names.
