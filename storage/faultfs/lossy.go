@@ -25,21 +25,21 @@ import (
 //
 // All methods may be called at the same time.
 type LossyFS struct {
-	vfs.FS  // below
-	scratch string
-	through int
+	vfs.FS         // below
+	scratchDir     string
+	throughPercent int
 
 	mu  sync.Mutex // over all names; before a node's own
 	rng *rand.Rand
-	// pending are the names that the process sees otherwise than the disk; nil: it is gone.
-	pending map[string]*lossyNode
-	// kept are the files below that are open or not synced, by each of their names below.
-	kept map[string]*lossyNode
-	made uint64
-	held atomic.Int64
+	// pendingNames are the names that the process sees otherwise than the disk; nil: it is gone.
+	pendingNames map[string]*lossyInode
+	// durableNames are the files below that are open or not synced, by each of their names below.
+	durableNames  map[string]*lossyInode
+	scratchCount  uint64
+	unsyncedBytes atomic.Int64
 }
 
-const scratchDir = ".unsynced"
+const scratchDirName = ".unsynced"
 
 // LossyConfig says what is lost.
 type LossyConfig struct {
@@ -60,30 +60,30 @@ func NewLossyFS(c LossyConfig) (*LossyFS, error) {
 		return nil, fmt.Errorf("lossy disk: dir %q must not be empty, through %d must be from 0 to 100", c.Dir, c.Through)
 	}
 	return &LossyFS{
-		FS: c.FS, scratch: c.FS.PathJoin(c.Dir, scratchDir), through: c.Through,
-		rng:     rand.New(rand.NewPCG(c.Seed, 11)),
-		pending: map[string]*lossyNode{}, kept: map[string]*lossyNode{},
+		FS: c.FS, scratchDir: c.FS.PathJoin(c.Dir, scratchDirName), throughPercent: c.Through,
+		rng:          rand.New(rand.NewPCG(c.Seed, 11)),
+		pendingNames: map[string]*lossyInode{}, durableNames: map[string]*lossyInode{},
 	}, nil
 }
 
-// Held is how many bytes of unsynced blocks are in memory.
-func (l *LossyFS) Held() int64 { return l.held.Load() }
+// UnsyncedBytes is how many bytes of unsynced blocks are in memory.
+func (l *LossyFS) UnsyncedBytes() int64 { return l.unsyncedBytes.Load() }
 
-func (l *LossyFS) lucky() bool { return l.rng.IntN(100) < l.through }
+func (l *LossyFS) drawWriteThrough() bool { return l.rng.IntN(100) < l.throughPercent }
 
 func notExist(op, name string) error {
 	return &os.PathError{Op: op, Path: name, Err: os.ErrNotExist}
 }
 
 // lookup returns the file that the process sees under a name, and keeps it known.
-func (l *LossyFS) lookup(op, name string) (*lossyNode, error) {
-	if n, ok := l.pending[name]; ok {
+func (l *LossyFS) lookup(op, name string) (*lossyInode, error) {
+	if n, ok := l.pendingNames[name]; ok {
 		if n == nil {
 			return nil, notExist(op, name)
 		}
 		return n, nil
 	}
-	if n := l.kept[name]; n != nil {
+	if n := l.durableNames[name]; n != nil {
 		return n, nil
 	}
 	info, err := l.FS.Stat(name)
@@ -97,17 +97,17 @@ func (l *LossyFS) lookup(op, name string) (*lossyNode, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &lossyNode{
-		file: file, home: name, names: 1, durable: map[string]bool{name: true},
-		size: info.Size(), below: info.Size(), held: &l.held,
+	n := &lossyInode{
+		file: file, diskPath: name, linkCount: 1, durableNames: map[string]bool{name: true},
+		size: info.Size(), diskSize: info.Size(), unsyncedBytes: &l.unsyncedBytes,
 	}
 	n.rng = rand.New(rand.NewPCG(l.rng.Uint64(), 12))
-	l.kept[name] = n
+	l.durableNames[name] = n
 	return n, nil
 }
 
-// newNode makes an empty file without a name, in the scratch folder.
-func (l *LossyFS) newNode() (*lossyNode, error) {
+// newInode makes an empty file without a name, in the scratch folder.
+func (l *LossyFS) newInode() (*lossyInode, error) {
 	home, err := l.scratchName()
 	if err != nil {
 		return nil, err
@@ -116,20 +116,20 @@ func (l *LossyFS) newNode() (*lossyNode, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &lossyNode{file: file, home: home, durable: map[string]bool{}, held: &l.held}
+	n := &lossyInode{file: file, diskPath: home, durableNames: map[string]bool{}, unsyncedBytes: &l.unsyncedBytes}
 	n.rng = rand.New(rand.NewPCG(l.rng.Uint64(), 12))
 	return n, nil
 }
 
 func (l *LossyFS) scratchName() (string, error) {
-	if l.made == 0 {
-		if err := l.MkdirAll(l.scratch, 0o755); err != nil {
+	if l.scratchCount == 0 {
+		if err := l.MkdirAll(l.scratchDir, 0o755); err != nil {
 			return "", err
 		}
 	}
 	for {
-		l.made++
-		name := l.PathJoin(l.scratch, fmt.Sprintf("%d-%d", os.Getpid(), l.made))
+		l.scratchCount++
+		name := l.PathJoin(l.scratchDir, fmt.Sprintf("%d-%d", os.Getpid(), l.scratchCount))
 		if _, err := l.FS.Stat(name); errors.Is(err, os.ErrNotExist) { // else an earlier process had our id
 			return name, nil
 		} else if err != nil {
@@ -138,128 +138,128 @@ func (l *LossyFS) scratchName() (string, error) {
 	}
 }
 
-// settle forgets a file that nobody sees or holds any more, or that is on disk as the process
+// releaseIfUnused forgets a file that nobody sees or holds any more, or that is on disk as the process
 // sees it.
-func (l *LossyFS) settle(n *lossyNode) error {
+func (l *LossyFS) releaseIfUnused(n *lossyInode) error {
 	if n.handles > 0 {
 		return nil
 	}
-	if n.names == 0 {
-		n.drop()
+	if n.linkCount == 0 {
+		n.dropUnsynced()
 	}
-	if n.names == 0 && len(n.durable) == 0 {
+	if n.linkCount == 0 && len(n.durableNames) == 0 {
 		err := n.file.Close()
 		if n.inScratch(l) {
-			err = errors.Join(err, l.FS.Remove(n.home))
+			err = errors.Join(err, l.FS.Remove(n.diskPath))
 		}
 		return err
 	}
-	if n.dirty() || n.names != len(n.durable) {
+	if n.dirty() || n.linkCount != len(n.durableNames) {
 		return nil
 	}
-	for name := range n.durable {
-		if _, changed := l.pending[name]; changed {
+	for name := range n.durableNames {
+		if _, changed := l.pendingNames[name]; changed {
 			return nil
 		}
 	}
-	for name := range n.durable {
-		delete(l.kept, name)
+	for name := range n.durableNames {
+		delete(l.durableNames, name)
 	}
 	return n.file.Close()
 }
 
-func (n *lossyNode) inScratch(l *LossyFS) bool { return l.PathDir(n.home) == l.scratch }
+func (n *lossyInode) inScratch(l *LossyFS) bool { return l.PathDir(n.diskPath) == l.scratchDir }
 
-// commit makes what the process sees under a name durable.
-func (l *LossyFS) commit(name string) error {
-	n, ok := l.pending[name]
+// commitName makes what the process sees under a name durable.
+func (l *LossyFS) commitName(name string) error {
+	n, ok := l.pendingNames[name]
 	if !ok {
 		return nil
 	}
-	if n != nil && n.durable[name] {
-		delete(l.pending, name)
-		return l.settle(n)
+	if n != nil && n.durableNames[name] {
+		delete(l.pendingNames, name)
+		return l.releaseIfUnused(n)
 	}
-	if err := l.detach(name, n != nil); err != nil {
+	if err := l.unlinkOnDisk(name, n != nil); err != nil {
 		return err
 	}
-	delete(l.pending, name)
+	delete(l.pendingNames, name)
 	if n == nil {
 		return nil
 	}
-	if err := l.place(n, name); err != nil {
+	if err := l.linkOnDisk(n, name); err != nil {
 		return err
 	}
-	n.durable[name] = true
-	l.kept[name] = n
-	return l.settle(n)
+	n.durableNames[name] = true
+	l.durableNames[name] = n
+	return l.releaseIfUnused(n)
 }
 
-// place gives a file a name below in one step, whatever has the name: its first, or one more.
-func (l *LossyFS) place(n *lossyNode, name string) error {
+// linkOnDisk gives a file a name below in one step, whatever has the name: its first, or one more.
+func (l *LossyFS) linkOnDisk(n *lossyInode, name string) error {
 	if n.inScratch(l) {
-		from := n.home
-		n.home = name
+		from := n.diskPath
+		n.diskPath = name
 		return l.FS.Rename(from, name)
 	}
 	temp, err := l.scratchName()
 	if err != nil {
 		return err
 	}
-	if err := l.FS.Link(n.home, temp); err != nil {
+	if err := l.FS.Link(n.diskPath, temp); err != nil {
 		return err
 	}
 	return l.FS.Rename(temp, name)
 }
 
-// detach takes a durable name away from the file that has it, for good, unless another file is
+// unlinkOnDisk takes a durable name away from the file that has it, for good, unless another file is
 // about to take the name over anyway. A file that the process sees elsewhere is kept.
-func (l *LossyFS) detach(name string, taken bool) error {
-	n := l.kept[name]
+func (l *LossyFS) unlinkOnDisk(name string, taken bool) error {
+	n := l.durableNames[name]
 	if n == nil {
 		if _, err := l.FS.Stat(name); taken || errors.Is(err, os.ErrNotExist) {
 			return nil
 		}
 		return l.FS.Remove(name)
 	}
-	delete(l.kept, name)
-	delete(n.durable, name)
-	if n.home == name {
-		for other := range n.durable {
-			n.home = other
+	delete(l.durableNames, name)
+	delete(n.durableNames, name)
+	if n.diskPath == name {
+		for other := range n.durableNames {
+			n.diskPath = other
 		}
 	}
-	if n.home == name && n.names > 0 {
+	if n.diskPath == name && n.linkCount > 0 {
 		home, err := l.scratchName()
 		if err == nil {
 			err = l.FS.Rename(name, home)
 		}
-		n.home = home
+		n.diskPath = home
 		return err
 	}
 	var err error
 	if !taken {
 		err = l.FS.Remove(name)
 	}
-	return errors.Join(err, l.settle(n))
+	return errors.Join(err, l.releaseIfUnused(n))
 }
 
 // unlink takes a name away in what the process sees.
-func (l *LossyFS) unlink(name string, n *lossyNode) error {
-	n.names--
-	if n.durable[name] {
-		l.pending[name] = nil
+func (l *LossyFS) unlink(name string, n *lossyInode) error {
+	n.linkCount--
+	if n.durableNames[name] {
+		l.pendingNames[name] = nil
 	} else {
-		delete(l.pending, name)
-		if l.kept[name] != nil {
-			l.pending[name] = nil // the name has an older file on disk
+		delete(l.pendingNames, name)
+		if l.durableNames[name] != nil {
+			l.pendingNames[name] = nil // the name has an older file on disk
 		}
 	}
-	return l.settle(n)
+	return l.releaseIfUnused(n)
 }
 
-// give puts a file under a name in what the process sees.
-func (l *LossyFS) give(name string, n *lossyNode) error {
+// link puts a file under a name in what the process sees.
+func (l *LossyFS) link(name string, n *lossyInode) error {
 	if old, err := l.lookup("create", name); err == nil {
 		if err := l.unlink(name, old); err != nil {
 			return err
@@ -267,8 +267,8 @@ func (l *LossyFS) give(name string, n *lossyNode) error {
 	} else if !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	n.names++
-	l.pending[name] = n
+	n.linkCount++
+	l.pendingNames[name] = n
 	return nil
 }
 
@@ -276,7 +276,7 @@ func (l *LossyFS) give(name string, n *lossyNode) error {
 // not, so that what was moved is never lost.
 func (l *LossyFS) syncDir(dir string) error {
 	var there, gone []string
-	for name, n := range l.pending {
+	for name, n := range l.pendingNames {
 		switch {
 		case l.dirOf(name) != dir:
 		case n != nil:
@@ -288,7 +288,7 @@ func (l *LossyFS) syncDir(dir string) error {
 	slices.Sort(there)
 	slices.Sort(gone)
 	for _, name := range append(there, gone...) {
-		if err := l.commit(name); err != nil {
+		if err := l.commitName(name); err != nil {
 			return err
 		}
 	}

@@ -12,44 +12,44 @@ import (
 )
 
 const (
-	lossyPage   = 4 << 10
-	lossySector = 512 // is written as a whole or not at all
-	lossyRun    = 1 << 20
+	pageSize      = 4 << 10
+	sectorSize    = 512 // is written as a whole or not at all
+	maxFlushBytes = 1 << 20
 )
 
-// lossyNode is a file: what lies below, and the blocks that are not there yet.
-type lossyNode struct {
-	file vfs.File
-	held *atomic.Int64
+// lossyInode is a file: what lies below, and the blocks that are not there yet.
+type lossyInode struct {
+	file          vfs.File
+	unsyncedBytes *atomic.Int64
 
 	// Under the mutex of the names.
-	home    string          // where the file below is: a durable name, or in the scratch folder
-	durable map[string]bool // its names below
-	names   int             // its names as the process sees them
-	handles int
+	diskPath     string          // where the file below is: a durable name, or in the scratch folder
+	durableNames map[string]bool // its names below
+	linkCount    int             // its names as the process sees them
+	handles      int
 
-	mu    sync.RWMutex
-	rng   *rand.Rand
-	pages map[int64]*[lossyPage]byte
-	size  int64
-	below int64 // size of the file below
+	mu       sync.RWMutex
+	rng      *rand.Rand
+	pages    map[int64]*[pageSize]byte
+	size     int64
+	diskSize int64 // size of the file below
 }
 
-func (n *lossyNode) dirty() bool {
+func (n *lossyInode) dirty() bool {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	return len(n.pages) > 0 || n.size != n.below
+	return len(n.pages) > 0 || n.size != n.diskSize
 }
 
-// drop forgets what was never synced.
-func (n *lossyNode) drop() {
+// dropUnsynced forgets what was never synced.
+func (n *lossyInode) dropUnsynced() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.held.Add(-int64(len(n.pages)) * lossyPage)
-	n.pages, n.size = nil, n.below
+	n.unsyncedBytes.Add(-int64(len(n.pages)) * pageSize)
+	n.pages, n.size = nil, n.diskSize
 }
 
-func (n *lossyNode) read(p []byte, off int64) (int, error) {
+func (n *lossyInode) read(p []byte, off int64) (int, error) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	if off >= n.size {
@@ -59,11 +59,11 @@ func (n *lossyNode) read(p []byte, off int64) (int, error) {
 	if short {
 		p = p[:n.size-off]
 	}
-	if err := n.readBelow(p, off); err != nil {
+	if err := n.readDisk(p, off); err != nil {
 		return 0, err
 	}
 	if len(n.pages) > 0 {
-		for at := off - off%lossyPage; at < off+int64(len(p)); at += lossyPage {
+		for at := off - off%pageSize; at < off+int64(len(p)); at += pageSize {
 			if page := n.pages[at]; page != nil {
 				from := max(at, off)
 				copy(p[from-off:], page[from-at:])
@@ -76,9 +76,9 @@ func (n *lossyNode) read(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// readBelow fills p with what is below, and with zeros where nothing is.
-func (n *lossyNode) readBelow(p []byte, off int64) error {
-	there := max(0, min(int64(len(p)), n.below-off))
+// readDisk fills p with what is below, and with zeros where nothing is.
+func (n *lossyInode) readDisk(p []byte, off int64) error {
+	there := max(0, min(int64(len(p)), n.diskSize-off))
 	clear(p[there:])
 	if there == 0 {
 		return nil
@@ -90,63 +90,63 @@ func (n *lossyNode) readBelow(p []byte, off int64) error {
 	return err
 }
 
-func (n *lossyNode) write(p []byte, off int64, through int) error {
+func (n *lossyInode) write(p []byte, off int64, through int) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.pages == nil {
-		n.pages = map[int64]*[lossyPage]byte{}
+		n.pages = map[int64]*[pageSize]byte{}
 	}
 	end := off + int64(len(p))
-	for at := off - off%lossyPage; at < end; at += lossyPage {
+	for at := off - off%pageSize; at < end; at += pageSize {
 		page := n.pages[at]
 		if page == nil {
-			page = new([lossyPage]byte)
-			if at < off || at+lossyPage > end {
-				if err := n.readBelow(page[:], at); err != nil {
+			page = new([pageSize]byte)
+			if at < off || at+pageSize > end {
+				if err := n.readDisk(page[:], at); err != nil {
 					return err
 				}
 			}
 			n.pages[at] = page
-			n.held.Add(lossyPage)
+			n.unsyncedBytes.Add(pageSize)
 		}
 		from := max(at, off)
 		copy(page[from-at:], p[from-off:])
 	}
 	n.size = max(n.size, end)
-	return n.letThrough(off, end, through)
+	return n.writeRandomSectors(off, end, through)
 }
 
-// letThrough writes some sectors of what was just written.
-func (n *lossyNode) letThrough(off, end int64, through int) error {
-	for at := off - off%lossyPage; at < end; at += lossyPage {
+// writeRandomSectors writes some sectors of what was just written.
+func (n *lossyInode) writeRandomSectors(off, end int64, through int) error {
+	for at := off - off%pageSize; at < end; at += pageSize {
 		if n.rng.IntN(100) >= through {
 			continue
 		}
-		sectors := lossyPage / lossySector
+		sectors := pageSize / sectorSize
 		first := n.rng.IntN(sectors)
 		last := first + 1 + n.rng.IntN(sectors-first)
-		from := at + int64(first*lossySector)
-		to := min(at+int64(last*lossySector), n.size)
+		from := at + int64(first*sectorSize)
+		to := min(at+int64(last*sectorSize), n.size)
 		if from >= to {
 			continue
 		}
-		if err := n.writeBelow(n.pages[at][from-at:to-at], from); err != nil {
+		if err := n.writeDisk(n.pages[at][from-at:to-at], from); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (n *lossyNode) writeBelow(p []byte, off int64) error {
+func (n *lossyInode) writeDisk(p []byte, off int64) error {
 	if _, err := n.file.WriteAt(p, off); err != nil {
 		return err
 	}
-	n.below = max(n.below, off+int64(len(p)))
+	n.diskSize = max(n.diskSize, off+int64(len(p)))
 	return nil
 }
 
 // flush writes the blocks before limit, in runs.
-func (n *lossyNode) flush(limit int64) error {
+func (n *lossyInode) flush(limit int64) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var run []byte
@@ -159,13 +159,13 @@ func (n *lossyNode) flush(limit int64) error {
 		if over := begin + int64(len(run)) - n.size; over > 0 {
 			run = run[:int64(len(run))-over]
 		}
-		if err := n.writeBelow(run, begin); err != nil {
+		if err := n.writeDisk(run, begin); err != nil {
 			return err
 		}
 		for _, at := range ats {
 			delete(n.pages, at)
 		}
-		n.held.Add(-int64(len(ats)) * lossyPage)
+		n.unsyncedBytes.Add(-int64(len(ats)) * pageSize)
 		run, ats = run[:0], ats[:0]
 		return nil
 	}
@@ -173,7 +173,7 @@ func (n *lossyNode) flush(limit int64) error {
 		if at >= limit {
 			break
 		}
-		if begin+int64(len(run)) != at || len(run) >= lossyRun {
+		if begin+int64(len(run)) != at || len(run) >= maxFlushBytes {
 			if err := write(); err != nil {
 				return err
 			}
@@ -184,7 +184,7 @@ func (n *lossyNode) flush(limit int64) error {
 	return write()
 }
 
-func (n *lossyNode) stat(base string) (vfs.FileInfo, error) {
+func (n *lossyInode) stat(base string) (vfs.FileInfo, error) {
 	info, err := n.file.Stat()
 	if err != nil {
 		return nil, err
@@ -206,14 +206,14 @@ func (i lossyInfo) Size() int64  { return i.size }
 // lossyFile is a handle.
 type lossyFile struct {
 	fs       *LossyFS
-	node     *lossyNode
+	inode    *lossyInode
 	name     string
 	readPos  int64
 	writePos int64
 }
 
 func (f *lossyFile) Read(p []byte) (int, error) {
-	n, err := f.node.read(p, f.readPos)
+	n, err := f.inode.read(p, f.readPos)
 	f.readPos += int64(n)
 	if n > 0 {
 		err = nil
@@ -221,7 +221,7 @@ func (f *lossyFile) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (f *lossyFile) ReadAt(p []byte, off int64) (int, error) { return f.node.read(p, off) }
+func (f *lossyFile) ReadAt(p []byte, off int64) (int, error) { return f.inode.read(p, off) }
 
 func (f *lossyFile) Write(p []byte) (int, error) {
 	n, err := f.WriteAt(p, f.writePos)
@@ -230,32 +230,32 @@ func (f *lossyFile) Write(p []byte) (int, error) {
 }
 
 func (f *lossyFile) WriteAt(p []byte, off int64) (int, error) {
-	if err := f.node.write(p, off, f.fs.through); err != nil {
+	if err := f.inode.write(p, off, f.fs.throughPercent); err != nil {
 		return 0, err
 	}
 	return len(p), nil
 }
 
 func (f *lossyFile) Sync() error {
-	if err := f.node.flush(1 << 62); err != nil {
+	if err := f.inode.flush(1 << 62); err != nil {
 		return err
 	}
-	return f.node.file.Sync()
+	return f.inode.file.Sync()
 }
 
 func (f *lossyFile) SyncData() error {
-	if err := f.node.flush(1 << 62); err != nil {
+	if err := f.inode.flush(1 << 62); err != nil {
 		return err
 	}
-	return f.node.file.SyncData()
+	return f.inode.file.SyncData()
 }
 
 // SyncTo promises nothing.
 func (f *lossyFile) SyncTo(length int64) (bool, error) {
-	return false, f.node.flush(length - length%lossyPage)
+	return false, f.inode.flush(length - length%pageSize)
 }
 
-func (f *lossyFile) Stat() (vfs.FileInfo, error) { return f.node.stat(f.fs.PathBase(f.name)) }
+func (f *lossyFile) Stat() (vfs.FileInfo, error) { return f.inode.stat(f.fs.PathBase(f.name)) }
 
 func (f *lossyFile) Preallocate(int64, int64) error { return nil }
 func (f *lossyFile) Prefetch(int64, int64) error    { return nil }
@@ -264,6 +264,6 @@ func (f *lossyFile) Fd() uintptr                    { return vfs.InvalidFd }
 func (f *lossyFile) Close() error {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	f.node.handles--
-	return f.fs.settle(f.node)
+	f.inode.handles--
+	return f.fs.releaseIfUnused(f.inode)
 }

@@ -149,8 +149,8 @@ func TestLossyNames(t *testing.T) {
 	if left, err := below.List("data/.unsynced"); err != nil || len(left) > 0 {
 		t.Fatalf("left in the scratch folder: %v, %v", left, err)
 	}
-	if fs.Held() != 0 {
-		t.Fatalf("%d bytes are held for nothing", fs.Held())
+	if fs.UnsyncedBytes() != 0 {
+		t.Fatalf("%d bytes are held for nothing", fs.UnsyncedBytes())
 	}
 }
 
@@ -180,8 +180,8 @@ func TestLossyContent(t *testing.T) {
 				if err := f.Sync(); err != nil {
 					t.Fatal(err)
 				}
-				if fs.Held() != 0 {
-					t.Fatalf("%d bytes are held after a sync", fs.Held())
+				if fs.UnsyncedBytes() != 0 {
+					t.Fatalf("%d bytes are held after a sync", fs.UnsyncedBytes())
 				}
 				synced = slices.Clone(want)
 				if got := readFile(t, below, "data/f"); got != string(synced) {

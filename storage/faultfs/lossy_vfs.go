@@ -20,12 +20,12 @@ func (l *LossyFS) clean(name string) string {
 func (l *LossyFS) dirOf(name string) string { return l.clean(l.PathDir(name)) }
 
 // through lets a change of names through at once, if the seed says so.
-func (l *LossyFS) letThrough(names ...string) error {
-	if !l.lucky() {
+func (l *LossyFS) maybeCommitNames(names ...string) error {
+	if !l.drawWriteThrough() {
 		return nil
 	}
 	for _, name := range names {
-		if err := l.commit(name); err != nil {
+		if err := l.commitName(name); err != nil {
 			return err
 		}
 	}
@@ -33,9 +33,9 @@ func (l *LossyFS) letThrough(names ...string) error {
 }
 
 // open returns a handle of a file.
-func (l *LossyFS) open(n *lossyNode, name string, o []vfs.OpenOption) vfs.File {
+func (l *LossyFS) open(n *lossyInode, name string, o []vfs.OpenOption) vfs.File {
 	n.handles++
-	f := &lossyFile{fs: l, node: n, name: name}
+	f := &lossyFile{fs: l, inode: n, name: name}
 	for _, option := range o {
 		option.Apply(f)
 	}
@@ -53,13 +53,13 @@ func (l *LossyFS) create(name string, o []vfs.OpenOption) (vfs.File, error) {
 	if _, err := l.FS.Stat(l.dirOf(name)); err != nil {
 		return nil, err
 	}
-	n, err := l.newNode()
+	n, err := l.newInode()
 	if err != nil {
 		return nil, err
 	}
 	f := l.open(n, name, o)
-	if err = l.give(name, n); err == nil {
-		err = l.letThrough(name)
+	if err = l.link(name, n); err == nil {
+		err = l.maybeCommitNames(name)
 	}
 	return f, err
 }
@@ -76,10 +76,10 @@ func (l *LossyFS) Link(oldname, newname string) error {
 	if _, err := l.lookup("link", newname); err == nil {
 		return &os.LinkError{Op: "link", Old: oldname, New: newname, Err: os.ErrExist}
 	}
-	if err := l.give(newname, n); err != nil {
+	if err := l.link(newname, n); err != nil {
 		return err
 	}
-	return l.letThrough(newname)
+	return l.maybeCommitNames(newname)
 }
 
 // Open implements vfs.FS.
@@ -121,13 +121,13 @@ func (l *LossyFS) rename(oldname, newname string) error {
 	if err != nil || oldname == newname {
 		return err
 	}
-	if err := l.give(newname, n); err != nil {
+	if err := l.link(newname, n); err != nil {
 		return err
 	}
 	if err := l.unlink(oldname, n); err != nil {
 		return err
 	}
-	return l.letThrough(newname, oldname)
+	return l.maybeCommitNames(newname, oldname)
 }
 
 // ReuseForWrite implements vfs.FS.
@@ -170,7 +170,7 @@ func (l *LossyFS) remove(name string) error {
 	if err := l.unlink(name, n); err != nil {
 		return err
 	}
-	return l.letThrough(name)
+	return l.maybeCommitNames(name)
 }
 
 // RemoveAll implements vfs.FS.
@@ -212,10 +212,10 @@ func (l *LossyFS) list(dir string) ([]string, error) {
 	}
 	names := slices.DeleteFunc(below, func(base string) bool {
 		name := l.PathJoin(dir, base)
-		_, changed := l.pending[name]
-		return changed || name == l.scratch
+		_, changed := l.pendingNames[name]
+		return changed || name == l.scratchDir
 	})
-	for name, n := range l.pending {
+	for name, n := range l.pendingNames {
 		if n != nil && l.dirOf(name) == dir {
 			names = append(names, l.PathBase(name))
 		}
@@ -228,12 +228,12 @@ func (l *LossyFS) Stat(name string) (vfs.FileInfo, error) {
 	name = l.clean(name)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	n, changed := l.pending[name]
+	n, changed := l.pendingNames[name]
 	if n == nil {
-		n = l.kept[name]
+		n = l.durableNames[name]
 	}
 	switch {
-	case changed && l.pending[name] == nil:
+	case changed && l.pendingNames[name] == nil:
 		return nil, notExist("stat", name)
 	case n == nil:
 		return l.FS.Stat(name)
@@ -275,13 +275,13 @@ func (d *lossyDir) SyncData() error { return d.Sync() }
 // the scratch folder.
 func (l *LossyFS) Lock(name string) (io.Closer, error) {
 	lock, err := l.FS.Lock(name)
-	if err != nil || l.dirOf(l.clean(name)) != l.dirOf(l.scratch) {
+	if err != nil || l.dirOf(l.clean(name)) != l.dirOf(l.scratchDir) {
 		return lock, err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.made == 0 { // nothing there is ours
-		err = l.FS.RemoveAll(l.scratch)
+	if l.scratchCount == 0 { // nothing there is ours
+		err = l.FS.RemoveAll(l.scratchDir)
 	}
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
