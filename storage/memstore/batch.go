@@ -11,26 +11,26 @@ func (s *Store) NewBatch(int) storage.KVBatch { return &batch{store: s} }
 
 type batch struct {
 	store *Store
-	ops   []op
+	ops   []batchOp
 	size  int
 }
 
-// op is a set, or a deletion of [key, upper).
-type op struct {
+// batchOp is a set, or a deletion of [key, upper).
+type batchOp struct {
 	key, value, upper []byte
 }
 
 func (b *batch) Set(keyLen, valueLen int) (key, value []byte) {
-	o := op{key: make([]byte, keyLen), value: make([]byte, valueLen)}
+	o := batchOp{key: make([]byte, keyLen), value: make([]byte, valueLen)}
 	b.ops = append(b.ops, o)
 	b.size += keyLen + valueLen
 	return o.key, o.value
 }
 
-func (b *batch) Delete(key []byte) { b.DeleteRange(key, after(key)) }
+func (b *batch) Delete(key []byte) { b.DeleteRange(key, successor(key)) }
 
 func (b *batch) DeleteRange(lower, upper []byte) {
-	b.ops = append(b.ops, op{key: bytes.Clone(lower), upper: bytes.Clone(upper)})
+	b.ops = append(b.ops, batchOp{key: bytes.Clone(lower), upper: bytes.Clone(upper)})
 	b.size += len(lower) + len(upper)
 }
 
@@ -53,7 +53,7 @@ func (b *batch) Commit(sync bool) error {
 		if o.upper != nil {
 			s.root = deleteRange(s.root, o.key, o.upper)
 		} else {
-			s.root = set(s.root, &node{key: o.key, value: o.value, priority: priority(o.key)})
+			s.root = set(s.root, &treapNode{key: o.key, value: o.value, priority: priority(o.key)})
 		}
 	}
 	s.pending = append(s.pending, s.root)

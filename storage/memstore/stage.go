@@ -11,7 +11,7 @@ import (
 type stage struct {
 	store  *Store
 	group  storage.GroupID
-	root   *node
+	root   *treapNode
 	sealed bool // durable, and closed to what could be added
 }
 
@@ -53,7 +53,7 @@ func (t *stage) Add(key, value []byte) error {
 	if t.sealed {
 		return storage.ErrClosed
 	}
-	t.root = set(t.root, &node{key: bytes.Clone(key), value: append([]byte{}, value...), priority: priority(key)})
+	t.root = set(t.root, &treapNode{key: bytes.Clone(key), value: append([]byte{}, value...), priority: priority(key)})
 	return nil
 }
 
@@ -114,7 +114,7 @@ func (s *Store) Install(g storage.GroupID, lower, upper []byte) error {
 	if t == nil || !t.sealed {
 		return fmt.Errorf("no sealed stage: %w", storage.ErrNotFound)
 	}
-	first, last := seek(t.root, nil), before(t.root, nil)
+	first, last := seek(t.root, nil), lastBefore(t.root, nil)
 	if first != nil && (bytes.Compare(first.key, lower) < 0 || bytes.Compare(last.key, upper) >= 0) {
 		return fmt.Errorf("staged keys %x to %x: %w", first.key, last.key, storage.ErrRange)
 	}
@@ -129,8 +129,8 @@ func (s *Store) Install(g storage.GroupID, lower, upper []byte) error {
 	return nil
 }
 
-// crashed are the stages that a loss of power leaves.
-func (s *Store) crashed(into *Store) {
+// copySealedStages are the stages that a loss of power leaves.
+func (s *Store) copySealedStages(into *Store) {
 	for g, t := range s.stages {
 		if t.sealed {
 			into.stages[g] = &stage{store: into, group: g, root: t.root, sealed: true}

@@ -21,13 +21,13 @@ import (
 // Store is a storage.KV. A Store that crashed or was closed answers storage.ErrClosed.
 type Store struct {
 	mu     sync.Mutex
-	root   *node
-	synced *node
+	root   *treapNode
+	synced *treapNode
 	// pending are the roots after each commit that is not durable, in order.
-	pending []*node
+	pending []*treapNode
 	stages  map[storage.GroupID]*stage
 	fault   error
-	failing error
+	syncErr error
 	closed  bool
 }
 
@@ -47,7 +47,7 @@ func (s *Store) Crash(seed uint64) *Store {
 	}
 	after := New()
 	after.root, after.synced = left, left
-	s.crashed(after)
+	s.copySealedStages(after)
 	return after
 }
 
@@ -55,7 +55,7 @@ func (s *Store) Crash(seed uint64) *Store {
 func (s *Store) FailSync(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.failing = err
+	s.syncErr = err
 }
 
 // Damage makes every later read of a key end in a *storage.CorruptError, as a flipped bit on
@@ -68,7 +68,7 @@ func (s *Store) Damage(key []byte) bool {
 		return false
 	}
 	// The disk is damaged, not the write: what is durable and what is pending suffers alike.
-	hurt := func(root *node) *node {
+	damage := func(root *treapNode) *treapNode {
 		n := seek(root, key)
 		if n == nil || string(n.key) != string(key) {
 			return root
@@ -77,9 +77,9 @@ func (s *Store) Damage(key []byte) bool {
 		c.damaged, c.left, c.right = true, nil, nil
 		return set(root, &c)
 	}
-	s.root, s.synced = hurt(s.root), hurt(s.synced)
+	s.root, s.synced = damage(s.root), damage(s.synced)
 	for i := range s.pending {
-		s.pending[i] = hurt(s.pending[i])
+		s.pending[i] = damage(s.pending[i])
 	}
 	return true
 }
@@ -89,7 +89,7 @@ func (s *Store) Damage(key []byte) bool {
 func (s *Store) Damaged(key []byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, root := range append([]*node{s.root, s.synced}, s.pending...) {
+	for _, root := range append([]*treapNode{s.root, s.synced}, s.pending...) {
 		if n := seek(root, key); n != nil && n.damaged && string(n.key) == string(key) {
 			return true
 		}
@@ -115,7 +115,7 @@ func (s *Store) Iter(lower, upper []byte) (storage.KVIter, error) {
 	return view{root}.Iter(lower, upper)
 }
 
-func (s *Store) current() (*node, error) {
+func (s *Store) current() (*treapNode, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -169,8 +169,8 @@ func (s *Store) syncLocked() error {
 
 // failLocked returns the fault that there is, or that FailSync wants now.
 func (s *Store) failLocked() error {
-	if s.fault == nil && s.failing != nil {
-		s.fault = fmt.Errorf("%w: memory: %w", storage.ErrSync, s.failing)
+	if s.fault == nil && s.syncErr != nil {
+		s.fault = fmt.Errorf("%w: memory: %w", storage.ErrSync, s.syncErr)
 	}
 	return s.fault
 }

@@ -4,14 +4,14 @@ import (
 	"bytes"
 )
 
-// node is a treap that is never changed once it can be seen: a write copies the path to what
+// treapNode is a treap that is never changed once it can be seen: a write copies the path to what
 // it changes, and every old root stays a whole snapshot. A priority is a hash of the key, so
 // the shape depends on the content alone, never on the order of the writes.
-type node struct {
+type treapNode struct {
 	key, value  []byte
 	damaged     bool
 	priority    uint64
-	left, right *node
+	left, right *treapNode
 }
 
 // priority is FNV-1a with a final mix: any fixed hash will do, but one that differs from
@@ -27,7 +27,7 @@ func priority(key []byte) uint64 {
 }
 
 // split parts a tree into keys below key and keys at or above it.
-func split(n *node, key []byte) (below, rest *node) {
+func split(n *treapNode, key []byte) (below, rest *treapNode) {
 	if n == nil {
 		return nil, nil
 	}
@@ -41,7 +41,7 @@ func split(n *node, key []byte) (below, rest *node) {
 }
 
 // join puts together two trees, all of whose keys are in order.
-func join(a, b *node) *node {
+func join(a, b *treapNode) *treapNode {
 	switch {
 	case a == nil:
 		return b
@@ -57,13 +57,13 @@ func join(a, b *node) *node {
 	return &c
 }
 
-func set(root *node, n *node) *node {
+func set(root *treapNode, n *treapNode) *treapNode {
 	below, rest := split(root, n.key)
-	_, above := split(rest, after(n.key))
+	_, above := split(rest, successor(n.key))
 	return join(join(below, n), above)
 }
 
-func deleteRange(root *node, lower, upper []byte) *node {
+func deleteRange(root *treapNode, lower, upper []byte) *treapNode {
 	if bytes.Compare(lower, upper) >= 0 {
 		return root
 	}
@@ -72,14 +72,14 @@ func deleteRange(root *node, lower, upper []byte) *node {
 	return join(below, above)
 }
 
-// after is the smallest key above key.
-func after(key []byte) []byte {
+// successor is the smallest key above key.
+func successor(key []byte) []byte {
 	return append(append(make([]byte, 0, len(key)+1), key...), 0)
 }
 
 // seek returns the first node at or above key; nil is the lowest key.
-func seek(root *node, key []byte) *node {
-	var found *node
+func seek(root *treapNode, key []byte) *treapNode {
+	var found *treapNode
 	for n := root; n != nil; {
 		if bytes.Compare(n.key, key) >= 0 {
 			found, n = n, n.left
@@ -90,9 +90,9 @@ func seek(root *node, key []byte) *node {
 	return found
 }
 
-// before returns the last node below key; nil is above all keys.
-func before(root *node, key []byte) *node {
-	var found *node
+// lastBefore returns the last node below key; nil is above all keys.
+func lastBefore(root *treapNode, key []byte) *treapNode {
+	var found *treapNode
 	for n := root; n != nil; {
 		if key == nil || bytes.Compare(n.key, key) < 0 {
 			found, n = n, n.right

@@ -12,7 +12,7 @@ import (
 var errDamaged = errors.New("damaged on purpose")
 
 // view reads one root.
-type view struct{ root *node }
+type view struct{ root *treapNode }
 
 type nothingToClose struct{}
 
@@ -27,7 +27,7 @@ func (v view) Get(key []byte) ([]byte, io.Closer, error) {
 	return value, nothingToClose{}, err
 }
 
-func (n *node) read() ([]byte, error) {
+func (n *treapNode) read() ([]byte, error) {
 	if n.damaged {
 		return nil, &storage.CorruptError{Store: "memory", Key: bytes.Clone(n.key), Err: errDamaged}
 	}
@@ -69,12 +69,12 @@ func (v rangeView) Iter(lower, upper []byte) (storage.KVIter, error) {
 // iter finds each next key from the root: that is slower than a stack of parents, and has
 // nothing to keep in step.
 type iter struct {
-	root         *node
+	root         *treapNode
 	lower, upper []byte
-	at           *node
+	at           *treapNode
 }
 
-func (i *iter) move(n *node) bool {
+func (i *iter) move(n *treapNode) bool {
 	i.at = n
 	if n == nil || i.upper != nil && bytes.Compare(n.key, i.upper) >= 0 || bytes.Compare(n.key, i.lower) < 0 {
 		i.at = nil
@@ -84,13 +84,13 @@ func (i *iter) move(n *node) bool {
 
 func (i *iter) First() bool { return i.move(seek(i.root, i.lower)) }
 
-func (i *iter) Last() bool { return i.move(before(i.root, i.upper)) }
+func (i *iter) Last() bool { return i.move(lastBefore(i.root, i.upper)) }
 
 func (i *iter) Next() bool {
 	if i.at == nil {
 		return false
 	}
-	return i.move(seek(i.root, after(i.at.key)))
+	return i.move(seek(i.root, successor(i.at.key)))
 }
 
 func (i *iter) SeekGE(key []byte) bool {

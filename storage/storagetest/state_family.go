@@ -11,10 +11,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// families is a state whose writers keep to one family of keys each, as replicas do: what was
+// familyModel is a state whose writers keep to one family of keys each, as replicas do: what was
 // committed is found by get and by scan at once, and after a crash each family is as one of its
 // commits left it, none earlier than the last flush.
-type families struct {
+type familyModel struct {
 	r       *rand.Rand
 	s       *storage.State
 	history [familyCount][]map[string]string // after each commit
@@ -27,7 +27,7 @@ func runStateFamilies(t *testing.T, fresh func(t *testing.T) Disk) {
 	for seed := range crashSeeds() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			d := fresh(t)
-			f := &families{r: rand.New(rand.NewPCG(seed, 4))}
+			f := &familyModel{r: rand.New(rand.NewPCG(seed, 4))}
 			for i := range f.history {
 				f.history[i] = []map[string]string{{}}
 			}
@@ -52,7 +52,7 @@ func familyPrefix(i int) []byte { return []byte{0, byte(i)} }
 func familyMark(i int) []byte { return append(familyPrefix(i), "commit"...) }
 
 // recover finds the commit that each family is at.
-func (f *families) recover(t *testing.T) {
+func (f *familyModel) recover(t *testing.T) {
 	t.Helper()
 	for i := range f.history {
 		n := 0
@@ -67,7 +67,7 @@ func (f *families) recover(t *testing.T) {
 	f.check(t)
 }
 
-func (f *families) step(t *testing.T) {
+func (f *familyModel) step(t *testing.T) {
 	t.Helper()
 	i := f.r.IntN(familyCount)
 	switch f.r.IntN(30) {
@@ -86,7 +86,7 @@ func (f *families) step(t *testing.T) {
 }
 
 // commit writes to a family; now and then so much that the batch goes a way of its own.
-func (f *families) commit(t *testing.T, i int) {
+func (f *familyModel) commit(t *testing.T, i int) {
 	t.Helper()
 	r := f.r
 	next := maps.Clone(f.history[i][len(f.history[i])-1])
@@ -123,7 +123,7 @@ func (f *families) commit(t *testing.T, i int) {
 }
 
 // snapshots show what was committed, and nothing that comes later.
-func (f *families) snapshots(t *testing.T, i int) {
+func (f *familyModel) snapshots(t *testing.T, i int) {
 	t.Helper()
 	all, one := f.s.Snapshot(), f.s.SnapshotRange(familyPrefix(i), familyPrefix(i+1))
 	at := len(f.history[i]) - 1
@@ -137,7 +137,7 @@ func (f *families) snapshots(t *testing.T, i int) {
 	must(t, one.Close())
 }
 
-func (f *families) check(t *testing.T) {
+func (f *familyModel) check(t *testing.T) {
 	t.Helper()
 	whole := map[string]string{}
 	for i := range f.history {
@@ -147,7 +147,7 @@ func (f *families) check(t *testing.T) {
 	wantState(t, f.s, whole)
 }
 
-func (f *families) checkFamily(t *testing.T, i int, r storage.Reader) {
+func (f *familyModel) checkFamily(t *testing.T, i int, r storage.Reader) {
 	t.Helper()
 	want := f.history[i][len(f.history[i])-1]
 	for _, bounds := range [][2]string{{"", "\xff"}, {"a", "b"}, {"b", "c"}, {"b1", "b2"}, {"a2", "c1"}, {"c", "c29"}} {

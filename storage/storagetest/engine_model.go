@@ -18,7 +18,7 @@ func runDiscipline(t *testing.T, fresh func(t *testing.T) Disk) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 3))
 			d := fresh(t)
-			n := &disciplined{r: r}
+			n := &engineModel{r: r}
 			for range 5 {
 				n.open(t, d)
 				n.replay(t)
@@ -35,7 +35,7 @@ func runDiscipline(t *testing.T, fresh func(t *testing.T) Disk) {
 	}
 }
 
-type disciplined struct {
+type engineModel struct {
 	r       *rand.Rand
 	log     *storage.Log
 	state   *storage.State
@@ -43,7 +43,7 @@ type disciplined struct {
 	applied [crashGroups]uint64
 }
 
-func (n *disciplined) open(t *testing.T, d Disk) {
+func (n *engineModel) open(t *testing.T, d Disk) {
 	t.Helper()
 	n.log, n.state = openLog(t, d), openState(t, d)
 }
@@ -65,7 +65,7 @@ func appliedIn(t *testing.T, r storage.Reader, g storage.GroupID) uint64 {
 }
 
 // replay checks the invariants that a start relies on, and applies the rest of the log.
-func (n *disciplined) replay(t *testing.T) {
+func (n *engineModel) replay(t *testing.T) {
 	t.Helper()
 	for g := range storage.GroupID(crashGroups) {
 		first, last := n.log.Bounds(g)
@@ -87,7 +87,7 @@ func (n *disciplined) replay(t *testing.T) {
 	}
 }
 
-func (n *disciplined) step(t *testing.T) {
+func (n *engineModel) step(t *testing.T) {
 	t.Helper()
 	g := storage.GroupID(n.r.IntN(crashGroups))
 	switch n.r.IntN(8) {
@@ -104,7 +104,7 @@ func (n *disciplined) step(t *testing.T) {
 	}
 }
 
-func (n *disciplined) append(t *testing.T) {
+func (n *engineModel) append(t *testing.T) {
 	t.Helper()
 	b := n.log.NewBatch()
 	last := n.acked
@@ -118,7 +118,7 @@ func (n *disciplined) append(t *testing.T) {
 	n.acked = last
 }
 
-func (n *disciplined) apply(t *testing.T, g storage.GroupID) {
+func (n *engineModel) apply(t *testing.T, g storage.GroupID) {
 	t.Helper()
 	index := n.applied[g] + 1
 	es, err := n.log.Entries(g, index, index+1, 1)
@@ -130,7 +130,7 @@ func (n *disciplined) apply(t *testing.T, g storage.GroupID) {
 	n.applied[g] = index
 }
 
-func (n *disciplined) truncate(t *testing.T, g storage.GroupID) {
+func (n *engineModel) truncate(t *testing.T, g storage.GroupID) {
 	t.Helper()
 	view, done := n.state.Durable()
 	durable := appliedIn(t, view, g)
@@ -143,7 +143,7 @@ func (n *disciplined) truncate(t *testing.T, g storage.GroupID) {
 	must(t, b.Commit(n.r.IntN(2) == 0))
 }
 
-func (n *disciplined) checkEffects(t *testing.T, g storage.GroupID) {
+func (n *engineModel) checkEffects(t *testing.T, g storage.GroupID) {
 	t.Helper()
 	next := uint64(1)
 	lower, upper := effectKey(g, 0), effectKey(g, ^uint64(0))
