@@ -64,14 +64,14 @@ func manifestOf(t *testing.T, fs vfs.FS) string {
 	return "data/state/" + newest
 }
 
-// unmeasured is a file system whose free space cannot be asked for, as over a FUSE mount without statfs.
-type unmeasured struct{ vfs.FS }
+// noDiskUsageFS is a file system whose free space cannot be asked for, as over a FUSE mount without statfs.
+type noDiskUsageFS struct{ vfs.FS }
 
-func (unmeasured) GetDiskUsage(string) (vfs.DiskUsage, error) { return vfs.DiskUsage{}, syscall.EIO }
+func (noDiskUsageFS) GetDiskUsage(string) (vfs.DiskUsage, error) { return vfs.DiskUsage{}, syscall.EIO }
 
 // TestFreeSpaceUnknown: Pebble asks for the free space after each flush. Without an answer nothing is lost.
 func TestFreeSpaceUnknown(t *testing.T) {
-	s, err := storage.OpenState(smallState(unmeasured{vfs.NewMem()}))
+	s, err := storage.OpenState(smallState(noDiskUsageFS{vfs.NewMem()}))
 	if err != nil {
 		t.Fatal(err)
 	}

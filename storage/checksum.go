@@ -14,9 +14,9 @@ type Sum struct {
 }
 
 const (
-	// checksumStep is how many bytes are read between two looks at the context.
-	checksumStep   = 1 << 20
-	checksumBuffer = 32 << 10
+	// checksumBytesPerCtxCheck is how many bytes are read between two looks at the context.
+	checksumBytesPerCtxCheck = 1 << 20
+	checksumBufferBytes      = 32 << 10
 )
 
 // Checksum sums the records of r in [lower, upper) in order, but those that skip wants left out:
@@ -24,7 +24,7 @@ const (
 // whose applied index the caller reads from it too. It holds few records in memory at a time, and
 // ends with ctx's error soon after ctx ends.
 func Checksum(ctx context.Context, r Reader, lower, upper []byte, skip func(key []byte) bool) (Sum, error) {
-	s := summer{ctx: ctx, skip: skip, table: crc64.MakeTable(crc64.ECMA)}
+	s := checksummer{ctx: ctx, skip: skip, table: crc64.MakeTable(crc64.ECMA)}
 	err := r.Scan(lower, upper, s.visit)
 	s.flush()
 	if s.err != nil {
@@ -36,19 +36,19 @@ func Checksum(ctx context.Context, r Reader, lower, upper []byte, skip func(key 
 	return s.sum, nil
 }
 
-type summer struct {
-	ctx   context.Context //nolint:containedctx // it lives as long as one call
-	skip  func(key []byte) bool
-	table *crc64.Table
-	sum   Sum
-	buf   []byte // not summed yet: the table is fast on long stretches only
-	since int    // bytes since ctx was looked at
-	err   error
+type checksummer struct {
+	ctx           context.Context //nolint:containedctx // it lives as long as one call
+	skip          func(key []byte) bool
+	table         *crc64.Table
+	sum           Sum
+	buf           []byte // not summed yet: the table is fast on long stretches only
+	untilCtxCheck int    // bytes since ctx was looked at
+	err           error
 }
 
-func (s *summer) visit(key, value []byte) bool {
-	if s.since -= len(key) + len(value) + 1; s.since < 0 {
-		s.since = checksumStep
+func (s *checksummer) visit(key, value []byte) bool {
+	if s.untilCtxCheck -= len(key) + len(value) + 1; s.untilCtxCheck < 0 {
+		s.untilCtxCheck = checksumBytesPerCtxCheck
 		if s.err = s.ctx.Err(); s.err != nil {
 			return false
 		}
@@ -59,7 +59,7 @@ func (s *summer) visit(key, value []byte) bool {
 	s.buf = binary.BigEndian.AppendUint32(s.buf, uint32(len(key)))
 	s.buf = binary.BigEndian.AppendUint32(s.buf, uint32(len(value)))
 	s.buf = append(append(s.buf, key...), value...)
-	if len(s.buf) >= checksumBuffer {
+	if len(s.buf) >= checksumBufferBytes {
 		s.flush()
 	}
 	s.sum.Keys++
@@ -67,7 +67,7 @@ func (s *summer) visit(key, value []byte) bool {
 	return true
 }
 
-func (s *summer) flush() {
+func (s *checksummer) flush() {
 	s.sum.CRC64 = crc64.Update(s.sum.CRC64, s.table, s.buf)
 	s.buf = s.buf[:0]
 }

@@ -28,88 +28,88 @@ type GroupRange struct {
 	Lower, Upper []byte
 }
 
-// watcher finds out whose records a damaged table holds. Pebble tells the bounds of the whole
+// damageWatcher finds out whose records a damaged table holds. Pebble tells the bounds of the whole
 // table only, which in the upper levels are those of all groups: so the table is read again,
 // group by group. What cannot be put down to a group is a fault if Pebble's own work meets it.
-type watcher struct {
-	store   string
-	fs      FS
-	dir     string
-	faults  *faults
-	groups  func() []GroupRange
-	damaged func(Damage)
+type damageWatcher struct {
+	store       string
+	fs          FS
+	dir         string
+	faults      *faultLatch
+	groupRanges func() []GroupRange
+	onDamage    func(Damage)
 
-	compactions *compactions
-	reading     sstable.ReaderOptions
+	compactions   *compactionScheduler
+	readerOptions sstable.ReaderOptions
 
-	events chan damagedTable
-	stop   context.CancelFunc
-	ended  chan struct{}
+	events   chan suspectTable
+	stop     context.CancelFunc
+	loopDone chan struct{}
 
-	mu       sync.Mutex
-	probed   map[string]bool // tables whose damage was put down to groups
-	reported map[GroupID]bool
+	mu               sync.Mutex
+	attributedTables map[string]bool // tables whose damage was put down to groups
+	reportedGroups   map[GroupID]bool
 }
 
-// damagedTable is what Pebble says. Without a path it is some table.
-type damagedTable struct {
+// suspectTable is what Pebble says. Without a path it is some table.
+type suspectTable struct {
 	path         string
 	lower, upper []byte // both inclusive
 	background   bool   // a compaction met it, and will again
 	err          error
 }
 
-const damagePause = 50 * time.Millisecond
+const knownDamagePause = 50 * time.Millisecond
 
 // maxDamageEvents is how many wait to be looked at. What is dropped comes again.
 const maxDamageEvents = 64
 
-func newWatcher(cfg *StateConfig, dir string, f *faults) *watcher {
-	return &watcher{
-		store: f.name, dir: dir, faults: f, groups: cfg.Groups, damaged: cfg.Damaged,
-		compactions: newCompactions(),
-		events:      make(chan damagedTable, maxDamageEvents), ended: make(chan struct{}),
-		probed: map[string]bool{}, reported: map[GroupID]bool{},
+func newDamageWatcher(cfg *StateConfig, dir string, f *faultLatch) *damageWatcher {
+	return &damageWatcher{
+		store: f.store, dir: dir, faults: f, groupRanges: cfg.Groups, onDamage: cfg.Damaged,
+		compactions: newCompactionScheduler(),
+		events:      make(chan suspectTable, maxDamageEvents), loopDone: make(chan struct{}),
+		attributedTables: map[string]bool{}, reportedGroups: map[GroupID]bool{},
 	}
 }
 
 // start begins to look at events, also at those that came before.
-func (w *watcher) start(db *pebble.DB, fs FS, o sstable.ReaderOptions) {
+func (w *damageWatcher) start(db *pebble.DB, fs FS, o sstable.ReaderOptions) {
 	if w == nil {
 		return
 	}
-	w.fs, w.reading = fs, o
+	w.fs, w.readerOptions = fs, o
 	ctx, cancel := context.WithCancel(context.Background())
 	w.stop = cancel
 	go func() {
-		defer close(w.ended)
+		defer close(w.loopDone)
 		for {
 			select {
 			case <-ctx.Done():
 				return
 			case e := <-w.events:
-				w.look(ctx, db, o, e)
+				w.investigate(ctx, db, o, e)
 			}
 		}
 	}()
 }
 
 // close waits for the end of what is being looked at.
-func (w *watcher) close() {
+func (w *damageWatcher) close() {
 	if w != nil && w.stop != nil {
 		w.stop()
-		<-w.ended
+		<-w.loopDone
 	}
 }
 
-// saw takes a damage that a read met, of the store's owner or of Pebble.
-func (w *watcher) saw(info *pebble.DataCorruptionInfo, background bool, err error) {
-	e := damagedTable{background: background, err: err}
+// enqueue takes a damage that a read met, of the store's owner or of Pebble.
+func (w *damageWatcher) enqueue(info *pebble.DataCorruptionInfo, background bool, err error) {
+	e := suspectTable{background: background, err: err}
 	if info != nil {
-		if !background && w.known(info.Path) {
+		if !background && w.isAttributed(info.Path) {
 			// Pebble's statistics of tables are tried again at once, and for ever. They come here
 			// with no lock held; a reader that is slowed down too has nothing to lose any more.
-			time.Sleep(damagePause)
+			time.Sleep(knownDamagePause)
 			return
 		}
 		e.path, e.lower, e.upper = info.Path, bytes.Clone(info.Bounds.Start), bytes.Clone(info.Bounds.End.Key)
@@ -120,36 +120,36 @@ func (w *watcher) saw(info *pebble.DataCorruptionInfo, background bool, err erro
 	}
 }
 
-// healed forgets what is known of a group whose range was replaced.
-func (w *watcher) healed(g GroupID) {
+// forgetGroup forgets what is known of a group whose range was replaced.
+func (w *damageWatcher) forgetGroup(g GroupID) {
 	if w == nil {
 		return
 	}
-	w.compactions.worked()
+	w.compactions.resume()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	delete(w.reported, g)
-	clear(w.probed)
+	delete(w.reportedGroups, g)
+	clear(w.attributedTables)
 }
 
-func (w *watcher) known(path string) bool {
+func (w *damageWatcher) isAttributed(path string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.probed[path]
+	return w.attributedTables[path]
 }
 
-func (w *watcher) look(ctx context.Context, db *pebble.DB, o sstable.ReaderOptions, e damagedTable) {
-	tables := []damagedTable{e}
+func (w *damageWatcher) investigate(ctx context.Context, db *pebble.DB, o sstable.ReaderOptions, e suspectTable) {
+	tables := []suspectTable{e}
 	if e.path == "" {
-		tables = w.tables(db, e)
+		tables = w.allTables(db, e)
 	}
 	found := false
 	for _, t := range tables {
-		if w.known(t.path) {
+		if w.isAttributed(t.path) {
 			found = true
 			continue
 		}
-		groups, err := w.probe(ctx, o, t)
+		groups, err := w.findDamagedGroups(ctx, o, t)
 		if ctx.Err() != nil {
 			return
 		}
@@ -163,8 +163,8 @@ func (w *watcher) look(ctx context.Context, db *pebble.DB, o sstable.ReaderOptio
 	}
 }
 
-// tables are all that there are.
-func (w *watcher) tables(db *pebble.DB, e damagedTable) []damagedTable {
+// allTables are all that there are.
+func (w *damageWatcher) allTables(db *pebble.DB, e suspectTable) []suspectTable {
 	all, err := liveTables(db, w.fs, w.dir)
 	if err != nil {
 		return nil
@@ -176,15 +176,15 @@ func (w *watcher) tables(db *pebble.DB, e damagedTable) []damagedTable {
 }
 
 // liveTables are the tables of a database by now. A compaction may take any of them away.
-func liveTables(db *pebble.DB, fs FS, dir string) ([]damagedTable, error) {
+func liveTables(db *pebble.DB, fs FS, dir string) ([]suspectTable, error) {
 	levels, err := db.SSTables()
 	if err != nil {
 		return nil, err
 	}
-	var all []damagedTable
+	var all []suspectTable
 	for _, level := range levels {
 		for _, t := range level {
-			all = append(all, damagedTable{
+			all = append(all, suspectTable{
 				path:  fs.PathJoin(dir, t.BackingSSTNum.String()+".sst"),
 				lower: bytes.Clone(t.Smallest.UserKey), upper: bytes.Clone(t.Largest.UserKey),
 			})
@@ -206,56 +206,56 @@ func openTable(fs FS, path string) (objstorage.Readable, error) {
 	return readable, nil
 }
 
-func (w *watcher) report(g GroupID, t damagedTable) {
+func (w *damageWatcher) report(g GroupID, t suspectTable) {
 	w.mu.Lock()
-	again := w.reported[g]
-	w.reported[g], w.probed[t.path] = true, true
+	again := w.reportedGroups[g]
+	w.reportedGroups[g], w.attributedTables[t.path] = true, true
 	w.mu.Unlock()
 	if again {
 		return
 	}
 	err := &CorruptError{Store: w.store, Key: t.lower, What: fmt.Sprintf("group %d, in table %s", g, t.path), Err: t.err}
 	w.faults.log.Error("a group's state is damaged", "store", w.store, "group", g, "table", t.path, "error", t.err)
-	w.damaged(Damage{Group: g, Err: err})
+	w.onDamage(Damage{Group: g, Err: err})
 }
 
-// probe reads a table and returns the groups whose records are damaged; none if the table is
+// findDamagedGroups reads a table and returns the groups whose records are damaged; none if the table is
 // whole, or if the damage is not in the records of some of its groups alone.
-func (w *watcher) probe(ctx context.Context, o sstable.ReaderOptions, t damagedTable) ([]GroupID, error) {
-	within := w.overlapping(t)
+func (w *damageWatcher) findDamagedGroups(ctx context.Context, o sstable.ReaderOptions, t suspectTable) ([]GroupID, error) {
+	within := w.overlappingGroups(t)
 	readable, err := openTable(w.fs, t.path)
 	if err != nil {
 		return nil, err
 	}
 	r, err := sstable.NewReader(ctx, readable, o)
 	if err != nil {
-		return onlyGroup(within, t), errors.Join(err, readable.Close())
+		return soleOwner(within, t), errors.Join(err, readable.Close())
 	}
 	defer func() { _ = r.Close() }()
-	var hurt []GroupID
+	var damaged []GroupID
 	for _, g := range within {
-		whole, err := readTable(ctx, r, g.Lower, g.Upper)
+		unreadable, err := readTable(ctx, r, g.Lower, g.Upper)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		if whole && err != nil {
-			return onlyGroup(within, t), err
+		if unreadable && err != nil {
+			return soleOwner(within, t), err
 		}
 		if err != nil {
-			hurt = append(hurt, g.Group)
+			damaged = append(damaged, g.Group)
 		}
 	}
-	if len(hurt) == 0 {
+	if len(damaged) == 0 {
 		if err := r.ValidateBlockChecksums(); err != nil {
-			return onlyGroup(within, t), err
+			return soleOwner(within, t), err
 		}
 	}
-	return hurt, nil
+	return damaged, nil
 }
 
-func (w *watcher) overlapping(t damagedTable) []GroupRange {
+func (w *damageWatcher) overlappingGroups(t suspectTable) []GroupRange {
 	var within []GroupRange
-	for _, g := range w.groups() {
+	for _, g := range w.groupRanges() {
 		if bytes.Compare(g.Lower, t.upper) <= 0 && bytes.Compare(t.lower, g.Upper) < 0 {
 			within = append(within, g)
 		}
@@ -263,9 +263,9 @@ func (w *watcher) overlapping(t damagedTable) []GroupRange {
 	return within
 }
 
-// onlyGroup is the one group that has the whole table, if there is one. If there are others,
+// soleOwner is the one group that has the whole table, if there is one. If there are others,
 // the table can't be cut: their records are lost with it.
-func onlyGroup(within []GroupRange, t damagedTable) []GroupID {
+func soleOwner(within []GroupRange, t suspectTable) []GroupID {
 	if len(within) == 1 && bytes.Compare(within[0].Lower, t.lower) <= 0 && bytes.Compare(t.upper, within[0].Upper) < 0 {
 		return []GroupID{within[0].Group}
 	}
@@ -273,7 +273,7 @@ func onlyGroup(within []GroupRange, t damagedTable) []GroupID {
 }
 
 // readTable reads all of a range, past the block cache. whole: the table cannot be read at all.
-func readTable(ctx context.Context, r *sstable.Reader, lower, upper []byte) (whole bool, err error) {
+func readTable(ctx context.Context, r *sstable.Reader, lower, upper []byte) (unreadable bool, err error) {
 	it, err := r.NewIter(sstable.NoTransforms, lower, upper, sstable.AssertNoBlobHandles)
 	if err != nil {
 		return true, err

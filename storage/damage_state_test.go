@@ -15,13 +15,13 @@ import (
 
 const hurtGroups = 4
 
-func hurtRange(g GroupID) GroupRange {
+func groupKeyRange(g GroupID) GroupRange {
 	return GroupRange{Group: g, Lower: []byte{'g', byte(g)}, Upper: []byte{'g', byte(g) + 1}}
 }
 
-func hurtKey(g GroupID, i int) []byte { return fmt.Appendf([]byte{'g', byte(g)}, "%06d", i) }
+func groupRecordKey(g GroupID, i int) []byte { return fmt.Appendf([]byte{'g', byte(g)}, "%06d", i) }
 
-func hurtValue(g GroupID, i int) []byte {
+func groupRecordValue(g GroupID, i int) []byte {
 	return noiseOf(uint64(g)<<32|uint64(i), 100)
 }
 
@@ -34,15 +34,15 @@ func noiseOf(seed uint64, size int) []byte {
 	return b
 }
 
-// patient collects the groups that a state reports as damaged.
-type patient struct {
+// damageCollector collects the groups that a state reports as damaged.
+type damageCollector struct {
 	mu     sync.Mutex
 	groups []GroupID
 	fatal  error
 	told   chan struct{}
 }
 
-func (p *patient) config(fs FS) StateConfig {
+func (p *damageCollector) config(fs FS) StateConfig {
 	p.told = make(chan struct{}, 100)
 	c := DefaultStateConfig("log") // where the helpers look
 	c.FS, c.Logger = fs, slog.New(slog.DiscardHandler)
@@ -50,7 +50,7 @@ func (p *patient) config(fs FS) StateConfig {
 	c.Groups = func() []GroupRange {
 		var all []GroupRange
 		for g := range GroupID(hurtGroups) {
-			all = append(all, hurtRange(g))
+			all = append(all, groupKeyRange(g))
 		}
 		return all
 	}
@@ -72,7 +72,7 @@ func (p *patient) config(fs FS) StateConfig {
 	return c
 }
 
-func (p *patient) await(t *testing.T, what string) {
+func (p *damageCollector) await(t *testing.T, what string) {
 	t.Helper()
 	select {
 	case <-p.told:
@@ -85,14 +85,14 @@ func (p *patient) await(t *testing.T, what string) {
 func writtenState(t *testing.T, records int) *vfs.MemFS {
 	t.Helper()
 	fs := vfs.NewCrashableMem()
-	s, err := OpenState((&patient{}).config(fs))
+	s, err := OpenState((&damageCollector{}).config(fs))
 	if err != nil {
 		t.Fatal(err)
 	}
 	b := s.NewBatch()
 	for g := range GroupID(hurtGroups) {
 		for i := range records {
-			b.Set(hurtKey(g, i), hurtValue(g, i))
+			b.Set(groupRecordKey(g, i), groupRecordValue(g, i))
 		}
 	}
 	if err := errors.Join(b.Commit(), s.Flush(), s.Close()); err != nil {
@@ -101,7 +101,7 @@ func writtenState(t *testing.T, records int) *vfs.MemFS {
 	return fs
 }
 
-func openHurt(t *testing.T, p *patient, fs FS) *State {
+func openHurt(t *testing.T, p *damageCollector, fs FS) *State {
 	t.Helper()
 	s, err := OpenState(p.config(fs))
 	if err != nil {
@@ -115,9 +115,9 @@ func openHurt(t *testing.T, p *patient, fs FS) *State {
 func readGroup(t *testing.T, s *State, g GroupID) (int, error) {
 	t.Helper()
 	n := 0
-	r := hurtRange(g)
+	r := groupKeyRange(g)
 	err := s.Scan(r.Lower, r.Upper, func(k, v []byte) bool {
-		if !bytes.Equal(k, hurtKey(g, n)) || !bytes.Equal(v, hurtValue(g, n)) {
+		if !bytes.Equal(k, groupRecordKey(g, n)) || !bytes.Equal(v, groupRecordValue(g, n)) {
 			t.Fatalf("group %d: record %d is served wrong, as %q", g, n, k)
 		}
 		n++
@@ -139,12 +139,12 @@ func TestDamageFoundByCompaction(t *testing.T) {
 	fs := writtenState(t, records)
 	table := findFile(t, fs, ".sst")
 	flip(t, fs, table, 8*(fileSize(t, fs, table)*5/8)) // in the third group of four
-	p := &patient{}
+	p := &damageCollector{}
 	s := openHurt(t, p, fs)
 	// A second table over the first, or there is nothing to compact.
 	b := s.NewBatch()
-	b.Set(hurtKey(0, 0), hurtValue(0, 0))
-	b.Set(hurtKey(3, 0), hurtValue(3, 0))
+	b.Set(groupRecordKey(0, 0), groupRecordValue(0, 0))
+	b.Set(groupRecordKey(3, 0), groupRecordValue(3, 0))
 	if err := errors.Join(b.Commit(), s.Flush()); err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +155,7 @@ func TestDamageFoundByCompaction(t *testing.T) {
 	for g := range GroupID(hurtGroups) {
 		n, err := readGroup(t, s, g)
 		if g == 2 {
-			named(t, err, "state")
+			wantCorruptError(t, err, "state")
 		} else if err != nil || n != records {
 			t.Errorf("group %d, which is not hurt: %d records, %v", g, n, err)
 		}
@@ -165,7 +165,7 @@ func TestDamageFoundByCompaction(t *testing.T) {
 		t.Errorf("reported: groups %v, fatal %v, fault %v; want group 2 alone", p.groups, p.fatal, s.Fault())
 	}
 	p.mu.Unlock()
-	cure(t, s, 2)
+	installFreshSnapshot(t, s, 2)
 	if err := compact(t, s); err != nil {
 		t.Errorf("compaction after the damaged group's range was replaced: %v", err)
 	}
@@ -179,17 +179,17 @@ func TestDamageFoundByCompaction(t *testing.T) {
 	}
 }
 
-// cure installs a snapshot of seven records.
-func cure(t *testing.T, s *State, g GroupID) {
+// installFreshSnapshot installs a snapshot of seven records.
+func installFreshSnapshot(t *testing.T, s *State, g GroupID) {
 	t.Helper()
 	st, err := s.NewStage(g)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range 7 {
-		err = errors.Join(err, st.Add(hurtKey(g, i), hurtValue(g, i)))
+		err = errors.Join(err, st.Add(groupRecordKey(g, i), groupRecordValue(g, i)))
 	}
-	r := hurtRange(g)
+	r := groupKeyRange(g)
 	if err := errors.Join(err, st.Seal(), s.Install(g, r.Lower, r.Upper)); err != nil {
 		t.Fatal(err)
 	}
@@ -200,10 +200,10 @@ func TestDamageFoundByRead(t *testing.T) {
 	fs := writtenState(t, 1000)
 	table := findFile(t, fs, ".sst")
 	flip(t, fs, table, 8*(fileSize(t, fs, table)*3/8))
-	p := &patient{}
+	p := &damageCollector{}
 	s := openHurt(t, p, fs)
 	_, err := readGroup(t, s, 1)
-	named(t, err, "state")
+	wantCorruptError(t, err, "state")
 	p.await(t, "the damage")
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -218,11 +218,11 @@ func TestDamageOfAll(t *testing.T) {
 	fs := writtenState(t, 1000)
 	table := findFile(t, fs, ".sst")
 	flip(t, fs, table, 8*(fileSize(t, fs, table)-20))
-	p := &patient{}
+	p := &damageCollector{}
 	s := openHurt(t, p, fs)
 	b := s.NewBatch()
-	b.Set(hurtKey(0, 0), hurtValue(0, 0))
-	b.Set(hurtKey(3, 0), hurtValue(3, 0))
+	b.Set(groupRecordKey(0, 0), groupRecordValue(0, 0))
+	b.Set(groupRecordKey(3, 0), groupRecordValue(3, 0))
 	_ = errors.Join(b.Commit(), s.Flush(), compact(t, s)) // whatever meets it first
 	p.await(t, "the damage")
 	p.mu.Lock()
@@ -245,10 +245,10 @@ func TestFlippedBitsEverywhere(t *testing.T) {
 	for _, name := range files {
 		path := "log/" + name
 		size := fileSize(t, base, path)
-		for at := 0; at < size; at += seldom(max(1, min(997, size/61))) {
+		for at := 0; at < size; at += widenStepIfShort(max(1, min(997, size/61))) {
 			fs := base.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: killed().RNG})
 			flip(t, fs, path, 8*at+at%8)
-			p := &patient{}
+			p := &damageCollector{}
 			s, err := OpenState(p.config(fs))
 			if err != nil {
 				if !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrFormat) {
@@ -261,14 +261,14 @@ func TestFlippedBitsEverywhere(t *testing.T) {
 			for g := range GroupID(hurtGroups) {
 				n, err := readGroup(t, s, g)
 				if err != nil {
-					named(t, err, "state")
+					wantCorruptError(t, err, "state")
 				} else if n != records {
 					t.Errorf("%s byte %d: group %d has %d records of %d, and nobody says so", name, at, g, n, records)
 				}
 				complete = complete && err == nil
-				if v, err := s.Get(hurtKey(g, records/2)); err != nil {
-					named(t, err, "state")
-				} else if !bytes.Equal(v, hurtValue(g, records/2)) {
+				if v, err := s.Get(groupRecordKey(g, records/2)); err != nil {
+					wantCorruptError(t, err, "state")
+				} else if !bytes.Equal(v, groupRecordValue(g, records/2)) {
 					t.Errorf("%s byte %d: group %d: a record is served wrong", name, at, g)
 				}
 			}
@@ -281,7 +281,7 @@ func TestFlippedBitsEverywhere(t *testing.T) {
 			}
 		}
 	}
-	if refused == 0 || lost < 50/seldom(1) || whole == 0 {
+	if refused == 0 || lost < 50/widenStepIfShort(1) || whole == 0 {
 		t.Errorf("%d opens refused, %d with losses, %d whole: the test hits too little", refused, lost, whole)
 	}
 	t.Logf("%d opens refused, %d with losses, %d whole", refused, lost, whole)

@@ -19,7 +19,7 @@ func damageData(index uint64) []byte {
 	r := rand.New(rand.NewPCG(index, 9))
 	b := make([]byte, int(index)*70)
 	if index == 5 || index == 8 {
-		b = make([]byte, chunkData+300)
+		b = make([]byte, chunkDataSize+300)
 	}
 	for i := range b {
 		b[i] = byte(r.Uint32())
@@ -76,8 +76,8 @@ func findFile(t *testing.T, fs FS, suffix string) string {
 	return found
 }
 
-// named wants a damage to be reported as such, with the record that it hit.
-func named(t *testing.T, err error, what string) {
+// wantCorruptError wants a damage to be reported as such, with the record that it hit.
+func wantCorruptError(t *testing.T, err error, what string) {
 	t.Helper()
 	var c *CorruptError
 	if !errors.Is(err, ErrCorrupt) || !errors.As(err, &c) || !strings.Contains(err.Error(), what) {
@@ -124,8 +124,8 @@ func writtenLog(t *testing.T, sealed bool, end vfs.CrashCloneCfg) *vfs.MemFS {
 	return left
 }
 
-// harm is what reading a damaged log in every way came to.
-type harm struct {
+// damageReport is what reading a damaged log in every way came to.
+type damageReport struct {
 	refused  bool             // it does not open
 	groups   map[GroupID]bool // that are known to be damaged, from the start on
 	unread   map[GroupID]int  // entries that are damaged
@@ -135,22 +135,22 @@ type harm struct {
 }
 
 // whole tells whether nothing is missing and nothing is said.
-func (h *harm) whole() bool {
+func (h *damageReport) whole() bool {
 	return !h.refused && len(h.groups) == 0 && len(h.unread) == 0 && h.last[3] == damageEntries && h.last[4] == damageEntries &&
 		h.hard == HardState{Term: 2, Vote: 1, Commit: damageEntries} && h.replicas == 2
 }
 
-func (h *harm) said() bool { return h.refused || len(h.groups) > 0 || len(h.unread) > 0 }
+func (h *damageReport) said() bool { return h.refused || len(h.groups) > 0 || len(h.unread) > 0 }
 
 // readAll reads a damaged log in every way. It fails if anything is served that was not written, or if
 // damage is not called by its name.
-func readAll(t *testing.T, fs FS) *harm {
+func readAll(t *testing.T, fs FS) *damageReport {
 	t.Helper()
-	h := &harm{groups: map[GroupID]bool{}, unread: map[GroupID]int{}}
+	h := &damageReport{groups: map[GroupID]bool{}, unread: map[GroupID]int{}}
 	l, err := OpenLog(damageConfig(fs))
 	if err != nil {
 		if !errors.Is(err, ErrFormat) {
-			named(t, err, "")
+			wantCorruptError(t, err, "")
 		}
 		h.refused = true
 		return h
@@ -158,7 +158,7 @@ func readAll(t *testing.T, fs FS) *harm {
 	defer func() { _ = l.Close() }()
 	for g := GroupID(3); g <= 4; g++ {
 		if err := l.Damaged(g); err != nil {
-			named(t, err, fmt.Sprintf("group %d", g))
+			wantCorruptError(t, err, fmt.Sprintf("group %d", g))
 			h.groups[g] = true
 		}
 		_, h.last[g] = l.Bounds(g)
@@ -180,27 +180,27 @@ func readAll(t *testing.T, fs FS) *harm {
 	return h
 }
 
-func (h *harm) readEntry(t *testing.T, l *Log, g GroupID, index uint64) {
+func (h *damageReport) readEntry(t *testing.T, l *Log, g GroupID, index uint64) {
 	t.Helper()
 	want := damageData(index)
 	es, err := l.Entries(g, index, index+1, 0)
 	if err != nil {
-		named(t, err, fmt.Sprintf("group %d index %d", g, index))
+		wantCorruptError(t, err, fmt.Sprintf("group %d index %d", g, index))
 		h.unread[g]++
 	} else if es[0].Term != 2 || !bytes.Equal(es[0].Data, want) {
 		t.Fatalf("entry %d is served damaged", index)
 	}
 	off := len(want) * 2 / 3
 	if part, err := l.ReadAt(g, index, off, len(want)-off, nil); err != nil {
-		named(t, err, fmt.Sprintf("group %d index %d", g, index))
+		wantCorruptError(t, err, fmt.Sprintf("group %d index %d", g, index))
 	} else if !bytes.Equal(part, want[off:]) {
 		t.Fatalf("a part of entry %d is served damaged", index)
 	}
 }
 
-// seldom widens a step over what one goroutine does again and again. The race detector, whose
+// widenStepIfShort widens a step over what one goroutine does again and again. The race detector, whose
 // runs are -short, sees nothing new in it.
-func seldom(step int) int {
+func widenStepIfShort(step int) int {
 	if testing.Short() {
 		return 6*step + 1 // odd and even bytes, so that each bit has its turn
 	}
@@ -208,7 +208,7 @@ func seldom(step int) int {
 }
 
 // eachFlip flips one bit in each step-th byte of each file of a log.
-func eachFlip(t *testing.T, base *vfs.MemFS, step int, check func(what string, fs *vfs.MemFS, h *harm)) {
+func eachFlip(t *testing.T, base *vfs.MemFS, step int, check func(what string, fs *vfs.MemFS, h *damageReport)) {
 	t.Helper()
 	files, err := base.List("log")
 	if err != nil {
@@ -216,7 +216,7 @@ func eachFlip(t *testing.T, base *vfs.MemFS, step int, check func(what string, f
 	}
 	for _, name := range files {
 		path := "log/" + name
-		for at := 0; at < fileSize(t, base, path); at += seldom(max(1, min(step, fileSize(t, base, path)/37))) {
+		for at := 0; at < fileSize(t, base, path); at += widenStepIfShort(max(1, min(step, fileSize(t, base, path)/37))) {
 			fs := base.CrashClone(killed())
 			flip(t, fs, path, 8*at+at%8)
 			check(fmt.Sprintf("%s byte %d", name, at), fs, readAll(t, fs))
@@ -235,7 +235,7 @@ func TestFlippedBitsEverywhereInLog(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			found := 0
-			eachFlip(t, base, 61, func(what string, _ *vfs.MemFS, h *harm) {
+			eachFlip(t, base, 61, func(what string, _ *vfs.MemFS, h *damageReport) {
 				if !h.whole() && !h.said() {
 					t.Errorf("%s: %+v, and nobody says so", what, h)
 				}
@@ -249,7 +249,7 @@ func TestFlippedBitsEverywhereInLog(t *testing.T) {
 					found++
 				}
 			})
-			if found < 300/seldom(1) {
+			if found < 300/widenStepIfShort(1) {
 				t.Errorf("only %d flipped bits were found", found)
 			}
 		})

@@ -11,7 +11,7 @@ import (
 // The checksums are right in these tests, so only the checks of the structure can refuse the input.
 
 func TestSealOfAnotherLengthIsRefused(t *testing.T) {
-	for _, want := range []*sealedStage{{}, {sizes: []uint64{300, 4}, keys: 5, first: []byte("ab"), last: []byte("cd")}} {
+	for _, want := range []*stageSummary{{}, {tableSizes: []uint64{300, 4}, keys: 5, first: []byte("ab"), last: []byte("cd")}} {
 		whole := want.encode()
 		for n := 4; n <= len(whole)+1; n++ {
 			b := append(slices.Clone(whole), 0)[:n:n]
@@ -28,12 +28,12 @@ func TestSealOfAnotherLengthIsRefused(t *testing.T) {
 func TestOperationsMustFillTheirFrame(t *testing.T) {
 	var b []byte
 	for _, o := range []frameOp{{kind: opEntry, size: 58}, {kind: opDelete, key: []byte("k")}, {kind: opDeleteRange, key: []byte("a"), value: []byte("bc")}} {
-		b = o.append(b)
+		b = o.appendTo(b)
 	}
 	for n := range len(b) + 2 {
 		for _, body := range []uint32{99, 100, 101} {
 			for ops := 3; ops <= 4; ops++ {
-				err := (&frame{body: body}).parseOps(append(slices.Clone(b), 0)[:n:n], ops)
+				err := (&segmentFrame{bodyLen: body}).parseOps(append(slices.Clone(b), 0)[:n:n], ops)
 				equal(t, fmt.Sprint("bytes, body, operations: ", n, body, ops), err == nil, n == len(b) && body == 100 && ops == 3)
 			}
 		}

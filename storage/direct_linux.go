@@ -26,12 +26,12 @@ func openDirect(path string, file vfs.File) *directFile {
 
 // allocate finds room, and makes the file as long: a write that has the file grow waits for more.
 func (f *directFile) allocate(off, length int64) error {
-	return uninterrupted(func() error { return syscall.Fallocate(int(f.Fd()), 0, off, length) })
+	return retryOnEINTR(func() error { return syscall.Fallocate(int(f.Fd()), 0, off, length) })
 }
 
 // writeDurably is WriteAt and, in the same call, a sync of what it wrote.
 func (f *directFile) writeDurably(p []byte, off int64) (n int, err error) {
-	err = uninterrupted(func() error {
+	err = retryOnEINTR(func() error {
 		n, err = unix.Pwritev2(int(f.Fd()), [][]byte{p}, off, unix.RWF_DSYNC)
 		return err
 	})

@@ -38,8 +38,8 @@ func TestSpareThatCannotBeRemovedOrRenamed(t *testing.T) {
 
 func TestInstallChecksBothEndsOfTheRange(t *testing.T) {
 	for ends, fault := range map[[2]int]bool{{0, 2}: false, {1, 2}: true, {0, 1}: true} {
-		s, r := openHurt(t, &patient{}, writtenState(t, 3)), hurtRange(1)
-		err := s.kv.(*pebbleKV).installed(&sealedStage{first: hurtKey(1, ends[0]), last: hurtKey(1, ends[1])}, r.Lower, r.Upper)
+		s, r := openHurt(t, &damageCollector{}, writtenState(t, 3)), groupKeyRange(1)
+		err := s.kv.(*pebbleKV).verifyInstall(&stageSummary{first: groupRecordKey(1, ends[0]), last: groupRecordKey(1, ends[1])}, r.Lower, r.Upper)
 		equal(t, "error, fault", []bool{err != nil, s.Fault() != nil}, []bool{fault, fault})
 	}
 }

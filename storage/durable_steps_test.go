@@ -45,11 +45,11 @@ func TestWitness(t *testing.T) {
 	fs := newSpyFS(t)
 	w, err := openWitness(fs, "")
 	noError(t, err)
-	equal(t, "a new number", fs.changes(func() { noError(t, w.saw(5)) }), "write SYNCED")
-	equal(t, "old numbers", fs.changes(func() { noError(t, errors.Join(w.saw(5), w.saw(4))) }), "")
-	equal(t, "two flushes", fs.changes(func() { w.sync(7); w.sync(7) }), "write SYNCED, sync SYNCED")
+	equal(t, "a new number", fs.changes(func() { noError(t, w.record(5)) }), "write SYNCED")
+	equal(t, "old numbers", fs.changes(func() { noError(t, errors.Join(w.record(5), w.record(4))) }), "")
+	equal(t, "two flushes", fs.changes(func() { w.recordAndSync(7); w.recordAndSync(7) }), "write SYNCED, sync SYNCED")
 	fs.fail("write", syscall.EIO)
-	isError(t, "a failed write", w.saw(9), syscall.EIO)
+	isError(t, "a failed write", w.record(9), syscall.EIO)
 	noError(t, w.close())
 	w, err = openWitness(fs, "")
 	noError(t, err)
@@ -63,12 +63,12 @@ func TestWitness(t *testing.T) {
 func TestStateWitnessesFlushesAndInstalls(t *testing.T) {
 	s, kv := openSpiedState(t, newSpyFS(t))
 	witnessed := func(what string) {
-		next, err := kv.next()
+		next, err := kv.nextSeqNum()
 		noError(t, err)
-		equal(t, what, kv.witness.synced, next-1)
+		equal(t, what, kv.witness.syncedSeq, next-1)
 	}
 	noError(t, errors.Join(setKey(s, "aa1", 1), setKey(s, "aa2", 1), s.drain(nil, nil)))
-	kv.committed(1) // a slower commit reports last
+	kv.recordCommit(1) // a slower commit reports last
 	noError(t, s.Flush())
 	witnessed("flush")
 	noError(t, errors.Join(fill(t, s, 1, 1).Seal(), s.Install(1, []byte("g"), []byte("h"))))

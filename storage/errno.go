@@ -14,8 +14,8 @@ func NoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || err != nil && vfs.IsNoSpaceError(err)
 }
 
-// lostSector tells whether a read failed for what the disk holds there, and not for what the process or the
+// isSectorError tells whether a read failed for what the disk holds there, and not for what the process or the
 // machine lacks.
-func lostSector(err error) bool {
+func isSectorError(err error) bool {
 	return slices.ContainsFunc(sectorErrors, func(e error) bool { return errors.Is(err, e) })
 }

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// heldElsewhere tells whether taking a lock failed because another process has it.
-func heldElsewhere(err error) bool {
+// isLockHeld tells whether taking a lock failed because another process has it.
+func isLockHeld(err error) bool {
 	return errors.Is(err, windows.ERROR_SHARING_VIOLATION) || errors.Is(err, windows.ERROR_LOCK_VIOLATION) ||
 		errors.Is(err, syscall.EAGAIN) // as Pebble's file system in memory answers
 }

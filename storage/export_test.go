@@ -12,4 +12,4 @@ func FixNonces(c *LogConfig, first uint64) {
 
 // SmallBuffers has a state drain its buffers after so many records, so that there is always a drain
 // under way.
-func SmallBuffers(s *State, records int) { s.live = records }
+func SmallBuffers(s *State, records int) { s.maxLiveRecords = records }

@@ -51,8 +51,8 @@ func eachReadFails(t *testing.T, disk *vfs.MemFS, check func(t *testing.T, fs st
 	}
 }
 
-// transient wants an error to be the disk's own. Damage would be for good: its replica is given up.
-func transient(t *testing.T, what string, err error) {
+// wantTransientError wants an error to be the disk's own. Damage would be for good: its replica is given up.
+func wantTransientError(t *testing.T, what string, err error) {
 	t.Helper()
 	if !errors.Is(err, errorfs.ErrInjected) || errors.Is(err, storage.ErrCorrupt) {
 		t.Errorf("%s: %v; want the failure of the disk, and no damage", what, err)
@@ -79,7 +79,7 @@ func TestLogEveryReadFails(t *testing.T) {
 	eachReadFails(t, disk, func(t *testing.T, fs storage.FS) {
 		l, err := storage.OpenLog(smallLog(fs))
 		if err != nil {
-			transient(t, "open", err)
+			wantTransientError(t, "open", err)
 			return
 		}
 		defer func() { _ = l.Close() }()
@@ -89,7 +89,7 @@ func TestLogEveryReadFails(t *testing.T) {
 		for i := 1; i <= readEntries; i++ {
 			es, err := l.Entries(1, uint64(i), uint64(i)+1, 0)
 			if err != nil {
-				transient(t, "read", err)
+				wantTransientError(t, "read", err)
 				es, err = l.Entries(1, uint64(i), uint64(i)+1, 0)
 			}
 			if err != nil || !bytes.Equal(es[0].Data, readData(i)) {
@@ -122,18 +122,18 @@ func TestStateEveryReadFails(t *testing.T) {
 	eachReadFails(t, disk, func(t *testing.T, fs storage.FS) {
 		s, err := storage.OpenState(config(fs))
 		if err != nil {
-			transient(t, "open", err)
+			wantTransientError(t, "open", err)
 			return
 		}
 		defer func() { _ = s.Close() }()
 		for i := range readEntries {
 			v, err := s.Get(readKey(i))
 			if err != nil {
-				transient(t, "read", err)
+				wantTransientError(t, "read", err)
 				v, err = s.Get(readKey(i))
 			}
 			if err != nil && s.Fault() != nil {
-				transient(t, "in the background", err) // and the process ends
+				wantTransientError(t, "in the background", err) // and the process ends
 			} else if err != nil || !bytes.Equal(v, readData(i)) {
 				t.Errorf("record %d is served wrong: %v", i, err)
 			}

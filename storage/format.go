@@ -16,8 +16,8 @@ const (
 	logFormat   = 2
 	StateFormat = 6 // also of the entries, and of what exports and backups carry
 
-	// stateRaised is what the mark of a state is raised to, see RaiseState. Records of 6 are read as they are.
-	stateRaised = 9
+	// newestStateFormat is what the mark of a state is raised to, see RaiseState. Records of 6 are read as they are.
+	newestStateFormat = 9
 )
 
 const formatFile = "FORMAT"
@@ -28,9 +28,9 @@ func checkFormat(fs FS, dir, name string, oldest, newest int) error {
 	if err := mkdirDurable(fs, dir); err != nil {
 		return err
 	}
-	text, err := readSmall(fs, fs.PathJoin(dir, formatFile))
+	text, err := readSmallFile(fs, fs.PathJoin(dir, formatFile))
 	if errors.Is(err, os.ErrNotExist) {
-		return markFormat(fs, dir, name, oldest)
+		return writeFormat(fs, dir, name, oldest)
 	}
 	if err != nil {
 		return fmt.Errorf("read format: %w", err)
@@ -52,18 +52,18 @@ func RaiseState(fs FS, dir string) error {
 	if fs == nil {
 		fs = vfs.Default
 	}
-	text, err := readSmall(fs, fs.PathJoin(dir, formatFile))
+	text, err := readSmallFile(fs, fs.PathJoin(dir, formatFile))
 	if err != nil {
 		return fmt.Errorf("raise the state's format: %w", err)
 	}
-	if text == formatText("state", stateRaised) {
+	if text == formatText("state", newestStateFormat) {
 		// The mark may have been renamed and not synced, by a call that failed or a process that ended: then a loss of power takes it back.
 		if err := syncDir(fs, dir); err != nil {
 			return fmt.Errorf("raise the state's format: %w", err)
 		}
 		return nil
 	}
-	if err := writeAtomic(fs, dir, formatFile, formatText("state", stateRaised)); err != nil {
+	if err := writeAtomic(fs, dir, formatFile, formatText("state", newestStateFormat)); err != nil {
 		return fmt.Errorf("raise the state's format: %w", err)
 	}
 	return nil
@@ -90,9 +90,9 @@ func parseFormat(text, path, name string, oldest, newest int) error {
 	return nil
 }
 
-// markFormat refuses a folder that has something in it already: the mark is always written
+// writeFormat refuses a folder that has something in it already: the mark is always written
 // first, so whatever is there came from elsewhere.
-func markFormat(fs FS, dir, name string, version int) error {
+func writeFormat(fs FS, dir, name string, version int) error {
 	files, err := fs.List(dir)
 	if err != nil {
 		return fmt.Errorf("list folder: %w", err)
@@ -131,7 +131,7 @@ func writeAtomic(fs FS, dir, name, text string) error {
 	return syncDir(fs, dir)
 }
 
-func readSmall(fs FS, path string) (string, error) { return readLimited(fs, path, 4<<10) }
+func readSmallFile(fs FS, path string) (string, error) { return readLimited(fs, path, 4<<10) }
 
 func readLimited(fs FS, path string, limit int64) (string, error) {
 	f, err := fs.Open(path)

@@ -66,7 +66,7 @@ func openBoth(t *testing.T, fs storage.FS) (*storage.Log, *storage.State) {
 	return l, s
 }
 
-func recoverInstall(t *testing.T, m moment, n storagetest.Installer) {
+func recoverInstall(t *testing.T, m crashPoint, n storagetest.Installer) {
 	t.Helper()
 	l, s := openBoth(t, m.disk)
 	n.Reopened(l, s)
@@ -114,7 +114,7 @@ func TestInstallEveryWriteFails(t *testing.T) {
 		if !prepared {
 			return
 		}
-		m := moment{what: "a failed write", disk: r.afterRestart()}
+		m := crashPoint{what: "a failed write", disk: r.afterRestart()}
 		recoverInstall(r.t, m, *n)
 	})
 }

@@ -19,9 +19,9 @@ const (
 
 // DirLock is the ownership of a data folder. It ends with Close, or with the process.
 type DirLock struct {
-	lock io.Closer
-	fs   FS
-	path string
+	lock      io.Closer
+	fs        FS
+	ownerPath string
 }
 
 // LockDir creates the data folder if it is absent and takes it for this process. If another
@@ -36,9 +36,9 @@ func LockDir(fs FS, dir string) (*DirLock, error) {
 	}
 	lock, err := fs.Lock(fs.PathJoin(dir, lockFile))
 	if err != nil {
-		return nil, fmt.Errorf("lock %s: %w", dir, lockedBy(fs, dir, err))
+		return nil, fmt.Errorf("lock %s: %w", dir, explainLockError(fs, dir, err))
 	}
-	l := &DirLock{lock: lock, fs: fs, path: fs.PathJoin(dir, ownerFile)}
+	l := &DirLock{lock: lock, fs: fs, ownerPath: fs.PathJoin(dir, ownerFile)}
 	// The lock file itself is opened by nobody else: on Unix, closing any descriptor of it
 	// would drop the lock, and on Windows it cannot be read. So the PID has a file of its own.
 	// A full disk does without: who has the lock can make room.
@@ -48,14 +48,14 @@ func LockDir(fs FS, dir string) (*DirLock, error) {
 	return l, nil
 }
 
-// lockedBy names the owner of a folder whose lock is taken. Any other failure to lock is returned as it is,
+// explainLockError names the owner of a folder whose lock is taken. Any other failure to lock is returned as it is,
 // with what to do about it: nobody owns the folder then, and to wait for its owner would be to wait for ever.
-func lockedBy(fs FS, dir string, cause error) error {
-	if !heldElsewhere(cause) && !strings.Contains(cause.Error(), heldHere) {
-		return unlockable(cause)
+func explainLockError(fs FS, dir string, cause error) error {
+	if !isLockHeld(cause) && !strings.Contains(cause.Error(), lockHeldByThisProcess) {
+		return addLockRemedy(cause)
 	}
 	owner := "another process"
-	if text, err := readSmall(fs, fs.PathJoin(dir, ownerFile)); err == nil {
+	if text, err := readSmallFile(fs, fs.PathJoin(dir, ownerFile)); err == nil {
 		if pid, err := strconv.Atoi(strings.TrimSpace(text)); err == nil {
 			owner = fmt.Sprintf("process %d", pid)
 		}
@@ -63,10 +63,10 @@ func lockedBy(fs FS, dir string, cause error) error {
 	return fmt.Errorf("%w by %s; stop it, or give this node a data folder of its own (%w)", ErrLocked, owner, cause)
 }
 
-// heldHere is what Pebble (2.1.7) says of a file that this process has locked already.
-const heldHere = "held by current process"
+// lockHeldByThisProcess is what Pebble (2.1.7) says of a file that this process has locked already.
+const lockHeldByThisProcess = "held by current process"
 
-func unlockable(cause error) error {
+func addLockRemedy(cause error) error {
 	switch {
 	case errors.Is(cause, syscall.ENOLCK), errors.Is(cause, syscall.ENOSYS), errors.Is(cause, errors.ErrUnsupported):
 		return fmt.Errorf("the file system has no file locks (on NFS, lockd must run); choose a local disk: %w", cause)
@@ -86,7 +86,7 @@ func (l *DirLock) Close() error {
 	lock := l.lock
 	l.lock = nil
 	// The owner goes first: once the lock is free, the file may be the next owner's.
-	err := l.fs.Remove(l.path)
+	err := l.fs.Remove(l.ownerPath)
 	if errors.Is(err, os.ErrNotExist) {
 		err = nil
 	}

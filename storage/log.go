@@ -16,35 +16,35 @@ type Log struct {
 	kv  LogKV
 	log *slog.Logger
 
-	mu     sync.RWMutex
-	groups map[GroupID]*groupLog
-	hurt   map[GroupID]error // what of a group is damaged
-	lost   error             // what may have been lost of groups that nothing is known of
+	mu         sync.RWMutex
+	groups     map[GroupID]*groupLog
+	damage     map[GroupID]error // what of a group is damaged
+	lostFrames error             // what may have been lost of groups that nothing is known of
 
-	metrics *metrics
+	metrics *logMetrics
 	batches sync.Pool
 }
 
 // groupLog is what the log knows of a group without reading. Readers take the pointer;
 // commits replace it.
 type groupLog struct {
-	bounds atomic.Pointer[bounds]
+	bounds atomic.Pointer[logBounds]
 }
 
-// bounds is immutable once published.
-type bounds struct {
-	truncated Position
-	start     uint64 // stored bytes before the first entry
-	last      Position
-	end       uint64 // stored bytes up to and with the last entry
+// logBounds is immutable once published.
+type logBounds struct {
+	truncated  Position
+	startBytes uint64 // stored bytes before the first entry
+	last       Position
+	endBytes   uint64 // stored bytes up to and with the last entry
 }
 
-var noBounds = &bounds{}
+var noBounds = &logBounds{}
 
 // NewLog opens the log that a LogKV holds. The Log owns it from then on, and closes it.
 func NewLog(kv LogKV, logger *slog.Logger) (*Log, error) {
-	l := &Log{kv: kv, log: logger, groups: map[GroupID]*groupLog{}, hurt: map[GroupID]error{}}
-	l.batches.New = func() any { return &LogBatch{log: l, touched: map[GroupID]*draft{}} }
+	l := &Log{kv: kv, log: logger, groups: map[GroupID]*groupLog{}, damage: map[GroupID]error{}}
+	l.batches.New = func() any { return &LogBatch{log: l, drafts: map[GroupID]*groupDraft{}} }
 	if err := l.load(); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
@@ -58,14 +58,14 @@ func (l *Log) group(g GroupID) *groupLog {
 	return l.groups[g]
 }
 
-func (l *Log) bounds(g GroupID) *bounds {
+func (l *Log) bounds(g GroupID) *logBounds {
 	if gl := l.group(g); gl != nil {
 		return gl.bounds.Load()
 	}
 	return noBounds
 }
 
-func (l *Log) publish(g GroupID, b *bounds) {
+func (l *Log) publishBounds(g GroupID, b *logBounds) {
 	gl := l.group(g)
 	if gl == nil {
 		l.mu.Lock()
@@ -94,34 +94,34 @@ func (l *Log) Truncated(g GroupID) Position { return l.bounds(g).truncated }
 func (l *Log) Damaged(g GroupID) error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	if err := l.hurt[g]; err != nil || l.lost == nil {
+	if err := l.damage[g]; err != nil || l.lostFrames == nil {
 		return err
 	}
 	if _, closer, err := l.kv.Get(groupKey(g, fieldReplica)); err == nil {
 		_ = closer.Close() // it was recorded since
 		return nil
 	}
-	return l.lost
+	return l.lostFrames
 }
 
-func (l *Log) hurtBy(g GroupID, err error) {
+func (l *Log) markDamaged(g GroupID, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.hurt[g] == nil {
-		l.hurt[g] = err
+	if l.damage[g] == nil {
+		l.damage[g] = err
 	}
 }
 
-func (l *Log) heal(g GroupID) {
+func (l *Log) clearDamage(g GroupID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.hurt, g)
+	delete(l.damage, g)
 }
 
 // Bytes returns what the group's entries take, keys and headers included. It reads no disk.
 func (l *Log) Bytes(g GroupID) int64 {
 	b := l.bounds(g)
-	return int64(b.end - b.start)
+	return int64(b.endBytes - b.startBytes)
 }
 
 // DiskBytes returns the space that the whole log takes on disk.

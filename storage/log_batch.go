@@ -10,24 +10,24 @@ import (
 // LogBatch gathers writes of many groups that become durable together, in the order of the
 // calls. A mistake in a call is kept and returned by Commit. One goroutine at a time.
 type LogBatch struct {
-	log     *Log
-	kv      KVBatch
-	touched map[GroupID]*draft
-	err     error
+	log    *Log
+	kv     KVBatch
+	drafts map[GroupID]*groupDraft
+	err    error
 }
 
-// draft is a group as it will be after the batch.
-type draft struct {
-	bounds
-	from     uint64   // the first index that this batch appends; 0 if none
-	appended []placed // the entries from `from` on
-	cut      bool     // truncated in this batch
-	reset    bool     // nothing of what the group had is left
-	dropped  bool     // its damage neither
+// groupDraft is a group as it will be after the batch.
+type groupDraft struct {
+	logBounds
+	firstAppended uint64          // the first index that this batch appends; 0 if none
+	appended      []appendedEntry // the entries from `from` on
+	truncates     bool            // truncated in this batch
+	reset         bool            // nothing of what the group had is left
+	dropped       bool            // its damage neither
 }
 
-// placed is an entry of a batch: it cannot be read yet, so its place is kept.
-type placed struct {
+// appendedEntry is an entry of a batch: it cannot be read yet, so its place is kept.
+type appendedEntry struct {
 	start, term uint64
 }
 
@@ -44,40 +44,40 @@ func (b *LogBatch) Append(g GroupID, entries []Entry) {
 	if len(entries) == 0 || b.err != nil {
 		return
 	}
-	d := b.draft(g)
+	d := b.draftOf(g)
 	if first := entries[0].Index; first <= d.last.Index {
 		last := d.last.Index
 		if invariant.Broken(invariant.StaleTail) {
 			last = entries[len(entries)-1].Index
 		}
-		b.cutTail(g, d, first, last)
+		b.deleteTail(g, d, first, last)
 	}
 	for i := range entries {
 		if e := &entries[i]; e.Index != d.last.Index+1 {
 			b.fail(fmt.Errorf("append group %d index %d behind %d: %w", g, e.Index, d.last.Index, ErrGap))
 			return
 		}
-		b.put(g, d, &entries[i])
+		b.putEntry(g, d, &entries[i])
 	}
 }
 
-func (b *LogBatch) put(g GroupID, d *draft, e *Entry) {
-	c := chunk{kind: e.Type, size: uint32(len(e.Data)), term: e.Term, start: d.end}
+func (b *LogBatch) putEntry(g GroupID, d *groupDraft, e *Entry) {
+	c := entryChunk{kind: e.Type, size: uint32(len(e.Data)), term: e.Term, start: d.endBytes}
 	rest := e.Data
-	for n := range chunks(len(e.Data)) {
-		part := rest[:min(chunkData, len(rest))]
+	for n := range chunkCount(len(e.Data)) {
+		part := rest[:min(chunkDataSize, len(rest))]
 		rest = rest[len(part):]
-		key, value := b.kv.Set(entryKeySize, chunkHeader+len(part))
+		key, value := b.kv.Set(entryKeySize, chunkHeaderSize+len(part))
 		putEntryKey(key, g, e.Index, uint32(n))
 		putChunkHeader(value, &c)
-		copy(value[chunkHeader:], part)
+		copy(value[chunkHeaderSize:], part)
 	}
-	if d.from == 0 {
-		d.from = e.Index
+	if d.firstAppended == 0 {
+		d.firstAppended = e.Index
 	}
-	d.appended = append(d.appended, placed{start: d.end, term: e.Term})
+	d.appended = append(d.appended, appendedEntry{start: d.endBytes, term: e.Term})
 	d.last = Position{Index: e.Index, Term: e.Term}
-	d.end += storedBytes(len(e.Data))
+	d.endBytes += storedBytes(len(e.Data))
 }
 
 // SetHardState replaces the group's hard state.
@@ -85,7 +85,7 @@ func (b *LogBatch) SetHardState(g GroupID, h HardState) {
 	key, value := b.kv.Set(groupKeySize, hardStateSize)
 	putGroupKey(key, g, fieldHardState)
 	putHardState(value, h)
-	b.draft(g)
+	b.draftOf(g)
 }
 
 // DeleteFrom deletes the stale tail [index, last]. Append replaces what it overlaps by itself,
@@ -94,16 +94,16 @@ func (b *LogBatch) DeleteFrom(g GroupID, index, last uint64) {
 	if b.err != nil {
 		return
 	}
-	d := b.draft(g)
+	d := b.draftOf(g)
 	if !invariant.Broken(invariant.StaleTail) {
 		last = max(last, d.last.Index)
 	}
 	if index <= last {
-		b.cutTail(g, d, index, last)
+		b.deleteTail(g, d, index, last)
 	}
 }
 
-func (b *LogBatch) cutTail(g GroupID, d *draft, index, last uint64) {
+func (b *LogBatch) deleteTail(g GroupID, d *groupDraft, index, last uint64) {
 	if index <= d.truncated.Index {
 		b.fail(fmt.Errorf("delete group %d from %d: %w", g, index, ErrCompacted))
 		return
@@ -112,19 +112,19 @@ func (b *LogBatch) cutTail(g GroupID, d *draft, index, last uint64) {
 	if index > d.last.Index {
 		return
 	}
-	prev, err := b.position(g, d, index-1)
+	prev, err := b.positionOf(g, d, index-1)
 	if err == nil {
-		d.end, err = b.startOf(g, d, index)
+		d.endBytes, err = b.startOf(g, d, index)
 	}
 	if err != nil {
 		b.fail(fmt.Errorf("delete group %d from %d: %w", g, index, err))
 		return
 	}
 	d.last = prev
-	if d.from != 0 && index > d.from {
-		d.appended = d.appended[:index-d.from]
+	if d.firstAppended != 0 && index > d.firstAppended {
+		d.appended = d.appended[:index-d.firstAppended]
 	} else {
-		d.from, d.appended = 0, d.appended[:0]
+		d.firstAppended, d.appended = 0, d.appended[:0]
 	}
 }
 
@@ -135,17 +135,17 @@ func (b *LogBatch) Truncate(g GroupID, upTo Position) {
 	if b.err != nil {
 		return
 	}
-	d := b.draft(g)
+	d := b.draftOf(g)
 	if upTo.Index <= d.truncated.Index {
 		return
 	}
-	if err := b.advance(g, d, upTo); err != nil {
+	if err := b.advanceTruncation(g, d, upTo); err != nil {
 		b.fail(fmt.Errorf("truncate group %d to %d: %w", g, upTo.Index, err))
 		return
 	}
 	b.kv.DeleteRange(entryKey(g, 0, 0), entryKey(g, upTo.Index+1, 0))
 	b.putTruncated(g, upTo)
-	d.cut = true
+	d.truncates = true
 }
 
 func (b *LogBatch) putTruncated(g GroupID, upTo Position) {
@@ -154,15 +154,15 @@ func (b *LogBatch) putTruncated(g GroupID, upTo Position) {
 	putPosition(value, upTo)
 }
 
-func (b *LogBatch) advance(g GroupID, d *draft, upTo Position) error {
+func (b *LogBatch) advanceTruncation(g GroupID, d *groupDraft, upTo Position) error {
 	if upTo.Index >= d.last.Index {
-		d.truncated, d.last, d.start = upTo, upTo, d.end
-		d.from, d.appended = 0, d.appended[:0]
+		d.truncated, d.last, d.startBytes = upTo, upTo, d.endBytes
+		d.firstAppended, d.appended = 0, d.appended[:0]
 		return nil
 	}
 	start, err := b.startOf(g, d, upTo.Index+1)
 	if err == nil {
-		d.truncated, d.start = upTo, start
+		d.truncated, d.startBytes = upTo, start
 	}
 	return err
 }

@@ -13,75 +13,75 @@ func (b *LogBatch) Commit(sync bool) error {
 		b.kv.Discard()
 		return fmt.Errorf("commit log batch: %w", b.err)
 	}
-	b.publishCuts()
+	b.publishTruncations()
 	if err := b.kv.Commit(sync); err != nil {
 		return fmt.Errorf("commit log batch: %w", err)
 	}
-	for g, d := range b.touched {
+	for g, d := range b.drafts {
 		if d.dropped {
-			l.heal(g)
+			l.clearDamage(g)
 		}
-		if published := d.bounds; published != *l.bounds(g) {
-			l.publish(g, &published)
+		if published := d.logBounds; published != *l.bounds(g) {
+			l.publishBounds(g, &published)
 		}
 	}
 	return nil
 }
 
-// publishCuts raises the truncation before the entries go: a reader that finds none then
+// publishTruncations raises the truncation before the entries go: a reader that finds none then
 // learns ErrCompacted, and never that a record is missing.
-func (b *LogBatch) publishCuts() {
-	for g, d := range b.touched {
+func (b *LogBatch) publishTruncations() {
+	for g, d := range b.drafts {
 		old := b.log.bounds(g)
 		to := d.truncated
 		if d.reset && old.last.Index > to.Index {
 			to = old.last // all goes; where the log goes on is published after the commit
 		}
-		if !d.cut && !d.reset || to.Index <= old.truncated.Index {
+		if !d.truncates && !d.reset || to.Index <= old.truncated.Index {
 			continue
 		}
 		raised := *old
-		raised.truncated, raised.start = to, min(d.start, old.end)
+		raised.truncated, raised.startBytes = to, min(d.startBytes, old.endBytes)
 		if raised.last.Index <= to.Index {
-			raised.last, raised.start = to, old.end
+			raised.last, raised.startBytes = to, old.endBytes
 		}
-		b.log.publish(g, &raised)
+		b.log.publishBounds(g, &raised)
 	}
 }
 
 func (b *LogBatch) release() {
-	clear(b.touched)
+	clear(b.drafts)
 	b.kv, b.err = nil, nil
 	b.log.batches.Put(b)
 }
 
-// draft returns the group as the batch will leave it, so far.
-func (b *LogBatch) draft(g GroupID) *draft {
-	d := b.touched[g]
+// draftOf returns the group as the batch will leave it, so far.
+func (b *LogBatch) draftOf(g GroupID) *groupDraft {
+	d := b.drafts[g]
 	if d == nil {
-		d = &draft{bounds: *b.log.bounds(g)}
-		b.touched[g] = d
+		d = &groupDraft{logBounds: *b.log.bounds(g)}
+		b.drafts[g] = d
 	}
 	return d
 }
 
-// position returns index and term of an entry as the batch sees it, or of the truncated one.
-func (b *LogBatch) position(g GroupID, d *draft, index uint64) (Position, error) {
+// positionOf returns index and term of an entry as the batch sees it, or of the truncated one.
+func (b *LogBatch) positionOf(g GroupID, d *groupDraft, index uint64) (Position, error) {
 	switch {
 	case index == d.truncated.Index:
 		return d.truncated, nil
-	case d.from != 0 && index >= d.from:
-		return Position{Index: index, Term: d.appended[index-d.from].term}, nil
+	case d.firstAppended != 0 && index >= d.firstAppended:
+		return Position{Index: index, Term: d.appended[index-d.firstAppended].term}, nil
 	}
-	h, err := b.log.header(g, index)
+	h, err := b.log.entryHeader(g, index)
 	return Position{Index: index, Term: h.term}, err
 }
 
 // startOf returns the stored bytes before an entry as the batch sees it.
-func (b *LogBatch) startOf(g GroupID, d *draft, index uint64) (uint64, error) {
-	if d.from != 0 && index >= d.from {
-		return d.appended[index-d.from].start, nil
+func (b *LogBatch) startOf(g GroupID, d *groupDraft, index uint64) (uint64, error) {
+	if d.firstAppended != 0 && index >= d.firstAppended {
+		return d.appended[index-d.firstAppended].start, nil
 	}
-	h, err := b.log.header(g, index)
+	h, err := b.log.entryHeader(g, index)
 	return h.start, err
 }

@@ -20,16 +20,16 @@ func (l *Log) Entries(g GroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
 func (l *Log) entries(g GroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
 	b := l.bounds(g)
 	if lo >= hi {
-		return nil, b.check(lo)
+		return nil, b.checkIndex(lo)
 	}
-	if err := errors.Join(b.check(lo), b.check(hi-1)); err != nil {
-		return nil, firstOf(err)
+	if err := errors.Join(b.checkIndex(lo), b.checkIndex(hi-1)); err != nil {
+		return nil, rangeError(err)
 	}
 	it, err := l.kv.Iter(entryKey(g, lo, 0), entryKey(g, hi, 0))
 	if err != nil {
 		return nil, err
 	}
-	entries, err := l.collect(it, g, lo, hi, maxBytes)
+	entries, err := l.collectEntries(it, g, lo, hi, maxBytes)
 	return entries, firstErr(err, it.Close())
 }
 
@@ -39,8 +39,8 @@ func (l *Log) entries(g GroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
 func (l *Log) Salvage(g GroupID, index uint64) ([]byte, error) {
 	var data []byte
 	size := -1
-	for n := 0; size < 0 || n < chunks(size); n++ {
-		err := l.withChunk(g, index, uint32(n), func(c chunk) error {
+	for n := 0; size < 0 || n < chunkCount(size); n++ {
+		err := l.withChunk(g, index, uint32(n), func(c entryChunk) error {
 			size = int(c.size)
 			data = append(data, c.data...)
 			return nil
@@ -52,23 +52,23 @@ func (l *Log) Salvage(g GroupID, index uint64) ([]byte, error) {
 		case errors.Is(err, errMissing), errors.Is(err, errDamaged), !errors.Is(err, ErrCorrupt):
 			return nil, fmt.Errorf("salvage group %d entry %d: %w", g, index, err)
 		default:
-			data = append(data, make([]byte, chunkData)...)
+			data = append(data, make([]byte, chunkDataSize)...)
 		}
 	}
 	return data[:min(size, len(data))], nil
 }
 
-// firstOf keeps ErrCompacted bare where both ends of a range are wrong.
-func firstOf(err error) error {
+// rangeError keeps ErrCompacted bare where both ends of a range are wrong.
+func rangeError(err error) error {
 	if errors.Is(err, ErrCompacted) {
 		return ErrCompacted
 	}
 	return ErrUnavailable
 }
 
-// collect moves the cursor only where it must: the block behind the last entry is none of the
+// collectEntries moves the cursor only where it must: the block behind the last entry is none of the
 // reader's business, and may be damaged.
-func (l *Log) collect(it KVIter, g GroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
+func (l *Log) collectEntries(it KVIter, g GroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
 	entries := make([]Entry, 0, min(hi-lo, 64))
 	var total uint64
 	for index := lo; index < hi; index++ {
@@ -78,14 +78,14 @@ func (l *Log) collect(it KVIter, g GroupID, lo, hi, maxBytes uint64) ([]Entry, e
 		} else {
 			ok = it.Next()
 		}
-		size, err := l.peek(it, ok, g, index)
+		size, err := l.peekEntrySize(it, ok, g, index)
 		if err != nil {
 			return nil, err
 		}
 		if total += uint64(size); total > maxBytes && len(entries) > 0 {
 			break
 		}
-		e, err := l.assemble(it, g, index, int(size))
+		e, err := l.assembleEntry(it, g, index, int(size))
 		if err != nil {
 			return nil, err
 		}
@@ -94,44 +94,44 @@ func (l *Log) collect(it KVIter, g GroupID, lo, hi, maxBytes uint64) ([]Entry, e
 	return entries, nil
 }
 
-// ended explains why the cursor does not stand at a key: it failed on the way, or there is none.
-func (l *Log) ended(it KVIter, g GroupID, index uint64, key []byte) error {
+// explainIterEnd explains why the cursor does not stand at a key: it failed on the way, or there is none.
+func (l *Log) explainIterEnd(it KVIter, g GroupID, index uint64, key []byte) error {
 	if err := it.Error(); err != nil {
 		return wrapCorrupt(key, err)
 	}
-	return l.missing(g, index, key, ErrNotFound)
+	return l.explainChunkError(g, index, key, ErrNotFound)
 }
 
-// peek returns the size of the entry at whose first chunk the cursor must stand.
-func (l *Log) peek(it KVIter, ok bool, g GroupID, index uint64) (uint32, error) {
+// peekEntrySize returns the size of the entry at whose first chunk the cursor must stand.
+func (l *Log) peekEntrySize(it KVIter, ok bool, g GroupID, index uint64) (uint32, error) {
 	var key [entryKeySize]byte
 	putEntryKey(key[:], g, index, 0)
 	if !ok || string(it.Key()) != string(key[:]) {
-		return 0, l.ended(it, g, index, key[:])
+		return 0, l.explainIterEnd(it, g, index, key[:])
 	}
 	v, err := it.ValueAndErr()
 	if err != nil {
-		return 0, l.missing(g, index, key[:], err)
+		return 0, l.explainChunkError(g, index, key[:], err)
 	}
-	if len(v) < chunkHeader {
+	if len(v) < chunkHeaderSize {
 		return 0, corruptLog(key[:], errLength)
 	}
 	return binary.BigEndian.Uint32(v[1:]), nil
 }
 
-// assemble reads all chunks of an entry, and leaves the cursor at the last one. The size is
+// assembleEntry reads all chunks of an entry, and leaves the cursor at the last one. The size is
 // trusted with memory only once the first chunk's checksum has shown it to be right.
-func (l *Log) assemble(it KVIter, g GroupID, index uint64, size int) (Entry, error) {
+func (l *Log) assembleEntry(it KVIter, g GroupID, index uint64, size int) (Entry, error) {
 	e := Entry{Index: index}
 	var key [entryKeySize]byte
-	for n := range chunks(size) {
+	for n := range chunkCount(size) {
 		putEntryKey(key[:], g, index, uint32(n))
 		if n > 0 && (!it.Next() || string(it.Key()) != string(key[:])) {
-			return e, l.ended(it, g, index, key[:])
+			return e, l.explainIterEnd(it, g, index, key[:])
 		}
 		_, c, err := iterChunk(it)
 		if err != nil {
-			return e, l.missing(g, index, key[:], err)
+			return e, l.explainChunkError(g, index, key[:], err)
 		}
 		if n == 0 {
 			e.Term, e.Type = c.term, c.kind

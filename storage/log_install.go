@@ -22,7 +22,7 @@ func (b *LogBatch) PutInstall(i Install) {
 	putGroupKey(key, i.Group, fieldInstall)
 	binary.BigEndian.PutUint64(value, uint64(i.Replica))
 	putPosition(value[8:], i.To)
-	b.draft(i.Group)
+	b.draftOf(i.Group)
 }
 
 // DropInstall removes the marker of an install that did not happen.
@@ -31,13 +31,13 @@ func (b *LogBatch) DropInstall(g GroupID) { b.kv.Delete(groupKey(g, fieldInstall
 // Reset lets a group's log go on behind a snapshot: it deletes all entries, those behind the
 // snapshot too, sets truncation and hard state, and removes the marker of the install.
 func (b *LogBatch) Reset(g GroupID, to Position, hs HardState) {
-	d := b.draft(g)
+	d := b.draftOf(g)
 	b.kv.DeleteRange(entryKey(g, 0, 0), entryGroupEnd(g))
 	b.putTruncated(g, to)
 	b.SetHardState(g, hs)
 	b.DropInstall(g)
-	d.bounds = bounds{truncated: to, last: to, start: d.end, end: d.end}
-	d.from, d.appended, d.reset = 0, d.appended[:0], true
+	d.logBounds = logBounds{truncated: to, last: to, startBytes: d.endBytes, endBytes: d.endBytes}
+	d.firstAppended, d.appended, d.reset = 0, d.appended[:0], true
 }
 
 // DropGroup deletes all that the log has of a group: entries, hard state, truncation, the
@@ -49,7 +49,7 @@ func (b *LogBatch) DropGroup(g GroupID) {
 	b.kv.Delete(groupKey(g, fieldTruncated))
 	b.DropInstall(g)
 	b.kv.Delete(groupKey(g, fieldDamage))
-	*b.draft(g) = draft{reset: true, dropped: true}
+	*b.draftOf(g) = groupDraft{reset: true, dropped: true}
 }
 
 // Installs returns the markers of installs that were begun and not ended, by group.
@@ -59,7 +59,7 @@ func (l *Log) Installs() ([]Install, error) {
 		if k[5] != fieldInstall {
 			return nil
 		}
-		b, err := openRecord(k, v, installSize)
+		b, err := checkRecordLength(k, v, installSize)
 		if err != nil {
 			return err
 		}

@@ -14,8 +14,8 @@ const (
 
 	// 0x04 was a record of format 1.
 
-	prefixLost = 0x05 // alone: there were frames of which nobody knows what they did
-	prefixNear = 0x06 // alone: the groups of the frames before this one that a lost sector would take
+	prefixLostFrames   = 0x05 // alone: there were frames of which nobody knows what they did
+	prefixSectorGroups = 0x06 // alone: the groups of the frames before this one that a lost sector would take
 )
 
 // The fields under prefixGroup.
@@ -31,14 +31,14 @@ const (
 	groupKeySize = 1 + 4 + 1
 	entryKeySize = 1 + 4 + 8 + 4
 
-	// chunkHeader is what precedes the data in each chunk: type u8, size u32, term u64, start u64.
-	chunkHeader = 1 + 4 + 8 + 8
-	// chunkData is how much of an entry each chunk but the last holds. Checksum, key, header and
+	// chunkHeaderSize is what precedes the data in each chunk: type u8, size u32, term u64, start u64.
+	chunkHeaderSize = 1 + 4 + 8 + 8
+	// chunkDataSize is how much of an entry each chunk but the last holds. Checksum, key, header and
 	// data together stay within 8 KiB, so that reading one packet never costs more than that
 	// (twice at a chunk's edge). It is part of the format.
-	chunkData = 8<<10 - 64
+	chunkDataSize = 8<<10 - 64
 	// chunkOverhead is what a chunk takes beside its data.
-	chunkOverhead = crcSize + entryKeySize + chunkHeader
+	chunkOverhead = crcSize + entryKeySize + chunkHeaderSize
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -97,15 +97,15 @@ func describeLogKey(key []byte) string {
 	return ""
 }
 
-// chunks is the number of chunks of an entry with size bytes. An empty entry has one.
-func chunks(size int) int {
+// chunkCount is the number of chunkCount of an entry with size bytes. An empty entry has one.
+func chunkCount(size int) int {
 	if size == 0 {
 		return 1
 	}
-	return (size + chunkData - 1) / chunkData
+	return (size + chunkDataSize - 1) / chunkDataSize
 }
 
 // storedBytes is what an entry of size bytes takes in the log.
 func storedBytes(size int) uint64 {
-	return uint64(size) + uint64(chunks(size))*chunkOverhead
+	return uint64(size) + uint64(chunkCount(size))*chunkOverhead
 }

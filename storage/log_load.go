@@ -16,13 +16,13 @@ func (l *Log) load() error {
 	for g, truncated := range groups {
 		b, err := l.loadBounds(g, truncated)
 		if errors.Is(err, ErrCorrupt) {
-			l.hurtBy(g, err)
+			l.markDamaged(g, err)
 		} else if err != nil {
 			return err
 		}
-		l.publish(g, b)
+		l.publishBounds(g, b)
 	}
-	return l.loadLost()
+	return l.loadLostFrames()
 }
 
 // scanGroups returns every group that has any record, with its truncation.
@@ -34,13 +34,13 @@ func (l *Log) scanGroups() (map[GroupID]Position, error) {
 		}
 		g := GroupID(binary.BigEndian.Uint32(k[1:]))
 		if k[5] == fieldDamage {
-			l.hurtBy(g, damage(k, v))
+			l.markDamaged(g, parseDamageRecord(k, v))
 		}
 		if k[5] != fieldTruncated {
-			known(groups, g)
+			addGroup(groups, g)
 			return nil
 		}
-		b, err := openRecord(k, v, positionSize)
+		b, err := checkRecordLength(k, v, positionSize)
 		if err == nil {
 			groups[g] = parsePosition(b)
 		}
@@ -52,8 +52,8 @@ func (l *Log) scanGroups() (map[GroupID]Position, error) {
 	return groups, l.scanEntryGroups(groups)
 }
 
-// known adds a group, wherever its truncation stands.
-func known(groups map[GroupID]Position, g GroupID) {
+// addGroup adds a group, wherever its truncation stands.
+func addGroup(groups map[GroupID]Position, g GroupID) {
 	if _, ok := groups[g]; !ok {
 		groups[g] = Position{}
 	}
@@ -71,7 +71,7 @@ func (l *Log) scanEntryGroups(groups map[GroupID]Position) error {
 			return errors.Join(corruptLog(it.Key(), errLength), it.Close())
 		}
 		g := GroupID(binary.BigEndian.Uint32(it.Key()[1:]))
-		known(groups, g)
+		addGroup(groups, g)
 		if g == ^GroupID(0) {
 			break
 		}
@@ -80,9 +80,9 @@ func (l *Log) scanEntryGroups(groups map[GroupID]Position) error {
 	return errors.Join(it.Error(), it.Close())
 }
 
-// loadLost reads what a store says of frames that nobody knows of.
-func (l *Log) loadLost() error {
-	key := []byte{prefixLost}
+// loadLostFrames reads what a store says of frames that nobody knows of.
+func (l *Log) loadLostFrames() error {
+	key := []byte{prefixLostFrames}
 	v, closer, err := l.kv.Get(key)
 	if errors.Is(err, ErrNotFound) {
 		return nil
@@ -90,20 +90,20 @@ func (l *Log) loadLost() error {
 	if err != nil {
 		return err
 	}
-	l.lost = &CorruptError{Store: "log", What: "frames", Err: errors.New(string(v))}
+	l.lostFrames = &CorruptError{Store: "log", What: "frames", Err: errors.New(string(v))}
 	return closer.Close()
 }
 
-// damage is what a store remembers of a group.
-func damage(k, v []byte) error {
+// parseDamageRecord is what a store remembers of a group.
+func parseDamageRecord(k, v []byte) error {
 	g, _, _ := parseGroupKey(k)
 	return &CorruptError{Store: "log", What: fmt.Sprintf("group %d", g), Err: errors.New(string(v))}
 }
 
 // loadBounds returns what is known of the bounds with an ErrCorrupt as well: the group is damaged then,
 // and the others are not.
-func (l *Log) loadBounds(g GroupID, truncated Position) (*bounds, error) {
-	b := &bounds{truncated: truncated, last: truncated}
+func (l *Log) loadBounds(g GroupID, truncated Position) (*logBounds, error) {
+	b := &logBounds{truncated: truncated, last: truncated}
 	it, err := l.kv.Iter(entryKey(g, truncated.Index+1, 0), entryGroupEnd(g))
 	if err != nil {
 		return nil, err
@@ -119,7 +119,7 @@ func (l *Log) loadBounds(g GroupID, truncated Position) (*bounds, error) {
 	if want := truncated.Index + 1; index != want {
 		return b, corruptLog(entryKey(g, want, 0), fmt.Errorf("%w: the next one is index %d", errMissing, index))
 	}
-	b.start = c.start
+	b.startBytes = c.start
 	if !it.Last() {
 		return nil, it.Error()
 	}
@@ -127,18 +127,18 @@ func (l *Log) loadBounds(g GroupID, truncated Position) (*bounds, error) {
 		return b, err
 	}
 	b.last = Position{Index: index, Term: c.term}
-	b.end = c.start + storedBytes(int(c.size))
+	b.endBytes = c.start + storedBytes(int(c.size))
 	return b, nil
 }
 
-func iterChunk(it KVIter) (uint64, chunk, error) {
+func iterChunk(it KVIter) (uint64, entryChunk, error) {
 	v, err := it.ValueAndErr()
 	if err != nil {
-		return 0, chunk{}, wrapCorrupt(it.Key(), err)
+		return 0, entryChunk{}, wrapCorrupt(it.Key(), err)
 	}
 	c, err := parseChunk(it.Key(), v)
 	if err != nil {
-		return 0, chunk{}, err
+		return 0, entryChunk{}, err
 	}
 	return binary.BigEndian.Uint64(it.Key()[5:]), c, nil
 }
@@ -158,7 +158,7 @@ func (l *Log) Replicas() ([]ReplicaMeta, error) {
 		if k[5] != fieldReplica {
 			return nil
 		}
-		b, err := openRecord(k, v, replicaSize)
+		b, err := checkRecordLength(k, v, replicaSize)
 		if err != nil {
 			return err
 		}

@@ -135,25 +135,25 @@ func auditIndex(t *testing.T, x *segmentIndex) {
 	t.Helper()
 	want := newSegmentIndex()
 	for g, e := range x.entries {
-		equal(t, "a group without entries is remembered", len(e.places) == 0, false)
-		for _, p := range e.places {
+		equal(t, "a group without entries is remembered", len(e.locations) == 0, false)
+		for _, p := range e.locations {
 			if p.segment != 0 {
-				want.usage(p.segment).bytes += storedBytes(int(p.size))
-				want.usage(p.segment).groups[g]++
-				want.live += storedBytes(int(p.size))
+				want.usageOf(p.segment).bytes += storedBytes(int(p.size))
+				want.usageOf(p.segment).entriesByGroup[g]++
+				want.liveBytes += storedBytes(int(p.size))
 			}
 		}
 	}
-	for key, s := range x.smalls {
-		equal(t, "a note on earlier frames is kept as a record", key[0] == prefixNear, false)
-		want.usage(s.segment).smalls++
+	for key, s := range x.smallRecords {
+		equal(t, "a note on earlier frames is kept as a record", key[0] == prefixSectorGroups, false)
+		want.usageOf(s.segment).smallRecords++
 	}
 	for n, u := range x.segments {
-		want.usage(n).touched = u.touched
-		equal(t, "usage of a segment", u, want.usage(n))
+		want.usageOf(n).lastObsoletedBy = u.lastObsoletedBy
+		equal(t, "usage of a segment", u, want.usageOf(n))
 	}
 	equal(t, "index", x.segments, want.segments)
-	equal(t, "live bytes", x.live, want.live)
+	equal(t, "live bytes", x.liveBytes, want.liveBytes)
 }
 
 // auditLog compares an idle log's counters, references and lists with the disk.
@@ -162,18 +162,18 @@ func auditLog(t *testing.T, log *Log, fs *spyFS) {
 	l := log.kv.(*segmentLog)
 	auditIndex(t, l.index)
 	for n := range l.index.segments {
-		equal(t, "a retired segment is in the index", n < l.oldest(), false)
+		equal(t, "a retired segment is in the index", n < l.oldestNeeded(), false)
 	}
 	open, files, size := slices.Clone(l.segments), []string{"FORMAT", "SYNCED"}, int64(0)
-	for _, x := range l.leaving {
+	for _, x := range l.retiring {
 		open = append(open, x.segment)
 	}
 	for _, s := range open {
-		equal(t, "users of a segment", s.users.Load(), 1)
+		equal(t, "users of a segment", s.refs.Load(), 1)
 		files, size = append(files, fs.PathBase(s.path)), size+s.end.Load()
 	}
-	for _, s := range l.spares {
-		equal(t, "a spare is too small", s.size < l.target/2, false)
+	for _, s := range l.recycled {
+		equal(t, "a spare is too small", s.size < l.segmentBytes/2, false)
 		files, size = append(files, fs.PathBase(s.path)), size+s.size
 	}
 	names, err := fs.List("log")
@@ -183,14 +183,14 @@ func auditLog(t *testing.T, log *Log, fs *spyFS) {
 	equal(t, "files", names, files)
 	equal(t, "disk bytes", log.DiskBytes(), size)
 	equal(t, "open files", fs.open.Load(), int64(len(open)+1))
-	equal(t, "too many spares", len(l.spares) > 3, false)
-	for _, b := range l.chunks.slots {
-		if b != nil && b.users.Load() != 1 {
-			t.Fatalf("a cached chunk has %d users", b.users.Load())
+	equal(t, "too many spares", len(l.recycled) > 3, false)
+	for _, b := range l.chunkCache.slots {
+		if b != nil && b.refs.Load() != 1 {
+			t.Fatalf("a cached chunk has %d users", b.refs.Load())
 		}
 	}
-	for _, b := range l.free.list {
-		equal(t, "content of a free batch", b.Len()+len(b.smalls), 0)
+	for _, b := range l.freeBatches.list {
+		equal(t, "content of a free batch", b.Len()+len(b.smallRecords), 0)
 	}
 }
 
@@ -219,7 +219,7 @@ func TestLogAgainstModel(t *testing.T) {
 			durable := b.Len() > 0 && r.IntN(3) > 0
 			noError(t, b.Commit(durable))
 			if kv := l.kv.(*segmentLog); durable {
-				equal(t, "witnessed frame", kv.witness.seq, kv.seq)
+				equal(t, "witnessed frame", kv.witness.seq, kv.lastSeq)
 			}
 			switch r.IntN(30) {
 			case 0:
@@ -227,7 +227,7 @@ func TestLogAgainstModel(t *testing.T) {
 				l, durable = openSpiedLog(t, fs), true
 			case 1:
 				noError(t, l.MakeRoom())
-				equal(t, "bytes kept after MakeRoom", l.kv.(*segmentLog).spared, 0)
+				equal(t, "bytes kept after MakeRoom", l.kv.(*segmentLog).retiredBytes, 0)
 			}
 			compareLog(t, r, l, groups)
 			auditLog(t, l, fs)

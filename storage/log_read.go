@@ -9,7 +9,7 @@ import (
 
 // HardState returns the group's hard state, zero if none was ever written.
 func (l *Log) HardState(g GroupID) (HardState, error) {
-	b, err := l.record(groupKey(g, fieldHardState), hardStateSize)
+	b, err := l.readRecord(groupKey(g, fieldHardState), hardStateSize)
 	if errors.Is(err, ErrNotFound) {
 		return HardState{}, nil
 	}
@@ -21,20 +21,20 @@ func (l *Log) HardState(g GroupID) (HardState, error) {
 
 // Node returns a copy of the value that PutNode stored, or ErrNotFound.
 func (l *Log) Node(key []byte) ([]byte, error) {
-	b, err := l.record(nodeKey(key), -1)
+	b, err := l.readRecord(nodeKey(key), -1)
 	if err != nil {
 		return nil, fmt.Errorf("read node record %q: %w", key, err)
 	}
 	return b, nil
 }
 
-func (l *Log) record(key []byte, want int) ([]byte, error) {
+func (l *Log) readRecord(key []byte, want int) ([]byte, error) {
 	v, closer, err := l.kv.Get(key)
 	if err != nil {
 		return nil, wrapCorrupt(key, err)
 	}
 	defer func() { _ = closer.Close() }()
-	b, err := openRecord(key, v, want)
+	b, err := checkRecordLength(key, v, want)
 	if err != nil {
 		return nil, err
 	}
@@ -51,17 +51,17 @@ func (l *Log) Term(g GroupID, index uint64) (uint64, error) {
 	case b.truncated.Index:
 		return b.truncated.Term, nil
 	}
-	if err := b.check(index); err != nil {
+	if err := b.checkIndex(index); err != nil {
 		return 0, fmt.Errorf("read term of group %d index %d: %w", g, index, err)
 	}
-	h, err := l.header(g, index)
+	h, err := l.entryHeader(g, index)
 	if err != nil {
 		return 0, fmt.Errorf("read term of group %d index %d: %w", g, index, err)
 	}
 	return h.term, nil
 }
 
-func (b *bounds) check(index uint64) error {
+func (b *logBounds) checkIndex(index uint64) error {
 	switch {
 	case index <= b.truncated.Index:
 		return ErrCompacted
@@ -71,10 +71,10 @@ func (b *bounds) check(index uint64) error {
 	return nil
 }
 
-// header returns the first chunk of an entry without its data.
-func (l *Log) header(g GroupID, index uint64) (chunk, error) {
-	var h chunk
-	err := l.withChunk(g, index, 0, func(c chunk) error {
+// entryHeader returns the first chunk of an entry without its data.
+func (l *Log) entryHeader(g GroupID, index uint64) (entryChunk, error) {
+	var h entryChunk
+	err := l.withChunk(g, index, 0, func(c entryChunk) error {
 		h = c
 		h.data = nil
 		return nil
@@ -83,12 +83,12 @@ func (l *Log) header(g GroupID, index uint64) (chunk, error) {
 }
 
 // withChunk hands a checked chunk to use, without a copy.
-func (l *Log) withChunk(g GroupID, index uint64, n uint32, use func(chunk) error) error {
+func (l *Log) withChunk(g GroupID, index uint64, n uint32, use func(entryChunk) error) error {
 	var key [entryKeySize]byte
 	putEntryKey(key[:], g, index, n)
 	v, closer, err := l.kv.Get(key[:])
 	if err != nil {
-		return l.missing(g, index, key[:], err)
+		return l.explainChunkError(g, index, key[:], err)
 	}
 	defer func() { _ = closer.Close() }()
 	c, err := parseChunk(key[:], v)
@@ -98,14 +98,14 @@ func (l *Log) withChunk(g GroupID, index uint64, n uint32, use func(chunk) error
 	return use(c)
 }
 
-// missing explains a chunk that was not found. The bounds are asked again: a truncation
+// explainChunkError explains a chunk that was not found. The bounds are asked again: a truncation
 // that came in between is ErrCompacted (raft panics on anything else), and only then is the
 // record missed.
-func (l *Log) missing(g GroupID, index uint64, key []byte, err error) error {
+func (l *Log) explainChunkError(g GroupID, index uint64, key []byte, err error) error {
 	if !errors.Is(err, ErrNotFound) {
 		return wrapCorrupt(key, err)
 	}
-	if err := l.bounds(g).check(index); err != nil {
+	if err := l.bounds(g).checkIndex(index); err != nil {
 		return err
 	}
 	return corruptLog(key, errMissing)
@@ -124,14 +124,14 @@ func wrapCorrupt(key []byte, err error) error {
 // chunks that hold them. An entry that was truncated gives ErrCompacted, one that is not
 // there yet ErrUnavailable, a range outside of the entry ErrRange.
 func (l *Log) ReadAt(g GroupID, index uint64, off, n int, dst []byte) ([]byte, error) {
-	if err := l.bounds(g).check(index); err != nil {
+	if err := l.bounds(g).checkIndex(index); err != nil {
 		return dst, fmt.Errorf("read group %d index %d: %w", g, index, err)
 	}
 	if off < 0 || n < 0 || uint64(off)+uint64(n) > math.MaxUint32 { // no entry is that long
 		return dst, fmt.Errorf("read group %d index %d: %w: offset %d length %d", g, index, ErrRange, off, n)
 	}
 	for end := off + n; ; {
-		grown, err := l.readChunk(g, index, off, end, dst)
+		grown, err := l.appendChunkRange(g, index, off, end, dst)
 		if err != nil {
 			return dst, fmt.Errorf("read group %d index %d: %w", g, index, err)
 		}
@@ -143,18 +143,18 @@ func (l *Log) ReadAt(g GroupID, index uint64, off, n int, dst []byte) ([]byte, e
 	}
 }
 
-// readChunk appends what the chunk at offset off holds of [off, end). A read at the very end
+// appendChunkRange appends what the chunk at offset off holds of [off, end). A read at the very end
 // of an entry whose last chunk is full looks at that chunk, not at the one behind it.
-func (l *Log) readChunk(g GroupID, index uint64, off, end int, dst []byte) ([]byte, error) {
-	n := off / chunkData
-	if off == end && n > 0 && off%chunkData == 0 {
+func (l *Log) appendChunkRange(g GroupID, index uint64, off, end int, dst []byte) ([]byte, error) {
+	n := off / chunkDataSize
+	if off == end && n > 0 && off%chunkDataSize == 0 {
 		n--
 	}
 	var key [entryKeySize]byte
 	putEntryKey(key[:], g, index, uint32(n))
 	v, closer, err := l.kv.Get(key[:])
 	if err != nil {
-		return dst, l.beyond(g, index, key[:], end, err)
+		return dst, l.explainRangeError(g, index, key[:], end, err)
 	}
 	defer func() { _ = closer.Close() }()
 	c, err := parseChunk(key[:], v)
@@ -164,13 +164,13 @@ func (l *Log) readChunk(g GroupID, index uint64, off, end int, dst []byte) ([]by
 	if end > int(c.size) {
 		return dst, fmt.Errorf("%w: %d of %d bytes", ErrRange, end, c.size)
 	}
-	return append(dst, c.data[off-n*chunkData:min(end-n*chunkData, len(c.data))]...), nil
+	return append(dst, c.data[off-n*chunkDataSize:min(end-n*chunkDataSize, len(c.data))]...), nil
 }
 
-// beyond tells a chunk that an entry never had from one that was lost.
-func (l *Log) beyond(g GroupID, index uint64, key []byte, end int, err error) error {
+// explainRangeError tells a chunk that an entry never had from one that was lost.
+func (l *Log) explainRangeError(g GroupID, index uint64, key []byte, end int, err error) error {
 	if errors.Is(err, ErrNotFound) && binary.BigEndian.Uint32(key[13:]) > 0 {
-		h, herr := l.header(g, index)
+		h, herr := l.entryHeader(g, index)
 		if herr != nil {
 			return herr
 		}
@@ -178,5 +178,5 @@ func (l *Log) beyond(g GroupID, index uint64, key []byte, end int, err error) er
 			return fmt.Errorf("%w: %d of %d bytes", ErrRange, end, h.size)
 		}
 	}
-	return l.missing(g, index, key, err)
+	return l.explainChunkError(g, index, key, err)
 }

@@ -80,7 +80,7 @@ func TestDamageLastsUntilTheGroupIsDropped(t *testing.T) {
 	l := openSpiedLog(t, fs)
 	appendSized(t, l, 1, 1, 10)
 	commitLog(t, l, func(b *LogBatch) { b.PutReplica(ReplicaMeta{Group: 2, Replica: 1, State: ReplicaLive}) })
-	l.kv.(*segmentLog).loseAll(1, 2, "lost")
+	l.kv.(*segmentLog).markAllDamaged(1, 2, "lost")
 	appendSized(t, l, 1, 3, 40_000)
 	commitLog(t, l, func(b *LogBatch) { b.Truncate(1, Position{4, 1}) })
 	noError(t, errors.Join(l.MakeRoom(), l.Close()))
@@ -119,11 +119,11 @@ func TestLogReadsReturnCopiesAndUseTheCache(t *testing.T) {
 
 func TestChunkBufferOutlivesItsSlot(t *testing.T) {
 	var c chunkCache
-	b := c.buffer(chunkAt{1, 2})
+	b := c.newBuffer(chunkAddress{1, 2})
 	b.value = []byte("x")
-	c.keep(b)
-	equal(t, "another chunk of the slot is found", c.get(chunkAt{2, 1}) != nil, false)
-	c.keep(c.buffer(chunkAt{2, 1}))
+	c.put(b)
+	equal(t, "another chunk of the slot is found", c.get(chunkAddress{2, 1}) != nil, false)
+	c.put(c.newBuffer(chunkAddress{2, 1}))
 	equal(t, "value while it is read", string(b.value), "x")
 	noError(t, b.Close())
 	equal(t, "value after the last user", b.value, nil)

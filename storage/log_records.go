@@ -17,8 +17,8 @@ var (
 	errMissing  = errors.New("record missing")
 )
 
-// openRecord returns the value, or a *CorruptError. A want below zero accepts every length.
-func openRecord(key, value []byte, want int) ([]byte, error) {
+// checkRecordLength returns the value, or a *CorruptError. A want below zero accepts every length.
+func checkRecordLength(key, value []byte, want int) ([]byte, error) {
 	if want >= 0 && len(value) != want {
 		return nil, corruptLog(key, fmt.Errorf("%w: %d bytes", errLength, len(value)))
 	}
@@ -56,9 +56,9 @@ func parsePosition(b []byte) Position {
 	return Position{Index: binary.BigEndian.Uint64(b), Term: binary.BigEndian.Uint64(b[8:])}
 }
 
-// chunk is one chunk's value, taken apart. Every chunk repeats the entry's header: that is
-// 25 bytes in 32 KiB, and a chunk proves by itself which entry it belongs to.
-type chunk struct {
+// entryChunk is one entryChunk's value, taken apart. Every entryChunk repeats the entry's header: that is
+// 25 bytes in 32 KiB, and a entryChunk proves by itself which entry it belongs to.
+type entryChunk struct {
 	kind  uint8
 	size  uint32 // of the whole entry
 	term  uint64
@@ -66,7 +66,7 @@ type chunk struct {
 	data  []byte
 }
 
-func putChunkHeader(dst []byte, c *chunk) {
+func putChunkHeader(dst []byte, c *entryChunk) {
 	dst[0] = c.kind
 	binary.BigEndian.PutUint32(dst[1:], c.size)
 	binary.BigEndian.PutUint64(dst[5:], c.term)
@@ -74,24 +74,24 @@ func putChunkHeader(dst []byte, c *chunk) {
 }
 
 // parseChunk checks the value of a key against the chunk's own place.
-func parseChunk(key, b []byte) (chunk, error) {
-	if len(b) < chunkHeader || len(key) != entryKeySize {
-		return chunk{}, corruptLog(key, errLength)
+func parseChunk(key, b []byte) (entryChunk, error) {
+	if len(b) < chunkHeaderSize || len(key) != entryKeySize {
+		return entryChunk{}, corruptLog(key, errLength)
 	}
-	c := chunk{
+	c := entryChunk{
 		kind: b[0], size: binary.BigEndian.Uint32(b[1:]), term: binary.BigEndian.Uint64(b[5:]),
-		start: binary.BigEndian.Uint64(b[13:]), data: b[chunkHeader:],
+		start: binary.BigEndian.Uint64(b[13:]), data: b[chunkHeaderSize:],
 	}
 	if len(c.data) != chunkLen(int(c.size), int(binary.BigEndian.Uint32(key[13:]))) {
-		return chunk{}, corruptLog(key, errLength)
+		return entryChunk{}, corruptLog(key, errLength)
 	}
 	return c, nil
 }
 
 // chunkLen is the length of chunk n of an entry with size bytes; -1 if it has no such chunk.
 func chunkLen(size, n int) int {
-	if n >= chunks(size) {
+	if n >= chunkCount(size) {
 		return -1
 	}
-	return min(chunkData, size-n*chunkData)
+	return min(chunkDataSize, size-n*chunkDataSize)
 }

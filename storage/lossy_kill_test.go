@@ -27,7 +27,7 @@ func TestLossyKill(t *testing.T) {
 	acked := uint64(0)
 	for round := range uint64(8) {
 		acked = workUntilKilled(t, round, acked+1+newRNG(round, 13).Uint64N(60))
-		startAgain(t, moment{what: fmt.Sprintf("kill %d", round), disk: vfs.Default, acked: acked})
+		startAgain(t, crashPoint{what: fmt.Sprintf("kill %d", round), disk: vfs.Default, acked: acked})
 	}
 }
 

@@ -7,21 +7,21 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics are those of the log. A nil *metrics does nothing.
-type metrics struct {
-	registerer prometheus.Registerer
-	sync       prometheus.Histogram
-	disk       prometheus.GaugeFunc
-	registered []prometheus.Collector
+// logMetrics are those of the log. A nil *logMetrics does nothing.
+type logMetrics struct {
+	registerer   prometheus.Registerer
+	syncDuration prometheus.Histogram
+	diskBytes    prometheus.GaugeFunc
+	registered   []prometheus.Collector
 }
 
-func newMetrics(r prometheus.Registerer) *metrics {
+func newLogMetrics(r prometheus.Registerer) *logMetrics {
 	if r == nil {
 		return nil
 	}
-	return &metrics{
+	return &logMetrics{
 		registerer: r,
-		sync: prometheus.NewHistogram(prometheus.HistogramOpts{
+		syncDuration: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "waystation_fsync_duration_seconds",
 			Help:    "Time that each sync of the log took.",
 			Buckets: prometheus.ExponentialBuckets(50e-6, 2, 18), // 50 µs to 6.5 s
@@ -29,14 +29,14 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	}
 }
 
-func (m *metrics) register(l *Log) error {
+func (m *logMetrics) register(l *Log) error {
 	if m == nil {
 		return nil
 	}
-	m.disk = prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+	m.diskBytes = prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "waystation_storage_log_bytes", Help: "Space that the log takes on disk.",
 	}, func() float64 { return float64(l.DiskBytes()) })
-	for _, c := range []prometheus.Collector{m.sync, m.disk} {
+	for _, c := range []prometheus.Collector{m.syncDuration, m.diskBytes} {
 		if err := m.registerer.Register(c); err != nil {
 			return fmt.Errorf("register metrics: %w", err)
 		}
@@ -45,13 +45,13 @@ func (m *metrics) register(l *Log) error {
 	return nil
 }
 
-func (m *metrics) observeSync(d time.Duration) {
+func (m *logMetrics) observeSync(d time.Duration) {
 	if m != nil {
-		m.sync.Observe(d.Seconds())
+		m.syncDuration.Observe(d.Seconds())
 	}
 }
 
-func (m *metrics) close() {
+func (m *logMetrics) close() {
 	if m == nil {
 		return
 	}

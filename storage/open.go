@@ -22,18 +22,18 @@ func OpenLog(cfg LogConfig) (*Log, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
-	f := &faults{name: "log", log: cfg.Logger, fatal: cfg.Fatal}
-	m := newMetrics(cfg.Registerer)
+	f := &faultLatch{store: "log", log: cfg.Logger, fatal: cfg.Fatal}
+	m := newLogMetrics(cfg.Registerer)
 	var l *Log
 	damaged := func(d Damage) { // from a commit: l is there by then
-		l.hurtBy(d.Group, d.Err)
+		l.markDamaged(d.Group, d.Err)
 		if cfg.Damaged != nil {
 			cfg.Damaged(d)
 		}
 	}
 	c := segmentConfig{
-		fs: cfg.FS, dir: cfg.Dir, target: cfg.SegmentBytes, log: cfg.Logger, faults: f,
-		synced: m.observeSync, damaged: damaged, nonce: cfg.nonce,
+		fs: cfg.FS, dir: cfg.Dir, segmentBytes: cfg.SegmentBytes, log: cfg.Logger, faults: f,
+		observeSync: m.observeSync, onDamage: damaged, nonce: cfg.nonce,
 	}
 	kv, err := openSegmentLog(c)
 	if err != nil {
@@ -66,19 +66,19 @@ func OpenState(cfg StateConfig) (*State, error) {
 	// An ingest on top of the memtables would not be durable, and its errors would be found by a
 	// flush, which ends the process: see pebbleKV.Install.
 	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
-	f := &faults{name: "state", log: cfg.Logger, fatal: cfg.Fatal}
+	f := &faultLatch{store: "state", log: cfg.Logger, fatal: cfg.Fatal}
 	if cfg.Damaged != nil {
-		f.watch = newWatcher(&cfg, cfg.Dir, f)
-		o.Experimental.CompactionScheduler = f.watch.compactions
+		f.watcher = newDamageWatcher(&cfg, cfg.Dir, f)
+		o.Experimental.CompactionScheduler = f.watcher.compactions
 	}
-	pace := newGentle(cfg.FS)
-	o.FS = &gentleFS{FS: &patientFS{FS: o.FS, dir: cfg.Dir, store: "state", log: cfg.Logger}, pace: pace}
+	pacer := newFlushPacer(cfg.FS)
+	o.FS = &pacedFS{FS: &retryFS{FS: o.FS, dir: cfg.Dir, store: "state", log: cfg.Logger}, pacer: pacer}
 	kv, err := openPebble("state", cfg.Dir, o, f)
 	if err != nil {
 		return nil, err
 	}
 	s := NewState(kv, cfg.Logger)
-	s.pace, s.behind = pace, true
+	s.pacer, s.drainAsync = pacer, true
 	return s, nil
 }
 
@@ -110,22 +110,22 @@ func baseOptions(fs FS, cache int64, memTable uint64, memTables int) *pebble.Opt
 	return o
 }
 
-func openPebble(name, dir string, o *pebble.Options, f *faults) (*pebbleKV, error) {
+func openPebble(name, dir string, o *pebble.Options, f *faultLatch) (*pebbleKV, error) {
 	fail := func(err error) (*pebbleKV, error) {
 		o.Cache.Unref()
 		return nil, fmt.Errorf("open %s in %s: %w", name, dir, err)
 	}
-	o.FS = &faultFS{FS: o.FS, faults: f}
-	if err := f.or(checkFormat(o.FS, dir, name, StateFormat, stateRaised)); err != nil {
+	o.FS = &failStopFS{FS: o.FS, faults: f}
+	if err := f.faultOr(checkFormat(o.FS, dir, name, StateFormat, newestStateFormat)); err != nil {
 		return fail(err)
 	}
 	o.Logger = f
-	o.EventListener = f.listener()
+	o.EventListener = f.eventListener()
 	kv := &pebbleKV{name: name, cache: o.Cache, faults: f}
 	if err := kv.open(dir, o); err != nil {
 		return fail(err)
 	}
-	f.watch.start(kv.db, o.FS, o.MakeReaderOptions())
+	f.watcher.start(kv.db, o.FS, o.MakeReaderOptions())
 	if err := f.arm(); err != nil {
 		_ = kv.Close() // the fault says more
 		return nil, fmt.Errorf("open %s in %s: %w", name, dir, err)

@@ -21,7 +21,7 @@ func TestBlobFilesAreCheckedOnOpen(t *testing.T) {
 	disk, data := newSpyFS(t), object.Data()
 	write(t, disk.MemFS, "whole.blob", data)
 	write(t, disk.MemFS, "short.blob", data[:len(data)-1])
-	fs := &faultFS{FS: disk, faults: &faults{log: quiet}}
+	fs := &failStopFS{FS: disk, faults: &faultLatch{log: quiet}}
 	for name, want := range map[string]error{"whole.blob": nil, "short.blob": ErrCorrupt, "absent.blob": ErrCorrupt, "absent.sst": os.ErrNotExist} {
 		f, err := fs.Open(name)
 		isError(t, name, err, want)
@@ -65,7 +65,7 @@ func TestOpenWithAnInvalidSettingChangesNothing(t *testing.T) {
 		"large memtable": func(c *StateConfig) { c.MemTableBytes = 1<<30 + 1 },
 		"memtables":      func(c *StateConfig) { c.MemTables = 1 },
 	} {
-		c := (&patient{}).config(fs)
+		c := (&damageCollector{}).config(fs)
 		c.MemTables, c.MemTableBytes = 2, 1<<30
 		noError(t, c.Validate())
 		spoil(&c)

@@ -14,23 +14,23 @@ import (
 
 // pebbleKV is a KV on Pebble.
 type pebbleKV struct {
-	name    string // for errors
-	db      *pebble.DB
-	cache   *pebble.Cache
-	faults  *faults
-	witness *witness
-	last    atomic.Uint64 // number of the last commit
-	closed  atomic.Bool
-	free    freeList[pebbleBatch] // Pebble's own pool drops buffers over 1 MiB
+	name          string // for errors
+	db            *pebble.DB
+	cache         *pebble.Cache
+	faults        *faultLatch
+	witness       *syncWitness
+	lastCommitSeq atomic.Uint64 // number of the last commit
+	closed        atomic.Bool
+	freeBatches   freeList[pebbleBatch] // Pebble's own pool drops buffers over 1 MiB
 
-	dir     string
-	readFS  FS
-	reading sstable.ReaderOptions
+	dir           string
+	readFS        FS
+	readerOptions sstable.ReaderOptions
 
-	installing sync.Mutex // one range is replaced at a time
-	stages     pebbleStages
-	stageFile  int // the most bytes of a staged table
-	tables     sstable.WriterOptions
+	installMu         sync.Mutex // one range is replaced at a time
+	stages            pebbleStages
+	maxStageFileBytes int // the most bytes of a staged table
+	writerOptions     sstable.WriterOptions
 }
 
 func (p *pebbleKV) Get(key []byte) ([]byte, io.Closer, error) {
@@ -50,21 +50,21 @@ func (p *pebbleKV) get(r pebble.Reader, key []byte) ([]byte, io.Closer, error) {
 }
 
 func (p *pebbleKV) open(dir string, o *pebble.Options) error {
-	p.dir, p.readFS, p.reading = dir, o.FS, o.MakeReaderOptions()
+	p.dir, p.readFS, p.readerOptions = dir, o.FS, o.MakeReaderOptions()
 	err := p.stages.load(o.FS, dir)
 	if err == nil {
-		if p.db, err = pebble.Open(dir, o); err != nil && p.faults.watch != nil {
-			p.faults.watch.compactions.abandoned()
+		if p.db, err = pebble.Open(dir, o); err != nil && p.faults.watcher != nil {
+			p.faults.watcher.compactions.cleanUpFailedOpen()
 		}
 	}
 	if err != nil && (pebble.IsCorruptionError(err) || optionsDamaged(err)) {
 		err = &CorruptError{Store: p.name, What: "database", Err: err}
 	}
 	if err != nil {
-		return p.faults.or(err)
+		return p.faults.faultOr(err)
 	}
-	p.stageFile, p.tables = stageFileBytes, o.MakeWriterOptions(lowestLevel, p.db.TableFormat())
-	if err = p.faults.or(p.testify(dir, o)); err != nil {
+	p.maxStageFileBytes, p.writerOptions = stageFileBytes, o.MakeWriterOptions(lowestLevel, p.db.TableFormat())
+	if err = p.faults.faultOr(p.checkWitness(dir, o)); err != nil {
 		_ = p.witness.close()
 		_ = p.db.Close() // the first error says more
 	}
@@ -75,22 +75,22 @@ func (p *pebbleKV) open(dir string, o *pebble.Options) error {
 // never changed.
 func optionsDamaged(err error) bool { return strings.Contains(err.Error(), "name from file") }
 
-// testify asks the witness whether the database is as long as it was.
-func (p *pebbleKV) testify(dir string, o *pebble.Options) error {
+// checkWitness asks the witness whether the database is as long as it was.
+func (p *pebbleKV) checkWitness(dir string, o *pebble.Options) error {
 	w, err := openWitness(o.FS, dir)
 	if err != nil {
 		return err
 	}
 	p.witness = w
-	next, err := p.next()
+	next, err := p.nextSeqNum()
 	if err != nil {
 		return err
 	}
 	return w.check(p.name, next)
 }
 
-// next learns which number comes next by writing something: the deletion of a key that nobody has.
-func (p *pebbleKV) next() (uint64, error) {
+// nextSeqNum learns which number comes nextSeqNum by writing something: the deletion of a key that nobody has.
+func (p *pebbleKV) nextSeqNum() (uint64, error) {
 	b := p.db.NewBatch()
 	defer func() { _ = b.Close() }()                 // committed or of no use
 	if err := b.Delete([]byte{0}, nil); err != nil { // shorter than any key; Pebble can't flush an empty one
@@ -124,25 +124,25 @@ func (p *pebbleKV) iter(r pebble.Reader, o *pebble.IterOptions) (KVIter, error) 
 	if err != nil {
 		return nil, p.readErr(o.LowerBound, err)
 	}
-	return &pebbleIter{Iterator: it, kv: p, near: o.LowerBound}, nil
+	return &pebbleIter{Iterator: it, kv: p, errorKey: o.LowerBound}, nil
 }
 
 // pebbleIter adds to Pebble's cursor what its errors lack: where it was.
 type pebbleIter struct {
 	*pebble.Iterator
-	kv   *pebbleKV
-	near []byte // the last key known to be good, or what was sought
-	buf  []byte
+	kv       *pebbleKV
+	errorKey []byte // the last key known to be good, or what was sought
+	buf      []byte
 }
 
 func (i *pebbleIter) Next() bool {
 	i.buf = append(i.buf[:0], i.Key()...)
-	i.near = i.buf
+	i.errorKey = i.buf
 	return i.Iterator.Next()
 }
 
 func (i *pebbleIter) SeekGE(key []byte) bool {
-	i.near = key
+	i.errorKey = key
 	return i.Iterator.SeekGE(key)
 }
 
@@ -154,27 +154,27 @@ func (i *pebbleIter) ValueAndErr() ([]byte, error) {
 	return v, i.kv.readErr(i.Key(), err)
 }
 
-func (i *pebbleIter) Error() error { return i.kv.readErr(i.near, i.Iterator.Error()) }
+func (i *pebbleIter) Error() error { return i.kv.readErr(i.errorKey, i.Iterator.Error()) }
 
-func (i *pebbleIter) Close() error { return i.kv.readErr(i.near, i.Iterator.Close()) }
+func (i *pebbleIter) Close() error { return i.kv.readErr(i.errorKey, i.Iterator.Close()) }
 
 func (p *pebbleKV) Flush() error {
 	if err := p.faults.get(); err != nil {
 		return err
 	}
-	last := p.last.Load()
+	last := p.lastCommitSeq.Load()
 	if err := p.db.Flush(); err != nil {
 		return p.faults.set(fmt.Errorf("flush: %w", err))
 	}
-	p.witness.sync(last)
+	p.witness.recordAndSync(last)
 	return p.faults.get()
 }
 
-// committed notes the number of a commit that a later flush makes durable.
-func (p *pebbleKV) committed(seq uint64) {
+// recordCommit notes the number of a commit that a later flush makes durable.
+func (p *pebbleKV) recordCommit(seq uint64) {
 	for {
-		old := p.last.Load()
-		if seq <= old || p.last.CompareAndSwap(old, seq) {
+		old := p.lastCommitSeq.Load()
+		if seq <= old || p.lastCommitSeq.CompareAndSwap(old, seq) {
 			return
 		}
 	}
@@ -195,9 +195,9 @@ func (p *pebbleKV) Close() error {
 	if p.closed.Swap(true) {
 		return ErrClosed
 	}
-	p.faults.watch.close()
+	p.faults.watcher.close()
 	p.stages.stop()
-	p.free.close()
+	p.freeBatches.close()
 	defer p.cache.Unref()
-	return p.faults.or(errors.Join(p.db.Close(), p.witness.close()))
+	return p.faults.faultOr(errors.Join(p.db.Close(), p.witness.close()))
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func (p *pebbleKV) NewBatch(size int) KVBatch {
-	if b := p.free.get(); b != nil {
+	if b := p.freeBatches.get(); b != nil {
 		return b
 	}
 	return &pebbleBatch{kv: p, b: p.db.NewBatchWithSize(max(size, 64<<10), pebble.WithMaxRetainedSizeBytes(freeBatchBytes))}
@@ -50,20 +50,20 @@ func (b *pebbleBatch) Commit(sync bool) error {
 	if !empty {
 		// Apply has written the number into the batch. It takes the content of a batch that is larger than
 		// half a memtable away (2.1.7), so that the batch itself no longer knows its number.
-		p.committed(uint64(batchrepr.ReadSeqNum(written)) + uint64(b.b.Count()) - 1)
+		p.recordCommit(uint64(batchrepr.ReadSeqNum(written)) + uint64(b.b.Count()) - 1)
 	}
-	b.reuse()
+	b.recycle()
 	if sync {
 		return p.Flush()
 	}
 	return nil
 }
 
-func (b *pebbleBatch) Discard() { b.reuse() }
+func (b *pebbleBatch) Discard() { b.recycle() }
 
-func (b *pebbleBatch) reuse() {
+func (b *pebbleBatch) recycle() {
 	b.b.Reset()
-	if !b.kv.free.put(b) {
+	if !b.kv.freeBatches.put(b) {
 		_ = b.b.Close() // a batch that is only dropped
 	}
 }

@@ -13,27 +13,27 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// probed is a healthy database whose cuts and watcher read a copy of its only table. A test can damage
+// tableCopyFixture is a healthy database whose cuts and watcher read a copy of its only table. A test can damage
 // the copy without Pebble noticing it first. The watcher's loop does not run.
-type probed struct {
+type tableCopyFixture struct {
 	*pebbleKV
-	w     *watcher
+	w     *damageWatcher
 	disk  *spyFS
-	table damagedTable
+	table suspectTable
 	told  []GroupID
 }
 
-func newProbed(t *testing.T, base *vfs.MemFS) *probed {
+func newProbed(t *testing.T, base *vfs.MemFS) *tableCopyFixture {
 	t.Helper()
-	kv := openHurt(t, &patient{}, base.CrashClone(killed())).kv.(*pebbleKV)
-	p := &probed{disk: newSpyFS(t)}
+	kv := openHurt(t, &damageCollector{}, base.CrashClone(killed())).kv.(*pebbleKV)
+	p := &tableCopyFixture{disk: newSpyFS(t)}
 	p.disk.MemFS = base.CrashClone(killed())
-	cfg := (&patient{}).config(p.disk)
+	cfg := (&damageCollector{}).config(p.disk)
 	cfg.Damaged = func(d Damage) { p.told = append(p.told, d.Group) }
-	f := &faults{log: quiet}
-	p.w = newWatcher(&cfg, kv.dir, f)
-	f.watch, p.w.fs, p.w.reading = p.w, p.disk, kv.reading
-	p.pebbleKV = &pebbleKV{db: kv.db, dir: kv.dir, readFS: p.disk, reading: kv.reading, faults: f}
+	f := &faultLatch{log: quiet}
+	p.w = newDamageWatcher(&cfg, kv.dir, f)
+	f.watcher, p.w.fs, p.w.readerOptions = p.w, p.disk, kv.readerOptions
+	p.pebbleKV = &pebbleKV{db: kv.db, dir: kv.dir, readFS: p.disk, readerOptions: kv.readerOptions, faults: f}
 	tables, err := liveTables(kv.db, p.disk, kv.dir)
 	noError(t, err)
 	p.table = tables[0]
@@ -41,8 +41,8 @@ func newProbed(t *testing.T, base *vfs.MemFS) *probed {
 }
 
 // cutGroup returns the range of groups that a cut of g covers.
-func (p *probed) cutGroup(g GroupID) (string, error) {
-	l, u, err := p.cut(context.Background(), hurtRange(g).Lower, hurtRange(g).Upper)
+func (p *tableCopyFixture) cutGroup(g GroupID) (string, error) {
+	l, u, err := p.safeExciseRange(context.Background(), groupKeyRange(g).Lower, groupKeyRange(g).Upper)
 	if err != nil {
 		return "", err
 	}
@@ -53,17 +53,17 @@ func TestCutProbesAndReportsItsNeighbour(t *testing.T) {
 	base := writtenState(t, 500)
 	data, err := base.UnsafeGetFileDataBuffer(findFile(t, base, ".sst"))
 	noError(t, err)
-	at := bytes.Index(data, hurtValue(2, 0)[40:60]) // in the block that also has the end of group 1
+	at := bytes.Index(data, groupRecordValue(2, 0)[40:60]) // in the block that also has the end of group 1
 	for g, other := range map[GroupID]GroupID{1: 2, 2: 1} {
 		p := newProbed(t, base)
 		flip(t, p.disk.MemFS, p.table.path, 8*at)
-		_, ok := p.w.neighbour(t.Context(), p.table, hurtRange(g).Lower, hurtRange(g).Upper, g == 1)
+		_, ok := p.w.damagedNeighbour(t.Context(), p.table, groupKeyRange(g).Lower, groupKeyRange(g).Upper, g == 1)
 		equal(t, "the healthy neighbour is cut", ok, false)
 		groups, err := p.cutGroup(g)
 		noError(t, err)
 		equal(t, "cut", groups, "1-2")
 		equal(t, "reported", p.told, []GroupID{other})
-		p.faults.watch = nil
+		p.faults.watcher = nil
 		_, err = p.cutGroup(g)
 		isError(t, "without a watcher", err, ErrCorrupt)
 	}
@@ -71,7 +71,7 @@ func TestCutProbesAndReportsItsNeighbour(t *testing.T) {
 
 func TestCutRetriesOnlyForVanishedTables(t *testing.T) {
 	p := newProbed(t, writtenState(t, 500))
-	p.w.reported[0], p.w.reported[2] = true, true
+	p.w.reportedGroups[0], p.w.reportedGroups[2] = true, true
 	for _, c := range []struct {
 		op        string
 		times     int
@@ -98,13 +98,13 @@ func TestCutRetriesOnlyForVanishedTables(t *testing.T) {
 func TestCutReadsOnlyTablesThatItSplits(t *testing.T) {
 	p := newProbed(t, writtenState(t, 10))
 	p.disk.fail("open", syscall.EMFILE)
-	first, last := string(p.table.lower), string(hurtKey(3, 9))
+	first, last := string(p.table.lower), string(groupRecordKey(3, 9))
 	for bounds, read := range map[[2]string]bool{
 		{"", first}: false, {"", first + "\x00"}: true,
 		{last, "z"}: true, {last + "\x00", "z"}: false,
 		{first, last}: true, {first, last + "\x00"}: false, {first + "\x00", "z"}: true,
 	} {
-		_, _, err := p.cut(t.Context(), []byte(bounds[0]), []byte(bounds[1]))
+		_, _, err := p.safeExciseRange(t.Context(), []byte(bounds[0]), []byte(bounds[1]))
 		equal(t, fmt.Sprintf("%q", bounds), err != nil, read)
 	}
 }
@@ -125,7 +125,7 @@ func TestWatcherSearchesAllTablesForUnnamedDamage(t *testing.T) {
 			case "closing":
 				cancel()
 			}
-			p.w.look(ctx, p.db, p.reading, damagedTable{background: background, err: ErrCorrupt})
+			p.w.investigate(ctx, p.db, p.readerOptions, suspectTable{background: background, err: ErrCorrupt})
 			cancel()
 			equal(t, state+": reported", p.told, want)
 			equal(t, state+": fault", p.faults.get() != nil, background && state == "healthy")
@@ -136,12 +136,12 @@ func TestWatcherSearchesAllTablesForUnnamedDamage(t *testing.T) {
 func TestWatcherNeverBlocksReadersAndCloseWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		resume, closed := make(chan struct{}), make(chan struct{}, 1)
-		w := newWatcher(&StateConfig{Groups: func() []GroupRange { <-resume; return nil }}, "", &faults{log: quiet})
+		w := newDamageWatcher(&StateConfig{Groups: func() []GroupRange { <-resume; return nil }}, "", &faultLatch{log: quiet})
 		w.close() // before start
 		for range 100 {
-			w.saw(&pebble.DataCorruptionInfo{Path: "a"}, true, nil)
+			w.enqueue(&pebble.DataCorruptionInfo{Path: "a"}, true, nil)
 		}
-		w.start(nil, vfs.NewMem(), w.reading)
+		w.start(nil, vfs.NewMem(), w.readerOptions)
 		synctest.Wait()
 		go func() { w.close(); closed <- struct{}{} }()
 		synctest.Wait()

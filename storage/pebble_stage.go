@@ -18,9 +18,9 @@ import (
 const (
 	// stageFileBytes bounds a table of a stage, so that a compaction never has to move more.
 	stageFileBytes = 64 << 20
-	// stageSlack is left for what a table holds beside its data blocks: index, filter, and the
+	// stageFileSlack is left for what a table holds beside its data blocks: index, filter, and the
 	// block that is not cut yet.
-	stageSlack = 2 << 20
+	stageFileSlack = 2 << 20
 	// lowestLevel is where most of a snapshot's data ends up; its options make the tables.
 	lowestLevel = 6
 )
@@ -30,7 +30,7 @@ type pebbleStages struct {
 	mu     sync.Mutex
 	fs     FS
 	dir    string
-	sealed map[GroupID]*sealedStage
+	sealed map[GroupID]*stageSummary
 	open   map[GroupID]*pebbleStage
 }
 
@@ -40,10 +40,10 @@ type pebbleStage struct {
 	group GroupID
 	dir   string
 
-	mu    sync.Mutex // against being dropped by a later stage of the group
-	done  bool
-	table *sstable.Writer
-	stage sealedStage
+	mu      sync.Mutex // against being dropped by a later stage of the group
+	done    bool
+	table   *sstable.Writer
+	summary stageSummary
 }
 
 func (p *pebbleKV) NewStage(g GroupID) (KVStage, error) {
@@ -52,7 +52,7 @@ func (p *pebbleKV) NewStage(g GroupID) (KVStage, error) {
 	}
 	s := &p.stages
 	t := &pebbleStage{kv: p, group: g, dir: s.groupDir(g)}
-	if err := p.faults.or(mkdirDurable(s.fs, t.dir)); err != nil {
+	if err := p.faults.faultOr(mkdirDurable(s.fs, t.dir)); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
@@ -67,37 +67,37 @@ func (t *pebbleStage) Add(key, value []byte) error {
 	if t.done {
 		return ErrClosed
 	}
-	if err := t.room(len(key) + len(value)); err != nil {
-		return t.kv.faults.or(err)
+	if err := t.ensureTable(len(key) + len(value)); err != nil {
+		return t.kv.faults.faultOr(err)
 	}
 	if err := t.table.Set(key, value); err != nil {
-		return t.kv.faults.or(err)
+		return t.kv.faults.faultOr(err)
 	}
-	if t.stage.keys == 0 {
-		t.stage.first = bytes.Clone(key)
+	if t.summary.keys == 0 {
+		t.summary.first = bytes.Clone(key)
 	}
-	t.stage.keys++
-	t.stage.last = append(t.stage.last[:0], key...)
+	t.summary.keys++
+	t.summary.last = append(t.summary.last[:0], key...)
 	return t.kv.faults.get()
 }
 
-// room makes sure of a table with room for n more bytes.
-func (t *pebbleStage) room(n int) error {
+// ensureTable makes sure of a table with ensureTable for n more bytes.
+func (t *pebbleStage) ensureTable(n int) error {
 	if t.table != nil {
-		if int(t.table.Raw().EstimatedSize())+n <= t.kv.stageFile-stageSlack {
+		if int(t.table.Raw().EstimatedSize())+n <= t.kv.maxStageFileBytes-stageFileSlack {
 			return nil
 		}
 		if err := t.closeTable(); err != nil {
 			return err
 		}
 	}
-	file, err := t.kv.stages.fs.Create(t.tablePath(len(t.stage.sizes)), vfs.WriteCategoryUnspecified)
+	file, err := t.kv.stages.fs.Create(t.tablePath(len(t.summary.tableSizes)), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
 	// Written back as it grows: otherwise the sync at its end holds up everybody else's.
 	file = vfs.NewSyncingFile(file, vfs.SyncingFileOptions{BytesPerSync: 512 << 10})
-	t.table = sstable.NewWriter(objstorageprovider.NewFileWritable(file), t.kv.tables)
+	t.table = sstable.NewWriter(objstorageprovider.NewFileWritable(file), t.kv.writerOptions)
 	return nil
 }
 
@@ -114,7 +114,7 @@ func (t *pebbleStage) closeTable() error {
 	}
 	m, err := table.Metadata()
 	if err == nil {
-		t.stage.sizes = append(t.stage.sizes, m.Size)
+		t.summary.tableSizes = append(t.summary.tableSizes, m.Size)
 	}
 	return err
 }
@@ -129,11 +129,11 @@ func (t *pebbleStage) Seal() error {
 	t.done = true
 	if t.table != nil {
 		if err := t.closeTable(); err != nil {
-			return t.kv.faults.or(err)
+			return t.kv.faults.faultOr(err)
 		}
 	}
 	s := &t.kv.stages
-	if err := t.kv.faults.or(writeAtomic(s.fs, t.dir, sealFile, string(t.stage.encode()))); err != nil {
+	if err := t.kv.faults.faultOr(writeAtomic(s.fs, t.dir, sealFile, string(t.summary.encode()))); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -142,14 +142,14 @@ func (t *pebbleStage) Seal() error {
 		return ErrClosed
 	}
 	delete(s.open, t.group)
-	s.sealed[t.group] = &t.stage
+	s.sealed[t.group] = &t.summary
 	return nil
 }
 
 func (t *pebbleStage) Discard() error {
 	s := &t.kv.stages
 	s.mu.Lock()
-	mine := s.open[t.group] == t || s.sealed[t.group] == &t.stage
+	mine := s.open[t.group] == t || s.sealed[t.group] == &t.summary
 	s.mu.Unlock()
 	if !mine {
 		return ErrClosed
@@ -202,7 +202,7 @@ func (p *pebbleKV) DropStage(g GroupID) error {
 	if !there {
 		return nil
 	}
-	return p.faults.or(removeStage(s.fs, s.groupDir(g)))
+	return p.faults.faultOr(removeStage(s.fs, s.groupDir(g)))
 }
 
 // Install first flushes what the memtables have of the range. Pebble would else put the ingest
@@ -218,28 +218,28 @@ func (p *pebbleKV) Install(g GroupID, lower, upper []byte) error {
 	if stage.keys > 0 && (bytes.Compare(stage.first, lower) < 0 || bytes.Compare(stage.last, upper) >= 0) {
 		return fmt.Errorf("staged keys %x to %x: %w", stage.first, stage.last, ErrRange)
 	}
-	p.installing.Lock()
-	defer p.installing.Unlock()
+	p.installMu.Lock()
+	defer p.installMu.Unlock()
 	if err := p.Flush(); err != nil {
 		return err
 	}
-	if err := p.room(lower, upper); err != nil {
+	if err := p.exciseDamagedNeighbours(lower, upper); err != nil {
 		return err
 	}
-	if err := p.ingest(stage.paths(p.stages.fs, p.stages.groupDir(g)), lower, upper); err != nil {
+	if err := p.ingest(stage.tablePaths(p.stages.fs, p.stages.groupDir(g)), lower, upper); err != nil {
 		return err
 	}
-	if err := p.installed(stage, lower, upper); err != nil {
+	if err := p.verifyInstall(stage, lower, upper); err != nil {
 		return err
 	}
-	p.faults.watch.healed(g)
+	p.faults.watcher.forgetGroup(g)
 	return p.DropStage(g)
 }
 
-// room makes sure that a range can be cut out without losing more than it: where damaged
+// exciseDamagedNeighbours makes sure that a range can be cut out without losing more than it: where damaged
 // neighbours have to go along, all of them are cut out first.
-func (p *pebbleKV) room(lower, upper []byte) error {
-	l, u, err := p.cut(context.Background(), lower, upper)
+func (p *pebbleKV) exciseDamagedNeighbours(lower, upper []byte) error {
+	l, u, err := p.safeExciseRange(context.Background(), lower, upper)
 	if err != nil || bytes.Equal(l, lower) && bytes.Equal(u, upper) {
 		return err
 	}
@@ -250,16 +250,16 @@ func (p *pebbleKV) room(lower, upper []byte) error {
 // tables take its place. It needs FormatVirtualSSTables, for the tables that are cut.
 func (p *pebbleKV) ingest(paths []string, lower, upper []byte) error {
 	_, err := p.db.IngestAndExcise(context.Background(), paths, nil, nil, pebble.KeyRange{Start: lower, End: upper})
-	return p.faults.or(p.readErr(lower, err))
+	return p.faults.faultOr(p.readErr(lower, err))
 }
 
-// installed makes sure that the range is durable as the stage had it.
-func (p *pebbleKV) installed(stage *sealedStage, lower, upper []byte) error {
-	next, err := p.next()
+// verifyInstall makes sure that the range is durable as the stage had it.
+func (p *pebbleKV) verifyInstall(stage *stageSummary, lower, upper []byte) error {
+	next, err := p.nextSeqNum()
 	if err != nil {
-		return p.faults.or(err)
+		return p.faults.faultOr(err)
 	}
-	p.committed(next)
+	p.recordCommit(next)
 	if err := p.Flush(); err != nil { // nothing is left of it in memory now, whatever Pebble did
 		return err
 	}
@@ -267,7 +267,7 @@ func (p *pebbleKV) installed(stage *sealedStage, lower, upper []byte) error {
 	if err != nil {
 		return err
 	}
-	first, last, err := ends(view, lower, upper)
+	first, last, err := firstAndLastKey(view, lower, upper)
 	if err = errors.Join(err, view.Close()); err != nil {
 		return err
 	}
@@ -277,8 +277,8 @@ func (p *pebbleKV) installed(stage *sealedStage, lower, upper []byte) error {
 	return nil
 }
 
-// ends returns the first and the last key of a range; nil if it has none.
-func ends(r KVReader, lower, upper []byte) (first, last []byte, err error) {
+// firstAndLastKey returns the first and the last key of a range; nil if it has none.
+func firstAndLastKey(r KVReader, lower, upper []byte) (first, last []byte, err error) {
 	it, err := r.Iter(lower, upper)
 	if err != nil {
 		return nil, nil, err

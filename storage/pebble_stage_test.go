@@ -20,7 +20,7 @@ func stateOn(t *testing.T, fs FS) (*State, *pebbleKV) {
 		t.Fatal(err)
 	}
 	kv := s.kv.(*pebbleKV)
-	kv.stageFile = stageSlack + 1<<20
+	kv.maxStageFileBytes = stageFileSlack + 1<<20
 	return s, kv
 }
 
@@ -48,12 +48,12 @@ func TestStageManyTables(t *testing.T) {
 	if err := st.Seal(); err != nil {
 		t.Fatal(err)
 	}
-	sizes := kv.stages.sealed[5].sizes
+	sizes := kv.stages.sealed[5].tableSizes
 	if len(sizes) < 8 {
 		t.Fatalf("10 MB are staged in %d tables of at most 1 MiB", len(sizes))
 	}
 	for n, size := range sizes {
-		if size > uint64(kv.stageFile) {
+		if size > uint64(kv.maxStageFileBytes) {
 			t.Errorf("table %d has %d bytes", n, size)
 		}
 	}

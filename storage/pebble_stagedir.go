@@ -22,19 +22,19 @@ const (
 
 var errSeal = errors.New("not a seal")
 
-// sealedStage is what SEALED says.
-type sealedStage struct {
-	sizes       []uint64 // of the tables, in order
+// stageSummary is what SEALED says.
+type stageSummary struct {
+	tableSizes  []uint64 // of the tables, in order
 	keys        uint64
 	first, last []byte
 }
 
 // encode lays out SEALED: crc u32 over the rest, version u8, and as uvarints the number of
 // tables, the size of each, the number of keys, and the first and the last key with their length.
-func (s *sealedStage) encode() []byte {
+func (s *stageSummary) encode() []byte {
 	b := []byte{0, 0, 0, 0, sealVersion}
-	b = binary.AppendUvarint(b, uint64(len(s.sizes)))
-	for _, size := range s.sizes {
+	b = binary.AppendUvarint(b, uint64(len(s.tableSizes)))
+	for _, size := range s.tableSizes {
 		b = binary.AppendUvarint(b, size)
 	}
 	b = binary.AppendUvarint(b, s.keys)
@@ -46,32 +46,32 @@ func (s *sealedStage) encode() []byte {
 	return b
 }
 
-func parseSeal(b []byte) (*sealedStage, error) {
+func parseSeal(b []byte) (*stageSummary, error) {
 	if len(b) < crcSize+1 || binary.BigEndian.Uint32(b) != crc32.Checksum(b[crcSize:], castagnoli) || b[crcSize] != sealVersion {
 		return nil, errSeal
 	}
-	d := uvarints{rest: b[crcSize+1:]}
-	s := &sealedStage{}
-	for n := d.next(); n > 0 && !d.bad; n-- {
-		s.sizes = append(s.sizes, d.next())
+	d := uvarintDecoder{rest: b[crcSize+1:]}
+	s := &stageSummary{}
+	for n := d.next(); n > 0 && !d.failed; n-- {
+		s.tableSizes = append(s.tableSizes, d.next())
 	}
 	s.keys, s.first, s.last = d.next(), d.bytes(), d.bytes()
-	if d.bad || len(d.rest) > 0 {
+	if d.failed || len(d.rest) > 0 {
 		return nil, errSeal
 	}
 	return s, nil
 }
 
-// uvarints reads numbers and byte strings one after the other; bad once there are none.
-type uvarints struct {
-	rest []byte
-	bad  bool
+// uvarintDecoder reads numbers and byte strings one after the other; bad once there are none.
+type uvarintDecoder struct {
+	rest   []byte
+	failed bool
 }
 
-func (d *uvarints) next() uint64 {
+func (d *uvarintDecoder) next() uint64 {
 	v, n := binary.Uvarint(d.rest)
 	if n <= 0 {
-		d.bad, d.rest = true, nil
+		d.failed, d.rest = true, nil
 		return 0
 	}
 	d.rest = d.rest[n:]
@@ -79,12 +79,12 @@ func (d *uvarints) next() uint64 {
 }
 
 // bytes returns nil for an empty string.
-func (d *uvarints) bytes() []byte {
+func (d *uvarintDecoder) bytes() []byte {
 	n := d.next()
 	if n > uint64(len(d.rest)) {
-		d.bad, d.rest = true, nil
+		d.failed, d.rest = true, nil
 	}
-	if d.bad || n == 0 {
+	if d.failed || n == 0 {
 		return nil
 	}
 	b := d.rest[:n:n]
@@ -92,9 +92,9 @@ func (d *uvarints) bytes() []byte {
 	return b
 }
 
-func (s *sealedStage) paths(fs FS, dir string) []string {
-	paths := make([]string, len(s.sizes))
-	for n := range s.sizes {
+func (s *stageSummary) tablePaths(fs FS, dir string) []string {
+	paths := make([]string, len(s.tableSizes))
+	for n := range s.tableSizes {
 		paths[n] = fs.PathJoin(dir, fmt.Sprintf("%06d.sst", n+1))
 	}
 	return paths
@@ -108,7 +108,7 @@ func (s *pebbleStages) groupDir(g GroupID) string {
 // sealed, and of those of which an install or a removal has taken some tables.
 func (s *pebbleStages) load(fs FS, dir string) error {
 	s.fs, s.dir = fs, fs.PathJoin(dir, stageDir)
-	s.sealed, s.open = map[GroupID]*sealedStage{}, map[GroupID]*pebbleStage{}
+	s.sealed, s.open = map[GroupID]*stageSummary{}, map[GroupID]*pebbleStage{}
 	names, err := fs.List(s.dir)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -131,7 +131,7 @@ func (s *pebbleStages) load(fs FS, dir string) error {
 	return nil
 }
 
-func readStage(fs FS, dir string) (*sealedStage, error) {
+func readStage(fs FS, dir string) (*stageSummary, error) {
 	text, err := readLimited(fs, fs.PathJoin(dir, sealFile), maxSealBytes)
 	if err != nil {
 		return nil, err
@@ -140,12 +140,12 @@ func readStage(fs FS, dir string) (*sealedStage, error) {
 	if err != nil {
 		return nil, err
 	}
-	for n, path := range stage.paths(fs, dir) {
+	for n, path := range stage.tablePaths(fs, dir) {
 		info, err := fs.Stat(path)
 		if err != nil {
 			return nil, err
 		}
-		if uint64(info.Size()) != stage.sizes[n] {
+		if uint64(info.Size()) != stage.tableSizes[n] {
 			return nil, errSeal
 		}
 	}

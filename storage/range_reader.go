@@ -13,14 +13,14 @@ var errTotals = errors.New("totals differ")
 // RangeReader reads a range stream. It reads no byte behind the stream's end. One goroutine at a
 // time.
 type RangeReader struct {
-	r       io.Reader
-	started bool
-	number  uint64
-	payload []byte // of the current chunk
-	rest    []byte // of the payload
-	last    []byte
-	amount  Amount
-	err     error
+	r           io.Reader
+	started     bool
+	chunkNumber uint64
+	payload     []byte // of the current chunk
+	rest        []byte // of the payload
+	lastKey     []byte
+	amount      Amount
+	err         error
 }
 
 // NewRangeReader returns a reader of one stream. Reads are large: r needs no buffer.
@@ -31,32 +31,32 @@ func NewRangeReader(r io.Reader) *RangeReader { return &RangeReader{r: r} }
 // version that this program does not know is ErrFormat. It blocks as the reader below does.
 func (d *RangeReader) Next() (key, value []byte, err error) {
 	for d.err == nil && len(d.rest) == 0 {
-		d.err = d.chunk()
+		d.err = d.readChunk()
 	}
 	if d.err != nil {
 		return nil, nil, d.err
 	}
-	key, ok := d.piece()
+	key, ok := d.nextField()
 	if ok {
-		value, ok = d.piece()
+		value, ok = d.nextField()
 	}
 	switch {
 	case !ok:
 		d.err = d.corrupt(errLength)
-	case d.amount.Keys > 0 && string(key) <= string(d.last):
-		d.err = d.corrupt(fmt.Errorf("key %x behind %x: %w", key, d.last, ErrOrder))
+	case d.amount.Keys > 0 && string(key) <= string(d.lastKey):
+		d.err = d.corrupt(fmt.Errorf("key %x behind %x: %w", key, d.lastKey, ErrOrder))
 	}
 	if d.err != nil {
 		return nil, nil, d.err
 	}
-	d.last = append(d.last[:0], key...)
+	d.lastKey = append(d.lastKey[:0], key...)
 	d.amount.Keys++
 	d.amount.Bytes += uint64(len(key) + len(value))
 	return key, value, nil
 }
 
-// piece takes a string with its length from the payload.
-func (d *RangeReader) piece() ([]byte, bool) {
+// nextField takes a string with its length from the payload.
+func (d *RangeReader) nextField() ([]byte, bool) {
 	n, size := binary.Uvarint(d.rest)
 	if size <= 0 || n > uint64(len(d.rest)-size) {
 		return nil, false
@@ -66,43 +66,43 @@ func (d *RangeReader) piece() ([]byte, bool) {
 	return b, true
 }
 
-// chunk reads the next chunk; io.EOF is the stream's end.
-func (d *RangeReader) chunk() error {
-	if err := d.start(); err != nil {
+// readChunk reads the next readChunk; io.EOF is the stream's end.
+func (d *RangeReader) readChunk() error {
+	if err := d.readHeader(); err != nil {
 		return err
 	}
-	var frame [rangeFrameSize]byte
-	if err := d.full(frame[:]); err != nil {
+	var header [rangeChunkHeaderSize]byte
+	if err := d.readFull(header[:]); err != nil {
 		return err
 	}
-	size, kind := binary.BigEndian.Uint32(frame[:]), frame[8]
-	if size > maxRangeChunk {
+	size, kind := binary.BigEndian.Uint32(header[:]), header[8]
+	if size > maxRangeChunkBytes {
 		return d.corrupt(errLength)
 	}
-	if err := d.fill(int(size)); err != nil {
+	if err := d.readPayload(int(size)); err != nil {
 		return err
 	}
-	if binary.BigEndian.Uint32(frame[4:]) != rangeCRC(d.number, kind, d.payload) {
+	if binary.BigEndian.Uint32(header[4:]) != rangeCRC(d.chunkNumber, kind, d.payload) {
 		return d.corrupt(errChecksum)
 	}
-	d.number++
+	d.chunkNumber++
 	switch kind {
-	case chunkRecords:
+	case rangeChunkRecords:
 		d.rest = d.payload
 		return nil
-	case chunkEnd:
-		return d.end()
+	case rangeChunkEnd:
+		return d.checkTotals()
 	}
 	return fmt.Errorf("read range stream: %w: chunk of kind %d", ErrFormat, kind)
 }
 
-func (d *RangeReader) start() error {
+func (d *RangeReader) readHeader() error {
 	if d.started {
 		return nil
 	}
 	d.started = true
 	var head [rangeHeaderSize]byte
-	if err := d.full(head[:]); err != nil {
+	if err := d.readFull(head[:]); err != nil {
 		return err
 	}
 	if string(head[:len(rangeMagic)]) != rangeMagic || head[len(rangeMagic)] != rangeVersion {
@@ -111,7 +111,7 @@ func (d *RangeReader) start() error {
 	return nil
 }
 
-func (d *RangeReader) end() error {
+func (d *RangeReader) checkTotals() error {
 	if len(d.payload) != rangeTotalsSize {
 		return d.corrupt(errLength)
 	}
@@ -122,34 +122,34 @@ func (d *RangeReader) end() error {
 	return io.EOF
 }
 
-// fill reads a payload. A length is not trusted with memory before there are bytes.
-func (d *RangeReader) fill(size int) error {
+// readPayload reads a payload. A length is not trusted with memory before there are bytes.
+func (d *RangeReader) readPayload(size int) error {
 	const step = 1 << 20
 	d.payload = d.payload[:0]
 	for len(d.payload) < size {
 		from := len(d.payload)
 		n := min(size-from, step)
 		d.payload = slices.Grow(d.payload, n)[:from+n]
-		if err := d.full(d.payload[from:]); err != nil {
+		if err := d.readFull(d.payload[from:]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (d *RangeReader) full(b []byte) error {
+func (d *RangeReader) readFull(b []byte) error {
 	_, err := io.ReadFull(d.r, b)
 	if errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
 	}
 	if err != nil {
-		return fmt.Errorf("read range stream chunk %d: %w", d.number, err)
+		return fmt.Errorf("read range stream chunk %d: %w", d.chunkNumber, err)
 	}
 	return nil
 }
 
 func (d *RangeReader) corrupt(err error) error {
-	return &CorruptError{Store: "range stream", What: fmt.Sprintf("chunk %d", d.number), Err: err}
+	return &CorruptError{Store: "range stream", What: fmt.Sprintf("chunk %d", d.chunkNumber), Err: err}
 }
 
 // ImportRange adds the records of a range stream to a stage, which the caller seals or discards.

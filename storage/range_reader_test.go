@@ -10,19 +10,19 @@ import (
 // These streams have correct checksums and wrong content.
 func TestRangeReaderChecksContent(t *testing.T) {
 	for name, c := range map[string]struct {
-		spoil func(*RangeWriter)
+		spoil func(*rangeWriter)
 		want  error
 	}{
-		"a key twice":    {func(w *RangeWriter) { w.last = nil; w.Add([]byte("b"), nil) }, ErrOrder},
-		"a lower key":    {func(w *RangeWriter) { w.last = nil; w.Add([]byte("a"), nil) }, ErrOrder},
-		"a short value":  {func(w *RangeWriter) { w.buf = append(w.buf, 1, 'c', 2, 'v') }, errLength},
-		"total of keys":  {func(w *RangeWriter) { w.amount.Keys++ }, errTotals},
-		"total of bytes": {func(w *RangeWriter) { w.amount.Bytes++ }, errTotals},
-		"short totals":   {func(w *RangeWriter) { w.flush(chunkEnd) }, errLength},
-		"unknown kind":   {func(w *RangeWriter) { w.flush(9) }, ErrFormat},
+		"a key twice":    {func(w *rangeWriter) { w.lastKey = nil; w.Add([]byte("b"), nil) }, ErrOrder},
+		"a lower key":    {func(w *rangeWriter) { w.lastKey = nil; w.Add([]byte("a"), nil) }, ErrOrder},
+		"a short value":  {func(w *rangeWriter) { w.buf = append(w.buf, 1, 'c', 2, 'v') }, errLength},
+		"total of keys":  {func(w *rangeWriter) { w.amount.Keys++ }, errTotals},
+		"total of bytes": {func(w *rangeWriter) { w.amount.Bytes++ }, errTotals},
+		"short totals":   {func(w *rangeWriter) { w.writeChunk(rangeChunkEnd) }, errLength},
+		"unknown kind":   {func(w *rangeWriter) { w.writeChunk(9) }, ErrFormat},
 	} {
 		var stream bytes.Buffer
-		w := NewRangeWriter(&stream)
+		w := newRangeWriter(&stream)
 		noError(t, w.Add([]byte("b"), nil))
 		c.spoil(w)
 		noError(t, w.Close())

@@ -20,7 +20,7 @@ import (
 func rangeStream(t testing.TB, records int) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	w := NewRangeWriter(&b)
+	w := newRangeWriter(&b)
 	for i := range records {
 		if err := w.Add(fmt.Appendf(nil, "key %06d", i), bytes.Repeat([]byte{byte(i)}, i%7*10_000)); err != nil {
 			t.Fatal(err)
@@ -47,7 +47,7 @@ func readStream(r io.Reader) (Amount, error) {
 // and on disks.
 func TestGoldenRange(t *testing.T) {
 	var b bytes.Buffer
-	w := NewRangeWriter(&b)
+	w := newRangeWriter(&b)
 	for _, r := range [][2]string{{"a", "one"}, {"b", ""}, {"c", strings.Repeat("x", 200)}} {
 		if err := w.Add([]byte(r[0]), []byte(r[1])); err != nil {
 			t.Fatal(err)
@@ -56,8 +56,8 @@ func TestGoldenRange(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	seal := (&sealedStage{sizes: []uint64{300, 7}, keys: 1000, first: []byte("first"), last: []byte("last")}).encode()
-	got := fmt.Sprintf("stream %x\nseal %x\nempty seal %x\n", b.Bytes(), seal, (&sealedStage{}).encode())
+	seal := (&stageSummary{tableSizes: []uint64{300, 7}, keys: 1000, first: []byte("first"), last: []byte("last")}).encode()
+	got := fmt.Sprintf("stream %x\nseal %x\nempty seal %x\n", b.Bytes(), seal, (&stageSummary{}).encode())
 	want, err := os.ReadFile(filepath.Join("testdata", "range.golden"))
 	if err != nil {
 		t.Fatal(err)
@@ -86,7 +86,7 @@ func TestRangeStream(t *testing.T) {
 func TestRangeStreamTruncated(t *testing.T) {
 	stream := rangeStream(t, 20)
 	for cut := 0; cut < len(stream); cut++ {
-		if cut > 100 && cut < len(stream)-100 && cut%seldom(997) != 0 {
+		if cut > 100 && cut < len(stream)-100 && cut%widenStepIfShort(997) != 0 {
 			continue
 		}
 		if _, err := readStream(bytes.NewReader(stream[:cut])); !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -98,7 +98,7 @@ func TestRangeStreamTruncated(t *testing.T) {
 func TestRangeStreamDamaged(t *testing.T) {
 	stream := rangeStream(t, 40)
 	for at := 0; at < len(stream); at++ {
-		if at > 60 && at < len(stream)-60 && at%seldom(997) != 0 {
+		if at > 60 && at < len(stream)-60 && at%widenStepIfShort(997) != 0 {
 			continue
 		}
 		hurt := bytes.Clone(stream)
@@ -115,7 +115,7 @@ func TestRangeStreamChunks(t *testing.T) {
 	stream := rangeStream(t, 40)
 	var chunks [][]byte
 	for rest := stream[rangeHeaderSize:]; len(rest) > 0; {
-		n := rangeFrameSize + int(rest[0])<<24 + int(rest[1])<<16 + int(rest[2])<<8 + int(rest[3])
+		n := rangeChunkHeaderSize + int(rest[0])<<24 + int(rest[1])<<16 + int(rest[2])<<8 + int(rest[3])
 		chunks = append(chunks, rest[:n])
 		rest = rest[n:]
 	}
@@ -140,7 +140,7 @@ func TestRangeStreamChunks(t *testing.T) {
 }
 
 func TestRangeWriterRefuses(t *testing.T) {
-	w := NewRangeWriter(io.Discard)
+	w := newRangeWriter(io.Discard)
 	if err := w.Add([]byte("b"), nil); err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +150,7 @@ func TestRangeWriterRefuses(t *testing.T) {
 	if err := w.Close(); !errors.Is(err, ErrOrder) {
 		t.Fatalf("the end of a broken stream: %v", err)
 	}
-	full := NewRangeWriter(fullDisk{})
+	full := newRangeWriter(fullDisk{})
 	if err := full.Close(); !errors.Is(err, io.ErrShortWrite) {
 		t.Fatalf("a stream that cannot be written: %v", err)
 	}
@@ -168,8 +168,8 @@ func TestExportFails(t *testing.T) {
 	s := NewState(smallKV(t), slog.New(slog.DiscardHandler))
 	defer func() { _ = s.Close() }()
 	b := s.NewBatch()
-	b.Set([]byte("a"), make([]byte, 2*rangeChunk))
-	b.Set([]byte("b"), make([]byte, 2*rangeChunk))
+	b.Set([]byte("a"), make([]byte, 2*rangeChunkBytes))
+	b.Set([]byte("b"), make([]byte, 2*rangeChunkBytes))
 	if err := b.Commit(); err != nil {
 		t.Fatal(err)
 	}
@@ -193,7 +193,7 @@ func smallKV(t *testing.T) *pebbleKV {
 // FuzzRangeReader feeds the reader with what a peer or a damaged backup may hold.
 func FuzzRangeReader(f *testing.F) {
 	var b bytes.Buffer
-	w := NewRangeWriter(&b)
+	w := newRangeWriter(&b)
 	if err := errors.Join(w.Add([]byte("a"), []byte("one")), w.Add([]byte("b"), nil), w.Close()); err != nil {
 		f.Fatal(err)
 	}
@@ -210,7 +210,7 @@ func FuzzRangeReader(f *testing.F) {
 
 // FuzzSeal feeds the decoder of seals with what a damaged disk may hold.
 func FuzzSeal(f *testing.F) {
-	f.Add((&sealedStage{sizes: []uint64{300, 7}, keys: 1000, first: []byte("first"), last: []byte("last")}).encode())
+	f.Add((&stageSummary{tableSizes: []uint64{300, 7}, keys: 1000, first: []byte("first"), last: []byte("last")}).encode())
 	f.Add([]byte{0, 0, 0, 0, 1, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := parseSeal(b)

@@ -14,17 +14,17 @@ import (
 const (
 	rangeMagic   = "wsrange"
 	rangeVersion = 1
-	// rangeChunk is where a chunk is cut. A record is never split.
-	rangeChunk = 128 << 10
-	// maxRangeChunk is what a reader accepts: more than any record that the state may hold.
-	maxRangeChunk = 64 << 20
+	// rangeChunkBytes is where a chunk is cut. A record is never split.
+	rangeChunkBytes = 128 << 10
+	// maxRangeChunkBytes is what a reader accepts: more than any record that the state may hold.
+	maxRangeChunkBytes = 64 << 20
 
-	chunkRecords = 1
-	chunkEnd     = 2
+	rangeChunkRecords = 1
+	rangeChunkEnd     = 2
 
-	rangeHeaderSize = len(rangeMagic) + 1
-	rangeFrameSize  = 4 + 4 + 1 // length u32 of the payload, crc u32, kind u8
-	rangeTotalsSize = 8 + 8
+	rangeHeaderSize      = len(rangeMagic) + 1
+	rangeChunkHeaderSize = 4 + 4 + 1 // length u32 of the payload, crc u32, kind u8
+	rangeTotalsSize      = 8 + 8
 )
 
 // Amount is how much a range holds.
@@ -33,19 +33,19 @@ type Amount struct {
 	Bytes uint64 // of keys and values, without what a format adds
 }
 
-// RangeWriter writes a range stream. One goroutine at a time; it keeps nothing that it is given.
-type RangeWriter struct {
-	w      io.Writer
-	buf    []byte // frame and payload of the chunk that is being filled
-	number uint64
-	amount Amount
-	last   []byte
-	err    error
+// rangeWriter writes a range stream. One goroutine at a time; it keeps nothing that it is given.
+type rangeWriter struct {
+	w           io.Writer
+	buf         []byte // frame and payload of the chunk that is being filled
+	chunkNumber uint64
+	amount      Amount
+	lastKey     []byte
+	err         error
 }
 
-// NewRangeWriter returns a writer of one stream, which is whole only after Close.
-func NewRangeWriter(w io.Writer) *RangeWriter {
-	e := &RangeWriter{w: w, buf: make([]byte, rangeFrameSize, rangeFrameSize+rangeChunk+4096)}
+// newRangeWriter returns a writer of one stream, which is whole only after Close.
+func newRangeWriter(w io.Writer) *rangeWriter {
+	e := &rangeWriter{w: w, buf: make([]byte, rangeChunkHeaderSize, rangeChunkHeaderSize+rangeChunkBytes+4096)}
 	_, err := w.Write(append([]byte(rangeMagic), rangeVersion))
 	e.fail(err)
 	return e
@@ -53,18 +53,18 @@ func NewRangeWriter(w io.Writer) *RangeWriter {
 
 // Add writes a record. Keys must ascend, or the error is ErrOrder. It blocks as w does. An error
 // ends the stream.
-func (e *RangeWriter) Add(key, value []byte) error {
-	if e.amount.Keys > 0 && string(key) <= string(e.last) {
-		e.fail(fmt.Errorf("key %x behind %x: %w", key, e.last, ErrOrder))
+func (e *rangeWriter) Add(key, value []byte) error {
+	if e.amount.Keys > 0 && string(key) <= string(e.lastKey) {
+		e.fail(fmt.Errorf("key %x behind %x: %w", key, e.lastKey, ErrOrder))
 	}
-	if len(key)+len(value) > maxRangeChunk-2*binary.MaxVarintLen64 {
+	if len(key)+len(value) > maxRangeChunkBytes-2*binary.MaxVarintLen64 {
 		e.fail(fmt.Errorf("key %x with a value of %d bytes: %w", key, len(value), ErrRange))
 	}
 	if e.err != nil {
 		return e.err
 	}
-	if len(e.buf) > rangeFrameSize && len(e.buf)+len(key)+len(value) > rangeFrameSize+rangeChunk {
-		if err := e.flush(chunkRecords); err != nil {
+	if len(e.buf) > rangeChunkHeaderSize && len(e.buf)+len(key)+len(value) > rangeChunkHeaderSize+rangeChunkBytes {
+		if err := e.writeChunk(rangeChunkRecords); err != nil {
 			return err
 		}
 	}
@@ -72,38 +72,38 @@ func (e *RangeWriter) Add(key, value []byte) error {
 	e.buf = append(e.buf, key...)
 	e.buf = binary.AppendUvarint(e.buf, uint64(len(value)))
 	e.buf = append(e.buf, value...)
-	e.last = append(e.last[:0], key...)
+	e.lastKey = append(e.lastKey[:0], key...)
 	e.amount.Keys++
 	e.amount.Bytes += uint64(len(key) + len(value))
 	return nil
 }
 
 // Close writes what is left and the end of the stream. It does not close what lies below.
-func (e *RangeWriter) Close() error {
-	if e.err == nil && len(e.buf) > rangeFrameSize {
-		_ = e.flush(chunkRecords) // kept in err
+func (e *rangeWriter) Close() error {
+	if e.err == nil && len(e.buf) > rangeChunkHeaderSize {
+		_ = e.writeChunk(rangeChunkRecords) // kept in err
 	}
 	if e.err != nil {
 		return e.err
 	}
 	e.buf = binary.BigEndian.AppendUint64(e.buf, e.amount.Keys)
 	e.buf = binary.BigEndian.AppendUint64(e.buf, e.amount.Bytes)
-	return e.flush(chunkEnd)
+	return e.writeChunk(rangeChunkEnd)
 }
 
-func (e *RangeWriter) flush(kind byte) error {
-	payload := e.buf[rangeFrameSize:]
+func (e *rangeWriter) writeChunk(kind byte) error {
+	payload := e.buf[rangeChunkHeaderSize:]
 	binary.BigEndian.PutUint32(e.buf, uint32(len(payload)))
-	binary.BigEndian.PutUint32(e.buf[4:], rangeCRC(e.number, kind, payload))
+	binary.BigEndian.PutUint32(e.buf[4:], rangeCRC(e.chunkNumber, kind, payload))
 	e.buf[8] = kind
 	_, err := e.w.Write(e.buf)
 	e.fail(err)
-	e.number++
-	e.buf = e.buf[:rangeFrameSize]
+	e.chunkNumber++
+	e.buf = e.buf[:rangeChunkHeaderSize]
 	return e.err
 }
 
-func (e *RangeWriter) fail(err error) {
+func (e *rangeWriter) fail(err error) {
 	if e.err == nil && err != nil {
 		e.err = fmt.Errorf("write range stream: %w", err)
 	}
@@ -121,7 +121,7 @@ func rangeCRC(number uint64, kind byte, payload []byte) uint32 {
 // ExportRange writes the records of r in [lower, upper) to w as a range stream. r must not change
 // meanwhile: a snapshot. It blocks as w does; to end it early, let w fail.
 func ExportRange(w io.Writer, r Reader, lower, upper []byte) (Amount, error) {
-	e := NewRangeWriter(w)
+	e := newRangeWriter(w)
 	err := r.Scan(lower, upper, func(key, value []byte) bool { return e.Add(key, value) == nil })
 	if e.err != nil {
 		return e.amount, e.err

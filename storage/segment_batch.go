@@ -9,30 +9,30 @@ import (
 // segmentBatch gathers one frame. Chunks are put where they will be written from: in front of them
 // is room for the block, behind them it follows.
 type segmentBatch struct {
-	log    *segmentLog
-	buf    []byte // room, then chunks
-	room   int
-	ops    []frameOp
-	smalls []pendingSmall
-	block  []byte
-	err    error
+	log          *segmentLog
+	buf          []byte // room, then chunks
+	headroom     int
+	ops          []frameOp
+	smallRecords []pendingSmallRecord
+	descriptor   []byte
+	err          error
 }
 
-// pendingSmall is a small record that its writer has yet to fill in.
-type pendingSmall struct {
+// pendingSmallRecord is a small record that its writer has yet to fill in.
+type pendingSmallRecord struct {
 	op         int
 	key, value []byte
 }
 
-const blockRoom = 4 << 10
+const initialHeadroom = 4 << 10
 
 // NewBatch returns an empty batch, whose buffer was used before if there is one.
 func (l *segmentLog) NewBatch(size int) KVBatch {
-	if b := l.free.get(); b != nil {
+	if b := l.freeBatches.get(); b != nil {
 		return b
 	}
-	b := &segmentBatch{log: l, room: blockRoom}
-	b.buf = make([]byte, b.room, b.room+max(size, 64<<10))
+	b := &segmentBatch{log: l, headroom: initialHeadroom}
+	b.buf = make([]byte, b.headroom, b.headroom+max(size, 64<<10))
 	return b
 }
 
@@ -41,11 +41,11 @@ func (b *segmentBatch) Set(keyLen, valueLen int) (key, value []byte) {
 	if keyLen != entryKeySize {
 		p := make([]byte, keyLen+valueLen)
 		key, value = p[:keyLen:keyLen], p[keyLen:]
-		b.smalls = append(b.smalls, pendingSmall{len(b.ops), key, value})
+		b.smallRecords = append(b.smallRecords, pendingSmallRecord{len(b.ops), key, value})
 		b.ops = append(b.ops, frameOp{kind: opSet})
 		return key, value
 	}
-	b.ops = append(b.ops, frameOp{kind: opEntry, off: uint32(len(b.buf) - b.room)})
+	b.ops = append(b.ops, frameOp{kind: opEntry, off: uint32(len(b.buf) - b.headroom)})
 	p := b.extend(crcSize + keyLen + valueLen)[crcSize:]
 	return p[:keyLen:keyLen], p[keyLen:]
 }
@@ -70,38 +70,38 @@ func (b *segmentBatch) DeleteRange(lower, upper []byte) {
 	b.ops = append(b.ops, frameOp{kind: opDeleteRange, key: bytes.Clone(lower), value: bytes.Clone(upper)})
 }
 
-func (b *segmentBatch) Len() int { return len(b.buf) - b.room + len(b.ops)*entryOpSize }
+func (b *segmentBatch) Len() int { return len(b.buf) - b.headroom + len(b.ops)*entryOpSize }
 
 // Commit writes one frame. Commits wait for one another.
 func (b *segmentBatch) Commit(sync bool) error {
 	err := b.log.commit(b, sync)
 	if err == nil {
-		b.reuse()
+		b.recycle()
 	}
 	return err
 }
 
-func (b *segmentBatch) Discard() { b.reuse() }
+func (b *segmentBatch) Discard() { b.recycle() }
 
-func (b *segmentBatch) reuse() {
+func (b *segmentBatch) recycle() {
 	clear(b.ops)
-	clear(b.smalls)
-	b.buf, b.ops, b.smalls, b.err = b.buf[:b.room], b.ops[:0], b.smalls[:0], nil
+	clear(b.smallRecords)
+	b.buf, b.ops, b.smallRecords, b.err = b.buf[:b.headroom], b.ops[:0], b.smallRecords[:0], nil
 	if cap(b.buf) <= freeBatchBytes {
-		b.log.free.put(b)
+		b.log.freeBatches.put(b)
 	}
 }
 
-// gather takes the small records that were filled in, and makes one op of all chunks of an entry.
-func (b *segmentBatch) gather() error {
-	for _, s := range b.smalls {
+// finishOps takes the small records that were filled in, and makes one op of all chunks of an entry.
+func (b *segmentBatch) finishOps() error {
+	for _, s := range b.smallRecords {
 		b.ops[s.op].key, b.ops[s.op].value = s.key, s.value
 	}
 	kept := b.ops[:0]
 	for i := range b.ops {
 		o := b.ops[i]
 		if o.kind == opEntry {
-			first, err := b.chunk(&o)
+			first, err := b.identifyChunk(&o)
 			if err != nil {
 				return err
 			}
@@ -116,11 +116,11 @@ func (b *segmentBatch) gather() error {
 	return nil
 }
 
-// chunk reads the entry that a chunk belongs to from its key and header.
-func (b *segmentBatch) chunk(o *frameOp) (first bool, err error) {
-	p := b.buf[b.room+int(o.off)+crcSize:]
+// identifyChunk reads the entry that a identifyChunk belongs to from its key and header.
+func (b *segmentBatch) identifyChunk(o *frameOp) (first bool, err error) {
+	p := b.buf[b.headroom+int(o.off)+crcSize:]
 	g, index, ok := parseEntryKey(p[:entryKeySize])
-	if !ok || len(p) < entryKeySize+chunkHeader {
+	if !ok || len(p) < entryKeySize+chunkHeaderSize {
 		return false, fmt.Errorf("%w: key %x", errFrame, p[:entryKeySize])
 	}
 	o.group, o.index = g, index
@@ -129,43 +129,43 @@ func (b *segmentBatch) chunk(o *frameOp) (first bool, err error) {
 }
 
 // seal makes a frame of what was gathered, to be written at f.off.
-func (b *segmentBatch) seal(f *frame, nonce uint64) error {
+func (b *segmentBatch) seal(f *segmentFrame, nonce uint64) error {
 	f.ops = b.ops
-	if uint64(len(b.buf)-b.room) > frameMost {
-		return fmt.Errorf("%w: a batch of %d bytes", errLength, len(b.buf)-b.room)
+	if uint64(len(b.buf)-b.headroom) > maxFrameBytes {
+		return fmt.Errorf("%w: a batch of %d bytes", errLength, len(b.buf)-b.headroom)
 	}
-	f.body = uint32(len(b.buf) - b.room)
-	b.block = f.appendBlock(b.block[:0], nonce)
-	if len(b.block) > b.room {
-		b.makeRoom(len(b.block))
+	f.bodyLen = uint32(len(b.buf) - b.headroom)
+	b.descriptor = f.appendDescriptor(b.descriptor[:0], nonce)
+	if len(b.descriptor) > b.headroom {
+		b.growHeadroom(len(b.descriptor))
 	}
-	at := f.bodyAt()
+	at := f.bodyOffset()
 	for i := range b.ops {
-		if o := &b.ops[i]; o.kind <= opCarried {
-			b.sealEntry(o, at, nonce)
+		if o := &b.ops[i]; o.kind <= opRelocated {
+			b.checksumEntry(o, at, nonce)
 		}
 	}
-	copy(b.buf[b.room-len(b.block):], b.block)
-	copy(b.extend(len(b.block)), b.block)
+	copy(b.buf[b.headroom-len(b.descriptor):], b.descriptor)
+	copy(b.extend(len(b.descriptor)), b.descriptor)
 	return nil
 }
 
-func (b *segmentBatch) sealEntry(o *frameOp, at int64, nonce uint64) {
+func (b *segmentBatch) checksumEntry(o *frameOp, at int64, nonce uint64) {
 	off := int(o.off)
-	for n := range chunks(int(o.size)) {
+	for n := range chunkCount(int(o.size)) {
 		end := off + chunkOverhead + chunkLen(int(o.size), n)
-		p := b.buf[b.room+off : b.room+end]
+		p := b.buf[b.headroom+off : b.headroom+end]
 		binary.BigEndian.PutUint32(p, chunkCRC(nonce, at+int64(off), p[crcSize:]))
 		off = end
 	}
 }
 
-func (b *segmentBatch) makeRoom(n int) {
+func (b *segmentBatch) growHeadroom(n int) {
 	room := 2 * n
-	buf := make([]byte, room+len(b.buf)-b.room, room+cap(b.buf))
-	copy(buf[room:], b.buf[b.room:])
-	b.buf, b.room = buf, room
+	buf := make([]byte, room+len(b.buf)-b.headroom, room+cap(b.buf))
+	copy(buf[room:], b.buf[b.headroom:])
+	b.buf, b.headroom = buf, room
 }
 
-// bytes is the sealed frame.
-func (b *segmentBatch) bytes() []byte { return b.buf[b.room-len(b.block):] }
+// frameBytes is the sealed frame.
+func (b *segmentBatch) frameBytes() []byte { return b.buf[b.headroom-len(b.descriptor):] }

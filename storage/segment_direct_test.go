@@ -51,33 +51,33 @@ func TestPrepareZeroesOnlyUnusedBlocks(t *testing.T) {
 	} {
 		want := bytes.Repeat([]byte{1}, 300*k)
 		s := diskSegment(t, want, os.O_WRONLY)
-		s.prepared, s.allocated = c.prepared, c.allocated
-		noError(t, s.prepare(c.off, c.end))
+		s.zeroFilled, s.allocated = c.prepared, c.allocated
+		noError(t, s.zeroFill(c.off, c.end))
 		clear(want[c.from:c.to])
 		equal(t, name+": content matches", bytes.Equal(contentOf(t, s), want), true)
-		equal(t, name+": prepared", s.prepared, max(c.prepared, c.to))
+		equal(t, name+": prepared", s.zeroFilled, max(c.prepared, c.to))
 	}
 }
 
-type preallocations struct {
+type preallocationRecorder struct {
 	vfs.File
 	ranges [][2]int64
 }
 
-func (p *preallocations) Preallocate(off, n int64) error {
+func (p *preallocationRecorder) Preallocate(off, n int64) error {
 	p.ranges = append(p.ranges, [2]int64{off, n})
 	return syscall.ENOSPC
 }
 
 func TestFailedDirectWriteIsNotRepeated(t *testing.T) {
 	s := diskSegment(t, nil, os.O_RDONLY)
-	p := &preallocations{File: s.file}
+	p := &preallocationRecorder{File: s.file}
 	s.file = p
 	s.allocate(16384, 8192)
 	equal(t, "allocation falls back", p.ranges, [][2]int64{{0, 8192}, {8192, 8192}})
-	equal(t, "prepare fails", s.prepare(0, 100) != nil, true)
+	equal(t, "prepare fails", s.zeroFill(0, 100) != nil, true)
 	for _, may := range []bool{true, false} {
-		w := &writeThrough{segment: s, may: may}
+		w := &writeThrough{segment: s, enabled: may}
 		_, err := w.WriteAt(zeros[:blockSize], 0)
 		equal(t, "failed, durable", []bool{err != nil, w.durable}, []bool{true, false})
 	}
@@ -88,7 +88,7 @@ func TestRefusedDurableWriteFallsBack(t *testing.T) {
 	s := diskSegment(t, nil, os.O_WRONLY)
 	noError(t, s.direct.Close())
 	s.direct = openDirect(s.path, s.file)
-	w := &writeThrough{segment: s, may: true}
+	w := &writeThrough{segment: s, enabled: true}
 	n, err := w.WriteAt([]byte("unaligned"), 1)
 	noError(t, err)
 	equal(t, "bytes", n, 9)

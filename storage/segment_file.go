@@ -28,18 +28,18 @@ type segment struct {
 	path   string
 	file   vfs.File
 	end    atomic.Int64 // what is behind is nothing
-	users  atomic.Int32
+	refs   atomic.Int32
 
 	// What follows is its writer's.
-	direct    *directFile // the same file, past the page cache; nil: that cannot be
-	allocated int64       // up to there the file system has found room
-	prepared  int64       // up to there something was written, if only zeros
+	direct     *directFile // the same file, past the page cache; nil: that cannot be
+	allocated  int64       // up to there the file system has found room
+	zeroFilled int64       // up to there something was written, if only zeros
 }
 
 func openSegment(path string, h segmentHeader, file vfs.File) *segment {
 	s := &segment{header: h, path: path, file: file}
-	s.end.Store(segmentStart)
-	s.users.Store(1)
+	s.end.Store(firstFrameOffset)
+	s.refs.Store(1)
 	return s
 }
 
@@ -59,7 +59,7 @@ func (s *segment) allocate(end, target int64) {
 }
 
 func (s *segment) release() error {
-	if s.users.Add(-1) > 0 {
+	if s.refs.Add(-1) > 0 {
 		return nil
 	}
 	err := s.file.Close()
@@ -72,20 +72,20 @@ func (s *segment) release() error {
 	return nil
 }
 
-// spare is a file that was a segment. To write over it costs a file system far less than to let a
+// recycledFile is a file that was a segment. To write over it costs a file system far less than to let a
 // new file grow: no blocks are to be found, and a sync has nothing to do but the data.
-type spare struct {
+type recycledFile struct {
 	path string
 	size int64
 }
 
-// mostSpares is how many are kept: as many as fill up between two truncations of the groups' logs.
-const mostSpares = 3
+// maxRecycledFiles is how many are kept: as many as fill up between two truncations of the groups' logs.
+const maxRecycledFiles = 3
 
-// create makes the next segment, durable with its name, before anything is written to it that counts.
-func (l *segmentLog) create(h segmentHeader) (*segment, error) {
+// createSegment makes the next segment, durable with its name, before anything is written to it that counts.
+func (l *segmentLog) createSegment(h segmentHeader) (*segment, error) {
 	path := l.fs.PathJoin(l.dir, segmentName(h.number))
-	used, err := l.reuse(path)
+	used, err := l.renameRecycled(path)
 	if err != nil {
 		return nil, err
 	}
@@ -95,33 +95,33 @@ func (l *segmentLog) create(h segmentHeader) (*segment, error) {
 	}
 	s := openSegment(path, h, file)
 	if used {
-		s.allocated, s.prepared = math.MaxInt64, math.MaxInt64
+		s.allocated, s.zeroFilled = math.MaxInt64, math.MaxInt64
 	}
-	if err := l.begin(s); err != nil {
+	if err := l.writeHeader(s); err != nil {
 		return nil, errors.Join(err, s.release())
 	}
 	s.direct = openDirect(path, file)
-	l.blocks.restart()
+	l.blocks.reset()
 	return s, nil
 }
 
-// reuse gives a spare the name of the next segment.
-func (l *segmentLog) reuse(path string) (bool, error) {
-	n := len(l.spares)
+// renameRecycled gives a spare the name of the next segment.
+func (l *segmentLog) renameRecycled(path string) (bool, error) {
+	n := len(l.recycled)
 	if n == 0 {
 		return false, nil
 	}
-	s := l.spares[n-1]
-	l.spares = l.spares[:n-1]
+	s := l.recycled[n-1]
+	l.recycled = l.recycled[:n-1]
 	if err := l.fs.Rename(s.path, path); err != nil {
 		return false, &fileError{"rename", s.path, err}
 	}
-	l.addSpared(-s.size)
+	l.addRetiredBytes(-s.size)
 	return true, nil
 }
 
-func (l *segmentLog) begin(s *segment) error {
-	if _, err := s.file.WriteAt(s.header.block(), 0); err != nil {
+func (l *segmentLog) writeHeader(s *segment) error {
+	if _, err := s.file.WriteAt(s.header.encodeBlock(), 0); err != nil {
 		return &fileError{"write", s.path, err}
 	}
 	if err := s.file.Sync(); err != nil {
@@ -133,63 +133,63 @@ func (l *segmentLog) begin(s *segment) error {
 	return nil
 }
 
-func (l *segmentLog) addSpared(n int64) {
+func (l *segmentLog) addRetiredBytes(n int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.spared += n
+	l.retiredBytes += n
 }
 
-// leaving is a segment that is needed no more, but only frames after a certain one say so.
-type leaving struct {
-	segment *segment
-	after   uint64
+// retiringSegment is a segment that is needed no more, but only frames after a certain one say so.
+type retiringSegment struct {
+	segment  *segment
+	afterSeq uint64
 }
 
-// retire lets segments go of which nothing is alive. What made it so must be durable, and that the
+// retireSegments lets segments go of which nothing is alive. What made it so must be durable, and that the
 // segment is not needed must be as well before its file is touched: a start misses it otherwise.
-func (l *segmentLog) retire() error {
-	for len(l.segments) > 1 && l.obsolete(l.segments[0]) {
-		l.leave()
+func (l *segmentLog) retireSegments() error {
+	for len(l.segments) > 1 && l.isObsolete(l.segments[0]) {
+		l.retireOldest()
 	}
-	for len(l.leaving) > 0 && l.leaving[0].after < l.durable {
-		s := l.leaving[0].segment
-		l.leaving = l.leaving[1:]
-		if err := l.discard(s); err != nil {
+	for len(l.retiring) > 0 && l.retiring[0].afterSeq < l.durableSeq {
+		s := l.retiring[0].segment
+		l.retiring = l.retiring[1:]
+		if err := l.recycleOrRemove(s); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (l *segmentLog) obsolete(s *segment) bool {
+func (l *segmentLog) isObsolete(s *segment) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	u := l.index.segments[s.header.number]
-	return u == nil || len(u.groups) == 0 && u.smalls == 0 && u.touched <= l.durable
+	return u == nil || len(u.entriesByGroup) == 0 && u.smallRecords == 0 && u.lastObsoletedBy <= l.durableSeq
 }
 
-func (l *segmentLog) leave() {
+func (l *segmentLog) retireOldest() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.segments[0]
 	l.segments = append([]*segment(nil), l.segments[1:]...)
 	delete(l.index.segments, s.header.number)
-	l.leaving = append(l.leaving, leaving{s, l.seq})
-	l.spared += s.end.Load()
+	l.retiring = append(l.retiring, retiringSegment{s, l.lastSeq})
+	l.retiredBytes += s.end.Load()
 }
 
-// discard keeps a file for the next segment, or removes it. One that is still read is not written over.
-func (l *segmentLog) discard(s *segment) error {
+// recycleOrRemove keeps a file for the next segment, or removes it. One that is still read is not written over.
+func (l *segmentLog) recycleOrRemove(s *segment) error {
 	size := s.end.Load()
-	keep := len(l.spares) < mostSpares && s.users.Load() == 1 && size >= l.target/2
+	keep := len(l.recycled) < maxRecycledFiles && s.refs.Load() == 1 && size >= l.segmentBytes/2
 	if err := s.release(); err != nil {
 		return err
 	}
 	if keep {
-		l.spares = append(l.spares, spare{s.path, size})
+		l.recycled = append(l.recycled, recycledFile{s.path, size})
 		return nil
 	}
-	l.addSpared(-size)
+	l.addRetiredBytes(-size)
 	if err := l.fs.Remove(s.path); err != nil {
 		l.log.Warn("segment not removed", "file", s.path, "error", err)
 	}

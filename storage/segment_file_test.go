@@ -26,7 +26,7 @@ func TestSparesAreKeptAndReused(t *testing.T) {
 	_, read, err := kv.locate(1, 1)
 	noError(t, err)
 	commitLog(t, l, func(b *LogBatch) { b.Truncate(1, Position{5, 1}) })
-	equal(t, "spares before a later frame is synced", len(kv.spares), 0)
+	equal(t, "spares before a later frame is synced", len(kv.recycled), 0)
 	equal(t, "segment 1 is being read, and 5 is one spare too many", fs.changes(func() { appendSized(t, l, 1, 1, 1) }),
 		"write log/0000000006.seg, sync log/0000000006.seg, write log/SYNCED, remove log/0000000001.seg, remove log/0000000005.seg")
 	kv.unpin(read)
@@ -37,7 +37,7 @@ func TestSparesAreKeptAndReused(t *testing.T) {
 	equal(t, "an empty batch", fs.changes(func() { commitLog(t, l, func(*LogBatch) {}) }), "")
 	noError(t, l.Close())
 	l = openSpiedLog(t, fs)
-	equal(t, "spares after a start that used one", len(l.kv.(*segmentLog).spares), 1)
+	equal(t, "spares after a start that used one", len(l.kv.(*segmentLog).recycled), 1)
 	auditLog(t, l, fs)
 }
 
@@ -49,13 +49,13 @@ func TestSegmentStaysUntilItsDeletionIsDurable(t *testing.T) {
 		l := openSpiedLog(t, newSpyFS(t))
 		kv := l.kv.(*segmentLog)
 		commitLog(t, l, change)
-		equal(t, name+": obsolete while alive", kv.obsolete(kv.active()), false)
+		equal(t, name+": obsolete while alive", kv.isObsolete(kv.active()), false)
 		b := l.NewBatch()
 		b.DropGroup(1)
 		noError(t, b.Commit(false))
-		equal(t, name+": obsolete before the sync", kv.obsolete(kv.active()), false)
+		equal(t, name+": obsolete before the sync", kv.isObsolete(kv.active()), false)
 		noError(t, l.MakeRoom())
-		equal(t, name+": obsolete after the sync", kv.obsolete(kv.active()), true)
+		equal(t, name+": obsolete after the sync", kv.isObsolete(kv.active()), true)
 	}
 }
 
@@ -65,11 +65,11 @@ func TestLargeFrameUsesAnEmptySegment(t *testing.T) {
 	appendSized(t, l, 1, 1, 100_000)
 	equal(t, "segments", len(kv.segments), 1)
 	equal(t, "allocated bytes", kv.active().allocated, 128<<10)
-	equal(t, "free batches", len(kv.free.list), 1)
+	equal(t, "free batches", len(kv.freeBatches.list), 1)
 	b := kv.NewBatch(0)
 	b.Set(entryKeySize, 8<<20)
 	b.Discard()
-	equal(t, "free batches after a very large one", len(kv.free.list), 0)
+	equal(t, "free batches after a very large one", len(kv.freeBatches.list), 0)
 }
 
 func TestWhenSegmentsAreCrowded(t *testing.T) {
@@ -85,12 +85,12 @@ func TestWhenSegmentsAreCrowded(t *testing.T) {
 		{9, 1, 0, true},
 		{20, 1000, 20_000, false},
 	} {
-		l := &segmentLog{target: 1000, index: &segmentIndex{live: uint64(c.live)}}
+		l := &segmentLog{segmentBytes: 1000, index: &segmentIndex{liveBytes: uint64(c.live)}}
 		for range c.segments {
 			l.segments = append(l.segments, &segment{})
 			l.active().end.Store(int64(c.each))
 		}
-		equal(t, fmt.Sprint(c), l.crowdedLocked(), c.want)
+		equal(t, fmt.Sprint(c), l.tooSparseLocked(), c.want)
 	}
 }
 
@@ -105,11 +105,11 @@ func TestCarryIsBounded(t *testing.T) {
 	})
 	appendSized(t, l, 2, 2, 600_000)
 	commitLog(t, l, func(b *LogBatch) { b.DropGroup(2) })
-	equal(t, "entries in the first segment", len(kv.livingIn(1, 1)), 10)
+	equal(t, "entries in the first segment", len(kv.liveEntries(1, 1)), 10)
 	appendSized(t, l, 2, 1, 1)
-	equal(t, "after a small commit", len(kv.livingIn(1, 1)), 7)
+	equal(t, "after a small commit", len(kv.liveEntries(1, 1)), 7)
 	appendSized(t, l, 2, 1, 100_000)
-	equal(t, "after a large commit", len(kv.livingIn(1, 1)), 2)
+	equal(t, "after a large commit", len(kv.liveEntries(1, 1)), 2)
 }
 
 // Whichever operation fails during a start, the start fails, closes its files and loses nothing.

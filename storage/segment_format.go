@@ -17,42 +17,42 @@ import (
 const (
 	segmentMagic      = "wslogseg"
 	segmentHeaderSize = 40
-	segmentCopy       = 2048 // where the header's second copy stands
-	segmentStart      = 4096 // where the frames begin
-	segmentMost       = 1 << 31
+	headerCopyOffset  = 2048 // where the header's second copy stands
+	firstFrameOffset  = 4096 // where the frames begin
+	maxSegmentBytes   = 1 << 31
 
-	blockHead = 48
-	// frameMost is the most bytes of one frame.
-	frameMost = 1 << 30
+	descriptorHeaderSize = 48
+	// maxFrameBytes is the most bytes of one frame.
+	maxFrameBytes = 1 << 30
 )
 
 // segmentHeader is written and synced before the first frame.
 type segmentHeader struct {
-	number  uint32 // of the segment; each one is one above the one before
-	first   uint32 // the oldest segment that was needed
-	prevEnd uint32 // where the segment before ends: what it holds behind is nothing
-	nonce   uint64 // random: nothing that lies in a used file, or in a packet, is taken for a frame
-	seq     uint64 // of the first frame
+	number       uint32 // of the segment; each one is one above the one before
+	oldestNeeded uint32 // the oldest segment that was needed
+	prevEnd      uint32 // where the segment before ends: what it holds behind is nothing
+	nonce        uint64 // random: nothing that lies in a used file, or in a packet, is taken for a frame
+	firstSeq     uint64 // of the first frame
 }
 
 func (h *segmentHeader) encode() []byte {
 	b := make([]byte, segmentHeaderSize)
 	copy(b, segmentMagic)
 	binary.BigEndian.PutUint32(b[12:], h.number)
-	binary.BigEndian.PutUint32(b[16:], h.first)
+	binary.BigEndian.PutUint32(b[16:], h.oldestNeeded)
 	binary.BigEndian.PutUint32(b[20:], h.prevEnd)
 	binary.BigEndian.PutUint64(b[24:], h.nonce)
-	binary.BigEndian.PutUint64(b[32:], h.seq)
+	binary.BigEndian.PutUint64(b[32:], h.firstSeq)
 	binary.BigEndian.PutUint32(b[8:], crc32.Checksum(b[12:], castagnoli))
 	return b
 }
 
-// block is all that stands before the frames: the header, twice. It is written at once and as a whole, so that
+// encodeBlock is all that stands before the frames: the header, twice. It is written at once and as a whole, so that
 // the kernel need not read what a used file has there, which the disk may not give back any more.
-func (h *segmentHeader) block() []byte {
-	b := make([]byte, segmentStart)
+func (h *segmentHeader) encodeBlock() []byte {
+	b := make([]byte, firstFrameOffset)
 	copy(b, h.encode())
-	copy(b[segmentCopy:], h.encode())
+	copy(b[headerCopyOffset:], h.encode())
 	return b
 }
 
@@ -62,16 +62,16 @@ func parseSegmentHeader(b []byte) (h segmentHeader, ok bool) {
 		return h, false
 	}
 	return segmentHeader{
-		number: binary.BigEndian.Uint32(b[12:]), first: binary.BigEndian.Uint32(b[16:]),
+		number: binary.BigEndian.Uint32(b[12:]), oldestNeeded: binary.BigEndian.Uint32(b[16:]),
 		prevEnd: binary.BigEndian.Uint32(b[20:]), nonce: binary.BigEndian.Uint64(b[24:]),
-		seq: binary.BigEndian.Uint64(b[32:]),
+		firstSeq: binary.BigEndian.Uint64(b[32:]),
 	}, true
 }
 
 // The kinds of what a frame does. None is used again.
 const (
 	opEntry       = 1 // an entry behind the group's last
-	opCarried     = 2 // an entry once more, from a segment that is to go
+	opRelocated   = 2 // an entry once more, from a segment that is to go
 	opLost        = 3 // the same, where the entry turned out to be damaged: it has no chunks
 	opSet         = 4
 	opDelete      = 5
@@ -90,19 +90,19 @@ type frameOp struct {
 	key, value []byte // of a small record; the bounds of a range
 }
 
-func (o *frameOp) entry() bool { return o.kind <= opLost }
+func (o *frameOp) isEntry() bool { return o.kind <= opLost }
 
-// stored is what the op takes among the frame's chunks.
-func (o *frameOp) stored() uint64 {
-	if o.kind > opCarried {
+// bodyBytes is what the op takes among the frame's chunks.
+func (o *frameOp) bodyBytes() uint64 {
+	if o.kind > opRelocated {
 		return 0
 	}
 	return storedBytes(int(o.size))
 }
 
-func (o *frameOp) append(b []byte) []byte {
+func (o *frameOp) appendTo(b []byte) []byte {
 	b = append(b, o.kind)
-	if o.entry() {
+	if o.isEntry() {
 		b = binary.BigEndian.AppendUint32(b, uint32(o.group))
 		b = binary.BigEndian.AppendUint64(b, o.index)
 		return binary.BigEndian.AppendUint32(b, o.size)
@@ -125,7 +125,7 @@ func parseOp(b []byte) (o frameOp, rest []byte, err error) {
 		return o, nil, fmt.Errorf("%w: unknown operation", errFrame)
 	}
 	o.kind = b[0]
-	if o.entry() {
+	if o.isEntry() {
 		if len(b) < entryOpSize {
 			return o, nil, fmt.Errorf("%w: %w", errFrame, errLength)
 		}
@@ -150,72 +150,72 @@ func cutBytes(b []byte) (p, rest []byte, err error) {
 	return b[used:end], b[end:], nil
 }
 
-// frame is a block taken apart.
-type frame struct {
-	seq     uint64
-	synced  uint64 // all frames up to this one were synced when this one was written
-	off     uint32 // where it begins in its segment
-	block   uint32 // length of each block
-	body    uint32 // length of all chunks
-	first   uint32 // the oldest segment that was needed
-	ops     []frameOp
-	damaged []damagedEntry // found when it was verified
+// segmentFrame is a block taken apart.
+type segmentFrame struct {
+	seq           uint64
+	syncedSeq     uint64 // all frames up to this one were synced when this one was written
+	off           uint32 // where it begins in its segment
+	descriptorLen uint32 // length of each block
+	bodyLen       uint32 // length of all chunks
+	oldestNeeded  uint32 // the oldest segment that was needed
+	ops           []frameOp
+	damaged       []damagedEntry // found when it was verified
 }
 
-func (f *frame) bodyAt() int64 { return int64(f.off) + int64(f.block) }
-func (f *frame) backAt() int64 { return f.bodyAt() + int64(f.body) }
-func (f *frame) end() int64    { return f.backAt() + int64(f.block) }
+func (f *segmentFrame) bodyOffset() int64    { return int64(f.off) + int64(f.descriptorLen) }
+func (f *segmentFrame) trailerOffset() int64 { return f.bodyOffset() + int64(f.bodyLen) }
+func (f *segmentFrame) end() int64           { return f.trailerOffset() + int64(f.descriptorLen) }
 
-// appendBlock encodes a frame whose lengths are set here, but for body.
-func (f *frame) appendBlock(b []byte, nonce uint64) []byte {
+// appendDescriptor encodes a frame whose lengths are set here, but for body.
+func (f *segmentFrame) appendDescriptor(b []byte, nonce uint64) []byte {
 	begin := len(b)
-	b = append(b, make([]byte, blockHead)...)
+	b = append(b, make([]byte, descriptorHeaderSize)...)
 	for i := range f.ops {
-		b = f.ops[i].append(b)
+		b = f.ops[i].appendTo(b)
 	}
 	p := b[begin:]
-	f.block = uint32(len(p))
+	f.descriptorLen = uint32(len(p))
 	binary.BigEndian.PutUint64(p, nonce)
-	binary.BigEndian.PutUint32(p[12:], f.block)
+	binary.BigEndian.PutUint32(p[12:], f.descriptorLen)
 	binary.BigEndian.PutUint64(p[16:], f.seq)
-	binary.BigEndian.PutUint64(p[24:], f.synced)
+	binary.BigEndian.PutUint64(p[24:], f.syncedSeq)
 	binary.BigEndian.PutUint32(p[32:], f.off)
-	binary.BigEndian.PutUint32(p[36:], f.body)
-	binary.BigEndian.PutUint32(p[40:], f.first)
+	binary.BigEndian.PutUint32(p[36:], f.bodyLen)
+	binary.BigEndian.PutUint32(p[40:], f.oldestNeeded)
 	binary.BigEndian.PutUint32(p[44:], uint32(len(f.ops)))
 	binary.BigEndian.PutUint32(p[8:], crc32.Checksum(p[12:], castagnoli))
 	return b
 }
 
-// blockLen returns how long the block at the start of b says that it is, if it may be one.
-func blockLen(b []byte, nonce uint64) (int, bool) {
-	if len(b) < blockHead || binary.BigEndian.Uint64(b) != nonce {
+// descriptorLen returns how long the block at the start of b says that it is, if it may be one.
+func descriptorLen(b []byte, nonce uint64) (int, bool) {
+	if len(b) < descriptorHeaderSize || binary.BigEndian.Uint64(b) != nonce {
 		return 0, false
 	}
 	n := binary.BigEndian.Uint32(b[12:])
-	return int(n), n >= blockHead && n <= frameMost
+	return int(n), n >= descriptorHeaderSize && n <= maxFrameBytes
 }
 
-// parseBlock takes the block at the start of b apart. Its slices alias b.
-func parseBlock(b []byte, nonce uint64) (frame, error) {
-	n, ok := blockLen(b, nonce)
+// parseDescriptor takes the block at the start of b apart. Its slices alias b.
+func parseDescriptor(b []byte, nonce uint64) (segmentFrame, error) {
+	n, ok := descriptorLen(b, nonce)
 	if !ok || n > len(b) {
-		return frame{}, errFrame
+		return segmentFrame{}, errFrame
 	}
 	b = b[:n]
 	if binary.BigEndian.Uint32(b[8:]) != crc32.Checksum(b[12:], castagnoli) {
-		return frame{}, fmt.Errorf("%w: %w", errFrame, errChecksum)
+		return segmentFrame{}, fmt.Errorf("%w: %w", errFrame, errChecksum)
 	}
-	f := frame{
-		seq: binary.BigEndian.Uint64(b[16:]), synced: binary.BigEndian.Uint64(b[24:]),
-		off: binary.BigEndian.Uint32(b[32:]), block: uint32(n), body: binary.BigEndian.Uint32(b[36:]),
-		first: binary.BigEndian.Uint32(b[40:]),
+	f := segmentFrame{
+		seq: binary.BigEndian.Uint64(b[16:]), syncedSeq: binary.BigEndian.Uint64(b[24:]),
+		off: binary.BigEndian.Uint32(b[32:]), descriptorLen: uint32(n), bodyLen: binary.BigEndian.Uint32(b[36:]),
+		oldestNeeded: binary.BigEndian.Uint32(b[40:]),
 	}
-	return f, f.parseOps(b[blockHead:], int(binary.BigEndian.Uint32(b[44:])))
+	return f, f.parseOps(b[descriptorHeaderSize:], int(binary.BigEndian.Uint32(b[44:])))
 }
 
-func (f *frame) parseOps(b []byte, n int) (err error) {
-	if n > len(b) || f.end() > segmentMost+2*frameMost {
+func (f *segmentFrame) parseOps(b []byte, n int) (err error) {
+	if n > len(b) || f.end() > maxSegmentBytes+2*maxFrameBytes {
 		return fmt.Errorf("%w: %w", errFrame, errLength)
 	}
 	f.ops = make([]frameOp, n)
@@ -226,11 +226,11 @@ func (f *frame) parseOps(b []byte, n int) (err error) {
 			return err
 		}
 		o.off = uint32(off)
-		if off += o.stored(); off > uint64(f.body) {
+		if off += o.bodyBytes(); off > uint64(f.bodyLen) {
 			return fmt.Errorf("%w: %w", errFrame, errLength)
 		}
 	}
-	if len(b) != 0 || off != uint64(f.body) {
+	if len(b) != 0 || off != uint64(f.bodyLen) {
 		return fmt.Errorf("%w: %w", errFrame, errLength)
 	}
 	return nil
@@ -245,10 +245,10 @@ func chunkCRC(nonce uint64, off int64, keyAndValue []byte) uint32 {
 }
 
 // chunkStride is what each chunk but an entry's last takes.
-const chunkStride = chunkOverhead + chunkData
+const chunkStride = chunkOverhead + chunkDataSize
 
-// openChunk returns the value of the chunk of a key, which stands at off, or what is wrong with it.
-func openChunk(nonce uint64, off int64, b, key []byte) ([]byte, error) {
+// verifyChunk returns the value of the chunk of a key, which stands at off, or what is wrong with it.
+func verifyChunk(nonce uint64, off int64, b, key []byte) ([]byte, error) {
 	if len(b) < chunkOverhead {
 		return nil, errLength
 	}
@@ -256,16 +256,16 @@ func openChunk(nonce uint64, off int64, b, key []byte) ([]byte, error) {
 		return nil, errChecksum
 	}
 	if !bytes.Equal(b[crcSize:crcSize+entryKeySize], key) {
-		return nil, errForeign
+		return nil, errWrongKey
 	}
 	return b[crcSize+entryKeySize:], nil
 }
 
-var errForeign = errors.New("another record stands in its place")
+var errWrongKey = errors.New("another record stands in its place")
 
-// flippedBit tells whether one flipped bit, in the n bytes that a checksum is over or in the checksum,
+// isSingleBitFlip tells whether one flipped bit, in the n bytes that a checksum is over or in the checksum,
 // explains the difference between the two. A torn write does so once in some 10,000 times.
-func flippedBit(difference uint32, n int) bool {
+func isSingleBitFlip(difference uint32, n int) bool {
 	if difference != 0 && difference&(difference-1) == 0 {
 		return true
 	}
@@ -285,9 +285,9 @@ func flippedBit(difference uint32, n int) bool {
 
 const sectorSize = 512
 
-// blankSector tells whether p, which stands at off, has a whole sector of zeros, as one that was never
+// hasZeroSector tells whether p, which stands at off, has a whole sector of zeros, as one that was never
 // written reads.
-func blankSector(p []byte, off int64) bool {
+func hasZeroSector(p []byte, off int64) bool {
 	var blank [sectorSize]byte
 	for at := int((sectorSize - off%sectorSize) % sectorSize); at+sectorSize <= len(p); at += sectorSize {
 		if bytes.Equal(p[at:at+sectorSize], blank[:]) {

@@ -21,31 +21,31 @@ func TestIndexReplaysIrregularOperations(t *testing.T) {
 		"overlap":          {entry(opEntry, 6), 5, 7, 0, true},
 		"before the first": {entry(opEntry, 3), 3, 4, 0, true},
 		"far ahead":        {entry(opEntry, 1<<23), 1 << 23, 1<<23 + 1, 0, true},
-		"carried":          {entry(opCarried, 6), 5, 8, 0, false},
-		"carried early":    {entry(opCarried, 3), 3, 8, 4, false},
+		"carried":          {entry(opRelocated, 6), 5, 8, 0, false},
+		"carried early":    {entry(opRelocated, 3), 3, 8, 4, false},
 		"lost and empty":   {frameOp{kind: opLost, group: 1, index: 6}, 5, 8, 0, false},
 		"hole":             {frameOp{kind: opDeleteRange, key: entryKey(1, 6, 0), value: entryKey(1, 7, 0)}, 5, 8, 0, true},
 	} {
 		l := &segmentLog{index: newSegmentIndex(), log: quiet}
 		x := l.index
-		noError(t, x.apply(1, 100, &frame{seq: 1, ops: []frameOp{entry(opEntry, 5), entry(opEntry, 6), entry(opEntry, 7)}}))
-		l.replayFrame(&segment{header: segmentHeader{number: 2}}, &frame{seq: 2, ops: []frameOp{c.op, {kind: opEntry, group: 2, index: 1}}})
-		equal(t, name+": marked", len(x.smalls) == 1, c.refused)
+		noError(t, x.apply(1, 100, &segmentFrame{seq: 1, ops: []frameOp{entry(opEntry, 5), entry(opEntry, 6), entry(opEntry, 7)}}))
+		l.replayFrame(&segment{header: segmentHeader{number: 2}}, &segmentFrame{seq: 2, ops: []frameOp{c.op, {kind: opEntry, group: 2, index: 1}}})
+		equal(t, name+": marked", len(x.smallRecords) == 1, c.refused)
 		e := x.entries[1]
-		absent, _ := e.absent()
+		absent, _ := e.firstAbsent()
 		equal(t, name, [3]uint64{e.first, e.end(), absent}, [3]uint64{c.first, c.end, c.absent})
 		_, found := x.find(1, absent)
 		equal(t, name+": an absent entry is found", found, false)
 		equal(t, name+": groups", x.groups(), []GroupID{1, 2})
-		l.missAbsent(2, 2)
-		_, marked := x.smalls[string(groupKey(1, fieldDamage))]
+		l.markAbsentEntries(2, 2)
+		_, marked := x.smallRecords[string(groupKey(1, fieldDamage))]
 		equal(t, name+": marked at the end", marked, c.refused || c.absent != 0)
 		auditIndex(t, x)
 	}
 }
 
 func TestFramesNameTheGroupsOfTheirSector(t *testing.T) {
-	var n nearFrames
+	var n sectorFrames
 	entry := func(g GroupID) frameOp { return frameOp{kind: opEntry, group: g} }
 	for _, c := range []struct {
 		seq       uint64
@@ -64,54 +64,54 @@ func TestFramesNameTheGroupsOfTheirSector(t *testing.T) {
 		{9, 8400, 0, entry(5), 9, []GroupID{5}}, // frame 8 is lost
 		{10, 8600, 5000, entry(6), 10, nil},     // its blocks are in two sectors
 	} {
-		n.note(&frame{seq: c.seq, off: c.off, block: 50, body: c.body, ops: []frameOp{c.op, {kind: opSet, key: []byte{prefixNear}}}})
-		op, ok := n.op(c.seq + 1)
+		n.add(&segmentFrame{seq: c.seq, off: c.off, descriptorLen: 50, bodyLen: c.body, ops: []frameOp{c.op, {kind: opSet, key: []byte{prefixSectorGroups}}}})
+		op, ok := n.groupsOp(c.seq + 1)
 		equal(t, fmt.Sprint("a note behind frame ", c.seq), ok, c.want != nil)
-		next := frame{seq: c.seq + 1, ops: []frameOp{op}}
-		got, _ := next.near(c.from)
+		next := segmentFrame{seq: c.seq + 1, ops: []frameOp{op}}
+		got, _ := next.sectorGroups(c.from)
 		equal(t, fmt.Sprint("groups behind frame ", c.seq), got, c.want)
-		_, ok = next.near(c.from - 1)
+		_, ok = next.sectorGroups(c.from - 1)
 		equal(t, "the note covers an earlier frame", ok, false)
 		next.seq++
-		_, ok = next.near(c.from)
+		_, ok = next.sectorGroups(c.from)
 		equal(t, "the note is valid in another frame", ok, false)
-		_, ok = n.op(c.seq + 2)
+		_, ok = n.groupsOp(c.seq + 2)
 		equal(t, "a note behind a gap", ok, false)
 	}
 }
 
 func TestTornOrDamaged(t *testing.T) {
-	flipped, torn, lost := flaw{explained: true}, flaw{}, flaw{unreadable: true}
+	flipped, torn, lost := frameDefect{singleBit: true}, frameDefect{}, frameDefect{unreadable: true}
 	equal(t, "sound",
-		[]bool{sound(nil), sound([]flaw{flipped}), sound([]flaw{torn, lost}), sound([]flaw{torn}), sound([]flaw{flipped, flipped})},
+		[]bool{notTorn(nil), notTorn([]frameDefect{flipped}), notTorn([]frameDefect{torn, lost}), notTorn([]frameDefect{torn}), notTorn([]frameDefect{flipped, flipped})},
 		[]bool{true, true, true, false, false})
 	p := make([]byte, 600)
 	equal(t, "blank sectors",
-		[]bool{blankSector(p[:512], 512), blankSector(p, 424), blankSector(p, 423), blankSector(p[:511], 0)}, []bool{true, true, false, false})
+		[]bool{hasZeroSector(p[:512], 512), hasZeroSector(p, 424), hasZeroSector(p, 423), hasZeroSector(p[:511], 0)}, []bool{true, true, false, false})
 	for bit := range 64 {
 		a := binary.BigEndian.AppendUint64(nil, 1<<bit)
-		equal(t, "a bit of the data", flippedBit(crc32.Checksum(a, castagnoli)^crc32.Checksum(p[:8], castagnoli), 8), true)
-		equal(t, "a bit of the checksum", flippedBit(1<<(bit/2), 8), true)
+		equal(t, "a bit of the data", isSingleBitFlip(crc32.Checksum(a, castagnoli)^crc32.Checksum(p[:8], castagnoli), 8), true)
+		equal(t, "a bit of the checksum", isSingleBitFlip(1<<(bit/2), 8), true)
 	}
-	equal(t, "no bit or two", flippedBit(0, 8) || flippedBit(3, 8), false)
+	equal(t, "no bit or two", isSingleBitFlip(0, 8) || isSingleBitFlip(3, 8), false)
 }
 
 func TestChunkIsBoundToItsPlace(t *testing.T) {
 	key := entryKey(1, 2, 0)
-	body := slices.Concat(key, make([]byte, chunkHeader))
+	body := slices.Concat(key, make([]byte, chunkHeaderSize))
 	b := append(binary.BigEndian.AppendUint32(nil, chunkCRC(7, 100, body)), body...)
-	v, err := openChunk(7, 100, b, key)
+	v, err := verifyChunk(7, 100, b, key)
 	noError(t, err)
-	_, err = openChunk(8, 100, b, key)
+	_, err = verifyChunk(8, 100, b, key)
 	isError(t, "another segment", err, errChecksum)
-	_, err = openChunk(7, 101, b, key)
+	_, err = verifyChunk(7, 101, b, key)
 	isError(t, "another offset", err, errChecksum)
-	_, err = openChunk(7, 100, b, entryKey(1, 3, 0))
-	isError(t, "another key", err, errForeign)
+	_, err = verifyChunk(7, 100, b, entryKey(1, 3, 0))
+	isError(t, "another key", err, errWrongKey)
 	_, err = parseChunk(key, append(v, 0))
 	isError(t, "more data than the header says", err, ErrCorrupt)
 	for _, size := range []int{23, 25} {
-		_, err = openRecord(key, make([]byte, size), 24)
+		_, err = checkRecordLength(key, make([]byte, size), 24)
 		isError(t, "a record of the wrong length", err, ErrCorrupt)
 	}
 }

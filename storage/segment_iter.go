@@ -19,11 +19,11 @@ func (l *segmentLog) Iter(lower, upper []byte) (KVIter, error) {
 	if len(lower) > 0 && lower[0] >= prefixEntry {
 		return it, nil
 	}
-	it.smalls = map[string][]byte{}
-	for k, s := range l.index.smalls {
-		if it.within([]byte(k)) {
+	it.smallRecords = map[string][]byte{}
+	for k, s := range l.index.smallRecords {
+		if it.inBounds([]byte(k)) {
 			it.keys = append(it.keys, k)
-			it.smalls[k] = s.value
+			it.smallRecords[k] = s.value
 		}
 	}
 	slices.Sort(it.keys)
@@ -35,16 +35,16 @@ type segmentIter struct {
 	log          *segmentLog
 	lower, upper []byte
 	keys         []string
-	smalls       map[string][]byte
+	smallRecords map[string][]byte
 
-	key   []byte // where it is; empty: nowhere
-	entry place  // that it is in
-	at    int    // in keys, as long as it is there
-	data  []byte // of the entry, all chunks
-	nonce uint64
+	key      []byte        // where it is; empty: nowhere
+	location entryLocation // that it is in
+	keyIndex int           // in keys, as long as it is there
+	data     []byte        // of the entry, all chunks
+	nonce    uint64
 }
 
-func (i *segmentIter) within(k []byte) bool {
+func (i *segmentIter) inBounds(k []byte) bool {
 	return bytes.Compare(k, i.lower) >= 0 && (i.upper == nil || bytes.Compare(k, i.upper) < 0)
 }
 
@@ -58,20 +58,20 @@ func (i *segmentIter) SeekGE(key []byte) bool {
 }
 
 func (i *segmentIter) seek(key []byte) bool {
-	i.at, _ = slices.BinarySearch(i.keys, string(key))
-	if i.at < len(i.keys) {
-		i.key = append(i.key[:0], i.keys[i.at]...)
+	i.keyIndex, _ = slices.BinarySearch(i.keys, string(key))
+	if i.keyIndex < len(i.keys) {
+		i.key = append(i.key[:0], i.keys[i.keyIndex]...)
 		return true
 	}
 	g, index, ok := parseEntryKey(key)
 	if !ok { // before all entries, or behind them
 		if len(key) > 0 && key[0] > prefixEntry {
-			return i.nowhere()
+			return i.invalidate()
 		}
 		return i.seekEntry(0, 0)
 	}
-	if chunkOf(key) > 0 && i.land(g, index, chunkOf(key)) {
-		return i.check()
+	if chunkOf(key) > 0 && i.moveToChunk(g, index, chunkOf(key)) {
+		return i.checkBounds()
 	}
 	if chunkOf(key) > 0 {
 		index++
@@ -82,16 +82,16 @@ func (i *segmentIter) seek(key []byte) bool {
 // seekEntry goes to the first entry at or behind an index, in this group or a later one.
 func (i *segmentIter) seekEntry(g GroupID, index uint64) bool {
 	i.log.mu.RLock()
-	g, index, ok := i.log.index.next(g, index)
+	g, index, ok := i.log.index.entryAtOrAfter(g, index)
 	i.log.mu.RUnlock()
-	if !ok || !i.land(g, index, 0) {
-		return i.nowhere()
+	if !ok || !i.moveToChunk(g, index, 0) {
+		return i.invalidate()
 	}
-	return i.check()
+	return i.checkBounds()
 }
 
-// next is the first entry at or behind an index, in this group or a later one.
-func (x *segmentIndex) next(g GroupID, index uint64) (GroupID, uint64, bool) {
+// entryAtOrAfter is the first entry at or behind an index, in this group or a later one.
+func (x *segmentIndex) entryAtOrAfter(g GroupID, index uint64) (GroupID, uint64, bool) {
 	if e := x.entries[g]; e != nil && index < e.end() {
 		return g, max(index, e.first), true
 	}
@@ -107,27 +107,27 @@ func (x *segmentIndex) next(g GroupID, index uint64) (GroupID, uint64, bool) {
 	return best, x.entries[best].first, true
 }
 
-// land puts the cursor on a chunk, if there is one.
-func (i *segmentIter) land(g GroupID, index uint64, chunk int) bool {
+// moveToChunk puts the cursor on a chunk, if there is one.
+func (i *segmentIter) moveToChunk(g GroupID, index uint64, chunk int) bool {
 	i.log.mu.RLock()
 	p, ok := i.log.index.find(g, index)
 	i.log.mu.RUnlock()
-	if !ok || chunk >= chunks(int(p.size)) {
+	if !ok || chunk >= chunkCount(int(p.size)) {
 		return false
 	}
-	i.entry, i.data = p, i.data[:0]
+	i.location, i.data = p, i.data[:0]
 	i.key = append(i.key[:0], entryKey(g, index, uint32(chunk))...)
 	return true
 }
 
-func (i *segmentIter) check() bool {
-	if !i.within(i.key) {
-		return i.nowhere()
+func (i *segmentIter) checkBounds() bool {
+	if !i.inBounds(i.key) {
+		return i.invalidate()
 	}
 	return true
 }
 
-func (i *segmentIter) nowhere() bool {
+func (i *segmentIter) invalidate() bool {
 	i.key = i.key[:0]
 	return false
 }
@@ -138,15 +138,15 @@ func (i *segmentIter) Next() bool {
 	}
 	g, index, ok := parseEntryKey(i.key)
 	if !ok {
-		if i.at++; i.at < len(i.keys) {
-			i.key = append(i.key[:0], i.keys[i.at]...)
+		if i.keyIndex++; i.keyIndex < len(i.keys) {
+			i.key = append(i.key[:0], i.keys[i.keyIndex]...)
 			return true
 		}
 		return i.seekEntry(0, 0)
 	}
-	if n := chunkOf(i.key) + 1; n < chunks(int(i.entry.size)) {
+	if n := chunkOf(i.key) + 1; n < chunkCount(int(i.location.size)) {
 		binary.BigEndian.PutUint32(i.key[entryKeySize-4:], uint32(n))
-		return i.check()
+		return i.checkBounds()
 	}
 	return i.seekEntry(g, index+1)
 }
@@ -154,21 +154,21 @@ func (i *segmentIter) Next() bool {
 // Last goes to the last chunk of the last entry before the bound; without entries to the last small one.
 func (i *segmentIter) Last() bool {
 	i.log.mu.RLock()
-	g, index, chunk, ok := i.log.index.before(i.upper)
+	g, index, chunk, ok := i.log.index.lastChunkBefore(i.upper)
 	i.log.mu.RUnlock()
-	if ok && i.land(g, index, chunk) && i.within(i.key) {
+	if ok && i.moveToChunk(g, index, chunk) && i.inBounds(i.key) {
 		return true
 	}
 	if n := len(i.keys); n > 0 {
-		i.at = n - 1
+		i.keyIndex = n - 1
 		i.key = append(i.key[:0], i.keys[n-1]...)
 		return true
 	}
-	return i.nowhere()
+	return i.invalidate()
 }
 
-// before is the last chunk below a key; nil is behind all.
-func (x *segmentIndex) before(upper []byte) (g GroupID, index uint64, chunk int, ok bool) {
+// lastChunkBefore is the last chunk below a key; nil is behind all.
+func (x *segmentIndex) lastChunkBefore(upper []byte) (g GroupID, index uint64, chunk int, ok bool) {
 	limit, to, exact := parseEntryKey(upper)
 	if !exact {
 		limit, to = ^GroupID(0), ^uint64(0)
@@ -186,7 +186,7 @@ func (x *segmentIndex) before(upper []byte) (g GroupID, index uint64, chunk int,
 			continue
 		}
 		g, index, ok = other, last-1, true
-		chunk = chunks(int(e.places[index-e.first].size)) - 1
+		chunk = chunkCount(int(e.locations[index-e.first].size)) - 1
 	}
 	return g, index, chunk, ok
 }
@@ -197,26 +197,26 @@ func (i *segmentIter) Key() []byte { return i.key }
 func (i *segmentIter) ValueAndErr() ([]byte, error) {
 	g, index, ok := parseEntryKey(i.key)
 	if !ok {
-		return i.smalls[string(i.key)], nil
+		return i.smallRecords[string(i.key)], nil
 	}
 	n := chunkOf(i.key)
 	if len(i.data) == 0 {
-		if err := i.read(g, index, n); err != nil {
+		if err := i.readEntry(g, index, n); err != nil {
 			return nil, err
 		}
 	}
 	at := n * chunkStride
-	p := i.data[at : at+chunkOverhead+chunkLen(int(i.entry.size), n)]
-	value, err := openChunk(i.nonce, int64(i.entry.off)+int64(at), p, i.key)
+	p := i.data[at : at+chunkOverhead+chunkLen(int(i.location.size), n)]
+	value, err := verifyChunk(i.nonce, int64(i.location.off)+int64(at), p, i.key)
 	if err != nil {
 		return nil, corruptLog(i.key, err)
 	}
 	return value, nil
 }
 
-// read gets all chunks of the entry from the file. One that went meanwhile is not found: that is for
+// readEntry gets all chunks of the entry from the file. One that went meanwhile is not found: that is for
 // the log to explain.
-func (i *segmentIter) read(g GroupID, index uint64, n int) error {
+func (i *segmentIter) readEntry(g GroupID, index uint64, n int) error {
 	p, s, err := i.log.locate(g, index)
 	if err != nil {
 		return err
@@ -225,10 +225,10 @@ func (i *segmentIter) read(g GroupID, index uint64, n int) error {
 		return corruptLog(i.key, errDamaged)
 	}
 	defer i.log.unpin(s)
-	if n >= chunks(int(p.size)) {
+	if n >= chunkCount(int(p.size)) {
 		return ErrNotFound
 	}
-	i.entry, i.nonce = p, s.header.nonce
+	i.location, i.nonce = p, s.header.nonce
 	size := int(storedBytes(int(p.size)))
 	i.data = slices.Grow(i.data[:0], size)[:size]
 	if err := readFull(s, int64(p.off), i.data, i.key); err != nil {

@@ -21,67 +21,67 @@ import (
 // once no entry in it is alive; its small records are written again before. Where a few entries that
 // live long hold many segments back, these are written again too (segment_carry.go).
 type segmentLog struct {
-	fs     FS
-	dir    string
-	target int64 // a segment that is longer is followed by the next one
-	log    *slog.Logger
-	faults *faults
-	synced func(time.Duration)
-	// damaged is told of groups whose entries turn out to be damaged when they are carried.
-	damaged func(Damage)
-	nonce   func() uint64
+	fs           FS
+	dir          string
+	segmentBytes int64 // a segment that is longer is followed by the next one
+	log          *slog.Logger
+	faults       *faultLatch
+	observeSync  func(time.Duration)
+	// onDamage is told of groups whose entries turn out to be onDamage when they are carried.
+	onDamage func(Damage)
+	newNonce func() uint64
 
-	// writing is held by the one who writes, also while the disk works: it is the queue for the
+	// writeMu is held by the one who writes, also while the disk works: it is the queue for the
 	// file's end. What it guards no reader needs.
-	writing sync.Mutex
-	seq     uint64 // of the last frame
-	durable uint64 // the last frame that was synced
-	slow    syncDelayer
-	witness *witness
-	spares  []spare
-	leaving []leaving
-	closed  bool
-	blocks  *blockWriter
-	near    nearFrames
-	gap     gap // while frames are replayed
-	free    freeList[segmentBatch]
+	writeMu      sync.Mutex
+	lastSeq      uint64 // of the last frame
+	durableSeq   uint64 // the last frame that was synced
+	syncDelayer  syncDelayer
+	witness      *syncWitness
+	recycled     []recycledFile
+	retiring     []retiringSegment
+	closed       bool
+	blocks       *blockWriter
+	sectorFrames sectorFrames
+	gap          frameGap // while frames are replayed
+	freeBatches  freeList[segmentBatch]
 
-	mu       sync.RWMutex // of what readers look at; never held while the disk works
-	index    *segmentIndex
-	segments []*segment // from the oldest that is needed to the one that is written
-	spared   int64      // bytes of spares and of what leaves
+	mu           sync.RWMutex // of what readers look at; never held while the disk works
+	index        *segmentIndex
+	segments     []*segment // from the oldest that is needed to the one that is written
+	retiredBytes int64      // bytes of spares and of what leaves
 
-	chunks chunkCache
+	chunkCache chunkCache
 }
 
 // segmentConfig is what a segmentLog needs of a LogConfig.
 type segmentConfig struct {
-	fs      FS
-	dir     string
-	target  int64
-	log     *slog.Logger
-	faults  *faults
-	synced  func(time.Duration)
-	damaged func(Damage)
-	nonce   func() uint64 // nil: random
+	fs           FS
+	dir          string
+	segmentBytes int64
+	log          *slog.Logger
+	faults       *faultLatch
+	observeSync  func(time.Duration)
+	onDamage     func(Damage)
+	nonce        func() uint64 // nil: random
 }
 
 func newSegmentLog(c segmentConfig) *segmentLog {
 	l := &segmentLog{
-		fs: c.fs, dir: c.dir, target: c.target, log: c.log, faults: c.faults,
-		synced: c.synced, damaged: c.damaged, nonce: c.nonce, index: newSegmentIndex(),
-		blocks: newBlockWriter(c.target / 16),
+		fs: c.fs, dir: c.dir, segmentBytes: c.segmentBytes, log: c.log, faults: c.faults,
+		observeSync: c.observeSync, onDamage: c.onDamage, newNonce: c.nonce, index: newSegmentIndex(),
+		blocks: newBlockWriter(c.segmentBytes / 16),
 	}
 	if l.fs == nil {
 		l.fs = vfs.Default
 	}
-	l.slow = findSyncDelayer(l.fs)
-	l.fs = &patientFS{FS: l.fs, dir: l.dir, store: "log", log: l.log}
-	if l.nonce == nil {
-		l.nonce = randomNonce
+	l.syncDelayer = findSyncDelayer(l.fs)
+	l.fs = &retryFS{FS: l.fs, dir: l.dir, store: "log", log: l.log}
+	if l.newNonce == nil {
+		l.newNonce = randomNonce
 	}
-	if l.synced == nil {
-		l.synced = func(time.Duration) {}
+	if l.observeSync == nil {
+		l.observeSync = func(time.Duration) {}
 	}
 	return l
 }
@@ -96,26 +96,26 @@ func (l *segmentLog) active() *segment { return l.segments[len(l.segments)-1] }
 
 // commit writes a batch as one frame. Whoever waits for a sync waits for all frames before.
 func (l *segmentLog) commit(b *segmentBatch, sync bool) error {
-	l.writing.Lock()
-	defer l.writing.Unlock()
-	if err := l.ready(); err != nil {
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
+	if err := l.checkWritable(); err != nil {
 		return err
 	}
 	if len(b.ops) == 0 {
 		return nil
 	}
-	if err := b.gather(); err != nil {
+	if err := b.finishOps(); err != nil {
 		return err
 	}
-	err := l.carry(int64(b.Len()))
+	err := l.relocate(int64(b.Len()))
 	if err == nil {
-		err = l.write(b, sync)
+		err = l.writeFrame(b, sync)
 	}
 	if err == nil && sync {
-		err = l.sync(l.synced)
+		err = l.sync(l.observeSync)
 	}
 	if err == nil && sync {
-		err = l.retire()
+		err = l.retireSegments()
 	}
 	if err != nil {
 		return l.faults.set(fmt.Errorf("commit: %w", err))
@@ -123,7 +123,7 @@ func (l *segmentLog) commit(b *segmentBatch, sync bool) error {
 	return nil
 }
 
-func (l *segmentLog) ready() error {
+func (l *segmentLog) checkWritable() error {
 	if err := l.faults.get(); err != nil {
 		return err
 	}
@@ -133,59 +133,59 @@ func (l *segmentLog) ready() error {
 	return nil
 }
 
-// write appends a frame to the newest segment, or to a new one, and makes it seen. With sync it is
+// writeFrame appends a frame to the newest segment, or to a new one, and makes it seen. With sync it is
 // durable at once, if that can be.
-func (l *segmentLog) write(b *segmentBatch, sync bool) error {
+func (l *segmentLog) writeFrame(b *segmentBatch, sync bool) error {
 	s := l.active()
-	if s.end.Load() > segmentStart && s.end.Load()+int64(b.Len()) > l.target {
+	if s.end.Load() > firstFrameOffset && s.end.Load()+int64(b.Len()) > l.segmentBytes {
 		next, err := l.rotate()
 		if err != nil {
 			return err
 		}
 		s = next
 	}
-	f := frame{seq: l.seq + 1, synced: l.durable, off: uint32(s.end.Load()), first: l.oldest()}
-	if o, ok := l.near.op(f.seq); ok {
+	f := segmentFrame{seq: l.lastSeq + 1, syncedSeq: l.durableSeq, off: uint32(s.end.Load()), oldestNeeded: l.oldestNeeded()}
+	if o, ok := l.sectorFrames.groupsOp(f.seq); ok {
 		b.ops = append(b.ops, o)
 	}
 	if err := b.seal(&f, s.header.nonce); err != nil {
 		return err
 	}
-	s.allocate(f.end(), l.target)
-	if err := s.prepare(int64(f.off), f.end()); err != nil {
+	s.allocate(f.end(), l.segmentBytes)
+	if err := s.zeroFill(int64(f.off), f.end()); err != nil {
 		return &fileError{"write", s.path, err}
 	}
-	through := writeThrough{segment: s, slow: l.slow, may: sync && l.durable == l.seq && l.blocks.atOnce(len(b.bytes()))}
-	if err := l.blocks.write(&through, b.bytes(), int64(f.off)); err != nil {
+	through := writeThrough{segment: s, delayer: l.syncDelayer, enabled: sync && l.durableSeq == l.lastSeq && l.blocks.fitsOneWrite(len(b.frameBytes()))}
+	if err := l.blocks.write(&through, b.frameBytes(), int64(f.off)); err != nil {
 		return &fileError{"write", s.path, err}
 	}
-	l.seq = f.seq
-	l.near.note(&f)
+	l.lastSeq = f.seq
+	l.sectorFrames.add(&f)
 	if through.durable {
-		l.durable = l.seq
-		l.synced(through.took)
+		l.durableSeq = l.lastSeq
+		l.observeSync(through.took)
 	}
 	s.end.Store(f.end())
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.index.apply(s.header.number, f.bodyAt(), &f)
+	return l.index.apply(s.header.number, f.bodyOffset(), &f)
 }
 
-// oldest is the oldest segment that is needed, which each frame says: what is older may then go.
-func (l *segmentLog) oldest() uint32 { return l.segments[0].header.number }
+// oldestNeeded is the oldestNeeded segment that is needed, which each frame says: what is older may then go.
+func (l *segmentLog) oldestNeeded() uint32 { return l.segments[0].header.number }
 
 // sync makes all frames durable that were written.
 func (l *segmentLog) sync(observe func(time.Duration)) error {
-	if l.durable != l.seq {
+	if l.durableSeq != l.lastSeq {
 		s := l.active()
 		begin := time.Now()
-		if err := uninterrupted(s.file.SyncData); err != nil {
+		if err := retryOnEINTR(s.file.SyncData); err != nil {
 			return &fileError{"sync", s.path, err}
 		}
 		observe(time.Since(begin))
-		l.durable = l.seq
+		l.durableSeq = l.lastSeq
 	}
-	return l.witness.saw(l.seq)
+	return l.witness.record(l.lastSeq)
 }
 
 // rotate begins the next segment. What the one before has is durable first: its end is written down
@@ -195,9 +195,9 @@ func (l *segmentLog) rotate() (*segment, error) {
 		return nil, err
 	}
 	last := l.active()
-	s, err := l.create(segmentHeader{
-		number: last.header.number + 1, first: l.oldest(), prevEnd: uint32(last.end.Load()),
-		nonce: l.nonce(), seq: l.seq + 1,
+	s, err := l.createSegment(segmentHeader{
+		number: last.header.number + 1, oldestNeeded: l.oldestNeeded(), prevEnd: uint32(last.end.Load()),
+		nonce: l.newNonce(), firstSeq: l.lastSeq + 1,
 	})
 	if err != nil {
 		return nil, err
@@ -212,7 +212,7 @@ func (l *segmentLog) rotate() (*segment, error) {
 func (l *segmentLog) DiskBytes() int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	total := l.spared
+	total := l.retiredBytes
 	for _, s := range l.segments {
 		total += s.end.Load()
 	}
@@ -224,13 +224,13 @@ func (l *segmentLog) Fault() error { return l.faults.get() }
 
 // Close makes nothing durable that was not.
 func (l *segmentLog) Close() error {
-	l.writing.Lock()
-	defer l.writing.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if l.closed {
 		return ErrClosed
 	}
 	l.closed = true
-	return l.faults.or(l.closeFiles())
+	return l.faults.faultOr(l.closeFiles())
 }
 
 // closeFiles closes what is open. A file that cannot be closed may not hold what was written to it.
@@ -243,7 +243,7 @@ func (l *segmentLog) closeFiles() error {
 	for _, s := range all {
 		errs = append(errs, s.release())
 	}
-	for _, x := range l.leaving {
+	for _, x := range l.retiring {
 		errs = append(errs, x.segment.release())
 	}
 	errs = append(errs, l.witness.close())

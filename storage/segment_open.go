@@ -30,17 +30,17 @@ func openSegmentLog(c segmentConfig) (*segmentLog, error) {
 
 // segmentFile is a file as a start finds it.
 type segmentFile struct {
-	number uint32
-	path   string
-	size   int64
-	header segmentHeader
-	whole  bool // it has a header, and that is its own
-	reused bool // it has that of the segment that the file was before: it was renamed, and nothing written yet
+	number         uint32
+	path           string
+	size           int64
+	header         segmentHeader
+	hasHeader      bool // it has a header, and that is its own
+	hasStaleHeader bool // it has that of the segment that the file was before: it was renamed, and nothing written yet
 }
 
 // recover replays what is there.
 func (l *segmentLog) recover() error {
-	files, err := l.find()
+	files, err := l.listSegments()
 	if err == nil {
 		err = l.restoreHeaders(files)
 	}
@@ -49,11 +49,11 @@ func (l *segmentLog) recover() error {
 	}
 	last := -1
 	for i := range files {
-		if files[i].whole {
+		if files[i].hasHeader {
 			last = i
 		}
 	}
-	next := segmentHeader{number: 1, first: 1, nonce: l.nonce(), seq: 1}
+	next := segmentHeader{number: 1, oldestNeeded: 1, nonce: l.newNonce(), firstSeq: 1}
 	if last < 0 {
 		if l.witness.seq > 0 {
 			return l.corrupt(fmt.Errorf("%w: no segment is whole, though frame %d was synced", errMissing, l.witness.seq))
@@ -61,15 +61,15 @@ func (l *segmentLog) recover() error {
 	} else if next, err = l.replay(files[:last+1]); err != nil {
 		return err
 	}
-	if err := l.removeOld(files, next); err != nil {
+	if err := l.removeUnneeded(files, next); err != nil {
 		return err
 	}
-	s, err := l.create(next)
+	s, err := l.createSegment(next)
 	if err != nil {
 		return err
 	}
 	l.segments = append(l.segments, s)
-	l.seq, l.durable = next.seq-1, next.seq-1
+	l.lastSeq, l.durableSeq = next.firstSeq-1, next.firstSeq-1
 	return nil
 }
 
@@ -77,8 +77,8 @@ func (l *segmentLog) corrupt(err error) error {
 	return &CorruptError{Store: "log", What: "database", Err: err}
 }
 
-// find lists the segments in order, with their headers.
-func (l *segmentLog) find() ([]segmentFile, error) {
+// listSegments lists the segments in order, with their headers.
+func (l *segmentLog) listSegments() ([]segmentFile, error) {
 	names, err := l.fs.List(l.dir)
 	if err != nil {
 		return nil, fmt.Errorf("list folder: %w", err)
@@ -104,7 +104,7 @@ func (l *segmentLog) readHeader(f *segmentFile) error {
 	if err != nil {
 		return err
 	}
-	b := make([]byte, segmentStart)
+	b := make([]byte, firstFrameOffset)
 	n, err := file.ReadAt(b, 0)
 	if errors.Is(err, io.EOF) {
 		err = nil
@@ -114,14 +114,14 @@ func (l *segmentLog) readHeader(f *segmentFile) error {
 		return fmt.Errorf("read %s: %w", f.path, err)
 	}
 	f.size = info.Size()
-	for _, at := range []int{0, segmentCopy} {
+	for _, at := range []int{0, headerCopyOffset} {
 		h, ok := parseSegmentHeader(b[min(at, n):n])
 		if !ok {
 			l.log.Warn("a copy of a segment's header is damaged or was torn", "file", f.path, "at", at)
 		} else if h.number == f.number {
-			f.header, f.whole = h, true
+			f.header, f.hasHeader = h, true
 		} else {
-			f.reused = true
+			f.hasStaleHeader = true
 		}
 	}
 	return nil
@@ -135,7 +135,7 @@ func (l *segmentLog) replay(files []segmentFile) (next segmentHeader, err error)
 	if err != nil {
 		return next, err
 	}
-	first := max(last.header.first, t.first)
+	first := max(last.header.oldestNeeded, t.oldestNeeded)
 	needed := files[max(0, len(files)-int(last.number-first)-1):]
 	if needed[0].number != first {
 		return next, l.corrupt(fmt.Errorf("%w: segment %d, the first that is needed", errMissing, first))
@@ -145,15 +145,15 @@ func (l *segmentLog) replay(files []segmentFile) (next segmentHeader, err error)
 			return next, err
 		}
 	}
-	l.closeGap(t.next, nil)
-	l.missAbsent(last.number, t.next-1)
-	return segmentHeader{number: last.number + 1, first: first, prevEnd: uint32(t.end), nonce: l.nonce(), seq: t.next}, nil
+	l.closeGap(t.nextSeq, nil)
+	l.markAbsentEntries(last.number, t.nextSeq-1)
+	return segmentHeader{number: last.number + 1, oldestNeeded: first, prevEnd: uint32(t.end), nonce: l.newNonce(), firstSeq: t.nextSeq}, nil
 }
 
 // replaySegment applies the frames of one segment.
-func (l *segmentLog) replaySegment(needed []segmentFile, i int, t *tail) error {
+func (l *segmentLog) replaySegment(needed []segmentFile, i int, t *logTail) error {
 	f := &needed[i]
-	if !f.whole {
+	if !f.hasHeader {
 		return l.corrupt(fmt.Errorf("%w: the header of %s", errChecksum, f.path))
 	}
 	if i > 0 && needed[i-1].number != f.number-1 {
@@ -169,26 +169,26 @@ func (l *segmentLog) replaySegment(needed []segmentFile, i int, t *tail) error {
 		return l.replayTail(s, t)
 	}
 	s.end.Store(int64(needed[i+1].header.prevEnd))
-	return l.replaySealed(s, needed[i+1].header.seq)
+	return l.replaySealed(s, needed[i+1].header.firstSeq)
 }
 
 // replayTail applies what the last segment has, and makes that durable: from now on it counts as
 // synced, whether it was or not.
-func (l *segmentLog) replayTail(s *segment, t *tail) error {
+func (l *segmentLog) replayTail(s *segment, t *logTail) error {
 	s.end.Store(t.end)
-	next := s.header.seq
+	next := s.header.firstSeq
 	for i := range t.frames {
 		f := &t.frames[i]
 		if f.seq != next {
-			l.miss(s, next)
+			l.openGap(s, next)
 		}
 		l.replayFrame(s, f)
 		next = f.seq + 1
 	}
 	if t.lost != "" {
-		l.loseAll(s.header.number, t.next-1, t.lost)
+		l.markAllDamaged(s.header.number, t.nextSeq-1, t.lost)
 	}
-	if err := l.writeAgain(s, t); err != nil {
+	if err := l.rewriteUnsynced(s, t); err != nil {
 		return &fileError{"write", s.path, err}
 	}
 	if err := s.file.Sync(); err != nil {
@@ -198,64 +198,64 @@ func (l *segmentLog) replayTail(s *segment, t *tail) error {
 }
 
 // replayFrame applies a frame, and takes note of what does not follow, as behind frames that are lost.
-func (l *segmentLog) replayFrame(s *segment, f *frame) {
+func (l *segmentLog) replayFrame(s *segment, f *segmentFrame) {
 	l.closeGap(f.seq, f)
-	l.near.note(f)
-	err := l.index.apply(s.header.number, f.bodyAt(), f)
-	var e *opError
+	l.sectorFrames.add(f)
+	err := l.index.apply(s.header.number, f.bodyOffset(), f)
+	var e *opOrderError
 	if errors.As(err, &e) {
-		l.mark(s.header.number, f.seq, e.group, fmt.Errorf("%s frame %d: %w", s.path, f.seq, err))
+		l.markDamaged(s.header.number, f.seq, e.group, fmt.Errorf("%s frame %d: %w", s.path, f.seq, err))
 	}
 	for _, bad := range f.damaged {
-		l.mark(s.header.number, f.seq, bad.group, bad.err)
+		l.markDamaged(s.header.number, f.seq, bad.group, bad.err)
 	}
 }
 
-// mark remembers that a group has a damaged record, until the group is dropped.
-func (l *segmentLog) mark(segment uint32, seq uint64, g GroupID, err error) {
+// markDamaged remembers that a group has a damaged record, until the group is dropped.
+func (l *segmentLog) markDamaged(segment uint32, seq uint64, g GroupID, err error) {
 	l.log.Error("log damaged", "group", g, "error", err)
-	l.index.set(string(groupKey(g, fieldDamage)), small{damageText(err), segment}, seq)
+	l.index.setRecord(string(groupKey(g, fieldDamage)), smallRecord{damageText(err), segment}, seq)
 }
 
-// missAbsent looks for entries that are nowhere, in the midst of others.
-func (l *segmentLog) missAbsent(segment uint32, seq uint64) {
+// markAbsentEntries looks for entries that are nowhere, in the midst of others.
+func (l *segmentLog) markAbsentEntries(segment uint32, seq uint64) {
 	for _, g := range l.index.groups() {
-		if index, ok := l.index.entries[g].absent(); ok {
-			l.mark(segment, seq, g, corruptLog(entryKey(g, index, 0), errMissing))
+		if index, ok := l.index.entries[g].firstAbsent(); ok {
+			l.markDamaged(segment, seq, g, corruptLog(entryKey(g, index, 0), errMissing))
 		}
 	}
 }
 
-// loseAll is for frames of which nobody knows what they did: any group may be hurt, those too that
+// markAllDamaged is for frames of which nobody knows what they did: any group may be hurt, those too that
 // they created.
-func (l *segmentLog) loseAll(segment uint32, seq uint64, what string) {
+func (l *segmentLog) markAllDamaged(segment uint32, seq uint64, what string) {
 	err := errors.New(what)
 	l.log.Error("log damaged, and all groups with it", "error", err)
 	groups := map[GroupID]bool{}
 	for g := range l.index.entries {
 		groups[g] = true
 	}
-	for k := range l.index.smalls {
+	for k := range l.index.smallRecords {
 		if g, _, ok := parseGroupKey([]byte(k)); ok {
 			groups[g] = true
 		}
 	}
 	for g := range groups {
-		l.index.set(string(groupKey(g, fieldDamage)), small{damageText(err), segment}, seq)
+		l.index.setRecord(string(groupKey(g, fieldDamage)), smallRecord{damageText(err), segment}, seq)
 	}
-	l.index.set(string([]byte{prefixLost}), small{damageText(err), segment}, seq)
+	l.index.setRecord(string([]byte{prefixLostFrames}), smallRecord{damageText(err), segment}, seq)
 }
 
-// removeOld keeps or removes what no start needs any more: segments that were let go, and one that was
+// removeUnneeded keeps or removes what no start needs any more: segments that were let go, and one that was
 // being created.
-func (l *segmentLog) removeOld(files []segmentFile, next segmentHeader) error {
+func (l *segmentLog) removeUnneeded(files []segmentFile, next segmentHeader) error {
 	for _, f := range files {
-		if f.number >= next.first && f.number < next.number {
+		if f.number >= next.oldestNeeded && f.number < next.number {
 			continue
 		}
-		if f.number < next.first && len(l.spares) < mostSpares && f.size >= l.target/2 {
-			l.spares = append(l.spares, spare{f.path, f.size})
-			l.spared += f.size
+		if f.number < next.oldestNeeded && len(l.recycled) < maxRecycledFiles && f.size >= l.segmentBytes/2 {
+			l.recycled = append(l.recycled, recycledFile{f.path, f.size})
+			l.retiredBytes += f.size
 			continue
 		}
 		if err := l.fs.Remove(f.path); err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -14,7 +14,7 @@ func (l *segmentLog) pinLocked(number uint32) *segment {
 	if i >= len(l.segments) {
 		return nil
 	}
-	l.segments[i].users.Add(1)
+	l.segments[i].refs.Add(1)
 	return l.segments[i]
 }
 
@@ -26,7 +26,7 @@ func (l *segmentLog) unpin(s *segment) {
 
 // locate returns where an entry lies, and the segment. Of an entry that is known to be damaged there
 // is no segment. Without such an entry: ErrNotFound.
-func (l *segmentLog) locate(g GroupID, index uint64) (place, *segment, error) {
+func (l *segmentLog) locate(g GroupID, index uint64) (entryLocation, *segment, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	p, ok := l.index.find(g, index)
@@ -50,7 +50,7 @@ func (l *segmentLog) Get(key []byte) ([]byte, io.Closer, error) {
 	}
 	g, index, ok := parseEntryKey(key)
 	if !ok {
-		return l.getSmall(key)
+		return l.getSmallRecord(key)
 	}
 	p, s, err := l.locate(g, index)
 	if err != nil {
@@ -66,17 +66,17 @@ func (l *segmentLog) Get(key []byte) ([]byte, io.Closer, error) {
 		return nil, nil, ErrNotFound
 	}
 	off := int64(p.off) + int64(n)*chunkStride
-	at := chunkAt{s.header.number, uint32(off)}
-	if b := l.chunks.get(at); b != nil {
+	at := chunkAddress{s.header.number, uint32(off)}
+	if b := l.chunkCache.get(at); b != nil {
 		return b.value, b, nil
 	}
-	b := l.chunks.buffer(at)
+	b := l.chunkCache.newBuffer(at)
 	value, err := readChunk(s, off, b.bytes[:chunkOverhead+length], key)
 	if err != nil {
 		return nil, nil, errors.Join(err, b.Close())
 	}
 	b.value = value
-	l.chunks.keep(b)
+	l.chunkCache.put(b)
 	return value, b, nil
 }
 
@@ -88,8 +88,8 @@ func readChunk(s *segment, off int64, buf, key []byte) ([]byte, error) {
 	if err := readFull(s, off, buf, key); err != nil {
 		return nil, err
 	}
-	value, err := openChunk(s.header.nonce, off, buf, key)
-	if err != nil && lostIn(s.file, off, int64(len(buf))) {
+	value, err := verifyChunk(s.header.nonce, off, buf, key)
+	if err != nil && fileHasLostBlock(s.file, off, int64(len(buf))) {
 		err = errUnreadable
 	}
 	if err != nil {
@@ -110,10 +110,10 @@ func readFull(s *segment, off int64, buf, key []byte) error {
 	return &fileError{"read", s.path, err}
 }
 
-func (l *segmentLog) getSmall(key []byte) ([]byte, io.Closer, error) {
+func (l *segmentLog) getSmallRecord(key []byte) ([]byte, io.Closer, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	r, ok := l.index.smalls[string(key)]
+	r, ok := l.index.smallRecords[string(key)]
 	if !ok {
 		return nil, nil, ErrNotFound
 	}

@@ -20,16 +20,16 @@ type damagedEntry struct {
 	err   error
 }
 
-// scanWindow is how much is read at a time to go from block to block.
-const scanWindow = 64 << 10
+// scanBufferBytes is how much is read at a time to go from block to block.
+const scanBufferBytes = 64 << 10
 
 // replaySealed goes from frame to frame by their first blocks, without reading entries. All that the
 // segment has was synced before the next one began, so whatever is wrong is damage.
 func (l *segmentLog) replaySealed(s *segment, nextSeq uint64) error {
-	seq, end := s.header.seq, s.end.Load()
-	w := scanner{segment: s, buf: make([]byte, scanWindow)}
-	for off := int64(segmentStart); off < end; {
-		f, err := w.block(off)
+	seq, end := s.header.firstSeq, s.end.Load()
+	w := descriptorScanner{segment: s, buf: make([]byte, scanBufferBytes)}
+	for off := int64(firstFrameOffset); off < end; {
+		f, err := w.descriptorAt(off)
 		if err != nil && !errors.Is(err, errFrame) {
 			return err
 		}
@@ -40,23 +40,23 @@ func (l *segmentLog) replaySealed(s *segment, nextSeq uint64) error {
 		off, seq = f.end(), seq+1
 	}
 	if seq != nextSeq {
-		l.miss(s, seq)
+		l.openGap(s, seq)
 	}
 	return nil
 }
 
-// scanner reads blocks one behind the other, small frames many at a time.
-type scanner struct {
+// descriptorScanner reads blocks one behind the other, small frames many at a time.
+type descriptorScanner struct {
 	*segment
-	buf []byte
-	at  int64 // of what is in buf
-	n   int
+	buf       []byte
+	bufOffset int64 // of what is in buf
+	bufLen    int
 }
 
-// from returns at least n bytes from off on, or all that there are.
-func (w *scanner) from(off int64, n int) ([]byte, error) {
-	if off >= w.at && off+int64(n) <= w.at+int64(w.n) {
-		return w.buf[off-w.at : w.n], nil
+// bytesAt returns at least n bytes bytesAt off on, or all that there are.
+func (w *descriptorScanner) bytesAt(off int64, n int) ([]byte, error) {
+	if off >= w.bufOffset && off+int64(n) <= w.bufOffset+int64(w.bufLen) {
+		return w.buf[off-w.bufOffset : w.bufLen], nil
 	}
 	if n > len(w.buf) {
 		w.buf = make([]byte, n)
@@ -65,24 +65,24 @@ func (w *scanner) from(off int64, n int) ([]byte, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, &fileError{"read", w.path, err}
 	}
-	w.at, w.n = off, read
+	w.bufOffset, w.bufLen = off, read
 	return w.buf[:read], nil
 }
 
-// block takes the block at off apart. What it returns holds until the next call.
-func (w *scanner) block(off int64) (frame, error) {
-	b, err := w.from(off, blockHead)
+// descriptorAt takes the descriptorAt at off apart. What it returns holds until the next call.
+func (w *descriptorScanner) descriptorAt(off int64) (segmentFrame, error) {
+	b, err := w.bytesAt(off, descriptorHeaderSize)
 	if err != nil {
-		return frame{}, err
+		return segmentFrame{}, err
 	}
-	length, ok := blockLen(b, w.header.nonce)
+	length, ok := descriptorLen(b, w.header.nonce)
 	if !ok || int64(length) > w.end.Load()-off {
-		return frame{}, errFrame
+		return segmentFrame{}, errFrame
 	}
-	if b, err = w.from(off, length); err != nil {
-		return frame{}, err
+	if b, err = w.bytesAt(off, length); err != nil {
+		return segmentFrame{}, err
 	}
-	return parseBlock(b, w.header.nonce)
+	return parseDescriptor(b, w.header.nonce)
 }
 
 // replayDamaged goes on where a frame's first block is damaged: with its second one, or, if that is
@@ -94,14 +94,14 @@ func (l *segmentLog) replayDamaged(s *segment, off int64, seq, nextSeq uint64) e
 		return &fileError{"read", s.path, err}
 	}
 	data = data[:n]
-	v := segmentView{data: data, nonce: s.header.nonce, file: s.file}
+	v := segmentImage{data: data, nonce: s.header.nonce, file: s.file}
 	for off < s.end.Load() {
 		f, ok := v.frameAt(off, seq)
 		if !ok {
 			if f, ok = v.nextFrame(off, seq); !ok {
 				break
 			}
-			l.miss(s, seq)
+			l.openGap(s, seq)
 		}
 		if len(v.verify(&f)) > 0 {
 			l.log.Warn("a segment is damaged", "file", s.path, "at", off)
@@ -110,30 +110,32 @@ func (l *segmentLog) replayDamaged(s *segment, off int64, seq, nextSeq uint64) e
 		off, seq = f.end(), f.seq+1
 	}
 	if seq != nextSeq {
-		l.miss(s, seq)
+		l.openGap(s, seq)
 	}
 	return nil
 }
 
-// segmentView is a whole segment in memory.
-type segmentView struct {
+// segmentImage is a whole segment in memory.
+type segmentImage struct {
 	data  []byte
 	nonce uint64
 	file  vfs.File // that data was read from: it knows what could not be read; may be closed, or nil
 }
 
 // unreadable tells whether the disk could not read all of the n bytes at off.
-func (v segmentView) unreadable(off, n int64) bool { return v.file != nil && lostIn(v.file, off, n) }
+func (v segmentImage) unreadable(off, n int64) bool {
+	return v.file != nil && fileHasLostBlock(v.file, off, n)
+}
 
-func (v segmentView) from(off int64) []byte { return v.data[min(off, int64(len(v.data))):] }
+func (v segmentImage) bytesAt(off int64) []byte { return v.data[min(off, int64(len(v.data))):] }
 
 // frameAt takes a frame apart by either of its blocks.
-func (v segmentView) frameAt(off int64, seq uint64) (frame, bool) {
-	if f, err := parseBlock(v.from(off), v.nonce); err == nil && f.seq == seq && int64(f.off) == off {
+func (v segmentImage) frameAt(off int64, seq uint64) (segmentFrame, bool) {
+	if f, err := parseDescriptor(v.bytesAt(off), v.nonce); err == nil && f.seq == seq && int64(f.off) == off {
 		return f, f.end() <= int64(len(v.data))
 	}
-	var at frame
-	ok := v.blocks(off+1, func(pos int64, f *frame) bool {
+	var at segmentFrame
+	ok := v.visitDescriptors(off+1, func(pos int64, f *segmentFrame) bool {
 		at = *f
 		return f.seq < seq
 	})
@@ -141,69 +143,69 @@ func (v segmentView) frameAt(off int64, seq uint64) (frame, bool) {
 }
 
 // nextFrame finds the next frame behind off that has a whole block.
-func (v segmentView) nextFrame(off int64, seq uint64) (frame, bool) {
-	var at frame
-	ok := v.blocks(off+1, func(_ int64, f *frame) bool {
+func (v segmentImage) nextFrame(off int64, seq uint64) (segmentFrame, bool) {
+	var at segmentFrame
+	ok := v.visitDescriptors(off+1, func(_ int64, f *segmentFrame) bool {
 		at = *f
 		return f.seq <= seq || int64(f.off) <= off
 	})
 	return at, ok
 }
 
-// blocks visits all whole blocks from off on, until visit returns false, and tells whether it did.
-func (v segmentView) blocks(off int64, visit func(pos int64, f *frame) bool) bool {
+// visitDescriptors visits all whole visitDescriptors from off on, until visit returns false, and tells whether it did.
+func (v segmentImage) visitDescriptors(off int64, visit func(pos int64, f *segmentFrame) bool) bool {
 	var mark [8]byte
 	binary.BigEndian.PutUint64(mark[:], v.nonce)
 	for {
-		n := bytes.Index(v.from(off), mark[:])
+		n := bytes.Index(v.bytesAt(off), mark[:])
 		if n < 0 {
 			return false
 		}
 		off += int64(n)
-		f, err := parseBlock(v.from(off), v.nonce)
-		if err == nil && (off == int64(f.off) || off == f.backAt()) && f.end() <= int64(len(v.data)) && !visit(off, &f) {
+		f, err := parseDescriptor(v.bytesAt(off), v.nonce)
+		if err == nil && (off == int64(f.off) || off == f.trailerOffset()) && f.end() <= int64(len(v.data)) && !visit(off, &f) {
 			return true
 		}
 		off++
 	}
 }
 
-// lostBlock tells whether a frame may begin at off whose block the disk cannot read as a whole.
-func (v segmentView) lostBlock(off int64) bool {
-	n, ok := blockLen(v.from(off), v.nonce)
-	return v.unreadable(off, blockHead) || ok && v.unreadable(off, int64(n))
+// descriptorUnreadable tells whether a frame may begin at off whose block the disk cannot read as a whole.
+func (v segmentImage) descriptorUnreadable(off int64) bool {
+	n, ok := descriptorLen(v.bytesAt(off), v.nonce)
+	return v.unreadable(off, descriptorHeaderSize) || ok && v.unreadable(off, int64(n))
 }
 
 // verify looks at all of a frame. It returns what is not as it was written, and leaves with the frame
 // which entries are damaged.
-func (v segmentView) verify(f *frame) (bad []flaw) {
+func (v segmentImage) verify(f *segmentFrame) (defects []frameDefect) {
 	f.damaged = nil
-	for _, at := range []int64{int64(f.off), f.backAt()} {
-		bad = v.verifyBlock(bad, f, at)
+	for _, at := range []int64{int64(f.off), f.trailerOffset()} {
+		defects = v.verifyDescriptor(defects, f, at)
 	}
 	for i := range f.ops {
-		if o := &f.ops[i]; o.kind <= opCarried {
-			bad = v.verifyEntry(bad, f, o)
+		if o := &f.ops[i]; o.kind <= opRelocated {
+			defects = v.verifyEntry(defects, f, o)
 		}
 	}
-	return bad
+	return defects
 }
 
-// flaw is a block or a chunk that is not as it was written.
-type flaw struct {
-	explained  bool // by one flipped bit
+// frameDefect is a block or a chunk that is not as it was written.
+type frameDefect struct {
+	singleBit  bool // by one flipped bit
 	unreadable bool // the disk does not give all of it back
 }
 
-func (v segmentView) verifyBlock(bad []flaw, f *frame, at int64) []flaw {
-	b := v.from(at)
-	if len(b) < int(f.block) {
-		return append(bad, flaw{})
+func (v segmentImage) verifyDescriptor(defects []frameDefect, f *segmentFrame, at int64) []frameDefect {
+	b := v.bytesAt(at)
+	if len(b) < int(f.descriptorLen) {
+		return append(defects, frameDefect{})
 	}
-	b = b[:f.block]
-	whole := f.rebuild(v.nonce)
+	b = b[:f.descriptorLen]
+	whole := f.encodeDescriptor(v.nonce)
 	if bytes.Equal(b, whole) {
-		return bad
+		return defects
 	}
 	flips := 0
 	for i := range b {
@@ -211,28 +213,28 @@ func (v segmentView) verifyBlock(bad []flaw, f *frame, at int64) []flaw {
 			flips++
 		}
 	}
-	return append(bad, flaw{explained: flips == 1, unreadable: v.unreadable(at, int64(f.block))})
+	return append(defects, frameDefect{singleBit: flips == 1, unreadable: v.unreadable(at, int64(f.descriptorLen))})
 }
 
-// rebuild is the block as it was written.
-func (f *frame) rebuild(nonce uint64) []byte {
+// encodeDescriptor is the block as it was written.
+func (f *segmentFrame) encodeDescriptor(nonce uint64) []byte {
 	c := *f
-	return c.appendBlock(nil, nonce)
+	return c.appendDescriptor(nil, nonce)
 }
 
-func (v segmentView) verifyEntry(bad []flaw, f *frame, o *frameOp) []flaw {
-	off := f.bodyAt() + int64(o.off)
-	for n := range chunks(int(o.size)) {
+func (v segmentImage) verifyEntry(defects []frameDefect, f *segmentFrame, o *frameOp) []frameDefect {
+	off := f.bodyOffset() + int64(o.off)
+	for n := range chunkCount(int(o.size)) {
 		key := entryKey(o.group, o.index, uint32(n))
 		length := chunkOverhead + chunkLen(int(o.size), n)
-		p := v.from(off)
+		p := v.bytesAt(off)
 		p = p[:min(length, len(p))]
-		if _, err := openChunk(v.nonce, off, p, key); err != nil {
+		if _, err := verifyChunk(v.nonce, off, p, key); err != nil {
 			f.damaged = append(f.damaged, damagedEntry{o.group, corruptLog(key, err)})
-			bad = append(bad, flaw{unreadable: v.unreadable(off, int64(length)), explained: len(p) == length &&
-				!blankSector(p, off) && flippedBit(binary.BigEndian.Uint32(p)^chunkCRC(v.nonce, off, p[crcSize:]), length-crcSize)})
+			defects = append(defects, frameDefect{unreadable: v.unreadable(off, int64(length)), singleBit: len(p) == length &&
+				!hasZeroSector(p, off) && isSingleBitFlip(binary.BigEndian.Uint32(p)^chunkCRC(v.nonce, off, p[crcSize:]), length-crcSize)})
 		}
 		off += int64(length)
 	}
-	return bad
+	return defects
 }

@@ -7,16 +7,16 @@ import (
 	"slices"
 )
 
-// tail is what the last segment holds.
-type tail struct {
-	frames []frame
-	end    int64  // of the last frame that counts
-	next   uint64 // the number of the next frame
-	first  uint32 // the oldest segment that is needed
-	lost   string // frames that were synced and are not there; empty: none
+// logTail is what the last segment holds.
+type logTail struct {
+	frames       []segmentFrame
+	end          int64  // of the last frame that counts
+	nextSeq      uint64 // the number of the next frame
+	oldestNeeded uint32 // the oldest segment that is needed
+	lost         string // frames that were synced and are not there; empty: none
 	// What follows serves to write again what may be in the page cache alone.
-	view    segmentView
-	vouched uint64 // all frames up to this one were synced
+	image     segmentImage
+	syncedSeq uint64 // all frames up to this one were synced
 }
 
 // readTail tells the end of the last segment. A crash may have torn what was not synced, and left later
@@ -28,67 +28,67 @@ type tail struct {
 //   - the disk cannot read a part of it: nobody knows then what was there.
 //
 // The frame is then damaged, and counts. Otherwise it was torn, and the log ends before it.
-func (l *segmentLog) readTail(file *segmentFile) (*tail, error) {
-	v, err := l.readAll(file.path)
+func (l *segmentLog) readTail(file *segmentFile) (*logTail, error) {
+	v, err := l.readImage(file.path)
 	if err != nil {
 		return nil, err
 	}
 	v.nonce = file.header.nonce
-	t := &tail{end: segmentStart, next: file.header.seq, first: file.header.first, view: v}
-	vouched := l.witness.seq
-	v.blocks(segmentStart, func(_ int64, f *frame) bool {
-		vouched = max(vouched, f.synced)
+	t := &logTail{end: firstFrameOffset, nextSeq: file.header.firstSeq, oldestNeeded: file.header.oldestNeeded, image: v}
+	syncedSeq := l.witness.seq
+	v.visitDescriptors(firstFrameOffset, func(_ int64, f *segmentFrame) bool {
+		syncedSeq = max(syncedSeq, f.syncedSeq)
 		return true
 	})
-	t.vouched = vouched
+	t.syncedSeq = syncedSeq
 	for {
-		f, ok := v.frameAt(t.end, t.next)
-		if !ok || !sound(v.verify(&f)) && f.seq > vouched {
+		f, ok := v.frameAt(t.end, t.nextSeq)
+		if !ok || !notTorn(v.verify(&f)) && f.seq > syncedSeq {
 			break
 		}
-		t.take(&f)
+		t.add(&f)
 	}
-	if v.lostBlock(t.end) {
-		vouched = max(vouched, t.next)
+	if v.descriptorUnreadable(t.end) {
+		syncedSeq = max(syncedSeq, t.nextSeq)
 	}
-	for t.next <= vouched {
-		if !l.skipLost(file, v, t, vouched) {
+	for t.nextSeq <= syncedSeq {
+		if !l.skipLost(file, v, t, syncedSeq) {
 			break
 		}
 	}
 	return t, nil
 }
 
-func (t *tail) take(f *frame) {
+func (t *logTail) add(f *segmentFrame) {
 	t.frames = append(t.frames, *f)
-	t.end, t.next, t.first = f.end(), f.seq+1, max(t.first, f.first)
+	t.end, t.nextSeq, t.oldestNeeded = f.end(), f.seq+1, max(t.oldestNeeded, f.oldestNeeded)
 }
 
-// sound tells whether a frame is whole but for one flipped bit, or for what the disk cannot read.
-func sound(bad []flaw) bool {
-	return len(bad) == 0 || len(bad) == 1 && bad[0].explained || slices.ContainsFunc(bad, func(f flaw) bool { return f.unreadable })
+// notTorn tells whether a frame is whole but for one flipped bit, or for what the disk cannot read.
+func notTorn(defects []frameDefect) bool {
+	return len(defects) == 0 || len(defects) == 1 && defects[0].singleBit || slices.ContainsFunc(defects, func(f frameDefect) bool { return f.unreadable })
 }
 
 // skipLost goes on behind frames that were synced and of which neither block is left.
-func (l *segmentLog) skipLost(file *segmentFile, v segmentView, t *tail, vouched uint64) bool {
-	from := t.next
-	f, ok := v.nextFrame(t.end, t.next)
-	ok = ok && (f.seq <= vouched || f.seq == vouched+1 && sound(v.verify(&f)))
+func (l *segmentLog) skipLost(file *segmentFile, v segmentImage, t *logTail, syncedSeq uint64) bool {
+	from := t.nextSeq
+	f, ok := v.nextFrame(t.end, t.nextSeq)
+	ok = ok && (f.seq <= syncedSeq || f.seq == syncedSeq+1 && notTorn(v.verify(&f)))
 	if ok {
-		t.end, t.next = int64(f.off), f.seq
-		for ok && (sound(v.verify(&f)) || f.seq <= vouched) {
-			t.take(&f)
-			f, ok = v.frameAt(t.end, t.next)
+		t.end, t.nextSeq = int64(f.off), f.seq
+		for ok && (notTorn(v.verify(&f)) || f.seq <= syncedSeq) {
+			t.add(&f)
+			f, ok = v.frameAt(t.end, t.nextSeq)
 		}
 		return true
 	}
-	t.next = vouched + 1
-	t.lost = fmt.Sprintf("%s: frames from %d on are lost, of %d that were synced", file.path, from, vouched)
+	t.nextSeq = syncedSeq + 1
+	t.lost = fmt.Sprintf("%s: frames from %d on are lost, of %d that were synced", file.path, from, syncedSeq)
 	return false
 }
 
-// readAll reads a segment. What the disk cannot read is zeros, and the view knows where.
-func (l *segmentLog) readAll(path string) (v segmentView, err error) {
+// readImage reads a segment. What the disk cannot read is zeros, and the view knows where.
+func (l *segmentLog) readImage(path string) (v segmentImage, err error) {
 	file, err := l.fs.Open(path)
 	if err != nil {
 		return v, fmt.Errorf("open %s: %w", path, err)
@@ -102,7 +102,7 @@ func (l *segmentLog) readAll(path string) (v segmentView, err error) {
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
-	v = segmentView{data: data[:n], file: file}
+	v = segmentImage{data: data[:n], file: file}
 	if err = errors.Join(err, file.Close()); err != nil {
 		return v, fmt.Errorf("read %s: %w", path, err)
 	}

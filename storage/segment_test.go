@@ -43,7 +43,7 @@ func TestGolden(t *testing.T) {
 		b.Append(0x01020304, []Entry{
 			{Index: 6, Term: 7, Type: 1},
 			{Index: 7, Term: 0x0102030405060708, Type: 2, Data: []byte("payload")},
-			{Index: 8, Term: 0x0102030405060708, Data: make([]byte, chunkData+1)},
+			{Index: 8, Term: 0x0102030405060708, Data: make([]byte, chunkDataSize+1)},
 		})
 	})
 	commitLog(t, l, func(b *LogBatch) {
@@ -97,14 +97,14 @@ func TestDescribeLogKey(t *testing.T) {
 // FuzzChunk feeds the decoder of entry chunks with what a damaged disk may hold.
 func FuzzChunk(f *testing.F) {
 	key := entryKey(3, 17, 0)
-	value := make([]byte, chunkHeader+3)
-	putChunkHeader(value, &chunk{kind: 1, size: 3, term: 5})
+	value := make([]byte, chunkHeaderSize+3)
+	putChunkHeader(value, &entryChunk{kind: 1, size: 3, term: 5})
 	f.Add(key, value)
 	f.Add(key, value[:10])
 	f.Add(key[:5], value)
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		c, err := parseChunk(key, value)
-		if err == nil && (len(c.data) > chunkData || len(c.data) > int(c.size)) {
+		if err == nil && (len(c.data) > chunkDataSize || len(c.data) > int(c.size)) {
 			t.Fatalf("chunk with %d of %d bytes", len(c.data), c.size)
 		}
 	})
@@ -114,33 +114,33 @@ func FuzzChunk(f *testing.F) {
 // what would be written.
 func FuzzBlock(f *testing.F) {
 	const nonce = 77
-	some := frame{seq: 9, synced: 8, off: 5000, body: uint32(storedBytes(3)), first: 1, ops: []frameOp{
+	some := segmentFrame{seq: 9, syncedSeq: 8, off: 5000, bodyLen: uint32(storedBytes(3)), oldestNeeded: 1, ops: []frameOp{
 		{kind: opEntry, group: 3, index: 17, size: 3},
 		{kind: opLost, group: 3, index: 16, size: 70_000},
 		{kind: opSet, key: groupKey(3, fieldHardState), value: make([]byte, hardStateSize)},
 		{kind: opDelete, key: groupKey(3, fieldInstall)},
 		{kind: opDeleteRange, key: entryKey(3, 0, 0), value: entryKey(3, 4, 0)},
 	}}
-	f.Add(some.appendBlock(nil, nonce))
-	f.Add((&frame{}).appendBlock(nil, nonce))
+	f.Add(some.appendDescriptor(nil, nonce))
+	f.Add((&segmentFrame{}).appendDescriptor(nil, nonce))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if len(b) < blockHead {
+		if len(b) < descriptorHeaderSize {
 			return
 		}
 		b = bytes.Clone(b)
 		binary.BigEndian.PutUint64(b, nonce)
 		binary.BigEndian.PutUint32(b[12:], uint32(len(b)))
 		binary.BigEndian.PutUint32(b[8:], crc32.Checksum(b[12:], castagnoli))
-		got, err := parseBlock(b, nonce)
+		got, err := parseDescriptor(b, nonce)
 		if err != nil {
 			return
 		}
-		if again := got.appendBlock(nil, nonce); len(again) > len(b) {
+		if again := got.appendDescriptor(nil, nonce); len(again) > len(b) {
 			t.Fatalf("block of %d bytes is written as %d", len(b), len(again))
 		}
 		for _, o := range got.ops {
-			if o.entry() && uint64(o.off)+o.stored() > uint64(got.body) {
-				t.Fatalf("an entry at %d is outside of %d bytes", o.off, got.body)
+			if o.isEntry() && uint64(o.off)+o.bodyBytes() > uint64(got.bodyLen) {
+				t.Fatalf("an entry at %d is outside of %d bytes", o.off, got.bodyLen)
 			}
 		}
 	})
@@ -156,23 +156,23 @@ func TestFlippedBit(t *testing.T) {
 	for range 40 {
 		bit := r.IntN(8 * len(b))
 		b[bit/8] ^= 1 << (bit % 8)
-		if !flippedBit(want^crc32.Checksum(b, castagnoli), len(b)) {
+		if !isSingleBitFlip(want^crc32.Checksum(b, castagnoli), len(b)) {
 			t.Errorf("bit %d is not found", bit)
 		}
 		b[0] ^= 1 << (bit % 7)
-		if bit >= 8 && flippedBit(want^crc32.Checksum(b, castagnoli), len(b)) {
+		if bit >= 8 && isSingleBitFlip(want^crc32.Checksum(b, castagnoli), len(b)) {
 			t.Errorf("bits %d and %d are taken for one", bit%7, bit)
 		}
 		b[0] ^= 1 << (bit % 7)
 		b[bit/8] ^= 1 << (bit % 8)
-		if !flippedBit(1<<(bit%32), len(b)) {
+		if !isSingleBitFlip(1<<(bit%32), len(b)) {
 			t.Error("a bit of the checksum is not found")
 		}
 	}
 }
 
-// pinning is a log in which one group keeps few entries for long, and another one passes by.
-type pinning struct {
+// slowGroupFixture is a log in which one group keeps few entries for long, and another one passes by.
+type slowGroupFixture struct {
 	t    *testing.T
 	fs   *vfs.MemFS
 	log  *Log
@@ -181,7 +181,7 @@ type pinning struct {
 	slow uint64
 }
 
-func (p *pinning) open() {
+func (p *slowGroupFixture) open() {
 	p.t.Helper()
 	c := damageConfig(p.fs)
 	FixNonces(&c, 5)
@@ -193,7 +193,7 @@ func (p *pinning) open() {
 	p.log = l
 }
 
-func (p *pinning) close() {
+func (p *slowGroupFixture) close() {
 	p.t.Helper()
 	if err := p.log.Close(); err != nil {
 		p.t.Fatal(err)
@@ -203,7 +203,7 @@ func (p *pinning) close() {
 func pinned(index uint64) []byte { return bytes.Repeat([]byte{byte(index), 7}, int(index%9)*600) }
 
 // round appends to both groups, and truncates the fast one.
-func (p *pinning) round(slow bool) {
+func (p *slowGroupFixture) round(slow bool) {
 	p.t.Helper()
 	commitLog(p.t, p.log, func(b *LogBatch) {
 		p.fast++
@@ -218,7 +218,7 @@ func (p *pinning) round(slow bool) {
 	})
 }
 
-func (p *pinning) check() {
+func (p *slowGroupFixture) check() {
 	p.t.Helper()
 	es, err := p.log.Entries(1, 1, p.slow+1, 1<<30)
 	if err != nil {
@@ -244,7 +244,7 @@ func (p *pinning) check() {
 // TestSlowGroupHoldsNothingBack keeps a few entries of one group while another group fills and leaves
 // a hundred segments: the few are carried, and are there after each loss of power.
 func TestSlowGroupHoldsNothingBack(t *testing.T) {
-	p := &pinning{t: t, fs: vfs.NewCrashableMem()}
+	p := &slowGroupFixture{t: t, fs: vfs.NewCrashableMem()}
 	r := rand.New(rand.NewPCG(3, 12))
 	p.open()
 	commitLog(t, p.log, func(b *LogBatch) { b.PutNode([]byte("id"), []byte("who")) })
@@ -268,7 +268,7 @@ func TestSlowGroupHoldsNothingBack(t *testing.T) {
 // TestDamageIsCarried damages an entry that is later to be carried: its group is told of, by name, and
 // stays damaged until it is dropped, and nothing is held back on disk for it.
 func TestDamageIsCarried(t *testing.T) {
-	p := &pinning{t: t, fs: vfs.NewMem()}
+	p := &slowGroupFixture{t: t, fs: vfs.NewMem()}
 	p.open()
 	commitLog(t, p.log, func(b *LogBatch) { b.PutNode([]byte("id"), []byte("who")) })
 	for range 9 {
@@ -283,10 +283,10 @@ func TestDamageIsCarried(t *testing.T) {
 	if len(p.told) != 1 || p.told[0].Group != 1 {
 		t.Fatalf("told of %v", p.told)
 	}
-	named(t, p.told[0].Err, "group 1 index 5")
+	wantCorruptError(t, p.told[0].Err, "group 1 index 5")
 	for range 2 {
 		_, err := p.log.Entries(1, 5, 6, 0)
-		named(t, err, "group 1 index 5")
+		wantCorruptError(t, err, "group 1 index 5")
 		if es, err := p.log.Entries(1, 4, 5, 0); err != nil || !bytes.Equal(es[0].Data, pinned(4)) {
 			t.Fatalf("another entry of the group: %v", err)
 		}
@@ -295,7 +295,7 @@ func TestDamageIsCarried(t *testing.T) {
 		}
 		p.close()
 		p.open()
-		named(t, p.log.Damaged(1), "group 1 index 5")
+		wantCorruptError(t, p.log.Damaged(1), "group 1 index 5")
 		for range 60 {
 			p.round(false)
 		}
@@ -347,9 +347,9 @@ func frameOf(t *testing.T, fs *vfs.MemFS, seq uint64) (front, back int64, path s
 	if !ok {
 		t.Fatal("no header")
 	}
-	v := segmentView{data: data, nonce: h.nonce}
-	if !v.blocks(segmentStart, func(pos int64, f *frame) bool {
-		front, back = int64(f.off), f.backAt()
+	v := segmentImage{data: data, nonce: h.nonce}
+	if !v.visitDescriptors(firstFrameOffset, func(pos int64, f *segmentFrame) bool {
+		front, back = int64(f.off), f.trailerOffset()
 		return f.seq != seq
 	}) {
 		t.Fatalf("no frame %d", seq)
@@ -380,7 +380,7 @@ func TestLostFrame(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			named(t, l.Damaged(99), "lost")
+			wantCorruptError(t, l.Damaged(99), "lost")
 			commitLog(t, l, func(b *LogBatch) {
 				b.PutReplica(ReplicaMeta{Group: 3, Replica: 7, State: ReplicaTombstone})
 				b.DropGroup(3)
@@ -393,7 +393,7 @@ func TestLostFrame(t *testing.T) {
 				if err := l.Damaged(99); err != nil {
 					t.Fatal(err)
 				}
-				named(t, l.Damaged(4), "group 4")
+				wantCorruptError(t, l.Damaged(4), "group 4")
 				if err := l.Close(); err != nil {
 					t.Fatal(err)
 				}
@@ -433,7 +433,7 @@ func TestWitnessTorn(t *testing.T) {
 
 // FuzzHeads: the first bytes of a segment and of a folder's format file.
 func FuzzHeads(f *testing.F) {
-	f.Add((&segmentHeader{number: 7, first: 3, prevEnd: 4096, nonce: 9, seq: 11}).encode())
+	f.Add((&segmentHeader{number: 7, oldestNeeded: 3, prevEnd: 4096, nonce: 9, firstSeq: 11}).encode())
 	f.Add([]byte(formatText("log", 3)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if err := parseFormat(string(b), "format", "log", 3, 3); err == nil && string(b) != formatText("log", 3) {

@@ -11,42 +11,42 @@ import (
 // is written past the kernel's page cache.
 const blockSize = 4096
 
-// mostBlocks is how much is written at a time at the most, in bytes.
-const mostBlocks = 1 << 20
+// maxWriteBytes is how much is written at a time at the most, in bytes.
+const maxWriteBytes = 1 << 20
 
 // blockWriter writes what follows one another in whole blocks. The last one is filled up with zeros, and
 // written again, with what follows, by the next write: as the page cache does it too. What is written
 // again is the same, so that a block that is torn has it in any case.
 type blockWriter struct {
-	buf  []byte // its first bytes are what the file has of the block that comes next
-	kept int    // so many
+	buf        []byte // its first bytes are what the file has of the block that comes next
+	partialLen int    // so many
 }
 
 func newBlockWriter(size int64) *blockWriter {
-	n := int(min(max(size, 16*blockSize), mostBlocks)) &^ (blockSize - 1)
+	n := int(min(max(size, 16*blockSize), maxWriteBytes)) &^ (blockSize - 1)
 	b := make([]byte, n+blockSize)
 	skip := -int(uintptr(unsafe.Pointer(unsafe.SliceData(b)))) & (blockSize - 1)
 	return &blockWriter{buf: b[skip : skip+n]}
 }
 
-// atOnce says whether the next n bytes are a single write.
-func (w *blockWriter) atOnce(n int) bool { return w.kept+n <= len(w.buf) }
+// fitsOneWrite says whether the next n bytes are a single write.
+func (w *blockWriter) fitsOneWrite(n int) bool { return w.partialLen+n <= len(w.buf) }
 
-// restart has the next write begin at the beginning of a block.
-func (w *blockWriter) restart() { w.kept = 0 }
+// reset has the next write begin at the beginning of a block.
+func (w *blockWriter) reset() { w.partialLen = 0 }
 
 // write puts p at off, which is where the last write ended.
 func (w *blockWriter) write(to io.WriterAt, p []byte, off int64) error {
 	for len(p) > 0 {
-		n := copy(w.buf[w.kept:], p)
-		used := w.kept + n
+		n := copy(w.buf[w.partialLen:], p)
+		used := w.partialLen + n
 		filled := (used + blockSize - 1) &^ (blockSize - 1)
 		clear(w.buf[used:filled])
-		if _, err := to.WriteAt(w.buf[:filled], off-int64(w.kept)); err != nil {
+		if _, err := to.WriteAt(w.buf[:filled], off-int64(w.partialLen)); err != nil {
 			return err
 		}
 		off, p = off+int64(n), p[n:]
-		w.kept = copy(w.buf, w.buf[used&^(blockSize-1):used])
+		w.partialLen = copy(w.buf, w.buf[used&^(blockSize-1):used])
 	}
 	return nil
 }

@@ -19,10 +19,10 @@ import (
 //
 // One goroutine at a time.
 type Stage struct {
-	kv    KVStage
-	last  []byte
-	keys  uint64
-	bytes uint64
+	kv      KVStage
+	lastKey []byte
+	keys    uint64
+	bytes   uint64
 }
 
 // NewStage returns an empty stage of a group; whatever was staged for the group before goes.
@@ -39,13 +39,13 @@ func (s *State) NewStage(g GroupID) (*Stage, error) {
 // Add copies a record into the stage. Keys must ascend, or the error is ErrOrder. It may write
 // to disk, and blocks while it does.
 func (t *Stage) Add(key, value []byte) error {
-	if t.keys > 0 && bytes.Compare(key, t.last) <= 0 {
-		return fmt.Errorf("stage key %x behind %x: %w", key, t.last, ErrOrder)
+	if t.keys > 0 && bytes.Compare(key, t.lastKey) <= 0 {
+		return fmt.Errorf("stage key %x behind %x: %w", key, t.lastKey, ErrOrder)
 	}
 	if err := t.kv.Add(key, value); err != nil {
 		return fmt.Errorf("stage key %x: %w", key, err)
 	}
-	t.last = append(t.last[:0], key...)
+	t.lastKey = append(t.lastKey[:0], key...)
 	t.keys++
 	t.bytes += uint64(len(key) + len(value))
 	return nil
@@ -83,7 +83,7 @@ func (s *State) Install(g GroupID, lower, upper []byte) error {
 	if err != nil {
 		return fmt.Errorf("install stage of group %d: %w", g, err)
 	}
-	s.replaced(lower, upper)
+	s.invalidateIters(lower, upper)
 	return nil
 }
 

@@ -26,19 +26,19 @@ type Reader interface {
 // several keeps its place among all. All methods may be called at the same time, but one
 // goroutine at a time writes to a family.
 type State struct {
-	reader
-	kv      KV
-	log     *slog.Logger
-	buffers buffers
-	batches freeList[StateBatch] // one is filled for each entry
-	pace    *gentle
-	behind  bool // buffers are drained by goroutines of their own
-	live    int  // records of a buffer that is drained
+	stateReader
+	kv             KV
+	log            *slog.Logger
+	buffers        writeBuffers
+	freeBatches    freeList[StateBatch] // one is filled for each entry
+	pacer          *flushPacer
+	drainAsync     bool // buffers are drained by goroutines of their own
+	maxLiveRecords int  // records of a buffer that is drained
 }
 
 // NewState opens the state that a KV holds. The State owns the KV from then on.
 func NewState(kv KV, logger *slog.Logger) *State {
-	return &State{reader: reader{r: kv, kv: kv}, kv: kv, log: logger, pace: &gentle{}, live: bufferLive}
+	return &State{stateReader: stateReader{r: kv, kv: kv}, kv: kv, log: logger, pacer: &flushPacer{}, maxLiveRecords: maxBufferLiveRecords}
 }
 
 // NewBatch returns an empty batch. It must end in Commit or Discard.
@@ -46,7 +46,7 @@ func (s *State) NewBatch() *StateBatch { return s.NewBatchSize(0) }
 
 // NewBatchSize returns an empty batch with room for size bytes, for what is known to be large.
 func (s *State) NewBatchSize(size int) *StateBatch {
-	b := s.batches.get()
+	b := s.freeBatches.get()
 	if b == nil {
 		b = &StateBatch{}
 	}
@@ -58,9 +58,9 @@ func (s *State) NewBatchSize(size int) *StateBatch {
 // shows is freed on disk, and each compaction keeps what it shows beside what is new. It shows
 // nothing of a range that Install replaces meanwhile. For long reads there is SnapshotRange.
 func (s *State) Snapshot() *StateSnapshot {
-	s.settle(nil, nil)
+	s.drainOrLog(nil, nil)
 	snap := s.kv.Snapshot()
-	return &StateSnapshot{reader: reader{r: snap, kv: s.kv}, close: snap.Close}
+	return &StateSnapshot{stateReader: stateReader{r: snap, kv: s.kv}, close: snap.Close}
 }
 
 // SnapshotRange returns the keys in [lower, upper) as they are now, for a long read: a snapshot
@@ -68,9 +68,9 @@ func (s *State) Snapshot() *StateSnapshot {
 // stays as it is when a range is replaced by Install. A read outside of the range is ErrRange;
 // an open bound is the range's own.
 func (s *State) SnapshotRange(lower, upper []byte) *StateSnapshot {
-	s.settle(lower, upper)
+	s.drainOrLog(lower, upper)
 	snap := s.kv.SnapshotRange(lower, upper)
-	return &StateSnapshot{reader: reader{r: snap, kv: s.kv}, close: snap.Close}
+	return &StateSnapshot{stateReader: stateReader{r: snap, kv: s.kv}, close: snap.Close}
 }
 
 // Durable returns what a crash at this moment would leave for certain, and what to call when
@@ -80,18 +80,18 @@ func (s *State) Durable() (Reader, func()) {
 	if err != nil {
 		return failedReader{fmt.Errorf("read durable state: %w", err)}, func() {}
 	}
-	return &reader{r: snap, kv: s.kv}, func() { _ = snap.Close() } // read-only: nothing to lose
+	return &stateReader{r: snap, kv: s.kv}, func() { _ = snap.Close() } // read-only: nothing to lose
 }
 
 // Flush makes all that was committed before the call durable, and blocks until it is. An
 // error is ErrSync and final.
 func (s *State) Flush() error {
 	var err error
-	for _, b := range s.buffers.between(nil, nil) {
-		if err = s.drainOne(b); err != nil {
+	for _, b := range s.buffers.overlapping(nil, nil) {
+		if err = s.drainBuffer(b); err != nil {
 			break
 		}
-		s.pace.pause()
+		s.pacer.pauseIfBusy()
 	}
 	if err == nil {
 		err = s.kv.Flush()
@@ -110,7 +110,7 @@ func (s *State) Fault() error { return s.kv.Fault() }
 
 // Close closes the store. Nothing may be in use any more. A second call does nothing.
 func (s *State) Close() error {
-	if !s.rest() {
+	if !s.waitForDrains() {
 		return fmt.Errorf("close state: %w", s.kv.Fault())
 	}
 	if err := s.kv.Close(); err != nil && !errors.Is(err, ErrClosed) {
@@ -119,18 +119,18 @@ func (s *State) Close() error {
 	return nil
 }
 
-// restTimeout is how long a drain may take that began before a fault: it may wait for a flush that will
+// drainWaitTimeout is how long a drain may take that began before a fault: it may wait for a flush that will
 // never be.
-const restTimeout = 2 * time.Second
+const drainWaitTimeout = 2 * time.Second
 
-// rest blocks until no drain is under way. False: one will not end any more, and the store has a fault.
-func (s *State) rest() bool {
+// waitForDrains blocks until no drain is under way. False: one will not end any more, and the store has a fault.
+func (s *State) waitForDrains() bool {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		for _, b := range s.buffers.between(nil, nil) {
+		for _, b := range s.buffers.overlapping(nil, nil) {
 			b.mu.Lock()
-			_ = b.still() // the store has the fault
+			_ = b.waitForDrain() // the store has the fault
 			b.mu.Unlock()
 		}
 	}()
@@ -138,7 +138,7 @@ func (s *State) rest() bool {
 		select {
 		case <-ended:
 			return true
-		case <-time.After(restTimeout):
+		case <-time.After(drainWaitTimeout):
 			if s.kv.Fault() != nil {
 				return false
 			}
@@ -148,7 +148,7 @@ func (s *State) rest() bool {
 
 // StateSnapshot is a Reader of one moment.
 type StateSnapshot struct {
-	reader
+	stateReader
 	close func() error
 }
 

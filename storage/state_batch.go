@@ -23,15 +23,15 @@ type StateBatch struct {
 }
 
 type batchWrite struct {
-	kind          writeKind
-	key           int    // where it begins
-	keyLen, value int    // their lengths
-	hash          uint64 // of the key, in its buffer
+	kind             writeKind
+	keyOffset        int    // where it begins
+	keyLen, valueLen int    // their lengths
+	hash             uint64 // of the key, in its buffer
 }
 
 const (
-	// directBytes is how much is committed without the detour by the buffer: payloads.
-	directBytes = 128 << 10
+	// maxBufferedBatchBytes is how much is committed without the detour by the buffer: payloads.
+	maxBufferedBatchBytes = 128 << 10
 	// writeOverhead is what a record takes in a batch of the KV beside key and value, at most.
 	writeOverhead = 16
 )
@@ -39,7 +39,7 @@ const (
 func (b *StateBatch) reserve(kind writeKind, keyLen, valueLen int) (key, value []byte) {
 	at := len(b.bytes)
 	b.bytes = slices.Grow(b.bytes, keyLen+valueLen)[:at+keyLen+valueLen]
-	b.writes = append(b.writes, batchWrite{kind: kind, key: at, keyLen: keyLen, value: valueLen})
+	b.writes = append(b.writes, batchWrite{kind: kind, keyOffset: at, keyLen: keyLen, valueLen: valueLen})
 	return b.bytes[at : at+keyLen : at+keyLen], b.bytes[at+keyLen:]
 }
 
@@ -49,10 +49,10 @@ func (b *StateBatch) put(kind writeKind, key, value []byte) {
 	copy(v, value)
 }
 
-func (b *StateBatch) at(i int) (w *batchWrite, key, value []byte) {
+func (b *StateBatch) writeAt(i int) (w *batchWrite, key, value []byte) {
 	w = &b.writes[i]
-	middle := w.key + w.keyLen
-	return w, b.bytes[w.key:middle], b.bytes[middle : middle+w.value]
+	middle := w.keyOffset + w.keyLen
+	return w, b.bytes[w.keyOffset:middle], b.bytes[middle : middle+w.valueLen]
 }
 
 // Set copies key and value.
@@ -95,29 +95,29 @@ func (b *StateBatch) Discard() { b.release() }
 func (b *StateBatch) release() {
 	s := b.state
 	b.state, b.writes, b.bytes = nil, b.writes[:0], b.bytes[:0]
-	if cap(b.bytes) <= 4*directBytes {
-		s.batches.put(b)
+	if cap(b.bytes) <= 4*maxBufferedBatchBytes {
+		s.freeBatches.put(b)
 	}
 }
 
 // family is that of all keys; one is false if they are of several, or of none.
-func (b *StateBatch) family() (f family, one bool) {
+func (b *StateBatch) family() (f keyFamily, one bool) {
 	for i := range b.writes {
-		w, key, value := b.at(i)
-		if len(key) < familyKey || i > 0 && familyOf(key) != f {
+		w, key, value := b.writeAt(i)
+		if len(key) < minBufferedKeyLen || i > 0 && familyOf(key) != f {
 			return 0, false
 		}
 		f = familyOf(key)
-		if w.kind == writeDeleteRange && (len(value) < familyKey || familyOf(value) != f) {
+		if w.kind == writeDeleteRange && (len(value) < minBufferedKeyLen || familyOf(value) != f) {
 			return 0, false
 		}
 	}
 	return f, true
 }
 
-// plain tells whether a buffer may take the batch: it has neither ranges nor much.
-func (b *StateBatch) plain() bool {
-	if len(b.bytes) > directBytes {
+// fitsBuffer tells whether a buffer may take the batch: it has neither ranges nor much.
+func (b *StateBatch) fitsBuffer() bool {
+	if len(b.bytes) > maxBufferedBatchBytes {
 		return false
 	}
 	for i := range b.writes {
@@ -128,11 +128,11 @@ func (b *StateBatch) plain() bool {
 	return true
 }
 
-// direct commits the batch to the KV itself.
-func (b *StateBatch) direct(kv KV) error {
+// commitToKV commits the batch to the KV itself.
+func (b *StateBatch) commitToKV(kv KV) error {
 	batch := kv.NewBatch(b.Len())
 	for i := range b.writes {
-		switch w, key, value := b.at(i); w.kind {
+		switch w, key, value := b.writeAt(i); w.kind {
 		case writeSet, writeNew:
 			k, v := batch.Set(len(key), len(value))
 			copy(k, key)

@@ -12,53 +12,53 @@ import (
 	"sync/atomic"
 )
 
-// buffers are the buffers of all families that were ever written to, or read many keys in a row. Who locks
+// writeBuffers are the writeBuffers of all families that were ever written to, or read many keys in a row. Who locks
 // several does so by ascending families.
-type buffers struct {
-	all   atomic.Pointer[map[family]*buffer] // never changed in place
-	mu    sync.Mutex                         // of who adds one
-	bytes atomic.Int64                       // in all of them
+type writeBuffers struct {
+	byFamily atomic.Pointer[map[keyFamily]*writeBuffer] // never changed in place
+	mu       sync.Mutex                                 // of who adds one
+	bytes    atomic.Int64                               // in all of them
 }
 
-// manyBuffers is beyond how many a buffer's memory does not stay when it is drained.
-const manyBuffers = 64
+// maxBuffersKeepingMemory is beyond how many a buffer's memory does not stay when it is drained.
+const maxBuffersKeepingMemory = 64
 
-func (s *buffers) get(f family) *buffer {
-	if m := s.all.Load(); m != nil {
+func (s *writeBuffers) get(f keyFamily) *writeBuffer {
+	if m := s.byFamily.Load(); m != nil {
 		return (*m)[f]
 	}
 	return nil
 }
 
-func (s *buffers) make(f family) *buffer {
+func (s *writeBuffers) getOrCreate(f keyFamily) *writeBuffer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if b := s.get(f); b != nil {
 		return b
 	}
-	next := map[family]*buffer{}
-	if m := s.all.Load(); m != nil {
+	next := map[keyFamily]*writeBuffer{}
+	if m := s.byFamily.Load(); m != nil {
 		next = maps.Clone(*m)
 	}
-	b := newBuffer(f)
+	b := newWriteBuffer(f)
 	next[f] = b
-	s.all.Store(&next)
+	s.byFamily.Store(&next)
 	return b
 }
 
-// between lists the buffers that may have keys in [lower, upper), by ascending families.
-func (s *buffers) between(lower, upper []byte) []*buffer {
-	m := s.all.Load()
+// overlapping lists the buffers that may have keys in [lower, upper), by ascending families.
+func (s *writeBuffers) overlapping(lower, upper []byte) []*writeBuffer {
+	m := s.byFamily.Load()
 	if m == nil {
 		return nil
 	}
-	if len(lower) >= familyKey && len(upper) >= familyKey && familyOf(lower) == familyOf(upper) {
+	if len(lower) >= minBufferedKeyLen && len(upper) >= minBufferedKeyLen && familyOf(lower) == familyOf(upper) {
 		if b := (*m)[familyOf(lower)]; b != nil {
-			return []*buffer{b}
+			return []*writeBuffer{b}
 		}
 		return nil
 	}
-	var list []*buffer
+	var list []*writeBuffer
 	for _, b := range *m {
 		prefix := []byte{byte(b.family >> 8), byte(b.family)}
 		if upper != nil && bytes.Compare(prefix, upper) >= 0 || len(lower) >= 2 && bytes.Compare(prefix, lower[:2]) < 0 {
@@ -66,7 +66,7 @@ func (s *buffers) between(lower, upper []byte) []*buffer {
 		}
 		list = append(list, b)
 	}
-	slices.SortFunc(list, func(x, y *buffer) int { return int(x.family) - int(y.family) })
+	slices.SortFunc(list, func(x, y *writeBuffer) int { return int(x.family) - int(y.family) })
 	return list
 }
 
@@ -75,136 +75,136 @@ func (s *State) commit(b *StateBatch) error {
 	if err := s.kv.Fault(); err != nil {
 		return err
 	}
-	s.pace.committed()
+	s.pacer.countCommit()
 	f, one := b.family()
 	if !one {
 		return s.commitMixed(b)
 	}
 	buf := s.buffers.get(f)
 	if buf == nil {
-		buf = s.buffers.make(f)
+		buf = s.buffers.getOrCreate(f)
 	}
 	buf.mu.Lock()
 	defer buf.mu.Unlock()
-	if !b.plain() {
+	if !b.fitsBuffer() {
 		if err := s.drainLocked(buf); err != nil {
 			return err
 		}
-		buf.drains++
-		return b.direct(s.kv)
+		buf.kvVersion++
+		return b.commitToKV(s.kv)
 	}
-	to := buf.now
+	to := buf.active
 	before := len(to.arena)
 	for i := range b.writes {
-		w, key, _ := b.at(i)
+		w, key, _ := b.writeAt(i)
 		w.hash = maphash.Bytes(buf.seed, key)
 	}
 	for i := range b.writes {
-		to.expect(b.writes, i)
-		w, key, value := b.at(i)
+		to.prefetch(b.writes, i)
+		w, key, value := b.writeAt(i)
 		to.write(w.kind, key, value, w.hash)
 	}
-	if all := s.buffers.bytes.Add(int64(len(to.arena) - before)); to.full(s.live) || all > buffersBytes {
-		return s.drainBehind(buf)
+	if all := s.buffers.bytes.Add(int64(len(to.arena) - before)); to.full(s.maxLiveRecords) || all > maxTotalBufferBytes {
+		return s.startDrain(buf)
 	}
 	return nil
 }
 
 // commitMixed commits what concerns several families behind all that came before it.
 func (s *State) commitMixed(b *StateBatch) error {
-	for _, buf := range s.buffers.between(nil, nil) {
+	for _, buf := range s.buffers.overlapping(nil, nil) {
 		buf.mu.Lock()
 		defer buf.mu.Unlock()
 		if err := s.drainLocked(buf); err != nil {
 			return err
 		}
-		buf.drains++
+		buf.kvVersion++
 	}
-	return b.direct(s.kv)
+	return b.commitToKV(s.kv)
 }
 
 // drainLocked brings a buffer into the KV, and blocks until it is there. The mutex is held, and free while
 // another drain is waited for.
-func (s *State) drainLocked(b *buffer) error {
-	if err := b.still(); err != nil || len(b.now.records) == 0 {
+func (s *State) drainLocked(b *writeBuffer) error {
+	if err := b.waitForDrain(); err != nil || len(b.active.records) == 0 {
 		return err
 	}
-	s.arrived(b, b.turn().commit(s.kv, func() {}))
-	return b.failed
+	s.endDrain(b, b.startDrain().commit(s.kv, func() {}))
+	return b.drainErr
 }
 
-// drainBehind begins to bring a buffer into the KV, and returns at once unless the drain before has not
+// startDrain begins to bring a buffer into the KV, and returns at once unless the drain before has not
 // ended yet: then there is more than the KV can take, and who commits waits for it. The mutex is held.
-func (s *State) drainBehind(b *buffer) error {
-	if !s.behind {
+func (s *State) startDrain(b *writeBuffer) error {
+	if !s.drainAsync {
 		return s.drainLocked(b)
 	}
-	if err := b.still(); err != nil || len(b.now.records) == 0 {
+	if err := b.waitForDrain(); err != nil || len(b.active.records) == 0 {
 		return err
 	}
-	past := b.turn()
+	table := b.startDrain()
 	go func() {
-		err := past.commit(s.kv, runtime.Gosched)
+		err := table.commit(s.kv, runtime.Gosched)
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		s.arrived(b, err)
+		s.endDrain(b, err)
 	}()
 	return nil
 }
 
-// arrived ends a buffer's turn. The mutex is held. Where there are many buffers, their memory goes.
-func (s *State) arrived(b *buffer, err error) {
-	size := len(b.past.arena)
-	if b.arrived(err); err != nil {
+// endDrain ends a buffer's turn. The mutex is held. Where there are many buffers, their memory goes.
+func (s *State) endDrain(b *writeBuffer, err error) {
+	size := len(b.draining.arena)
+	if b.endDrain(err); err != nil {
 		return
 	}
 	s.buffers.bytes.Add(-int64(size))
-	if m := s.buffers.all.Load(); len(*m) > manyBuffers {
-		b.free()
+	if m := s.buffers.byFamily.Load(); len(*m) > maxBuffersKeepingMemory {
+		b.releaseMemory()
 	}
 }
 
 // drain brings what was committed of [lower, upper) before the call into the KV, or more.
 func (s *State) drain(lower, upper []byte) error {
-	for _, b := range s.buffers.between(lower, upper) {
-		if err := s.drainOne(b); err != nil {
+	for _, b := range s.buffers.overlapping(lower, upper) {
+		if err := s.drainBuffer(b); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *State) drainOne(b *buffer) error {
+func (s *State) drainBuffer(b *writeBuffer) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	until := b.done // what is committed meanwhile need not be waited for
-	if b.past != nil {
+	until := b.drainsDone // what is committed meanwhile need not be waited for
+	if b.draining != nil {
 		until++
 	}
-	if len(b.now.records) > 0 {
+	if len(b.active.records) > 0 {
 		until++
 	}
-	for b.done < until && b.failed == nil {
-		if b.past != nil {
-			b.ended.Wait()
-		} else if err := s.drainBehind(b); err != nil {
+	for b.drainsDone < until && b.drainErr == nil {
+		if b.draining != nil {
+			b.drainEnded.Wait()
+		} else if err := s.startDrain(b); err != nil {
 			return err
 		}
 	}
-	return b.failed
+	return b.drainErr
 }
 
-// replaced tells who reads with a cursor that the KV has something else in [lower, upper).
-func (s *State) replaced(lower, upper []byte) {
-	for _, b := range s.buffers.between(lower, upper) {
+// invalidateIters tells who reads with a cursor that the KV has something else in [lower, upper).
+func (s *State) invalidateIters(lower, upper []byte) {
+	for _, b := range s.buffers.overlapping(lower, upper) {
 		b.mu.Lock()
-		b.drains++
+		b.kvVersion++
 		b.mu.Unlock()
 	}
 }
 
-// settle is drain for who can't fail. What failed stays in the buffer, and fails again.
-func (s *State) settle(lower, upper []byte) {
+// drainOrLog is drain for who can't fail. What failed stays in the buffer, and fails again.
+func (s *State) drainOrLog(lower, upper []byte) {
 	if err := s.drain(lower, upper); err != nil {
 		s.log.Error("state could not be written", "error", err)
 	}
@@ -212,7 +212,7 @@ func (s *State) settle(lower, upper []byte) {
 
 // Get returns a copy of the value, which belongs to the caller, or ErrNotFound.
 func (s *State) Get(key []byte) ([]byte, error) {
-	if len(key) >= familyKey {
+	if len(key) >= minBufferedKeyLen {
 		if b := s.buffers.get(familyOf(key)); b != nil {
 			if value, known, err := b.getCopy(key); known {
 				return value, err
@@ -220,10 +220,10 @@ func (s *State) Get(key []byte) ([]byte, error) {
 		}
 	}
 	// What is drained meanwhile is in the KV before it leaves the buffer.
-	return s.reader.Get(key)
+	return s.stateReader.Get(key)
 }
 
-func (b *buffer) getCopy(key []byte) (value []byte, known bool, err error) {
+func (b *writeBuffer) getCopy(key []byte) (value []byte, known bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	v, deleted, known := b.get(key)
@@ -238,75 +238,75 @@ func (b *buffer) getCopy(key []byte) (value []byte, known bool, err error) {
 
 // Scan visits the keys in [lower, upper) in order until visit returns false.
 func (s *State) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
-	list := s.buffers.between(lower, upper)
+	list := s.buffers.overlapping(lower, upper)
 	if len(list) == 0 {
-		return s.reader.Scan(lower, upper, visit)
+		return s.stateReader.Scan(lower, upper, visit)
 	}
-	it, over, err := s.view(list, lower, upper)
+	it, overlay, err := s.openMerged(list, lower, upper)
 	if err != nil {
 		return fmt.Errorf("scan state: %w", err)
 	}
-	return walk(it, over, visit)
+	return scanAndClose(it, overlay, visit)
 }
 
-// view opens a cursor and copies what is to be laid over it, both of one moment.
-func (s *State) view(list []*buffer, lower, upper []byte) (it KVIter, over []found, err error) {
+// openMerged opens a cursor and copies what is to be laid over it, both of one moment.
+func (s *State) openMerged(list []*writeBuffer, lower, upper []byte) (it KVIter, overlay []overlayRecord, err error) {
 	for _, b := range list {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 	}
 	for _, b := range list {
-		over = append(over, b.within(lower, upper)...)
+		overlay = append(overlay, b.copyRange(lower, upper)...)
 	}
 	it, err = s.kv.Iter(lower, upper)
-	return it, over, err
+	return it, overlay, err
 }
 
-// walk visits what a cursor shows, with records laid over it, and closes it.
-func walk(it KVIter, over []found, visit func(key, value []byte) bool) error {
-	if err := errors.Join(lay(it, it.First(), nil, over, visit), it.Close()); err != nil {
+// scanAndClose visits what a cursor shows, with records laid over it, and closes it.
+func scanAndClose(it KVIter, overlay []overlayRecord, visit func(key, value []byte) bool) error {
+	if err := errors.Join(scanMerged(it, it.First(), nil, overlay, visit), it.Close()); err != nil {
 		return fmt.Errorf("scan state: %w", err)
 	}
 	return nil
 }
 
-// lay visits what a cursor shows below upper from where it stands, if ok says that it stands
+// scanMerged visits what a cursor shows below upper from where it stands, if ok says that it stands
 // somewhere, with records laid over it.
-func lay(it KVIter, ok bool, upper []byte, over []found, visit func(key, value []byte) bool) error {
-	on := true
-	emit := func(f *found) {
+func scanMerged(it KVIter, ok bool, upper []byte, overlay []overlayRecord, visit func(key, value []byte) bool) error {
+	more := true
+	emit := func(f *overlayRecord) {
 		if !f.deleted {
-			on = visit(f.key, f.value)
+			more = visit(f.key, f.value)
 		}
 	}
-	for ; ok && on; ok = on && it.Next() {
+	for ; ok && more; ok = more && it.Next() {
 		k := it.Key()
 		if upper != nil && bytes.Compare(k, upper) >= 0 {
 			break
 		}
-		for on && len(over) > 0 && bytes.Compare(over[0].key, k) < 0 {
-			emit(&over[0])
-			over = over[1:]
+		for more && len(overlay) > 0 && bytes.Compare(overlay[0].key, k) < 0 {
+			emit(&overlay[0])
+			overlay = overlay[1:]
 		}
-		if !on {
+		if !more {
 			break
 		}
-		if len(over) > 0 && bytes.Equal(over[0].key, k) {
-			emit(&over[0])
-			over = over[1:]
+		if len(overlay) > 0 && bytes.Equal(overlay[0].key, k) {
+			emit(&overlay[0])
+			overlay = overlay[1:]
 			continue
 		}
 		v, err := it.ValueAndErr()
 		if err != nil {
 			return fmt.Errorf("key %x: %w", it.Key(), err)
 		}
-		on = visit(k, v)
+		more = visit(k, v)
 	}
 	if err := it.Error(); err != nil {
 		return err
 	}
-	for ; on && len(over) > 0; over = over[1:] {
-		emit(&over[0])
+	for ; more && len(overlay) > 0; overlay = overlay[1:] {
+		emit(&overlay[0])
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func setKey(s *State, key string, size int) error {
 func drainingState(t *testing.T) (*State, *gatedKV) {
 	kv := &gatedKV{results: make(chan error)}
 	s := NewState(kv, quiet)
-	s.behind, s.live, s.pace.hurried = true, 2, true
+	s.drainAsync, s.maxLiveRecords, s.pacer.disabled = true, 2, true
 	noError(t, errors.Join(setKey(s, "aa1", 1), setKey(s, "aa2", 1), setKey(s, "aa3", 1)))
 	return s, kv
 }
@@ -64,7 +64,7 @@ func TestFlushWaitsForBothTables(t *testing.T) {
 		}
 		noError(t, errors.Join(<-done, <-done))
 		auditState(t, s)
-		equal(t, "commits that flushes give way to", s.pace.commits.Load(), 3)
+		equal(t, "commits that flushes give way to", s.pacer.commits.Load(), 3)
 	})
 }
 
@@ -116,7 +116,7 @@ func TestBufferLimits(t *testing.T) {
 		records, gone, arena int
 		want                 bool
 	}{{9, 0, 0, false}, {10, 0, 0, true}, {39, 30, 0, false}, {40, 40, 0, true}, {1, 0, 1<<20 - 1, false}, {1, 0, 1 << 20, true}} {
-		x := table{records: make([]buffered, c.records), gone: c.gone, arena: make([]byte, c.arena)}
+		x := bufferTable{records: make([]bufferedRecord, c.records), cancelled: c.gone, arena: make([]byte, c.arena)}
 		equal(t, fmt.Sprint(c), x.full(10), c.want)
 	}
 	kv := &gatedKV{results: make(chan error)}
@@ -128,18 +128,18 @@ func TestBufferLimits(t *testing.T) {
 	}
 	noError(t, setKey(s, "aaa", 128<<10-2))
 	equal(t, "buffered bytes after a large batch", s.buffers.bytes.Load(), 0)
-	equal(t, "free batches", len(s.batches.list), 1)
+	equal(t, "free batches", len(s.freeBatches.list), 1)
 	s.NewBatchSize(1 << 20).Discard()
-	equal(t, "free batches after a very large one", len(s.batches.list), 0)
+	equal(t, "free batches after a very large one", len(s.freeBatches.list), 0)
 	for n := 2; n <= 65; n++ {
 		key := string([]byte{1, byte(n), 0})
 		noError(t, errors.Join(setKey(s, key, 1), s.drain(nil, nil)))
-		equal(t, fmt.Sprint("memory stays with buffers: ", n), s.buffers.get(familyOf([]byte(key))).spare != nil, n <= 64)
+		equal(t, fmt.Sprint("memory stays with buffers: ", n), s.buffers.get(familyOf([]byte(key))).recycled != nil, n <= 64)
 	}
 	noError(t, setKey(s, "aab", 1))
 	b := s.buffers.get(familyOf([]byte("aa")))
-	b.free()
-	equal(t, "records after free", len(b.now.records), 1)
+	b.releaseMemory()
+	equal(t, "records after free", len(b.active.records), 1)
 }
 
 func TestFreeList(t *testing.T) {

@@ -24,18 +24,18 @@ func openSpiedState(t *testing.T, fs FS) (*State, *pebbleKV) {
 // auditState recounts the counters of the buffers, once no drain is under way.
 func auditState(t *testing.T, s *State) {
 	t.Helper()
-	s.rest()
+	s.waitForDrains()
 	size := 0
-	for _, b := range s.buffers.between(nil, nil) {
+	for _, b := range s.buffers.overlapping(nil, nil) {
 		gone := 0
-		for _, r := range b.now.records {
-			if r.state == recordGone {
+		for _, r := range b.active.records {
+			if r.state == recordCancelled {
 				gone++
 			}
 		}
-		equal(t, "records that came and went", b.now.gone, gone)
-		equal(t, "a full buffer is not drained", b.now.full(s.live), false)
-		size += len(b.now.arena)
+		equal(t, "records that came and went", b.active.cancelled, gone)
+		equal(t, "a full buffer is not drained", b.active.full(s.maxLiveRecords), false)
+		size += len(b.active.arena)
 	}
 	equal(t, "buffered bytes", s.buffers.bytes.Load(), int64(size))
 }
@@ -121,7 +121,7 @@ func (m *stateModel) compare(t *testing.T, r Reader, family string) {
 func TestStateAgainstModel(t *testing.T) {
 	for _, live := range []int{4, 100} {
 		s, _ := openSpiedState(t, newSpyFS(t))
-		s.live = live
+		s.maxLiveRecords = live
 		m := &stateModel{r: rand.New(rand.NewPCG(uint64(live), 2)), records: map[string]string{}}
 		near, family := s.Near(), m.family()
 		for step := range 750 {
@@ -163,16 +163,16 @@ func TestStateAgainstModel(t *testing.T) {
 func TestReadsDuringADrain(t *testing.T) {
 	s, _ := openSpiedState(t, newSpyFS(t))
 	m := &stateModel{r: rand.New(rand.NewPCG(3, 3)), records: map[string]string{}}
-	buf := s.buffers.make(familyOf([]byte("b\x00")))
+	buf := s.buffers.getOrCreate(familyOf([]byte("b\x00")))
 	for range 200 {
-		past := buf.turn()
+		past := buf.startDrain()
 		func() {
-			defer func() { s.arrived(buf, past.commit(s.kv, func() {})) }()
+			defer func() { s.endDrain(buf, past.commit(s.kv, func() {})) }()
 			for range 6 {
 				m.compare(t, s, "b\x00")
 				before, b := maps.Clone(m.records), s.NewBatch()
 				m.change(b, "b\x00")
-				if f, one := b.family(); one && f == buf.family && b.plain() {
+				if f, one := b.family(); one && f == buf.family && b.fitsBuffer() {
 					noError(t, b.Commit())
 				} else { // it would wait for the drain
 					b.Discard()

@@ -5,14 +5,14 @@ import (
 	"fmt"
 )
 
-// reader makes a Reader of a KVReader.
-type reader struct {
+// stateReader makes a Reader of a KVReader.
+type stateReader struct {
 	r  KVReader
 	kv KV
 }
 
 // Get returns a copy of the value, which belongs to the caller, or ErrNotFound.
-func (r *reader) Get(key []byte) ([]byte, error) {
+func (r *stateReader) Get(key []byte) ([]byte, error) {
 	v, closer, err := r.r.Get(key)
 	if errors.Is(err, ErrNotFound) {
 		return nil, ErrNotFound // the common answer of a filter's false positive: no wrapping
@@ -28,12 +28,12 @@ func (r *reader) Get(key []byte) ([]byte, error) {
 func cloneValue(v []byte) []byte { return append(make([]byte, 0, len(v)), v...) }
 
 // Scan visits the keys in [lower, upper) in order until visit returns false.
-func (r *reader) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
+func (r *stateReader) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
 	it, err := r.r.Iter(lower, upper)
 	if err != nil {
 		return fmt.Errorf("scan state: %w", err)
 	}
-	return walk(it, nil, visit)
+	return scanAndClose(it, nil, visit)
 }
 
 type failedReader struct{ err error }

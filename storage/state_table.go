@@ -8,48 +8,48 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// buffered is the newest write of a key. The key and the value lie in the arena; a value may be
+// bufferedRecord is the newest write of a key. The key and the value lie in the arena; a value may be
 // followed by room that an earlier, longer one had.
-type buffered struct {
+type bufferedRecord struct {
 	hash       uint64
 	key, value uint32
 	keyLen     uint32
 	valueLen   uint32
-	room       uint32
-	next       int32 // of the same shelf: the place plus one
+	valueCap   uint32
+	next       int32 // of the same chain: the place plus one
 	state      recordState
 }
 
 type recordState uint8
 
 const (
-	recordSet     recordState = iota
-	recordNew                 // set, and the KV has no such key
-	recordDeleted             // the KV may have the key
-	recordGone                // neither here nor in the KV
+	recordSet       recordState = iota
+	recordNew                   // set, and the KV has no such key
+	recordDeleted               // the KV may have the key
+	recordCancelled             // neither here nor in the KV
 )
 
-// table is a hash table of the newest writes of keys, in the order in which they came. Who calls sees to it
+// bufferTable is a hash bufferTable of the newest writes of keys, in the order in which they came. Who calls sees to it
 // that nobody reads while it is written to.
-type table struct {
-	records []buffered
-	slots   []int32 // hash table over records: the place plus one
-	shelves [256]int32
-	arena   []byte
-	gone    int // records that were new and are deleted
+type bufferTable struct {
+	records   []bufferedRecord
+	slots     []int32 // hash table over records: the place plus one
+	chains    [256]int32
+	arena     []byte
+	cancelled int // records that were new and are deleted
 }
 
-func (t *table) keyOf(r *buffered) []byte   { return t.arena[r.key : r.key+r.keyLen] }
-func (t *table) valueOf(r *buffered) []byte { return t.arena[r.value : r.value+r.valueLen] }
+func (t *bufferTable) keyOf(r *bufferedRecord) []byte   { return t.arena[r.key : r.key+r.keyLen] }
+func (t *bufferTable) valueOf(r *bufferedRecord) []byte { return t.arena[r.value : r.value+r.valueLen] }
 
-func (t *table) keep(p []byte) uint32 {
+func (t *bufferTable) appendToArena(p []byte) uint32 {
 	at := uint32(len(t.arena))
 	t.arena = append(t.arena, p...)
 	return at
 }
 
 // find returns the record of a key, or nil.
-func (t *table) find(key []byte, hash uint64) *buffered {
+func (t *bufferTable) find(key []byte, hash uint64) *bufferedRecord {
 	if len(t.slots) == 0 {
 		return nil
 	}
@@ -62,18 +62,18 @@ func (t *table) find(key []byte, hash uint64) *buffered {
 	return nil
 }
 
-func (t *table) add(key []byte, hash uint64) *buffered {
+func (t *bufferTable) add(key []byte, hash uint64) *bufferedRecord {
 	if 2*len(t.records) >= len(t.slots) {
 		t.grow()
 	}
-	shelf := &t.shelves[key[familyKey-1]]
-	t.records = append(t.records, buffered{hash: hash, key: t.keep(key), keyLen: uint32(len(key)), next: *shelf})
-	*shelf = int32(len(t.records))
-	t.place(hash, *shelf)
+	chain := &t.chains[key[minBufferedKeyLen-1]]
+	t.records = append(t.records, bufferedRecord{hash: hash, key: t.appendToArena(key), keyLen: uint32(len(key)), next: *chain})
+	*chain = int32(len(t.records))
+	t.insertSlot(hash, *chain)
 	return &t.records[len(t.records)-1]
 }
 
-func (t *table) place(hash uint64, n int32) {
+func (t *bufferTable) insertSlot(hash uint64, n int32) {
 	mask := uint64(len(t.slots) - 1)
 	at := hash & mask
 	for t.slots[at] != 0 {
@@ -82,63 +82,63 @@ func (t *table) place(hash uint64, n int32) {
 	t.slots[at] = n
 }
 
-func (t *table) grow() {
+func (t *bufferTable) grow() {
 	t.slots = make([]int32, max(64, 2*len(t.slots)))
 	for i := range t.records {
-		t.place(t.records[i].hash, int32(i+1))
+		t.insertSlot(t.records[i].hash, int32(i+1))
 	}
 }
 
-// slot is where the search for a key begins; the table is not empty.
-func (t *table) slot(hash uint64) *int32 { return &t.slots[hash&uint64(len(t.slots)-1)] }
+// homeSlot is where the search for a key begins; the table is not empty.
+func (t *bufferTable) homeSlot(hash uint64) *int32 { return &t.slots[hash&uint64(len(t.slots)-1)] }
 
-// expect has fetched from memory what write needs for those behind writes[at], the more of it the nearer they are.
-func (t *table) expect(writes []batchWrite, at int) {
+// prefetch has fetched from memory what write needs for those behind writes[at], the more of it the nearer they are.
+func (t *bufferTable) prefetch(writes []batchWrite, at int) {
 	if len(t.slots) == 0 {
 		return
 	}
 	if next := at + 12; next < len(writes) {
-		prefetch.Object(t.slot(writes[next].hash))
+		prefetch.Object(t.homeSlot(writes[next].hash))
 	}
 	if next := at + 8; next < len(writes) {
-		if n := *t.slot(writes[next].hash); n != 0 {
+		if n := *t.homeSlot(writes[next].hash); n != 0 {
 			prefetch.Object(&t.records[n-1])
 		}
 	}
 	if next := at + 4; next < len(writes) {
-		if n := *t.slot(writes[next].hash); n != 0 {
+		if n := *t.homeSlot(writes[next].hash); n != 0 {
 			prefetch.Slice(t.keyOf(&t.records[n-1]))
 		}
 	}
 }
 
 // write takes a write in. hash is the key's, under the buffer's seed.
-func (t *table) write(kind writeKind, key, value []byte, hash uint64) {
+func (t *bufferTable) write(kind writeKind, key, value []byte, hash uint64) {
 	r := t.find(key, hash)
 	known := r != nil
 	if !known {
 		r = t.add(key, hash)
 	}
-	if r.state == recordGone && known {
-		t.gone--
+	if r.state == recordCancelled && known {
+		t.cancelled--
 	}
 	switch {
 	case kind == writeDelete:
 		r.valueLen = 0
-		if known && (r.state == recordNew || r.state == recordGone) {
-			r.state = recordGone
-			t.gone++
+		if known && (r.state == recordNew || r.state == recordCancelled) {
+			r.state = recordCancelled
+			t.cancelled++
 			return
 		}
 		r.state = recordDeleted
 		return
-	case known && (r.state == recordNew || r.state == recordGone), !known && kind == writeNew:
+	case known && (r.state == recordNew || r.state == recordCancelled), !known && kind == writeNew:
 		r.state = recordNew
 	default:
 		r.state = recordSet
 	}
-	if n := uint32(len(value)); n > r.room {
-		r.value, r.room = t.keep(value), n
+	if n := uint32(len(value)); n > r.valueCap {
+		r.value, r.valueCap = t.appendToArena(value), n
 	} else {
 		copy(t.arena[r.value:], value)
 	}
@@ -146,23 +146,23 @@ func (t *table) write(kind writeKind, key, value []byte, hash uint64) {
 }
 
 // get tells what the table knows of a key; the value is valid until the next write.
-func (t *table) get(key []byte, hash uint64) (value []byte, deleted, known bool) {
+func (t *bufferTable) get(key []byte, hash uint64) (value []byte, deleted, known bool) {
 	r := t.find(key, hash)
 	switch {
 	case r == nil:
 		return nil, false, false
-	case r.state == recordDeleted, r.state == recordGone:
+	case r.state == recordDeleted, r.state == recordCancelled:
 		return nil, true, true
 	}
 	return t.valueOf(r), false, true
 }
 
-// live is the number of records that a drain would write.
-func (t *table) live() int { return len(t.records) - t.gone }
+// liveRecords is the number of records that a drain would write.
+func (t *bufferTable) liveRecords() int { return len(t.records) - t.cancelled }
 
 // full says that it is time to drain a table that may have so many live records.
-func (t *table) full(live int) bool {
-	return t.live() >= live || len(t.records) >= bufferGone*live || len(t.arena) >= bufferBytes
+func (t *bufferTable) full(live int) bool {
+	return t.liveRecords() >= live || len(t.records) >= maxBufferRecordsFactor*live || len(t.arena) >= maxBufferBytes
 }
 
 // yieldRecords is after how many records commit yields: the scheduler would have it go on for ten
@@ -170,17 +170,17 @@ func (t *table) full(live int) bool {
 const yieldRecords = 64
 
 // commit brings all of it into the KV as one batch. It may be read meanwhile.
-func (t *table) commit(kv KV, yield func()) error {
-	if t.live() == 0 {
+func (t *bufferTable) commit(kv KV, yield func()) error {
+	if t.liveRecords() == 0 {
 		return nil
 	}
-	order := t.sorted(func(r *buffered) bool { return r.state != recordGone })
+	order := t.sorted(func(r *bufferedRecord) bool { return r.state != recordCancelled })
 	batch := kv.NewBatch(len(t.arena) + 16*len(order))
 	for i := range order {
 		if i%yieldRecords == 0 {
 			yield()
 		}
-		r := &t.records[order[i].at]
+		r := &t.records[order[i].record]
 		if r.state == recordDeleted {
 			batch.Delete(t.keyOf(r))
 			continue
@@ -193,33 +193,33 @@ func (t *table) commit(kv KV, yield func()) error {
 }
 
 // reset forgets all of it, and keeps the memory.
-func (t *table) reset() {
+func (t *bufferTable) reset() {
 	clear(t.slots)
-	clear(t.shelves[:])
-	t.records, t.arena, t.gone = t.records[:0], t.arena[:0], 0
+	clear(t.chains[:])
+	t.records, t.arena, t.cancelled = t.records[:0], t.arena[:0], 0
 }
 
-// ordered is a record on its way into the order of the keys.
-type ordered struct {
-	head uint64 // of the key, where it begins to differ from the others
-	at   int32
+// sortItem is a record on its way into the order of the keys.
+type sortItem struct {
+	keyPrefix uint64 // of the key, where it begins to differ from the others
+	record    int32
 }
 
 // sorted lists the records that keep accepts by ascending keys.
-func (t *table) sorted(keep func(*buffered) bool) []ordered {
-	list := make([]ordered, 0, len(t.records))
-	for shelf := range t.shelves {
-		list = t.shelf(byte(shelf), list, keep)
+func (t *bufferTable) sorted(keep func(*bufferedRecord) bool) []sortItem {
+	list := make([]sortItem, 0, len(t.records))
+	for chain := range t.chains {
+		list = t.appendChain(byte(chain), list, keep)
 	}
 	return list
 }
 
-// shelf appends the records of one shelf that keep accepts, by ascending keys.
-func (t *table) shelf(shelf byte, list []ordered, keep func(*buffered) bool) []ordered {
+// appendChain appends the records of one appendChain that keep accepts, by ascending keys.
+func (t *bufferTable) appendChain(chain byte, list []sortItem, keep func(*bufferedRecord) bool) []sortItem {
 	from := len(list)
-	for i := t.shelves[shelf]; i != 0; i = t.records[i-1].next {
+	for i := t.chains[chain]; i != 0; i = t.records[i-1].next {
 		if keep(&t.records[i-1]) {
-			list = append(list, ordered{at: i - 1})
+			list = append(list, sortItem{record: i - 1})
 		}
 	}
 	t.sort(list[from:])
@@ -228,27 +228,27 @@ func (t *table) shelf(shelf byte, list []ordered, keep func(*buffered) bool) []o
 
 // sort compares the eight bytes behind what all keys have in common, which decide nearly always: the names
 // of repositories tend to begin alike.
-func (t *table) sort(list []ordered) {
+func (t *bufferTable) sort(list []sortItem) {
 	if len(list) < 2 {
 		return
 	}
-	common := t.keyOf(&t.records[list[0].at])
+	common := t.keyOf(&t.records[list[0].record])
 	for _, o := range list[1:] {
-		common = common[:commonPrefix(common, t.keyOf(&t.records[o.at]))]
+		common = common[:commonPrefix(common, t.keyOf(&t.records[o.record]))]
 	}
 	for i := range list {
 		var head [8]byte
-		copy(head[:], t.keyOf(&t.records[list[i].at])[len(common):])
-		list[i].head = binary.BigEndian.Uint64(head[:])
+		copy(head[:], t.keyOf(&t.records[list[i].record])[len(common):])
+		list[i].keyPrefix = binary.BigEndian.Uint64(head[:])
 	}
-	slices.SortFunc(list, func(x, y ordered) int {
+	slices.SortFunc(list, func(x, y sortItem) int {
 		switch {
-		case x.head < y.head:
+		case x.keyPrefix < y.keyPrefix:
 			return -1
-		case x.head > y.head:
+		case x.keyPrefix > y.keyPrefix:
 			return 1
 		}
-		return bytes.Compare(t.keyOf(&t.records[x.at]), t.keyOf(&t.records[y.at]))
+		return bytes.Compare(t.keyOf(&t.records[x.record]), t.keyOf(&t.records[y.record]))
 	})
 }
 
@@ -266,58 +266,58 @@ func commonPrefix(a, b []byte) int {
 	return n
 }
 
-// found is a record that a scan lays over what the KV has.
-type found struct {
+// overlayRecord is a record that a scan lays over what the KV has.
+type overlayRecord struct {
 	key, value []byte
 	deleted    bool
 }
 
-// within copies what the table has in [lower, upper), by ascending keys.
-func (t *table) within(lower, upper []byte) []found {
-	inside := func(r *buffered) bool {
+// copyRange copies what the table has in [lower, upper), by ascending keys.
+func (t *bufferTable) copyRange(lower, upper []byte) []overlayRecord {
+	inside := func(r *bufferedRecord) bool {
 		k := t.keyOf(r)
 		return bytes.Compare(k, lower) >= 0 && (upper == nil || bytes.Compare(k, upper) < 0)
 	}
-	var list []ordered
-	if shelf, one := oneShelf(lower, upper); one {
-		list = t.shelf(shelf, nil, inside)
+	var list []sortItem
+	if chain, one := singleChain(lower, upper); one {
+		list = t.appendChain(chain, nil, inside)
 	} else {
 		list = t.sorted(inside)
 	}
 	if len(list) == 0 {
 		return nil
 	}
-	return t.copy(list)
+	return t.copyRecords(list)
 }
 
-func (t *table) copy(list []ordered) []found {
+func (t *bufferTable) copyRecords(list []sortItem) []overlayRecord {
 	size := 0
 	for _, o := range list {
-		size += int(t.records[o.at].keyLen + t.records[o.at].valueLen)
+		size += int(t.records[o.record].keyLen + t.records[o.record].valueLen)
 	}
 	memory := make([]byte, 0, size)
 	keep := func(p []byte) []byte {
 		memory = append(memory, p...)
 		return memory[len(memory)-len(p) : len(memory) : len(memory)]
 	}
-	out := make([]found, len(list))
+	out := make([]overlayRecord, len(list))
 	for i, o := range list {
-		r := &t.records[o.at]
-		deleted := r.state == recordDeleted || r.state == recordGone
-		out[i] = found{key: keep(t.keyOf(r)), value: keep(t.valueOf(r)), deleted: deleted}
+		r := &t.records[o.record]
+		deleted := r.state == recordDeleted || r.state == recordCancelled
+		out[i] = overlayRecord{key: keep(t.keyOf(r)), value: keep(t.valueOf(r)), deleted: deleted}
 	}
 	return out
 }
 
-// oneShelf tells whether all keys of [lower, upper) agree in their third byte too.
-func oneShelf(lower, upper []byte) (shelf byte, one bool) {
-	if len(lower) < familyKey || len(upper) < familyKey {
+// singleChain tells whether all keys of [lower, upper) agree in their third byte too.
+func singleChain(lower, upper []byte) (chain byte, one bool) {
+	if len(lower) < minBufferedKeyLen || len(upper) < minBufferedKeyLen {
 		return 0, false
 	}
-	last := upper[familyKey-1]
-	if len(upper) == familyKey {
+	last := upper[minBufferedKeyLen-1]
+	if len(upper) == minBufferedKeyLen {
 		last-- // what begins with the bound's own byte lies beyond
 	}
-	one = bytes.Equal(lower[:familyKey-1], upper[:familyKey-1]) && lower[familyKey-1] == last
-	return lower[familyKey-1], one
+	one = bytes.Equal(lower[:minBufferedKeyLen-1], upper[:minBufferedKeyLen-1]) && lower[minBufferedKeyLen-1] == last
+	return lower[minBufferedKeyLen-1], one
 }

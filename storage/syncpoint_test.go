@@ -15,9 +15,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// moment is a disk as a loss of power just before a sync leaves it, and what had been
+// crashPoint is a disk as a loss of power just before a sync leaves it, and what had been
 // acknowledged by then.
-type moment struct {
+type crashPoint struct {
 	what  string
 	disk  storage.FS
 	acked uint64
@@ -30,7 +30,7 @@ type powerCuts struct {
 	acked atomic.Uint64
 	mu    sync.Mutex
 	rng   *rand.Rand
-	cuts  []moment
+	cuts  []crashPoint
 }
 
 func (p *powerCuts) String() string { return "power cuts" }
@@ -42,7 +42,7 @@ func (p *powerCuts) MaybeError(op errorfs.Op) error {
 		defer p.mu.Unlock()
 		acked := p.acked.Load()
 		disk := p.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: p.rng.IntN(101), RNG: p.rng})
-		p.cuts = append(p.cuts, moment{fmt.Sprintf("cut %d, before the sync of %s", len(p.cuts), op.Path), disk, acked})
+		p.cuts = append(p.cuts, crashPoint{fmt.Sprintf("cut %d, before the sync of %s", len(p.cuts), op.Path), disk, acked})
 	}
 	return nil
 }
@@ -132,7 +132,7 @@ func appliedOf(t *testing.T, r storage.Reader) uint64 {
 	return binary.BigEndian.Uint64(v)
 }
 
-func startAgain(t *testing.T, m moment) {
+func startAgain(t *testing.T, m crashPoint) {
 	t.Helper()
 	l, err := storage.OpenLog(smallLog(m.disk))
 	if err != nil {

@@ -8,23 +8,23 @@ import (
 	"github.com/waystation/waystation/storage/faultfs"
 )
 
-// syncsFS counts the syncs of what files hold.
-type syncsFS struct {
+// syncCountingFS counts the syncs of what files hold.
+type syncCountingFS struct {
 	vfs.FS
 	syncs int
 }
 
-func (s *syncsFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
+func (s *syncCountingFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
 	f, err := s.FS.OpenReadWrite(name, c, o...)
-	return &syncsFile{f, s}, err
+	return &syncCountingFile{f, s}, err
 }
 
-type syncsFile struct {
+type syncCountingFile struct {
 	vfs.File
-	fs *syncsFS
+	fs *syncCountingFS
 }
 
-func (f *syncsFile) SyncData() error {
+func (f *syncCountingFile) SyncData() error {
 	f.fs.syncs++
 	return f.File.SyncData()
 }
@@ -32,7 +32,7 @@ func (f *syncsFile) SyncData() error {
 // TestWriteThrough: what is written with the wish to be durable needs no sync behind it where the disk is
 // written past the cache, unless something waits for one that was written without.
 func TestWriteThrough(t *testing.T) {
-	fs := &syncsFS{FS: vfs.Default}
+	fs := &syncCountingFS{FS: vfs.Default}
 	c := DefaultLogConfig(t.TempDir())
 	c.FS = fs
 	l, err := OpenLog(c)
@@ -71,7 +71,7 @@ func TestWriteThrough(t *testing.T) {
 		{"not to be durable", 100, false, 0},
 		{"behind one that was not", 100, true, 1},
 		{"behind one that is", 100, true, past},
-		{"more than a write takes", 2 * mostBlocks, true, 1},
+		{"more than a write takes", 2 * maxWriteBytes, true, 1},
 	} {
 		if got := commit(c.bytes, c.sync); got != c.want {
 			t.Errorf("%s: %d syncs, want %d", c.name, got, c.want)
@@ -82,7 +82,7 @@ func TestWriteThrough(t *testing.T) {
 // The log finds a slow disk by its method alone, so the compiler would not notice a renamed method.
 func TestSlowDiskIsFound(t *testing.T) {
 	slow := faultfs.NewSlowFS(nil)
-	if got := findSyncDelayer(&patientFS{FS: slow}); got != slow {
+	if got := findSyncDelayer(&retryFS{FS: slow}); got != slow {
 		t.Errorf("found %v in a wrapped slow disk", got)
 	}
 	if got := findSyncDelayer(vfs.Default); got != nil {

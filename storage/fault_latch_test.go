@@ -16,18 +16,18 @@ import (
 func TestOnlyTheFirstFaultOfAnOpenStoreIsFatal(t *testing.T) {
 	var told []error
 	fatal := func(err error) { told = append(told, err) }
-	f := &faults{log: quiet, fatal: fatal}
+	f := &faultLatch{log: quiet, fatal: fatal}
 	f.Fatalf("while opening")
 	isError(t, "arm", f.arm(), ErrSync)
-	f = &faults{log: quiet, fatal: fatal}
-	f.background(pebble.ErrCancelledCompaction)
+	f = &faultLatch{log: quiet, fatal: fatal}
+	f.onBackgroundError(pebble.ErrCancelledCompaction)
 	noError(t, f.arm())
-	f.background(syscall.EIO)
+	f.onBackgroundError(syscall.EIO)
 	isError(t, "a second fault", f.set(io.EOF), syscall.EIO)
-	isError(t, "a later error", f.or(io.EOF), syscall.EIO)
+	isError(t, "a later error", f.faultOr(io.EOF), syscall.EIO)
 	equal(t, "fatal errors", told, []error{f.get()})
-	f = &faults{log: quiet}
-	f.background(pebble.ErrCorruption)
+	f = &faultLatch{log: quiet}
+	f.onBackgroundError(pebble.ErrCorruption)
 	isError(t, "damage without a watcher", f.get(), ErrCorrupt)
 }
 
@@ -42,7 +42,7 @@ func TestDiskIsDeadAfterAFailure(t *testing.T) {
 	for _, op := range []string{"create", "write", "close", "rename", "sync"} {
 		disk := newSpyFS(t)
 		noError(t, disk.MkdirAll("d", 0o755))
-		fs := &faultFS{FS: disk, faults: &faults{log: quiet}}
+		fs := &failStopFS{FS: disk, faults: &faultLatch{log: quiet}}
 		f, err := fs.Create("d/MANIFEST-0", vfs.WriteCategoryUnspecified)
 		noError(t, err)
 		equal(t, "two syncs of a manifest", disk.changes(func() { noError(t, errors.Join(f.Sync(), f.Sync(), f.Close())) }),
@@ -78,72 +78,72 @@ func TestStateRefusesCallsAfterAFault(t *testing.T) {
 func TestWatcherReportsAGroupOnceUntilItIsHealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told []GroupID
-		f := &faults{log: quiet}
-		w := newWatcher(&StateConfig{Damaged: func(d Damage) { told = append(told, d.Group) }, Groups: func() []GroupRange { return nil }}, "", f)
-		f.watch, w.fs = w, vfs.NewMem()
+		f := &faultLatch{log: quiet}
+		w := newDamageWatcher(&StateConfig{Damaged: func(d Damage) { told = append(told, d.Group) }, Groups: func() []GroupRange { return nil }}, "", f)
+		f.watcher, w.fs = w, vfs.NewMem()
 		write(t, w.fs, "a", nil)
-		table := damagedTable{path: "a", background: true}
+		table := suspectTable{path: "a", background: true}
 		for range 2 {
 			for _, g := range []GroupID{1, 2, 1} {
 				w.report(g, table)
 			}
 			begin := time.Now()
-			w.saw(&pebble.DataCorruptionInfo{Path: "a"}, false, nil)
+			w.enqueue(&pebble.DataCorruptionInfo{Path: "a"}, false, nil)
 			equal(t, "pause of a reader of a known table", time.Since(begin), 50*time.Millisecond)
-			w.look(t.Context(), nil, w.reading, table)
-			w.compactions.failed()
-			w.healed(1)
+			w.investigate(t.Context(), nil, w.readerOptions, table)
+			w.compactions.pause()
+			w.forgetGroup(1)
 			equal(t, "failures after healing", w.compactions.failures, 0)
 		}
 		equal(t, "reports", told, []GroupID{1, 2, 1})
 		equal(t, "events", len(w.events), 0)
 		for range 100 {
-			f.background(pebble.ErrCorruption) // must not block
+			f.onBackgroundError(pebble.ErrCorruption) // must not block
 		}
 		equal(t, "met in the background", (<-w.events).background, true)
-		w.look(t.Context(), nil, w.reading, damagedTable{path: "a"})
-		w.look(t.Context(), nil, w.reading, damagedTable{path: "removed", background: true})
+		w.investigate(t.Context(), nil, w.readerOptions, suspectTable{path: "a"})
+		w.investigate(t.Context(), nil, w.readerOptions, suspectTable{path: "removed", background: true})
 		noError(t, f.get())
-		w.look(t.Context(), nil, w.reading, table)
+		w.investigate(t.Context(), nil, w.readerOptions, table)
 		isError(t, "a compaction meets damage of no group", f.get(), ErrCorrupt)
 	})
 }
 
 func TestGroupsOfADamagedTable(t *testing.T) {
-	w := &watcher{groups: func() []GroupRange { return []GroupRange{{1, []byte("b"), []byte("d")}, {2, []byte("d"), []byte("f")}} }}
+	w := &damageWatcher{groupRanges: func() []GroupRange { return []GroupRange{{1, []byte("b"), []byte("d")}, {2, []byte("d"), []byte("f")}} }}
 	for keys, want := range map[string]string{"aa": "0 []", "ab": "1 []", "bc": "1 [1]", "bd": "2 []", "de": "1 [2]", "df": "1 []", "fg": "0 []"} {
-		table := damagedTable{lower: []byte(keys[:1]), upper: []byte(keys[1:])}
-		groups := w.overlapping(table)
-		equal(t, keys, fmt.Sprint(len(groups), onlyGroup(groups, table)), want)
+		table := suspectTable{lower: []byte(keys[:1]), upper: []byte(keys[1:])}
+		groups := w.overlappingGroups(table)
+		equal(t, keys, fmt.Sprint(len(groups), soleOwner(groups, table)), want)
 	}
 }
 
 func TestCompactionPausesGrowAndEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCompactions()
-		end := (&faults{watch: &watcher{compactions: c}}).listener().CompactionEnd
+		c := newCompactionScheduler()
+		end := (&faultLatch{watcher: &damageWatcher{compactions: c}}).eventListener().CompactionEnd
 		for range 2 {
 			for i, want := 0, time.Second; i < 70; i, want = i+1, min(2*want, time.Minute) {
 				end(pebble.CompactionInfo{Err: pebble.ErrCorruption})
 				end(pebble.CompactionInfo{Err: pebble.ErrCancelledCompaction})
-				equal(t, "pause", time.Until(c.until), want)
+				equal(t, "pause", time.Until(c.pausedUntil), want)
 			}
 			end(pebble.CompactionInfo{})
 		}
 	})
 }
 
-// reluctantCompactor has work waiting and does not start it.
-type reluctantCompactor struct{ *compactor }
+// refusingCompactionDB has work waiting and does not start it.
+type refusingCompactionDB struct{ *busyCompactionDB }
 
-func (reluctantCompactor) Schedule(pebble.CompactionGrantHandle) bool { return false }
+func (refusingCompactionDB) Schedule(pebble.CompactionGrantHandle) bool { return false }
 
 func TestUnusedCompactionGrantIsReturned(t *testing.T) {
-	c := newCompactions()
+	c := newCompactionScheduler()
 	for _, waiting := range []bool{true, false} {
-		c.db = reluctantCompactor{&compactor{allowed: 1, waiting: waiting}}
-		equal(t, "begun", c.begin(), false)
+		c.db = refusingCompactionDB{&busyCompactionDB{allowed: 1, waiting: waiting}}
+		equal(t, "begun", c.startWaiting(), false)
 		equal(t, "running", c.running, 0)
-		equal(t, "will try again", c.refused.Load(), waiting)
+		equal(t, "will try again", c.mayBeWaiting.Load(), waiting)
 	}
 }

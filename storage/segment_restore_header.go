@@ -9,7 +9,7 @@ import "encoding/binary"
 func (l *segmentLog) restoreHeaders(files []segmentFile) error {
 	for i := range files {
 		f := &files[i]
-		if f.whole || f.reused {
+		if f.hasHeader || f.hasStaleHeader {
 			continue
 		}
 		h, ok, err := l.restoreHeader(files, i)
@@ -18,69 +18,69 @@ func (l *segmentLog) restoreHeaders(files []segmentFile) error {
 		}
 		if ok {
 			l.log.Error("a segment's header is damaged; it was restored from the frames", "file", f.path)
-			f.header, f.whole = h, true
+			f.header, f.hasHeader = h, true
 		}
 	}
 	return nil
 }
 
 func (l *segmentLog) restoreHeader(files []segmentFile, i int) (h segmentHeader, ok bool, err error) {
-	var before, behind *segmentFile
-	if i > 0 && files[i-1].whole {
+	var before, after *segmentFile
+	if i > 0 && files[i-1].hasHeader {
 		before = &files[i-1]
-		h = segmentHeader{first: before.header.first, seq: before.header.seq}
+		h = segmentHeader{oldestNeeded: before.header.oldestNeeded, firstSeq: before.header.firstSeq}
 	}
-	if i+1 < len(files) && files[i+1].whole {
-		behind = &files[i+1]
+	if i+1 < len(files) && files[i+1].hasHeader {
+		after = &files[i+1]
 	}
-	v, err := l.readAll(files[i].path)
+	v, err := l.readImage(files[i].path)
 	if err != nil {
 		return h, false, err
 	}
-	h.number, h.prevEnd, h.nonce = files[i].number, segmentStart, l.nonce()
-	f, found := v.ownFrame(h.seq)
+	h.number, h.prevEnd, h.nonce = files[i].number, firstFrameOffset, l.newNonce()
+	f, found := v.findOwnFrame(h.firstSeq)
 	switch {
 	case found:
-		h.first, h.nonce = f.first, v.nonce
-	case behind != nil && behind.header.prevEnd == segmentStart: // it never had frames
-		h.first, f.seq, f.off = behind.header.first, behind.header.seq, segmentStart
-	case !v.unreadable(segmentStart, blockHead):
+		h.oldestNeeded, h.nonce = f.oldestNeeded, v.nonce
+	case after != nil && after.header.prevEnd == firstFrameOffset: // it never had frames
+		h.oldestNeeded, f.seq, f.off = after.header.oldestNeeded, after.header.firstSeq, firstFrameOffset
+	case !v.unreadable(firstFrameOffset, descriptorHeaderSize):
 		return h, false, nil
 	}
 	// Without its first frame a segment's first number is unknown: it follows on what the segment before has,
 	// and the gap up to the frame that was found shows that frames are lost.
-	limit, known := f.seq, f.off == segmentStart
+	limit, known := f.seq, f.off == firstFrameOffset
 	if !known {
 		limit = ^uint64(0)
 	}
 	next := uint64(1)
 	if before != nil {
 		var end int64
-		if end, next, err = l.endBefore(before, limit); err != nil {
+		if end, next, err = l.endOfFramesBefore(before, limit); err != nil {
 			return h, false, err
 		}
 		h.prevEnd = uint32(end)
 	}
 	switch {
 	case known:
-		h.seq = f.seq
+		h.firstSeq = f.seq
 	case found:
-		h.seq = min(next, f.seq-1)
+		h.firstSeq = min(next, f.seq-1)
 	default:
-		h.seq = next
+		h.firstSeq = next
 	}
 	return h, true, nil
 }
 
-// endBefore returns where the frames of a segment end that are before the number limit, and the number behind
+// endOfFramesBefore returns where the frames of a segment end that are before the number limit, and the number behind
 // them. Behind them there may be others, which were torn and given up.
-func (l *segmentLog) endBefore(file *segmentFile, limit uint64) (end int64, next uint64, err error) {
-	v, err := l.readAll(file.path)
+func (l *segmentLog) endOfFramesBefore(file *segmentFile, limit uint64) (end int64, next uint64, err error) {
+	v, err := l.readImage(file.path)
 	if err != nil {
 		return 0, 0, err
 	}
 	v.nonce = file.header.nonce
-	end, next = segmentStart, file.header.seq
+	end, next = firstFrameOffset, file.header.firstSeq
 	for next < limit {
 		f, ok := v.frameAt(end, next)
 		if !ok && limit != ^uint64(0) {
@@ -94,17 +94,17 @@ func (l *segmentLog) endBefore(file *segmentFile, limit uint64) (end int64, next
 	return end, next, nil
 }
 
-// ownFrame finds a frame of a segment whose nonce is not known, and with it the nonce. What the file held
+// findOwnFrame finds a frame of a segment whose nonce is not known, and with it the nonce. What the file held
 // before it was used again has lower numbers than least, the first one of the segment before.
-func (v *segmentView) ownFrame(least uint64) (frame, bool) {
-	if f, nonce, ok := v.anyBlock(segmentStart); ok {
+func (v *segmentImage) findOwnFrame(least uint64) (segmentFrame, bool) {
+	if f, nonce, ok := v.descriptorWithAnyNonce(firstFrameOffset); ok {
 		v.nonce = nonce
 		return f, f.seq >= least
 	}
 	// The first frame is damaged, too. The highest number is that of the newest use of the file.
-	var best frame
-	for at := int64(segmentStart + 1); at+blockHead <= int64(len(v.data)); at++ {
-		f, nonce, ok := v.anyBlock(at)
+	var best segmentFrame
+	for at := int64(firstFrameOffset + 1); at+descriptorHeaderSize <= int64(len(v.data)); at++ {
+		f, nonce, ok := v.descriptorWithAnyNonce(at)
 		if !ok {
 			continue
 		}
@@ -118,35 +118,35 @@ func (v *segmentView) ownFrame(least uint64) (frame, bool) {
 	return best, best.off > 0
 }
 
-// anyBlock takes apart what stands at a place, if it is a frame's first or second block with any nonce.
-func (v *segmentView) anyBlock(at int64) (f frame, nonce uint64, ok bool) {
-	b := v.from(at)
-	if len(b) < blockHead {
+// descriptorWithAnyNonce takes apart what stands at a place, if it is a frame's first or second block with any nonce.
+func (v *segmentImage) descriptorWithAnyNonce(at int64) (f segmentFrame, nonce uint64, ok bool) {
+	b := v.bytesAt(at)
+	if len(b) < descriptorHeaderSize {
 		return f, 0, false
 	}
 	off := uint64(binary.BigEndian.Uint32(b[32:]))
-	if back := off + uint64(binary.BigEndian.Uint32(b[12:])) + uint64(binary.BigEndian.Uint32(b[36:])); off < segmentStart ||
+	if back := off + uint64(binary.BigEndian.Uint32(b[12:])) + uint64(binary.BigEndian.Uint32(b[36:])); off < firstFrameOffset ||
 		off != uint64(at) && back != uint64(at) {
 		return f, 0, false
 	}
 	nonce = binary.BigEndian.Uint64(b)
-	f, err := parseBlock(b, nonce)
+	f, err := parseDescriptor(b, nonce)
 	return f, nonce, err == nil
 }
 
-// writeAgain writes what the last segment has, but for what is known to be synced, over itself. After a sync
+// rewriteUnsynced writes what the last segment has, but for what is known to be synced, over itself. After a sync
 // that failed, a kernel may keep the pages that it could not write, and call them clean: they are read as if
 // they were on disk, and the next sync has nothing to do. What the disk cannot read is left alone.
-func (l *segmentLog) writeAgain(s *segment, t *tail) error {
-	if _, err := s.file.WriteAt(s.header.block(), 0); err != nil {
+func (l *segmentLog) rewriteUnsynced(s *segment, t *logTail) error {
+	if _, err := s.file.WriteAt(s.header.encodeBlock(), 0); err != nil {
 		return err
 	}
 	for i := range t.frames {
 		f := &t.frames[i]
-		if f.seq <= t.vouched || t.view.unreadable(int64(f.off), f.end()-int64(f.off)) {
+		if f.seq <= t.syncedSeq || t.image.unreadable(int64(f.off), f.end()-int64(f.off)) {
 			continue
 		}
-		if _, err := s.file.WriteAt(t.view.data[f.off:f.end()], int64(f.off)); err != nil {
+		if _, err := s.file.WriteAt(t.image.data[f.off:f.end()], int64(f.off)); err != nil {
 			return err
 		}
 	}

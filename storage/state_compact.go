@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// compacter is a KV that keeps what is deleted for a while.
-type compacter interface {
+// compactableKV is a KV that keeps what is deleted for a while.
+type compactableKV interface {
 	usage(lower, upper []byte) (int64, error)
 	compact(ctx context.Context, lower, upper []byte) error
 }
@@ -14,7 +14,7 @@ type compacter interface {
 // Usage estimates the bytes that the keys in [lower, upper) take on disk, with those that are deleted
 // and not given back yet; without what no flush has written so far.
 func (s *State) Usage(lower, upper []byte) (int64, error) {
-	kv, ok := s.kv.(compacter)
+	kv, ok := s.kv.(compactableKV)
 	if !ok {
 		return 0, nil
 	}
@@ -30,7 +30,7 @@ func (s *State) Usage(lower, upper []byte) (int64, error) {
 // is written anew. When ctx ends it returns, and what has begun goes on.
 func (s *State) Compact(ctx context.Context, lower, upper []byte) error {
 	err := s.drain(lower, upper)
-	if kv, ok := s.kv.(compacter); ok && err == nil {
+	if kv, ok := s.kv.(compactableKV); ok && err == nil {
 		err = kv.compact(ctx, lower, upper)
 	}
 	if err != nil {
@@ -45,5 +45,5 @@ func (p *pebbleKV) usage(lower, upper []byte) (int64, error) {
 }
 
 func (p *pebbleKV) compact(ctx context.Context, lower, upper []byte) error {
-	return p.faults.or(p.readErr(lower, p.db.Compact(ctx, lower, upper, false)))
+	return p.faults.faultOr(p.readErr(lower, p.db.Compact(ctx, lower, upper, false)))
 }

@@ -9,27 +9,27 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// compactor is a database that always has something to compact.
-type compactor struct {
+// busyCompactionDB is a database that always has something to compact.
+type busyCompactionDB struct {
 	mu      sync.Mutex
 	allowed int
 	begun   int
 	waiting bool
 }
 
-func (c *compactor) GetAllowedWithoutPermission() int {
+func (c *busyCompactionDB) GetAllowedWithoutPermission() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.allowed
 }
 
-func (c *compactor) GetWaitingCompaction() (bool, pebble.WaitingCompaction) {
+func (c *busyCompactionDB) GetWaitingCompaction() (bool, pebble.WaitingCompaction) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.waiting, pebble.WaitingCompaction{}
 }
 
-func (c *compactor) Schedule(pebble.CompactionGrantHandle) bool {
+func (c *busyCompactionDB) Schedule(pebble.CompactionGrantHandle) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.waiting {
@@ -39,7 +39,7 @@ func (c *compactor) Schedule(pebble.CompactionGrantHandle) bool {
 	return true
 }
 
-func (c *compactor) want(t *testing.T, what string, begun int) {
+func (c *busyCompactionDB) want(t *testing.T, what string, begun int) {
 	t.Helper()
 	synctest.Wait()
 	c.mu.Lock()
@@ -52,7 +52,7 @@ func (c *compactor) want(t *testing.T, what string, begun int) {
 // TestCompactionsPause runs compactions, lets them meet damage, and looks at when the next begin.
 func TestCompactionsPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		db, c := &compactor{allowed: 2, waiting: true}, newCompactions()
+		db, c := &busyCompactionDB{allowed: 2, waiting: true}, newCompactionScheduler()
 		c.Register(2, db)
 		for range 2 {
 			if ok, h := c.TrySchedule(); !ok || h == nil {
@@ -66,18 +66,18 @@ func TestCompactionsPause(t *testing.T) {
 		c.Done()
 		db.want(t, "one ended", 1)
 		for n, pause := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second} {
-			c.failed()
+			c.pause()
 			c.Done()
 			if ok, _ := c.TrySchedule(); ok {
 				t.Fatal("a compaction begins right after damage was met")
 			}
 			time.Sleep(pause - 50*time.Millisecond)
 			db.want(t, "in the pause", n+1)
-			time.Sleep(2 * compactionTick)
+			time.Sleep(2 * compactionRetryInterval)
 			db.want(t, "after the pause", n+2)
 		}
-		c.failed()
-		c.worked()
+		c.pause()
+		c.resume()
 		c.Done()
 		db.want(t, "healed", 5)
 		c.Unregister()

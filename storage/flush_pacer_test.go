@@ -15,7 +15,7 @@ import (
 func TestGentleWritesPauseForCommits(t *testing.T) {
 	took := func(c vfs.DiskWriteCategory, commits bool) (d time.Duration) {
 		synctest.Test(t, func(t *testing.T) {
-			fs := &gentleFS{FS: vfs.NewMem(), pace: &gentle{}}
+			fs := &pacedFS{FS: vfs.NewMem(), pacer: &flushPacer{}}
 			f, err := fs.Create("table", c)
 			if err != nil {
 				t.Fatal(err)
@@ -23,9 +23,9 @@ func TestGentleWritesPauseForCommits(t *testing.T) {
 			begin := time.Now()
 			for range 8 {
 				if commits {
-					fs.pace.committed()
+					fs.pacer.countCommit()
 				}
-				if n, err := f.Write(make([]byte, flushSlice/2)); err != nil || n != flushSlice/2 {
+				if n, err := f.Write(make([]byte, flushSliceBytes/2)); err != nil || n != flushSliceBytes/2 {
 					t.Fatalf("%d bytes written: %v", n, err)
 				}
 			}
@@ -53,18 +53,18 @@ func TestGentleWritesPauseForCommits(t *testing.T) {
 
 // In a bubble, time must not be needed for a flush on a disk in memory.
 func TestNoPausesInMemory(t *testing.T) {
-	if !newGentle(faultfs.NewSlowFS(vfs.NewMem())).hurried {
+	if !newFlushPacer(faultfs.NewSlowFS(vfs.NewMem())).disabled {
 		t.Error("a disk in memory has pauses")
 	}
-	if newGentle(nil).hurried || newGentle(faultfs.NewSlowFS(nil)).hurried {
+	if newFlushPacer(nil).disabled || newFlushPacer(faultfs.NewSlowFS(nil)).disabled {
 		t.Error("the machine's own disk has no pauses")
 	}
 }
 
 // Pebble calls what it makes of memtables as gentleFS thinks.
 func TestFlushesAreGentle(t *testing.T) {
-	fs := &flushes{FS: vfs.NewMem()}
-	s, err := OpenState((&patient{}).config(fs))
+	fs := &flushCountingFS{FS: vfs.NewMem()}
+	s, err := OpenState((&damageCollector{}).config(fs))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,13 +84,13 @@ func TestFlushesAreGentle(t *testing.T) {
 	}
 }
 
-// flushes counts the files of memtables.
-type flushes struct {
+// flushCountingFS counts the files of memtables.
+type flushCountingFS struct {
 	vfs.FS
 	n int
 }
 
-func (f *flushes) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (f *flushCountingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if c == flushCategory {
 		f.n++
 	}

@@ -11,45 +11,45 @@ func (l *Log) MakeRoom() error {
 }
 
 func (l *segmentLog) makeRoom() error {
-	l.writing.Lock()
-	defer l.writing.Unlock()
-	if err := l.ready(); err != nil {
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
+	if err := l.checkWritable(); err != nil {
 		return err
 	}
-	if err := l.letGo(); err != nil {
+	if err := l.retireNow(); err != nil {
 		return l.faults.set(&fileError{"make room in", l.dir, err})
 	}
-	for _, s := range l.spares {
-		l.addSpared(-s.size)
+	for _, s := range l.recycled {
+		l.addRetiredBytes(-s.size)
 		if err := l.fs.Remove(s.path); err != nil {
 			l.log.Warn("segment not removed", "file", s.path, "error", err)
 		}
 	}
-	l.spares = nil
+	l.recycled = nil
 	return nil
 }
 
-// letGo retires what no commit has retired yet. A file may only go once a later frame that says so is
+// retireNow retires what no commit has retired yet. A file may only go once a later frame that says so is
 // synced; that one is empty.
-func (l *segmentLog) letGo() error {
-	if err := l.carry(0); err != nil {
+func (l *segmentLog) retireNow() error {
+	if err := l.relocate(0); err != nil {
 		return err
 	}
-	if l.durable < l.seq {
-		if err := l.sync(l.synced); err != nil {
+	if l.durableSeq < l.lastSeq {
+		if err := l.sync(l.observeSync); err != nil {
 			return err
 		}
 	}
-	if err := l.retire(); err != nil || len(l.leaving) == 0 {
+	if err := l.retireSegments(); err != nil || len(l.retiring) == 0 {
 		return err
 	}
 	b := l.NewBatch(0).(*segmentBatch)
-	if err := l.write(b, false); err != nil {
+	if err := l.writeFrame(b, false); err != nil {
 		return err
 	}
-	b.reuse()
-	if err := l.sync(l.synced); err != nil {
+	b.recycle()
+	if err := l.sync(l.observeSync); err != nil {
 		return err
 	}
-	return l.retire()
+	return l.retireSegments()
 }

@@ -7,31 +7,31 @@ import (
 )
 
 const (
-	// smallFrame is what a frame has at most that room is prepared for: at the side of a larger one, what its
+	// maxZeroFillFrameBytes is what a frame has at most that room is prepared for: at the side of a larger one, what its
 	// sync has to do beside is little.
-	smallFrame = 64 << 10
-	// prepareStep is how much room is prepared at a time.
-	prepareStep = 256 << 10
+	maxZeroFillFrameBytes = 64 << 10
+	// zeroFillStep is how much room is prepared at a time.
+	zeroFillStep = 256 << 10
 )
 
-var zeros = newBlockWriter(prepareStep).buf
+var zeros = newBlockWriter(zeroFillStep).buf
 
-// prepare writes zeros ahead of a small frame. File systems note of each block that was allocated whether
+// zeroFill writes zeros ahead of a small frame. File systems note of each block that was allocated whether
 // it was ever written; where that changes, a sync writes the note, too. So it changes for many frames at once.
 // A file that is written over needs nothing of it.
-func (s *segment) prepare(off, end int64) error {
-	if s.direct == nil || end <= s.prepared || end-off > smallFrame {
+func (s *segment) zeroFill(off, end int64) error {
+	if s.direct == nil || end <= s.zeroFilled || end-off > maxZeroFillFrameBytes {
 		return nil
 	}
-	from := max(s.prepared, (off+blockSize-1)&^(blockSize-1)) // the block before has something of the frame before
-	n := min(prepareStep, s.allocated-from)
+	from := max(s.zeroFilled, (off+blockSize-1)&^(blockSize-1)) // the block before has something of the frame before
+	n := min(zeroFillStep, s.allocated-from)
 	if n <= 0 {
 		return nil
 	}
 	if _, err := s.WriteAt(zeros[:n], from); err != nil && !NoSpace(err) { // the frame may have room
 		return err
 	}
-	s.prepared = from + n
+	s.zeroFilled = from + n
 	return nil
 }
 
@@ -39,19 +39,19 @@ func (s *segment) prepare(off, end int64) error {
 // and back between a write and its sync, in which a busy machine does other things first.
 type writeThrough struct {
 	segment *segment
-	slow    syncDelayer   // nil: the disk is as fast as it is
-	may     bool          // nothing else waits to be made durable, and it is a single write
+	delayer syncDelayer   // nil: the disk is as fast as it is
+	enabled bool          // nothing else waits to be made durable, and it is a single write
 	durable bool          // it was
 	took    time.Duration // if so
 }
 
 func (w *writeThrough) WriteAt(p []byte, off int64) (int, error) {
-	if !w.may || w.segment.direct == nil {
+	if !w.enabled || w.segment.direct == nil {
 		return w.segment.WriteAt(p, off)
 	}
 	begin := time.Now()
-	if w.slow != nil {
-		w.slow.DelaySync()
+	if w.delayer != nil {
+		w.delayer.DelaySync()
 	}
 	n, err := w.segment.direct.writeDurably(p, off)
 	switch {

@@ -11,9 +11,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// straddled are the bytes of a written state's table at which a flipped bit hurts the end
+// groupBoundaryOffsets are the bytes of a written state's table at which a flipped bit hurts the end
 // of one group and the beginning of the next.
-func straddled(t *testing.T, base *vfs.MemFS, table string, records int) map[GroupID]int {
+func groupBoundaryOffsets(t *testing.T, base *vfs.MemFS, table string, records int) map[GroupID]int {
 	t.Helper()
 	found := map[GroupID]int{}
 	size := fileSize(t, base, table)
@@ -22,7 +22,7 @@ func straddled(t *testing.T, base *vfs.MemFS, table string, records int) map[Gro
 		for at := middle - 16<<10; at < middle+16<<10 && found[g] == 0; at += 512 {
 			fs := base.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: killed().RNG})
 			flip(t, fs, table, 8*at)
-			s, err := OpenState((&patient{}).config(fs))
+			s, err := OpenState((&damageCollector{}).config(fs))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -48,12 +48,12 @@ func TestCutBesideDamage(t *testing.T) {
 	const records = 500
 	base := writtenState(t, records)
 	table := findFile(t, base, ".sst")
-	for g, at := range straddled(t, base, table, records) {
+	for g, at := range groupBoundaryOffsets(t, base, table, records) {
 		for _, order := range [][]GroupID{{g, g + 1}, {g + 1, g}} {
 			t.Run(fmt.Sprint(order), func(t *testing.T) {
 				fs := base.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: killed().RNG})
 				flip(t, fs, table, 8*at)
-				p := &patient{}
+				p := &damageCollector{}
 				s := openHurt(t, p, fs)
 				if _, err := readGroup(t, s, order[0]); err == nil {
 					t.Fatal("a damaged group can be read")
@@ -61,7 +61,7 @@ func TestCutBesideDamage(t *testing.T) {
 				p.await(t, "the damage of one")
 				p.await(t, "the damage of the other")
 				for i, cured := range order {
-					cure(t, s, cured)
+					installFreshSnapshot(t, s, cured)
 					for other := range GroupID(hurtGroups) {
 						n, err := readGroup(t, s, other)
 						switch {
@@ -83,34 +83,34 @@ func TestCutBesideDamage(t *testing.T) {
 	}
 }
 
-// vanishing has the next opening of a table fail as if it were gone.
-type vanishing struct {
+// vanishingTableFS has the next opening of a table fail as if it were gone.
+type vanishingTableFS struct {
 	vfs.FS
 	table string
 	gone  atomic.Bool
 }
 
-func (f *vanishing) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+func (f *vanishingTableFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	if name == f.table && f.gone.CompareAndSwap(true, false) {
 		return nil, &os.PathError{Op: "open", Path: name, Err: os.ErrNotExist}
 	}
 	return f.FS.Open(name, o...)
 }
 
-func (f *vanishing) Unwrap() vfs.FS { return f.FS }
+func (f *vanishingTableFS) Unwrap() vfs.FS { return f.FS }
 
 // TestCutWhileTablesGo: a table that a compaction takes away before it is read is no damage.
 func TestCutWhileTablesGo(t *testing.T) {
 	const records = 500
 	base := writtenState(t, records)
-	fs := &vanishing{FS: base, table: findFile(t, base, ".sst")}
-	p := &patient{}
+	fs := &vanishingTableFS{FS: base, table: findFile(t, base, ".sst")}
+	p := &damageCollector{}
 	s := openHurt(t, p, fs)
 	if n, err := readGroup(t, s, 0); err != nil || n != records { // Pebble itself has it open now
 		t.Fatalf("%d records, %v", n, err)
 	}
 	fs.gone.Store(true)
-	cure(t, s, 1)
+	installFreshSnapshot(t, s, 1)
 	if fs.gone.Load() {
 		t.Error("the table next to the cut was not read")
 	}
@@ -127,11 +127,11 @@ func TestNoCutBesideUnknownDamage(t *testing.T) {
 	const records = 500
 	base := writtenState(t, records)
 	table := findFile(t, base, ".sst")
-	at := straddled(t, base, table, records)[1]
+	at := groupBoundaryOffsets(t, base, table, records)[1]
 	flip(t, base, table, 8*at)
-	p := &patient{}
+	p := &damageCollector{}
 	cfg := p.config(base)
-	cfg.Groups = func() []GroupRange { return []GroupRange{hurtRange(0), hurtRange(1), hurtRange(3)} }
+	cfg.Groups = func() []GroupRange { return []GroupRange{groupKeyRange(0), groupKeyRange(1), groupKeyRange(3)} }
 	s, err := OpenState(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -141,11 +141,11 @@ func TestNoCutBesideUnknownDamage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := hurtRange(1)
-	if err := errors.Join(st.Add(hurtKey(1, 0), hurtValue(1, 0)), st.Seal()); err != nil {
+	r := groupKeyRange(1)
+	if err := errors.Join(st.Add(groupRecordKey(1, 0), groupRecordValue(1, 0)), st.Seal()); err != nil {
 		t.Fatal(err)
 	}
-	named(t, s.Install(1, r.Lower, r.Upper), "state")
+	wantCorruptError(t, s.Install(1, r.Lower, r.Upper), "state")
 	for _, g := range []GroupID{0, 3} {
 		if n, err := readGroup(t, s, g); err != nil || n != records {
 			t.Errorf("group %d: %d records, %v", g, n, err)

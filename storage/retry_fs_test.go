@@ -17,7 +17,7 @@ import (
 func TestOpenWaitsForDescriptors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newSpyFS(t)
-		fs := &patientFS{FS: disk, log: quiet}
+		fs := &retryFS{FS: disk, log: quiet}
 		for _, open := range []func() (vfs.File, error){
 			func() (vfs.File, error) { return fs.Open("f") },
 			func() (vfs.File, error) { return fs.OpenDir("") },
@@ -47,18 +47,18 @@ func TestInterruptedSyncIsRepeated(t *testing.T) {
 		return nil
 	})
 	appendSized(t, l, 1, 1, 1)
-	fs := &faultFS{FS: disk, faults: &faults{log: quiet}}
+	fs := &failStopFS{FS: disk, faults: &faultLatch{log: quiet}}
 	noError(t, errors.Join(syncDir(fs, "log"), fs.faults.get()))
 	equal(t, "syncs", syncs, 6)
 }
 
-// holedFile has 10,000 bytes of ones. Reads that touch its second block fail, and spoil their buffer.
-type holedFile struct {
+// badBlockFile has 10,000 bytes of ones. Reads that touch its second block fail, and spoil their buffer.
+type badBlockFile struct {
 	vfs.File
 	err error
 }
 
-func (f holedFile) ReadAt(p []byte, off int64) (int, error) {
+func (f badBlockFile) ReadAt(p []byte, off int64) (int, error) {
 	n, err := bytes.NewReader(bytes.Repeat([]byte{1}, 10_000)).ReadAt(p, off)
 	if off < 8192 && off+int64(len(p)) > 4096 {
 		return 0, f.err
@@ -85,7 +85,7 @@ func TestUnreadableBlock(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			disk := newSpyFS(t)
 			disk.fail(c.op, c.trial)
-			f := &patientFile{File: holedFile{err: c.read}, fs: &patientFS{FS: disk, log: quiet}, name: c.name}
+			f := &retryFile{File: badBlockFile{err: c.read}, fs: &retryFS{FS: disk, log: quiet}, name: c.name}
 			begin, p := time.Now(), make([]byte, 20_000)
 			for range 2 { // a block that is known to be lost is not waited for again
 				n, err := f.ReadAt(p, 100)
@@ -94,12 +94,12 @@ func TestUnreadableBlock(t *testing.T) {
 				_, stat := disk.Stat("TRIAL")
 				isError(t, "the trial's file", stat, os.ErrNotExist)
 				if !errors.Is(err, io.EOF) {
-					equal(t, "lost blocks", len(f.lost), 0)
+					equal(t, "lost blocks", len(f.lostBlocks), 0)
 					return
 				}
 				equal(t, "length, first zero, zeros", []int{n, bytes.IndexByte(p, 0), bytes.Count(p[:n], []byte{0})}, []int{9900, 3996, 4096})
-				equal(t, "lost", []bool{lostIn(f, 0, 4096), lostIn(f, 0, 4097), lostIn(f, 8191, 1), lostIn(f, 8192, 1)}, []bool{false, true, true, false})
-				equal(t, "another block is known", f.knows([]int64{4096, 8192}), false)
+				equal(t, "lost", []bool{fileHasLostBlock(f, 0, 4096), fileHasLostBlock(f, 0, 4097), fileHasLostBlock(f, 8191, 1), fileHasLostBlock(f, 8192, 1)}, []bool{false, true, true, false})
+				equal(t, "another block is known", f.allKnownLost([]int64{4096, 8192}), false)
 			}
 		})
 	}

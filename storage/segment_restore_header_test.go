@@ -38,10 +38,10 @@ func TestAnySegmentHeaderIsRestored(t *testing.T) {
 
 func TestFramesOfAFilesEarlierUseAreIgnored(t *testing.T) {
 	for _, off := range []uint32{4096, 5000} {
-		f := frame{seq: 7, off: off}
-		v := segmentView{data: f.appendBlock(f.appendBlock(make([]byte, off), 9), 9)}
+		f := segmentFrame{seq: 7, off: off}
+		v := segmentImage{data: f.appendDescriptor(f.appendDescriptor(make([]byte, off), 9), 9)}
 		for least, want := range map[uint64]bool{7: true, 8: false} {
-			_, found := v.ownFrame(least)
+			_, found := v.findOwnFrame(least)
 			equal(t, fmt.Sprint("frame 7 at ", off, ", least ", least), found, want)
 		}
 	}

@@ -44,7 +44,7 @@ func (s *rangeSnapshot) Get(key []byte) ([]byte, io.Closer, error) {
 
 // Iter takes open bounds for the range's own.
 func (s *rangeSnapshot) Iter(lower, upper []byte) (KVIter, error) {
-	lower, upper, err := within(lower, upper, s.lower, s.upper)
+	lower, upper, err := resolveBounds(lower, upper, s.lower, s.upper)
 	if err != nil {
 		return nil, err
 	}
@@ -53,8 +53,8 @@ func (s *rangeSnapshot) Iter(lower, upper []byte) (KVIter, error) {
 
 func (s *rangeSnapshot) Close() error { return s.snap.Close() }
 
-// within puts a range's bounds in the place of open ones, and refuses what is beyond them.
-func within(lower, upper, least, most []byte) ([]byte, []byte, error) {
+// resolveBounds puts a range's bounds in the place of open ones, and refuses what is beyond them.
+func resolveBounds(lower, upper, least, most []byte) ([]byte, []byte, error) {
 	if lower == nil {
 		lower = least
 	}
@@ -118,7 +118,7 @@ func (d *durableView) Iter(lower, upper []byte) (KVIter, error) {
 	if err := d.kv.faults.get(); err != nil {
 		return nil, errors.Join(err, it.Close())
 	}
-	return &pebbleIter{Iterator: it, kv: d.kv, near: lower}, nil
+	return &pebbleIter{Iterator: it, kv: d.kv, errorKey: lower}, nil
 }
 
 func (d *durableView) Close() error { return d.it.Close() }

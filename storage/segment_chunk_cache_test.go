@@ -25,7 +25,7 @@ func numbered(index, term uint64, size int) []byte {
 // again after each entry was overwritten: nobody gets what another chunk holds, or
 // what stood under the same index before.
 func TestChunksThatAreKept(t *testing.T) {
-	const entries, size = 40, 10 * chunkData
+	const entries, size = 40, 10 * chunkDataSize
 	c := DefaultLogConfig("log")
 	c.FS, c.Logger, c.SegmentBytes = vfs.NewMem(), slog.New(slog.DiscardHandler), 1<<20
 	l, err := OpenLog(c)

@@ -1,0 +1,204 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/sstable/blob"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// failStopFS stands between Pebble and the disk, so that a failed write or sync is known before
+// Pebble decides what to make of it: depending on the file it repeats it for ever, logs it,
+// hands it back, or panics in a goroutine of its own with a lock held that nobody can free.
+//
+// From the first failure on the disk is dead: nothing is written any more, and Pebble is told
+// that all went well. So it neither panics nor leaves a writer waiting for a flush that cannot
+// end, and the process ends with its owner's words instead of a stack trace. Nobody is misled:
+// no answer of the store counts once a fault is known, and it is known before Pebble goes on.
+type failStopFS struct {
+	vfs.FS
+	faults *faultLatch
+}
+
+func (f *failStopFS) failed() bool { return f.faults.get() != nil }
+
+// mutate carries out what changes the disk. A failure is noted, and then the disk is dead.
+func (f *failStopFS) mutate(what, name string, change func() error) {
+	if f.failed() {
+		return
+	}
+	if err := change(); err != nil {
+		_ = f.faults.set(&fileError{what, name, err})
+	}
+}
+
+func (f *failStopFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	return f.create(name, func() (vfs.File, error) { return f.FS.Create(name, c) })
+}
+
+func (f *failStopFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	return f.create(to, func() (vfs.File, error) { return f.FS.ReuseForWrite(from, to, c) })
+}
+
+func (f *failStopFS) create(name string, create func() (vfs.File, error)) (vfs.File, error) {
+	var file vfs.File = discardFile{}
+	f.mutate("create", name, func() error {
+		created, err := create()
+		if err == nil {
+			file = created
+		}
+		return err
+	})
+	return &failStopFile{File: file, fs: f, name: name}, nil
+}
+
+// Open looks at the end of a blob file before Pebble (2.1.7) does, which would panic over damage
+// there, and over a blob file that is missing.
+func (f *failStopFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+	file, err := f.FS.Open(name, o...)
+	if !strings.HasSuffix(name, ".blob") {
+		return file, err
+	}
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, &CorruptError{Store: f.faults.store, What: name, Err: errMissing}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := checkBlob(file); err != nil {
+		return nil, errors.Join(&CorruptError{Store: f.faults.store, What: name, Err: errors.New(err.Error())}, file.Close())
+	}
+	return file, nil
+}
+
+func checkBlob(file vfs.File) error {
+	readable, err := sstable.NewSimpleReadable(file)
+	if err != nil {
+		return err
+	}
+	_, err = blob.NewFileReader(context.Background(), readable, blob.FileReaderOptions{}) // it keeps nothing open
+	return err
+}
+
+func (f *failStopFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
+	file, err := f.FS.OpenReadWrite(name, c, o...)
+	if err != nil {
+		return nil, err
+	}
+	return &failStopFile{File: file, fs: f, name: name}, nil
+}
+
+func (f *failStopFS) OpenDir(name string) (vfs.File, error) {
+	d, err := f.FS.OpenDir(name)
+	if err != nil {
+		return nil, err
+	}
+	return &failStopFile{File: d, fs: f, name: name}, nil
+}
+
+func (f *failStopFS) Rename(from, to string) error {
+	f.mutate("rename", from, func() error { return f.FS.Rename(from, to) })
+	return nil
+}
+
+// Remove keeps everything once the disk is dead: a file may be obsolete only because of what
+// was never written. A file that cannot be removed is no fault.
+func (f *failStopFS) Remove(name string) error {
+	if f.failed() {
+		return nil
+	}
+	return f.FS.Remove(name)
+}
+
+// GetDiskUsage answers ErrUnsupported where the free space cannot be measured. Pebble uses it to pace the
+// removal of files only, and goes on with the last value then; it reports any other error as if a flush had
+// failed.
+func (f *failStopFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
+	u, err := f.FS.GetDiskUsage(path)
+	if err != nil {
+		return u, vfs.ErrUnsupported
+	}
+	return u, nil
+}
+
+func (f *failStopFS) Unwrap() vfs.FS { return f.FS }
+
+type failStopFile struct {
+	vfs.File
+	fs        *failStopFS
+	name      string
+	dirSynced bool // its folder was synced
+}
+
+func (f *failStopFile) Write(p []byte) (int, error) {
+	f.fs.mutate("write", f.name, func() error { _, err := f.File.Write(p); return err })
+	return len(p), nil
+}
+
+func (f *failStopFile) WriteAt(p []byte, off int64) (int, error) {
+	f.fs.mutate("write", f.name, func() error { _, err := f.File.WriteAt(p, off); return err })
+	return len(p), nil
+}
+
+// Sync makes a manifest's name durable with its content. Pebble syncs the folder only after it
+// has created the marker that points to the manifest: a loss of power between the two could
+// keep the marker alone, and the database would not open again.
+func (f *failStopFile) Sync() error {
+	err := f.sync(f.File.Sync)
+	if base := f.fs.PathBase(f.name); !f.dirSynced && strings.HasPrefix(base, "MANIFEST-") {
+		f.dirSynced = true
+		f.fs.mutate("sync folder of", f.name, func() error { return syncDir(f.fs.FS, f.fs.PathDir(f.name)) })
+	}
+	return err
+}
+
+func (f *failStopFile) SyncData() error { return f.sync(f.File.SyncData) }
+
+func (f *failStopFile) sync(sync func() error) error {
+	f.fs.mutate("sync", f.name, func() error { return retryOnEINTR(sync) })
+	return nil
+}
+
+func (f *failStopFile) SyncTo(length int64) (full bool, err error) {
+	f.fs.mutate("sync", f.name, func() error { full, err = f.File.SyncTo(length); return err })
+	return full, nil
+}
+
+// Close always frees the file; whether it could be closed matters as long as the disk lives.
+func (f *failStopFile) Close() error {
+	err := f.File.Close()
+	f.fs.mutate("close", f.name, func() error { return err })
+	return nil
+}
+
+// discardFile is created on a dead disk.
+type discardFile struct{ vfs.File }
+
+var errAfterFault = errors.New("nothing is written or read after a failed write")
+
+func (discardFile) Close() error                      { return nil }
+func (discardFile) Preallocate(int64, int64) error    { return nil }
+func (discardFile) Fd() uintptr                       { return vfs.InvalidFd }
+func (discardFile) Stat() (vfs.FileInfo, error)       { return discardFileInfo{}, nil }
+func (discardFile) Prefetch(int64, int64) error       { return nil }
+func (discardFile) ReadAt([]byte, int64) (int, error) { return 0, errAfterFault }
+func (discardFile) Read([]byte) (int, error)          { return 0, errAfterFault }
+
+// discardFileInfo knows all that is asked of a file just created.
+type discardFileInfo struct{ vfs.FileInfo }
+
+func (discardFileInfo) Size() int64 { return 0 }
+
+// fileError says which file could not be written.
+type fileError struct {
+	op, name string
+	err      error
+}
+
+func (e *fileError) Error() string { return e.op + " " + e.name + ": " + e.err.Error() }
+
+func (e *fileError) Unwrap() error { return e.err }
