@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -289,4 +290,32 @@ func readTable(ctx context.Context, r *sstable.Reader, lower, upper []byte) (unr
 		}
 	}
 	return false, it.Error()
+}
+
+// damagedNeighbour is the group whose range begins where one ends, or ends where it begins, if it
+// is known to be damaged, or is found to be in the table.
+func (w *damageWatcher) damagedNeighbour(ctx context.Context, t suspectTable, lower, upper []byte, left bool) (g GroupRange, ok bool) {
+	if w == nil {
+		return g, false
+	}
+	all := w.groupRanges()
+	i := slices.IndexFunc(all, func(g GroupRange) bool {
+		return left && bytes.Equal(g.Upper, lower) || !left && bytes.Equal(g.Lower, upper)
+	})
+	if i < 0 {
+		return g, false
+	}
+	g = all[i]
+	w.mu.Lock()
+	known := w.reportedGroups[g.Group]
+	w.mu.Unlock()
+	if known {
+		return g, true
+	}
+	damaged, err := w.findDamagedGroups(ctx, w.readerOptions, t)
+	if err == nil && slices.Contains(damaged, g.Group) {
+		w.report(g.Group, t) // its replica stops before anything of it goes
+		return g, true
+	}
+	return g, false
 }

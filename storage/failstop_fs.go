@@ -192,13 +192,3 @@ func (discardFile) Read([]byte) (int, error)          { return 0, errAfterFault 
 type discardFileInfo struct{ vfs.FileInfo }
 
 func (discardFileInfo) Size() int64 { return 0 }
-
-// fileError says which file could not be written.
-type fileError struct {
-	op, name string
-	err      error
-}
-
-func (e *fileError) Error() string { return e.op + " " + e.name + ": " + e.err.Error() }
-
-func (e *fileError) Unwrap() error { return e.err }

@@ -3,9 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -105,73 +103,6 @@ func writeFormat(fs FS, dir, name string, version int) error {
 	}
 	if err := writeAtomic(fs, dir, formatFile, formatText(name, version)); err != nil {
 		return fmt.Errorf("mark format: %w", err)
-	}
-	return nil
-}
-
-const tempSuffix = ".tmp"
-
-// writeAtomic leaves the file either as it was or whole and durable.
-func writeAtomic(fs FS, dir, name, text string) error {
-	temp := fs.PathJoin(dir, name+tempSuffix)
-	f, err := fs.Create(temp, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	_, err = io.WriteString(f, text)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := fs.Rename(temp, fs.PathJoin(dir, name)); err != nil {
-		return err
-	}
-	return syncDir(fs, dir)
-}
-
-func readSmallFile(fs FS, path string) (string, error) { return readLimited(fs, path, 4<<10) }
-
-func readLimited(fs FS, path string, limit int64) (string, error) {
-	f, err := fs.Open(path)
-	if err != nil {
-		return "", err
-	}
-	b, err := io.ReadAll(io.LimitReader(f, limit))
-	return string(b), errors.Join(err, f.Close())
-}
-
-func syncDir(fs FS, dir string) error {
-	d, err := fs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
-
-// mkdirDurable creates dir and what is missing above it. A new folder is durable only when
-// the one above it was synced.
-func mkdirDurable(fs FS, dir string) error {
-	var missing []string
-	for d := dir; ; d = fs.PathDir(d) {
-		if _, err := fs.Stat(d); err == nil {
-			break
-		} else if !errors.Is(err, os.ErrNotExist) {
-			return fmt.Errorf("create folder: %w", err)
-		}
-		missing = append(missing, d)
-		if parent := fs.PathDir(d); parent == d || strings.TrimSpace(parent) == "" {
-			break
-		}
-	}
-	if err := fs.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("create folder: %w", err)
-	}
-	for _, d := range missing {
-		if err := syncDir(fs, fs.PathDir(d)); err != nil {
-			return fmt.Errorf("create folder: %w", err)
-		}
 	}
 	return nil
 }

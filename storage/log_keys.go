@@ -109,3 +109,20 @@ func chunkCount(size int) int {
 func storedBytes(size int) uint64 {
 	return uint64(size) + uint64(chunkCount(size))*chunkOverhead
 }
+
+func parseEntryKey(k []byte) (g GroupID, index uint64, ok bool) {
+	if len(k) != entryKeySize || k[0] != prefixEntry {
+		return 0, 0, false
+	}
+	return GroupID(binary.BigEndian.Uint32(k[1:])), binary.BigEndian.Uint64(k[5:]), true
+}
+
+func chunkOf(key []byte) int { return int(binary.BigEndian.Uint32(key[entryKeySize-4:])) }
+
+// entryGroupEnd is the first key behind all entries of a group.
+func entryGroupEnd(g GroupID) []byte {
+	if g == ^GroupID(0) {
+		return []byte{prefixEntry + 1}
+	}
+	return entryKey(g+1, 0, 0)
+}

@@ -143,14 +143,6 @@ func iterChunk(it KVIter) (uint64, entryChunk, error) {
 	return binary.BigEndian.Uint64(it.Key()[5:]), c, nil
 }
 
-// entryGroupEnd is the first key behind all entries of a group.
-func entryGroupEnd(g GroupID) []byte {
-	if g == ^GroupID(0) {
-		return []byte{prefixEntry + 1}
-	}
-	return entryKey(g+1, 0, 0)
-}
-
 // Replicas returns the replica records of this node, tombstones too, by group.
 func (l *Log) Replicas() ([]ReplicaMeta, error) {
 	var all []ReplicaMeta

@@ -100,15 +100,6 @@ type durableView struct {
 
 func (d *durableView) Get(key []byte) ([]byte, io.Closer, error) { return getByIter(d, key) }
 
-func firstErr(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func (d *durableView) Iter(lower, upper []byte) (KVIter, error) {
 	o := &pebble.IterOptions{LowerBound: lower, UpperBound: upper, OnlyReadGuaranteedDurable: true}
 	it, err := d.it.Clone(pebble.CloneOptions{IterOptions: o})

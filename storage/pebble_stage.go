@@ -2,14 +2,11 @@ package storage
 
 import (
 	"bytes"
-	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"sync"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -203,91 +200,4 @@ func (p *pebbleKV) DropStage(g GroupID) error {
 		return nil
 	}
 	return p.faults.faultOr(removeStage(s.fs, s.groupDir(g)))
-}
-
-// Install first flushes what the memtables have of the range. Pebble would else put the ingest
-// on top of the memtables, where it is not durable without a write-ahead log; and while it waits
-// for a flush of its own, nobody's commit ends.
-func (p *pebbleKV) Install(g GroupID, lower, upper []byte) error {
-	p.stages.mu.Lock()
-	stage := p.stages.sealed[g]
-	p.stages.mu.Unlock()
-	if stage == nil {
-		return fmt.Errorf("no sealed stage: %w", ErrNotFound)
-	}
-	if stage.keys > 0 && (bytes.Compare(stage.first, lower) < 0 || bytes.Compare(stage.last, upper) >= 0) {
-		return fmt.Errorf("staged keys %x to %x: %w", stage.first, stage.last, ErrRange)
-	}
-	p.installMu.Lock()
-	defer p.installMu.Unlock()
-	if err := p.Flush(); err != nil {
-		return err
-	}
-	if err := p.exciseDamagedNeighbours(lower, upper); err != nil {
-		return err
-	}
-	if err := p.ingest(stage.tablePaths(p.stages.fs, p.stages.groupDir(g)), lower, upper); err != nil {
-		return err
-	}
-	if err := p.verifyInstall(stage, lower, upper); err != nil {
-		return err
-	}
-	p.faults.watcher.forgetGroup(g)
-	return p.DropStage(g)
-}
-
-// exciseDamagedNeighbours makes sure that a range can be cut out without losing more than it: where damaged
-// neighbours have to go along, all of them are cut out first.
-func (p *pebbleKV) exciseDamagedNeighbours(lower, upper []byte) error {
-	l, u, err := p.safeExciseRange(context.Background(), lower, upper)
-	if err != nil || bytes.Equal(l, lower) && bytes.Equal(u, upper) {
-		return err
-	}
-	return p.excise(context.Background(), l, u)
-}
-
-// ingest is one edit of the manifest, synced: the range is cut out of all tables, and the new
-// tables take its place. It needs FormatVirtualSSTables, for the tables that are cut.
-func (p *pebbleKV) ingest(paths []string, lower, upper []byte) error {
-	_, err := p.db.IngestAndExcise(context.Background(), paths, nil, nil, pebble.KeyRange{Start: lower, End: upper})
-	return p.faults.faultOr(p.readErr(lower, err))
-}
-
-// verifyInstall makes sure that the range is durable as the stage had it.
-func (p *pebbleKV) verifyInstall(stage *stageSummary, lower, upper []byte) error {
-	next, err := p.nextSeqNum()
-	if err != nil {
-		return p.faults.faultOr(err)
-	}
-	p.recordCommit(next)
-	if err := p.Flush(); err != nil { // nothing is left of it in memory now, whatever Pebble did
-		return err
-	}
-	view, err := p.Durable()
-	if err != nil {
-		return err
-	}
-	first, last, err := firstAndLastKey(view, lower, upper)
-	if err = errors.Join(err, view.Close()); err != nil {
-		return err
-	}
-	if !bytes.Equal(first, stage.first) || !bytes.Equal(last, stage.last) {
-		return p.faults.set(fmt.Errorf("install: durable are %x to %x, staged were %x to %x", first, last, stage.first, stage.last))
-	}
-	return nil
-}
-
-// firstAndLastKey returns the first and the last key of a range; nil if it has none.
-func firstAndLastKey(r KVReader, lower, upper []byte) (first, last []byte, err error) {
-	it, err := r.Iter(lower, upper)
-	if err != nil {
-		return nil, nil, err
-	}
-	if it.First() {
-		first = bytes.Clone(it.Key())
-	}
-	if it.Error() == nil && it.Last() {
-		last = bytes.Clone(it.Key())
-	}
-	return first, last, errors.Join(it.Error(), it.Close())
 }

@@ -263,36 +263,8 @@ func verifyChunk(nonce uint64, off int64, b, key []byte) ([]byte, error) {
 
 var errWrongKey = errors.New("another record stands in its place")
 
-// isSingleBitFlip tells whether one flipped bit, in the n bytes that a checksum is over or in the checksum,
-// explains the difference between the two. A torn write does so once in some 10,000 times.
-func isSingleBitFlip(difference uint32, n int) bool {
-	if difference != 0 && difference&(difference-1) == 0 {
-		return true
-	}
-	r := uint32(1)
-	for range 8 * n {
-		bit := r & 1
-		r >>= 1
-		if bit != 0 {
-			r ^= crc32.Castagnoli
-		}
-		if r == difference {
-			return true
-		}
-	}
-	return false
-}
-
-const sectorSize = 512
-
-// hasZeroSector tells whether p, which stands at off, has a whole sector of zeros, as one that was never
-// written reads.
-func hasZeroSector(p []byte, off int64) bool {
-	var blank [sectorSize]byte
-	for at := int((sectorSize - off%sectorSize) % sectorSize); at+sectorSize <= len(p); at += sectorSize {
-		if bytes.Equal(p[at:at+sectorSize], blank[:]) {
-			return true
-		}
-	}
-	return false
+// encodeDescriptor is the block as it was written.
+func (f *segmentFrame) encodeDescriptor(nonce uint64) []byte {
+	c := *f
+	return c.appendDescriptor(nil, nonce)
 }

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"slices"
 )
@@ -254,9 +253,43 @@ func (e *opOrderError) Error() string {
 	return fmt.Sprintf("group %d index %d does not follow what is there", e.group, e.index)
 }
 
-func parseEntryKey(k []byte) (g GroupID, index uint64, ok bool) {
-	if len(k) != entryKeySize || k[0] != prefixEntry {
+// entryAtOrAfter is the first entry at or behind an index, in this group or a later one.
+func (x *segmentIndex) entryAtOrAfter(g GroupID, index uint64) (GroupID, uint64, bool) {
+	if e := x.entries[g]; e != nil && index < e.end() {
+		return g, max(index, e.first), true
+	}
+	best, found := GroupID(0), false
+	for other := range x.entries {
+		if other > g && (!found || other < best) {
+			best, found = other, true
+		}
+	}
+	if !found {
 		return 0, 0, false
 	}
-	return GroupID(binary.BigEndian.Uint32(k[1:])), binary.BigEndian.Uint64(k[5:]), true
+	return best, x.entries[best].first, true
+}
+
+// lastChunkBefore is the last chunk below a key; nil is behind all.
+func (x *segmentIndex) lastChunkBefore(upper []byte) (g GroupID, index uint64, chunk int, ok bool) {
+	limit, to, exact := parseEntryKey(upper)
+	if !exact {
+		limit, to = ^GroupID(0), ^uint64(0)
+		if len(upper) > 0 && upper[0] <= prefixEntry {
+			return 0, 0, 0, false
+		}
+	}
+	for _, other := range x.groups() {
+		e := x.entries[other]
+		last := e.end()
+		if exact && other == limit {
+			last = min(last, to) // bounds are between entries
+		}
+		if other > limit || last <= e.first {
+			continue
+		}
+		g, index, ok = other, last-1, true
+		chunk = chunkCount(int(e.locations[index-e.first].size)) - 1
+	}
+	return g, index, chunk, ok
 }

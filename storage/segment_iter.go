@@ -90,23 +90,6 @@ func (i *segmentIter) seekEntry(g GroupID, index uint64) bool {
 	return i.checkBounds()
 }
 
-// entryAtOrAfter is the first entry at or behind an index, in this group or a later one.
-func (x *segmentIndex) entryAtOrAfter(g GroupID, index uint64) (GroupID, uint64, bool) {
-	if e := x.entries[g]; e != nil && index < e.end() {
-		return g, max(index, e.first), true
-	}
-	best, found := GroupID(0), false
-	for other := range x.entries {
-		if other > g && (!found || other < best) {
-			best, found = other, true
-		}
-	}
-	if !found {
-		return 0, 0, false
-	}
-	return best, x.entries[best].first, true
-}
-
 // moveToChunk puts the cursor on a chunk, if there is one.
 func (i *segmentIter) moveToChunk(g GroupID, index uint64, chunk int) bool {
 	i.log.mu.RLock()
@@ -167,30 +150,6 @@ func (i *segmentIter) Last() bool {
 	return i.invalidate()
 }
 
-// lastChunkBefore is the last chunk below a key; nil is behind all.
-func (x *segmentIndex) lastChunkBefore(upper []byte) (g GroupID, index uint64, chunk int, ok bool) {
-	limit, to, exact := parseEntryKey(upper)
-	if !exact {
-		limit, to = ^GroupID(0), ^uint64(0)
-		if len(upper) > 0 && upper[0] <= prefixEntry {
-			return 0, 0, 0, false
-		}
-	}
-	for _, other := range x.groups() {
-		e := x.entries[other]
-		last := e.end()
-		if exact && other == limit {
-			last = min(last, to) // bounds are between entries
-		}
-		if other > limit || last <= e.first {
-			continue
-		}
-		g, index, ok = other, last-1, true
-		chunk = chunkCount(int(e.locations[index-e.first].size)) - 1
-	}
-	return g, index, chunk, ok
-}
-
 func (i *segmentIter) Key() []byte { return i.key }
 
 // ValueAndErr reads an entry once, however many chunks it has.
@@ -242,5 +201,3 @@ func (i *segmentIter) readEntry(g GroupID, index uint64, n int) error {
 func (i *segmentIter) Error() error { return nil }
 
 func (i *segmentIter) Close() error { return nil }
-
-func chunkOf(key []byte) int { return int(binary.BigEndian.Uint32(key[entryKeySize-4:])) }

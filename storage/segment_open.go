@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sort"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -263,4 +264,8 @@ func (l *segmentLog) removeUnneeded(files []segmentFile, next segmentHeader) err
 		}
 	}
 	return nil
+}
+
+func sortSegments(files []segmentFile) {
+	sort.Slice(files, func(i, j int) bool { return files[i].number < files[j].number })
 }

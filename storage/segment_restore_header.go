@@ -133,22 +133,3 @@ func (v *segmentImage) descriptorWithAnyNonce(at int64) (f segmentFrame, nonce u
 	f, err := parseDescriptor(b, nonce)
 	return f, nonce, err == nil
 }
-
-// rewriteUnsynced writes what the last segment has, but for what is known to be synced, over itself. After a sync
-// that failed, a kernel may keep the pages that it could not write, and call them clean: they are read as if
-// they were on disk, and the next sync has nothing to do. What the disk cannot read is left alone.
-func (l *segmentLog) rewriteUnsynced(s *segment, t *logTail) error {
-	if _, err := s.file.WriteAt(s.header.encodeBlock(), 0); err != nil {
-		return err
-	}
-	for i := range t.frames {
-		f := &t.frames[i]
-		if f.seq <= t.syncedSeq || t.image.unreadable(int64(f.off), f.end()-int64(f.off)) {
-			continue
-		}
-		if _, err := s.file.WriteAt(t.image.data[f.off:f.end()], int64(f.off)); err != nil {
-			return err
-		}
-	}
-	return nil
-}

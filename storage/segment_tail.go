@@ -1,9 +1,7 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 )
 
@@ -87,24 +85,21 @@ func (l *segmentLog) skipLost(file *segmentFile, v segmentImage, t *logTail, syn
 	return false
 }
 
-// readImage reads a segment. What the disk cannot read is zeros, and the view knows where.
-func (l *segmentLog) readImage(path string) (v segmentImage, err error) {
-	file, err := l.fs.Open(path)
-	if err != nil {
-		return v, fmt.Errorf("open %s: %w", path, err)
+// rewriteUnsynced writes what the last segment has, but for what is known to be synced, over itself. After a sync
+// that failed, a kernel may keep the pages that it could not write, and call them clean: they are read as if
+// they were on disk, and the next sync has nothing to do. What the disk cannot read is left alone.
+func (l *segmentLog) rewriteUnsynced(s *segment, t *logTail) error {
+	if _, err := s.file.WriteAt(s.header.encodeBlock(), 0); err != nil {
+		return err
 	}
-	info, err := file.Stat()
-	if err != nil {
-		return v, errors.Join(fmt.Errorf("read %s: %w", path, err), file.Close())
+	for i := range t.frames {
+		f := &t.frames[i]
+		if f.seq <= t.syncedSeq || t.image.unreadable(int64(f.off), f.end()-int64(f.off)) {
+			continue
+		}
+		if _, err := s.file.WriteAt(t.image.data[f.off:f.end()], int64(f.off)); err != nil {
+			return err
+		}
 	}
-	data := make([]byte, info.Size())
-	n, err := file.ReadAt(data, 0)
-	if errors.Is(err, io.EOF) {
-		err = nil
-	}
-	v = segmentImage{data: data[:n], file: file}
-	if err = errors.Join(err, file.Close()); err != nil {
-		return v, fmt.Errorf("read %s: %w", path, err)
-	}
-	return v, nil
+	return nil
 }

@@ -130,3 +130,16 @@ func (b *writeBuffer) copyRange(lower, upper []byte) []overlayRecord {
 	}
 	return append(all, older...)
 }
+
+func (b *writeBuffer) getCopy(key []byte) (value []byte, known bool, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	v, deleted, known := b.get(key)
+	switch {
+	case deleted:
+		return nil, true, ErrNotFound
+	case known:
+		return cloneValue(v), true, nil
+	}
+	return nil, false, nil
+}

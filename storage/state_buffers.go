@@ -2,8 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
 	"hash/maphash"
 	"maps"
 	"runtime"
@@ -208,105 +206,4 @@ func (s *State) drainOrLog(lower, upper []byte) {
 	if err := s.drain(lower, upper); err != nil {
 		s.log.Error("state could not be written", "error", err)
 	}
-}
-
-// Get returns a copy of the value, which belongs to the caller, or ErrNotFound.
-func (s *State) Get(key []byte) ([]byte, error) {
-	if len(key) >= minBufferedKeyLen {
-		if b := s.buffers.get(familyOf(key)); b != nil {
-			if value, known, err := b.getCopy(key); known {
-				return value, err
-			}
-		}
-	}
-	// What is drained meanwhile is in the KV before it leaves the buffer.
-	return s.stateReader.Get(key)
-}
-
-func (b *writeBuffer) getCopy(key []byte) (value []byte, known bool, err error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	v, deleted, known := b.get(key)
-	switch {
-	case deleted:
-		return nil, true, ErrNotFound
-	case known:
-		return cloneValue(v), true, nil
-	}
-	return nil, false, nil
-}
-
-// Scan visits the keys in [lower, upper) in order until visit returns false.
-func (s *State) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
-	list := s.buffers.overlapping(lower, upper)
-	if len(list) == 0 {
-		return s.stateReader.Scan(lower, upper, visit)
-	}
-	it, overlay, err := s.openMerged(list, lower, upper)
-	if err != nil {
-		return fmt.Errorf("scan state: %w", err)
-	}
-	return scanAndClose(it, overlay, visit)
-}
-
-// openMerged opens a cursor and copies what is to be laid over it, both of one moment.
-func (s *State) openMerged(list []*writeBuffer, lower, upper []byte) (it KVIter, overlay []overlayRecord, err error) {
-	for _, b := range list {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-	}
-	for _, b := range list {
-		overlay = append(overlay, b.copyRange(lower, upper)...)
-	}
-	it, err = s.kv.Iter(lower, upper)
-	return it, overlay, err
-}
-
-// scanAndClose visits what a cursor shows, with records laid over it, and closes it.
-func scanAndClose(it KVIter, overlay []overlayRecord, visit func(key, value []byte) bool) error {
-	if err := errors.Join(scanMerged(it, it.First(), nil, overlay, visit), it.Close()); err != nil {
-		return fmt.Errorf("scan state: %w", err)
-	}
-	return nil
-}
-
-// scanMerged visits what a cursor shows below upper from where it stands, if ok says that it stands
-// somewhere, with records laid over it.
-func scanMerged(it KVIter, ok bool, upper []byte, overlay []overlayRecord, visit func(key, value []byte) bool) error {
-	more := true
-	emit := func(f *overlayRecord) {
-		if !f.deleted {
-			more = visit(f.key, f.value)
-		}
-	}
-	for ; ok && more; ok = more && it.Next() {
-		k := it.Key()
-		if upper != nil && bytes.Compare(k, upper) >= 0 {
-			break
-		}
-		for more && len(overlay) > 0 && bytes.Compare(overlay[0].key, k) < 0 {
-			emit(&overlay[0])
-			overlay = overlay[1:]
-		}
-		if !more {
-			break
-		}
-		if len(overlay) > 0 && bytes.Equal(overlay[0].key, k) {
-			emit(&overlay[0])
-			overlay = overlay[1:]
-			continue
-		}
-		v, err := it.ValueAndErr()
-		if err != nil {
-			return fmt.Errorf("key %x: %w", it.Key(), err)
-		}
-		more = visit(k, v)
-	}
-	if err := it.Error(); err != nil {
-		return err
-	}
-	for ; more && len(overlay) > 0; overlay = overlay[1:] {
-		emit(&overlay[0])
-	}
-	return nil
 }

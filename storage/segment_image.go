@@ -1,0 +1,192 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// segmentImage is a whole segment in memory.
+type segmentImage struct {
+	data  []byte
+	nonce uint64
+	file  vfs.File // that data was read from: it knows what could not be read; may be closed, or nil
+}
+
+// readImage reads a segment. What the disk cannot read is zeros, and the view knows where.
+func (l *segmentLog) readImage(path string) (v segmentImage, err error) {
+	file, err := l.fs.Open(path)
+	if err != nil {
+		return v, fmt.Errorf("open %s: %w", path, err)
+	}
+	info, err := file.Stat()
+	if err != nil {
+		return v, errors.Join(fmt.Errorf("read %s: %w", path, err), file.Close())
+	}
+	data := make([]byte, info.Size())
+	n, err := file.ReadAt(data, 0)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	v = segmentImage{data: data[:n], file: file}
+	if err = errors.Join(err, file.Close()); err != nil {
+		return v, fmt.Errorf("read %s: %w", path, err)
+	}
+	return v, nil
+}
+
+// unreadable tells whether the disk could not read all of the n bytes at off.
+func (v segmentImage) unreadable(off, n int64) bool {
+	return v.file != nil && fileHasLostBlock(v.file, off, n)
+}
+
+func (v segmentImage) bytesAt(off int64) []byte { return v.data[min(off, int64(len(v.data))):] }
+
+// frameAt takes a frame apart by either of its blocks.
+func (v segmentImage) frameAt(off int64, seq uint64) (segmentFrame, bool) {
+	if f, err := parseDescriptor(v.bytesAt(off), v.nonce); err == nil && f.seq == seq && int64(f.off) == off {
+		return f, f.end() <= int64(len(v.data))
+	}
+	var at segmentFrame
+	ok := v.visitDescriptors(off+1, func(pos int64, f *segmentFrame) bool {
+		at = *f
+		return f.seq < seq
+	})
+	return at, ok && at.seq == seq && int64(at.off) == off
+}
+
+// nextFrame finds the next frame behind off that has a whole block.
+func (v segmentImage) nextFrame(off int64, seq uint64) (segmentFrame, bool) {
+	var at segmentFrame
+	ok := v.visitDescriptors(off+1, func(_ int64, f *segmentFrame) bool {
+		at = *f
+		return f.seq <= seq || int64(f.off) <= off
+	})
+	return at, ok
+}
+
+// visitDescriptors visits all whole visitDescriptors from off on, until visit returns false, and tells whether it did.
+func (v segmentImage) visitDescriptors(off int64, visit func(pos int64, f *segmentFrame) bool) bool {
+	var mark [8]byte
+	binary.BigEndian.PutUint64(mark[:], v.nonce)
+	for {
+		n := bytes.Index(v.bytesAt(off), mark[:])
+		if n < 0 {
+			return false
+		}
+		off += int64(n)
+		f, err := parseDescriptor(v.bytesAt(off), v.nonce)
+		if err == nil && (off == int64(f.off) || off == f.trailerOffset()) && f.end() <= int64(len(v.data)) && !visit(off, &f) {
+			return true
+		}
+		off++
+	}
+}
+
+// descriptorUnreadable tells whether a frame may begin at off whose block the disk cannot read as a whole.
+func (v segmentImage) descriptorUnreadable(off int64) bool {
+	n, ok := descriptorLen(v.bytesAt(off), v.nonce)
+	return v.unreadable(off, descriptorHeaderSize) || ok && v.unreadable(off, int64(n))
+}
+
+// frameDefect is a block or a chunk that is not as it was written.
+type frameDefect struct {
+	singleBit  bool // by one flipped bit
+	unreadable bool // the disk does not give all of it back
+}
+
+// damagedEntry is an entry with a chunk that is not as it was written.
+type damagedEntry struct {
+	group GroupID
+	err   error
+}
+
+// verify looks at all of a frame. It returns what is not as it was written, and leaves with the frame
+// which entries are damaged.
+func (v segmentImage) verify(f *segmentFrame) (defects []frameDefect) {
+	f.damaged = nil
+	for _, at := range []int64{int64(f.off), f.trailerOffset()} {
+		defects = v.verifyDescriptor(defects, f, at)
+	}
+	for i := range f.ops {
+		if o := &f.ops[i]; o.kind <= opRelocated {
+			defects = v.verifyEntry(defects, f, o)
+		}
+	}
+	return defects
+}
+
+func (v segmentImage) verifyDescriptor(defects []frameDefect, f *segmentFrame, at int64) []frameDefect {
+	b := v.bytesAt(at)
+	if len(b) < int(f.descriptorLen) {
+		return append(defects, frameDefect{})
+	}
+	b = b[:f.descriptorLen]
+	whole := f.encodeDescriptor(v.nonce)
+	if bytes.Equal(b, whole) {
+		return defects
+	}
+	flips := 0
+	for i := range b {
+		for x := b[i] ^ whole[i]; x != 0; x &= x - 1 {
+			flips++
+		}
+	}
+	return append(defects, frameDefect{singleBit: flips == 1, unreadable: v.unreadable(at, int64(f.descriptorLen))})
+}
+
+func (v segmentImage) verifyEntry(defects []frameDefect, f *segmentFrame, o *frameOp) []frameDefect {
+	off := f.bodyOffset() + int64(o.off)
+	for n := range chunkCount(int(o.size)) {
+		key := entryKey(o.group, o.index, uint32(n))
+		length := chunkOverhead + chunkLen(int(o.size), n)
+		p := v.bytesAt(off)
+		p = p[:min(length, len(p))]
+		if _, err := verifyChunk(v.nonce, off, p, key); err != nil {
+			f.damaged = append(f.damaged, damagedEntry{o.group, corruptLog(key, err)})
+			defects = append(defects, frameDefect{unreadable: v.unreadable(off, int64(length)), singleBit: len(p) == length &&
+				!hasZeroSector(p, off) && isSingleBitFlip(binary.BigEndian.Uint32(p)^chunkCRC(v.nonce, off, p[crcSize:]), length-crcSize)})
+		}
+		off += int64(length)
+	}
+	return defects
+}
+
+// isSingleBitFlip tells whether one flipped bit, in the n bytes that a checksum is over or in the checksum,
+// explains the difference between the two. A torn write does so once in some 10,000 times.
+func isSingleBitFlip(difference uint32, n int) bool {
+	if difference != 0 && difference&(difference-1) == 0 {
+		return true
+	}
+	r := uint32(1)
+	for range 8 * n {
+		bit := r & 1
+		r >>= 1
+		if bit != 0 {
+			r ^= crc32.Castagnoli
+		}
+		if r == difference {
+			return true
+		}
+	}
+	return false
+}
+
+const sectorSize = 512
+
+// hasZeroSector tells whether p, which stands at off, has a whole sector of zeros, as one that was never
+// written reads.
+func hasZeroSector(p []byte, off int64) bool {
+	var blank [sectorSize]byte
+	for at := int((sectorSize - off%sectorSize) % sectorSize); at+sectorSize <= len(p); at += sectorSize {
+		if bytes.Equal(p[at:at+sectorSize], blank[:]) {
+			return true
+		}
+	}
+	return false
+}
