@@ -7,22 +7,22 @@ import (
 	"hash/crc64"
 )
 
-// Sum is what two replicas at the same applied index compare: equal sums mean the same records.
+// Sum is the checksum of a key range. Replicas at the same applied index compare their sums: equal
+// sums mean equal records.
 type Sum struct {
 	CRC64  uint64 // ECMA, over each record's lengths, key and value, in order
-	Amount        // of what was summed
+	Amount        // the records that were summed
 }
 
 const (
-	// checksumBytesPerCtxCheck is how many bytes are read between two looks at the context.
 	checksumBytesPerCtxCheck = 1 << 20
 	checksumBufferBytes      = 32 << 10
 )
 
-// Checksum sums the records of r in [lower, upper) in order, but those that skip wants left out:
-// what is a replica's own. A nil skip leaves out nothing. r must not change meanwhile: a snapshot,
-// whose applied index the caller reads from it too. It holds few records in memory at a time, and
-// ends with ctx's error soon after ctx ends.
+// Checksum sums the records of r in [lower, upper) in key order. It leaves out the keys for which
+// skip returns true, such as records that are local to a replica; skip may be nil. r must not
+// change during the call, so pass a snapshot, and read the applied index from the same snapshot.
+// Checksum uses little memory, and returns ctx's error soon after ctx ends.
 func Checksum(ctx context.Context, r Reader, lower, upper []byte, skip func(key []byte) bool) (Sum, error) {
 	s := checksummer{ctx: ctx, skip: skip, table: crc64.MakeTable(crc64.ECMA)}
 	err := r.Scan(lower, upper, s.visit)
@@ -41,8 +41,8 @@ type checksummer struct {
 	skip          func(key []byte) bool
 	table         *crc64.Table
 	sum           Sum
-	buf           []byte // not summed yet: the table is fast on long stretches only
-	untilCtxCheck int    // bytes since ctx was looked at
+	buf           []byte // bytes not yet summed: the CRC is fast only on long inputs
+	untilCtxCheck int    // bytes to read before ctx is checked again
 	err           error
 }
 

@@ -8,22 +8,22 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// compactionScheduler lets as many compactionScheduler run as Pebble wants, as its own scheduler does, but none
-// for a while after one has met damage. Pebble begins again at once, on the same tables, for ever:
-// until the damaged replica is replaced that would take a core away from the sound ones.
+// compactionScheduler runs as many compactions as Pebble allows, like Pebble's own scheduler, but
+// pauses after a compaction has hit a damaged table. Pebble would retry the same tables at once and
+// forever, which would cost the healthy replicas a core until the damaged one is replaced.
 type compactionScheduler struct {
 	db       pebble.DBForCompaction
 	wake     chan struct{}
 	stop     chan struct{}
 	loopDone chan struct{}
-	// mayBeWaiting says that something could not begin and may wait still.
+	// mayBeWaiting is set when a compaction was refused and may still be waiting.
 	mayBeWaiting atomic.Bool
 
-	mu          sync.Mutex // after the database's own; no call to it but for what it allows
+	mu          sync.Mutex // locked after the database's mutex; under it, call only db.GetAllowedWithoutPermission
 	running     int
 	closed      bool
 	failures    int
-	pausedUntil time.Time // no compaction begins before
+	pausedUntil time.Time // no compaction starts before this time
 }
 
 const (
@@ -36,7 +36,7 @@ func newCompactionScheduler() *compactionScheduler {
 	return &compactionScheduler{wake: make(chan struct{}, 1), stop: make(chan struct{}), loopDone: make(chan struct{})}
 }
 
-// pause begins a pause, twice as long as the last one.
+// pause stops new compactions for twice as long as the previous pause.
 func (c *compactionScheduler) pause() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -45,14 +45,14 @@ func (c *compactionScheduler) pause() {
 	c.pausedUntil = time.Now().Add(pause)
 }
 
-// resume ends the pauses.
+// resume ends the pause and resets its length.
 func (c *compactionScheduler) resume() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.failures, c.pausedUntil = 0, time.Time{}
 }
 
-// freeSlotsLocked is how many more may begin now. The mutex is held.
+// freeSlotsLocked returns how many more compactions may start now.
 func (c *compactionScheduler) freeSlotsLocked() int {
 	if c.closed || time.Now().Before(c.pausedUntil) {
 		return 0
@@ -60,7 +60,7 @@ func (c *compactionScheduler) freeSlotsLocked() int {
 	return c.db.GetAllowedWithoutPermission() - c.running
 }
 
-// tryAcquire begins one, if one may.
+// tryAcquire counts one more running compaction, if one may start.
 func (c *compactionScheduler) tryAcquire() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -86,8 +86,8 @@ func (c *compactionScheduler) Unregister() {
 	<-c.loopDone
 }
 
-// cleanUpFailedOpen ends what is left of a database that could not be opened: Pebble (2.1.7) registers
-// on its way, and does not unregister when it fails behind that.
+// cleanUpFailedOpen stops the scheduler of a database that could not be opened. Pebble (2.1.7)
+// registers the scheduler during Open, and does not unregister it if Open fails later.
 func (c *compactionScheduler) cleanUpFailedOpen() {
 	if c.db != nil {
 		c.Unregister()
@@ -112,8 +112,8 @@ func (c *compactionScheduler) UpdateGetAllowedWithoutPermission() {
 	}
 }
 
-// scheduleLoop begins what could not begin when it was asked for. As long as something may
-// wait it looks again and again: nobody tells when more may run, or a pause ends.
+// scheduleLoop starts the compactions that TrySchedule refused. It polls while one may be waiting,
+// because nothing signals that the limit has risen or that a pause has ended.
 func (c *compactionScheduler) scheduleLoop() {
 	defer close(c.loopDone)
 	again := time.NewTimer(compactionRetryInterval)
@@ -138,7 +138,7 @@ func (c *compactionScheduler) startWaiting() bool {
 	if !c.tryAcquire() {
 		return false
 	}
-	c.mayBeWaiting.Store(false) // before the look: who is refused from now on is not forgotten
+	c.mayBeWaiting.Store(false) // before the check, so that a concurrent refusal is not lost
 	if waiting, _ := c.db.GetWaitingCompaction(); waiting {
 		if c.db.Schedule(c) {
 			return true

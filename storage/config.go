@@ -8,64 +8,64 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// FS is the file system that a store lives on. Tests pass a vfs.MemFS; nil is the disk.
+// FS is the file system of a store. Tests pass a vfs.MemFS; nil means the real disk.
 type FS = vfs.FS
 
-// LogConfig says where the log lives and how much memory it takes.
+// LogConfig configures the log.
 type LogConfig struct {
 	FS     FS     // nil: the disk
-	Dir    string // of the log alone; created if absent
+	Dir    string // used by the log only; created if absent
 	Logger *slog.Logger
-	// Registerer takes waystation_fsync_duration_seconds and others; nil: no metrics.
+	// Registerer receives the log's metrics. If it is nil, there are none.
 	Registerer prometheus.Registerer
-	// Fatal is called once, from any goroutine, with the first failure after which the
-	// process must end. It must not block for ever, and must not call the store.
+	// Fatal is called once, from any goroutine, with the first failure that must end the process.
+	// It must not block forever, and must not call the store.
 	Fatal func(error)
-	// Damaged is called, from a commit, with each group of which an entry turns out to be damaged
-	// when it is moved to a newer file; nil: nobody is. It must not block for long, and must not call
-	// the store. What a start finds, and what was told of, Log.Damaged has.
+	// Damaged, if not nil, is called during a commit when relocation finds a damaged entry. It must
+	// return quickly, and must not call the store. Log.Damaged returns this damage too, and also
+	// the damage that was found at startup.
 	Damaged func(Damage)
 
-	// SegmentBytes is how long a file grows before the next one begins; up to some of them are kept
-	// beyond what is needed, so that what is written goes over what was. Each node needs room on
-	// disk for at least four.
+	// SegmentBytes is the size at which the log starts a new segment file. A few obsolete files are
+	// kept for reuse, so a node needs disk space for at least four segments.
 	SegmentBytes int64
 
-	nonce func() uint64 // of each file; nil: random
+	nonce func() uint64 // returns each segment's nonce; nil: random
 }
 
-// StateConfig says where the state lives and how much memory it takes.
+// StateConfig configures the state.
 type StateConfig struct {
 	FS     FS     // nil: the disk
-	Dir    string // of the state alone; created if absent
+	Dir    string // used by the state only; created if absent
 	Logger *slog.Logger
-	// Fatal is called once, from any goroutine, with the first failure after which the
-	// process must end. It must not block for ever, and must not call the store.
+	// Fatal is called once, from any goroutine, with the first failure that must end the process.
+	// It must not block forever, and must not call the store.
 	Fatal func(error)
-	// Groups returns where each group's keys lie, from any goroutine; Damaged is called once for
-	// each group whose records turn out to be damaged, until State.Install has replaced them. It
-	// must not block for long, and must not call the store. Both or neither: without them, a
-	// damage that a compaction meets is a failure after which the process must end; with them,
-	// only one is that cannot be put down to groups.
+	// Groups returns the key range of each raft group; it is called from any goroutine. Damaged is
+	// called once for each group with damaged records, and not again until State.Install has
+	// replaced them. It must return quickly, and must not call the store.
+	//
+	// Set both or neither. Without them, any damage that a compaction finds is fatal. With them,
+	// only damage that cannot be attributed to groups is fatal.
 	Groups  func() []GroupRange
 	Damaged func(Damage)
 
-	CacheBytes    int64  // block cache; what the memtables do not use serves as cache too
-	MemTableBytes uint64 // one of at most MemTables, which together hold what is not flushed
-	MemTables     int    // beyond these, commits wait for a flush
+	CacheBytes    int64  // block cache; memory that the memtables do not use adds to it
+	MemTableBytes uint64 // size of one memtable
+	MemTables     int    // commits wait for a flush when this many are unflushed
 }
 
-// DefaultLogConfig is for a node with a gigabyte or more.
+// DefaultLogConfig returns the settings for a node with 1 GiB of memory or more.
 func DefaultLogConfig(dir string) LogConfig {
 	return LogConfig{Dir: dir, Logger: slog.Default(), SegmentBytes: 64 << 20}
 }
 
-// DefaultStateConfig is for a node with a gigabyte or more.
+// DefaultStateConfig returns the settings for a node with 1 GiB of memory or more.
 func DefaultStateConfig(dir string) StateConfig {
 	return StateConfig{Dir: dir, Logger: slog.Default(), CacheBytes: 128 << 20, MemTableBytes: 64 << 20, MemTables: 4}
 }
 
-// Validate names all that is wrong, and changes nothing.
+// Validate returns all invalid settings in one error.
 func (c LogConfig) Validate() error {
 	errs := validateStore(c.Dir, c.Logger)
 	if c.SegmentBytes < 64<<10 || c.SegmentBytes > 1<<30 {
@@ -74,7 +74,7 @@ func (c LogConfig) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Validate names all that is wrong, and changes nothing.
+// Validate returns all invalid settings in one error.
 func (c StateConfig) Validate() error {
 	errs := validateStore(c.Dir, c.Logger)
 	if c.CacheBytes < 1<<20 {

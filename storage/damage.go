@@ -15,23 +15,23 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
-// Damage says that records of a group cannot be read. Its replica must not go on: whatever it
-// answers may lack something. State.Install of a fresh snapshot cures it, and cuts the damage
-// out; so does one of an empty stage, where the replica is given up.
+// Damage reports that records of a raft group cannot be read. The group's replica must stop,
+// because its answers may be incomplete. State.Install removes the damage: install a fresh
+// snapshot, or an empty stage if the replica is given up.
 type Damage struct {
 	Group GroupID
-	Err   error // ErrCorrupt, with the table
+	Err   error // an ErrCorrupt that names the table or entry
 }
 
-// GroupRange is where a group's keys lie: in [Lower, Upper).
+// GroupRange is the key range [Lower, Upper) of a raft group.
 type GroupRange struct {
 	Group        GroupID
 	Lower, Upper []byte
 }
 
-// damageWatcher finds out whose records a damaged table holds. Pebble tells the bounds of the whole
-// table only, which in the upper levels are those of all groups: so the table is read again,
-// group by group. What cannot be put down to a group is a fault if Pebble's own work meets it.
+// damageWatcher attributes a damaged table to raft groups. Pebble reports only the bounds of the
+// whole table, and in the upper levels those span all groups. So the watcher reads the table again,
+// group by group. If a compaction or flush hits damage that cannot be attributed, that is a fault.
 type damageWatcher struct {
 	store       string
 	fs          FS
@@ -48,21 +48,22 @@ type damageWatcher struct {
 	loopDone chan struct{}
 
 	mu               sync.Mutex
-	attributedTables map[string]bool // tables whose damage was put down to groups
+	attributedTables map[string]bool // paths of the tables whose damage was attributed to groups
 	reportedGroups   map[GroupID]bool
 }
 
-// suspectTable is what Pebble says. Without a path it is some table.
+// suspectTable is a table that may be damaged. An empty path means that Pebble did not name the
+// table.
 type suspectTable struct {
 	path         string
 	lower, upper []byte // both inclusive
-	background   bool   // a compaction met it, and will again
+	background   bool   // found by a compaction, which will hit it again
 	err          error
 }
 
 const knownDamagePause = 50 * time.Millisecond
 
-// maxDamageEvents is how many wait to be looked at. What is dropped comes again.
+// maxDamageEvents bounds the queue of reports. Dropping a report is safe: Pebble repeats it.
 const maxDamageEvents = 64
 
 func newDamageWatcher(cfg *StateConfig, dir string, f *faultLatch) *damageWatcher {
@@ -74,7 +75,7 @@ func newDamageWatcher(cfg *StateConfig, dir string, f *faultLatch) *damageWatche
 	}
 }
 
-// start begins to look at events, also at those that came before.
+// start begins to investigate reports, including those already queued.
 func (w *damageWatcher) start(db *pebble.DB, fs FS, o sstable.ReaderOptions) {
 	if w == nil {
 		return
@@ -95,7 +96,7 @@ func (w *damageWatcher) start(db *pebble.DB, fs FS, o sstable.ReaderOptions) {
 	}()
 }
 
-// close waits for the end of what is being looked at.
+// close stops the watcher and waits for its goroutine.
 func (w *damageWatcher) close() {
 	if w != nil && w.stop != nil {
 		w.stop()
@@ -103,13 +104,13 @@ func (w *damageWatcher) close() {
 	}
 }
 
-// enqueue takes a damage that a read met, of the store's owner or of Pebble.
+// enqueue queues damage that a read has hit, whether the read was the caller's or Pebble's own.
 func (w *damageWatcher) enqueue(info *pebble.DataCorruptionInfo, background bool, err error) {
 	e := suspectTable{background: background, err: err}
 	if info != nil {
 		if !background && w.isAttributed(info.Path) {
-			// Pebble's statistics of tables are tried again at once, and for ever. They come here
-			// with no lock held; a reader that is slowed down too has nothing to lose any more.
+			// Pebble retries its table statistics at once and forever, so slow it down. It holds no
+			// lock here. Other readers are delayed too, but their read has failed anyway.
 			time.Sleep(knownDamagePause)
 			return
 		}
@@ -121,7 +122,7 @@ func (w *damageWatcher) enqueue(info *pebble.DataCorruptionInfo, background bool
 	}
 }
 
-// forgetGroup forgets what is known of a group whose range was replaced.
+// forgetGroup clears the known damage of a group after its range was replaced.
 func (w *damageWatcher) forgetGroup(g GroupID) {
 	if w == nil {
 		return
@@ -164,7 +165,7 @@ func (w *damageWatcher) investigate(ctx context.Context, db *pebble.DB, o sstabl
 	}
 }
 
-// allTables are all that there are.
+// allTables returns every live table as a suspect for e.
 func (w *damageWatcher) allTables(db *pebble.DB, e suspectTable) []suspectTable {
 	all, err := liveTables(db, w.fs, w.dir)
 	if err != nil {
@@ -176,7 +177,7 @@ func (w *damageWatcher) allTables(db *pebble.DB, e suspectTable) []suspectTable 
 	return all
 }
 
-// liveTables are the tables of a database by now. A compaction may take any of them away.
+// liveTables lists the current tables of a database. A compaction may delete them at any time.
 func liveTables(db *pebble.DB, fs FS, dir string) ([]suspectTable, error) {
 	levels, err := db.SSTables()
 	if err != nil {
@@ -194,7 +195,8 @@ func liveTables(db *pebble.DB, fs FS, dir string) ([]suspectTable, error) {
 	return all, nil
 }
 
-// openTable opens a table's file past the database and its caches, for a reader that then owns it.
+// openTable opens a table file directly, bypassing the database and its caches. The caller owns the
+// result.
 func openTable(fs FS, path string) (objstorage.Readable, error) {
 	file, err := fs.Open(path)
 	if err != nil {
@@ -220,8 +222,8 @@ func (w *damageWatcher) report(g GroupID, t suspectTable) {
 	w.onDamage(Damage{Group: g, Err: err})
 }
 
-// findDamagedGroups reads a table and returns the groups whose records are damaged; none if the table is
-// whole, or if the damage is not in the records of some of its groups alone.
+// findDamagedGroups reads a table and returns the groups whose records are damaged. It returns none
+// if the table is intact, or if the damage cannot be confined to particular groups.
 func (w *damageWatcher) findDamagedGroups(ctx context.Context, o sstable.ReaderOptions, t suspectTable) ([]GroupID, error) {
 	within := w.overlappingGroups(t)
 	readable, err := openTable(w.fs, t.path)
@@ -264,8 +266,8 @@ func (w *damageWatcher) overlappingGroups(t suspectTable) []GroupRange {
 	return within
 }
 
-// soleOwner is the one group that has the whole table, if there is one. If there are others,
-// the table can't be cut: their records are lost with it.
+// soleOwner returns the group whose range contains the whole table, if there is one. An unreadable
+// table that several groups share cannot be excised: all of them would lose records.
 func soleOwner(within []GroupRange, t suspectTable) []GroupID {
 	if len(within) == 1 && bytes.Compare(within[0].Lower, t.lower) <= 0 && bytes.Compare(t.upper, within[0].Upper) < 0 {
 		return []GroupID{within[0].Group}
@@ -273,7 +275,8 @@ func soleOwner(within []GroupRange, t suspectTable) []GroupID {
 	return nil
 }
 
-// readTable reads all of a range, past the block cache. whole: the table cannot be read at all.
+// readTable reads a key range of a table, bypassing the block cache. unreadable means that the
+// table cannot be read at all.
 func readTable(ctx context.Context, r *sstable.Reader, lower, upper []byte) (unreadable bool, err error) {
 	it, err := r.NewIter(sstable.NoTransforms, lower, upper, sstable.AssertNoBlobHandles)
 	if err != nil {
@@ -292,8 +295,8 @@ func readTable(ctx context.Context, r *sstable.Reader, lower, upper []byte) (unr
 	return false, it.Error()
 }
 
-// damagedNeighbour is the group whose range begins where one ends, or ends where it begins, if it
-// is known to be damaged, or is found to be in the table.
+// damagedNeighbour returns the group adjacent to [lower, upper) on the given side, if that group is
+// known to be damaged or has damaged records in t.
 func (w *damageWatcher) damagedNeighbour(ctx context.Context, t suspectTable, lower, upper []byte, left bool) (g GroupRange, ok bool) {
 	if w == nil {
 		return g, false
@@ -314,7 +317,7 @@ func (w *damageWatcher) damagedNeighbour(ctx context.Context, t suspectTable, lo
 	}
 	damaged, err := w.findDamagedGroups(ctx, w.readerOptions, t)
 	if err == nil && slices.Contains(damaged, g.Group) {
-		w.report(g.Group, t) // its replica stops before anything of it goes
+		w.report(g.Group, t) // stops its replica before its records are excised
 		return g, true
 	}
 	return g, false

@@ -8,11 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// directFile is a file of the operating system's that is written past the page cache.
+// directFile is a file opened for direct IO, which bypasses the page cache.
 type directFile struct{ *os.File }
 
-// openDirect opens a file once more, if it is one of the disk and its file system can do that; else it
-// returns nil.
+// openDirect opens a file a second time, for direct IO. It returns nil if the file is not on a real
+// disk, or if its file system does not support direct IO.
 func openDirect(path string, file vfs.File) *directFile {
 	if file.Fd() == vfs.InvalidFd {
 		return nil
@@ -24,12 +24,13 @@ func openDirect(path string, file vfs.File) *directFile {
 	return &directFile{f}
 }
 
-// allocate finds room, and makes the file as long: a write that has the file grow waits for more.
+// allocate reserves space and extends the file's size, because a write that extends a file is
+// slower.
 func (f *directFile) allocate(off, length int64) error {
 	return retryOnEINTR(func() error { return syscall.Fallocate(int(f.Fd()), 0, off, length) })
 }
 
-// writeDurably is WriteAt and, in the same call, a sync of what it wrote.
+// writeDurably writes p and syncs it in one system call.
 func (f *directFile) writeDurably(p []byte, off int64) (n int, err error) {
 	err = retryOnEINTR(func() error {
 		n, err = unix.Pwritev2(int(f.Fd()), [][]byte{p}, off, unix.RWF_DSYNC)

@@ -11,7 +11,7 @@ import (
 
 type directFile struct{ *os.File }
 
-// openDirect returns nil: elsewhere what is written goes through the page cache.
+// openDirect returns nil: only Linux uses direct IO.
 func openDirect(string, vfs.File) *directFile { return nil }
 
 func (f *directFile) allocate(int64, int64) error { return errors.ErrUnsupported }

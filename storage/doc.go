@@ -1,23 +1,34 @@
-// Package storage keeps what a node must not forget, in two ordered stores:
+// Package storage holds a node's durable data in two ordered stores:
 //
-//   - Log: the raft logs, hard states and replica records of all groups, the node's
-//     identity and its boot counter. Every commit that matters is synced. A payload is
-//     written here once and stays here; the state only refers to it.
-//   - State: what Apply has computed. It has no write-ahead log of its own: the raft log
-//     is that. A batch carries its applied index with its effects, so that after a crash
-//     the state is some earlier, whole state, from which the log is replayed.
+//   - Log (log.go) has the raft logs, hard states and replica records of all raft groups, and the
+//     node's identity and boot counter. Commits that are acknowledged are synced. A payload is
+//     written here once; the state only refers to it.
+//   - State (state.go) has the results of Apply. The raft log is its write-ahead log. Each batch
+//     contains its applied index, so a crash leaves an earlier, consistent state, and the log is
+//     replayed from there.
 //
-// What the caller must do before what:
+// In this package, "group" means a raft group.
 //
-//  1. LockDir, before anything in the data folder is opened.
-//  2. An entry is acknowledged only after the LogBatch with it was committed with sync.
-//  3. The log is truncated only up to an index that State.Durable shows as applied (and
-//     spilled): State.Flush, read through Durable, then LogBatch.Truncate.
-//  4. An error that is ErrSync, and whatever LogConfig.Fatal or StateConfig.Fatal is called
-//     with, ends the process. The store refuses everything from then on: after a failed
-//     fsync nobody knows what is on disk, and a second one that succeeds proves nothing.
+// # Rules for the caller
 //
-// The state stands on KV, the little that it needs of an ordered map, and the log on a part of that,
-// LogKV. Pebble is a KV, segment files are a LogKV, storage/memstore is both for the simulator;
-// storage/storagetest holds them to the same behaviour. Byte layouts are in docs/storage-format.md.
+//  1. Call LockDir before opening anything in the data folder.
+//  2. Acknowledge an entry only after its LogBatch was committed with sync.
+//  3. Truncate the log only up to an index that State.Durable shows as applied and spilled: call
+//     State.Flush, read through State.Durable, then call LogBatch.Truncate.
+//  4. End the process on ErrSync, and when LogConfig.Fatal or StateConfig.Fatal is called. After a
+//     failed fsync the content of the disk is unknown, and a successful retry proves nothing. So
+//     the store refuses all further calls (faultLatch.set in fault_latch.go).
+//
+// # Files
+//
+// Start with log.go and state.go. State is built on the interface KV, and Log on its subset LogKV
+// (kv.go).
+//
+//   - segment_*.go implement LogKV with segment files; segment_log.go explains the design.
+//   - pebble*.go implement KV with Pebble; state_buffer.go is the write buffer in front of it.
+//   - stage.go and range_*.go transfer and install snapshots.
+//   - damage.go, retry_fs.go and failstop_fs.go handle disk errors.
+//
+// Package memstore implements both interfaces in memory, for the simulator. Package storagetest is
+// the conformance suite of all implementations. The byte layouts are in docs/storage-format.md.
 package storage

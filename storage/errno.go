@@ -8,14 +8,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// NoSpace tells whether the operating system refused to store something for lack of room: of free blocks or
-// inodes, or of the user's quota.
+// NoSpace reports whether err means that the disk is full: no free blocks, no free inodes, or the
+// user's quota is used up.
 func NoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || err != nil && vfs.IsNoSpaceError(err)
 }
 
-// isSectorError tells whether a read failed for what the disk holds there, and not for what the process or the
-// machine lacks.
+// isSectorError reports whether a read failed because the data on disk is unreadable, and not
+// because a resource ran out.
 func isSectorError(err error) bool {
 	return slices.ContainsFunc(sectorErrors, func(e error) bool { return errors.Is(err, e) })
 }

@@ -4,5 +4,5 @@ package storage
 
 import "syscall"
 
-// sectorErrors are what a read fails with for what the disk holds there.
+// sectorErrors are the errors of a read of unreadable data.
 var sectorErrors = []error{syscall.EIO}

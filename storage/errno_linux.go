@@ -2,7 +2,7 @@ package storage
 
 import "syscall"
 
-// sectorErrors are what a read fails with for what the disk holds there: EIO for a sector that the disk cannot
-// read and for a block that fails the checksum of btrfs or ZFS, ENODATA and EILSEQ for the same past the page
-// cache, EBADMSG and EUCLEAN where a file system's own records are damaged.
+// sectorErrors are the errors of a read of unreadable data. EIO is a bad sector, or a checksum
+// failure in btrfs or ZFS. ENODATA and EILSEQ are the same with direct IO. EBADMSG and EUCLEAN are
+// damaged file system metadata.
 var sectorErrors = []error{syscall.EIO, syscall.ENODATA, syscall.EILSEQ, syscall.EBADMSG, syscall.EUCLEAN}

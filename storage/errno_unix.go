@@ -8,8 +8,9 @@ import (
 	"syscall"
 )
 
-// isLockHeld tells whether taking a lock failed because another process has it. fcntl(2) allows two
-// answers for that; EACCES as an os.PathError is about opening the file, which nobody needs to hold.
+// isLockHeld reports whether locking failed because another process holds the lock. fcntl(2) may
+// return EAGAIN or EACCES for that. EACCES in an os.PathError is different: the file could not be
+// opened.
 func isLockHeld(err error) bool {
 	var opening *os.PathError
 	return errors.Is(err, syscall.EAGAIN) || errors.Is(err, syscall.EACCES) && !errors.As(err, &opening)

@@ -6,41 +6,42 @@ import (
 )
 
 var (
-	// ErrNotFound answers a read of a key that is not there.
+	// ErrNotFound means that a key does not exist.
 	ErrNotFound = errors.New("not found")
-	// ErrCompacted answers a read of an entry that was truncated away. Its payload, if
-	// anything still refers to it, is in the spill.
+	// ErrCompacted means that an entry was truncated. Payloads that are still needed are in the
+	// spill.
 	ErrCompacted = errors.New("entry compacted")
-	// ErrUnavailable answers a read of an entry that is not in the log yet.
+	// ErrUnavailable means that an entry is not in the log yet.
 	ErrUnavailable = errors.New("entry unavailable")
-	// ErrRange answers a read beyond the end of an entry, or outside of a snapshot's range.
+	// ErrRange means that a read is beyond the end of an entry, or that a key is outside the
+	// allowed range.
 	ErrRange = errors.New("out of range")
-	// ErrGap refuses an append that does not follow the group's last entry.
+	// ErrGap means that an appended entry does not follow the group's last entry.
 	ErrGap = errors.New("append leaves a gap")
-	// ErrOrder refuses a key that does not ascend.
+	// ErrOrder means that keys are not in ascending order.
 	ErrOrder = errors.New("key out of order")
-	// ErrSync means that a write or a sync failed. What is on disk is unknown: the
-	// process must end, and the call must not be repeated.
+	// ErrSync means that a write or a sync failed. The content of the disk is unknown: do not
+	// retry, and end the process.
 	ErrSync = errors.New("write not durable")
-	// ErrCorrupt marks every CorruptError, for errors.Is.
+	// ErrCorrupt matches every CorruptError in errors.Is.
 	ErrCorrupt = errors.New("record damaged")
 	// ErrFormat means that a folder has a format which this program does not know.
 	ErrFormat = errors.New("unknown storage format")
-	// ErrNoRoom means that something was not written, as the disk has too little room for it.
+	// ErrNoRoom means that a write was refused because the disk is too full.
 	ErrNoRoom = errors.New("no room on disk")
 	// ErrLocked means that another process owns the data folder.
 	ErrLocked = errors.New("data folder in use")
-	// ErrClosed answers every call after Close.
+	// ErrClosed is returned by every call after Close.
 	ErrClosed = errors.New("store closed")
 )
 
-// CorruptError names a record whose bytes cannot be trusted. It is never served and never
-// skipped: the replica that holds it must stop and say so.
+// CorruptError identifies a record whose bytes cannot be trusted. Such a record is never served and
+// never skipped: its replica must stop and report the error.
 type CorruptError struct {
 	Store string // "log" or "state"
 	Key   []byte
 	What  string // the key in words, if the store knows it: "group 3 index 17 chunk 2"
-	Err   error  // what is wrong with it
+	Err   error  // the cause
 }
 
 // Error names the store, the record and what is wrong.

@@ -11,14 +11,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// failStopFS stands between Pebble and the disk, so that a failed write or sync is known before
-// Pebble decides what to make of it: depending on the file it repeats it for ever, logs it,
-// hands it back, or panics in a goroutine of its own with a lock held that nobody can free.
+// failStopFS wraps the disk for Pebble, and records a failed write or sync as a fault before Pebble
+// sees it. Depending on the file, Pebble would retry forever, log the error, return it, or panic in
+// a background goroutine while it holds a lock.
 //
-// From the first failure on the disk is dead: nothing is written any more, and Pebble is told
-// that all went well. So it neither panics nor leaves a writer waiting for a flush that cannot
-// end, and the process ends with its owner's words instead of a stack trace. Nobody is misled:
-// no answer of the store counts once a fault is known, and it is known before Pebble goes on.
+// After the first failure nothing is written any more, but Pebble is told that every write
+// succeeded. So Pebble neither panics nor leaves a writer waiting for a flush that cannot finish,
+// and the process ends with a clear message instead of a stack trace. This misleads no caller: the
+// fault is recorded before Pebble continues, and from then on the store returns the fault.
 type failStopFS struct {
 	vfs.FS
 	faults *faultLatch
@@ -26,7 +26,8 @@ type failStopFS struct {
 
 func (f *failStopFS) failed() bool { return f.faults.get() != nil }
 
-// mutate carries out what changes the disk. A failure is noted, and then the disk is dead.
+// mutate runs an operation that changes the disk, unless there is a fault. An error becomes the
+// fault.
 func (f *failStopFS) mutate(what, name string, change func() error) {
 	if f.failed() {
 		return
@@ -56,8 +57,8 @@ func (f *failStopFS) create(name string, create func() (vfs.File, error)) (vfs.F
 	return &failStopFile{File: file, fs: f, name: name}, nil
 }
 
-// Open looks at the end of a blob file before Pebble (2.1.7) does, which would panic over damage
-// there, and over a blob file that is missing.
+// Open checks the footer of a blob file first, because Pebble (2.1.7) panics if the footer is
+// damaged or the file is missing.
 func (f *failStopFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	file, err := f.FS.Open(name, o...)
 	if !strings.HasSuffix(name, ".blob") {
@@ -80,7 +81,7 @@ func checkBlob(file vfs.File) error {
 	if err != nil {
 		return err
 	}
-	_, err = blob.NewFileReader(context.Background(), readable, blob.FileReaderOptions{}) // it keeps nothing open
+	_, err = blob.NewFileReader(context.Background(), readable, blob.FileReaderOptions{}) // needs no Close
 	return err
 }
 
@@ -105,8 +106,8 @@ func (f *failStopFS) Rename(from, to string) error {
 	return nil
 }
 
-// Remove keeps everything once the disk is dead: a file may be obsolete only because of what
-// was never written. A file that cannot be removed is no fault.
+// Remove does nothing after a fault: the file may be obsolete only because of a write that never
+// happened. A failed removal is not a fault.
 func (f *failStopFS) Remove(name string) error {
 	if f.failed() {
 		return nil
@@ -114,9 +115,9 @@ func (f *failStopFS) Remove(name string) error {
 	return f.FS.Remove(name)
 }
 
-// GetDiskUsage answers ErrUnsupported where the free space cannot be measured. Pebble uses it to pace the
-// removal of files only, and goes on with the last value then; it reports any other error as if a flush had
-// failed.
+// GetDiskUsage turns every error into vfs.ErrUnsupported. Pebble uses the free space only to pace
+// file deletion, and keeps the last value on that error. It would report any other error like a
+// failed flush.
 func (f *failStopFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	u, err := f.FS.GetDiskUsage(path)
 	if err != nil {
@@ -131,7 +132,7 @@ type failStopFile struct {
 	vfs.File
 	fs        *failStopFS
 	name      string
-	dirSynced bool // its folder was synced
+	dirSynced bool
 }
 
 func (f *failStopFile) Write(p []byte) (int, error) {
@@ -144,9 +145,9 @@ func (f *failStopFile) WriteAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// Sync makes a manifest's name durable with its content. Pebble syncs the folder only after it
-// has created the marker that points to the manifest: a loss of power between the two could
-// keep the marker alone, and the database would not open again.
+// Sync also syncs the folder the first time that a manifest is synced. Pebble syncs the folder only
+// after it has created the marker file that points to the manifest. A power loss in between could
+// keep the marker without the manifest, and the database would never open again.
 func (f *failStopFile) Sync() error {
 	err := f.sync(f.File.Sync)
 	if base := f.fs.PathBase(f.name); !f.dirSynced && strings.HasPrefix(base, "MANIFEST-") {
@@ -168,14 +169,14 @@ func (f *failStopFile) SyncTo(length int64) (full bool, err error) {
 	return full, nil
 }
 
-// Close always frees the file; whether it could be closed matters as long as the disk lives.
+// Close always closes the file. An error is a fault.
 func (f *failStopFile) Close() error {
 	err := f.File.Close()
 	f.fs.mutate("close", f.name, func() error { return err })
 	return nil
 }
 
-// discardFile is created on a dead disk.
+// discardFile is what Create returns after a fault.
 type discardFile struct{ vfs.File }
 
 var errAfterFault = errors.New("nothing is written or read after a failed write")
@@ -188,7 +189,7 @@ func (discardFile) Prefetch(int64, int64) error       { return nil }
 func (discardFile) ReadAt([]byte, int64) (int, error) { return 0, errAfterFault }
 func (discardFile) Read([]byte) (int, error)          { return 0, errAfterFault }
 
-// discardFileInfo knows all that is asked of a file just created.
+// discardFileInfo implements only Size, which is all that Pebble asks of a new file.
 type discardFileInfo struct{ vfs.FileInfo }
 
 func (discardFileInfo) Size() int64 { return 0 }

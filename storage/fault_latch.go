@@ -9,16 +9,17 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// faultLatch remembers the first failure of a store and tells the owner of the process. From
-// then on the store refuses all commits, flushes and reads. It is also Pebble's logger: what
-// Pebble takes for the end of the process is a fault, and its Fatalf returns here.
+// faultLatch records the first failure of a store, such as a failed fsync, and calls the Fatal
+// callback, which ends the process. From then on the store refuses all commits, flushes and reads.
+//
+// It is also Pebble's logger: Fatalf records a fault and returns, instead of exiting.
 type faultLatch struct {
 	store   string
 	log     *slog.Logger
 	fatal   func(error)
 	first   atomic.Pointer[error]
-	watcher *damageWatcher // of damaged tables; nil: a compaction that meets one is a fault
-	armed   atomic.Bool    // open: until then a fault is returned, and fatal is not called
+	watcher *damageWatcher // if nil, damage found by a compaction is a fault
+	armed   atomic.Bool    // set once the store is open; before that, fatal is not called
 }
 
 func (f *faultLatch) get() error {
@@ -28,13 +29,14 @@ func (f *faultLatch) get() error {
 	return nil
 }
 
-// arm lets the owner of the process be told from now on, and returns what came before.
+// arm enables the fatal callback, and returns the fault if there already is one.
 func (f *faultLatch) arm() error {
 	f.armed.Store(true)
 	return f.get()
 }
 
-// faultOr returns the first fault, faultOr else err: what Pebble makes of a fault says less than the fault.
+// faultOr returns the fault if there is one, and err otherwise. Pebble's errors after a fault are
+// less informative than the fault.
 func (f *faultLatch) faultOr(err error) error {
 	if fault := f.get(); fault != nil {
 		return fault
@@ -42,7 +44,8 @@ func (f *faultLatch) faultOr(err error) error {
 	return err
 }
 
-// set returns the first fault, which is err if there was none.
+// set records err as the fault and calls fatal, unless there already is a fault. It returns the
+// first fault.
 func (f *faultLatch) set(err error) error {
 	err = fmt.Errorf("%w: %s: %w", ErrSync, f.store, err)
 	if f.first.Load() != nil || !f.first.CompareAndSwap(nil, &err) {
@@ -58,7 +61,7 @@ func (f *faultLatch) set(err error) error {
 	return err
 }
 
-// Infof, Errorf and Fatalf make faults Pebble's logger.
+// Infof, Errorf and Fatalf implement pebble.Logger.
 
 func (f *faultLatch) Infof(format string, args ...any) {
 	f.log.Debug("pebble", "store", f.store, "says", fmt.Sprintf(format, args...))
@@ -72,8 +75,8 @@ func (f *faultLatch) Fatalf(format string, args ...any) {
 	_ = f.set(fmt.Errorf(format, args...)) //nolint:err113 // Pebble's own words
 }
 
-// eventListener reports what fails in the background: a flush or compaction that cannot be
-// written, a damaged table that a compaction meets.
+// eventListener handles Pebble's background events: failed flushes and compactions, damaged tables
+// and write stalls.
 func (f *faultLatch) eventListener() *pebble.EventListener {
 	l := &pebble.EventListener{
 		BackgroundError: f.onBackgroundError,
@@ -99,12 +102,12 @@ func (f *faultLatch) eventListener() *pebble.EventListener {
 	return l
 }
 
-// onBackgroundError takes what flushes and compactions meet. Pebble tries them again for ever. Damage
-// that they meet need not be the end: the group that it hurts may be known.
+// onBackgroundError handles an error of a flush or compaction, which Pebble would retry forever.
+// Damage is not fatal if the watcher can attribute it to groups.
 func (f *faultLatch) onBackgroundError(err error) {
 	switch {
 	case errors.Is(err, pebble.ErrCancelledCompaction):
-		// An install met a flush: that begins anew.
+		// An install cancelled a flush, which Pebble restarts.
 	case !pebble.IsCorruptionError(err):
 		_ = f.set(err)
 	case f.watcher == nil:

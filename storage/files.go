@@ -12,7 +12,7 @@ import (
 
 const tempSuffix = ".tmp"
 
-// writeAtomic leaves the file either as it was or whole and durable.
+// writeAtomic replaces a file durably. A crash leaves either the old or the new content.
 func writeAtomic(fs FS, dir, name, text string) error {
 	temp := fs.PathJoin(dir, name+tempSuffix)
 	f, err := fs.Create(temp, vfs.WriteCategoryUnspecified)
@@ -51,8 +51,7 @@ func syncDir(fs FS, dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// mkdirDurable creates dir and what is missing above it. A new folder is durable only when
-// the one above it was synced.
+// mkdirDurable creates dir and its missing parents, and syncs the parent of each new folder.
 func mkdirDurable(fs FS, dir string) error {
 	var missing []string
 	for d := dir; ; d = fs.PathDir(d) {
@@ -77,7 +76,7 @@ func mkdirDurable(fs FS, dir string) error {
 	return nil
 }
 
-// fileError says which file could not be written.
+// fileError adds the operation and the file name to an IO error.
 type fileError struct {
 	op, name string
 	err      error

@@ -7,25 +7,26 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A flush of the state takes tens of milliseconds of one core, and nobody waits for it: so it goes in
-// slices with pauses between them while there are commits, and those are not held up by all of it at
-// once. With these, memtables are still written several times as fast as commits can fill them.
 const (
-	flushSliceBytes = 16 << 10 // bytes of a table
+	flushSliceBytes = 16 << 10 // table bytes between two pauses
 	flushPause      = time.Millisecond
-	// flushCategory is what Pebble calls the tables that it makes of memtables.
+	// flushCategory is Pebble's write category for the tables of a memtable flush.
 	flushCategory = "pebble-memtable-flush"
 )
 
-// flushPacer knows whether commits go on. All methods may be called at the same time.
+// flushPacer slows a flush of the state down while commits are running. A flush takes a core for
+// tens of milliseconds, and no request waits for it. Written in slices with pauses, it does not
+// delay commits by all that time at once. Memtables are still flushed several times faster than
+// commits can fill them. A flushPacer is safe for concurrent use.
 type flushPacer struct {
-	disabled           bool // there are no pauses
+	disabled           bool
 	commits            atomic.Uint64
-	commitsAtLastPause atomic.Uint64 // commits at the last pause
+	commitsAtLastPause atomic.Uint64
 }
 
-// newFlushPacer has no pauses on a disk in memory, which tests have in a bubble: a commit that waits for a flush holds a lock
-// of Pebble's, the next commit waits for that lock, and so the bubble's clock stands still while the flush waits for time.
+// newFlushPacer disables the pauses on an in-memory file system, which tests use inside a synctest
+// bubble. A commit that waits for a flush holds a Pebble mutex, and the next commit blocks on that
+// mutex. That stops the bubble's clock, so a sleeping flush would never wake.
 func newFlushPacer(fs FS) *flushPacer {
 	if fs == nil {
 		return &flushPacer{}
@@ -34,17 +35,16 @@ func newFlushPacer(fs FS) *flushPacer {
 	return &flushPacer{disabled: memory}
 }
 
-// countCommit counts a commit.
 func (g *flushPacer) countCommit() { g.commits.Add(1) }
 
-// pauseIfBusy blocks for a moment if there was a commit since the last call.
+// pauseIfBusy sleeps for flushPause if there was a commit since the last call.
 func (g *flushPacer) pauseIfBusy() {
 	if n := g.commits.Load(); g.commitsAtLastPause.Swap(n) != n && !g.disabled {
 		time.Sleep(flushPause)
 	}
 }
 
-// pacedFS has what Pebble writes of memtables go in slices.
+// pacedFS applies a flushPacer to the files that memtable flushes write.
 type pacedFS struct {
 	vfs.FS
 	pacer *flushPacer
@@ -65,7 +65,7 @@ func (f *pacedFS) Unwrap() vfs.FS { return f.FS }
 type pacedFile struct {
 	vfs.File
 	pacer   *flushPacer
-	written int // since the last pause
+	written int // bytes since the last pause
 }
 
 func (f *pacedFile) Write(p []byte) (int, error) {

@@ -8,20 +8,21 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// The format versions that this program writes, and the only ones that it reads. They rise
-// when the layout of keys or values changes in a way that an older program would misread.
+// The format versions that this program reads and writes. Raise one when an older program would
+// misread the new layout of keys or values.
 const (
 	logFormat   = 2
-	StateFormat = 6 // also of the entries, and of what exports and backups carry
+	StateFormat = 6 // also the format of entries, exports and backups
 
-	// newestStateFormat is what the mark of a state is raised to, see RaiseState. Records of 6 are read as they are.
+	// newestStateFormat is the version that RaiseState writes. Records of version 6 are read
+	// unchanged.
 	newestStateFormat = 9
 )
 
 const formatFile = "FORMAT"
 
-// checkFormat makes sure that dir holds a store of this name, of a version from oldest to newest, and marks it with the
-// oldest if it is new. The mark is durable before anything else is written there.
+// checkFormat checks that dir holds the named store, in a version from oldest to newest. In a new
+// folder it writes the FORMAT file with the oldest version, durably and before any other file.
 func checkFormat(fs FS, dir, name string, oldest, newest int) error {
 	if err := mkdirDurable(fs, dir); err != nil {
 		return err
@@ -36,16 +37,16 @@ func checkFormat(fs FS, dir, name string, oldest, newest int) error {
 	if err := parseFormat(text, fs.PathJoin(dir, formatFile), name, oldest, newest); err != nil {
 		return err
 	}
-	// The start that wrote the mark may have ended before the folder was synced.
+	// The process that wrote the file may have ended before it synced the folder.
 	if err := syncDir(fs, dir); err != nil {
 		return fmt.Errorf("mark format: %w", err)
 	}
 	return nil
 }
 
-// RaiseState marks the state in a folder as one whose partitions follow the newest rules of Apply: a program that
-// knows only former rules then refuses the folder, where it would apply further entries by those. A nil fs is the
-// operating system's.
+// RaiseState records in the FORMAT file that the state follows the newest rules of Apply. An older
+// program then refuses the folder, instead of applying further entries by its older rules. A nil fs
+// means the real disk.
 func RaiseState(fs FS, dir string) error {
 	if fs == nil {
 		fs = vfs.Default
@@ -55,7 +56,8 @@ func RaiseState(fs FS, dir string) error {
 		return fmt.Errorf("raise the state's format: %w", err)
 	}
 	if text == formatText("state", newestStateFormat) {
-		// The mark may have been renamed and not synced, by a call that failed or a process that ended: then a loss of power takes it back.
+		// An earlier call may have renamed the file without syncing the folder. A power loss would
+		// undo that rename.
 		if err := syncDir(fs, dir); err != nil {
 			return fmt.Errorf("raise the state's format: %w", err)
 		}
@@ -88,8 +90,8 @@ func parseFormat(text, path, name string, oldest, newest int) error {
 	return nil
 }
 
-// writeFormat refuses a folder that has something in it already: the mark is always written
-// first, so whatever is there came from elsewhere.
+// writeFormat creates the FORMAT file. It refuses a folder that is not empty: FORMAT is always
+// written first, so other files are not ours.
 func writeFormat(fs FS, dir, name string, version int) error {
 	files, err := fs.List(dir)
 	if err != nil {

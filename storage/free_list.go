@@ -3,21 +3,21 @@ package storage
 import "sync"
 
 const (
-	// freeBatchCount is how many batches of a store are kept to be used again.
+	// freeBatchCount is the maximum number of batches in a freeList.
 	freeBatchCount = 4
-	// freeBatchBytes is the largest buffer that a kept batch of the log or of Pebble has.
+	// freeBatchBytes is the largest buffer that a reused log batch or Pebble batch keeps.
 	freeBatchBytes = 8 << 20
 )
 
-// freeList keeps a few batches with their buffers, each for the next that is asked for. A
-// sync.Pool would lose them at each garbage collection, and they grow by doubling again.
+// freeList keeps a few batches and their buffers for reuse. A sync.Pool would drop them at garbage
+// collections, and the buffers would have to grow again.
 type freeList[T any] struct {
 	mu     sync.Mutex
 	list   []*T
 	closed bool
 }
 
-// get returns a batch that was put, or nil.
+// get returns a batch, or nil if the list is empty.
 func (f *freeList[T]) get() *T {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -30,7 +30,7 @@ func (f *freeList[T]) get() *T {
 	return b
 }
 
-// put says whether it kept the batch.
+// put reports whether the list kept the batch.
 func (f *freeList[T]) put(b *T) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -41,7 +41,7 @@ func (f *freeList[T]) put(b *T) bool {
 	return true
 }
 
-// close drops what is there, and what is put later.
+// close empties the list. Later calls of put keep nothing.
 func (f *freeList[T]) close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

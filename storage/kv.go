@@ -2,83 +2,84 @@ package storage
 
 import "io"
 
-// KV is an ordered map of bytes with atomic batches: all that Log and State need of what
-// lies beneath. Keys are ordered bytewise. All methods but Close may be called at the same
-// time. storagetest states the behaviour through Log and State.
+// KV is the ordered map with atomic batches that State is built on. Keys are ordered bytewise. All
+// methods except Close are safe for concurrent use. Package storagetest tests implementations
+// through Log and State.
 type KV interface {
 	LogKV
 	KVStager
-	// Snapshot returns the state as it is now; it must be closed.
+	// Snapshot returns a view of the current content. The caller must close it.
 	Snapshot() KVSnapshot
-	// SnapshotRange is Snapshot for the keys in [lower, upper) alone. However long it lives, it
-	// holds up neither flushes nor compactions, and it stays as it is while ranges, its own
-	// too, are replaced. A read outside of its range is ErrRange.
+	// SnapshotRange is like Snapshot, for the keys in [lower, upper) only. It never delays flushes
+	// or compactions, and Install does not change it, even in its own range. A read outside the
+	// range returns ErrRange.
 	SnapshotRange(lower, upper []byte) KVSnapshot
-	// Durable returns what a crash at this moment would leave for certain. It must be closed.
-	// For a store with a synced log that may be less than what was committed with sync: only
-	// the reverse is promised.
+	// Durable returns a view of the data that is certain to survive a crash now. The caller must
+	// close it. In a store with a synced log, the view may lack some data that was committed with
+	// sync.
 	Durable() (KVSnapshot, error)
-	// Flush makes everything committed before the call durable, and blocks until it is.
+	// Flush blocks until everything committed before the call is durable.
 	Flush() error
 }
 
-// LogKV is the part of KV that a Log needs. The log keeps to more than KV asks for: an entry's
-// chunks are written in order and never again, a group's entries are without a gap, what is deleted
-// of them is their beginning or their end. A cursor over entries may therefore look each up as it
-// comes to it.
+// LogKV is the subset of KV that a Log needs. An implementation may rely on how the Log uses it: an
+// entry's chunks are written once and in order, a group's entries have no gaps, and only a prefix
+// or a suffix of them is deleted. An iterator may therefore look up each entry when it reaches it.
 type LogKV interface {
 	KVReader
-	// NewBatch returns an empty batch with room for size bytes.
+	// NewBatch returns an empty batch with capacity for size bytes.
 	NewBatch(size int) KVBatch
-	// DiskBytes is the space that the store takes.
+	// DiskBytes returns the store's size on disk.
 	DiskBytes() int64
-	// Fault is the first failed write or sync, or damage found in the background; nil as long
-	// as all is well. It never becomes nil again, and commits and flushes fail from then on.
+	// Fault returns the first failed write or sync, or fatal damage found in the background, or
+	// nil. A fault is permanent: all later commits and flushes fail.
 	Fault() error
-	// Close frees the store. It makes nothing durable that was not.
+	// Close releases the store. It does not sync.
 	Close() error
 }
 
-// KVStager replaces a range of the map at once by what was gathered beside it. A group has at
-// most one stage. One goroutine at a time for each group; groups are independent.
+// KVStager atomically replaces a key range with a stage: records collected outside the map. A group
+// has at most one stage. Calls for one group must not be concurrent; calls for different groups may
+// be.
 type KVStager interface {
-	// NewStage drops whatever is staged for the group and returns an empty stage.
+	// NewStage drops the group's current stage and returns an empty one.
 	NewStage(g GroupID) (KVStage, error)
-	// Staged tells whether a sealed stage of the group waits to be installed.
+	// Staged reports whether the group has a sealed stage.
 	Staged(g GroupID) bool
-	// DropStage drops what is staged for the group, sealed or not, for good.
+	// DropStage durably deletes the group's stage, sealed or not.
 	DropStage(g GroupID) error
-	// Install replaces the keys in [lower, upper) by the group's sealed stage, all of whose
-	// keys must lie within, as one step, and drops the stage. It returns once that is durable;
-	// a crash before leaves either all or nothing of it, and no stage to rely on. Nobody may
-	// write to the range meanwhile. Without a sealed stage: ErrNotFound.
+	// Install atomically replaces the keys in [lower, upper) with the group's sealed stage, and
+	// drops the stage. All staged keys must be in the range, and the range must not be written
+	// during the call. Install returns when the change is durable. An earlier crash leaves the old
+	// or the new content, and the stage may be gone. Without a sealed stage, Install returns
+	// ErrNotFound.
 	Install(g GroupID, lower, upper []byte) error
 }
 
-// KVStage gathers records in ascending order, which its caller sees to. It is no part of the
-// map, and until it is sealed a crash leaves nothing of it. A stage that another one has taken
-// the place of, or that was dropped, answers ErrClosed.
+// KVStage collects records, which the caller must add in ascending order. They are not visible in
+// the map, and a crash loses them until the stage is sealed. A stage that was replaced or dropped
+// returns ErrClosed.
 type KVStage interface {
 	// Add copies key and value.
 	Add(key, value []byte) error
-	// Seal makes the stage durable; nothing can be added any more.
+	// Seal makes the stage durable. No records can be added afterwards.
 	Seal() error
 	// Discard drops the stage.
 	Discard() error
 }
 
-// KVReader reads the map. Damage that a read meets is a *CorruptError.
+// KVReader reads the map. A read of damaged data returns a *CorruptError.
 type KVReader interface {
-	// Get returns the value without a copy: it is valid until the closer is closed, and must
-	// not be modified. Without such a key: ErrNotFound and no closer.
+	// Get returns the value without copying it. The value is valid until the closer is closed, and
+	// must not be modified. For a missing key, Get returns ErrNotFound and no closer.
 	Get(key []byte) ([]byte, io.Closer, error)
-	// Iter walks the keys in [lower, upper); a nil bound is open. It sees the map as it was at
-	// the call, and must be closed.
+	// Iter returns an iterator over [lower, upper); a nil bound is unbounded. The iterator sees the
+	// map as of the call, and must be closed.
 	Iter(lower, upper []byte) (KVIter, error)
 }
 
-// KVIter is a cursor; one goroutine at a time. Key and value are valid until the next move.
-// A move that returns false has reached the end or failed: Error tells.
+// KVIter is an iterator, not safe for concurrent use. Key and value are valid until it moves. A
+// move returns false at the end or on failure; check Error.
 type KVIter interface {
 	First() bool
 	Last() bool
@@ -90,26 +91,27 @@ type KVIter interface {
 	Close() error
 }
 
-// KVSnapshot is a KVReader that stays as it is.
+// KVSnapshot is a KVReader whose content does not change.
 type KVSnapshot interface {
 	KVReader
 	Close() error
 }
 
-// KVBatch gathers writes; later ones win over earlier ones. One goroutine at a time.
+// KVBatch collects writes; a later write overrides an earlier one. It is not safe for concurrent
+// use.
 type KVBatch interface {
-	// Set reserves room for one record and returns where key and value must be written,
-	// before the next call on the batch. No copy but this one is made.
+	// Set reserves space for one record. The caller must fill in key and value before its next call
+	// on the batch. This avoids a copy.
 	Set(keyLen, valueLen int) (key, value []byte)
 	Delete(key []byte)
 	// DeleteRange deletes the keys in [lower, upper).
 	DeleteRange(lower, upper []byte)
-	// Len is the size in bytes of what was gathered.
+	// Len returns the size of the batch in bytes.
 	Len() int
-	// Commit applies the batch at once and gives it back: it must not be used any more.
-	// With sync it blocks until the batch and all commits before it are durable. An empty
-	// batch does nothing, and syncs nothing. A failure is ErrSync and final.
+	// Commit applies the batch atomically and releases it. With sync, it blocks until this batch
+	// and all earlier commits are durable. An empty batch does nothing, not even a sync. A failure
+	// is ErrSync, and permanent.
 	Commit(sync bool) error
-	// Discard gives the batch back uncommitted.
+	// Discard releases the batch without committing it.
 	Discard()
 }

@@ -17,16 +17,17 @@ const (
 	ownerFile = "OWNER"
 )
 
-// DirLock is the ownership of a data folder. It ends with Close, or with the process.
+// DirLock is the exclusive lock on a data folder. It is released by Close, or when the process
+// ends.
 type DirLock struct {
 	lock      io.Closer
 	fs        FS
 	ownerPath string
 }
 
-// LockDir creates the data folder if it is absent and takes it for this process. If another
-// process owns it the error is ErrLocked, and names the folder and that process; a lock that fails for
-// another reason is not ErrLocked. It does not wait. A nil fs is the disk.
+// LockDir creates the data folder if necessary, and locks it without waiting. If another process
+// holds the lock, the error is ErrLocked and names the folder and that process. Other failures are
+// not ErrLocked. A nil fs means the real disk.
 func LockDir(fs FS, dir string) (*DirLock, error) {
 	if fs == nil {
 		fs = vfs.Default
@@ -39,17 +40,17 @@ func LockDir(fs FS, dir string) (*DirLock, error) {
 		return nil, fmt.Errorf("lock %s: %w", dir, explainLockError(fs, dir, err))
 	}
 	l := &DirLock{lock: lock, fs: fs, ownerPath: fs.PathJoin(dir, ownerFile)}
-	// The lock file itself is opened by nobody else: on Unix, closing any descriptor of it
-	// would drop the lock, and on Windows it cannot be read. So the PID has a file of its own.
-	// A full disk does without: who has the lock can make room.
+	// The PID has its own file, because the lock file must not be opened again: on Unix, closing
+	// any descriptor of it drops the lock, and on Windows it cannot be read. A full disk is not an
+	// error here, because the lock's holder can free space.
 	if err := writeAtomic(fs, dir, ownerFile, strconv.Itoa(os.Getpid())+"\n"); err != nil && !NoSpace(err) {
 		return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), lock.Close())
 	}
 	return l, nil
 }
 
-// explainLockError names the owner of a folder whose lock is taken. Any other failure to lock is returned as it is,
-// with what to do about it: nobody owns the folder then, and to wait for its owner would be to wait for ever.
+// explainLockError returns ErrLocked with the owner's PID if the lock is held. Other failures must
+// not be ErrLocked: the folder has no owner, so a caller that waits for it would wait forever.
 func explainLockError(fs FS, dir string, cause error) error {
 	if !isLockHeld(cause) && !strings.Contains(cause.Error(), lockHeldByThisProcess) {
 		return addLockRemedy(cause)
@@ -63,7 +64,8 @@ func explainLockError(fs FS, dir string, cause error) error {
 	return fmt.Errorf("%w by %s; stop it, or give this node a data folder of its own (%w)", ErrLocked, owner, cause)
 }
 
-// lockHeldByThisProcess is what Pebble (2.1.7) says of a file that this process has locked already.
+// lockHeldByThisProcess is Pebble's (2.1.7) error text for a file that this process has already
+// locked.
 const lockHeldByThisProcess = "held by current process"
 
 func addLockRemedy(cause error) error {
@@ -78,14 +80,14 @@ func addLockRemedy(cause error) error {
 	return cause
 }
 
-// Close gives the folder back. A second call does nothing.
+// Close releases the lock. A second call does nothing.
 func (l *DirLock) Close() error {
 	if l.lock == nil {
 		return nil
 	}
 	lock := l.lock
 	l.lock = nil
-	// The owner goes first: once the lock is free, the file may be the next owner's.
+	// Remove the owner file first: once the lock is released, the file may be the next owner's.
 	err := l.fs.Remove(l.ownerPath)
 	if errors.Is(err, os.ErrNotExist) {
 		err = nil

@@ -8,40 +8,38 @@ import (
 	"sync/atomic"
 )
 
-// Log holds the raft logs of all groups of a node in one store, so that one synced batch
-// carries the entries of many groups. All methods may be called at the same time, with one
-// exception: batches that touch the same group must be built and committed one after the
-// other.
+// Log holds the raft logs of all groups of a node in one store, so that many groups share one sync.
+// It is safe for concurrent use, with one exception: batches that touch the same group must be
+// built and committed one after the other.
 type Log struct {
 	kv  LogKV
 	log *slog.Logger
 
 	mu         sync.RWMutex
 	groups     map[GroupID]*groupLog
-	damage     map[GroupID]error // what of a group is damaged
-	lostFrames error             // what may have been lost of groups that nothing is known of
+	damage     map[GroupID]error // the first known damage of each group
+	lostFrames error             // set if frames were lost that may have created unknown groups
 
 	metrics *logMetrics
 	batches sync.Pool
 }
 
-// groupLog is what the log knows of a group without reading. Readers take the pointer;
-// commits replace it.
+// groupLog is a group's in-memory state. Readers load the pointer, and commits replace it.
 type groupLog struct {
 	bounds atomic.Pointer[logBounds]
 }
 
-// logBounds is immutable once published.
+// logBounds describes the first and last entry of a group. It is immutable once published.
 type logBounds struct {
 	truncated  Position
 	startBytes uint64 // stored bytes before the first entry
 	last       Position
-	endBytes   uint64 // stored bytes up to and with the last entry
+	endBytes   uint64 // stored bytes up to and including the last entry
 }
 
 var noBounds = &logBounds{}
 
-// NewLog opens the log that a LogKV holds. The Log owns it from then on, and closes it.
+// NewLog opens the log stored in kv. The Log takes ownership of kv.
 func NewLog(kv LogKV, logger *slog.Logger) (*Log, error) {
 	l := &Log{kv: kv, log: logger, groups: map[GroupID]*groupLog{}, damage: map[GroupID]error{}}
 	l.batches.New = func() any { return &LogBatch{log: l, drafts: map[GroupID]*groupDraft{}} }
@@ -79,18 +77,19 @@ func (l *Log) publishBounds(g GroupID, b *logBounds) {
 	gl.bounds.Store(b)
 }
 
-// Bounds returns the index of the group's first and last entry; last is first-1 if there is
-// none. It reads no disk.
+// Bounds returns the indexes of the group's first and last entry. For an empty log, last is
+// first-1. It does no IO.
 func (l *Log) Bounds(g GroupID) (first, last uint64) {
 	b := l.bounds(g)
 	return b.truncated.Index + 1, b.last.Index
 }
 
-// Truncated returns the last entry that is gone; zero if none is. It reads no disk.
+// Truncated returns the last truncated entry, or zero if there is none. It does no IO.
 func (l *Log) Truncated(g GroupID) Position { return l.bounds(g).truncated }
 
-// Damaged returns what of a group's records was found damaged, at the start or since, until DropGroup:
-// an ErrCorrupt; nil if nothing was. Its replica must be quarantined. It reads no disk.
+// Damaged returns an ErrCorrupt if any record of the group was found damaged, at startup or later,
+// and nil otherwise. The replica must then be quarantined. DropGroup clears the damage. Damaged
+// does no IO.
 func (l *Log) Damaged(g GroupID) error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -98,7 +97,7 @@ func (l *Log) Damaged(g GroupID) error {
 		return err
 	}
 	if _, closer, err := l.kv.Get(groupKey(g, fieldReplica)); err == nil {
-		_ = closer.Close() // it was recorded since
+		_ = closer.Close() // the group is known, so the lost frames did not create it
 		return nil
 	}
 	return l.lostFrames
@@ -118,19 +117,19 @@ func (l *Log) clearDamage(g GroupID) {
 	delete(l.damage, g)
 }
 
-// Bytes returns what the group's entries take, keys and headers included. It reads no disk.
+// Bytes returns the stored size of the group's entries, including keys and headers. It does no IO.
 func (l *Log) Bytes(g GroupID) int64 {
 	b := l.bounds(g)
 	return int64(b.endBytes - b.startBytes)
 }
 
-// DiskBytes returns the space that the whole log takes on disk.
+// DiskBytes returns the size of the whole log on disk.
 func (l *Log) DiskBytes() int64 { return l.kv.DiskBytes() }
 
-// Fault returns the first failure after which nothing is certain any more, or nil.
+// Fault returns the first fatal failure, or nil.
 func (l *Log) Fault() error { return l.kv.Fault() }
 
-// Close closes the store. Nothing may be in use any more. A second call does nothing.
+// Close closes the store, which must no longer be in use. A second call does nothing.
 func (l *Log) Close() error {
 	l.metrics.close()
 	if err := l.kv.Close(); err != nil && !errors.Is(err, ErrClosed) {

@@ -7,8 +7,8 @@ import (
 	"github.com/waystation/waystation/internal/invariant"
 )
 
-// LogBatch gathers writes of many groups that become durable together, in the order of the
-// calls. A mistake in a call is kept and returned by Commit. One goroutine at a time.
+// LogBatch collects writes of many groups. They are applied in call order, and become durable
+// together. Commit returns the first error of any call. A LogBatch is not safe for concurrent use.
 type LogBatch struct {
 	log    *Log
 	kv     KVBatch
@@ -16,30 +16,31 @@ type LogBatch struct {
 	err    error
 }
 
-// groupDraft is a group as it will be after the batch.
+// groupDraft is the state that a group will have after the batch.
 type groupDraft struct {
 	logBounds
 	firstAppended uint64          // the first index that this batch appends; 0 if none
-	appended      []appendedEntry // the entries from `from` on
-	truncates     bool            // truncated in this batch
-	reset         bool            // nothing of what the group had is left
-	dropped       bool            // its damage neither
+	appended      []appendedEntry // the entries from firstAppended on
+	truncates     bool            // the batch truncates the group's log
+	reset         bool            // the batch deletes all earlier entries
+	dropped       bool            // the batch drops the group, and its recorded damage
 }
 
-// appendedEntry is an entry of a batch: it cannot be read yet, so its place is kept.
+// appendedEntry holds the header fields of an uncommitted entry, which cannot be read from the
+// store yet.
 type appendedEntry struct {
 	start, term uint64
 }
 
-// NewBatch returns an empty batch. It must end in Commit or Discard.
+// NewBatch returns an empty batch. The caller must call Commit or Discard.
 func (l *Log) NewBatch() *LogBatch {
 	b := l.batches.Get().(*LogBatch)
 	b.kv = l.kv.NewBatch(0)
 	return b
 }
 
-// Append adds entries, copying their data. They must follow each other; if the first one is
-// not behind the group's last, it replaces that one and everything after it, as raft wants it.
+// Append adds consecutive entries, and copies their data. If the first index already exists, that
+// entry and all later ones are replaced, as raft requires.
 func (b *LogBatch) Append(g GroupID, entries []Entry) {
 	if len(entries) == 0 || b.err != nil {
 		return
@@ -88,8 +89,8 @@ func (b *LogBatch) SetHardState(g GroupID, h HardState) {
 	b.draftOf(g)
 }
 
-// DeleteFrom deletes the stale tail [index, last]. Append replaces what it overlaps by itself,
-// so this is for a tail without a successor; a last below the group's own last is raised to it.
+// DeleteFrom deletes the stale tail [index, last], for a tail that no new entries replace: Append
+// deletes what it overlaps. If the group's log extends beyond last, those entries are deleted too.
 func (b *LogBatch) DeleteFrom(g GroupID, index, last uint64) {
 	if b.err != nil {
 		return
@@ -128,9 +129,9 @@ func (b *LogBatch) deleteTail(g GroupID, d *groupDraft, index, last uint64) {
 	}
 }
 
-// Truncate deletes all entries up to and with upTo. Beyond the last entry it deletes all and
-// lets the log go on behind upTo, as a snapshot wants it. One that is behind the group's
-// truncation already does nothing.
+// Truncate deletes all entries up to and including upTo. If upTo is beyond the last entry, as after
+// a snapshot, the log is emptied and continues after upTo. If upTo is already truncated, Truncate
+// does nothing.
 func (b *LogBatch) Truncate(g GroupID, upTo Position) {
 	if b.err != nil {
 		return
@@ -167,8 +168,8 @@ func (b *LogBatch) advanceTruncation(g GroupID, d *groupDraft, upTo Position) er
 	return err
 }
 
-// PutReplica writes a replica record. Its truncation takes effect if it is ahead of the
-// group's own, as on creation.
+// PutReplica writes a replica record, and truncates the log to m.Truncated if that is ahead of the
+// current truncation, as it is for a new replica.
 func (b *LogBatch) PutReplica(m ReplicaMeta) {
 	key, value := b.kv.Set(groupKeySize, replicaSize)
 	putGroupKey(key, m.Group, fieldReplica)
@@ -177,7 +178,7 @@ func (b *LogBatch) PutReplica(m ReplicaMeta) {
 	b.Truncate(m.Group, m.Truncated)
 }
 
-// PutNode stores a value of the node itself: its identity, its boot counter.
+// PutNode stores a record of the node itself, such as its identity or its boot counter.
 func (b *LogBatch) PutNode(key, value []byte) {
 	k, v := b.kv.Set(1+len(key), len(value))
 	k[0] = prefixNode
@@ -185,10 +186,10 @@ func (b *LogBatch) PutNode(key, value []byte) {
 	copy(v, value)
 }
 
-// Len is the size of the batch in bytes.
+// Len returns the size of the batch in bytes.
 func (b *LogBatch) Len() int { return b.kv.Len() }
 
-// Discard gives the batch back uncommitted.
+// Discard releases the batch without committing it.
 func (b *LogBatch) Discard() {
 	b.kv.Discard()
 	b.release()

@@ -2,10 +2,10 @@ package storage
 
 import "fmt"
 
-// Commit writes the batch as one; with sync it blocks until the batch, and all that was
-// committed before it, is durable. An empty batch does nothing, and syncs nothing. The batch
-// must not be used afterwards. An error that is ErrSync is final: the caller must end the
-// process. Any other error is a mistake in how the batch was built, and nothing was written.
+// Commit writes the batch atomically and releases it. With sync, it blocks until this batch and all
+// earlier commits are durable. An empty batch does nothing, not even a sync. After ErrSync the
+// caller must end the process. Any other error means that the batch was invalid, and nothing was
+// written.
 func (b *LogBatch) Commit(sync bool) error {
 	l := b.log
 	defer b.release()
@@ -28,14 +28,14 @@ func (b *LogBatch) Commit(sync bool) error {
 	return nil
 }
 
-// publishTruncations raises the truncation before the entries go: a reader that finds none then
-// learns ErrCompacted, and never that a record is missing.
+// publishTruncations publishes new truncation points before the entries are deleted. A reader that
+// misses an entry then gets ErrCompacted, and not a report of damage.
 func (b *LogBatch) publishTruncations() {
 	for g, d := range b.drafts {
 		old := b.log.bounds(g)
 		to := d.truncated
 		if d.reset && old.last.Index > to.Index {
-			to = old.last // all goes; where the log goes on is published after the commit
+			to = old.last // all entries are deleted; the new start is published after the commit
 		}
 		if !d.truncates && !d.reset || to.Index <= old.truncated.Index {
 			continue
@@ -55,7 +55,7 @@ func (b *LogBatch) release() {
 	b.log.batches.Put(b)
 }
 
-// draftOf returns the group as the batch will leave it, so far.
+// draftOf returns the group's draft, and creates it if necessary.
 func (b *LogBatch) draftOf(g GroupID) *groupDraft {
 	d := b.drafts[g]
 	if d == nil {
@@ -65,7 +65,8 @@ func (b *LogBatch) draftOf(g GroupID) *groupDraft {
 	return d
 }
 
-// positionOf returns index and term of an entry as the batch sees it, or of the truncated one.
+// positionOf returns the index and term of an entry, which may be in this batch or be the last
+// truncated one.
 func (b *LogBatch) positionOf(g GroupID, d *groupDraft, index uint64) (Position, error) {
 	switch {
 	case index == d.truncated.Index:
@@ -77,7 +78,7 @@ func (b *LogBatch) positionOf(g GroupID, d *groupDraft, index uint64) (Position,
 	return Position{Index: index, Term: h.term}, err
 }
 
-// startOf returns the stored bytes before an entry as the batch sees it.
+// startOf returns the stored bytes before an entry, which may be in this batch.
 func (b *LogBatch) startOf(g GroupID, d *groupDraft, index uint64) (uint64, error) {
 	if d.firstAppended != 0 && index >= d.firstAppended {
 		return d.appended[index-d.firstAppended].start, nil

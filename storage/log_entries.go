@@ -6,9 +6,9 @@ import (
 	"fmt"
 )
 
-// Entries returns the entries in [lo, hi), fewer if their data exceeds maxBytes, but at
-// least one. Their data belongs to the caller. An entry that was truncated, before or during
-// the call, gives ErrCompacted; hi beyond the last entry gives ErrUnavailable.
+// Entries returns the entries in [lo, hi), limited to maxBytes of data, but at least one. The
+// caller owns their data. The error is ErrCompacted if an entry was truncated before or during the
+// call, and ErrUnavailable if the range extends beyond the last entry.
 func (l *Log) Entries(g GroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
 	entries, err := l.entries(g, lo, hi, maxBytes)
 	if err != nil {
@@ -33,9 +33,9 @@ func (l *Log) entries(g GroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
 	return entries, firstErr(err, it.Close())
 }
 
-// Salvage returns what can still be read of a damaged entry's data, with zeros for each chunk that
-// cannot: for who has no other copy, and checks what it finds there. If the last chunk cannot be
-// read either, there may be more zeros than there was data.
+// Salvage returns the data of a damaged entry, with zeros in place of each unreadable chunk. It is
+// for callers that have no other copy, and that verify the data themselves. If no chunk is
+// readable, the size is unknown, and the result may be longer than the entry was.
 func (l *Log) Salvage(g GroupID, index uint64) ([]byte, error) {
 	var data []byte
 	size := -1
@@ -48,7 +48,7 @@ func (l *Log) Salvage(g GroupID, index uint64) ([]byte, error) {
 		switch {
 		case err == nil:
 		case n > 0 && errors.Is(err, errMissing):
-			return data, nil // behind the last one
+			return data, nil // past the last chunk
 		case errors.Is(err, errMissing), errors.Is(err, errDamaged), !errors.Is(err, ErrCorrupt):
 			return nil, fmt.Errorf("salvage group %d entry %d: %w", g, index, err)
 		default:
@@ -58,7 +58,7 @@ func (l *Log) Salvage(g GroupID, index uint64) ([]byte, error) {
 	return data[:min(size, len(data))], nil
 }
 
-// rangeError keeps ErrCompacted bare where both ends of a range are wrong.
+// rangeError reduces the joined errors of a range's two ends to one. ErrCompacted takes precedence.
 func rangeError(err error) error {
 	if errors.Is(err, ErrCompacted) {
 		return ErrCompacted
@@ -66,8 +66,8 @@ func rangeError(err error) error {
 	return ErrUnavailable
 }
 
-// collectEntries moves the cursor only where it must: the block behind the last entry is none of the
-// reader's business, and may be damaged.
+// collectEntries never moves the iterator past hi-1: the data there is not needed, and may be
+// damaged.
 func (l *Log) collectEntries(it KVIter, g GroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
 	entries := make([]Entry, 0, min(hi-lo, 64))
 	var total uint64
@@ -94,7 +94,8 @@ func (l *Log) collectEntries(it KVIter, g GroupID, lo, hi, maxBytes uint64) ([]E
 	return entries, nil
 }
 
-// explainIterEnd explains why the cursor does not stand at a key: it failed on the way, or there is none.
+// explainIterEnd returns the error for an iterator that is not at key: either the iterator failed,
+// or the key is missing.
 func (l *Log) explainIterEnd(it KVIter, g GroupID, index uint64, key []byte) error {
 	if err := it.Error(); err != nil {
 		return wrapCorrupt(key, err)
@@ -102,7 +103,7 @@ func (l *Log) explainIterEnd(it KVIter, g GroupID, index uint64, key []byte) err
 	return l.explainChunkError(g, index, key, ErrNotFound)
 }
 
-// peekEntrySize returns the size of the entry at whose first chunk the cursor must stand.
+// peekEntrySize returns an entry's size. The iterator must be at the entry's first chunk.
 func (l *Log) peekEntrySize(it KVIter, ok bool, g GroupID, index uint64) (uint32, error) {
 	var key [entryKeySize]byte
 	putEntryKey(key[:], g, index, 0)
@@ -119,8 +120,8 @@ func (l *Log) peekEntrySize(it KVIter, ok bool, g GroupID, index uint64) (uint32
 	return binary.BigEndian.Uint32(v[1:]), nil
 }
 
-// assembleEntry reads all chunks of an entry, and leaves the cursor at the last one. The size is
-// trusted with memory only once the first chunk's checksum has shown it to be right.
+// assembleEntry reads all chunks of an entry, and leaves the iterator at the last one. It allocates
+// the entry's data only after the first chunk's checksum has confirmed the size.
 func (l *Log) assembleEntry(it KVIter, g GroupID, index uint64, size int) (Entry, error) {
 	e := Entry{Index: index}
 	var key [entryKeySize]byte

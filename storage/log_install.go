@@ -6,8 +6,8 @@ import (
 	"sort"
 )
 
-// Install marks that a snapshot is being put in the place of a group's state: from before
-// State.Install until the log was reset to the snapshot's position.
+// Install is the marker of a snapshot that is replacing a group's state. It exists from before
+// State.Install until the log is reset to the snapshot's position.
 type Install struct {
 	Group   GroupID
 	Replica ReplicaID
@@ -16,7 +16,7 @@ type Install struct {
 
 const installSize = 8 + positionSize
 
-// PutInstall writes the marker of an install. There is one a group; a later one replaces it.
+// PutInstall writes a group's install marker, replacing any earlier one.
 func (b *LogBatch) PutInstall(i Install) {
 	key, value := b.kv.Set(groupKeySize, installSize)
 	putGroupKey(key, i.Group, fieldInstall)
@@ -28,8 +28,8 @@ func (b *LogBatch) PutInstall(i Install) {
 // DropInstall removes the marker of an install that did not happen.
 func (b *LogBatch) DropInstall(g GroupID) { b.kv.Delete(groupKey(g, fieldInstall)) }
 
-// Reset lets a group's log go on behind a snapshot: it deletes all entries, those behind the
-// snapshot too, sets truncation and hard state, and removes the marker of the install.
+// Reset restarts a group's log after a snapshot. It deletes all entries, including those after the
+// snapshot, sets the truncation point and the hard state, and removes the install marker.
 func (b *LogBatch) Reset(g GroupID, to Position, hs HardState) {
 	d := b.draftOf(g)
 	b.kv.DeleteRange(entryKey(g, 0, 0), entryGroupEnd(g))
@@ -40,9 +40,9 @@ func (b *LogBatch) Reset(g GroupID, to Position, hs HardState) {
 	d.firstAppended, d.appended, d.reset = 0, d.appended[:0], true
 }
 
-// DropGroup deletes all that the log has of a group: entries, hard state, truncation, the
-// marker of an install, what is known of damage. The replica record stays, as the tombstone that it should have become
-// in the same batch or before.
+// DropGroup deletes a group's entries, hard state, truncation point, install marker and damage
+// record. The replica record stays: the caller should make it a tombstone, in this batch or
+// earlier.
 func (b *LogBatch) DropGroup(g GroupID) {
 	b.kv.DeleteRange(entryKey(g, 0, 0), entryGroupEnd(g))
 	b.kv.Delete(groupKey(g, fieldHardState))
@@ -52,7 +52,7 @@ func (b *LogBatch) DropGroup(g GroupID) {
 	*b.draftOf(g) = groupDraft{reset: true, dropped: true}
 }
 
-// Installs returns the markers of installs that were begun and not ended, by group.
+// Installs returns the markers of unfinished installs, sorted by group.
 func (l *Log) Installs() ([]Install, error) {
 	var all []Install
 	err := scan(l.kv, []byte{prefixGroup}, []byte{prefixGroup + 1}, func(k, v []byte) error {

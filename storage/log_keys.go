@@ -6,7 +6,7 @@ import (
 	"hash/crc32"
 )
 
-// The first byte of each key of `log`. What is new gets a new byte: none is used again.
+// The first byte of each log key. These values are on disk: never reuse one.
 const (
 	prefixNode  = 0x01 // + name
 	prefixGroup = 0x02 // + group u32 + field u8
@@ -14,8 +14,8 @@ const (
 
 	// 0x04 was a record of format 1.
 
-	prefixLostFrames   = 0x05 // alone: there were frames of which nobody knows what they did
-	prefixSectorGroups = 0x06 // alone: the groups of the frames before this one that a lost sector would take
+	prefixLostFrames   = 0x05 // whole key; frames with unknown content were lost
+	prefixSectorGroups = 0x06 // whole key; see sectorFrames
 )
 
 // The fields under prefixGroup.
@@ -24,20 +24,21 @@ const (
 	fieldHardState = 0x02
 	fieldTruncated = 0x03
 	fieldInstall   = 0x04
-	fieldDamage    = 0x05 // what is damaged of the group; goes with it
+	fieldDamage    = 0x05 // describes the group's damage; deleted by DropGroup
 )
 
 const (
 	groupKeySize = 1 + 4 + 1
 	entryKeySize = 1 + 4 + 8 + 4
 
-	// chunkHeaderSize is what precedes the data in each chunk: type u8, size u32, term u64, start u64.
+	// chunkHeaderSize is the size of the header before each chunk's data: type u8, size u32, term
+	// u64, start u64.
 	chunkHeaderSize = 1 + 4 + 8 + 8
-	// chunkDataSize is how much of an entry each chunk but the last holds. Checksum, key, header and
-	// data together stay within 8 KiB, so that reading one packet never costs more than that
-	// (twice at a chunk's edge). It is part of the format.
+	// chunkDataSize is the data size of every chunk but an entry's last. With checksum, key and
+	// header, a chunk fits in 8 KiB. So a small packet costs one read of 8 KiB, or two if it
+	// crosses a chunk boundary. The value is part of the format.
 	chunkDataSize = 8<<10 - 64
-	// chunkOverhead is what a chunk takes beside its data.
+	// chunkOverhead is the stored size of a chunk without its data.
 	chunkOverhead = crcSize + entryKeySize + chunkHeaderSize
 )
 
@@ -79,7 +80,7 @@ func nodeKey(name []byte) []byte {
 	return append([]byte{prefixNode}, name...)
 }
 
-// describeLogKey puts a key into words, for errors.
+// describeLogKey returns a readable form of a key, for error messages.
 func describeLogKey(key []byte) string {
 	switch {
 	case len(key) == entryKeySize && key[0] == prefixEntry:
@@ -97,7 +98,7 @@ func describeLogKey(key []byte) string {
 	return ""
 }
 
-// chunkCount is the number of chunkCount of an entry with size bytes. An empty entry has one.
+// chunkCount returns the number of chunks of an entry of size bytes. An empty entry has one.
 func chunkCount(size int) int {
 	if size == 0 {
 		return 1
@@ -105,7 +106,7 @@ func chunkCount(size int) int {
 	return (size + chunkDataSize - 1) / chunkDataSize
 }
 
-// storedBytes is what an entry of size bytes takes in the log.
+// storedBytes returns the size in the log of an entry with size bytes of data.
 func storedBytes(size int) uint64 {
 	return uint64(size) + uint64(chunkCount(size))*chunkOverhead
 }
@@ -119,7 +120,7 @@ func parseEntryKey(k []byte) (g GroupID, index uint64, ok bool) {
 
 func chunkOf(key []byte) int { return int(binary.BigEndian.Uint32(key[entryKeySize-4:])) }
 
-// entryGroupEnd is the first key behind all entries of a group.
+// entryGroupEnd returns the first key after all entries of a group.
 func entryGroupEnd(g GroupID) []byte {
 	if g == ^GroupID(0) {
 		return []byte{prefixEntry + 1}

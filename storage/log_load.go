@@ -7,7 +7,8 @@ import (
 	"sort"
 )
 
-// load finds the bounds of all groups: a seek or two for each, however long its log.
+// load reads the bounds of all groups. It needs one or two seeks per group, however long the log
+// is.
 func (l *Log) load() error {
 	groups, err := l.scanGroups()
 	if err != nil {
@@ -52,15 +53,14 @@ func (l *Log) scanGroups() (map[GroupID]Position, error) {
 	return groups, l.scanEntryGroups(groups)
 }
 
-// addGroup adds a group, wherever its truncation stands.
+// addGroup adds a group to the map, and keeps its truncation point if it is there already.
 func addGroup(groups map[GroupID]Position, g GroupID) {
 	if _, ok := groups[g]; !ok {
 		groups[g] = Position{}
 	}
 }
 
-// scanEntryGroups adds groups that have entries and nothing else, by seeking from one group
-// to the next.
+// scanEntryGroups adds the groups that have only entries. It seeks from one group to the next.
 func (l *Log) scanEntryGroups(groups map[GroupID]Position) error {
 	it, err := l.kv.Iter([]byte{prefixEntry}, []byte{prefixEntry + 1})
 	if err != nil {
@@ -80,7 +80,7 @@ func (l *Log) scanEntryGroups(groups map[GroupID]Position) error {
 	return errors.Join(it.Error(), it.Close())
 }
 
-// loadLostFrames reads what a store says of frames that nobody knows of.
+// loadLostFrames reads the record that says that frames with unknown content were lost.
 func (l *Log) loadLostFrames() error {
 	key := []byte{prefixLostFrames}
 	v, closer, err := l.kv.Get(key)
@@ -94,21 +94,21 @@ func (l *Log) loadLostFrames() error {
 	return closer.Close()
 }
 
-// parseDamageRecord is what a store remembers of a group.
+// parseDamageRecord converts a group's stored damage record to an error.
 func parseDamageRecord(k, v []byte) error {
 	g, _, _ := parseGroupKey(k)
 	return &CorruptError{Store: "log", What: fmt.Sprintf("group %d", g), Err: errors.New(string(v))}
 }
 
-// loadBounds returns what is known of the bounds with an ErrCorrupt as well: the group is damaged then,
-// and the others are not.
+// loadBounds reads a group's bounds. With ErrCorrupt it also returns the bounds as far as they are
+// known, because the damage affects this group only.
 func (l *Log) loadBounds(g GroupID, truncated Position) (*logBounds, error) {
 	b := &logBounds{truncated: truncated, last: truncated}
 	it, err := l.kv.Iter(entryKey(g, truncated.Index+1, 0), entryGroupEnd(g))
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = it.Close() }() // read-only; Error was asked
+	defer func() { _ = it.Close() }() // read-only, and Error is checked below
 	if !it.First() {
 		return b, it.Error()
 	}
@@ -143,7 +143,7 @@ func iterChunk(it KVIter) (uint64, entryChunk, error) {
 	return binary.BigEndian.Uint64(it.Key()[5:]), c, nil
 }
 
-// Replicas returns the replica records of this node, tombstones too, by group.
+// Replicas returns this node's replica records, including tombstones, sorted by group.
 func (l *Log) Replicas() ([]ReplicaMeta, error) {
 	var all []ReplicaMeta
 	err := scan(l.kv, []byte{prefixGroup}, []byte{prefixGroup + 1}, func(k, v []byte) error {

@@ -41,8 +41,8 @@ func (l *Log) readRecord(key []byte, want int) ([]byte, error) {
 	return append([]byte(nil), b...), nil
 }
 
-// Term returns the term of an entry, of the last truncated one too. Entries before that
-// give ErrCompacted, entries after the last ErrUnavailable.
+// Term returns the term of an entry, or of the last truncated entry. It returns ErrCompacted for
+// earlier indexes, and ErrUnavailable for indexes after the last entry.
 func (l *Log) Term(g GroupID, index uint64) (uint64, error) {
 	b := l.bounds(g)
 	switch index {
@@ -82,7 +82,7 @@ func (l *Log) entryHeader(g GroupID, index uint64) (entryChunk, error) {
 	return h, err
 }
 
-// withChunk hands a checked chunk to use, without a copy.
+// withChunk calls use with a verified chunk. The data is valid only during the call.
 func (l *Log) withChunk(g GroupID, index uint64, n uint32, use func(entryChunk) error) error {
 	var key [entryKeySize]byte
 	putEntryKey(key[:], g, index, n)
@@ -98,9 +98,9 @@ func (l *Log) withChunk(g GroupID, index uint64, n uint32, use func(entryChunk) 
 	return use(c)
 }
 
-// explainChunkError explains a chunk that was not found. The bounds are asked again: a truncation
-// that came in between is ErrCompacted (raft panics on anything else), and only then is the
-// record missed.
+// explainChunkError returns the error for a failed read of a chunk. If the chunk was not found, it
+// checks the bounds again: a concurrent truncation must give ErrCompacted, because raft panics on
+// any other error. Only a chunk missing within the bounds is damage.
 func (l *Log) explainChunkError(g GroupID, index uint64, key []byte, err error) error {
 	if !errors.Is(err, ErrNotFound) {
 		return wrapCorrupt(key, err)
@@ -111,7 +111,7 @@ func (l *Log) explainChunkError(g GroupID, index uint64, key []byte, err error) 
 	return corruptLog(key, errMissing)
 }
 
-// wrapCorrupt puts the log's words into a CorruptError that came from below.
+// wrapCorrupt adds the log's description of key to a CorruptError of the LogKV.
 func wrapCorrupt(key []byte, err error) error {
 	var c *CorruptError
 	if errors.As(err, &c) {
@@ -120,9 +120,9 @@ func wrapCorrupt(key []byte, err error) error {
 	return err
 }
 
-// ReadAt appends n bytes of an entry's data, from offset off, to dst. It reads only the
-// chunks that hold them. An entry that was truncated gives ErrCompacted, one that is not
-// there yet ErrUnavailable, a range outside of the entry ErrRange.
+// ReadAt appends n bytes of an entry's data, starting at off, to dst. It reads only the chunks that
+// contain them. It returns ErrCompacted for a truncated entry, ErrUnavailable for a future entry,
+// and ErrRange for bytes outside the entry.
 func (l *Log) ReadAt(g GroupID, index uint64, off, n int, dst []byte) ([]byte, error) {
 	if err := l.bounds(g).checkIndex(index); err != nil {
 		return dst, fmt.Errorf("read group %d index %d: %w", g, index, err)
@@ -143,8 +143,8 @@ func (l *Log) ReadAt(g GroupID, index uint64, off, n int, dst []byte) ([]byte, e
 	}
 }
 
-// appendChunkRange appends what the chunk at offset off holds of [off, end). A read at the very end
-// of an entry whose last chunk is full looks at that chunk, not at the one behind it.
+// appendChunkRange appends the part of [off, end) that is in the chunk containing off. An empty
+// read at a chunk boundary uses the preceding chunk, because the entry may end there.
 func (l *Log) appendChunkRange(g GroupID, index uint64, off, end int, dst []byte) ([]byte, error) {
 	n := off / chunkDataSize
 	if off == end && n > 0 && off%chunkDataSize == 0 {
@@ -167,7 +167,7 @@ func (l *Log) appendChunkRange(g GroupID, index uint64, off, end int, dst []byte
 	return append(dst, c.data[off-n*chunkDataSize:min(end-n*chunkDataSize, len(c.data))]...), nil
 }
 
-// explainRangeError tells a chunk that an entry never had from one that was lost.
+// explainRangeError distinguishes a chunk beyond the entry's end (ErrRange) from a lost chunk.
 func (l *Log) explainRangeError(g GroupID, index uint64, key []byte, end int, err error) error {
 	if errors.Is(err, ErrNotFound) && binary.BigEndian.Uint32(key[13:]) > 0 {
 		h, herr := l.entryHeader(g, index)

@@ -6,8 +6,7 @@ import (
 	"fmt"
 )
 
-// Below the log each record has a checksum over its key and its value. What is here takes values
-// apart that were checked.
+// The LogKV verifies a checksum over each record. This file decodes values that have passed it.
 
 const crcSize = 4
 
@@ -17,7 +16,8 @@ var (
 	errMissing  = errors.New("record missing")
 )
 
-// checkRecordLength returns the value, or a *CorruptError. A want below zero accepts every length.
+// checkRecordLength returns the value, or a *CorruptError if its length is not want. A negative
+// want accepts any length.
 func checkRecordLength(key, value []byte, want int) ([]byte, error) {
 	if want >= 0 && len(value) != want {
 		return nil, corruptLog(key, fmt.Errorf("%w: %d bytes", errLength, len(value)))
@@ -56,8 +56,8 @@ func parsePosition(b []byte) Position {
 	return Position{Index: binary.BigEndian.Uint64(b), Term: binary.BigEndian.Uint64(b[8:])}
 }
 
-// entryChunk is one entryChunk's value, taken apart. Every entryChunk repeats the entry's header: that is
-// 25 bytes in 32 KiB, and a entryChunk proves by itself which entry it belongs to.
+// entryChunk is the decoded value of one chunk. Every chunk repeats the entry's header: that costs
+// 21 bytes in 8 KiB, and lets a chunk be validated alone.
 type entryChunk struct {
 	kind  uint8
 	size  uint32 // of the whole entry
@@ -73,7 +73,7 @@ func putChunkHeader(dst []byte, c *entryChunk) {
 	binary.BigEndian.PutUint64(dst[13:], c.start)
 }
 
-// parseChunk checks the value of a key against the chunk's own place.
+// parseChunk decodes a chunk, and checks its length against the chunk number in its key.
 func parseChunk(key, b []byte) (entryChunk, error) {
 	if len(b) < chunkHeaderSize || len(key) != entryKeySize {
 		return entryChunk{}, corruptLog(key, errLength)
@@ -88,7 +88,8 @@ func parseChunk(key, b []byte) (entryChunk, error) {
 	return c, nil
 }
 
-// chunkLen is the length of chunk n of an entry with size bytes; -1 if it has no such chunk.
+// chunkLen returns the data length of chunk n of an entry of size bytes, or -1 if there is no such
+// chunk.
 func chunkLen(size, n int) int {
 	if n >= chunkCount(size) {
 		return -1

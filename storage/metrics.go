@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// logMetrics are those of the log. A nil *logMetrics does nothing.
+// logMetrics holds the log's metrics. A nil *logMetrics does nothing.
 type logMetrics struct {
 	registerer   prometheus.Registerer
 	syncDuration prometheus.Histogram

@@ -10,14 +10,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// pebbleFormat is Pebble's own format. It may only rise, and never fall below
-// FormatWALSyncChunks: before that one, a flipped bit in the newest write-ahead log reads as
-// its clean end, and what was acknowledged behind it is gone without a word.
+// pebbleFormat is Pebble's own format version. It may only rise, and must never be below
+// FormatWALSyncChunks. In earlier formats, a flipped bit in the newest write-ahead log looks like
+// its end, and later writes are silently lost.
 const pebbleFormat = pebble.FormatValueSeparation
 
-// OpenLog opens or creates the log in cfg.Dir. A folder of another format is refused with
-// ErrFormat; damage that shows at once and cannot be put down to groups is ErrCorrupt. What can be,
-// Log.Damaged tells.
+// OpenLog opens or creates the log in cfg.Dir. It returns ErrFormat for a folder of another format,
+// and ErrCorrupt for damage that cannot be attributed to groups. Log.Damaged reports the damage of
+// individual groups.
 func OpenLog(cfg LogConfig) (*Log, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
@@ -25,7 +25,7 @@ func OpenLog(cfg LogConfig) (*Log, error) {
 	f := &faultLatch{store: "log", log: cfg.Logger, fatal: cfg.Fatal}
 	m := newLogMetrics(cfg.Registerer)
 	var l *Log
-	damaged := func(d Damage) { // from a commit: l is there by then
+	damaged := func(d Damage) { // called by commits only, so l is set
 		l.markDamaged(d.Group, d.Err)
 		if cfg.Damaged != nil {
 			cfg.Damaged(d)
@@ -45,7 +45,7 @@ func OpenLog(cfg LogConfig) (*Log, error) {
 		err = errors.Join(m.register(l), f.arm())
 	}
 	if err != nil {
-		_ = kv.Close() // the first error is the one to tell
+		_ = kv.Close() // the first error is more useful
 		return nil, err
 	}
 	return l, nil
@@ -58,13 +58,13 @@ func OpenState(cfg StateConfig) (*State, error) {
 	}
 	o := baseOptions(cfg.FS, cfg.CacheBytes, cfg.MemTableBytes, cfg.MemTables)
 	o.DisableWAL = true
-	// Packets come and go, so that nearly each flush has many deletions. Pebble would merge each such
-	// table by itself, down to the lowest level: two of three compactions while a backlog was worked
-	// off. They are there to spare cursors the deletions; but who reads a queue's beginning again and
-	// again remembers where it is.
+	// Nearly every flush contains many deletions, because packets are short-lived. Pebble would
+	// compact each such table alone, down to the lowest level: two of three compactions while a
+	// backlog was consumed. Those compactions save iterators from skipping tombstones, but the
+	// readers of a queue's head remember their position anyway.
 	o.Experimental.TombstoneDenseCompactionThreshold = -1
-	// An ingest on top of the memtables would not be durable, and its errors would be found by a
-	// flush, which ends the process: see pebbleKV.Install.
+	// A flushable ingest would not be durable, and its errors would surface in a flush, which ends
+	// the process. See pebbleKV.Install.
 	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	f := &faultLatch{store: "state", log: cfg.Logger, fatal: cfg.Fatal}
 	if cfg.Damaged != nil {
@@ -82,21 +82,21 @@ func OpenState(cfg StateConfig) (*State, error) {
 	return s, nil
 }
 
-// baseOptions are for a node with two cores and more. BenchmarkStateBatch and BenchmarkStateGet
-// are what to measure a change of them with.
+// baseOptions returns Pebble's options for a node with two or more cores. Measure changes with
+// BenchmarkStateBatch and BenchmarkStateGet.
 func baseOptions(fs FS, cache int64, memTable uint64, memTables int) *pebble.Options {
 	if fs == nil {
 		fs = vfs.Default
 	}
 	o := &pebble.Options{
 		FS: fs,
-		// Pebble takes memtables out of the block cache's budget: without room for them there
-		// is no cache at all as soon as two are filled, and each point read costs a filter block.
+		// Pebble charges memtables to the block cache. Without extra space for them, two full
+		// memtables would leave no cache, and each point read would load a filter block.
 		Cache:                       pebble.NewCache(cache + int64(memTables)*int64(memTable)),
 		FormatMajorVersion:          pebbleFormat,
 		MemTableSize:                memTable,
 		MemTableStopWritesThreshold: memTables,
-		// Tables of the first level are merged once a read has to look into eight (half of this) of them.
+		// L0 is compacted when a read must consult eight tables: half of this value.
 		L0CompactionThreshold: 16,
 		L0StopWritesThreshold: 32,
 	}
@@ -105,7 +105,7 @@ func baseOptions(fs FS, cache int64, memTable uint64, memTables int) *pebble.Opt
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		o.Levels[i].Compression = func() *sstable.CompressionProfile { return sstable.SnappyCompression }
 	}
-	// What the first level has is merged, and with it written again, within seconds.
+	// L0 tables are rewritten within seconds, so compressing them is wasted.
 	o.Levels[0].Compression = func() *sstable.CompressionProfile { return sstable.NoCompression }
 	return o
 }
@@ -127,7 +127,7 @@ func openPebble(name, dir string, o *pebble.Options, f *faultLatch) (*pebbleKV, 
 	}
 	f.watcher.start(kv.db, o.FS, o.MakeReaderOptions())
 	if err := f.arm(); err != nil {
-		_ = kv.Close() // the fault says more
+		_ = kv.Close() // the fault is more useful
 		return nil, fmt.Errorf("open %s in %s: %w", name, dir, err)
 	}
 	return kv, nil

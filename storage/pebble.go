@@ -12,14 +12,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
-// pebbleKV is a KV on Pebble.
+// pebbleKV implements KV with Pebble.
 type pebbleKV struct {
 	name          string // for errors
 	db            *pebble.DB
 	cache         *pebble.Cache
 	faults        *faultLatch
 	witness       *syncWitness
-	lastCommitSeq atomic.Uint64 // number of the last commit
+	lastCommitSeq atomic.Uint64 // Pebble's sequence number of the last commit
 	closed        atomic.Bool
 	freeBatches   freeList[pebbleBatch] // Pebble's own pool drops buffers over 1 MiB
 
@@ -27,9 +27,9 @@ type pebbleKV struct {
 	readFS        FS
 	readerOptions sstable.ReaderOptions
 
-	installMu         sync.Mutex // one range is replaced at a time
+	installMu         sync.Mutex // serializes Install
 	stages            pebbleStages
-	maxStageFileBytes int // the most bytes of a staged table
+	maxStageFileBytes int
 	writerOptions     sstable.WriterOptions
 }
 
@@ -66,16 +66,16 @@ func (p *pebbleKV) open(dir string, o *pebble.Options) error {
 	p.maxStageFileBytes, p.writerOptions = stageFileBytes, o.MakeWriterOptions(lowestLevel, p.db.TableFormat())
 	if err = p.faults.faultOr(p.checkWitness(dir, o)); err != nil {
 		_ = p.witness.close()
-		_ = p.db.Close() // the first error says more
+		_ = p.db.Close() // the first error is more useful
 	}
 	return err
 }
 
-// optionsDamaged knows the words for names in Pebble's file of options that differ from ours, which
-// never changed.
+// optionsDamaged recognizes Pebble's error for a name in its OPTIONS file that differs from ours.
+// Our names have never changed, so the file is damaged.
 func optionsDamaged(err error) bool { return strings.Contains(err.Error(), "name from file") }
 
-// checkWitness asks the witness whether the database is as long as it was.
+// checkWitness opens the witness, and checks that the database has lost no flushed commit.
 func (p *pebbleKV) checkWitness(dir string, o *pebble.Options) error {
 	w, err := openWitness(o.FS, dir)
 	if err != nil {
@@ -89,11 +89,11 @@ func (p *pebbleKV) checkWitness(dir string, o *pebble.Options) error {
 	return w.check(p.name, next)
 }
 
-// nextSeqNum learns which number comes nextSeqNum by writing something: the deletion of a key that nobody has.
+// nextSeqNum finds Pebble's next sequence number by committing the deletion of an unused key.
 func (p *pebbleKV) nextSeqNum() (uint64, error) {
 	b := p.db.NewBatch()
-	defer func() { _ = b.Close() }()                 // committed or of no use
-	if err := b.Delete([]byte{0}, nil); err != nil { // shorter than any key; Pebble can't flush an empty one
+	defer func() { _ = b.Close() }()
+	if err := b.Delete([]byte{0}, nil); err != nil { // shorter than any real key; Pebble cannot flush an empty key
 		return 0, err
 	}
 	if err := p.db.Apply(b, pebble.NoSync); err != nil {
@@ -102,7 +102,8 @@ func (p *pebbleKV) nextSeqNum() (uint64, error) {
 	return uint64(b.SeqNum()), nil
 }
 
-// readErr turns Pebble's errors into ours. Damage takes the key that was read.
+// readErr converts a Pebble error to one of this package. A CorruptError gets the key that was
+// read.
 func (p *pebbleKV) readErr(key []byte, err error) error {
 	switch {
 	case err == nil:
@@ -127,11 +128,11 @@ func (p *pebbleKV) iter(r pebble.Reader, o *pebble.IterOptions) (KVIter, error) 
 	return &pebbleIter{Iterator: it, kv: p, errorKey: o.LowerBound}, nil
 }
 
-// pebbleIter adds to Pebble's cursor what its errors lack: where it was.
+// pebbleIter wraps a Pebble iterator, and adds its position to errors.
 type pebbleIter struct {
 	*pebble.Iterator
 	kv       *pebbleKV
-	errorKey []byte // the last key known to be good, or what was sought
+	errorKey []byte // the last key that was read or sought
 	buf      []byte
 }
 
@@ -170,7 +171,7 @@ func (p *pebbleKV) Flush() error {
 	return p.faults.get()
 }
 
-// recordCommit notes the number of a commit that a later flush makes durable.
+// recordCommit raises lastCommitSeq, which the next flush writes to the witness.
 func (p *pebbleKV) recordCommit(seq uint64) {
 	for {
 		old := p.lastCommitSeq.Load()
@@ -180,7 +181,7 @@ func (p *pebbleKV) recordCommit(seq uint64) {
 	}
 }
 
-// DiskBytes is zero once the store is closed: a scrape of the metrics may come late.
+// DiskBytes returns zero after Close, because a metrics scrape may still arrive.
 func (p *pebbleKV) DiskBytes() int64 {
 	if p.closed.Load() {
 		return 0
@@ -190,7 +191,7 @@ func (p *pebbleKV) DiskBytes() int64 {
 
 func (p *pebbleKV) Fault() error { return p.faults.get() }
 
-// Close ends the database's work, also after a fault; it then returns the fault.
+// Close closes the database, even after a fault, which it then returns.
 func (p *pebbleKV) Close() error {
 	if p.closed.Swap(true) {
 		return ErrClosed

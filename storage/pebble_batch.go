@@ -21,11 +21,10 @@ type pebbleBatch struct {
 
 func (b *pebbleBatch) Set(keyLen, valueLen int) (key, value []byte) {
 	op := b.b.SetDeferred(keyLen, valueLen)
-	return op.Key, op.Value // Finish is for indexed batches, and does nothing here
+	return op.Key, op.Value // op.Finish is only needed for indexed batches
 }
 
-// The batch methods of Pebble return an error for indexed batches and for a size over 4 GiB
-// only, where they panic as well.
+// Pebble's batch methods fail only for indexed batches, and above 4 GiB, where they also panic.
 
 func (b *pebbleBatch) Delete(key []byte) { _ = b.b.Delete(key, nil) }
 
@@ -33,8 +32,8 @@ func (b *pebbleBatch) DeleteRange(lower, upper []byte) { _ = b.b.DeleteRange(low
 
 func (b *pebbleBatch) Len() int { return b.b.Len() }
 
-// Commit looks at the fault before and after: Pebble itself does not learn that the disk is
-// dead. A batch that met a fault is not used again.
+// Commit checks for a fault before and after the write, because failStopFS hides failures from
+// Pebble. After a fault the batch is not reused.
 func (b *pebbleBatch) Commit(sync bool) error {
 	p := b.kv
 	if err := p.faults.get(); err != nil {
@@ -48,8 +47,9 @@ func (b *pebbleBatch) Commit(sync bool) error {
 		return err
 	}
 	if !empty {
-		// Apply has written the number into the batch. It takes the content of a batch that is larger than
-		// half a memtable away (2.1.7), so that the batch itself no longer knows its number.
+		// Read the sequence number from the batch's bytes, where Apply wrote it. Pebble (2.1.7)
+		// detaches the bytes of a batch larger than half a memtable, and then SeqNum no longer
+		// works.
 		p.recordCommit(uint64(batchrepr.ReadSeqNum(written)) + uint64(b.b.Count()) - 1)
 	}
 	b.recycle()
@@ -64,6 +64,6 @@ func (b *pebbleBatch) Discard() { b.recycle() }
 func (b *pebbleBatch) recycle() {
 	b.b.Reset()
 	if !b.kv.freeBatches.put(b) {
-		_ = b.b.Close() // a batch that is only dropped
+		_ = b.b.Close() // an error does not matter for a dropped batch
 	}
 }

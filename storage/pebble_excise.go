@@ -11,13 +11,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
-// safeExciseRange widens a range that is about to be safeExciseRange out of all tables until all that lies next to
-// it can be read. Pebble (v2.1.7, determineRightTableBounds and determineLeftTableBounds)
-// looks for the first key behind a safeExciseRange and the last one in front of it, and takes a block
-// that it cannot read for the end of the table: all that the table has on that side would
-// be gone, other groups' records too. Whoever owns the neighbouring key is damaged in that
-// case, so that its range goes along; it is to be replaced itself. A neighbour that is not
-// known to be damaged is not touched: then there is no safeExciseRange, and the error says so.
+// safeExciseRange widens a range that is about to be excised until the keys next to it are
+// readable.
+//
+// Pebble (2.1.7, determineRightTableBounds and determineLeftTableBounds) looks for the first key
+// after the range and the last key before it, and mistakes an unreadable block for the end of the
+// table. Everything on that side of the table would be lost, including records of other groups. In
+// that case the neighbouring group is damaged and must be replaced anyway, so its range is
+// included. If the neighbour is not known to be damaged, safeExciseRange returns an error.
 func (p *pebbleKV) safeExciseRange(ctx context.Context, lower, upper []byte) (l, u []byte, err error) {
 	for l, u = lower, upper; ; {
 		t, left, err := p.checkEdges(ctx, l, u)
@@ -42,20 +43,19 @@ func (p *pebbleKV) safeExciseRange(ctx context.Context, lower, upper []byte) (l,
 	}
 }
 
-// checkEdges reads, of all tables that a cut would leave something of, what lies next to it.
-// With an error it says which table cannot be read there, and on which side; no table if
-// it is another error.
+// checkEdges reads the keys next to the range, in every table that extends beyond it. On damage it
+// returns the table and the side. On other errors, t is nil.
 func (p *pebbleKV) checkEdges(ctx context.Context, lower, upper []byte) (t *suspectTable, left bool, err error) {
 	for range edgeCheckAttempts {
 		t, left, err = p.checkEdgesOnce(ctx, lower, upper)
 		if !errors.Is(err, os.ErrNotExist) {
 			break
-		} // else a compaction took a table away: others have its records
+		} // otherwise a compaction has replaced a table: list them again
 	}
 	return t, left, err
 }
 
-// edgeCheckAttempts is how often the tables are listed when one of them is gone before it is read.
+// edgeCheckAttempts limits the retries when compactions delete tables before they are read.
 const edgeCheckAttempts = 16
 
 func (p *pebbleKV) checkEdgesOnce(ctx context.Context, lower, upper []byte) (t *suspectTable, left bool, err error) {
@@ -105,7 +105,7 @@ func (p *pebbleKV) checkTableEdges(ctx context.Context, path string, lower, uppe
 	return false, nil
 }
 
-// excise cuts a range out of all tables.
+// excise removes a range from all tables.
 func (p *pebbleKV) excise(ctx context.Context, lower, upper []byte) error {
 	return p.faults.faultOr(p.readErr(lower, p.db.Excise(ctx, pebble.KeyRange{Start: lower, End: upper})))
 }

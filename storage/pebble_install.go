@@ -9,9 +9,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Install first flushes what the memtables have of the range. Pebble would else put the ingest
-// on top of the memtables, where it is not durable without a write-ahead log; and while it waits
-// for a flush of its own, nobody's commit ends.
+// Install implements KVStager. It flushes the memtables first. Otherwise Pebble would queue the
+// ingest above the memtables, where it is not durable without a write-ahead log, or it would block
+// all commits while it waits for its own flush.
 func (p *pebbleKV) Install(g GroupID, lower, upper []byte) error {
 	p.stages.mu.Lock()
 	stage := p.stages.sealed[g]
@@ -40,8 +40,8 @@ func (p *pebbleKV) Install(g GroupID, lower, upper []byte) error {
 	return p.DropStage(g)
 }
 
-// exciseDamagedNeighbours makes sure that a range can be cut out without losing more than it: where damaged
-// neighbours have to go along, all of them are cut out first.
+// exciseDamagedNeighbours makes it safe to excise a range. If damaged neighbours must be included
+// (see safeExciseRange), it excises them together with the range.
 func (p *pebbleKV) exciseDamagedNeighbours(lower, upper []byte) error {
 	l, u, err := p.safeExciseRange(context.Background(), lower, upper)
 	if err != nil || bytes.Equal(l, lower) && bytes.Equal(u, upper) {
@@ -50,21 +50,22 @@ func (p *pebbleKV) exciseDamagedNeighbours(lower, upper []byte) error {
 	return p.excise(context.Background(), l, u)
 }
 
-// ingest is one edit of the manifest, synced: the range is cut out of all tables, and the new
-// tables take its place. It needs FormatVirtualSSTables, for the tables that are cut.
+// ingest replaces the range with the given tables in one synced manifest edit. It needs
+// FormatVirtualSSTables for the tables that are partly excised.
 func (p *pebbleKV) ingest(paths []string, lower, upper []byte) error {
 	_, err := p.db.IngestAndExcise(context.Background(), paths, nil, nil, pebble.KeyRange{Start: lower, End: upper})
 	return p.faults.faultOr(p.readErr(lower, err))
 }
 
-// verifyInstall makes sure that the range is durable as the stage had it.
+// verifyInstall flushes, and checks that the first and last durable key of the range are those of
+// the stage.
 func (p *pebbleKV) verifyInstall(stage *stageSummary, lower, upper []byte) error {
 	next, err := p.nextSeqNum()
 	if err != nil {
 		return p.faults.faultOr(err)
 	}
 	p.recordCommit(next)
-	if err := p.Flush(); err != nil { // nothing is left of it in memory now, whatever Pebble did
+	if err := p.Flush(); err != nil { // in case Pebble kept a part of the ingest in memory
 		return err
 	}
 	view, err := p.Durable()
@@ -81,7 +82,7 @@ func (p *pebbleKV) verifyInstall(stage *stageSummary, lower, upper []byte) error
 	return nil
 }
 
-// firstAndLastKey returns the first and the last key of a range; nil if it has none.
+// firstAndLastKey returns the first and last key of a range, or nil if it is empty.
 func firstAndLastKey(r KVReader, lower, upper []byte) (first, last []byte, err error) {
 	it, err := r.Iter(lower, upper)
 	if err != nil {

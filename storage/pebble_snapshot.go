@@ -24,8 +24,8 @@ func (s *pebbleSnapshot) Iter(lower, upper []byte) (KVIter, error) {
 
 func (s *pebbleSnapshot) Close() error { return s.snap.Close() }
 
-// SnapshotRange holds sequence numbers only until the memtables with the range are flushed, and
-// from then on files alone. A replacement of the range waits for that.
+// SnapshotRange pins sequence numbers only until the memtables that overlap the range are flushed.
+// After that it pins only files. An Install of the range waits for that flush.
 func (p *pebbleKV) SnapshotRange(lower, upper []byte) KVSnapshot {
 	s := &rangeSnapshot{kv: p, lower: bytes.Clone(lower), upper: bytes.Clone(upper)}
 	s.snap = p.db.NewEventuallyFileOnlySnapshot([]pebble.KeyRange{{Start: s.lower, End: s.upper}})
@@ -42,7 +42,7 @@ func (s *rangeSnapshot) Get(key []byte) ([]byte, io.Closer, error) {
 	return getByIter(s, key)
 }
 
-// Iter takes open bounds for the range's own.
+// Iter replaces nil bounds with those of the snapshot.
 func (s *rangeSnapshot) Iter(lower, upper []byte) (KVIter, error) {
 	lower, upper, err := resolveBounds(lower, upper, s.lower, s.upper)
 	if err != nil {
@@ -53,7 +53,8 @@ func (s *rangeSnapshot) Iter(lower, upper []byte) (KVIter, error) {
 
 func (s *rangeSnapshot) Close() error { return s.snap.Close() }
 
-// resolveBounds puts a range's bounds in the place of open ones, and refuses what is beyond them.
+// resolveBounds replaces nil bounds with least and most. It returns ErrRange for bounds outside
+// them.
 func resolveBounds(lower, upper, least, most []byte) ([]byte, []byte, error) {
 	if lower == nil {
 		lower = least
@@ -67,7 +68,7 @@ func resolveBounds(lower, upper, least, most []byte) ([]byte, []byte, error) {
 	return lower, upper, nil
 }
 
-// getByIter is for views that have a cursor only.
+// getByIter implements Get for readers that only have an iterator.
 func getByIter(r KVReader, key []byte) ([]byte, io.Closer, error) {
 	it, err := r.Iter(key, append(append([]byte(nil), key...), 0))
 	if err != nil {
@@ -83,8 +84,8 @@ func getByIter(r KVReader, key []byte) ([]byte, io.Closer, error) {
 	return v, it, nil
 }
 
-// Durable reads sstables only: what Pebble lists in a synced manifest. One cursor is opened
-// at the call and cloned for each read, so that all reads see the same version.
+// Durable reads only the tables in Pebble's synced manifest. It opens one iterator and clones it
+// for each read, so that all reads see the same version.
 func (p *pebbleKV) Durable() (KVSnapshot, error) {
 	it, err := p.db.NewIter(&pebble.IterOptions{OnlyReadGuaranteedDurable: true})
 	if err != nil {

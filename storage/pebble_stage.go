@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// stageFileBytes bounds a table of a stage, so that a compaction never has to move more.
+	// stageFileBytes limits the size of a staged table, which limits the work of a later
+	// compaction.
 	stageFileBytes = 64 << 20
-	// stageFileSlack is left for what a table holds beside its data blocks: index, filter, and the
-	// block that is not cut yet.
+	// stageFileSlack is reserved for a table's index, its filter and its unfinished data block.
 	stageFileSlack = 2 << 20
-	// lowestLevel is where most of a snapshot's data ends up; its options make the tables.
+	// lowestLevel is the level where most of a snapshot ends up. Staged tables use its options.
 	lowestLevel = 6
 )
 
@@ -31,13 +31,13 @@ type pebbleStages struct {
 	open   map[GroupID]*pebbleStage
 }
 
-// pebbleStage writes tables as Pebble itself does, which it then takes over as they are.
+// pebbleStage writes tables in Pebble's format, so that Pebble can ingest them unchanged.
 type pebbleStage struct {
 	kv    *pebbleKV
 	group GroupID
 	dir   string
 
-	mu      sync.Mutex // against being dropped by a later stage of the group
+	mu      sync.Mutex // a later stage of the group may stop this one concurrently
 	done    bool
 	table   *sstable.Writer
 	summary stageSummary
@@ -78,7 +78,7 @@ func (t *pebbleStage) Add(key, value []byte) error {
 	return t.kv.faults.get()
 }
 
-// ensureTable makes sure of a table with ensureTable for n more bytes.
+// ensureTable starts a new table unless the current one has space for n more bytes.
 func (t *pebbleStage) ensureTable(n int) error {
 	if t.table != nil {
 		if int(t.table.Raw().EstimatedSize())+n <= t.kv.maxStageFileBytes-stageFileSlack {
@@ -92,7 +92,7 @@ func (t *pebbleStage) ensureTable(n int) error {
 	if err != nil {
 		return err
 	}
-	// Written back as it grows: otherwise the sync at its end holds up everybody else's.
+	// Sync while writing: one large sync at the end would delay all other syncs.
 	file = vfs.NewSyncingFile(file, vfs.SyncingFileOptions{BytesPerSync: 512 << 10})
 	t.table = sstable.NewWriter(objstorageprovider.NewFileWritable(file), t.kv.writerOptions)
 	return nil
@@ -102,7 +102,7 @@ func (t *pebbleStage) tablePath(n int) string {
 	return t.kv.stages.fs.PathJoin(t.dir, fmt.Sprintf("%06d.sst", n+1))
 }
 
-// closeTable ends a table, and syncs it.
+// closeTable finishes and syncs the current table.
 func (t *pebbleStage) closeTable() error {
 	table := t.table
 	t.table = nil
@@ -116,7 +116,8 @@ func (t *pebbleStage) closeTable() error {
 	return err
 }
 
-// Seal writes, as the last thing, the file that tells a whole stage from what a crash left.
+// Seal finishes the last table and then writes the SEALED file, which distinguishes a complete
+// stage from the leftovers of a crash.
 func (t *pebbleStage) Seal() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -154,7 +155,7 @@ func (t *pebbleStage) Discard() error {
 	return t.kv.DropStage(t.group)
 }
 
-// stop ends the writing of a stage that is dropped.
+// stop aborts a stage that is being dropped.
 func (t *pebbleStage) stop() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -165,7 +166,7 @@ func (t *pebbleStage) stop() {
 	}
 }
 
-// stop ends the writing of all stages that are not sealed: the next start removes them.
+// stop aborts all unsealed stages. The next start removes their files.
 func (s *pebbleStages) stop() {
 	s.mu.Lock()
 	open := slices.Collect(maps.Values(s.open))

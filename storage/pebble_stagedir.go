@@ -10,27 +10,28 @@ import (
 )
 
 const (
-	// stageDir holds a folder for each group that something is staged for. It is in the store's
-	// own folder, so that a table can be linked into the database.
+	// stageDir has one subfolder for each group with a stage. It is inside the store's folder, so
+	// that its tables can be hard-linked into the database.
 	stageDir = "stage"
 	sealFile = "SEALED"
 
 	sealVersion = 1
-	// maxSealBytes has room for a million tables.
+	// maxSealBytes is enough for a million tables.
 	maxSealBytes = 8 << 20
 )
 
 var errSeal = errors.New("not a seal")
 
-// stageSummary is what SEALED says.
+// stageSummary is the content of the SEALED file.
 type stageSummary struct {
-	tableSizes  []uint64 // of the tables, in order
+	tableSizes  []uint64 // in key order
 	keys        uint64
 	first, last []byte
 }
 
-// encode lays out SEALED: crc u32 over the rest, version u8, and as uvarints the number of
-// tables, the size of each, the number of keys, and the first and the last key with their length.
+// encode returns the bytes of SEALED: crc u32 over the rest, version u8, then as uvarints the
+// number of tables, the size of each and the number of keys, then the first and the last key, each
+// after its length.
 func (s *stageSummary) encode() []byte {
 	b := []byte{0, 0, 0, 0, sealVersion}
 	b = binary.AppendUvarint(b, uint64(len(s.tableSizes)))
@@ -62,7 +63,8 @@ func parseSeal(b []byte) (*stageSummary, error) {
 	return s, nil
 }
 
-// uvarintDecoder reads numbers and byte strings one after the other; bad once there are none.
+// uvarintDecoder reads a sequence of uvarints and length-prefixed strings. It sets failed if the
+// input is too short.
 type uvarintDecoder struct {
 	rest   []byte
 	failed bool
@@ -104,8 +106,8 @@ func (s *pebbleStages) groupDir(g GroupID) string {
 	return s.fs.PathJoin(s.dir, strconv.FormatUint(uint64(g), 10))
 }
 
-// load finds the sealed stages, and removes what a crash left of others: of those that were not
-// sealed, and of those of which an install or a removal has taken some tables.
+// load finds the sealed stages and removes all others: those that were never sealed, and those that
+// lost tables to an interrupted install or removal.
 func (s *pebbleStages) load(fs FS, dir string) error {
 	s.fs, s.dir = fs, fs.PathJoin(dir, stageDir)
 	s.sealed, s.open = map[GroupID]*stageSummary{}, map[GroupID]*pebbleStage{}
@@ -152,8 +154,8 @@ func readStage(fs FS, dir string) (*stageSummary, error) {
 	return stage, nil
 }
 
-// removeStage takes the seal away first and for good: no crash may leave a seal beside tables
-// of another stage.
+// removeStage durably removes the seal first, so that no crash can leave it next to the tables of a
+// later stage.
 func removeStage(fs FS, dir string) error {
 	if err := fs.Remove(fs.PathJoin(dir, sealFile)); err == nil {
 		if err := syncDir(fs, dir); err != nil {

@@ -10,25 +10,26 @@ import (
 
 var errTotals = errors.New("totals differ")
 
-// RangeReader reads a range stream. It reads no byte behind the stream's end. One goroutine at a
-// time.
+// RangeReader reads a range stream, and never reads past the stream's end. It is not safe for
+// concurrent use.
 type RangeReader struct {
 	r           io.Reader
 	started     bool
 	chunkNumber uint64
 	payload     []byte // of the current chunk
-	rest        []byte // of the payload
+	rest        []byte // the unread part of payload
 	lastKey     []byte
 	amount      Amount
 	err         error
 }
 
-// NewRangeReader returns a reader of one stream. Reads are large: r needs no buffer.
+// NewRangeReader returns a reader of one stream. Its reads are large, so r needs no buffering.
 func NewRangeReader(r io.Reader) *RangeReader { return &RangeReader{r: r} }
 
-// Next returns the next record, which is valid until the call after. The end of a whole stream is
-// io.EOF, bare; a stream that ends before its end is io.ErrUnexpectedEOF; damage is ErrCorrupt; a
-// version that this program does not know is ErrFormat. It blocks as the reader below does.
+// Next returns the next record, which is valid until the following call. It blocks on the
+// underlying reader. At the end of a complete stream it returns io.EOF, unwrapped. It returns
+// io.ErrUnexpectedEOF for a truncated stream, ErrCorrupt for damage, and ErrFormat for an unknown
+// version.
 func (d *RangeReader) Next() (key, value []byte, err error) {
 	for d.err == nil && len(d.rest) == 0 {
 		d.err = d.readChunk()
@@ -55,7 +56,7 @@ func (d *RangeReader) Next() (key, value []byte, err error) {
 	return key, value, nil
 }
 
-// nextField takes a string with its length from the payload.
+// nextField reads a length-prefixed string from the payload.
 func (d *RangeReader) nextField() ([]byte, bool) {
 	n, size := binary.Uvarint(d.rest)
 	if size <= 0 || n > uint64(len(d.rest)-size) {
@@ -66,7 +67,7 @@ func (d *RangeReader) nextField() ([]byte, bool) {
 	return b, true
 }
 
-// readChunk reads the next readChunk; io.EOF is the stream's end.
+// readChunk reads the next chunk. It returns io.EOF at the end of the stream.
 func (d *RangeReader) readChunk() error {
 	if err := d.readHeader(); err != nil {
 		return err
@@ -122,7 +123,7 @@ func (d *RangeReader) checkTotals() error {
 	return io.EOF
 }
 
-// readPayload reads a payload. A length is not trusted with memory before there are bytes.
+// readPayload grows the buffer as bytes arrive, because size has not been verified yet.
 func (d *RangeReader) readPayload(size int) error {
 	const step = 1 << 20
 	d.payload = d.payload[:0]
@@ -152,9 +153,9 @@ func (d *RangeReader) corrupt(err error) error {
 	return &CorruptError{Store: "range stream", What: fmt.Sprintf("chunk %d", d.chunkNumber), Err: err}
 }
 
-// ImportRange adds the records of a range stream to a stage, which the caller seals or discards.
-// An error means that the stream is not whole, as RangeReader.Next says, or that the stage failed.
-// It reads no byte behind the stream's end.
+// ImportRange adds the records of a range stream to a stage, which the caller then seals or
+// discards. It returns the errors of RangeReader.Next and Stage.Add, and never reads past the
+// stream's end.
 func ImportRange(r io.Reader, to *Stage) (Amount, error) {
 	d := NewRangeReader(r)
 	for {

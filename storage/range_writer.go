@@ -7,16 +7,15 @@ import (
 	"io"
 )
 
-// A range stream carries the records of a key range in order, to a peer as a snapshot or into a
-// file as a backup. It is laid out in docs/storage-format.md: a header, chunks of records each
-// with a checksum over its own number too, and a last chunk with the totals, so that what is
-// missing at the end, or in between, is an error.
+// A range stream contains the records of a key range in order, for a snapshot or a backup. It has a
+// header, chunks of records, and a final chunk with the totals (see docs/storage-format.md). Each
+// chunk's checksum covers its number, so a missing chunk is detected anywhere in the stream.
 const (
 	rangeMagic   = "wsrange"
 	rangeVersion = 1
-	// rangeChunkBytes is where a chunk is cut. A record is never split.
+	// rangeChunkBytes is the target size of a chunk. A record is never split.
 	rangeChunkBytes = 128 << 10
-	// maxRangeChunkBytes is what a reader accepts: more than any record that the state may hold.
+	// maxRangeChunkBytes is the largest chunk that a reader accepts. It exceeds every state record.
 	maxRangeChunkBytes = 64 << 20
 
 	rangeChunkRecords = 1
@@ -27,23 +26,23 @@ const (
 	rangeTotalsSize      = 8 + 8
 )
 
-// Amount is how much a range holds.
+// Amount is the size of a key range.
 type Amount struct {
 	Keys  uint64
-	Bytes uint64 // of keys and values, without what a format adds
+	Bytes uint64 // keys and values only, without encoding overhead
 }
 
-// rangeWriter writes a range stream. One goroutine at a time; it keeps nothing that it is given.
+// rangeWriter writes a range stream. It copies its arguments, and is not safe for concurrent use.
 type rangeWriter struct {
 	w           io.Writer
-	buf         []byte // frame and payload of the chunk that is being filled
+	buf         []byte // header and payload of the current chunk
 	chunkNumber uint64
 	amount      Amount
 	lastKey     []byte
 	err         error
 }
 
-// newRangeWriter returns a writer of one stream, which is whole only after Close.
+// newRangeWriter starts a stream, which is complete only after Close.
 func newRangeWriter(w io.Writer) *rangeWriter {
 	e := &rangeWriter{w: w, buf: make([]byte, rangeChunkHeaderSize, rangeChunkHeaderSize+rangeChunkBytes+4096)}
 	_, err := w.Write(append([]byte(rangeMagic), rangeVersion))
@@ -51,8 +50,8 @@ func newRangeWriter(w io.Writer) *rangeWriter {
 	return e
 }
 
-// Add writes a record. Keys must ascend, or the error is ErrOrder. It blocks as w does. An error
-// ends the stream.
+// Add writes a record, and blocks on the underlying writer. It returns ErrOrder unless keys ascend.
+// Any error ends the stream.
 func (e *rangeWriter) Add(key, value []byte) error {
 	if e.amount.Keys > 0 && string(key) <= string(e.lastKey) {
 		e.fail(fmt.Errorf("key %x behind %x: %w", key, e.lastKey, ErrOrder))
@@ -78,10 +77,10 @@ func (e *rangeWriter) Add(key, value []byte) error {
 	return nil
 }
 
-// Close writes what is left and the end of the stream. It does not close what lies below.
+// Close writes the remaining records and the final chunk. It does not close the underlying writer.
 func (e *rangeWriter) Close() error {
 	if e.err == nil && len(e.buf) > rangeChunkHeaderSize {
-		_ = e.writeChunk(rangeChunkRecords) // kept in err
+		_ = e.writeChunk(rangeChunkRecords) // the error is kept in e.err
 	}
 	if e.err != nil {
 		return e.err
@@ -109,8 +108,7 @@ func (e *rangeWriter) fail(err error) {
 	}
 }
 
-// rangeCRC covers the chunk's place in the stream: a chunk that is missing or stands elsewhere
-// is damage.
+// rangeCRC includes the chunk's number, so that a missing or reordered chunk fails the check.
 func rangeCRC(number uint64, kind byte, payload []byte) uint32 {
 	var head [9]byte
 	binary.BigEndian.PutUint64(head[:], number)
@@ -119,7 +117,7 @@ func rangeCRC(number uint64, kind byte, payload []byte) uint32 {
 }
 
 // ExportRange writes the records of r in [lower, upper) to w as a range stream. r must not change
-// meanwhile: a snapshot. It blocks as w does; to end it early, let w fail.
+// during the call, so pass a snapshot. ExportRange blocks on w; to abort it, make w fail.
 func ExportRange(w io.Writer, r Reader, lower, upper []byte) (Amount, error) {
 	e := newRangeWriter(w)
 	err := r.Scan(lower, upper, func(key, value []byte) bool { return e.Add(key, value) == nil })

@@ -13,28 +13,28 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// retryFS stands between a store and the disk, and tells a read that fails for a while from a sector that
-// is lost.
+// retryFS wraps the disk, retries failed reads and opens, and distinguishes a transient error from
+// a lost sector.
 //
-// A read that fails is repeated. If it goes on failing while the disk still writes and reads elsewhere, the
-// bytes are lost: a sector that the disk cannot read, a block whose checksum btrfs or ZFS refuses. Zeros are
-// returned in their place, block by block, so that the checksums of the stores name the record, and with it
-// the group, that is damaged. Without that each start would end at the same place, and all other groups with
-// it. While the whole disk fails, nothing is known to be lost: the caller gets the error.
+// If a read keeps failing while the disk can still write and read another file, its bytes are lost:
+// a bad sector, or a checksum failure in btrfs or ZFS. retryFS returns zeros for each lost block,
+// so that the store's own checksums identify the damaged record and its group. Otherwise every
+// start would fail at the same offset, and stop all other groups too. If the whole disk fails,
+// nothing counts as lost, and the caller gets the error.
 type retryFS struct {
 	vfs.FS
-	dir     string // of the store; the disk is tried there
+	dir     string // the store's folder, where the probe file is written
 	store   string
 	log     *slog.Logger
 	probeMu sync.Mutex
 }
 
 const (
-	firstReadRetryDelay = 5 * time.Millisecond // before the first repetition; four times as long before each next one
+	firstReadRetryDelay = 5 * time.Millisecond // multiplied by four for each further retry
 	readRetries         = 3
 	firstOpenRetryDelay = 10 * time.Millisecond
 	openRetryTimeout    = 5 * time.Second
-	// diskProbeFile is written, synced, read and removed to see whether a disk works.
+	// diskProbeFile is written, synced, read and removed to check that the disk works.
 	diskProbeFile = "TRIAL"
 )
 
@@ -72,7 +72,8 @@ func (p *retryFS) open(name string, open func() (vfs.File, error)) (vfs.File, er
 	return &retryFile{File: file, fs: p, name: name}, nil
 }
 
-// retryOpen repeats what fails because the process, or the machine, has too many files open at the moment.
+// retryOpen retries an open that is interrupted, or that fails because the process or the machine
+// has too many open files.
 func retryOpen(open func() error) error {
 	end := time.Now().Add(openRetryTimeout)
 	for pause := firstOpenRetryDelay; ; pause = min(2*pause, time.Second) {
@@ -85,7 +86,7 @@ func retryOpen(open func() error) error {
 	}
 }
 
-// retryOnEINTR repeats a call that a signal interrupted: the Go runtime sends itself many.
+// retryOnEINTR retries a call that a signal interrupted. The Go runtime sends itself many signals.
 func retryOnEINTR(call func() error) error {
 	for {
 		if err := call(); !errors.Is(err, syscall.EINTR) {
@@ -94,7 +95,7 @@ func retryOnEINTR(call func() error) error {
 	}
 }
 
-// diskWorks tells whether the disk writes and reads. A full one does, too.
+// diskWorks reports whether the disk can write and read a file. A full disk counts as working.
 func (p *retryFS) diskWorks() bool {
 	p.probeMu.Lock()
 	defer p.probeMu.Unlock()
@@ -114,19 +115,19 @@ func (p *retryFS) diskWorks() bool {
 			err = errChecksum
 		}
 	}
-	_ = p.Remove(path) // the next trial writes over it
+	_ = p.Remove(path) // if this fails, the next probe overwrites the file
 	return err == nil || NoSpace(err)
 }
 
-// retryFile is a file that is read through a patientFS.
+// retryFile is a file opened by a retryFS.
 type retryFile struct {
 	vfs.File
 	fs         *retryFS
 	name       string
-	readOffset int64 // of Read
+	readOffset int64
 
 	mu         sync.Mutex
-	lostBlocks map[int64]bool // blocks that were found lost, by their offsets
+	lostBlocks map[int64]bool // offsets of the blocks known to be lost
 }
 
 // Read implements io.Reader.
@@ -171,13 +172,14 @@ func (f *retryFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, end
 }
 
-// hasRecordChecksums tells whether a store finds out by itself, record by record, that a file has zeros where something
-// else was. Pebble takes them for the end of its manifest.
+// hasRecordChecksums reports whether the store detects zeroed blocks in this file by itself. In its
+// manifest, Pebble would mistake zeros for the end.
 func hasRecordChecksums(name string) bool {
 	return strings.HasSuffix(name, segmentSuffix) || strings.HasSuffix(name, ".sst") || name == witnessFile
 }
 
-// readByBlock reads what can be read, and returns the offsets of the blocks that cannot.
+// readByBlock reads p one block at a time. It zeroes the unreadable blocks and returns their
+// offsets.
 func (f *retryFile) readByBlock(p []byte, off int64) (n int, bad []int64, end error) {
 	for n < len(p) {
 		at := off + int64(n)
@@ -218,7 +220,7 @@ func (f *retryFile) markLost(blocks []int64) {
 	}
 }
 
-// hasLostBlock tells whether a block was found lost that has any of the n bytes at off.
+// hasLostBlock reports whether a block known to be lost overlaps the n bytes at off.
 func (f *retryFile) hasLostBlock(off, n int64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -230,7 +232,7 @@ func (f *retryFile) hasLostBlock(off, n int64) bool {
 	return false
 }
 
-// fileHasLostBlock is lostWithin of a file that may be patient.
+// fileHasLostBlock calls hasLostBlock if f is a retryFile.
 func fileHasLostBlock(f vfs.File, off, n int64) bool {
 	p, ok := f.(*retryFile)
 	return ok && p.hasLostBlock(off, n)

@@ -6,11 +6,11 @@ import (
 	"fmt"
 )
 
-// segmentBatch gathers one frame. Chunks are put where they will be written from: in front of them
-// is room for the block, behind them it follows.
+// segmentBatch builds one frame. Chunks are placed directly in the buffer that is written: the
+// leading descriptor goes into the headroom before them, and the trailing one is appended.
 type segmentBatch struct {
 	log          *segmentLog
-	buf          []byte // room, then chunks
+	buf          []byte // headroom, then chunks
 	headroom     int
 	ops          []frameOp
 	smallRecords []pendingSmallRecord
@@ -18,7 +18,7 @@ type segmentBatch struct {
 	err          error
 }
 
-// pendingSmallRecord is a small record that its writer has yet to fill in.
+// pendingSmallRecord is a small record whose key and value the caller of Set has yet to fill in.
 type pendingSmallRecord struct {
 	op         int
 	key, value []byte
@@ -26,7 +26,7 @@ type pendingSmallRecord struct {
 
 const initialHeadroom = 4 << 10
 
-// NewBatch returns an empty batch, whose buffer was used before if there is one.
+// NewBatch returns an empty batch. It reuses a free batch if there is one.
 func (l *segmentLog) NewBatch(size int) KVBatch {
 	if b := l.freeBatches.get(); b != nil {
 		return b
@@ -36,7 +36,7 @@ func (l *segmentLog) NewBatch(size int) KVBatch {
 	return b
 }
 
-// Set takes an entry's chunks in order, each entry's right behind one another.
+// Set implements KVBatch. The chunks of an entry must be set consecutively and in order.
 func (b *segmentBatch) Set(keyLen, valueLen int) (key, value []byte) {
 	if keyLen != entryKeySize {
 		p := make([]byte, keyLen+valueLen)
@@ -50,7 +50,7 @@ func (b *segmentBatch) Set(keyLen, valueLen int) (key, value []byte) {
 	return p[:keyLen:keyLen], p[keyLen:]
 }
 
-// extend grows the chunks by n bytes, whatever they hold.
+// extend appends n uninitialized bytes to the buffer and returns them.
 func (b *segmentBatch) extend(n int) []byte {
 	begin := len(b.buf)
 	if cap(b.buf)-begin < n {
@@ -72,7 +72,7 @@ func (b *segmentBatch) DeleteRange(lower, upper []byte) {
 
 func (b *segmentBatch) Len() int { return len(b.buf) - b.headroom + len(b.ops)*entryOpSize }
 
-// Commit writes one frame. Commits wait for one another.
+// Commit writes the batch as one frame. Commits are serialized.
 func (b *segmentBatch) Commit(sync bool) error {
 	err := b.log.commit(b, sync)
 	if err == nil {
@@ -92,7 +92,8 @@ func (b *segmentBatch) recycle() {
 	}
 }
 
-// finishOps takes the small records that were filled in, and makes one op of all chunks of an entry.
+// finishOps copies the filled-in small records into their ops, and reduces the ops of an entry's
+// chunks to one.
 func (b *segmentBatch) finishOps() error {
 	for _, s := range b.smallRecords {
 		b.ops[s.op].key, b.ops[s.op].value = s.key, s.value
@@ -116,7 +117,8 @@ func (b *segmentBatch) finishOps() error {
 	return nil
 }
 
-// identifyChunk reads the entry that a identifyChunk belongs to from its key and header.
+// identifyChunk sets o's group, index and size from the chunk's key and header. It reports whether
+// the chunk is the first of its entry.
 func (b *segmentBatch) identifyChunk(o *frameOp) (first bool, err error) {
 	p := b.buf[b.headroom+int(o.off)+crcSize:]
 	g, index, ok := parseEntryKey(p[:entryKeySize])
@@ -128,7 +130,7 @@ func (b *segmentBatch) identifyChunk(o *frameOp) (first bool, err error) {
 	return binary.BigEndian.Uint32(p[entryKeySize-4:]) == 0, nil
 }
 
-// seal makes a frame of what was gathered, to be written at f.off.
+// seal adds the checksums and both descriptors, for a frame that will be written at f.off.
 func (b *segmentBatch) seal(f *segmentFrame, nonce uint64) error {
 	f.ops = b.ops
 	if uint64(len(b.buf)-b.headroom) > maxFrameBytes {
@@ -167,5 +169,5 @@ func (b *segmentBatch) growHeadroom(n int) {
 	b.buf, b.headroom = buf, room
 }
 
-// frameBytes is the sealed frame.
+// frameBytes returns the sealed frame.
 func (b *segmentBatch) frameBytes() []byte { return b.buf[b.headroom-len(b.descriptor):] }

@@ -5,39 +5,39 @@ import (
 	"sync/atomic"
 )
 
-// chunkAddress is where a chunk lies. What was written there never changes: a segment's number is not
-// given again, and its file grows at the end only.
+// chunkAddress is the location of a chunk. The data there never changes, because segment numbers
+// are not reused and segments are append-only.
 type chunkAddress struct {
 	segment uint32
 	off     uint32
 }
 
-// chunkCacheSlots is how many chunks are kept, 2 MiB of them: as many as slot tells apart.
+// chunkCacheSlots is the cache's capacity, 2 MiB in total. It must match the shift in slot.
 const chunkCacheSlots = 1 << 8
 
-// chunkCache keeps chunks that were read, each until another one falls into its slot. Packets are
-// asked for one by one, and dozens of small ones lie in a chunk: those of lanes that began to wait at
-// the same time, which is also the order in which they are delivered.
+// chunkCache is a direct-mapped cache of verified chunks. Packets are read one by one, and a chunk
+// holds dozens of small packets. Those arrived together, and so are delivered at about the same
+// time.
 type chunkCache struct {
 	mu    sync.Mutex
 	slots [chunkCacheSlots]*chunkBuffer
-	// free are buffers to be used again: a new one takes memory that was never touched.
+	// free holds buffers for reuse, because a new buffer costs page faults.
 	free sync.Pool
 }
 
-// chunkBuffer is a chunk that was read and checked. Whoever got it closes it, once.
+// chunkBuffer is a verified chunk. Each user must close it exactly once.
 type chunkBuffer struct {
 	cache   *chunkCache
 	address chunkAddress
-	refs    atomic.Int32 // its slot is one of them
-	value   []byte       // in bytes
+	refs    atomic.Int32 // the cache slot holds one reference
+	value   []byte       // a slice of bytes
 	bytes   [chunkStride]byte
 }
 
-// slot is where a chunk would be. An entry, and so a chunk, begins anywhere.
+// slot hashes the address, because chunks start at arbitrary offsets.
 func (a chunkAddress) slot() uint32 { return (a.segment ^ a.off) * 0x9e3779b1 >> 24 }
 
-// get returns the chunk that lies there, or nil.
+// get returns the cached chunk at an address, or nil.
 func (c *chunkCache) get(at chunkAddress) *chunkBuffer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -49,7 +49,7 @@ func (c *chunkCache) get(at chunkAddress) *chunkBuffer {
 	return b
 }
 
-// newBuffer returns one to read a chunk into.
+// newBuffer returns a buffer to read a chunk into.
 func (c *chunkCache) newBuffer(at chunkAddress) *chunkBuffer {
 	b, _ := c.free.Get().(*chunkBuffer)
 	if b == nil {
@@ -60,7 +60,7 @@ func (c *chunkCache) newBuffer(at chunkAddress) *chunkBuffer {
 	return b
 }
 
-// put has the chunk found from now on, whose value is complete.
+// put adds a completely read chunk to the cache, and evicts the chunk in its slot.
 func (c *chunkCache) put(b *chunkBuffer) {
 	b.refs.Add(1)
 	slot := b.address.slot()
@@ -73,7 +73,7 @@ func (c *chunkCache) put(b *chunkBuffer) {
 	}
 }
 
-// Close gives the buffer back. It returns nil.
+// Close releases one reference. It always returns nil.
 func (b *chunkBuffer) Close() error {
 	if b.refs.Add(-1) == 0 {
 		b.value = nil

@@ -15,25 +15,25 @@ const segmentSuffix = ".seg"
 
 func segmentName(number uint32) string { return fmt.Sprintf("%010d%s", number, segmentSuffix) }
 
-// segmentNumber is the number in a file's name, if it is that of a segment.
+// segmentNumber parses the name of a segment file.
 func segmentNumber(name string) (uint32, bool) {
 	digits, ok := strings.CutSuffix(name, segmentSuffix)
 	n, err := strconv.ParseUint(digits, 10, 32)
 	return uint32(n), ok && err == nil && n > 0 && segmentName(uint32(n)) == name
 }
 
-// segment is an open file. It is closed when its last user is gone.
+// segment is an open segment file. It is closed when its last reference is released.
 type segment struct {
 	header segmentHeader
 	path   string
 	file   vfs.File
-	end    atomic.Int64 // what is behind is nothing
+	end    atomic.Int64 // end of the last frame; later bytes are meaningless
 	refs   atomic.Int32
 
-	// What follows is its writer's.
-	direct     *directFile // the same file, past the page cache; nil: that cannot be
-	allocated  int64       // up to there the file system has found room
-	zeroFilled int64       // up to there something was written, if only zeros
+	// Only the writer uses these fields.
+	direct     *directFile // the same file, for direct IO; nil if unsupported
+	allocated  int64       // space is allocated up to this offset
+	zeroFilled int64       // the file has been written up to this offset, at least with zeros
 }
 
 func openSegment(path string, h segmentHeader, file vfs.File) *segment {
@@ -43,11 +43,12 @@ func openSegment(path string, h segmentHeader, file vfs.File) *segment {
 	return s
 }
 
-// allocateStep is how much room is asked for at a time: a segment that a restart ends early holds no more.
+// allocateStep is the space allocated at a time. It bounds the waste in a segment that a restart
+// ends early.
 const allocateStep = 4 << 20
 
-// allocate finds room for what is to be written up to end. A sync has less to do then. What it cannot do,
-// the write will.
+// allocate reserves disk space up to end, which makes syncs cheaper. It ignores errors: the write
+// then allocates the space, or fails.
 func (s *segment) allocate(end, target int64) {
 	for s.allocated < end {
 		step := min(allocateStep, target)
@@ -72,17 +73,18 @@ func (s *segment) release() error {
 	return nil
 }
 
-// recycledFile is a file that was a segment. To write over it costs a file system far less than to let a
-// new file grow: no blocks are to be found, and a sync has nothing to do but the data.
+// recycledFile is an obsolete segment file kept for reuse. Overwriting a file is much cheaper than
+// growing a new one: no blocks are allocated, and a sync writes no metadata.
 type recycledFile struct {
 	path string
 	size int64
 }
 
-// maxRecycledFiles is how many are kept: as many as fill up between two truncations of the groups' logs.
+// maxRecycledFiles is about the number of segments that fill up between two log truncations.
 const maxRecycledFiles = 3
 
-// createSegment makes the next segment, durable with its name, before anything is written to it that counts.
+// createSegment creates the next segment. Its header and name are durable before any frame is
+// written.
 func (l *segmentLog) createSegment(h segmentHeader) (*segment, error) {
 	path := l.fs.PathJoin(l.dir, segmentName(h.number))
 	used, err := l.renameRecycled(path)
@@ -105,7 +107,7 @@ func (l *segmentLog) createSegment(h segmentHeader) (*segment, error) {
 	return s, nil
 }
 
-// renameRecycled gives a spare the name of the next segment.
+// renameRecycled renames a recycled file to path, and reports whether there was one.
 func (l *segmentLog) renameRecycled(path string) (bool, error) {
 	n := len(l.recycled)
 	if n == 0 {
@@ -139,14 +141,16 @@ func (l *segmentLog) addRetiredBytes(n int64) {
 	l.retiredBytes += n
 }
 
-// retiringSegment is a segment that is needed no more, but only frames after a certain one say so.
+// retiringSegment is an obsolete segment whose file must stay until a frame later than afterSeq is
+// durable. Only those frames record that the segment is no longer needed.
 type retiringSegment struct {
 	segment  *segment
 	afterSeq uint64
 }
 
-// retireSegments lets segments go of which nothing is alive. What made it so must be durable, and that the
-// segment is not needed must be as well before its file is touched: a start misses it otherwise.
+// retireSegments drops the oldest segments that have no live records. Two things must be durable
+// before a file is removed or reused: the frames that made its records obsolete, and a frame that
+// says that the segment is not needed. Otherwise the next start would report it missing.
 func (l *segmentLog) retireSegments() error {
 	for len(l.segments) > 1 && l.isObsolete(l.segments[0]) {
 		l.retireOldest()
@@ -178,7 +182,8 @@ func (l *segmentLog) retireOldest() {
 	l.retiredBytes += s.end.Load()
 }
 
-// recycleOrRemove keeps a file for the next segment, or removes it. One that is still read is not written over.
+// recycleOrRemove keeps a segment's file for reuse, or removes it. A file that still has readers is
+// never reused.
 func (l *segmentLog) recycleOrRemove(s *segment) error {
 	size := s.end.Load()
 	keep := len(l.recycled) < maxRecycledFiles && s.refs.Load() == 1 && size >= l.segmentBytes/2

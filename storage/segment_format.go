@@ -8,31 +8,30 @@ import (
 	"hash/crc32"
 )
 
-// The log is a row of segment files. Each begins with its header, twice; what follows are
-// frames. A frame is one commit: its block, the chunks of its entries, and the block again.
-// The block says what the commit did, so that a flipped bit in it costs nothing: the other copy
-// is there. Chunks are there once, and each proves by itself which entry it belongs to.
-// docs/storage-format.md has the bytes.
+// The log is a sequence of segment files. Each has two copies of its header, followed by frames. A
+// frame is one commit: a descriptor, the chunks of its entries, and a second copy of the
+// descriptor. The descriptor lists the commit's operations; it is stored twice so that a flipped
+// bit in it loses nothing. Chunks are stored once, and each identifies its entry. The byte layouts
+// are in docs/storage-format.md.
 
 const (
 	segmentMagic      = "wslogseg"
 	segmentHeaderSize = 40
-	headerCopyOffset  = 2048 // where the header's second copy stands
-	firstFrameOffset  = 4096 // where the frames begin
+	headerCopyOffset  = 2048
+	firstFrameOffset  = 4096
 	maxSegmentBytes   = 1 << 31
 
 	descriptorHeaderSize = 48
-	// maxFrameBytes is the most bytes of one frame.
-	maxFrameBytes = 1 << 30
+	maxFrameBytes        = 1 << 30
 )
 
 // segmentHeader is written and synced before the first frame.
 type segmentHeader struct {
-	number       uint32 // of the segment; each one is one above the one before
-	oldestNeeded uint32 // the oldest segment that was needed
-	prevEnd      uint32 // where the segment before ends: what it holds behind is nothing
-	nonce        uint64 // random: nothing that lies in a used file, or in a packet, is taken for a frame
-	firstSeq     uint64 // of the first frame
+	number       uint32 // one more than the previous segment's
+	oldestNeeded uint32 // the oldest segment that was needed when this one was created
+	prevEnd      uint32 // end of the previous segment's last frame
+	nonce        uint64 // random, so that old file content or packet data is never mistaken for a frame
+	firstSeq     uint64 // sequence number of the first frame
 }
 
 func (h *segmentHeader) encode() []byte {
@@ -47,8 +46,9 @@ func (h *segmentHeader) encode() []byte {
 	return b
 }
 
-// encodeBlock is all that stands before the frames: the header, twice. It is written at once and as a whole, so that
-// the kernel need not read what a used file has there, which the disk may not give back any more.
+// encodeBlock returns the segment's first block, with both copies of the header. The block is
+// written whole, so that the kernel need not read the old content of a recycled file, which may be
+// unreadable.
 func (h *segmentHeader) encodeBlock() []byte {
 	b := make([]byte, firstFrameOffset)
 	copy(b, h.encode())
@@ -68,11 +68,11 @@ func parseSegmentHeader(b []byte) (h segmentHeader, ok bool) {
 	}, true
 }
 
-// The kinds of what a frame does. None is used again.
+// The kinds of frame operations. These values are on disk: never reuse one.
 const (
-	opEntry       = 1 // an entry behind the group's last
-	opRelocated   = 2 // an entry once more, from a segment that is to go
-	opLost        = 3 // the same, where the entry turned out to be damaged: it has no chunks
+	opEntry       = 1 // an entry appended after the group's last
+	opRelocated   = 2 // a live entry copied from an older segment
+	opLost        = 3 // an entry found damaged during relocation; it has no chunks
 	opSet         = 4
 	opDelete      = 5
 	opDeleteRange = 6
@@ -80,19 +80,19 @@ const (
 
 const entryOpSize = 1 + 4 + 8 + 4
 
-// frameOp is one thing that a frame does.
+// frameOp is one operation of a frame.
 type frameOp struct {
 	kind       byte
 	group      GroupID
 	index      uint64
-	size       uint32 // of an entry
-	off        uint32 // of an entry's first chunk, in the frame's chunks
-	key, value []byte // of a small record; the bounds of a range
+	size       uint32 // size of an entry's data
+	off        uint32 // offset of an entry's first chunk in the frame's body
+	key, value []byte // a small record, or the bounds of a range
 }
 
 func (o *frameOp) isEntry() bool { return o.kind <= opLost }
 
-// bodyBytes is what the op takes among the frame's chunks.
+// bodyBytes returns the size of the op's chunks.
 func (o *frameOp) bodyBytes() uint64 {
 	if o.kind > opRelocated {
 		return 0
@@ -150,23 +150,23 @@ func cutBytes(b []byte) (p, rest []byte, err error) {
 	return b[used:end], b[end:], nil
 }
 
-// segmentFrame is a block taken apart.
+// segmentFrame is a decoded frame descriptor.
 type segmentFrame struct {
 	seq           uint64
 	syncedSeq     uint64 // all frames up to this one were synced when this one was written
-	off           uint32 // where it begins in its segment
-	descriptorLen uint32 // length of each block
-	bodyLen       uint32 // length of all chunks
-	oldestNeeded  uint32 // the oldest segment that was needed
+	off           uint32 // offset of the frame in its segment
+	descriptorLen uint32 // length of each copy of the descriptor
+	bodyLen       uint32 // total length of the chunks
+	oldestNeeded  uint32 // the oldest segment that was needed when the frame was written
 	ops           []frameOp
-	damaged       []damagedEntry // found when it was verified
+	damaged       []damagedEntry // set by segmentImage.verify
 }
 
 func (f *segmentFrame) bodyOffset() int64    { return int64(f.off) + int64(f.descriptorLen) }
 func (f *segmentFrame) trailerOffset() int64 { return f.bodyOffset() + int64(f.bodyLen) }
 func (f *segmentFrame) end() int64           { return f.trailerOffset() + int64(f.descriptorLen) }
 
-// appendDescriptor encodes a frame whose lengths are set here, but for body.
+// appendDescriptor encodes the descriptor and sets f.descriptorLen. f.bodyLen must be set.
 func (f *segmentFrame) appendDescriptor(b []byte, nonce uint64) []byte {
 	begin := len(b)
 	b = append(b, make([]byte, descriptorHeaderSize)...)
@@ -187,7 +187,8 @@ func (f *segmentFrame) appendDescriptor(b []byte, nonce uint64) []byte {
 	return b
 }
 
-// descriptorLen returns how long the block at the start of b says that it is, if it may be one.
+// descriptorLen returns the length field of the descriptor at the start of b, and whether nonce and
+// length are plausible.
 func descriptorLen(b []byte, nonce uint64) (int, bool) {
 	if len(b) < descriptorHeaderSize || binary.BigEndian.Uint64(b) != nonce {
 		return 0, false
@@ -196,7 +197,7 @@ func descriptorLen(b []byte, nonce uint64) (int, bool) {
 	return int(n), n >= descriptorHeaderSize && n <= maxFrameBytes
 }
 
-// parseDescriptor takes the block at the start of b apart. Its slices alias b.
+// parseDescriptor decodes the descriptor at the start of b. The result's slices alias b.
 func parseDescriptor(b []byte, nonce uint64) (segmentFrame, error) {
 	n, ok := descriptorLen(b, nonce)
 	if !ok || n > len(b) {
@@ -236,7 +237,7 @@ func (f *segmentFrame) parseOps(b []byte, n int) (err error) {
 	return nil
 }
 
-// chunkCRC is over where a chunk stands, its key and its value.
+// chunkCRC covers the segment's nonce and the chunk's offset, key and value.
 func chunkCRC(nonce uint64, off int64, keyAndValue []byte) uint32 {
 	var at [12]byte
 	binary.BigEndian.PutUint64(at[:], nonce)
@@ -244,10 +245,11 @@ func chunkCRC(nonce uint64, off int64, keyAndValue []byte) uint32 {
 	return crc32.Update(crc32.Checksum(at[:], castagnoli), castagnoli, keyAndValue)
 }
 
-// chunkStride is what each chunk but an entry's last takes.
+// chunkStride is the stored size of every chunk but an entry's last.
 const chunkStride = chunkOverhead + chunkDataSize
 
-// verifyChunk returns the value of the chunk of a key, which stands at off, or what is wrong with it.
+// verifyChunk checks the checksum and key of the chunk b, which was read at off, and returns its
+// value.
 func verifyChunk(nonce uint64, off int64, b, key []byte) ([]byte, error) {
 	if len(b) < chunkOverhead {
 		return nil, errLength
@@ -263,7 +265,7 @@ func verifyChunk(nonce uint64, off int64, b, key []byte) ([]byte, error) {
 
 var errWrongKey = errors.New("another record stands in its place")
 
-// encodeDescriptor is the block as it was written.
+// encodeDescriptor returns the descriptor's original bytes, without changing f.
 func (f *segmentFrame) encodeDescriptor(nonce uint64) []byte {
 	c := *f
 	return c.appendDescriptor(nil, nonce)

@@ -6,21 +6,21 @@ import (
 	"slices"
 )
 
-// A frame that is small lies in one sector with both of its blocks, and often with other frames: one lost sector
-// takes them without a trace. So that only their groups are damaged then, and not all that the node has, the next
-// frame says which groups these were. It does so in a record of its own, prefixNear, which readers of older
-// builds keep and never look at. Under load frames are longer than a sector, and there is nothing to say.
-
-// sectorFrames are the last frames that one lost sector would take.
+// sectorFrames tracks the latest frames that would all be lost with one 4 KiB sector.
+//
+// Both descriptors of a small frame are in one sector, often with other frames. If that sector is
+// lost, nothing says which groups the frames changed, and all groups would count as damaged. So the
+// next frame lists those groups under the key prefixSectorGroups, which older builds store and
+// ignore. Under load, frames are longer than a sector and no list is needed.
 type sectorFrames struct {
 	sector        int64
-	firstSeq      uint64 // the number of the first; 0: there are none
-	nextSeq       uint64 // the number behind the last
+	firstSeq      uint64 // the first of the frames; 0 if there are none
+	nextSeq       uint64 // one after the last of the frames
 	groups        []GroupID
-	hasNodeRecord bool // one did something to a record that is no group's
+	hasNodeRecord bool // a frame changed a record that belongs to no group
 }
 
-// add takes in a frame that was written.
+// add records a frame that was written or replayed.
 func (n *sectorFrames) add(f *segmentFrame) {
 	sector := f.trailerOffset() / blockSize
 	if (f.bodyOffset()-1)/blockSize != sector {
@@ -45,12 +45,12 @@ func (n *sectorFrames) add(f *segmentFrame) {
 	}
 }
 
-// isSectorGroups tells whether an operation only says something of the frames before it.
+// isSectorGroups reports whether the op is the list of groups of preceding frames.
 func (o *frameOp) isSectorGroups() bool {
 	return o.kind == opSet && len(o.key) == 1 && o.key[0] == prefixSectorGroups
 }
 
-// owner is the group whose records an operation changes; false: there is none.
+// owner returns the group whose records the op changes, if there is one.
 func (o *frameOp) owner() (GroupID, bool) {
 	if o.isEntry() {
 		return o.group, true
@@ -62,12 +62,12 @@ func (o *frameOp) owner() (GroupID, bool) {
 	return g, ok
 }
 
-// groupsOp is what the next frame, with the number seq, says of the frames before it; false: nothing.
+// groupsOp returns the list of groups to store in the frame seq, if one is needed.
 func (n *sectorFrames) groupsOp(seq uint64) (frameOp, bool) {
 	if n.firstSeq == 0 || n.hasNodeRecord || n.nextSeq != seq {
 		return frameOp{}, false
 	}
-	b := binary.BigEndian.AppendUint64(nil, seq) // a record that was carried into another frame means nothing
+	b := binary.BigEndian.AppendUint64(nil, seq) // invalidates the record if it is relocated to another frame
 	b = binary.BigEndian.AppendUint64(b, n.firstSeq)
 	for _, g := range n.groups {
 		b = binary.BigEndian.AppendUint32(b, uint32(g))
@@ -75,7 +75,7 @@ func (n *sectorFrames) groupsOp(seq uint64) (frameOp, bool) {
 	return frameOp{kind: opSet, key: []byte{prefixSectorGroups}, value: b}, true
 }
 
-// sectorGroups returns the groups of all frames from the number from up to this one, if the frame says so.
+// sectorGroups returns the groups changed by the frames between from and f, if f lists them.
 func (f *segmentFrame) sectorGroups(from uint64) (groups []GroupID, ok bool) {
 	for i := range f.ops {
 		o := &f.ops[i]
@@ -91,20 +91,21 @@ func (f *segmentFrame) sectorGroups(from uint64) (groups []GroupID, ok bool) {
 	return nil, false
 }
 
-// frameGap is frames that are lost, until the next one is replayed.
+// frameGap is a series of lost frames. It stays open until the next frame is replayed.
 type frameGap struct {
 	segment  *segment
-	firstSeq uint64 // 0: there is none
+	firstSeq uint64 // 0 if no gap is open
 }
 
-// openGap notes that frames are lost, from a number on.
+// openGap records that frames are lost, starting with from.
 func (l *segmentLog) openGap(s *segment, from uint64) {
 	if l.gap.firstSeq == 0 {
 		l.gap = frameGap{s, from}
 	}
 }
 
-// closeGap has the groups damaged that the lost frames were of: all of them, unless f, the next one, knows better.
+// closeGap marks the groups of the lost frames as damaged. If f, the frame after the gap, is nil or
+// does not list them, it marks all groups.
 func (l *segmentLog) closeGap(next uint64, f *segmentFrame) {
 	g := l.gap
 	if l.gap = (frameGap{}); g.firstSeq == 0 {

@@ -11,14 +11,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// segmentImage is a whole segment in memory.
+// segmentImage is the content of a segment file in memory, for recovery.
 type segmentImage struct {
 	data  []byte
 	nonce uint64
-	file  vfs.File // that data was read from: it knows what could not be read; may be closed, or nil
+	file  vfs.File // the source of data, which knows its lost blocks; may be closed or nil
 }
 
-// readImage reads a segment. What the disk cannot read is zeros, and the view knows where.
+// readImage reads a whole segment. Unreadable blocks become zeros.
 func (l *segmentLog) readImage(path string) (v segmentImage, err error) {
 	file, err := l.fs.Open(path)
 	if err != nil {
@@ -40,14 +40,14 @@ func (l *segmentLog) readImage(path string) (v segmentImage, err error) {
 	return v, nil
 }
 
-// unreadable tells whether the disk could not read all of the n bytes at off.
+// unreadable reports whether any of the n bytes at off could not be read.
 func (v segmentImage) unreadable(off, n int64) bool {
 	return v.file != nil && fileHasLostBlock(v.file, off, n)
 }
 
 func (v segmentImage) bytesAt(off int64) []byte { return v.data[min(off, int64(len(v.data))):] }
 
-// frameAt takes a frame apart by either of its blocks.
+// frameAt decodes the frame seq at off from either of its descriptors.
 func (v segmentImage) frameAt(off int64, seq uint64) (segmentFrame, bool) {
 	if f, err := parseDescriptor(v.bytesAt(off), v.nonce); err == nil && f.seq == seq && int64(f.off) == off {
 		return f, f.end() <= int64(len(v.data))
@@ -60,7 +60,7 @@ func (v segmentImage) frameAt(off int64, seq uint64) (segmentFrame, bool) {
 	return at, ok && at.seq == seq && int64(at.off) == off
 }
 
-// nextFrame finds the next frame behind off that has a whole block.
+// nextFrame finds the first frame after off and after seq that has an intact descriptor.
 func (v segmentImage) nextFrame(off int64, seq uint64) (segmentFrame, bool) {
 	var at segmentFrame
 	ok := v.visitDescriptors(off+1, func(_ int64, f *segmentFrame) bool {
@@ -70,7 +70,8 @@ func (v segmentImage) nextFrame(off int64, seq uint64) (segmentFrame, bool) {
 	return at, ok
 }
 
-// visitDescriptors visits all whole visitDescriptors from off on, until visit returns false, and tells whether it did.
+// visitDescriptors visits the intact descriptors from off on, until visit returns false. It reports
+// whether visit did.
 func (v segmentImage) visitDescriptors(off int64, visit func(pos int64, f *segmentFrame) bool) bool {
 	var mark [8]byte
 	binary.BigEndian.PutUint64(mark[:], v.nonce)
@@ -88,26 +89,26 @@ func (v segmentImage) visitDescriptors(off int64, visit func(pos int64, f *segme
 	}
 }
 
-// descriptorUnreadable tells whether a frame may begin at off whose block the disk cannot read as a whole.
+// descriptorUnreadable reports whether a descriptor at off would overlap an unreadable block.
 func (v segmentImage) descriptorUnreadable(off int64) bool {
 	n, ok := descriptorLen(v.bytesAt(off), v.nonce)
 	return v.unreadable(off, descriptorHeaderSize) || ok && v.unreadable(off, int64(n))
 }
 
-// frameDefect is a block or a chunk that is not as it was written.
+// frameDefect describes a descriptor or chunk that differs from what was written.
 type frameDefect struct {
-	singleBit  bool // by one flipped bit
-	unreadable bool // the disk does not give all of it back
+	singleBit  bool // one flipped bit explains the difference
+	unreadable bool // the disk cannot read all of it
 }
 
-// damagedEntry is an entry with a chunk that is not as it was written.
+// damagedEntry is an entry with a defective chunk.
 type damagedEntry struct {
 	group GroupID
 	err   error
 }
 
-// verify looks at all of a frame. It returns what is not as it was written, and leaves with the frame
-// which entries are damaged.
+// verify checks both descriptors and all chunks of a frame. It returns the defects, and sets
+// f.damaged.
 func (v segmentImage) verify(f *segmentFrame) (defects []frameDefect) {
 	f.damaged = nil
 	for _, at := range []int64{int64(f.off), f.trailerOffset()} {
@@ -157,8 +158,9 @@ func (v segmentImage) verifyEntry(defects []frameDefect, f *segmentFrame, o *fra
 	return defects
 }
 
-// isSingleBitFlip tells whether one flipped bit, in the n bytes that a checksum is over or in the checksum,
-// explains the difference between the two. A torn write does so once in some 10,000 times.
+// isSingleBitFlip reports whether one flipped bit, in the n bytes of data or in their CRC, explains
+// the XOR difference between the stored and the computed CRC. A torn chunk passes by chance about
+// once in 65,000 times.
 func isSingleBitFlip(difference uint32, n int) bool {
 	if difference != 0 && difference&(difference-1) == 0 {
 		return true
@@ -179,8 +181,8 @@ func isSingleBitFlip(difference uint32, n int) bool {
 
 const sectorSize = 512
 
-// hasZeroSector tells whether p, which stands at off, has a whole sector of zeros, as one that was never
-// written reads.
+// hasZeroSector reports whether p, read at off, contains an aligned sector of zeros. A sector that
+// was never written reads that way.
 func hasZeroSector(p []byte, off int64) bool {
 	var blank [sectorSize]byte
 	for at := int((sectorSize - off%sectorSize) % sectorSize); at+sectorSize <= len(p); at += sectorSize {

@@ -6,14 +6,15 @@ import (
 	"slices"
 )
 
-// entryLocation is where an entry's chunks lie. Twelve bytes are all that an entry takes in memory.
+// entryLocation is the location of an entry's chunks. These twelve bytes are an entry's whole cost
+// in memory. The zero value is an absent entry.
 type entryLocation struct {
-	segment uint32 // 0: nowhere, it was damaged, or all zero, it is absent
+	segment uint32 // 0 if the entry is damaged or absent
 	off     uint32
-	size    uint32 // of the entry's data
+	size    uint32 // size of the entry's data
 }
 
-// groupEntries are the entries that a group has, without a gap.
+// groupEntries are the locations of a group's consecutive entries.
 type groupEntries struct {
 	first     uint64
 	locations []entryLocation
@@ -21,26 +22,26 @@ type groupEntries struct {
 
 func (p *groupEntries) end() uint64 { return p.first + uint64(len(p.locations)) }
 
-// smallRecord is a record that is kept in memory as well.
+// smallRecord is any record but an entry, such as a hard state. Its value is also kept in memory.
 type smallRecord struct {
 	value   []byte
 	segment uint32
 }
 
-// segmentUsage is what is alive of a segment.
+// segmentUsage counts the live records of a segment.
 type segmentUsage struct {
-	bytes           uint64 // of entries
+	bytes           uint64 // stored bytes of live entries
 	entriesByGroup  map[GroupID]int
 	smallRecords    int
-	lastObsoletedBy uint64 // the last frame that made something of it obsolete
+	lastObsoletedBy uint64 // the last frame that made one of its records obsolete
 }
 
-// segmentIndex is what replaying all frames leads to.
+// segmentIndex is the in-memory index of the log: the result of applying all frames.
 type segmentIndex struct {
 	entries      map[GroupID]*groupEntries
 	smallRecords map[string]smallRecord
 	segments     map[uint32]*segmentUsage
-	liveBytes    uint64 // bytes of all entries
+	liveBytes    uint64 // stored bytes of all live entries
 }
 
 func newSegmentIndex() *segmentIndex {
@@ -56,8 +57,8 @@ func (x *segmentIndex) usageOf(segment uint32) *segmentUsage {
 	return u
 }
 
-// apply replays a frame of a segment, whose chunks begin at body. An error names the first op that
-// does not follow from what was before; all others are applied.
+// apply applies a frame whose chunks start at offset body of the segment. It processes all ops, and
+// returns an error for the first one that is inconsistent with the index.
 func (x *segmentIndex) apply(segment uint32, body int64, f *segmentFrame) (err error) {
 	for i := range f.ops {
 		if opErr := x.applyOp(segment, body, f.seq, &f.ops[i]); opErr != nil && err == nil {
@@ -110,18 +111,19 @@ func (x *segmentIndex) removeLive(g GroupID, p entryLocation, seq uint64) {
 	u.lastObsoletedBy = max(u.lastObsoletedBy, seq)
 }
 
-// maxAbsentEntries bounds how far apart the entries of a group may be while frames are replayed.
+// maxAbsentEntries limits the gap between a group's entries during replay.
 const maxAbsentEntries = 1 << 22
 
-// putEntry takes an entry in. A replay that begins behind the place where entries once were finds some that
-// were carried after later ones: until it ends, entries between may be absent.
+// putEntry records an entry's location. During replay, a relocated entry appears after entries with
+// higher indexes, and its original segment may be gone. So entries in between may be absent until
+// the replay ends.
 func (x *segmentIndex) putEntry(g GroupID, index uint64, p entryLocation, seq uint64, relocated bool) (err error) {
 	e := x.entries[g]
 	if e == nil {
 		e = &groupEntries{}
 		x.entries[g] = e
 	}
-	if !e.accepts(index) || !relocated && len(e.locations) > 0 && index < e.end() { // only behind frames that were lost
+	if !e.accepts(index) || !relocated && len(e.locations) > 0 && index < e.end() { // happens only after lost frames
 		err = &opOrderError{g, index}
 		from := 0
 		if index >= e.first && index < e.end() {
@@ -136,12 +138,12 @@ func (x *segmentIndex) putEntry(g GroupID, index uint64, p entryLocation, seq ui
 	return err
 }
 
-// accepts tells whether an entry may be taken in beside those that are there.
+// accepts reports whether index is within maxAbsentEntries of the existing entries.
 func (p *groupEntries) accepts(index uint64) bool {
 	return len(p.locations) == 0 || index+maxAbsentEntries >= p.first && index <= p.end()+maxAbsentEntries
 }
 
-// extendTo makes the entries as many that one of them is at an index.
+// extendTo adds absent entries until index is covered, and returns its location.
 func (p *groupEntries) extendTo(index uint64) *entryLocation {
 	switch {
 	case len(p.locations) == 0:
@@ -157,7 +159,7 @@ func (p *groupEntries) extendTo(index uint64) *entryLocation {
 	return &p.locations[index-p.first]
 }
 
-// firstAbsent returns the first entry that a replay did not come to.
+// firstAbsent returns the first entry that the replay did not find.
 func (p *groupEntries) firstAbsent() (index uint64, ok bool) {
 	for i := range p.locations {
 		if p.locations[i] == (entryLocation{}) {
@@ -167,7 +169,7 @@ func (p *groupEntries) firstAbsent() (index uint64, ok bool) {
 	return 0, false
 }
 
-// removeEntries takes the entries at [from, to) out, which are a prefix or a suffix.
+// removeEntries removes e.locations[from:to], which must be a prefix or a suffix.
 func (x *segmentIndex) removeEntries(g GroupID, e *groupEntries, from, to int, seq uint64) {
 	for _, p := range e.locations[from:to] {
 		x.removeLive(g, p, seq)
@@ -195,7 +197,7 @@ func (x *segmentIndex) deleteRecord(key string, seq uint64) {
 	}
 }
 
-// deleteRange deletes entries of one group, which is all that the log ever asks for.
+// deleteRange deletes entries of one group. The Log deletes no other ranges.
 func (x *segmentIndex) deleteRange(lower, upper []byte, seq uint64) error {
 	g, from, ok := parseEntryKey(lower)
 	if !ok {
@@ -223,7 +225,7 @@ func (x *segmentIndex) deleteRange(lower, upper []byte, seq uint64) error {
 	return nil
 }
 
-// find returns where an entry lies.
+// find returns an entry's location.
 func (x *segmentIndex) find(g GroupID, index uint64) (entryLocation, bool) {
 	e := x.entries[g]
 	if e == nil || index < e.first || index >= e.end() {
@@ -243,7 +245,7 @@ func (x *segmentIndex) groups() []GroupID {
 	return all
 }
 
-// opOrderError is an op that does not follow from what was before it.
+// opOrderError reports an op that is inconsistent with the earlier ops.
 type opOrderError struct {
 	group GroupID
 	index uint64
@@ -253,7 +255,7 @@ func (e *opOrderError) Error() string {
 	return fmt.Sprintf("group %d index %d does not follow what is there", e.group, e.index)
 }
 
-// entryAtOrAfter is the first entry at or behind an index, in this group or a later one.
+// entryAtOrAfter returns the first entry at or after index, in group g or a later group.
 func (x *segmentIndex) entryAtOrAfter(g GroupID, index uint64) (GroupID, uint64, bool) {
 	if e := x.entries[g]; e != nil && index < e.end() {
 		return g, max(index, e.first), true
@@ -270,7 +272,7 @@ func (x *segmentIndex) entryAtOrAfter(g GroupID, index uint64) (GroupID, uint64,
 	return best, x.entries[best].first, true
 }
 
-// lastChunkBefore is the last chunk below a key; nil is behind all.
+// lastChunkBefore returns the last chunk below the key upper; nil is unbounded.
 func (x *segmentIndex) lastChunkBefore(upper []byte) (g GroupID, index uint64, chunk int, ok bool) {
 	limit, to, exact := parseEntryKey(upper)
 	if !exact {
@@ -283,7 +285,7 @@ func (x *segmentIndex) lastChunkBefore(upper []byte) (g GroupID, index uint64, c
 		e := x.entries[other]
 		last := e.end()
 		if exact && other == limit {
-			last = min(last, to) // bounds are between entries
+			last = min(last, to) // a bound never splits an entry
 		}
 		if other > limit || last <= e.first {
 			continue

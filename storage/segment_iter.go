@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// Iter implements LogKV. Small records are seen as they were at the call. An entry is looked up when
-// the cursor comes to it, and then read at once: what readers and a writer of one group may do at the
-// same time, the log sees to.
+// Iter implements LogKV. The iterator sees small records as of the call. It looks up and reads each
+// entry only when it gets there; the Log handles the resulting races between a group's readers and
+// its writer.
 func (l *segmentLog) Iter(lower, upper []byte) (KVIter, error) {
 	if err := l.faults.get(); err != nil {
 		return nil, err
@@ -30,17 +30,17 @@ func (l *segmentLog) Iter(lower, upper []byte) (KVIter, error) {
 	return it, nil
 }
 
-// segmentIter is a cursor over small records, then entries.
+// segmentIter iterates over the small records, and then over the chunks of entries.
 type segmentIter struct {
 	log          *segmentLog
 	lower, upper []byte
 	keys         []string
 	smallRecords map[string][]byte
 
-	key      []byte        // where it is; empty: nowhere
-	location entryLocation // that it is in
-	keyIndex int           // in keys, as long as it is there
-	data     []byte        // of the entry, all chunks
+	key      []byte        // the current key; empty if the iterator is invalid
+	location entryLocation // of the current entry
+	keyIndex int           // index into keys, while at a small record
+	data     []byte        // all chunks of the current entry, once read
 	nonce    uint64
 }
 
@@ -64,7 +64,7 @@ func (i *segmentIter) seek(key []byte) bool {
 		return true
 	}
 	g, index, ok := parseEntryKey(key)
-	if !ok { // before all entries, or behind them
+	if !ok { // before or after all entries
 		if len(key) > 0 && key[0] > prefixEntry {
 			return i.invalidate()
 		}
@@ -79,7 +79,7 @@ func (i *segmentIter) seek(key []byte) bool {
 	return i.seekEntry(g, index)
 }
 
-// seekEntry goes to the first entry at or behind an index, in this group or a later one.
+// seekEntry moves to the first entry at or after index, in group g or a later group.
 func (i *segmentIter) seekEntry(g GroupID, index uint64) bool {
 	i.log.mu.RLock()
 	g, index, ok := i.log.index.entryAtOrAfter(g, index)
@@ -90,7 +90,7 @@ func (i *segmentIter) seekEntry(g GroupID, index uint64) bool {
 	return i.checkBounds()
 }
 
-// moveToChunk puts the cursor on a chunk, if there is one.
+// moveToChunk moves to a chunk, and reports whether it exists.
 func (i *segmentIter) moveToChunk(g GroupID, index uint64, chunk int) bool {
 	i.log.mu.RLock()
 	p, ok := i.log.index.find(g, index)
@@ -134,7 +134,7 @@ func (i *segmentIter) Next() bool {
 	return i.seekEntry(g, index+1)
 }
 
-// Last goes to the last chunk of the last entry before the bound; without entries to the last small one.
+// Last moves to the last chunk within the bounds, or, if there is none, to the last small record.
 func (i *segmentIter) Last() bool {
 	i.log.mu.RLock()
 	g, index, chunk, ok := i.log.index.lastChunkBefore(i.upper)
@@ -173,8 +173,8 @@ func (i *segmentIter) ValueAndErr() ([]byte, error) {
 	return value, nil
 }
 
-// readEntry gets all chunks of the entry from the file. One that went meanwhile is not found: that is for
-// the log to explain.
+// readEntry reads all chunks of an entry. If the entry was deleted meanwhile it returns
+// ErrNotFound, which the Log interprets.
 func (i *segmentIter) readEntry(g GroupID, index uint64, n int) error {
 	p, s, err := i.log.locate(g, index)
 	if err != nil {
@@ -197,7 +197,7 @@ func (i *segmentIter) readEntry(g GroupID, index uint64, n int) error {
 	return nil
 }
 
-// Error is nil: a cursor moves in memory.
+// Error always returns nil, because moving the iterator does no IO.
 func (i *segmentIter) Error() error { return nil }
 
 func (i *segmentIter) Close() error { return nil }

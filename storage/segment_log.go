@@ -12,29 +12,31 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// segmentLog is what a Log stands on: a LogKV of segment files. What a commit brings is written once,
-// at the end of the newest file, and read from there. In memory is where each entry lies, and the
-// small records.
+// segmentLog implements LogKV with append-only segment files. Memory holds the location of each
+// entry, and the small records (segment_index.go).
 //
-// A commit is one write and, if asked for, one sync. Segments go from the oldest on, so that what is
-// on disk is always the end of one history, and replaying it needs no more than that. A segment goes
-// once no entry in it is alive; its small records are written again before. Where a few entries that
-// live long hold many segments back, these are written again too (segment_carry.go).
+// A commit appends one frame to the newest segment, with one write and at most one sync
+// (segment_format.go). Entries are read from where they were written (segment_read.go).
+//
+// Segments are removed oldest first, so the files on disk are always a suffix of the history, and
+// replaying them restores the index (segment_open.go). A segment is removed once it has no live
+// entry; its small records are rewritten first. If a few long-lived entries keep many segments,
+// those entries are rewritten too (segment_relocate.go).
 type segmentLog struct {
 	fs           FS
 	dir          string
-	segmentBytes int64 // a segment that is longer is followed by the next one
+	segmentBytes int64 // a frame that would exceed this size starts a new segment
 	log          *slog.Logger
 	faults       *faultLatch
 	observeSync  func(time.Duration)
-	// onDamage is told of groups whose entries turn out to be onDamage when they are carried.
+	// onDamage is called for each damaged entry that relocation finds.
 	onDamage func(Damage)
 	newNonce func() uint64
 
-	// writeMu is held by the one who writes, also while the disk works: it is the queue for the
-	// file's end. What it guards no reader needs.
+	// writeMu serializes writers, and is held during IO. Readers need none of the fields that it
+	// guards.
 	writeMu      sync.Mutex
-	lastSeq      uint64 // of the last frame
+	lastSeq      uint64 // the last frame that was written
 	durableSeq   uint64 // the last frame that was synced
 	syncDelayer  syncDelayer
 	witness      *syncWitness
@@ -43,18 +45,18 @@ type segmentLog struct {
 	closed       bool
 	blocks       *blockWriter
 	sectorFrames sectorFrames
-	gap          frameGap // while frames are replayed
+	gap          frameGap // used during replay only
 	freeBatches  freeList[segmentBatch]
 
-	mu           sync.RWMutex // of what readers look at; never held while the disk works
+	mu           sync.RWMutex // guards the fields that readers use; never held during IO
 	index        *segmentIndex
-	segments     []*segment // from the oldest that is needed to the one that is written
-	retiredBytes int64      // bytes of spares and of what leaves
+	segments     []*segment // from the oldest needed segment to the active one
+	retiredBytes int64      // size of the recycled and retiring files
 
 	chunkCache chunkCache
 }
 
-// segmentConfig is what a segmentLog needs of a LogConfig.
+// segmentConfig configures a segmentLog.
 type segmentConfig struct {
 	fs           FS
 	dir          string
@@ -94,7 +96,7 @@ func randomNonce() uint64 {
 
 func (l *segmentLog) active() *segment { return l.segments[len(l.segments)-1] }
 
-// commit writes a batch as one frame. Whoever waits for a sync waits for all frames before.
+// commit writes a batch as one frame. A sync also covers all earlier frames.
 func (l *segmentLog) commit(b *segmentBatch, sync bool) error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
@@ -133,8 +135,8 @@ func (l *segmentLog) checkWritable() error {
 	return nil
 }
 
-// writeFrame appends a frame to the newest segment, or to a new one, and makes it seen. With sync it is
-// durable at once, if that can be.
+// writeFrame appends a frame, rotating the segment if it is full, and updates the index. With sync
+// it tries to make the frame durable in the same system call.
 func (l *segmentLog) writeFrame(b *segmentBatch, sync bool) error {
 	s := l.active()
 	if s.end.Load() > firstFrameOffset && s.end.Load()+int64(b.Len()) > l.segmentBytes {
@@ -171,10 +173,11 @@ func (l *segmentLog) writeFrame(b *segmentBatch, sync bool) error {
 	return l.index.apply(s.header.number, f.bodyOffset(), &f)
 }
 
-// oldestNeeded is the oldestNeeded segment that is needed, which each frame says: what is older may then go.
+// oldestNeeded returns the oldest needed segment. Each frame records it, which allows older
+// segments to be removed.
 func (l *segmentLog) oldestNeeded() uint32 { return l.segments[0].header.number }
 
-// sync makes all frames durable that were written.
+// sync makes all written frames durable.
 func (l *segmentLog) sync(observe func(time.Duration)) error {
 	if l.durableSeq != l.lastSeq {
 		s := l.active()
@@ -188,8 +191,8 @@ func (l *segmentLog) sync(observe func(time.Duration)) error {
 	return l.witness.record(l.lastSeq)
 }
 
-// rotate begins the next segment. What the one before has is durable first: its end is written down
-// in the next one's header, and up to there nothing of it may be missing from then on.
+// rotate starts the next segment. It syncs the current one first, because the new header records
+// where that segment ends, and replay treats anything missing before that end as damage.
 func (l *segmentLog) rotate() (*segment, error) {
 	if err := l.sync(func(time.Duration) {}); err != nil {
 		return nil, err
@@ -208,7 +211,7 @@ func (l *segmentLog) rotate() (*segment, error) {
 	return s, nil
 }
 
-// DiskBytes is what all files hold.
+// DiskBytes implements LogKV.
 func (l *segmentLog) DiskBytes() int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -222,7 +225,7 @@ func (l *segmentLog) DiskBytes() int64 {
 // Fault implements LogKV.
 func (l *segmentLog) Fault() error { return l.faults.get() }
 
-// Close makes nothing durable that was not.
+// Close implements LogKV. It does not sync.
 func (l *segmentLog) Close() error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
@@ -233,7 +236,7 @@ func (l *segmentLog) Close() error {
 	return l.faults.faultOr(l.closeFiles())
 }
 
-// closeFiles closes what is open. A file that cannot be closed may not hold what was written to it.
+// closeFiles closes all files. An error is a fault, because written data may have been lost.
 func (l *segmentLog) closeFiles() error {
 	l.mu.Lock()
 	all := l.segments

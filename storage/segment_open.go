@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// openSegmentLog opens or creates the log in a folder, and begins a segment: behind what a crash
-// left nothing is ever written.
+// openSegmentLog opens or creates the log. It always starts a new segment, so that nothing is
+// appended after a torn write.
 func openSegmentLog(c segmentConfig) (*segmentLog, error) {
 	l := newSegmentLog(c)
 	if err := checkFormat(l.fs, l.dir, "log", logFormat, logFormat); err != nil {
@@ -23,23 +23,23 @@ func openSegmentLog(c segmentConfig) (*segmentLog, error) {
 	}
 	l.witness = w
 	if err := l.recover(); err != nil {
-		_ = l.closeFiles() // the first error says more
+		_ = l.closeFiles() // the first error is more useful
 		return nil, err
 	}
 	return l, nil
 }
 
-// segmentFile is a file as a start finds it.
+// segmentFile is a segment file found at startup.
 type segmentFile struct {
 	number         uint32
 	path           string
 	size           int64
 	header         segmentHeader
-	hasHeader      bool // it has a header, and that is its own
-	hasStaleHeader bool // it has that of the segment that the file was before: it was renamed, and nothing written yet
+	hasHeader      bool // it has an intact header with its own number
+	hasStaleHeader bool // it was recycled and renamed, but still has its previous header
 }
 
-// recover replays what is there.
+// recover replays the existing segments and creates the next one.
 func (l *segmentLog) recover() error {
 	files, err := l.listSegments()
 	if err == nil {
@@ -99,7 +99,7 @@ func (l *segmentLog) listSegments() ([]segmentFile, error) {
 	return files, nil
 }
 
-// readHeader takes whichever copy of a header is whole.
+// readHeader uses any intact copy of the header.
 func (l *segmentLog) readHeader(f *segmentFile) error {
 	file, err := l.fs.Open(f.path)
 	if err != nil {
@@ -128,8 +128,8 @@ func (l *segmentLog) readHeader(f *segmentFile) error {
 	return nil
 }
 
-// replay applies all frames from the oldest segment that is needed. It returns how the next segment
-// begins. The last file is whole, and has what was written last.
+// replay applies all frames from the oldest needed segment on, and returns the header for the next
+// segment. The last of files must be the newest segment, and have a header.
 func (l *segmentLog) replay(files []segmentFile) (next segmentHeader, err error) {
 	last := files[len(files)-1]
 	t, err := l.readTail(&last)
@@ -173,8 +173,8 @@ func (l *segmentLog) replaySegment(needed []segmentFile, i int, t *logTail) erro
 	return l.replaySealed(s, needed[i+1].header.firstSeq)
 }
 
-// replayTail applies what the last segment has, and makes that durable: from now on it counts as
-// synced, whether it was or not.
+// replayTail applies the frames of the last segment and makes them durable. From now on they count
+// as synced, whether or not they were before.
 func (l *segmentLog) replayTail(s *segment, t *logTail) error {
 	s.end.Store(t.end)
 	next := s.header.firstSeq
@@ -198,7 +198,8 @@ func (l *segmentLog) replayTail(s *segment, t *logTail) error {
 	return nil
 }
 
-// replayFrame applies a frame, and takes note of what does not follow, as behind frames that are lost.
+// replayFrame applies a frame. It marks a group as damaged if one of its entries is defective, or
+// if an op is inconsistent, as happens after lost frames.
 func (l *segmentLog) replayFrame(s *segment, f *segmentFrame) {
 	l.closeGap(f.seq, f)
 	l.sectorFrames.add(f)
@@ -212,13 +213,13 @@ func (l *segmentLog) replayFrame(s *segment, f *segmentFrame) {
 	}
 }
 
-// markDamaged remembers that a group has a damaged record, until the group is dropped.
+// markDamaged stores a damage record for a group. The record stays until the group is dropped.
 func (l *segmentLog) markDamaged(segment uint32, seq uint64, g GroupID, err error) {
 	l.log.Error("log damaged", "group", g, "error", err)
 	l.index.setRecord(string(groupKey(g, fieldDamage)), smallRecord{damageText(err), segment}, seq)
 }
 
-// markAbsentEntries looks for entries that are nowhere, in the midst of others.
+// markAbsentEntries marks the groups whose entries still have a gap after the replay.
 func (l *segmentLog) markAbsentEntries(segment uint32, seq uint64) {
 	for _, g := range l.index.groups() {
 		if index, ok := l.index.entries[g].firstAbsent(); ok {
@@ -227,8 +228,8 @@ func (l *segmentLog) markAbsentEntries(segment uint32, seq uint64) {
 	}
 }
 
-// markAllDamaged is for frames of which nobody knows what they did: any group may be hurt, those too that
-// they created.
+// markAllDamaged handles lost frames with unknown content. They may have changed any group, or
+// created new ones.
 func (l *segmentLog) markAllDamaged(segment uint32, seq uint64, what string) {
 	err := errors.New(what)
 	l.log.Error("log damaged, and all groups with it", "error", err)
@@ -247,8 +248,8 @@ func (l *segmentLog) markAllDamaged(segment uint32, seq uint64, what string) {
 	l.index.setRecord(string([]byte{prefixLostFrames}), smallRecord{damageText(err), segment}, seq)
 }
 
-// removeUnneeded keeps or removes what no start needs any more: segments that were let go, and one that was
-// being created.
+// removeUnneeded recycles or removes retired segments, and removes a segment whose creation was
+// interrupted.
 func (l *segmentLog) removeUnneeded(files []segmentFile, next segmentHeader) error {
 	for _, f := range files {
 		if f.number >= next.oldestNeeded && f.number < next.number {

@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// pin returns a segment, which must be released; nil if it is gone.
+// pinLocked returns a segment with a new reference, or nil if it is gone. The caller must unpin it.
 func (l *segmentLog) pinLocked(number uint32) *segment {
 	if len(l.segments) == 0 || number < l.segments[0].header.number {
 		return nil
@@ -24,8 +24,8 @@ func (l *segmentLog) unpin(s *segment) {
 	}
 }
 
-// locate returns where an entry lies, and the segment. Of an entry that is known to be damaged there
-// is no segment. Without such an entry: ErrNotFound.
+// locate returns an entry's location and its pinned segment. The segment is nil for an entry that
+// is known to be damaged. For a missing entry the error is ErrNotFound.
 func (l *segmentLog) locate(g GroupID, index uint64) (entryLocation, *segment, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -43,7 +43,7 @@ func (l *segmentLog) locate(g GroupID, index uint64) (entryLocation, *segment, e
 	return p, s, nil
 }
 
-// Get implements LogKV. Of an entry it reads one chunk.
+// Get implements LogKV. For an entry's key it reads only that chunk.
 func (l *segmentLog) Get(key []byte) ([]byte, io.Closer, error) {
 	if err := l.faults.get(); err != nil {
 		return nil, nil, err
@@ -98,7 +98,7 @@ func readChunk(s *segment, off int64, buf, key []byte) ([]byte, error) {
 	return value, nil
 }
 
-// readFull reads what must be there.
+// readFull fills buf. A file that is too short is damaged.
 func readFull(s *segment, off int64, buf, key []byte) error {
 	n, err := s.file.ReadAt(buf, off)
 	switch {

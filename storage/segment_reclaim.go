@@ -1,8 +1,8 @@
 package storage
 
-// MakeRoom gives back what the log keeps only to be faster: files that are to be written over, and
-// segments that would go with the next commits, which on a full disk may never come. It syncs, and
-// fails as a commit does.
+// MakeRoom frees the disk space that the log keeps only for speed: recycled files, and obsolete
+// segments that later commits would retire. On a full disk those commits may never happen. MakeRoom
+// syncs, and fails like a commit.
 func (l *Log) MakeRoom() error {
 	if kv, ok := l.kv.(interface{ makeRoom() error }); ok {
 		return kv.makeRoom()
@@ -29,8 +29,8 @@ func (l *segmentLog) makeRoom() error {
 	return nil
 }
 
-// retireNow retires what no commit has retired yet. A file may only go once a later frame that says so is
-// synced; that one is empty.
+// retireNow retires all obsolete segments. A file may be removed only after a later frame is
+// synced, so it writes an empty frame.
 func (l *segmentLog) retireNow() error {
 	if err := l.relocate(0); err != nil {
 		return err

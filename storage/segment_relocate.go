@@ -10,20 +10,21 @@ import (
 )
 
 const (
-	// minRelocateBytes is how much a commit carries at the least, if there is something to carry. It also
-	// carries twice of what it writes, so that carrying is never outrun.
+	// minRelocateBytes is the base budget of one relocation. Twice the size of the commit is added
+	// to it, so that relocation keeps up with the writes.
 	minRelocateBytes = 256 << 10
-	// maxSmallSegments is how many small segments there may be, as restarts leave them, before their
-	// content is gathered.
+	// maxSmallSegments is the number of extra segments that is tolerated before they are merged.
+	// Each restart leaves a small segment.
 	maxSmallSegments = 8
 )
 
-// relocate writes the oldest segment's small records again, once it has no entries, or what it has of
-// both, if what is dead takes more room on disk than what is alive. Disk use is so at most twice of
-// what is alive, and some segments; what is carried is at most as much as what is written.
+// relocate copies live records of the oldest segments to the active one, so that the old files can
+// be retired. Small records are copied once their segment has no live entry. Entries are copied
+// only if the log has more dead than live data, or too many segments. So disk use is at most twice
+// the live data plus a few segments, and at most as much is relocated as is written.
 //
-// It is a frame of its own, which changes nothing of what a reader sees. The segment goes when this
-// frame is synced.
+// The copies form a separate frame, which changes nothing for readers. The old segment is retired
+// after that frame is synced.
 func (l *segmentLog) relocate(written int64) error {
 	s, groups, records := l.relocationCandidates()
 	if len(groups) == 0 && len(records) == 0 {
@@ -46,8 +47,9 @@ func (l *segmentLog) relocate(written int64) error {
 	return nil
 }
 
-// relocationCandidates is what must be carried now: the small records of the oldest segments, as long as these
-// have no entries, and the entries of the first that has, if they are in the way.
+// relocationCandidates returns the records to relocate now: the small records of the leading
+// segments without live entries and, if the log is too sparse, the first segment with live entries,
+// its groups and its small records.
 func (l *segmentLog) relocationCandidates() (s *segment, groups []GroupID, records []frameOp) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -71,7 +73,7 @@ func (l *segmentLog) relocationCandidates() (s *segment, groups []GroupID, recor
 	return nil, nil, records
 }
 
-// smallRecordOpsLocked writes a segment's small records again, in order.
+// smallRecordOpsLocked returns ops that rewrite a segment's small records, sorted by key.
 func (l *segmentLog) smallRecordOpsLocked(number uint32) (ops []frameOp) {
 	for k, r := range l.index.smallRecords {
 		if r.segment == number {
@@ -82,7 +84,7 @@ func (l *segmentLog) smallRecordOpsLocked(number uint32) (ops []frameOp) {
 	return ops
 }
 
-// tooSparseLocked tells whether segments are kept for too little.
+// tooSparseLocked reports whether the log has too much dead data or too many small segments.
 func (l *segmentLog) tooSparseLocked() bool {
 	var disk int64
 	for _, s := range l.segments {
@@ -92,7 +94,7 @@ func (l *segmentLog) tooSparseLocked() bool {
 	return disk-live > max(2*l.segmentBytes, live) || len(l.segments) > maxSmallSegments+int(2*disk/l.segmentBytes)
 }
 
-// relocateGroup takes entries of a group from the segment.
+// relocateGroup copies a group's live entries from s into b, until b exceeds limit bytes.
 func (l *segmentLog) relocateGroup(b *segmentBatch, s *segment, g GroupID, limit int64) error {
 	for _, c := range l.liveEntries(s.header.number, g) {
 		if int64(b.Len()) > limit {
@@ -115,7 +117,7 @@ func (l *segmentLog) relocateGroup(b *segmentBatch, s *segment, g GroupID, limit
 	return nil
 }
 
-// recordLostEntry takes note of an entry that is damaged where it lies.
+// recordLostEntry records in b that an entry could not be relocated because it is damaged.
 func (l *segmentLog) recordLostEntry(b *segmentBatch, o *frameOp, err error) {
 	l.log.Error("entry damaged", "group", o.group, "index", o.index, "error", err)
 	o.kind = opLost
@@ -125,7 +127,7 @@ func (l *segmentLog) recordLostEntry(b *segmentBatch, o *frameOp, err error) {
 	}
 }
 
-// damageText is what is remembered of a damage.
+// damageText returns the value of a damage record: the start of the error's text.
 func damageText(err error) []byte {
 	text := err.Error()
 	return []byte(strings.ToValidUTF8(text[:min(len(text), 300)], ""))
@@ -136,7 +138,8 @@ type liveEntry struct {
 	location entryLocation
 }
 
-// liveEntries lists the entries of a group in a segment, which are mostly its first ones.
+// liveEntries lists a group's entries in a segment. They are usually the group's first entries, so
+// the loop ends early.
 func (l *segmentLog) liveEntries(number uint32, g GroupID) []liveEntry {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -153,7 +156,8 @@ func (l *segmentLog) liveEntries(number uint32, g GroupID) []liveEntry {
 	return all
 }
 
-// readForRelocation copies an entry's chunks and checks them. Their checksums are made anew with the frame.
+// readForRelocation reads an entry's chunks into buf and verifies them. Sealing the new frame
+// recomputes their checksums.
 func readForRelocation(s *segment, c liveEntry, buf []byte, g GroupID) error {
 	if err := readFull(s, int64(c.location.off), buf, entryKey(g, c.index, 0)); err != nil {
 		return err

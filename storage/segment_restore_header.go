@@ -2,10 +2,10 @@ package storage
 
 import "encoding/binary"
 
-// restoreHeaders puts together from frames what a segment's header said, where neither copy of it is whole:
-// both stand in the file's first 4 KiB, which one lost sector takes. A header is synced before the first
-// frame is written, so a file that has frames of its own had one. A file without them was being created when
-// the process ended, and stays without a header.
+// restoreHeaders rebuilds a segment's header from its frames if both copies are damaged. Both are
+// in the first 4 KiB of the file, so one lost sector destroys them. A header is synced before the
+// first frame is written, so a file with frames of its own must have had one. A file without such
+// frames was being created when the process ended, and stays without a header.
 func (l *segmentLog) restoreHeaders(files []segmentFile) error {
 	for i := range files {
 		f := &files[i]
@@ -47,8 +47,8 @@ func (l *segmentLog) restoreHeader(files []segmentFile, i int) (h segmentHeader,
 	case !v.unreadable(firstFrameOffset, descriptorHeaderSize):
 		return h, false, nil
 	}
-	// Without its first frame a segment's first number is unknown: it follows on what the segment before has,
-	// and the gap up to the frame that was found shows that frames are lost.
+	// If the first frame is lost, its number is unknown. Continue the numbering of the previous
+	// segment: the gap before the frame that was found then shows that frames are lost.
 	limit, known := f.seq, f.off == firstFrameOffset
 	if !known {
 		limit = ^uint64(0)
@@ -72,8 +72,8 @@ func (l *segmentLog) restoreHeader(files []segmentFile, i int) (h segmentHeader,
 	return h, true, nil
 }
 
-// endOfFramesBefore returns where the frames of a segment end that are before the number limit, and the number behind
-// them. Behind them there may be others, which were torn and given up.
+// endOfFramesBefore returns the end offset of a segment's frames with numbers below limit, and the
+// next frame number. Any frames after them were torn and abandoned.
 func (l *segmentLog) endOfFramesBefore(file *segmentFile, limit uint64) (end int64, next uint64, err error) {
 	v, err := l.readImage(file.path)
 	if err != nil {
@@ -84,7 +84,7 @@ func (l *segmentLog) endOfFramesBefore(file *segmentFile, limit uint64) (end int
 	for next < limit {
 		f, ok := v.frameAt(end, next)
 		if !ok && limit != ^uint64(0) {
-			f, ok = v.nextFrame(end, next) // what is between is missed when the segment is replayed
+			f, ok = v.nextFrame(end, next) // the replay will report the frames in between as lost
 		}
 		if !ok || f.seq >= limit {
 			break
@@ -94,14 +94,15 @@ func (l *segmentLog) endOfFramesBefore(file *segmentFile, limit uint64) (end int
 	return end, next, nil
 }
 
-// findOwnFrame finds a frame of a segment whose nonce is not known, and with it the nonce. What the file held
-// before it was used again has lower numbers than least, the first one of the segment before.
+// findOwnFrame finds a frame in a segment whose nonce is unknown, and sets v.nonce. least is the
+// first frame number of the previous segment; frames from an earlier use of a recycled file have
+// lower numbers.
 func (v *segmentImage) findOwnFrame(least uint64) (segmentFrame, bool) {
 	if f, nonce, ok := v.descriptorWithAnyNonce(firstFrameOffset); ok {
 		v.nonce = nonce
 		return f, f.seq >= least
 	}
-	// The first frame is damaged, too. The highest number is that of the newest use of the file.
+	// The first frame is damaged too. The highest frame number belongs to the file's latest use.
 	var best segmentFrame
 	for at := int64(firstFrameOffset + 1); at+descriptorHeaderSize <= int64(len(v.data)); at++ {
 		f, nonce, ok := v.descriptorWithAnyNonce(at)
@@ -112,13 +113,14 @@ func (v *segmentImage) findOwnFrame(least uint64) (segmentFrame, bool) {
 			best, v.nonce = f, nonce
 		}
 		if at == int64(f.off) {
-			at = max(at, min(f.end(), int64(len(v.data)))-1) // a packet in it may hold what looks like a frame
+			at = max(at, min(f.end(), int64(len(v.data)))-1) // skip the body: a packet may look like a frame
 		}
 	}
 	return best, best.off > 0
 }
 
-// descriptorWithAnyNonce takes apart what stands at a place, if it is a frame's first or second block with any nonce.
+// descriptorWithAnyNonce decodes a leading or trailing descriptor at an offset, whatever its nonce
+// is.
 func (v *segmentImage) descriptorWithAnyNonce(at int64) (f segmentFrame, nonce uint64, ok bool) {
 	b := v.bytesAt(at)
 	if len(b) < descriptorHeaderSize {

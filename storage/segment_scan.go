@@ -5,11 +5,12 @@ import (
 	"io"
 )
 
-// scanBufferBytes is how much is read at a time to go from block to block.
+// scanBufferBytes is the read size of a descriptorScanner.
 const scanBufferBytes = 64 << 10
 
-// replaySealed goes from frame to frame by their first blocks, without reading entries. All that the
-// segment has was synced before the next one began, so whatever is wrong is damage.
+// replaySealed replays a segment other than the last. It reads only the leading descriptors, not
+// the entries. The segment was synced before the next one was created, so any defect is damage, not
+// a torn write.
 func (l *segmentLog) replaySealed(s *segment, nextSeq uint64) error {
 	seq, end := s.header.firstSeq, s.end.Load()
 	w := descriptorScanner{segment: s, buf: make([]byte, scanBufferBytes)}
@@ -30,15 +31,16 @@ func (l *segmentLog) replaySealed(s *segment, nextSeq uint64) error {
 	return nil
 }
 
-// descriptorScanner reads blocks one behind the other, small frames many at a time.
+// descriptorScanner reads consecutive descriptors through a buffer, so that small frames share a
+// read.
 type descriptorScanner struct {
 	*segment
 	buf       []byte
-	bufOffset int64 // of what is in buf
+	bufOffset int64 // file offset of buf
 	bufLen    int
 }
 
-// bytesAt returns at least n bytes bytesAt off on, or all that there are.
+// bytesAt returns at least n bytes starting at off, or fewer at the end of the file.
 func (w *descriptorScanner) bytesAt(off int64, n int) ([]byte, error) {
 	if off >= w.bufOffset && off+int64(n) <= w.bufOffset+int64(w.bufLen) {
 		return w.buf[off-w.bufOffset : w.bufLen], nil
@@ -54,7 +56,7 @@ func (w *descriptorScanner) bytesAt(off int64, n int) ([]byte, error) {
 	return w.buf[:read], nil
 }
 
-// descriptorAt takes the descriptorAt at off apart. What it returns holds until the next call.
+// descriptorAt decodes the descriptor at off. The result is valid until the next call.
 func (w *descriptorScanner) descriptorAt(off int64) (segmentFrame, error) {
 	b, err := w.bytesAt(off, descriptorHeaderSize)
 	if err != nil {
@@ -70,8 +72,8 @@ func (w *descriptorScanner) descriptorAt(off int64) (segmentFrame, error) {
 	return parseDescriptor(b, w.header.nonce)
 }
 
-// replayDamaged goes on where a frame's first block is damaged: with its second one, or, if that is
-// too, with the next frame that is whole.
+// replayDamaged continues a replay at a frame whose leading descriptor is damaged. It uses the
+// trailing descriptor or, if that is damaged too, skips to the next intact frame.
 func (l *segmentLog) replayDamaged(s *segment, off int64, seq, nextSeq uint64) error {
 	data := make([]byte, s.end.Load())
 	n, err := s.file.ReadAt(data, 0)

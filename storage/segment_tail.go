@@ -5,27 +5,29 @@ import (
 	"slices"
 )
 
-// logTail is what the last segment holds.
+// logTail is the recovered content of the last segment.
 type logTail struct {
 	frames       []segmentFrame
-	end          int64  // of the last frame that counts
-	nextSeq      uint64 // the number of the next frame
-	oldestNeeded uint32 // the oldest segment that is needed
-	lost         string // frames that were synced and are not there; empty: none
-	// What follows serves to write again what may be in the page cache alone.
+	end          int64 // end of the last accepted frame
+	nextSeq      uint64
+	oldestNeeded uint32
+	lost         string // describes synced frames that are missing at the end, if any
+	// The remaining fields are for rewriteUnsynced.
 	image     segmentImage
-	syncedSeq uint64 // all frames up to this one were synced
+	syncedSeq uint64 // all frames up to this one are known to have been synced
 }
 
-// readTail tells the end of the last segment. A crash may have torn what was not synced, and left later
-// frames whole where earlier ones are not. What was synced may be damaged, and must not be taken for
-// torn. A frame that is not whole was synced if
-//   - a later frame says so, or
-//   - the witness does: it is exact unless power was lost after the last sync, or
-//   - all that is wrong with it is one flipped bit: a write that is torn lacks whole sectors, or
-//   - the disk cannot read a part of it: nobody knows then what was there.
+// readTail finds the end of the last segment. A crash may have torn unsynced frames, even if later
+// frames are intact. A synced frame may be damaged, and must not be mistaken for a torn one. A
+// defective frame counts as synced if
 //
-// The frame is then damaged, and counts. Otherwise it was torn, and the log ends before it.
+//   - a later frame says that it was synced, or
+//   - the witness says so (it is exact unless power was lost after the last sync), or
+//   - its only defect is one flipped bit (a torn write lacks whole sectors), or
+//   - the disk cannot read a part of it, so that its content is unknown.
+//
+// Such a frame is accepted, and reported as damaged. Any other defective frame was torn, and the
+// log ends before it.
 func (l *segmentLog) readTail(file *segmentFile) (*logTail, error) {
 	v, err := l.readImage(file.path)
 	if err != nil {
@@ -62,12 +64,13 @@ func (t *logTail) add(f *segmentFrame) {
 	t.end, t.nextSeq, t.oldestNeeded = f.end(), f.seq+1, max(t.oldestNeeded, f.oldestNeeded)
 }
 
-// notTorn tells whether a frame is whole but for one flipped bit, or for what the disk cannot read.
+// notTorn reports whether a frame is intact, has a single flipped bit, or has an unreadable part.
 func notTorn(defects []frameDefect) bool {
 	return len(defects) == 0 || len(defects) == 1 && defects[0].singleBit || slices.ContainsFunc(defects, func(f frameDefect) bool { return f.unreadable })
 }
 
-// skipLost goes on behind frames that were synced and of which neither block is left.
+// skipLost continues after synced frames that have lost both descriptors. It reports whether it
+// found another frame.
 func (l *segmentLog) skipLost(file *segmentFile, v segmentImage, t *logTail, syncedSeq uint64) bool {
 	from := t.nextSeq
 	f, ok := v.nextFrame(t.end, t.nextSeq)
@@ -85,9 +88,9 @@ func (l *segmentLog) skipLost(file *segmentFile, v segmentImage, t *logTail, syn
 	return false
 }
 
-// rewriteUnsynced writes what the last segment has, but for what is known to be synced, over itself. After a sync
-// that failed, a kernel may keep the pages that it could not write, and call them clean: they are read as if
-// they were on disk, and the next sync has nothing to do. What the disk cannot read is left alone.
+// rewriteUnsynced writes the last segment's header, and the frames not known to be synced, again in
+// place. After a failed sync, the kernel may keep the unwritten pages and mark them clean: reads
+// return them, and the next sync skips them. Unreadable frames are left alone.
 func (l *segmentLog) rewriteUnsynced(s *segment, t *logTail) error {
 	if _, err := s.file.WriteAt(s.header.encodeBlock(), 0); err != nil {
 		return err

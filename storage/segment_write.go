@@ -7,19 +7,18 @@ import (
 	"unsafe"
 )
 
-// blockSize is what is written at a time, at the least, and where it begins: what every disk takes that
-// is written past the kernel's page cache.
+// blockSize is the unit and alignment of writes. Every disk accepts it for direct IO.
 const blockSize = 4096
 
-// maxWriteBytes is how much is written at a time at the most, in bytes.
+// maxWriteBytes limits the size of one write.
 const maxWriteBytes = 1 << 20
 
-// blockWriter writes what follows one another in whole blocks. The last one is filled up with zeros, and
-// written again, with what follows, by the next write: as the page cache does it too. What is written
-// again is the same, so that a block that is torn has it in any case.
+// blockWriter appends data in whole blocks. It pads the last block with zeros, and the next write
+// rewrites that block, as the page cache would. The old bytes are rewritten unchanged, so they
+// survive even if the block is torn.
 type blockWriter struct {
-	buf        []byte // its first bytes are what the file has of the block that comes next
-	partialLen int    // so many
+	buf        []byte // aligned; starts with the data of the last, partial block
+	partialLen int    // length of that data
 }
 
 func newBlockWriter(size int64) *blockWriter {
@@ -29,13 +28,13 @@ func newBlockWriter(size int64) *blockWriter {
 	return &blockWriter{buf: b[skip : skip+n]}
 }
 
-// fitsOneWrite says whether the next n bytes are a single write.
+// fitsOneWrite reports whether n more bytes need only one write.
 func (w *blockWriter) fitsOneWrite(n int) bool { return w.partialLen+n <= len(w.buf) }
 
-// reset has the next write begin at the beginning of a block.
+// reset makes the next write start at a block boundary.
 func (w *blockWriter) reset() { w.partialLen = 0 }
 
-// write puts p at off, which is where the last write ended.
+// write writes p at off, which must be the end of the previous write.
 func (w *blockWriter) write(to io.WriterAt, p []byte, off int64) error {
 	for len(p) > 0 {
 		n := copy(w.buf[w.partialLen:], p)
@@ -51,16 +50,16 @@ func (w *blockWriter) write(to io.WriterAt, p []byte, off int64) error {
 	return nil
 }
 
-// WriteAt writes whole blocks, past the page cache where that can be: what the log writes is hardly ever
-// read, and each new page of the cache costs more than the copy into it. Readers go through the cache,
-// which the kernel keeps in step. They are told of what is written only when it is.
+// WriteAt writes whole blocks, with direct IO if possible. The log is rarely read, and allocating a
+// cache page costs more than copying into it. Readers use the page cache, which the kernel keeps
+// coherent. They learn of new data only after it is written.
 func (s *segment) WriteAt(p []byte, off int64) (int, error) {
 	if s.direct != nil {
 		n, err := s.direct.WriteAt(p, off)
 		if !errors.Is(err, syscall.EINVAL) {
 			return n, err
 		}
-		// This file system wants something else of such writes. Nothing was written.
+		// The file system needs another alignment for direct IO. Nothing was written.
 		err = s.direct.Close()
 		s.direct = nil
 		if err != nil {

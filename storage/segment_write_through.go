@@ -7,42 +7,42 @@ import (
 )
 
 const (
-	// maxZeroFillFrameBytes is what a frame has at most that room is prepared for: at the side of a larger one, what its
-	// sync has to do beside is little.
+	// maxZeroFillFrameBytes is the largest frame that triggers zeroFill. For larger frames, the
+	// metadata write is a small part of the sync.
 	maxZeroFillFrameBytes = 64 << 10
-	// zeroFillStep is how much room is prepared at a time.
+	// zeroFillStep is the number of zeros written at a time.
 	zeroFillStep = 256 << 10
 )
 
 var zeros = newBlockWriter(zeroFillStep).buf
 
-// zeroFill writes zeros ahead of a small frame. File systems note of each block that was allocated whether
-// it was ever written; where that changes, a sync writes the note, too. So it changes for many frames at once.
-// A file that is written over needs nothing of it.
+// zeroFill writes zeros ahead of a small frame. A file system records whether each allocated block
+// was ever written, and the sync after the first write must also write that metadata. Zero-filling
+// pays this cost once for many frames. Recycled files do not need it.
 func (s *segment) zeroFill(off, end int64) error {
 	if s.direct == nil || end <= s.zeroFilled || end-off > maxZeroFillFrameBytes {
 		return nil
 	}
-	from := max(s.zeroFilled, (off+blockSize-1)&^(blockSize-1)) // the block before has something of the frame before
+	from := max(s.zeroFilled, (off+blockSize-1)&^(blockSize-1)) // the block before holds the end of the previous frame
 	n := min(zeroFillStep, s.allocated-from)
 	if n <= 0 {
 		return nil
 	}
-	if _, err := s.WriteAt(zeros[:n], from); err != nil && !NoSpace(err) { // the frame may have room
+	if _, err := s.WriteAt(zeros[:n], from); err != nil && !NoSpace(err) { // the frame itself may still fit
 		return err
 	}
 	s.zeroFilled = from + n
 	return nil
 }
 
-// writeThrough writes to a segment so that what is written is durable with it. That saves the way to the disk
-// and back between a write and its sync, in which a busy machine does other things first.
+// writeThrough writes and syncs a frame in one system call. That saves a round trip between the
+// write and the sync, during which a busy machine would schedule other work.
 type writeThrough struct {
 	segment *segment
-	delayer syncDelayer   // nil: the disk is as fast as it is
-	enabled bool          // nothing else waits to be made durable, and it is a single write
-	durable bool          // it was
-	took    time.Duration // if so
+	delayer syncDelayer   // nil except on a simulated slow disk
+	enabled bool          // a sync is wanted, all earlier frames are durable, and the frame is one write
+	durable bool          // result: the write was synced
+	took    time.Duration // result: the duration of the synced write
 }
 
 func (w *writeThrough) WriteAt(p []byte, off int64) (int, error) {
@@ -56,9 +56,9 @@ func (w *writeThrough) WriteAt(p []byte, off int64) (int, error) {
 	n, err := w.segment.direct.writeDurably(p, off)
 	switch {
 	case errors.Is(err, errors.ErrUnsupported), errors.Is(err, syscall.EINVAL), err == nil && n < len(p):
-		return w.segment.WriteAt(p, off) // and a sync, as the kernel or the file system cannot do this
+		return w.segment.WriteAt(p, off) // unsupported; the caller syncs separately
 	case err != nil:
-		return n, err // a sync that failed may succeed the next time, though what it was to write is lost
+		return n, err // never retry: a second sync may succeed although the data is lost
 	}
 	w.durable, w.took = true, time.Since(begin)
 	return n, nil

@@ -5,19 +5,20 @@ import (
 	"fmt"
 )
 
-// Stage gathers a group's records beside the state, until State.Install puts them in the place
-// of what the group had. Installing a snapshot is a sequence, of which each step must be
-// durable before the next one (a crash between any two is told apart at the next start):
+// Stage collects a group's records outside the state, until State.Install replaces the group's
+// records with them. Installing a snapshot takes four steps. Each must be durable before the next,
+// so that the next start can recover from a crash between any two:
 //
-//  1. NewStage, Add, Seal: until now nothing has changed.
+//  1. NewStage, Add and Seal. These do not change the state.
 //  2. LogBatch.PutInstall, committed with sync.
-//  3. State.Install, with the group's apply stopped.
+//  3. State.Install, while the group applies no entries.
 //  4. LogBatch.Reset, committed with sync.
 //
-// At start, for each of Log.Installs: if the state's applied index is at or above the marker's,
-// step 4 is done again; if not, LogBatch.DropInstall. Then State.DropStage, either way.
+// At startup, for each marker in Log.Installs: if the state's applied index has reached the
+// marker's, repeat step 4; otherwise call LogBatch.DropInstall. In both cases, then call
+// State.DropStage.
 //
-// One goroutine at a time.
+// A Stage is not safe for concurrent use.
 type Stage struct {
 	kv      KVStage
 	lastKey []byte
@@ -25,9 +26,8 @@ type Stage struct {
 	bytes   uint64
 }
 
-// NewStage returns an empty stage of a group; whatever was staged for the group before goes.
-// It must end in Discard, or in Seal and then Install or DropStage. Once sealed it survives a
-// restart; before, it doesn't.
+// NewStage drops the group's current stage and returns an empty one. The caller must call either
+// Discard, or Seal and then Install or DropStage. Only a sealed stage survives a restart.
 func (s *State) NewStage(g GroupID) (*Stage, error) {
 	kv, err := s.kv.NewStage(g)
 	if err != nil {
@@ -36,8 +36,8 @@ func (s *State) NewStage(g GroupID) (*Stage, error) {
 	return &Stage{kv: kv}, nil
 }
 
-// Add copies a record into the stage. Keys must ascend, or the error is ErrOrder. It may write
-// to disk, and blocks while it does.
+// Add copies a record into the stage, and may block on the disk. It returns ErrOrder unless keys
+// ascend.
 func (t *Stage) Add(key, value []byte) error {
 	if t.keys > 0 && bytes.Compare(key, t.lastKey) <= 0 {
 		return fmt.Errorf("stage key %x behind %x: %w", key, t.lastKey, ErrOrder)
@@ -51,10 +51,10 @@ func (t *Stage) Add(key, value []byte) error {
 	return nil
 }
 
-// Bytes is the length of all keys and values that were added.
+// Bytes returns the total length of the keys and values added.
 func (t *Stage) Bytes() uint64 { return t.bytes }
 
-// Seal makes the stage durable, and blocks until it is. Nothing can be added any more.
+// Seal blocks until the stage is durable. No records can be added afterwards.
 func (t *Stage) Seal() error {
 	if err := t.kv.Seal(); err != nil {
 		return fmt.Errorf("seal stage: %w", err)
@@ -62,7 +62,8 @@ func (t *Stage) Seal() error {
 	return nil
 }
 
-// Discard drops the stage, sealed or not. One that is no longer its group's is ErrClosed.
+// Discard drops the stage, sealed or not. It returns ErrClosed if the stage was already replaced or
+// dropped.
 func (t *Stage) Discard() error {
 	if err := t.kv.Discard(); err != nil {
 		return fmt.Errorf("discard stage: %w", err)
@@ -70,11 +71,13 @@ func (t *Stage) Discard() error {
 	return nil
 }
 
-// Install replaces all keys in [lower, upper) by the group's sealed stage, at once, and drops
-// the stage. It returns when that is durable, and blocks until it is. Nobody may write to the
-// range meanwhile; reads and writes elsewhere go on. A crash leaves the range as it was or as it
-// will be, never a mixture. ErrNotFound: nothing sealed is staged. ErrRange: the stage has keys
-// outside of the range. ErrCorrupt: the state is damaged where it would be cut; it is as it was.
+// Install atomically replaces all keys in [lower, upper) with the group's sealed stage, and drops
+// the stage. It blocks until the change is durable. The range must not be written during the call;
+// other ranges stay usable. A crash leaves the old or the new content, never a mixture.
+//
+// It returns ErrNotFound without a sealed stage, and ErrRange if the stage has keys outside the
+// range. ErrCorrupt means that the state is damaged at a boundary of the range; the state is then
+// unchanged.
 func (s *State) Install(g GroupID, lower, upper []byte) error {
 	err := s.drain(lower, upper)
 	if err == nil {
@@ -87,10 +90,10 @@ func (s *State) Install(g GroupID, lower, upper []byte) error {
 	return nil
 }
 
-// Staged tells whether a sealed stage of the group is there, from this run or an earlier one.
+// Staged reports whether the group has a sealed stage, possibly from before a restart.
 func (s *State) Staged(g GroupID) bool { return s.kv.Staged(g) }
 
-// DropStage drops what is staged for a group, sealed or not; without anything it does nothing.
+// DropStage drops the group's stage, sealed or not, if there is one.
 func (s *State) DropStage(g GroupID) error {
 	if err := s.kv.DropStage(g); err != nil {
 		return fmt.Errorf("drop stage of group %d: %w", g, err)

@@ -12,39 +12,41 @@ import (
 type Reader interface {
 	// Get returns a copy of the value, which belongs to the caller, or ErrNotFound.
 	Get(key []byte) ([]byte, error)
-	// Scan visits the keys in [lower, upper) in order until visit returns false; a nil bound
-	// is open. Key and value are valid during the visit only. The scan sees the map as it was
-	// at the call. No lock is held during a visit.
+	// Scan visits the keys in [lower, upper) in order until visit returns false; a nil bound is
+	// unbounded. Key and value are valid only during the visit. The scan sees the content as of the
+	// call, and holds no lock during a visit.
 	Scan(lower, upper []byte, visit func(key, value []byte) bool) error
 }
 
-// State holds what Apply computed, for all partitions. It is a Reader of its newest content.
-// A commit is not durable by itself: after a crash the state is as some earlier commit left
-// it, never less than the last Flush, never a part of a batch, never a later batch without an
-// earlier one. That is promised for each family of keys by itself, those that share their first
-// two bytes: of two families, one may be of a later time than the other. A batch that has keys of
-// several keeps its place among all. All methods may be called at the same time, but one
-// goroutine at a time writes to a family.
+// State holds the results of Apply for all groups. As a Reader it returns the latest committed
+// data.
+//
+// A commit is not durable by itself. A crash leaves a prefix of the committed batches, which
+// includes everything before the last Flush, and never a part of a batch. This holds separately for
+// each key family (the keys with the same first two bytes): one family may be newer than another. A
+// batch that spans families is ordered with respect to all of them.
+//
+// State is safe for concurrent use, but only one goroutine at a time may write to a family.
 type State struct {
 	stateReader
 	kv             KV
 	log            *slog.Logger
 	buffers        writeBuffers
-	freeBatches    freeList[StateBatch] // one is filled for each entry
+	freeBatches    freeList[StateBatch] // every applied entry needs a batch
 	pacer          *flushPacer
-	drainAsync     bool // buffers are drained by goroutines of their own
-	maxLiveRecords int  // records of a buffer that is drained
+	drainAsync     bool // drains run in their own goroutines
+	maxLiveRecords int  // a buffer with this many live records is drained
 }
 
-// NewState opens the state that a KV holds. The State owns the KV from then on.
+// NewState opens the state stored in kv. The State takes ownership of kv.
 func NewState(kv KV, logger *slog.Logger) *State {
 	return &State{stateReader: stateReader{r: kv, kv: kv}, kv: kv, log: logger, pacer: &flushPacer{}, maxLiveRecords: maxBufferLiveRecords}
 }
 
-// NewBatch returns an empty batch. It must end in Commit or Discard.
+// NewBatch returns an empty batch. The caller must call Commit or Discard.
 func (s *State) NewBatch() *StateBatch { return s.NewBatchSize(0) }
 
-// NewBatchSize returns an empty batch with room for size bytes, for what is known to be large.
+// NewBatchSize is like NewBatch, with capacity for size bytes.
 func (s *State) NewBatchSize(size int) *StateBatch {
 	b := s.freeBatches.get()
 	if b == nil {
@@ -54,37 +56,37 @@ func (s *State) NewBatchSize(size int) *StateBatch {
 	return b
 }
 
-// Snapshot returns the state as it is now. It must be closed: while it lives, nothing that it
-// shows is freed on disk, and each compaction keeps what it shows beside what is new. It shows
-// nothing of a range that Install replaces meanwhile. For long reads there is SnapshotRange.
+// Snapshot returns a view of the current state. The caller must close it: while it is open,
+// compactions keep all of its data on disk. A range that Install replaces disappears from the
+// snapshot. Use SnapshotRange for long reads.
 func (s *State) Snapshot() *StateSnapshot {
 	s.drainOrLog(nil, nil)
 	snap := s.kv.Snapshot()
 	return &StateSnapshot{stateReader: stateReader{r: snap, kv: s.kv}, close: snap.Close}
 }
 
-// SnapshotRange returns the keys in [lower, upper) as they are now, for a long read: a snapshot
-// for a peer, a backup. It must be closed; it holds up neither flushes nor compactions, and
-// stays as it is when a range is replaced by Install. A read outside of the range is ErrRange;
-// an open bound is the range's own.
+// SnapshotRange returns a view of the keys in [lower, upper), for long reads such as a snapshot
+// transfer or a backup. The caller must close it. It delays neither flushes nor compactions, and
+// Install does not change it. A read outside the range returns ErrRange; a nil bound means the
+// bound of the range.
 func (s *State) SnapshotRange(lower, upper []byte) *StateSnapshot {
 	s.drainOrLog(lower, upper)
 	snap := s.kv.SnapshotRange(lower, upper)
 	return &StateSnapshot{stateReader: stateReader{r: snap, kv: s.kv}, close: snap.Close}
 }
 
-// Durable returns what a crash at this moment would leave for certain, and what to call when
-// done with it. An error in opening it is returned by every read.
+// Durable returns a view of the data that is certain to survive a crash now, and a function that
+// releases the view. If the view cannot be opened, every read returns that error.
 func (s *State) Durable() (Reader, func()) {
 	snap, err := s.kv.Durable()
 	if err != nil {
 		return failedReader{fmt.Errorf("read durable state: %w", err)}, func() {}
 	}
-	return &stateReader{r: snap, kv: s.kv}, func() { _ = snap.Close() } // read-only: nothing to lose
+	return &stateReader{r: snap, kv: s.kv}, func() { _ = snap.Close() } // read-only
 }
 
-// Flush makes all that was committed before the call durable, and blocks until it is. An
-// error is ErrSync and final.
+// Flush blocks until everything committed before the call is durable. A failure is ErrSync, and
+// permanent.
 func (s *State) Flush() error {
 	var err error
 	for _, b := range s.buffers.overlapping(nil, nil) {
@@ -102,13 +104,13 @@ func (s *State) Flush() error {
 	return nil
 }
 
-// DiskBytes returns the space that the state takes on disk.
+// DiskBytes returns the size of the state on disk.
 func (s *State) DiskBytes() int64 { return s.kv.DiskBytes() }
 
-// Fault returns the first failure after which nothing is certain any more, or nil.
+// Fault returns the first fatal failure, or nil.
 func (s *State) Fault() error { return s.kv.Fault() }
 
-// Close closes the store. Nothing may be in use any more. A second call does nothing.
+// Close closes the store, which must no longer be in use. A second call does nothing.
 func (s *State) Close() error {
 	if !s.waitForDrains() {
 		return fmt.Errorf("close state: %w", s.kv.Fault())
@@ -119,18 +121,19 @@ func (s *State) Close() error {
 	return nil
 }
 
-// drainWaitTimeout is how long a drain may take that began before a fault: it may wait for a flush that will
-// never be.
+// drainWaitTimeout is how long Close waits for a drain after a fault. The drain may be waiting for
+// a flush that will never happen.
 const drainWaitTimeout = 2 * time.Second
 
-// waitForDrains blocks until no drain is under way. False: one will not end any more, and the store has a fault.
+// waitForDrains blocks until no drain is running. It returns false if the store has a fault and a
+// drain is stuck.
 func (s *State) waitForDrains() bool {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		for _, b := range s.buffers.overlapping(nil, nil) {
 			b.mu.Lock()
-			_ = b.waitForDrain() // the store has the fault
+			_ = b.waitForDrain() // an error is also the store's fault
 			b.mu.Unlock()
 		}
 	}()
@@ -146,7 +149,7 @@ func (s *State) waitForDrains() bool {
 	}
 }
 
-// StateSnapshot is a Reader of one moment.
+// StateSnapshot is a Reader of the state at one point in time.
 type StateSnapshot struct {
 	stateReader
 	close func() error

@@ -5,34 +5,35 @@ import (
 	"slices"
 )
 
-// writeKind is what a StateBatch does with a key.
+// writeKind is the operation of a batchWrite.
 type writeKind uint8
 
 const (
 	writeSet writeKind = iota
 	writeNew
 	writeDelete
-	writeDeleteRange // of the value, the upper bound
+	writeDeleteRange // the value is the upper bound
 )
 
-// StateBatch gathers writes that become visible as one. One goroutine at a time.
+// StateBatch collects writes that become visible atomically. It is not safe for concurrent use.
 type StateBatch struct {
 	state  *State
 	writes []batchWrite
-	bytes  []byte // keys and values, as they come
+	bytes  []byte // keys and values, in call order
 }
 
 type batchWrite struct {
 	kind             writeKind
-	keyOffset        int    // where it begins
-	keyLen, valueLen int    // their lengths
-	hash             uint64 // of the key, in its buffer
+	keyOffset        int // into StateBatch.bytes; the value follows the key
+	keyLen, valueLen int
+	hash             uint64 // of the key, with the write buffer's seed
 }
 
 const (
-	// maxBufferedBatchBytes is how much is committed without the detour by the buffer: payloads.
+	// maxBufferedBatchBytes is the size above which a batch bypasses the write buffer. Such batches
+	// contain payloads.
 	maxBufferedBatchBytes = 128 << 10
-	// writeOverhead is what a record takes in a batch of the KV beside key and value, at most.
+	// writeOverhead is the maximum size of a record in a KVBatch, without key and value.
 	writeOverhead = 16
 )
 
@@ -58,12 +59,12 @@ func (b *StateBatch) writeAt(i int) (w *batchWrite, key, value []byte) {
 // Set copies key and value.
 func (b *StateBatch) Set(key, value []byte) { b.put(writeSet, key, value) }
 
-// SetNew is Set of a key that the state does not have, for which the caller vouches: if it is
-// deleted again soon, neither leaves a trace.
+// SetNew is like Set, but the caller guarantees that the key does not exist. If the key is deleted
+// before the next drain, neither write reaches the KV.
 func (b *StateBatch) SetNew(key, value []byte) { b.put(writeNew, key, value) }
 
-// SetDeferred reserves room for a record, and returns where key and value must be written
-// before the next call: it spares a copy.
+// SetDeferred reserves space for a record, which saves a copy. The caller must fill in key and
+// value before its next call on the batch.
 func (b *StateBatch) SetDeferred(keyLen, valueLen int) (key, value []byte) {
 	return b.reserve(writeSet, keyLen, valueLen)
 }
@@ -74,10 +75,10 @@ func (b *StateBatch) Delete(key []byte) { b.put(writeDelete, key, nil) }
 // DeleteRange deletes the keys in [lower, upper).
 func (b *StateBatch) DeleteRange(lower, upper []byte) { b.put(writeDeleteRange, lower, upper) }
 
-// Len is the size of the batch in bytes.
+// Len returns the size of the batch in bytes.
 func (b *StateBatch) Len() int { return len(b.bytes) + writeOverhead*len(b.writes) }
 
-// Commit applies the batch; it must not be used afterwards. An error is ErrSync and final.
+// Commit applies the batch and releases it. A failure is ErrSync, and permanent.
 func (b *StateBatch) Commit() error {
 	defer b.release()
 	if len(b.writes) == 0 {
@@ -89,7 +90,7 @@ func (b *StateBatch) Commit() error {
 	return nil
 }
 
-// Discard gives the batch back uncommitted.
+// Discard releases the batch without committing it.
 func (b *StateBatch) Discard() { b.release() }
 
 func (b *StateBatch) release() {
@@ -100,7 +101,8 @@ func (b *StateBatch) release() {
 	}
 }
 
-// family is that of all keys; one is false if they are of several, or of none.
+// family returns the key family of the batch. one is false if the keys span several families, or if
+// a key is too short to be buffered.
 func (b *StateBatch) family() (f keyFamily, one bool) {
 	for i := range b.writes {
 		w, key, value := b.writeAt(i)
@@ -115,7 +117,8 @@ func (b *StateBatch) family() (f keyFamily, one bool) {
 	return f, true
 }
 
-// fitsBuffer tells whether a buffer may take the batch: it has neither ranges nor much.
+// fitsBuffer reports whether the batch is small enough for a write buffer, and has no range
+// deletion.
 func (b *StateBatch) fitsBuffer() bool {
 	if len(b.bytes) > maxBufferedBatchBytes {
 		return false
@@ -128,7 +131,7 @@ func (b *StateBatch) fitsBuffer() bool {
 	return true
 }
 
-// commitToKV commits the batch to the KV itself.
+// commitToKV commits the batch directly to the KV.
 func (b *StateBatch) commitToKV(kv KV) error {
 	batch := kv.NewBatch(b.Len())
 	for i := range b.writes {

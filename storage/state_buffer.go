@@ -7,48 +7,50 @@ import (
 	"sync"
 )
 
-// A keyFamily is the keys that share their first two bytes: all that one group has in the state.
+// A keyFamily is the first two bytes of a key. All keys of one raft group share it.
 type keyFamily uint16
 
-// minBufferedKeyLen is the least length of a key that has a place in a buffer: the family, and the
-// byte behind it, by which a scan finds what it may have to show.
+// minBufferedKeyLen is the shortest key that a write buffer accepts: the family, and a third byte
+// that selects the chain that a scan searches.
 const minBufferedKeyLen = 3
 
 func familyOf(key []byte) keyFamily { return keyFamily(binary.BigEndian.Uint16(key)) }
 
-// The bounds of a family's buffer, beyond which it is drained. A drain takes some milliseconds.
+// A write buffer is drained when it reaches one of these limits. A drain takes a few milliseconds.
 const (
-	// maxBufferLiveRecords records are what a drain may have to write.
+	// maxBufferLiveRecords limits the records that one drain writes.
 	maxBufferLiveRecords = 3072
-	// maxBufferRecordsFactor is how many times as many records there may be with those that came and went in the
-	// buffer. It is what lets records of packets stay until workers are done with them: then they never
-	// reach the KV.
+	// maxBufferRecordsFactor times that limit is allowed including cancelled records. This lets
+	// packet records stay in the buffer until workers have settled them, so that they never reach
+	// the KV.
 	maxBufferRecordsFactor = 4
 	maxBufferBytes         = 1 << 20
-	// maxTotalBufferBytes bounds all of them together, for nodes with many groups.
+	// maxTotalBufferBytes limits all buffers together, for nodes with many groups.
 	maxTotalBufferBytes = 16 << 20
 )
 
-// writeBuffer holds what was committed of one family since it was last drained into the KV. The
-// state has no log of its own, so that nothing is lost by keeping it here: a crash takes it, as
-// it takes a memtable. What is written again and again — heads, positions, the applied index —
-// reaches the memtable once a drain; what is written and deleted soon after never does; and the
-// rest goes in by ascending keys, which costs the skiplist a fraction of its time.
+// writeBuffer holds the commits of one key family until they are drained into the KV. The state has
+// no write-ahead log, so the buffer costs no durability: a crash loses it, like a memtable. It has
+// three benefits:
 //
-// There are two tables, so that nobody waits for a drain who only commits or reads: what comes
-// meanwhile goes into the other one.
+//   - Keys that are written repeatedly (heads, producer positions, the applied index) reach the
+//     memtable only once per drain.
+//   - Keys that are created and soon deleted never reach it.
+//   - All other keys are inserted in ascending order, which is much cheaper for the skiplist.
+//
+// There are two tables, so that commits and reads continue during a drain.
 type writeBuffer struct {
 	family keyFamily
-	seed   maphash.Seed // of both tables
+	seed   maphash.Seed // shared by both tables
 
 	mu         sync.Mutex
-	active     *bufferTable // gets what is committed
-	draining   *bufferTable // on its way into the KV, and written to by nobody; else nil
-	recycled   *bufferTable // what was past, for the next turn; or nil
-	drainsDone uint64       // how many tables were past, and have arrived
-	drainErr   error        // why the one that is past never will
+	active     *bufferTable // receives commits
+	draining   *bufferTable // being written to the KV, and read-only; nil if no drain is running
+	recycled   *bufferTable // the last drained table, kept for reuse; may be nil
+	drainsDone uint64       // number of finished drains
+	drainErr   error        // set if a drain failed; its table stays in draining
 	drainEnded sync.Cond
-	kvVersion  uint64 // how often the KV got something of the family
+	kvVersion  uint64 // incremented whenever the family changes in the KV
 }
 
 func newWriteBuffer(f keyFamily) *writeBuffer {
@@ -57,7 +59,8 @@ func newWriteBuffer(f keyFamily) *writeBuffer {
 	return b
 }
 
-// startDrain has what was committed until now become past. The mutex is held, and nothing is past.
+// startDrain makes the active table the draining one, and returns it. The caller holds mu, and no
+// drain is running.
 func (b *writeBuffer) startDrain() *bufferTable {
 	b.draining, b.active, b.recycled = b.active, b.recycled, nil
 	if b.active == nil {
@@ -66,7 +69,7 @@ func (b *writeBuffer) startDrain() *bufferTable {
 	return b.draining
 }
 
-// endDrain ends a turn. The mutex is held.
+// endDrain records the result of a drain. The caller holds mu.
 func (b *writeBuffer) endDrain(err error) {
 	if err != nil {
 		b.drainErr = err
@@ -79,7 +82,8 @@ func (b *writeBuffer) endDrain(err error) {
 	b.drainEnded.Broadcast()
 }
 
-// waitForDrain blocks until nothing is past. The mutex is held, and free while it waits.
+// waitForDrain blocks until no drain is running. The caller holds mu, which is released during the
+// wait.
 func (b *writeBuffer) waitForDrain() error {
 	for b.draining != nil && b.drainErr == nil {
 		b.drainEnded.Wait()
@@ -87,7 +91,7 @@ func (b *writeBuffer) waitForDrain() error {
 	return b.drainErr
 }
 
-// releaseMemory gives the memory of what is empty back.
+// releaseMemory drops the tables that are empty.
 func (b *writeBuffer) releaseMemory() {
 	b.recycled = nil
 	if len(b.active.records) == 0 {
@@ -95,7 +99,7 @@ func (b *writeBuffer) releaseMemory() {
 	}
 }
 
-// get tells what the buffer knows of a key; the value is valid as long as the mutex is held.
+// get looks a key up in both tables. The value is valid while mu is held.
 func (b *writeBuffer) get(key []byte) (value []byte, deleted, known bool) {
 	if len(b.active.records) == 0 && b.draining == nil {
 		return nil, false, false
@@ -108,7 +112,7 @@ func (b *writeBuffer) get(key []byte) (value []byte, deleted, known bool) {
 	return value, deleted, known
 }
 
-// copyRange copies what the buffer has in [lower, upper), by ascending keys. The mutex is held.
+// copyRange copies the buffered records in [lower, upper), sorted by key. The caller holds mu.
 func (b *writeBuffer) copyRange(lower, upper []byte) []overlayRecord {
 	newer := b.active.copyRange(lower, upper)
 	if b.draining == nil {

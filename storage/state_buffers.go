@@ -10,15 +10,16 @@ import (
 	"sync/atomic"
 )
 
-// writeBuffers are the writeBuffers of all families that were ever written to, or read many keys in a row. Who locks
-// several does so by ascending families.
+// writeBuffers has a buffer for each family that was ever written, or read through a Near. Lock
+// several buffers in ascending order of family.
 type writeBuffers struct {
-	byFamily atomic.Pointer[map[keyFamily]*writeBuffer] // never changed in place
-	mu       sync.Mutex                                 // of who adds one
-	bytes    atomic.Int64                               // in all of them
+	byFamily atomic.Pointer[map[keyFamily]*writeBuffer] // copy-on-write
+	mu       sync.Mutex                                 // serializes additions to byFamily
+	bytes    atomic.Int64                               // total size of all buffers
 }
 
-// maxBuffersKeepingMemory is beyond how many a buffer's memory does not stay when it is drained.
+// maxBuffersKeepingMemory is the number of buffers above which a drained buffer releases its
+// memory.
 const maxBuffersKeepingMemory = 64
 
 func (s *writeBuffers) get(f keyFamily) *writeBuffer {
@@ -44,7 +45,7 @@ func (s *writeBuffers) getOrCreate(f keyFamily) *writeBuffer {
 	return b
 }
 
-// overlapping lists the buffers that may have keys in [lower, upper), by ascending families.
+// overlapping lists the buffers that may have keys in [lower, upper), sorted by family.
 func (s *writeBuffers) overlapping(lower, upper []byte) []*writeBuffer {
 	m := s.byFamily.Load()
 	if m == nil {
@@ -68,7 +69,7 @@ func (s *writeBuffers) overlapping(lower, upper []byte) []*writeBuffer {
 	return list
 }
 
-// commit takes a batch in: into its family's buffer if that may be, else into the KV.
+// commit writes a batch to its family's buffer if possible, and otherwise directly to the KV.
 func (s *State) commit(b *StateBatch) error {
 	if err := s.kv.Fault(); err != nil {
 		return err
@@ -108,7 +109,8 @@ func (s *State) commit(b *StateBatch) error {
 	return nil
 }
 
-// commitMixed commits what concerns several families behind all that came before it.
+// commitMixed commits a batch that spans families. It drains all buffers first, to keep the order
+// of commits.
 func (s *State) commitMixed(b *StateBatch) error {
 	for _, buf := range s.buffers.overlapping(nil, nil) {
 		buf.mu.Lock()
@@ -121,8 +123,8 @@ func (s *State) commitMixed(b *StateBatch) error {
 	return b.commitToKV(s.kv)
 }
 
-// drainLocked brings a buffer into the KV, and blocks until it is there. The mutex is held, and free while
-// another drain is waited for.
+// drainLocked writes a buffer to the KV synchronously. The caller holds b.mu, which is released
+// while an earlier drain is awaited.
 func (s *State) drainLocked(b *writeBuffer) error {
 	if err := b.waitForDrain(); err != nil || len(b.active.records) == 0 {
 		return err
@@ -131,8 +133,8 @@ func (s *State) drainLocked(b *writeBuffer) error {
 	return b.drainErr
 }
 
-// startDrain begins to bring a buffer into the KV, and returns at once unless the drain before has not
-// ended yet: then there is more than the KV can take, and who commits waits for it. The mutex is held.
+// startDrain starts a background drain, if drainAsync is set. It blocks only while the previous
+// drain is running, which slows commits down to the speed of the KV. The caller holds b.mu.
 func (s *State) startDrain(b *writeBuffer) error {
 	if !s.drainAsync {
 		return s.drainLocked(b)
@@ -150,7 +152,7 @@ func (s *State) startDrain(b *writeBuffer) error {
 	return nil
 }
 
-// endDrain ends a buffer's turn. The mutex is held. Where there are many buffers, their memory goes.
+// endDrain finishes a buffer's drain and updates the total size. The caller holds b.mu.
 func (s *State) endDrain(b *writeBuffer, err error) {
 	size := len(b.draining.arena)
 	if b.endDrain(err); err != nil {
@@ -162,7 +164,7 @@ func (s *State) endDrain(b *writeBuffer, err error) {
 	}
 }
 
-// drain brings what was committed of [lower, upper) before the call into the KV, or more.
+// drain blocks until all earlier commits in [lower, upper) are in the KV.
 func (s *State) drain(lower, upper []byte) error {
 	for _, b := range s.buffers.overlapping(lower, upper) {
 		if err := s.drainBuffer(b); err != nil {
@@ -175,7 +177,7 @@ func (s *State) drain(lower, upper []byte) error {
 func (s *State) drainBuffer(b *writeBuffer) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	until := b.drainsDone // what is committed meanwhile need not be waited for
+	until := b.drainsDone // do not wait for later commits
 	if b.draining != nil {
 		until++
 	}
@@ -192,7 +194,7 @@ func (s *State) drainBuffer(b *writeBuffer) error {
 	return b.drainErr
 }
 
-// invalidateIters tells who reads with a cursor that the KV has something else in [lower, upper).
+// invalidateIters makes each Near reopen its iterator, after [lower, upper) has changed in the KV.
 func (s *State) invalidateIters(lower, upper []byte) {
 	for _, b := range s.buffers.overlapping(lower, upper) {
 		b.mu.Lock()
@@ -201,7 +203,8 @@ func (s *State) invalidateIters(lower, upper []byte) {
 	}
 }
 
-// drainOrLog is drain for who can't fail. What failed stays in the buffer, and fails again.
+// drainOrLog is drain for callers that cannot return an error. The failed records stay in the
+// buffer, and the next drain returns the error again.
 func (s *State) drainOrLog(lower, upper []byte) {
 	if err := s.drain(lower, upper); err != nil {
 		s.log.Error("state could not be written", "error", err)

@@ -5,14 +5,14 @@ import (
 	"fmt"
 )
 
-// compactableKV is a KV that keeps what is deleted for a while.
+// compactableKV is a KV in which deleted data uses disk space until it is compacted.
 type compactableKV interface {
 	usage(lower, upper []byte) (int64, error)
 	compact(ctx context.Context, lower, upper []byte) error
 }
 
-// Usage estimates the bytes that the keys in [lower, upper) take on disk, with those that are deleted
-// and not given back yet; without what no flush has written so far.
+// Usage estimates the disk space of the keys in [lower, upper). It includes deleted keys that are
+// not compacted yet, and excludes unflushed data.
 func (s *State) Usage(lower, upper []byte) (int64, error) {
 	kv, ok := s.kv.(compactableKV)
 	if !ok {
@@ -25,9 +25,9 @@ func (s *State) Usage(lower, upper []byte) (int64, error) {
 	return n, nil
 }
 
-// Compact gives back what the deleted keys in [lower, upper) take on disk, which else happens once enough
-// has been written after them. It blocks until that is done, and needs room for what is not deleted: that
-// is written anew. When ctx ends it returns, and what has begun goes on.
+// Compact frees the disk space of deleted keys in [lower, upper), which otherwise happens only
+// after enough further writes. It blocks until it is done, and needs space to rewrite the live
+// keys. If ctx ends, Compact returns, but running compactions continue.
 func (s *State) Compact(ctx context.Context, lower, upper []byte) error {
 	err := s.drain(lower, upper)
 	if kv, ok := s.kv.(compactableKV); ok && err == nil {

@@ -15,7 +15,7 @@ func (s *State) Get(key []byte) ([]byte, error) {
 			}
 		}
 	}
-	// What is drained meanwhile is in the KV before it leaves the buffer.
+	// A concurrent drain is harmless: a record is in the KV before it leaves the buffer.
 	return s.stateReader.Get(key)
 }
 
@@ -32,7 +32,8 @@ func (s *State) Scan(lower, upper []byte, visit func(key, value []byte) bool) er
 	return scanAndClose(it, overlay, visit)
 }
 
-// openMerged opens a cursor and copies what is to be laid over it, both of one moment.
+// openMerged opens an iterator and copies the buffered records of its range, as one consistent
+// view.
 func (s *State) openMerged(list []*writeBuffer, lower, upper []byte) (it KVIter, overlay []overlayRecord, err error) {
 	for _, b := range list {
 		b.mu.Lock()
@@ -45,7 +46,7 @@ func (s *State) openMerged(list []*writeBuffer, lower, upper []byte) (it KVIter,
 	return it, overlay, err
 }
 
-// scanAndClose visits what a cursor shows, with records laid over it, and closes it.
+// scanAndClose runs scanMerged from the iterator's first key, and closes the iterator.
 func scanAndClose(it KVIter, overlay []overlayRecord, visit func(key, value []byte) bool) error {
 	if err := errors.Join(scanMerged(it, it.First(), nil, overlay, visit), it.Close()); err != nil {
 		return fmt.Errorf("scan state: %w", err)
@@ -53,8 +54,8 @@ func scanAndClose(it KVIter, overlay []overlayRecord, visit func(key, value []by
 	return nil
 }
 
-// scanMerged visits what a cursor shows below upper from where it stands, if ok says that it stands
-// somewhere, with records laid over it.
+// scanMerged visits the iterator's records below upper, merged with overlay, which takes
+// precedence. It starts at the iterator's current position; ok says whether that is valid.
 func scanMerged(it KVIter, ok bool, upper []byte, overlay []overlayRecord, visit func(key, value []byte) bool) error {
 	more := true
 	emit := func(f *overlayRecord) {
@@ -94,7 +95,7 @@ func scanMerged(it KVIter, ok bool, upper []byte, overlay []overlayRecord, visit
 	return nil
 }
 
-// stateReader makes a Reader of a KVReader.
+// stateReader adapts a KVReader to Reader.
 type stateReader struct {
 	r  KVReader
 	kv KV
@@ -104,7 +105,7 @@ type stateReader struct {
 func (r *stateReader) Get(key []byte) ([]byte, error) {
 	v, closer, err := r.r.Get(key)
 	if errors.Is(err, ErrNotFound) {
-		return nil, ErrNotFound // the common answer of a filter's false positive: no wrapping
+		return nil, ErrNotFound // common, so not wrapped
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read state key %x: %w", key, err)

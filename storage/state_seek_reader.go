@@ -6,22 +6,21 @@ import (
 	"fmt"
 )
 
-// Near reads a State where many keys of a family are asked for in a row, best in ascending order:
-// one cursor serves all reads, and finds what lies near what it found last at a fraction of the
-// cost of a Get or a Scan. It is a Reader, for one goroutine at a time, that sees each commit
-// that was made before a read. It must be closed.
+// Near is a Reader for many reads in one key family, ideally in ascending order. It reuses one
+// iterator, and seeking to a nearby key is much cheaper than State.Get or State.Scan. Each read
+// sees all earlier commits. A Near is not safe for concurrent use, and must be closed.
 type Near struct {
 	state     *State
 	buf       *writeBuffer
 	it        KVIter
-	kvVersion uint64 // of the buffer's drains, by the cursor
+	kvVersion uint64 // buf.kvVersion when the iterator was opened
 }
 
-// Near returns a reader for many keys in a row.
+// Near returns a reader for many reads of nearby keys.
 func (s *State) Near() *Near { return &Near{state: s} }
 
-// refreshIter sees to it that the cursor shows what the buffer of a key's family no longer has. The
-// buffer's mutex is held.
+// refreshIter reopens the iterator if the family is another one, or has changed in the KV. The
+// caller holds b.mu.
 func (n *Near) refreshIter(b *writeBuffer) error {
 	if n.it != nil && n.buf == b && n.kvVersion == b.kvVersion {
 		return nil
@@ -38,7 +37,7 @@ func (n *Near) refreshIter(b *writeBuffer) error {
 	return nil
 }
 
-// prefixEnd is the least key above all that begin with prefix; nil: there is none.
+// prefixEnd returns the smallest key above all keys with this prefix, or nil if there is none.
 func prefixEnd(prefix []byte) []byte {
 	k := bytes.Clone(prefix)
 	for i := len(k) - 1; i >= 0; i-- {
@@ -68,7 +67,8 @@ func (n *Near) Get(key []byte) ([]byte, error) {
 	return cloneValue(v), nil
 }
 
-// getBuffered asks the buffer, and has the cursor know the rest.
+// getBuffered looks a key up in the buffer. If it is not there, getBuffered refreshes the iterator
+// under the same lock.
 func (n *Near) getBuffered(b *writeBuffer, key []byte) (value []byte, known bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -82,8 +82,8 @@ func (n *Near) getBuffered(b *writeBuffer, key []byte) (value []byte, known bool
 	return nil, false, n.refreshIter(b)
 }
 
-// Scan visits the keys in [lower, upper) in order until visit returns false. The bounds are of one
-// family.
+// Scan visits the keys in [lower, upper) in order until visit returns false. It reuses the iterator
+// only if both bounds are in one family.
 func (n *Near) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
 	if len(lower) < minBufferedKeyLen || len(upper) < minBufferedKeyLen || familyOf(lower) != familyOf(upper) {
 		return n.state.Scan(lower, upper, visit)
@@ -99,14 +99,15 @@ func (n *Near) Scan(lower, upper []byte, visit func(key, value []byte) bool) err
 	return nil
 }
 
-// prepareScan copies what is to be laid over the cursor, both of one moment.
+// prepareScan copies the buffered records of a range and refreshes the iterator, as one consistent
+// view.
 func (n *Near) prepareScan(b *writeBuffer, lower, upper []byte) ([]overlayRecord, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.copyRange(lower, upper), n.refreshIter(b)
 }
 
-// Close ends the cursor. The next read opens another one.
+// Close closes the iterator. A later read opens a new one.
 func (n *Near) Close() error {
 	if n.it == nil {
 		return nil

@@ -8,15 +8,15 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// bufferedRecord is the newest write of a key. The key and the value lie in the arena; a value may be
-// followed by room that an earlier, longer one had.
+// bufferedRecord is the latest write of a key. Key and value are offsets into the arena. valueCap
+// exceeds valueLen if an earlier value was longer.
 type bufferedRecord struct {
 	hash       uint64
 	key, value uint32
 	keyLen     uint32
 	valueLen   uint32
 	valueCap   uint32
-	next       int32 // of the same chain: the place plus one
+	next       int32 // next record in the same chain: its index plus one
 	state      recordState
 }
 
@@ -25,18 +25,19 @@ type recordState uint8
 const (
 	recordSet       recordState = iota
 	recordNew                   // set, and the KV has no such key
-	recordDeleted               // the KV may have the key
-	recordCancelled             // neither here nor in the KV
+	recordDeleted               // deleted, and the KV may have the key
+	recordCancelled             // new and then deleted, so a drain writes nothing
 )
 
-// bufferTable is a hash bufferTable of the newest writes of keys, in the order in which they came. Who calls sees to it
-// that nobody reads while it is written to.
+// bufferTable is an open-addressing hash table with the latest write of each key. Records whose
+// keys have the same third byte are also linked in a chain, for scans. The caller must prevent
+// reads during a write.
 type bufferTable struct {
 	records   []bufferedRecord
-	slots     []int32 // hash table over records: the place plus one
+	slots     []int32 // index into records, plus one; 0 is empty
 	chains    [256]int32
 	arena     []byte
-	cancelled int // records that were new and are deleted
+	cancelled int // number of records in state recordCancelled
 }
 
 func (t *bufferTable) keyOf(r *bufferedRecord) []byte   { return t.arena[r.key : r.key+r.keyLen] }
@@ -89,10 +90,11 @@ func (t *bufferTable) grow() {
 	}
 }
 
-// homeSlot is where the search for a key begins; the table is not empty.
+// homeSlot returns the first slot to probe for a hash. The table must not be empty.
 func (t *bufferTable) homeSlot(hash uint64) *int32 { return &t.slots[hash&uint64(len(t.slots)-1)] }
 
-// prefetch has fetched from memory what write needs for those behind writes[at], the more of it the nearer they are.
+// prefetch loads into the CPU cache what the writes after writes[at] will need: the slot 12 writes
+// ahead, the record 8 ahead, and the key 4 ahead.
 func (t *bufferTable) prefetch(writes []batchWrite, at int) {
 	if len(t.slots) == 0 {
 		return
@@ -112,7 +114,7 @@ func (t *bufferTable) prefetch(writes []batchWrite, at int) {
 	}
 }
 
-// write takes a write in. hash is the key's, under the buffer's seed.
+// write applies one write. hash is the key's hash with the buffer's seed.
 func (t *bufferTable) write(kind writeKind, key, value []byte, hash uint64) {
 	r := t.find(key, hash)
 	known := r != nil
@@ -145,7 +147,7 @@ func (t *bufferTable) write(kind writeKind, key, value []byte, hash uint64) {
 	r.valueLen = uint32(len(value))
 }
 
-// get tells what the table knows of a key; the value is valid until the next write.
+// get looks a key up. The value is valid until the next write.
 func (t *bufferTable) get(key []byte, hash uint64) (value []byte, deleted, known bool) {
 	r := t.find(key, hash)
 	switch {
@@ -157,19 +159,19 @@ func (t *bufferTable) get(key []byte, hash uint64) (value []byte, deleted, known
 	return t.valueOf(r), false, true
 }
 
-// liveRecords is the number of records that a drain would write.
+// liveRecords returns the number of records that a drain would write.
 func (t *bufferTable) liveRecords() int { return len(t.records) - t.cancelled }
 
-// full says that it is time to drain a table that may have so many live records.
+// full reports whether the table must be drained, given a limit of live records.
 func (t *bufferTable) full(live int) bool {
 	return t.liveRecords() >= live || len(t.records) >= maxBufferRecordsFactor*live || len(t.arena) >= maxBufferBytes
 }
 
-// yieldRecords is after how many records commit yields: the scheduler would have it go on for ten
-// milliseconds.
+// yieldRecords is the number of records between two yields in commit. Without them the scheduler
+// would let it run for ten milliseconds.
 const yieldRecords = 64
 
-// commit brings all of it into the KV as one batch. It may be read meanwhile.
+// commit writes the table to the KV as one batch. Concurrent reads are allowed.
 func (t *bufferTable) commit(kv KV, yield func()) error {
 	if t.liveRecords() == 0 {
 		return nil
@@ -192,20 +194,20 @@ func (t *bufferTable) commit(kv KV, yield func()) error {
 	return batch.Commit(false)
 }
 
-// reset forgets all of it, and keeps the memory.
+// reset empties the table, and keeps its memory.
 func (t *bufferTable) reset() {
 	clear(t.slots)
 	clear(t.chains[:])
 	t.records, t.arena, t.cancelled = t.records[:0], t.arena[:0], 0
 }
 
-// sortItem is a record on its way into the order of the keys.
+// sortItem refers to a record during sorting.
 type sortItem struct {
-	keyPrefix uint64 // of the key, where it begins to differ from the others
+	keyPrefix uint64 // the eight key bytes after the prefix that all items share
 	record    int32
 }
 
-// sorted lists the records that keep accepts by ascending keys.
+// sorted lists the records that keep accepts, in key order.
 func (t *bufferTable) sorted(keep func(*bufferedRecord) bool) []sortItem {
 	list := make([]sortItem, 0, len(t.records))
 	for chain := range t.chains {
@@ -214,7 +216,7 @@ func (t *bufferTable) sorted(keep func(*bufferedRecord) bool) []sortItem {
 	return list
 }
 
-// appendChain appends the records of one appendChain that keep accepts, by ascending keys.
+// appendChain appends the records of one chain that keep accepts, in key order.
 func (t *bufferTable) appendChain(chain byte, list []sortItem, keep func(*bufferedRecord) bool) []sortItem {
 	from := len(list)
 	for i := t.chains[chain]; i != 0; i = t.records[i-1].next {
@@ -226,8 +228,8 @@ func (t *bufferTable) appendChain(chain byte, list []sortItem, keep func(*buffer
 	return list
 }
 
-// sort compares the eight bytes behind what all keys have in common, which decide nearly always: the names
-// of repositories tend to begin alike.
+// sort orders list by key. Repository names often share a long prefix, so it first compares the
+// eight bytes after the common prefix, which nearly always decide.
 func (t *bufferTable) sort(list []sortItem) {
 	if len(list) < 2 {
 		return
@@ -252,7 +254,7 @@ func (t *bufferTable) sort(list []sortItem) {
 	})
 }
 
-// commonPrefix is how many bytes a and b have in common at their beginning.
+// commonPrefix returns the length of the common prefix of a and b.
 func commonPrefix(a, b []byte) int {
 	n := min(len(a), len(b))
 	if bytes.Equal(a[:n], b[:n]) {
@@ -266,13 +268,13 @@ func commonPrefix(a, b []byte) int {
 	return n
 }
 
-// overlayRecord is a record that a scan lays over what the KV has.
+// overlayRecord is a copy of a buffered record. In a scan it overrides the record in the KV.
 type overlayRecord struct {
 	key, value []byte
 	deleted    bool
 }
 
-// copyRange copies what the table has in [lower, upper), by ascending keys.
+// copyRange copies the records in [lower, upper), in key order.
 func (t *bufferTable) copyRange(lower, upper []byte) []overlayRecord {
 	inside := func(r *bufferedRecord) bool {
 		k := t.keyOf(r)
@@ -309,14 +311,14 @@ func (t *bufferTable) copyRecords(list []sortItem) []overlayRecord {
 	return out
 }
 
-// singleChain tells whether all keys of [lower, upper) agree in their third byte too.
+// singleChain reports whether all keys in [lower, upper) have the same first three bytes.
 func singleChain(lower, upper []byte) (chain byte, one bool) {
 	if len(lower) < minBufferedKeyLen || len(upper) < minBufferedKeyLen {
 		return 0, false
 	}
 	last := upper[minBufferedKeyLen-1]
 	if len(upper) == minBufferedKeyLen {
-		last-- // what begins with the bound's own byte lies beyond
+		last-- // the exclusive bound excludes all keys with its third byte
 	}
 	one = bytes.Equal(lower[:minBufferedKeyLen-1], upper[:minBufferedKeyLen-1]) && lower[minBufferedKeyLen-1] == last
 	return lower[minBufferedKeyLen-1], one

@@ -1,13 +1,13 @@
 package storage
 
-// GroupID names a raft group: 0 is meta, p+1 is partition p.
+// GroupID identifies a raft group: 0 is meta, and p+1 is partition p.
 type GroupID uint32
 
-// ReplicaID names a replica within the cluster. It comes from meta and is never used again.
+// ReplicaID identifies a replica in the cluster. meta assigns it, and never reuses one.
 type ReplicaID uint64
 
-// Entry is one entry of a group's raft log. Data that the log returns belongs to the
-// caller; data given to LogBatch.Append is copied.
+// Entry is one entry of a raft log. The caller owns the Data that the log returns, and
+// LogBatch.Append copies Data.
 type Entry struct {
 	Index uint64
 	Term  uint64
@@ -22,10 +22,10 @@ type HardState struct {
 	Commit uint64
 }
 
-// ReplicaState says whether a replica lives here.
+// ReplicaState says whether a replica on this node is live or deleted.
 type ReplicaState = uint8
 
-// The states of a replica record. Zero is none, so that a forgotten field is seen.
+// The states of a replica record. Zero is invalid, so that an unset field is noticed.
 const (
 	ReplicaLive      ReplicaState = 1
 	ReplicaTombstone ReplicaState = 2
@@ -37,8 +37,7 @@ type Position struct {
 	Term  uint64
 }
 
-// ReplicaMeta says which replica of a group this node holds, and how far the group's log
-// was truncated (Truncated is the last entry that is gone).
+// ReplicaMeta describes this node's replica of a group. Truncated is the last truncated entry.
 type ReplicaMeta struct {
 	Group     GroupID
 	Replica   ReplicaID

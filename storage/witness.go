@@ -13,33 +13,28 @@ import (
 
 const witnessFile = "SYNCED"
 
-// syncWitness keeps, in a file of its own, the sequence number of the last batch that was synced, or,
-// without a write-ahead log, flushed.
+// syncWitness stores, in a separate file, the sequence number of the last frame that the log
+// synced, or of the last batch that the state flushed.
 //
-// A start cannot tell from Pebble's write-ahead log alone whether its end was torn by a loss
-// of power, or was whole and was damaged since: both end in a chunk whose checksum is wrong.
-// Sync offsets in later chunks help, but Pebble (2.1.7) looks for them from the next block of
-// 32 KiB on, and does not count full blocks in them, so most of what a large batch holds is
-// not vouched for. With the syncWitness a log that lost what it had acknowledged is refused.
+// At startup, a store's own files cannot show whether their end was torn by a power loss, or was
+// complete and damaged later: both end in a wrong checksum. In Pebble's manifest, for example, a
+// damaged record looks like a torn end, and the tables that it lists would silently disappear. With
+// the witness, the loss of durable data is detected.
 //
-// The manifest has the same hole: a damaged record in it reads as its torn end, and the tables that
-// it names are gone without a word.
-//
-// The file is written after each sync and not synced itself: that would double the cost. It
-// is exact when a process was killed; after a loss of power it is as old as the kernel's last
-// write-back, and what it says then still holds. After a flush, which is rare, it is synced.
+// The log writes the file after each sync but does not sync it, which would double the cost. The
+// file is exact after the process was killed. After a power loss it is as old as the kernel's last
+// write-back, and is still a valid lower bound. The state syncs the file, because flushes are rare.
 type syncWitness struct {
 	mu   sync.Mutex
 	file vfs.File
 	seq  uint64
 
-	syncedSeq uint64 // what a loss of power leaves
+	syncedSeq uint64 // the value that survives a power loss
 }
 
 const witnessSize = 8 + 4
 
-// openWitness returns the witness of a folder. Its number is zero if there was none, or if a
-// loss of power tore it.
+// openWitness opens or creates a folder's witness. Its number is zero if the file is new or torn.
 func openWitness(fs FS, dir string) (*syncWitness, error) {
 	f, err := fs.OpenReadWrite(fs.PathJoin(dir, witnessFile), vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -57,7 +52,7 @@ func openWitness(fs FS, dir string) (*syncWitness, error) {
 	return w, nil
 }
 
-// record is called after every sync, in any order.
+// record raises the number to seq. Calls may arrive out of order.
 func (w *syncWitness) record(seq uint64) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -74,9 +69,9 @@ func (w *syncWitness) record(seq uint64) error {
 	return nil
 }
 
-// recordAndSync is saw for a flush.
+// recordAndSync records the number of a flush, and syncs the file.
 func (w *syncWitness) recordAndSync(seq uint64) {
-	_ = w.record(seq) // a failure is a fault, which the file system notes
+	_ = w.record(seq) // failStopFS records a failure as the fault
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.syncedSeq != w.seq {
@@ -85,7 +80,8 @@ func (w *syncWitness) recordAndSync(seq uint64) {
 	}
 }
 
-// check refuses a database whose next batch would get the number next.
+// check returns a CorruptError if next, the database's next sequence number, shows that durable
+// batches are missing.
 func (w *syncWitness) check(store string, next uint64) error {
 	if next > w.seq {
 		return nil

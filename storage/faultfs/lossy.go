@@ -12,28 +12,32 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// LossyFS makes the sudden death of a process a loss of power, for load tests: what was not
-// synced is in this process's memory alone, and dies with it. A write reaches the file below with
-// the next sync of that file, a new, renamed or removed name the folder below with the next sync
-// of that folder; but some of both, as the seed says, are let through at once, in pieces and out
-// of order, as a kernel may write back whatever it likes. The process itself sees all that it did.
+// LossyFS turns the kill of a process into a power loss. It keeps unsynced changes in the memory of
+// the process, so they are lost with it. A write reaches the underlying file system when its file
+// is synced. A created, renamed or removed name reaches it when its folder is synced. The seed
+// selects some changes that are written through at once, in pieces and out of order, like a
+// kernel's write-back. The process itself sees all of its changes.
 //
-// Two things are more durable than a disk promises: a new folder is there at once, and so are the
-// removals of RemoveAll. A folder cannot be renamed. A file that is synced before its folder lies in the scratch folder until
-// then, so that memory holds nothing but what was not synced. A file's blocks up to a SyncTo are
-// let through, as a kernel that is asked to does.
+// It differs from a real disk in these ways:
 //
-// All methods may be called at the same time.
+//   - A new folder, and a folder's removal by RemoveAll, are durable at once.
+//   - A folder cannot be renamed.
+//   - A file whose name is not durable yet is stored in a scratch folder, so that memory holds
+//     unsynced data only.
+//   - SyncTo writes the pages before its offset through.
+//
+// It is safe for concurrent use.
 type LossyFS struct {
-	vfs.FS         // below
+	vfs.FS         // the underlying file system
 	scratchDir     string
 	throughPercent int
 
-	mu  sync.Mutex // over all names; before a node's own
+	mu  sync.Mutex // guards all names; locked before an inode's mutex
 	rng *rand.Rand
-	// pendingNames are the names that the process sees otherwise than the disk; nil: it is gone.
+	// pendingNames are the unsynced changes of names. A nil inode is a removal.
 	pendingNames map[string]*lossyInode
-	// durableNames are the files below that are open or not synced, by each of their names below.
+	// durableNames maps names on disk to their inodes, for files that are open or have unsynced
+	// changes.
 	durableNames  map[string]*lossyInode
 	scratchCount  uint64
 	unsyncedBytes atomic.Int64
@@ -41,17 +45,16 @@ type LossyFS struct {
 
 const scratchDirName = ".unsynced"
 
-// LossyConfig says what is lost.
+// LossyConfig configures a LossyFS.
 type LossyConfig struct {
 	FS  vfs.FS // nil: the disk
-	Dir string // the data folder: its own folder .unsynced takes files whose name is not durable
-	// Seed decides what is let through at once: Through percent of the writes (pieces of them) and
-	// of the changes of names.
+	Dir string // the data folder; the scratch folder .unsynced is created in it
+	// Seed selects the changes that are written through at once.
 	Seed    uint64
-	Through int // 0 to 100
+	Through int // percentage of written pages and of name changes that are, from 0 to 100
 }
 
-// NewLossyFS returns a file system over another one. It touches no disk until it is used.
+// NewLossyFS wraps c.FS. It does not access the disk.
 func NewLossyFS(c LossyConfig) (*LossyFS, error) {
 	if c.FS == nil {
 		c.FS = vfs.Default
@@ -66,7 +69,7 @@ func NewLossyFS(c LossyConfig) (*LossyFS, error) {
 	}, nil
 }
 
-// UnsyncedBytes is how many bytes of unsynced blocks are in memory.
+// UnsyncedBytes returns the size of the unsynced pages in memory.
 func (l *LossyFS) UnsyncedBytes() int64 { return l.unsyncedBytes.Load() }
 
 func (l *LossyFS) drawWriteThrough() bool { return l.rng.IntN(100) < l.throughPercent }
@@ -75,7 +78,7 @@ func notExist(op, name string) error {
 	return &os.PathError{Op: op, Path: name, Err: os.ErrNotExist}
 }
 
-// lookup returns the file that the process sees under a name, and keeps it known.
+// lookup returns the inode that the process sees under a name. It opens the file if necessary.
 func (l *LossyFS) lookup(op, name string) (*lossyInode, error) {
 	if n, ok := l.pendingNames[name]; ok {
 		if n == nil {
@@ -106,7 +109,7 @@ func (l *LossyFS) lookup(op, name string) (*lossyInode, error) {
 	return n, nil
 }
 
-// newInode makes an empty file without a name, in the scratch folder.
+// newInode creates an empty, unnamed file in the scratch folder.
 func (l *LossyFS) newInode() (*lossyInode, error) {
 	home, err := l.scratchName()
 	if err != nil {
@@ -130,7 +133,7 @@ func (l *LossyFS) scratchName() (string, error) {
 	for {
 		l.scratchCount++
 		name := l.PathJoin(l.scratchDir, fmt.Sprintf("%d-%d", os.Getpid(), l.scratchCount))
-		if _, err := l.FS.Stat(name); errors.Is(err, os.ErrNotExist) { // else an earlier process had our id
+		if _, err := l.FS.Stat(name); errors.Is(err, os.ErrNotExist) { // an earlier process may have had our pid
 			return name, nil
 		} else if err != nil {
 			return "", err
@@ -138,8 +141,8 @@ func (l *LossyFS) scratchName() (string, error) {
 	}
 }
 
-// releaseIfUnused forgets a file that nobody sees or holds any more, or that is on disk as the process
-// sees it.
+// releaseIfUnused closes and forgets an inode without handles, if it has no name left or no
+// unsynced change.
 func (l *LossyFS) releaseIfUnused(n *lossyInode) error {
 	if n.handles > 0 {
 		return nil
@@ -170,7 +173,7 @@ func (l *LossyFS) releaseIfUnused(n *lossyInode) error {
 
 func (n *lossyInode) inScratch(l *LossyFS) bool { return l.PathDir(n.diskPath) == l.scratchDir }
 
-// commitName makes what the process sees under a name durable.
+// commitName applies the pending change of a name to the disk.
 func (l *LossyFS) commitName(name string) error {
 	n, ok := l.pendingNames[name]
 	if !ok {
@@ -195,7 +198,8 @@ func (l *LossyFS) commitName(name string) error {
 	return l.releaseIfUnused(n)
 }
 
-// linkOnDisk gives a file a name below in one step, whatever has the name: its first, or one more.
+// linkOnDisk atomically gives a file its first or an additional name on disk. It replaces any file
+// of that name.
 func (l *LossyFS) linkOnDisk(n *lossyInode, name string) error {
 	if n.inScratch(l) {
 		from := n.diskPath
@@ -212,8 +216,8 @@ func (l *LossyFS) linkOnDisk(n *lossyInode, name string) error {
 	return l.FS.Rename(temp, name)
 }
 
-// unlinkOnDisk takes a durable name away from the file that has it, for good, unless another file is
-// about to take the name over anyway. A file that the process sees elsewhere is kept.
+// unlinkOnDisk removes a name from the disk; taken means that another file is about to replace it,
+// so no removal is needed. If the process still sees the file under another name, the file is kept.
 func (l *LossyFS) unlinkOnDisk(name string, taken bool) error {
 	n := l.durableNames[name]
 	if n == nil {
@@ -244,7 +248,7 @@ func (l *LossyFS) unlinkOnDisk(name string, taken bool) error {
 	return errors.Join(err, l.releaseIfUnused(n))
 }
 
-// unlink takes a name away in what the process sees.
+// unlink removes a name from the process's view.
 func (l *LossyFS) unlink(name string, n *lossyInode) error {
 	n.linkCount--
 	if n.durableNames[name] {
@@ -252,13 +256,13 @@ func (l *LossyFS) unlink(name string, n *lossyInode) error {
 	} else {
 		delete(l.pendingNames, name)
 		if l.durableNames[name] != nil {
-			l.pendingNames[name] = nil // the name has an older file on disk
+			l.pendingNames[name] = nil // hides the older file of this name on disk
 		}
 	}
 	return l.releaseIfUnused(n)
 }
 
-// link puts a file under a name in what the process sees.
+// link adds a name to the process's view.
 func (l *LossyFS) link(name string, n *lossyInode) error {
 	if old, err := l.lookup("create", name); err == nil {
 		if err := l.unlink(name, old); err != nil {
@@ -272,8 +276,8 @@ func (l *LossyFS) link(name string, n *lossyInode) error {
 	return nil
 }
 
-// syncDir makes the names of a folder durable: first those that are there, then those that are
-// not, so that what was moved is never lost.
+// syncDir commits the pending names of a folder. Additions precede removals, so that a renamed file
+// is never lost.
 func (l *LossyFS) syncDir(dir string) error {
 	var there, gone []string
 	for name, n := range l.pendingNames {

@@ -13,26 +13,26 @@ import (
 
 const (
 	pageSize      = 4 << 10
-	sectorSize    = 512 // is written as a whole or not at all
+	sectorSize    = 512 // the unit of atomic writes
 	maxFlushBytes = 1 << 20
 )
 
-// lossyInode is a file: what lies below, and the blocks that are not there yet.
+// lossyInode is a file on the underlying disk, together with its unsynced pages.
 type lossyInode struct {
 	file          vfs.File
 	unsyncedBytes *atomic.Int64
 
-	// Under the mutex of the names.
-	diskPath     string          // where the file below is: a durable name, or in the scratch folder
-	durableNames map[string]bool // its names below
-	linkCount    int             // its names as the process sees them
+	// Guarded by LossyFS.mu.
+	diskPath     string          // a durable name, or a path in the scratch folder
+	durableNames map[string]bool // its names on disk
+	linkCount    int             // number of its names in the process's view
 	handles      int
 
 	mu       sync.RWMutex
 	rng      *rand.Rand
 	pages    map[int64]*[pageSize]byte
 	size     int64
-	diskSize int64 // size of the file below
+	diskSize int64
 }
 
 func (n *lossyInode) dirty() bool {
@@ -41,7 +41,6 @@ func (n *lossyInode) dirty() bool {
 	return len(n.pages) > 0 || n.size != n.diskSize
 }
 
-// dropUnsynced forgets what was never synced.
 func (n *lossyInode) dropUnsynced() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -76,7 +75,7 @@ func (n *lossyInode) read(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// readDisk fills p with what is below, and with zeros where nothing is.
+// readDisk fills p from the disk, and with zeros beyond the end of the file.
 func (n *lossyInode) readDisk(p []byte, off int64) error {
 	there := max(0, min(int64(len(p)), n.diskSize-off))
 	clear(p[there:])
@@ -116,7 +115,8 @@ func (n *lossyInode) write(p []byte, off int64, through int) error {
 	return n.writeRandomSectors(off, end, through)
 }
 
-// writeRandomSectors writes some sectors of what was just written.
+// writeRandomSectors picks through percent of the pages in [off, end), and writes some sectors of
+// each to the disk.
 func (n *lossyInode) writeRandomSectors(off, end int64, through int) error {
 	for at := off - off%pageSize; at < end; at += pageSize {
 		if n.rng.IntN(100) >= through {
@@ -145,7 +145,7 @@ func (n *lossyInode) writeDisk(p []byte, off int64) error {
 	return nil
 }
 
-// flush writes the blocks before limit, in runs.
+// flush writes the pages before limit to the disk. Adjacent pages share a write.
 func (n *lossyInode) flush(limit int64) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -203,7 +203,7 @@ type lossyInfo struct {
 func (i lossyInfo) Name() string { return i.name }
 func (i lossyInfo) Size() int64  { return i.size }
 
-// lossyFile is a handle.
+// lossyFile is an open handle of an inode.
 type lossyFile struct {
 	fs       *LossyFS
 	inode    *lossyInode
@@ -250,7 +250,7 @@ func (f *lossyFile) SyncData() error {
 	return f.inode.file.SyncData()
 }
 
-// SyncTo promises nothing.
+// SyncTo writes the pages before length through, but does not sync them.
 func (f *lossyFile) SyncTo(length int64) (bool, error) {
 	return false, f.inode.flush(length - length%pageSize)
 }

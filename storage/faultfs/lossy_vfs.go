@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// clean brings the names of one file to one form.
+// clean returns the canonical form of a path.
 func (l *LossyFS) clean(name string) string {
 	if name = l.PathJoin(name); name == "" {
 		return "."
@@ -19,7 +19,7 @@ func (l *LossyFS) clean(name string) string {
 
 func (l *LossyFS) dirOf(name string) string { return l.clean(l.PathDir(name)) }
 
-// through lets a change of names through at once, if the seed says so.
+// maybeCommitNames commits a change of names at once, with a probability of throughPercent.
 func (l *LossyFS) maybeCommitNames(names ...string) error {
 	if !l.drawWriteThrough() {
 		return nil
@@ -271,8 +271,8 @@ func (d *lossyDir) Sync() error {
 
 func (d *lossyDir) SyncData() error { return d.Sync() }
 
-// Lock locks a file below. Who holds the data folder's lock removes what another process left in
-// the scratch folder.
+// Lock locks a file of the underlying file system. Locking the data folder also removes what an
+// earlier process left in the scratch folder.
 func (l *LossyFS) Lock(name string) (io.Closer, error) {
 	lock, err := l.FS.Lock(name)
 	if err != nil || l.dirOf(l.clean(name)) != l.dirOf(l.scratchDir) {
@@ -280,7 +280,7 @@ func (l *LossyFS) Lock(name string) (io.Closer, error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.scratchCount == 0 { // nothing there is ours
+	if l.scratchCount == 0 { // this process has no files there yet
 		err = l.FS.RemoveAll(l.scratchDir)
 	}
 	if err != nil {

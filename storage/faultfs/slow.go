@@ -7,15 +7,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// SlowFS lets each sync of a file or folder take longer, for load tests. All
-// methods may be called at the same time.
+// SlowFS delays each sync of a file or folder. It is safe for concurrent use.
 type SlowFS struct {
-	vfs.FS // below
+	vfs.FS // the underlying file system
 	delay  atomic.Int64
 }
 
-// NewSlowFS returns a file system over another one, nil for the disk, that is as
-// fast as that until Slow.
+// NewSlowFS wraps fs; nil means the real disk. There is no delay until Slow is called.
 func NewSlowFS(fs vfs.FS) *SlowFS {
 	if fs == nil {
 		fs = vfs.Default
@@ -23,7 +21,7 @@ func NewSlowFS(fs vfs.FS) *SlowFS {
 	return &SlowFS{FS: fs}
 }
 
-// Slow adds delay to each sync that begins from now on; 0 adds nothing.
+// Slow sets the delay of all syncs that start from now on.
 func (s *SlowFS) Slow(delay time.Duration) { s.delay.Store(int64(delay)) }
 
 // DelaySync sleeps for the current delay. The log calls it before a synced direct write, which

@@ -7,12 +7,12 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// stage gathers records beside the map. Unsealed it is volatile: a crash leaves nothing of it.
+// stage collects records outside the map. A crash loses it unless it is sealed.
 type stage struct {
 	store  *Store
 	group  storage.GroupID
 	root   *treapNode
-	sealed bool // durable, and closed to what could be added
+	sealed bool // durable; no records can be added
 }
 
 // NewStage implements storage.KVStager.
@@ -102,8 +102,8 @@ func (s *Store) DropStage(g storage.GroupID) error {
 	return nil
 }
 
-// Install implements storage.KVStager. One that FailSync makes fail may or may not have
-// happened, as the seed of the crash says.
+// Install implements storage.KVStager. If FailSync makes it fail, the seed of the next Crash
+// decides whether it took effect.
 func (s *Store) Install(g storage.GroupID, lower, upper []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,7 +129,7 @@ func (s *Store) Install(g storage.GroupID, lower, upper []byte) error {
 	return nil
 }
 
-// copySealedStages are the stages that a loss of power leaves.
+// copySealedStages copies the stages that survive a power loss.
 func (s *Store) copySealedStages(into *Store) {
 	for g, t := range s.stages {
 		if t.sealed {

@@ -1,11 +1,10 @@
-// Package memstore is a storage.KV in memory that knows what is durable and what is not, for
-// tests and for the simulator. It has no goroutine, clock or randomness: what a crash leaves
-// follows from its seed.
+// Package memstore is an in-memory storage.KV that tracks which commits are durable, for tests and
+// the simulator. It has no goroutine, clock or randomness: a seed decides what survives a crash.
+// Start with store.go.
 //
-// As with Pebble, a crash keeps all that was synced, and of what came later some number of
-// whole batches in the order of their commits: never a part of a batch, never a later one
-// without an earlier one. (That torn and reordered blocks in files come to no more than that
-// is tested where there are files, on vfs.NewCrashableMem in package storage.)
+// As with Pebble, a crash keeps everything that was synced, plus a prefix of the later batches in
+// commit order. It never keeps a part of a batch. Package storage tests on vfs.NewCrashableMem that
+// torn and reordered disk blocks have no other effect.
 package memstore
 
 import (
@@ -18,7 +17,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Store is a storage.KV. A Store that crashed or was closed answers storage.ErrClosed.
+// Store is a storage.KV. After Crash or Close it returns storage.ErrClosed.
 type Store struct {
 	mu     sync.Mutex
 	root   *treapNode
@@ -34,8 +33,9 @@ type Store struct {
 // New returns an empty store.
 func New() *Store { return &Store{stages: map[storage.GroupID]*stage{}} }
 
-// Crash ends this store as a loss of power does, and returns what is left: what was synced,
-// as many later commits as the seed says, and the sealed stages. It may follow a Close, which promises no more.
+// Crash simulates a power loss. It closes the store, and returns a new one with the synced data,
+// the sealed stages, and a number of later commits chosen by the seed. It may be called after
+// Close, which does not sync.
 func (s *Store) Crash(seed uint64) *Store {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,15 +51,15 @@ func (s *Store) Crash(seed uint64) *Store {
 	return after
 }
 
-// FailSync makes the next sync or flush fail for good, with err as its cause.
+// FailSync makes the next sync or flush fail permanently, with err as the cause.
 func (s *Store) FailSync(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.syncErr = err
 }
 
-// Damage makes every later read of a key end in a *storage.CorruptError, as a flipped bit on
-// the disk does. It reports whether the key is there.
+// Damage makes every later read of a key return a *storage.CorruptError, like a flipped bit on
+// disk. It reports whether the key exists.
 func (s *Store) Damage(key []byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,7 +67,7 @@ func (s *Store) Damage(key []byte) bool {
 	if n == nil || string(n.key) != string(key) {
 		return false
 	}
-	// The disk is damaged, not the write: what is durable and what is pending suffers alike.
+	// The damage is on the disk, so it affects the durable and all pending versions.
 	damage := func(root *treapNode) *treapNode {
 		n := seek(root, key)
 		if n == nil || string(n.key) != string(key) {
@@ -84,8 +84,8 @@ func (s *Store) Damage(key []byte) bool {
 	return true
 }
 
-// Damaged says whether a key that Damage was called for is still there, in what can be read or
-// in what a crash would leave.
+// Damaged reports whether a damaged key still exists, in the current content or in any version that
+// a crash could leave.
 func (s *Store) Damaged(key []byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -155,7 +155,7 @@ func (s *Store) Flush() error {
 	return s.syncLocked()
 }
 
-// syncLocked makes all commits durable, or fails for good.
+// syncLocked makes all commits durable, or returns the fault.
 func (s *Store) syncLocked() error {
 	if s.closed {
 		return storage.ErrClosed
@@ -167,7 +167,7 @@ func (s *Store) syncLocked() error {
 	return nil
 }
 
-// failLocked returns the fault that there is, or that FailSync wants now.
+// failLocked turns the error set by FailSync into the fault, and returns the fault.
 func (s *Store) failLocked() error {
 	if s.fault == nil && s.syncErr != nil {
 		s.fault = fmt.Errorf("%w: memory: %w", storage.ErrSync, s.syncErr)
@@ -185,7 +185,7 @@ func (s *Store) Fault() error {
 	return s.fault
 }
 
-// Close implements storage.KV. What the store holds is as durable afterwards as it was before.
+// Close implements storage.KV. It does not sync.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

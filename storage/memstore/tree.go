@@ -4,9 +4,9 @@ import (
 	"bytes"
 )
 
-// treapNode is a treap that is never changed once it can be seen: a write copies the path to what
-// it changes, and every old root stays a whole snapshot. A priority is a hash of the key, so
-// the shape depends on the content alone, never on the order of the writes.
+// treapNode is a node of an immutable treap. A write copies the path to the changed node, so every
+// old root remains a snapshot. Priorities are hashes of the keys, so the shape depends only on the
+// content, not on the order of writes.
 type treapNode struct {
 	key, value  []byte
 	damaged     bool
@@ -14,8 +14,8 @@ type treapNode struct {
 	left, right *treapNode
 }
 
-// priority is FNV-1a with a final mix: any fixed hash will do, but one that differs from
-// process to process, as maphash does, would make a simulation hard to compare.
+// priority is FNV-1a with a final mix. Any fixed hash would do; maphash differs between processes,
+// which would make simulations hard to compare.
 func priority(key []byte) uint64 {
 	h := uint64(14695981039346656037)
 	for _, c := range key {
@@ -26,7 +26,7 @@ func priority(key []byte) uint64 {
 	return h ^ h>>32
 }
 
-// split parts a tree into keys below key and keys at or above it.
+// split divides a tree into the keys below key and the keys at or above it.
 func split(n *treapNode, key []byte) (below, rest *treapNode) {
 	if n == nil {
 		return nil, nil
@@ -40,7 +40,7 @@ func split(n *treapNode, key []byte) (below, rest *treapNode) {
 	return below, &c
 }
 
-// join puts together two trees, all of whose keys are in order.
+// join merges two trees. All keys of a must be below those of b.
 func join(a, b *treapNode) *treapNode {
 	switch {
 	case a == nil:

@@ -66,8 +66,7 @@ func (v rangeView) Iter(lower, upper []byte) (storage.KVIter, error) {
 	return v.view.Iter(lower, upper)
 }
 
-// iter finds each next key from the root: that is slower than a stack of parents, and has
-// nothing to keep in step.
+// iter searches each next key from the root. That is slower than a stack of parents, but simpler.
 type iter struct {
 	root         *treapNode
 	lower, upper []byte
