@@ -12,9 +12,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// TestLargeBatchLostWithTheManifest: the manifest loses its last record, which named the table of a large
-// batch. To Pebble that is a clean end; the witness knows better, also of batches that Pebble does not put
-// into a memtable.
+// TestLargeBatchLostWithTheManifest removes the manifest's last record, which lists the table of a
+// large batch. Pebble sees a clean end. The witness must detect the loss, even for a batch that
+// bypassed the memtable.
 func TestLargeBatchLostWithTheManifest(t *testing.T) {
 	for name, size := range map[string]int{"small": 1000, "large": 300 << 10} {
 		fs := vfs.NewMem()
@@ -69,7 +69,8 @@ type noDiskUsageFS struct{ vfs.FS }
 
 func (noDiskUsageFS) GetDiskUsage(string) (vfs.DiskUsage, error) { return vfs.DiskUsage{}, syscall.EIO }
 
-// TestFreeSpaceUnknown: Pebble asks for the free space after each flush. Without an answer nothing is lost.
+// TestFreeSpaceUnknown: Pebble asks for the free space after each flush. An error there must not be
+// a fault.
 func TestFreeSpaceUnknown(t *testing.T) {
 	s, err := storage.OpenState(smallState(noDiskUsageFS{vfs.NewMem()}))
 	if err != nil {

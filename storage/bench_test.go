@@ -30,7 +30,7 @@ func benchLog(b *testing.B) *storage.Log {
 	return l
 }
 
-// incompressible data: source code that a client has compressed already.
+// noise returns incompressible data, like content that a client has already compressed.
 func noise(size int) []byte {
 	r := rand.New(rand.NewPCG(1, 2))
 	data := make([]byte, size)

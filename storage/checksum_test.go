@@ -22,8 +22,8 @@ func sumOf(t *testing.T, r storage.Reader, skip func([]byte) bool) storage.Sum {
 	return sum
 }
 
-// TestChecksum compares two stores of different kinds, which came to the same records on
-// different ways, and then every single difference.
+// TestChecksum checks that two kinds of store with equal records and different histories have equal
+// sums, and that any single difference changes the sum.
 func TestChecksum(t *testing.T) {
 	disk, err := storage.OpenState(smallState(vfs.NewMem()))
 	if err != nil {

@@ -49,7 +49,7 @@ func (c *busyCompactionDB) want(t *testing.T, what string, begun int) {
 	}
 }
 
-// TestCompactionsPause runs compactions, lets them meet damage, and looks at when the next begin.
+// TestCompactionsPause checks when compactions resume after they have hit damage.
 func TestCompactionsPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, c := &busyCompactionDB{allowed: 2, waiting: true}, newCompactionScheduler()

@@ -11,15 +11,15 @@ import (
 	"github.com/waystation/waystation/storage/storagetest"
 )
 
-// crashDisk keeps files as a disk does that loses power: each block and directory entry that
-// was not synced stays with some probability, so that the rest is torn and out of order.
+// crashDisk simulates power losses. Each unsynced block and directory entry survives with some
+// probability, so writes are torn and reordered.
 type crashDisk struct {
 	t    *testing.T
 	fs   *vfs.MemFS
 	fsys storage.FS // what the stores see; nil: fs itself
 	open []func() error
 
-	opened int // states; every other one hardly ever has no drain under way
+	opened int // states opened; every second one gets tiny buffers, and so drains constantly
 }
 
 func newCrashDisk(t *testing.T) *crashDisk {
@@ -63,7 +63,7 @@ func (d *crashDisk) Crash(seed uint64) {
 
 func newRNG(seed, stream uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, stream)) }
 
-// abandon closes what still writes to a disk that nobody reads again.
+// abandon closes the stores that still use the disk from before the crash.
 func (d *crashDisk) abandon() {
 	for _, closeStore := range d.open {
 		if err := closeStore(); err != nil {
@@ -85,7 +85,7 @@ func smallState(fs storage.FS) storage.StateConfig {
 	c.FS, c.Logger = fs, slog.New(slog.DiscardHandler)
 	c.CacheBytes, c.MemTableBytes = 4<<20, 256<<10
 	c.Groups = func() []storage.GroupRange { return nil }
-	c.Damaged = func(d storage.Damage) { panic(d.Err) } // nobody damages anything
+	c.Damaged = func(d storage.Damage) { panic(d.Err) } // these tests cause no damage
 	return c
 }
 

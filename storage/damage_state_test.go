@@ -126,14 +126,14 @@ func readGroup(t *testing.T, s *State, g GroupID) (int, error) {
 	return n, err
 }
 
-// compact makes Pebble read all tables, as it does by itself some time.
+// compact forces a compaction of all tables.
 func compact(t *testing.T, s *State) error {
 	t.Helper()
 	return s.kv.(*pebbleKV).db.Compact(t.Context(), []byte{0}, []byte{0xff}, false)
 }
 
-// TestDamageFoundByCompaction flips a bit in the records of one group. A compaction that meets it
-// ends neither the node nor the other groups, and the group is named.
+// TestDamageFoundByCompaction flips a bit in one group's records. The compaction that hits it must
+// report that group, and must not stop the node or the other groups.
 func TestDamageFoundByCompaction(t *testing.T) {
 	const records = 1000
 	fs := writtenState(t, records)
@@ -195,7 +195,7 @@ func installFreshSnapshot(t *testing.T, s *State, g GroupID) {
 	}
 }
 
-// TestDamageFoundByRead names the group also if it was a read that met the damage.
+// TestDamageFoundByRead checks that the group is also reported if a read hits the damage.
 func TestDamageFoundByRead(t *testing.T) {
 	fs := writtenState(t, 1000)
 	table := findFile(t, fs, ".sst")
@@ -212,8 +212,7 @@ func TestDamageFoundByRead(t *testing.T) {
 	}
 }
 
-// TestDamageOfAll damages a table as a whole, at its end, which says where its other parts are: that
-// cannot be put down to any group.
+// TestDamageOfAll damages a table's footer, which cannot be attributed to any group.
 func TestDamageOfAll(t *testing.T) {
 	fs := writtenState(t, 1000)
 	table := findFile(t, fs, ".sst")
@@ -223,7 +222,7 @@ func TestDamageOfAll(t *testing.T) {
 	b := s.NewBatch()
 	b.Set(groupRecordKey(0, 0), groupRecordValue(0, 0))
 	b.Set(groupRecordKey(3, 0), groupRecordValue(3, 0))
-	_ = errors.Join(b.Commit(), s.Flush(), compact(t, s)) // whatever meets it first
+	_ = errors.Join(b.Commit(), s.Flush(), compact(t, s)) // any of these may hit the damage first
 	p.await(t, "the damage")
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -232,8 +231,9 @@ func TestDamageOfAll(t *testing.T) {
 	}
 }
 
-// TestFlippedBitsEverywhere flips one bit in every 997th byte of every file of a state, closer in small
-// ones, opens and reads it all, and compacts it. What is read is right, or it is called damaged.
+// TestFlippedBitsEverywhere flips one bit in every 997th byte of each state file (more densely in
+// small files), then opens, reads and compacts the state. Each read must be correct or report
+// damage.
 func TestFlippedBitsEverywhere(t *testing.T) {
 	const records = 300
 	base := writtenState(t, records)

@@ -14,7 +14,7 @@ import (
 
 const damageEntries = 12
 
-// damageData has one chunk, but for two entries.
+// damageData returns an entry's data. All but two entries have one chunk.
 func damageData(index uint64) []byte {
 	r := rand.New(rand.NewPCG(index, 9))
 	b := make([]byte, int(index)*70)
@@ -38,7 +38,7 @@ func killed() vfs.CrashCloneCfg {
 	return vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))}
 }
 
-// flip turns one bit of a file around, behind everybody's back.
+// flip flips one bit of a file, bypassing the store.
 func flip(t *testing.T, fs *vfs.MemFS, path string, bit int) {
 	t.Helper()
 	data, err := fs.UnsafeGetFileDataBuffer(path)
@@ -76,7 +76,7 @@ func findFile(t *testing.T, fs FS, suffix string) string {
 	return found
 }
 
-// wantCorruptError wants a damage to be reported as such, with the record that it hit.
+// wantCorruptError checks that err reports damage and names the record.
 func wantCorruptError(t *testing.T, err error, what string) {
 	t.Helper()
 	var c *CorruptError
@@ -85,9 +85,8 @@ func wantCorruptError(t *testing.T, err error, what string) {
 	}
 }
 
-// writtenLog returns a disk with a log of two groups, 3 with damageEntries and 4 with one of each, as
-// a killed process leaves it, or with power lost after the last sync. Sealed, the entries lie in a
-// segment behind which there is another one.
+// writtenLog returns a disk with a log of two groups, 3 and 4, as a kill or a power loss after the
+// last sync leaves it. If sealed is set, the entries are in a segment that is not the last.
 func writtenLog(t *testing.T, sealed bool, end vfs.CrashCloneCfg) *vfs.MemFS {
 	t.Helper()
 	fs := vfs.NewCrashableMem()
@@ -124,17 +123,17 @@ func writtenLog(t *testing.T, sealed bool, end vfs.CrashCloneCfg) *vfs.MemFS {
 	return left
 }
 
-// damageReport is what reading a damaged log in every way came to.
+// damageReport is the result of readAll.
 type damageReport struct {
-	refused  bool             // it does not open
-	groups   map[GroupID]bool // that are known to be damaged, from the start on
-	unread   map[GroupID]int  // entries that are damaged
+	refused  bool             // the log does not open
+	groups   map[GroupID]bool // groups reported as damaged at startup
+	unread   map[GroupID]int  // number of damaged entries
 	last     [5]uint64
 	hard     HardState
 	replicas int
 }
 
-// whole tells whether nothing is missing and nothing is said.
+// whole reports whether everything was readable and no damage was reported.
 func (h *damageReport) whole() bool {
 	return !h.refused && len(h.groups) == 0 && len(h.unread) == 0 && h.last[3] == damageEntries && h.last[4] == damageEntries &&
 		h.hard == HardState{Term: 2, Vote: 1, Commit: damageEntries} && h.replicas == 2
@@ -142,8 +141,8 @@ func (h *damageReport) whole() bool {
 
 func (h *damageReport) said() bool { return h.refused || len(h.groups) > 0 || len(h.unread) > 0 }
 
-// readAll reads a damaged log in every way. It fails if anything is served that was not written, or if
-// damage is not called by its name.
+// readAll reads a damaged log through every method. It fails the test if a read returns wrong data,
+// or an error that does not report damage.
 func readAll(t *testing.T, fs FS) *damageReport {
 	t.Helper()
 	h := &damageReport{groups: map[GroupID]bool{}, unread: map[GroupID]int{}}
@@ -198,11 +197,11 @@ func (h *damageReport) readEntry(t *testing.T, l *Log, g GroupID, index uint64) 
 	}
 }
 
-// widenStepIfShort widens a step over what one goroutine does again and again. The race detector, whose
-// runs are -short, sees nothing new in it.
+// widenStepIfShort makes a loop's step larger under -short, which the race runs use. These loops
+// have one goroutine, so the race detector gains nothing from more iterations.
 func widenStepIfShort(step int) int {
 	if testing.Short() {
-		return 6*step + 1 // odd and even bytes, so that each bit has its turn
+		return 6*step + 1 // odd, so that every bit position is still covered
 	}
 	return step
 }
@@ -224,9 +223,9 @@ func eachFlip(t *testing.T, base *vfs.MemFS, step int, check func(what string, f
 	}
 }
 
-// TestFlippedBitsEverywhereInLog flips bits all over the files of a log: where the newest frames lie,
-// after a process was killed and after power was lost, and where older ones do. A bit that is of
-// consequence is found at the start or when the entry is read, and costs no more than its group.
+// TestFlippedBitsEverywhereInLog flips bits all over the log's files: in the last segment after a
+// kill and after a power loss, and in older segments. Any flip that matters must be detected at
+// startup or on reading, and must affect only its group.
 func TestFlippedBitsEverywhereInLog(t *testing.T) {
 	for name, base := range map[string]*vfs.MemFS{
 		"newest, killed":     writtenLog(t, false, killed()),

@@ -1,7 +1,6 @@
 package storage
 
-// FixNonces lets a log's files get their nonces in a fixed order, so that a test always sees the same
-// bytes.
+// FixNonces makes the segment nonces deterministic, so that a test always sees the same bytes.
 func FixNonces(c *LogConfig, first uint64) {
 	next := first
 	c.nonce = func() uint64 {
@@ -10,6 +9,6 @@ func FixNonces(c *LogConfig, first uint64) {
 	}
 }
 
-// SmallBuffers has a state drain its buffers after so many records, so that there is always a drain
-// under way.
+// SmallBuffers makes a state drain its buffers after this many records, so that a drain is nearly
+// always running.
 func SmallBuffers(s *State, records int) { s.maxLiveRecords = records }

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// failRead fails the n-th read of the disk, once: EIO, as of a cable that is loose.
+// failRead fails the n-th read once with EIO, like a loose cable.
 type failRead struct{ failOnce }
 
 func (f *failRead) MaybeError(op errorfs.Op) error {
@@ -51,7 +51,8 @@ func eachReadFails(t *testing.T, disk *vfs.MemFS, check func(t *testing.T, fs st
 	}
 }
 
-// wantTransientError wants an error to be the disk's own. Damage would be for good: its replica is given up.
+// wantTransientError checks that err is the disk's error and not damage, which would quarantine the
+// replica.
 func wantTransientError(t *testing.T, what string, err error) {
 	t.Helper()
 	if !errors.Is(err, errorfs.ErrInjected) || errors.Is(err, storage.ErrCorrupt) {
@@ -99,12 +100,13 @@ func TestLogEveryReadFails(t *testing.T) {
 	})
 }
 
-// TestStateEveryReadFails: nor is one of the state. What it keeps a start from is there at the next.
+// TestStateEveryReadFails is TestLogEveryReadFails for the state. If the failure prevents a start,
+// the next start must find all data.
 func TestStateEveryReadFails(t *testing.T) {
 	disk := vfs.NewCrashableMem()
 	config := func(fs storage.FS) storage.StateConfig {
 		c := smallState(fs)
-		// As nodes have it: what watches the database ends with an open that fails.
+		// Configured as in a node: the damage watcher must stop when the open fails.
 		c.Groups, c.Damaged = func() []storage.GroupRange { return nil }, func(d storage.Damage) { t.Errorf("damage: %v", d) }
 		return c
 	}

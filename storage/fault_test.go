@@ -13,8 +13,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// failOnce fails the n-th operation that changes the disk, and lets all later ones succeed: as
-// a kernel does that forgets a failed write-back once it has reported it.
+// failOnce fails the n-th operation that changes the disk, and lets later ones succeed, like a
+// kernel that reports a failed write-back only once.
 type failOnce struct {
 	n    int64
 	seen atomic.Int64
@@ -75,7 +75,7 @@ func eachFault(t *testing.T, run func(r *faultRun)) {
 	}
 }
 
-// ended checks how a store ends that met a failure after it was opened.
+// ended checks the errors of a store that failed after it was opened.
 func (r *faultRun) ended(fault, closed error) {
 	r.t.Helper()
 	if r.once.hit.Load() == nil {
@@ -184,7 +184,7 @@ func lastWritten(t *testing.T, r storage.Reader) (n int) {
 	return n
 }
 
-// flushUntilFault returns the last commit that any answer of the store showed as durable.
+// flushUntilFault returns the last commit that the store reported as durable.
 func flushUntilFault(r *faultRun, s *storage.State) (durable int) {
 	for n := 1; n <= 40; n++ {
 		b := s.NewBatch()

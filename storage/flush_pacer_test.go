@@ -10,8 +10,7 @@ import (
 	"github.com/waystation/waystation/storage/faultfs"
 )
 
-// A table that is made of memtables is written with pauses while there are commits, and without
-// any when there are none; other files never wait.
+// A flush pauses only while there are commits. Writes of other files never pause.
 func TestGentleWritesPauseForCommits(t *testing.T) {
 	took := func(c vfs.DiskWriteCategory, commits bool) (d time.Duration) {
 		synctest.Test(t, func(t *testing.T) {
@@ -51,7 +50,7 @@ func TestGentleWritesPauseForCommits(t *testing.T) {
 	}
 }
 
-// In a bubble, time must not be needed for a flush on a disk in memory.
+// In a synctest bubble, a flush to an in-memory disk must not sleep.
 func TestNoPausesInMemory(t *testing.T) {
 	if !newFlushPacer(faultfs.NewSlowFS(vfs.NewMem())).disabled {
 		t.Error("a disk in memory has pauses")
@@ -61,7 +60,7 @@ func TestNoPausesInMemory(t *testing.T) {
 	}
 }
 
-// Pebble calls what it makes of memtables as gentleFS thinks.
+// flushCategory must match the category that Pebble uses for flushes.
 func TestFlushesAreGentle(t *testing.T) {
 	fs := &flushCountingFS{FS: vfs.NewMem()}
 	s, err := OpenState((&damageCollector{}).config(fs))
@@ -84,7 +83,7 @@ func TestFlushesAreGentle(t *testing.T) {
 	}
 }
 
-// flushCountingFS counts the files of memtables.
+// flushCountingFS counts the files created by memtable flushes.
 type flushCountingFS struct {
 	vfs.FS
 	n int

@@ -66,8 +66,8 @@ func TestFormatRefused(t *testing.T) {
 	}
 }
 
-// TestStateRaised: a state whose partitions follow the newest rules is opened by this build, and refused by those that
-// know former formats only. One that the build before marked is opened, too.
+// TestStateRaised: this build opens a state with the newest format, and builds that know only older
+// formats refuse it. This build also opens a state that the previous build raised.
 func TestStateRaised(t *testing.T) {
 	fs := vfs.NewMem()
 	cfg := smallState(fs)
@@ -91,8 +91,8 @@ func TestStateRaised(t *testing.T) {
 	}
 }
 
-// TestStateRaisedThoughASyncFailed: the new mark is in its place, but the folder's sync fails, or the process ends before it. The next
-// call does not take the mark for durable: after it, a loss of power leaves the folder refused by older builds.
+// TestStateRaisedThoughASyncFailed: FORMAT was replaced, but the folder was not synced. The next
+// RaiseState must sync it, so that older builds refuse the folder even after a power loss.
 func TestStateRaisedThoughASyncFailed(t *testing.T) {
 	disk := vfs.NewCrashableMem()
 	cfg := smallState(disk)
@@ -123,8 +123,9 @@ func TestStateRaisedThoughASyncFailed(t *testing.T) {
 	}
 }
 
-// TestFormatIsDurableFirst: a first start ended before the folder with its mark was synced. The next one writes nothing else before
-// that is done: a folder with other files and no mark is refused.
+// TestFormatIsDurableFirst: the first start ended before it synced the folder with FORMAT. The next
+// start must sync it before writing other files, because a folder with files and no FORMAT is
+// refused.
 func TestFormatIsDurableFirst(t *testing.T) {
 	disk := vfs.NewCrashableMem()
 	cfg := smallLog(disk)
@@ -167,7 +168,7 @@ func TestFormatIsDurableFirst(t *testing.T) {
 	}
 }
 
-// TestFormatTorn is a first start that lost power before the mark was there.
+// TestFormatTorn: the first start lost power before FORMAT existed.
 func TestFormatTorn(t *testing.T) {
 	fs := vfs.NewMem()
 	writeFile(t, fs, "data/log/FORMAT.tmp", "waystat")
@@ -200,7 +201,7 @@ func TestConfigValidate(t *testing.T) {
 
 const lockChild = "WAYSTATION_TEST_LOCK_DIR"
 
-// TestLockDir takes a folder in this process and asks for it in another one.
+// TestLockDir locks a folder in this process, and tries to lock it from another one.
 func TestLockDir(t *testing.T) {
 	if dir := os.Getenv(lockChild); dir != "" {
 		_, err := storage.LockDir(nil, dir)
@@ -242,8 +243,7 @@ func TestLockDir(t *testing.T) {
 	}
 }
 
-// A disk that is full to the last byte, or a quota that is used up, keeps nobody from the folder: who has it
-// can make room.
+// A full disk or quota must not prevent the lock, because the lock's holder can free space.
 func TestLockDirOnAFullDisk(t *testing.T) {
 	for _, refusal := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT} {
 		full := errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -270,7 +270,7 @@ type refusingLock struct {
 
 func (f refusingLock) Lock(string) (io.Closer, error) { return nil, f.err }
 
-// TestLockErrors: only a lock that somebody holds is "in use"; the others say what is wrong.
+// TestLockErrors: only a held lock is reported as "in use". Other failures give their cause.
 func TestLockErrors(t *testing.T) {
 	opening := func(err error) error { return &os.PathError{Op: "open", Path: "data/LOCK", Err: err} }
 	for _, c := range []struct {

@@ -7,9 +7,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestInstallDuringFlushes installs a range again and again while neighbours on both sides of it
-// are written so fast that there is always a flush. Pebble ends a flush that an install meets, and
-// begins it anew: that is no failure, and nothing is lost by it.
+// TestInstallDuringFlushes installs a range repeatedly while writes to both neighbours keep a flush
+// running. Pebble cancels and restarts a flush that overlaps an install. That must not be a fault,
+// and must lose nothing.
 func TestInstallDuringFlushes(t *testing.T) {
 	s, _ := stateOn(t, vfs.NewMem())
 	defer func() { _ = s.Close() }()

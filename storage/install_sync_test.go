@@ -18,14 +18,14 @@ import (
 func TestInstallCrashAtEverySync(t *testing.T) {
 	for seed := range uint64(4) {
 		p := &powerCuts{mem: vfs.NewCrashableMem(), rng: rand.New(rand.NewPCG(seed, 8))}
-		var at []storagetest.Installer // what was done by the time of each cut
+		var at []storagetest.Installer // the progress at each power cut
 		run := func(step func(n *storagetest.Installer) error, n *storagetest.Installer) {
 			before := *n
 			err := step(n)
 			if err != nil {
 				t.Fatal(err)
 			}
-			asked := *n // as far as it was asked for when the power went
+			asked := *n // the steps that had started before the power cut
 			asked.During(before)
 			p.mu.Lock()
 			defer p.mu.Unlock()
@@ -84,8 +84,8 @@ func recoverInstall(t *testing.T, m crashPoint, n storagetest.Installer) {
 	}
 }
 
-// TestInstallEveryWriteFails lets each write, sync and rename of an install fail in turn, cuts the
-// power, and starts again. The process was told to end, and what is left fits together.
+// TestInstallEveryWriteFails fails each write, sync and rename of an install in turn, cuts the
+// power, and restarts. Fatal must have been called, and log and state must be consistent.
 func TestInstallEveryWriteFails(t *testing.T) {
 	eachFault(t, func(r *faultRun) {
 		lc, sc := smallLog(r.fs()), smallState(r.fs())

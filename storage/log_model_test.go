@@ -212,7 +212,7 @@ func TestLogAgainstModel(t *testing.T) {
 		groups := []*modelGroup{{id: 0}, {id: 1}, {id: 2}, {id: ^GroupID(0)}}
 		l := openSpiedLog(t, fs)
 		for step := range 250 {
-			b, m := l.NewBatch(), groups[r.IntN(2+step/50%3)] // idle groups have their entries carried
+			b, m := l.NewBatch(), groups[r.IntN(2+step/50%3)] // the entries of idle groups get relocated
 			for range 1 + r.IntN(6) {
 				m.change(r, b, noise)
 			}

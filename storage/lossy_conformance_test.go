@@ -19,8 +19,8 @@ func newLossy(t *testing.T, fs storage.FS, seed uint64, through int) *faultfs.Lo
 	return l
 }
 
-// lossyDisk is a disk below a process that dies: whatever the lossy file system let through is
-// there afterwards, to the last byte, and nothing else.
+// lossyDisk is the disk under a LossyFS whose process is killed. Exactly the bytes that the LossyFS
+// wrote through survive.
 type lossyDisk struct {
 	crashDisk
 	below *vfs.MemFS

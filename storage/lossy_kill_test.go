@@ -16,8 +16,8 @@ import (
 
 const lossyChild = "WAYSTATION_TEST_LOSSY_SEED"
 
-// TestLossyKill kills processes that keep log and state as the engine does on a lossy disk, at
-// moments of no one's choosing. What a process said was acknowledged must be there in the next.
+// TestLossyKill kills, at arbitrary moments, processes that use log and state like the engine on a
+// LossyFS. The next process must find every entry that was acknowledged.
 func TestLossyKill(t *testing.T) {
 	if seed, err := strconv.ParseUint(os.Getenv(lossyChild), 10, 64); err == nil {
 		lossyWorker(t, seed)
@@ -52,7 +52,7 @@ func workUntilKilled(t *testing.T, seed, until uint64) (acked uint64) {
 			break
 		}
 		if acked = n; acked == until {
-			_ = child.Process.Kill() // it may have said more by now
+			_ = child.Process.Kill() // it may have acknowledged more by now
 		}
 	}
 	_ = child.Wait() // killed
@@ -62,7 +62,7 @@ func workUntilKilled(t *testing.T, seed, until uint64) (acked uint64) {
 	return acked
 }
 
-// lossyWorker goes on behind what it finds, until it is killed.
+// lossyWorker continues the log and state that it finds, until it is killed.
 func lossyWorker(t *testing.T, seed uint64) {
 	fs := newLossy(t, nil, seed, []int{0, 30, 100}[seed%3])
 	if _, err := storage.LockDir(fs, "data"); err != nil {

@@ -23,8 +23,8 @@ func sectorData(g storage.GroupID, i uint64) []byte {
 	return bytes.Repeat([]byte{byte(g), byte(i)}, 3000)
 }
 
-// sectorLog returns a disk with a log of group 1, and of lateGroup behind it. Power was lost, so that no witness
-// says what was synced. Sealed, there is another segment behind.
+// sectorLog returns a disk with entries of group 1 followed by entries of lateGroup. Power was
+// lost, so the witness is stale. If sealed is set, another segment follows.
 func sectorLog(t *testing.T, sealed bool) *vfs.MemFS {
 	t.Helper()
 	fs := vfs.NewCrashableMem()
@@ -85,8 +85,8 @@ func wantLog(t *testing.T, l *storage.Log, g storage.GroupID) (damaged int) {
 	return damaged
 }
 
-// TestLostSectorOfLog: a sector cannot be read any more, at this start and all later ones. The log opens, names
-// the group that has the damage, and serves the other one.
+// TestLostSectorOfLog: a sector is permanently unreadable. The log opens, reports the damaged
+// group, and serves the other one.
 func TestLostSectorOfLog(t *testing.T) {
 	const segment = "data/log/0000000001.seg"
 	for name, sealed := range map[string]bool{"newest": false, "sealed": true} {
@@ -114,8 +114,8 @@ func TestLostSectorOfLog(t *testing.T) {
 	}
 }
 
-// TestLostSectorOfSmallFrames: a sector takes whole frames away, with both of their blocks. The frame behind them says
-// whose they were, and the other groups are served.
+// TestLostSectorOfSmallFrames: a lost sector holds whole frames, with both descriptors. The next
+// frame lists their groups, and the other groups are served.
 func TestLostSectorOfSmallFrames(t *testing.T) {
 	const groups, each = 8, 12
 	fs := vfs.NewCrashableMem()
@@ -180,8 +180,8 @@ func TestLostSectorOfSmallFrames(t *testing.T) {
 	lose(end-1, end, groups) // there is no next frame
 }
 
-// TestLostSectorOfLastFrame: power was lost after the last commit, and a sector of it cannot be read. That is no torn
-// write, which a start may drop.
+// TestLostSectorOfLastFrame: power was lost after the last commit, and one of its sectors is
+// unreadable. Startup must not drop the frame as a torn write.
 func TestLostSectorOfLastFrame(t *testing.T) {
 	const segment = "data/log/0000000001.seg"
 	mem := sectorLog(t, false)
@@ -200,8 +200,8 @@ func TestLostSectorOfLastFrame(t *testing.T) {
 	}
 }
 
-// TestLostHeader: the first block of a segment, with both copies of its header, is gone: overwritten, or not to
-// be read any more. The frames behind it say the same, and nothing is missing.
+// TestLostHeader: a segment's first block, with both header copies, is overwritten or unreadable.
+// The header is restored from the frames, and nothing is lost.
 func TestLostHeader(t *testing.T) {
 	for _, segment := range []string{"data/log/0000000001.seg", "data/log/0000000002.seg"} {
 		for _, sealed := range []bool{false, true} {
@@ -242,8 +242,8 @@ func loseStart(t *testing.T, disk *storagetest.BadSectors, name string, n int64,
 	}
 }
 
-// TestLostStartOfSegment: so much of a segment's beginning is gone that frames are lost with the header. The group
-// that they were of is damaged, at each start, and the frames behind them are there to be read.
+// TestLostStartOfSegment: the header and the first frames of a segment are lost. Their group is
+// reported as damaged at each start, and the later frames are readable.
 func TestLostStartOfSegment(t *testing.T) {
 	for _, sealed := range []bool{false, true} {
 		for _, unreadable := range []bool{false, true} {
@@ -267,7 +267,7 @@ func TestLostStartOfSegment(t *testing.T) {
 	}
 }
 
-// TestLostSectorOfState: the same in a table of the state. Its checksums name the group.
+// TestLostSectorOfState loses a sector of a state table. The table's checksums identify the group.
 func TestLostSectorOfState(t *testing.T) {
 	mem := vfs.NewMem()
 	ranges := func() (all []storage.GroupRange) {
@@ -329,7 +329,7 @@ func TestLostSectorOfState(t *testing.T) {
 	}
 }
 
-// TestDeadDiskIsNoDamage: while nothing at all can be read, nothing is called lost.
+// TestDeadDiskIsNoDamage: if the whole disk is unreadable, no data is reported as lost.
 func TestDeadDiskIsNoDamage(t *testing.T) {
 	disk := storagetest.NewBadSectors(sectorLog(t, false))
 	for _, name := range []string{"data/log/0000000001.seg", "data/log/TRIAL"} {

@@ -13,7 +13,7 @@ func TestLogMetrics(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	c := smallLog(vfs.NewMem())
 	c.Registerer = registry
-	for range 2 { // a second life in one process registers again
+	for range 2 { // reopening in the same process registers the metrics again
 		l, err := storage.OpenLog(c)
 		if err != nil {
 			t.Fatal(err)

@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/storage/storagetest"
 )
 
-// TestLogAfterAFailedSync: a sync fails, and the process ends. What the next one finds in the page cache it tells
-// others that it has: so it must be on disk, or be gone.
+// TestLogAfterAFailedSync: a sync fails, and the process ends. The next process acknowledges
+// whatever it finds in the page cache, so that data must be either durable or dropped.
 func TestLogAfterAFailedSync(t *testing.T) {
 	for fail := 1; ; fail++ {
 		disk := storagetest.NewPageCache(fail)
@@ -44,7 +44,7 @@ func TestLogAfterAFailedSync(t *testing.T) {
 	}
 }
 
-// appendOn opens a log and appends to it until it fails, or has so many entries.
+// appendOn opens a log and appends to it until a commit fails or the limit is reached.
 func appendOn(fs storage.FS, index, most uint64) uint64 {
 	c := smallLog(fs)
 	c.SegmentBytes = 64 << 10
@@ -64,7 +64,7 @@ func appendOn(fs storage.FS, index, most uint64) uint64 {
 	return index
 }
 
-// TestStateAfterAFailedSync: the same of the state, where what counts is what it shows as durable.
+// TestStateAfterAFailedSync checks the same for the data that the state shows as durable.
 func TestStateAfterAFailedSync(t *testing.T) {
 	for fail := 1; ; fail++ {
 		disk := storagetest.NewPageCache(fail)

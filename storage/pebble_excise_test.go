@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// groupBoundaryOffsets are the bytes of a written state's table at which a flipped bit hurts the end
-// of one group and the beginning of the next.
+// groupBoundaryOffsets returns the offsets in a table at which a flipped bit damages both the end
+// of one group and the start of the next.
 func groupBoundaryOffsets(t *testing.T, base *vfs.MemFS, table string, records int) map[GroupID]int {
 	t.Helper()
 	found := map[GroupID]int{}
@@ -42,8 +42,8 @@ func groupBoundaryOffsets(t *testing.T, base *vfs.MemFS, table string, records i
 	return found
 }
 
-// TestCutBesideDamage: where a damaged block has records of two groups, the replacement of
-// either takes nothing from the groups next to them, and both are cured in the end.
+// TestCutBesideDamage: a damaged block has records of two groups. Replacing either must not affect
+// their healthy neighbours, and both can be replaced.
 func TestCutBesideDamage(t *testing.T) {
 	const records = 500
 	base := writtenState(t, records)
@@ -69,7 +69,7 @@ func TestCutBesideDamage(t *testing.T) {
 							if err != nil || n != 7 {
 								t.Errorf("group %d, which was cured: %d records, %v", other, n, err)
 							}
-						case slices.Contains(order, other): // it is stopped, and waits for its own
+						case slices.Contains(order, other): // it is stopped, and waits for its own snapshot
 						case err != nil || n != records:
 							t.Errorf("group %d, which is not hurt: %d records after the cure of %d, %v", other, n, cured, err)
 						}
@@ -83,7 +83,7 @@ func TestCutBesideDamage(t *testing.T) {
 	}
 }
 
-// vanishingTableFS has the next opening of a table fail as if it were gone.
+// vanishingTableFS makes the next open of a table fail as if it were deleted.
 type vanishingTableFS struct {
 	vfs.FS
 	table string
@@ -99,7 +99,7 @@ func (f *vanishingTableFS) Open(name string, o ...vfs.OpenOption) (vfs.File, err
 
 func (f *vanishingTableFS) Unwrap() vfs.FS { return f.FS }
 
-// TestCutWhileTablesGo: a table that a compaction takes away before it is read is no damage.
+// TestCutWhileTablesGo: a table that a compaction deletes before it is read is not damage.
 func TestCutWhileTablesGo(t *testing.T) {
 	const records = 500
 	base := writtenState(t, records)
@@ -121,8 +121,8 @@ func TestCutWhileTablesGo(t *testing.T) {
 	}
 }
 
-// TestNoCutBesideUnknownDamage: a range is not replaced where that would take the records
-// of a group along that nobody knows to be damaged.
+// TestNoCutBesideUnknownDamage: Install fails if it would delete records of a group that is not
+// known to be damaged.
 func TestNoCutBesideUnknownDamage(t *testing.T) {
 	const records = 500
 	base := writtenState(t, records)

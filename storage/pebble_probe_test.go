@@ -13,8 +13,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// tableCopyFixture is a healthy database whose cuts and watcher read a copy of its only table. A test can damage
-// the copy without Pebble noticing it first. The watcher's loop does not run.
+// tableCopyFixture is a healthy database whose edge checks and watcher read a copy of its only
+// table. A test can damage the copy without Pebble noticing it first. The watcher's loop does not
+// run.
 type tableCopyFixture struct {
 	*pebbleKV
 	w     *damageWatcher
@@ -40,7 +41,7 @@ func newProbed(t *testing.T, base *vfs.MemFS) *tableCopyFixture {
 	return p
 }
 
-// cutGroup returns the range of groups that a cut of g covers.
+// cutGroup returns the range of groups that excising g would cover.
 func (p *tableCopyFixture) cutGroup(g GroupID) (string, error) {
 	l, u, err := p.safeExciseRange(context.Background(), groupKeyRange(g).Lower, groupKeyRange(g).Upper)
 	if err != nil {

@@ -70,8 +70,8 @@ func TestStageManyTables(t *testing.T) {
 	}
 }
 
-// TestStageLeftovers starts with folders that a crash may leave, each of which is removed, and
-// with one that it may not.
+// TestStageLeftovers starts with stage folders that a crash can leave, which must be removed, and
+// with one that a crash cannot leave.
 func TestStageLeftovers(t *testing.T) {
 	sealed := func() *vfs.MemFS {
 		fs := vfs.NewMem()

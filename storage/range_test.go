@@ -43,7 +43,7 @@ func readStream(r io.Reader) (Amount, error) {
 	}
 }
 
-// TestGoldenRange holds the bytes of a range stream and of a stage's seal: they are in backups
+// TestGoldenRange pins the bytes of a range stream and of a stage's seal, which exist in backups
 // and on disks.
 func TestGoldenRange(t *testing.T) {
 	var b bytes.Buffer
@@ -110,7 +110,7 @@ func TestRangeStreamDamaged(t *testing.T) {
 	}
 }
 
-// TestRangeStreamChunks takes chunks away, doubles them and exchanges them: each is whole.
+// TestRangeStreamChunks removes, duplicates and swaps intact chunks.
 func TestRangeStreamChunks(t *testing.T) {
 	stream := rangeStream(t, 40)
 	var chunks [][]byte

@@ -69,7 +69,7 @@ func (f badBlockFile) ReadAt(p []byte, off int64) (int, error) {
 func TestUnreadableBlock(t *testing.T) {
 	lost := sectorErrors[0]
 	for _, c := range []struct {
-		name, op          string // op of the disk's trial that fails
+		name, op          string // op is the step of the disk probe that fails
 		read, trial, want error
 	}{
 		{"1.seg", "", lost, nil, io.EOF},

@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// numbered is an entry's data, each eight bytes of which say which entry it is, of
-// which term, and where they stand.
+// numbered returns entry data in which each eight bytes encode the index, the term and their own
+// offset.
 func numbered(index, term uint64, size int) []byte {
 	data := make([]byte, 0, size)
 	for len(data) < size {
@@ -21,9 +21,8 @@ func numbered(index, term uint64, size int) []byte {
 	return data
 }
 
-// TestChunksThatAreKept reads more chunks than are kept, from several goroutines, and
-// again after each entry was overwritten: nobody gets what another chunk holds, or
-// what stood under the same index before.
+// TestChunksThatAreKept reads more chunks than the cache holds, from several goroutines, before and
+// after the entries are overwritten. No read may return another chunk, or an overwritten entry.
 func TestChunksThatAreKept(t *testing.T) {
 	const entries, size = 40, 10 * chunkDataSize
 	c := DefaultLogConfig("log")

@@ -94,7 +94,7 @@ func TestWhenSegmentsAreCrowded(t *testing.T) {
 	}
 }
 
-// A commit carries 256 KiB and twice its own size, rounded up to whole entries.
+// A commit relocates 256 KiB plus twice its own size, rounded up to whole entries.
 func TestCarryIsBounded(t *testing.T) {
 	l := openSpiedLog(t, newSpyFS(t))
 	kv := l.kv.(*segmentLog)

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// Replay behind lost frames meets operations that do not follow from the index, which holds entries 5 to 7.
+// After lost frames, replay finds operations that are inconsistent with the index, which holds
+// entries 5 to 7.
 func TestIndexReplaysIrregularOperations(t *testing.T) {
 	entry := func(kind byte, index uint64) frameOp { return frameOp{kind: kind, group: 1, index: index, size: 9} }
 	for name, c := range map[string]struct {
@@ -62,7 +63,7 @@ func TestFramesNameTheGroupsOfTheirSector(t *testing.T) {
 		{6, 5000, 0, entry(1), 6, nil},
 		{7, 8192, 0, entry(4), 7, []GroupID{4}}, // the next sector
 		{9, 8400, 0, entry(5), 9, []GroupID{5}}, // frame 8 is lost
-		{10, 8600, 5000, entry(6), 10, nil},     // its blocks are in two sectors
+		{10, 8600, 5000, entry(6), 10, nil},     // its descriptors are in two sectors
 	} {
 		n.add(&segmentFrame{seq: c.seq, off: c.off, descriptorLen: 50, bodyLen: c.body, ops: []frameOp{c.op, {kind: opSet, key: []byte{prefixSectorGroups}}}})
 		op, ok := n.groupsOp(c.seq + 1)

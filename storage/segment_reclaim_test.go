@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestMakeRoom: what is truncated is given back at once, and not only with later commits, of
-// which there may be none on a full disk; and what a crash then leaves is whole.
+// TestMakeRoom: the space of truncated entries is freed at once, without further commits, and a
+// crash afterwards leaves an intact log.
 func TestMakeRoom(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	l, err := OpenLog(damageConfig(fs))

@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestDamageIsCarriedAlone: what still lives of an old segment is written anew, so that its file can go. One entry of it is
-// damaged. It alone is lost: those that are written in the same frame, of its group and of others, stay as they were.
+// TestDamageIsCarriedAlone: one of the live entries that are relocated is damaged. Only that entry
+// is lost. The others in the same frame, of any group, stay intact.
 func TestDamageIsCarriedAlone(t *testing.T) {
 	const groups, each, damaged, busy = 3, 5, 3, GroupID(9)
 	fs := vfs.NewCrashableMem()
@@ -43,7 +43,7 @@ func TestDamageIsCarriedAlone(t *testing.T) {
 		t.Fatal("the entry is not in the segment")
 	}
 	flip(t, fs, old, 8*at+1)
-	for index := uint64(1); len(told) == 0; index++ { // what nobody needs for long fills one segment after the other
+	for index := uint64(1); len(told) == 0; index++ { // short-lived entries fill one segment after another
 		if index > 1000 {
 			t.Fatal("nothing is written anew")
 		}

@@ -24,8 +24,8 @@ func commitLog(t *testing.T, l *Log, build func(b *LogBatch)) {
 	}
 }
 
-// TestGolden holds the bytes of `log` to testdata/log.golden. What is in there is on
-// somebody's disk: a difference is a new format version, and never a new golden file alone.
+// TestGolden compares the log's bytes with testdata/log.golden. These bytes are on users' disks: a
+// difference needs a new format version, not just a new golden file.
 func TestGolden(t *testing.T) {
 	c := DefaultLogConfig("log")
 	fs := vfs.NewMem()
@@ -65,7 +65,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// hexDump leaves out lines of zeros, and the zeros at the end, with which a block is filled up.
+// hexDump omits lines of zeros, and the zero padding at the end.
 func hexDump(data []byte) string {
 	var s strings.Builder
 	data = bytes.TrimRight(data, "\x00")
@@ -110,8 +110,8 @@ func FuzzChunk(f *testing.F) {
 	})
 }
 
-// FuzzBlock feeds the decoder of blocks with anything, its checksum made to fit: what it takes must be
-// what would be written.
+// FuzzBlock feeds the descriptor decoder arbitrary bytes with a correct checksum. Accepted input
+// must encode to the same bytes.
 func FuzzBlock(f *testing.F) {
 	const nonce = 77
 	some := segmentFrame{seq: 9, syncedSeq: 8, off: 5000, bodyLen: uint32(storedBytes(3)), oldestNeeded: 1, ops: []frameOp{
@@ -171,7 +171,8 @@ func TestFlippedBit(t *testing.T) {
 	}
 }
 
-// slowGroupFixture is a log in which one group keeps few entries for long, and another one passes by.
+// slowGroupFixture is a log in which one group keeps a few entries for long, while another appends
+// and truncates quickly.
 type slowGroupFixture struct {
 	t    *testing.T
 	fs   *vfs.MemFS
@@ -241,8 +242,8 @@ func (p *slowGroupFixture) check() {
 	}
 }
 
-// TestSlowGroupHoldsNothingBack keeps a few entries of one group while another group fills and leaves
-// a hundred segments: the few are carried, and are there after each loss of power.
+// TestSlowGroupHoldsNothingBack keeps a few entries of one group while another group fills and
+// truncates a hundred segments. The few entries are relocated, and survive each power loss.
 func TestSlowGroupHoldsNothingBack(t *testing.T) {
 	p := &slowGroupFixture{t: t, fs: vfs.NewCrashableMem()}
 	r := rand.New(rand.NewPCG(3, 12))
@@ -265,8 +266,8 @@ func TestSlowGroupHoldsNothingBack(t *testing.T) {
 	p.close()
 }
 
-// TestDamageIsCarried damages an entry that is later to be carried: its group is told of, by name, and
-// stays damaged until it is dropped, and nothing is held back on disk for it.
+// TestDamageIsCarried damages an entry before it is relocated. Its group is reported and stays
+// damaged until it is dropped, and the entry keeps no segment on disk.
 func TestDamageIsCarried(t *testing.T) {
 	p := &slowGroupFixture{t: t, fs: vfs.NewMem()}
 	p.open()
@@ -335,7 +336,7 @@ func damageChunk(t *testing.T, fs *vfs.MemFS, key []byte) {
 	t.Fatalf("no chunk with key %x", key)
 }
 
-// frameOf returns where a frame's two blocks are in the first segment.
+// frameOf returns the offsets of a frame's two descriptors in the first segment.
 func frameOf(t *testing.T, fs *vfs.MemFS, seq uint64) (front, back int64, path string) {
 	t.Helper()
 	path = "log/0000000001.seg"
@@ -357,9 +358,9 @@ func frameOf(t *testing.T, fs *vfs.MemFS, seq uint64) (front, back int64, path s
 	return front, back, path
 }
 
-// TestLostFrame damages both blocks of a frame that was synced, in the midst of others, at the end, and
-// where it is sealed. Nobody knows what it did: every group is damaged, also one that it may have
-// created, until each is dropped.
+// TestLostFrame damages both descriptors of a synced frame: between other frames, at the end, and
+// in a sealed segment. The frame's content is then unknown, so every group is damaged until it is
+// dropped, including groups that the frame may have created.
 func TestLostFrame(t *testing.T) {
 	for name, c := range map[string]struct {
 		sealed bool
@@ -370,7 +371,7 @@ func TestLostFrame(t *testing.T) {
 			front, back, path := frameOf(t, fs, c.seq)
 			flip(t, fs, path, int(8*(front+20)))
 			flip(t, fs, path, int(8*(back+20)))
-			for range 2 { // what the first start finds, the next one does too
+			for range 2 { // the second start must find the same damage
 				h := readAll(t, fs)
 				if h.refused || !h.groups[3] || !h.groups[4] {
 					t.Fatalf("%+v", h)
@@ -408,7 +409,7 @@ func TestLostFrame(t *testing.T) {
 	}
 }
 
-// TestSegmentMissing removes the oldest segment that is needed: that is nothing that a start gets over.
+// TestSegmentMissing removes the oldest needed segment. The log must refuse to open.
 func TestSegmentMissing(t *testing.T) {
 	fs := writtenLog(t, true, killed())
 	if err := fs.Remove("log/0000000001.seg"); err != nil {
@@ -419,7 +420,7 @@ func TestSegmentMissing(t *testing.T) {
 	}
 }
 
-// TestWitnessTorn is a witness that itself was damaged or torn: it says nothing then.
+// TestWitnessTorn: a damaged or torn witness is ignored.
 func TestWitnessTorn(t *testing.T) {
 	base := writtenLog(t, false, killed())
 	for bit := range 8 * witnessSize {

@@ -14,12 +14,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// blockChecker is a file in memory that takes whole blocks only, and where nothing but the last block of
-// what was written may be written again, with what it had.
+// blockChecker is an in-memory file that accepts only whole blocks. Only the last block may be
+// rewritten, and its old bytes must stay the same.
 type blockChecker struct {
 	t    *testing.T
 	data []byte
-	end  int64 // of what was asked for
+	end  int64 // end of the last write
 }
 
 func (c *blockChecker) WriteAt(p []byte, off int64) (int, error) {
@@ -30,7 +30,7 @@ func (c *blockChecker) WriteAt(p []byte, off int64) (int, error) {
 		c.t.Fatalf("what was there up to %d is not written again at %d", c.end, off)
 	}
 	c.data = append(c.data[:off], p...)
-	c.end = off + int64(len(p)) // less what it is filled up with, which the caller knows
+	c.end = off + int64(len(p)) // includes padding, which the caller subtracts
 	return len(p), nil
 }
 
@@ -61,8 +61,8 @@ func TestBlockWriter(t *testing.T) {
 	}
 }
 
-// On a real disk, what is written past the page cache is what is read through it, all the time: while
-// blocks are filled up, from one segment to the next, over what a file had before, and after a start.
+// On a real disk, reads through the page cache always see the direct writes: in partial blocks,
+// across segments, in recycled files, and after a restart.
 func TestWrittenPastTheCacheIsRead(t *testing.T) {
 	c := DefaultLogConfig(t.TempDir())
 	c.Logger, c.SegmentBytes = slog.New(slog.DiscardHandler), 128<<10
@@ -127,7 +127,7 @@ func TestWrittenPastTheCacheIsRead(t *testing.T) {
 	}
 }
 
-// A file system that wants more than blocks of 4 KiB for writes past its cache gets the others.
+// If a file system refuses direct writes of 4 KiB blocks, the log falls back to buffered writes.
 func TestWriteThatTheFileSystemRefuses(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
 	file, err := vfs.Default.OpenReadWrite(path, vfs.WriteCategoryUnspecified)

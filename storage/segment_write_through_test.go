@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/storage/faultfs"
 )
 
-// syncCountingFS counts the syncs of what files hold.
+// syncCountingFS counts calls of SyncData.
 type syncCountingFS struct {
 	vfs.FS
 	syncs int
@@ -29,8 +29,8 @@ func (f *syncCountingFile) SyncData() error {
 	return f.File.SyncData()
 }
 
-// TestWriteThrough: what is written with the wish to be durable needs no sync behind it where the disk is
-// written past the cache, unless something waits for one that was written without.
+// TestWriteThrough: with direct IO, a synced commit needs no separate sync, unless an earlier
+// commit is still unsynced.
 func TestWriteThrough(t *testing.T) {
 	fs := &syncCountingFS{FS: vfs.Default}
 	c := DefaultLogConfig(t.TempDir())

@@ -161,7 +161,7 @@ func write(t *testing.T, fs FS, name string, data []byte) {
 	t.Helper()
 	f, err := fs.Create(name, vfs.WriteCategoryUnspecified)
 	if err == nil {
-		// Built with the race detector, Pebble's file in memory spoils what it was given.
+		// With the race detector, Pebble's in-memory file overwrites the slice that it is given.
 		_, err = f.Write(bytes.Clone(data))
 	}
 	if err := errors.Join(err, f.Sync(), f.Close(), syncDir(fs, "")); err != nil {

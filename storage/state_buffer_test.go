@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// countedKV counts what reaches it.
+// countedKV counts the writes that reach it.
 type countedKV struct {
 	storage.KV
 	batches, sets, deletes int
@@ -59,8 +59,8 @@ func commit(t *testing.T, s *storage.State, fill func(b *storage.StateBatch)) {
 	}
 }
 
-// TestStateWritesOnce: what is written again and again reaches the store once, and what was new
-// and is deleted never does.
+// TestStateWritesOnce: a key that is written repeatedly reaches the KV once, and a new key that is
+// deleted never does.
 func TestStateWritesOnce(t *testing.T) {
 	s, kv := countedState(t)
 	for i := range 100 {
@@ -83,7 +83,7 @@ func TestStateWritesOnce(t *testing.T) {
 	}
 }
 
-// TestStateBufferBounded: what gathers is bounded, for one family and for many.
+// TestStateBufferBounded: buffered data is bounded, for one family and for many.
 func TestStateBufferBounded(t *testing.T) {
 	for name, prefix := range map[string]func(i int) []byte{
 		"one family":    func(int) []byte { return []byte("gr") },
@@ -103,8 +103,8 @@ func TestStateBufferBounded(t *testing.T) {
 	}
 }
 
-// TestStateDrainsBehind: while others flush, and take snapshots, a writer always reads what it wrote, and a
-// snapshot is as one of the commits left the state.
+// TestStateDrainsBehind: during concurrent flushes and snapshots, a writer always reads its own
+// writes, and each snapshot matches one commit.
 func TestStateDrainsBehind(t *testing.T) {
 	s, err := newCrashDisk(t).OpenState()
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestCompact: what is deleted in a range leaves the disk though nothing is written after it, and what
-// lies beside it stays.
+// TestCompact: deleted keys of a range free their disk space without further writes, and keys
+// outside the range stay.
 func TestCompact(t *testing.T) {
 	s, _ := stateOn(t, vfs.NewMem())
 	defer func() { _ = s.Close() }()
@@ -58,7 +58,7 @@ func TestCompact(t *testing.T) {
 	if n := usage(); n > size/10 {
 		t.Errorf("%d bytes are still used", n)
 	}
-	for end := time.Now().Add(time.Minute); s.DiskBytes() > size; time.Sleep(time.Millisecond) { // files go in the background
+	for end := time.Now().Add(time.Minute); s.DiskBytes() > size; time.Sleep(time.Millisecond) { // files are deleted in the background
 		if time.Now().After(end) {
 			t.Fatalf("%d bytes are still on disk", s.DiskBytes())
 		}

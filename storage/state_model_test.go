@@ -13,7 +13,7 @@ func openSpiedState(t *testing.T, fs FS) (*State, *pebbleKV) {
 	t.Helper()
 	s, kv := stateOn(t, fs)
 	t.Cleanup(func() {
-		// Pebble's Close reports cursors and snapshots that were left open.
+		// Pebble's Close reports iterators and snapshots that were left open.
 		if err := s.Close(); err != nil && s.Fault() == nil {
 			t.Error(err)
 		}
@@ -40,7 +40,7 @@ func auditState(t *testing.T, s *State) {
 	equal(t, "buffered bytes", s.buffers.bytes.Load(), int64(size))
 }
 
-// stateModel is a naive model of a state, with keys at the edges of families and shelves.
+// stateModel is a naive model of a state, with keys at the edges of families and chains.
 type stateModel struct {
 	r       *rand.Rand
 	records map[string]string
@@ -145,7 +145,7 @@ func TestStateAgainstModel(t *testing.T) {
 				durable, done := s.Durable()
 				m.compare(t, durable, family)
 				done()
-				m.compare(t, near, family) // its cursor is now newer than the last drain
+				m.compare(t, near, family) // its iterator is now newer than the last drain
 				fallthrough
 			case 120:
 				noError(t, fill(t, s, 1, 0).Seal())

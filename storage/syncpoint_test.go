@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// crashPoint is a disk as a loss of power just before a sync leaves it, and what had been
-// acknowledged by then.
+// crashPoint is the disk after a power loss just before a sync, with the last entry acknowledged by
+// then.
 type crashPoint struct {
 	what  string
 	disk  storage.FS
@@ -47,8 +47,8 @@ func (p *powerCuts) MaybeError(op errorfs.Op) error {
 	return nil
 }
 
-// cutFS keeps a copy of the disk from being taken within ReuseForWrite: MemFS would block for
-// ever, as it takes a lock there twice for reading.
+// cutFS prevents a copy of the disk during ReuseForWrite. MemFS takes a read lock twice there, and
+// would deadlock.
 type cutFS struct {
 	vfs.FS
 	cuts *powerCuts
@@ -60,8 +60,7 @@ func (f cutFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File
 	return f.FS.ReuseForWrite(from, to, c)
 }
 
-// TestCrashAtEverySync keeps log and state as the engine does, and starts again from the disk
-// of every moment.
+// TestCrashAtEverySync uses log and state like the engine, and restarts from every crash point.
 func TestCrashAtEverySync(t *testing.T) {
 	for seed := range uint64(4) {
 		p := &powerCuts{mem: vfs.NewCrashableMem(), rng: rand.New(rand.NewPCG(seed, 6))}
@@ -170,8 +169,8 @@ func startAgain(t *testing.T, m crashPoint) {
 	}
 }
 
-// TestCarryCrashAtEverySync has a group whose few entries are carried from segment to segment, and starts
-// again from the disk of every moment.
+// TestCarryCrashAtEverySync relocates a group's few entries from segment to segment, and restarts
+// from every crash point.
 func TestCarryCrashAtEverySync(t *testing.T) {
 	p := &powerCuts{mem: vfs.NewCrashableMem(), rng: rand.New(rand.NewPCG(9, 6))}
 	c := smallLog(cutFS{errorfs.Wrap(p.mem, p), p})

@@ -1,6 +1,7 @@
-// Package storagetest states how storage.Log and storage.State behave, as tests that every
-// storage.KV and storage.LogKV passes below them: Pebble, segment files, and the one in memory that the
-// simulator uses.
+// Package storagetest is the conformance suite for storage.KV and storage.LogKV. It tests Pebble,
+// the segment files and memstore through storage.Log and storage.State. Start with Run in doc.go.
+//
+// It also has two faulty disks for tests: BadSectors and PageCache.
 package storagetest
 
 import (
@@ -9,12 +10,12 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Disk is what survives a process. A store under test opens on it, one at a time.
+// Disk is the storage that outlives a process. One log and one state at a time are open on it.
 type Disk interface {
 	OpenLog() (*storage.Log, error)
 	OpenState() (*storage.State, error)
-	// Crash leaves what a loss of power would at this moment: all that was synced, and of the
-	// rest what the seed says. Whatever is open is abandoned and need not be closed.
+	// Crash simulates a power loss. Synced data survives, and the seed decides about the rest. Open
+	// stores are abandoned, and need not be closed.
 	Crash(seed uint64)
 }
 

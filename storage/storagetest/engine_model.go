@@ -9,10 +9,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// runDiscipline keeps log and state as the engine does, for a few groups: entries are synced
-// in the log, then applied with their index in one state batch; the log is truncated only to
-// what the durable view shows as applied. After any crash, replaying the log over the state
-// must give back every acknowledged entry, once.
+// runDiscipline uses log and state like the engine, for a few groups. Entries are synced to the
+// log, then applied together with their index in one state batch. The log is truncated only to the
+// durable applied index. After any crash, replay must apply every acknowledged entry exactly once.
 func runDiscipline(t *testing.T, fresh func(t *testing.T) Disk) {
 	for seed := range crashSeeds() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

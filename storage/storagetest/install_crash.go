@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// runInstallCrash cuts the power between any two steps of installing a snapshot, and follows the
-// rule for a start until a crash-free end: whatever was left, log and state fit together.
+// runInstallCrash cuts the power between any two steps of a snapshot install, and repeats the
+// recovery until it finishes without a crash. Log and state must then be consistent.
 func runInstallCrash(t *testing.T, fresh func(t *testing.T) Disk) {
 	for last := range InstallSteps() + 1 {
 		t.Run(fmt.Sprintf("before step %d", last), func(t *testing.T) {
@@ -24,7 +24,7 @@ func runInstallCrash(t *testing.T, fresh func(t *testing.T) Disk) {
 				d.Crash(seed)
 				n.Reopened(openLog(t, d), openState(t, d))
 				must(t, n.Check())
-				// The rule for a start may itself be cut short.
+				// The recovery may itself be interrupted.
 				must(t, n.Recover(int(seed%4)))
 				d.Crash(seed + 100)
 				n.Reopened(openLog(t, d), openState(t, d))
@@ -46,31 +46,31 @@ const (
 	installKeys  = 50
 )
 
-// Installer carries out the install of a snapshot as the engine does, step by step, and knows
-// what may be found after each. Group 2 has entries up to 12, of which 9 are applied; the
-// snapshot stands at 40. Group 3 is not touched, and must come to no harm.
+// Installer installs a snapshot step by step, like the engine, and knows which outcomes are valid
+// after each step. Group 2 has entries up to 12, of which 9 are applied, and the snapshot is at
+// index 40. Group 3 must stay unchanged.
 type Installer struct {
 	Log   *storage.Log
 	State *storage.State
 
 	stage     *storage.Stage
-	marked    bool // the marker was asked for
-	installed bool // the install was asked for
-	certain   bool // and it ended
-	reset     bool // the reset was asked for
+	marked    bool // PutInstall was started
+	installed bool // State.Install was started
+	certain   bool // State.Install has returned
+	reset     bool // the log reset was started
 }
 
-// NewInstaller begins with an empty disk.
+// NewInstaller returns an Installer for empty stores.
 func NewInstaller(l *storage.Log, s *storage.State) *Installer { return &Installer{Log: l, State: s} }
 
-// Reopened goes on with what a crash left.
+// Reopened continues with the stores opened after a crash.
 func (n *Installer) Reopened(l *storage.Log, s *storage.State) { n.Log, n.State, n.stage = l, s, nil }
 
 func groupRange(g storage.GroupID) (lower, upper []byte) {
 	return fmt.Appendf(nil, "%d/", g), fmt.Appendf(nil, "%d0", g)
 }
 
-// Prepare writes what both groups have before.
+// Prepare writes the initial content of both groups.
 func (n *Installer) Prepare() error {
 	for _, g := range []storage.GroupID{installGroup, otherGroup} {
 		b := n.Log.NewBatch()
@@ -86,7 +86,7 @@ func (n *Installer) Prepare() error {
 			}
 		}
 		if g == otherGroup {
-			continue // its state is in memory alone
+			continue // its state stays unflushed
 		}
 		if err := n.State.Flush(); err != nil {
 			return err
@@ -117,7 +117,7 @@ var installSteps = []func(n *Installer) error{
 // Step carries out one step.
 func (n *Installer) Step(step int) error { return installSteps[step](n) }
 
-// fill stages what the state is at the snapshot: "2/applied" stands before "2/effect".
+// fill stages the snapshot's state. "2/applied" sorts before "2/effect".
 func (n *Installer) fill() error {
 	err := n.stage.Add(appliedKey(installGroup), binary.BigEndian.AppendUint64(nil, snapshotAt))
 	for i := range uint64(installKeys) {
@@ -152,8 +152,8 @@ func (n *Installer) resetLog() error {
 	return b.Commit(true)
 }
 
-// Check tells whether what is there is one of: the old state with the old log; a marker with the
-// old log, and the old state or the new one; the new state with the new log.
+// Check returns an error unless it finds one of these: the old state and the old log; a marker, the
+// old log and either state; the new state and the new log.
 func (n *Installer) Check() error {
 	applied, err := n.appliedState()
 	if err != nil {
@@ -206,8 +206,7 @@ func (n *Installer) found() (marked bool, err error) {
 	return true, nil
 }
 
-// appliedState returns the applied index of the durable state, of which every record must be the
-// old or the new one.
+// appliedState returns the applied index of the durable state, and checks its records.
 func (n *Installer) appliedState() (uint64, error) {
 	view, done := n.State.Durable()
 	defer done()
@@ -237,10 +236,10 @@ func (n *Installer) appliedState() (uint64, error) {
 	return applied, errors.Join(err, wrong)
 }
 
-// RecoverAll lets Recover end.
+// RecoverAll makes Recover run all of its steps.
 const RecoverAll = 1 << 20
 
-// Recover does what a start does, or as many steps of it.
+// Recover runs the startup recovery, up to the given number of steps.
 func (n *Installer) Recover(steps int) error {
 	all, err := n.Log.Installs()
 	if err != nil {
@@ -272,8 +271,8 @@ func (n *Installer) Recover(steps int) error {
 	return n.State.DropStage(installGroup)
 }
 
-// Ended tells whether log and state fit together, with nothing left to do, and whether both
-// groups can go on.
+// Ended checks that log and state are consistent, that no recovery is left to do, and that both
+// groups can continue.
 func (n *Installer) Ended() error {
 	marked, err := n.found()
 	if err != nil || marked || n.State.Staged(installGroup) {
@@ -296,7 +295,8 @@ func (n *Installer) Ended() error {
 	return n.State.Flush()
 }
 
-// replay applies what the log has and the state lacks, without a hole between them.
+// replay applies the log's entries after the state's applied index, and checks that there is no
+// gap.
 func (n *Installer) replay(g storage.GroupID) error {
 	v, err := n.State.Get(appliedKey(g))
 	applied := uint64(0)
@@ -321,6 +321,6 @@ func (n *Installer) replay(g storage.GroupID) error {
 	return nil
 }
 
-// During turns what is known at the end of a step into what is known in the midst of it: what
-// was asked for has not ended.
+// During changes the expectations after a step into those in the middle of it: the step has
+// started, but has not finished.
 func (n *Installer) During(before Installer) { n.certain = before.certain }

@@ -185,7 +185,7 @@ func testLogOverwrite(t *testing.T, l *storage.Log) {
 	wantErr(t, "the deleted one", err, storage.ErrUnavailable)
 }
 
-// testLogOverwriteInBatch is raft changing its mind twice before anything was written.
+// testLogOverwriteInBatch replaces entries twice within one batch.
 func testLogOverwriteInBatch(t *testing.T, l *storage.Log) {
 	commit(t, l, func(b *storage.LogBatch) { b.Append(1, entries(1, 3, 1, 10)) })
 	commit(t, l, func(b *storage.LogBatch) {
@@ -255,7 +255,7 @@ func testLogTruncate(t *testing.T, l *storage.Log) {
 	wantEntries(t, l, 1, entries(10, 11, 2, 10))
 }
 
-// testLogTruncateBeyond is what installing a snapshot does.
+// testLogTruncateBeyond truncates beyond the last entry, as a snapshot install does.
 func testLogTruncateBeyond(t *testing.T, l *storage.Log) {
 	commit(t, l, func(b *storage.LogBatch) { b.Append(1, entries(1, 9, 1, 10)) })
 	commit(t, l, func(b *storage.LogBatch) {

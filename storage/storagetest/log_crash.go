@@ -12,8 +12,8 @@ import (
 
 const crashGroups = 3
 
-// crashSeeds is how many lives with crashes each test lives through. Few do for -short, as
-// the race detector runs: what happens at the same time is the same in each.
+// crashSeeds returns the number of seeds for each crash test. Race runs use -short and need only a
+// few, because all seeds have the same concurrency.
 func crashSeeds() uint64 {
 	if testing.Short() {
 		return 5
@@ -21,7 +21,7 @@ func crashSeeds() uint64 {
 	return 24
 }
 
-// logModel is what a log should hold. It is copied before it is changed.
+// logModel is the expected content of a log. Copy it before changing it.
 type logModel struct {
 	groups [crashGroups]groupModel
 }
@@ -34,9 +34,8 @@ type groupModel struct {
 
 func (g *groupModel) last() uint64 { return g.truncated.Index + uint64(len(g.entries)) }
 
-// runLogCrash commits random batches, with sync or without, and cuts the power between them.
-// What is found then must be exactly the log after one of the commits, and no earlier one
-// than the last that was synced.
+// runLogCrash commits random batches, with and without sync, and cuts the power between them. The
+// recovered log must match one of the commits exactly, no older than the last synced one.
 func runLogCrash(t *testing.T, fresh func(t *testing.T) Disk) {
 	for seed := range crashSeeds() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

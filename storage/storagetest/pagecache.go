@@ -8,12 +8,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// PageCache is a disk behind a kernel that writes back once only: where a sync fails, what it was to write stays
-// in memory and counts as clean. Whoever reads it sees it, the next sync succeeds, and a loss of power shows
-// that it never was on disk. Linux does so with ext4 and XFS. Names are durable at once.
+// PageCache simulates a failed fsync on Linux with ext4 or XFS. The unwritten pages stay in memory
+// and are marked clean. Reads return them, the next sync succeeds, and only a power loss shows that
+// they never reached the disk. Names are durable at once.
 type PageCache struct {
 	*vfs.MemFS // what processes see
-	// Disk is what a loss of power leaves.
+	// Disk is the content that survives a power loss.
 	Disk *vfs.MemFS
 
 	mu    sync.Mutex
@@ -27,7 +27,7 @@ func NewPageCache(fail int) *PageCache {
 	return &PageCache{MemFS: vfs.NewMem(), Disk: vfs.NewMem(), dirty: map[string]map[int64]bool{}, fail: fail}
 }
 
-// Failed tells whether it has come to the sync that fails.
+// Failed reports whether the failing sync has happened.
 func (c *PageCache) Failed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,19 +8,18 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// sector is what BadSectors loses at a time.
+// sector is the unit of loss, in bytes.
 const sector = 4 << 10
 
-// BadSectors is a disk that cannot read some of its sectors any more: EIO, again and again, until the sector is
-// written over.
+// BadSectors is a disk with unreadable sectors. Reading one returns EIO until it is overwritten.
 type BadSectors struct {
-	vfs.FS // below
+	vfs.FS // the underlying file system
 
 	mu   sync.Mutex
 	lost map[string]map[int64]bool
 }
 
-// NewBadSectors returns a disk over another one. It is whole until Lose.
+// NewBadSectors wraps fs. All sectors are readable until Lose is called.
 func NewBadSectors(fs vfs.FS) *BadSectors {
 	return &BadSectors{FS: fs, lost: map[string]map[int64]bool{}}
 }

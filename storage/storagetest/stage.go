@@ -113,7 +113,7 @@ func testStageRefused(t *testing.T, d Disk) {
 	must(t, s.Close())
 }
 
-// testStageReplaced begins a stage where another one was left: only the last one counts.
+// testStageReplaced starts a stage while another one exists. Only the later one is valid.
 func testStageReplaced(t *testing.T, d Disk) {
 	s := openState(t, d)
 	first, err := s.NewStage(1)
@@ -140,7 +140,7 @@ func testStageReplaced(t *testing.T, d Disk) {
 	must(t, s.Close())
 }
 
-// testStageRestart loses power beside stages: what was sealed is kept, the rest is gone.
+// testStageRestart cuts the power while stages exist. Only the sealed ones survive.
 func testStageRestart(t *testing.T, d Disk) {
 	for seed := range uint64(8) {
 		s := openState(t, d)
@@ -237,7 +237,7 @@ func testSnapshotRange(t *testing.T, d Disk) {
 	}
 }
 
-// testTransfer carries a range from one state into another as a snapshot is carried.
+// testTransfer copies a range from one state to another, like a snapshot transfer.
 func testTransfer(t *testing.T, d Disk) {
 	s := openState(t, d)
 	write(t, s, "a=1", "b1=1", "b2=2", "b3="+string(data(1, 300_000)), "c=1")

@@ -11,9 +11,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// runStateCrash commits random batches, flushes now and then, and cuts the power. What is
-// found must be exactly the state after one of the commits, and no earlier one than the last
-// flush, or than what Durable had shown.
+// runStateCrash commits random batches, flushes occasionally, and cuts the power. The recovered
+// state must match one of the commits exactly, no older than the last flush or the last view of
+// Durable.
 func runStateCrash(t *testing.T, fresh func(t *testing.T) Disk) {
 	for seed := range crashSeeds() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

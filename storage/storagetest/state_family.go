@@ -11,9 +11,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// familyModel is a state whose writers keep to one family of keys each, as replicas do: what was
-// committed is found by get and by scan at once, and after a crash each family is as one of its
-// commits left it, none earlier than the last flush.
+// familyModel models a state in which each writer uses one key family, as replicas do. Get and Scan
+// must see each commit at once. After a crash, each family must match one of its commits, no older
+// than the last flush.
 type familyModel struct {
 	r       *rand.Rand
 	s       *storage.State
@@ -85,7 +85,7 @@ func (f *familyModel) step(t *testing.T) {
 	}
 }
 
-// commit writes to a family; now and then so much that the batch goes a way of its own.
+// commit writes to a family. Some batches are large enough to bypass the write buffer.
 func (f *familyModel) commit(t *testing.T, i int) {
 	t.Helper()
 	r := f.r
@@ -122,7 +122,7 @@ func (f *familyModel) commit(t *testing.T, i int) {
 	f.history[i] = append(f.history[i], next)
 }
 
-// snapshots show what was committed, and nothing that comes later.
+// snapshots checks that snapshots show all earlier commits and no later ones.
 func (f *familyModel) snapshots(t *testing.T, i int) {
 	t.Helper()
 	all, one := f.s.Snapshot(), f.s.SnapshotRange(familyPrefix(i), familyPrefix(i+1))

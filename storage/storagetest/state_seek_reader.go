@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// testStateNear holds a reader for many keys in a row against the state itself, while the state is
-// written and flushed: it must see each commit.
+// testStateNear compares a Near with the state itself during writes and flushes. It must see each
+// commit.
 func testStateNear(t *testing.T, s *storage.State) {
 	r := rand.New(rand.NewPCG(5, 6))
 	near := s.Near()
