@@ -87,7 +87,7 @@ func (c StateConfig) Validate() error {
 		errs = append(errs, errors.New("memtables: must be at least 2"))
 	}
 	if (c.Groups == nil) != (c.Damaged == nil) {
-		errs = append(errs, errors.New("groups and damaged: must be set both or neither"))
+		errs = append(errs, errors.New("groups and damaged: set both or neither"))
 	}
 	return errors.Join(errs...)
 }

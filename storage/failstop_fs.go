@@ -179,7 +179,7 @@ func (f *failStopFile) Close() error {
 // discardFile is what Create returns after a fault.
 type discardFile struct{ vfs.File }
 
-var errAfterFault = errors.New("nothing is written or read after a failed write")
+var errAfterFault = errors.New("the file was not created because an earlier write failed")
 
 func (discardFile) Close() error                      { return nil }
 func (discardFile) Preallocate(int64, int64) error    { return nil }

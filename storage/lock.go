@@ -73,7 +73,7 @@ func addLockRemedy(cause error) error {
 	case errors.Is(cause, syscall.ENOLCK), errors.Is(cause, syscall.ENOSYS), errors.Is(cause, errors.ErrUnsupported):
 		return fmt.Errorf("the file system has no file locks (on NFS, lockd must run); choose a local disk: %w", cause)
 	case errors.Is(cause, syscall.EROFS):
-		return fmt.Errorf("the file system is read-only, as after errors of its disk: see the kernel's log, and mount it writable: %w", cause)
+		return fmt.Errorf("the file system is read-only, possibly after disk errors; check the kernel's log, and mount it writable: %w", cause)
 	case NoSpace(cause):
 		return fmt.Errorf("there is no room for the lock file; make room, or raise the quota: %w", cause)
 	}

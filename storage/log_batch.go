@@ -55,7 +55,7 @@ func (b *LogBatch) Append(g GroupID, entries []Entry) {
 	}
 	for i := range entries {
 		if e := &entries[i]; e.Index != d.last.Index+1 {
-			b.fail(fmt.Errorf("append group %d index %d behind %d: %w", g, e.Index, d.last.Index, ErrGap))
+			b.fail(fmt.Errorf("append group %d index %d after %d: %w", g, e.Index, d.last.Index, ErrGap))
 			return
 		}
 		b.putEntry(g, d, &entries[i])

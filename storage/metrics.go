@@ -23,7 +23,7 @@ func newLogMetrics(r prometheus.Registerer) *logMetrics {
 		registerer: r,
 		syncDuration: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "waystation_fsync_duration_seconds",
-			Help:    "Time that each sync of the log took.",
+			Help:    "Duration of each sync of the log.",
 			Buckets: prometheus.ExponentialBuckets(50e-6, 2, 18), // 50 µs to 6.5 s
 		}),
 	}
@@ -34,7 +34,7 @@ func (m *logMetrics) register(l *Log) error {
 		return nil
 	}
 	m.diskBytes = prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "waystation_storage_log_bytes", Help: "Space that the log takes on disk.",
+		Name: "waystation_storage_log_bytes", Help: "Size of the log on disk.",
 	}, func() float64 { return float64(l.DiskBytes()) })
 	for _, c := range []prometheus.Collector{m.syncDuration, m.diskBytes} {
 		if err := m.registerer.Register(c); err != nil {

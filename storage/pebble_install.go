@@ -77,7 +77,7 @@ func (p *pebbleKV) verifyInstall(stage *stageSummary, lower, upper []byte) error
 		return err
 	}
 	if !bytes.Equal(first, stage.first) || !bytes.Equal(last, stage.last) {
-		return p.faults.set(fmt.Errorf("install: durable are %x to %x, staged were %x to %x", first, last, stage.first, stage.last))
+		return p.faults.set(fmt.Errorf("install: the durable keys are %x to %x, but the staged keys were %x to %x", first, last, stage.first, stage.last))
 	}
 	return nil
 }

@@ -121,7 +121,7 @@ func (s *pebbleStages) load(fs FS, dir string) error {
 	for _, name := range names {
 		group, err := strconv.ParseUint(name, 10, 32)
 		if err != nil {
-			return fmt.Errorf("%w: %s is no stage; remove it", ErrFormat, fs.PathJoin(s.dir, name))
+			return fmt.Errorf("%w: %s is not the folder of a staged snapshot; remove it", ErrFormat, fs.PathJoin(s.dir, name))
 		}
 		g := GroupID(group)
 		if stage, err := readStage(fs, s.groupDir(g)); err == nil {

@@ -45,7 +45,7 @@ func (d *RangeReader) Next() (key, value []byte, err error) {
 	case !ok:
 		d.err = d.corrupt(errLength)
 	case d.amount.Keys > 0 && string(key) <= string(d.lastKey):
-		d.err = d.corrupt(fmt.Errorf("key %x behind %x: %w", key, d.lastKey, ErrOrder))
+		d.err = d.corrupt(fmt.Errorf("key %x after %x: %w", key, d.lastKey, ErrOrder))
 	}
 	if d.err != nil {
 		return nil, nil, d.err

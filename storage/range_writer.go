@@ -54,7 +54,7 @@ func newRangeWriter(w io.Writer) *rangeWriter {
 // Any error ends the stream.
 func (e *rangeWriter) Add(key, value []byte) error {
 	if e.amount.Keys > 0 && string(key) <= string(e.lastKey) {
-		e.fail(fmt.Errorf("key %x behind %x: %w", key, e.lastKey, ErrOrder))
+		e.fail(fmt.Errorf("key %x after %x: %w", key, e.lastKey, ErrOrder))
 	}
 	if len(key)+len(value) > maxRangeChunkBytes-2*binary.MaxVarintLen64 {
 		e.fail(fmt.Errorf("key %x with a value of %d bytes: %w", key, len(value), ErrRange))

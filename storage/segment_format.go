@@ -263,7 +263,7 @@ func verifyChunk(nonce uint64, off int64, b, key []byte) ([]byte, error) {
 	return b[crcSize+entryKeySize:], nil
 }
 
-var errWrongKey = errors.New("another record stands in its place")
+var errWrongKey = errors.New("the chunk has the key of another record")
 
 // encodeDescriptor returns the descriptor's original bytes, without changing f.
 func (f *segmentFrame) encodeDescriptor(nonce uint64) []byte {

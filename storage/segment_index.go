@@ -252,7 +252,7 @@ type opOrderError struct {
 }
 
 func (e *opOrderError) Error() string {
-	return fmt.Sprintf("group %d index %d does not follow what is there", e.group, e.index)
+	return fmt.Sprintf("group %d index %d is inconsistent with the earlier entries", e.group, e.index)
 }
 
 // entryAtOrAfter returns the first entry at or after index, in group g or a later group.

@@ -57,7 +57,7 @@ func (l *segmentLog) recover() error {
 	next := segmentHeader{number: 1, oldestNeeded: 1, nonce: l.newNonce(), firstSeq: 1}
 	if last < 0 {
 		if l.witness.seq > 0 {
-			return l.corrupt(fmt.Errorf("%w: no segment is whole, though frame %d was synced", errMissing, l.witness.seq))
+			return l.corrupt(fmt.Errorf("%w: no segment has an intact header, although frame %d was synced", errMissing, l.witness.seq))
 		}
 	} else if next, err = l.replay(files[:last+1]); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (l *segmentLog) replay(files []segmentFile) (next segmentHeader, err error)
 	first := max(last.header.oldestNeeded, t.oldestNeeded)
 	needed := files[max(0, len(files)-int(last.number-first)-1):]
 	if needed[0].number != first {
-		return next, l.corrupt(fmt.Errorf("%w: segment %d, the first that is needed", errMissing, first))
+		return next, l.corrupt(fmt.Errorf("%w: segment %d, the oldest one needed", errMissing, first))
 	}
 	for i := range needed {
 		if err := l.replaySegment(needed, i, t); err != nil {
@@ -232,7 +232,7 @@ func (l *segmentLog) markAbsentEntries(segment uint32, seq uint64) {
 // created new ones.
 func (l *segmentLog) markAllDamaged(segment uint32, seq uint64, what string) {
 	err := errors.New(what)
-	l.log.Error("log damaged, and all groups with it", "error", err)
+	l.log.Error("log frames are lost; all raft groups count as damaged", "error", err)
 	groups := map[GroupID]bool{}
 	for g := range l.index.entries {
 		groups[g] = true

@@ -84,7 +84,7 @@ func (l *segmentLog) skipLost(file *segmentFile, v segmentImage, t *logTail, syn
 		return true
 	}
 	t.nextSeq = syncedSeq + 1
-	t.lost = fmt.Sprintf("%s: frames from %d on are lost, of %d that were synced", file.path, from, syncedSeq)
+	t.lost = fmt.Sprintf("%s: frames %d to %d were synced and are lost", file.path, from, syncedSeq)
 	return false
 }
 

@@ -40,7 +40,7 @@ func (s *State) NewStage(g GroupID) (*Stage, error) {
 // ascend.
 func (t *Stage) Add(key, value []byte) error {
 	if t.keys > 0 && bytes.Compare(key, t.lastKey) <= 0 {
-		return fmt.Errorf("stage key %x behind %x: %w", key, t.lastKey, ErrOrder)
+		return fmt.Errorf("stage key %x after %x: %w", key, t.lastKey, ErrOrder)
 	}
 	if err := t.kv.Add(key, value); err != nil {
 		return fmt.Errorf("stage key %x: %w", key, err)

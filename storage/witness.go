@@ -88,7 +88,7 @@ func (w *syncWitness) check(store string, next uint64) error {
 	}
 	return &CorruptError{
 		Store: store, What: "database",
-		Err: fmt.Errorf("it ends before number %d, but number %d was synced", next, w.seq),
+		Err: fmt.Errorf("the database ends before sequence number %d, but number %d was synced", next, w.seq),
 	}
 }
 

@@ -51,7 +51,7 @@ type LossyConfig struct {
 	Dir string // the data folder; the scratch folder .unsynced is created in it
 	// Seed selects the changes that are written through at once.
 	Seed    uint64
-	Through int // percentage of written pages and of name changes that are, from 0 to 100
+	Through int // percentage of pages and name changes written through, 0 to 100
 }
 
 // NewLossyFS wraps c.FS. It does not access the disk.
