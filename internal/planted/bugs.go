@@ -29,7 +29,7 @@ var bugs = []bug{
 	},
 	{
 		name: "a snapshot is laid over what was there", promise: "P1",
-		file: "storage/pebble_stage.go",
+		file: "storage/pebble_install.go",
 		old:  "pebble.KeyRange{Start: lower, End: upper}", new: "pebble.KeyRange{}",
 		pkg: "storage", test: "TestConformance/Stage",
 	},
@@ -47,26 +47,26 @@ var bugs = []bug{
 	},
 	{
 		name: "a cut beside a damaged block takes the rest of the table", promise: "P1",
-		file: "storage/pebble_stage.go",
-		old:  "l, u, err := p.cut(context.Background(), lower, upper)", new: "l, u, err := lower, upper, error(nil)",
+		file: "storage/pebble_install.go",
+		old:  "l, u, err := p.safeExciseRange(context.Background(), lower, upper)", new: "l, u, err := lower, upper, error(nil)",
 		pkg: "storage", test: "TestCutBesideDamage",
 	},
 	{
 		name: "a segment's sync is left out", promise: "P1",
 		file: "storage/segment_log.go",
-		old:  "if err := uninterrupted(s.file.SyncData); err != nil {", new: "if err := error(nil); err != nil {",
+		old:  "if err := retryOnEINTR(s.file.SyncData); err != nil {", new: "if err := error(nil); err != nil {",
 		pkg: "storage", test: "TestLossyConformance/LogCrash",
 	},
 	{
 		name: "a segment's torn end is read", promise: "P1",
 		file: "storage/segment_tail.go",
-		old:  "if !ok || !sound(v.verify(&f)) && f.seq > vouched {", new: "if !ok {",
+		old:  "if !ok || !notTorn(v.verify(&f)) && f.seq > syncedSeq {", new: "if !ok {",
 		pkg: "storage", test: "TestLossyConformance/LogCrash",
 	},
 	{
 		name: "a segment begins before the one in front is synced", promise: "P1",
 		file: "storage/segment_log.go",
-		old:  "if l.durable != l.seq {", new: "if l.durable > l.seq {",
+		old:  "if l.durableSeq != l.lastSeq {", new: "if l.durableSeq > l.lastSeq {",
 		pkg: "storage", test: "TestLossyConformance/LogCrash",
 	},
 	{

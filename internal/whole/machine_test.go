@@ -19,7 +19,7 @@ import (
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/server"
 	"github.com/waystation/waystation/node/trial"
-	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/faultfs"
 )
 
 // machine is a host with a disk. One node at a time runs on it.
@@ -140,7 +140,7 @@ func (m *machine) open(l *life) (*trial.Disk, error) {
 		}
 		return nil
 	}))
-	disk, err := storage.NewLossyFS(storage.LossyConfig{FS: durable, Dir: m.dir, Seed: m.rng.Uint64(), Through: m.rng.IntN(101)})
+	disk, err := faultfs.NewLossyFS(faultfs.LossyConfig{FS: durable, Dir: m.dir, Seed: m.rng.Uint64(), Through: m.rng.IntN(101)})
 	return trial.DiskOver(disk), err
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"github.com/waystation/waystation/node/server"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/faultfs"
 )
 
 var (
@@ -127,7 +128,7 @@ func (x *badDisk) MaybeError(op errorfs.Op) error {
 
 // life runs a node on the disk, with clients, and says what it came to.
 func (x *badDisk) life(b *books) string {
-	lossy, err := storage.NewLossyFS(storage.LossyConfig{Dir: x.dir, Seed: uint64(x.n), Through: 30})
+	lossy, err := faultfs.NewLossyFS(faultfs.LossyConfig{Dir: x.dir, Seed: uint64(x.n), Through: 30})
 	if err != nil {
 		x.t.Fatal(err)
 	}

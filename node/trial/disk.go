@@ -16,6 +16,7 @@ import (
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/server"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/faultfs"
 )
 
 // Run is server.Run with the data folder on d. If n is nil, the node uses the real network.
@@ -24,7 +25,7 @@ func Run(ctx context.Context, cfg config.Config, d *Disk, n *server.Network, std
 }
 
 // Disk is a file system whose syncs can be delayed.
-type Disk struct{ slow *storage.SlowFS }
+type Disk struct{ slow *faultfs.SlowFS }
 
 // survivingPercent is the share of unsynced writes that reach a lossy disk anyway.
 const survivingPercent = 30
@@ -38,7 +39,7 @@ func NewDisk(dataDir string, lossy bool, seed uint64) (*Disk, error) {
 	}
 	var below storage.FS
 	if lossy {
-		if below, err = storage.NewLossyFS(storage.LossyConfig{Dir: dir, Seed: seed, Through: survivingPercent}); err != nil {
+		if below, err = faultfs.NewLossyFS(faultfs.LossyConfig{Dir: dir, Seed: seed, Through: survivingPercent}); err != nil {
 			return nil, err
 		}
 	}
@@ -46,7 +47,7 @@ func NewDisk(dataDir string, lossy bool, seed uint64) (*Disk, error) {
 }
 
 // DiskOver returns a disk on top of another file system, such as one in memory.
-func DiskOver(fs storage.FS) *Disk { return &Disk{storage.NewSlowFS(fs)} }
+func DiskOver(fs storage.FS) *Disk { return &Disk{faultfs.NewSlowFS(fs)} }
 
 // Slow adds delay to every later sync. It may be called at any time.
 func (d *Disk) Slow(delay time.Duration) { d.slow.Slow(delay) }
