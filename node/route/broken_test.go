@@ -9,11 +9,11 @@ import (
 )
 
 // lentTo is how much of the worker's credit a node has.
-func (w *worker) lentTo(at int) int {
-	s := w.session.(*session)
+func (w *testWorker) lentTo(at int) int {
+	s := w.session.(*routedSession)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	x := s.subs[nodeName(at)]
+	x := s.remotes[nodeName(at)]
 	if x == nil || !x.up {
 		return 0
 	}
@@ -24,7 +24,7 @@ func (w *worker) lentTo(at int) int {
 // other's worker. Afterwards the worker still gets as many packets as it asks for.
 func TestBrokenStreamsCostNoCredit(t *testing.T) {
 	const credit, breaks = 12, 5
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	total := c.send(2, 4*breaks)
 	w := c.worker(0, "w", credit)
 	for range breaks {
@@ -36,9 +36,9 @@ func TestBrokenStreamsCostNoCredit(t *testing.T) {
 			}
 			w.settle(1 << 30)
 		}
-		before := c.nodes[0].wires.dialed(c.nodes[1])
-		c.nodes[0].wires.cut()
-		await(t, "another stream", func() bool { return c.nodes[0].wires.dialed(c.nodes[1]) > before })
+		before := c.nodes[0].conns.dialed(c.nodes[1])
+		c.nodes[0].conns.cut()
+		await(t, "another stream", func() bool { return c.nodes[0].conns.dialed(c.nodes[1]) > before })
 		c.w.hold(1, false)
 		c.w.hold(4, false)
 	}
@@ -57,20 +57,20 @@ func TestBrokenStreamsCostNoCredit(t *testing.T) {
 // that pass through them.
 func TestWorkWhileConnectionsBreak(t *testing.T) {
 	const packets = 60
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	w := c.worker(1, "w", 16)
 	total := 0
 	for p := range testPartitions {
 		for r := range 2 {
-			x := &producer{t: t, n: c.nodes[(p+r)%3], repo: c.repoIn(p, r), name: "p", sink: newSink(t), placed: map[uint64]uint64{}}
+			x := &testProducer{t: t, n: c.nodes[(p+r)%3], repo: c.repoIn(p, r), name: "p", sink: newSink(t), placed: map[uint64]uint64{}}
 			for next := uint64(1); next <= packets && !t.Failed(); {
-				c.nodes[(p+r)%3].wires.cut()
+				c.nodes[(p+r)%3].conns.cut()
 				next = x.send(next, min(next+19, packets))
 				w.take()
 				w.settle(1 << 30)
 			}
 			total += packets
-			c.nodes[1].wires.cut()
+			c.nodes[1].conns.cut()
 		}
 	}
 	w.work(total)
@@ -82,7 +82,7 @@ func TestWorkWhileConnectionsBreak(t *testing.T) {
 
 // TestNodesThatMove: each node's port comes back at another address, one after the other. A worker goes on getting the packets of all.
 func TestNodesThatMove(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	w := c.worker(0, "w", 10)
 	total := 0
 	for at := range c.nodes {
@@ -101,7 +101,7 @@ func TestNodesThatMove(t *testing.T) {
 // TestWhatWasNotSentIsNotUnknown: while a node cannot be reached, packets for it are refused for certain, also after a stream on which
 // others were sent: who has neither a position nor an id can send them again.
 func TestWhatWasNotSentIsNotUnknown(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	packet := wire.PacketFields{RepoID: c.repoIn(1, 0)}
 	for range 10 {
 		if a := c.nodes[0].publish(t, packet)[0]; a.refusal != nil {
@@ -112,7 +112,7 @@ func TestWhatWasNotSentIsNotUnknown(t *testing.T) {
 	down := func() time.Time {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		return l.down
+		return l.retryAt
 	}
 	c.nodes[1].stopServing()
 	await(t, "the stream to end", func() bool { return !down().IsZero() })

@@ -28,8 +28,8 @@ type Config struct {
 	// FrameBytes bounds the frames that packets are forwarded in; one bigger packet
 	// makes one alone.
 	FrameBytes int
-	// Patience is how long a former leader may still answer what it was sent.
-	Patience time.Duration
+	// FormerLeaderTimeout is how long a former leader may still answer what it was sent.
+	FormerLeaderTimeout time.Duration
 	// AnswerTimeout ends a stream on which nothing is answered any more.
 	AnswerTimeout time.Duration
 	// CallTimeout bounds a forwarded call, beyond what its caller allows.
@@ -43,7 +43,7 @@ func DefaultConfig() Config {
 	return Config{
 		Partitions: 6, Limits: wire.DefaultLimits(),
 		CreditBytes: 16 << 20, CreditPackets: 4096, LinkPackets: 15_000, FrameBytes: 1 << 20,
-		Patience: 300 * time.Millisecond, AnswerTimeout: 10 * time.Second, CallTimeout: 10 * time.Second,
+		FormerLeaderTimeout: 300 * time.Millisecond, AnswerTimeout: 10 * time.Second, CallTimeout: 10 * time.Second,
 	}
 }
 
@@ -59,7 +59,7 @@ func (c *Config) Validate() error {
 		{"credit packets", c.CreditPackets},
 		{"packets of a link", c.LinkPackets},
 		{"frame bytes", c.FrameBytes},
-		{"patience", int(c.Patience)},
+		{"patience", int(c.FormerLeaderTimeout)},
 		{"answer timeout", int(c.AnswerTimeout)},
 		{"call timeout", int(c.CallTimeout)},
 	} {

@@ -13,7 +13,7 @@ func TestConfigLimits(t *testing.T) {
 		func(c *Config, n int) { c.LinkPackets = 1 - n },
 		func(c *Config, n int) { c.FrameBytes = 1 - n },
 		func(c *Config, n int) { c.Limits.FramePackets = 1 - n },
-		func(c *Config, n int) { c.Patience = time.Duration(1 - n) },
+		func(c *Config, n int) { c.FormerLeaderTimeout = time.Duration(1 - n) },
 		func(c *Config, n int) { c.AnswerTimeout = time.Duration(1 - n) },
 		func(c *Config, n int) { c.CallTimeout = time.Duration(1 - n) },
 		func(c *Config, n int) { c.FrameBytes = c.Limits.FrameBytes + n },

@@ -21,11 +21,11 @@ import (
 )
 
 func TestFrameKeepsItsPacketsWhenItGrows(t *testing.T) {
-	l := &link{r: &Router{cfg: DefaultConfig(), buffers: codec.NewPoisonedPool()}}
+	l := &forwardLink{r: &Router{cfg: DefaultConfig(), buffers: codec.NewPoisonedPool()}}
 	var got, want []byte
 	for i := range 1000 {
 		raw := bytes.Repeat([]byte{byte(i)}, 100)
-		l.encode(raw)
+		l.appendToFrame(raw)
 		want = append(append(want, 0x0a, 100), raw...)
 	}
 	for _, f := range l.frames {
@@ -37,7 +37,7 @@ func TestFrameKeepsItsPacketsWhenItGrows(t *testing.T) {
 func TestInterleavedAnswersReachTheirOwnSinks(t *testing.T) {
 	var out answers
 	for range 2 {
-		var sinks [3]resultRecord
+		var sinks [3]resultRecorder
 		for i := range uint64(6) {
 			out.add(&sinks[i%3], actors.PublishResult{Index: i})
 		}
@@ -50,17 +50,17 @@ func TestInterleavedAnswersReachTheirOwnSinks(t *testing.T) {
 }
 
 func TestBookIgnoresUnexpectedAnswers(t *testing.T) {
-	var b book
+	var b leaseLedger
 	b.init()
-	b.take(&delivery.Delivery{Repo: "r", Seq: 1, Token: 7, LeaseMs: 60_000}, time.Now())
+	b.addDelivery(&delivery.Delivery{Repo: "r", Seq: 1, Token: 7, LeaseMs: 60_000}, time.Now())
 	lease := leaseKey{"r", 7}
 	for _, k := range []deliveryKey{{lease, 1}, {lease, 2}, {leaseKey{"r", 8}, 1}} {
-		b.settled(k, true)
-		b.unsettled(k)
-		equal(t, "held, waiting", fmt.Sprint(b.held, b.of(lease).waiting), "1 0")
+		b.finishSettlement(k, true)
+		b.abortSettlement(k)
+		equal(t, "held, waiting", fmt.Sprint(b.held, b.lookup(lease).settling), "1 0")
 	}
-	b.forget(b.of(lease))
-	equal(t, "forgotten lease", b.of(lease), nil)
+	b.forget(b.lookup(lease))
+	equal(t, "forgotten lease", b.lookup(lease), nil)
 }
 
 func TestEmptyPullReturnsWhyItEnded(t *testing.T) {
@@ -94,6 +94,6 @@ func TestOlderLeaderAcceptsAnySpelling(t *testing.T) {
 	r.cfg.CallTimeout = time.Minute
 	r.conns = peers.NewPoolOver(nil, func(ctx context.Context, _, _ string) (net.Conn, error) { return l.DialContext(ctx) })
 	defer r.conns.Close()
-	got, err := r.spellingAt(t.Context(), place{node: "b", addr: "b:1"}, "Name")
+	got, err := r.spellingAt(t.Context(), leaderAddr{node: "b", addr: "b:1"}, "Name")
 	equal(t, "spelling", []any{got, err}, []any{repository.SpellingOpen, nil})
 }

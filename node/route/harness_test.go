@@ -29,8 +29,8 @@ import (
 // patience is how long a test waits for what must happen.
 const patience = 60 * time.Second
 
-// node is one node's relay and delivery, and its router over them.
-type node struct {
+// testNode is one testNode's relay and delivery, and its router over them.
+type testNode struct {
 	at       int
 	addr     string
 	gone     bool // guarded by world.mu
@@ -41,19 +41,19 @@ type node struct {
 	pool     *peers.Pool
 	server   *grpc.Server
 	service  *Service
-	seen     *seen
-	wires    *wires
+	view     *clusterView
+	conns    *breakableConns
 	halt     sync.Once
 }
 
-// local is a delivery service as the API wants it.
-type local struct {
+// localDelivery is a delivery service as the API wants it.
+type localDelivery struct {
 	*delivery.Service
 	*query.Handler
 }
 
 // Open implements api.Delivery.
-func (d local) Open(ctx context.Context, cfg delivery.SessionConfig) (api.Session, error) {
+func (d localDelivery) Open(ctx context.Context, cfg delivery.SessionConfig) (api.Session, error) {
 	s, err := d.Service.Open(ctx, cfg)
 	if err != nil {
 		return nil, err
@@ -61,34 +61,34 @@ func (d local) Open(ctx context.Context, cfg delivery.SessionConfig) (api.Sessio
 	return s, nil
 }
 
-// trio is three nodes.
-type trio struct {
+// threeNodes is three nodes.
+type threeNodes struct {
 	t      testing.TB
-	w      *world
-	nodes  []*node
-	groups *groups
+	w      *toyReplication
+	nodes  []*testNode
+	groups *groupRegistry
 }
 
 const testPartitions = 6
 
-// settings are what a test may change.
-type settings struct {
+// testConfig are what a test may change.
+type testConfig struct {
 	route    Config
 	relay    actors.Config
 	delivery delivery.Config
 }
 
-// newTrio starts three nodes; partition i is led by node i modulo 3.
-func newTrio(t testing.TB, change func(*settings)) *trio {
+// newThreeNodes starts three nodes; partition i is led by node i modulo 3.
+func newThreeNodes(t testing.TB, change func(*testConfig)) *threeNodes {
 	t.Helper()
-	set := settings{DefaultConfig(), actors.DefaultConfig(), delivery.DefaultConfig()}
+	set := testConfig{DefaultConfig(), actors.DefaultConfig(), delivery.DefaultConfig()}
 	set.route.Partitions, set.relay.Partitions = testPartitions, testPartitions
 	set.relay.NotProposed = func(err error) bool { return errors.Is(err, errDropped) }
 	if change != nil {
 		change(&set)
 	}
-	c := &trio{t: t, w: newWorld(testPartitions)}
-	c.groups = &groups{w: c.w, byName: map[string]repository.GroupConfig{}}
+	c := &threeNodes{t: t, w: newToyReplication(testPartitions)}
+	c.groups = &groupRegistry{w: c.w, byName: map[string]repository.GroupConfig{}}
 	for i := range 3 {
 		c.nodes = append(c.nodes, c.start(i, &set))
 	}
@@ -105,13 +105,13 @@ func newTrio(t testing.TB, change func(*settings)) *trio {
 	return c
 }
 
-func (c *trio) start(at int, set *settings) *node {
+func (c *threeNodes) start(at int, set *testConfig) *testNode {
 	c.t.Helper()
-	n := &node{at: at, seen: &seen{w: c.w, at: at}, wires: &wires{dials: map[string]int{}}}
-	n.pool = peers.NewPoolOver(nil, n.wires.dial)
+	n := &testNode{at: at, view: &clusterView{w: c.w, at: at}, conns: &breakableConns{dials: map[string]int{}}}
+	n.pool = peers.NewPoolOver(nil, n.conns.dial)
 	logger := slog.New(slog.DiscardHandler)
 	var err error
-	if n.relay, err = actors.NewRelay(set.relay, proposer{c.w, at}, storage.NewState(memstore.New(), logger), logger, prometheus.NewRegistry()); err != nil {
+	if n.relay, err = actors.NewRelay(set.relay, toyProposer{c.w, at}, storage.NewState(memstore.New(), logger), logger, prometheus.NewRegistry()); err != nil {
 		c.t.Fatal(err)
 	}
 	if n.delivery, err = delivery.New(set.delivery, n.relay.Partitions(), n.relay.PartitionOf, c.groups, logger, prometheus.NewRegistry()); err != nil {
@@ -127,11 +127,11 @@ func (c *trio) start(at int, set *settings) *node {
 }
 
 // open starts the node's router and peer port.
-func (c *trio) open(n *node, set *settings) {
+func (c *threeNodes) open(n *testNode, set *testConfig) {
 	c.t.Helper()
 	l := c.listen(n)
 	var err error
-	n.router, err = New(set.route, n.relay, local{n.delivery, n.queries}, n.seen, n.pool, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
+	n.router, err = New(set.route, n.relay, localDelivery{n.delivery, n.queries}, n.view, n.pool, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -139,7 +139,7 @@ func (c *trio) open(n *node, set *settings) {
 }
 
 // listen gives the node's peer port another address.
-func (c *trio) listen(n *node) net.Listener {
+func (c *threeNodes) listen(n *testNode) net.Listener {
 	c.t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -151,7 +151,7 @@ func (c *trio) listen(n *node) net.Listener {
 	return l
 }
 
-func (n *node) serve(l net.Listener) {
+func (n *testNode) serve(l net.Listener) {
 	n.server = grpc.NewServer(ServerOptions(n.router.cfg.Limits)...)
 	health := api.NewHealth(func() error { return nil })
 	health.Ready()
@@ -160,7 +160,7 @@ func (n *node) serve(l net.Listener) {
 }
 
 // move has the node's peer port end, and come back at another address.
-func (c *trio) move(at int) {
+func (c *threeNodes) move(at int) {
 	c.t.Helper()
 	n := c.nodes[at]
 	n.stopServing()
@@ -172,7 +172,7 @@ func (c *trio) move(at int) {
 }
 
 // settled waits until each partition's leader serves, and all routers know it.
-func (c *trio) settled() {
+func (c *threeNodes) settled() {
 	c.t.Helper()
 	for i := range testPartitions {
 		p := repository.PartitionID(i)
@@ -189,14 +189,14 @@ func (c *trio) settled() {
 			}
 			await(c.t, "routers to know the leader", func() bool {
 				to := n.router.table.Load().targets[p]
-				return to.ok && to.node == nodeName(at)
+				return to.hasLeader && to.node == nodeName(at)
 			})
 		}
 	}
 }
 
 // crash cuts a node's peer port off. Its partitions need other leaders.
-func (c *trio) crash(at int) {
+func (c *threeNodes) crash(at int) {
 	n := c.nodes[at]
 	c.w.mu.Lock()
 	n.gone = true
@@ -205,14 +205,14 @@ func (c *trio) crash(at int) {
 	n.stopServing()
 }
 
-func (n *node) stopServing() {
+func (n *testNode) stopServing() {
 	n.halt.Do(func() {
 		n.server.Stop()
 		n.service.Wait()
 	})
 }
 
-func (c *trio) close() {
+func (c *threeNodes) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	for i := range testPartitions {
@@ -243,7 +243,7 @@ func (c *trio) close() {
 }
 
 // EnsureGroup implements delivery.GroupSource.
-func (g *groups) EnsureGroup(ctx context.Context, name string) (repository.GroupConfig, error) {
+func (g *groupRegistry) EnsureGroup(ctx context.Context, name string) (repository.GroupConfig, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if c, ok := g.byName[name]; ok {
@@ -261,7 +261,7 @@ func (g *groups) EnsureGroup(ctx context.Context, name string) (repository.Group
 }
 
 // Group implements delivery.GroupSource.
-func (g *groups) Group(name string) (repository.GroupConfig, bool) {
+func (g *groupRegistry) Group(name string) (repository.GroupConfig, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	c, ok := g.byName[name]
@@ -269,7 +269,7 @@ func (g *groups) Group(name string) (repository.GroupConfig, bool) {
 }
 
 // Missing implements delivery.GroupSource.
-func (g *groups) Missing(name string) *refuse.Refusal {
+func (g *groupRegistry) Missing(name string) *refuse.Refusal {
 	if _, ok := g.Group(name); ok {
 		return nil
 	}
@@ -277,7 +277,7 @@ func (g *groups) Missing(name string) *refuse.Refusal {
 }
 
 // command has a partition's leader apply a command, whoever that is.
-func (w *world) command(ctx context.Context, p repository.PartitionID, add func(*repository.EntryBuilder)) error {
+func (w *toyReplication) command(ctx context.Context, p repository.PartitionID, add func(*repository.EntryBuilder)) error {
 	for {
 		w.mu.Lock()
 		at := w.logs[storage.GroupID(p)+1].leader
@@ -306,7 +306,7 @@ func await(t testing.TB, what string, cond func() bool) {
 }
 
 // repoIn is a repository of a partition: the nth.
-func (c *trio) repoIn(p, nth int) string {
+func (c *threeNodes) repoIn(p, nth int) string {
 	for i := 0; ; i++ {
 		repo := fmt.Sprintf("repo-%d", i)
 		if int(c.nodes[0].relay.PartitionOf([]byte(repo))) == p {
@@ -318,31 +318,33 @@ func (c *trio) repoIn(p, nth int) string {
 	}
 }
 
-// sink keeps the answers of one stream.
-type sink struct {
+// recordingSink keeps the answers of one stream.
+type recordingSink struct {
 	t   testing.TB
 	mu  sync.Mutex
-	got map[uint64]answer
+	got map[uint64]publishAnswer
 }
 
-type answer struct {
+type publishAnswer struct {
 	seq       repository.Seq
 	duplicate bool
 	repo, id  string
 	refusal   *refuse.Refusal
 }
 
-func (a answer) code() string {
+func (a publishAnswer) code() string {
 	if a.refusal == nil {
 		return "OK"
 	}
 	return a.refusal.Code
 }
 
-func newSink(t testing.TB) *sink { return &sink{t: t, got: map[uint64]answer{}} }
+func newSink(t testing.TB) *recordingSink {
+	return &recordingSink{t: t, got: map[uint64]publishAnswer{}}
+}
 
 // Results implements actors.Sink.
-func (s *sink) Results(rs []actors.PublishResult) {
+func (s *recordingSink) Results(rs []actors.PublishResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range rs {
@@ -350,19 +352,19 @@ func (s *sink) Results(rs []actors.PublishResult) {
 		if _, twice := s.got[r.Index]; twice {
 			s.t.Errorf("packet %d answered twice", r.Index)
 		}
-		s.got[r.Index] = answer{r.Seq, r.Duplicate, string(r.Repo), string(r.ID), r.Refusal}
+		s.got[r.Index] = publishAnswer{r.Seq, r.Duplicate, string(r.Repo), string(r.ID), r.Refusal}
 	}
 }
 
-func (s *sink) count() int {
+func (s *recordingSink) count() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.got)
 }
 
-func (s *sink) await(index uint64) answer {
+func (s *recordingSink) await(index uint64) publishAnswer {
 	s.t.Helper()
-	var a answer
+	var a publishAnswer
 	await(s.t, fmt.Sprintf("answer to packet %d", index), func() (ok bool) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -373,7 +375,7 @@ func (s *sink) await(index uint64) answer {
 }
 
 // offer offers packets as one frame to a node; released says whether it was let go.
-func (n *node) offer(s *sink, first uint64, fields ...wire.PacketFields) (released func() bool) {
+func (n *testNode) offer(s *recordingSink, first uint64, fields ...wire.PacketFields) (released func() bool) {
 	var mu sync.Mutex
 	times := 0
 	f := &actors.Frame{First: first, Release: func() {
@@ -398,11 +400,11 @@ func (n *node) offer(s *sink, first uint64, fields ...wire.PacketFields) (releas
 }
 
 // publish offers packets to a node and waits for the answers, in order.
-func (n *node) publish(t testing.TB, fields ...wire.PacketFields) []answer {
+func (n *testNode) publish(t testing.TB, fields ...wire.PacketFields) []publishAnswer {
 	t.Helper()
 	s := newSink(t)
 	released := n.offer(s, 100, fields...)
-	out := make([]answer, len(fields))
+	out := make([]publishAnswer, len(fields))
 	for i := range fields {
 		out[i] = s.await(100 + uint64(i))
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-type resultRecord struct{ record[actors.PublishResult] }
+type resultRecorder struct{ recorder[actors.PublishResult] }
 
-func (r *resultRecord) Results(list []actors.PublishResult) {
+func (r *resultRecorder) Results(list []actors.PublishResult) {
 	for _, x := range list {
 		x.Repo, x.ID = bytes.Clone(x.Repo), bytes.Clone(x.ID)
 		r.add(x)
@@ -23,8 +23,8 @@ func (r *resultRecord) Results(list []actors.PublishResult) {
 }
 
 // offer offers a packet for each partition, with the indexes 10, 20, and so on.
-func (c *stubCluster) offer(partitions ...int) *resultRecord {
-	f, out := &actors.Frame{Packets: make([]wire.Packet, len(partitions))}, &resultRecord{}
+func (c *stubCluster) offer(partitions ...int) *resultRecorder {
+	f, out := &actors.Frame{Packets: make([]wire.Packet, len(partitions))}, &resultRecorder{}
 	for i, p := range partitions {
 		f.Packets[i].Parse(wire.AppendPacket(nil, &wire.PacketFields{RepoID: c.repos[p], PacketID: "id"}))
 		f.Indexes = append(f.Indexes, uint64(10*i+10))
@@ -74,7 +74,7 @@ func TestFormerLeaderHasItsTime(t *testing.T) {
 		c.lead("a", "b", "b")
 		out := c.offer(1, 2)
 		c.lead("a", "c", "c")
-		equal(t, "behind open packets", *c.offer(1).one(t).Refusal, *naming(refusedMoving, "c:2"))
+		equal(t, "behind open packets", *c.offer(1).one(t).Refusal, *withLeader(refusedMoving, "c:2"))
 		c.lead("a", "a", "b")
 		equal(t, "after a second change", c.offer(1).one(t).Refusal, refusedMoving)
 		elapse(299 * time.Millisecond)
@@ -88,7 +88,7 @@ func TestFormerLeaderHasItsTime(t *testing.T) {
 		elapse(5 * time.Millisecond)
 		equal(t, "the partition that b leads again", out.one(t).Seq, 1)
 		c.lead("a", "a", "b")
-		equal(t, "former leaders", len(c.r.table.Load().targets[1].former), 0)
+		equal(t, "former leaders", len(c.r.table.Load().targets[1].formerLinks), 0)
 	})
 }
 
@@ -106,7 +106,7 @@ func TestSilenceCountsFromTheLastAnswer(t *testing.T) {
 			c.offer(1)
 			elapse(1005 * time.Millisecond)
 			equal(t, "after 10 s of silence", out.one(t).Refusal, refusedUnknown)
-			equal(t, "while the link rests", *c.offer(1).one(t).Refusal, *naming(refusedUnsent, "b:2"))
+			equal(t, "while the link rests", *c.offer(1).one(t).Refusal, *withLeader(refusedUnsent, "b:2"))
 			c.b.offered.take()
 			elapse(20 * time.Millisecond)
 		}
@@ -130,10 +130,10 @@ func TestSmallFramesAreHeldBriefly(t *testing.T) {
 }
 
 // idleLink is a link without a stream.
-func idleLink(change func(*Config)) *link {
+func idleLink(change func(*Config)) *forwardLink {
 	r := &Router{cfg: DefaultConfig(), buffers: codec.NewPool()}
 	change(&r.cfg)
-	return &link{r: r, flying: make([]load, 2), unsent: refusedUnsent, credit: refusedCredit, wake: make(chan struct{}, 1)}
+	return &forwardLink{r: r, loads: make([]partitionLoad, 2), refusedUnsent: refusedUnsent, refusedCredit: refusedCredit, wake: make(chan struct{}, 1)}
 }
 
 func TestLinkLimits(t *testing.T) {
@@ -152,36 +152,36 @@ func TestLinkLimits(t *testing.T) {
 	} {
 		l := idleLink(x.change)
 		for range 2 { // a lost stream frees everything
-			out, raw := &resultRecord{}, make([]byte, 36)
-			refused := l.put(slices.Repeat([]parcel{{raw: raw}, {raw: raw, partition: 1}}, 4), out, nil)
+			out, raw := &resultRecorder{}, make([]byte, 36)
+			refused := l.enqueue(slices.Repeat([]routedPacket{{raw: raw}, {raw: raw, partition: 1}}, 4), out, nil)
 			var frames []int
-			for f, _ := l.take(true); f != nil; f, _ = l.take(true) {
+			for f, _ := l.nextFrame(true); f != nil; f, _ = l.nextFrame(true) {
 				frames = append(frames, f.packets)
 				equal(t, "bytes", len(*f.buf), 38*f.packets)
 			}
-			l.lost(0)
+			l.failAll(0)
 			equal(t, name, frames, x.frames)
-			equal(t, "answers, and what is left", []int{len(refused) + len(out.list), len(l.slots.chunks), l.ahead, int(l.sent)}, []int{8, 0, 0, 0})
+			equal(t, "answers, and what is left", []int{len(refused) + len(out.list), len(l.unanswered.chunks), l.framesAhead, int(l.sent)}, []int{8, 0, 0, 0})
 		}
 	}
 }
 
 func TestAnswerReleasesAHeldFrame(t *testing.T) {
-	l, out := idleLink(func(*Config) {}), &resultRecord{}
+	l, out := idleLink(func(*Config) {}), &resultRecorder{}
 	for range 3 {
-		l.put([]parcel{{}}, out, nil)
-		l.take(false)
+		l.enqueue([]routedPacket{{}}, out, nil)
+		l.nextFrame(false)
 	}
 	<-l.wake
-	equal(t, "error", l.answer(wire.AppendResult(nil, 1, &wire.ResultView{Sequence: 1}), &answers{}), nil)
-	if f, _ := l.take(false); f == nil || len(l.wake) == 0 {
+	equal(t, "error", l.handleResults(wire.AppendResult(nil, 1, &wire.ResultView{Sequence: 1}), &answers{}), nil)
+	if f, _ := l.nextFrame(false); f == nil || len(l.wake) == 0 {
 		t.Error("the frame is still held")
 	}
-	l.put([]parcel{{}}, out, nil)
-	if l.answer(wire.AppendResult(nil, 3, &wire.ResultView{Sequence: 1}), &answers{}) == nil {
+	l.enqueue([]routedPacket{{}}, out, nil)
+	if l.handleResults(wire.AppendResult(nil, 3, &wire.ResultView{Sequence: 1}), &answers{}) == nil {
 		t.Error("an answer to a packet that was not sent is accepted")
 	}
-	l.lost(0)
+	l.failAll(0)
 	l.closed = true
-	equal(t, "refused and kept by a closed link", []int{len(l.put([]parcel{{}}, out, nil)), len(l.frames)}, []int{1, 0})
+	equal(t, "refused and kept by a closed link", []int{len(l.enqueue([]routedPacket{{}}, out, nil)), len(l.frames)}, []int{1, 0})
 }

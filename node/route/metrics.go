@@ -22,18 +22,18 @@ func (m *metrics) register(reg prometheus.Registerer, r *Router) error {
 	m.refused = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "waystation_route_refused_packets_total", Help: "Packets refused here, for want of a leader or of credit.",
 	})
-	waiting := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+	unanswered := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "waystation_route_unanswered_packets", Help: "Packets that were sent on and have no answer.",
-	}, func() float64 { return float64(r.unanswered()) })
-	return errors.Join(reg.Register(m.forwarded), reg.Register(m.refused), reg.Register(waiting))
+	}, func() float64 { return float64(r.unansweredPackets()) })
+	return errors.Join(reg.Register(m.forwarded), reg.Register(m.refused), reg.Register(unanswered))
 }
 
-func (r *Router) unanswered() (n int) {
+func (r *Router) unansweredPackets() (n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, l := range r.links {
 		l.mu.Lock()
-		n += l.slots.open
+		n += l.unanswered.open
 		l.mu.Unlock()
 	}
 	return n
@@ -42,13 +42,13 @@ func (r *Router) unanswered() (n int) {
 // countRefused counts packets that the router itself has refused.
 func (r *Router) countRefused(refused []actors.PublishResult) {
 	r.metrics.refused.Add(float64(len(refused)))
-	full := 0
+	overloaded := 0
 	for i := range refused {
 		if refused[i].Refusal.Code == refuse.CodeResourceExhausted {
-			full++
+			overloaded++
 		}
 	}
-	if full > 0 && r.cfg.CountOverload != nil {
-		r.cfg.CountOverload(refuse.ReasonForwarding, refusedCredit.Message, full)
+	if overloaded > 0 && r.cfg.CountOverload != nil {
+		r.cfg.CountOverload(refuse.ReasonForwarding, refusedCredit.Message, overloaded)
 	}
 }

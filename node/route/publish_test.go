@@ -15,7 +15,7 @@ import (
 )
 
 func TestPublishThroughAnyNode(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	for round, n := range c.nodes {
 		var list []wire.PacketFields
 		for p := range testPartitions {
@@ -43,20 +43,20 @@ func TestPublishThroughAnyNode(t *testing.T) {
 	}
 }
 
-// producer sends positions of one repository over one stream, as a client does: it
+// testProducer sends positions of one repository over one stream, as a client does: it
 // goes back to the first one that was refused, in order.
-type producer struct {
+type testProducer struct {
 	t      *testing.T
-	n      *node
+	n      *testNode
 	repo   string
 	name   string
-	sink   *sink
+	sink   *recordingSink
 	index  uint64
 	placed map[uint64]uint64 // index -> sequence
 }
 
 // send sends the numbers from..to in frames of 8 and returns the first that has no receipt.
-func (p *producer) send(from, to uint64) (next uint64) {
+func (p *testProducer) send(from, to uint64) (next uint64) {
 	begin := p.index
 	for at := from; at <= to; {
 		var list []wire.PacketFields
@@ -88,7 +88,7 @@ func (p *producer) send(from, to uint64) (next uint64) {
 }
 
 func TestOrderAndOnceAcrossLeaderSwitches(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	stop := make(chan struct{})
 	var switching sync.WaitGroup
 	switching.Add(1)
@@ -109,7 +109,7 @@ func TestOrderAndOnceAcrossLeaderSwitches(t *testing.T) {
 		senders.Add(1)
 		go func() {
 			defer senders.Done()
-			x := &producer{t: t, n: c.nodes[p%3], repo: c.repoIn(p, 1), name: "p", sink: newSink(t), placed: map[uint64]uint64{}}
+			x := &testProducer{t: t, n: c.nodes[p%3], repo: c.repoIn(p, 1), name: "p", sink: newSink(t), placed: map[uint64]uint64{}}
 			for next := uint64(1); next <= packets && !t.Failed(); {
 				next = x.send(next, min(next+99, packets))
 			}
@@ -128,9 +128,9 @@ func TestOrderAndOnceAcrossLeaderSwitches(t *testing.T) {
 }
 
 func TestNoLeaderRefusesAtOnce(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	c.w.lead(1, -1)
-	await(t, "the router to know", func() bool { return !c.nodes[0].router.table.Load().targets[1].ok })
+	await(t, "the router to know", func() bool { return !c.nodes[0].router.table.Load().targets[1].hasLeader })
 	got := c.nodes[0].publish(t,
 		wire.PacketFields{RepoID: c.repoIn(0, 0), Content: []byte("here")},
 		wire.PacketFields{RepoID: c.repoIn(1, 0), Content: []byte("nowhere")},
@@ -147,23 +147,23 @@ func TestNoLeaderRefusesAtOnce(t *testing.T) {
 // A guess that is wrong comes back as a refusal: it never goes on to a third node,
 // and never back.
 func TestForwardingIsOneHop(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	wrong := *c.nodes[0].router.table.Load()
-	wrong.targets = append([]target(nil), wrong.targets...)
+	wrong.targets = append([]partitionTarget(nil), wrong.targets...)
 	wrong.targets[2] = wrong.targets[1] // b does not lead partition 2
 	s := newSink(t)
 	var p wire.Packet
 	if err := p.Parse(wire.AppendPacket(nil, &wire.PacketFields{RepoID: c.repoIn(2, 0), Content: []byte("x")})); err != nil {
 		t.Fatal(err)
 	}
-	c.nodes[0].router.split(&wrong, &actors.Frame{Packets: []wire.Packet{p}}, s)
+	c.nodes[0].router.routeFrame(&wrong, &actors.Frame{Packets: []wire.Packet{p}}, s)
 	if a := s.await(0); a.code() != refuse.CodeUnavailable || !a.refusal.Retriable() || a.refusal.Leader != "public-c:1" {
 		t.Errorf("got %+v, %+v, want a refusal that names c", a, a.refusal)
 	}
 	await(t, "b to be suspected", func() bool {
-		c.nodes[0].seen.mu.Lock()
-		defer c.nodes[0].seen.mu.Unlock()
-		return c.nodes[0].seen.suspects > 0
+		c.nodes[0].view.mu.Lock()
+		defer c.nodes[0].view.mu.Unlock()
+		return c.nodes[0].view.suspects > 0
 	})
 	if _, err := c.nodes[0].router.Delivery().Repository(t.Context(), c.repoIn(2, 0)); err == nil {
 		t.Error("the packet was stored")
@@ -171,7 +171,7 @@ func TestForwardingIsOneHop(t *testing.T) {
 }
 
 func TestBrokenStreamIsUnknownAndSafeToResend(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	repo := c.repoIn(1, 0)
 	c.w.hold(1, true)
 	s := newSink(t)
@@ -190,7 +190,7 @@ func TestBrokenStreamIsUnknownAndSafeToResend(t *testing.T) {
 			t.Fatalf("packet %d: %+v", i, a.refusal)
 		}
 	}
-	if n := l.load(1); n != 0 {
+	if n := l.packetsInFlight(1); n != 0 {
 		t.Errorf("%d packets are still on the link", n)
 	}
 	c.crash(1)
@@ -198,7 +198,7 @@ func TestBrokenStreamIsUnknownAndSafeToResend(t *testing.T) {
 	c.w.lead(1, 2)
 	c.w.lead(4, 2)
 	c.settled()
-	x := &producer{t: t, n: c.nodes[0], repo: repo, name: "p", sink: newSink(t), placed: map[uint64]uint64{}}
+	x := &testProducer{t: t, n: c.nodes[0], repo: repo, name: "p", sink: newSink(t), placed: map[uint64]uint64{}}
 	for next := uint64(1); next <= 30 && !t.Failed(); {
 		next = x.send(next, 30)
 	}
@@ -207,7 +207,7 @@ func TestBrokenStreamIsUnknownAndSafeToResend(t *testing.T) {
 // What a former leader does not answer is of unknown outcome after a while, and
 // nothing goes to the next one before.
 func TestFormerLeaderThatHangs(t *testing.T) {
-	c := newTrio(t, func(s *settings) { s.route.Patience = time.Second })
+	c := newThreeNodes(t, func(s *testConfig) { s.route.FormerLeaderTimeout = time.Second })
 	repo := c.repoIn(1, 0)
 	r := c.nodes[0].router
 	s := newSink(t)
@@ -218,9 +218,9 @@ func TestFormerLeaderThatHangs(t *testing.T) {
 	}
 	l := r.table.Load().targets[1].link
 	l.mu.Lock()
-	l.slots.add(slot{sink: s, index: 7, bytes: 1, partition: 1})
-	l.flying[1] = load{1, 1}
-	l.sent = l.slots.next
+	l.unanswered.add(forwardedPacket{sink: s, index: 7, bytes: 1, partition: 1})
+	l.loads[1] = partitionLoad{1, 1}
+	l.sent = l.unanswered.next
 	l.mu.Unlock()
 	c.w.lead(1, 2)
 	c.settled()
@@ -239,7 +239,7 @@ func TestFormerLeaderThatHangs(t *testing.T) {
 
 func TestCreditIsBounded(t *testing.T) {
 	var counted atomic.Int64
-	c := newTrio(t, func(s *settings) {
+	c := newThreeNodes(t, func(s *testConfig) {
 		s.route.CreditPackets = 10
 		s.route.CountOverload = func(reason, _ string, n int) {
 			equal(t, "reason", reason, "forwarding")
@@ -268,39 +268,39 @@ func TestCreditIsBounded(t *testing.T) {
 			t.Errorf("packet %d: %v", i, a.refusal)
 		}
 	}
-	if n := c.nodes[0].router.unanswered(); n != 0 {
+	if n := c.nodes[0].router.unansweredPackets(); n != 0 {
 		t.Errorf("%d packets are left", n)
 	}
 }
 
-// mute takes frames and answers nothing.
-type mute struct{ frames int }
+// silentRelay takes frames and answers nothing.
+type silentRelay struct{ frames int }
 
-func (m *mute) Offer(*actors.Frame, actors.Sink) { m.frames++ }
-func (m *mute) Parked(string) bool               { return false }
+func (m *silentRelay) Offer(*actors.Frame, actors.Sink) { m.frames++ }
+func (m *silentRelay) Parked(string) bool               { return false }
 
-func (m *mute) Spelling(string) (repository.Spelling, error) { return 0, nil }
+func (m *silentRelay) Spelling(string) (repository.Spelling, error) { return 0, nil }
 
-func (m *mute) Unpark(context.Context, string) (bool, error) { return false, nil }
+func (m *silentRelay) Unpark(context.Context, string) (bool, error) { return false, nil }
 
 func TestFramesPassAsTheyAreWhereAllIsLedHere(t *testing.T) {
-	m := &mute{}
+	m := &silentRelay{}
 	r := &Router{cfg: DefaultConfig(), relay: m}
-	r.table.Store(&table{here: true, targets: make([]target, r.cfg.Partitions)})
+	r.table.Store(&leaderTable{allLocal: true, targets: make([]partitionTarget, r.cfg.Partitions)})
 	relay := r.Relay()
 	f := &actors.Frame{Packets: make([]wire.Packet, 64)}
 	if n := testing.AllocsPerRun(100, func() { relay.Offer(f, nil) }); n != 0 {
 		t.Errorf("%v allocations a frame", n)
 	}
 	// With other nodes about, a frame that is all this node's is not changed either.
-	here := &table{targets: make([]target, r.cfg.Partitions)}
+	here := &leaderTable{targets: make([]partitionTarget, r.cfg.Partitions)}
 	for i := range here.targets {
-		here.targets[i] = target{local: true, ok: true}
+		here.targets[i] = partitionTarget{local: true, hasLeader: true}
 	}
 	for i := range f.Packets {
 		f.Packets[i].Repo = fmt.Appendf(nil, "repo-%d", i)
 	}
-	if n := testing.AllocsPerRun(100, func() { r.split(here, f, nil) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { r.routeFrame(here, f, nil) }); n != 0 {
 		t.Errorf("%v allocations to split a frame", n)
 	}
 	if m.frames < 200 || len(f.Packets) != 64 || f.Indexes != nil {
@@ -309,17 +309,17 @@ func TestFramesPassAsTheyAreWhereAllIsLedHere(t *testing.T) {
 }
 
 func BenchmarkSplit(b *testing.B) {
-	r := &Router{cfg: DefaultConfig(), relay: &mute{}}
+	r := &Router{cfg: DefaultConfig(), relay: &silentRelay{}}
 	f := &actors.Frame{Packets: make([]wire.Packet, 64)}
 	for i := range f.Packets {
 		f.Packets[i].Repo = fmt.Appendf(nil, "repo-%d", i)
 	}
-	here := &table{targets: make([]target, r.cfg.Partitions)}
+	here := &leaderTable{targets: make([]partitionTarget, r.cfg.Partitions)}
 	for i := range here.targets {
-		here.targets[i] = target{local: true, ok: true}
+		here.targets[i] = partitionTarget{local: true, hasLeader: true}
 	}
 	b.Run("alone", func(b *testing.B) {
-		r.table.Store(&table{here: true, targets: here.targets})
+		r.table.Store(&leaderTable{allLocal: true, targets: here.targets})
 		relay := r.Relay()
 		b.ReportAllocs()
 		for b.Loop() {
@@ -329,14 +329,14 @@ func BenchmarkSplit(b *testing.B) {
 	b.Run("in a cluster", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			r.split(here, f, nil)
+			r.routeFrame(here, f, nil)
 		}
 	})
 }
 
 // A node that takes packets and never says anything is given up after a while.
 func TestSilentNodeIsGivenUp(t *testing.T) {
-	c := newTrio(t, func(s *settings) { s.route.AnswerTimeout = 500 * time.Millisecond })
+	c := newThreeNodes(t, func(s *testConfig) { s.route.AnswerTimeout = 500 * time.Millisecond })
 	c.w.hold(1, true)
 	s := newSink(t)
 	c.nodes[0].offer(s, 0, wire.PacketFields{RepoID: c.repoIn(1, 0), PacketID: "x", Content: []byte("x")})

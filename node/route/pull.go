@@ -9,27 +9,27 @@ import (
 
 // The bounds of a pull, as in actors; what is beyond them is refused there.
 const (
-	defaultPull = 32
-	maxPull     = 1024
-	maxWaitMs   = 60_000
-	// pullBytes bounds the packets that a pull returns, unless a single one is larger.
-	pullBytes = 3 << 20
-	// coldWait is how long a pull waits, whatever its own wait, for nodes that have
+	defaultPullPackets = 32
+	maxPullPackets     = 1024
+	maxPullWaitMs      = 60_000
+	// maxPullBytes bounds the packets that a pull returns, unless a single one is larger.
+	maxPullBytes = 3 << 20
+	// remoteWait is how long a pull waits, whatever its own wait, for nodes that have
 	// not had their say yet.
-	coldWait = 2 * time.Second
+	remoteWait = 2 * time.Second
 )
 
 // Pull implements api.Delivery: a short session over all nodes. A worker's open
 // grants come first, and alone.
 func (x routedDelivery) Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.Delivery, error) {
 	r := x.r
-	if !r.table.Load().elsewhere || cfg.Max > maxPull || cfg.WaitMs > maxWaitMs {
+	if !r.table.Load().anyRemote || cfg.Max > maxPullPackets || cfg.WaitMs > maxPullWaitMs {
 		return r.delivery.Pull(ctx, cfg)
 	}
 	if cfg.Max == 0 {
-		cfg.Max = defaultPull
+		cfg.Max = defaultPullPackets
 	}
-	s, err := r.openWith(ctx, delivery.SessionConfig{Group: cfg.Group, Worker: cfg.Worker, LeaseMs: cfg.LeaseMs, Self: cfg.Self(), Variant: cfg.Variant}, 0)
+	s, err := r.openRoutedWithCredit(ctx, delivery.SessionConfig{Group: cfg.Group, Worker: cfg.Worker, LeaseMs: cfg.LeaseMs, Self: cfg.Self(), Variant: cfg.Variant}, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -37,24 +37,24 @@ func (x routedDelivery) Pull(ctx context.Context, cfg delivery.PullConfig) ([]de
 		s.Drain()
 		s.Close()
 	}()
-	s.evenly()
-	p := &pull{s: s, most: int(cfg.Max), wait: time.Duration(cfg.WaitMs) * time.Millisecond, begun: time.Now()}
-	p.timer = time.NewTimer(coldWait)
+	s.useEqualShares()
+	p := &routedPull{s: s, maxPackets: int(cfg.Max), wait: time.Duration(cfg.WaitMs) * time.Millisecond, start: time.Now()}
+	p.timer = time.NewTimer(remoteWait)
 	defer p.timer.Stop()
-	if err := p.meet(ctx); err != nil {
+	if err := p.awaitSubSessions(ctx); err != nil {
 		return nil, err
 	}
 	out, err := p.collect(ctx)
-	n := delivery.CountFitting(out, pullBytes)
-	if rest := delivery.ReleaseSettlements(append(out[n:len(out):len(out)], s.unclaimed()...)); len(rest) > 0 {
+	n := delivery.CountFitting(out, maxPullBytes)
+	if surplus := delivery.ReleaseSettlements(append(out[n:len(out):len(out)], s.takeQueued()...)); len(surplus) > 0 {
 		s.Drain()
-		s.Settle(rest, func([]delivery.SettleReply) {})
+		s.Settle(surplus, func([]delivery.SettleReply) {})
 	}
 	return out[:n], err
 }
 
-// unclaimed is what came from other nodes and was not taken.
-func (s *session) unclaimed() []delivery.Delivery {
+// takeQueued is what came from other nodes and was not taken.
+func (s *routedSession) takeQueued() []delivery.Delivery {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	list := s.queue
@@ -62,59 +62,59 @@ func (s *session) unclaimed() []delivery.Delivery {
 	return list
 }
 
-// pull is one round of work.
-type pull struct {
-	s     *session
-	most  int
-	wait  time.Duration
-	begun time.Time
-	timer *time.Timer
-	again int // packets that the worker gets again; then there are no others
+// routedPull is one round of work.
+type routedPull struct {
+	s           *routedSession
+	maxPackets  int
+	wait        time.Duration
+	start       time.Time
+	timer       *time.Timer
+	redelivered int // packets that the worker gets again; then there are no others
 }
 
-// meet waits until every node was heard of, or has had its time, and lends the
+// awaitSubSessions waits until every node was heard of, or has had its time, and lends the
 // credit if the worker holds nothing.
-func (p *pull) meet(ctx context.Context) error {
+func (p *routedPull) awaitSubSessions(ctx context.Context) error {
 	for {
-		all, again := p.s.met()
-		if p.again = again; all || time.Since(p.begun) >= coldWait {
+		all, redelivered := p.s.openProgress()
+		if p.redelivered = redelivered; all || time.Since(p.start) >= remoteWait {
 			break
 		}
-		if err := p.sleep(ctx, coldWait-time.Since(p.begun)); err != nil {
+		if err := p.awaitSignal(ctx, remoteWait-time.Since(p.start)); err != nil {
 			return err
 		}
 	}
-	if p.again == 0 {
-		p.s.SetCredit(uint32(p.most))
+	if p.redelivered == 0 {
+		p.s.SetCredit(uint32(p.maxPackets))
 	}
 	return nil
 }
 
 // collect takes packets until all that there is for the credit is there, or the
 // wait is over.
-func (p *pull) collect(ctx context.Context) (out []delivery.Delivery, err error) {
-	room := pullBytes
+func (p *routedPull) collect(ctx context.Context) (out []delivery.Delivery, err error) {
+	bytesLeft := maxPullBytes
 	for {
 		n := len(out)
-		out = p.s.Take(p.most-n, out)
-		pending := p.pending(len(out)) // after Take: it may have had the last of what is lent
+		out = p.s.Take(p.maxPackets-n, out)
+		pending := p.expectsMore(len(out)) // after Take: it may have had the last of what is lent
 		for i := n; i < len(out); i++ {
-			room -= len(out[i].Packet)
+			bytesLeft -= len(out[i].Packet)
 		}
-		patience := p.wait
+		timeout := p.wait
 		switch {
-		case len(out) > 0 && !pending, len(out) >= p.most, room <= 0:
+		case len(out) > 0 && !pending, len(out) >= p.maxPackets, bytesLeft <= 0:
 			return out, nil
 		case len(out) > 0:
-			patience = max(p.wait, coldWait)
+			timeout = max(p.wait, remoteWait)
 		case pending:
-			patience = p.wait + coldWait
+			timeout = p.wait + remoteWait
 		}
-		left := patience - time.Since(p.begun)
+		left := timeout - time.Since(p.start)
 		if left <= 0 {
 			return out, nil
 		}
-		if err := p.sleep(ctx, left); err != nil {
+		if err := p.awaitSignal(ctx, left); err != nil {
 			if len(out) > 0 {
 				return out, nil //nolint:nilerr // what is leased is the worker's
 			}
@@ -123,18 +123,18 @@ func (p *pull) collect(ctx context.Context) (out []delivery.Delivery, err error)
 	}
 }
 
-// pending says whether more may come at once.
-func (p *pull) pending(got int) bool {
-	if p.again > 0 {
-		return got < p.again
+// expectsMore says whether more may come at once.
+func (p *routedPull) expectsMore(got int) bool {
+	if p.redelivered > 0 {
+		return got < p.redelivered
 	}
 	p.s.mu.Lock()
 	defer p.s.mu.Unlock()
 	return p.s.lent > 0 || len(p.s.queue) > 0
 }
 
-// sleep waits for news of the session, for d at most.
-func (p *pull) sleep(ctx context.Context, d time.Duration) error {
+// awaitSignal waits for news of the session, for d at most.
+func (p *routedPull) awaitSignal(ctx context.Context, d time.Duration) error {
 	p.timer.Reset(d)
 	select {
 	case <-p.s.Ready():
@@ -148,15 +148,15 @@ func (p *pull) sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// met says whether every sub-session was opened or failed to, and how many packets
+// openProgress says whether every sub-session was opened or failed to, and how many packets
 // the worker gets again.
-func (s *session) met() (all bool, again int) {
+func (s *routedSession) openProgress() (all bool, redelivered int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all, again = true, s.local.Redelivered()
-	for _, x := range s.subs {
-		all = all && x.tried
-		again += x.again
+	all, redelivered = true, s.local.Redelivered()
+	for _, x := range s.remotes {
+		all = all && x.attempted
+		redelivered += x.redelivered
 	}
-	return all, again
+	return all, redelivered
 }

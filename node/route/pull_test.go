@@ -13,7 +13,7 @@ import (
 // however long the node that has them takes to read them.
 func TestPullAgainGetsWhatIsHeld(t *testing.T) {
 	const far = 1 // the partition of what is held, and the node that leads it
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	publish := func(p, nth int) {
 		t.Helper()
 		if a := c.nodes[p%3].publish(t, wire.PacketFields{RepoID: c.repoIn(p, nth)})[0]; a.refusal != nil {

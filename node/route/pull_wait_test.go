@@ -12,8 +12,8 @@ import (
 )
 
 // pull starts a pull. The record gets the number of its packets, and its error.
-func (c *stubCluster) pull(ctx context.Context, cfg delivery.PullConfig) (*record[any], []*stubSession) {
-	out := new(record[any])
+func (c *stubCluster) pull(ctx context.Context, cfg delivery.PullConfig) (*recorder[any], []*stubSession) {
+	out := new(recorder[any])
 	go func() {
 		list, err := c.r.Delivery().Pull(ctx, cfg)
 		out.add(len(list), err)
@@ -37,10 +37,10 @@ func TestHowLongAPullWaits(t *testing.T) {
 			n := 0
 			if x.packet {
 				n++
-				subs[1].say(0, false, deliveryOf(c.repos[1], 1))
+				subs[1].answer(0, false, deliveryOf(c.repos[1], 1))
 			}
 			for i := 0; x.answered && i < 3; i++ {
-				subs[i].say(30, false)
+				subs[i].answer(30, false)
 			}
 			if x.want > 0 {
 				elapse(x.want - 1)
@@ -59,7 +59,7 @@ func TestCanceledPullKeepsItsPackets(t *testing.T) {
 		c.a.again.Store(1)
 		ctx, cancel := context.WithCancel(t.Context())
 		out, subs := c.pull(ctx, delivery.PullConfig{Max: 1024, WaitMs: 60_000})
-		subs[1].say(0, false, deliveryOf(c.repos[1], 1))
+		subs[1].answer(0, false, deliveryOf(c.repos[1], 1))
 		subs[2].asks.expect(t, "asked beside redeliveries")
 		out.expect(t, "returned before the second redelivery")
 		cancel()
@@ -75,7 +75,7 @@ func TestPullReleasesWhatDoesNotFit(t *testing.T) {
 			for i := range list {
 				list[i].Packet = wire.AppendPacket(nil, &wire.PacketFields{RepoID: c.repos[1], Content: make([]byte, size)})
 			}
-			subs[1].say(0, false, list...)
+			subs[1].answer(0, false, list...)
 			out.expect(t, "pulled", 1, nil)
 			calls := slices.DeleteFunc(subs[1].calls.take(), func(v any) bool { return v == "drain" })
 			equal(t, "released", calls, []any{delivery.Settlement{Repo: c.repos[1], Seq: 2, Token: 50, Outcome: delivery.OutcomeRelease}})

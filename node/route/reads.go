@@ -19,29 +19,29 @@ import (
 func (x routedDelivery) Lookup(ctx context.Context, repo string, name query.PacketName) (*query.PacketInfo, error) {
 	r := x.r
 	p := r.partitionOf([]byte(repo))
-	to, err := r.placeOf(p)
+	leader, err := r.leaderOf(p)
 	if err != nil {
 		return nil, err
 	}
-	if to.addr == "" {
+	if leader.addr == "" {
 		return r.delivery.Lookup(ctx, repo, name)
 	}
-	b, err := r.raw(ctx, to, p, waystationv1.Waystation_LookupPacket_FullMethodName,
+	b, err := r.invokeRaw(ctx, leader, p, waystationv1.Waystation_LookupPacket_FullMethodName,
 		&waystationv1.LookupPacketRequest{RepoId: repo, Sequence: uint64(name.Seq), PacketId: name.ID, OrSequence: name.OrNumber})
 	if err != nil {
 		return nil, err
 	}
-	var a waystationv1.LookupPacketResponse
-	if err := proto.Unmarshal(b, &a); err != nil {
-		return nil, damaged(err)
+	var resp waystationv1.LookupPacketResponse
+	if err := proto.Unmarshal(b, &resp); err != nil {
+		return nil, malformedResponse(err)
 	}
-	info := &query.PacketInfo{Seq: repository.Seq(a.GetSequence())}
-	for _, g := range a.GetGroups() {
+	info := &query.PacketInfo{Seq: repository.Seq(resp.GetSequence())}
+	for _, g := range resp.GetGroups() {
 		info.Groups = append(info.Groups, query.PacketState{
 			Group: g.GetGroup(), State: g.GetState(), Attempts: g.GetAttempts(), Reason: g.GetReason(), LastError: g.GetLastError(), Result: g.GetResult(),
 		})
 	}
-	list, err := stored(b)
+	list, err := parseStoredPackets(b)
 	if err != nil {
 		return nil, err
 	}
@@ -51,9 +51,9 @@ func (x routedDelivery) Lookup(ctx context.Context, repo string, name query.Pack
 	return info, nil
 }
 
-// stored reads the stored packets of an answer, in the bytes in which they were sent.
-func stored(answer []byte) (list []query.StoredPacket, err error) {
-	err = wire.WalkFirst(answer, func(b []byte) error {
+// parseStoredPackets reads the parseStoredPackets packets of an answer, in the bytes in which they were sent.
+func parseStoredPackets(response []byte) (list []query.StoredPacket, err error) {
+	err = wire.WalkFirst(response, func(b []byte) error {
 		var v wire.StoredView
 		if err := v.Parse(b); err != nil {
 			return err
@@ -62,12 +62,12 @@ func stored(answer []byte) (list []query.StoredPacket, err error) {
 		return nil
 	})
 	if err != nil {
-		return nil, damaged(err)
+		return nil, malformedResponse(err)
 	}
 	return list, nil
 }
 
-func damaged(err error) error {
+func malformedResponse(err error) error {
 	return &refuse.Refusal{Code: refuse.CodeInternal, Message: "answer of another node: " + err.Error()}
 }
 
@@ -75,26 +75,26 @@ func damaged(err error) error {
 func (x routedDelivery) ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error) {
 	r := x.r
 	p := r.partitionOf([]byte(repo))
-	to, err := r.placeOf(p)
+	leader, err := r.leaderOf(p)
 	if err != nil {
 		return nil, 0, err
 	}
-	if to.addr == "" {
+	if leader.addr == "" {
 		return r.delivery.ReadPackets(ctx, repo, from, limit)
 	}
-	b, err := r.raw(ctx, to, p, waystationv1.Waystation_ReadPackets_FullMethodName,
+	b, err := r.invokeRaw(ctx, leader, p, waystationv1.Waystation_ReadPackets_FullMethodName,
 		&waystationv1.ReadPacketsRequest{RepoId: repo, From: uint64(from), Limit: limit})
 	if err != nil {
 		return nil, 0, err
 	}
-	list, err := stored(b)
+	list, err := parseStoredPackets(b)
 	if err != nil {
 		return nil, 0, err
 	}
 	// What is left of the message without its packets is the head alone.
 	var head uint64
 	if head, err = wire.UintField(b, 2); err != nil {
-		return nil, 0, damaged(err)
+		return nil, 0, malformedResponse(err)
 	}
 	return list, repository.Seq(head), nil
 }
@@ -103,23 +103,23 @@ func (x routedDelivery) ReadPackets(ctx context.Context, repo string, from repos
 func (x routedDelivery) Repository(ctx context.Context, repo string) (*query.RepositoryInfo, error) {
 	r := x.r
 	p := r.partitionOf([]byte(repo))
-	to, err := r.placeOf(p)
+	leader, err := r.leaderOf(p)
 	if err != nil {
 		return nil, err
 	}
-	if to.addr == "" {
+	if leader.addr == "" {
 		return r.delivery.Repository(ctx, repo)
 	}
-	var a waystationv1.GetRepositoryResponse
-	if err := r.call(ctx, to, p, waystationv1.Waystation_GetRepository_FullMethodName, &waystationv1.GetRepositoryRequest{RepoId: repo}, &a); err != nil {
+	var resp waystationv1.GetRepositoryResponse
+	if err := r.invoke(ctx, leader, p, waystationv1.Waystation_GetRepository_FullMethodName, &waystationv1.GetRepositoryRequest{RepoId: repo}, &resp); err != nil {
 		return nil, err
 	}
-	info := &query.RepositoryInfo{Partition: repository.PartitionID(a.GetPartition()), Parked: a.GetParked(), Full: a.GetFull()}
-	info.Head, info.Backlog, info.BacklogBytes = repository.Seq(a.GetHead()), a.GetBacklog(), a.GetBacklogBytes()
-	for _, g := range a.GetGroups() {
+	info := &query.RepositoryInfo{Partition: repository.PartitionID(resp.GetPartition()), Parked: resp.GetParked(), Full: resp.GetFull()}
+	info.Head, info.Backlog, info.BacklogBytes = repository.Seq(resp.GetHead()), resp.GetBacklog(), resp.GetBacklogBytes()
+	for _, g := range resp.GetGroups() {
 		c := query.GroupCursor{
 			Group: g.GetGroup(), Attempts: g.GetAttempts(), Token: repository.Token(g.GetLeaseToken()), Waiting: g.GetWaiting(),
-			LeasedUntilMs: stampMs(g.GetLeasedUntil()), ReadyMs: stampMs(g.GetReadyAt()),
+			LeasedUntilMs: unixMs(g.GetLeasedUntil()), ReadyMs: unixMs(g.GetReadyAt()),
 			Worker: g.GetWorker(), Rate: g.GetRate(), BlockedBy: repository.Seq(g.GetBlockedBy()),
 			DeadLetters: g.GetDeadLetters(), WaitingCapped: g.GetWaitingCapped(), DeadCapped: g.GetDeadLettersCapped(),
 			LastError: g.GetLastError(), Status: laneStatus(g.GetStatus()),
@@ -135,20 +135,20 @@ func (x routedDelivery) Repository(ctx context.Context, repo string) (*query.Rep
 func laneStatus(s *waystationv1.LaneStatus) diagnosis.Status {
 	return diagnosis.Status{
 		Reason: diagnosis.Reason(s.GetReason()), Text: s.GetText(), Remedy: s.GetRemedy(),
-		SinceMs: stampMs(s.GetSince()), UntilMs: stampMs(s.GetUntil()),
+		SinceMs: unixMs(s.GetSince()), UntilMs: unixMs(s.GetUntil()),
 	}
 }
 
-// stampOf is a time of milliseconds; nil for 0, which is none.
-func stampOf(ms int64) *timestamppb.Timestamp {
+// timestampOf is a time of milliseconds; nil for 0, which is none.
+func timestampOf(ms int64) *timestamppb.Timestamp {
 	if ms == 0 {
 		return nil
 	}
 	return timestamppb.New(time.UnixMilli(ms))
 }
 
-// stampMs is a time in milliseconds; 0 for none.
-func stampMs(t *timestamppb.Timestamp) int64 {
+// unixMs is a time in milliseconds; 0 for none.
+func unixMs(t *timestamppb.Timestamp) int64 {
 	if t == nil {
 		return 0
 	}

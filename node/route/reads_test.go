@@ -169,7 +169,7 @@ func TestListsAreSplitByLeader(t *testing.T) {
 		}
 		c.a.calls.expect(t, "at a", "g", list[2:3], "g", leases[2:3])
 		c.b.calls.expect(t, "at b", "g", []delivery.Settlement{list[1], list[3]}, "g", []delivery.LeaseRef{leases[1], leases[3]})
-		for i, why := range []*refuse.Refusal{refusedLeaderless, nil, refusedRepeat, stale} {
+		for i, why := range []*refuse.Refusal{refusedLeaderless, nil, refusedNoAnswer, stale} {
 			s := list[i]
 			equal(t, "settlement", settled[i], delivery.SettleReply{Index: i, Repo: s.Repo, Seq: s.Seq, Refusal: why, Dead: i == 1})
 			equal(t, "renewal", renewed[i], delivery.RenewReply{Index: i, Repo: s.Repo, Token: s.Token, Refusal: why, ExpiresMs: []int64{0, 77, 0, 0}[i]})
@@ -191,7 +191,7 @@ func TestLeaderDecidesAnOpenSpelling(t *testing.T) {
 			{open, taken, taken, nil},
 			{open, open, open, nil},
 			{io.EOF, closed, closed, nil},
-			{open, io.EOF, open, refusedRepeat},
+			{open, io.EOF, open, refusedNoAnswer},
 		} {
 			c.a.replies.add(x.here)
 			c.b.replies.add(x.there)

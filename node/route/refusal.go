@@ -39,22 +39,22 @@ var (
 		Code: refuse.CodeUnknown, RetryAfter: 100 * time.Millisecond,
 		Message: "the partition's leader did not answer: the outcome is unknown; send again under the same id or position",
 	}
-	refusedRepeat = &refuse.Refusal{
+	refusedNoAnswer = &refuse.Refusal{
 		Code: refuse.CodeUnavailable, RetryAfter: 100 * time.Millisecond,
 		Message: "the partition's leader did not answer; send again",
 	}
 )
 
-// leaderless says why nobody leads a partition.
-func (r *Router) leaderless(p repository.PartitionID) *refuse.Refusal {
+// noLeaderRefusal says why nobody leads a partition.
+func (r *Router) noLeaderRefusal(p repository.PartitionID) *refuse.Refusal {
 	if r.cluster.Lost(p) {
 		return refusedLost
 	}
 	return refusedLeaderless
 }
 
-// naming returns r with the leader's public address.
-func naming(r *refuse.Refusal, leader string) *refuse.Refusal {
+// withLeader returns r with the leader's public address.
+func withLeader(r *refuse.Refusal, leader string) *refuse.Refusal {
 	c := *r
 	c.Leader = leader
 	return &c
@@ -93,5 +93,5 @@ func callError(ctx context.Context, err error) error {
 	if st.Code() == codes.InvalidArgument {
 		return &refuse.Refusal{Code: refuse.CodeInvalidArgument, Message: st.Message()}
 	}
-	return refusedRepeat
+	return refusedNoAnswer
 }

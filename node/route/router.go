@@ -28,24 +28,24 @@ type Router struct {
 	relay    Relay        // of this node
 	delivery api.Delivery // of this node
 
-	buffers    *codec.Pool
-	parcels    parcelPool
-	callOption grpc.CallOption
-	table      atomic.Pointer[table]
-	routes     atomic.Pointer[routes]
+	buffers      *codec.Pool
+	packetLists  packetsByLinkPool
+	callOption   grpc.CallOption
+	table        atomic.Pointer[leaderTable]
+	clientRoutes atomic.Pointer[clientRoutes]
 
-	mu        sync.Mutex
-	stopped   bool
-	links     map[string]*link
-	followers map[*func()]func() // told after each new table, under mu: they must not block
+	mu            sync.Mutex
+	stopped       bool
+	links         map[string]*forwardLink
+	tableWatchers map[*func()]func() // told after each new table, under mu: they must not block
 
 	stopping chan struct{}
-	life     context.Context // ends with the router
-	end      context.CancelFunc
+	ctx      context.Context // ends with the router
+	cancel   context.CancelFunc
 
-	spawning sync.Mutex // guards the growth of work against Stop
-	halted   bool
-	work     sync.WaitGroup
+	spawnMu     sync.Mutex // guards the growth of work against Stop
+	spawnClosed bool
+	goroutines  sync.WaitGroup
 }
 
 // New returns a router over what this node has itself: relay and delivery answer
@@ -58,25 +58,25 @@ func New(cfg Config, relay Relay, delivery api.Delivery, cluster Cluster, conns 
 	r := &Router{
 		cfg: cfg, cluster: cluster, conns: conns, log: logger, relay: relay, delivery: delivery,
 		buffers: buffers, callOption: grpc.ForceCodecV2(codec.NewClient(buffers)),
-		links: map[string]*link{}, followers: map[*func()]func(){}, stopping: make(chan struct{}),
+		links: map[string]*forwardLink{}, tableWatchers: map[*func()]func(){}, stopping: make(chan struct{}),
 	}
 	if err := r.metrics.register(reg, r); err != nil {
 		return nil, fmt.Errorf("register metrics: %w", err)
 	}
-	r.life, r.end = context.WithCancel(context.Background())
-	r.refresh()
-	r.spawn(r.follow)
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.rebuildTable()
+	r.spawn(r.watchCluster)
 	return r, nil
 }
 
 // spawn runs f in a goroutine that Stop waits for; not once that has begun.
 func (r *Router) spawn(f func()) bool {
-	r.spawning.Lock()
-	defer r.spawning.Unlock()
-	if r.halted {
+	r.spawnMu.Lock()
+	defer r.spawnMu.Unlock()
+	if r.spawnClosed {
 		return false
 	}
-	r.work.Go(f)
+	r.goroutines.Go(f)
 	return true
 }
 
@@ -93,20 +93,20 @@ func (r *Router) Stop(ctx context.Context) error {
 	if !r.stopped {
 		r.stopped = true
 		close(r.stopping)
-		r.end()
+		r.cancel()
 		for id, l := range r.links {
 			delete(r.links, id)
-			r.retire(l)
+			r.retireLink(l)
 		}
 	}
 	r.mu.Unlock()
-	r.spawning.Lock()
-	r.halted = true
-	r.spawning.Unlock()
+	r.spawnMu.Lock()
+	r.spawnClosed = true
+	r.spawnMu.Unlock()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		r.work.Wait()
+		r.goroutines.Wait()
 	}()
 	select {
 	case <-done:

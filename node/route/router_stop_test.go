@@ -12,7 +12,7 @@ import (
 func TestStopAnswersPacketsAndWaitsForItsTasks(t *testing.T) {
 	withStubs(t, func(t *testing.T, c *stubCluster) {
 		out, begin := c.offer(1), time.Now()
-		c.r.spawn(func() { <-c.r.life.Done(); time.Sleep(5 * time.Second) })
+		c.r.spawn(func() { <-c.r.ctx.Done(); time.Sleep(5 * time.Second) })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		equal(t, "the first Stop times out", errors.Is(c.r.Stop(ctx), context.DeadlineExceeded), true)

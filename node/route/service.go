@@ -13,16 +13,16 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// peerStreams bounds the streams of one connection between two nodes: each
+// maxPeerStreams bounds the streams of one connection between two nodes: each
 // worker's session has one.
-const peerStreams = 1 << 16
+const maxPeerStreams = 1 << 16
 
 // ServerOptions are what a gRPC server needs for Register: its codec first of all.
 func ServerOptions(limits wire.Limits) []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.ForceServerCodecV2(codec.NewServer(codec.NewPool(), limits)),
 		grpc.MaxRecvMsgSize(max(64<<20, 2*limits.MessageBytes())),
-		grpc.MaxConcurrentStreams(peerStreams),
+		grpc.MaxConcurrentStreams(maxPeerStreams),
 		grpc.WaitForHandlers(true),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 	}

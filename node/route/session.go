@@ -12,40 +12,40 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// session is a worker's session over all nodes that lead partitions. It owns the
+// routedSession is a worker's routedSession over all nodes that lead partitions. It owns the
 // worker's credit: what is in the worker's hands, or on the way there, and what is
 // lent to its sub-sessions, one on each node, never exceed it together.
-type session struct {
-	r         *Router
-	cfg       delivery.SessionConfig
-	local     subSession
-	forget    func()
-	ready     chan struct{} // one place
-	done      chan struct{}
-	ctx       context.Context // of the sub-sessions' streams
-	cancel    context.CancelFunc
-	unwatched sync.Once
+type routedSession struct {
+	r           *Router
+	cfg         delivery.SessionConfig
+	local       localSession
+	cancelWatch func()
+	ready       chan struct{} // one place
+	done        chan struct{}
+	ctx         context.Context // of the sub-sessions' streams
+	cancel      context.CancelFunc
+	unwatchOnce sync.Once
 
-	mu       sync.Mutex
-	err      error // why it ended
-	ended    bool
-	draining bool
-	released bool
-	limit    int
-	lent     int
-	book     book
-	queue    []delivery.Delivery // from other nodes, counted as held
-	subs     map[string]*sub     // of other nodes
-	order    []*sub              // all, this node's own first
-	turn     int
-	even     bool                 // its credit is lent to all nodes alike
-	open     map[uint64]*settling // by number
-	number   uint64
-	resend   *time.Timer
+	mu            sync.Mutex
+	err           error // why it ended
+	ended         bool
+	draining      bool
+	released      bool
+	credit        int
+	lent          int
+	ledger        leaseLedger
+	queue         []delivery.Delivery    // from other nodes, counted as held
+	remotes       map[string]*subSession // of other nodes
+	subSessions   []*subSession          // all, this node's own first
+	rotation      int
+	equalShares   bool                          // its credit is lent to all nodes alike
+	settlements   map[uint64]*pendingSettlement // by number
+	lastRequestID uint64
+	resendTimer   *time.Timer
 }
 
-// open opens a session over all nodes.
-func (r *Router) open(ctx context.Context, cfg delivery.SessionConfig) (*session, error) {
+// openRouted opens a session over all nodes.
+func (r *Router) openRouted(ctx context.Context, cfg delivery.SessionConfig) (*routedSession, error) {
 	limit := int(cfg.Credit)
 	if limit == 0 {
 		limit = int(cfg.MaxBatch)
@@ -53,53 +53,53 @@ func (r *Router) open(ctx context.Context, cfg delivery.SessionConfig) (*session
 	if limit == 0 {
 		limit = delivery.DefaultCredit
 	}
-	return r.openWith(ctx, cfg, limit)
+	return r.openRoutedWithCredit(ctx, cfg, limit)
 }
 
-// openWith is open with a credit, which may be 0.
-func (r *Router) openWith(ctx context.Context, cfg delivery.SessionConfig, limit int) (*session, error) {
+// openRoutedWithCredit is open with a credit, which may be 0.
+func (r *Router) openRoutedWithCredit(ctx context.Context, cfg delivery.SessionConfig, limit int) (*routedSession, error) {
 	if cfg.Worker == "" {
-		cfg.Worker, cfg.Anonymous = randomName(), true
+		cfg.Worker, cfg.Anonymous = anonymousWorkerName(), true
 	}
-	s := &session{
-		r: r, ready: make(chan struct{}, 1), done: make(chan struct{}), limit: limit,
-		subs: map[string]*sub{}, open: map[uint64]*settling{},
+	s := &routedSession{
+		r: r, ready: make(chan struct{}, 1), done: make(chan struct{}), credit: limit,
+		remotes: map[string]*subSession{}, settlements: map[uint64]*pendingSettlement{},
 	}
-	s.book.init()
+	s.ledger.init()
 	cfg.Ask, cfg.Credit = true, 0
 	s.cfg = cfg
-	own := cfg
-	own.Notify = s.heard
+	localCfg := cfg
+	localCfg.Notify = s.onLocalNotify
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	local, err := r.openLocal(ctx, own)
+	local, err := r.openLocal(ctx, localCfg)
 	if err != nil {
 		s.cancel()
 		return nil, err
 	}
 	s.mu.Lock()
 	s.local = local
-	s.order = append(s.order, &sub{s: s, up: true, ready: true})
+	s.subSessions = append(s.subSessions, &subSession{s: s, up: true, mayHavePackets: true})
 	s.mu.Unlock()
-	s.forget = r.watchTable(s.follow)
-	s.follow()
-	s.heard()
+	s.cancelWatch = r.watchTable(s.onTableChange)
+	s.onTableChange()
+	s.onLocalNotify()
 	return s, nil
 }
 
-func randomName() string {
+func anonymousWorkerName() string {
 	var b [12]byte
 	_, _ = rand.Read(b[:]) // never fails, says its documentation
 	return "anonymous-" + hex.EncodeToString(b[:])
 }
 
-// follow opens sub-sessions on the nodes that lead, drops those of nodes that are
+// onTableChange opens sub-sessions on the nodes that lead, drops those of nodes that are
 // gone, and sends settlements again whose leader is another one now. It is called
 // by the router, which it must not call.
-func (s *session) follow() {
+func (s *routedSession) onTableChange() {
 	t := s.r.table.Load()
 	leading := map[string]bool{}
 	for i := range t.targets {
-		if to := &t.targets[i]; to.ok && !to.local {
+		if to := &t.targets[i]; to.hasLeader && !to.local {
 			leading[to.node] = true
 		}
 	}
@@ -109,42 +109,42 @@ func (s *session) follow() {
 		return
 	}
 	for id, n := range t.nodes {
-		if x := s.subs[id]; x != nil && x.node.PeerAddr != n.PeerAddr {
-			s.drop(x)
+		if x := s.remotes[id]; x != nil && x.node.PeerAddr != n.PeerAddr {
+			s.dropRemote(x)
 		}
-		if leading[id] && s.subs[id] == nil {
-			s.add(n)
+		if leading[id] && s.remotes[id] == nil {
+			s.addRemote(n)
 		}
 	}
-	for id, x := range s.subs {
+	for id, x := range s.remotes {
 		if _, ok := t.nodes[id]; !ok {
-			s.drop(x)
+			s.dropRemote(x)
 		}
 	}
-	acts := s.reroute(t)
-	s.lend()
+	pending := s.rerouteSettlements(t)
+	s.lendCredit()
 	s.mu.Unlock()
-	s.do(acts)
+	s.settleLocally(pending)
 }
 
-// add opens a sub-session. The caller holds s.mu.
-func (s *session) add(n Node) {
-	x := &sub{s: s, node: n, wake: make(chan struct{}, 1), gone: make(chan struct{})}
+// addRemote opens a sub-session. The caller holds s.mu.
+func (s *routedSession) addRemote(n Node) {
+	x := &subSession{s: s, node: n, wake: make(chan struct{}, 1), stopped: make(chan struct{})}
 	x.ctx, x.cancel = context.WithCancel(s.ctx)
-	s.subs[n.ID] = x
-	s.order = append(s.order, x)
+	s.remotes[n.ID] = x
+	s.subSessions = append(s.subSessions, x)
 	if !s.r.spawn(x.run) {
 		x.cancel()
 	}
 }
 
-// drop ends a sub-session whose node is gone. The caller holds s.mu.
-func (s *session) drop(x *sub) {
+// dropRemote ends a sub-session whose node is gone. The caller holds s.mu.
+func (s *routedSession) dropRemote(x *subSession) {
 	x.cancel()
-	delete(s.subs, x.node.ID)
-	for i, y := range s.order {
+	delete(s.remotes, x.node.ID)
+	for i, y := range s.subSessions {
 		if y == x {
-			s.order = append(s.order[:i:i], s.order[i+1:]...)
+			s.subSessions = append(s.subSessions[:i:i], s.subSessions[i+1:]...)
 			break
 		}
 	}
@@ -152,17 +152,17 @@ func (s *session) drop(x *sub) {
 	x.lent, x.up, x.dropped = 0, false, true
 }
 
-// actions are settlements for this node's own session, once s.mu is free.
-type actions struct{ settle []*settling }
+// localSettlements are settlements for this node's own session, once s.mu is free.
+type localSettlements struct{ list []*pendingSettlement }
 
-func (s *session) do(a actions) {
-	if len(a.settle) > 0 {
-		s.settleHere(a.settle)
+func (s *routedSession) settleLocally(a localSettlements) {
+	if len(a.list) > 0 {
+		s.submitLocally(a.list)
 	}
 }
 
-// heard is called when this node's own session has something to say.
-func (s *session) heard() {
+// onLocalNotify is called when this node's own session has something to say.
+func (s *routedSession) onLocalNotify() {
 	s.mu.Lock()
 	local := s.local
 	s.mu.Unlock()
@@ -171,10 +171,10 @@ func (s *session) heard() {
 	}
 	s.mu.Lock()
 	returned, ready := local.Notes() // under the lock: they count in their order
-	s.noted(s.order[0], returned, ready)
-	s.lend()
+	s.applyNotes(s.subSessions[0], returned, ready)
+	s.lendCredit()
 	s.mu.Unlock()
-	s.signal()
+	s.signalReady()
 	select {
 	case <-local.Done():
 		s.end(local.Err())
@@ -182,7 +182,7 @@ func (s *session) heard() {
 	}
 }
 
-func (s *session) signal() {
+func (s *routedSession) signalReady() {
 	select {
 	case s.ready <- struct{}{}:
 	default:
@@ -190,38 +190,38 @@ func (s *session) signal() {
 }
 
 // end ends the session with an error for its worker.
-func (s *session) end(err error) {
+func (s *routedSession) end(err error) {
 	s.mu.Lock()
 	if s.ended {
 		s.mu.Unlock()
 		return
 	}
 	s.ended, s.err = true, err
-	left := s.unsettled()
+	unanswered := s.takeSettlements()
 	s.mu.Unlock()
 	close(s.done)
 	s.cancel()
-	answerAll(left, refusedRepeat)
+	answerAll(unanswered, refusedNoAnswer)
 	s.r.spawn(s.unwatch) // not at once: the router may be calling
 }
 
-func (s *session) unwatch() { s.unwatched.Do(s.forget) }
+func (s *routedSession) unwatch() { s.unwatchOnce.Do(s.cancelWatch) }
 
 // Ready implements api.Session.
-func (s *session) Ready() <-chan struct{} { return s.ready }
+func (s *routedSession) Ready() <-chan struct{} { return s.ready }
 
 // Done implements api.Session.
-func (s *session) Done() <-chan struct{} { return s.done }
+func (s *routedSession) Done() <-chan struct{} { return s.done }
 
 // Err implements api.Session.
-func (s *session) Err() error {
+func (s *routedSession) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.err
 }
 
 // Take implements api.Session.
-func (s *session) Take(limit int, dst []delivery.Delivery) []delivery.Delivery {
+func (s *routedSession) Take(limit int, dst []delivery.Delivery) []delivery.Delivery {
 	s.mu.Lock()
 	n := min(limit, len(s.queue))
 	dst = append(dst, s.queue[:n]...)
@@ -229,11 +229,11 @@ func (s *session) Take(limit int, dst []delivery.Delivery) []delivery.Delivery {
 	if s.queue = s.queue[n:]; len(s.queue) == 0 {
 		s.queue = nil
 	} else {
-		s.signal()
+		s.signalReady()
 	}
 	s.mu.Unlock()
 	if n == limit {
-		s.signal()
+		s.signalReady()
 		return dst
 	}
 	from := len(dst)
@@ -243,29 +243,29 @@ func (s *session) Take(limit int, dst []delivery.Delivery) []delivery.Delivery {
 	}
 	now := time.Now()
 	s.mu.Lock()
-	mine := slices.DeleteFunc(dst[from:], func(d delivery.Delivery) bool { return !s.arrived(s.order[0], &d, now) })
-	s.lend()
+	admitted := slices.DeleteFunc(dst[from:], func(d delivery.Delivery) bool { return !s.admitDelivery(s.subSessions[0], &d, now) })
+	s.lendCredit()
 	s.mu.Unlock()
-	return dst[:from+len(mine)]
+	return dst[:from+len(admitted)]
 }
 
 // Held implements api.Session.
-func (s *session) Held() int {
+func (s *routedSession) Held() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.book.held + s.lent
+	return s.ledger.held + s.lent
 }
 
 // Pending implements api.Session: a partition without a leader, or whose leader was
 // not reached yet, may have packets, and who was asked and did not give back is
 // still looking.
-func (s *session) Pending() bool {
+func (s *routedSession) Pending() bool {
 	t := s.r.table.Load()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range t.targets {
 		to := &t.targets[i]
-		if x := s.subs[to.node]; !to.ok || !to.local && (x == nil || !x.up) {
+		if x := s.remotes[to.node]; !to.hasLeader || !to.local && (x == nil || !x.up) {
 			return true
 		}
 	}
@@ -273,25 +273,25 @@ func (s *session) Pending() bool {
 }
 
 // SetCredit implements api.Session.
-func (s *session) SetCredit(n uint32) {
+func (s *routedSession) SetCredit(n uint32) {
 	s.local.SetCredit(0) // where the worker is known
 	s.mu.Lock()
-	s.book.alive(time.Now())
+	s.ledger.endExpired(time.Now())
 	if n > 0 {
-		s.limit = int(n)
+		s.credit = int(n)
 	}
-	s.lend()
+	s.lendCredit()
 	s.mu.Unlock()
 }
 
 // Drain implements api.Session. What came from other nodes before is still taken.
-func (s *session) Drain() {
+func (s *routedSession) Drain() {
 	s.mu.Lock()
 	s.draining = true
-	for _, x := range s.subs {
+	for _, x := range s.remotes {
 		if x.up {
-			x.out.Drain = true
-			x.ring()
+			x.request.Drain = true
+			x.wakeSender()
 		}
 	}
 	s.mu.Unlock()
@@ -299,15 +299,15 @@ func (s *session) Drain() {
 }
 
 // Release implements api.Session.
-func (s *session) Release() {
+func (s *routedSession) Release() {
 	s.mu.Lock()
 	s.draining, s.released = true, true
-	s.book.clear()
+	s.ledger.endAllHeld()
 	s.queue = nil
-	for _, x := range s.subs {
+	for _, x := range s.remotes {
 		if x.up {
-			x.out.Release = true
-			x.ring()
+			x.request.Release = true
+			x.wakeSender()
 		}
 	}
 	s.mu.Unlock()
@@ -315,25 +315,25 @@ func (s *session) Release() {
 }
 
 // Close implements api.Session. What was said before still reaches the other nodes.
-func (s *session) Close() {
+func (s *routedSession) Close() {
 	s.unwatch()
 	s.mu.Lock()
-	was := s.ended
+	wasEnded := s.ended
 	s.ended = true
-	left := s.unsettled()
-	for _, x := range s.subs {
+	unanswered := s.takeSettlements()
+	for _, x := range s.remotes {
 		x.closing = true
-		x.ring()
+		x.wakeSender()
 	}
 	s.mu.Unlock()
-	answerAll(left, refusedRepeat)
+	answerAll(unanswered, refusedNoAnswer)
 	s.local.Close()
-	if was {
+	if wasEnded {
 		s.cancel()
 	}
 }
 
 // partitionOf is the partition of a repository's name.
-func (s *session) partitionOf(repo string) repository.PartitionID {
+func (s *routedSession) partitionOf(repo string) repository.PartitionID {
 	return s.r.partitionOf([]byte(repo))
 }

@@ -21,7 +21,7 @@ func (c *stubCluster) session(cfg delivery.SessionConfig) (s api.Session, subs [
 	}
 	subs = c.subs()
 	for _, x := range slices.Concat(subs, subs) {
-		x.say(1000, false)
+		x.answer(1000, false)
 		x.asks.take()
 	}
 	equal(c.t, "held and pending at first", []any{s.Held(), s.Pending()}, []any{0, false})
@@ -56,8 +56,8 @@ type heldLease struct {
 	s             api.Session
 	leader, other *stubSession // other is on c
 	lease         delivery.LeaseRef
-	settled       record[delivery.SettleReply]
-	renewed       record[delivery.RenewReply]
+	settled       recorder[delivery.SettleReply]
+	renewed       recorder[delivery.RenewReply]
 }
 
 func withHeldLease(t *testing.T, test func(*testing.T, *heldLease)) {
@@ -65,11 +65,11 @@ func withHeldLease(t *testing.T, test func(*testing.T, *heldLease)) {
 		s, subs := c.session(delivery.SessionConfig{Group: "g", Credit: 2})
 		defer s.Close()
 		x := subs[c.r.partitionOf([]byte(repo))]
-		x.say(0, true)
+		x.answer(0, true)
 		x.asks.expect(t, "asked", 2)
 		equal(t, "held and pending while asking", []any{s.Held(), s.Pending()}, []any{2, true})
 		list := []delivery.Delivery{deliveryOf(repo, 1), deliveryOf(repo, 2)}
-		x.say(0, false, list...)
+		x.answer(0, false, list...)
 		for i := range list {
 			equal(t, "pending", s.Pending(), true)
 			equal(t, "woken", fired(s.Ready()) || i > 0 && x == subs[0], true)
@@ -105,7 +105,7 @@ func TestSessionConfigReachesEveryNode(t *testing.T) {
 			s, subs = c.session(delivery.SessionConfig{MaxBatch: batch})
 			got := subs[1].cfg
 			equal(t, "a worker without a name gets one for all nodes", got.Anonymous && got.Worker != "" && got.Worker == subs[0].cfg.Worker, true)
-			subs[1].say(0, true)
+			subs[1].answer(0, true)
 			subs[1].asks.expect(t, "default credit", credit)
 			s.Close()
 		}
@@ -134,7 +134,7 @@ func TestSettlementFreesCredit(t *testing.T) {
 			h.leader.answers.one(t)(x.why)
 			h.settled.expect(t, "answer", delivery.SettleReply{Repo: h.lease.Repo, Seq: 1, Refusal: x.why})
 			h.leader.asks.expect(t, "asked after the answer", x.asks...)
-			h.leader.say(0, false, deliveryOf(h.lease.Repo, 1), deliveryOf(h.lease.Repo, 2))
+			h.leader.answer(0, false, deliveryOf(h.lease.Repo, 1), deliveryOf(h.lease.Repo, 2))
 			equal(t, "delivered twice", len(h.s.Take(9, nil)), 0)
 			equal(t, "the credit of duplicates is lent again", h.s.Held(), 2)
 			h.s.Close()
@@ -176,7 +176,7 @@ func TestUndecidedSettlementIsHeldAgain(t *testing.T) {
 		h.lead("", "", "c")
 		h.leader.answers.one(t)(refusalWith(refuse.CodeUnknown))
 		elapse(11 * time.Second)
-		equal(t, "answer", h.settled.one(t).Refusal, refusedRepeat)
+		equal(t, "answer", h.settled.one(t).Refusal, refusedNoAnswer)
 		equal(t, "held", h.s.Held(), 2)
 	})
 }
@@ -191,7 +191,7 @@ func TestRenewalDecidesHowLongPacketsAreHeld(t *testing.T) {
 			h.leader.calls.expect(t, "calls", "drain", h.lease)
 			h.leader.answers.one(t)(why)
 			h.renewed.expect(t, "answers",
-				delivery.RenewReply{Repo: h.repos[2], Token: 1, Refusal: refusedRepeat},
+				delivery.RenewReply{Repo: h.repos[2], Token: 1, Refusal: refusedNoAnswer},
 				delivery.RenewReply{Index: 1, Repo: h.lease.Repo, Token: 50, ExpiresMs: 77, Refusal: why})
 			equal(t, "held after the answer", h.s.Held(), held[0])
 			elapse(time.Minute)
@@ -222,7 +222,7 @@ func TestReturnedLeaseStaysReturned(t *testing.T) {
 		h.leader.asks.expect(t, "asked", 2)
 		d := deliveryOf(h.lease.Repo, 3)
 		d.Redelivered = true
-		h.leader.say(0, false, d)
+		h.leader.answer(0, false, d)
 		equal(t, "taken", len(h.s.Take(9, nil)), 0)
 		h.leader.calls.expect(t, "returned again", list)
 		h.leader.asks.expect(t, "a redelivery uses no credit")
@@ -234,12 +234,12 @@ func TestDeclinedNodeIsAskedLater(t *testing.T) {
 		h.s.SetCredit(3)
 		equal(t, "only the worker's own node hears a heartbeat", len(h.leader.calls.take()) == 1, h.leader.cfg.Notify != nil)
 		h.leader.asks.expect(t, "asked", 1)
-		h.leader.say(0, true)
+		h.leader.answer(0, true)
 		h.s.SetCredit(0)
 		h.leader.asks.expect(t, "declined once", 0)
-		h.leader.say(1, false)
+		h.leader.answer(1, false)
 		h.leader.asks.expect(t, "asked again", 1)
-		h.leader.say(1, false)
+		h.leader.answer(1, false)
 		h.leader.asks.expect(t, "asked though it has nothing")
 	})
 }
@@ -249,9 +249,9 @@ func TestEndOfASessionAnswersItsSettlements(t *testing.T) {
 		withHeldLease(t, func(t *testing.T, h *heldLease) {
 			s := h.settle(delivery.OutcomeDone)
 			if replaced {
-				h.leader.End(errTaken)
-				h.leader.say(0, false)
-				equal(t, "end", []any{fired(h.s.Done()), h.s.Err(), len(h.r.followers)}, []any{true, errTaken, 0})
+				h.leader.End(errSessionReplaced)
+				h.leader.answer(0, false)
+				equal(t, "end", []any{fired(h.s.Done()), h.s.Err(), len(h.r.tableWatchers)}, []any{true, errSessionReplaced, 0})
 			} else {
 				h.s.Close()
 				elapse(5 * time.Second)
@@ -260,7 +260,7 @@ func TestEndOfASessionAnswersItsSettlements(t *testing.T) {
 			h.other.calls.expect(t, "at another node", "close")
 			h.s.Settle([]delivery.Settlement{s}, h.settled.addAll)
 			h.leader.answers.one(t)(nil)
-			want := delivery.SettleReply{Repo: s.Repo, Seq: 1, Refusal: refusedRepeat}
+			want := delivery.SettleReply{Repo: s.Repo, Seq: 1, Refusal: refusedNoAnswer}
 			h.settled.expect(t, "answers", want, want)
 		})
 	}
@@ -268,7 +268,7 @@ func TestEndOfASessionAnswersItsSettlements(t *testing.T) {
 
 func TestReleaseReachesEveryNode(t *testing.T) {
 	withHeldLease(t, func(t *testing.T, h *heldLease) {
-		h.other.say(0, false, deliveryOf(h.repos[2], 1))
+		h.other.answer(0, false, deliveryOf(h.repos[2], 1))
 		h.s.Release()
 		h.leader.calls.expect(t, "calls", "release")
 		h.wires.cut()
@@ -284,25 +284,25 @@ func TestSubSessionIsOpenedAgain(t *testing.T) {
 		defer s.Close()
 		x, open := subs[1], delivery.Settlement{Repo: c.repos[1], Seq: 1, Token: 1}
 		s.Settle([]delivery.Settlement{open}, func([]delivery.SettleReply) {})
-		var renewed record[delivery.RenewReply]
+		var renewed recorder[delivery.RenewReply]
 		for range 3 {
 			s.Renew([]delivery.LeaseRef{{Repo: c.repos[1]}}, renewed.addAll)
 			fired(s.Ready())
 			x.End(refusalWith(refuse.CodeUnavailable))
-			equal(t, "open renewal", renewed.one(t).Refusal, refusedRepeat)
+			equal(t, "open renewal", renewed.one(t).Refusal, refusedNoAnswer)
 			equal(t, "held, pending, woken", []any{s.Held(), s.Pending(), fired(s.Ready())}, []any{0, true, true})
 			elapse(20 * time.Millisecond)
 			x = c.b.sessions.one(t)
 			x.calls.expect(t, "open settlement", open)
 			x.asks.expect(t, "asked", 2)
 		}
-		subs[2].say(0, true)
+		subs[2].answer(0, true)
 		c.change(func() { c.others = c.others[1:] })
 		x.calls.expect(t, "at a node that left", "close")
 		subs[2].asks.expect(t, "its credit goes to another node", 0, 2)
 		elapse(time.Second)
 		c.b.sessions.expect(t, "opened again")
-		equal(t, "sub-sessions and links", []int{len(s.(*session).order), len(s.(*session).subs), len(c.r.links)}, []int{2, 1, 1})
+		equal(t, "sub-sessions and links", []int{len(s.(*routedSession).subSessions), len(s.(*routedSession).remotes), len(c.r.links)}, []int{2, 1, 1})
 	})
 }
 
@@ -314,7 +314,7 @@ func TestDirectSessionFollowsTheTable(t *testing.T) {
 		c.lead("a", "a", "a")
 		equal(t, "pending or ended", s.Pending() || fired(s.Done()), false)
 		c.lead("a", "a", "b")
-		equal[error](t, "end", s.Err(), refusedGrown)
+		equal[error](t, "end", s.Err(), refusedLeadersMoved)
 		s.Close()
 		c.a.sessions.one(t).calls.expect(t, "calls", "close")
 	})

@@ -22,36 +22,36 @@ type Relay interface {
 // Spelling says whether a repository has a name that a new one may not have. This node's replica knows that in most
 // cases; else the partition's leader is asked.
 func (r *Router) Spelling(ctx context.Context, repo string) (repository.Spelling, error) {
-	known, err := r.relay.Spelling(repo)
-	if err == nil && known != repository.SpellingOpen {
-		return known, nil
+	spelling, err := r.relay.Spelling(repo)
+	if err == nil && spelling != repository.SpellingOpen {
+		return spelling, nil
 	}
-	to, placed := r.placeOf(r.partitionOf([]byte(repo)))
+	leader, leaderErr := r.leaderOf(r.partitionOf([]byte(repo)))
 	switch {
-	case placed != nil:
-		return repository.SpellingOpen, placed
-	case to.addr == "":
-		return known, err
+	case leaderErr != nil:
+		return repository.SpellingOpen, leaderErr
+	case leader.addr == "":
+		return spelling, err
 	}
-	return r.spellingAt(ctx, to, repo)
+	return r.spellingAt(ctx, leader, repo)
 }
 
-func (r *Router) spellingAt(ctx context.Context, to place, repo string) (repository.Spelling, error) {
-	conn, err := r.conns.Conn(to.node, to.addr)
+func (r *Router) spellingAt(ctx context.Context, leader leaderAddr, repo string) (repository.Spelling, error) {
+	conn, err := r.conns.Conn(leader.node, leader.addr)
 	if err != nil {
 		return repository.SpellingOpen, refusedUnsent
 	}
-	limited, cancel := context.WithTimeout(ctx, r.cfg.CallTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, r.cfg.CallTimeout)
 	defer cancel()
-	a, err := peerv1.NewLanesClient(conn).Spelling(limited, &peerv1.SpellingRequest{RepoId: repo}, r.callOption)
+	resp, err := peerv1.NewLanesClient(conn).Spelling(callCtx, &peerv1.SpellingRequest{RepoId: repo}, r.callOption)
 	switch {
 	case status.Code(err) == codes.Unimplemented: // an older build, which takes any name
 		return repository.SpellingOpen, nil
 	case err != nil:
 		return repository.SpellingOpen, callError(ctx, err)
-	case a.GetTaken():
+	case resp.GetTaken():
 		return repository.SpellingTaken, nil
-	case a.GetClosed():
+	case resp.GetClosed():
 		return repository.SpellingClosed, nil
 	}
 	return repository.SpellingOpen, nil
@@ -63,9 +63,9 @@ func (v *Service) spelling(_ any, stream grpc.ServerStream) error {
 	if err := stream.RecvMsg(&q); err != nil {
 		return err
 	}
-	known, err := v.r.relay.Spelling(q.GetRepoId())
+	spelling, err := v.r.relay.Spelling(q.GetRepoId())
 	if err != nil {
 		return status.Error(codes.Internal, err.Error())
 	}
-	return stream.SendMsg(&peerv1.SpellingResponse{Taken: known == repository.SpellingTaken, Closed: known == repository.SpellingClosed})
+	return stream.SendMsg(&peerv1.SpellingResponse{Taken: spelling == repository.SpellingTaken, Closed: spelling == repository.SpellingClosed})
 }

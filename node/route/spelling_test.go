@@ -17,7 +17,7 @@ const (
 )
 
 // level has all partitions follow the rules of a feature level.
-func (c *trio) level(version, level uint64) {
+func (c *threeNodes) level(version, level uint64) {
 	c.t.Helper()
 	cfg := repository.DefaultConfig()
 	cfg.Version, cfg.FeatureLevel = version, level
@@ -29,7 +29,7 @@ func (c *trio) level(version, level uint64) {
 }
 
 // spell publishes a packet through a node as its clients do.
-func (n *node) spell(t *testing.T, names *resolver.Names, repo, producer string, position uint64) answer {
+func (n *testNode) spell(t *testing.T, names *resolver.Names, repo, producer string, position uint64) publishAnswer {
 	t.Helper()
 	f := wire.PacketFields{RepoID: repo, Producer: producer, Epoch: 1, Sequence: position, Content: fmt.Appendf(nil, "%s %d", repo, position)}
 	s := newSink(t)
@@ -44,7 +44,7 @@ func (n *node) spell(t *testing.T, names *resolver.Names, repo, producer string,
 // A producer that sends under two spellings numbers its packets for each of them, as clients do that ask for no names.
 // None of its packets may be taken for another, whichever node takes them and however often they are sent.
 func TestTwoSpellingsLoseNothing(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	c.level(1, repository.LevelCorrected)
 	seen := map[repository.Seq]string{}
 	for round := range 3 {
@@ -75,7 +75,7 @@ func TestTwoSpellingsLoseNothing(t *testing.T) {
 // A repository that was made before the rule keeps its name, and whatever was sent to it is known; without one the
 // composed name counts from then on.
 func TestSpellingsThroughAnUpdate(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	c.level(1, repository.LevelCorrected-1)
 	var names []*resolver.Names
 	for _, n := range c.nodes {
@@ -114,7 +114,7 @@ func TestSpellingsThroughAnUpdate(t *testing.T) {
 
 // A packet that comes past the resolver, from a node that has not heard of the level, makes no repository.
 func TestNobodyMakesASpelling(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	c.level(1, repository.LevelCorrected)
 	for _, n := range c.nodes {
 		a := n.publish(t, wire.PacketFields{RepoID: decomposed, Producer: "p", Epoch: 1, Sequence: 1})[0]
@@ -129,11 +129,11 @@ func TestNobodyMakesASpelling(t *testing.T) {
 
 // A node without a replica asks the leader.
 func TestSpellingIsAskedFor(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	c.level(1, repository.LevelCorrected)
 	r := c.nodes[0].router
 	for _, name := range []string{decomposed, "a\n", "b\n", "c\n", "d\n"} {
-		to, err := r.placeOf(r.partitionOf([]byte(name)))
+		to, err := r.leaderOf(r.partitionOf([]byte(name)))
 		if err != nil || to.addr == "" {
 			continue
 		}

@@ -37,14 +37,14 @@ type stubCluster struct {
 	metrics *prometheus.Registry
 	a, b, c *stubNode
 	repos   [3]string // one of each partition
-	wires   wires
+	wires   breakableConns
 
 	mu       sync.Mutex
 	leaders  [3]string // empty: none
 	others   []Node
 	lost     bool
 	level    uint32
-	suspects record[string]
+	suspects recorder[string]
 }
 
 // withStubs runs a test in a synctest bubble.
@@ -77,7 +77,7 @@ func withStubs(t *testing.T, test func(*testing.T, *stubCluster)) {
 		synctest.Wait()
 		test(t, c)
 		synctest.Wait()
-		equal(t, "sessions that still follow the table", len(c.r.followers), 0)
+		equal(t, "sessions that still follow the table", len(c.r.tableWatchers), 0)
 	})
 }
 
@@ -94,22 +94,22 @@ func elapse(d time.Duration) {
 	synctest.Wait()
 }
 
-// record collects what other goroutines of a bubble report.
-type record[T any] struct {
+// recorder collects what other goroutines of a bubble report.
+type recorder[T any] struct {
 	mu   sync.Mutex
 	list []T
 }
 
-func (r *record[T]) add(v ...T) { r.addAll(v) }
+func (r *recorder[T]) add(v ...T) { r.addAll(v) }
 
-func (r *record[T]) addAll(v []T) {
+func (r *recorder[T]) addAll(v []T) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.list = append(r.list, v...)
 }
 
 // take waits until the bubble is idle, and returns what was added since the last call.
-func (r *record[T]) take() (list []T) {
+func (r *recorder[T]) take() (list []T) {
 	synctest.Wait()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -117,12 +117,12 @@ func (r *record[T]) take() (list []T) {
 	return list
 }
 
-func (r *record[T]) expect(t *testing.T, what string, want ...T) {
+func (r *recorder[T]) expect(t *testing.T, what string, want ...T) {
 	t.Helper()
 	equal(t, what, r.take(), want)
 }
 
-func (r *record[T]) one(t *testing.T) T {
+func (r *recorder[T]) one(t *testing.T) T {
 	t.Helper()
 	list := r.take()
 	if len(list) != 1 {
@@ -135,7 +135,7 @@ func (c *stubCluster) change(f func()) {
 	c.mu.Lock()
 	f()
 	c.mu.Unlock()
-	c.r.refresh()
+	c.r.rebuildTable()
 	synctest.Wait()
 }
 
@@ -159,11 +159,11 @@ func (c *stubCluster) Suspect(p repository.PartitionID, node string) {
 
 // stubNode records the arguments of calls, and answers with the replies that a test has queued.
 type stubNode struct {
-	calls    record[any]
-	replies  record[any]
-	sessions record[*stubSession]
-	offered  record[func(actors.PublishResult)] // each answers one packet
-	again    atomic.Int32                       // what new sessions redeliver
+	calls    recorder[any]
+	replies  recorder[any]
+	sessions recorder[*stubSession]
+	offered  recorder[func(actors.PublishResult)] // each answers one packet
+	again    atomic.Int32                         // what new sessions redeliver
 }
 
 func (n *stubNode) serve(t *testing.T, cfg Config, id string) *bufconn.Listener {
@@ -277,9 +277,9 @@ type stubSession struct {
 	ready, done chan struct{}
 	err         error
 
-	asks    record[uint32]
-	calls   record[any]
-	answers record[func(*refuse.Refusal)] // each answers one settlement or renewal
+	asks    recorder[uint32]
+	calls   recorder[any]
+	answers recorder[func(*refuse.Refusal)] // each answers one settlement or renewal
 
 	mu       sync.Mutex
 	queue    []delivery.Delivery
@@ -288,7 +288,7 @@ type stubSession struct {
 }
 
 // say delivers packets, returns credit, and reports whether more packets are ready.
-func (s *stubSession) say(returned int, ready bool, list ...delivery.Delivery) {
+func (s *stubSession) answer(returned int, ready bool, list ...delivery.Delivery) {
 	s.mu.Lock()
 	s.queue, s.returned, s.has = append(s.queue, list...), s.returned+returned, ready
 	s.mu.Unlock()

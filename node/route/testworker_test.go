@@ -16,11 +16,11 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// worker works for a group at one node, and fails the test when a packet comes
+// testWorker works for a group at one node, and fails the test when a packet comes
 // twice under one token, or more than its credit.
-type worker struct {
+type testWorker struct {
 	t       testing.TB
-	c       *trio
+	c       *threeNodes
 	session api.Session
 	credit  int
 
@@ -34,17 +34,17 @@ type worker struct {
 	doubt   map[string]string // "repo seq" -> repo of what was answered as stale
 }
 
-func (c *trio) worker(at int, name string, credit int) *worker {
+func (c *threeNodes) worker(at int, name string, credit int) *testWorker {
 	c.t.Helper()
 	s, err := c.nodes[at].router.Delivery().Open(c.t.Context(), delivery.SessionConfig{Group: "g", Worker: name, Credit: uint32(credit)})
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	return &worker{t: c.t, c: c, session: s, credit: credit, seen: map[deliveryKey]bool{}, settled: map[string]int{}, order: map[string]repository.Seq{}, doubt: map[string]string{}}
+	return &testWorker{t: c.t, c: c, session: s, credit: credit, seen: map[deliveryKey]bool{}, settled: map[string]int{}, order: map[string]repository.Seq{}, doubt: map[string]string{}}
 }
 
 // take takes what there is.
-func (w *worker) take() int {
+func (w *testWorker) take() int {
 	w.t.Helper()
 	list := w.session.Take(1000, nil)
 	w.balanced()
@@ -81,16 +81,16 @@ func (w *worker) take() int {
 }
 
 // balanced: the credit that is lent is what the nodes have of it. More would never be lent again.
-func (w *worker) balanced() {
+func (w *testWorker) balanced() {
 	w.t.Helper()
-	s, ok := w.session.(*session)
+	s, ok := w.session.(*routedSession)
 	if !ok {
 		return // the node leads everything
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sum := 0
-	for _, x := range s.order {
+	for _, x := range s.subSessions {
 		sum += x.lent
 	}
 	if s.lent != sum {
@@ -99,7 +99,7 @@ func (w *worker) balanced() {
 }
 
 // settle settles n of the packets that are held, the first ones.
-func (w *worker) settle(n int) {
+func (w *testWorker) settle(n int) {
 	w.mu.Lock()
 	n = min(n, len(w.held))
 	var list []delivery.Settlement
@@ -127,7 +127,7 @@ func (w *worker) settle(n int) {
 	})
 }
 
-func (w *worker) count() int {
+func (w *testWorker) count() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.settled)
@@ -136,7 +136,7 @@ func (w *worker) count() int {
 // clearUp counts what was settled by a leader that was gone before it answered: the
 // settlement came again at the next one, after the end of its lease. What was not
 // settled comes again itself.
-func (w *worker) clearUp() {
+func (w *testWorker) clearUp() {
 	w.mu.Lock()
 	doubt := maps.Clone(w.doubt)
 	w.mu.Unlock()
@@ -153,7 +153,7 @@ func (w *worker) clearUp() {
 }
 
 // next waits for news of the session.
-func (w *worker) next() {
+func (w *testWorker) next() {
 	w.t.Helper()
 	select {
 	case <-w.session.Ready():
@@ -164,7 +164,7 @@ func (w *worker) next() {
 }
 
 // work settles everything until n packets are.
-func (w *worker) work(n int) {
+func (w *testWorker) work(n int) {
 	w.t.Helper()
 	deadline := time.Now().Add(patience)
 	for w.count() < n && !w.t.Failed() {
@@ -185,7 +185,7 @@ func (w *worker) work(n int) {
 }
 
 // send publishes n packets to each of some repositories of each partition.
-func (c *trio) send(repos, n int) (total int) {
+func (c *threeNodes) send(repos, n int) (total int) {
 	c.t.Helper()
 	for p := range testPartitions {
 		for r := range repos {

@@ -16,9 +16,9 @@ func (brokenSink) Results([]actors.PublishResult) { panic("sink is broken") }
 // TestUnparkFromAnyNode: a repository whose actor keeps failing is parked on the node
 // that leads it. Any node shows that, and any node can give it another chance.
 func TestUnparkFromAnyNode(t *testing.T) {
-	c := newTrio(t, func(s *settings) { s.relay.ParkAfter = 1 })
+	c := newThreeNodes(t, func(s *testConfig) { s.relay.ParkAfter = 1 })
 	leader, repo := c.nodes[1], c.repoIn(1, 0)
-	send := func(n *node, id string) answer {
+	send := func(n *testNode, id string) publishAnswer {
 		s := newSink(t)
 		n.offer(s, 0, wire.PacketFields{RepoID: repo, PacketID: id})
 		return s.await(0)

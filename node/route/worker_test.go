@@ -13,7 +13,7 @@ import (
 func TestWorkOverThreeNodes(t *testing.T) {
 	for _, credit := range []int{1, 7, 1000} {
 		t.Run(fmt.Sprint("credit ", credit), func(t *testing.T) {
-			c := newTrio(t, nil)
+			c := newThreeNodes(t, nil)
 			total := c.send(3, 5)
 			w := c.worker(0, "w", credit)
 			w.work(total)
@@ -31,7 +31,7 @@ func TestWorkOverThreeNodes(t *testing.T) {
 // nothing is pending, everything that there was has come. A worker that is to end
 // when there is nothing left goes by it.
 func TestNothingIsPendingOnceAllHasCome(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	total := c.send(2, 5)
 	for i := range 3 {
 		w := c.worker(i, fmt.Sprint("w", i), 1000)
@@ -61,11 +61,11 @@ func TestNothingIsPendingOnceAllHasCome(t *testing.T) {
 // Nobody starves: packets of one node don't keep those of another waiting, with
 // the smallest credit there is.
 func TestNoNodeStarves(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	c.send(20, 1)
 	w := c.worker(2, "w", 1)
 	// A node whose stream is not open yet cannot take its turn.
-	await(t, "all nodes to be reached", func() bool { return reached(w.session.(*session)) })
+	await(t, "all nodes to be reached", func() bool { return reached(w.session.(*routedSession)) })
 	leaders := map[int]int{}
 	for len(leaders) < 3 || leaders[0] == 0 {
 		if w.take() == 0 {
@@ -84,11 +84,11 @@ func TestNoNodeStarves(t *testing.T) {
 }
 
 // reached says whether a session has a stream to every other node that leads.
-func reached(s *session) bool {
+func reached(s *routedSession) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, to := range s.r.table.Load().targets {
-		if x := s.subs[to.node]; !to.local && (x == nil || !x.up) {
+		if x := s.remotes[to.node]; !to.local && (x == nil || !x.up) {
 			return false
 		}
 	}
@@ -96,8 +96,8 @@ func reached(s *session) bool {
 }
 
 func TestWorkersShare(t *testing.T) {
-	c := newTrio(t, nil)
-	var workers []*worker
+	c := newThreeNodes(t, nil)
+	var workers []*testWorker
 	for i := range 6 {
 		workers = append(workers, c.worker(i%3, fmt.Sprint("w", i), 4))
 	}
@@ -130,7 +130,7 @@ func TestWorkersShare(t *testing.T) {
 }
 
 func TestFailoverInTheMidstOfLeases(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	total := c.send(2, 6)
 	w := c.worker(0, "w", 1000)
 	for w.take(); len(w.held) < total; w.take() {
@@ -154,7 +154,7 @@ func TestFailoverInTheMidstOfLeases(t *testing.T) {
 }
 
 func TestWorkWhileLeadersChange(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	w := c.worker(1, "w", 16)
 	stop := make(chan struct{})
 	var switching sync.WaitGroup
@@ -171,7 +171,7 @@ func TestWorkWhileLeadersChange(t *testing.T) {
 	total := 0
 	for p := range testPartitions {
 		for r := range 3 {
-			x := &producer{t: t, n: c.nodes[p%3], repo: c.repoIn(p, r), name: "p", sink: newSink(t), placed: map[uint64]uint64{}}
+			x := &testProducer{t: t, n: c.nodes[p%3], repo: c.repoIn(p, r), name: "p", sink: newSink(t), placed: map[uint64]uint64{}}
 			for next := uint64(1); next <= 20 && !t.Failed(); {
 				next = x.send(next, 20)
 			}
@@ -188,7 +188,7 @@ func TestWorkWhileLeadersChange(t *testing.T) {
 // A node that is gone takes its streams with it; its partitions' new leaders hand
 // out what it did not, and take what it was settled.
 func TestNodeGoneInTheMidstOfLeases(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	total := c.send(2, 6)
 	w := c.worker(0, "w", 20)
 	for w.take(); len(w.held) < 20; w.take() {
@@ -207,7 +207,7 @@ func TestNodeGoneInTheMidstOfLeases(t *testing.T) {
 }
 
 func TestWorkerComesBackAtAnotherNode(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	total := c.send(1, 5)
 	w := c.worker(0, "w", 1000)
 	for w.take(); len(w.held) < total; w.take() {
@@ -233,7 +233,7 @@ func TestWorkerComesBackAtAnotherNode(t *testing.T) {
 }
 
 func TestRetryAndDeadEndTheirLease(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	c.send(1, 6)
 	w := c.worker(0, "w", 12)
 	for w.take(); len(w.held) < 12; w.take() {
@@ -265,7 +265,7 @@ func TestRetryAndDeadEndTheirLease(t *testing.T) {
 // packet's partition.
 func TestRetryAfterOnAnyNode(t *testing.T) {
 	const hourMs = 60 * 60 * 1000
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	c.level(1, repository.Level6)
 	total := c.send(1, 1)
 	w := c.worker(0, "w", total)
@@ -298,7 +298,7 @@ func TestRetryAfterOnAnyNode(t *testing.T) {
 }
 
 func TestDrainedWorkerLeavesNothingBehind(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	total := c.send(2, 4)
 	w := c.worker(0, "", 10)
 	for w.take(); len(w.held) < 10; w.take() {
@@ -315,7 +315,7 @@ func TestDrainedWorkerLeavesNothingBehind(t *testing.T) {
 }
 
 func TestRenewThroughASession(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	total := c.send(1, 1)
 	w := c.worker(0, "w", 1000)
 	for w.take(); len(w.held) < total; w.take() {
@@ -346,7 +346,7 @@ func TestRenewThroughASession(t *testing.T) {
 }
 
 func TestPullOverThreeNodes(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	total := c.send(2, 2)
 	d := c.nodes[1].router.Delivery()
 	got := map[string]bool{}
@@ -388,14 +388,14 @@ func TestPullOverThreeNodes(t *testing.T) {
 }
 
 func TestSessionOfANodeThatLedAllEndsWhenOthersLead(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	for p := range testPartitions {
 		c.w.lead(repository.PartitionID(p), 0)
 	}
 	c.settled()
 	total := c.send(1, 2)
 	w := c.worker(0, "w", 4)
-	if _, ok := w.session.(*direct); !ok {
+	if _, ok := w.session.(*directSession); !ok {
 		t.Fatalf("a %T stands between the worker and its session", w.session)
 	}
 	for w.take(); len(w.held) < 4; w.take() {

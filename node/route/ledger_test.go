@@ -12,7 +12,7 @@ import (
 // TestWhatIsBeingSettledIsNotTakenAgain: a new leader hands a lease's packets out
 // again, while the worker's settlement of them is on its way to it.
 func TestWhatIsBeingSettledIsNotTakenAgain(t *testing.T) {
-	var b book
+	var b leaseLedger
 	b.init()
 	now := time.Now()
 	packet := func(seq, token uint64) *delivery.Delivery {
@@ -23,7 +23,7 @@ func TestWhatIsBeingSettledIsNotTakenAgain(t *testing.T) {
 	}
 	take := func(seq, token uint64, want bool, held int) {
 		t.Helper()
-		if got := b.take(packet(seq, token), now); got != want || b.held != held {
+		if got := b.addDelivery(packet(seq, token), now); got != want || b.held != held {
 			t.Errorf("packet %d under token %d: taken %v, %d held; want %v, %d", seq, token, got, b.held, want, held)
 		}
 	}
@@ -31,18 +31,18 @@ func TestWhatIsBeingSettledIsNotTakenAgain(t *testing.T) {
 		take(seq+1, 7, true, int(seq)+1)
 	}
 	take(1, 7, false, 3) // the worker has it
-	b.settle(key(1, 7), now)
+	b.beginSettlement(key(1, 7), now)
 	take(1, 7, false, 2) // on its way, the first time
-	b.settle(key(1, 7), now)
-	b.unsettled(key(1, 7))
+	b.beginSettlement(key(1, 7), now)
+	b.abortSettlement(key(1, 7))
 	take(1, 7, false, 2) // one of two answers is there
-	b.unsettled(key(1, 7))
+	b.abortSettlement(key(1, 7))
 	take(1, 7, false, 3) // nobody decided it: the worker has it still, and was told to settle it again
-	b.settle(key(1, 7), now)
-	b.settled(key(1, 7), false)
+	b.beginSettlement(key(1, 7), now)
+	b.finishSettlement(key(1, 7), false)
 	take(1, 7, false, 2) // done
-	b.settle(key(2, 7), now)
-	b.settled(key(2, 7), true)
+	b.beginSettlement(key(2, 7), now)
+	b.finishSettlement(key(2, 7), true)
 	take(3, 7, false, 0) // it failed, and ended the lease
 	take(2, 8, true, 1)  // another lease
 }
@@ -51,23 +51,23 @@ func TestWhatIsBeingSettledIsNotTakenAgain(t *testing.T) {
 // get more packets than its credit. What it says nothing of is given up in the end.
 func TestLeasesThatAreKeptCount(t *testing.T) {
 	const leaseMs = 10_000
-	for name, says := range map[string]func(b *book, k deliveryKey){
-		"a renewal":                        func(b *book, k deliveryKey) { b.renewed(k.leaseKey) },
-		"a settlement that is not decided": func(b *book, k deliveryKey) { b.settle(k, time.Now()); b.unsettled(k) },
+	for name, says := range map[string]func(b *leaseLedger, k deliveryKey){
+		"a renewal":                        func(b *leaseLedger, k deliveryKey) { b.extendLease(k.leaseKey) },
+		"a settlement that is not decided": func(b *leaseLedger, k deliveryKey) { b.beginSettlement(k, time.Now()); b.abortSettlement(k) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var b book
+				var b leaseLedger
 				b.init()
 				for _, repo := range []string{"kept", "left"} {
-					b.take(&delivery.Delivery{Repo: repo, Seq: 1, Token: 7, LeaseMs: leaseMs}, time.Now())
+					b.addDelivery(&delivery.Delivery{Repo: repo, Seq: 1, Token: 7, LeaseMs: leaseMs}, time.Now())
 				}
 				for range 100 {
 					<-time.After(leaseMs * time.Millisecond)
 					says(&b, deliveryKey{leaseKey{"kept", 7}, 1})
-					b.alive(time.Now())
+					b.endExpired(time.Now())
 				}
-				if b.held != 1 || b.of(leaseKey{"kept", 7}).held != 1 {
+				if b.held != 1 || b.lookup(leaseKey{"kept", 7}).held != 1 {
 					t.Errorf("%d packets are held", b.held)
 				}
 			})
@@ -78,38 +78,38 @@ func TestLeasesThatAreKeptCount(t *testing.T) {
 // TestForgetfulBook: a lease that is done with is remembered for a while, and not for ever; one of
 // which more comes late is not forgotten with what the worker has of it.
 func TestForgetfulBook(t *testing.T) {
-	var b book
+	var b leaseLedger
 	b.init()
 	now := time.Now()
 	work := func(token, seq int) {
 		t.Helper()
 		d := &delivery.Delivery{Repo: "r", Seq: repository.Seq(seq), Token: repository.Token(token), LeaseMs: 60_000}
-		if !b.take(d, now) {
+		if !b.addDelivery(d, now) {
 			t.Fatalf("packet %d under token %d is not taken", seq, token)
 		}
 		k := deliveryKey{leaseKey{"r", d.Token}, d.Seq}
-		b.settle(k, now)
-		b.settled(k, false)
+		b.beginSettlement(k, now)
+		b.finishSettlement(k, false)
 	}
 	work(1, 1)
 	late := &delivery.Delivery{Repo: "r", Seq: 2, Token: 1, LeaseMs: 60_000}
-	if !b.take(late, now) {
+	if !b.addDelivery(late, now) {
 		t.Fatal("the second packet of the lease is not taken")
 	}
-	for token := 2; token <= 2+forgetful; token++ {
+	for token := 2; token <= 2+maxFinishedPackets; token++ {
 		work(token, token)
 	}
-	if b.take(&delivery.Delivery{Repo: "r", Seq: 4, Token: 4}, now) {
+	if b.addDelivery(&delivery.Delivery{Repo: "r", Seq: 4, Token: 4}, now) {
 		t.Error("a packet that was settled fewer than that many deliveries ago is taken again")
 	}
-	if b.take(late, now) || b.held != 1 {
+	if b.addDelivery(late, now) || b.held != 1 {
 		t.Errorf("a packet that the worker has is taken again; %d held", b.held)
 	}
-	last := &delivery.Delivery{Repo: "r", Seq: 2 + forgetful, Token: 2 + forgetful}
-	if b.take(last, now) {
+	last := &delivery.Delivery{Repo: "r", Seq: 2 + maxFinishedPackets, Token: 2 + maxFinishedPackets}
+	if b.addDelivery(last, now) {
 		t.Error("a packet that was settled just now is taken again")
 	}
-	if n := len(b.leases); n > forgetful+2 {
+	if n := len(b.leases); n > maxFinishedPackets+2 {
 		t.Errorf("%d leases are remembered", n)
 	}
 }
@@ -117,16 +117,16 @@ func TestForgetfulBook(t *testing.T) {
 // TestSettledBeforeItComesAgain: a worker that came back settles first, and gets the rest of the
 // lease again then. Its length is the lease's own.
 func TestSettledBeforeItComesAgain(t *testing.T) {
-	var b book
+	var b leaseLedger
 	b.init()
 	now := time.Now()
-	b.settle(deliveryKey{leaseKey{"r", 7}, 1}, now)
-	b.settled(deliveryKey{leaseKey{"r", 7}, 1}, false)
+	b.beginSettlement(deliveryKey{leaseKey{"r", 7}, 1}, now)
+	b.finishSettlement(deliveryKey{leaseKey{"r", 7}, 1}, false)
 	again := &delivery.Delivery{Repo: "r", Seq: 2, Token: 7, LeaseMs: 3_600_000, Redelivered: true}
-	if !b.take(again, now) {
+	if !b.addDelivery(again, now) {
 		t.Fatal("the second packet of the lease is not taken")
 	}
-	b.alive(now.Add(10 * time.Minute))
+	b.endExpired(now.Add(10 * time.Minute))
 	if b.held != 1 {
 		t.Errorf("%d held in the midst of a lease of an hour, want 1", b.held)
 	}
@@ -134,15 +134,15 @@ func TestSettledBeforeItComesAgain(t *testing.T) {
 
 // TestLeasesThatRanOutAreForgotten: a worker that never settles anything takes no more memory from lease to lease.
 func TestLeasesThatRanOutAreForgotten(t *testing.T) {
-	var b book
+	var b leaseLedger
 	b.init()
 	now := time.Now()
-	for token := range repository.Token(forgetful + 200) {
-		b.take(&delivery.Delivery{Repo: "r", Seq: 1, Token: token + 1, LeaseMs: 1000}, now)
+	for token := range repository.Token(maxFinishedPackets + 200) {
+		b.addDelivery(&delivery.Delivery{Repo: "r", Seq: 1, Token: token + 1, LeaseMs: 1000}, now)
 		now = now.Add(time.Minute)
-		b.alive(now)
+		b.endExpired(now)
 	}
-	if n := len(b.leases); n > forgetful+2 || b.held != 0 {
+	if n := len(b.leases); n > maxFinishedPackets+2 || b.held != 0 {
 		t.Errorf("%d leases are remembered, %d packets are held", n, b.held)
 	}
 }

@@ -23,7 +23,7 @@ func refusalIn(err error) *refuse.Refusal {
 }
 
 func TestReadsGoToTheLeader(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	for p := range testPartitions {
 		repo := c.repoIn(p, 0)
 		sent := wire.PacketFields{RepoID: repo, PacketID: "id", Content: []byte("content"), Metadata: map[string]string{"k": "v"}}
@@ -59,14 +59,14 @@ func TestReadsGoToTheLeader(t *testing.T) {
 		}
 	}
 	c.w.lead(3, -1)
-	await(t, "the router to know", func() bool { return !c.nodes[1].router.table.Load().targets[3].ok })
+	await(t, "the router to know", func() bool { return !c.nodes[1].router.table.Load().targets[3].hasLeader })
 	if _, err := c.nodes[1].router.Delivery().Repository(t.Context(), c.repoIn(3, 0)); refusalIn(err).Code != refuse.CodeUnavailable {
 		t.Errorf("without a leader: %v", err)
 	}
 }
 
 // pulled gets every partition's packets under lease, from the nodes themselves.
-func (c *trio) pulled(worker string) (list []delivery.Delivery) {
+func (c *threeNodes) pulled(worker string) (list []delivery.Delivery) {
 	c.t.Helper()
 	for _, n := range c.nodes {
 		got, err := n.delivery.Pull(c.t.Context(), delivery.PullConfig{Group: "g", Worker: worker, WaitMs: 30_000, Max: 1000})
@@ -79,7 +79,7 @@ func (c *trio) pulled(worker string) (list []delivery.Delivery) {
 }
 
 func TestSettleAndRenewThroughAnyNode(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	var sent []wire.PacketFields
 	for p := range testPartitions {
 		sent = append(sent, wire.PacketFields{RepoID: c.repoIn(p, 0), Content: []byte("x")})
@@ -130,7 +130,7 @@ func TestSettleAndRenewThroughAnyNode(t *testing.T) {
 }
 
 func TestSettleOfANodeThatIsGone(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	c.nodes[0].publish(t, wire.PacketFields{RepoID: c.repoIn(0, 0), Content: []byte("x")}, wire.PacketFields{RepoID: c.repoIn(1, 0), Content: []byte("x")},
 		wire.PacketFields{RepoID: c.repoIn(2, 0), Content: []byte("x")})
 	var settle []delivery.Settlement
@@ -151,7 +151,7 @@ func TestSettleOfANodeThatIsGone(t *testing.T) {
 }
 
 func TestDeadLettersOfAllPartitions(t *testing.T) {
-	c := newTrio(t, nil)
+	c := newThreeNodes(t, nil)
 	const each = 5
 	for p := range testPartitions {
 		for i := range each {
@@ -238,7 +238,7 @@ func TestDeadLettersOfAllPartitions(t *testing.T) {
 
 // endDead does to some dead letters, through a node that leads a part of them, what
 // action says.
-func (c *trio) endDead(t *testing.T, n *node, action repository.DeadAction, most int) {
+func (c *threeNodes) endDead(t *testing.T, n *testNode, action repository.DeadAction, most int) {
 	t.Helper()
 	count, o := 0, query.DeadLetterCommand{Action: action, DeadLetterQuery: query.DeadLetterQuery{Group: "g"}}
 	for count < most {

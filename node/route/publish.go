@@ -16,7 +16,7 @@ type routedRelay struct{ r *Router }
 // Parked says whether the repository's actor is stopped on this node, if that is
 // the one that leads its partition: what it stopped earlier concerns nobody.
 func (x routedRelay) Parked(repo string) bool {
-	to, err := x.r.placeOf(x.r.partitionOf([]byte(repo)))
+	to, err := x.r.leaderOf(x.r.partitionOf([]byte(repo)))
 	return err == nil && to.addr == "" && x.r.relay.Parked(repo)
 }
 
@@ -24,7 +24,7 @@ func (x routedRelay) Parked(repo string) bool {
 func (x routedRelay) Unpark(ctx context.Context, repo string) (bool, error) {
 	r := x.r
 	p := r.partitionOf([]byte(repo))
-	to, err := r.placeOf(p)
+	to, err := r.leaderOf(p)
 	if err != nil {
 		return false, err
 	}
@@ -32,7 +32,7 @@ func (x routedRelay) Unpark(ctx context.Context, repo string) (bool, error) {
 		return r.relay.Unpark(ctx, repo)
 	}
 	var a waystationv1.UnparkRepositoryResponse
-	err = r.call(ctx, to, p, waystationv1.Waystation_UnparkRepository_FullMethodName, &waystationv1.UnparkRepositoryRequest{RepoId: repo}, &a)
+	err = r.invoke(ctx, to, p, waystationv1.Waystation_UnparkRepository_FullMethodName, &waystationv1.UnparkRepositoryRequest{RepoId: repo}, &a)
 	return a.GetUnparked(), err
 }
 
@@ -40,72 +40,72 @@ func (x routedRelay) Unpark(ctx context.Context, repo string) (bool, error) {
 // partitions, frames pass through as they are.
 func (x routedRelay) Offer(f *actors.Frame, sink actors.Sink) {
 	t := x.r.table.Load()
-	if t.here {
+	if t.allLocal {
 		x.r.relay.Offer(f, sink)
 		return
 	}
-	x.r.split(t, f, sink)
+	x.r.routeFrame(t, f, sink)
 }
 
-// split forwards the packets of a frame that are led elsewhere, answers those that
+// routeFrame forwards the packets of a frame that are led elsewhere, answers those that
 // go nowhere, and leaves the others to this node's own relay.
-func (r *Router) split(t *table, f *actors.Frame, sink actors.Sink) {
+func (r *Router) routeFrame(t *leaderTable, f *actors.Frame, sink actors.Sink) {
 	var refused []actors.PublishResult
-	var away *parcels
+	var remote *packetsByLink
 	kept := 0
-	here := true // so far, all
-	var places []uint64
+	allLocal := true // so far, all
+	var indexes []uint64
 	for i := range f.Packets {
 		p := &f.Packets[i]
 		index := f.First + uint64(i)
 		if f.Indexes != nil {
 			index = f.Indexes[i]
 		}
-		link, partition, why := r.goal(t, p)
-		if link == nil && why == nil {
-			if !here {
+		link, partition, refusal := r.routePacket(t, p)
+		if link == nil && refusal == nil {
+			if !allLocal {
 				f.Packets[kept] = *p
-				places = append(places, index)
+				indexes = append(indexes, index)
 			}
 			kept++
 			continue
 		}
-		if here {
-			here, places = false, r.places(f, i)
+		if allLocal {
+			allLocal, indexes = false, r.firstIndexes(f, i)
 		}
-		if why != nil {
-			refused = append(refused, actors.PublishResult{Index: index, Repo: p.Repo, ID: p.ID, Refusal: why})
+		if refusal != nil {
+			refused = append(refused, actors.PublishResult{Index: index, Repo: p.Repo, ID: p.ID, Refusal: refusal})
 			continue
 		}
-		if away == nil {
-			away = r.parcels.get()
+		if remote == nil {
+			remote = r.packetLists.get()
 		}
-		away.add(link, parcel{raw: p.Raw, repo: p.Repo, id: p.ID, partition: partition, index: index})
+		remote.add(link, routedPacket{raw: p.Raw, repo: p.Repo, id: p.ID, partition: partition, index: index})
 	}
-	if here {
+	if allLocal {
 		r.relay.Offer(f, sink)
 		return
 	}
-	if away != nil {
-		refused = away.send(r, sink, refused)
-		r.parcels.put(away)
+	if remote != nil {
+		refused = remote.enqueue(r, sink, refused)
+		r.packetLists.put(remote)
 	}
-	r.finish(f, sink, kept, places, refused)
+	r.finishFrame(f, sink, kept, indexes, refused)
 }
 
-// goal is where a packet goes: over a link, or nowhere, for a reason; neither is
+// routePacket is where a packet goes: over a link, or nowhere, for a reason; neither is
 // given for this node's own relay.
-func (r *Router) goal(t *table, p *wire.Packet) (*link, repository.PartitionID, *refuse.Refusal) {
+func (r *Router) routePacket(t *leaderTable, p *wire.Packet) (*forwardLink, repository.PartitionID, *refuse.Refusal) {
 	if p.Bad != nil || len(p.Repo) == 0 { // this node can say as well why it is refused
 		return nil, 0, nil //nolint:nilerr // the relay says what is wrong with the packet
 	}
 	partition := r.partitionOf(p.Repo)
 	switch to := &t.targets[partition]; {
-	case !to.ok:
-		return nil, partition, r.leaderless(partition)
-	case len(to.former) > 0 && !to.clear(partition):
+	case !to.hasLeader:
+		return nil, partition, r.noLeaderRefusal(partition)
+	case len(to.formerLinks) > 0 && !to.formerLinksDrained(partition):
 		if to.link != nil {
-			return nil, partition, to.link.moving
+			return nil, partition, to.link.refusedMoving
 		}
 		return nil, partition, refusedMoving
 	default:
@@ -113,8 +113,8 @@ func (r *Router) goal(t *table, p *wire.Packet) (*link, repository.PartitionID, 
 	}
 }
 
-// places is the indexes of the first n packets of a frame.
-func (r *Router) places(f *actors.Frame, n int) []uint64 {
+// firstIndexes is the indexes of the first n packets of a frame.
+func (r *Router) firstIndexes(f *actors.Frame, n int) []uint64 {
 	out := make([]uint64, n, len(f.Packets))
 	for i := range out {
 		out[i] = f.First + uint64(i)
@@ -125,15 +125,15 @@ func (r *Router) places(f *actors.Frame, n int) []uint64 {
 	return out
 }
 
-// finish answers the refused packets, whose names are in the frame, and then lets
+// finishFrame answers the refused packets, whose names are in the frame, and then lets
 // go of the frame, or hands on what is left of it.
-func (r *Router) finish(f *actors.Frame, sink actors.Sink, kept int, places []uint64, refused []actors.PublishResult) {
+func (r *Router) finishFrame(f *actors.Frame, sink actors.Sink, kept int, indexes []uint64, refused []actors.PublishResult) {
 	if len(refused) > 0 {
 		r.countRefused(refused)
 		sink.Results(refused)
 	}
 	if kept > 0 {
-		f.Packets, f.Indexes = f.Packets[:kept], places
+		f.Packets, f.Indexes = f.Packets[:kept], indexes
 		r.relay.Offer(f, sink)
 		return
 	}

@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-// wires are a node's connections to others, which a test may break.
-type wires struct {
+// breakableConns are a node's connections to others, which a test may break.
+type breakableConns struct {
 	mu    sync.Mutex
 	open  []net.Conn
 	dials map[string]int // by address
 }
 
-func (x *wires) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (x *breakableConns) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	c, err := new(net.Dialer).DialContext(ctx, network, addr)
 	if err == nil {
 		x.mu.Lock()
@@ -26,7 +26,7 @@ func (x *wires) dial(ctx context.Context, network, addr string) (net.Conn, error
 }
 
 // cut breaks all connections. The next call connects again.
-func (x *wires) cut() {
+func (x *breakableConns) cut() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, c := range x.open {
@@ -36,13 +36,13 @@ func (x *wires) cut() {
 }
 
 // dialed is how often a node was connected to.
-func (x *wires) dialed(n *node) int {
+func (x *breakableConns) dialed(n *testNode) int {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.dials[n.addr]
 }
 
-func (n *node) links() (list []*link) {
+func (n *testNode) links() (list []*forwardLink) {
 	n.router.mu.Lock()
 	defer n.router.mu.Unlock()
 	for _, l := range n.router.links {
@@ -52,13 +52,13 @@ func (n *node) links() (list []*link) {
 }
 
 // empty fails the test unless a link that has ended has given back all the room that packets took of its credit.
-func (l *link) empty(t testing.TB) {
+func (l *forwardLink) empty(t testing.TB) {
 	t.Helper()
-	<-l.ended
+	<-l.stopped
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for p, left := range l.flying {
-		if left != (load{}) {
+	for p, left := range l.loads {
+		if left != (partitionLoad{}) {
 			t.Errorf("link to %s: %d packets and %d bytes of partition %d are counted after the end", l.node.ID, left.packets, left.bytes, p)
 		}
 	}

@@ -19,84 +19,84 @@ import (
 
 // How long a link rests after a stream that failed, at first and at most.
 const (
-	restMin = 20 * time.Millisecond
-	restMax = 500 * time.Millisecond
+	minReconnectDelay = 20 * time.Millisecond
+	maxReconnectDelay = 500 * time.Millisecond
 )
 
 var errSilent = errors.New("nothing was answered for too long")
 
 // run opens a stream whenever there is something to send.
-func (l *link) run() {
-	defer close(l.ended)
-	rest := restMin
+func (l *forwardLink) run() {
+	defer close(l.stopped)
+	delay := minReconnectDelay
 	for {
 		select {
 		case <-l.wake:
 		case <-l.ctx.Done():
-			l.lost(0)
+			l.failAll(0)
 			return
 		}
-		answered, err := l.stream()
+		answered, err := l.runStream()
 		if answered {
-			rest = restMin
+			delay = minReconnectDelay
 		}
 		if l.ctx.Err() == nil {
 			l.r.log.Info("forwarding stream ended", slog.String("node", l.node.ID), slog.Any("error", err))
 		}
-		l.lost(rest)
-		rest = min(2*rest, restMax)
+		l.failAll(delay)
+		delay = min(2*delay, maxReconnectDelay)
 	}
 }
 
-var streamDesc = &waystationv1.Waystation_ServiceDesc.Streams[0] // PublishStream
+var publishStreamDesc = &waystationv1.Waystation_ServiceDesc.Streams[0] // PublishStream
 
-// stream sends what comes until the stream breaks, and says whether anything was
+// runStream sends what comes until the runStream breaks, and says whether anything was
 // answered.
-func (l *link) stream() (answered bool, err error) {
+func (l *forwardLink) runStream() (answered bool, err error) {
 	conn, err := l.r.conns.Conn(l.node.ID, l.node.PeerAddr)
 	if err != nil {
 		return false, err
 	}
 	ctx, cancel := context.WithCancelCause(l.ctx)
 	defer cancel(nil)
-	s, err := conn.NewStream(ctx, streamDesc, waystationv1.Waystation_PublishStream_FullMethodName, l.r.callOption)
+	s, err := conn.NewStream(ctx, publishStreamDesc, waystationv1.Waystation_PublishStream_FullMethodName, l.r.callOption)
 	if err != nil {
 		return false, fmt.Errorf("open stream: %w", err)
 	}
-	watch := l.watch(cancel)
-	defer watch.Stop()
+	watchdog := l.watchSilence(cancel)
+	defer watchdog.Stop()
 	broken := make(chan struct{})
-	var received error
+	var receiveErr error
 	go func() {
 		defer close(broken)
-		answered, received = l.receive(s)
+		answered, receiveErr = l.receiveLoop(s)
 	}()
-	l.send(s, broken)
+	l.sendLoop(s, broken)
 	<-broken
 	if errors.Is(context.Cause(ctx), errSilent) {
 		return answered, errSilent
 	}
-	return answered, received
+	return answered, receiveErr
 }
 
-func (l *link) send(s grpc.ClientStream, broken <-chan struct{}) {
-	hold := time.NewTimer(maxHold)
-	defer hold.Stop()
+func (l *forwardLink) sendLoop(s grpc.ClientStream, broken <-chan struct{}) {
+	holdTimer := time.NewTimer(maxFrameDelay)
+	defer holdTimer.Stop()
 	holding, waited := false, false
 	for {
-		f, held := l.take(waited)
+		f, held := l.nextFrame(waited)
 		if f == nil {
 			if held && !holding {
-				hold.Reset(maxHold) // from the first packet on
+				holdTimer.Reset(maxFrameDelay) // from the first packet on
 			}
 			holding, waited = held, false
-			var over <-chan time.Time
+			var holdExpired <-chan time.Time
 			if held {
-				over = hold.C
+				holdExpired = holdTimer.C
 			}
 			select {
 			case <-l.wake:
-			case <-over:
+			case <-holdExpired:
 				waited = true
 			case <-broken:
 				return
@@ -111,37 +111,37 @@ func (l *link) send(s grpc.ClientStream, broken <-chan struct{}) {
 	}
 }
 
-// receive hands answers on until the stream ends.
-func (l *link) receive(s grpc.ClientStream) (answered bool, err error) {
+// receiveLoop hands answers on until the stream ends.
+func (l *forwardLink) receiveLoop(s grpc.ClientStream) (answered bool, err error) {
 	var raw codec.Raw
 	var out answers
 	for {
 		if err := s.RecvMsg(&raw); err != nil {
 			return answered, err
 		}
-		if err := l.answer(raw.Bytes, &out); err != nil {
+		if err := l.handleResults(raw.Bytes, &out); err != nil {
 			return answered, err
 		}
 		answered = true
 	}
 }
 
-// answer takes one message of answers.
-func (l *link) answer(message []byte, out *answers) error {
+// handleResults takes one message of answers.
+func (l *forwardLink) handleResults(message []byte, out *answers) error {
 	var suspects []repository.PartitionID
 	l.mu.Lock()
-	l.asked = time.Now()
-	l.ahead = 0
-	strange := false
+	l.silentSince = time.Now()
+	l.framesAhead = 0
+	unsent := false
 	err := wire.WalkResults(message, func(ordinal uint64, v *wire.ResultView) bool {
-		if strange = ordinal >= l.sent; strange {
+		if unsent = ordinal >= l.sent; unsent {
 			return false
 		}
-		s, ok := l.slots.take(ordinal)
+		s, ok := l.unanswered.take(ordinal)
 		if !ok {
 			return true // answered as unknown before
 		}
-		l.release(&s)
+		l.releaseLoad(&s)
 		r := actors.PublishResult{
 			Index: s.index, Repo: v.Repo, ID: v.ID, Seq: repository.Seq(v.Sequence), Duplicate: v.Duplicate, ContentDiffers: v.ContentDiffers,
 			DeadGroup: v.DeadGroup, DeadSeq: repository.Seq(v.DeadSequence),
@@ -150,7 +150,7 @@ func (l *link) answer(message []byte, out *answers) error {
 			r.Refusal = &refuse.Refusal{
 				Code: v.Code, Field: v.Field, Message: v.Message,
 				RetryAfter: time.Duration(v.RetryAfterMs) * time.Millisecond, Expected: v.Expected,
-				Leader: l.r.elsewhere(s.partition, l.node.ID),
+				Leader: l.r.leaderHint(s.partition, l.node.ID),
 			}
 			if n := len(suspects); v.Code == refuse.CodeUnavailable && (n == 0 || suspects[n-1] != s.partition) {
 				suspects = append(suspects, s.partition)
@@ -159,35 +159,35 @@ func (l *link) answer(message []byte, out *answers) error {
 		out.add(s.sink, r)
 		return true
 	})
-	l.nudge()
+	l.wakeSender()
 	l.mu.Unlock()
 	out.give()
 	for _, p := range suspects {
 		l.r.cluster.Suspect(p, l.node.ID)
 	}
-	if strange {
+	if unsent {
 		return errors.New("an answer to a packet that was not sent")
 	}
 	return err
 }
 
-// lateAfter is how late a timer is after a pause of this process. Answers that came meanwhile have yet to be read.
-const lateAfter = 500 * time.Millisecond
+// pauseThreshold is how late a timer is after a pause of this process. Answers that came meanwhile have yet to be read.
+const pauseThreshold = 500 * time.Millisecond
 
-// watch ends a stream whose node answers nothing any more.
-func (l *link) watch(cancel context.CancelCauseFunc) *time.Timer {
+// watchSilence ends a stream whose node answers nothing any more.
+func (l *forwardLink) watchSilence(cancel context.CancelCauseFunc) *time.Timer {
 	limit := l.r.cfg.AnswerTimeout
 	var t *time.Timer
 	ready, due := make(chan struct{}), time.Now().Add(limit)
 	t = time.AfterFunc(limit, func() {
 		<-ready
 		l.mu.Lock()
-		if time.Since(due) > lateAfter {
-			l.asked = time.Now()
+		if time.Since(due) > pauseThreshold {
+			l.silentSince = time.Now()
 		}
 		left := limit
-		if l.slots.open > 0 {
-			left = limit - time.Since(l.asked)
+		if l.unanswered.open > 0 {
+			left = limit - time.Since(l.silentSince)
 		}
 		l.mu.Unlock()
 		if left <= 0 {

@@ -19,26 +19,26 @@ import (
 func TestReaderWaitsUntilAnswersAreSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &stubSession{}
-		d := &deliverStream{stream: sinkStream{ctx: t.Context()}, session: s, buffers: codec.NewPool(), room: make(chan struct{}, 1)}
-		var admitted record[bool]
+		d := &deliverStream{stream: discardingStream{ctx: t.Context()}, session: s, buffers: codec.NewPool(), roomFreed: make(chan struct{}, 1)}
+		var admitted recorder[bool]
 		go func() {
 			for _, n := range []int{32_767, 1, 1} {
 				admitted.add(d.reserve(n))
 			}
 		}()
 		admitted.expect(t, "up to the limit", true, true)
-		d.carryOut(&peerv1.DeliverRequest{Release: true, Renewals: []*peerv1.DeliverRenewal{{}}})
+		d.handleRequest(&peerv1.DeliverRequest{Release: true, Renewals: []*peerv1.DeliverRenewal{{}}})
 		s.calls.expect(t, "the release is last", delivery.LeaseRef{}, "release")
 		s.answers.one(t)(nil)
-		d.send()
+		d.sendPending()
 		admitted.expect(t, "after an answer", true)
 
-		d.finish(io.EOF)
-		s.say(0, false, deliveryOf("r", 1))
-		sent, _ := d.send()
+		d.endReading(io.EOF)
+		s.answer(0, false, deliveryOf("r", 1))
+		sent, _ := d.sendPending()
 		equal(t, "delivered to a worker that left", sent, false)
-		d.finish(io.ErrUnexpectedEOF)
-		equal(t, "a broken stream waits for no answers", d.serve(), io.ErrUnexpectedEOF)
+		d.endReading(io.ErrUnexpectedEOF)
+		equal(t, "a broken stream waits for no answers", d.sendLoop(), io.ErrUnexpectedEOF)
 		equal(t, "one request of any size fits", (&deliverStream{}).reserve(40_000), true)
 	})
 }
@@ -55,7 +55,7 @@ func TestAnswersInAnotherOrderFindTheirRequests(t *testing.T) {
 			h.settled.expect(t, "settled", delivery.SettleReply{Index: i, Repo: repo, Seq: repository.Seq(i + 1)})
 			h.renewed.expect(t, "renewed", delivery.RenewReply{Index: i, Repo: repo, Token: repository.Token(i + 1), ExpiresMs: 77})
 		}
-		var other record[delivery.SettleReply]
+		var other recorder[delivery.SettleReply]
 		h.s.Settle([]delivery.Settlement{{Repo: repo, Seq: 3}}, h.settled.addAll)
 		h.s.Settle([]delivery.Settlement{{Repo: repo, Seq: 4}}, other.addAll)
 		h.s.Close()

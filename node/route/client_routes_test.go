@@ -13,7 +13,7 @@ import (
 // TestRoutesFollowTheTable: what clients are told is what the router goes by, and
 // they are told again when that changes.
 func TestRoutesFollowTheTable(t *testing.T) {
-	c := newTrio(t, func(s *settings) { s.route.ClusterID, s.route.HashSeed, s.relay.HashSeed = "cluster", 7, 7 })
+	c := newThreeNodes(t, func(s *testConfig) { s.route.ClusterID, s.route.HashSeed, s.relay.HashSeed = "cluster", 7, 7 })
 	relay := c.nodes[1].router.Relay()
 	told := func() (*waystationv1.Routes, <-chan struct{}) {
 		message, changed := relay.Routes()

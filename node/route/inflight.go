@@ -5,8 +5,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// slot is a forwarded packet that has no answer yet.
-type slot struct {
+// forwardedPacket is a forwarded packet that has no answer yet.
+type forwardedPacket struct {
 	sink      actors.Sink // nil: answered
 	index     uint64      // in its own stream
 	bytes     int
@@ -17,7 +17,7 @@ const chunkSlots = 64
 
 type chunk struct {
 	open  int
-	slots [chunkSlots]slot
+	slots [chunkSlots]forwardedPacket
 }
 
 // slots are the unanswered packets of one stream by their ordinal in it. Answers
@@ -30,7 +30,7 @@ type slots struct {
 }
 
 // add gives s the next ordinal.
-func (q *slots) add(s slot) {
+func (q *slots) add(s forwardedPacket) {
 	at := q.next
 	q.next++
 	c := q.chunks[at/chunkSlots]
@@ -50,7 +50,7 @@ func (q *slots) add(s slot) {
 }
 
 // take removes a packet; ok is false if it was answered before, or never sent.
-func (q *slots) take(ordinal uint64) (s slot, ok bool) {
+func (q *slots) take(ordinal uint64) (s forwardedPacket, ok bool) {
 	c := q.chunks[ordinal/chunkSlots]
 	if c == nil {
 		return s, false
@@ -60,7 +60,7 @@ func (q *slots) take(ordinal uint64) (s slot, ok bool) {
 		return s, false
 	}
 	s = *p
-	*p = slot{}
+	*p = forwardedPacket{}
 	c.open--
 	q.open--
 	if c.open == 0 {
@@ -71,7 +71,7 @@ func (q *slots) take(ordinal uint64) (s slot, ok bool) {
 }
 
 // drain removes every packet that want chooses, in no order.
-func (q *slots) drain(want func(ordinal uint64, s *slot) bool) {
+func (q *slots) drain(want func(ordinal uint64, s *forwardedPacket) bool) {
 	for at, c := range q.chunks {
 		for i := range c.slots {
 			ordinal := at*chunkSlots + uint64(i)

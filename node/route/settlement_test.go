@@ -19,15 +19,15 @@ import (
 func TestSettlementWithoutLeaderIsAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &Router{cfg: Config{Partitions: 1}}
-		r.table.Store(&table{targets: make([]target, 1)})
-		s := &session{r: r, ready: make(chan struct{}, 1), subs: map[string]*sub{}, open: map[uint64]*settling{}}
-		s.order = []*sub{{s: s}}
-		s.book.init()
+		r.table.Store(&leaderTable{targets: make([]partitionTarget, 1)})
+		s := &routedSession{r: r, ready: make(chan struct{}, 1), remotes: map[string]*subSession{}, settlements: map[uint64]*pendingSettlement{}}
+		s.subSessions = []*subSession{{s: s}}
+		s.ledger.init()
 		begin, answered := time.Now(), make(chan *refuse.Refusal, 1)
 		s.Settle([]delivery.Settlement{{Repo: "r", Seq: 1, Token: 1, Outcome: delivery.OutcomeDone}}, func(out []delivery.SettleReply) { answered <- out[0].Refusal })
 		select {
 		case why := <-answered:
-			if why == nil || !why.Retriable() || time.Since(begin) < settleLimit {
+			if why == nil || !why.Retriable() || time.Since(begin) < settleTimeout {
 				t.Errorf("after %v: %v", time.Since(begin), why)
 			}
 		case <-time.After(time.Hour):
@@ -36,10 +36,10 @@ func TestSettlementWithoutLeaderIsAnswered(t *testing.T) {
 	})
 }
 
-// quickSession settles at once.
-type quickSession struct{ subSession }
+// instantSettleSession settles at once.
+type instantSettleSession struct{ localSession }
 
-func (quickSession) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
+func (instantSettleSession) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 	out := make([]delivery.SettleReply, len(list))
 	for i := range out {
 		out[i].Index = i
@@ -47,19 +47,19 @@ func (quickSession) Settle(list []delivery.Settlement, done func([]delivery.Sett
 	done(out)
 }
 
-func (quickSession) Take(_ int, dst []delivery.Delivery) []delivery.Delivery { return dst }
+func (instantSettleSession) Take(_ int, dst []delivery.Delivery) []delivery.Delivery { return dst }
 
-func (quickSession) Notes() (returned int, ready bool) { return 0, false }
+func (instantSettleSession) Notes() (returned int, ready bool) { return 0, false }
 
-// sinkStream takes what is sent.
-type sinkStream struct {
+// discardingStream takes what is sent.
+type discardingStream struct {
 	grpc.ServerStream
 	ctx context.Context
 }
 
-func (s sinkStream) Context() context.Context { return s.ctx }
+func (s discardingStream) Context() context.Context { return s.ctx }
 
-func (sinkStream) SendMsg(m any) error {
+func (discardingStream) SendMsg(m any) error {
 	m.(*codec.Raw).Release() //nolint:forcetypeassert // what deliverStream sends
 	return nil
 }
@@ -69,19 +69,19 @@ func TestAnswersMakeRoomForSettlements(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel() // who has to wait for room gives up
 	d := &deliverStream{
-		stream: sinkStream{ctx: ended}, session: quickSession{}, buffers: codec.NewPool(),
-		wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
+		stream: discardingStream{ctx: ended}, session: instantSettleSession{}, buffers: codec.NewPool(),
+		wake: make(chan struct{}, 1), roomFreed: make(chan struct{}, 1),
 	}
 	q := &peerv1.DeliverRequest{}
 	for range 1024 {
 		q.Settlements = append(q.Settlements, &peerv1.DeliverSettlement{Settlement: &waystationv1.Settlement{RepoId: "r"}})
 	}
-	for n := 0; n <= 2*unanswered; n += len(q.GetSettlements()) {
+	for n := 0; n <= 2*maxUnanswered; n += len(q.GetSettlements()) {
 		if !d.reserve(len(q.GetSettlements())) {
 			t.Fatalf("no room after %d settlements", n)
 		}
-		d.carryOut(q)
-		if sent, err := d.send(); !sent || err != nil {
+		d.handleRequest(q)
+		if sent, err := d.sendPending(); !sent || err != nil {
 			t.Fatal(sent, err)
 		}
 	}

@@ -22,12 +22,12 @@ var (
 	errUnknown = errors.New("toy: leadership lost")
 )
 
-// world is a toy replication: each group has one log, which one goroutine applies
+// toyReplication is a toy replication: each group has one log, which one goroutine applies
 // on every node. Leaders change when a test says so.
-type world struct {
+type toyReplication struct {
 	mu      sync.Mutex
 	logs    map[storage.GroupID]*toyLog
-	nodes   []*node
+	nodes   []*testNode
 	jobs    []func()
 	changed chan struct{} // of leaders
 	number  uint64
@@ -54,8 +54,8 @@ type toyEntry struct {
 	done  func(any, error)
 }
 
-func newWorld(partitions int) *world {
-	w := &world{
+func newToyReplication(partitions int) *toyReplication {
+	w := &toyReplication{
 		logs: map[storage.GroupID]*toyLog{}, changed: make(chan struct{}),
 		wake: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{}),
 	}
@@ -65,7 +65,7 @@ func newWorld(partitions int) *world {
 	return w
 }
 
-func (w *world) run() {
+func (w *toyReplication) run() {
 	defer close(w.done)
 	for {
 		select {
@@ -78,14 +78,14 @@ func (w *world) run() {
 	}
 }
 
-func (w *world) signal() {
+func (w *toyReplication) signal() {
 	select {
 	case w.wake <- struct{}{}:
 	default:
 	}
 }
 
-func (w *world) step() bool {
+func (w *toyReplication) step() bool {
 	w.mu.Lock()
 	if len(w.jobs) > 0 {
 		job := w.jobs[0]
@@ -120,14 +120,14 @@ func (w *world) step() bool {
 	return len(list) > 0
 }
 
-// proposer is one node's access to the world.
-type proposer struct {
-	w  *world
+// toyProposer is one node's access to the world.
+type toyProposer struct {
+	w  *toyReplication
 	at int
 }
 
 // Propose implements actors.Proposer.
-func (p proposer) Propose(g storage.GroupID, term uint64, data []byte, done func(any, error)) {
+func (p toyProposer) Propose(g storage.GroupID, term uint64, data []byte, done func(any, error)) {
 	w := p.w
 	w.mu.Lock()
 	l := w.logs[g]
@@ -143,7 +143,7 @@ func (p proposer) Propose(g storage.GroupID, term uint64, data []byte, done func
 	w.signal()
 }
 
-func (w *world) append(g storage.GroupID, by int, data []byte, done func(any, error)) {
+func (w *toyReplication) append(g storage.GroupID, by int, data []byte, done func(any, error)) {
 	l := w.logs[g]
 	l.last++
 	l.entries[l.last] = data
@@ -151,7 +151,7 @@ func (w *world) append(g storage.GroupID, by int, data []byte, done func(any, er
 }
 
 // ReadIndex implements actors.Proposer.
-func (p proposer) ReadIndex(g storage.GroupID, done func(uint64, error)) {
+func (p toyProposer) ReadIndex(g storage.GroupID, done func(uint64, error)) {
 	w := p.w
 	w.mu.Lock()
 	l := w.logs[g]
@@ -168,7 +168,7 @@ func (p proposer) ReadIndex(g storage.GroupID, done func(uint64, error)) {
 }
 
 // ReadAt implements actors.Proposer.
-func (p proposer) ReadAt(g storage.GroupID, index uint64, off, n int, dst []byte) ([]byte, error) {
+func (p toyProposer) ReadAt(g storage.GroupID, index uint64, off, n int, dst []byte) ([]byte, error) {
 	p.w.reading[p.at].RLock()
 	defer p.w.reading[p.at].RUnlock()
 	p.w.mu.Lock()
@@ -181,7 +181,7 @@ func (p proposer) ReadAt(g storage.GroupID, index uint64, off, n int, dst []byte
 }
 
 // hold keeps what is proposed to a partition from being applied, or lets it go.
-func (w *world) hold(p repository.PartitionID, held bool) {
+func (w *toyReplication) hold(p repository.PartitionID, held bool) {
 	w.mu.Lock()
 	w.logs[storage.GroupID(p)+1].held = held
 	w.mu.Unlock()
@@ -190,7 +190,7 @@ func (w *world) hold(p repository.PartitionID, held bool) {
 
 // lead makes a node the leader of a partition, or nobody with -1. What the former
 // one has proposed is in the log: nobody waits for it any more.
-func (w *world) lead(p repository.PartitionID, to int) {
+func (w *toyReplication) lead(p repository.PartitionID, to int) {
 	g := storage.GroupID(p) + 1
 	w.mu.Lock()
 	l := w.logs[g]
@@ -222,19 +222,19 @@ func (w *world) lead(p repository.PartitionID, to int) {
 }
 
 // tell says that something changed. The caller holds w.mu.
-func (w *world) tell() {
+func (w *toyReplication) tell() {
 	close(w.changed)
 	w.changed = make(chan struct{})
 }
 
-func (w *world) stop() {
+func (w *toyReplication) stop() {
 	close(w.quit)
 	<-w.done
 }
 
-// seen is the cluster as one node sees it.
-type seen struct {
-	w  *world
+// clusterView is the cluster as one node sees it.
+type clusterView struct {
+	w  *toyReplication
 	at int
 
 	mu       sync.Mutex
@@ -242,7 +242,7 @@ type seen struct {
 }
 
 // Leader implements Cluster.
-func (s *seen) Leader(p repository.PartitionID) (Leader, bool) {
+func (s *clusterView) Leader(p repository.PartitionID) (Leader, bool) {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
 	l := s.w.logs[storage.GroupID(p)+1]
@@ -253,12 +253,12 @@ func (s *seen) Leader(p repository.PartitionID) (Leader, bool) {
 }
 
 // Self implements Cluster.
-func (s *seen) Self() Node {
+func (s *clusterView) Self() Node {
 	return Node{ID: nodeName(s.at), GRPCAddr: "public-" + nodeName(s.at) + ":1"}
 }
 
 // Nodes implements Cluster.
-func (s *seen) Nodes() (list []Node) {
+func (s *clusterView) Nodes() (list []Node) {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
 	for _, n := range s.w.nodes {
@@ -270,20 +270,20 @@ func (s *seen) Nodes() (list []Node) {
 }
 
 // Changed implements Cluster.
-func (s *seen) Changed() <-chan struct{} {
+func (s *clusterView) Changed() <-chan struct{} {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
 	return s.w.changed
 }
 
 // Lost implements Cluster.
-func (s *seen) Lost(repository.PartitionID) bool { return false }
+func (s *clusterView) Lost(repository.PartitionID) bool { return false }
 
 // Level implements Cluster.
-func (s *seen) Level() uint32 { return repository.Level6 }
+func (s *clusterView) Level() uint32 { return repository.Level6 }
 
 // Suspect implements Cluster.
-func (s *seen) Suspect(repository.PartitionID, string) {
+func (s *clusterView) Suspect(repository.PartitionID, string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.suspects++
@@ -291,9 +291,9 @@ func (s *seen) Suspect(repository.PartitionID, string) {
 
 func nodeName(at int) string { return string(rune('a' + at)) }
 
-// groups are everybody's.
-type groups struct {
-	w      *world
+// groupRegistry are everybody's.
+type groupRegistry struct {
+	w      *toyReplication
 	mu     sync.Mutex
 	byName map[string]repository.GroupConfig
 }

@@ -7,16 +7,16 @@ import (
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 )
 
-// asked is a session of the own node that only counts what it is asked for.
-type asked struct {
-	subSession
+// askCountingSession is a session of the own node that only counts what it is askCountingSession for.
+type askCountingSession struct {
+	localSession
 	n      int
 	sticky bool
 }
 
-func (a *asked) Sticky() bool { return a.sticky }
+func (a *askCountingSession) Sticky() bool { return a.sticky }
 
-func (a *asked) Ask(n uint32) { a.n += int(n) }
+func (a *askCountingSession) Ask(n uint32) { a.n += int(n) }
 
 // TestLending: the worker's own node gets most of the credit while packets wait
 // everywhere alike, and no node is left out, however little there is to lend at once.
@@ -38,31 +38,31 @@ func TestLending(t *testing.T) {
 		{"repositories that belong to workers", [3]float64{}, false, true, [3]int{1199, 1199, 1199}, [3]int{1201, 1201, 1201}},
 	} {
 		for _, credit := range []int{1, 7, 600} {
-			local := &asked{sticky: c.stick}
-			s := &session{local: local, limit: credit, even: c.even}
+			local := &askCountingSession{sticky: c.stick}
+			s := &routedSession{local: local, credit: credit, equalShares: c.even}
 			for i, wait := range c.waits {
-				x := &sub{s: s, up: true, ready: true, wait: wait}
+				x := &subSession{s: s, up: true, mayHavePackets: true, meanWaitMs: wait}
 				if i > 0 {
-					x.wake, x.out = make(chan struct{}, 1), &peerv1.DeliverRequest{}
+					x.wake, x.request = make(chan struct{}, 1), &peerv1.DeliverRequest{}
 				}
-				s.order = append(s.order, x)
+				s.subSessions = append(s.subSessions, x)
 			}
 			total := 0
 			for total < 3600 {
-				s.lend()
+				s.lendCredit()
 				if s.lent != credit {
 					t.Fatalf("%s: %d of %d lent", c.name, s.lent, credit)
 				}
 				total += s.lent
-				for _, x := range s.order { // all of it comes, and is settled
+				for _, x := range s.subSessions { // all of it comes, and is settled
 					x.lent = 0
 				}
 				s.lent = 0
 			}
-			for i, x := range s.order {
+			for i, x := range s.subSessions {
 				got := local.n
 				if i > 0 {
-					got = int(x.out.GetAsk())
+					got = int(x.request.GetAsk())
 				}
 				if got < c.least[i] || got > c.most[i]+credit {
 					t.Errorf("%s, %d at once: node %d is asked for %d, want %d to %d", c.name, credit, i, got, c.least[i], c.most[i])
@@ -74,14 +74,14 @@ func TestLending(t *testing.T) {
 
 // TestWaited: how long packets wait is learned from those that waited for a worker.
 func TestWaited(t *testing.T) {
-	var x sub
+	var x subSession
 	for range 10 * waitSamples {
-		x.waited(&delivery.Delivery{Attempt: 1, AcceptedMs: 1000}, 1500)
-		x.waited(&delivery.Delivery{Attempt: 2, AcceptedMs: 1000}, 90_000)
-		x.waited(&delivery.Delivery{Attempt: 1, RedriveOf: 7, AcceptedMs: 1000}, 90_000)
+		x.recordWait(&delivery.Delivery{Attempt: 1, AcceptedMs: 1000}, 1500)
+		x.recordWait(&delivery.Delivery{Attempt: 2, AcceptedMs: 1000}, 90_000)
+		x.recordWait(&delivery.Delivery{Attempt: 1, RedriveOf: 7, AcceptedMs: 1000}, 90_000)
 	}
-	if x.wait < 499 || x.wait > 501 {
-		t.Errorf("packets are said to wait %v ms, not 500", x.wait)
+	if x.meanWaitMs < 499 || x.meanWaitMs > 501 {
+		t.Errorf("packets are said to wait %v ms, not 500", x.meanWaitMs)
 	}
 }
 
@@ -89,14 +89,14 @@ func TestWaited(t *testing.T) {
 // to the others now do not wait behind them, with a slow worker and a small credit.
 func TestFreshBesideOld(t *testing.T) {
 	for old := range 3 {
-		local := &asked{}
-		s := &session{local: local, limit: 1}
+		local := &askCountingSession{}
+		s := &routedSession{local: local, credit: 1}
 		for i := range 3 {
-			x := &sub{s: s, up: true}
+			x := &subSession{s: s, up: true}
 			if i > 0 {
-				x.wake, x.out = make(chan struct{}, 1), &peerv1.DeliverRequest{}
+				x.wake, x.request = make(chan struct{}, 1), &peerv1.DeliverRequest{}
 			}
-			s.order = append(s.order, x)
+			s.subSessions = append(s.subSessions, x)
 		}
 		var waiting [3][]int // since when, in seconds; the worker needs one for a packet
 		for range 10_000 {
@@ -108,10 +108,10 @@ func TestFreshBesideOld(t *testing.T) {
 				if i != old && now%5 == i {
 					waiting[i] = append(waiting[i], now)
 				}
-				s.order[i].ready = len(waiting[i]) > 0
+				s.subSessions[i].mayHavePackets = len(waiting[i]) > 0
 			}
-			s.lend()
-			for i, x := range s.order {
+			s.lendCredit()
+			for i, x := range s.subSessions {
 				if x.lent == 0 {
 					continue
 				}
@@ -120,7 +120,7 @@ func TestFreshBesideOld(t *testing.T) {
 				if i != old {
 					longest = max(longest, now-since)
 				}
-				x.waited(&delivery.Delivery{Attempt: 1, AcceptedMs: int64(since) * 1000}, int64(now)*1000)
+				x.recordWait(&delivery.Delivery{Attempt: 1, AcceptedMs: int64(since) * 1000}, int64(now)*1000)
 				x.lent, s.lent = 0, 0
 			}
 			for i := range waiting {

@@ -7,21 +7,21 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// parcel is a packet for a link. Its slices alias the frame that it came in.
-type parcel struct {
+// routedPacket is a packet for a link. Its slices alias the frame that it came in.
+type routedPacket struct {
 	raw, repo, id []byte
 	partition     repository.PartitionID
 	index         uint64 // in its own stream
 }
 
-// parcels are one frame's packets by the links that they go over, so that each
+// packetsByLink are one frame's packets by the links that they go over, so that each
 // link is locked, and its sender woken, once for all of them.
-type parcels struct {
-	links []*link
-	lists [][]parcel
+type packetsByLink struct {
+	links []*forwardLink
+	lists [][]routedPacket
 }
 
-func (x *parcels) add(l *link, p parcel) {
+func (x *packetsByLink) add(l *forwardLink, p routedPacket) {
 	for i := range x.links {
 		if x.links[i] == l {
 			x.lists[i] = append(x.lists[i], p)
@@ -38,27 +38,27 @@ func (x *parcels) add(l *link, p parcel) {
 	x.lists[i] = append(x.lists[i], p)
 }
 
-// send hands everything to the links, and appends what they do not take to refused.
-func (x *parcels) send(r *Router, sink actors.Sink, refused []actors.PublishResult) []actors.PublishResult {
+// enqueue hands everything to the links, and appends what they do not take to refused.
+func (x *packetsByLink) enqueue(r *Router, sink actors.Sink, refused []actors.PublishResult) []actors.PublishResult {
 	for i, l := range x.links {
 		before := len(refused)
-		refused = l.put(x.lists[i], sink, refused)
+		refused = l.enqueue(x.lists[i], sink, refused)
 		r.metrics.forwarded.Add(float64(len(x.lists[i]) - (len(refused) - before)))
 	}
 	return refused
 }
 
-// parcelPool keeps parcels for reuse. The zero value is ready.
-type parcelPool struct{ pool sync.Pool }
+// packetsByLinkPool keeps parcels for reuse. The zero value is ready.
+type packetsByLinkPool struct{ pool sync.Pool }
 
-func (q *parcelPool) get() *parcels {
-	if x, ok := q.pool.Get().(*parcels); ok {
+func (q *packetsByLinkPool) get() *packetsByLink {
+	if x, ok := q.pool.Get().(*packetsByLink); ok {
 		return x
 	}
-	return new(parcels)
+	return new(packetsByLink)
 }
 
-func (q *parcelPool) put(x *parcels) {
+func (q *packetsByLinkPool) put(x *packetsByLink) {
 	for i := range x.lists {
 		clear(x.lists[i]) // or they would keep the frame
 		x.lists[i] = x.lists[i][:0]

@@ -21,29 +21,29 @@ import (
 )
 
 const (
-	// takeAtOnce bounds the deliveries of one message.
-	takeAtOnce = 1024
-	// unanswered bounds the settlements and renewals of one stream whose answers are
+	// maxDeliveriesPerMessage bounds the deliveries of one message.
+	maxDeliveriesPerMessage = 1024
+	// maxUnanswered bounds the settlements and renewals of one stream whose answers are
 	// not sent: who does not read is not read from.
-	unanswered = 32_768
+	maxUnanswered = 32_768
 )
 
 // deliverStream is one Deliver: a session of this node for a worker that is
 // connected to another one.
 type deliverStream struct {
 	stream  grpc.ServerStream
-	session subSession
+	session localSession
 	buffers *codec.Pool
 
-	mu       sync.Mutex
-	settled  []*peerv1.DeliverOutcome // to be sent
-	renewed  []*peerv1.DeliverOutcome // to be sent
-	waiting  int                      // not answered, or not sent
-	finished bool                     // the reader has ended
-	cause    error
+	mu          sync.Mutex
+	settlements []*peerv1.DeliverOutcome // to be sent
+	renewals    []*peerv1.DeliverOutcome // to be sent
+	unanswered  int                      // not answered, or not sent
+	readerDone  bool                     // the reader has ended
+	readErr     error
 
-	wake chan struct{}
-	room chan struct{}
+	wake      chan struct{}
+	roomFreed chan struct{}
 }
 
 // deliver serves one stream.
@@ -71,13 +71,13 @@ func (v *Service) deliver(_ any, stream grpc.ServerStream) error {
 	if err := stream.SendMsg(opened); err != nil {
 		return err
 	}
-	d := &deliverStream{stream: stream, session: session, buffers: v.r.buffers, wake: make(chan struct{}, 1), room: make(chan struct{}, 1)}
+	d := &deliverStream{stream: stream, session: session, buffers: v.r.buffers, wake: make(chan struct{}, 1), roomFreed: make(chan struct{}, 1)}
 	v.readers.Add(1)
 	go func() {
 		defer v.readers.Done()
-		d.finish(d.read())
+		d.endReading(d.readLoop())
 	}()
-	return d.serve()
+	return d.sendLoop()
 }
 
 func receive(stream grpc.ServerStream, m proto.Message) error {
@@ -98,16 +98,16 @@ func statusOf(err error) error {
 	}
 	st := status.New(codes.Unavailable, r.Error())
 	e := &waystationv1.Error{Code: r.Code, Field: r.Field, Message: r.Message, RetryAfterMs: r.RetryAfter.Milliseconds()}
-	if with, err := st.WithDetails(e); err == nil {
-		st = with
+	if detailed, err := st.WithDetails(e); err == nil {
+		st = detailed
 	}
 	return st.Err()
 }
 
-// serve sends until the stream or the session ends.
-func (d *deliverStream) serve() error {
+// sendLoop sends until the stream or the session ends.
+func (d *deliverStream) sendLoop() error {
 	for {
-		sent, err := d.send()
+		sent, err := d.sendPending()
 		if err != nil {
 			return err
 		}
@@ -115,12 +115,12 @@ func (d *deliverStream) serve() error {
 			continue
 		}
 		d.mu.Lock()
-		over, cause := d.finished && d.waiting == 0, d.cause
-		if d.finished && !errors.Is(cause, io.EOF) {
-			over = true // nobody reads the answers
+		done, cause := d.readerDone && d.unanswered == 0, d.readErr
+		if d.readerDone && !errors.Is(cause, io.EOF) {
+			done = true // nobody reads the answers
 		}
 		d.mu.Unlock()
-		if over {
+		if done {
 			if errors.Is(cause, io.EOF) {
 				return nil
 			}
@@ -130,16 +130,16 @@ func (d *deliverStream) serve() error {
 		case <-d.session.Ready():
 		case <-d.wake:
 		case <-d.session.Done():
-			return ended(d.session.Err())
+			return sessionEndStatus(d.session.Err())
 		case <-d.stream.Context().Done():
 			return d.stream.Context().Err()
 		}
 	}
 }
 
-// ended is why a session ended that its stream did not end: ABORTED when another
+// sessionEndStatus is why a session sessionEndStatus that its stream did not end: ABORTED when another
 // one was opened under its name.
-func ended(err error) error {
+func sessionEndStatus(err error) error {
 	var r *refuse.Refusal
 	if errors.As(err, &r) && r.Field == "worker" {
 		return status.Error(codes.Aborted, r.Error())
@@ -147,29 +147,29 @@ func ended(err error) error {
 	return statusOf(err)
 }
 
-// send sends what there is, and says whether there was anything.
-func (d *deliverStream) send() (bool, error) {
+// sendPending sends what there is, and says whether there was anything.
+func (d *deliverStream) sendPending() (bool, error) {
 	d.mu.Lock()
-	a := &peerv1.DeliverResponse{Settlements: d.settled, Renewals: d.renewed}
-	n := len(d.settled) + len(d.renewed)
-	d.settled, d.renewed = nil, nil
-	finished := d.finished
+	resp := &peerv1.DeliverResponse{Settlements: d.settlements, Renewals: d.renewals}
+	n := len(d.settlements) + len(d.renewals)
+	d.settlements, d.renewals = nil, nil
+	finished := d.readerDone
 	d.mu.Unlock()
 	var list []delivery.Delivery
 	if !finished {
-		list = d.session.Take(takeAtOnce, nil)
+		list = d.session.Take(maxDeliveriesPerMessage, nil)
 		returned, ready := d.session.Notes()
-		a.Returned, a.Ready = uint32(returned), ready
+		resp.Returned, resp.Ready = uint32(returned), ready
 	}
-	if n == 0 && len(list) == 0 && a.Returned == 0 && !a.Ready {
+	if n == 0 && len(list) == 0 && resp.Returned == 0 && !resp.Ready {
 		return false, nil
 	}
-	size := proto.Size(a)
+	size := proto.Size(resp)
 	for i := range list {
 		size += len(list[i].Packet) + 96
 	}
 	buf := d.buffers.Get(size)
-	b, err := proto.MarshalOptions{}.MarshalAppend((*buf)[:0], a)
+	b, err := proto.MarshalOptions{}.MarshalAppend((*buf)[:0], resp)
 	if err != nil {
 		return false, err
 	}
@@ -186,61 +186,61 @@ func (d *deliverStream) send() (bool, error) {
 		return false, err
 	}
 	d.mu.Lock()
-	d.waiting -= n
+	d.unanswered -= n
 	d.mu.Unlock()
-	signal(d.room)
+	signal(d.roomFreed)
 	return true, nil
 }
 
-// read carries out request after request.
-func (d *deliverStream) read() error {
+// readLoop carries out request after request.
+func (d *deliverStream) readLoop() error {
 	for {
-		q := new(peerv1.DeliverRequest)
-		if err := receive(d.stream, q); err != nil {
+		req := new(peerv1.DeliverRequest)
+		if err := receive(d.stream, req); err != nil {
 			return err
 		}
-		if !d.reserve(len(q.GetSettlements()) + len(q.GetRenewals())) {
+		if !d.reserve(len(req.GetSettlements()) + len(req.GetRenewals())) {
 			return context.Canceled
 		}
-		d.carryOut(q)
+		d.handleRequest(req)
 	}
 }
 
-func (d *deliverStream) carryOut(q *peerv1.DeliverRequest) {
-	if q.GetRelease() {
+func (d *deliverStream) handleRequest(req *peerv1.DeliverRequest) {
+	if req.GetRelease() {
 		defer d.session.Release()
 	}
-	if list := q.GetSettlements(); len(list) > 0 {
-		what := make([]delivery.Settlement, len(list))
+	if list := req.GetSettlements(); len(list) > 0 {
+		batch := make([]delivery.Settlement, len(list))
 		for i, x := range list {
 			s := x.GetSettlement()
-			what[i] = delivery.Settlement{
+			batch[i] = delivery.Settlement{
 				Repo: s.GetRepoId(), Seq: repository.Seq(s.GetSequence()), Token: repository.Token(s.GetLeaseToken()),
 				Outcome: delivery.Outcome(max(0, min(s.GetOutcome(), 255))), Error: s.GetError(), Result: s.GetResult(),
 				RetryAfterMs: s.GetRetryAfterMs(), Uncharged: s.GetUncharged(),
 			}
 		}
-		d.session.Settle(what, func(out []delivery.SettleReply) {
+		d.session.Settle(batch, func(out []delivery.SettleReply) {
 			outcomes := make([]peerv1.DeliverOutcome, len(out)) // one allocation for all
 			d.mu.Lock()
 			for i := range out {
 				o := &outcomes[i]
 				o.Id, o.Error, o.Dead = list[out[i].Index].GetId(), errorProto(out[i].Refusal), out[i].Dead
-				d.settled = append(d.settled, o)
+				d.settlements = append(d.settlements, o)
 			}
 			d.mu.Unlock()
 			signal(d.wake)
 		})
 	}
-	if list := q.GetRenewals(); len(list) > 0 {
-		what := make([]delivery.LeaseRef, len(list))
+	if list := req.GetRenewals(); len(list) > 0 {
+		batch := make([]delivery.LeaseRef, len(list))
 		for i, x := range list {
-			what[i] = delivery.LeaseRef{Repo: x.GetLease().GetRepoId(), Token: repository.Token(x.GetLease().GetLeaseToken())}
+			batch[i] = delivery.LeaseRef{Repo: x.GetLease().GetRepoId(), Token: repository.Token(x.GetLease().GetLeaseToken())}
 		}
-		d.session.Renew(what, func(out []delivery.RenewReply) {
+		d.session.Renew(batch, func(out []delivery.RenewReply) {
 			d.mu.Lock()
 			for i := range out {
-				d.renewed = append(d.renewed, &peerv1.DeliverOutcome{
+				d.renewals = append(d.renewals, &peerv1.DeliverOutcome{
 					Id: list[out[i].Index].GetId(), Error: errorProto(out[i].Refusal), ExpiresMs: out[i].ExpiresMs,
 				})
 			}
@@ -248,19 +248,19 @@ func (d *deliverStream) carryOut(q *peerv1.DeliverRequest) {
 			signal(d.wake)
 		})
 	}
-	if list := q.GetReturns(); len(list) > 0 {
-		what := make([]delivery.LeaseRef, len(list))
+	if list := req.GetReturns(); len(list) > 0 {
+		batch := make([]delivery.LeaseRef, len(list))
 		for i, x := range list {
-			what[i] = delivery.LeaseRef{Repo: x.GetRepoId(), Token: repository.Token(x.GetLeaseToken())}
+			batch[i] = delivery.LeaseRef{Repo: x.GetRepoId(), Token: repository.Token(x.GetLeaseToken())}
 		}
-		d.session.Return(what)
+		d.session.Return(batch)
 	}
-	if q.GetDrain() {
+	if req.GetDrain() {
 		d.session.Drain()
 	}
-	if n := q.GetAsk(); n > 0 {
+	if n := req.GetAsk(); n > 0 {
 		d.session.Ask(n)
-	} else if q.GetDecline() {
+	} else if req.GetDecline() {
 		d.session.Ask(0)
 	}
 }
@@ -278,25 +278,25 @@ func errorProto(r *refuse.Refusal) *waystationv1.Error {
 func (d *deliverStream) reserve(n int) bool {
 	for {
 		d.mu.Lock()
-		fits := d.waiting == 0 || d.waiting+n <= unanswered
+		fits := d.unanswered == 0 || d.unanswered+n <= maxUnanswered
 		if fits {
-			d.waiting += n
+			d.unanswered += n
 		}
 		d.mu.Unlock()
 		if fits {
 			return true
 		}
 		select {
-		case <-d.room:
+		case <-d.roomFreed:
 		case <-d.stream.Context().Done():
 			return false
 		}
 	}
 }
 
-func (d *deliverStream) finish(cause error) {
+func (d *deliverStream) endReading(cause error) {
 	d.mu.Lock()
-	d.finished, d.cause = true, cause
+	d.readerDone, d.readErr = true, cause
 	d.mu.Unlock()
 	signal(d.wake)
 }

@@ -1,0 +1,284 @@
+package route
+
+import (
+	"slices"
+	"time"
+
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
+)
+
+// pendingSettlement is a worker's settlement that is not answered. It goes to the leader of
+// its partition, and to the next one if that changes: the same settlement twice is
+// fine.
+type pendingSettlement struct {
+	id         uint64
+	settlement delivery.Settlement
+	index      int
+	call       *settleCall
+	sentTo     *subSession // that it was sent to; nil: none
+	start      time.Time
+	dead       bool // the answer says that it made a dead letter
+}
+
+// settleAnswer is a leader's answer to the settlement of that number.
+type settleAnswer struct {
+	id      uint64
+	refusal *refuse.Refusal
+	dead    bool
+}
+
+// settleCall is one call of Settle.
+type settleCall struct {
+	done func([]delivery.SettleReply)
+}
+
+// How long a settlement is sent again before its worker is told to, and how often.
+const (
+	settleTimeout        = 10 * time.Second
+	settleResendInterval = 50 * time.Millisecond
+)
+
+func (x *pendingSettlement) key() deliveryKey {
+	return deliveryKey{leaseKey{x.settlement.Repo, x.settlement.Token}, x.settlement.Seq}
+}
+
+// Settle implements api.Session.
+func (s *routedSession) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
+	var pending localSettlements
+	now := time.Now()
+	t := s.r.table.Load()
+	s.mu.Lock()
+	if s.ended {
+		s.mu.Unlock()
+		out := make([]delivery.SettleReply, len(list))
+		for i := range list {
+			out[i] = delivery.SettleReply{Index: i, Repo: list[i].Repo, Seq: list[i].Seq, Refusal: refusedNoAnswer}
+		}
+		done(out)
+		return
+	}
+	s.ledger.endExpired(now)
+	call, all := &settleCall{done}, make([]pendingSettlement, len(list)) // one allocation: they are answered together
+	for i := range list {
+		s.lastRequestID++
+		x := &all[i]
+		*x = pendingSettlement{id: s.lastRequestID, settlement: list[i], index: i, call: call, start: now}
+		s.settlements[x.id] = x
+		s.ledger.beginSettlement(x.key(), now)
+		s.routeSettlement(t, x, &pending)
+	}
+	s.lendCredit()
+	s.mu.Unlock()
+	s.settleLocally(pending)
+}
+
+// routeSettlement sends a settlement to its partition's leader, or again later. The caller
+// holds s.mu.
+func (s *routedSession) routeSettlement(t *leaderTable, x *pendingSettlement, a *localSettlements) {
+	to := &t.targets[s.partitionOf(x.settlement.Repo)]
+	x.sentTo = nil
+	if to.hasLeader && to.local {
+		x.sentTo = s.subSessions[0]
+		a.list = append(a.list, x)
+		return
+	}
+	if y := s.remotes[to.node]; to.hasLeader && y != nil && y.up {
+		x.sentTo = y
+		y.queueSettlement(x)
+		return
+	}
+	s.scheduleResend()
+}
+
+// scheduleResend sends again what is not on its way, in a while. The caller holds s.mu.
+func (s *routedSession) scheduleResend() {
+	if s.resendTimer == nil && !s.ended {
+		s.resendTimer = time.AfterFunc(settleResendInterval, s.resendSettlements)
+	}
+}
+
+func (s *routedSession) resendSettlements() {
+	t := s.r.table.Load()
+	s.mu.Lock()
+	s.resendTimer = nil
+	if s.ended {
+		s.mu.Unlock()
+		return
+	}
+	pending := s.rerouteSettlements(t)
+	var timedOut []*pendingSettlement
+	now := time.Now()
+	for _, x := range s.settlements {
+		if now.Sub(x.start) > settleTimeout {
+			timedOut = append(timedOut, x)
+			s.finishSettlement(x, refusedNoAnswer)
+		}
+	}
+	s.mu.Unlock()
+	answerAll(timedOut, refusedNoAnswer)
+	s.settleLocally(pending)
+}
+
+// rerouteSettlements sends settlements that are nowhere, or at a node that does not lead their
+// partition any more, to the one that does. The caller holds s.mu.
+func (s *routedSession) rerouteSettlements(t *leaderTable) (pending localSettlements) {
+	for _, x := range s.settlements {
+		to := &t.targets[s.partitionOf(x.settlement.Repo)]
+		if x.sentTo != nil && (!to.hasLeader || to.local && !x.sentTo.isRemote() || x.sentTo.node.ID == to.node && x.sentTo.up) {
+			continue // it is where it belongs, or nobody knows better
+		}
+		s.routeSettlement(t, x, &pending)
+	}
+	return pending
+}
+
+// submitLocally gives settlements to this node's own session.
+func (s *routedSession) submitLocally(list []*pendingSettlement) {
+	batch := make([]delivery.Settlement, len(list))
+	for i, x := range list {
+		batch[i] = x.settlement
+	}
+	s.local.Settle(batch, func(out []delivery.SettleReply) {
+		answers := make([]settleAnswer, len(out))
+		for i := range out {
+			answers[i] = settleAnswer{list[out[i].Index].id, out[i].Refusal, out[i].Dead}
+		}
+		s.onSettleAnswers(nil, answers)
+	})
+}
+
+// onSettleAnswers takes answers to settlements from a sub-session; nil: this node's own.
+func (s *routedSession) onSettleAnswers(from *subSession, answers []settleAnswer) {
+	finished, refusal := make([]*pendingSettlement, 0, len(answers)), make([]*refuse.Refusal, 0, len(answers))
+	s.mu.Lock()
+	for _, a := range answers {
+		x := s.settlements[a.id]
+		if x == nil {
+			continue // answered by another leader
+		}
+		if isUndecided(a.refusal) {
+			if x.sentTo == from || from == nil && x.sentTo == s.subSessions[0] {
+				x.sentTo = nil
+				s.scheduleResend()
+			}
+			continue
+		}
+		s.finishSettlement(x, a.refusal)
+		x.dead = a.dead
+		finished = append(finished, x)
+		refusal = append(refusal, a.refusal)
+	}
+	s.lendCredit()
+	s.mu.Unlock()
+	answerEach(finished, refusal)
+}
+
+// isUndecided says that a refusal is of a leader that does not lead, or does not know
+// yet: another try will tell.
+func isUndecided(r *refuse.Refusal) bool {
+	return r != nil && (r.Code == refuse.CodeUnavailable || r.Code == refuse.CodeUnknown)
+}
+
+// finishSettlement ends a settlement. The caller holds s.mu.
+func (s *routedSession) finishSettlement(x *pendingSettlement, refusal *refuse.Refusal) {
+	delete(s.settlements, x.id)
+	if isUndecided(refusal) {
+		s.ledger.abortSettlement(x.key())
+		return
+	}
+	stale := refusal != nil && refusal.Code == refuse.CodeStaleLease
+	s.ledger.finishSettlement(x.key(), stale || refusal == nil && x.settlement.Outcome != delivery.OutcomeDone)
+}
+
+// takeSettlements takes all that is open. The caller holds s.mu.
+func (s *routedSession) takeSettlements() (list []*pendingSettlement) {
+	for _, x := range s.settlements {
+		list = append(list, x)
+	}
+	clear(s.settlements)
+	if s.resendTimer != nil {
+		s.resendTimer.Stop()
+	}
+	return list
+}
+
+// answerEach gives settlements their answers, those of one call that stand together at once.
+func answerEach(list []*pendingSettlement, refusal []*refuse.Refusal) {
+	out := make([]delivery.SettleReply, 0, len(list))
+	for i, x := range list {
+		out = append(out, delivery.SettleReply{Index: x.index, Repo: x.settlement.Repo, Seq: x.settlement.Seq, Refusal: refusal[i], Dead: x.dead})
+		if i+1 == len(list) || list[i+1].call != x.call {
+			x.call.done(slices.Clip(out))
+			out = out[len(out):]
+		}
+	}
+}
+
+func answerAll(list []*pendingSettlement, refusal *refuse.Refusal) {
+	answerEach(list, slices.Repeat([]*refuse.Refusal{refusal}, len(list)))
+}
+
+// pendingRenewal is a worker's renewal on its way.
+type pendingRenewal struct {
+	lease delivery.LeaseRef
+	index int
+	done  func([]delivery.RenewReply)
+}
+
+func (x *pendingRenewal) answer(expires int64, refusal *refuse.Refusal) {
+	x.done([]delivery.RenewReply{{Index: x.index, Repo: x.lease.Repo, Token: x.lease.Token, ExpiresMs: expires, Refusal: refusal}})
+}
+
+// Renew implements api.Session. What has no leader is refused: the worker's lease
+// does not hang on one renewal.
+func (s *routedSession) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
+	t := s.r.table.Load()
+	var local []delivery.LeaseRef
+	var indexes []int
+	var leaderless []*pendingRenewal
+	s.mu.Lock()
+	s.ledger.endExpired(time.Now())
+	for i := range list {
+		to := &t.targets[s.partitionOf(list[i].Repo)]
+		x := &pendingRenewal{list[i], i, done}
+		y := s.remotes[to.node]
+		switch {
+		case to.hasLeader && to.local:
+			local, indexes = append(local, list[i]), append(indexes, i)
+		case to.hasLeader && y != nil && y.up && !s.ended:
+			s.lastRequestID++
+			y.queueRenewal(s.lastRequestID, x)
+		default:
+			leaderless = append(leaderless, x)
+		}
+	}
+	s.mu.Unlock()
+	for _, x := range leaderless {
+		x.answer(0, refusedNoAnswer)
+	}
+	if len(local) == 0 {
+		return
+	}
+	s.local.Renew(local, func(out []delivery.RenewReply) {
+		s.mu.Lock()
+		for i := range out {
+			s.recordRenewal(leaseKey{out[i].Repo, out[i].Token}, out[i].Refusal)
+		}
+		s.mu.Unlock()
+		for i := range out {
+			out[i].Index = indexes[out[i].Index]
+		}
+		done(out)
+	})
+}
+
+// recordRenewal notes the answer to a renewal. The caller holds s.mu.
+func (s *routedSession) recordRenewal(k leaseKey, refusal *refuse.Refusal) {
+	switch {
+	case refusal == nil:
+		s.ledger.extendLease(k)
+	case refusal.Code == refuse.CodeStaleLease:
+		s.ledger.endLease(k)
+	}
+}
