@@ -72,32 +72,32 @@ type Cluster interface {
 
 // Calls are the calls of the API, behind both transports.
 type Calls struct {
-	relay     Relay
-	delivery  Delivery
-	cluster   Cluster
-	health    *Health
-	limits    wire.Limits
-	unread    unread
-	log       *slog.Logger
-	answers   *answers // nil: no bound
-	claims    contested
-	overloads overloadCounter
+	relay           Relay
+	delivery        Delivery
+	cluster         Cluster
+	health          *Health
+	limits          wire.Limits
+	unread          unreadAnswers
+	log             *slog.Logger
+	responses       *responseLimiter // nil: no bound
+	workerConflicts workerConflicts
+	overloads       overloadCounter
 
-	// Memory that workers' streams use again: of *[]delivery.Delivery, and of the messages that these
+	// Memory that workers' streams use again: of *[]delivery.Delivery, and of the messagePool that these
 	// make, *[]byte.
-	taken, messages sync.Pool
+	deliveryPool, messagePool sync.Pool
 }
 
 // NewCalls returns the calls over what a node has.
 func NewCalls(relay Relay, delivery Delivery, cluster Cluster, health *Health, limits wire.Limits) *Calls {
-	return &Calls{relay: relay, delivery: delivery, cluster: cluster, health: health, limits: limits, unread: unread{much: unreadMuch}, log: slog.New(slog.DiscardHandler)}
+	return &Calls{relay: relay, delivery: delivery, cluster: cluster, health: health, limits: limits, unread: unreadAnswers{threshold: unreadThreshold}, log: slog.New(slog.DiscardHandler)}
 }
 
 // LogTo has the calls log what only the node's operator can mend. It must be called before the first call.
 func (c *Calls) LogTo(log *slog.Logger) { c.log = log }
 
-// open refuses new work while the node goes away.
-func (c *Calls) open() error {
+// checkNotDraining refuses new work while the node goes away.
+func (c *Calls) checkNotDraining() error {
 	select {
 	case <-c.health.Draining():
 		return errDraining

@@ -17,19 +17,19 @@ import (
 )
 
 func TestBudgetAtItsLimit(t *testing.T) {
-	b := newBudget(10)
-	if !b.take(11) || b.take(1) {
+	b := newByteBudget(10)
+	if !b.reserve(11) || b.reserve(1) {
 		t.Error("a request above the limit must fit, and only alone")
 	}
-	b.give(11)
-	if !b.take(4) || b.take(7) || !b.take(6) || b.take(1) || b.used.Load() != 10 || b.given.Load() != 11 {
-		t.Errorf("%d bytes used, %d returned", b.used.Load(), b.given.Load())
+	b.release(11)
+	if !b.reserve(4) || b.reserve(7) || !b.reserve(6) || b.reserve(1) || b.used.Load() != 10 || b.totalReleased.Load() != 11 {
+		t.Errorf("%d bytes used, %d returned", b.used.Load(), b.totalReleased.Load())
 	}
 }
 
 func TestHugeAnswerFitsBesideSmallOnes(t *testing.T) {
-	a := &answers{turns: NewTurns(1), budget: newBudget(512 << 10)}
-	if _, err := a.hold(64 << 10); err != nil || a.budget.used.Load() != 64<<10 {
+	a := &responseLimiter{reads: NewTurns(1), budget: newByteBudget(512 << 10)}
+	if _, err := a.reserve(64 << 10); err != nil || a.budget.used.Load() != 64<<10 {
 		t.Fatalf("%d bytes used, %v", a.budget.used.Load(), err)
 	}
 	if _, _, err := a.read(t.Context(), 1, func() (*codec.Raw, error) { return &codec.Raw{Bytes: make([]byte, 1<<20)}, nil }); err != nil {
@@ -79,39 +79,39 @@ func TestPublishStreamCountsItsPackets(t *testing.T) {
 		p.reserve(1)
 		p.Results(make([]actors.PublishResult, 2))
 		next := waits(1)
-		_, n, _, _ := p.take()
-		if p.sent(n); !<-next || c.unread.answers.Load() != 0 {
+		_, n, _, _ := p.takeMessages()
+		if p.markSent(n); !<-next || c.unread.count.Load() != 0 {
 			t.Error("sent answers still count")
 		}
 		for range 100 {
 			p.Results([]actors.PublishResult{{Repo: make([]byte, 1000)}})
 		}
-		if chunks, n, _, _ := p.take(); len(chunks) != 2 || n != 100 || len(chunks[0])+len(chunks[1]) > 102_000 {
+		if chunks, n, _, _ := p.takeMessages(); len(chunks) != 2 || n != 100 || len(chunks[0])+len(chunks[1]) > 102_000 {
 			t.Errorf("%d answers of 1 kB in %d messages", n, len(chunks))
 		}
 		next = waits(2)
 		p.close()
-		if p.Results(make([]actors.PublishResult, 5)); <-next || c.unread.answers.Load() != 0 || p.last != nil {
-			t.Errorf("a closed stream accepts packets, or keeps answers: %d", c.unread.answers.Load())
+		if p.Results(make([]actors.PublishResult, 5)); <-next || c.unread.count.Load() != 0 || p.openMessage != nil {
+			t.Errorf("a closed stream accepts packets, or keeps answers: %d", c.unread.count.Load())
 		}
 	})
 }
 
 func TestUnreadLimitsOnlyStreamsThatLag(t *testing.T) {
 	for _, x := range []struct{ all, own, limit, want int }{{10, 1, 5000, 5000}, {11, 0, 5000, 5000}, {11, 1, 5000, 1024}, {11, 1, 7, 7}} {
-		u := unread{much: 10}
-		if u.add(x.all); u.most(x.own, x.limit) != x.want {
-			t.Errorf("%+v: %d", x, u.most(x.own, x.limit))
+		u := unreadAnswers{threshold: 10}
+		if u.add(x.all); u.streamLimit(x.own, x.limit) != x.want {
+			t.Errorf("%+v: %d", x, u.streamLimit(x.own, x.limit))
 		}
 	}
 }
 
-type readDeadline struct {
+type readDeadlineRecorder struct {
 	http.ResponseWriter
 	at time.Time
 }
 
-func (w *readDeadline) SetReadDeadline(at time.Time) error {
+func (w *readDeadlineRecorder) SetReadDeadline(at time.Time) error {
 	w.at = at
 	return nil
 }
@@ -119,8 +119,8 @@ func (w *readDeadline) SetReadDeadline(at time.Time) error {
 // A deadline that stays would cancel a long call. It must stay while a part of the body is unread.
 func TestReadDeadlineEndsWithTheBody(t *testing.T) {
 	for body, cleared := range map[string]bool{"": true, "1234": true, "12345": false} {
-		w := &readDeadline{at: time.Now()}
-		_, err := NewHTTP(nil, HTTPConfig{}).readPaced(w, httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body)), 4)
+		w := &readDeadlineRecorder{at: time.Now()}
+		_, err := NewHTTP(nil, HTTPConfig{}).readWithDeadlines(w, httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body)), 4)
 		if err != nil || w.at.IsZero() != cleared {
 			t.Errorf("%q: deadline %v, %v", body, w.at, err)
 		}

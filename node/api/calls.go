@@ -43,38 +43,38 @@ type Delivery interface {
 	Reads
 }
 
-// mostListed bounds settlements, leases and the like in one unary request.
-const mostListed = 10_000
+// maxListLen bounds settlements, leases and the like in one unary request.
+const maxListLen = 10_000
 
 // pull answers a PullResponse. A drain ends its waiting.
 func (c *Calls) pull(ctx context.Context, q *waystationv1.PullRequest) (*codec.Raw, error) {
-	if err := c.open(); err != nil {
+	if err := c.checkNotDraining(); err != nil {
 		return nil, err
 	}
-	waiting, done := c.untilDrain(ctx)
+	waitCtx, done := c.untilDrain(ctx)
 	defer done()
-	list, err := c.delivery.Pull(waiting, delivery.PullConfig{
+	list, err := c.delivery.Pull(waitCtx, delivery.PullConfig{
 		Group: q.GetGroup(), Max: q.GetMax(), WaitMs: q.GetWaitMs(), LeaseMs: q.GetLeaseMs(), Worker: q.GetWorker(), Variant: q.GetVariant(),
 	})
 	if err != nil {
-		if ctx.Err() == nil && waiting.Err() != nil {
+		if ctx.Err() == nil && waitCtx.Err() != nil {
 			return nil, errDraining
 		}
 		return nil, err
 	}
 	b := make([]byte, 0, deliveriesSize(list))
 	for i := range list {
-		v := deliveryView(&list[i])
+		v := DeliveryView(&list[i])
 		b = wire.AppendDelivery(b, &v)
 	}
 	return &codec.Raw{Bytes: b}, nil
 }
 
 func (c *Calls) settle(ctx context.Context, q *waystationv1.SettleRequest) (*waystationv1.SettleResponse, error) {
-	if len(q.GetSettlements()) > mostListed {
+	if len(q.GetSettlements()) > maxListLen {
 		return nil, invalid("settlements", "are too many: at most 10,000 in one request")
 	}
-	outcomes, err := c.delivery.Settle(ctx, q.GetGroup(), settlements(q.GetSettlements()))
+	outcomes, err := c.delivery.Settle(ctx, q.GetGroup(), settlementsOf(q.GetSettlements()))
 	if err != nil {
 		return nil, err
 	}
@@ -86,10 +86,10 @@ func (c *Calls) settle(ctx context.Context, q *waystationv1.SettleRequest) (*way
 }
 
 func (c *Calls) renew(ctx context.Context, q *waystationv1.RenewRequest) (*waystationv1.RenewResponse, error) {
-	if len(q.GetLeases()) > mostListed {
+	if len(q.GetLeases()) > maxListLen {
 		return nil, invalid("leases", "are too many: at most 10,000 in one request")
 	}
-	outcomes, err := c.delivery.Renew(ctx, q.GetGroup(), leases(q.GetLeases()))
+	outcomes, err := c.delivery.Renew(ctx, q.GetGroup(), leaseRefsOf(q.GetLeases()))
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (c *Calls) renew(ctx context.Context, q *waystationv1.RenewRequest) (*wayst
 }
 
 func (c *Calls) openProducer(ctx context.Context, q *waystationv1.OpenProducerRequest) (*waystationv1.OpenProducerResponse, error) {
-	if err := c.open(); err != nil {
+	if err := c.checkNotDraining(); err != nil {
 		return nil, err
 	}
 	epoch, err := c.cluster.OpenProducer(ctx, q.GetProducer())
@@ -111,19 +111,19 @@ func (c *Calls) openProducer(ctx context.Context, q *waystationv1.OpenProducerRe
 	return &waystationv1.OpenProducerResponse{Producer: q.GetProducer(), Epoch: epoch}, nil
 }
 
-// msTime is a time of milliseconds since the Unix epoch.
-func msTime(ms int64) time.Time { return time.UnixMilli(ms) }
+// timeOf is a time of milliseconds since the Unix epoch.
+func timeOf(ms int64) time.Time { return time.UnixMilli(ms) }
 
-// msStamp is the same for messages; nil for 0, which is no time.
-func msStamp(ms int64) *timestamppb.Timestamp {
+// timestampOf is the same for messages; nil for 0, which is no time.
+func timestampOf(ms int64) *timestamppb.Timestamp {
 	if ms == 0 {
 		return nil
 	}
-	return timestamppb.New(msTime(ms))
+	return timestamppb.New(timeOf(ms))
 }
 
-// stampMs is the other way round: 0 for none.
-func stampMs(t *timestamppb.Timestamp) int64 {
+// unixMs is the other way round: 0 for none.
+func unixMs(t *timestamppb.Timestamp) int64 {
 	if t == nil {
 		return 0
 	}

@@ -18,7 +18,7 @@ func isJSON(r *http.Request) (bool, error) {
 	for _, t := range types {
 		if strings.HasPrefix(t, "multipart/") {
 			return false, invalid("Content-Type", t+": a form would be stored with its boundaries and headers: "+
-				"send the file alone, as curl --data-binary @FILE does; "+octets)
+				"send the file alone, as curl --data-binary @FILE does; "+octetStreamHint)
 		}
 	}
 	if len(types) > 1 {
@@ -27,7 +27,7 @@ func isJSON(r *http.Request) (bool, error) {
 	return len(types) == 1 && slices.Contains(jsonTypes, types[0]), nil
 }
 
-const octets = "with Content-Type: application/octet-stream any body is taken as it is"
+const octetStreamHint = "with Content-Type: application/octet-stream any body is taken as it is"
 
 // quotedParameter may hold commas and types of its own.
 var quotedParameter = regexp.MustCompile(`="[^"]*"`)
@@ -53,15 +53,15 @@ func mediaTypes(headers []string) (types []string) {
 // CheckEncoding refuses a content that is not compressed as its sender says: workers could not decode it. encoding has the
 // wire's numbers.
 func CheckEncoding(encoding uint8, content []byte) error {
-	is := true
+	matches := true
 	switch encoding {
 	case 1: // gzip, RFC 1952
-		is = bytes.HasPrefix(content, []byte{0x1f, 0x8b})
+		matches = bytes.HasPrefix(content, []byte{0x1f, 0x8b})
 	case 2: // zstd, RFC 8878: a frame, or one to be skipped, whose first byte has four free bits
-		is = bytes.HasPrefix(content, []byte{0x28, 0xb5, 0x2f, 0xfd}) ||
+		matches = bytes.HasPrefix(content, []byte{0x28, 0xb5, 0x2f, 0xfd}) ||
 			len(content) > 0 && content[0]&0xf0 == 0x50 && bytes.HasPrefix(content[1:], []byte{0x2a, 0x4d, 0x18})
 	}
-	if is {
+	if matches {
 		return nil
 	}
 	return invalid("content_encoding", "the content is not compressed with "+encodingNames[encoding]+

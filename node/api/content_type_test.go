@@ -159,7 +159,7 @@ func TestJSONAsItIsWritten(t *testing.T) {
 	}
 	var settings waystationv1.GroupSettings
 	if fault := readJSON([]byte(`{"max_attempts":null,"time_to_live":null,"rate_limit":null,"kind_result_ttl":null,"variant_share":null,"lease":"5s"}`),
-		func(r *jsonReader) { r.group(nil, &settings) }); fault != nil || settings.MaxAttempts != nil || settings.TimeToLive != nil || settings.RateLimit != nil ||
+		func(r *jsonReader) { r.groupSettings(nil, &settings) }); fault != nil || settings.MaxAttempts != nil || settings.TimeToLive != nil || settings.RateLimit != nil ||
 		settings.KindResultTtl != nil || settings.VariantShare != nil || settings.Lease == nil {
 		t.Errorf("null changes a setting: %+v, %v", &settings, fault)
 	}

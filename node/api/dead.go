@@ -18,7 +18,7 @@ import (
 func (c *Calls) deadLetters(ctx context.Context, q *waystationv1.ListDeadLettersRequest) (*waystationv1.ListDeadLettersResponse, error) {
 	list, next, err := c.delivery.DeadLetters(ctx, query.DeadLetterQuery{
 		Group: q.GetGroup(), Repo: q.GetRepoId(), Reason: q.GetReason(), Limit: q.GetLimit(), Cursor: q.GetCursor(),
-		SinceMs: stampMs(q.GetSince()), UntilMs: stampMs(q.GetUntil()), Packets: q.GetPackets(),
+		SinceMs: unixMs(q.GetSince()), UntilMs: unixMs(q.GetUntil()), Packets: q.GetPackets(),
 	})
 	if err != nil {
 		return nil, err
@@ -28,8 +28,8 @@ func (c *Calls) deadLetters(ctx context.Context, q *waystationv1.ListDeadLetters
 		x := &list[i]
 		out.Dead[i] = &waystationv1.DeadLetter{
 			RepoId: x.Repo, Sequence: uint64(x.Seq), PacketId: x.PacketID, Reason: x.Reason.String(),
-			Attempts: x.Attempts, LastError: x.Error(), At: msStamp(x.AtMs), RedriveOf: uint64(x.RedriveOf),
-			Failures: failures(x.Failures), FirstSequence: uint64(x.FirstSeq), Worker: x.Worker().Name, WorkerVersion: x.Worker().Version,
+			Attempts: x.Attempts, LastError: x.Error(), At: timestampOf(x.AtMs), RedriveOf: uint64(x.RedriveOf),
+			Failures: failureProtos(x.Failures), FirstSequence: uint64(x.FirstSeq), Worker: x.Worker().Name, WorkerVersion: x.Worker().Version,
 		}
 		if x.Packet == nil {
 			continue
@@ -42,45 +42,45 @@ func (c *Calls) deadLetters(ctx context.Context, q *waystationv1.ListDeadLetters
 	return out, nil
 }
 
-func failures(list []repository.Failure) []*waystationv1.Failure {
+func failureProtos(list []repository.Failure) []*waystationv1.Failure {
 	out := make([]*waystationv1.Failure, len(list))
 	for i := range list {
 		x := &list[i]
-		out[i] = &waystationv1.Failure{At: msStamp(x.AtMs), Error: x.Error, Silent: x.Silent, Worker: x.Worker.Name, WorkerVersion: x.Worker.Version}
+		out[i] = &waystationv1.Failure{At: timestampOf(x.AtMs), Error: x.Error, Silent: x.Silent, Worker: x.Worker.Name, WorkerVersion: x.Worker.Version}
 	}
 	return out
 }
 
 func (c *Calls) redriveDead(ctx context.Context, q *waystationv1.RedriveDeadLettersRequest) (*waystationv1.RedriveDeadLettersResponse, error) {
-	o := deadOrder(repository.DeadRedrive, q, c.delivery.LogTimeMs())
+	o := deadOrderOf(repository.DeadRedrive, q, c.delivery.LogTimeMs())
 	done, err := c.endDead(ctx, o, q.GetLimit(), q.GetRate())
 	if err != nil {
 		return nil, err
 	}
-	return &waystationv1.RedriveDeadLettersResponse{Redriven: uint64(done.Count), Looked: uint64(done.Looked), Cursor: datedCursor(done.Next, q.GetUntil(), o.UntilMs)}, nil
+	return &waystationv1.RedriveDeadLettersResponse{Redriven: uint64(done.Count), Looked: uint64(done.Looked), Cursor: cursorWithEndTime(done.Next, q.GetUntil(), o.UntilMs)}, nil
 }
 
 func (c *Calls) discardDead(ctx context.Context, q *waystationv1.DiscardDeadLettersRequest, rate uint32) (*waystationv1.DiscardDeadLettersResponse, error) {
-	o := deadOrder(repository.DeadDiscard, q, c.delivery.LogTimeMs())
+	o := deadOrderOf(repository.DeadDiscard, q, c.delivery.LogTimeMs())
 	done, err := c.endDead(ctx, o, q.GetLimit(), rate)
 	if err != nil {
 		return nil, err
 	}
-	return &waystationv1.DiscardDeadLettersResponse{Discarded: uint64(done.Count), Looked: uint64(done.Looked), Cursor: datedCursor(done.Next, q.GetUntil(), o.UntilMs)}, nil
+	return &waystationv1.DiscardDeadLettersResponse{Discarded: uint64(done.Count), Looked: uint64(done.Looked), Cursor: cursorWithEndTime(done.Next, q.GetUntil(), o.UntilMs)}, nil
 }
 
-// datedCursor adds to a cursor by when the letters of its order were dead, unless the request says so each time. Else
+// cursorWithEndTime adds to a cursor by when the letters of its order were dead, unless the request says so each time. Else
 // a caller that goes on to the last page would redrive what fails meanwhile, for as long as it fails.
-func datedCursor(next string, until *timestamppb.Timestamp, untilMs int64) string {
+func cursorWithEndTime(next string, until *timestamppb.Timestamp, untilMs int64) string {
 	if next == "" || until != nil {
 		return next
 	}
 	return next + "@" + strconv.FormatInt(untilMs, 10)
 }
 
-// deadOrder is what both requests say. Without a time it ends with what was dead when its first page was asked for, in
+// deadOrderOf is what both requests say. Without a time it ends with what was dead when its first page was asked for, in
 // log time.
-func deadOrder(action repository.DeadAction, q interface {
+func deadOrderOf(action repository.DeadAction, q interface {
 	GetGroup() string
 	GetRepoId() string
 	GetSequence() uint64
@@ -94,39 +94,39 @@ func deadOrder(action repository.DeadAction, q interface {
 		Action: action, Seq: repository.Seq(q.GetSequence()),
 		DeadLetterQuery: query.DeadLetterQuery{
 			Group: q.GetGroup(), Repo: q.GetRepoId(), Reason: q.GetReason(), Cursor: q.GetCursor(),
-			SinceMs: stampMs(q.GetSince()), UntilMs: max(now, stampMs(q.GetSince())),
+			SinceMs: unixMs(q.GetSince()), UntilMs: max(now, unixMs(q.GetSince())),
 		},
 	}
-	if cursor, dated, ok := strings.Cut(o.Cursor, "@"); ok {
-		if ms, err := strconv.ParseInt(dated, 10, 64); err == nil {
+	if cursor, endTime, ok := strings.Cut(o.Cursor, "@"); ok {
+		if ms, err := strconv.ParseInt(endTime, 10, 64); err == nil {
 			o.Cursor, o.UntilMs = cursor, ms
 		}
 	}
 	if q.GetUntil() != nil {
-		o.UntilMs = stampMs(q.GetUntil())
+		o.UntilMs = unixMs(q.GetUntil())
 	}
 	return o
 }
 
-// deadPage is how many dead letters are looked at in one go, and how many goes a
+// deadPageLen is how many dead letters are looked at in one go, and how many goes a
 // second a rate is spread over.
 const (
-	deadPage   = 1000
-	deadRhythm = 10
+	deadPageLen        = 1000
+	deadPagesPerSecond = 10
 )
 
 // endDead does all that is ordered, or limit of it if that is not 0, and not more
 // than rate a second if that is not 0. What an error ends half way is told of with a
 // cursor, and whoever goes on there is told of the error.
 func (c *Calls) endDead(ctx context.Context, o query.DeadLetterCommand, limit, rate uint32) (done query.DeadLetterProgress, err error) {
-	if err := c.open(); err != nil {
+	if err := c.checkNotDraining(); err != nil {
 		return done, err
 	}
-	begun := time.Now()
+	start := time.Now()
 	for {
-		o.Limit = deadPage
+		o.Limit = deadPageLen
 		if rate > 0 {
-			o.Limit = min(o.Limit, max(rate/deadRhythm, 1))
+			o.Limit = min(o.Limit, max(rate/deadPagesPerSecond, 1))
 		}
 		if limit > 0 {
 			o.Limit = min(o.Limit, limit-uint32(done.Looked))
@@ -148,15 +148,15 @@ func (c *Calls) endDead(ctx context.Context, o query.DeadLetterCommand, limit, r
 			return done, nil
 		}
 		if rate > 0 {
-			if err := c.until(ctx, begun.Add(time.Duration(done.Count)*time.Second/time.Duration(rate))); err != nil {
+			if err := c.sleepUntil(ctx, start.Add(time.Duration(done.Count)*time.Second/time.Duration(rate))); err != nil {
 				return done, err
 			}
 		}
 	}
 }
 
-// until waits, unless the caller or the node goes.
-func (c *Calls) until(ctx context.Context, at time.Time) error {
+// sleepUntil waits, unless the caller or the node goes.
+func (c *Calls) sleepUntil(ctx context.Context, at time.Time) error {
 	timer := time.NewTimer(time.Until(at))
 	defer timer.Stop()
 	select {

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// memoryOf returns an empty slice of a pool, with the memory that it had.
-func memoryOf[T any](pool *sync.Pool) *[]T {
+// pooledSlice returns an empty slice of a pool, with the memory that it had.
+func pooledSlice[T any](pool *sync.Pool) *[]T {
 	s, _ := pool.Get().(*[]T)
 	if s == nil {
 		s = new([]T)
@@ -18,29 +18,29 @@ func memoryOf[T any](pool *sync.Pool) *[]T {
 	return s
 }
 
-// asPart is the size from which a packet is sent from where it lies, and not
+// minZeroCopyBytes is the size from which a packet is sent from where it lies, and not
 // copied into the message.
-const asPart = 4 << 10
+const minZeroCopyBytes = 4 << 10
 
-// headSize is room for a message's deliveries, without the packets that are parts.
-func headSize(list []delivery.Delivery) (size int) {
+// copiedSize is room for a message's deliveries, without the packets that are parts.
+func copiedSize(list []delivery.Delivery) (size int) {
 	for i := range list {
 		size += delivery.OverheadBytes
-		if n := len(list[i].Packet); n < asPart {
+		if n := len(list[i].Packet); n < minZeroCopyBytes {
 			size += n
 		}
 	}
 	return size
 }
 
-// deliveries is the message that begins with b and goes on with list.
-func deliveries(b []byte, list []delivery.Delivery) *codec.Raw {
+// appendDeliveries is the message that begins with b and goes on with list.
+func appendDeliveries(b []byte, list []delivery.Delivery) *codec.Raw {
 	var parts [][]byte
 	begin := 0
 	for i := range list {
 		d := &list[i]
-		v := deliveryView(d)
-		if len(d.Packet) < asPart {
+		v := DeliveryView(d)
+		if len(d.Packet) < minZeroCopyBytes {
 			b = wire.AppendDelivery(b, &v)
 			continue
 		}
@@ -54,11 +54,11 @@ func deliveries(b []byte, list []delivery.Delivery) *codec.Raw {
 	return &codec.Raw{Bytes: parts[0], Parts: append(parts[1:], b[begin:])}
 }
 
-// messageBytes bounds the packets of one message: stock gRPC clients refuse messages above 4 MiB. mostAnswers bounds the
+// maxMessageBytes bounds the packets of one message: stock gRPC clients refuse messages above 4 MiB. maxAnswersPerMessage bounds the
 // answers to settlements and renewals likewise, each of which has a repository's name.
 const (
-	messageBytes = 4<<20 - 256<<10
-	mostAnswers  = 4096
+	maxMessageBytes      = 4<<20 - 256<<10
+	maxAnswersPerMessage = 4096
 )
 
 func deliveriesSize(list []delivery.Delivery) (size int) {
@@ -68,7 +68,7 @@ func deliveriesSize(list []delivery.Delivery) (size int) {
 	return size
 }
 
-func deliveryView(d *delivery.Delivery) wire.DeliveryView {
+func DeliveryView(d *delivery.Delivery) wire.DeliveryView {
 	return wire.DeliveryView{
 		Packet: d.Packet, Sequence: uint64(d.Seq), LeaseToken: uint64(d.Token), Attempt: d.Attempt, LeaseMs: d.LeaseMs,
 		LeaseExpiresMs: d.ExpiresMs, AcceptedMs: d.AcceptedMs, Redelivered: d.Redelivered, RedriveOf: uint64(d.RedriveOf),

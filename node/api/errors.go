@@ -22,7 +22,7 @@ import (
 const (
 	codePermissionDenied = "PERMISSION_DENIED"
 	codeUnimplemented    = "UNIMPLEMENTED"
-	codeMethod           = "METHOD_NOT_ALLOWED"
+	codeMethodNotAllowed = "METHOD_NOT_ALLOWED"
 )
 
 // callError is what a call answers when it fails. This file alone maps it, and
@@ -63,10 +63,10 @@ var errDraining = unavailable("the node is draining; go on at another one, or he
 
 var errStarting = unavailable("the node is starting; send again", 200*time.Millisecond)
 
-var errCrowded = unavailable("this port has as many connections as it may have; close some, go on at another node, or send again", time.Second)
+var errTooManyConnections = unavailable("this port has as many connections as it may have; close some, go on at another node, or send again", time.Second)
 
-// retryUnknown is the delay that an unknown outcome asks for.
-const retryUnknown = 100 * time.Millisecond
+// unknownOutcomeRetryDelay is the delay that an unknown outcome asks for.
+const unknownOutcomeRetryDelay = 100 * time.Millisecond
 
 // errorOf makes a callError of whatever a call ended with.
 func errorOf(err error) *callError {
@@ -84,7 +84,7 @@ func errorOf(err error) *callError {
 		return invalid(field.Field, field.Message)
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return &callError{
-			Code: refuse.CodeUnknown, RetryAfter: retryUnknown,
+			Code: refuse.CodeUnknown, RetryAfter: unknownOutcomeRetryDelay,
 			Message: "the call ended before its outcome was known; send again under the same id or position",
 		}
 	}
@@ -139,14 +139,14 @@ func (e *callError) httpStatus() int {
 		return http.StatusForbidden
 	case codeUnimplemented:
 		return http.StatusNotImplemented
-	case codeMethod:
+	case codeMethodNotAllowed:
 		return http.StatusMethodNotAllowed
 	}
 	return http.StatusInternalServerError
 }
 
-// errorFrom is proto's inverse.
-func errorFrom(e *waystationv1.Error) *callError {
+// errorFromProto is proto's inverse.
+func errorFromProto(e *waystationv1.Error) *callError {
 	return &callError{
 		Code: e.GetCode(), Field: e.GetField(), Message: e.GetMessage(),
 		RetryAfter: time.Duration(e.GetRetryAfterMs()) * time.Millisecond, Expected: e.GetExpectedSequence(), Leader: e.GetLeader(),
@@ -179,7 +179,7 @@ func (e *callError) grpcError() error {
 	return st.Err()
 }
 
-// retryAfter is the Retry-After header: whole seconds, rounded up.
-func (e *callError) retryAfter() string {
+// retryAfterHeader is the Retry-After header: whole seconds, rounded up.
+func (e *callError) retryAfterHeader() string {
 	return strconv.FormatInt(int64((e.RetryAfter+time.Second-1)/time.Second), 10)
 }

@@ -296,8 +296,8 @@ func (d *fakeDelivery) EndDead(_ context.Context, o query.DeadLetterCommand) (do
 	return done, nil
 }
 
-// fixture is the API over fakes.
-type fixture struct {
+// apiFixture is the API over fakes.
+type apiFixture struct {
 	relay    *fakeRelay
 	delivery *fakeDelivery
 	health   *Health
@@ -307,9 +307,9 @@ type fixture struct {
 	server   *httptest.Server
 }
 
-func newFixture(t testing.TB) *fixture {
+func newFixture(t testing.TB) *apiFixture {
 	t.Helper()
-	f := &fixture{relay: &fakeRelay{limits: wire.DefaultLimits()}, delivery: &fakeDelivery{session: newFakeSession()}}
+	f := &apiFixture{relay: &fakeRelay{limits: wire.DefaultLimits()}, delivery: &fakeDelivery{session: newFakeSession()}}
 	f.health = NewHealth(func() error { return f.quorum })
 	f.health.Ready()
 	f.calls = NewCalls(f.relay, f.delivery, fakeCluster{}, f.health, wire.DefaultLimits())
@@ -324,7 +324,7 @@ func newFixture(t testing.TB) *fixture {
 
 // do makes a request and returns its status, headers and body. path goes out as
 // it stands.
-func (f *fixture) do(t testing.TB, method, path, body string, headers ...string) (int, http.Header, string) {
+func (f *apiFixture) do(t testing.TB, method, path, body string, headers ...string) (int, http.Header, string) {
 	t.Helper()
 	req, err := http.NewRequest(method, f.server.URL, strings.NewReader(body))
 	if err != nil {

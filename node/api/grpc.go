@@ -14,18 +14,18 @@ import (
 
 // GRPC is the gRPC interface.
 type GRPC struct {
-	calls   *Calls
-	buffers sync.Pool      // of *[]byte, for answers
-	readers sync.WaitGroup // of all streams
-	packets *Turns         // of requests that carry one
-	others  *Turns         // workers are not to wait for those who publish
+	calls        *Calls
+	buffers      sync.Pool      // of *[]byte, for answers
+	readers      sync.WaitGroup // of all streams
+	publishTurns *Turns         // of requests that carry one
+	otherTurns   *Turns         // workers are not to wait for those who publish
 }
 
 // NewGRPC returns the gRPC interface of calls, which reads so many requests at a
 // time; 0: any number. The server that it is registered with must use the codec of
 // messages/codec.
 func NewGRPC(calls *Calls, arriving int) *GRPC {
-	return &GRPC{calls: calls, packets: NewTurns(arriving), others: NewTurns(arriving)}
+	return &GRPC{calls: calls, publishTurns: NewTurns(arriving), otherTurns: NewTurns(arriving)}
 }
 
 // Wait blocks until the goroutines of all streams have ended; they do once the
@@ -54,10 +54,10 @@ func (g *GRPC) Register(r grpc.ServiceRegistrar) {
 				return g.calls.result(ctx, q)
 			}),
 			unary("LookupPacket", func(ctx context.Context, q *waystationv1.LookupPacketRequest) (any, error) {
-				return g.calls.answers.sent(ctx, func() (*codec.Raw, error) { return g.calls.lookup(ctx, q) })
+				return g.calls.responses.readForGRPC(ctx, func() (*codec.Raw, error) { return g.calls.lookup(ctx, q) })
 			}),
 			unary("ReadPackets", func(ctx context.Context, q *waystationv1.ReadPacketsRequest) (any, error) {
-				return g.calls.answers.sent(ctx, func() (*codec.Raw, error) { return g.calls.readPackets(ctx, q) })
+				return g.calls.responses.readForGRPC(ctx, func() (*codec.Raw, error) { return g.calls.readPackets(ctx, q) })
 			}),
 			unary("OpenProducer", func(ctx context.Context, q *waystationv1.OpenProducerRequest) (any, error) {
 				return g.calls.openProducer(ctx, q)
@@ -105,7 +105,7 @@ func (g *GRPC) Register(r grpc.ServiceRegistrar) {
 				return &waystationv1.RemoveNodeResponse{}, g.calls.cluster.Remove(ctx, q.GetNode())
 			}),
 			unary("VerifyCluster", func(ctx context.Context, q *waystationv1.VerifyClusterRequest) (any, error) {
-				return g.calls.cluster.Verify(ctx, verifyLimit(q.GetLimitMs()))
+				return g.calls.cluster.Verify(ctx, verifyTimeout(q.GetLimitMs()))
 			}),
 			{StreamName: "ExportGroup", Handler: g.exportGroup, ServerStreams: true},
 			unary("DescribeCluster", func(ctx context.Context, _ *waystationv1.DescribeClusterRequest) (any, error) {
@@ -117,9 +117,9 @@ func (g *GRPC) Register(r grpc.ServiceRegistrar) {
 		switch s := &desc.Streams[i]; {
 		case s.ClientStreams:
 		case s.StreamName == "Publish", s.StreamName == "Call":
-			s.Handler = g.packets.serve(s.Handler)
+			s.Handler = g.publishTurns.limitHandler(s.Handler)
 		default:
-			s.Handler = g.others.serve(s.Handler)
+			s.Handler = g.otherTurns.limitHandler(s.Handler)
 		}
 	}
 	r.RegisterService(desc, g)
@@ -183,14 +183,14 @@ func (g *GRPC) publish(_ any, stream grpc.ServerStream) error {
 }
 
 func (g *GRPC) publishStream(_ any, stream grpc.ServerStream) error {
-	if err := g.calls.open(); err != nil {
+	if err := g.calls.checkNotDraining(); err != nil {
 		return grpcError(err)
 	}
 	return newPublishStream(g.calls, stream, &g.buffers).run(&g.readers)
 }
 
 func (g *GRPC) work(_ any, stream grpc.ServerStream) error {
-	if err := g.calls.open(); err != nil {
+	if err := g.calls.checkNotDraining(); err != nil {
 		return grpcError(err)
 	}
 	return grpcError(newWorkStream(g.calls, stream).run(&g.readers))

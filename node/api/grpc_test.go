@@ -24,7 +24,7 @@ import (
 )
 
 // grpcFixture serves f's calls over a connection in memory.
-func grpcFixture(t testing.TB) (*fixture, *grpc.ClientConn, waystationv1.WaystationClient) {
+func grpcFixture(t testing.TB) (*apiFixture, *grpc.ClientConn, waystationv1.WaystationClient) {
 	t.Helper()
 	f := newFixture(t)
 	limits := wire.DefaultLimits()

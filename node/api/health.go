@@ -8,10 +8,10 @@ import (
 // Health is what a node says of itself. It begins as starting; safe for
 // concurrent use.
 type Health struct {
-	state    atomic.Pointer[healthState]
-	draining chan struct{} // closed by Drain
-	once     sync.Once
-	quorum   func() error
+	state       atomic.Pointer[healthState]
+	draining    chan struct{} // closed by Drain
+	drainOnce   sync.Once
+	checkQuorum func() error
 }
 
 type healthState struct {
@@ -20,19 +20,19 @@ type healthState struct {
 	fatal bool
 }
 
-const starting = "starting"
+const stateStarting = "starting"
 
 // NewHealth returns the health of a node that starts. quorum, asked whenever the
 // node is ready, says why it could not serve all the same; it must not block.
 func NewHealth(quorum func() error) *Health {
-	h := &Health{draining: make(chan struct{}), quorum: quorum}
-	h.state.Store(&healthState{name: starting})
+	h := &Health{draining: make(chan struct{}), checkQuorum: quorum}
+	h.state.Store(&healthState{name: stateStarting})
 	return h
 }
 
 // Ready says that the node serves; not if it drains or failed meanwhile.
 func (h *Health) Ready() {
-	if s := h.state.Load(); s.name == starting {
+	if s := h.state.Load(); s.name == stateStarting {
 		h.state.CompareAndSwap(s, &healthState{name: "up", ready: true})
 	}
 }
@@ -49,7 +49,7 @@ func (h *Health) Leave() {
 
 // Drain says that the node goes away: no new work.
 func (h *Health) Drain() {
-	h.once.Do(func() {
+	h.drainOnce.Do(func() {
 		h.Leave()
 		close(h.draining)
 	})
@@ -72,19 +72,19 @@ func (h *Health) State() string {
 	return s.name
 }
 
-// unready is why the node does not serve, or empty.
-func (h *Health) unready() string {
+// unreadyReason is why the node does not serve, or empty.
+func (h *Health) unreadyReason() string {
 	if s := h.state.Load(); !s.ready {
 		return s.name
 	}
-	if err := h.quorum(); err != nil {
+	if err := h.checkQuorum(); err != nil {
 		return err.Error()
 	}
 	return ""
 }
 
-// unhealthy is why the node should be restarted, or empty.
-func (h *Health) unhealthy() string {
+// unhealthyReason is why the node should be restarted, or empty.
+func (h *Health) unhealthyReason() string {
 	if s := h.state.Load(); s.fatal {
 		return s.name
 	}

@@ -16,9 +16,9 @@ func TestHealthInEveryOrder(t *testing.T) {
 			e := order >> (2 * step) & 3
 			events[e]()
 			furthest, drained = max(furthest, e), drained || e == 2
-			refuses := (&Calls{health: h}).open() != nil
-			if h.State() != states[furthest] || (h.unready() == "") != (furthest == 0) || (h.unhealthy() == "disk") != (furthest == 3) || refuses != drained {
-				t.Fatalf("order %08b, step %d: %s, unready %q, unhealthy %q, refuses %v", order, step, h.State(), h.unready(), h.unhealthy(), refuses)
+			refuses := (&Calls{health: h}).checkNotDraining() != nil
+			if h.State() != states[furthest] || (h.unreadyReason() == "") != (furthest == 0) || (h.unhealthyReason() == "disk") != (furthest == 3) || refuses != drained {
+				t.Fatalf("order %08b, step %d: %s, unready %q, unhealthy %q, refuses %v", order, step, h.State(), h.unreadyReason(), h.unhealthyReason(), refuses)
 			}
 		}
 	}

@@ -29,75 +29,75 @@ type HTTPConfig struct {
 
 // HTTP is the HTTP/JSON interface, an http.Handler.
 type HTTP struct {
-	calls  *Calls
-	cfg    HTTPConfig
-	guard  *guard
-	bodies *budget
-	pprof  handler // nil beyond loopback
-	fixed  map[string]methods
-	groups map[string]methods
+	calls       *Calls
+	cfg         HTTPConfig
+	guard       *browserGuard
+	bodyBudget  *byteBudget
+	pprof       httpHandler // nil beyond loopback
+	fixedRoutes map[string]pathEndpoints
+	groupRoutes map[string]pathEndpoints
 
 	secrets *webhook.Secrets
 
-	bodyPause, bodyLimit, writeLimit, webhookWait time.Duration
+	maxBodyPause, bodyGracePeriod, writeGracePeriod, webhookWait time.Duration
 }
 
 // NewHTTP returns the HTTP interface of calls; without any, that of a node which
 // starts: it answers how it is, and nothing else.
 func NewHTTP(calls *Calls, cfg HTTPConfig) *HTTP {
 	h := &HTTP{
-		calls: calls, cfg: cfg, guard: newGuard(cfg.Listen), bodies: newBudget(cfg.BodyBytes), secrets: webhook.NewSecrets(cfg.WebhookSecrets),
-		bodyPause: bodyPause, bodyLimit: bodyLimit, writeLimit: writeLimit, webhookWait: webhookWait,
+		calls: calls, cfg: cfg, guard: newBrowserGuard(cfg.Listen), bodyBudget: newByteBudget(cfg.BodyBytes), secrets: webhook.NewSecrets(cfg.WebhookSecrets),
+		maxBodyPause: maxBodyPause, bodyGracePeriod: bodyGracePeriod, writeGracePeriod: writeGracePeriod, webhookWait: webhookWait,
 	}
 	if h.guard != nil {
-		h.pprof = profile
+		h.pprof = serveProfile
 	}
-	h.fixed = map[string]methods{
-		"/healthz":    {get: looks(h.healthz), early: true},
-		"/readyz":     {get: looks(h.readyz), early: true},
-		"/metrics":    {get: looks(h.metrics, "name[]"), early: true},
-		"/v1/packets": {post: takes(h.publishMany)},
-		"/v1/cluster": {get: looks(h.cluster)},
-		"/v1/groups":  {get: looks(h.listGroups), post: takes(h.createGroup)},
-		"/v1/workers": {get: looks(h.workers, "limit", "cursor")},
+	h.fixedRoutes = map[string]pathEndpoints{
+		"/healthz":    {get: noBody(h.healthz), alwaysServed: true},
+		"/readyz":     {get: noBody(h.readyz), alwaysServed: true},
+		"/metrics":    {get: noBody(h.metrics, "name[]"), alwaysServed: true},
+		"/v1/packets": {post: withBody(h.publishMany)},
+		"/v1/cluster": {get: noBody(h.cluster)},
+		"/v1/groups":  {get: noBody(h.listGroups), post: withBody(h.createGroup)},
+		"/v1/workers": {get: noBody(h.workers, "limit", "cursor")},
 	}
-	h.groups = map[string]methods{
-		"":             {get: looks(h.group), post: takes(h.updateGroup), remove: looks(h.deleteGroup)},
-		"pull":         {post: takes(h.pull)},
-		"settle":       {post: takes(h.settle)},
-		"renew":        {post: takes(h.renew)},
-		"workers":      {get: looks(h.workers, "limit", "cursor")},
-		"dead":         {get: looks(h.dead, "repo", "reason", "limit", "cursor", "since", "until")},
-		"dead/redrive": {post: takes(h.redrive)},
-		"dead/discard": {post: takes(h.discard)},
+	h.groupRoutes = map[string]pathEndpoints{
+		"":             {get: noBody(h.group), post: withBody(h.updateGroup), delete: noBody(h.deleteGroup)},
+		"pull":         {post: withBody(h.pull)},
+		"settle":       {post: withBody(h.settle)},
+		"renew":        {post: withBody(h.renew)},
+		"workers":      {get: noBody(h.workers, "limit", "cursor")},
+		"dead":         {get: noBody(h.deadLetters, "repo", "reason", "limit", "cursor", "since", "until")},
+		"dead/redrive": {post: withBody(h.redrive)},
+		"dead/discard": {post: withBody(h.discard)},
 	}
 	return h
 }
 
 const (
-	// writeLimit is how long a client may take to read an answer, and longer while it reads at bodyRate.
-	writeLimit = time.Minute
-	// writePiece is written under one deadline.
-	writePiece = 64 << 10
+	// writeGracePeriod is how long a client may take to read an answer, and longer while it reads at bodyRate.
+	writeGracePeriod = time.Minute
+	// writeChunkBytes is written under one deadline.
+	writeChunkBytes = 64 << 10
 )
 
-type crowdedKey struct{}
+type overLimitKey struct{}
 
 // WithCrowd returns the context of a connection that is one too many: it is answered how the node is, and
 // nothing else, and then ended.
 func WithCrowd(ctx context.Context) context.Context {
-	return context.WithValue(ctx, crowdedKey{}, true)
+	return context.WithValue(ctx, overLimitKey{}, true)
 }
 
-func crowded(ctx context.Context) bool { return ctx.Value(crowdedKey{}) != nil }
+func overConnectionLimit(ctx context.Context) bool { return ctx.Value(overLimitKey{}) != nil }
 
 // ServeHTTP answers one request. Every fault comes out as JSON.
 func (h *HTTP) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if crowded(r.Context()) {
+	if overConnectionLimit(r.Context()) {
 		w.Header().Set("Connection", "close")
 	}
 	if err := h.serve(w, r); err != nil {
-		passOver(r)
+		discardBody(r)
 		h.writeError(w, errorOf(err))
 	}
 }
@@ -110,15 +110,15 @@ func (h *HTTP) serve(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	e := m.of(r.Method)
+	e := m.forMethod(r.Method)
 	if e.handle == nil {
-		w.Header().Set("Allow", m.allow())
-		return &callError{Code: codeMethod, Message: r.Method + " is not allowed here: use " + m.allow()}
+		w.Header().Set("Allow", m.allowHeader())
+		return &callError{Code: codeMethodNotAllowed, Message: r.Method + " is not allowed here: use " + m.allowHeader()}
 	}
-	if !m.early && crowded(r.Context()) {
-		return errCrowded
+	if !m.alwaysServed && overConnectionLimit(r.Context()) {
+		return errTooManyConnections
 	}
-	if h.calls == nil && !m.early {
+	if h.calls == nil && !m.alwaysServed {
 		return errStarting
 	}
 	if p.query, err = h.checkRequest(w, r, &e); err != nil {
@@ -129,18 +129,18 @@ func (h *HTTP) serve(w http.ResponseWriter, r *http.Request) error {
 
 func (h *HTTP) writeError(w http.ResponseWriter, e *callError) {
 	if e.RetryAfter > 0 {
-		w.Header().Set("Retry-After", e.retryAfter())
+		w.Header().Set("Retry-After", e.retryAfterHeader())
 	}
 	if e.Code == refuse.CodeInternal {
 		h.cfg.Logger.Error("call failed", slog.String("error", e.Error()))
 	}
-	h.write(w, e.httpStatus(), struct {
+	h.writeJSON(w, e.httpStatus(), struct {
 		Error *jsonError `json:"error"`
 	}{errorJSON(e.proto())})
 }
 
-// write answers with v as JSON. It is called once for a request, at its end.
-func (h *HTTP) write(w http.ResponseWriter, status int, v any) {
+// writeJSON answers with v as JSON. It is called once for a request, at its end.
+func (h *HTTP) writeJSON(w http.ResponseWriter, status int, v any) {
 	var body bytes.Buffer
 	enc := json.NewEncoder(&body)
 	enc.SetEscapeHTML(false)
@@ -149,11 +149,11 @@ func (h *HTTP) write(w http.ResponseWriter, status int, v any) {
 		status = http.StatusInternalServerError
 	}
 	w.Header().Set("Content-Type", "application/json")
-	h.send(w, status, body.Bytes())
+	h.writeBody(w, status, body.Bytes())
 }
 
-// send answers with a body whose type is set.
-func (h *HTTP) send(w http.ResponseWriter, status int, body []byte) {
+// writeBody answers with a body whose type is set.
+func (h *HTTP) writeBody(w http.ResponseWriter, status int, body []byte) {
 	header := w.Header()
 	header.Set("Content-Length", strconv.Itoa(len(body)))
 	header.Set("Cache-Control", "no-store")
@@ -161,11 +161,11 @@ func (h *HTTP) send(w http.ResponseWriter, status int, body []byte) {
 	control, begin := http.NewResponseController(w), time.Now()
 	for sent := 0; sent == 0 || sent < len(body); {
 		// Not every writer has deadlines, and without one the server's own holds.
-		_ = control.SetWriteDeadline(begin.Add(h.writeLimit + earned(sent)))
+		_ = control.SetWriteDeadline(begin.Add(h.writeGracePeriod + timeAtMinRate(sent)))
 		if sent == 0 {
 			w.WriteHeader(status)
 		}
-		n, err := w.Write(body[sent:min(sent+writePiece, len(body))])
+		n, err := w.Write(body[sent:min(sent+writeChunkBytes, len(body))])
 		if err != nil || n == 0 {
 			return // a client that is gone is no fault of the node
 		}
@@ -173,32 +173,32 @@ func (h *HTTP) send(w http.ResponseWriter, status int, body []byte) {
 	}
 }
 
-func (h *HTTP) healthz(w http.ResponseWriter, _ *http.Request, _ params) error {
-	h.writeHealth(w, h.cfg.Health.unhealthy())
+func (h *HTTP) healthz(w http.ResponseWriter, _ *http.Request, _ requestParams) error {
+	h.writeHealth(w, h.cfg.Health.unhealthyReason())
 	return nil
 }
 
-func (h *HTTP) readyz(w http.ResponseWriter, _ *http.Request, _ params) error {
-	h.writeHealth(w, h.cfg.Health.unready())
+func (h *HTTP) readyz(w http.ResponseWriter, _ *http.Request, _ requestParams) error {
+	h.writeHealth(w, h.cfg.Health.unreadyReason())
 	return nil
 }
 
 func (h *HTTP) writeHealth(w http.ResponseWriter, reason string) {
 	if reason == "" {
-		h.write(w, http.StatusOK, map[string]string{"status": "ok"})
+		h.writeJSON(w, http.StatusOK, map[string]string{"status": "ok"})
 		return
 	}
-	h.write(w, http.StatusServiceUnavailable, map[string]string{"status": "unavailable", "reason": reason})
+	h.writeJSON(w, http.StatusServiceUnavailable, map[string]string{"status": "unavailable", "reason": reason})
 }
 
-func (h *HTTP) metrics(w http.ResponseWriter, r *http.Request, _ params) error {
+func (h *HTTP) metrics(w http.ResponseWriter, r *http.Request, _ requestParams) error {
 	h.cfg.Metrics.ServeHTTP(w, r)
 	return nil
 }
 
-// profile serves the runtime's profiles, which net/http/pprof would else put on
+// serveProfile serves the runtime's profiles, which net/http/pprof would else put on
 // the default mux only.
-func profile(w http.ResponseWriter, r *http.Request, _ params) error {
+func serveProfile(w http.ResponseWriter, r *http.Request, _ requestParams) error {
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // a profile may take its minutes
 	switch strings.TrimPrefix(r.URL.Path, "/debug/pprof/") {
 	case "cmdline":

@@ -15,33 +15,35 @@ import (
 )
 
 // How slowly a body may arrive, so that neither a client that stops nor one that trickles holds memory: with pauses of
-// bodyPause at most, and after bodyLimit at bodyRate bytes a second on average.
+// maxBodyPause at most, and after bodyGracePeriod at minBodyRate bytes a second on average.
 const (
-	bodyPause = 10 * time.Second
-	bodyLimit = time.Minute
-	bodyRate  = 1 << 10
+	maxBodyPause    = 10 * time.Second
+	bodyGracePeriod = time.Minute
+	minBodyRate     = 1 << 10
 )
 
-// earned is the time that so many bytes may take at bodyRate.
-func earned(bytes int) time.Duration { return time.Duration(bytes) * (time.Second / bodyRate) }
+// timeAtMinRate is the time that so many bytes may take at bodyRate.
+func timeAtMinRate(bytes int) time.Duration {
+	return time.Duration(bytes) * (time.Second / minBodyRate)
+}
 
 var errTooSlow = errors.New("too slow")
 
-// budget is bytes that several may take a part of. It never waits.
-type budget struct {
-	limit int64
-	used  atomic.Int64
-	given atomic.Int64 // back, ever
-	begun time.Time
+// byteBudget is bytes that several may take a part of. It never waits.
+type byteBudget struct {
+	limit         int64
+	used          atomic.Int64
+	totalReleased atomic.Int64 // back, ever
+	created       time.Time
 
-	mu    sync.Mutex
-	turns intake.Turns // of who was refused
+	mu      sync.Mutex
+	retries intake.Turns // of who was refused
 }
 
-func newBudget(limit int64) *budget { return &budget{limit: limit, begun: time.Now()} }
+func newByteBudget(limit int64) *byteBudget { return &byteBudget{limit: limit, created: time.Now()} }
 
-// take reserves n bytes; when nothing else is taken, however many.
-func (b *budget) take(n int64) bool {
+// reserve reserves n bytes; when nothing else is taken, however many.
+func (b *byteBudget) reserve(n int64) bool {
 	if used := b.used.Add(n); used > b.limit && used != n {
 		b.used.Add(-n)
 		return false
@@ -49,16 +51,16 @@ func (b *budget) take(n int64) bool {
 	return true
 }
 
-func (b *budget) give(n int64) {
+func (b *byteBudget) release(n int64) {
 	b.used.Add(-n)
-	b.given.Add(n)
+	b.totalReleased.Add(n)
 }
 
-// retry is when n bytes that were refused are likely to fit.
-func (b *budget) retry(n int64) time.Duration {
+// retryAfter is when n bytes that were refused are likely to fit.
+func (b *byteBudget) retryAfter(n int64) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.turns.After(int(max(b.used.Load()+n-b.limit, 0)), int(n), time.Since(b.begun), b.given.Load())
+	return b.retries.After(int(max(b.used.Load()+n-b.limit, 0)), int(n), time.Since(b.created), b.totalReleased.Load())
 }
 
 // readBody reads a request's body of at most limit bytes; field is what is too
@@ -72,18 +74,18 @@ func (h *HTTP) readBody(w http.ResponseWriter, r *http.Request, limit int64, fie
 	if size < 0 { // unknown: it may be as long as is allowed
 		size = limit
 	}
-	if !h.bodies.take(size) {
-		return nil, nil, h.calls.overloads.refuse(refuse.ReasonHTTPMemory, "HTTP request bodies", h.bodies, size)
+	if !h.bodyBudget.reserve(size) {
+		return nil, nil, h.calls.overloads.refuse(refuse.ReasonHTTPMemory, "HTTP request bodies", h.bodyBudget, size)
 	}
-	body, err = h.readPaced(w, r, limit)
+	body, err = h.readWithDeadlines(w, r, limit)
 	if int64(len(body)) > limit {
 		err = bodyTooLarge(field, limit)
 	}
 	if err != nil {
-		h.bodies.give(size)
+		h.bodyBudget.release(size)
 		return nil, nil, bodyError(err, field, limit)
 	}
-	return body, func() { h.bodies.give(size) }, nil
+	return body, func() { h.bodyBudget.release(size) }, nil
 }
 
 func bodyTooLarge(field string, limit int64) error {
@@ -94,15 +96,15 @@ func bodyTooLarge(field string, limit int64) error {
 	return tooLarge(field, message)
 }
 
-// passedOver is how much of a refused request's body is read for nothing.
-const passedOver = 64 << 20
+// maxDiscardBytes is how much of a refused request's body is read for nothing.
+const maxDiscardBytes = 64 << 20
 
-// passOver reads what is left of a request's body that is refused, under the deadline that holds. Many clients
+// discardBody reads what is left of a request's body that is refused, under the deadline that holds. Many clients
 // look at the answer only once they have sent all, and would not get to see why. Who asked before sending need not
 // send it.
-func passOver(r *http.Request) {
+func discardBody(r *http.Request) {
 	if r.Header.Get("Expect") == "" {
-		_, _ = io.CopyN(io.Discard, r.Body, passedOver) // who is too slow for it does not see the reason
+		_, _ = io.CopyN(io.Discard, r.Body, maxDiscardBytes) // who is too slow for it does not see the reason
 	}
 }
 
@@ -112,21 +114,21 @@ func bodyError(err error, field string, limit int64) error {
 	case errors.As(err, &call):
 		return err
 	case errors.Is(err, errTooSlow):
-		return late("the body arrived at less than 1 KiB a second; it was not stored: send it over a faster connection, or in smaller packets")
+		return requestTimeout("the body arrived at less than 1 KiB a second; it was not stored: send it over a faster connection, or in smaller packets")
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return late("the body stopped arriving; it was not stored: send it again")
+		return requestTimeout("the body stopped arriving; it was not stored: send it again")
 	}
 	return invalid(field, "the body ended early: "+err.Error())
 }
 
-func late(message string) error {
+func requestTimeout(message string) error {
 	return &callError{Code: refuse.CodeUnavailable, Message: message, HTTP: http.StatusRequestTimeout}
 }
 
-// readPaced reads the body under the deadlines above. Once all of it is there it
+// readWithDeadlines reads the body under the deadlines above. Once all of it is there it
 // clears them: net/http would else take one that passes during the call for a
 // client that is gone. After a failure they stay, for net/http reads the rest.
-func (h *HTTP) readPaced(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
+func (h *HTTP) readWithDeadlines(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
 	control := http.NewResponseController(w)
 	if r.Body == nil || r.ContentLength == 0 {
 		_ = control.SetReadDeadline(time.Time{})
@@ -136,9 +138,9 @@ func (h *HTTP) readPaced(w http.ResponseWriter, r *http.Request, limit int64) ([
 	in := io.LimitReader(r.Body, limit+1) // one more says that it is too large
 	body := make([]byte, 0, max(min(r.ContentLength, limit), 512)+1)
 	for {
-		end, next := begin.Add(h.bodyLimit+earned(len(body))), time.Now().Add(h.bodyPause)
-		crawls := end.Before(next)
-		if crawls {
+		end, next := begin.Add(h.bodyGracePeriod+timeAtMinRate(len(body))), time.Now().Add(h.maxBodyPause)
+		belowMinRate := end.Before(next)
+		if belowMinRate {
 			next = end
 		}
 		_ = control.SetReadDeadline(next) // a writer without deadlines has none to fear
@@ -150,7 +152,7 @@ func (h *HTTP) readPaced(w http.ResponseWriter, r *http.Request, limit int64) ([
 			}
 			return body, nil
 		}
-		if crawls && errors.Is(err, os.ErrDeadlineExceeded) {
+		if belowMinRate && errors.Is(err, os.ErrDeadlineExceeded) {
 			return nil, errTooSlow
 		}
 		if err != nil {

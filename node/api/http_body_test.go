@@ -15,7 +15,7 @@ import (
 // A body that goes on arriving may take longer than the limit; one that has stopped, or trickles, is told so.
 func TestSlowBody(t *testing.T) {
 	f := newFixture(t)
-	f.http.bodyLimit = 50 * time.Millisecond
+	f.http.bodyGracePeriod = 50 * time.Millisecond
 	for name, x := range map[string]struct {
 		first, second int // bytes
 		pause         time.Duration
@@ -26,14 +26,14 @@ func TestSlowBody(t *testing.T) {
 		"stopped":  {64 << 10, 0, 100 * time.Millisecond, 408, "stopped arriving"},
 		"trickles": {4, 0, time.Minute, 408, "less than 1 KiB a second"},
 	} {
-		f.http.bodyPause = x.pause
+		f.http.maxBodyPause = x.pause
 		conn, err := net.Dial("tcp", f.server.Listener.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
 		fmt.Fprintf(conn, "POST /v1/repos/a/packets HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", 128<<10, strings.Repeat("x", x.first))
 		if begin := time.Now(); x.second > 0 {
-			await(t, "the limit to pass", func() bool { return time.Since(begin) > 2*f.http.bodyLimit })
+			await(t, "the limit to pass", func() bool { return time.Since(begin) > 2*f.http.bodyGracePeriod })
 			fmt.Fprint(conn, strings.Repeat("x", x.second))
 		}
 		resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
@@ -52,9 +52,9 @@ func TestSlowBody(t *testing.T) {
 // An answer that its client goes on reading may take longer than the limit.
 func TestSlowAnswer(t *testing.T) {
 	f := newFixture(t)
-	f.http.writeLimit = 50 * time.Millisecond
+	f.http.writeGracePeriod = 50 * time.Millisecond
 	const size = 64 << 20 // beyond what the system keeps of it
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { f.http.send(w, http.StatusOK, make([]byte, size)) }))
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { f.http.writeBody(w, http.StatusOK, make([]byte, size)) }))
 	defer s.Close()
 	resp, err := s.Client().Get(s.URL)
 	if err != nil {
@@ -62,7 +62,7 @@ func TestSlowAnswer(t *testing.T) {
 	}
 	defer resp.Body.Close()
 	begin := time.Now()
-	await(t, "the limit to pass", func() bool { return time.Since(begin) > 2*f.http.writeLimit })
+	await(t, "the limit to pass", func() bool { return time.Since(begin) > 2*f.http.writeGracePeriod })
 	if n, err := io.Copy(io.Discard, resp.Body); n != size || err != nil {
 		t.Errorf("%d bytes, %v", n, err)
 	}

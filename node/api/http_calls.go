@@ -13,12 +13,12 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// mostBody bounds a JSON request that carries no packets.
-const mostBody = 4 << 20
+// maxRequestBytes bounds a JSON request that carries no packets.
+const maxRequestBytes = 4 << 20
 
-// request reads a JSON body with visit. An empty body stands for {}.
-func (h *HTTP) request(w http.ResponseWriter, r *http.Request, visit func(*jsonReader)) error {
-	body, release, err := h.readBody(w, r, mostBody, "body")
+// readRequest reads a JSON body with visit. An empty body stands for {}.
+func (h *HTTP) readRequest(w http.ResponseWriter, r *http.Request, visit func(*jsonReader)) error {
+	body, release, err := h.readBody(w, r, maxRequestBytes, "body")
 	if err != nil {
 		return err
 	}
@@ -32,16 +32,16 @@ func (h *HTTP) request(w http.ResponseWriter, r *http.Request, visit func(*jsonR
 	return nil
 }
 
-func number(values url.Values, name string, bits int) (uint64, error) {
+func queryNumber(values url.Values, name string, bits int) (uint64, error) {
 	text := values.Get(name)
 	if text == "" {
 		return 0, nil
 	}
-	return wholeNumber(name, text, bits)
+	return parseUint(name, text, bits)
 }
 
-// moment is a query's time; nil when it is not given.
-func moment(values url.Values, name string) (*timestamppb.Timestamp, error) {
+// queryTime is a query's time; nil when it is not given.
+func queryTime(values url.Values, name string) (*timestamppb.Timestamp, error) {
 	text := values.Get(name)
 	if text == "" {
 		return nil, nil
@@ -53,10 +53,10 @@ func moment(values url.Values, name string) (*timestamppb.Timestamp, error) {
 	return timestamppb.New(t), nil
 }
 
-func (h *HTTP) pull(w http.ResponseWriter, r *http.Request, p params) error {
+func (h *HTTP) pull(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	req := &waystationv1.PullRequest{Group: p.group}
 	existing := false
-	if err := h.request(w, r, func(in *jsonReader) { existing = in.pull(req) }); err != nil {
+	if err := h.readRequest(w, r, func(in *jsonReader) { existing = in.pull(req) }); err != nil {
 		return err
 	}
 	if existing {
@@ -72,49 +72,49 @@ func (h *HTTP) pull(w http.ResponseWriter, r *http.Request, p params) error {
 	if err := proto.Unmarshal(raw.Bytes, &resp); err != nil {
 		return err
 	}
-	h.write(w, http.StatusOK, pullJSON(&resp))
+	h.writeJSON(w, http.StatusOK, pullJSON(&resp))
 	return nil
 }
 
-func (h *HTTP) settle(w http.ResponseWriter, r *http.Request, p params) error {
+func (h *HTTP) settle(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	req, faults := &waystationv1.SettleRequest{Group: p.group}, map[int]*callError{}
-	if err := h.request(w, r, func(in *jsonReader) { in.settle(req, faults) }); err != nil {
+	if err := h.readRequest(w, r, func(in *jsonReader) { in.settle(req, faults) }); err != nil {
 		return err
 	}
 	results := make([]*waystationv1.SettlementResult, len(req.GetSettlements()))
-	good, places, err := sound(req.GetSettlements(), faults, func(i int, why *waystationv1.Error) {
+	valid, indexes, err := filterValid(req.GetSettlements(), faults, func(i int, fault *waystationv1.Error) {
 		x := req.GetSettlements()[i]
-		results[i] = &waystationv1.SettlementResult{RepoId: x.GetRepoId(), Sequence: x.GetSequence(), Error: why}
+		results[i] = &waystationv1.SettlementResult{RepoId: x.GetRepoId(), Sequence: x.GetSequence(), Error: fault}
 	})
 	if err != nil {
 		return err
 	}
-	req.Settlements = good
+	req.Settlements = valid
 	resp, err := h.calls.settle(r.Context(), req)
 	if err != nil {
 		return err
 	}
 	for i, x := range resp.GetResults() {
-		results[places[i]] = x
+		results[indexes[i]] = x
 	}
-	writeResults(h, w, results, func(x *waystationv1.SettlementResult) jsonSettled {
-		return jsonSettled{RepoID: x.GetRepoId(), Sequence: x.GetSequence(), Error: errorJSON(x.GetError()), Dead: x.GetDead()}
+	writeResults(h, w, results, func(x *waystationv1.SettlementResult) jsonSettlementResult {
+		return jsonSettlementResult{RepoID: x.GetRepoId(), Sequence: x.GetSequence(), Error: errorJSON(x.GetError()), Dead: x.GetDead()}
 	})
 	return nil
 }
 
-func (h *HTTP) renew(w http.ResponseWriter, r *http.Request, p params) error {
+func (h *HTTP) renew(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	req := &waystationv1.RenewRequest{Group: p.group}
-	if err := h.request(w, r, func(in *jsonReader) { in.renew(req) }); err != nil {
+	if err := h.readRequest(w, r, func(in *jsonReader) { in.renew(req) }); err != nil {
 		return err
 	}
 	resp, err := h.calls.renew(r.Context(), req)
 	if err != nil {
 		return err
 	}
-	writeResults(h, w, resp.GetResults(), func(x *waystationv1.RenewResult) jsonRenewed {
-		return jsonRenewed{
-			RepoID: x.GetRepoId(), LeaseToken: x.GetLeaseToken(), LeaseExpiresAt: stamp(x.GetLeaseExpiresAt()), Error: errorJSON(x.GetError()),
+	writeResults(h, w, resp.GetResults(), func(x *waystationv1.RenewResult) jsonRenewResult {
+		return jsonRenewResult{
+			RepoID: x.GetRepoId(), LeaseToken: x.GetLeaseToken(), LeaseExpiresAt: formatTime(x.GetLeaseExpiresAt()), Error: errorJSON(x.GetError()),
 		}
 	})
 	return nil
@@ -127,7 +127,7 @@ func writeResults[P interface {
 	GetError() *waystationv1.Error
 }, J any](h *HTTP, w http.ResponseWriter, results []P, convert func(P) J,
 ) {
-	out := jsonList[J]{Results: make([]J, len(results))}
+	out := jsonResultList[J]{Results: make([]J, len(results))}
 	failed := 0
 	for i, x := range results {
 		out.Results[i] = convert(x)
@@ -137,78 +137,78 @@ func writeResults[P interface {
 	}
 	status := http.StatusOK
 	if failed > 0 && failed == len(results) {
-		first := errorFrom(results[0].GetError())
+		first := errorFromProto(results[0].GetError())
 		out.Error, status = errorJSON(first.proto()), first.httpStatus()
 		if first.RetryAfter > 0 {
-			w.Header().Set("Retry-After", first.retryAfter())
+			w.Header().Set("Retry-After", first.retryAfterHeader())
 		}
 	}
-	h.write(w, status, out)
+	h.writeJSON(w, status, out)
 }
 
-func (h *HTTP) cluster(w http.ResponseWriter, r *http.Request, _ params) error {
-	h.write(w, http.StatusOK, DescribeJSON(h.calls.cluster.Describe(r.Context())))
+func (h *HTTP) cluster(w http.ResponseWriter, r *http.Request, _ requestParams) error {
+	h.writeJSON(w, http.StatusOK, DescribeJSON(h.calls.cluster.Describe(r.Context())))
 	return nil
 }
 
-func (h *HTTP) repository(w http.ResponseWriter, r *http.Request, p params) error {
+func (h *HTTP) repository(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	resp, err := h.calls.repository(r.Context(), &waystationv1.GetRepositoryRequest{RepoId: p.repo})
 	if err != nil {
 		return err
 	}
-	h.write(w, http.StatusOK, RepoJSON(resp))
+	h.writeJSON(w, http.StatusOK, RepoJSON(resp))
 	return nil
 }
 
-func (h *HTTP) unpark(w http.ResponseWriter, r *http.Request, p params) error {
+func (h *HTTP) unpark(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	resp, err := h.calls.unpark(r.Context(), &waystationv1.UnparkRepositoryRequest{RepoId: p.repo})
 	if err != nil {
 		return err
 	}
-	h.write(w, http.StatusOK, UnparkJSON(resp))
+	h.writeJSON(w, http.StatusOK, UnparkJSON(resp))
 	return nil
 }
 
-func (h *HTTP) lookup(w http.ResponseWriter, r *http.Request, p params) error {
-	sequence, id, or, err := p.named()
+func (h *HTTP) lookup(w http.ResponseWriter, r *http.Request, p requestParams) error {
+	sequence, id, or, err := p.packetName()
 	if err != nil {
 		return err
 	}
-	raw, give, err := h.calls.answers.read(r.Context(), jsonCopies, func() (*codec.Raw, error) {
+	raw, release, err := h.calls.responses.read(r.Context(), jsonCopies, func() (*codec.Raw, error) {
 		return h.calls.lookup(r.Context(), &waystationv1.LookupPacketRequest{RepoId: p.repo, Sequence: sequence, PacketId: id, OrSequence: or})
 	})
 	if err != nil {
 		return err
 	}
-	defer give()
+	defer release()
 	var resp waystationv1.LookupPacketResponse
 	if err := proto.Unmarshal(raw.Bytes, &resp); err != nil {
 		return err
 	}
-	h.write(w, http.StatusOK, lookupJSON(p.repo, &resp))
+	h.writeJSON(w, http.StatusOK, lookupJSON(p.repo, &resp))
 	return nil
 }
 
-func (h *HTTP) readPackets(w http.ResponseWriter, r *http.Request, p params) error {
-	from, err := number(p.query, "from", 64)
+func (h *HTTP) readPackets(w http.ResponseWriter, r *http.Request, p requestParams) error {
+	from, err := queryNumber(p.query, "from", 64)
 	if err != nil {
 		return err
 	}
-	limit, err := number(p.query, "limit", 32)
+	limit, err := queryNumber(p.query, "limit", 32)
 	if err != nil {
 		return err
 	}
-	raw, give, err := h.calls.answers.read(r.Context(), jsonCopies, func() (*codec.Raw, error) {
+	raw, release, err := h.calls.responses.read(r.Context(), jsonCopies, func() (*codec.Raw, error) {
 		return h.calls.readPackets(r.Context(), &waystationv1.ReadPacketsRequest{RepoId: p.repo, From: from, Limit: uint32(limit)})
 	})
 	if err != nil {
 		return err
 	}
-	defer give()
+	defer release()
 	var resp waystationv1.ReadPacketsResponse
 	if err := proto.Unmarshal(raw.Bytes, &resp); err != nil {
 		return err
 	}
-	h.write(w, http.StatusOK, ReadJSON(&resp))
+	h.writeJSON(w, http.StatusOK, ReadJSON(&resp))
 	return nil
 }

@@ -8,16 +8,16 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-func (h *HTTP) dead(w http.ResponseWriter, r *http.Request, p params) error {
-	limit, err := number(p.query, "limit", 32)
+func (h *HTTP) deadLetters(w http.ResponseWriter, r *http.Request, p requestParams) error {
+	limit, err := queryNumber(p.query, "limit", 32)
 	if err != nil {
 		return err
 	}
-	since, err := moment(p.query, "since")
+	since, err := queryTime(p.query, "since")
 	if err != nil {
 		return err
 	}
-	until, err := moment(p.query, "until")
+	until, err := queryTime(p.query, "until")
 	if err != nil {
 		return err
 	}
@@ -28,31 +28,31 @@ func (h *HTTP) dead(w http.ResponseWriter, r *http.Request, p params) error {
 	if err != nil {
 		return err
 	}
-	h.write(w, http.StatusOK, DeadLettersJSON(resp))
+	h.writeJSON(w, http.StatusOK, DeadLettersJSON(resp))
 	return nil
 }
 
-func (h *HTTP) redrive(w http.ResponseWriter, r *http.Request, p params) error {
+func (h *HTTP) redrive(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	req := &waystationv1.RedriveDeadLettersRequest{}
-	if err := h.request(w, r, func(in *jsonReader) { in.deadOrder(req) }); err != nil {
+	if err := h.readRequest(w, r, func(in *jsonReader) { in.deadOrder(req) }); err != nil {
 		return err
 	}
 	req.Group = p.group
-	longAnswer(w)
+	clearDeadlines(w)
 	resp, err := h.calls.redriveDead(r.Context(), req)
 	if err != nil {
 		return err
 	}
-	h.write(w, http.StatusOK, RedrivenJSON(resp, req))
+	h.writeJSON(w, http.StatusOK, RedrivenJSON(resp, req))
 	return nil
 }
 
-func (h *HTTP) discard(w http.ResponseWriter, r *http.Request, p params) error {
+func (h *HTTP) discard(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	req := &waystationv1.RedriveDeadLettersRequest{}
-	if err := h.request(w, r, func(in *jsonReader) { in.deadOrder(req) }); err != nil {
+	if err := h.readRequest(w, r, func(in *jsonReader) { in.deadOrder(req) }); err != nil {
 		return err
 	}
-	longAnswer(w)
+	clearDeadlines(w)
 	resp, err := h.calls.discardDead(r.Context(), &waystationv1.DiscardDeadLettersRequest{
 		Group: p.group, RepoId: req.GetRepoId(), Sequence: req.GetSequence(), Reason: req.GetReason(),
 		Limit: req.GetLimit(), Cursor: req.GetCursor(), Since: req.GetSince(), Until: req.GetUntil(),
@@ -60,13 +60,13 @@ func (h *HTTP) discard(w http.ResponseWriter, r *http.Request, p params) error {
 	if err != nil {
 		return err
 	}
-	h.write(w, http.StatusOK, DiscardedJSON(resp, req))
+	h.writeJSON(w, http.StatusOK, DiscardedJSON(resp, req))
 	return nil
 }
 
-// longAnswer keeps the server from ending an answer that takes its time: at a rate,
+// clearDeadlines keeps the server from ending an answer that takes its time: at a rate,
 // a redrive may take hours.
-func longAnswer(w http.ResponseWriter) {
+func clearDeadlines(w http.ResponseWriter) {
 	// Not every writer has deadlines, and without one there is nothing to lift.
 	c := http.NewResponseController(w)
 	_ = c.SetReadDeadline(time.Time{})
@@ -99,14 +99,14 @@ func (r *jsonReader) deadOrder(req *waystationv1.RedriveDeadLettersRequest) {
 			req.Cursor = r.text()
 			return
 		case "since":
-			req.Since = r.stamp()
+			req.Since = r.timestamp()
 		case "until":
-			req.Until = r.stamp()
+			req.Until = r.timestamp()
 		case "rate":
 			req.Rate = r.uint32()
 			return
 		default:
-			r.unknown()
+			r.failUnknownField()
 		}
 		empty = key
 	})
@@ -117,7 +117,7 @@ func (r *jsonReader) deadOrder(req *waystationv1.RedriveDeadLettersRequest) {
 	}
 }
 
-type jsonDead struct {
+type jsonDeadLetter struct {
 	RepoID    string `json:"repo_id"`
 	Sequence  uint64 `json:"sequence,string"`
 	PacketID  string `json:"packet_id"`
@@ -145,24 +145,24 @@ type jsonFailure struct {
 
 // DeadJSON is one page of a group's dead letters.
 type DeadJSON struct {
-	Dead   []jsonDead `json:"dead"`
-	Cursor string     `json:"cursor"`
+	Dead   []jsonDeadLetter `json:"dead"`
+	Cursor string           `json:"cursor"`
 }
 
 // DeadLettersJSON is what GET /v1/groups/{group}/dead answers.
 func DeadLettersJSON(resp *waystationv1.ListDeadLettersResponse) DeadJSON {
-	out := DeadJSON{Dead: make([]jsonDead, 0, len(resp.GetDead())), Cursor: resp.GetCursor()}
+	out := DeadJSON{Dead: make([]jsonDeadLetter, 0, len(resp.GetDead())), Cursor: resp.GetCursor()}
 	for _, d := range resp.GetDead() {
-		out.Dead = append(out.Dead, jsonDead{
+		out.Dead = append(out.Dead, jsonDeadLetter{
 			RepoID: d.GetRepoId(), Sequence: d.GetSequence(), PacketID: d.GetPacketId(), Reason: d.GetReason(),
-			Attempts: d.GetAttempts(), LastError: d.GetLastError(), At: stamp(d.GetAt()), RedriveOf: d.GetRedriveOf(),
+			Attempts: d.GetAttempts(), LastError: d.GetLastError(), At: formatTime(d.GetAt()), RedriveOf: d.GetRedriveOf(),
 			FirstSequence: cmp.Or(d.GetFirstSequence(), d.GetRedriveOf(), d.GetSequence()), Worker: d.GetWorker(), WorkerVersion: d.GetWorkerVersion(),
 			Failures: make([]jsonFailure, 0, len(d.GetFailures())),
 		})
 		x := &out.Dead[len(out.Dead)-1]
 		for _, f := range d.GetFailures() {
 			x.Failures = append(x.Failures, jsonFailure{
-				At: stamp(f.GetAt()), Error: f.GetError(), Silent: f.GetSilent(), Worker: f.GetWorker(), WorkerVersion: f.GetWorkerVersion(),
+				At: formatTime(f.GetAt()), Error: f.GetError(), Silent: f.GetSilent(), Worker: f.GetWorker(), WorkerVersion: f.GetWorkerVersion(),
 			})
 		}
 	}

@@ -38,10 +38,10 @@ var everyRoute = []struct{ method, path, query string }{
 func TestNoCallIgnoresParameters(t *testing.T) {
 	f := newFixture(t)
 	known := 0
-	for _, m := range f.http.fixed {
+	for _, m := range f.http.fixedRoutes {
 		known += count(m)
 	}
-	for _, m := range f.http.groups {
+	for _, m := range f.http.groupRoutes {
 		known += count(m)
 	}
 	const ofRepositories = 7
@@ -69,8 +69,8 @@ func TestNoCallIgnoresParameters(t *testing.T) {
 	}
 }
 
-func count(m methods) (n int) {
-	for _, e := range []endpoint{m.get, m.post, m.remove} {
+func count(m pathEndpoints) (n int) {
+	for _, e := range []endpoint{m.get, m.post, m.delete} {
 		if e.handle != nil {
 			n++
 		}

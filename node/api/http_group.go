@@ -10,62 +10,62 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-func (h *HTTP) createGroup(w http.ResponseWriter, r *http.Request, _ params) error {
+func (h *HTTP) createGroup(w http.ResponseWriter, r *http.Request, _ requestParams) error {
 	req := &waystationv1.CreateGroupRequest{Settings: &waystationv1.GroupSettings{}}
-	if err := h.request(w, r, func(in *jsonReader) { in.group(&req.Name, req.Settings) }); err != nil {
+	if err := h.readRequest(w, r, func(in *jsonReader) { in.groupSettings(&req.Name, req.Settings) }); err != nil {
 		return err
 	}
 	g, err := h.calls.cluster.CreateGroup(r.Context(), req.GetName(), req.GetSettings())
 	if err != nil {
 		return err
 	}
-	h.write(w, http.StatusOK, GroupJSON(g))
+	h.writeJSON(w, http.StatusOK, GroupJSON(g))
 	return nil
 }
 
-func (h *HTTP) updateGroup(w http.ResponseWriter, r *http.Request, p params) error {
+func (h *HTTP) updateGroup(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	settings := &waystationv1.GroupSettings{}
-	if err := h.request(w, r, func(in *jsonReader) { in.group(nil, settings) }); err != nil {
+	if err := h.readRequest(w, r, func(in *jsonReader) { in.groupSettings(nil, settings) }); err != nil {
 		return err
 	}
 	g, err := h.calls.cluster.UpdateGroup(r.Context(), p.group, settings)
 	if err != nil {
 		return err
 	}
-	h.write(w, http.StatusOK, GroupJSON(g))
+	h.writeJSON(w, http.StatusOK, GroupJSON(g))
 	return nil
 }
 
-func (h *HTTP) deleteGroup(w http.ResponseWriter, r *http.Request, p params) error {
+func (h *HTTP) deleteGroup(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	if err := h.calls.cluster.DeleteGroup(r.Context(), p.group); err != nil {
 		return err
 	}
-	h.write(w, http.StatusOK, struct {
+	h.writeJSON(w, http.StatusOK, struct {
 		Deleted string `json:"deleted"`
 	}{p.group})
 	return nil
 }
 
-func (h *HTTP) listGroups(w http.ResponseWriter, r *http.Request, _ params) error {
+func (h *HTTP) listGroups(w http.ResponseWriter, r *http.Request, _ requestParams) error {
 	list, err := h.calls.cluster.Groups()
 	if err != nil {
 		return err
 	}
-	h.write(w, http.StatusOK, GroupsJSON(list))
+	h.writeJSON(w, http.StatusOK, GroupsJSON(list))
 	return nil
 }
 
-func (h *HTTP) group(w http.ResponseWriter, r *http.Request, p params) error {
+func (h *HTTP) group(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	g, err := h.calls.groupNamed(p.group)
 	if err != nil {
 		return err
 	}
-	h.write(w, http.StatusOK, GroupJSON(g))
+	h.writeJSON(w, http.StatusOK, GroupJSON(g))
 	return nil
 }
 
-// group reads a group's settings, and its name where that is not in the path.
-func (r *jsonReader) group(name *string, s *waystationv1.GroupSettings) {
+// groupSettings reads a groupSettings's settings, and its name where that is not in the path.
+func (r *jsonReader) groupSettings(name *string, s *waystationv1.GroupSettings) {
 	r.object(func(key string) {
 		switch {
 		case r.null(): // the setting stays as it is
@@ -76,11 +76,11 @@ func (r *jsonReader) group(name *string, s *waystationv1.GroupSettings) {
 		case key == "max_attempts":
 			s.MaxAttempts = new(r.uint32())
 		case key == "backoff_base":
-			s.BackoffBase = r.length()
+			s.BackoffBase = r.settingDuration()
 		case key == "backoff_max":
-			s.BackoffMax = r.length()
+			s.BackoffMax = r.settingDuration()
 		case key == "lease":
-			s.Lease = r.length()
+			s.Lease = r.settingDuration()
 		case key == "max_batch":
 			s.MaxBatch = new(r.uint32())
 		case key == "order_policy":
@@ -88,7 +88,7 @@ func (r *jsonReader) group(name *string, s *waystationv1.GroupSettings) {
 		case key == "strategy":
 			s.Strategy = new(r.text())
 		case key == "time_to_live":
-			s.TimeToLive = r.length()
+			s.TimeToLive = r.settingDuration()
 		case key == "rate_limit":
 			s.RateLimit = new(r.uint32())
 		case key == "worker_rate":
@@ -96,34 +96,34 @@ func (r *jsonReader) group(name *string, s *waystationv1.GroupSettings) {
 		case key == "worker_rate_min":
 			s.WorkerRateMin = new(r.uint32())
 		case key == "result_ttl":
-			s.ResultTtl = r.length()
+			s.ResultTtl = r.settingDuration()
 		case key == "kind_result_ttl":
 			s.KindResultTtl = map[string]*durationpb.Duration{}
-			r.object(func(kind string) { s.KindResultTtl[kind] = r.length() })
+			r.object(func(kind string) { s.KindResultTtl[kind] = r.settingDuration() })
 		case key == "variant":
 			s.Variant = new(r.text())
 		case key == "variant_share":
-			s.VariantShare = new(r.portion())
+			s.VariantShare = new(r.percent())
 		case key == "variant_match":
 			s.VariantMatch = new(r.text())
 		case key == "variant_max_failures":
-			s.VariantMaxFailures = new(r.portion())
+			s.VariantMaxFailures = new(r.percent())
 		default:
-			r.unknown()
+			r.failUnknownField()
 		}
 	})
 }
 
-// length reads a duration of a group's settings. An empty one is a variable that was not set, and not 0s, which ends a
+// settingDuration reads a duration of a group's settings. An empty one is a variable that was not set, and not 0s, which ends a
 // group's time to live.
-func (r *jsonReader) length() *durationpb.Duration {
-	if r.peek() == '"' && bytes.HasPrefix(r.data[r.at:], []byte(`""`)) {
+func (r *jsonReader) settingDuration() *durationpb.Duration {
+	if r.peek() == '"' && bytes.HasPrefix(r.data[r.offset:], []byte(`""`)) {
 		r.fail(`is empty: give a duration such as "90s", or leave the field out`)
 	}
 	return durationpb.New(r.duration())
 }
 
-type jsonSettings struct {
+type jsonGroupSettings struct {
 	Name        string `json:"name"`
 	Version     uint32 `json:"version"`
 	Start       string `json:"start"`
@@ -157,18 +157,18 @@ func GroupJSON(g *waystationv1.Group) any { return groupJSON(g) }
 // GroupsJSON is what GET /v1/groups answers.
 func GroupsJSON(list []*waystationv1.Group) any {
 	out := struct {
-		Groups []jsonSettings `json:"groups"`
-	}{Groups: make([]jsonSettings, len(list))}
+		Groups []jsonGroupSettings `json:"groups"`
+	}{Groups: make([]jsonGroupSettings, len(list))}
 	for i, g := range list {
 		out.Groups[i] = groupJSON(g)
 	}
 	return out
 }
 
-func groupJSON(g *waystationv1.Group) jsonSettings {
+func groupJSON(g *waystationv1.Group) jsonGroupSettings {
 	s := g.GetSettings()
 	text := func(d *durationpb.Duration) string { return d.AsDuration().Round(time.Millisecond).String() }
-	out := jsonSettings{
+	out := jsonGroupSettings{
 		Name: g.GetName(), Version: g.GetVersion(), Start: s.GetStart(), MaxAttempts: s.GetMaxAttempts(), MaxBatch: s.GetMaxBatch(),
 		BackoffBase: text(s.GetBackoffBase()), BackoffMax: text(s.GetBackoffMax()), Lease: text(s.GetLease()), OrderPolicy: s.GetOrderPolicy(),
 		Strategy: s.GetStrategy(), TimeToLive: text(s.GetTimeToLive()), RateLimit: s.GetRateLimit(),

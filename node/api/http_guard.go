@@ -10,24 +10,24 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// guard refuses what a web page in a browser on this machine could send: a node
+// browserGuard refuses what a web page in a browser on this machine could send: a node
 // on loopback has no other protection. A page can reach 127.0.0.1 across origins,
 // and, by a name of its own that resolves to it (DNS rebinding), within one.
-type guard struct {
+type browserGuard struct {
 	host string // what the node was told to listen on
 }
 
-// newGuard protects a node that listens on listen; nil beyond loopback, where
+// newBrowserGuard protects a node that listens on listen; nil beyond loopback, where
 // any name may be the right one.
-func newGuard(listen string) *guard {
+func newBrowserGuard(listen string) *browserGuard {
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil || !config.LoopbackHost(host) {
 		return nil
 	}
-	return &guard{host: host}
+	return &browserGuard{host: host}
 }
 
-func (g *guard) check(r *http.Request) error {
+func (g *browserGuard) check(r *http.Request) error {
 	if g == nil {
 		return nil
 	}

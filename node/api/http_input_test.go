@@ -89,7 +89,7 @@ func TestTooLarge(t *testing.T) {
 		t.Errorf("1,025 packets: %d %s", status, body)
 	}
 	// Without a length, the limit is met on the way.
-	req, err := http.NewRequest(http.MethodPost, f.server.URL+"/v1/repos/a/packets", io.LimitReader(zeros{}, 9<<20))
+	req, err := http.NewRequest(http.MethodPost, f.server.URL+"/v1/repos/a/packets", io.LimitReader(zeroReader{}, 9<<20))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,14 +101,14 @@ func TestTooLarge(t *testing.T) {
 	if resp.StatusCode != http.StatusRequestEntityTooLarge {
 		t.Errorf("chunked: %d", resp.StatusCode)
 	}
-	if n := f.http.bodies.used.Load(); n != 0 {
+	if n := f.http.bodyBudget.used.Load(); n != 0 {
 		t.Errorf("%d bytes of bodies are still counted", n)
 	}
 }
 
-type zeros struct{}
+type zeroReader struct{}
 
-func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
+func (zeroReader) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
 func TestJSONPacket(t *testing.T) {
 	f := newFixture(t)
@@ -292,9 +292,9 @@ func TestBodyThatStops(t *testing.T) {
 		t.Fatal(err)
 	}
 	fmt.Fprintf(conn, "POST /v1/repos/a/packets HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 1000\r\n\r\nhalf")
-	await(t, "the body to be counted", func() bool { return f.http.bodies.used.Load() == 1000 })
+	await(t, "the body to be counted", func() bool { return f.http.bodyBudget.used.Load() == 1000 })
 	conn.Close()
-	await(t, "the body to be given back", func() bool { return f.http.bodies.used.Load() == 0 })
+	await(t, "the body to be given back", func() bool { return f.http.bodyBudget.used.Load() == 0 })
 	if f.relay.count() != 0 {
 		t.Error("half a packet was taken in")
 	}
@@ -306,7 +306,7 @@ func TestBodyThatTrickles(t *testing.T) {
 		"a pause": {30 * time.Millisecond, time.Minute},
 		"a crawl": {time.Minute, 60 * time.Millisecond},
 	} {
-		f.http.bodyPause, f.http.bodyLimit = limits[0], limits[1]
+		f.http.maxBodyPause, f.http.bodyGracePeriod = limits[0], limits[1]
 		conn, err := net.Dial("tcp", f.server.Listener.Addr().String())
 		if err != nil {
 			t.Fatal(err)
@@ -322,21 +322,21 @@ func TestBodyThatTrickles(t *testing.T) {
 		resp.Body.Close()
 		conn.Close()
 	}
-	if f.relay.count() != 0 || f.http.bodies.used.Load() != 0 {
-		t.Errorf("taken in: %d, held: %d bytes", f.relay.count(), f.http.bodies.used.Load())
+	if f.relay.count() != 0 || f.http.bodyBudget.used.Load() != 0 {
+		t.Errorf("taken in: %d, held: %d bytes", f.relay.count(), f.http.bodyBudget.used.Load())
 	}
 }
 
 func TestBodiesAreBounded(t *testing.T) {
 	f := newFixture(t)
-	f.http.bodies = newBudget(1000)
+	f.http.bodyBudget = newByteBudget(1000)
 	conn, err := net.Dial("tcp", f.server.Listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
 	fmt.Fprintf(conn, "POST /v1/repos/a/packets HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 900\r\n\r\nhalf")
-	await(t, "the body to be counted", func() bool { return f.http.bodies.used.Load() == 900 })
+	await(t, "the body to be counted", func() bool { return f.http.bodyBudget.used.Load() == 900 })
 	status, header, body := f.do(t, "POST", "/v1/repos/a/packets", strings.Repeat("x", 200))
 	if status != 429 || header.Get("Retry-After") == "" || !strings.Contains(body, "RESOURCE_EXHAUSTED") {
 		t.Errorf("got %d %s", status, body)
@@ -358,7 +358,7 @@ func TestUnknownOutcome(t *testing.T) {
 	await(t, "the packet", func() bool { return f.relay.count() == 1 })
 	conn.Close()
 	f.relay.release()
-	await(t, "the body to be given back", func() bool { return f.http.bodies.used.Load() == 0 })
+	await(t, "the body to be given back", func() bool { return f.http.bodyBudget.used.Load() == 0 })
 }
 
 func TestKeepAliveAfterABody(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 )
 
 // publish takes one packet: as JSON, or as a body that is the content.
-func (h *HTTP) publish(w http.ResponseWriter, r *http.Request, p params) error {
-	packet, release, err := h.onePacket(w, r, p.repo)
+func (h *HTTP) publish(w http.ResponseWriter, r *http.Request, p requestParams) error {
+	packet, release, err := h.readPacket(w, r, p.repo)
 	if err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func (h *HTTP) publish(w http.ResponseWriter, r *http.Request, p params) error {
 	if outcomes[0].err != nil {
 		return outcomes[0].err
 	}
-	h.write(w, http.StatusOK, outcomes[0].json().Receipt)
+	h.writeJSON(w, http.StatusOK, outcomes[0].json().Receipt)
 	return nil
 }
 
@@ -49,7 +49,7 @@ func (h *HTTP) checkSize(p *wire.PacketFields) error {
 }
 
 // publishMany takes packets of any repositories. Each is answered for itself.
-func (h *HTTP) publishMany(w http.ResponseWriter, r *http.Request, _ params) error {
+func (h *HTTP) publishMany(w http.ResponseWriter, r *http.Request, _ requestParams) error {
 	body, release, err := h.readJSONBody(w, r, "packets")
 	if err != nil {
 		return err
@@ -64,26 +64,26 @@ func (h *HTTP) publishMany(w http.ResponseWriter, r *http.Request, _ params) err
 		release()
 		return invalid("packets", "is empty: send at least one packet")
 	}
-	out := jsonResults{Results: make([]jsonResult, len(packets))}
-	good, places, err := sound(packets, faults, func(i int, why *waystationv1.Error) { out.Results[i].Error = errorJSON(why) })
+	out := jsonPublishResults{Results: make([]jsonPublishResult, len(packets))}
+	valid, indexes, err := filterValid(packets, faults, func(i int, fault *waystationv1.Error) { out.Results[i].Error = errorJSON(fault) })
 	if err != nil {
 		release()
 		return err
 	}
-	outcomes, err := h.offer(r.Context(), good, release)
+	outcomes, err := h.offer(r.Context(), valid, release)
 	if err != nil {
 		return err
 	}
 	for i := range outcomes {
-		out.Results[places[i]] = outcomes[i].json()
+		out.Results[indexes[i]] = outcomes[i].json()
 	}
-	h.write(w, http.StatusOK, out)
+	h.writeJSON(w, http.StatusOK, out)
 	return nil
 }
 
 // offer encodes packets as a gRPC client would have sent them. release is called
 // once the relay needs them no more.
-func (h *HTTP) offer(ctx context.Context, packets []wire.PacketFields, release func()) ([]outcome, error) {
+func (h *HTTP) offer(ctx context.Context, packets []wire.PacketFields, release func()) ([]publishOutcome, error) {
 	size := 0
 	for i := range packets {
 		size += wire.SizePacket(&packets[i]) + 16
@@ -105,12 +105,12 @@ func (h *HTTP) offer(ctx context.Context, packets []wire.PacketFields, release f
 	return h.calls.publish(ctx, views, size, release)
 }
 
-// jsonPacket reads a packet as JSON. What headers say of it holds where the JSON says nothing.
-func (h *HTTP) jsonPacket(w http.ResponseWriter, r *http.Request, repo string) (p wire.PacketFields, release func(), err error) {
-	if err := packetHeaders(r.Header, &p); err != nil {
+// readJSONPacket reads a packet as JSON. What headers say of it holds where the JSON says nothing.
+func (h *HTTP) readJSONPacket(w http.ResponseWriter, r *http.Request, repo string) (p wire.PacketFields, release func(), err error) {
+	if err := parsePacketHeaders(r.Header, &p); err != nil {
 		return p, nil, err
 	}
-	named := p.Metadata
+	headerMetadata := p.Metadata
 	body, release, err := h.readJSONBody(w, r, "body")
 	if err != nil {
 		return p, nil, err
@@ -124,9 +124,9 @@ func (h *HTTP) jsonPacket(w http.ResponseWriter, r *http.Request, repo string) (
 		return p, nil, invalid("repo_id", strconv.Quote(p.RepoID)+" is not the path's "+strconv.Quote(repo)+": leave it out, or send to /v1/packets")
 	}
 	p.RepoID = repo
-	if len(named) > 0 {
-		maps.Copy(named, p.Metadata)
-		p.Metadata = named
+	if len(headerMetadata) > 0 {
+		maps.Copy(headerMetadata, p.Metadata)
+		p.Metadata = headerMetadata
 	}
 	return p, release, nil
 }
@@ -140,9 +140,9 @@ func (h *HTTP) readJSONBody(w http.ResponseWriter, r *http.Request, field string
 	return h.readBody(w, r, limit, field)
 }
 
-func (h *HTTP) rawPacket(w http.ResponseWriter, r *http.Request, repo string) (p wire.PacketFields, release func(), err error) {
+func (h *HTTP) readRawPacket(w http.ResponseWriter, r *http.Request, repo string) (p wire.PacketFields, release func(), err error) {
 	p.RepoID = repo
-	if err := packetHeaders(r.Header, &p); err != nil {
+	if err := parsePacketHeaders(r.Header, &p); err != nil {
 		return p, nil, err
 	}
 	p.Content, release, err = h.readBody(w, r, int64(h.calls.limits.Content), "content")
@@ -154,10 +154,10 @@ const (
 	metaPrefix   = "Waystation-Meta-"
 )
 
-// packetHeaders reads what a raw body's headers say of the packet. A
+// parsePacketHeaders reads what a raw body's headers say of the packet. A
 // Waystation- header that is not known is a fault: a slip of the pen should not
 // cost a packet its id.
-func packetHeaders(header http.Header, p *wire.PacketFields) error {
+func parsePacketHeaders(header http.Header, p *wire.PacketFields) error {
 	for name, values := range header {
 		if !strings.HasPrefix(name, headerPrefix) {
 			continue
@@ -165,7 +165,7 @@ func packetHeaders(header http.Header, p *wire.PacketFields) error {
 		if len(values) > 1 {
 			return invalid(name, "is given more than once: give it once")
 		}
-		if err := packetHeader(name, values[0], p); err != nil {
+		if err := parsePacketHeader(name, values[0], p); err != nil {
 			return err
 		}
 	}
@@ -175,7 +175,7 @@ func packetHeaders(header http.Header, p *wire.PacketFields) error {
 	return err
 }
 
-func packetHeader(name, value string, p *wire.PacketFields) (err error) {
+func parsePacketHeader(name, value string, p *wire.PacketFields) (err error) {
 	if key, ok := strings.CutPrefix(name, metaPrefix); ok {
 		if key == "" {
 			return invalid(name, "names no metadata: write Waystation-Meta-Branch: main")
@@ -205,7 +205,7 @@ func packetHeader(name, value string, p *wire.PacketFields) (err error) {
 		p.DeliverAfter, err = durationHeader("deliver_after", value)
 	case "Content-Crc32c":
 		var crc uint64
-		crc, err = wholeNumber("content_crc32c", value, 32)
+		crc, err = parseUint("content_crc32c", value, 32)
 		p.HasCRC, p.CRC = true, uint32(crc)
 	default:
 		return invalid(name, "is not a header that this call knows")
@@ -249,8 +249,8 @@ func durationHeader(field, value string) (time.Duration, error) {
 	return d, nil
 }
 
-// wholeNumber reads a number of a header or a parameter.
-func wholeNumber(field, value string, bits int) (uint64, error) {
+// parseUint reads a number of a header or a parameter.
+func parseUint(field, value string, bits int) (uint64, error) {
 	n, err := strconv.ParseUint(value, 10, bits)
 	if err != nil {
 		return 0, invalid(field, fmt.Sprintf("%.40q: want a whole number from 0 to %d", value, ^uint64(0)>>(64-bits)))

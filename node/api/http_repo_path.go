@@ -23,20 +23,20 @@ func repoOf(segments []string) (string, error) {
 		if segments[0] != "." && segments[0] != ".." {
 			return repo, nil
 		}
-	case !changeable(segments):
+	case !mayBeRewritten(segments):
 		return repo, nil
 	}
 	return "", invalid("repo_id", fmt.Sprintf(
-		"%q: HTTP clients and proxies may rewrite this path: remove the extra slash or dots, or write the name as /v1/repos/%s", repo, inPath(repo)))
+		"%q: HTTP clients and proxies may rewrite this path: remove the extra slash or dots, or write the name as /v1/repos/%s", repo, repoPathSegment(repo)))
 }
 
-// schemes are those of URLs that are often a repository's name.
-var schemes = []string{"https:", "http:", "ssh:", "git:"}
+// urlSchemes are those of URLs that are often a repository's name.
+var urlSchemes = []string{"https:", "http:", "ssh:", "git:"}
 
-// changeable says whether a path may not arrive as it was sent: it has an empty segment, or one of dots. The two slashes
+// mayBeRewritten says whether a path may not arrive as it was sent: it has an empty segment, or one of dots. The two slashes
 // behind a URL's scheme are fine, since one alone is not: so it shows if they were merged.
-func changeable(segments []string) bool {
-	if slices.Contains(schemes, strings.ToLower(segments[0])) {
+func mayBeRewritten(segments []string) bool {
+	if slices.Contains(urlSchemes, strings.ToLower(segments[0])) {
 		if segments[1] != "" || len(segments) == 2 {
 			return true
 		}
@@ -48,8 +48,8 @@ func changeable(segments []string) bool {
 	})
 }
 
-// inPath is a repository's name as one segment of a path.
-func inPath(repo string) string {
+// repoPathSegment is a repository's name as one segment of a path.
+func repoPathSegment(repo string) string {
 	if repo == "." || repo == ".." {
 		return strings.ReplaceAll(repo, ".", "%2E")
 	}
@@ -61,7 +61,7 @@ func sameRepo(a, b string) bool {
 	if a == b {
 		return true
 	}
-	x, wrong := reponame.Canonical(a)
+	x, errA := reponame.Canonical(a)
 	y, err := reponame.Canonical(b)
-	return wrong == nil && err == nil && x == y
+	return errA == nil && err == nil && x == y
 }

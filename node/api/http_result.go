@@ -33,7 +33,7 @@ type ResultJSON struct {
 func ResultAsJSON(x *waystationv1.PacketResult) ResultJSON {
 	out := ResultJSON{
 		RepoID: x.GetRepoId(), Sequence: x.GetSequence(), Group: x.GetGroup(), State: x.GetState(), Pending: x.GetState() == "pending",
-		ExpiresAt: stamp(x.GetExpiresAt()), Reason: x.GetReason(), Attempts: x.GetAttempts(), LastError: x.GetLastError(),
+		ExpiresAt: formatTime(x.GetExpiresAt()), Reason: x.GetReason(), Attempts: x.GetAttempts(), LastError: x.GetLastError(),
 	}
 	if x != nil && x.Result != nil {
 		out.Result = &x.Result
@@ -54,15 +54,15 @@ func (h *HTTP) writeResult(w http.ResponseWriter, out ResultJSON) {
 	if out.Pending {
 		status = http.StatusAccepted
 	}
-	h.write(w, status, out)
+	h.writeJSON(w, status, out)
 }
 
-func (h *HTTP) call(w http.ResponseWriter, r *http.Request, p params) error {
-	group, waitMs, err := waitQuery(p.query)
+func (h *HTTP) call(w http.ResponseWriter, r *http.Request, p requestParams) error {
+	group, waitMs, err := parseWaitQuery(p.query)
 	if err != nil {
 		return err
 	}
-	packet, release, err := h.onePacket(w, r, p.repo)
+	packet, release, err := h.readPacket(w, r, p.repo)
 	if err != nil {
 		return err
 	}
@@ -78,16 +78,16 @@ func (h *HTTP) call(w http.ResponseWriter, r *http.Request, p params) error {
 	return nil
 }
 
-// onePacket reads a packet: as JSON, or as a body that is the content. release is
+// readPacket reads a packet: as JSON, or as a body that is the content. release is
 // called once its bytes are needed no more; not after an error.
-func (h *HTTP) onePacket(w http.ResponseWriter, r *http.Request, repo string) (packet wire.PacketFields, release func(), err error) {
+func (h *HTTP) readPacket(w http.ResponseWriter, r *http.Request, repo string) (packet wire.PacketFields, release func(), err error) {
 	json, err := isJSON(r)
 	switch {
 	case err != nil:
 	case json:
-		packet, release, err = h.jsonPacket(w, r, repo)
+		packet, release, err = h.readJSONPacket(w, r, repo)
 	default:
-		packet, release, err = h.rawPacket(w, r, repo)
+		packet, release, err = h.readRawPacket(w, r, repo)
 	}
 	if err != nil {
 		return packet, nil, err
@@ -102,22 +102,22 @@ func (h *HTTP) onePacket(w http.ResponseWriter, r *http.Request, repo string) (p
 	return packet, release, nil
 }
 
-// waitQuery reads for whose result, and how long, a call waits.
-func waitQuery(values url.Values) (group string, waitMs uint32, err error) {
+// parseWaitQuery reads for whose result, and how long, a call waits.
+func parseWaitQuery(values url.Values) (group string, waitMs uint32, err error) {
 	if group = values.Get("group"); group == "" {
 		return "", 0, invalid("group", "is missing: write ?group=ci")
 	}
-	wait, err := number(values, "wait_ms", 32)
+	wait, err := queryNumber(values, "wait_ms", 32)
 	return group, uint32(wait), err
 }
 
-func (h *HTTP) result(w http.ResponseWriter, r *http.Request, p params) error {
-	group, waitMs, err := waitQuery(p.query)
+func (h *HTTP) result(w http.ResponseWriter, r *http.Request, p requestParams) error {
+	group, waitMs, err := parseWaitQuery(p.query)
 	if err != nil {
 		return err
 	}
 	req := &waystationv1.GetResultRequest{RepoId: p.repo, Group: group, WaitMs: waitMs}
-	if req.Sequence, req.PacketId, req.OrSequence, err = p.named(); err != nil {
+	if req.Sequence, req.PacketId, req.OrSequence, err = p.packetName(); err != nil {
 		return err
 	}
 	x, err := h.calls.result(r.Context(), req)
@@ -129,18 +129,18 @@ func (h *HTTP) result(w http.ResponseWriter, r *http.Request, p params) error {
 }
 
 // matchPacket reads {repo}/results/{packet} and {repo}/packets/{packet}.
-func (h *HTTP) matchPacket(m methods, repo []string, packet string) (methods, params, error) {
+func (h *HTTP) matchPacket(m pathEndpoints, repo []string, packet string) (pathEndpoints, requestParams, error) {
 	name, err := url.PathUnescape(packet)
 	if err != nil || name == "" {
-		return methods{}, params{}, invalid("packet_id", strconv.Quote(packet)+": want a packet's id or sequence")
+		return pathEndpoints{}, requestParams{}, invalid("packet_id", strconv.Quote(packet)+": want a packet's id or sequence")
 	}
-	m, p, err := with(m, repo)
+	m, p, err := matchWithRepo(m, repo)
 	p.packet = name
 	return m, p, err
 }
 
-// named says by what the path's last segment names a packet: an id, a sequence, or whichever a number turns out to be.
-func (p *params) named() (sequence uint64, id string, or bool, err error) {
+// packetName says by what the path's last segment names a packet: an id, a sequence, or whichever a number turns out to be.
+func (p *requestParams) packetName() (sequence uint64, id string, or bool, err error) {
 	switch by := p.query.Get("by"); by {
 	case "id":
 		return 0, p.packet, false, nil
@@ -157,14 +157,14 @@ func (p *params) named() (sequence uint64, id string, or bool, err error) {
 }
 
 // matchPost reads {repo}/call and the like, to which is posted; it may be a repository, too.
-func (h *HTTP) matchPost(segments []string, post endpoint) (methods, params, error) {
+func (h *HTTP) matchPost(segments []string, post endpoint) (pathEndpoints, requestParams, error) {
 	whole, err := repoOf(segments)
 	if err != nil {
-		return methods{}, params{}, err
+		return pathEndpoints{}, requestParams{}, err
 	}
-	get := func(w http.ResponseWriter, r *http.Request, p params) error {
+	get := func(w http.ResponseWriter, r *http.Request, p requestParams) error {
 		p.repo = whole
 		return h.repository(w, r, p)
 	}
-	return with(methods{get: looks(get), post: post}, segments[:len(segments)-1])
+	return matchWithRepo(pathEndpoints{get: noBody(get), post: post}, segments[:len(segments)-1])
 }

@@ -384,8 +384,8 @@ func TestHealth(t *testing.T) {
 		t.Errorf("state %q", f.health.State())
 	}
 	starting := NewHealth(func() error { return nil })
-	if starting.unready() != "starting" || starting.State() != "starting" {
-		t.Errorf("at first: %q", starting.unready())
+	if starting.unreadyReason() != "starting" || starting.State() != "starting" {
+		t.Errorf("at first: %q", starting.unreadyReason())
 	}
 }
 

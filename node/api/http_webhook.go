@@ -21,17 +21,17 @@ import (
 // for an answer, and GitHub does not send again by itself.
 const webhookWait = 8 * time.Second
 
-// forwarded are the headers with which a relay hands packets on. They are about its own delivery: here they are kept like
+// deliveryHeaders are the headers with which a relay hands packets on. They are about its own delivery: here they are kept like
 // any other header.
-var forwarded = []string{
+var deliveryHeaders = []string{
 	"Waystation-Repo", "Waystation-Sequence", "Waystation-Attempt", "Waystation-Lease-Token", "Waystation-Group", "Waystation-Redrive-Of",
 }
 
 // webhook takes what a sender posts that knows nothing of packets: the body is the content, whatever its type, and headers
 // and URL parameters are kept as metadata.
-func (h *HTTP) webhook(w http.ResponseWriter, r *http.Request, p params) error {
+func (h *HTTP) webhook(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	packet := wire.PacketFields{RepoID: p.repo}
-	if err := webhookHeaders(r.Header, &packet); err != nil {
+	if err := parseWebhookHeaders(r.Header, &packet); err != nil {
 		return err
 	}
 	body, release, err := h.readBody(w, r, int64(h.calls.limits.Content), "content")
@@ -44,23 +44,23 @@ func (h *HTTP) webhook(w http.ResponseWriter, r *http.Request, p params) error {
 		return nil
 	}
 	packet.Content = body
-	h.describe(&packet, r)
-	if err := h.checkHeaders(&packet); err != nil {
+	h.fillFromRequest(&packet, r)
+	if err := h.checkWebhookMetadata(&packet); err != nil {
 		release()
 		return err
 	}
-	receipt, err := h.offerPatiently(r.Context(), packet, release)
+	receipt, err := h.offerWithRetry(r.Context(), packet, release)
 	if err != nil {
 		return err
 	}
-	h.write(w, http.StatusOK, receipt)
+	h.writeJSON(w, http.StatusOK, receipt)
 	return nil
 }
 
-// probed lets HEAD succeed where no repository has the whole path as its name: some senders, such as Trello, ask so whether
+// acceptHEADProbe lets HEAD succeed where no repository has the whole path as its name: some senders, such as Trello, ask so whether
 // a URL is there before they accept it.
-func probed(get handler) handler {
-	return func(w http.ResponseWriter, r *http.Request, p params) error {
+func acceptHEADProbe(get httpHandler) httpHandler {
+	return func(w http.ResponseWriter, r *http.Request, p requestParams) error {
 		err := get(w, r, p)
 		if err != nil && r.Method == http.MethodHead && errorOf(err).Code == refuse.CodeNotFound {
 			w.WriteHeader(http.StatusOK)
@@ -70,31 +70,31 @@ func probed(get handler) handler {
 	}
 }
 
-// webhookHeaders reads the Waystation- headers that whoever sets up a webhook, or a proxy, may add.
-func webhookHeaders(header http.Header, packet *wire.PacketFields) error {
+// parseWebhookHeaders reads the Waystation- headers that whoever sets up a webhook, or a proxy, may add.
+func parseWebhookHeaders(header http.Header, packet *wire.PacketFields) error {
 	ours := http.Header{}
 	for name, values := range header {
-		if strings.HasPrefix(name, headerPrefix) && !slices.Contains(forwarded, name) {
+		if strings.HasPrefix(name, headerPrefix) && !slices.Contains(deliveryHeaders, name) {
 			ours[name] = values
 		}
 	}
-	return packetHeaders(ours, packet)
+	return parsePacketHeaders(ours, packet)
 }
 
-// describe fills in what the sender says of the packet without knowing it.
-func (h *HTTP) describe(packet *wire.PacketFields, r *http.Request) {
+// fillFromRequest fills in what the sender says of the packet without knowing it.
+func (h *HTTP) fillFromRequest(packet *wire.PacketFields, r *http.Request) {
 	var fields []string // headers that a field of the packet stands for
 	encoding, err := encodingOf(r.Header.Values("Content-Encoding"))
 	if err == nil && encoding != 0 && CheckEncoding(encoding, packet.Content) == nil {
 		packet.Encoding = encoding
 		fields = append(fields, "Content-Encoding")
 	}
-	if parent := r.Header.Get("Traceparent"); len(parent) == lenTraceparent {
+	if parent := r.Header.Get("Traceparent"); len(parent) == traceparentLen {
 		packet.Traceparent = parent
 		fields = append(fields, "Traceparent")
 	}
 	for name := range r.Header {
-		if strings.HasPrefix(name, headerPrefix) && !slices.Contains(forwarded, name) {
+		if strings.HasPrefix(name, headerPrefix) && !slices.Contains(deliveryHeaders, name) {
 			fields = append(fields, name)
 		}
 	}
@@ -110,8 +110,8 @@ func (h *HTTP) describe(packet *wire.PacketFields, r *http.Request) {
 	}
 }
 
-// checkHeaders says of a webhook's sender what it would not understand in terms of metadata.
-func (h *HTTP) checkHeaders(packet *wire.PacketFields) error {
+// checkWebhookMetadata says of a webhook's sender what it would not understand in terms of metadata.
+func (h *HTTP) checkWebhookMetadata(packet *wire.PacketFields) error {
 	size, l := 0, &h.calls.limits
 	for k, v := range packet.Metadata {
 		size += len(k) + len(v)
@@ -123,23 +123,23 @@ func (h *HTTP) checkHeaders(packet *wire.PacketFields) error {
 		len(packet.Metadata), size, l.MetadataPairs, l.MetadataBytes))
 }
 
-// lenTraceparent is the length of a W3C trace parent.
-const lenTraceparent = 55
+// traceparentLen is the length of a W3C trace parent.
+const traceparentLen = 55
 
-// offerPatiently offers a packet with an id until the node takes it or says that it never will, for webhookWait at most.
-func (h *HTTP) offerPatiently(ctx context.Context, packet wire.PacketFields, release func()) (*ReceiptJSON, error) {
+// offerWithRetry offers a packet with an id until the node takes it or says that it never will, for webhookWait at most.
+func (h *HTTP) offerWithRetry(ctx context.Context, packet wire.PacketFields, release func()) (*ReceiptJSON, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.webhookWait)
 	defer cancel()
-	var users atomic.Int32 // of the content: this call, and each offer that the relay has
-	users.Store(1)
+	var refs atomic.Int32 // of the content: this call, and each offer that the relay has
+	refs.Store(1)
 	done := func() {
-		if users.Add(-1) == 0 {
+		if refs.Add(-1) == 0 {
 			release()
 		}
 	}
 	defer done()
 	for {
-		users.Add(1)
+		refs.Add(1)
 		outcomes, err := h.offer(ctx, []wire.PacketFields{packet}, done)
 		if err == nil && outcomes[0].err == nil {
 			return outcomes[0].json().Receipt, nil
@@ -147,8 +147,8 @@ func (h *HTTP) offerPatiently(ctx context.Context, packet wire.PacketFields, rel
 		if err == nil {
 			err = outcomes[0].err
 		}
-		wait, again := later(err)
-		if end, _ := ctx.Deadline(); !again || time.Until(end) < wait {
+		wait, retriable := retryDelay(err)
+		if end, _ := ctx.Deadline(); !retriable || time.Until(end) < wait {
 			return nil, err
 		}
 		timer := time.NewTimer(wait)
@@ -161,8 +161,8 @@ func (h *HTTP) offerPatiently(ctx context.Context, packet wire.PacketFields, rel
 	}
 }
 
-// later says whether the same packet may be taken by this node later, and when to ask.
-func later(err error) (wait time.Duration, again bool) {
+// retryDelay says whether the same packet may be taken by this node retryDelay, and when to ask.
+func retryDelay(err error) (wait time.Duration, retriable bool) {
 	e := errorOf(err)
 	if errors.Is(err, errDraining) {
 		return 0, false
@@ -177,9 +177,9 @@ func later(err error) (wait time.Duration, again bool) {
 // writeChallenge answers a sender that wants to see its own text before it sends events.
 func (h *HTTP) writeChallenge(w http.ResponseWriter, text string, asJSON bool) {
 	if asJSON {
-		h.write(w, http.StatusOK, map[string]string{"challenge": text})
+		h.writeJSON(w, http.StatusOK, map[string]string{"challenge": text})
 		return
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	h.send(w, http.StatusOK, []byte(text))
+	h.writeBody(w, http.StatusOK, []byte(text))
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // post sends a webhook, and returns the packet that it became.
-func post(t *testing.T, f *fixture, path, body string, headers ...string) wire.PacketFields {
+func post(t *testing.T, f *apiFixture, path, body string, headers ...string) wire.PacketFields {
 	t.Helper()
 	before := len(f.relay.taken)
 	status, _, answer := f.do(t, "POST", path, body, headers...)
@@ -121,7 +121,7 @@ func TestWebhookLimits(t *testing.T) {
 			t.Errorf("%s: %d %s", name, status, body)
 		}
 	}
-	if n := f.http.bodies.used.Load(); n != 0 {
+	if n := f.http.bodyBudget.used.Load(); n != 0 {
 		t.Errorf("%d bytes of bodies are still counted", n)
 	}
 }
@@ -137,7 +137,7 @@ func TestWebhookChallenge(t *testing.T) {
 	if status != 200 || body != "Validation: a<b" || !strings.HasPrefix(header.Get("Content-Type"), "text/plain") || header.Get("X-Content-Type-Options") != "nosniff" {
 		t.Errorf("Microsoft Graph: %d %v %s", status, header, body)
 	}
-	if len(f.relay.taken) != 0 || f.http.bodies.used.Load() != 0 {
+	if len(f.relay.taken) != 0 || f.http.bodyBudget.used.Load() != 0 {
 		t.Errorf("stored: %+v", f.relay.taken)
 	}
 	post(t, f, "/v1/repos/a/webhook", `{"type":"event_callback","challenge":"x"}`)
@@ -167,7 +167,7 @@ func TestWebhookIsOfferedAgain(t *testing.T) {
 	if status, _, body := f.do(t, "POST", "/v1/repos/a/webhook", "x"); status != 400 || f.relay.count() != before+1 {
 		t.Errorf("refused for good: %d %s, %d offers", status, body, f.relay.count()-before)
 	}
-	await(t, "the bodies to be given back", func() bool { return f.http.bodies.used.Load() == 0 })
+	await(t, "the bodies to be given back", func() bool { return f.http.bodyBudget.used.Load() == 0 })
 }
 
 // The content counts as held until the last offer is answered; a node that drains is not asked again.
@@ -176,13 +176,13 @@ func TestWebhookIsHeldWhileItWaits(t *testing.T) {
 	f.relay.refusals, f.relay.refuse = 3, &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Millisecond}
 	released := make(chan int, 2)
 	packet := wire.PacketFields{RepoID: "a", PacketID: "p", Content: []byte("x")}
-	if _, err := f.http.offerPatiently(t.Context(), packet, func() { released <- f.relay.count() }); err != nil {
+	if _, err := f.http.offerWithRetry(t.Context(), packet, func() { released <- f.relay.count() }); err != nil {
 		t.Fatal(err)
 	}
 	if n := <-released; n != 4 || len(released) != 0 {
 		t.Errorf("released after %d offers, want once after 4", n)
 	}
-	if _, again := later(errDraining); again {
+	if _, again := retryDelay(errDraining); again {
 		t.Error("a node that drains is asked again")
 	}
 }

@@ -7,8 +7,8 @@ import (
 )
 
 // workers answers for one group, or for all where the path names none.
-func (h *HTTP) workers(w http.ResponseWriter, r *http.Request, p params) error {
-	limit, err := number(p.query, "limit", 32)
+func (h *HTTP) workers(w http.ResponseWriter, r *http.Request, p requestParams) error {
+	limit, err := queryNumber(p.query, "limit", 32)
 	if err != nil {
 		return err
 	}
@@ -18,7 +18,7 @@ func (h *HTTP) workers(w http.ResponseWriter, r *http.Request, p params) error {
 	if err != nil {
 		return err
 	}
-	h.write(w, http.StatusOK, ListWorkersJSON(resp))
+	h.writeJSON(w, http.StatusOK, ListWorkersJSON(resp))
 	return nil
 }
 
@@ -52,7 +52,7 @@ type WorkersJSON struct {
 
 // ListWorkersJSON is what GET /v1/workers answers.
 func ListWorkersJSON(resp *waystationv1.ListWorkersResponse) WorkersJSON {
-	out := WorkersJSON{Workers: make([]jsonWorker, 0, len(resp.GetWorkers())), Cursor: resp.GetCursor(), Unanswered: list(resp.GetUnanswered())}
+	out := WorkersJSON{Workers: make([]jsonWorker, 0, len(resp.GetWorkers())), Cursor: resp.GetCursor(), Unanswered: nonNil(resp.GetUnanswered())}
 	for _, x := range resp.GetWorkers() {
 		metadata := x.GetMetadata()
 		if metadata == nil {
@@ -60,7 +60,7 @@ func ListWorkersJSON(resp *waystationv1.ListWorkersResponse) WorkersJSON {
 		}
 		out.Workers = append(out.Workers, jsonWorker{
 			Group: x.GetGroup(), Name: x.GetName(), Version: x.GetVersion(), Weight: x.GetWeight(), Variant: x.GetVariant(), Metadata: metadata,
-			Node: x.GetNode(), Since: stamp(x.GetSince()), LastHeard: stamp(x.GetLastHeard()), Healthy: x.GetHealthy(),
+			Node: x.GetNode(), Since: formatTime(x.GetSince()), LastHeard: formatTime(x.GetLastHeard()), Healthy: x.GetHealthy(),
 			Held: x.GetHeld(), Done: x.GetDone(), Failed: x.GetFailed(), Rate: x.GetRate(), ID: x.GetId(),
 		})
 	}

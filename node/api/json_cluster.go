@@ -77,7 +77,7 @@ func DescribeJSON(resp *waystationv1.DescribeClusterResponse) ClusterJSON {
 	}
 	for _, p := range resp.GetPartitions() {
 		out.Partitions = append(out.Partitions, jsonPartition{
-			ID: p.GetId(), Leader: p.GetLeader(), Voters: list(p.GetVoters()), Learners: list(p.GetLearners()),
+			ID: p.GetId(), Leader: p.GetLeader(), Voters: nonNil(p.GetVoters()), Learners: nonNil(p.GetLearners()),
 			Applied: p.GetApplied(), DurableCopies: p.GetDurableCopies(), BusyMs: p.GetBusyMs(), Moving: p.GetMoving(),
 		})
 	}
@@ -93,14 +93,14 @@ func DescribeJSON(resp *waystationv1.DescribeClusterResponse) ClusterJSON {
 	return out
 }
 
-// list is never null.
-func list(s []string) []string {
+// nonNil is never null.
+func nonNil(s []string) []string {
 	if s == nil {
 		return []string{}
 	}
 	return s
 }
 
-func jsonSeconds(d time.Duration) string {
+func formatSeconds(d time.Duration) string {
 	return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) + "s"
 }

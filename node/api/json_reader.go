@@ -23,20 +23,20 @@ import (
 // The first fault stays in err, and ends every loop. null stands for a field
 // that is not there.
 type jsonReader struct {
-	data []byte
-	at   int
-	path []step
-	err  *callError
-	torn bool // err is about the JSON itself, not about what it says
+	data      []byte
+	offset    int
+	path      []pathElement
+	err       *callError
+	malformed bool // err is about the JSON itself, not about what it says
 }
 
-// step is a key, or an index when that is not negative.
-type step struct {
+// pathElement is a key, or an index when that is not negative.
+type pathElement struct {
 	key   string
 	index int
 }
 
-func (r *jsonReader) push(key string) { r.path = append(r.path, step{key: key, index: -1}) }
+func (r *jsonReader) push(key string) { r.path = append(r.path, pathElement{key: key, index: -1}) }
 func (r *jsonReader) pop()            { r.path = r.path[:len(r.path)-1] }
 
 // readJSON reads body with visit, which must read one value.
@@ -46,15 +46,15 @@ func readJSON(body []byte, visit func(r *jsonReader)) *callError {
 	}
 	r := &jsonReader{data: plaintext.UTF8(body)}
 	visit(r)
-	r.space()
-	if r.err == nil && r.at < len(r.data) {
-		r.syntax("nothing more")
+	r.skipSpace()
+	if r.err == nil && r.offset < len(r.data) {
+		r.failSyntax("nothing more")
 	}
 	return r.err
 }
 
-// field is the path as the caller would write it: packets[3].repo_id.
-func (r *jsonReader) field() string {
+// fieldPath is the path as the caller would write it: packets[3].repo_id.
+func (r *jsonReader) fieldPath() string {
 	var b strings.Builder
 	for _, s := range r.path {
 		switch {
@@ -71,34 +71,34 @@ func (r *jsonReader) field() string {
 
 // shortKey cuts a key for an error: it may be as long as the body.
 func shortKey(key string) string {
-	const most = 128
-	if len(key) <= most {
+	const limit = 128
+	if len(key) <= limit {
 		return key
 	}
-	return strings.ToValidUTF8(key[:most], "") + "…"
+	return strings.ToValidUTF8(key[:limit], "") + "…"
 }
 
 func (r *jsonReader) fail(format string, args ...any) {
 	if r.err == nil {
-		field := r.field()
+		field := r.fieldPath()
 		if field == "" {
 			field = "body"
 		}
 		r.err = invalid(field, fmt.Sprintf(format, args...))
 	}
-	r.at = len(r.data)
+	r.offset = len(r.data)
 }
 
-func (r *jsonReader) syntax(want string) {
-	r.torn = r.torn || r.err == nil
-	r.fail("is not valid JSON at byte %d: want %s", r.at, want)
+func (r *jsonReader) failSyntax(want string) {
+	r.malformed = r.malformed || r.err == nil
+	r.fail("is not valid JSON at byte %d: want %s", r.offset, want)
 }
 
-func (r *jsonReader) space() {
-	for r.at < len(r.data) {
-		switch r.data[r.at] {
+func (r *jsonReader) skipSpace() {
+	for r.offset < len(r.data) {
+		switch r.data[r.offset] {
 		case ' ', '\t', '\r', '\n':
-			r.at++
+			r.offset++
 		default:
 			return
 		}
@@ -107,48 +107,48 @@ func (r *jsonReader) space() {
 
 // peek is the next byte that is not space; 0 at the end.
 func (r *jsonReader) peek() byte {
-	r.space()
-	if r.at < len(r.data) {
-		return r.data[r.at]
+	r.skipSpace()
+	if r.offset < len(r.data) {
+		return r.data[r.offset]
 	}
 	return 0
 }
 
-func (r *jsonReader) take(c byte) bool {
+func (r *jsonReader) consume(c byte) bool {
 	if r.peek() != c {
 		return false
 	}
-	r.at++
+	r.offset++
 	return true
 }
 
 func (r *jsonReader) null() bool {
-	if r.peek() == 'n' && bytes.HasPrefix(r.data[r.at:], []byte("null")) {
-		r.at += len("null")
+	if r.peek() == 'n' && bytes.HasPrefix(r.data[r.offset:], []byte("null")) {
+		r.offset += len("null")
 		return true
 	}
 	return false
 }
 
-// mostKeys bounds the keys of an object: some may have any, and each is compared with all before it.
-const mostKeys = 256
+// maxObjectKeys bounds the keys of an object: some may have any, and each is compared with all before it.
+const maxObjectKeys = 256
 
 // object calls visit for each key; visit must read the value, or call unknown.
 func (r *jsonReader) object(visit func(key string)) {
 	if r.null() {
 		return
 	}
-	if !r.take('{') {
+	if !r.consume('{') {
 		r.fail("want a JSON object")
 		return
 	}
-	if r.take('}') {
+	if r.consume('}') {
 		return
 	}
 	var seen []string
 	for r.err == nil {
-		if len(seen) == mostKeys {
-			r.fail("has more than %d keys, the most that are allowed", mostKeys)
+		if len(seen) == maxObjectKeys {
+			r.fail("has more than %d keys, the most that are allowed", maxObjectKeys)
 			return
 		}
 		key := r.key()
@@ -161,7 +161,7 @@ func (r *jsonReader) object(visit func(key string)) {
 			visit(key)
 		}
 		r.pop()
-		if !r.more('}', "a comma or }") {
+		if !r.nextElement('}', "a comma or }") {
 			return
 		}
 	}
@@ -170,56 +170,56 @@ func (r *jsonReader) object(visit func(key string)) {
 // key reads a key and its colon.
 func (r *jsonReader) key() string {
 	key := r.quoted()
-	if !r.take(':') && r.err == nil {
-		r.syntax("a colon")
+	if !r.consume(':') && r.err == nil {
+		r.failSyntax("a colon")
 	}
 	return key
 }
 
-// more says whether another element follows.
-func (r *jsonReader) more(end byte, want string) bool {
+// nextElement says whether another element follows.
+func (r *jsonReader) nextElement(end byte, want string) bool {
 	switch {
-	case r.err != nil || r.take(end):
+	case r.err != nil || r.consume(end):
 		return false
-	case r.take(','):
+	case r.consume(','):
 		return true
 	}
-	r.syntax(want)
+	r.failSyntax(want)
 	return false
 }
 
 // array calls visit for each element, and fails at the first one above most; visit must read it.
-func (r *jsonReader) array(most int, visit func()) {
+func (r *jsonReader) array(limit int, visit func()) {
 	if r.null() {
 		return
 	}
-	if !r.take('[') {
+	if !r.consume('[') {
 		r.fail("want a JSON list")
 		return
 	}
-	if r.take(']') {
+	if r.consume(']') {
 		return
 	}
 	for i := 0; r.err == nil; i++ {
-		r.path = append(r.path, step{index: i})
-		if i == most {
-			r.fail("is one too many: at most %d are allowed in one request; split it", most)
+		r.path = append(r.path, pathElement{index: i})
+		if i == limit {
+			r.fail("is one too many: at most %d are allowed in one request; split it", limit)
 			return
 		}
 		visit()
 		r.pop()
-		if !r.more(']', "a comma or ]") {
+		if !r.nextElement(']', "a comma or ]") {
 			return
 		}
 	}
 }
 
-// item reads an element of a list that is answered for itself: what it says wrong is its own fault, and the
+// independentElement reads an element of a list that is answered for itself: what it says wrong is its own fault, and the
 // reading goes on behind it.
-func (r *jsonReader) item(visit func()) *callError {
-	begin := r.at
+func (r *jsonReader) independentElement(visit func()) *callError {
+	begin := r.offset
 	visit()
-	if r.err == nil || r.torn {
+	if r.err == nil || r.malformed {
 		return nil
 	}
 	element := json.NewDecoder(bytes.NewReader(r.data[begin:]))
@@ -228,12 +228,12 @@ func (r *jsonReader) item(visit func()) *callError {
 		return nil
 	}
 	fault := r.err
-	r.err, r.at = nil, begin+int(element.InputOffset())
+	r.err, r.offset = nil, begin+int(element.InputOffset())
 	return fault
 }
 
-// ofItem is an element's fault as its own answer has it.
-func ofItem(fault *callError) *waystationv1.Error {
+// elementError is an element's fault as its own answer has it.
+func elementError(fault *callError) *waystationv1.Error {
 	e := fault.proto()
 	if _, field, ok := strings.Cut(e.GetField(), "]."); ok {
 		e.Field = field
@@ -241,24 +241,24 @@ func ofItem(fault *callError) *waystationv1.Error {
 	return e
 }
 
-// sound parts the items that have no fault of their own from the others, of which refuse is told; places says where
+// filterValid parts the items that have no fault of their own from the others, of which refuse is told; places says where
 // they stood. If none is left, the first one's fault is that of all. The items' memory is used again.
-func sound[T any](items []T, faults map[int]*callError, refuse func(i int, why *waystationv1.Error)) (good []T, places []int, err error) {
-	good, places = items[:0], make([]int, 0, len(items))
+func filterValid[T any](items []T, faults map[int]*callError, refuse func(i int, why *waystationv1.Error)) (valid []T, indexes []int, err error) {
+	valid, indexes = items[:0], make([]int, 0, len(items))
 	for i, x := range items {
 		if fault := faults[i]; fault != nil {
-			refuse(i, ofItem(fault))
+			refuse(i, elementError(fault))
 			continue
 		}
-		good, places = append(good, x), append(places, i)
+		valid, indexes = append(valid, x), append(indexes, i)
 	}
-	if len(good) == 0 && len(faults) > 0 {
+	if len(valid) == 0 && len(faults) > 0 {
 		return nil, nil, faults[0]
 	}
-	return good, places, nil
+	return valid, indexes, nil
 }
 
-func (r *jsonReader) unknown() { r.fail("is not a field that this call knows") }
+func (r *jsonReader) failUnknownField() { r.fail("is not a field that this call knows") }
 
 // text reads a string.
 func (r *jsonReader) text() string {
@@ -272,17 +272,17 @@ func (r *jsonReader) text() string {
 	return r.quoted()
 }
 
-// strings reads an object whose values are strings: at most pairs of them.
-func (r *jsonReader) strings(pairs int) map[string]string {
+// stringMap reads an object whose values are stringMap: at most pairs of them.
+func (r *jsonReader) stringMap(pairs int) map[string]string {
 	if r.null() {
 		return nil
 	}
-	if !r.take('{') {
+	if !r.consume('{') {
 		r.fail("want an object of strings")
 		return nil
 	}
 	m := make(map[string]string)
-	if r.take('}') {
+	if r.consume('}') {
 		return m
 	}
 	for r.err == nil {
@@ -302,7 +302,7 @@ func (r *jsonReader) strings(pairs int) map[string]string {
 			m[key] = r.quoted()
 		}
 		r.pop()
-		if !r.more('}', "a comma or }") {
+		if !r.nextElement('}', "a comma or }") {
 			break
 		}
 	}
@@ -333,11 +333,11 @@ func (r *jsonReader) digits() string {
 	case c == '"':
 		return r.quoted()
 	case c == '-', c >= '0' && c <= '9':
-		begin := r.at
-		for r.at < len(r.data) && strings.IndexByte("+-.eE0123456789", r.data[r.at]) >= 0 {
-			r.at++
+		begin := r.offset
+		for r.offset < len(r.data) && strings.IndexByte("+-.eE0123456789", r.data[r.offset]) >= 0 {
+			r.offset++
 		}
-		return string(r.data[begin:r.at])
+		return string(r.data[begin:r.offset])
 	}
 	r.fail("want a whole number")
 	return ""
@@ -349,8 +349,8 @@ func (r *jsonReader) uint32() uint32 { return uint32(r.number(32)) }
 // bool reads true, false, or null for false.
 func (r *jsonReader) bool() bool {
 	for _, word := range []string{"true", "false"} {
-		if r.peek() == word[0] && bytes.HasPrefix(r.data[r.at:], []byte(word)) {
-			r.at += len(word)
+		if r.peek() == word[0] && bytes.HasPrefix(r.data[r.offset:], []byte(word)) {
+			r.offset += len(word)
 			return word == "true"
 		}
 	}
@@ -408,8 +408,8 @@ func (r *jsonReader) time() time.Time {
 	return t
 }
 
-// stamp is time for messages; nil where there is none.
-func (r *jsonReader) stamp() *timestamppb.Timestamp {
+// timestamp is time for messages; nil where there is none.
+func (r *jsonReader) timestamp() *timestamppb.Timestamp {
 	if t := r.time(); !t.IsZero() {
 		return timestamppb.New(t)
 	}

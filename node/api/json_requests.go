@@ -16,15 +16,15 @@ const unspecified = "unspecified"
 
 // packet reads a CodePacket.
 func (r *jsonReader) packet(p *wire.PacketFields, l *wire.Limits) {
-	content := either{inBase64: "content", inText: "text"}
+	content := bytesField{base64Key: "content", textKey: "text"}
 	r.object(func(key string) {
 		switch key {
 		case "repo_id":
 			p.RepoID = r.text()
 		case "content", "text":
-			r.either(&content, key, &p.Content)
+			r.bytesField(&content, key, &p.Content)
 		case "metadata":
-			p.Metadata = r.strings(l.MetadataPairs)
+			p.Metadata = r.stringMap(l.MetadataPairs)
 		case "packet_id":
 			p.PacketID = r.text()
 		case "position":
@@ -49,7 +49,7 @@ func (r *jsonReader) packet(p *wire.PacketFields, l *wire.Limits) {
 				p.CRC = r.uint32()
 			}
 		default:
-			r.fail("is not a field of a packet; %s", octets)
+			r.fail("is not a field of a packet; %s", octetStreamHint)
 		}
 	})
 	if r.err != nil {
@@ -75,7 +75,7 @@ func (r *jsonReader) position(p *wire.PacketFields) {
 		case "sequence":
 			p.Sequence = r.uint64()
 		default:
-			r.unknown()
+			r.failUnknownField()
 		}
 	})
 	// A position without its producer would be left out when it is encoded.
@@ -91,13 +91,13 @@ func (r *jsonReader) packets(l *wire.Limits) (packets []wire.PacketFields, fault
 	faults = map[int]*callError{}
 	r.object(func(key string) {
 		if key != "packets" {
-			r.unknown()
+			r.failUnknownField()
 			return
 		}
 		r.array(l.FramePackets, func() {
 			n := len(packets)
 			packets = append(packets, wire.PacketFields{})
-			if fault := r.item(func() { r.packet(&packets[n], l) }); fault != nil {
+			if fault := r.independentElement(func() { r.packet(&packets[n], l) }); fault != nil {
 				faults[n] = fault
 			}
 		})
@@ -121,7 +121,7 @@ func (r *jsonReader) pull(req *waystationv1.PullRequest) (existingGroup bool) {
 		case "existing_group":
 			existingGroup = r.bool()
 		default:
-			r.unknown()
+			r.failUnknownField()
 		}
 	})
 	return existingGroup
@@ -131,12 +131,12 @@ func (r *jsonReader) pull(req *waystationv1.PullRequest) (existingGroup bool) {
 func (r *jsonReader) settle(req *waystationv1.SettleRequest, faults map[int]*callError) {
 	r.object(func(key string) {
 		if key != "settlements" {
-			r.unknown()
+			r.failUnknownField()
 			return
 		}
-		r.array(mostListed, func() {
+		r.array(maxListLen, func() {
 			s := &waystationv1.Settlement{}
-			if fault := r.item(func() { r.settlement(s) }); fault != nil {
+			if fault := r.independentElement(func() { r.settlement(s) }); fault != nil {
 				faults[len(req.Settlements)] = fault
 			}
 			req.Settlements = append(req.Settlements, s)
@@ -145,7 +145,7 @@ func (r *jsonReader) settle(req *waystationv1.SettleRequest, faults map[int]*cal
 }
 
 func (r *jsonReader) settlement(s *waystationv1.Settlement) {
-	result := either{inBase64: "result", inText: "result_text"}
+	result := bytesField{base64Key: "result", textKey: "result_text"}
 	r.object(func(key string) {
 		switch key {
 		case "repo_id":
@@ -159,13 +159,13 @@ func (r *jsonReader) settlement(s *waystationv1.Settlement) {
 		case "error":
 			s.Error = r.text()
 		case "result", "result_text":
-			r.either(&result, key, &s.Result)
+			r.bytesField(&result, key, &s.Result)
 		case "retry_after_ms":
 			s.RetryAfterMs = r.uint32()
 		case "uncharged":
 			s.Uncharged = r.bool()
 		default:
-			r.unknown()
+			r.failUnknownField()
 		}
 	})
 }
@@ -173,10 +173,10 @@ func (r *jsonReader) settlement(s *waystationv1.Settlement) {
 func (r *jsonReader) renew(req *waystationv1.RenewRequest) {
 	r.object(func(key string) {
 		if key != "leases" {
-			r.unknown()
+			r.failUnknownField()
 			return
 		}
-		r.array(mostListed, func() {
+		r.array(maxListLen, func() {
 			l := &waystationv1.LeaseRef{}
 			r.object(func(key string) {
 				switch key {
@@ -185,7 +185,7 @@ func (r *jsonReader) renew(req *waystationv1.RenewRequest) {
 				case "lease_token":
 					l.LeaseToken = r.uint64()
 				default:
-					r.unknown()
+					r.failUnknownField()
 				}
 			})
 			req.Leases = append(req.Leases, l)

@@ -44,13 +44,13 @@ type ReceiptJSON struct {
 	DeadSequence uint64 `json:"dead_sequence,string,omitempty"`
 }
 
-type jsonResult struct {
+type jsonPublishResult struct {
 	Receipt *ReceiptJSON `json:"receipt,omitempty"`
 	Error   *jsonError   `json:"error,omitempty"`
 }
 
-type jsonResults struct {
-	Results []jsonResult `json:"results"`
+type jsonPublishResults struct {
+	Results []jsonPublishResult `json:"results"`
 }
 
 type jsonPosition struct {
@@ -82,9 +82,9 @@ func packetJSON(p *waystationv1.CodePacket, sequence uint64, accepted *timestamp
 	j := jsonPacket{
 		RepoID: p.GetRepoId(), Sequence: sequence, PacketID: p.GetPacketId(), Priority: p.GetPriority().String(),
 		Content: p.GetContent(), ContentEncoding: p.GetContentEncoding().String(), ContentCRC32C: p.ContentCrc32C,
-		Metadata: p.GetMetadata(), Kind: p.GetKind(), TimeToLive: seconds(p.GetTimeToLive()),
-		DeliverAfter: seconds(p.GetDeliverAfter()), CreatedAt: stamp(p.GetCreatedAt()), Traceparent: p.GetTraceparent(),
-		AcceptedAt: stamp(accepted),
+		Metadata: p.GetMetadata(), Kind: p.GetKind(), TimeToLive: formatDuration(p.GetTimeToLive()),
+		DeliverAfter: formatDuration(p.GetDeliverAfter()), CreatedAt: formatTime(p.GetCreatedAt()), Traceparent: p.GetTraceparent(),
+		AcceptedAt: formatTime(accepted),
 	}
 	if j.Content == nil {
 		j.Content = []byte{}
@@ -112,40 +112,40 @@ type jsonDelivery struct {
 	Suspect       bool   `json:"suspect"`
 }
 
-type jsonPull struct {
+type jsonPullResponse struct {
 	Deliveries []jsonDelivery `json:"deliveries"`
 }
 
-func pullJSON(resp *waystationv1.PullResponse) jsonPull {
-	out := jsonPull{Deliveries: make([]jsonDelivery, 0, len(resp.GetDeliveries()))}
+func pullJSON(resp *waystationv1.PullResponse) jsonPullResponse {
+	out := jsonPullResponse{Deliveries: make([]jsonDelivery, 0, len(resp.GetDeliveries()))}
 	for _, d := range resp.GetDeliveries() {
 		out.Deliveries = append(out.Deliveries, jsonDelivery{
 			jsonPacket: packetJSON(d.GetPacket(), d.GetSequence(), d.GetAcceptedAt()),
 			Attempt:    d.GetAttempt(), LeaseToken: d.GetLeaseToken(), LeaseMs: d.GetLeaseMs(),
-			LeaseExpiresAt: stamp(d.GetLeaseExpiresAt()), Redelivered: d.GetRedelivered(), RedriveOf: d.GetRedriveOf(),
+			LeaseExpiresAt: formatTime(d.GetLeaseExpiresAt()), Redelivered: d.GetRedelivered(), RedriveOf: d.GetRedriveOf(),
 			FirstSequence: cmp.Or(d.GetFirstSequence(), d.GetRedriveOf(), d.GetSequence()), Suspect: d.GetSuspect(),
 		})
 	}
 	return out
 }
 
-type jsonSettled struct {
+type jsonSettlementResult struct {
 	RepoID   string     `json:"repo_id"`
 	Sequence uint64     `json:"sequence,string"`
 	Error    *jsonError `json:"error,omitempty"`
 	Dead     bool       `json:"dead,omitempty"`
 }
 
-type jsonRenewed struct {
+type jsonRenewResult struct {
 	RepoID         string     `json:"repo_id"`
 	LeaseToken     uint64     `json:"lease_token,string"`
 	LeaseExpiresAt string     `json:"lease_expires_at,omitempty"`
 	Error          *jsonError `json:"error,omitempty"`
 }
 
-// jsonList is the answer about several items. Error is there when all of them
+// jsonResultList is the answer about several items. Error is there when all of them
 // failed: it is the first one's, and gives the status.
-type jsonList[T any] struct {
+type jsonResultList[T any] struct {
 	Results []T        `json:"results"`
 	Error   *jsonError `json:"error,omitempty"`
 }
@@ -165,7 +165,7 @@ func ReadJSON(resp *waystationv1.ReadPacketsResponse) PacketsJSON {
 	return out
 }
 
-type jsonState struct {
+type jsonPacketState struct {
 	Group     string `json:"group"`
 	State     string `json:"state"`
 	Attempts  uint32 `json:"attempts"`
@@ -174,32 +174,32 @@ type jsonState struct {
 	Result    []byte `json:"result,omitempty"`
 }
 
-type jsonLookup struct {
+type jsonStoredPacketLookup struct {
 	jsonPacket
-	Groups []jsonState `json:"groups"`
+	Groups []jsonPacketState `json:"groups"`
 }
 
-type jsonGone struct {
-	RepoID   string      `json:"repo_id"`
-	Sequence uint64      `json:"sequence,string"`
-	Groups   []jsonState `json:"groups"`
+type jsonDroppedPacketLookup struct {
+	RepoID   string            `json:"repo_id"`
+	Sequence uint64            `json:"sequence,string"`
+	Groups   []jsonPacketState `json:"groups"`
 }
 
 // lookupJSON is the packet and its state per group; without the packet's own
 // fields when it is known and no longer kept.
 func lookupJSON(repo string, resp *waystationv1.LookupPacketResponse) any {
-	groups := make([]jsonState, 0, len(resp.GetGroups()))
+	groups := make([]jsonPacketState, 0, len(resp.GetGroups()))
 	for _, g := range resp.GetGroups() {
-		groups = append(groups, jsonState{
+		groups = append(groups, jsonPacketState{
 			Group: g.GetGroup(), State: g.GetState(), Attempts: g.GetAttempts(), Reason: g.GetReason(),
 			LastError: g.GetLastError(), Result: g.GetResult(),
 		})
 	}
 	p := resp.GetPacket()
 	if p == nil {
-		return jsonGone{RepoID: repo, Sequence: resp.GetSequence(), Groups: groups}
+		return jsonDroppedPacketLookup{RepoID: repo, Sequence: resp.GetSequence(), Groups: groups}
 	}
-	return jsonLookup{jsonPacket: packetJSON(p.GetPacket(), p.GetSequence(), p.GetAcceptedAt()), Groups: groups}
+	return jsonStoredPacketLookup{jsonPacket: packetJSON(p.GetPacket(), p.GetSequence(), p.GetAcceptedAt()), Groups: groups}
 }
 
 type jsonCursors struct {
@@ -208,7 +208,7 @@ type jsonCursors struct {
 	Low    uint64 `json:"low,string"`
 }
 
-type jsonGroup struct {
+type jsonLane struct {
 	Group       string      `json:"group"`
 	Cursors     jsonCursors `json:"cursors"`
 	LeasedUntil *string     `json:"leased_until"`
@@ -237,14 +237,14 @@ type jsonLaneStatus struct {
 
 // RepositoryJSON is a repository's head, backlog and cursors.
 type RepositoryJSON struct {
-	RepoID       string      `json:"repo_id"`
-	Head         uint64      `json:"head,string"`
-	Backlog      uint64      `json:"backlog,string"`
-	BacklogBytes uint64      `json:"backlog_bytes,string"`
-	Partition    uint32      `json:"partition"`
-	Parked       bool        `json:"parked"`
-	Full         bool        `json:"full"`
-	Groups       []jsonGroup `json:"groups"`
+	RepoID       string     `json:"repo_id"`
+	Head         uint64     `json:"head,string"`
+	Backlog      uint64     `json:"backlog,string"`
+	BacklogBytes uint64     `json:"backlog_bytes,string"`
+	Partition    uint32     `json:"partition"`
+	Parked       bool       `json:"parked"`
+	Full         bool       `json:"full"`
+	Groups       []jsonLane `json:"groups"`
 }
 
 // UnparkedJSON is what POST /v1/repos/{repo}/unpark answers.
@@ -261,20 +261,20 @@ func UnparkJSON(resp *waystationv1.UnparkRepositoryResponse) UnparkedJSON {
 func RepoJSON(resp *waystationv1.GetRepositoryResponse) RepositoryJSON {
 	out := RepositoryJSON{
 		RepoID: resp.GetRepoId(), Head: resp.GetHead(), Backlog: resp.GetBacklog(), BacklogBytes: resp.GetBacklogBytes(),
-		Partition: resp.GetPartition(), Parked: resp.GetParked(), Full: resp.GetFull(), Groups: make([]jsonGroup, 0, len(resp.GetGroups())),
+		Partition: resp.GetPartition(), Parked: resp.GetParked(), Full: resp.GetFull(), Groups: make([]jsonLane, 0, len(resp.GetGroups())),
 	}
 	for _, g := range resp.GetGroups() {
-		j := jsonGroup{
+		j := jsonLane{
 			Group: g.GetGroup(), Attempts: g.GetAttempts(), LeaseToken: g.GetLeaseToken(),
-			ReadyAt: stamp(g.GetReadyAt()), Waiting: g.GetWaiting(), Worker: g.GetWorker(), Rate: g.GetRate(), BlockedBy: g.GetBlockedBy(),
+			ReadyAt: formatTime(g.GetReadyAt()), Waiting: g.GetWaiting(), Worker: g.GetWorker(), Rate: g.GetRate(), BlockedBy: g.GetBlockedBy(),
 			Cursors:       jsonCursors{High: g.GetCursors().GetHigh(), Normal: g.GetCursors().GetNormal(), Low: g.GetCursors().GetLow()},
 			WaitingCapped: g.GetWaitingCapped(), DeadLettersCapped: g.GetDeadLettersCapped(), LastError: g.GetLastError(),
 		}
 		if s := g.GetStatus(); s != nil {
 			j.DeadLetters = &g.DeadLetters
-			j.Status = &jsonLaneStatus{Reason: s.GetReason(), Text: s.GetText(), Since: stamp(s.GetSince()), Until: stamp(s.GetUntil()), Remedy: s.GetRemedy()}
+			j.Status = &jsonLaneStatus{Reason: s.GetReason(), Text: s.GetText(), Since: formatTime(s.GetSince()), Until: formatTime(s.GetUntil()), Remedy: s.GetRemedy()}
 		}
-		if t := stamp(g.GetLeasedUntil()); t != "" {
+		if t := formatTime(g.GetLeasedUntil()); t != "" {
 			j.LeasedUntil = &t
 		}
 		out.Groups = append(out.Groups, j)
@@ -282,18 +282,18 @@ func RepoJSON(resp *waystationv1.GetRepositoryResponse) RepositoryJSON {
 	return out
 }
 
-// stamp is RFC 3339 in UTC; empty for a time that is not there.
-func stamp(t *timestamppb.Timestamp) string {
+// formatTime is RFC 3339 in UTC; empty for a time that is not there.
+func formatTime(t *timestamppb.Timestamp) string {
 	if t == nil || (t.GetSeconds() == 0 && t.GetNanos() == 0) {
 		return ""
 	}
 	return t.AsTime().UTC().Format(time.RFC3339Nano)
 }
 
-// seconds is a duration as protobuf's JSON has it; empty when not set.
-func seconds(d *durationpb.Duration) string {
+// formatDuration is a duration as protobuf's JSON has it; empty when not set.
+func formatDuration(d *durationpb.Duration) string {
 	if d == nil || d.AsDuration() == 0 {
 		return ""
 	}
-	return jsonSeconds(d.AsDuration())
+	return formatSeconds(d.AsDuration())
 }

@@ -9,36 +9,36 @@ import (
 	"unicode/utf8"
 )
 
-// raw scans a string and returns what is between the quotes, and whether it has
+// rawString scans a string and returns what is between the quotes, and whether it has
 // escapes. JSON allows no line ends in a string; with lines they are taken all the same.
-func (r *jsonReader) raw(lines bool) (s []byte, escaped bool) {
-	if !r.take('"') {
-		r.syntax("a string")
+func (r *jsonReader) rawString(lines bool) (s []byte, escaped bool) {
+	if !r.consume('"') {
+		r.failSyntax("a string")
 		return nil, false
 	}
-	begin := r.at
-	for r.at < len(r.data) {
-		switch c := r.data[r.at]; {
+	begin := r.offset
+	for r.offset < len(r.data) {
+		switch c := r.data[r.offset]; {
 		case c == '"':
-			r.at++
-			return r.data[begin : r.at-1], escaped
+			r.offset++
+			return r.data[begin : r.offset-1], escaped
 		case c == '\\':
 			escaped = true
-			r.at += 2
+			r.offset += 2
 		case c < ' ' && (!lines || c != '\r' && c != '\n'):
-			r.syntax(`\n for a line end and \t for a tab, as a string has no control characters`)
+			r.failSyntax(`\n for a line end and \t for a tab, as a string has no control characters`)
 			return nil, false
 		default:
-			r.at++
+			r.offset++
 		}
 	}
-	r.at = len(r.data)
-	r.syntax("the end of a string")
+	r.offset = len(r.data)
+	r.failSyntax("the end of a string")
 	return nil, false
 }
 
 func (r *jsonReader) quoted() string {
-	s, escaped := r.raw(false)
+	s, escaped := r.rawString(false)
 	switch {
 	case r.err != nil:
 		return ""
@@ -108,32 +108,32 @@ func hex4(s []byte) (rune, bool) {
 	return rune(v), err == nil
 }
 
-// either is two fields for the same bytes: one takes base64, the other text.
-type either struct{ inBase64, inText, given string }
+// bytesField is two fields for the same bytes: one takes base64, the other text.
+type bytesField struct{ base64Key, textKey, seenKey string }
 
-// either reads one of x's fields, key, into dst. Text stands for the bytes of its UTF-8.
-func (r *jsonReader) either(x *either, key string, dst *[]byte) {
+// bytesField reads one of x's fields, key, into dst. Text stands for the bytes of its UTF-8.
+func (r *jsonReader) bytesField(x *bytesField, key string, dst *[]byte) {
 	switch {
 	case r.null():
 		return
-	case x.given != "":
-		r.fail("is given together with %s: both are the same data, so leave one of them out", x.given)
-	case key == x.inText:
+	case x.seenKey != "":
+		r.fail("is given together with %s: both are the same data, so leave one of them out", x.seenKey)
+	case key == x.textKey:
 		*dst = []byte(r.text())
 	default:
-		*dst = r.bytes(x.inText)
+		*dst = r.base64Bytes(x.textKey)
 	}
-	x.given = key
+	x.seenKey = key
 }
 
-// bytes reads base64: the standard alphabet or the one for URLs, padded or not, in one line or several. Much text would
+// base64Bytes reads base64: the standard alphabet or the one for URLs, padded or not, in one line or several. Much text would
 // pass for it, so what no encoder writes is refused; inText is the field for text.
-func (r *jsonReader) bytes(inText string) []byte {
+func (r *jsonReader) base64Bytes(inText string) []byte {
 	if r.peek() != '"' {
 		r.fail("want a string of base64; text goes into the field %s", inText)
 		return nil
 	}
-	s, escaped := r.raw(true) // "$(base64 FILE)" has a line end behind every 76 letters
+	s, escaped := r.rawString(true) // "$(base64 FILE)" has a line end behind every 76 letters
 	if r.err != nil {
 		return nil
 	}

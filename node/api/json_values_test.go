@@ -11,7 +11,7 @@ func TestEmptyAndMistypedJSONValues(t *testing.T) {
 		good, bad string
 	}{
 		{func(r *jsonReader) { r.array(2, func() { r.uint32() }) }, `[] null [1,2]`, `{} 1] [1,2,3]`},
-		{func(r *jsonReader) { r.strings(1) }, `{} null {"a":"b"}`, `[] {"a":1}`},
+		{func(r *jsonReader) { r.stringMap(1) }, `{} null {"a":"b"}`, `[] {"a":1}`},
 		{func(r *jsonReader) { r.uint32() }, `null 4294967295 "1"`, `4294967296 -1`},
 		{func(r *jsonReader) { r.duration() }, `"7d" "90s"`, `"soon"`},
 		{func(r *jsonReader) { r.text() }, `"" null`, `"open "open\`},

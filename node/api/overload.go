@@ -14,10 +14,10 @@ type overloadCounter func(reason, message string, n int)
 func (c *Calls) CountOverloads(count func(reason, message string, n int)) { c.overloads = count }
 
 // refuse counts and returns the refusal of so many bytes that do not fit into b, the memory for purpose.
-func (count overloadCounter) refuse(reason, purpose string, b *budget, bytes int64) error {
+func (count overloadCounter) refuse(reason, purpose string, b *byteBudget, bytes int64) error {
 	message := fmt.Sprintf("the node's memory for %s is full (%d MiB, a share of --memory-limit); try again later, or fewer at a time", purpose, b.limit>>20)
 	if count != nil {
 		count(reason, message, 1)
 	}
-	return &callError{Code: refuse.CodeResourceExhausted, RetryAfter: b.retry(bytes), Message: message}
+	return &callError{Code: refuse.CodeResourceExhausted, RetryAfter: b.retryAfter(bytes), Message: message}
 }

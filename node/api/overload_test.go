@@ -21,9 +21,9 @@ func TestMemoryRefusalsAreCounted(t *testing.T) {
 			t.Errorf("%s: %#v, counted %v", reason, err, counted)
 		}
 	}
-	check(c.answers.full(1), refuse.ReasonAnswerMemory, "results is full (3 MiB")
-	h := &HTTP{calls: c, bodies: newBudget(2 << 20)}
-	h.bodies.take(2 << 20)
+	check(c.responses.refuse(1), refuse.ReasonAnswerMemory, "results is full (3 MiB")
+	h := &HTTP{calls: c, bodyBudget: newByteBudget(2 << 20)}
+	h.bodyBudget.reserve(2 << 20)
 	_, _, err := h.readBody(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader("x")), 10, "content")
 	check(err, refuse.ReasonHTTPMemory, "bodies is full (2 MiB")
 }

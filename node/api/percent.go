@@ -25,8 +25,8 @@ func ParsePercent(text string) (hundredths uint32, ok bool) {
 	return uint32(n), math.Abs(n-v*100) < 1e-6
 }
 
-// portion reads a part of something, such as "5%".
-func (r *jsonReader) portion() uint32 {
+// percent reads a part of something, such as "5%".
+func (r *jsonReader) percent() uint32 {
 	text := r.text()
 	v, ok := ParsePercent(text)
 	if !ok {

@@ -13,38 +13,38 @@ import (
 )
 
 const (
-	// unanswered bounds the packets of one stream that were taken in and whose
+	// maxUnansweredPackets bounds the packets of one stream that were taken in and whose
 	// answers the client has not been sent: who does not read is not read from.
-	unanswered = 16_384
-	// answerChunk is about the size of one message of answers. Clients of other
+	maxUnansweredPackets = 16_384
+	// resultMessageBytes is about the size of one message of answers. Clients of other
 	// languages take 4 MiB at most.
-	answerChunk = 64 << 10
+	resultMessageBytes = 64 << 10
 )
 
 // publishStream is one PublishStream: a reader that offers frames, the handler's
 // goroutine that sends answers, and in between what is unanswered.
 type publishStream struct {
-	calls  *Calls
-	stream grpc.ServerStream
-	buffer *sync.Pool // of *[]byte, shared by all streams
+	calls   *Calls
+	stream  grpc.ServerStream
+	buffers *sync.Pool // of *[]byte, shared by all streams
 
-	mu      sync.Mutex
-	full    [][]byte // messages ready to be sent
-	last    []byte   // the message that is being filled
-	waiting int      // packets that are offered and not answered
-	unsent  int      // answers that are not sent
-	ended   bool     // the reader will offer no more
-	cause   error    // why; io.EOF when the client is done
-	closed  bool     // the handler is gone: answers go nowhere
+	mu           sync.Mutex
+	fullMessages [][]byte // messages ready to be sent
+	openMessage  []byte   // the message that is being filled
+	unanswered   int      // packets that are offered and not answered
+	unsent       int      // answers that are not sent
+	readerDone   bool     // the reader will offer no more
+	readErr      error    // why; io.EOF when the client is done
+	closed       bool     // the handler is gone: answers go nowhere
 
-	wake chan struct{} // something for the handler, one place
-	room chan struct{} // something was sent, one place
+	wake      chan struct{} // something for the handler, one place
+	roomFreed chan struct{} // something was sent, one place
 }
 
 func newPublishStream(c *Calls, stream grpc.ServerStream, buffer *sync.Pool) *publishStream {
 	return &publishStream{
-		calls: c, stream: stream, buffer: buffer,
-		wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
+		calls: c, stream: stream, buffers: buffer,
+		wake: make(chan struct{}, 1), roomFreed: make(chan struct{}, 1),
 	}
 }
 
@@ -54,24 +54,24 @@ func (p *publishStream) run(wg *sync.WaitGroup) error {
 	wg.Add(1)
 	go func() {
 		defer wg.Done()
-		p.end(p.read())
+		p.endReading(p.readLoop())
 	}()
 	defer p.close()
 	draining := p.calls.health.Draining()
-	rerouted, err := p.tellRoutes()
+	rerouted, err := p.sendRoutes()
 	if err != nil {
 		return err
 	}
 	for {
-		chunks, answers, cause, done := p.take()
+		chunks, answers, cause, done := p.takeMessages()
 		for _, chunk := range chunks {
 			if err := p.send(chunk); err != nil {
 				return err
 			}
 		}
-		p.sent(answers)
+		p.markSent(answers)
 		if done && len(chunks) == 0 {
-			return streamEnd(cause)
+			return streamEndStatus(cause)
 		}
 		if len(chunks) > 0 {
 			continue
@@ -79,22 +79,22 @@ func (p *publishStream) run(wg *sync.WaitGroup) error {
 		select {
 		case <-p.wake:
 		case <-rerouted:
-			if rerouted, err = p.tellRoutes(); err != nil {
+			if rerouted, err = p.sendRoutes(); err != nil {
 				return err
 			}
 		case <-draining:
 			// What was offered is answered still; what comes now is the next node's.
 			draining = nil
-			p.end(errDraining)
+			p.endReading(errDraining)
 		case <-p.stream.Context().Done():
 			return p.stream.Context().Err()
 		}
 	}
 }
 
-// tellRoutes sends who leads what, and returns what is closed when that changes:
+// sendRoutes sends who leads what, and returns what is closed when that changes:
 // nil where nothing is forwarded.
-func (p *publishStream) tellRoutes() (changed <-chan struct{}, err error) {
+func (p *publishStream) sendRoutes() (changed <-chan struct{}, err error) {
 	r, ok := p.calls.relay.(Routed)
 	if !ok {
 		return nil, nil
@@ -106,15 +106,15 @@ func (p *publishStream) tellRoutes() (changed <-chan struct{}, err error) {
 	return changed, p.stream.SendMsg(&codec.Raw{Bytes: message})
 }
 
-func streamEnd(cause error) error {
+func streamEndStatus(cause error) error {
 	if errors.Is(cause, io.EOF) {
 		return nil
 	}
 	return grpcError(cause)
 }
 
-// read offers frame after frame until there are no more.
-func (p *publishStream) read() error {
+// readLoop offers frame after frame until there are no more.
+func (p *publishStream) readLoop() error {
 	var next uint64
 	for {
 		f := new(codec.PublishFrame)
@@ -139,17 +139,17 @@ func (p *publishStream) read() error {
 func (p *publishStream) reserve(n int) bool {
 	for {
 		p.mu.Lock()
-		over := p.ended || p.closed
-		fits := p.waiting+p.unsent == 0 || p.waiting+p.unsent+n <= p.calls.unread.most(p.unsent, unanswered)
-		if !over && fits {
-			p.waiting += n
+		stopped := p.readerDone || p.closed
+		fits := p.unanswered+p.unsent == 0 || p.unanswered+p.unsent+n <= p.calls.unread.streamLimit(p.unsent, maxUnansweredPackets)
+		if !stopped && fits {
+			p.unanswered += n
 		}
 		p.mu.Unlock()
-		if over || fits {
-			return !over
+		if stopped || fits {
+			return !stopped
 		}
 		select {
-		case <-p.room:
+		case <-p.roomFreed:
 		case <-p.stream.Context().Done():
 			return false
 		}
@@ -159,21 +159,21 @@ func (p *publishStream) reserve(n int) bool {
 // Results implements actors.Sink.
 func (p *publishStream) Results(rs []actors.PublishResult) {
 	p.mu.Lock()
-	p.waiting -= len(rs)
+	p.unanswered -= len(rs)
 	if !p.closed {
 		p.unsent += len(rs)
 		p.calls.unread.add(len(rs))
 		for i := range rs {
-			p.append(&rs[i])
+			p.appendResult(&rs[i])
 		}
 	}
 	p.mu.Unlock()
 	signal(p.wake)
 }
 
-func (p *publishStream) append(r *actors.PublishResult) {
-	if p.last == nil {
-		p.last = p.empty()
+func (p *publishStream) appendResult(r *actors.PublishResult) {
+	if p.openMessage == nil {
+		p.openMessage = p.newBuffer()
 	}
 	v := wire.ResultView{
 		Repo: r.Repo, ID: r.ID, Sequence: uint64(r.Seq), Duplicate: r.Duplicate, ContentDiffers: r.ContentDiffers,
@@ -185,41 +185,41 @@ func (p *publishStream) append(r *actors.PublishResult) {
 			Leader: f.Leader,
 		}
 	}
-	p.last = wire.AppendResult(p.last, r.Index, &v)
-	if len(p.last) >= answerChunk {
-		p.full = append(p.full, p.last)
-		p.last = nil
+	p.openMessage = wire.AppendResult(p.openMessage, r.Index, &v)
+	if len(p.openMessage) >= resultMessageBytes {
+		p.fullMessages = append(p.fullMessages, p.openMessage)
+		p.openMessage = nil
 	}
 }
 
-func (p *publishStream) empty() []byte {
-	if b, ok := p.buffer.Get().(*[]byte); ok {
+func (p *publishStream) newBuffer() []byte {
+	if b, ok := p.buffers.Get().(*[]byte); ok {
 		return (*b)[:0]
 	}
-	return make([]byte, 0, answerChunk+answerChunk/8)
+	return make([]byte, 0, resultMessageBytes+resultMessageBytes/8)
 }
 
-// take returns what is to be sent, how many answers that is, and whether nothing
+// takeMessages returns what is to be sent, how many answers that is, and whether nothing
 // will come after it.
-func (p *publishStream) take() (chunks [][]byte, answers int, cause error, done bool) {
+func (p *publishStream) takeMessages() (chunks [][]byte, answers int, cause error, done bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	chunks = p.full
-	if len(p.last) > 0 {
-		chunks = append(chunks, p.last)
+	chunks = p.fullMessages
+	if len(p.openMessage) > 0 {
+		chunks = append(chunks, p.openMessage)
 	}
-	p.full, p.last = nil, nil
-	return chunks, p.unsent, p.cause, p.ended && p.waiting == 0
+	p.fullMessages, p.openMessage = nil, nil
+	return chunks, p.unsent, p.readErr, p.readerDone && p.unanswered == 0
 }
 
 func (p *publishStream) send(chunk []byte) error {
 	// gRPC may read the bytes after SendMsg has returned: they go back when it
 	// has let go of them.
-	return p.stream.SendMsg(&codec.Raw{Bytes: chunk, Release: func() { p.buffer.Put(&chunk) }})
+	return p.stream.SendMsg(&codec.Raw{Bytes: chunk, Release: func() { p.buffers.Put(&chunk) }})
 }
 
-// sent makes room for the packets whose answers are on their way.
-func (p *publishStream) sent(answers int) {
+// markSent makes room for the packets whose answers are on their way.
+func (p *publishStream) markSent(answers int) {
 	if answers == 0 {
 		return
 	}
@@ -227,13 +227,13 @@ func (p *publishStream) sent(answers int) {
 	p.unsent -= answers
 	p.calls.unread.add(-answers)
 	p.mu.Unlock()
-	signal(p.room)
+	signal(p.roomFreed)
 }
 
-func (p *publishStream) end(cause error) {
+func (p *publishStream) endReading(cause error) {
 	p.mu.Lock()
-	if !p.ended {
-		p.ended, p.cause = true, cause
+	if !p.readerDone {
+		p.readerDone, p.readErr = true, cause
 	}
 	p.mu.Unlock()
 	signal(p.wake)
@@ -242,10 +242,10 @@ func (p *publishStream) end(cause error) {
 func (p *publishStream) close() {
 	p.mu.Lock()
 	p.closed = true
-	p.full, p.last = nil, nil
+	p.fullMessages, p.openMessage = nil, nil
 	p.calls.unread.add(-p.unsent)
 	p.mu.Unlock()
-	signal(p.room)
+	signal(p.roomFreed)
 }
 
 // signal wakes who waits on a channel of one place.

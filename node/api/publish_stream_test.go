@@ -170,7 +170,7 @@ func TestClientThatNeverReads(t *testing.T) {
 		return still
 	})
 	// What gRPC's own windows hold of the answers, and what is unanswered.
-	if most := 3 * unanswered / 1024 * 4; last > most {
+	if most := 3 * maxUnansweredPackets / 1024 * 4; last > most {
 		t.Errorf("%d frames were taken in, want at most %d", last, most)
 	}
 	if _, err := c.Publish(ctx, &waystationv1.PublishRequest{Packet: code("other", nil)}); err != nil {
@@ -187,7 +187,7 @@ func TestClientThatNeverReads(t *testing.T) {
 func TestManyThatNeverRead(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	const much, streams = 8192, 6
-	f.calls.unread.much = much
+	f.calls.unread.threshold = much
 	packets := make([]*waystationv1.CodePacket, 1024)
 	for i := range packets {
 		packets[i] = code("", nil)
@@ -200,7 +200,7 @@ func TestManyThatNeverRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		deaf.Go(func() {
-			for range 2 * unanswered / len(packets) {
+			for range 2 * maxUnansweredPackets / len(packets) {
 				if s.Send(&waystationv1.PublishStreamRequest{Packets: packets}) != nil {
 					return
 				}
@@ -208,7 +208,7 @@ func TestManyThatNeverRead(t *testing.T) {
 			<-ctx.Done()
 		})
 	}
-	waiting := &f.calls.unread.answers
+	waiting := &f.calls.unread.count
 	await(t, "the answers to gather", func() bool { return waiting.Load() > much })
 	s, err := c.PublishStream(ctx)
 	if err != nil {
@@ -263,7 +263,7 @@ func TestPublishStreamDrains(t *testing.T) {
 // TestStreamDrainsBehindTooMuch: a client has sent more than may be unanswered when the node drains. What was taken is answered,
 // and the stream ends.
 func TestStreamDrainsBehindTooMuch(t *testing.T) {
-	const frames = unanswered / 1024
+	const frames = maxUnansweredPackets / 1024
 	f, _, c := grpcFixture(t)
 	f.relay.hold = true
 	s, err := c.PublishStream(t.Context())

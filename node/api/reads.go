@@ -84,7 +84,7 @@ func (c *Calls) repository(ctx context.Context, q *waystationv1.GetRepositoryReq
 		g := &info.Groups[i]
 		out.Groups = append(out.Groups, &waystationv1.GroupCursor{
 			Group: g.Group, Attempts: g.Attempts, LeaseToken: uint64(g.Token), Waiting: g.Waiting,
-			LeasedUntil: msStamp(g.LeasedUntilMs), ReadyAt: msStamp(g.ReadyMs),
+			LeasedUntil: timestampOf(g.LeasedUntilMs), ReadyAt: timestampOf(g.ReadyMs),
 			Worker: g.Worker, Rate: g.Rate, BlockedBy: uint64(g.BlockedBy),
 			DeadLetters: g.DeadLetters, WaitingCapped: g.WaitingCapped, DeadLettersCapped: g.DeadCapped,
 			LastError: g.LastError, Status: laneStatus(&g.Status),
@@ -103,7 +103,7 @@ func laneStatus(s *diagnosis.Status) *waystationv1.LaneStatus {
 	if s.Reason == "" {
 		return nil
 	}
-	return &waystationv1.LaneStatus{Reason: string(s.Reason), Text: s.Text, Since: msStamp(s.SinceMs), Until: msStamp(s.UntilMs), Remedy: s.Remedy}
+	return &waystationv1.LaneStatus{Reason: string(s.Reason), Text: s.Text, Since: timestampOf(s.SinceMs), Until: timestampOf(s.UntilMs), Remedy: s.Remedy}
 }
 
 func (c *Calls) resolve(ctx context.Context, q *waystationv1.ResolveRepositoryRequest) (*waystationv1.ResolveRepositoryResponse, error) {

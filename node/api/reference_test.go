@@ -14,17 +14,17 @@ func TestHTTPReference(t *testing.T) {
 	}
 	page := string(data)
 	h := NewHTTP(nil, HTTPConfig{Listen: "127.0.0.1:0"})
-	want := func(path string, m methods) {
-		for method, e := range map[string]endpoint{"GET": m.get, "POST": m.post, "DELETE": m.remove} {
+	want := func(path string, m pathEndpoints) {
+		for method, e := range map[string]endpoint{"GET": m.get, "POST": m.post, "DELETE": m.delete} {
 			if route := method + " " + path; e.handle != nil && !strings.Contains(page, "`"+route) {
 				t.Errorf("%s is missing", route)
 			}
 		}
 	}
-	for path, m := range h.fixed {
+	for path, m := range h.fixedRoutes {
 		want(path, m)
 	}
-	for path, m := range h.groups {
+	for path, m := range h.groupRoutes {
 		want(strings.TrimSuffix("/v1/groups/{group}/"+path, "/"), m)
 	}
 	for _, path := range []string{"", "/packets", "/packets/1", "/call", "/unpark", "/results/1"} {

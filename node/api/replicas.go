@@ -10,15 +10,15 @@ import (
 
 // How long a comparison of all replicas may take: by default, and at most.
 const (
-	defaultVerify = 10 * time.Minute
-	longestVerify = time.Hour
+	defaultVerifyTimeout = 10 * time.Minute
+	maxVerifyTimeout     = time.Hour
 )
 
-func verifyLimit(ms uint32) time.Duration {
+func verifyTimeout(ms uint32) time.Duration {
 	if ms == 0 {
-		return defaultVerify
+		return defaultVerifyTimeout
 	}
-	return min(time.Duration(ms)*time.Millisecond, longestVerify)
+	return min(time.Duration(ms)*time.Millisecond, maxVerifyTimeout)
 }
 
 // exportGroup streams one group's state.

@@ -19,7 +19,7 @@ func TestAnswersAreBounded(t *testing.T) {
 		c, counted := &Calls{}, map[string]int{}
 		c.CountOverloads(func(reason, _ string, n int) { counted[reason] += n })
 		c.BoundAnswers(2*size, 4)
-		a := c.answers
+		a := c.responses
 		var held []func() // what the garbage collector takes counts no more
 		defer func() { runtime.KeepAlive(held) }()
 		read := func(n int) (func(), error) {
@@ -38,14 +38,14 @@ func TestAnswersAreBounded(t *testing.T) {
 		if _, err := read(size); !errors.As(err, &refused) || refused.Code != refuse.CodeResourceExhausted || refused.RetryAfter <= 0 {
 			t.Errorf("one too many: %v", err)
 		}
-		if took := time.Since(begin); took < answerWait || took > 2*answerWait {
+		if took := time.Since(begin); took < maxResponseWait || took > 2*maxResponseWait {
 			t.Errorf("it waits for %v", took)
 		}
 		if _, err := read(100); err != nil {
 			t.Errorf("a small one: %v", err)
 		}
 		go func() {
-			time.Sleep(answerWait / 2)
+			time.Sleep(maxResponseWait / 2)
 			first()
 			first() // counts once
 		}()
@@ -63,9 +63,9 @@ func TestAnswersAreBounded(t *testing.T) {
 
 // TestLostAnswers: an answer on a connection that broke counts no longer than it is in memory.
 func TestLostAnswers(t *testing.T) {
-	a := &answers{turns: NewTurns(4), budget: newBudget(1 << 20)}
+	a := &responseLimiter{reads: NewTurns(4), budget: newByteBudget(1 << 20)}
 	func() {
-		if _, err := a.sent(t.Context(), func() (*codec.Raw, error) { return &codec.Raw{Bytes: make([]byte, 1<<20)}, nil }); err != nil {
+		if _, err := a.readForGRPC(t.Context(), func() (*codec.Raw, error) { return &codec.Raw{Bytes: make([]byte, 1<<20)}, nil }); err != nil {
 			t.Fatal(err)
 		}
 	}()

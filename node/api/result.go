@@ -18,19 +18,19 @@ import (
 )
 
 const (
-	defaultCallMs = 30_000
-	mostWaitMs    = 60_000
-	// groupPatience is how long a call waits for its group: the first worker may be
+	defaultCallWaitMs = 30_000
+	maxCallWaitMs     = 60_000
+	// maxGroupWait is how long a call waits for its group: the first worker may be
 	// about to make it.
-	groupPatience = 5 * time.Second
-	groupLook     = 50 * time.Millisecond
-	// pauseCall is the least pause before a packet is sent again.
-	pauseCall = 10 * time.Millisecond
+	maxGroupWait      = 5 * time.Second
+	groupPollInterval = 50 * time.Millisecond
+	// minResendDelay is the least pause before a packet is sent again.
+	minResendDelay = 10 * time.Millisecond
 )
 
 // result answers a GetResult.
 func (c *Calls) result(ctx context.Context, q *waystationv1.GetResultRequest) (*waystationv1.GetResultResponse, error) {
-	x, err := c.await(ctx, query.ResultQuery{
+	x, err := c.awaitResult(ctx, query.ResultQuery{
 		Repo: q.GetRepoId(), Group: q.GetGroup(),
 		Seq: repository.Seq(q.GetSequence()), ID: q.GetPacketId(), OrNumber: q.GetOrSequence(),
 		WaitMs: q.GetWaitMs(), Empty: q.GetEmpty(),
@@ -41,19 +41,19 @@ func (c *Calls) result(ctx context.Context, q *waystationv1.GetResultRequest) (*
 	return &waystationv1.GetResultResponse{Result: x}, nil
 }
 
-// await asks for a result. A drain ends its waiting: the caller goes on elsewhere.
-func (c *Calls) await(ctx context.Context, q query.ResultQuery) (*waystationv1.PacketResult, error) {
-	waiting, done := c.untilDrain(ctx)
+// awaitResult asks for a result. A drain ends its waiting: the caller goes on elsewhere.
+func (c *Calls) awaitResult(ctx context.Context, q query.ResultQuery) (*waystationv1.PacketResult, error) {
+	waitCtx, done := c.untilDrain(ctx)
 	defer done()
-	x, err := c.delivery.Result(waiting, q)
+	x, err := c.delivery.Result(waitCtx, q)
 	if err != nil {
-		if ctx.Err() == nil && waiting.Err() != nil {
+		if ctx.Err() == nil && waitCtx.Err() != nil {
 			return nil, errDraining
 		}
 		return nil, err
 	}
 	out := &waystationv1.PacketResult{
-		RepoId: q.Repo, Sequence: uint64(x.Seq), Group: q.Group, State: string(x.State), ExpiresAt: msStamp(x.ExpiresMs),
+		RepoId: q.Repo, Sequence: uint64(x.Seq), Group: q.Group, State: string(x.State), ExpiresAt: timestampOf(x.ExpiresMs),
 		Reason: x.Reason, Attempts: x.Attempts, LastError: x.LastError,
 	}
 	if x.Kept {
@@ -66,8 +66,8 @@ func (c *Calls) await(ctx context.Context, q query.ResultQuery) (*waystationv1.P
 }
 
 // untilDrain is ctx, ended by a drain; done must be called.
-func (c *Calls) untilDrain(ctx context.Context) (waiting context.Context, done func()) {
-	waiting, cancel := context.WithCancelCause(ctx)
+func (c *Calls) untilDrain(ctx context.Context) (waitCtx context.Context, done func()) {
+	waitCtx, cancel := context.WithCancelCause(ctx)
 	ended := make(chan struct{})
 	go func() {
 		select {
@@ -76,7 +76,7 @@ func (c *Calls) untilDrain(ctx context.Context) (waiting context.Context, done f
 		case <-ended:
 		}
 	}()
-	return waiting, func() {
+	return waitCtx, func() {
 		close(ended)
 		cancel(nil)
 	}
@@ -94,11 +94,11 @@ func (c *Calls) call(ctx context.Context, q *waystationv1.CallRequest) (*waystat
 	if err != nil {
 		return nil, invalid("packet", err.Error())
 	}
-	give, err := c.answers.hold(int64(len(frame))) // it may wait for its group for seconds
+	release, err := c.responses.reserve(int64(len(frame))) // it may wait for its group for seconds
 	if err != nil {
 		return nil, err
 	}
-	return c.callFrame(ctx, frame, q.GetGroup(), q.GetWaitMs(), give)
+	return c.callFrame(ctx, frame, q.GetGroup(), q.GetWaitMs(), release)
 }
 
 // callFrame publishes the one packet of a frame and waits for its result, all within
@@ -106,23 +106,23 @@ func (c *Calls) call(ctx context.Context, q *waystationv1.CallRequest) (*waystat
 func (c *Calls) callFrame(ctx context.Context, frame []byte, group string, waitMs uint32, release func()) (*waystationv1.CallResponse, error) {
 	release = sync.OnceFunc(release)
 	defer release()
-	if waitMs > mostWaitMs {
+	if waitMs > maxCallWaitMs {
 		return nil, invalid("wait_ms", "must be at most 60,000")
 	}
 	if waitMs == 0 {
-		waitMs = defaultCallMs
+		waitMs = defaultCallWaitMs
 	}
-	begun, wait := time.Now(), time.Duration(waitMs)*time.Millisecond
-	if err := c.meetGroup(ctx, group, min(wait, groupPatience)); err != nil {
+	start, wait := time.Now(), time.Duration(waitMs)*time.Millisecond
+	if err := c.awaitGroup(ctx, group, min(wait, maxGroupWait)); err != nil {
 		return nil, err
 	}
-	receipt, err := c.publishSurely(ctx, frame, begun.Add(wait))
+	receipt, err := c.publishWithRetry(ctx, frame, start.Add(wait))
 	release() // the wait for the result needs nothing of it
 	if err != nil {
 		return nil, err
 	}
-	left := max(wait-time.Since(begun), time.Millisecond)
-	x, err := c.await(ctx, query.ResultQuery{
+	left := max(wait-time.Since(start), time.Millisecond)
+	x, err := c.awaitResult(ctx, query.ResultQuery{
 		Repo: receipt.GetRepoId(), Group: group, Seq: repository.Seq(receipt.GetSequence()), WaitMs: uint32(max(left.Milliseconds(), 1)), Empty: true,
 	})
 	if err != nil {
@@ -131,13 +131,13 @@ func (c *Calls) callFrame(ctx context.Context, frame []byte, group string, waitM
 	return &waystationv1.CallResponse{Receipt: receipt, Result: x}, nil
 }
 
-// meetGroup waits for a group that is not there yet. Nothing is published for one that
+// awaitGroup waits for a group that is not there yet. Nothing is published for one that
 // does not come: a packet that nobody asks for would wait for its retention's end.
-func (c *Calls) meetGroup(ctx context.Context, name string, patience time.Duration) error {
+func (c *Calls) awaitGroup(ctx context.Context, name string, maxWait time.Duration) error {
 	if err := delivery.CheckGroup(name); err != nil {
 		return err
 	}
-	for begun := time.Now(); ; {
+	for start := time.Now(); ; {
 		list, err := c.cluster.Groups()
 		if err != nil {
 			return err
@@ -145,13 +145,13 @@ func (c *Calls) meetGroup(ctx context.Context, name string, patience time.Durati
 		if slices.ContainsFunc(list, func(g *waystationv1.Group) bool { return g.GetName() == name }) {
 			return nil
 		}
-		if time.Since(begun) >= patience {
-			why := NoGroup(name, GroupNames(list))
-			why.Message += "; a group is made by its first worker, or by `group create`; nothing was published"
-			return refused(why)
+		if time.Since(start) >= maxWait {
+			refusal := NoGroup(name, GroupNames(list))
+			refusal.Message += "; a group is made by its first worker, or by `group create`; nothing was published"
+			return refused(refusal)
 		}
 		select {
-		case <-time.After(groupLook):
+		case <-time.After(groupPollInterval):
 		case <-c.health.Draining():
 			return errDraining
 		case <-ctx.Done():
@@ -160,22 +160,22 @@ func (c *Calls) meetGroup(ctx context.Context, name string, patience time.Durati
 	}
 }
 
-// publishSurely publishes a packet, and sends it again under the same id or position
+// publishWithRetry publishes a packet, and sends it again under the same id or position
 // where its outcome is unknown or it cannot be taken at the moment, until then.
-func (c *Calls) publishSurely(ctx context.Context, frame []byte, until time.Time) (*waystationv1.Receipt, error) {
-	limited, cancel := context.WithDeadline(ctx, until)
+func (c *Calls) publishWithRetry(ctx context.Context, frame []byte, deadline time.Time) (*waystationv1.Receipt, error) {
+	publishCtx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	for {
-		x, err := c.publishFrame(limited, frame)
+		x, err := c.publishFrame(publishCtx, frame)
 		if err != nil {
 			return nil, err
 		}
 		if x.err == nil {
 			return x.receipt, nil
 		}
-		again := x.err.Code == refuse.CodeUnavailable || x.err.Code == refuse.CodeUnknown
-		pause := max(x.err.RetryAfter, pauseCall)
-		if !again || time.Until(until) <= pause {
+		retriable := x.err.Code == refuse.CodeUnavailable || x.err.Code == refuse.CodeUnknown
+		pause := max(x.err.RetryAfter, minResendDelay)
+		if !retriable || time.Until(deadline) <= pause {
 			return nil, x.err
 		}
 		select {
@@ -186,18 +186,18 @@ func (c *Calls) publishSurely(ctx context.Context, frame []byte, until time.Time
 	}
 }
 
-func (c *Calls) publishFrame(ctx context.Context, frame []byte) (outcome, error) {
-	own := slices.Clone(frame) // an answer that came too late may still be on its way
-	packets, err := c.limits.WalkFrame(own, make([]wire.Packet, 0, 1))
+func (c *Calls) publishFrame(ctx context.Context, frame []byte) (publishOutcome, error) {
+	frameCopy := slices.Clone(frame) // an answer that came too late may still be on its way
+	packets, err := c.limits.WalkFrame(frameCopy, make([]wire.Packet, 0, 1))
 	if err != nil {
-		return outcome{}, err
+		return publishOutcome{}, err
 	}
 	if len(packets) != 1 {
-		return outcome{}, invalid("packet", "is missing, or is there twice: send one")
+		return publishOutcome{}, invalid("packet", "is missing, or is there twice: send one")
 	}
-	outcomes, err := c.publish(ctx, packets, len(own), func() {})
+	outcomes, err := c.publish(ctx, packets, len(frameCopy), func() {})
 	if err != nil {
-		return outcome{}, err
+		return publishOutcome{}, err
 	}
 	return outcomes[0], nil
 }

@@ -99,14 +99,14 @@ func runScript(t *testing.T, d *datadriven.TestData, b *scriptBackend, draining 
 		defer cancel()
 		c := NewCalls(b, b, b, health, limits)
 		c.BoundAnswers(1<<20, 1)
-		c.answers.collected.Store(time.Now().UnixNano()) // no garbage collection
+		c.responses.lastGC.Store(time.Now().UnixNano()) // no garbage collection
 		h := NewHTTP(c, HTTPConfig{Health: health, Logger: slog.New(slog.DiscardHandler), BodyBytes: 1 << 20, WebhookSecrets: []string{"X-Own"}})
 		others := int64(0)
 		if d.HasArg("full") {
 			others = 1 << 20
 		}
-		h.bodies.take(others)
-		c.answers.budget.take(others)
+		h.bodyBudget.reserve(others)
+		c.responses.budget.reserve(others)
 		if d.Cmd == "http" {
 			code, body = scriptHTTP(ctx, h, d)
 		} else {
@@ -115,7 +115,7 @@ func runScript(t *testing.T, d *datadriven.TestData, b *scriptBackend, draining 
 		if took := time.Since(b.begun); took > 0 {
 			code += fmt.Sprint(" after ", took)
 		}
-		used := [...]int64{h.bodies.used.Load() - others, c.answers.budget.used.Load() - others, int64(len(c.answers.turns.free)), c.unread.answers.Load()}
+		used := [...]int64{h.bodyBudget.used.Load() - others, c.responses.budget.used.Load() - others, int64(len(c.responses.reads.taken)), c.unread.count.Load()}
 		if used != [4]int64{} {
 			t.Errorf("%s, failing %v: bodies, answers, turns and unread answers still in use: %v", d.Pos, b.fail, used)
 		}
@@ -219,7 +219,7 @@ func scriptGRPC(ctx context.Context, t *testing.T, c *Calls, d *datadriven.TestD
 	s := &scriptStream{ctx: ctx, codec: codec.NewServer(codec.NewPoisonedPool(), c.limits), method: methods.ByName(protoreflect.Name(lines[0])), requests: lines[1:]}
 	g := NewGRPC(c, 1)
 	turns := func(want [2]int) {
-		if got := [2]int{len(g.packets.free), len(g.others.free)}; got != want {
+		if got := [2]int{len(g.publishTurns.taken), len(g.otherTurns.taken)}; got != want {
 			t.Errorf("%s: turns of packets and of other requests: %v, want %v", d.Pos, got, want)
 		}
 	}

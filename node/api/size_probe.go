@@ -13,10 +13,10 @@ import (
 const (
 	// stockPacketBytes is the largest packet that a gRPC client with the default limit of 4 MiB receives.
 	stockPacketBytes = 4<<20 - delivery.OverheadBytes
-	// longestProbeWait bounds how long a large packet waits for the worker to settle its other packets.
-	longestProbeWait = 30 * time.Second
-	// probeSurvived is how long a stream must outlive a large packet to show that its client received it.
-	probeSurvived = 5 * time.Second
+	// maxProbeWait bounds how long a large packet waits for the worker to settle its other packets.
+	maxProbeWait = 30 * time.Second
+	// probeSurvivalTime is how long a stream must outlive a large packet to show that its client received it.
+	probeSurvivalTime = 5 * time.Second
 )
 
 type probeState int
@@ -44,7 +44,7 @@ type sizeProbe struct {
 
 	mu       sync.Mutex
 	state    probeState
-	until    time.Time           // the end of probeWaiting or probeSent
+	deadline time.Time           // the end of probeWaiting or probeSent
 	withheld []delivery.Delivery // large packets, and the packets behind them under the same lease
 	renewing int                 // leases whose renewal is not answered
 	settling int                 // settlements that are not answered
@@ -69,7 +69,7 @@ func (p *sizeProbe) Take(limit int, dst []delivery.Delivery) []delivery.Delivery
 	case probeUnused, probePassed:
 		return dst
 	case probeWaiting:
-		p.pause(true)
+		p.setPaused(true)
 		p.renewIfAlone()
 	case probeRenewing:
 		dst = append(dst, p.renewedPackets()...)
@@ -77,9 +77,9 @@ func (p *sizeProbe) Take(limit int, dst []delivery.Delivery) []delivery.Delivery
 		p.passIfSurvived()
 	}
 	if p.state == probeUnused || p.state == probePassed {
-		p.pause(false)
+		p.setPaused(false)
 	}
-	p.timer.Reset(readyPoll) // nothing signals that the worker holds less
+	p.timer.Reset(readyPollInterval) // nothing signals that the worker holds less
 	return dst
 }
 
@@ -95,18 +95,18 @@ func (p *sizeProbe) withhold(d delivery.Delivery) bool {
 		return false
 	}
 	if p.state == probeUnused {
-		p.state, p.until, p.timer = probeWaiting, time.Now().Add(longestProbeWait), time.AfterFunc(readyPoll, p.wake)
+		p.state, p.deadline, p.timer = probeWaiting, time.Now().Add(maxProbeWait), time.AfterFunc(readyPollInterval, p.wake)
 	}
-	if half := time.Now().Add(time.Until(msTime(d.ExpiresMs)) / 2); half.Before(p.until) {
-		p.until = half
+	if half := time.Now().Add(time.Until(timeOf(d.ExpiresMs)) / 2); half.Before(p.deadline) {
+		p.deadline = half
 	}
 	p.withheld = append(p.withheld, d)
 	return true
 }
 
-// withholds reports whether packets wait to be sent. The stream is not ready until then: a worker may exit once it is
+// isWithholding reports whether packets wait to be sent. The stream is not ready until then: a worker may exit once it is
 // ready and holds nothing. Only the goroutine that calls Take calls it. p may be nil.
-func (p *sizeProbe) withholds() bool {
+func (p *sizeProbe) isWithholding() bool {
 	return p != nil && (p.state == probeWaiting || p.state == probeRenewing)
 }
 
@@ -115,7 +115,7 @@ func (p *sizeProbe) withholds() bool {
 func (p *sizeProbe) renewIfAlone() {
 	held := p.Held()
 	p.mu.Lock()
-	if len(p.withheld) > 0 && held+p.settling > len(p.withheld) && time.Now().Before(p.until) {
+	if len(p.withheld) > 0 && held+p.settling > len(p.withheld) && time.Now().Before(p.deadline) {
 		p.mu.Unlock()
 		return
 	}
@@ -128,18 +128,18 @@ func (p *sizeProbe) renewIfAlone() {
 	p.state, p.renewing = probeRenewing, len(list)
 	p.mu.Unlock()
 	if len(list) > 0 {
-		p.Renew(list, p.renewed)
+		p.Renew(list, p.onRenewed)
 	}
 }
 
-func (p *sizeProbe) renewed(outcomes []delivery.RenewReply) {
+func (p *sizeProbe) onRenewed(outcomes []delivery.RenewReply) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.renewing -= len(outcomes)
 	for _, o := range outcomes {
 		lease := delivery.LeaseRef{Repo: o.Repo, Token: o.Token}
 		if o.Refusal != nil && o.Refusal.Code == refuse.CodeStaleLease {
-			p.forget(lease)
+			p.dropLease(lease)
 		}
 		for i := range p.withheld {
 			if d := &p.withheld[i]; o.Refusal == nil && leaseOf(d) == lease {
@@ -158,7 +158,7 @@ func (p *sizeProbe) renewedPackets() (list []delivery.Delivery) {
 	}
 	list, p.withheld, p.state = p.withheld, nil, probeUnused
 	if slices.ContainsFunc(list, func(d delivery.Delivery) bool { return len(d.Packet) > stockPacketBytes }) {
-		p.state, p.until = probeSent, time.Now().Add(probeSurvived)
+		p.state, p.deadline = probeSent, time.Now().Add(probeSurvivalTime)
 	}
 	return list
 }
@@ -166,13 +166,13 @@ func (p *sizeProbe) renewedPackets() (list []delivery.Delivery) {
 func (p *sizeProbe) passIfSurvived() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !time.Now().Before(p.until) {
+	if !time.Now().Before(p.deadline) {
 		p.state = probePassed
 	}
 }
 
-// pause stops new leases, or allows them again. A credit of 1 is used up by the large packet.
-func (p *sizeProbe) pause(yes bool) {
+// setPaused stops new leases, or allows them again. A credit of 1 is used up by the large packet.
+func (p *sizeProbe) setPaused(yes bool) {
 	p.creditMu.Lock()
 	defer p.creditMu.Unlock()
 	switch {
@@ -199,7 +199,7 @@ func (p *sizeProbe) SetCredit(n uint32) {
 func (p *sizeProbe) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 	p.mu.Lock()
 	if p.state == probeSent {
-		p.until = time.Time{} // the stream lives
+		p.deadline = time.Time{} // the stream lives
 	}
 	for _, s := range list {
 		p.withheld = slices.DeleteFunc(p.withheld, func(d delivery.Delivery) bool {
@@ -220,14 +220,14 @@ func (p *sizeProbe) Settle(list []delivery.Settlement, done func([]delivery.Sett
 func (p *sizeProbe) Return(list []delivery.LeaseRef) {
 	p.mu.Lock()
 	for _, lease := range list {
-		p.forget(lease)
+		p.dropLease(lease)
 	}
 	p.mu.Unlock()
 	p.Session.Return(list)
 }
 
-// forget drops the withheld packets of a lease that has ended. The caller holds p.mu.
-func (p *sizeProbe) forget(lease delivery.LeaseRef) {
+// dropLease drops the withheld packets of a lease that has ended. The caller holds p.mu.
+func (p *sizeProbe) dropLease(lease delivery.LeaseRef) {
 	p.withheld = slices.DeleteFunc(p.withheld, func(d delivery.Delivery) bool { return leaseOf(&d) == lease })
 }
 

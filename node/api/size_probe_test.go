@@ -91,7 +91,7 @@ func TestFirstLargePacketIsSentAlone(t *testing.T) {
 			p.gets("", 1)
 			time.Sleep(time.Millisecond)
 			p.gets("b2 b3 ", 1)
-			if left := time.Until(msTime(p.last[0].ExpiresMs)); left != 10*time.Second {
+			if left := time.Until(timeOf(p.last[0].ExpiresMs)); left != 10*time.Second {
 				t.Errorf("%v of the lease are left", left)
 			}
 			time.Sleep(5 * time.Second)

@@ -51,8 +51,8 @@ func (s *failingStream) check(t *testing.T, c *Calls, run func(*sync.WaitGroup) 
 	var reader sync.WaitGroup
 	err := run(&reader)
 	reader.Wait()
-	if !errors.Is(err, errSend) || s.sends != s.failing || c.unread.answers.Load() != 0 {
-		t.Errorf("send %d of %d failed: %v, %d answers still count", s.failing, s.sends, err, c.unread.answers.Load())
+	if !errors.Is(err, errSend) || s.sends != s.failing || c.unread.count.Load() != 0 {
+		t.Errorf("send %d of %d failed: %v, %d answers still count", s.failing, s.sends, err, c.unread.count.Load())
 	}
 }
 
@@ -104,9 +104,9 @@ func TestWorkStreamWaitsForRoom(t *testing.T) {
 			w.session = newFakeSession()
 			w.reserve(16_383)
 			w.reserve(1)
-			w.renewed(make([]delivery.RenewReply, 1))
+			w.onRenewed(make([]delivery.RenewReply, 1))
 			begin := time.Now()
-			time.AfterFunc(time.Second, map[string]func(){"sent": func() { _, _ = w.send() }, "closed": w.close, "canceled": cancel}[end])
+			time.AfterFunc(time.Second, map[string]func(){"sent": func() { _, _ = w.sendPending() }, "closed": w.close, "canceled": cancel}[end])
 			if got := w.reserve(1); got != (end == "sent") || time.Since(begin) != time.Second {
 				t.Errorf("%s: %v after %v", end, got, time.Since(begin))
 			}

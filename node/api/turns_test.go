@@ -41,7 +41,7 @@ func TestTurns(t *testing.T) {
 		slow()
 		third()
 		fourth()
-		if n := len(turns.free); n != 0 {
+		if n := len(turns.taken); n != 0 {
 			t.Errorf("%d turns are never over", n)
 		}
 	})

@@ -15,10 +15,10 @@ type UpdateSafety struct {
 }
 
 const (
-	// fewestVoters keep a majority when one of them stops.
-	fewestVoters = 3
-	// namedNodes bounds the nodes that a reason names.
-	namedNodes = 3
+	// minSafeVoters keep a majority when one of them stops.
+	minSafeVoters = 3
+	// maxNamedNodes bounds the nodes that a reason names.
+	maxNamedNodes = 3
 )
 
 // SafeToUpdate judges a cluster by its description, which may be that of an older node.
@@ -29,8 +29,8 @@ func SafeToUpdate(r *waystationv1.DescribeClusterResponse) UpdateSafety {
 			reasons = append(reasons, fmt.Sprintf("node %s: %s", n.GetName(), n.GetState()))
 		}
 	}
-	if more := len(reasons) - namedNodes; more > 0 {
-		reasons = append(reasons[:namedNodes], fmt.Sprintf("%d more not up", more))
+	if more := len(reasons) - maxNamedNodes; more > 0 {
+		reasons = append(reasons[:maxNamedNodes], fmt.Sprintf("%d more not up", more))
 	}
 	if risk := partitionRisk(r); risk != "" {
 		reasons = append(reasons, risk)
@@ -44,16 +44,16 @@ func SafeToUpdate(r *waystationv1.DescribeClusterResponse) UpdateSafety {
 // partitionRisk is the worst that speaks against stopping a node; empty if nothing does.
 func partitionRisk(r *waystationv1.DescribeClusterResponse) string {
 	all, moving := len(r.GetPartitions()), r.GetMoving() != ""
-	var leaderless, lacking, few int
+	var leaderless, missingCopy, tooFewCopies int
 	for _, p := range r.GetPartitions() {
 		moving = moving || p.GetMoving() != ""
 		switch copies := int(p.GetDurableCopies()); {
 		case p.GetLeader() == "":
 			leaderless++
 		case copies < len(p.GetVoters()):
-			lacking++
-		case copies < fewestVoters:
-			few++
+			missingCopy++
+		case copies < minSafeVoters:
+			tooFewCopies++
 		}
 	}
 	switch {
@@ -61,12 +61,12 @@ func partitionRisk(r *waystationv1.DescribeClusterResponse) string {
 		return "the cluster has no partitions yet"
 	case leaderless > 0:
 		return fmt.Sprintf("%d of %d partitions have no leader", leaderless, all)
-	case lacking > 0:
-		return fmt.Sprintf("%d of %d partitions lack a copy", lacking, all)
+	case missingCopy > 0:
+		return fmt.Sprintf("%d of %d partitions lack a copy", missingCopy, all)
 	case moving:
 		return "replicas or leaders are moving"
-	case few > 0:
-		return fmt.Sprintf("%d of %d partitions have fewer than 3 copies: they pause while their node restarts, and keep their packets", few, all)
+	case tooFewCopies > 0:
+		return fmt.Sprintf("%d of %d partitions have fewer than 3 copies: they pause while their node restarts, and keep their packets", tooFewCopies, all)
 	}
 	return ""
 }

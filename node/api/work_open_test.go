@@ -53,7 +53,7 @@ func TestLongListOfAnswersIsSplit(t *testing.T) {
 			all[i] = i
 		}
 		rest := all
-		if first := cut(&rest); len(first) != min(n, 4096) || !slices.Equal(slices.Concat(first, rest), all) {
+		if first := takeAnswers(&rest); len(first) != min(n, 4096) || !slices.Equal(slices.Concat(first, rest), all) {
 			t.Errorf("%d answers: %d and %d", n, len(first), len(rest))
 		}
 	}

@@ -17,44 +17,44 @@ import (
 )
 
 const (
-	// unsettled bounds the settlements and renewals of one stream that are not
+	// maxUnansweredRequests bounds the settlements and renewals of one stream that are not
 	// answered: who does not read is not read from.
-	unsettled = 16_384
-	// takeAtOnce bounds the deliveries of one message.
-	takeAtOnce = 1024
-	// readyPoll is how often a session is asked whether every partition has said
+	maxUnansweredRequests = 16_384
+	// maxDeliveriesPerTake bounds the deliveries of one message.
+	maxDeliveriesPerTake = 1024
+	// readyPollInterval is how often a session is asked whether every partition has said
 	// what it has, until it has.
-	readyPoll = 20 * time.Millisecond
+	readyPollInterval = 20 * time.Millisecond
 )
 
 // workStream is one Work: a reader that carries out what the worker says, and the
 // handler's goroutine that sends deliveries and answers.
 type workStream struct {
-	calls   *Calls
-	stream  grpc.ServerStream
-	session Session
-	probe   *sizeProbe // wraps the session; nil if the worker receives large messages
-	group   string
-	worker  string
-	large   bool // the last message is larger than stock clients take; of the handler's goroutine
+	calls            *Calls
+	stream           grpc.ServerStream
+	session          Session
+	probe            *sizeProbe // wraps the session; nil if the worker receives large messages
+	group            string
+	worker           string
+	lastMessageLarge bool // the last message is larger than stock clients take; of the handler's goroutine
 
-	mu          sync.Mutex
-	settlements []*waystationv1.SettlementResult // to be sent
-	renewals    []*waystationv1.RenewResult      // to be sent
-	waiting     int                              // settlements and renewals that are not answered
-	unsent      int                              // answers that are not sent
-	returned    uint32                           // leases that were taken back, to be said
-	ended       bool                             // the worker says no more
-	drained     bool                             // and it takes no more
-	cause       error                            // why; io.EOF when it is done
-	closed      bool
+	mu            sync.Mutex
+	settlements   []*waystationv1.SettlementResult // to be sent
+	renewals      []*waystationv1.RenewResult      // to be sent
+	unanswered    int                              // settlements and renewals that are not answered
+	unsent        int                              // answers that are not sent
+	returned      uint32                           // leases that were taken back, to be said
+	readerDone    bool                             // the worker says no more
+	workerDrained bool                             // and it takes no more
+	readErr       error                            // why; io.EOF when it is done
+	closed        bool
 
-	wake chan struct{} // something for the handler, one place
-	room chan struct{} // something was sent, one place
+	wake      chan struct{} // something for the handler, one place
+	roomFreed chan struct{} // something was sent, one place
 }
 
 func newWorkStream(c *Calls, stream grpc.ServerStream) *workStream {
-	return &workStream{calls: c, stream: stream, wake: make(chan struct{}, 1), room: make(chan struct{}, 1)}
+	return &workStream{calls: c, stream: stream, wake: make(chan struct{}, 1), roomFreed: make(chan struct{}, 1)}
 }
 
 // run serves the stream. wg counts its reader.
@@ -66,14 +66,14 @@ func (w *workStream) run(wg *sync.WaitGroup) error {
 	defer w.session.Close()
 	defer w.close()
 	defer func() {
-		w.calls.claims.ended(workerName{first.GetOpen().GetGroup(), first.GetOpen().GetWorker()}, w.session.Err(), time.Now())
+		w.calls.workerConflicts.noteStreamEnd(workerKey{first.GetOpen().GetGroup(), first.GetOpen().GetWorker()}, w.session.Err(), time.Now())
 	}()
 	wg.Add(1)
 	go func() {
 		defer wg.Done()
-		w.end(w.read(first))
+		w.endReading(w.readLoop(first))
 	}()
-	return w.serve()
+	return w.sendLoop()
 }
 
 // open reads the first request, which says for which group the worker works.
@@ -97,7 +97,7 @@ func (w *workStream) open() (*waystationv1.WorkRequest, error) {
 			Name: o.GetName(), Version: o.GetVersion(), Weight: o.GetWeight(), Metadata: o.GetMetadata(), HeartbeatMs: o.GetHeartbeatMs(),
 		},
 	}
-	w.calls.claims.name(&cfg, time.Now())
+	w.calls.workerConflicts.makeUnique(&cfg, time.Now())
 	session, err := w.calls.delivery.Open(w.stream.Context(), cfg)
 	if err != nil {
 		return nil, err
@@ -110,26 +110,26 @@ func (w *workStream) open() (*waystationv1.WorkRequest, error) {
 	return first, nil
 }
 
-// serve sends until the worker is done, the session ends or the stream breaks.
-func (w *workStream) serve() error {
+// sendLoop sends until the worker is done, the session ends or the stream breaks.
+func (w *workStream) sendLoop() error {
 	draining := w.calls.health.Draining()
-	drained, told := false, false
-	look := time.NewTicker(readyPoll)
-	defer look.Stop()
+	drained, readySent := false, false
+	readyPoll := time.NewTicker(readyPollInterval)
+	defer readyPoll.Stop()
 	for {
 		pending := w.session.Pending() // before Take: what comes after it is not counted as looked for
-		sent, err := w.send()
+		sent, err := w.sendPending()
 		if err != nil {
 			return err
 		}
-		if !told && !pending && !w.probe.withholds() {
-			told = true
-			look.Stop()
+		if !readySent && !pending && !w.probe.isWithholding() {
+			readySent = true
+			readyPoll.Stop()
 			if err := w.stream.SendMsg(&waystationv1.WorkResponse{Ready: true}); err != nil {
 				return err
 			}
 		}
-		if over, err := w.over(drained); over {
+		if done, err := w.finished(drained); done {
 			return err
 		}
 		if sent {
@@ -138,23 +138,23 @@ func (w *workStream) serve() error {
 		select {
 		case <-w.session.Ready():
 		case <-w.wake:
-		case <-look.C:
+		case <-readyPoll.C:
 		case <-w.session.Done():
-			w.end(w.session.Err()) // it takes nothing more
-			if _, err := w.send(); err != nil {
+			w.endReading(w.session.Err()) // it takes nothing more
+			if _, err := w.sendPending(); err != nil {
 				return err
 			}
 			return w.session.Err()
 		case <-draining:
 			draining, drained = nil, true
-			told = true // what it may take now is not what there is
-			look.Stop()
+			readySent = true // what it may take now is not what there is
+			readyPoll.Stop()
 			w.session.Drain()
 			if err := w.stream.SendMsg(&waystationv1.WorkResponse{Draining: true}); err != nil {
 				return err
 			}
 		case <-w.stream.Context().Done():
-			if w.large {
+			if w.lastMessageLarge {
 				w.calls.log.Warn("a worker's stream ended at a message of more than 4 MiB: if this happens again, have its gRPC client receive larger messages (grpc.max_receive_message_length)",
 					"group", w.group, "worker", w.worker)
 			}
@@ -163,18 +163,18 @@ func (w *workStream) serve() error {
 	}
 }
 
-// over says whether nothing more is to be done: the worker is done and was
+// finished says whether nothing more is to be done: the worker is done and was
 // answered, or the node drains and the worker holds nothing.
-func (w *workStream) over(drained bool) (bool, error) {
+func (w *workStream) finished(drained bool) (bool, error) {
 	holds := w.session.Held() > 0 // before the answers are counted: whoever settles the last one is owed one
 	w.mu.Lock()
-	ended, cause, idle, left := w.ended, w.cause, w.waiting+w.unsent == 0, w.drained
+	ended, cause, idle, workerDrained := w.readerDone, w.readErr, w.unanswered+w.unsent == 0, w.workerDrained
 	w.mu.Unlock()
 	switch {
 	case !idle:
 		return false, nil
 	case ended && errors.Is(cause, io.EOF):
-		if left { // it drained and went: what it has not settled it will never run
+		if workerDrained { // it drained and went: what it has not settled it will never run
 			w.session.Release()
 		}
 		return true, nil
@@ -186,22 +186,22 @@ func (w *workStream) over(drained bool) (bool, error) {
 	return false, nil
 }
 
-// send sends what there is, and says whether there was anything.
-func (w *workStream) send() (bool, error) {
+// sendPending sends what there is, and says whether there was anything.
+func (w *workStream) sendPending() (bool, error) {
 	w.mu.Lock()
-	answers := &waystationv1.WorkResponse{Settlements: cut(&w.settlements), Renewals: cut(&w.renewals), Returned: w.returned}
-	ended := w.ended
+	answers := &waystationv1.WorkResponse{Settlements: takeAnswers(&w.settlements), Renewals: takeAnswers(&w.renewals), Returned: w.returned}
+	ended := w.readerDone
 	w.returned = 0
 	w.mu.Unlock()
 	n := len(answers.GetSettlements()) + len(answers.GetRenewals())
 	var taken []delivery.Delivery
 	if !ended { // who says no more cannot settle either
-		pooled := memoryOf[delivery.Delivery](&w.calls.taken)
-		*pooled = w.session.Take(takeAtOnce, *pooled)
+		pooled := pooledSlice[delivery.Delivery](&w.calls.deliveryPool)
+		*pooled = w.session.Take(maxDeliveriesPerTake, *pooled)
 		taken = *pooled
 		defer func() {
 			clear(taken)
-			w.calls.taken.Put(pooled)
+			w.calls.deliveryPool.Put(pooled)
 		}()
 	}
 	if len(taken) == 0 && n == 0 && answers.Returned == 0 {
@@ -210,8 +210,8 @@ func (w *workStream) send() (bool, error) {
 	returnable := len(taken) > 0 && w.session.Returnable()
 	answers.Returnable = returnable
 	for list := taken; ; {
-		fit := delivery.CountFitting(list, messageBytes)
-		if fit == 1 && len(list[0].Packet) > messageBytes && len(answers.GetSettlements())+len(answers.GetRenewals()) > 0 {
+		fit := delivery.CountFitting(list, maxMessageBytes)
+		if fit == 1 && len(list[0].Packet) > maxMessageBytes && len(answers.GetSettlements())+len(answers.GetRenewals()) > 0 {
 			fit = 0 // the answers go first, in a message that every client receives
 		}
 		if err := w.sendMessage(answers, n, list[:fit]); err != nil {
@@ -226,44 +226,44 @@ func (w *workStream) send() (bool, error) {
 	w.unsent -= n
 	w.calls.unread.add(-n)
 	w.mu.Unlock()
-	signal(w.room)
+	signal(w.roomFreed)
 	return true, nil
 }
 
 // sendMessage sends n answers and deliveries in one message.
 func (w *workStream) sendMessage(answers *waystationv1.WorkResponse, n int, list []delivery.Delivery) error {
-	pooled := memoryOf[byte](&w.calls.messages)
-	message, err := proto.MarshalOptions{}.MarshalAppend(slices.Grow(*pooled, headSize(list)+64*n), answers)
+	pooled := pooledSlice[byte](&w.calls.messagePool)
+	message, err := proto.MarshalOptions{}.MarshalAppend(slices.Grow(*pooled, copiedSize(list)+64*n), answers)
 	if err != nil {
 		return err
 	}
-	raw := deliveries(message, list)
+	raw := appendDeliveries(message, list)
 	if raw.Parts == nil { // else gRPC holds packets too, which are nobody's to use again
 		*pooled = raw.Bytes
-		raw.Release = func() { w.calls.messages.Put(pooled) }
+		raw.Release = func() { w.calls.messagePool.Put(pooled) }
 	}
 	if err := w.stream.SendMsg(raw); err != nil {
 		return err
 	}
-	w.large = len(list) == 1 && len(list[0].Packet) > messageBytes
+	w.lastMessageLarge = len(list) == 1 && len(list[0].Packet) > maxMessageBytes
 	return nil
 }
 
-// cut takes the first answers off a list, as many as one message has.
-func cut[T any](list *[]T) []T {
+// takeAnswers takes the first answers off a list, as many as one message has.
+func takeAnswers[T any](list *[]T) []T {
 	first := *list
-	if len(first) <= mostAnswers {
+	if len(first) <= maxAnswersPerMessage {
 		*list = nil
 		return first
 	}
-	*list = first[mostAnswers:]
-	return first[:mostAnswers:mostAnswers]
+	*list = first[maxAnswersPerMessage:]
+	return first[:maxAnswersPerMessage:maxAnswersPerMessage]
 }
 
-// read carries out request after request.
-func (w *workStream) read(req *waystationv1.WorkRequest) error {
+// readLoop carries out request after request.
+func (w *workStream) readLoop(req *waystationv1.WorkRequest) error {
 	for {
-		if err := w.carryOut(req); err != nil {
+		if err := w.handleRequest(req); err != nil {
 			return err
 		}
 		req = new(waystationv1.WorkRequest)
@@ -276,20 +276,20 @@ func (w *workStream) read(req *waystationv1.WorkRequest) error {
 	}
 }
 
-func (w *workStream) carryOut(req *waystationv1.WorkRequest) error {
+func (w *workStream) handleRequest(req *waystationv1.WorkRequest) error {
 	if !w.reserve(len(req.GetSettlements()) + len(req.GetRenewals())) {
 		return io.EOF
 	}
-	if list := settlements(req.GetSettlements()); len(list) > 0 {
-		w.session.Settle(list, w.settled)
+	if list := settlementsOf(req.GetSettlements()); len(list) > 0 {
+		w.session.Settle(list, w.onSettled)
 	}
-	if list := leases(req.GetRenewals()); len(list) > 0 {
-		w.session.Renew(list, w.renewed)
+	if list := leaseRefsOf(req.GetRenewals()); len(list) > 0 {
+		w.session.Renew(list, w.onRenewed)
 	}
-	if credit := req.GetCredit(); req.GetOpen() == nil && (credit > 0 || heartbeat(req)) {
+	if credit := req.GetCredit(); req.GetOpen() == nil && (credit > 0 || isHeartbeat(req)) {
 		w.session.SetCredit(credit)
 	}
-	if list := leases(req.GetReturns()); len(list) > 0 { // after the credit, or the worker would get the same again
+	if list := leaseRefsOf(req.GetReturns()); len(list) > 0 { // after the credit, or the worker would get the same again
 		w.session.Return(list)
 		w.mu.Lock()
 		w.returned += uint32(len(list))
@@ -298,15 +298,15 @@ func (w *workStream) carryOut(req *waystationv1.WorkRequest) error {
 	}
 	if req.GetDrain() {
 		w.mu.Lock()
-		w.drained = true
+		w.workerDrained = true
 		w.mu.Unlock()
 		w.session.Drain()
 	}
 	return nil
 }
 
-// heartbeat says that the worker has nothing to say but that it lives.
-func heartbeat(req *waystationv1.WorkRequest) bool {
+// isHeartbeat says that the worker has nothing to say but that it lives.
+func isHeartbeat(req *waystationv1.WorkRequest) bool {
 	return len(req.GetSettlements())+len(req.GetRenewals())+len(req.GetReturns()) == 0 && !req.GetDrain()
 }
 
@@ -315,10 +315,10 @@ func heartbeat(req *waystationv1.WorkRequest) bool {
 func (w *workStream) reserve(n int) bool {
 	for {
 		w.mu.Lock()
-		used := w.waiting + w.unsent
-		fits := used == 0 || used+n <= w.calls.unread.most(w.unsent, unsettled)
+		used := w.unanswered + w.unsent
+		fits := used == 0 || used+n <= w.calls.unread.streamLimit(w.unsent, maxUnansweredRequests)
 		if fits && !w.closed {
-			w.waiting += n
+			w.unanswered += n
 		}
 		closed := w.closed
 		w.mu.Unlock()
@@ -326,34 +326,34 @@ func (w *workStream) reserve(n int) bool {
 			return !closed
 		}
 		select {
-		case <-w.room:
+		case <-w.roomFreed:
 		case <-w.stream.Context().Done():
 			return false
 		}
 	}
 }
 
-func (w *workStream) settled(outcomes []delivery.SettleReply) {
+func (w *workStream) onSettled(outcomes []delivery.SettleReply) {
 	results := make([]waystationv1.SettlementResult, len(outcomes)) // one allocation for all
 	w.mu.Lock()
 	for i := range outcomes {
 		fillSettlement(&results[i], &outcomes[i])
 		w.settlements = append(w.settlements, &results[i])
 	}
-	w.answered(len(outcomes))
+	w.countAnswersAndUnlock(len(outcomes))
 }
 
-func (w *workStream) renewed(outcomes []delivery.RenewReply) {
+func (w *workStream) onRenewed(outcomes []delivery.RenewReply) {
 	w.mu.Lock()
 	for i := range outcomes {
 		w.renewals = append(w.renewals, renewResult(&outcomes[i]))
 	}
-	w.answered(len(outcomes))
+	w.countAnswersAndUnlock(len(outcomes))
 }
 
-// answered ends what settled and renewed began: it unlocks.
-func (w *workStream) answered(n int) {
-	w.waiting -= n
+// countAnswersAndUnlock ends what settled and renewed began: it unlocks.
+func (w *workStream) countAnswersAndUnlock(n int) {
+	w.unanswered -= n
 	if !w.closed {
 		w.unsent += n
 		w.calls.unread.add(n)
@@ -362,9 +362,9 @@ func (w *workStream) answered(n int) {
 	signal(w.wake)
 }
 
-func (w *workStream) end(cause error) {
+func (w *workStream) endReading(cause error) {
 	w.mu.Lock()
-	w.ended, w.cause = true, cause
+	w.readerDone, w.readErr = true, cause
 	w.mu.Unlock()
 	signal(w.wake)
 }
@@ -374,10 +374,10 @@ func (w *workStream) close() {
 	w.closed = true
 	w.calls.unread.add(-w.unsent)
 	w.mu.Unlock()
-	signal(w.room)
+	signal(w.roomFreed)
 }
 
-func settlements(list []*waystationv1.Settlement) []delivery.Settlement {
+func settlementsOf(list []*waystationv1.Settlement) []delivery.Settlement {
 	out := make([]delivery.Settlement, len(list))
 	for i, s := range list {
 		out[i] = delivery.Settlement{
@@ -397,7 +397,7 @@ func outcomeCode(o waystationv1.Outcome) delivery.Outcome {
 	return delivery.Outcome(o)
 }
 
-func leases(list []*waystationv1.LeaseRef) []delivery.LeaseRef {
+func leaseRefsOf(list []*waystationv1.LeaseRef) []delivery.LeaseRef {
 	out := make([]delivery.LeaseRef, len(list))
 	for i, l := range list {
 		out[i] = delivery.LeaseRef{Repo: l.GetRepoId(), Token: repository.Token(l.GetLeaseToken())}
@@ -424,6 +424,6 @@ func renewResult(o *delivery.RenewReply) *waystationv1.RenewResult {
 		r.Error = refused(o.Refusal).proto()
 		return r
 	}
-	r.LeaseExpiresAt = timestamppb.New(msTime(o.ExpiresMs))
+	r.LeaseExpiresAt = timestamppb.New(timeOf(o.ExpiresMs))
 	return r
 }

@@ -47,7 +47,7 @@ func done(token uint64) []*waystationv1.Settlement {
 }
 
 // openLooking opens a stream while a partition has not said what it has.
-func openLooking(t *testing.T) (*fixture, *fakeSession, workClient) {
+func openLooking(t *testing.T) (*apiFixture, *fakeSession, workClient) {
 	t.Helper()
 	f, _, c := grpcFixture(t)
 	session := f.delivery.session
@@ -132,7 +132,7 @@ func TestWorkSendsLargePacketsAsTheyLie(t *testing.T) {
 	s := openWork(t, c, opening())
 	var want []*waystationv1.Delivery
 	var put []delivery.Delivery
-	for i, size := range []int{10, asPart, 5, 3 * asPart, asPart, 0, asPart - 100} {
+	for i, size := range []int{10, minZeroCopyBytes, 5, 3 * minZeroCopyBytes, minZeroCopyBytes, 0, minZeroCopyBytes - 100} {
 		d := aDelivery()
 		d.Seq = repository.Seq(i + 1)
 		d.Packet = wire.AppendPacket(nil, &wire.PacketFields{RepoID: "acme/api", Content: bytes.Repeat([]byte{byte('a' + i)}, size)})
@@ -373,7 +373,7 @@ func TestWorkTakesLeasesBack(t *testing.T) {
 func TestRenewalsOfBusyWorker(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	s := openWork(t, c, opening())
-	f.calls.unread.add(unreadMuch + 1) // of others
+	f.calls.unread.add(unreadThreshold + 1) // of others
 	big := aDelivery()
 	big.Packet = make([]byte, 1<<20) // more than the worker's window
 	f.delivery.session.put(big)
@@ -406,9 +406,9 @@ func TestWorkerThatNeverReads(t *testing.T) {
 		}
 	}()
 	await(t, "the first settlements", func() bool {
-		return f.delivery.session.is(func(s *fakeSession) bool { return s.settled >= unsettled-1000 })
+		return f.delivery.session.is(func(s *fakeSession) bool { return s.settled >= maxUnansweredRequests-1000 })
 	})
-	if f.delivery.session.is(func(s *fakeSession) bool { return s.settled > unsettled }) {
+	if f.delivery.session.is(func(s *fakeSession) bool { return s.settled > maxUnansweredRequests }) {
 		t.Error("more than may be unanswered was taken in")
 	}
 	f.health.Drain()

@@ -32,23 +32,23 @@ func TestContestedWorkers(t *testing.T) {
 		"another field":       {"g", "w", "", &refuse.Refusal{Code: refuse.CodeUnavailable}, times{0, s}, times{s}, false},
 		"another code":        {"g", "w", "", &refuse.Refusal{Code: refuse.CodeNotFound, Field: "worker"}, times{0, s}, times{s}, false},
 	} {
-		var c contested
+		var c workerConflicts
 		var cfg delivery.SessionConfig
 		begin := time.Now()
 		for _, at := range x.ended {
-			c.ended(workerName{"g", x.worker}, x.why, begin.Add(at))
+			c.noteStreamEnd(workerKey{"g", x.worker}, x.why, begin.Add(at))
 		}
 		for _, at := range x.opened {
 			cfg = delivery.SessionConfig{Group: x.group, Worker: x.worker, Name: x.name, Self: &delivery.WorkerDescription{}}
-			c.name(&cfg, begin.Add(at))
+			c.makeUnique(&cfg, begin.Add(at))
 		}
 		if cfg.Anonymous != x.own || (cfg.Worker != x.worker) != x.own || (cfg.Name == "w") != x.own || (cfg.Self.Name == "w") != x.own {
 			t.Errorf("%s: %+v", what, cfg)
 		}
 	}
-	var c contested
+	var c workerConflicts
 	for i := range 3000 {
-		if c.ended(workerName{"g", strconv.Itoa(i)}, taken, time.Now()); len(c.workers) != i%1024+1 {
+		if c.noteStreamEnd(workerKey{"g", strconv.Itoa(i)}, taken, time.Now()); len(c.workers) != i%1024+1 {
 			t.Fatalf("%d of %d workers are remembered", len(c.workers), i+1)
 		}
 	}
