@@ -12,15 +12,15 @@ import (
 )
 
 // Delivery returns d for any spelling of names.
-func (n *Names) Delivery(d api.Delivery) api.Delivery { return &namedDelivery{d, n} }
+func (n *Names) Delivery(d api.Delivery) api.Delivery { return &resolvingDelivery{d, n} }
 
-type namedDelivery struct {
+type resolvingDelivery struct {
 	api.Delivery
 	names *Names
 }
 
 // Lookup implements api.Reads.
-func (x *namedDelivery) Lookup(ctx context.Context, repo string, packet query.PacketName) (*query.PacketInfo, error) {
+func (x *resolvingDelivery) Lookup(ctx context.Context, repo string, packet query.PacketName) (*query.PacketInfo, error) {
 	name, err := x.names.Resolve(ctx, repo)
 	if err != nil {
 		return nil, err
@@ -29,7 +29,7 @@ func (x *namedDelivery) Lookup(ctx context.Context, repo string, packet query.Pa
 }
 
 // ReadPackets implements api.Reads.
-func (x *namedDelivery) ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error) {
+func (x *resolvingDelivery) ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error) {
 	name, err := x.names.Resolve(ctx, repo)
 	if err != nil {
 		return nil, 0, err
@@ -38,7 +38,7 @@ func (x *namedDelivery) ReadPackets(ctx context.Context, repo string, from repos
 }
 
 // Repository implements api.Reads.
-func (x *namedDelivery) Repository(ctx context.Context, repo string) (*query.RepositoryInfo, error) {
+func (x *resolvingDelivery) Repository(ctx context.Context, repo string) (*query.RepositoryInfo, error) {
 	name, err := x.names.Resolve(ctx, repo)
 	if err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func (x *namedDelivery) Repository(ctx context.Context, repo string) (*query.Rep
 }
 
 // DeadLetters implements api.Reads. Without a repository it lists those of all.
-func (x *namedDelivery) DeadLetters(ctx context.Context, q query.DeadLetterQuery) (dead []query.DeadLetter, next string, err error) {
+func (x *resolvingDelivery) DeadLetters(ctx context.Context, q query.DeadLetterQuery) (dead []query.DeadLetter, next string, err error) {
 	if q.Repo, err = x.names.Resolve(ctx, q.Repo); err != nil {
 		return nil, "", err
 	}
@@ -55,7 +55,7 @@ func (x *namedDelivery) DeadLetters(ctx context.Context, q query.DeadLetterQuery
 }
 
 // EndDead implements api.Reads.
-func (x *namedDelivery) EndDead(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
+func (x *resolvingDelivery) EndDead(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	if o.Repo, err = x.names.Resolve(ctx, o.Repo); err != nil {
 		return done, err
 	}
@@ -63,7 +63,7 @@ func (x *namedDelivery) EndDead(ctx context.Context, o query.DeadLetterCommand) 
 }
 
 // Result implements api.Reads.
-func (x *namedDelivery) Result(ctx context.Context, q query.ResultQuery) (_ *query.PacketResult, err error) {
+func (x *resolvingDelivery) Result(ctx context.Context, q query.ResultQuery) (_ *query.PacketResult, err error) {
 	if q.Repo, err = x.names.Resolve(ctx, q.Repo); err != nil {
 		return nil, err
 	}
@@ -71,104 +71,104 @@ func (x *namedDelivery) Result(ctx context.Context, q query.ResultQuery) (_ *que
 }
 
 // Settle implements api.Delivery. The outcomes name repositories as list does.
-func (x *namedDelivery) Settle(ctx context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error) {
-	named, changed := rename(ctx, x.names, list, settled)
-	out, err := x.Delivery.Settle(ctx, group, named)
+func (x *resolvingDelivery) Settle(ctx context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error) {
+	resolved, changed := resolveNames(ctx, x.names, list, settlementRepo)
+	out, err := x.Delivery.Settle(ctx, group, resolved)
 	if changed {
-		nameAsSent(out, list)
+		restoreSettlementNames(out, list)
 	}
 	return out, err
 }
 
 // Renew implements api.Delivery.
-func (x *namedDelivery) Renew(ctx context.Context, group string, list []delivery.LeaseRef) ([]delivery.RenewReply, error) {
-	named, changed := rename(ctx, x.names, list, renewed)
-	out, err := x.Delivery.Renew(ctx, group, named)
+func (x *resolvingDelivery) Renew(ctx context.Context, group string, list []delivery.LeaseRef) ([]delivery.RenewReply, error) {
+	resolved, changed := resolveNames(ctx, x.names, list, leaseRepo)
+	out, err := x.Delivery.Renew(ctx, group, resolved)
 	if changed {
-		renewAsSent(out, list)
+		restoreRenewalNames(out, list)
 	}
 	return out, err
 }
 
 // Open implements api.Delivery.
-func (x *namedDelivery) Open(ctx context.Context, cfg delivery.SessionConfig) (api.Session, error) {
+func (x *resolvingDelivery) Open(ctx context.Context, cfg delivery.SessionConfig) (api.Session, error) {
 	s, err := x.Delivery.Open(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
-	return &session{s, ctx, x.names}, nil
+	return &resolvingSession{s, ctx, x.names}, nil
 }
 
-// session is a worker's, which may call a repository by another spelling than it was handed.
-type session struct {
+// resolvingSession is a worker's, which may call a repository by another spelling than it was handed.
+type resolvingSession struct {
 	api.Session
 	ctx   context.Context // the worker's stream
 	names *Names
 }
 
 // Settle implements api.Session.
-func (s *session) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
-	named, changed := rename(s.ctx, s.names, list, settled)
+func (s *resolvingSession) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
+	resolved, changed := resolveNames(s.ctx, s.names, list, settlementRepo)
 	if !changed {
 		s.Session.Settle(list, done)
 		return
 	}
-	s.Session.Settle(named, func(out []delivery.SettleReply) {
-		nameAsSent(out, list)
+	s.Session.Settle(resolved, func(out []delivery.SettleReply) {
+		restoreSettlementNames(out, list)
 		done(out)
 	})
 }
 
 // Renew implements api.Session.
-func (s *session) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
-	named, changed := rename(s.ctx, s.names, list, renewed)
+func (s *resolvingSession) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
+	resolved, changed := resolveNames(s.ctx, s.names, list, leaseRepo)
 	if !changed {
 		s.Session.Renew(list, done)
 		return
 	}
-	s.Session.Renew(named, func(out []delivery.RenewReply) {
-		renewAsSent(out, list)
+	s.Session.Renew(resolved, func(out []delivery.RenewReply) {
+		restoreRenewalNames(out, list)
 		done(out)
 	})
 }
 
 // Return implements api.Session.
-func (s *session) Return(list []delivery.LeaseRef) {
-	named, _ := rename(s.ctx, s.names, list, renewed)
-	s.Session.Return(named)
+func (s *resolvingSession) Return(list []delivery.LeaseRef) {
+	resolved, _ := resolveNames(s.ctx, s.names, list, leaseRepo)
+	s.Session.Return(resolved)
 }
 
-func settled(s *delivery.Settlement) *string { return &s.Repo }
-func renewed(l *delivery.LeaseRef) *string   { return &l.Repo }
+func settlementRepo(s *delivery.Settlement) *string { return &s.Repo }
+func leaseRepo(l *delivery.LeaseRef) *string        { return &l.Repo }
 
-// rename gives the items of a list their repositories' names, in a copy if any changes. A name that cannot be resolved
+// resolveNames gives the items of a list their repositories' names, in a copy if any changes. A name that cannot be resolved
 // stays as it is: who knows the leases refuses it.
-func rename[T any](ctx context.Context, names *Names, list []T, repo func(*T) *string) (named []T, changed bool) {
-	named = list
+func resolveNames[T any](ctx context.Context, names *Names, list []T, repo func(*T) *string) (resolved []T, changed bool) {
+	resolved = list
 	for i := range list {
-		as := *repo(&list[i])
-		if reponame.Ordinary(as) {
+		sent := *repo(&list[i])
+		if reponame.Ordinary(sent) {
 			continue
 		}
-		name, err := names.Resolve(ctx, as)
-		if err != nil || name == as {
+		name, err := names.Resolve(ctx, sent)
+		if err != nil || name == sent {
 			continue
 		}
 		if !changed {
-			named, changed = slices.Clone(list), true
+			resolved, changed = slices.Clone(list), true
 		}
-		*repo(&named[i]) = name
+		*repo(&resolved[i]) = name
 	}
-	return named, changed
+	return resolved, changed
 }
 
-func nameAsSent(out []delivery.SettleReply, list []delivery.Settlement) {
+func restoreSettlementNames(out []delivery.SettleReply, list []delivery.Settlement) {
 	for i := range out {
 		out[i].Repo = list[out[i].Index].Repo
 	}
 }
 
-func renewAsSent(out []delivery.RenewReply, list []delivery.LeaseRef) {
+func restoreRenewalNames(out []delivery.RenewReply, list []delivery.LeaseRef) {
 	for i := range out {
 		out[i].Repo = list[out[i].Index].Repo
 	}

@@ -11,58 +11,58 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// spy notes the arguments of the last call.
-type spy struct {
+// spyDelivery notes the arguments of the last call.
+type spyDelivery struct {
 	api.Delivery
 	api.Routed
 	got []any
 }
 
-func (s *spy) note(args ...any) error {
+func (s *spyDelivery) note(args ...any) error {
 	s.got = args
 	return nil
 }
 
-func (s *spy) Parked(repo string) bool { return s.note(repo) == nil }
+func (s *spyDelivery) Parked(repo string) bool { return s.note(repo) == nil }
 
-func (s *spy) Unpark(_ context.Context, repo string) (bool, error) { return true, s.note(repo) }
+func (s *spyDelivery) Unpark(_ context.Context, repo string) (bool, error) { return true, s.note(repo) }
 
-func (s *spy) Lookup(_ context.Context, repo string, p query.PacketName) (*query.PacketInfo, error) {
+func (s *spyDelivery) Lookup(_ context.Context, repo string, p query.PacketName) (*query.PacketInfo, error) {
 	return nil, s.note(repo, p.ID)
 }
 
-func (s *spy) ReadPackets(_ context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error) {
+func (s *spyDelivery) ReadPackets(_ context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error) {
 	return nil, 0, s.note(repo, int(from), int(limit))
 }
 
-func (s *spy) Repository(_ context.Context, repo string) (*query.RepositoryInfo, error) {
+func (s *spyDelivery) Repository(_ context.Context, repo string) (*query.RepositoryInfo, error) {
 	return nil, s.note(repo)
 }
 
-func (s *spy) DeadLetters(_ context.Context, q query.DeadLetterQuery) ([]query.DeadLetter, string, error) {
+func (s *spyDelivery) DeadLetters(_ context.Context, q query.DeadLetterQuery) ([]query.DeadLetter, string, error) {
 	return nil, "", s.note(q.Repo, q.Group)
 }
 
-func (s *spy) EndDead(_ context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error) {
+func (s *spyDelivery) EndDead(_ context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error) {
 	return query.DeadLetterProgress{}, s.note(o.Repo, o.Group)
 }
 
-func (s *spy) Result(_ context.Context, q query.ResultQuery) (*query.PacketResult, error) {
+func (s *spyDelivery) Result(_ context.Context, q query.ResultQuery) (*query.PacketResult, error) {
 	return nil, s.note(q.Repo, q.Group)
 }
 
 // Renew answers only the second lease, so that an outcome's place differs from its index.
-func (s *spy) Renew(_ context.Context, _ string, list []delivery.LeaseRef) ([]delivery.RenewReply, error) {
+func (s *spyDelivery) Renew(_ context.Context, _ string, list []delivery.LeaseRef) ([]delivery.RenewReply, error) {
 	return []delivery.RenewReply{{Index: 1, Repo: list[1].Repo}}, s.note(list[0].Repo, list[1].Repo)
 }
 
-func (s *spy) Open(context.Context, delivery.SessionConfig) (api.Session, error) {
+func (s *spyDelivery) Open(context.Context, delivery.SessionConfig) (api.Session, error) {
 	return spySession{spy: s}, nil
 }
 
 type spySession struct {
 	api.Session
-	spy *spy
+	spy *spyDelivery
 }
 
 func (s spySession) Return(list []delivery.LeaseRef) { s.spy.note(list[0].Repo, list[1].Repo) }
@@ -78,7 +78,7 @@ func (s spySession) Settle(list []delivery.Settlement, done func([]delivery.Sett
 }
 
 func TestEveryCallResolvesItsName(t *testing.T) {
-	inner, names, ctx := &spy{}, New((&partitions{}).look, 512), t.Context()
+	inner, names, ctx := &spyDelivery{}, New((&fakePartitions{}).lookup, 512), t.Context()
 	d, r := names.Delivery(inner), names.Relay(inner)
 	succeeds := func(results ...any) bool { return results[len(results)-1] == nil }
 	for repo, valid := range map[string]bool{decomposed: true, "bad\n": false} {
@@ -102,8 +102,8 @@ func TestEveryCallResolvesItsName(t *testing.T) {
 }
 
 func TestLeasesAreRenamedAndAnsweredAsSent(t *testing.T) {
-	inner := &spy{}
-	d := New((&partitions{}).look, 512).Delivery(inner)
+	inner := &spyDelivery{}
+	d := New((&fakePartitions{}).lookup, 512).Delivery(inner)
 	s, _ := d.Open(t.Context(), delivery.SessionConfig{})
 	for _, repo := range []string{decomposed, composed} {
 		answers := 0

@@ -22,49 +22,51 @@ import (
 )
 
 const (
-	// mostKnown bounds the names that are remembered: some MiB.
-	mostKnown = 16_384
-	// keep is how long they are remembered. Only `recover --accept-loss` can make an answer wrong.
-	keep = time.Minute
+	// maxCachedNames bounds the names that are remembered: some MiB.
+	maxCachedNames = 16_384
+	// cacheTTL is how long they are remembered. Only `recover --accept-loss` can make an answer wrong.
+	cacheTTL = time.Minute
 )
 
-// Look says what a name's partition knows of it.
-type Look func(ctx context.Context, repo string) (repository.Spelling, error)
+// LookupFunc says what a name's partition knows of it.
+type LookupFunc func(ctx context.Context, repo string) (repository.Spelling, error)
 
 // Names resolves the names of repositories.
 type Names struct {
-	look    Look
-	longest int // bytes of a name
+	lookup       LookupFunc
+	maxNameBytes int // bytes of a name
 
-	mu    sync.Mutex
-	known map[string]resolved
-	since time.Time
+	mu           sync.Mutex
+	cache        map[string]resolution
+	cacheCreated time.Time
 }
 
-// resolved is what a name stands for, or why it stands for nothing.
-type resolved struct {
+// resolution is what a name stands for, or why it stands for nothing.
+type resolution struct {
 	name    string
 	refusal *refuse.Refusal
 }
 
 // New returns a resolver that asks look, of names that have so many bytes at most.
-func New(look Look, longest int) *Names { return &Names{look: look, longest: longest} }
+func New(lookup LookupFunc, maxNameBytes int) *Names {
+	return &Names{lookup: lookup, maxNameBytes: maxNameBytes}
+}
 
 // Resolve returns the name of the repository that a sender calls repo. The error is a *refuse.Refusal: the name is not
 // allowed, or nobody can say at the moment.
 func (n *Names) Resolve(ctx context.Context, repo string) (string, error) {
-	if reponame.Ordinary(repo) || len(repo) > n.longest { // the latter is refused for its length
+	if reponame.Ordinary(repo) || len(repo) > n.maxNameBytes { // the latter is refused for its length
 		return repo, nil
 	}
-	x, ok := n.remembered(repo)
+	x, ok := n.cached(repo)
 	if !ok {
-		spelling, err := n.look(ctx, repo)
+		spelling, err := n.lookup(ctx, repo)
 		if err != nil {
 			return "", refusalOf(err)
 		}
 		x = resolve(repo, spelling)
 		if spelling != repository.SpellingOpen {
-			n.remember(repo, x)
+			n.addToCache(repo, x)
 		}
 	}
 	if x.refusal != nil {
@@ -73,37 +75,37 @@ func (n *Names) Resolve(ctx context.Context, repo string) (string, error) {
 	return x.name, nil
 }
 
-func resolve(repo string, spelling repository.Spelling) resolved {
+func resolve(repo string, spelling repository.Spelling) resolution {
 	if spelling != repository.SpellingClosed {
-		return resolved{name: repo}
+		return resolution{name: repo}
 	}
 	name, err := reponame.Canonical(repo)
 	if err != nil {
-		return resolved{refusal: &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "repo_id", Message: err.Error()}}
+		return resolution{refusal: &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "repo_id", Message: err.Error()}}
 	}
-	return resolved{name: name}
+	return resolution{name: name}
 }
 
-func (n *Names) remembered(repo string) (x resolved, ok bool) {
+func (n *Names) cached(repo string) (x resolution, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if time.Since(n.since) > keep {
-		n.known = nil
+	if time.Since(n.cacheCreated) > cacheTTL {
+		n.cache = nil
 	}
-	x, ok = n.known[repo]
+	x, ok = n.cache[repo]
 	return x, ok
 }
 
-func (n *Names) remember(repo string, x resolved) {
+func (n *Names) addToCache(repo string, x resolution) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.known == nil || len(n.known) >= mostKnown {
-		n.known, n.since = map[string]resolved{}, time.Now()
+	if n.cache == nil || len(n.cache) >= maxCachedNames {
+		n.cache, n.cacheCreated = map[string]resolution{}, time.Now()
 	}
-	n.known[repo] = x
+	n.cache[repo] = x
 }
 
-var refusedAsking = &refuse.Refusal{
+var refusedLookupTimeout = &refuse.Refusal{
 	Code: refuse.CodeUnavailable, Field: "repo_id", RetryAfter: 100 * time.Millisecond,
 	Message: "the partition that knows whether this repository exists did not answer in time; send again",
 }
@@ -114,5 +116,5 @@ func refusalOf(err error) *refuse.Refusal {
 	if errors.As(err, &r) {
 		return r
 	}
-	return refusedAsking
+	return refusedLookupTimeout
 }

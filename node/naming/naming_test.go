@@ -24,14 +24,14 @@ const (
 	decomposed = "gro\u0308\u00dfe"
 )
 
-// partitions are what a test has them know.
-type partitions struct {
+// fakePartitions are what a test has them know.
+type fakePartitions struct {
 	known map[string]repository.Spelling
 	err   error
 	asked []string
 }
 
-func (p *partitions) look(_ context.Context, repo string) (repository.Spelling, error) {
+func (p *fakePartitions) lookup(_ context.Context, repo string) (repository.Spelling, error) {
 	p.asked = append(p.asked, repo)
 	if s, ok := p.known[repo]; ok || p.err != nil {
 		return s, p.err
@@ -40,8 +40,8 @@ func (p *partitions) look(_ context.Context, repo string) (repository.Spelling, 
 }
 
 func TestResolve(t *testing.T) {
-	p := &partitions{known: map[string]repository.Spelling{"old\n": repository.SpellingTaken, "new\n": repository.SpellingOpen}}
-	n := New(p.look, 512)
+	p := &fakePartitions{known: map[string]repository.Spelling{"old\n": repository.SpellingTaken, "new\n": repository.SpellingOpen}}
+	n := New(p.lookup, 512)
 	for range 2 {
 		for _, x := range []struct{ repo, want, code string }{
 			{repo: "", want: ""},
@@ -69,26 +69,26 @@ func TestResolve(t *testing.T) {
 }
 
 func TestMemoryIsBounded(t *testing.T) {
-	n := New((&partitions{}).look, 512)
-	for i := range mostKnown + 10 {
+	n := New((&fakePartitions{}).lookup, 512)
+	for i := range maxCachedNames + 10 {
 		_, _ = n.Resolve(t.Context(), fmt.Sprintf("%d\n", i))
 	}
-	if len(n.known) > mostKnown {
-		t.Errorf("%d names", len(n.known))
+	if len(n.cache) > maxCachedNames {
+		t.Errorf("%d names", len(n.cache))
 	}
 }
 
-// taken is a relay that accepts everything.
-type taken struct {
+// acceptingRelay is a relay that accepts everything.
+type acceptingRelay struct {
 	api.Routed
 	frames []*actors.Frame
 }
 
-func (r *taken) Offer(f *actors.Frame, _ actors.Sink) { r.frames = append(r.frames, f) }
+func (r *acceptingRelay) Offer(f *actors.Frame, _ actors.Sink) { r.frames = append(r.frames, f) }
 
-type answers []actors.PublishResult
+type recordingSink []actors.PublishResult
 
-func (a *answers) Results(rs []actors.PublishResult) { *a = append(*a, rs...) }
+func (a *recordingSink) Results(rs []actors.PublishResult) { *a = append(*a, rs...) }
 
 func frame(t *testing.T, repos ...string) *actors.Frame {
 	f := &actors.Frame{First: 10}
@@ -103,9 +103,9 @@ func frame(t *testing.T, repos ...string) *actors.Frame {
 }
 
 func TestFrameWithOrdinaryNamesPassesAsItIs(t *testing.T) {
-	p := &partitions{}
-	inner := &taken{frames: make([]*actors.Frame, 0, 200)}
-	relay := New(p.look, 512).Relay(inner)
+	p := &fakePartitions{}
+	inner := &acceptingRelay{frames: make([]*actors.Frame, 0, 200)}
+	relay := New(p.lookup, 512).Relay(inner)
 	f := frame(t, "acme/api", "acme/web")
 	if n := testing.AllocsPerRun(100, func() { relay.Offer(f, nil) }); n != 0 {
 		t.Errorf("%v allocations", n)
@@ -116,8 +116,8 @@ func TestFrameWithOrdinaryNamesPassesAsItIs(t *testing.T) {
 }
 
 func TestPacketsAreRenamed(t *testing.T) {
-	inner, got := &taken{}, answers{}
-	relay := New((&partitions{known: map[string]repository.Spelling{"old\n": repository.SpellingTaken}}).look, 512).Relay(inner)
+	inner, got := &acceptingRelay{}, recordingSink{}
+	relay := New((&fakePartitions{known: map[string]repository.Spelling{"old\n": repository.SpellingTaken}}).lookup, 512).Relay(inner)
 	relay.Offer(frame(t, "acme/api", "bad\n", decomposed, "old\n"), &got)
 	if len(got) != 1 || got[0].Index != 11 || got[0].Refusal.Code != refuse.CodeInvalidArgument || string(got[0].Repo) != "bad\n" {
 		t.Errorf("refused: %+v", got)
@@ -146,21 +146,21 @@ func TestPacketsAreRenamed(t *testing.T) {
 
 // What a sender writes into sent_as would split its positions.
 func TestSentAsIsTheRelays(t *testing.T) {
-	inner := &taken{}
+	inner := &acceptingRelay{}
 	f := frame(t, "acme/api")
 	if err := f.Packets[0].Parse(wire.Renamed(f.Packets[0].Raw, "acme/api", "other")); err != nil {
 		t.Fatal(err)
 	}
-	New((&partitions{}).look, 512).Relay(inner).Offer(f, nil)
+	New((&fakePartitions{}).lookup, 512).Relay(inner).Offer(f, nil)
 	if p := &inner.frames[0].Packets[0]; len(p.SentAs) != 0 || string(p.Repo) != "acme/api" {
 		t.Errorf("%+v", p)
 	}
 }
 
-// settles answers each settlement with the repository that it was given for.
-type settles struct{ api.Delivery }
+// echoingDelivery answers each settlement with the repository that it was given for.
+type echoingDelivery struct{ api.Delivery }
 
-func (settles) Settle(_ context.Context, _ string, list []delivery.Settlement) (out []delivery.SettleReply, _ error) {
+func (echoingDelivery) Settle(_ context.Context, _ string, list []delivery.Settlement) (out []delivery.SettleReply, _ error) {
 	for i := range list {
 		out = append(out, delivery.SettleReply{Index: i, Repo: list[i].Repo, Refusal: &refuse.Refusal{Message: list[i].Repo}})
 	}
@@ -168,7 +168,7 @@ func (settles) Settle(_ context.Context, _ string, list []delivery.Settlement) (
 }
 
 func TestSettlementsAreRenamedAndAnsweredAsSent(t *testing.T) {
-	d := New((&partitions{}).look, 512).Delivery(settles{})
+	d := New((&fakePartitions{}).lookup, 512).Delivery(echoingDelivery{})
 	list := []delivery.Settlement{{Repo: "acme/api"}, {Repo: decomposed}, {Repo: "bad\n"}}
 	out, err := d.Settle(t.Context(), "g", list)
 	if err != nil {

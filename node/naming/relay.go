@@ -10,32 +10,32 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// patience bounds how long the names of one frame are asked about. The stream that the frame came on waits meanwhile.
-const patience = time.Second
+// resolveTimeout bounds how long the names of one frame are asked about. The stream that the frame came on waits meanwhile.
+const resolveTimeout = time.Second
 
 // Relay returns r for any spelling of names. It is an api.Resolver.
-func (n *Names) Relay(r api.Routed) api.Routed { return &relay{r, n} }
+func (n *Names) Relay(r api.Routed) api.Routed { return &resolvingRelay{r, n} }
 
-type relay struct {
+type resolvingRelay struct {
 	api.Routed
 	names *Names
 }
 
 // Resolve implements api.Resolver.
-func (x *relay) Resolve(ctx context.Context, repo string) (string, error) {
+func (x *resolvingRelay) Resolve(ctx context.Context, repo string) (string, error) {
 	return x.names.Resolve(ctx, repo)
 }
 
 // Parked implements api.Relay.
-func (x *relay) Parked(repo string) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func (x *resolvingRelay) Parked(repo string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
 	name, err := x.names.Resolve(ctx, repo)
 	return err == nil && x.Routed.Parked(name)
 }
 
 // Unpark implements api.Relay.
-func (x *relay) Unpark(ctx context.Context, repo string) (was bool, err error) {
+func (x *resolvingRelay) Unpark(ctx context.Context, repo string) (was bool, err error) {
 	name, err := x.names.Resolve(ctx, repo)
 	if err != nil {
 		return false, err
@@ -44,57 +44,57 @@ func (x *relay) Unpark(ctx context.Context, repo string) (was bool, err error) {
 }
 
 // Offer implements api.Relay.
-func (x *relay) Offer(f *actors.Frame, sink actors.Sink) {
+func (x *resolvingRelay) Offer(f *actors.Frame, sink actors.Sink) {
 	for i := range f.Packets {
-		if concerned(&f.Packets[i]) {
-			x.rename(f, sink)
+		if mayNeedRenaming(&f.Packets[i]) {
+			x.resolveAndOffer(f, sink)
 			return
 		}
 	}
 	x.Routed.Offer(f, sink)
 }
 
-// concerned says whether a packet's bytes may have to be changed. What is wrong with a packet otherwise is said by who
+// mayNeedRenaming says whether a packet's bytes may have to be changed. What is wrong with a packet otherwise is said by who
 // validates it.
-func concerned(p *wire.Packet) bool {
+func mayNeedRenaming(p *wire.Packet) bool {
 	return p.Bad == nil && (!reponame.Ordinary(p.Repo) || len(p.SentAs) > 0)
 }
 
-// rename gives packets their repositories' names, answers those that have none, and hands on the others.
-func (x *relay) rename(f *actors.Frame, sink actors.Sink) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+// resolveAndOffer gives packets their repositories' names, answers those that have none, and hands on the others.
+func (x *resolvingRelay) resolveAndOffer(f *actors.Frame, sink actors.Sink) {
+	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
 	var refused []actors.PublishResult
-	kept, places := f.Packets[:0], make([]uint64, 0, len(f.Packets))
+	kept, indexes := f.Packets[:0], make([]uint64, 0, len(f.Packets))
 	for i := range f.Packets {
 		p, index := &f.Packets[i], f.First+uint64(i)
 		if f.Indexes != nil {
 			index = f.Indexes[i]
 		}
-		if concerned(p) {
+		if mayNeedRenaming(p) {
 			name, err := x.names.Resolve(ctx, string(p.Repo))
 			if err != nil {
 				refused = append(refused, actors.PublishResult{Index: index, Repo: p.Repo, ID: p.ID, Refusal: refusalOf(err)})
 				continue
 			}
-			f.Bytes += respell(p, name)
+			f.Bytes += renamePacket(p, name)
 		}
-		kept, places = append(kept, *p), append(places, index)
+		kept, indexes = append(kept, *p), append(indexes, index)
 	}
 	if len(refused) > 0 {
 		sink.Results(refused) // before the frame goes, which has the names
 	}
 	if len(kept) > 0 {
-		f.Packets, f.Indexes = kept, places
+		f.Packets, f.Indexes = kept, indexes
 		x.Routed.Offer(f, sink)
 	} else if f.Release != nil {
 		f.Release()
 	}
 }
 
-// respell puts the packet's view on new bytes with its repository's name, and says how many these are; 0: it is right
+// renamePacket puts the packet's view on new bytes with its repository's name, and says how many these are; 0: it is right
 // as it is.
-func respell(p *wire.Packet, name string) int {
+func renamePacket(p *wire.Packet, name string) int {
 	sentAs := ""
 	if name != string(p.Repo) {
 		sentAs = string(p.Repo)

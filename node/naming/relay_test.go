@@ -12,11 +12,11 @@ import (
 )
 
 func TestRenamedFrameKeepsIndexesAndCountsBytes(t *testing.T) {
-	inner, got := &taken{}, answers{}
+	inner, got := &acceptingRelay{}, recordingSink{}
 	f := frame(t, decomposed, "bad\n", "old\n")
 	f.Indexes, f.Bytes, f.Packets[1].ID = []uint64{3, 5, 8}, 1000, []byte("id")
 	f.Release = func() { t.Error("released while its packets are in use") }
-	New((&partitions{known: map[string]repository.Spelling{"old\n": repository.SpellingTaken}}).look, 512).Relay(inner).Offer(f, &got)
+	New((&fakePartitions{known: map[string]repository.Spelling{"old\n": repository.SpellingTaken}}).lookup, 512).Relay(inner).Offer(f, &got)
 	if got[0].Index != 5 || string(got[0].ID) != "id" || !slices.Equal(f.Indexes, []uint64{3, 8}) || f.Bytes != 1000+len(f.Packets[0].Raw) || len(inner.frames) != 1 {
 		t.Errorf("refused %+v, passed on %v with %d bytes", got, f.Indexes, f.Bytes)
 	}
@@ -24,11 +24,11 @@ func TestRenamedFrameKeepsIndexesAndCountsBytes(t *testing.T) {
 
 func TestFrameWaitsOneSecondForAllItsNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		got, begin, why := answers{}, time.Now(), &refuse.Refusal{Code: refuse.CodeUnavailable}
+		got, begin, why := recordingSink{}, time.Now(), &refuse.Refusal{Code: refuse.CodeUnavailable}
 		New(func(ctx context.Context, _ string) (repository.Spelling, error) {
 			<-ctx.Done()
 			return repository.SpellingOpen, why
-		}, 512).Relay(&taken{}).Offer(frame(t, "a\n", "b\n"), &got)
+		}, 512).Relay(&acceptingRelay{}).Offer(frame(t, "a\n", "b\n"), &got)
 		if len(got) != 2 || got[1].Refusal != why || time.Since(begin) != time.Second {
 			t.Errorf("%+v after %v", got, time.Since(begin))
 		}
@@ -37,8 +37,8 @@ func TestFrameWaitsOneSecondForAllItsNames(t *testing.T) {
 
 func TestNamesAreRememberedForAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &partitions{}
-		r := New(p.look, len(decomposed)).Relay(&taken{})
+		p := &fakePartitions{}
+		r := New(p.lookup, len(decomposed)).Relay(&acceptingRelay{})
 		for _, want := range []int{1, 1, 1, 2, 2} {
 			r.Offer(frame(t, decomposed, decomposed+"x"), nil) // the second is too long to ask for
 			if len(p.asked) != want {
