@@ -48,7 +48,7 @@ func Challenge(query string, body []byte) (text string, asJSON bool) {
 		values, _ := url.ParseQuery(query) // what cannot be read is no challenge
 		return values.Get("validationToken"), false
 	}
-	if len(body) > mostChallenge {
+	if len(body) > maxChallengeBytes {
 		return "", false
 	}
 	var x struct{ Type, Challenge string }
@@ -58,5 +58,5 @@ func Challenge(query string, body []byte) (text string, asJSON bool) {
 	return x.Challenge, true
 }
 
-// mostChallenge is the size, in bytes, of the longest body that may be a challenge.
-const mostChallenge = 4 << 10
+// maxChallengeBytes is the size, in bytes, of the longest body that may be a challenge.
+const maxChallengeBytes = 4 << 10

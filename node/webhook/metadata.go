@@ -12,37 +12,37 @@ import (
 	"github.com/waystation/waystation/messages/httpmeta"
 )
 
-// connection are the headers that are about one connection or the coding of its messages (RFC 9110, 7.6.1), in the
+// connectionHeaders are the headers that are about one connectionHeaders or the coding of its messages (RFC 9110, 7.6.1), in the
 // spelling of http.Header.
-var connection = []string{
+var connectionHeaders = []string{
 	"Accept-Encoding", "Connection", "Content-Length", "Expect", "Host", "Keep-Alive", "Proxy-Connection", "Te", "Trailer",
 	"Transfer-Encoding", "Upgrade",
 }
 
 // OfConnection says whether a header is about one connection, or the coding of its messages. name is spelled as in http.Header.
-func OfConnection(name string) bool { return slices.Contains(connection, name) }
+func OfConnection(name string) bool { return slices.Contains(connectionHeaders, name) }
 
 // Keep puts a request's headers and URL parameters into metadata, but for secrets, for what is about the connection,
 // and for skip, names in the spelling of http.Header.
 func (s *Secrets) Keep(metadata map[string]string, header http.Header, query string, skip ...string) {
 	named := strings.Split(strings.Join(header.Values("Connection"), ","), ",")
 	for name, values := range header {
-		if OfConnection(name) || slices.Contains(skip, name) || s.header(name) ||
+		if OfConnection(name) || slices.Contains(skip, name) || s.isSecretHeader(name) ||
 			slices.ContainsFunc(named, func(n string) bool { return strings.EqualFold(strings.TrimSpace(n), name) }) {
 			continue
 		}
-		metadata[httpmeta.Header+strings.ToLower(name)] = text(strings.Join(values, ", "))
+		metadata[httpmeta.Header+strings.ToLower(name)] = toUTF8(strings.Join(values, ", "))
 	}
-	if query = s.public(query); query != "" {
-		metadata[httpmeta.Query] = text(query)
+	if query = s.withoutSecrets(query); query != "" {
+		metadata[httpmeta.Query] = toUTF8(query)
 	}
 }
 
-// public is a query without its secrets, and otherwise as it was sent.
-func (s *Secrets) public(query string) string {
+// withoutSecrets is a query without its secrets, and otherwise as it was sent.
+func (s *Secrets) withoutSecrets(query string) string {
 	var kept []string
 	for part := range strings.SplitSeq(query, "&") {
-		if name := parameterName(part); part != "" && !s.parameter(name) {
+		if name := parameterName(part); part != "" && !s.isSecretParameter(name) {
 			kept = append(kept, part)
 		}
 	}
@@ -57,8 +57,8 @@ func parameterName(part string) string {
 	return name
 }
 
-// text is a header's value in UTF-8, as metadata are. What is not UTF-8 is ISO 8859-1, as in older HTTP.
-func text(value string) string {
+// toUTF8 is a header's value in UTF-8, as metadata are. What is not UTF-8 is ISO 8859-1, as in older HTTP.
+func toUTF8(value string) string {
 	if utf8.ValidString(value) {
 		return value
 	}

@@ -10,27 +10,27 @@ var secretWords = []string{
 	"apikey", "authorization", "cookie", "cookie2", "credential", "credentials", "jwt", "passwd", "password", "pwd", "secret", "token",
 }
 
-// secretKeys are the words before "key" that make it a secret. Bitbucket's X-Event-Key names the event.
-var secretKeys = []string{
+// secretKeyQualifiers are the words before "key" that make it a secret. Bitbucket's X-Event-Key names the event.
+var secretKeyQualifiers = []string{
 	"access", "account", "admin", "api", "app", "auth", "functions", "master", "private", "secret", "service", "shared", "subscription", "x",
 }
 
 // Secrets are the names whose values are never stored.
-type Secrets struct{ more []string }
+type Secrets struct{ extra []string }
 
 // NewSecrets adds names of headers and URL parameters, in any case, to those that are known.
-func NewSecrets(more []string) *Secrets {
+func NewSecrets(extra []string) *Secrets {
 	s := &Secrets{}
-	for _, name := range more {
-		s.more = append(s.more, strings.ToLower(name))
+	for _, name := range extra {
+		s.extra = append(s.extra, strings.ToLower(name))
 	}
 	return s
 }
 
-// header says whether a header's value is a secret: the words of its name say so.
-func (s *Secrets) header(name string) bool {
+// isSecretHeader says whether a isSecretHeader's value is a secret: the words of its name say so.
+func (s *Secrets) isSecretHeader(name string) bool {
 	name = strings.ToLower(name)
-	if slices.Contains(s.more, name) {
+	if slices.Contains(s.extra, name) {
 		return true
 	}
 	words := strings.FieldsFunc(name, func(r rune) bool { return strings.ContainsRune("-_.[]", r) })
@@ -39,12 +39,12 @@ func (s *Secrets) header(name string) bool {
 	}
 	n := len(words)
 	return slices.ContainsFunc(words, func(w string) bool { return slices.Contains(secretWords, w) }) ||
-		n > 0 && words[n-1] == "key" && (n == 1 || slices.Contains(secretKeys, words[n-2]))
+		n > 0 && words[n-1] == "key" && (n == 1 || slices.Contains(secretKeyQualifiers, words[n-2]))
 }
 
-// parameter is header for URL parameters, which have short names for secrets, too, and names such as accessToken.
-func (s *Secrets) parameter(name string) bool {
+// isSecretParameter is header for URL parameters, which have short names for secrets, too, and names such as accessToken.
+func (s *Secrets) isSecretParameter(name string) bool {
 	lower := strings.ToLower(name)
-	return s.header(name) || slices.Contains([]string{"auth", "code", "pass", "sig"}, lower) ||
+	return s.isSecretHeader(name) || slices.Contains([]string{"auth", "code", "pass", "sig"}, lower) ||
 		slices.ContainsFunc([]string{"token", "secret", "password", "apikey"}, func(w string) bool { return strings.HasSuffix(lower, w) })
 }

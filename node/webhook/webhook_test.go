@@ -20,7 +20,7 @@ func TestSecrets(t *testing.T) {
 		"X-Slack-Request-Timestamp": false, "Idempotency-Key": false, "I-Twilio-Idempotency-Token": false, "X-Event-Key": false, "X-Key": true, "Paypal-Auth-Algo": false,
 		"Github-Public-Key-Identifier": false, "X-Github-Event": false,
 	} {
-		if s.header(name) != secret {
+		if s.isSecretHeader(name) != secret {
 			t.Errorf("%s: secret %v", name, !secret)
 		}
 	}
@@ -28,7 +28,7 @@ func TestSecrets(t *testing.T) {
 		"token": true, "access_token": true, "accessToken": true, "sig": true, "code": true, "key": true, "apiKey": true, "X-MY-PASS": true,
 		"project": false, "event": false, "signature": false, "codec": false,
 	} {
-		if s.parameter(name) != secret {
+		if s.isSecretParameter(name) != secret {
 			t.Errorf("?%s=: secret %v", name, !secret)
 		}
 	}
