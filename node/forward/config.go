@@ -48,10 +48,10 @@ type PoolConfig struct {
 }
 
 const (
-	leastHeaders, mostHeaders = 1 << 10, 1 << 20
-	// mostResult is the node's limit of a result.
-	mostResult = 1 << 20
-	mostConns  = 1 << 16
+	minHeaderBytes, maxHeaderBytes = 1 << 10, 1 << 20
+	// maxResultBytes is the node's limit of a result.
+	maxResultBytes = 1 << 20
+	maxConns       = 1 << 16
 )
 
 // DefaultConfig returns the settings that packets are forwarded with unless others
@@ -71,24 +71,24 @@ func (c *Config) Validate() error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	errs = append(errs, validURL("url", c.URL))
+	errs = append(errs, validateURL("url", c.URL))
 	if c.Fallback != "" {
-		errs = append(errs, validURL("fallback", c.Fallback))
+		errs = append(errs, validateURL("fallback", c.Fallback))
 	}
-	errs = append(errs, c.validHeader())
-	fault(c.MaxHeaders < leastHeaders || c.MaxHeaders > mostHeaders, "headers: %d bytes are not between %d and %d", c.MaxHeaders, leastHeaders, mostHeaders)
+	errs = append(errs, c.validateHeader())
+	fault(c.MaxHeaders < minHeaderBytes || c.MaxHeaders > maxHeaderBytes, "headers: %d bytes are not between %d and %d", c.MaxHeaders, minHeaderBytes, maxHeaderBytes)
 	p := c.Pool
 	fault(c.Timeout <= 0, "timeout: %v must be positive", c.Timeout)
-	fault(c.MaxResult < 0 || c.MaxResult > mostResult, "result: %d bytes are not between 0 and %d", c.MaxResult, mostResult)
-	fault(p.KeepMin < 0 || p.KeepMax < p.KeepMin || p.KeepMax > mostConns,
-		"connections: %d to %d kept, want 0 to %d, the least first", p.KeepMin, p.KeepMax, mostConns)
-	fault(p.Burst < 0 || p.Burst > mostConns || p.KeepMax+p.Burst < 1, "connections: a burst of %d, want at least one in all", p.Burst)
+	fault(c.MaxResult < 0 || c.MaxResult > maxResultBytes, "result: %d bytes are not between 0 and %d", c.MaxResult, maxResultBytes)
+	fault(p.KeepMin < 0 || p.KeepMax < p.KeepMin || p.KeepMax > maxConns,
+		"connections: %d to %d kept, want 0 to %d, the least first", p.KeepMin, p.KeepMax, maxConns)
+	fault(p.Burst < 0 || p.Burst > maxConns || p.KeepMax+p.Burst < 1, "connections: a burst of %d, want at least one in all", p.Burst)
 	fault(p.Wait <= 0, "connections: a wait of %v must be positive", p.Wait)
 	return errors.Join(errs...)
 }
 
-// validHeader refuses headers that would be about another packet, or break the request.
-func (c *Config) validHeader() error {
+// validateHeader refuses headers that would be about another packet, or break the request.
+func (c *Config) validateHeader() error {
 	for name, values := range c.Header {
 		for _, value := range values {
 			if !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
@@ -102,7 +102,7 @@ func (c *Config) validHeader() error {
 	return nil
 }
 
-func validURL(name, s string) error {
+func validateURL(name, s string) error {
 	u, err := url.Parse(s)
 	switch {
 	case err != nil:

@@ -15,8 +15,8 @@ import (
 // Forwarder hands packets to a service. It is safe for use from several goroutines.
 type Forwarder struct {
 	cfg      Config
-	service  *pool
-	fallback *pool // nil: none
+	service  *connPool
+	fallback *connPool // nil: none
 }
 
 // New returns a forwarder, or what is wrong with cfg. Close closes its connections.
@@ -24,9 +24,9 @@ func New(cfg Config) (*Forwarder, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("forward: %w", err)
 	}
-	f := &Forwarder{cfg: cfg, service: newPool(cfg.Pool)}
+	f := &Forwarder{cfg: cfg, service: newConnPool(cfg.Pool)}
 	if cfg.Fallback != "" {
-		f.fallback = newPool(cfg.Pool)
+		f.fallback = newConnPool(cfg.Pool)
 	}
 	return f, nil
 }
@@ -52,63 +52,63 @@ func (f *Forwarder) Fallback(ctx context.Context, d *client.Delivery) error {
 	return f.settle(d, f.post(ctx, f.fallback, f.cfg.Fallback, d))
 }
 
-func (f *Forwarder) settle(d *client.Delivery, a answer) error {
-	if a.good() {
+func (f *Forwarder) settle(d *client.Delivery, a serviceResponse) error {
+	if a.succeeded() {
 		d.SetResult(a.body)
 	}
-	return a.verdict(time.Now(), f.cfg.Retry)
+	return a.settlementError(time.Now(), f.cfg.Retry)
 }
 
 // post sends the packet once, and reads what is kept of the answer.
-func (f *Forwarder) post(ctx context.Context, p *pool, to string, d *client.Delivery) answer {
-	c, give, err := p.take(ctx)
+func (f *Forwarder) post(ctx context.Context, p *connPool, to string, d *client.Delivery) serviceResponse {
+	c, release, err := p.acquire(ctx)
 	if err != nil {
-		return answer{err: err}
+		return serviceResponse{err: err}
 	}
-	defer give()
+	defer release()
 	ctx, cancel := context.WithTimeoutCause(ctx, f.cfg.Timeout, fmt.Errorf("no answer within %v", f.cfg.Timeout))
 	defer cancel()
-	r, err := f.cfg.request(ctx, to, d, time.Now())
+	r, err := f.cfg.newRequest(ctx, to, d, time.Now())
 	if err != nil {
-		return answer{err: err}
+		return serviceResponse{err: err}
 	}
 	resp, err := c.Do(r)
 	if err != nil {
-		return answer{err: unanswered(ctx, err)}
+		return serviceResponse{err: noResponseError(ctx, err)}
 	}
 	defer resp.Body.Close()
-	body, err := f.read(resp)
+	body, err := f.readBody(resp)
 	if err != nil {
-		return answer{err: unanswered(ctx, fmt.Errorf("read answer: %w", err))}
+		return serviceResponse{err: noResponseError(ctx, fmt.Errorf("read answer: %w", err))}
 	}
-	return answer{status: resp.StatusCode, header: resp.Header, body: body}
+	return serviceResponse{status: resp.StatusCode, header: resp.Header, body: body}
 }
 
-// mostUnread is how much of an answer beyond what is kept is still read, so that
+// maxDiscardBytes is how much of an answer beyond what is kept is still read, so that
 // its connection can be used again.
-const mostUnread = 256 << 10
+const maxDiscardBytes = 256 << 10
 
-func (f *Forwarder) read(resp *http.Response) ([]byte, error) {
-	keep := int64(mostQuoted)
+func (f *Forwarder) readBody(resp *http.Response) ([]byte, error) {
+	keep := int64(maxQuotedBodyBytes)
 	if resp.StatusCode/100 == 2 {
 		keep = int64(f.cfg.MaxResult)
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, keep))
 	if err == nil {
-		_, _ = io.CopyN(io.Discard, resp.Body, mostUnread) // else the connection is closed
+		_, _ = io.CopyN(io.Discard, resp.Body, maxDiscardBytes) // else the connection is closed
 	}
 	return body, err
 }
 
-// unanswered says why there was no answer, without the URL, which may have
+// noResponseError says why there was no answer, without the URL, which may have
 // a password.
-func unanswered(ctx context.Context, err error) error {
+func noResponseError(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return cause
 	}
-	var of *url.Error
-	if errors.As(err, &of) {
-		return of.Err
+	var urlErr *url.Error
+	if errors.As(err, &urlErr) {
+		return urlErr.Err
 	}
 	return err
 }

@@ -86,7 +86,7 @@ func TestVerdicts(t *testing.T) {
 		if err == nil && status != 204 && len(d.Result()) != 3000 {
 			t.Errorf("%d: a result of %d bytes", status, len(d.Result()))
 		}
-		if err != nil && (!strings.Contains(err.Error(), "whywhy") || len(err.Error()) > mostQuoted+100 || !strings.Contains(err.Error(), http.StatusText(status))) {
+		if err != nil && (!strings.Contains(err.Error(), "whywhy") || len(err.Error()) > maxQuotedBodyBytes+100 || !strings.Contains(err.Error(), http.StatusText(status))) {
 			t.Errorf("%d: error of %d bytes: %.80s", status, len(err.Error()), err)
 		}
 	}
@@ -105,8 +105,8 @@ func TestStatuses(t *testing.T) {
 			t.Errorf("%q: %v", text, err)
 		}
 		for _, status := range append(x.again, x.dead...) {
-			a := answer{status: status, header: http.Header{"Location": {"https://example.com/new"}}}
-			err := a.verdict(time.Now(), retry)
+			a := serviceResponse{status: status, header: http.Header{"Location": {"https://example.com/new"}}}
+			err := a.settlementError(time.Now(), retry)
 			if client.IsDead(err) != slices.Contains(x.dead, status) || Down(err) != (status >= 500) || errors.Is(err, ErrGone) != (status == 410) {
 				t.Errorf("%q: %d: %v", text, status, err)
 			}
@@ -212,7 +212,7 @@ func TestRetryAfter(t *testing.T) {
 		"": 0, "soon": 0, "-5": 0, "0": 0, "7": 7 * time.Second, " 120 ": 2 * time.Minute, "99999999999999999999": 0, "999999999": 24 * time.Hour,
 		"Sun, 01 Mar 2026 12:01:30 GMT": 90 * time.Second, "Sun, 01 Mar 2026 11:00:00 GMT": 0, "Sun, 01 Mar 2027 11:00:00 GMT": 24 * time.Hour,
 	} {
-		if got := retryAfter(text, now); got != want {
+		if got := parseRetryAfter(text, now); got != want {
 			t.Errorf("%q: %v, want %v", text, got, want)
 		}
 	}
@@ -242,7 +242,7 @@ func TestConfig(t *testing.T) {
 			t.Errorf("%s: taken", name)
 		}
 	}
-	if err := validURL("url", "http://user:hidden@exa mple"); err == nil || strings.Contains(err.Error(), "hidden") {
+	if err := validateURL("url", "http://user:hidden@exa mple"); err == nil || strings.Contains(err.Error(), "hidden") {
 		t.Errorf("a password in an error: %v", err)
 	}
 }

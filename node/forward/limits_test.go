@@ -56,7 +56,7 @@ func TestVerdictsPassTheDelayOn(t *testing.T) {
 		404: client.RetryAfter(errors.New("answered 404 Not Found"), 7*time.Second),
 		408: client.RetryAfter(errors.New("answered 408 Request Timeout"), 7*time.Second),
 		429: client.Uncharged(client.RetryAfter(errors.New("answered 429 Too Many Requests"), 7*time.Second)),
-		502: client.RetryAfter(&downError{errors.New("answered 502 Bad Gateway")}, 7*time.Second),
+		502: client.RetryAfter(&serviceDownError{errors.New("answered 502 Bad Gateway")}, 7*time.Second),
 	} {
 		f := forwarder(t, service(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Retry-After", "7")
@@ -66,7 +66,7 @@ func TestVerdictsPassTheDelayOn(t *testing.T) {
 			t.Errorf("%d: %#v, want %#v", status, got, want)
 		}
 	}
-	if got := retryAfter("9223372037", time.Now()); got != 24*time.Hour {
+	if got := parseRetryAfter("9223372037", time.Now()); got != 24*time.Hour {
 		t.Errorf("more seconds than a Duration holds: %v", got)
 	}
 }
@@ -80,7 +80,7 @@ func TestFailedRequestsReturnTheirConnection(t *testing.T) {
 	if err := f.Handle(within(t), delivery()); !Down(err) || strings.Contains(err.Error(), "hidden") {
 		t.Errorf("an aborted request: %v", err)
 	}
-	if _, _, err := f.service.take(within(t)); err != nil {
+	if _, _, err := f.service.acquire(within(t)); err != nil {
 		t.Fatal(err)
 	}
 	if busy, err := f.Handle(within(t), delivery()), f.Fallback(within(t), delivery()); !Down(busy) || err != nil {
@@ -89,12 +89,12 @@ func TestFailedRequestsReturnTheirConnection(t *testing.T) {
 }
 
 func TestOnlyConnectionsAboveTheMinimumExpire(t *testing.T) {
-	p := newPool(DefaultConfig().Pool)
+	p := newConnPool(DefaultConfig().Pool)
 	for i, want := range []struct {
 		kept int
 		idle time.Duration
 	}{{5, 0}, {15, 90 * time.Second}} {
-		if x := p.sets[i].transport; x.MaxIdleConnsPerHost != want.kept || x.IdleConnTimeout != want.idle || !x.DisableCompression {
+		if x := p.tiers[i].transport; x.MaxIdleConnsPerHost != want.kept || x.IdleConnTimeout != want.idle || !x.DisableCompression {
 			t.Errorf("set %d keeps %d connections for %v", i, x.MaxIdleConnsPerHost, x.IdleConnTimeout)
 		}
 	}
@@ -104,7 +104,7 @@ func TestOnlyConnectionsAboveTheMinimumExpire(t *testing.T) {
 func TestRestOfAnAnswerIsRead(t *testing.T) {
 	for status, kept := range map[int]int{201: 10, 500: 512} {
 		in := strings.NewReader(strings.Repeat("x", kept+256<<10+1))
-		body, err := (&Forwarder{cfg: Config{MaxResult: 10}}).read(&http.Response{StatusCode: status, Body: io.NopCloser(in)})
+		body, err := (&Forwarder{cfg: Config{MaxResult: 10}}).readBody(&http.Response{StatusCode: status, Body: io.NopCloser(in)})
 		if err != nil || len(body) != kept || in.Len() != 1 {
 			t.Errorf("%d: %d bytes kept, %d unread, %v", status, len(body), in.Len(), err)
 		}
@@ -118,7 +118,7 @@ func TestHeadersOnTheWireStayWithinTheLimit(t *testing.T) {
 		d.Metadata[strings.Repeat("k", i+1)] = " \x7f"
 	}
 	for limit := 1024; limit < 3000; limit += 97 {
-		r, err := (&Config{MaxHeaders: limit}).request(t.Context(), "http://localhost/", d, time.Now())
+		r, err := (&Config{MaxHeaders: limit}).newRequest(t.Context(), "http://localhost/", d, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -126,8 +126,8 @@ func TestHeadersOnTheWireStayWithinTheLimit(t *testing.T) {
 		if err := r.Write(&sent); err != nil || sent.Len() > limit || sent.Len() < limit-200 {
 			t.Errorf("%d bytes under a limit of %d: %v", sent.Len(), limit, err)
 		}
-		if n := strings.Count(sent.String(), ": %20%7F\r"); r.Header.Get(omitted) != strconv.Itoa(60-n) {
-			t.Errorf("%d of 60 sent, %s omitted", n, r.Header.Get(omitted))
+		if n := strings.Count(sent.String(), ": %20%7F\r"); r.Header.Get(omittedHeader) != strconv.Itoa(60-n) {
+			t.Errorf("%d of 60 sent, %s omitted", n, r.Header.Get(omittedHeader))
 		}
 	}
 }

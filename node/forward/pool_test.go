@@ -14,28 +14,28 @@ import (
 
 func TestPoolWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPool(PoolConfig{KeepMin: 1, KeepMax: 2, Burst: 1, Wait: 30 * time.Second})
+		p := newConnPool(PoolConfig{KeepMin: 1, KeepMax: 2, Burst: 1, Wait: 30 * time.Second})
 		defer p.close()
 		var give []func()
 		for range 3 {
-			_, g, err := p.take(t.Context())
+			_, g, err := p.acquire(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
 			give = append(give, g)
 		}
 		start := time.Now()
-		if _, _, err := p.take(t.Context()); err == nil || time.Since(start) != 30*time.Second {
+		if _, _, err := p.acquire(t.Context()); err == nil || time.Since(start) != 30*time.Second {
 			t.Errorf("a fourth of three: %v after %v", err, time.Since(start))
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if _, _, err := p.take(ctx); !errors.Is(err, context.Canceled) {
+		if _, _, err := p.acquire(ctx); !errors.Is(err, context.Canceled) {
 			t.Errorf("without a context: %v", err)
 		}
 		time.AfterFunc(time.Second, give[0])
 		start = time.Now()
-		if c, _, err := p.take(t.Context()); err != nil || time.Since(start) != time.Second || c != p.sets[0].client {
+		if c, _, err := p.acquire(t.Context()); err != nil || time.Since(start) != time.Second || c != p.tiers[0].client {
 			t.Errorf("once one is free: %v after %v", err, time.Since(start))
 		}
 	})

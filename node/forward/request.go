@@ -19,9 +19,9 @@ import (
 	"github.com/waystation/waystation/node/webhook"
 )
 
-// request makes the POST of a delivery. The id stays the same over all attempts,
+// newRequest makes the POST of a delivery. The id stays the same over all attempts,
 // the timestamp and with it the signature do not.
-func (c *Config) request(ctx context.Context, url string, d *client.Delivery, now time.Time) (*http.Request, error) {
+func (c *Config) newRequest(ctx context.Context, url string, d *client.Delivery, now time.Time) (*http.Request, error) {
 	// With a body of known bytes and an Idempotency-Key net/http sends once more
 	// by itself what met a kept connection that the service had just closed.
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(d.Content))
@@ -29,25 +29,25 @@ func (c *Config) request(ctx context.Context, url string, d *client.Delivery, no
 		return nil, fmt.Errorf("make request: %w", err)
 	}
 	r.URL = webhook.AddQuery(r.URL, d.Metadata)
-	c.outer(r, d)
+	c.setBaseHeaders(r, d)
 	h := r.Header
 	id := Identity(c.Group, d.RepoID, d.Sequence)
 	if d.ContentEncoding != client.EncodingIdentity {
 		h.Set("Content-Encoding", strings.ToLower(d.ContentEncoding.String()))
 	}
 	h.Set("Idempotency-Key", id)
-	h.Set("Packet-Key", escape(d.Key())) // without the prefix: older relays refuse a Waystation- header that they do not know
-	h.Set("Waystation-Repo", escape(d.RepoID))
+	h.Set("Packet-Key", escapeHeaderValue(d.Key())) // without the prefix: older relays refuse a Waystation- header that they do not know
+	h.Set("Waystation-Repo", escapeHeaderValue(d.RepoID))
 	h.Set("Waystation-Sequence", strconv.FormatUint(d.Sequence, 10))
 	h.Set("Waystation-Attempt", strconv.FormatUint(uint64(d.Attempt), 10))
 	h.Set("Waystation-Lease-Token", strconv.FormatUint(d.LeaseToken, 10))
-	h.Set("Waystation-Group", escape(c.Group))
+	h.Set("Waystation-Group", escapeHeaderValue(c.Group))
 	h.Set("Waystation-Priority", strings.ToLower(d.Priority.String()))
 	if d.PacketID != "" {
-		h.Set("Waystation-Packet-Id", escape(d.PacketID))
+		h.Set("Waystation-Packet-Id", escapeHeaderValue(d.PacketID))
 	}
 	if d.Kind != "" {
-		h.Set("Waystation-Kind", escape(d.Kind))
+		h.Set("Waystation-Kind", escapeHeaderValue(d.Kind))
 	}
 	if d.RedriveOf != 0 {
 		h.Set("Waystation-Redrive-Of", strconv.FormatUint(d.RedriveOf, 10))
@@ -57,16 +57,16 @@ func (c *Config) request(ctx context.Context, url string, d *client.Delivery, no
 	}
 	if len(c.Keys) > 0 {
 		h.Set("Webhook-Id", id)
-		h.Set("Webhook-Timestamp", stamp(now))
-		h.Set("Webhook-Signature", signature(c.Keys, id, now, d.Content))
+		h.Set("Webhook-Timestamp", timestampHeader(now))
+		h.Set("Webhook-Signature", signatureHeader(c.Keys, id, now, d.Content))
 	}
-	c.metadata(r, d.Metadata)
+	c.addMetadataHeaders(r, d.Metadata)
 	return r, nil
 }
 
-// outer sets the headers that say nothing of the packet's delivery: a webhook's own, and the operator's. Of those the
+// setBaseHeaders sets the headers that say nothing of the packet's delivery: a webhook's own, and the operator's. Of those the
 // latter count, but for the type of a content that has one.
-func (c *Config) outer(r *http.Request, d *client.Delivery) {
+func (c *Config) setBaseHeaders(r *http.Request, d *client.Delivery) {
 	r.Header.Set("User-Agent", "waystation")
 	r.Header.Set("Content-Type", "application/octet-stream")
 	if t := c.Header.Get("Content-Type"); t != "" {
@@ -84,20 +84,20 @@ func (c *Config) outer(r *http.Request, d *client.Delivery) {
 	}
 }
 
-// metadata adds the metadata that are not a webhook's own, the shortest first, for as long as the headers have room for
+// addMetadataHeaders adds the addMetadataHeaders that are not a webhook's own, the shortest first, for as long as the headers have room for
 // them. What is left out is counted.
-func (c *Config) metadata(r *http.Request, metadata map[string]string) {
+func (c *Config) addMetadataHeaders(r *http.Request, metadata map[string]string) {
 	type line struct{ name, value string }
 	var lines []line
 	for name, value := range metadata {
 		if name != "" && name != httpmeta.Query && !strings.HasPrefix(name, httpmeta.Header) {
-			lines = append(lines, line{"Waystation-Meta-" + httpmeta.Encode(name), escape(value)})
+			lines = append(lines, line{"Waystation-Meta-" + httpmeta.Encode(name), escapeHeaderValue(value)})
 		}
 	}
 	slices.SortFunc(lines, func(a, b line) int {
 		return cmp.Or(cmp.Compare(len(a.name)+len(a.value), len(b.name)+len(b.value)), cmp.Compare(a.name, b.name))
 	})
-	size := len(r.URL.RequestURI()) + len(r.URL.Host) + len(omitted) + 100 // the request's first line, Host, Content-Length
+	size := len(r.URL.RequestURI()) + len(r.URL.Host) + len(omittedHeader) + 100 // the request's first line, Host, Content-Length
 	for name, values := range r.Header {
 		for _, value := range values {
 			size += headerSize(name, value)
@@ -105,15 +105,15 @@ func (c *Config) metadata(r *http.Request, metadata map[string]string) {
 	}
 	for i, l := range lines {
 		if size += headerSize(l.name, l.value); size > c.MaxHeaders {
-			r.Header.Set(omitted, strconv.Itoa(len(lines)-i))
+			r.Header.Set(omittedHeader, strconv.Itoa(len(lines)-i))
 			return
 		}
 		r.Header.Add(l.name, l.value)
 	}
 }
 
-// omitted is the header that counts the metadata which had no room.
-const omitted = "Waystation-Metadata-Omitted"
+// omittedHeader is the header that counts the metadata which had no room.
+const omittedHeader = "Waystation-Metadata-Omitted"
 
 // headerSize is a header's line, with its colon, blank and end.
 func headerSize(name, value string) int { return len(name) + len(value) + 4 }
@@ -130,9 +130,9 @@ func Identity(group, repo string, sequence uint64) string {
 	return "pkt_" + base64.RawURLEncoding.EncodeToString(h.Sum(nil)[:24])
 }
 
-// escape percent-encodes what a header cannot carry as it is, and the percent sign,
+// escapeHeaderValue percent-encodes what a header cannot carry as it is, and the percent sign,
 // so that unescaping gives any value back.
-func escape(s string) string {
+func escapeHeaderValue(s string) string {
 	const hex = "0123456789ABCDEF"
 	plain := func(i int) bool {
 		c := s[i]

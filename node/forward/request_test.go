@@ -111,12 +111,12 @@ func TestHeadersAreBounded(t *testing.T) {
 	if err := forwarder(t, s.URL, nil).Handle(within(t), d); err != nil {
 		t.Fatal(err)
 	}
-	if got.Get("Waystation-Meta-Branch") != "main" || len(got.Get("Waystation-Meta-Long")) != 9000 || got.Get("Waystation-Meta-Umlauts") != "" || got.Get(omitted) != "1" {
-		t.Errorf("%d headers, omitted %s", len(got), got.Get(omitted))
+	if got.Get("Waystation-Meta-Branch") != "main" || len(got.Get("Waystation-Meta-Long")) != 9000 || got.Get("Waystation-Meta-Umlauts") != "" || got.Get(omittedHeader) != "1" {
+		t.Errorf("%d headers, omitted %s", len(got), got.Get(omittedHeader))
 	}
 	d.Metadata = map[string]string{"long": strings.Repeat("x", 14000)}
-	if err := forwarder(t, s.URL, nil).Handle(within(t), d); err != nil || len(got.Get("Waystation-Meta-Long")) != 14000 || got.Get(omitted) != "" {
-		t.Errorf("%v, omitted %s", err, got.Get(omitted))
+	if err := forwarder(t, s.URL, nil).Handle(within(t), d); err != nil || len(got.Get("Waystation-Meta-Long")) != 14000 || got.Get(omittedHeader) != "" {
+		t.Errorf("%v, omitted %s", err, got.Get(omittedHeader))
 	}
 }
 
@@ -140,7 +140,7 @@ func TestSignatureIsStandard(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := signature(keys, "msg_p5jXN8AQM9LWM0D4loKWxJek", time.Unix(1614265330, 0), []byte(`{"test": 2432232314}`))
+	got := signatureHeader(keys, "msg_p5jXN8AQM9LWM0D4loKWxJek", time.Unix(1614265330, 0), []byte(`{"test": 2432232314}`))
 	if want := "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -162,7 +162,7 @@ func TestSigned(t *testing.T) {
 		t.Fatalf("headers: %v", h)
 	}
 	for i, c := range []string{"n", "o"} {
-		if want := signature([]Key{key(c)}, id, at, []byte("diff")); signed[i] != want {
+		if want := signatureHeader([]Key{key(c)}, id, at, []byte("diff")); signed[i] != want {
 			t.Errorf("signature %d: %s, want %s", i, signed[i], want)
 		}
 	}

@@ -20,9 +20,9 @@ type Key []byte
 
 const (
 	keyPrefix = "whsec_"
-	// leastKey and mostKey are what Standard Webhooks asks of a secret, in bytes.
-	leastKey, mostKey = 24, 64
-	mostKeys          = 8
+	// minKeyBytes and maxKeyBytes are what Standard Webhooks asks of a secret, in bytes.
+	minKeyBytes, maxKeyBytes = 24, 64
+	maxKeys                  = 8
 )
 
 // ReadKeys reads keys, one a line: base64, with or without "whsec_" before it, of
@@ -43,28 +43,28 @@ func ReadKeys(r io.Reader) ([]Key, error) {
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("read keys: line %d is not base64", n) // not its text: it is a secret
-		case len(key) < leastKey || len(key) > mostKey:
-			return nil, fmt.Errorf("read keys: line %d is a key of %d bytes, want %d to %d", n, len(key), leastKey, mostKey)
+		case len(key) < minKeyBytes || len(key) > maxKeyBytes:
+			return nil, fmt.Errorf("read keys: line %d is a key of %d bytes, want %d to %d", n, len(key), minKeyBytes, maxKeyBytes)
 		}
 		keys = append(keys, key)
 	}
 	if err := lines.Err(); err != nil {
 		return nil, fmt.Errorf("read keys: %w", err)
 	}
-	if len(keys) == 0 || len(keys) > mostKeys {
-		return nil, fmt.Errorf("read keys: %d of them, want 1 to %d", len(keys), mostKeys)
+	if len(keys) == 0 || len(keys) > maxKeys {
+		return nil, fmt.Errorf("read keys: %d of them, want 1 to %d", len(keys), maxKeys)
 	}
 	return keys, nil
 }
 
-// signature is the webhook-signature header: one signature a key, so that a service
+// signatureHeader is the webhook-signatureHeader header: one signatureHeader a key, so that a service
 // that knows the old key or the new one can check it while they are changed.
 // The scheme is Standard Webhooks' (v1): HMAC-SHA256 of id.timestamp.body.
-func signature(keys []Key, id string, at time.Time, body []byte) string {
+func signatureHeader(keys []Key, id string, at time.Time, body []byte) string {
 	var b bytes.Buffer
 	for i, key := range keys {
 		mac := hmac.New(sha256.New, key)
-		mac.Write([]byte(id + "." + stamp(at) + "."))
+		mac.Write([]byte(id + "." + timestampHeader(at) + "."))
 		mac.Write(body)
 		if i > 0 {
 			b.WriteByte(' ')
@@ -74,5 +74,5 @@ func signature(keys []Key, id string, at time.Time, body []byte) string {
 	return b.String()
 }
 
-// stamp is the webhook-timestamp header: seconds since 1970.
-func stamp(at time.Time) string { return strconv.FormatInt(at.Unix(), 10) }
+// timestampHeader is the webhook-timestamp header: seconds since 1970.
+func timestampHeader(at time.Time) string { return strconv.FormatInt(at.Unix(), 10) }
