@@ -78,8 +78,8 @@ func (m *Mirror) Stats() Stats {
 	return Stats{m.forwarded.Load(), m.duplicates.Load(), m.skipped.Load(), m.refused.Load(), m.incomplete.Load()}
 }
 
-// recovered is what numbers go up by when a cluster is recovered or restored: the first one behind it has none before it.
-const recovered = 1 << 40
+// recoverySequenceJump is what numbers go up by when a cluster is recoverySequenceJump or restored: the first one behind it has none before it.
+const recoverySequenceJump = 1 << 40
 
 var errExpired = errors.New("its time to live has passed")
 
@@ -88,40 +88,40 @@ var errExpired = errors.New("its time to live has passed")
 // no attempt is spent. Behind a packet that the target refuses for good it takes none.
 func (m *Mirror) handle(ctx context.Context, batch []*client.Delivery) (done int, err error) {
 	send := make([]*client.Packet, 0, len(batch))
-	places := make([]int, 0, len(batch)) // in the batch, of what is sent
+	indexes := make([]int, 0, len(batch)) // in the batch, of what is sent
 	var stop error
 	for i, d := range batch {
 		route := d.Metadata[Route]
-		if through(route, m.cfg.TargetID) {
+		if routeContains(route, m.cfg.TargetID) {
 			done = i + 1
 			continue
 		}
-		p, err := m.packet(ctx, d, route)
+		p, err := m.targetPacket(ctx, d, route)
 		if err != nil {
 			stop = err
 			break
 		}
-		send, places = append(send, p), append(places, i)
+		send, indexes = append(send, p), append(indexes, i)
 		done = i + 1
 	}
 	receipts, err := m.cfg.Target.PublishBatch(ctx, send)
 	for i := range receipts {
-		m.took(batch[places[i]], &receipts[i])
+		m.countReceipt(batch[indexes[i]], &receipts[i])
 	}
 	if err != nil {
-		done, stop = places[len(receipts)], m.refusal(batch[places[len(receipts)]], err)
+		done, stop = indexes[len(receipts)], m.settlementError(batch[indexes[len(receipts)]], err)
 	}
 	m.skipped.Add(uint64(done - len(receipts)))
 	return done, stop
 }
 
-// took notes that the target has a packet.
-func (m *Mirror) took(d *client.Delivery, r *client.Receipt) {
+// countReceipt notes that the target has a packet.
+func (m *Mirror) countReceipt(d *client.Delivery, r *client.Receipt) {
 	m.forwarded.Add(1)
 	if r.Duplicate {
 		m.duplicates.Add(1)
 	}
-	if r.Sequence == 1 && !r.Duplicate && d.Sequence%recovered > 1 && m.incomplete.Add(1) == 1 {
+	if r.Sequence == 1 && !r.Duplicate && d.Sequence%recoverySequenceJump > 1 && m.incomplete.Add(1) == 1 {
 		m.cfg.Logger.Warn("the target had nothing of this repository, and gets only what the source still keeps: earlier packets were settled by all groups, or by this one for another target. Others like it are counted at the end",
 			"repository", d.RepoID, "first_forwarded", d.Sequence)
 	}
@@ -131,8 +131,8 @@ func (m *Mirror) took(d *client.Delivery, r *client.Receipt) {
 	}
 }
 
-// refusal is what becomes of a packet that the target did not take.
-func (m *Mirror) refusal(d *client.Delivery, err error) error {
+// settlementError is what becomes of a packet that the target did not take.
+func (m *Mirror) settlementError(d *client.Delivery, err error) error {
 	if client.ErrorCode(err) != client.CodeInvalidArgument {
 		return err
 	}
@@ -142,9 +142,9 @@ func (m *Mirror) refusal(d *client.Delivery, err error) error {
 	return client.Dead(err)
 }
 
-// packet is what the target gets. A packet without an id has one made of where it
+// targetPacket is what the target gets. A targetPacket without an id has one made of where it
 // comes from, the same each time.
-func (m *Mirror) packet(ctx context.Context, d *client.Delivery, route string) (*client.Packet, error) {
+func (m *Mirror) targetPacket(ctx context.Context, d *client.Delivery, route string) (*client.Packet, error) {
 	p := &client.Packet{
 		RepoID: d.RepoID, Content: d.Content, PacketID: d.PacketID, Priority: d.Priority,
 		ContentEncoding: d.ContentEncoding, Kind: d.Kind, CreatedAt: d.CreatedAt, Traceparent: d.Traceparent,
@@ -157,7 +157,7 @@ func (m *Mirror) packet(ctx context.Context, d *client.Delivery, route string) (
 	}
 	if p.PacketID == "" {
 		var err error
-		if p.PacketID, err = m.id(ctx, d); err != nil {
+		if p.PacketID, err = m.generatedID(ctx, d); err != nil {
 			return nil, err
 		}
 	}
@@ -169,9 +169,9 @@ func (m *Mirror) packet(ctx context.Context, d *client.Delivery, route string) (
 	return p, nil
 }
 
-// id names a packet that has no id. Two repositories of the source whose names differ in their spelling only may be one
+// generatedID names a packet that has no generatedID. Two repositories of the source whose names differ in their spelling only may be one
 // in the target: there each spelling has ids of its own, or one's packets would be taken for the other's.
-func (m *Mirror) id(ctx context.Context, d *client.Delivery) (string, error) {
+func (m *Mirror) generatedID(ctx context.Context, d *client.Delivery) (string, error) {
 	id := fmt.Sprintf("%s%s/%d", wire.MirrorIDPrefix, m.cfg.SourceID, d.Sequence)
 	name, err := m.cfg.Target.ResolveRepository(ctx, d.RepoID)
 	switch {
@@ -186,7 +186,7 @@ func (m *Mirror) id(ctx context.Context, d *client.Delivery) (string, error) {
 	return id, nil
 }
 
-func through(route, cluster string) bool {
+func routeContains(route, cluster string) bool {
 	for id := range strings.SplitSeq(route, ",") {
 		if id == cluster {
 			return true

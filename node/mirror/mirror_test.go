@@ -24,7 +24,7 @@ func TestPacketKeepsEveryField(t *testing.T) {
 			RepoID: "a/b", PacketID: "id", Priority: client.PriorityLow, Content: []byte("x"), ContentEncoding: client.EncodingZstd,
 			Metadata: map[string]string{"k": "v", Route: "far"}, Kind: "diff", Traceparent: "trace", CreatedAt: time.Unix(5, 0), ExpiresAt: time.Now().Add(time.Hour),
 		}
-		p, err := m.packet(t.Context(), d, "far")
+		p, err := m.targetPacket(t.Context(), d, "far")
 		noError(t, err)
 		equal(t, "packet", p, &client.Packet{
 			RepoID: "a/b", PacketID: "id", Priority: client.PriorityLow, Content: []byte("x"), ContentEncoding: client.EncodingZstd,
@@ -32,10 +32,10 @@ func TestPacketKeepsEveryField(t *testing.T) {
 		})
 		equal(t, "route of the delivery", d.Metadata[Route], "far")
 		time.Sleep(time.Hour - time.Microsecond)
-		_, err = m.packet(t.Context(), d, "")
+		_, err = m.targetPacket(t.Context(), d, "")
 		isError(t, "less than a millisecond left, which the client refuses", err, errExpired)
 		time.Sleep(time.Microsecond)
-		_, err = m.packet(t.Context(), d, "")
+		_, err = m.targetPacket(t.Context(), d, "")
 		isError(t, "no time left, which the target would take for no limit", err, errExpired)
 	})
 }
@@ -56,11 +56,11 @@ func TestReceiptsAreCountedAndWarnedOf(t *testing.T) {
 		var log strings.Builder
 		m := &Mirror{cfg: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
 		for range 2 {
-			m.took(&client.Delivery{Sequence: c.sequence}, &c.receipt)
+			m.countReceipt(&client.Delivery{Sequence: c.sequence}, &c.receipt)
 		}
 		equal(t, fmt.Sprint(c), m.Stats(), c.want)
 		equal(t, fmt.Sprint(c, ": warnings"), strings.Count(log.String(), "WARN"), c.warnings)
-		equal(t, "a timeout makes a dead letter", client.IsDead(m.refusal(&client.Delivery{}, context.DeadlineExceeded)), false)
+		equal(t, "a timeout makes a dead letter", client.IsDead(m.settlementError(&client.Delivery{}, context.DeadlineExceeded)), false)
 	}
 }
 
@@ -97,13 +97,13 @@ func TestBatches(t *testing.T) {
 	}
 	m := &Mirror{cfg: cfg}
 	for repo, want := range map[string]string{"acme/api": "mirror/src/7", "acme/a\nb": "mirror/src/7", "acme/cafe\u0301": "mirror/src/7/bc850cff50bd61bb"} {
-		id, err := m.id(t.Context(), &client.Delivery{RepoID: repo, Sequence: 7})
+		id, err := m.generatedID(t.Context(), &client.Delivery{RepoID: repo, Sequence: 7})
 		noError(t, err)
 		equal(t, "id in "+repo, id, want)
 	}
 	stop()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err := m.packet(ctx, &client.Delivery{RepoID: "acme/the\u0301"}, "")
+	_, err := m.targetPacket(ctx, &client.Delivery{RepoID: "acme/the\u0301"}, "")
 	equal(t, "an id is made without the target's answer", err == nil, false)
 }
