@@ -2,13 +2,13 @@ package api
 
 import (
 	"context"
-	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/messages/wire"
 )
 
 // Relay takes packets in. *actors.Relay is one.
@@ -37,6 +37,49 @@ type Routed interface {
 type Resolver interface {
 	// Resolve returns the name under which a repository is kept that a sender calls repo.
 	Resolve(ctx context.Context, repo string) (string, error)
+}
+
+// Delivery hands packets out. delivery.Service is one, with its sessions
+// behind an interface.
+type Delivery interface {
+	Open(ctx context.Context, cfg delivery.SessionConfig) (Session, error)
+	Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.Delivery, error)
+	Settle(ctx context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error)
+	Renew(ctx context.Context, group string, list []delivery.LeaseRef) ([]delivery.RenewReply, error)
+	Reads
+}
+
+// Session is a worker's connection. *delivery.Connection is one.
+type Session interface {
+	Ready() <-chan struct{}
+	Done() <-chan struct{}
+	Err() error
+	Take(limit int, dst []delivery.Delivery) []delivery.Delivery
+	Held() int
+	// Pending says whether more may come at once. It does not block.
+	Pending() bool
+	SetCredit(n uint32)
+	Settle(list []delivery.Settlement, done func([]delivery.SettleReply))
+	Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply))
+	// Return gives leases back, uncharged, of which the worker has begun nothing.
+	Return(list []delivery.LeaseRef)
+	// Returnable says whether all nodes understand that.
+	Returnable() bool
+	Drain()
+	Release()
+	Close()
+}
+
+// Reads looks at what is there, and ends dead letters. query.Handler does it.
+type Reads interface {
+	Lookup(ctx context.Context, repo string, name query.PacketName) (*query.PacketInfo, error)
+	ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error)
+	Repository(ctx context.Context, repo string) (*query.RepositoryInfo, error)
+	DeadLetters(ctx context.Context, q query.DeadLetterQuery) ([]query.DeadLetter, string, error)
+	Result(ctx context.Context, q query.ResultQuery) (*query.PacketResult, error)
+	EndDead(ctx context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error)
+	// LogTimeMs is the time that dead letters are dated by, in Unix milliseconds.
+	LogTimeMs() int64
 }
 
 // Cluster knows nodes, partitions and producers.
@@ -68,40 +111,4 @@ type Cluster interface {
 	// Export sends one group's state, as it is where it is led. send blocks as the
 	// receiver does.
 	Export(ctx context.Context, group uint32, send func(*waystationv1.ExportGroupResponse) error) error
-}
-
-// Calls are the calls of the API, behind both transports.
-type Calls struct {
-	relay           Relay
-	delivery        Delivery
-	cluster         Cluster
-	health          *Health
-	limits          wire.Limits
-	unread          unreadAnswers
-	log             *slog.Logger
-	responses       *responseLimiter // nil: no bound
-	workerConflicts workerConflicts
-	overloads       overloadCounter
-
-	// Memory that workers' streams use again: of *[]delivery.Delivery, and of the messagePool that these
-	// make, *[]byte.
-	deliveryPool, messagePool sync.Pool
-}
-
-// NewCalls returns the calls over what a node has.
-func NewCalls(relay Relay, delivery Delivery, cluster Cluster, health *Health, limits wire.Limits) *Calls {
-	return &Calls{relay: relay, delivery: delivery, cluster: cluster, health: health, limits: limits, unread: unreadAnswers{threshold: unreadThreshold}, log: slog.New(slog.DiscardHandler)}
-}
-
-// LogTo has the calls log what only the node's operator can mend. It must be called before the first call.
-func (c *Calls) LogTo(log *slog.Logger) { c.log = log }
-
-// checkNotDraining refuses new work while the node goes away.
-func (c *Calls) checkNotDraining() error {
-	select {
-	case <-c.health.Draining():
-		return errDraining
-	default:
-		return nil
-	}
 }

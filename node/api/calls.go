@@ -2,6 +2,8 @@ package api
 
 import (
 	"context"
+	"log/slog"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -12,35 +14,40 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Session is a worker's connection. *delivery.Connection is one.
-type Session interface {
-	Ready() <-chan struct{}
-	Done() <-chan struct{}
-	Err() error
-	Take(limit int, dst []delivery.Delivery) []delivery.Delivery
-	Held() int
-	// Pending says whether more may come at once. It does not block.
-	Pending() bool
-	SetCredit(n uint32)
-	Settle(list []delivery.Settlement, done func([]delivery.SettleReply))
-	Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply))
-	// Return gives leases back, uncharged, of which the worker has begun nothing.
-	Return(list []delivery.LeaseRef)
-	// Returnable says whether all nodes understand that.
-	Returnable() bool
-	Drain()
-	Release()
-	Close()
+// Calls are the calls of the API, behind both transports.
+type Calls struct {
+	relay           Relay
+	delivery        Delivery
+	cluster         Cluster
+	health          *Health
+	limits          wire.Limits
+	unread          unreadAnswers
+	log             *slog.Logger
+	responses       *responseLimiter // nil: no bound
+	workerConflicts workerConflicts
+	overloads       overloadCounter
+
+	// Memory that workers' streams use again: of *[]delivery.Delivery, and of the messagePool that these
+	// make, *[]byte.
+	deliveryPool, messagePool sync.Pool
 }
 
-// Delivery hands packets out. delivery.Service is one, with its sessions
-// behind an interface.
-type Delivery interface {
-	Open(ctx context.Context, cfg delivery.SessionConfig) (Session, error)
-	Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.Delivery, error)
-	Settle(ctx context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error)
-	Renew(ctx context.Context, group string, list []delivery.LeaseRef) ([]delivery.RenewReply, error)
-	Reads
+// NewCalls returns the calls over what a node has.
+func NewCalls(relay Relay, delivery Delivery, cluster Cluster, health *Health, limits wire.Limits) *Calls {
+	return &Calls{relay: relay, delivery: delivery, cluster: cluster, health: health, limits: limits, unread: unreadAnswers{threshold: unreadThreshold}, log: slog.New(slog.DiscardHandler)}
+}
+
+// LogTo has the calls log what only the node's operator can mend. It must be called before the first call.
+func (c *Calls) LogTo(log *slog.Logger) { c.log = log }
+
+// checkNotDraining refuses new work while the node goes away.
+func (c *Calls) checkNotDraining() error {
+	select {
+	case <-c.health.Draining():
+		return errDraining
+	default:
+		return nil
+	}
 }
 
 // maxListLen bounds settlements, leases and the like in one unary request.

@@ -73,50 +73,6 @@ func clearDeadlines(w http.ResponseWriter) {
 	_ = c.SetWriteDeadline(time.Time{})
 }
 
-// deadOrder reads what redriving takes, and discarding. A filter without a value, as an unset variable of a script leaves
-// it, must not widen the order to everything, nor from one packet or repository to many. Beside another filter, typed clients
-// write 0 and "" for what they do not set: that is accepted.
-func (r *jsonReader) deadOrder(req *waystationv1.RedriveDeadLettersRequest) {
-	empty := ""
-	r.object(func(key string) {
-		switch key {
-		case "repo_id":
-			if req.RepoId = r.text(); req.RepoId == "" {
-				r.fail("is empty: name a repository, or leave the field out for all of the group")
-			}
-			return
-		case "sequence":
-			if r.peek() == 'n' {
-				r.fail("is null: give the packet's number, or leave the field out for all that the other fields select")
-			}
-			req.Sequence = r.uint64()
-		case "reason":
-			req.Reason = r.text()
-		case "limit":
-			req.Limit = r.uint32()
-			return
-		case "cursor":
-			req.Cursor = r.text()
-			return
-		case "since":
-			req.Since = r.timestamp()
-		case "until":
-			req.Until = r.timestamp()
-		case "rate":
-			req.Rate = r.uint32()
-			return
-		default:
-			r.failUnknownField()
-		}
-		empty = key
-	})
-	if r.err == nil && empty != "" && DeadScope(req) != "" {
-		r.push(empty)
-		r.fail("has no value: give one, or leave the field out for all of the group")
-		r.pop()
-	}
-}
-
 type jsonDeadLetter struct {
 	RepoID    string `json:"repo_id"`
 	Sequence  uint64 `json:"sequence,string"`

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bytes"
 	"net/http"
 	"time"
 
@@ -62,65 +61,6 @@ func (h *HTTP) group(w http.ResponseWriter, r *http.Request, p requestParams) er
 	}
 	h.writeJSON(w, http.StatusOK, GroupJSON(g))
 	return nil
-}
-
-// groupSettings reads a groupSettings's settings, and its name where that is not in the path.
-func (r *jsonReader) groupSettings(name *string, s *waystationv1.GroupSettings) {
-	r.object(func(key string) {
-		switch {
-		case r.null(): // the setting stays as it is
-		case key == "name" && name != nil:
-			*name = r.text()
-		case key == "start":
-			s.Start = new(r.text())
-		case key == "max_attempts":
-			s.MaxAttempts = new(r.uint32())
-		case key == "backoff_base":
-			s.BackoffBase = r.settingDuration()
-		case key == "backoff_max":
-			s.BackoffMax = r.settingDuration()
-		case key == "lease":
-			s.Lease = r.settingDuration()
-		case key == "max_batch":
-			s.MaxBatch = new(r.uint32())
-		case key == "order_policy":
-			s.OrderPolicy = new(r.text())
-		case key == "strategy":
-			s.Strategy = new(r.text())
-		case key == "time_to_live":
-			s.TimeToLive = r.settingDuration()
-		case key == "rate_limit":
-			s.RateLimit = new(r.uint32())
-		case key == "worker_rate":
-			s.WorkerRate = new(r.uint32())
-		case key == "worker_rate_min":
-			s.WorkerRateMin = new(r.uint32())
-		case key == "result_ttl":
-			s.ResultTtl = r.settingDuration()
-		case key == "kind_result_ttl":
-			s.KindResultTtl = map[string]*durationpb.Duration{}
-			r.object(func(kind string) { s.KindResultTtl[kind] = r.settingDuration() })
-		case key == "variant":
-			s.Variant = new(r.text())
-		case key == "variant_share":
-			s.VariantShare = new(r.percent())
-		case key == "variant_match":
-			s.VariantMatch = new(r.text())
-		case key == "variant_max_failures":
-			s.VariantMaxFailures = new(r.percent())
-		default:
-			r.failUnknownField()
-		}
-	})
-}
-
-// settingDuration reads a duration of a group's settings. An empty one is a variable that was not set, and not 0s, which ends a
-// group's time to live.
-func (r *jsonReader) settingDuration() *durationpb.Duration {
-	if r.peek() == '"' && bytes.HasPrefix(r.data[r.offset:], []byte(`""`)) {
-		r.fail(`is empty: give a duration such as "90s", or leave the field out`)
-	}
-	return durationpb.New(r.duration())
 }
 
 type jsonGroupSettings struct {

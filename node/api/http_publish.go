@@ -32,6 +32,30 @@ func (h *HTTP) publish(w http.ResponseWriter, r *http.Request, p requestParams) 
 	return nil
 }
 
+// readPacket reads a packet: as JSON, or as a body that is the content. release is
+// called once its bytes are needed no more; not after an error.
+func (h *HTTP) readPacket(w http.ResponseWriter, r *http.Request, repo string) (packet wire.PacketFields, release func(), err error) {
+	json, err := isJSON(r)
+	switch {
+	case err != nil:
+	case json:
+		packet, release, err = h.readJSONPacket(w, r, repo)
+	default:
+		packet, release, err = h.readRawPacket(w, r, repo)
+	}
+	if err != nil {
+		return packet, nil, err
+	}
+	if err = h.checkSize(&packet); err == nil {
+		err = CheckEncoding(packet.Encoding, packet.Content)
+	}
+	if err != nil {
+		release()
+		return packet, nil, err
+	}
+	return packet, release, nil
+}
+
 // checkSize finds what is too large before the relay does, which knows no status
 // of its own for it.
 func (h *HTTP) checkSize(p *wire.PacketFields) error {

@@ -4,9 +4,7 @@ import (
 	"crypto/rand"
 	"net/http"
 	"net/url"
-	"strconv"
 
-	"github.com/waystation/waystation/actors/query"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
 )
@@ -78,30 +76,6 @@ func (h *HTTP) call(w http.ResponseWriter, r *http.Request, p requestParams) err
 	return nil
 }
 
-// readPacket reads a packet: as JSON, or as a body that is the content. release is
-// called once its bytes are needed no more; not after an error.
-func (h *HTTP) readPacket(w http.ResponseWriter, r *http.Request, repo string) (packet wire.PacketFields, release func(), err error) {
-	json, err := isJSON(r)
-	switch {
-	case err != nil:
-	case json:
-		packet, release, err = h.readJSONPacket(w, r, repo)
-	default:
-		packet, release, err = h.readRawPacket(w, r, repo)
-	}
-	if err != nil {
-		return packet, nil, err
-	}
-	if err = h.checkSize(&packet); err == nil {
-		err = CheckEncoding(packet.Encoding, packet.Content)
-	}
-	if err != nil {
-		release()
-		return packet, nil, err
-	}
-	return packet, release, nil
-}
-
 // parseWaitQuery reads for whose result, and how long, a call waits.
 func parseWaitQuery(values url.Values) (group string, waitMs uint32, err error) {
 	if group = values.Get("group"); group == "" {
@@ -126,45 +100,4 @@ func (h *HTTP) result(w http.ResponseWriter, r *http.Request, p requestParams) e
 	}
 	h.writeResult(w, ResultAsJSON(x.GetResult()))
 	return nil
-}
-
-// matchPacket reads {repo}/results/{packet} and {repo}/packets/{packet}.
-func (h *HTTP) matchPacket(m pathEndpoints, repo []string, packet string) (pathEndpoints, requestParams, error) {
-	name, err := url.PathUnescape(packet)
-	if err != nil || name == "" {
-		return pathEndpoints{}, requestParams{}, invalid("packet_id", strconv.Quote(packet)+": want a packet's id or sequence")
-	}
-	m, p, err := matchWithRepo(m, repo)
-	p.packet = name
-	return m, p, err
-}
-
-// packetName says by what the path's last segment names a packet: an id, a sequence, or whichever a number turns out to be.
-func (p *requestParams) packetName() (sequence uint64, id string, or bool, err error) {
-	switch by := p.query.Get("by"); by {
-	case "id":
-		return 0, p.packet, false, nil
-	case "":
-		return 0, p.packet, query.ParseSequence(p.packet) != 0, nil
-	case "sequence":
-		if sequence, err = strconv.ParseUint(p.packet, 10, 64); err == nil && sequence > 0 {
-			return sequence, "", false, nil
-		}
-		return 0, "", false, invalid("sequence", strconv.Quote(p.packet)+": want a whole number from 1")
-	default:
-		return 0, "", false, invalid("by", strconv.Quote(by)+": want id or sequence")
-	}
-}
-
-// matchPost reads {repo}/call and the like, to which is posted; it may be a repository, too.
-func (h *HTTP) matchPost(segments []string, post endpoint) (pathEndpoints, requestParams, error) {
-	whole, err := repoOf(segments)
-	if err != nil {
-		return pathEndpoints{}, requestParams{}, err
-	}
-	get := func(w http.ResponseWriter, r *http.Request, p requestParams) error {
-		p.repo = whole
-		return h.repository(w, r, p)
-	}
-	return matchWithRepo(pathEndpoints{get: noBody(get), post: post}, segments[:len(segments)-1])
 }

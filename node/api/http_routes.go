@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
 )
 
@@ -16,6 +17,23 @@ type requestParams struct {
 	group  string
 	packet string     // its id or its sequence
 	query  url.Values // only what the endpoint declares
+}
+
+// packetName says by what the path's last segment names a packet: an id, a sequence, or whichever a number turns out to be.
+func (p *requestParams) packetName() (sequence uint64, id string, or bool, err error) {
+	switch by := p.query.Get("by"); by {
+	case "id":
+		return 0, p.packet, false, nil
+	case "":
+		return 0, p.packet, query.ParseSequence(p.packet) != 0, nil
+	case "sequence":
+		if sequence, err = strconv.ParseUint(p.packet, 10, 64); err == nil && sequence > 0 {
+			return sequence, "", false, nil
+		}
+		return 0, "", false, invalid("sequence", strconv.Quote(p.packet)+": want a whole number from 1")
+	default:
+		return 0, "", false, invalid("by", strconv.Quote(by)+": want id or sequence")
+	}
 }
 
 // pathEndpoints are a path's endpoints. HEAD goes where GET goes. Early ones answer
@@ -96,6 +114,30 @@ func (h *HTTP) matchRepo(segments []string) (pathEndpoints, requestParams, error
 		return h.matchPacket(pathEndpoints{get: noBody(h.result, "group", "wait_ms", "by")}, segments[:n-2], segments[n-1])
 	}
 	return matchWithRepo(pathEndpoints{get: noBody(h.repository)}, segments)
+}
+
+// matchPacket reads {repo}/results/{packet} and {repo}/packets/{packet}.
+func (h *HTTP) matchPacket(m pathEndpoints, repo []string, packet string) (pathEndpoints, requestParams, error) {
+	name, err := url.PathUnescape(packet)
+	if err != nil || name == "" {
+		return pathEndpoints{}, requestParams{}, invalid("packet_id", strconv.Quote(packet)+": want a packet's id or sequence")
+	}
+	m, p, err := matchWithRepo(m, repo)
+	p.packet = name
+	return m, p, err
+}
+
+// matchPost reads {repo}/call and the like, to which is posted; it may be a repository, too.
+func (h *HTTP) matchPost(segments []string, post endpoint) (pathEndpoints, requestParams, error) {
+	whole, err := repoOf(segments)
+	if err != nil {
+		return pathEndpoints{}, requestParams{}, err
+	}
+	get := func(w http.ResponseWriter, r *http.Request, p requestParams) error {
+		p.repo = whole
+		return h.repository(w, r, p)
+	}
+	return matchWithRepo(pathEndpoints{get: noBody(get), post: post}, segments[:len(segments)-1])
 }
 
 func matchWithRepo(m pathEndpoints, segments []string) (pathEndpoints, requestParams, error) {

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"strconv"
 	"time"
 
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -99,8 +98,4 @@ func nonNil(s []string) []string {
 		return []string{}
 	}
 	return s
-}
-
-func formatSeconds(d time.Duration) string {
-	return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) + "s"
 }

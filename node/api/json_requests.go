@@ -1,6 +1,10 @@
 package api
 
 import (
+	"bytes"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
 )
@@ -191,4 +195,107 @@ func (r *jsonReader) renew(req *waystationv1.RenewRequest) {
 			req.Leases = append(req.Leases, l)
 		})
 	})
+}
+
+// deadOrder reads what redriving takes, and discarding. A filter without a value, as an unset variable of a script leaves
+// it, must not widen the order to everything, nor from one packet or repository to many. Beside another filter, typed clients
+// write 0 and "" for what they do not set: that is accepted.
+func (r *jsonReader) deadOrder(req *waystationv1.RedriveDeadLettersRequest) {
+	empty := ""
+	r.object(func(key string) {
+		switch key {
+		case "repo_id":
+			if req.RepoId = r.text(); req.RepoId == "" {
+				r.fail("is empty: name a repository, or leave the field out for all of the group")
+			}
+			return
+		case "sequence":
+			if r.peek() == 'n' {
+				r.fail("is null: give the packet's number, or leave the field out for all that the other fields select")
+			}
+			req.Sequence = r.uint64()
+		case "reason":
+			req.Reason = r.text()
+		case "limit":
+			req.Limit = r.uint32()
+			return
+		case "cursor":
+			req.Cursor = r.text()
+			return
+		case "since":
+			req.Since = r.timestamp()
+		case "until":
+			req.Until = r.timestamp()
+		case "rate":
+			req.Rate = r.uint32()
+			return
+		default:
+			r.failUnknownField()
+		}
+		empty = key
+	})
+	if r.err == nil && empty != "" && DeadScope(req) != "" {
+		r.push(empty)
+		r.fail("has no value: give one, or leave the field out for all of the group")
+		r.pop()
+	}
+}
+
+// groupSettings reads a groupSettings's settings, and its name where that is not in the path.
+func (r *jsonReader) groupSettings(name *string, s *waystationv1.GroupSettings) {
+	r.object(func(key string) {
+		switch {
+		case r.null(): // the setting stays as it is
+		case key == "name" && name != nil:
+			*name = r.text()
+		case key == "start":
+			s.Start = new(r.text())
+		case key == "max_attempts":
+			s.MaxAttempts = new(r.uint32())
+		case key == "backoff_base":
+			s.BackoffBase = r.settingDuration()
+		case key == "backoff_max":
+			s.BackoffMax = r.settingDuration()
+		case key == "lease":
+			s.Lease = r.settingDuration()
+		case key == "max_batch":
+			s.MaxBatch = new(r.uint32())
+		case key == "order_policy":
+			s.OrderPolicy = new(r.text())
+		case key == "strategy":
+			s.Strategy = new(r.text())
+		case key == "time_to_live":
+			s.TimeToLive = r.settingDuration()
+		case key == "rate_limit":
+			s.RateLimit = new(r.uint32())
+		case key == "worker_rate":
+			s.WorkerRate = new(r.uint32())
+		case key == "worker_rate_min":
+			s.WorkerRateMin = new(r.uint32())
+		case key == "result_ttl":
+			s.ResultTtl = r.settingDuration()
+		case key == "kind_result_ttl":
+			s.KindResultTtl = map[string]*durationpb.Duration{}
+			r.object(func(kind string) { s.KindResultTtl[kind] = r.settingDuration() })
+		case key == "variant":
+			s.Variant = new(r.text())
+		case key == "variant_share":
+			s.VariantShare = new(r.percent())
+		case key == "variant_match":
+			s.VariantMatch = new(r.text())
+		case key == "variant_max_failures":
+			s.VariantMaxFailures = new(r.percent())
+		default:
+			r.failUnknownField()
+		}
+	})
+}
+
+// settingDuration reads a duration of a group's settings. An empty one is a variable that was not set, and not 0s, which ends a
+// group's time to live.
+func (r *jsonReader) settingDuration() *durationpb.Duration {
+	if r.peek() == '"' && bytes.HasPrefix(r.data[r.offset:], []byte(`""`)) {
+		r.fail(`is empty: give a duration such as "90s", or leave the field out`)
+	}
+	return durationpb.New(r.duration())
 }

@@ -24,13 +24,3 @@ func ParsePercent(text string) (hundredths uint32, ok bool) {
 	n := math.Round(v * 100)
 	return uint32(n), math.Abs(n-v*100) < 1e-6
 }
-
-// percent reads a part of something, such as "5%".
-func (r *jsonReader) percent() uint32 {
-	text := r.text()
-	v, ok := ParsePercent(text)
-	if !ok {
-		r.fail(`%.40q: want a percentage from "0%%" to "100%%", such as "2.5%%"`, text)
-	}
-	return v
-}

@@ -14,18 +14,6 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Reads looks at what is there, and ends dead letters. query.Handler does it.
-type Reads interface {
-	Lookup(ctx context.Context, repo string, name query.PacketName) (*query.PacketInfo, error)
-	ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error)
-	Repository(ctx context.Context, repo string) (*query.RepositoryInfo, error)
-	DeadLetters(ctx context.Context, q query.DeadLetterQuery) ([]query.DeadLetter, string, error)
-	Result(ctx context.Context, q query.ResultQuery) (*query.PacketResult, error)
-	EndDead(ctx context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error)
-	// LogTimeMs is the time that dead letters are dated by, in Unix milliseconds.
-	LogTimeMs() int64
-}
-
 // lookup answers a LookupPacketResponse, with the packet's bytes as they were sent.
 func (c *Calls) lookup(ctx context.Context, q *waystationv1.LookupPacketRequest) (*codec.Raw, error) {
 	info, err := c.delivery.Lookup(ctx, q.GetRepoId(),

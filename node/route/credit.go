@@ -43,14 +43,6 @@ func (s *routedSession) remoteShare() float64 {
 	return ratio * ratio * ratio * ratio
 }
 
-// recordWait notes how long a packet recordWait at the node that delivers it. What had to wait
-// for another reason than workers does not count.
-func (x *subSession) recordWait(d *delivery.Delivery, nowMs int64) {
-	if d.Attempt == 1 && d.RedriveOf == 0 {
-		x.meanWaitMs += (float64(max(nowMs-d.AcceptedMs, 0)) - x.meanWaitMs) / waitSamples
-	}
-}
-
 // useEqualShares has the credit lent to all nodes alike, whichever comes first: for a session
 // that is too short to learn where packets wait for longest.
 func (s *routedSession) useEqualShares() {

@@ -49,6 +49,19 @@ func (r *Router) watchCluster() {
 	}
 }
 
+// watchTable has told called after each new table, until forget is called.
+func (r *Router) watchTable(onChange func()) (unwatch func()) {
+	key := &onChange
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.tableWatchers[key] = onChange
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.tableWatchers, key)
+	}
+}
+
 // rebuildTable makes the next table.
 func (r *Router) rebuildTable() {
 	r.mu.Lock()

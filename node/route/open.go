@@ -60,19 +60,6 @@ var refusedLeadersMoved = &refuse.Refusal{
 	Message: "other nodes lead partitions now; open the session again",
 }
 
-// watchTable has told called after each new table, until forget is called.
-func (r *Router) watchTable(onChange func()) (unwatch func()) {
-	key := &onChange
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.tableWatchers[key] = onChange
-	return func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		delete(r.tableWatchers, key)
-	}
-}
-
 // Open implements api.Delivery.
 func (x routedDelivery) Open(ctx context.Context, cfg delivery.SessionConfig) (api.Session, error) {
 	r := x.r

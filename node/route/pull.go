@@ -53,15 +53,6 @@ func (x routedDelivery) Pull(ctx context.Context, cfg delivery.PullConfig) ([]de
 	return out[:n], err
 }
 
-// takeQueued is what came from other nodes and was not taken.
-func (s *routedSession) takeQueued() []delivery.Delivery {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	list := s.queue
-	s.queue = nil
-	return list
-}
-
 // routedPull is one round of work.
 type routedPull struct {
 	s           *routedSession
@@ -146,17 +137,4 @@ func (p *routedPull) awaitSignal(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-}
-
-// openProgress says whether every sub-session was opened or failed to, and how many packets
-// the worker gets again.
-func (s *routedSession) openProgress() (all bool, redelivered int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	all, redelivered = true, s.local.Redelivered()
-	for _, x := range s.remotes {
-		all = all && x.attempted
-		redelivered += x.redelivered
-	}
-	return all, redelivered
 }

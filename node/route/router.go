@@ -83,6 +83,9 @@ func (r *Router) spawn(f func()) bool {
 // Relay takes packets of all partitions.
 func (r *Router) Relay() api.Routed { return routedRelay{r} }
 
+// routedDelivery implements api.Delivery.
+type routedDelivery struct{ r *Router }
+
 // Delivery hands out packets of all partitions.
 func (r *Router) Delivery() api.Delivery { return routedDelivery{r} }
 

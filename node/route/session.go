@@ -249,6 +249,28 @@ func (s *routedSession) Take(limit int, dst []delivery.Delivery) []delivery.Deli
 	return dst[:from+len(admitted)]
 }
 
+// takeQueued is what came from other nodes and was not taken.
+func (s *routedSession) takeQueued() []delivery.Delivery {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	list := s.queue
+	s.queue = nil
+	return list
+}
+
+// openProgress says whether every sub-session was opened or failed to, and how many packets
+// the worker gets again.
+func (s *routedSession) openProgress() (all bool, redelivered int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all, redelivered = true, s.local.Redelivered()
+	for _, x := range s.remotes {
+		all = all && x.attempted
+		redelivered += x.redelivered
+	}
+	return all, redelivered
+}
+
 // Held implements api.Session.
 func (s *routedSession) Held() int {
 	s.mu.Lock()

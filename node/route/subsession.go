@@ -51,6 +51,14 @@ type subSession struct {
 
 func (x *subSession) isRemote() bool { return x.wake != nil }
 
+// recordWait notes how long a packet recordWait at the node that delivers it. What had to wait
+// for another reason than workers does not count.
+func (x *subSession) recordWait(d *delivery.Delivery, nowMs int64) {
+	if d.Attempt == 1 && d.RedriveOf == 0 {
+		x.meanWaitMs += (float64(max(nowMs-d.AcceptedMs, 0)) - x.meanWaitMs) / waitSamples
+	}
+}
+
 // wakeSender has what is in out sent. The caller holds session.mu.
 func (x *subSession) wakeSender() {
 	select {

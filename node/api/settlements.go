@@ -1,0 +1,60 @@
+package api
+
+import (
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/repository"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+func settlementsOf(list []*waystationv1.Settlement) []delivery.Settlement {
+	out := make([]delivery.Settlement, len(list))
+	for i, s := range list {
+		out[i] = delivery.Settlement{
+			Repo: s.GetRepoId(), Seq: repository.Seq(s.GetSequence()), Token: repository.Token(s.GetLeaseToken()),
+			Outcome: outcomeCode(s.GetOutcome()), Error: s.GetError(), Result: s.GetResult(), RetryAfterMs: s.GetRetryAfterMs(),
+			Uncharged: s.GetUncharged(),
+		}
+	}
+	return out
+}
+
+// outcomeCode keeps what is out of range out of range.
+func outcomeCode(o waystationv1.Outcome) delivery.Outcome {
+	if o < 0 || o > waystationv1.Outcome_RELEASE {
+		return 0
+	}
+	return delivery.Outcome(o)
+}
+
+func leaseRefsOf(list []*waystationv1.LeaseRef) []delivery.LeaseRef {
+	out := make([]delivery.LeaseRef, len(list))
+	for i, l := range list {
+		out[i] = delivery.LeaseRef{Repo: l.GetRepoId(), Token: repository.Token(l.GetLeaseToken())}
+	}
+	return out
+}
+
+func settlementResult(o *delivery.SettleReply) *waystationv1.SettlementResult {
+	r := &waystationv1.SettlementResult{}
+	fillSettlement(r, o)
+	return r
+}
+
+func fillSettlement(r *waystationv1.SettlementResult, o *delivery.SettleReply) {
+	r.RepoId, r.Sequence, r.Dead = o.Repo, uint64(o.Seq), o.Dead
+	if o.Refusal != nil {
+		r.Error = refused(o.Refusal).proto()
+	}
+}
+
+func renewResult(o *delivery.RenewReply) *waystationv1.RenewResult {
+	r := &waystationv1.RenewResult{RepoId: o.Repo, LeaseToken: uint64(o.Token)}
+	if o.Refusal != nil {
+		r.Error = refused(o.Refusal).proto()
+		return r
+	}
+	r.LeaseExpiresAt = timestamppb.New(timeOf(o.ExpiresMs))
+	return r
+}

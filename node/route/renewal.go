@@ -1,0 +1,72 @@
+package route
+
+import (
+	"time"
+
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
+)
+
+// pendingRenewal is a worker's renewal on its way.
+type pendingRenewal struct {
+	lease delivery.LeaseRef
+	index int
+	done  func([]delivery.RenewReply)
+}
+
+func (x *pendingRenewal) answer(expires int64, refusal *refuse.Refusal) {
+	x.done([]delivery.RenewReply{{Index: x.index, Repo: x.lease.Repo, Token: x.lease.Token, ExpiresMs: expires, Refusal: refusal}})
+}
+
+// Renew implements api.Session. What has no leader is refused: the worker's lease
+// does not hang on one renewal.
+func (s *routedSession) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
+	t := s.r.table.Load()
+	var local []delivery.LeaseRef
+	var indexes []int
+	var leaderless []*pendingRenewal
+	s.mu.Lock()
+	s.ledger.endExpired(time.Now())
+	for i := range list {
+		to := &t.targets[s.partitionOf(list[i].Repo)]
+		x := &pendingRenewal{list[i], i, done}
+		y := s.remotes[to.node]
+		switch {
+		case to.hasLeader && to.local:
+			local, indexes = append(local, list[i]), append(indexes, i)
+		case to.hasLeader && y != nil && y.up && !s.ended:
+			s.lastRequestID++
+			y.queueRenewal(s.lastRequestID, x)
+		default:
+			leaderless = append(leaderless, x)
+		}
+	}
+	s.mu.Unlock()
+	for _, x := range leaderless {
+		x.answer(0, refusedNoAnswer)
+	}
+	if len(local) == 0 {
+		return
+	}
+	s.local.Renew(local, func(out []delivery.RenewReply) {
+		s.mu.Lock()
+		for i := range out {
+			s.recordRenewal(leaseKey{out[i].Repo, out[i].Token}, out[i].Refusal)
+		}
+		s.mu.Unlock()
+		for i := range out {
+			out[i].Index = indexes[out[i].Index]
+		}
+		done(out)
+	})
+}
+
+// recordRenewal notes the answer to a renewal. The caller holds s.mu.
+func (s *routedSession) recordRenewal(k leaseKey, refusal *refuse.Refusal) {
+	switch {
+	case refusal == nil:
+		s.ledger.extendLease(k)
+	case refusal.Code == refuse.CodeStaleLease:
+		s.ledger.endLease(k)
+	}
+}

@@ -1,0 +1,117 @@
+package route
+
+import (
+	"context"
+
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+// Settle implements api.Delivery. What a leader does not answer is refused as
+// UNAVAILABLE: the same settlement twice is fine.
+func (x routedDelivery) Settle(ctx context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error) {
+	r := x.r
+	if r.table.Load().allLocal || len(list) == 0 {
+		return r.delivery.Settle(ctx, group, list)
+	}
+	out := make([]delivery.SettleReply, len(list))
+	for i := range list {
+		out[i] = delivery.SettleReply{Index: i, Repo: list[i].Repo, Seq: list[i].Seq, Refusal: refusedNoAnswer}
+	}
+	batches := splitByLeader(r, list, func(s *delivery.Settlement) string { return s.Repo }, func(i int, why *refuse.Refusal) { out[i].Refusal = why })
+	err := forEachBatch(batches, func(p *leaderBatch[delivery.Settlement]) error {
+		outcomes, err := r.settleAt(ctx, group, p)
+		if err != nil && !isRetriable(err) {
+			return err
+		}
+		for i, at := range p.indexes[:min(len(outcomes), len(p.indexes))] {
+			out[at].Refusal, out[at].Dead = outcomes[i].Refusal, outcomes[i].Dead
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return out, ctx.Err()
+}
+
+func (r *Router) settleAt(ctx context.Context, group string, p *leaderBatch[delivery.Settlement]) ([]delivery.SettleReply, error) {
+	if p.leader.addr == "" {
+		return r.delivery.Settle(ctx, group, p.list)
+	}
+	req := &waystationv1.SettleRequest{Group: group}
+	for i := range p.list {
+		req.Settlements = append(req.Settlements, settlementProto(&p.list[i]))
+	}
+	var resp waystationv1.SettleResponse
+	if err := r.invoke(ctx, p.leader, p.partition, waystationv1.Waystation_Settle_FullMethodName, req, &resp); err != nil {
+		return nil, err
+	}
+	out := make([]delivery.SettleReply, len(resp.GetResults()))
+	for i, s := range resp.GetResults() {
+		out[i].Refusal, out[i].Dead = refusalOf(s.GetError()), s.GetDead()
+	}
+	return out, nil
+}
+
+func settlementProto(s *delivery.Settlement) *waystationv1.Settlement {
+	p := &waystationv1.Settlement{}
+	fillSettlement(p, s)
+	return p
+}
+
+func fillSettlement(p *waystationv1.Settlement, s *delivery.Settlement) {
+	p.RepoId, p.Sequence, p.LeaseToken = s.Repo, uint64(s.Seq), uint64(s.Token)
+	p.Outcome, p.Error, p.Result, p.RetryAfterMs = waystationv1.Outcome(s.Outcome), s.Error, s.Result, s.RetryAfterMs
+	p.Uncharged = s.Uncharged
+}
+
+// Renew implements api.Delivery.
+func (x routedDelivery) Renew(ctx context.Context, group string, list []delivery.LeaseRef) ([]delivery.RenewReply, error) {
+	r := x.r
+	if r.table.Load().allLocal || len(list) == 0 {
+		return r.delivery.Renew(ctx, group, list)
+	}
+	out := make([]delivery.RenewReply, len(list))
+	for i := range list {
+		out[i] = delivery.RenewReply{Index: i, Repo: list[i].Repo, Token: list[i].Token, Refusal: refusedNoAnswer}
+	}
+	batches := splitByLeader(r, list, func(l *delivery.LeaseRef) string { return l.Repo }, func(i int, why *refuse.Refusal) { out[i].Refusal = why })
+	err := forEachBatch(batches, func(p *leaderBatch[delivery.LeaseRef]) error {
+		outcomes, err := r.renewAt(ctx, group, p)
+		if err != nil && !isRetriable(err) {
+			return err
+		}
+		for i, at := range p.indexes[:min(len(outcomes), len(p.indexes))] {
+			out[at].Refusal, out[at].ExpiresMs = outcomes[i].Refusal, outcomes[i].ExpiresMs
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return out, ctx.Err()
+}
+
+func (r *Router) renewAt(ctx context.Context, group string, p *leaderBatch[delivery.LeaseRef]) ([]delivery.RenewReply, error) {
+	if p.leader.addr == "" {
+		return r.delivery.Renew(ctx, group, p.list)
+	}
+	req := &waystationv1.RenewRequest{Group: group}
+	for i := range p.list {
+		req.Leases = append(req.Leases, &waystationv1.LeaseRef{RepoId: p.list[i].Repo, LeaseToken: uint64(p.list[i].Token)})
+	}
+	var resp waystationv1.RenewResponse
+	if err := r.invoke(ctx, p.leader, p.partition, waystationv1.Waystation_Renew_FullMethodName, req, &resp); err != nil {
+		return nil, err
+	}
+	out := make([]delivery.RenewReply, len(resp.GetResults()))
+	for i, l := range resp.GetResults() {
+		out[i] = delivery.RenewReply{Refusal: refusalOf(l.GetError())}
+		if t := l.GetLeaseExpiresAt(); t != nil {
+			out[i].ExpiresMs = t.AsTime().UnixMilli()
+		}
+	}
+	return out, nil
+}
