@@ -18,6 +18,7 @@ import (
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
+	"github.com/waystation/waystation/node/api"
 )
 
 const (
@@ -174,12 +175,8 @@ func (d *deliverStream) sendPending() (bool, error) {
 		return false, err
 	}
 	for i := range list {
-		x := &list[i]
-		b = wire.AppendDelivery(b, &wire.DeliveryView{
-			Packet: x.Packet, Sequence: uint64(x.Seq), LeaseToken: uint64(x.Token), Attempt: x.Attempt, LeaseMs: x.LeaseMs,
-			LeaseExpiresMs: x.ExpiresMs, AcceptedMs: x.AcceptedMs, Redelivered: x.Redelivered, RedriveOf: uint64(x.RedriveOf),
-			Suspect: x.Suspect, FirstSequence: uint64(x.FirstSeq),
-		})
+		v := api.DeliveryView(&list[i])
+		b = wire.AppendDelivery(b, &v)
 	}
 	*buf = b
 	if err := d.stream.SendMsg(&codec.Raw{Bytes: b, Release: func() { d.buffers.Put(buf) }}); err != nil {

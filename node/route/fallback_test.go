@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
@@ -32,21 +31,6 @@ func TestFrameKeepsItsPacketsWhenItGrows(t *testing.T) {
 		got = append(got, *f.buf...)
 	}
 	equal(t, "intact", bytes.Equal(got, want), true)
-}
-
-func TestInterleavedAnswersReachTheirOwnSinks(t *testing.T) {
-	var out answers
-	for range 2 {
-		var sinks [3]resultRecorder
-		for i := range uint64(6) {
-			out.add(&sinks[i%3], actors.PublishResult{Index: i})
-		}
-		equal(t, "calls", len(out.list), 3)
-		out.give()
-		for i := range uint64(3) {
-			equal(t, "results", sinks[i].list, []actors.PublishResult{{Index: i}, {Index: i + 3}})
-		}
-	}
 }
 
 func TestBookIgnoresUnexpectedAnswers(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/inflight"
 )
 
 // forwardLink is what this node forwards to another one: packets over one stream at a
@@ -31,12 +32,23 @@ type forwardLink struct {
 	closed      bool
 	retryAt     time.Time       // no stream is tried before
 	frames      []*publishFrame // to be sent; the last one is being filled
-	unanswered  slots
+	unanswered  inflight.Table[forwardedPacket]
 	sent        uint64          // ordinals that were given to the stream
 	framesAhead int             // frames sent since the last answer came
 	loads       []partitionLoad // by partition
 	silentSince time.Time
 }
+
+// forwardedPacket is what a link keeps of a packet until the packet is answered.
+type forwardedPacket struct {
+	sink      actors.Sink
+	index     uint64 // in the sender's stream
+	bytes     int
+	partition repository.PartitionID
+}
+
+// resultGatherer collects results under a lock, to be flushed to their sinks after the unlock.
+type resultGatherer = inflight.Gatherer[actors.Sink, actors.PublishResult]
 
 // partitionLoad is what is on a link for one partition.
 type partitionLoad struct{ packets, bytes int }
@@ -68,7 +80,7 @@ func (l *forwardLink) enqueue(list []routedPacket, sink actors.Sink, refused []a
 	linkRefusal := (*refuse.Refusal)(nil)
 	if l.closed || !l.retryAt.IsZero() && time.Now().Before(l.retryAt) {
 		linkRefusal = l.refusedUnsent
-	} else if l.unanswered.open == 0 {
+	} else if l.unanswered.Len() == 0 {
 		l.silentSince = time.Now()
 	}
 	for i := range list {
@@ -76,7 +88,7 @@ func (l *forwardLink) enqueue(list []routedPacket, sink actors.Sink, refused []a
 		n := len(p.raw) + packetOverhead
 		f := &l.loads[p.partition]
 		refusal := linkRefusal
-		if refusal == nil && (l.unanswered.open >= l.r.cfg.LinkPackets ||
+		if refusal == nil && (l.unanswered.Len() >= l.r.cfg.LinkPackets ||
 			f.packets > 0 && (f.packets >= l.r.cfg.CreditPackets || f.bytes+n > l.r.cfg.CreditBytes)) {
 			refusal = l.refusedCredit
 		}
@@ -86,7 +98,7 @@ func (l *forwardLink) enqueue(list []routedPacket, sink actors.Sink, refused []a
 		}
 		f.packets++
 		f.bytes += n
-		l.unanswered.add(forwardedPacket{sink: sink, index: p.index, bytes: n, partition: p.partition})
+		l.unanswered.Put(forwardedPacket{sink: sink, index: p.index, bytes: n, partition: p.partition})
 		l.appendToFrame(p.raw)
 	}
 	l.wakeSender()
@@ -98,10 +110,7 @@ func (l *forwardLink) wakeSender() {
 	if len(l.frames) == 0 {
 		return
 	}
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	signal(l.wake)
 }
 
 // packetsFieldTag is the key of PublishStreamRequest.packets.
@@ -180,48 +189,45 @@ func (l *forwardLink) packetsInFlight(p repository.PartitionID) int {
 // it, and this one has had its time. That includes packets whose frame is still
 // queued: the frame is sent later, when the node may lead again.
 func (l *forwardLink) abandon(p repository.PartitionID) {
-	var out answers
+	var out resultGatherer
 	l.mu.Lock()
-	l.unanswered.drain(func(_ uint64, s *forwardedPacket) bool {
-		if s.partition != p {
-			return false
+	for ordinal, s := range l.unanswered.All {
+		if s.partition == p {
+			l.unanswered.Take(ordinal)
+			l.failPacket(&out, &s, refusedUnknown)
 		}
-		out.add(s.sink, actors.PublishResult{Index: s.index, Refusal: refusedUnknown})
-		l.releaseLoad(s)
-		return true
-	})
+	}
 	l.mu.Unlock()
-	out.give()
+	out.Flush()
 }
 
 // failPacket answers a packet that will not be answered any more by the node. The
 // caller holds l.mu.
-func (l *forwardLink) failPacket(out *answers, ordinal uint64, s *forwardedPacket) {
-	refusal := l.refusedUnsent
-	if ordinal < l.sent {
-		refusal = refusedUnknown
-	}
-	out.add(s.sink, actors.PublishResult{Index: s.index, Refusal: refusal})
+func (l *forwardLink) failPacket(out *resultGatherer, s *forwardedPacket, refusal *refuse.Refusal) {
+	*out.Next(s.sink) = actors.PublishResult{Index: s.index, Refusal: refusal}
 	l.releaseLoad(s)
 }
 
 // failAll answers everything on the link, as its stream broke, and lets no other
 // stream begin for a while.
 func (l *forwardLink) failAll(wait time.Duration) {
-	var out answers
+	var out resultGatherer
 	l.mu.Lock()
-	l.unanswered.drain(func(ordinal uint64, s *forwardedPacket) bool {
-		l.failPacket(&out, ordinal, s)
-		return true
-	})
-	l.unanswered.reset()
+	for ordinal, s := range l.unanswered.All {
+		refusal := l.refusedUnsent
+		if ordinal < l.sent {
+			refusal = refusedUnknown
+		}
+		l.failPacket(&out, &s, refusal)
+	}
+	l.unanswered.Reset()
 	for _, f := range l.frames {
 		l.r.buffers.Put(f.buf)
 	}
 	l.frames, l.sent, l.framesAhead = nil, 0, 0
 	l.retryAt = time.Now().Add(wait)
 	l.mu.Unlock()
-	out.give()
+	out.Flush()
 }
 
 // close ends the link and waits for it.

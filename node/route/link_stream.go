@@ -114,7 +114,7 @@ func (l *forwardLink) sendLoop(s grpc.ClientStream, broken <-chan struct{}) {
 // receiveLoop hands answers on until the stream ends.
 func (l *forwardLink) receiveLoop(s grpc.ClientStream) (answered bool, err error) {
 	var raw codec.Raw
-	var out answers
+	var out resultGatherer
 	for {
 		if err := s.RecvMsg(&raw); err != nil {
 			return answered, err
@@ -127,7 +127,7 @@ func (l *forwardLink) receiveLoop(s grpc.ClientStream) (answered bool, err error
 }
 
 // handleResults takes one message of answers.
-func (l *forwardLink) handleResults(message []byte, out *answers) error {
+func (l *forwardLink) handleResults(message []byte, out *resultGatherer) error {
 	var suspects []repository.PartitionID
 	l.mu.Lock()
 	l.silentSince = time.Now()
@@ -137,7 +137,7 @@ func (l *forwardLink) handleResults(message []byte, out *answers) error {
 		if unsent = ordinal >= l.sent; unsent {
 			return false
 		}
-		s, ok := l.unanswered.take(ordinal)
+		s, ok := l.unanswered.Take(ordinal)
 		if !ok {
 			return true // answered as unknown before
 		}
@@ -156,12 +156,12 @@ func (l *forwardLink) handleResults(message []byte, out *answers) error {
 				suspects = append(suspects, s.partition)
 			}
 		}
-		out.add(s.sink, r)
+		*out.Next(s.sink) = r
 		return true
 	})
 	l.wakeSender()
 	l.mu.Unlock()
-	out.give()
+	out.Flush()
 	for _, p := range suspects {
 		l.r.cluster.Suspect(p, l.node.ID)
 	}
@@ -186,7 +186,7 @@ func (l *forwardLink) watchSilence(cancel context.CancelCauseFunc) *time.Timer {
 			l.silentSince = time.Now()
 		}
 		left := limit
-		if l.unanswered.open > 0 {
+		if l.unanswered.Len() > 0 {
 			left = limit - time.Since(l.silentSince)
 		}
 		l.mu.Unlock()

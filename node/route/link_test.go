@@ -161,7 +161,7 @@ func TestLinkLimits(t *testing.T) {
 			}
 			l.failAll(0)
 			equal(t, name, frames, x.frames)
-			equal(t, "answers, and what is left", []int{len(refused) + len(out.list), len(l.unanswered.chunks), l.framesAhead, int(l.sent)}, []int{8, 0, 0, 0})
+			equal(t, "answers, and what is left", []int{len(refused) + len(out.list), l.unanswered.Len(), l.framesAhead, int(l.sent)}, []int{8, 0, 0, 0})
 		}
 	}
 }
@@ -173,12 +173,12 @@ func TestAnswerReleasesAHeldFrame(t *testing.T) {
 		l.nextFrame(false)
 	}
 	<-l.wake
-	equal(t, "error", l.handleResults(wire.AppendResult(nil, 1, &wire.ResultView{Sequence: 1}), &answers{}), nil)
+	equal(t, "error", l.handleResults(wire.AppendResult(nil, 1, &wire.ResultView{Sequence: 1}), &resultGatherer{}), nil)
 	if f, _ := l.nextFrame(false); f == nil || len(l.wake) == 0 {
 		t.Error("the frame is still held")
 	}
 	l.enqueue([]routedPacket{{}}, out, nil)
-	if l.handleResults(wire.AppendResult(nil, 3, &wire.ResultView{Sequence: 1}), &answers{}) == nil {
+	if l.handleResults(wire.AppendResult(nil, 3, &wire.ResultView{Sequence: 1}), &resultGatherer{}) == nil {
 		t.Error("an answer to a packet that was not sent is accepted")
 	}
 	l.failAll(0)

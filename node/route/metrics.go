@@ -33,7 +33,7 @@ func (r *Router) unansweredPackets() (n int) {
 	defer r.mu.Unlock()
 	for _, l := range r.links {
 		l.mu.Lock()
-		n += l.unanswered.open
+		n += l.unanswered.Len()
 		l.mu.Unlock()
 	}
 	return n

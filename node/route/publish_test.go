@@ -218,9 +218,9 @@ func TestFormerLeaderThatHangs(t *testing.T) {
 	}
 	l := r.table.Load().targets[1].link
 	l.mu.Lock()
-	l.unanswered.add(forwardedPacket{sink: s, index: 7, bytes: 1, partition: 1})
+	ordinal := l.unanswered.Put(forwardedPacket{sink: s, index: 7, bytes: 1, partition: 1})
 	l.loads[1] = partitionLoad{1, 1}
-	l.sent = l.unanswered.next
+	l.sent = ordinal + 1
 	l.mu.Unlock()
 	c.w.lead(1, 2)
 	c.settled()

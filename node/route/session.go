@@ -182,12 +182,7 @@ func (s *routedSession) onLocalNotify() {
 	}
 }
 
-func (s *routedSession) signalReady() {
-	select {
-	case s.ready <- struct{}{}:
-	default:
-	}
-}
+func (s *routedSession) signalReady() { signal(s.ready) }
 
 // end ends the session with an error for its worker.
 func (s *routedSession) end(err error) {

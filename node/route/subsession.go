@@ -60,12 +60,7 @@ func (x *subSession) recordWait(d *delivery.Delivery, nowMs int64) {
 }
 
 // wakeSender has what is in out sent. The caller holds session.mu.
-func (x *subSession) wakeSender() {
-	select {
-	case x.wake <- struct{}{}:
-	default:
-	}
-}
+func (x *subSession) wakeSender() { signal(x.wake) }
 
 // settlementMessage is a settlement as it is sent. They are made by the dozen.
 type settlementMessage struct {
