@@ -11,36 +11,36 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Relay takes packets in. *actors.Relay is one.
+// Relay accepts packets. *actors.Relay implements it.
 type Relay interface {
-	// Offer takes f over and answers each packet once through sink. It does not
+	// Offer takes ownership of f and answers each packet exactly once, through sink. It does not
 	// wait for the answers.
 	Offer(f *actors.Frame, sink actors.Sink)
-	// Parked says whether the repository's actor kept failing and is stopped.
+	// Parked reports whether the repository is parked: its actor kept failing and was stopped.
 	Parked(repo string) bool
-	// Unpark gives such a repository another chance, where its partition is led. It
-	// answers whether it was parked.
+	// Unpark restarts a parked repository on its partition's leader. It reports whether the
+	// repository was parked.
 	Unpark(ctx context.Context, repo string) (was bool, err error)
 }
 
-// Routed is a Relay that forwards, and tells senders who leads what, so that they
-// need not have it forward.
+// Routed is a Relay that forwards packets to the partition leaders. It also lists those leaders, so
+// that clients can send to them directly.
 type Routed interface {
 	Relay
-	// Routes is a PublishStreamResponse with routes and nothing else, which never
-	// changes, and a channel that is closed once there is another one. Both are nil
-	// as long as nothing is known.
+	// Routes returns an encoded PublishStreamResponse that has only the routes, and a channel that
+	// is closed when the routes change. The message is immutable. Both are nil while no routes are
+	// known.
 	Routes() (message []byte, changed <-chan struct{})
 }
 
-// Resolver is a Relay that takes any spelling of a repository's name.
+// Resolver is a Relay that accepts any spelling of a repository's name.
 type Resolver interface {
-	// Resolve returns the name under which a repository is kept that a sender calls repo.
+	// Resolve returns the stored name of the repository that a sender calls repo.
 	Resolve(ctx context.Context, repo string) (string, error)
 }
 
-// Delivery hands packets out. delivery.Service is one, with its sessions
-// behind an interface.
+// Delivery delivers packets to workers. It is delivery.Service with its sessions behind an
+// interface.
 type Delivery interface {
 	Open(ctx context.Context, cfg delivery.SessionConfig) (Session, error)
 	Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.Delivery, error)
@@ -49,28 +49,29 @@ type Delivery interface {
 	Reads
 }
 
-// Session is a worker's connection. *delivery.Connection is one.
+// Session is the node's state for one connected worker. *delivery.Connection implements it.
 type Session interface {
 	Ready() <-chan struct{}
 	Done() <-chan struct{}
 	Err() error
 	Take(limit int, dst []delivery.Delivery) []delivery.Delivery
 	Held() int
-	// Pending says whether more may come at once. It does not block.
+	// Pending reports whether more deliveries may arrive without a wait. It does not block.
 	Pending() bool
 	SetCredit(n uint32)
 	Settle(list []delivery.Settlement, done func([]delivery.SettleReply))
 	Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply))
-	// Return gives leases back, uncharged, of which the worker has begun nothing.
+	// Return returns leases on which the worker has not started. No attempt is counted.
 	Return(list []delivery.LeaseRef)
-	// Returnable says whether all nodes understand that.
+	// Returnable reports whether all nodes support Return.
 	Returnable() bool
 	Drain()
 	Release()
 	Close()
 }
 
-// Reads looks at what is there, and ends dead letters. query.Handler does it.
+// Reads reads packets, repositories, results and dead letters. It also redrives and discards dead
+// letters. delivery.Service implements it.
 type Reads interface {
 	Lookup(ctx context.Context, repo string, name query.PacketName) (*query.PacketInfo, error)
 	ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error)
@@ -78,37 +79,36 @@ type Reads interface {
 	DeadLetters(ctx context.Context, q query.DeadLetterQuery) ([]query.DeadLetter, string, error)
 	Result(ctx context.Context, q query.ResultQuery) (*query.PacketResult, error)
 	EndDead(ctx context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error)
-	// LogTimeMs is the time that dead letters are dated by, in Unix milliseconds.
+	// LogTimeMs returns the log time, by which dead letters are dated, in Unix milliseconds.
 	LogTimeMs() int64
 }
 
-// Cluster knows nodes, partitions and producers.
+// Cluster manages nodes, consumer groups and producers.
 type Cluster interface {
-	// OpenProducer gives a producer's name its next epoch, once all partitions
-	// refuse the lower ones.
+	// OpenProducer assigns a producer its next epoch. It returns once all partitions refuse the
+	// lower epochs.
 	OpenProducer(ctx context.Context, producer string) (epoch uint64, err error)
-	// Describe says what nodes and partitions there are. It asks the nodes, each for
-	// a moment only.
+	// Describe lists the nodes and partitions. It queries each node, with a short timeout.
 	Describe(ctx context.Context) *waystationv1.DescribeClusterResponse
-	// Drain has a node, given by name or id, give away what it has, or with undo
-	// makes it an ordinary one again.
+	// Drain moves the replicas off a node, which is given by name or id. With undo, it cancels the
+	// drain.
 	Drain(ctx context.Context, node string, undo bool) error
-	// Remove ends a node's membership for good.
+	// Remove removes a node from the cluster permanently.
 	Remove(ctx context.Context, node string) error
 	// DeleteGroup deletes a consumer group, and returns once no partition serves it.
 	DeleteGroup(ctx context.Context, name string) error
-	// CreateGroup makes a consumer group, and returns once every partition knows it.
+	// CreateGroup creates a consumer group, and returns once every partition knows it.
 	CreateGroup(ctx context.Context, name string, s *waystationv1.GroupSettings) (*waystationv1.Group, error)
-	// UpdateGroup changes the settings that s gives, and returns once every
-	// partition goes by them.
+	// UpdateGroup changes the settings that are set in s, and returns once every partition uses
+	// them.
 	UpdateGroup(ctx context.Context, name string, s *waystationv1.GroupSettings) (*waystationv1.Group, error)
-	// Groups are the consumer groups by name.
+	// Groups returns the consumer groups, sorted by name.
 	Groups() ([]*waystationv1.Group, error)
-	// Workers are the workers of a group, or of all groups, on any node.
+	// Workers lists the workers of one group or of all groups, on all nodes.
 	Workers(ctx context.Context, q *waystationv1.ListWorkersRequest) (*waystationv1.ListWorkersResponse, error)
-	// Verify compares all replicas of everything.
+	// Verify compares the replicas of every raft group.
 	Verify(ctx context.Context, limit time.Duration) (*waystationv1.VerifyClusterResponse, error)
-	// Export sends one group's state, as it is where it is led. send blocks as the
-	// receiver does.
+	// Export streams one raft group's state from its leader. send blocks while the receiver does
+	// not read.
 	Export(ctx context.Context, group uint32, send func(*waystationv1.ExportGroupResponse) error) error
 }

@@ -116,7 +116,8 @@ func (w *readDeadlineRecorder) SetReadDeadline(at time.Time) error {
 	return nil
 }
 
-// A deadline that stays would cancel a long call. It must stay while a part of the body is unread.
+// A deadline left in place would cancel a long call. It must stay only while part of the body is
+// unread.
 func TestReadDeadlineEndsWithTheBody(t *testing.T) {
 	for body, cleared := range map[string]bool{"": true, "1234": true, "12345": false} {
 		w := &readDeadlineRecorder{at: time.Now()}

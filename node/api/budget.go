@@ -8,20 +8,20 @@ import (
 	"github.com/waystation/waystation/actors/intake"
 )
 
-// byteBudget is bytes that several may take a part of. It never waits.
+// byteBudget is a number of bytes that concurrent requests reserve parts of. It never blocks.
 type byteBudget struct {
 	limit         int64
 	used          atomic.Int64
-	totalReleased atomic.Int64 // back, ever
+	totalReleased atomic.Int64 // bytes released since creation
 	created       time.Time
 
 	mu      sync.Mutex
-	retries intake.Turns // of who was refused
+	retries intake.Turns // spreads the retries of refused requests
 }
 
 func newByteBudget(limit int64) *byteBudget { return &byteBudget{limit: limit, created: time.Now()} }
 
-// reserve reserves n bytes; when nothing else is taken, however many.
+// reserve reserves n bytes and reports whether they fit. Any n fits into an empty budget.
 func (b *byteBudget) reserve(n int64) bool {
 	if used := b.used.Add(n); used > b.limit && used != n {
 		b.used.Add(-n)
@@ -35,7 +35,7 @@ func (b *byteBudget) release(n int64) {
 	b.totalReleased.Add(n)
 }
 
-// retryAfter is when n bytes that were refused are likely to fit.
+// retryAfter estimates how long it takes until n refused bytes fit.
 func (b *byteBudget) retryAfter(n int64) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Calls are the calls of the API, behind both transports.
+// Calls implements the API's calls, for both gRPC and HTTP.
 type Calls struct {
 	relay           Relay
 	delivery        Delivery
@@ -23,24 +23,24 @@ type Calls struct {
 	limits          wire.Limits
 	unread          unreadAnswers
 	log             *slog.Logger
-	responses       *responseLimiter // nil: no bound
+	responses       *responseLimiter // nil: no limit
 	workerConflicts workerConflicts
 	overloads       overloadCounter
 
-	// Memory that workers' streams use again: of *[]delivery.Delivery, and of the messagePool that these
-	// make, *[]byte.
+	// Buffers that work streams reuse: *[]delivery.Delivery, and *[]byte for the encoded messages.
 	deliveryPool, messagePool sync.Pool
 }
 
-// NewCalls returns the calls over what a node has.
+// NewCalls returns the API's calls over a node's services.
 func NewCalls(relay Relay, delivery Delivery, cluster Cluster, health *Health, limits wire.Limits) *Calls {
 	return &Calls{relay: relay, delivery: delivery, cluster: cluster, health: health, limits: limits, unread: unreadAnswers{threshold: unreadThreshold}, log: slog.New(slog.DiscardHandler)}
 }
 
-// LogTo has the calls log what only the node's operator can mend. It must be called before the first call.
+// LogTo sets the logger for problems that only the node's operator can fix. It must be called
+// before the first call.
 func (c *Calls) LogTo(log *slog.Logger) { c.log = log }
 
-// checkNotDraining refuses new work while the node goes away.
+// checkNotDraining refuses new work once the node is draining.
 func (c *Calls) checkNotDraining() error {
 	select {
 	case <-c.health.Draining():
@@ -50,10 +50,10 @@ func (c *Calls) checkNotDraining() error {
 	}
 }
 
-// maxListLen bounds settlements, leases and the like in one unary request.
+// maxListLen limits the settlements or leases in one unary request.
 const maxListLen = 10_000
 
-// pull answers a PullResponse. A drain ends its waiting.
+// pull serves Pull and returns an encoded PullResponse. A drain of the node ends the wait.
 func (c *Calls) pull(ctx context.Context, q *waystationv1.PullRequest) (*codec.Raw, error) {
 	if err := c.checkNotDraining(); err != nil {
 		return nil, err
@@ -118,10 +118,10 @@ func (c *Calls) openProducer(ctx context.Context, q *waystationv1.OpenProducerRe
 	return &waystationv1.OpenProducerResponse{Producer: q.GetProducer(), Epoch: epoch}, nil
 }
 
-// timeOf is a time of milliseconds since the Unix epoch.
+// timeOf converts Unix milliseconds to a time.
 func timeOf(ms int64) time.Time { return time.UnixMilli(ms) }
 
-// timestampOf is the same for messages; nil for 0, which is no time.
+// timestampOf converts Unix milliseconds to a timestamp, and 0 to nil.
 func timestampOf(ms int64) *timestamppb.Timestamp {
 	if ms == 0 {
 		return nil
@@ -129,7 +129,7 @@ func timestampOf(ms int64) *timestamppb.Timestamp {
 	return timestamppb.New(timeOf(ms))
 }
 
-// unixMs is the other way round: 0 for none.
+// unixMs converts a timestamp to Unix milliseconds, and nil to 0.
 func unixMs(t *timestamppb.Timestamp) int64 {
 	if t == nil {
 		return 0

@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// The names under which clients send JSON.
+// jsonTypes are the media types that clients use for JSON.
 var jsonTypes = []string{"application/json", "text/json", "application/x-json", "text/x-json", "json"}
 
-// isJSON says whether a body that may be a packet in JSON, or the content itself, is JSON. Which it is must not depend on
-// how a client spells the header: as content, the JSON text would reach the workers.
+// isJSON reports whether a request's body is a packet in JSON, as opposed to the raw content. It
+// accepts many spellings of the header, because JSON mistaken for content would reach the workers
+// as JSON text.
 func isJSON(r *http.Request) (bool, error) {
 	types := mediaTypes(r.Header.Values("Content-Type"))
 	for _, t := range types {
@@ -29,11 +30,12 @@ func isJSON(r *http.Request) (bool, error) {
 
 const octetStreamHint = "with Content-Type: application/octet-stream any body is taken as it is"
 
-// quotedParameter may hold commas and types of its own.
+// quotedParameter matches a quoted parameter value, which may itself contain commas and types.
 var quotedParameter = regexp.MustCompile(`="[^"]*"`)
 
-// mediaTypes are the different types that the Content-Type headers name, in lower case and without parameters. Clients and
-// proxies repeat parameters, types and the whole header, and some leave the semicolon out: mime.ParseMediaType refuses that.
+// mediaTypes returns the distinct types in the Content-Type headers, in lower case and without
+// parameters. It does not use mime.ParseMediaType, which refuses what some clients and proxies
+// send: repeated parameters, types or headers, and missing semicolons.
 func mediaTypes(headers []string) (types []string) {
 	for _, header := range headers {
 		for part := range strings.SplitSeq(quotedParameter.ReplaceAllString(header, "="), ",") {
@@ -41,7 +43,7 @@ func mediaTypes(headers []string) (types []string) {
 			if end := strings.IndexAny(t, "; \t"); end >= 0 {
 				t = t[:end]
 			}
-			if t == "" || strings.Contains(t, "=") || slices.Contains(types, t) { // = is in a parameter behind a comma
+			if t == "" || strings.Contains(t, "=") || slices.Contains(types, t) { // "=" marks a parameter after a comma
 				continue
 			}
 			types = append(types, t)
@@ -50,14 +52,14 @@ func mediaTypes(headers []string) (types []string) {
 	return types
 }
 
-// CheckEncoding refuses a content that is not compressed as its sender says: workers could not decode it. encoding has the
-// wire's numbers.
+// CheckEncoding refuses content that is not compressed as its sender declares, because workers
+// could not decode it. encoding is the number of the protobuf enum value.
 func CheckEncoding(encoding uint8, content []byte) error {
 	matches := true
 	switch encoding {
 	case 1: // gzip, RFC 1952
 		matches = bytes.HasPrefix(content, []byte{0x1f, 0x8b})
-	case 2: // zstd, RFC 8878: a frame, or one to be skipped, whose first byte has four free bits
+	case 2: // zstd, RFC 8878: a frame, or a skippable frame, whose first byte has four free bits
 		matches = bytes.HasPrefix(content, []byte{0x28, 0xb5, 0x2f, 0xfd}) ||
 			len(content) > 0 && content[0]&0xf0 == 0x50 && bytes.HasPrefix(content[1:], []byte{0x2a, 0x4d, 0x18})
 	}

@@ -7,7 +7,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// The JSON text must not become the content because a client spells the header in its own way.
+// An unusual spelling of the header must not turn the JSON text into the content.
 func TestContentTypes(t *testing.T) {
 	f := newFixture(t)
 	for _, x := range []struct {
@@ -29,7 +29,7 @@ func TestContentTypes(t *testing.T) {
 		{nil, `{"text":"hi"}`},
 		{[]string{"application/x-www-form-urlencoded"}, `{"text":"hi"}`},
 		{[]string{"application/octet-stream"}, `{"text":"hi"}`},
-		{[]string{"application/vnd.github+json"}, `{"text":"hi"}`}, // a document in a format of its own
+		{[]string{"application/vnd.github+json"}, `{"text":"hi"}`}, // a vendor's own document format
 		{[]string{`text/plain; title="a, application/json"`}, `{"text":"hi"}`},
 		{[]string{"text/plain", "application/json"}, ""},
 		{[]string{"multipart/form-data; boundary=x"}, ""},
@@ -59,7 +59,7 @@ func TestTextBesideBase64(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"text":"grüße\n\u00e4"}`: "grüße\nä", `{"text":""}`: "", `{"content":"aGk=","text":null}`: "hi",
 		`{"content":"aGk="}`: "hi", `{"content":"aGk"}`: "hi", `{"content":"aG\nk=\n"}`: "hi",
-		"{\"content\":\"aG\r\nk=\n\"}": "hi", // as "$(base64 FILE)" has it
+		"{\"content\":\"aG\r\nk=\n\"}": "hi", // as "$(base64 FILE)" writes it
 	} {
 		f.relay.taken = nil
 		status, _, answer := f.do(t, "POST", "/v1/repos/a/packets", body, "Content-Type", "application/json")
@@ -79,7 +79,8 @@ func TestTextBesideBase64(t *testing.T) {
 	}
 }
 
-// Every call takes JSON with a byte-order mark, and says what is wrong with a line end in a text and with a compressed body.
+// Every call accepts JSON with a byte-order mark, and explains the error for a line break in a
+// string and for a compressed body.
 func TestEveryJSONBody(t *testing.T) {
 	f := newFixture(t)
 	for path, body := range map[string]string{
@@ -103,7 +104,7 @@ func TestEveryJSONBody(t *testing.T) {
 	}
 }
 
-// What is said to be compressed, and is not, nobody could decode.
+// Content that is declared as compressed and is not would be undecodable for workers.
 func TestContentEncodingIsTrue(t *testing.T) {
 	f := newFixture(t)
 	for _, x := range []struct {
@@ -131,7 +132,7 @@ func TestContentEncodingIsTrue(t *testing.T) {
 	}
 }
 
-// JSON as Windows tools save it, and as languages write it whose numbers are all floats.
+// JSON as Windows tools save it, and as languages with only floats write it.
 func TestJSONAsItIsWritten(t *testing.T) {
 	f := newFixture(t)
 	wide := func(text string, little bool) string {

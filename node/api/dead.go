@@ -69,8 +69,8 @@ func (c *Calls) discardDead(ctx context.Context, q *waystationv1.DiscardDeadLett
 	return &waystationv1.DiscardDeadLettersResponse{Discarded: uint64(done.Count), Looked: uint64(done.Looked), Cursor: cursorWithEndTime(done.Next, q.GetUntil(), o.UntilMs)}, nil
 }
 
-// cursorWithEndTime adds to a cursor by when the letters of its order were dead, unless the request says so each time. Else
-// a caller that goes on to the last page would redrive what fails meanwhile, for as long as it fails.
+// cursorWithEndTime appends the operation's end time to a cursor, unless the request has its own.
+// Without a fixed end, a caller that pages to the end would keep redriving packets that fail again.
 func cursorWithEndTime(next string, until *timestamppb.Timestamp, untilMs int64) string {
 	if next == "" || until != nil {
 		return next
@@ -78,8 +78,8 @@ func cursorWithEndTime(next string, until *timestamppb.Timestamp, untilMs int64)
 	return next + "@" + strconv.FormatInt(untilMs, 10)
 }
 
-// deadOrderOf is what both requests say. Without a time it ends with what was dead when its first page was asked for, in
-// log time.
+// deadOrderOf converts a redrive or discard request. Without an end time, the operation covers the
+// letters that were dead, in log time, when its first page was requested.
 func deadOrderOf(action repository.DeadAction, q interface {
 	GetGroup() string
 	GetRepoId() string
@@ -108,16 +108,17 @@ func deadOrderOf(action repository.DeadAction, q interface {
 	return o
 }
 
-// deadPageLen is how many dead letters are looked at in one go, and how many goes a
-// second a rate is spread over.
+// endDead handles up to deadPageLen dead letters at a time. A rate is spread over
+// deadPagesPerSecond pages.
 const (
 	deadPageLen        = 1000
 	deadPagesPerSecond = 10
 )
 
-// endDead does all that is ordered, or limit of it if that is not 0, and not more
-// than rate a second if that is not 0. What an error ends half way is told of with a
-// cursor, and whoever goes on there is told of the error.
+// endDead redrives or discards the dead letters that o selects. It examines at most limit of them
+// and ends at most rate per second; 0 means no limit. If an error occurs after the first page,
+// endDead returns its progress and a cursor instead. A lasting error is then reported by the call
+// that continues at the cursor.
 func (c *Calls) endDead(ctx context.Context, o query.DeadLetterCommand, limit, rate uint32) (done query.DeadLetterProgress, err error) {
 	if err := c.checkNotDraining(); err != nil {
 		return done, err
@@ -141,7 +142,7 @@ func (c *Calls) endDead(ctx context.Context, o query.DeadLetterCommand, limit, r
 			return done, err
 		}
 		if o.Seq != 0 {
-			return done, nil // there is no more, whatever the partition's leader says, which may be of an older build
+			return done, nil // a single letter has no next page, even if an older leader returns a cursor
 		}
 		done.Next, o.Cursor = page.Next, page.Next
 		if page.Next == "" || limit > 0 && uint32(done.Looked) >= limit {
@@ -155,7 +156,7 @@ func (c *Calls) endDead(ctx context.Context, o query.DeadLetterCommand, limit, r
 	}
 }
 
-// sleepUntil waits, unless the caller or the node goes.
+// sleepUntil waits until at. It fails if ctx ends or the node starts to drain.
 func (c *Calls) sleepUntil(ctx context.Context, at time.Time) error {
 	timer := time.NewTimer(time.Until(at))
 	defer timer.Stop()

@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// An order for one dead letter is carried out once, however slow it is to be.
+// A request for one dead letter is executed once, however low its rate.
 func TestOneDeadLetterIsOneOrder(t *testing.T) {
 	f := newFixture(t)
 	for i, call := range []string{"redrive", "discard"} {
@@ -19,8 +19,8 @@ func TestOneDeadLetterIsOneOrder(t *testing.T) {
 	}
 }
 
-// What fails again while dead letters are redriven page by page is not redriven with them: all pages are about what was
-// dead at the first, in log time. A request may say another time.
+// A packet that fails again during a paged redrive is not redriven again: all pages cover the
+// letters that were dead at the first page, in log time. A request may set another end time.
 func TestDeadPagesHaveOneTime(t *testing.T) {
 	f := newFixture(t)
 	redrive := func(body string) (cursor string) {
@@ -50,7 +50,7 @@ func TestDeadPagesHaveOneTime(t *testing.T) {
 	}
 }
 
-// None of Python is null: an order for one packet, or one repository, does not become one for many.
+// Python's None becomes null, which must not widen a request for one packet or repository.
 func TestNullDoesNotWidenAnOrder(t *testing.T) {
 	f := newFixture(t)
 	for body, field := range map[string]string{

@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// pooledSlice returns an empty slice of a pool, with the memory that it had.
+// pooledSlice returns an empty slice from a pool, with its earlier capacity.
 func pooledSlice[T any](pool *sync.Pool) *[]T {
 	s, _ := pool.Get().(*[]T)
 	if s == nil {
@@ -18,11 +18,12 @@ func pooledSlice[T any](pool *sync.Pool) *[]T {
 	return s
 }
 
-// minZeroCopyBytes is the size from which a packet is sent from where it lies, and not
-// copied into the message.
+// minZeroCopyBytes is the size from which a packet is sent from its own memory, and not copied into
+// the message.
 const minZeroCopyBytes = 4 << 10
 
-// copiedSize is room for a message's deliveries, without the packets that are parts.
+// copiedSize returns the buffer size for a message's deliveries, without the packets that are not
+// copied.
 func copiedSize(list []delivery.Delivery) (size int) {
 	for i := range list {
 		size += delivery.OverheadBytes
@@ -33,7 +34,7 @@ func copiedSize(list []delivery.Delivery) (size int) {
 	return size
 }
 
-// appendDeliveries is the message that begins with b and goes on with list.
+// appendDeliveries returns the message that consists of b followed by the deliveries.
 func appendDeliveries(b []byte, list []delivery.Delivery) *codec.Raw {
 	var parts [][]byte
 	begin := 0
@@ -54,8 +55,9 @@ func appendDeliveries(b []byte, list []delivery.Delivery) *codec.Raw {
 	return &codec.Raw{Bytes: parts[0], Parts: append(parts[1:], b[begin:])}
 }
 
-// maxMessageBytes bounds the packets of one message: stock gRPC clients refuse messages above 4 MiB. maxAnswersPerMessage bounds the
-// answers to settlements and renewals likewise, each of which has a repository's name.
+// maxMessageBytes limits the packets in one message, because gRPC clients refuse messages above 4
+// MiB by default. maxAnswersPerMessage limits the answers to settlements and renewals for the same
+// reason: each has a repository's name.
 const (
 	maxMessageBytes      = 4<<20 - 256<<10
 	maxAnswersPerMessage = 4096

@@ -1,10 +1,11 @@
-// Package api is the node's public interface: gRPC, and the same as HTTP/JSON.
+// Package api is the node's public interface, over gRPC and over HTTP/JSON. Start with grpc.go,
+// which lists the calls, or with http.go and http_routes.go. Most packets enter through
+// publish_stream.go and leave through work_stream.go.
 //
-// Both speak to the same few interfaces (see backend.go), so that a call means
-// the same whichever way it came. A packet's bytes are walked where the transport
-// left them and go on as they are; what comes over HTTP is encoded once, into the
-// form that a gRPC client would have sent.
+// Both transports use Calls (calls.go) and the interfaces in backend.go, so a call has the same
+// meaning on both. A packet from gRPC is parsed in place and passed on unchanged. A packet from
+// HTTP is encoded once, into the bytes that a gRPC client would have sent.
 //
-// Nothing here decides anything about packets: it checks form, bounds what a
-// client can make the node hold, and maps errors, in errors.go alone.
+// This package makes no decisions about packets. It checks the form of requests, limits the memory
+// that a client can make the node use, and maps errors to statuses (errors.go).
 package api

@@ -10,10 +10,10 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// encodedPackets is how many packets are in a frame, or a body, of BenchmarkEncodings.
+// encodedPackets is the number of packets in a frame or body of BenchmarkEncodings.
 const encodedPackets = 64
 
-// encoded is the same packets as a gRPC client and as an HTTP client send them.
+// encoded returns the same packets as a gRPC client and as an HTTP client would send them.
 func encoded(b *testing.B, size int) (frame, body []byte) {
 	content := make([]byte, size)
 	r := rand.New(rand.NewPCG(1, 1))
@@ -38,8 +38,8 @@ func encoded(b *testing.B, size int) (frame, body []byte) {
 	return frame, body
 }
 
-// BenchmarkEncodings says what a packet of a content's size takes on the wire as protobuf
-// and as JSON with base64, and how long the node reads it until it can be offered.
+// BenchmarkEncodings measures a packet's size on the wire and the node's time to parse it, as
+// protobuf and as JSON with base64.
 func BenchmarkEncodings(b *testing.B) {
 	limits := wire.DefaultLimits()
 	walk := func(frame []byte) error {
@@ -68,7 +68,7 @@ func BenchmarkEncodings(b *testing.B) {
 			}
 			return walk(frame)
 		}},
-		// For comparison: what Go programs read JSON with, as a rule.
+		// For comparison: the usual JSON decoder of Go programs.
 		{"JSON-by-the-standard-library", true, func(body []byte) error {
 			var in struct {
 				Packets []struct {

@@ -18,24 +18,23 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Codes that only the transports know, beside those of refuse.Refusal.
+// Error codes of the transports, in addition to those of refuse.Refusal.
 const (
 	codePermissionDenied = "PERMISSION_DENIED"
 	codeUnimplemented    = "UNIMPLEMENTED"
 	codeMethodNotAllowed = "METHOD_NOT_ALLOWED"
 )
 
-// callError is what a call answers when it fails. This file alone maps it, and
-// everything else, to the statuses of gRPC and HTTP.
+// callError is the error of a failed call. Only this file maps errors to gRPC and HTTP statuses.
 type callError struct {
 	Code, Field, Message string
 	RetryAfter           time.Duration
 	Expected             uint64
 	Leader               string
-	HTTP                 int // 0: that of Code
+	HTTP                 int // overrides the HTTP status of Code, unless 0
 }
 
-// Error is "field: message".
+// Error returns "field: message".
 func (e *callError) Error() string {
 	if e.Field != "" {
 		return e.Field + ": " + e.Message
@@ -47,8 +46,7 @@ func invalid(field, message string) *callError {
 	return &callError{Code: refuse.CodeInvalidArgument, Field: field, Message: message}
 }
 
-// tooLarge is INVALID_ARGUMENT and not RESOURCE_EXHAUSTED: waiting does not make
-// it smaller.
+// tooLarge uses INVALID_ARGUMENT, not RESOURCE_EXHAUSTED, because a retry cannot help.
 func tooLarge(field, message string) *callError {
 	return &callError{Code: refuse.CodeInvalidArgument, Field: field, Message: message, HTTP: http.StatusRequestEntityTooLarge}
 }
@@ -57,18 +55,18 @@ func unavailable(message string, retryAfter time.Duration) *callError {
 	return &callError{Code: refuse.CodeUnavailable, Message: message, RetryAfter: retryAfter}
 }
 
-// errDraining is for going on elsewhere at once: what this node led is led there
-// by then. Who finds no other node backs off by himself.
+// errDraining has a short delay, so that the client continues on another node at once. The
+// leaderships have already moved by then. A client that finds no other node uses its own back-off.
 var errDraining = unavailable("the node is draining; go on at another one, or here once it is back", 10*time.Millisecond)
 
 var errStarting = unavailable("the node is starting; send again", 200*time.Millisecond)
 
 var errTooManyConnections = unavailable("this port has as many connections as it may have; close some, go on at another node, or send again", time.Second)
 
-// unknownOutcomeRetryDelay is the delay that an unknown outcome asks for.
+// unknownOutcomeRetryDelay is the retry delay after an unknown outcome.
 const unknownOutcomeRetryDelay = 100 * time.Millisecond
 
-// errorOf makes a callError of whatever a call ended with.
+// errorOf converts any error to a callError.
 func errorOf(err error) *callError {
 	var (
 		call    *callError
@@ -95,8 +93,8 @@ func refused(r *refuse.Refusal) *callError {
 	return &callError{Code: r.Code, Field: r.Field, Message: r.Message, RetryAfter: r.RetryAfter, Expected: r.Expected, Leader: r.Leader}
 }
 
-// grpcCode maps a code; those that gRPC does not have are failed preconditions,
-// and travel as they are in the details.
+// grpcCode returns the gRPC code. Codes that gRPC lacks become FailedPrecondition, and the status
+// details have the original code.
 func (e *callError) grpcCode() codes.Code {
 	switch e.Code {
 	case refuse.CodeInvalidArgument:
@@ -119,7 +117,7 @@ func (e *callError) grpcCode() codes.Code {
 	return codes.Internal
 }
 
-// httpStatus maps a code to an HTTP status.
+// httpStatus returns the HTTP status.
 func (e *callError) httpStatus() int {
 	if e.HTTP != 0 {
 		return e.HTTP
@@ -145,7 +143,7 @@ func (e *callError) httpStatus() int {
 	return http.StatusInternalServerError
 }
 
-// errorFromProto is proto's inverse.
+// errorFromProto is the inverse of callError.proto.
 func errorFromProto(e *waystationv1.Error) *callError {
 	return &callError{
 		Code: e.GetCode(), Field: e.GetField(), Message: e.GetMessage(),
@@ -153,7 +151,7 @@ func errorFromProto(e *waystationv1.Error) *callError {
 	}
 }
 
-// proto is the error as an element of a result.
+// proto returns the error as a message, for one element of a response.
 func (e *callError) proto() *waystationv1.Error {
 	return &waystationv1.Error{
 		Code: e.Code, Field: e.Field, Message: e.Message,
@@ -161,7 +159,7 @@ func (e *callError) proto() *waystationv1.Error {
 	}
 }
 
-// grpcError is the error as a call's status, with its details.
+// grpcError returns the error as a gRPC status with details.
 func (e *callError) grpcError() error {
 	st := status.New(e.grpcCode(), e.Error())
 	details := []protoadapt.MessageV1{e.proto()}
@@ -179,7 +177,7 @@ func (e *callError) grpcError() error {
 	return st.Err()
 }
 
-// retryAfterHeader is the Retry-After header: whole seconds, rounded up.
+// retryAfterHeader returns the Retry-After value: whole seconds, rounded up.
 func (e *callError) retryAfterHeader() string {
 	return strconv.FormatInt(int64((e.RetryAfter+time.Second-1)/time.Second), 10)
 }

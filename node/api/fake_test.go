@@ -26,13 +26,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fakeRelay numbers packets of a repository as they come. answer, when set,
-// decides instead; hold keeps what is offered until release is called.
+// fakeRelay numbers each repository's packets in order of arrival. If answer is set, it decides the
+// results instead. With hold, offered packets wait until release is called.
 type fakeRelay struct {
 	limits wire.Limits
 	refuse *refuse.Refusal
 	hold   bool
-	// refusals, if it is not 0, is how many packets are refused before the others are taken.
+	// refusals, unless 0, is how many packets are refused before the rest are accepted.
 	refusals int
 
 	mu     sync.Mutex
@@ -95,7 +95,7 @@ func (r *fakeRelay) give(f *actors.Frame, sink actors.Sink) {
 	r.mu.Unlock()
 }
 
-// release answers what was held so far, and goes on at once from now on.
+// release answers the held packets, and stops holding new ones.
 func (r *fakeRelay) release() {
 	r.mu.Lock()
 	held := r.held
@@ -106,7 +106,7 @@ func (r *fakeRelay) release() {
 	}
 }
 
-// forget keeps it from growing over millions of packets.
+// forget drops the recorded packets, for tests that send millions.
 func (r *fakeRelay) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -119,7 +119,7 @@ func (r *fakeRelay) count() int {
 	return r.offers
 }
 
-// fields copies what a packet's view says.
+// fields copies the fields of a parsed packet.
 func fields(p *wire.Packet) wire.PacketFields {
 	f := wire.PacketFields{
 		RepoID: string(p.Repo), Content: append([]byte{}, p.Content...), PacketID: string(p.ID), Producer: string(p.Producer),
@@ -140,7 +140,7 @@ func fields(p *wire.Packet) wire.PacketFields {
 	return f
 }
 
-// fakeDelivery has one packet for whoever asks.
+// fakeDelivery returns the same packet to every request.
 type fakeDelivery struct {
 	orders     []query.DeadLetterCommand
 	passed     int64 // log time since accepted, in milliseconds
@@ -192,7 +192,7 @@ func (d *fakeDelivery) Settle(_ context.Context, _ string, list []delivery.Settl
 	return settleAll(list), d.err
 }
 
-// settleAll takes the token 11 for the right one.
+// settleAll accepts only the lease token 11.
 func settleAll(list []delivery.Settlement) []delivery.SettleReply {
 	out := make([]delivery.SettleReply, len(list))
 	for i, s := range list {
@@ -241,7 +241,7 @@ func (d *fakeDelivery) ReadPackets(_ context.Context, _ string, from repository.
 	return []query.StoredPacket{{Seq: max(from, 1), AcceptedMs: accepted, Packet: aPacket()}}, 9, d.err
 }
 
-// Result knows what became of a few packets.
+// Result has fixed results for a few packets.
 func (d *fakeDelivery) Result(ctx context.Context, q query.ResultQuery) (*query.PacketResult, error) {
 	d.lastResult = q
 	if d.pullWaits {
@@ -278,10 +278,10 @@ func (d *fakeDelivery) DeadLetters(_ context.Context, q query.DeadLetterQuery) (
 	}}}, "next:" + q.Cursor + q.Repo + q.Reason, d.err
 }
 
-// LogTimeMs is not the wall clock's time: it lags behind a clock that jumped.
+// LogTimeMs differs from the wall clock, as after a clock jump.
 func (d *fakeDelivery) LogTimeMs() int64 { return accepted + d.passed }
 
-// EndDead does to five dead letters what is ordered, at most two of them at a time.
+// EndDead has five dead letters, and ends at most two per call.
 func (d *fakeDelivery) EndDead(_ context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	d.orders = append(d.orders, o)
 	if d.err != nil {
@@ -322,8 +322,7 @@ func newFixture(t testing.TB) *apiFixture {
 	return f
 }
 
-// do makes a request and returns its status, headers and body. path goes out as
-// it stands.
+// do makes a request and returns its status, headers and body. path is sent unchanged.
 func (f *apiFixture) do(t testing.TB, method, path, body string, headers ...string) (int, http.Header, string) {
 	t.Helper()
 	req, err := http.NewRequest(method, f.server.URL, strings.NewReader(body))

@@ -14,7 +14,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// fakeSession hands out what is put into it.
+// fakeSession delivers the packets that the test adds to it.
 type fakeSession struct {
 	ready   chan struct{}
 	done    chan struct{}
@@ -30,7 +30,7 @@ type fakeSession struct {
 	renewed  int
 	returned []string
 	onSettle func([]delivery.Settlement, func([]delivery.SettleReply))
-	onHeld   func() // before the packets are counted that the worker holds
+	onHeld   func() // called before Held counts
 }
 
 func newFakeSession() *fakeSession {
@@ -138,7 +138,7 @@ func (fakeCluster) Drain(context.Context, string, bool) error { return nil }
 
 func (fakeCluster) Remove(context.Context, string) error { return nil }
 
-// CreateGroup has what is given and no defaults.
+// CreateGroup returns the given settings, without defaults.
 func (fakeCluster) CreateGroup(_ context.Context, name string, s *waystationv1.GroupSettings) (*waystationv1.Group, error) {
 	if s.GetOrderPolicy() == "sideways" {
 		return nil, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "order_policy", Message: "must be skip, block or park"}

@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// FuzzJSON: whatever comes, it is read or refused with a field; what is read was
-// JSON, and says what encoding/json would have read.
+// FuzzJSON: any input is either accepted or refused with a field name. Accepted input is valid
+// JSON, and has the values that encoding/json reads.
 func FuzzJSON(f *testing.F) {
 	for _, seed := range []string{
 		`{"packets":[{"repo_id":"a\u00e4\ud83d\ude00\n","content":"aGk=","metadata":{"k":"v"},"position":{"producer":"p","epoch":"1","sequence":2}}]}`,
@@ -56,7 +56,7 @@ func compare(t *testing.T, body []byte, packets []wire.PacketFields) {
 		} `json:"packets"`
 	}
 	if err := json.Unmarshal(body, &want); err != nil {
-		// Fields of other types than ours read are not told apart here.
+		// Fields whose types differ from ours are not compared.
 		if strings.Contains(err.Error(), "cannot unmarshal") {
 			return
 		}

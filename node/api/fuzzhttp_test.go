@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// FuzzHTTP: whatever request comes, the answer is JSON; what is refused says so as
-// API clients rely on, and behind it nothing is at fault, so neither is the node.
+// FuzzHTTP: every request gets a JSON response, and every refusal has the form that clients rely
+// on. The backend never fails, so no response may be an internal error.
 func FuzzHTTP(f *testing.F) {
 	for _, seed := range []struct{ method, target, headers, body string }{
 		{"POST", "/v1/repos/acme/api/packets", "Waystation-Packet-Id: p\r\nWaystation-Meta-Branch: main\r\nContent-Encoding: gzip", "diff"},
@@ -45,13 +45,13 @@ func FuzzHTTP(f *testing.F) {
 		f.Add(seed.method, seed.target, seed.headers, []byte(seed.body))
 	}
 	x := newFixture(f)
-	x.http.pprof = nil // a profile takes its time
+	x.http.pprof = nil // profiles are slow
 	f.Fuzz(func(t *testing.T, method, target, headers string, body []byte) {
 		r := request(method, target, headers, body)
 		if r == nil {
-			return // net/http refuses it by itself
+			return // net/http refuses it itself
 		}
-		// A redrive with a rate takes its time.
+		// A redrive with a rate is slow.
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
 		w := httptest.NewRecorder()
@@ -64,7 +64,7 @@ func FuzzHTTP(f *testing.F) {
 	})
 }
 
-// request reads a request as the server does; nil if that is none.
+// request parses a request as the server does. It returns nil for invalid input.
 func request(method, target, headers string, body []byte) *http.Request {
 	var b bytes.Buffer
 	b.WriteString(method + " " + target + " HTTP/1.1\r\n")
@@ -83,7 +83,7 @@ func request(method, target, headers string, body []byte) *http.Request {
 	return r
 }
 
-// checkAnswer holds what every answer of the API is.
+// checkAnswer checks the rules that apply to every response.
 func checkAnswer(t *testing.T, r *http.Request, w *httptest.ResponseRecorder) {
 	t.Helper()
 	at := r.Method + " " + r.RequestURI

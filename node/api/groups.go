@@ -10,10 +10,10 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// NoGroup returns a new refusal for a name that none of the groups has. It suggests the group that was probably meant.
+// NoGroup returns a new refusal for an unknown group name. It suggests a similar name from groups.
 func NoGroup(name string, groups []string) *refuse.Refusal {
 	remedy := "see `group list`"
-	if delivery.CheckGroup(name) == nil { // bounds the cost of comparing
+	if delivery.CheckGroup(name) == nil { // a valid name is short, so comparing it is cheap
 		if near := config.Nearest(name, groups); near != "" {
 			remedy = fmt.Sprintf("did you mean %q? See `group list`", near)
 		}

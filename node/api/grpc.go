@@ -15,28 +15,27 @@ import (
 // GRPC is the gRPC interface.
 type GRPC struct {
 	calls        *Calls
-	buffers      sync.Pool      // of *[]byte, for answers
-	readers      sync.WaitGroup // of all streams
-	publishTurns *Turns         // of requests that carry one
-	otherTurns   *Turns         // workers are not to wait for those who publish
+	buffers      sync.Pool      // of *[]byte, for publish results
+	readers      sync.WaitGroup // the read loops of all streams
+	publishTurns *Turns         // for unary requests that carry a packet
+	otherTurns   *Turns         // separate, so that workers do not wait for publishers
 }
 
-// NewGRPC returns the gRPC interface of calls, which reads so many requests at a
-// time; 0: any number. The server that it is registered with must use the codec of
-// messages/codec.
+// NewGRPC returns the gRPC interface of calls. arriving limits how many unary requests with a
+// packet are read at the same time, and separately how many others; 0 means no limit. The server
+// must use the codec of messages/codec.
 func NewGRPC(calls *Calls, arriving int) *GRPC {
 	return &GRPC{calls: calls, publishTurns: NewTurns(arriving), otherTurns: NewTurns(arriving)}
 }
 
-// Wait blocks until the goroutines of all streams have ended; they do once the
-// server is stopped.
+// Wait blocks until the goroutines of all streams have ended. They end once the server is stopped.
 func (g *GRPC) Wait() { g.readers.Wait() }
 
-// Register makes the service known to r.
+// Register registers the service with r.
 //
-// All calls are registered as streams, unary ones too; on the wire there is no
-// difference. So a handler chooses the types that it reads and writes: frames and
-// bytes where packets pass, messages elsewhere.
+// Unary calls are registered as streams too, which is the same on the wire. This lets each handler
+// choose the types that it reads and writes: frames and raw bytes for packets, messages for the
+// rest.
 func (g *GRPC) Register(r grpc.ServiceRegistrar) {
 	desc := &grpc.ServiceDesc{
 		ServiceName: waystationv1.Waystation_ServiceDesc.ServiceName,
@@ -125,8 +124,8 @@ func (g *GRPC) Register(r grpc.ServiceRegistrar) {
 	r.RegisterService(desc, g)
 }
 
-// unary serves a call of one request and one answer. The answer is a message, or
-// a *codec.Raw.
+// unary describes a call with one request and one response. The response is a message or a
+// *codec.Raw.
 func unary[Q any, P interface {
 	*Q
 	proto.Message
@@ -145,16 +144,16 @@ func unary[Q any, P interface {
 	}}
 }
 
-// receive reads one message. What did not decode, or is a frame over its limits,
-// comes back as an error that names the field.
+// receive reads one message. If the message cannot be decoded, or is a frame above the limits, the
+// error names the field.
 func receive(stream grpc.ServerStream, msg any) error {
 	if err := stream.RecvMsg(msg); err != nil {
-		return err // gRPC has answered it already
+		return err // gRPC has already sent the status
 	}
 	return codec.DecodeError(msg)
 }
 
-// grpcError is err as a status; what is one already stays as it is.
+// grpcError converts err to a gRPC status, unless it already is one.
 func grpcError(err error) error {
 	if _, ok := status.FromError(err); ok {
 		return err
@@ -162,7 +161,7 @@ func grpcError(err error) error {
 	return errorOf(err).grpcError()
 }
 
-// publish is PublishStream for one packet: the two requests are the same bytes.
+// publish serves Publish. Its request has the same encoding as a publish frame with one packet.
 func (g *GRPC) publish(_ any, stream grpc.ServerStream) error {
 	f := new(codec.PublishFrame)
 	if err := receive(stream, f); err != nil {

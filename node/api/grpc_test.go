@@ -37,7 +37,8 @@ func grpcFixture(t testing.TB) (*apiFixture, *grpc.ClientConn, waystationv1.Ways
 	go func() { served <- server.Serve(listener) }()
 	conn, err := grpc.NewClient("passthrough:///bufconn",
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		// Else the window grows by what was measured, and takes in what nobody reads.
+		// Otherwise the flow-control window grows with the measured bandwidth, and buffers unread
+		// answers.
 		grpc.WithStaticStreamWindowSize(64<<10), grpc.WithStaticConnWindowSize(64<<10),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
 	if err != nil {
@@ -58,7 +59,7 @@ func code(repo string, content []byte) *waystationv1.CodePacket {
 	return &waystationv1.CodePacket{RepoId: repo, Content: content}
 }
 
-// field is the field that a status names, in each of the two ways.
+// field returns the field that a status names, in both of its details.
 func field(t testing.TB, err error) string {
 	t.Helper()
 	var bad, own string
@@ -99,7 +100,7 @@ func TestPublishOverGRPC(t *testing.T) {
 			t.Errorf("%s: field %q: %v", name, field(t, err), err)
 		}
 	}
-	// A client of ours refuses to send invalid UTF-8; others do send it.
+	// Our client refuses to send invalid UTF-8, but other clients do send it.
 	bad := wire.AppendFramePacket(nil, &wire.PacketFields{RepoID: "a\xff"})
 	err = conn.Invoke(t.Context(), waystationv1.Waystation_Publish_FullMethodName, &codec.Raw{Bytes: bad}, &codec.Raw{},
 		grpc.ForceCodecV2(codec.NewClient(codec.NewPool())))
@@ -111,7 +112,7 @@ func TestPublishOverGRPC(t *testing.T) {
 	}
 }
 
-// TestInvalidUTF8InEveryCall: no call answers INTERNAL to what the caller sent.
+// TestInvalidUTF8InEveryCall: invalid input never causes INTERNAL.
 func TestInvalidUTF8InEveryCall(t *testing.T) {
 	_, conn, _ := grpcFixture(t)
 	raw := grpc.ForceCodecV2(codec.NewClient(codec.NewPool()))
@@ -132,7 +133,7 @@ func TestInvalidUTF8InEveryCall(t *testing.T) {
 	}
 }
 
-// TestErrorsHaveOneCodeEach holds the mapping to gRPC.
+// TestErrorsHaveOneCodeEach checks the mapping to gRPC codes.
 func TestErrorsHaveOneCodeEach(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	for _, x := range []struct {

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// Health is what a node says of itself. It begins as starting; safe for
-// concurrent use.
+// Health is the state that a node reports about itself. The first state is "starting". It is safe
+// for concurrent use.
 type Health struct {
 	state       atomic.Pointer[healthState]
 	draining    chan struct{} // closed by Drain
@@ -22,23 +22,22 @@ type healthState struct {
 
 const stateStarting = "starting"
 
-// NewHealth returns the health of a node that starts. quorum, asked whenever the
-// node is ready, says why it could not serve all the same; it must not block.
+// NewHealth returns the health of a starting node. Readiness checks of a started node call quorum,
+// which returns an error if the node still cannot serve. quorum must not block.
 func NewHealth(quorum func() error) *Health {
 	h := &Health{draining: make(chan struct{}), checkQuorum: quorum}
 	h.state.Store(&healthState{name: stateStarting})
 	return h
 }
 
-// Ready says that the node serves; not if it drains or failed meanwhile.
+// Ready marks the node as serving, unless it has started to drain or has failed.
 func (h *Health) Ready() {
 	if s := h.state.Load(); s.name == stateStarting {
 		h.state.CompareAndSwap(s, &healthState{name: "up", ready: true})
 	}
 }
 
-// Leave says that the node is about to go away: it is ready for nobody new, and
-// serves those that are here until Drain.
+// Leave marks the node as not ready, ahead of a shutdown. It keeps serving its clients until Drain.
 func (h *Health) Leave() {
 	for s := h.state.Load(); !s.fatal; s = h.state.Load() {
 		if h.state.CompareAndSwap(s, &healthState{name: "draining"}) {
@@ -47,7 +46,7 @@ func (h *Health) Leave() {
 	}
 }
 
-// Drain says that the node goes away: no new work.
+// Drain makes the node refuse new work.
 func (h *Health) Drain() {
 	h.drainOnce.Do(func() {
 		h.Leave()
@@ -55,15 +54,15 @@ func (h *Health) Drain() {
 	})
 }
 
-// Fail says that the node cannot go on, and why.
+// Fail marks the node as failed, with err as the reason.
 func (h *Health) Fail(err error) {
 	h.state.Store(&healthState{name: err.Error(), fatal: true})
 }
 
-// Draining is closed once Drain was called.
+// Draining returns a channel that Drain closes.
 func (h *Health) Draining() <-chan struct{} { return h.draining }
 
-// State is one word: starting, up, draining or down.
+// State returns "starting", "up", "draining" or "down".
 func (h *Health) State() string {
 	s := h.state.Load()
 	if s.fatal {
@@ -72,7 +71,7 @@ func (h *Health) State() string {
 	return s.name
 }
 
-// unreadyReason is why the node does not serve, or empty.
+// unreadyReason returns why the node is not ready, or "".
 func (h *Health) unreadyReason() string {
 	if s := h.state.Load(); !s.ready {
 		return s.name
@@ -83,7 +82,7 @@ func (h *Health) unreadyReason() string {
 	return ""
 }
 
-// unhealthyReason is why the node should be restarted, or empty.
+// unhealthyReason returns why the node should be restarted, or "".
 func (h *Health) unhealthyReason() string {
 	if s := h.state.Load(); s.fatal {
 		return s.name

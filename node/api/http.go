@@ -15,15 +15,16 @@ import (
 	"github.com/waystation/waystation/node/webhook"
 )
 
-// HTTPConfig is what the HTTP interface needs beside the calls.
+// HTTPConfig configures the HTTP interface.
 type HTTPConfig struct {
-	Listen  string       // what the node was told to listen on: decides about guard and profiles
-	Metrics http.Handler // answers /metrics
+	Listen  string       // the configured address; loopback enables browserGuard and the profiles
+	Metrics http.Handler // serves /metrics
 	Health  *Health
 	Logger  *slog.Logger
-	// BodyBytes bounds what the bodies of all requests may take at once.
+	// BodyBytes limits the memory for all request bodies together.
 	BodyBytes int64
-	// WebhookSecrets are headers and URL parameters of webhooks that are never stored, beside those that are known.
+	// WebhookSecrets names headers and URL parameters of webhooks that are never stored, in
+	// addition to the built-in names.
 	WebhookSecrets []string
 }
 
@@ -33,7 +34,7 @@ type HTTP struct {
 	cfg         HTTPConfig
 	guard       *browserGuard
 	bodyBudget  *byteBudget
-	pprof       httpHandler // nil beyond loopback
+	pprof       httpHandler // nil unless the node listens on loopback
 	fixedRoutes map[string]pathEndpoints
 	groupRoutes map[string]pathEndpoints
 
@@ -42,8 +43,8 @@ type HTTP struct {
 	maxBodyPause, bodyGracePeriod, writeGracePeriod, webhookWait time.Duration
 }
 
-// NewHTTP returns the HTTP interface of calls; without any, that of a node which
-// starts: it answers how it is, and nothing else.
+// NewHTTP returns the HTTP interface of calls. calls is nil for a starting node, which serves only
+// health checks, metrics and profiles.
 func NewHTTP(calls *Calls, cfg HTTPConfig) *HTTP {
 	h := &HTTP{
 		calls: calls, cfg: cfg, guard: newBrowserGuard(cfg.Listen), bodyBudget: newByteBudget(cfg.BodyBytes), secrets: webhook.NewSecrets(cfg.WebhookSecrets),
@@ -75,23 +76,24 @@ func NewHTTP(calls *Calls, cfg HTTPConfig) *HTTP {
 }
 
 const (
-	// writeGracePeriod is how long a client may take to read an answer, and longer while it reads at bodyRate.
+	// writeGracePeriod is how long a client may take to read a response. A client that reads at
+	// minBodyRate or faster may take longer.
 	writeGracePeriod = time.Minute
-	// writeChunkBytes is written under one deadline.
+	// writeChunkBytes is how much is written under one deadline.
 	writeChunkBytes = 64 << 10
 )
 
 type overLimitKey struct{}
 
-// WithCrowd returns the context of a connection that is one too many: it is answered how the node is, and
-// nothing else, and then ended.
+// WithCrowd marks the context of a connection that is above the connection limit. Such a connection
+// is served only health checks, metrics and profiles, and is closed after one request.
 func WithCrowd(ctx context.Context) context.Context {
 	return context.WithValue(ctx, overLimitKey{}, true)
 }
 
 func overConnectionLimit(ctx context.Context) bool { return ctx.Value(overLimitKey{}) != nil }
 
-// ServeHTTP answers one request. Every fault comes out as JSON.
+// ServeHTTP serves one request. All errors are written as JSON.
 func (h *HTTP) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if overConnectionLimit(r.Context()) {
 		w.Header().Set("Connection", "close")
@@ -139,7 +141,7 @@ func (h *HTTP) writeError(w http.ResponseWriter, e *callError) {
 	}{errorJSON(e.proto())})
 }
 
-// writeJSON answers with v as JSON. It is called once for a request, at its end.
+// writeJSON responds with v as JSON. It must be a handler's last use of w.
 func (h *HTTP) writeJSON(w http.ResponseWriter, status int, v any) {
 	var body bytes.Buffer
 	enc := json.NewEncoder(&body)
@@ -152,7 +154,7 @@ func (h *HTTP) writeJSON(w http.ResponseWriter, status int, v any) {
 	h.writeBody(w, status, body.Bytes())
 }
 
-// writeBody answers with a body whose type is set.
+// writeBody responds with body. The caller sets the Content-Type.
 func (h *HTTP) writeBody(w http.ResponseWriter, status int, body []byte) {
 	header := w.Header()
 	header.Set("Content-Length", strconv.Itoa(len(body)))
@@ -160,14 +162,14 @@ func (h *HTTP) writeBody(w http.ResponseWriter, status int, body []byte) {
 	header.Set("X-Content-Type-Options", "nosniff")
 	control, begin := http.NewResponseController(w), time.Now()
 	for sent := 0; sent == 0 || sent < len(body); {
-		// Not every writer has deadlines, and without one the server's own holds.
+		// If the writer does not support deadlines, the server's own timeout applies.
 		_ = control.SetWriteDeadline(begin.Add(h.writeGracePeriod + timeAtMinRate(sent)))
 		if sent == 0 {
 			w.WriteHeader(status)
 		}
 		n, err := w.Write(body[sent:min(sent+writeChunkBytes, len(body))])
 		if err != nil || n == 0 {
-			return // a client that is gone is no fault of the node
+			return // the client has disconnected, which is not the node's error
 		}
 		sent += n
 	}
@@ -196,10 +198,10 @@ func (h *HTTP) metrics(w http.ResponseWriter, r *http.Request, _ requestParams) 
 	return nil
 }
 
-// serveProfile serves the runtime's profiles, which net/http/pprof would else put on
-// the default mux only.
+// serveProfile serves the runtime's profiles. net/http/pprof registers them only on the default
+// mux.
 func serveProfile(w http.ResponseWriter, r *http.Request, _ requestParams) error {
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // a profile may take its minutes
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // a profile may take minutes
 	switch strings.TrimPrefix(r.URL.Path, "/debug/pprof/") {
 	case "cmdline":
 		pprof.Cmdline(w, r)

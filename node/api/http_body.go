@@ -11,30 +11,30 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// How slowly a body may arrive, so that neither a client that stops nor one that trickles holds memory: with pauses of
-// maxBodyPause at most, and after bodyGracePeriod at minBodyRate bytes a second on average.
+// These limits keep a stalled or very slow client from holding memory. A body may pause for
+// maxBodyPause at most. After bodyGracePeriod, it must arrive at an average of minBodyRate bytes
+// per second.
 const (
 	maxBodyPause    = 10 * time.Second
 	bodyGracePeriod = time.Minute
 	minBodyRate     = 1 << 10
 )
 
-// timeAtMinRate is the time that so many bytes may take at bodyRate.
+// timeAtMinRate returns how long that many bytes take at minBodyRate.
 func timeAtMinRate(bytes int) time.Duration {
 	return time.Duration(bytes) * (time.Second / minBodyRate)
 }
 
 var errTooSlow = errors.New("too slow")
 
-// readBody reads a request's body of at most limit bytes; field is what is too
-// large when it is longer. release gives its bytes back to the budget of all
-// bodies; it is to be called exactly once when err is nil.
+// readBody reads a request body of at most limit bytes. The error for a longer body names field. If
+// err is nil, the caller must call release exactly once, to return the bytes to the budget.
 func (h *HTTP) readBody(w http.ResponseWriter, r *http.Request, limit int64, field string) (body []byte, release func(), err error) {
 	size := r.ContentLength
 	if size > limit {
 		return nil, nil, bodyTooLarge(field, limit)
 	}
-	if size < 0 { // unknown: it may be as long as is allowed
+	if size < 0 { // the length is unknown, so reserve the maximum
 		size = limit
 	}
 	if !h.bodyBudget.reserve(size) {
@@ -59,15 +59,15 @@ func bodyTooLarge(field string, limit int64) error {
 	return tooLarge(field, message)
 }
 
-// maxDiscardBytes is how much of a refused request's body is read for nothing.
+// maxDiscardBytes limits how much of a refused request's body is read and discarded.
 const maxDiscardBytes = 64 << 20
 
-// discardBody reads what is left of a request's body that is refused, under the deadline that holds. Many clients
-// look at the answer only once they have sent all, and would not get to see why. Who asked before sending need not
-// send it.
+// discardBody reads the rest of a refused request's body, under the current deadline. Many clients
+// read the response only after they have sent everything, and would otherwise miss the reason. A
+// client that sent an Expect header does not need to send its body.
 func discardBody(r *http.Request) {
 	if r.Header.Get("Expect") == "" {
-		_, _ = io.CopyN(io.Discard, r.Body, maxDiscardBytes) // who is too slow for it does not see the reason
+		_, _ = io.CopyN(io.Discard, r.Body, maxDiscardBytes) // a client that is too slow misses the reason
 	}
 }
 
@@ -88,9 +88,9 @@ func requestTimeout(message string) error {
 	return &callError{Code: refuse.CodeUnavailable, Message: message, HTTP: http.StatusRequestTimeout}
 }
 
-// readWithDeadlines reads the body under the deadlines above. Once all of it is there it
-// clears them: net/http would else take one that passes during the call for a
-// client that is gone. After a failure they stay, for net/http reads the rest.
+// readWithDeadlines reads the body under the limits above. After the whole body it clears the
+// deadline, because net/http would treat its expiry during the call as a disconnect. After a
+// failure the deadline stays, because net/http reads the rest of the body.
 func (h *HTTP) readWithDeadlines(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
 	control := http.NewResponseController(w)
 	if r.Body == nil || r.ContentLength == 0 {
@@ -98,7 +98,7 @@ func (h *HTTP) readWithDeadlines(w http.ResponseWriter, r *http.Request, limit i
 		return nil, nil
 	}
 	begin := time.Now()
-	in := io.LimitReader(r.Body, limit+1) // one more says that it is too large
+	in := io.LimitReader(r.Body, limit+1) // one more byte shows that the body is too large
 	body := make([]byte, 0, max(min(r.ContentLength, limit), 512)+1)
 	for {
 		end, next := begin.Add(h.bodyGracePeriod+timeAtMinRate(len(body))), time.Now().Add(h.maxBodyPause)
@@ -106,11 +106,11 @@ func (h *HTTP) readWithDeadlines(w http.ResponseWriter, r *http.Request, limit i
 		if belowMinRate {
 			next = end
 		}
-		_ = control.SetReadDeadline(next) // a writer without deadlines has none to fear
+		_ = control.SetReadDeadline(next) // fails only if the writer has no deadlines
 		n, err := in.Read(body[len(body):cap(body)])
 		body = body[:len(body)+n]
 		if errors.Is(err, io.EOF) {
-			if int64(len(body)) <= limit { // else there is more
+			if int64(len(body)) <= limit { // otherwise the body has more bytes
 				_ = control.SetReadDeadline(time.Time{})
 			}
 			return body, nil

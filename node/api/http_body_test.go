@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// A body that goes on arriving may take longer than the limit; one that has stopped, or trickles, is told so.
+// A body that keeps arriving may take longer than the grace period. A stalled or very slow body
+// gets an error that says so.
 func TestSlowBody(t *testing.T) {
 	f := newFixture(t)
 	f.http.bodyGracePeriod = 50 * time.Millisecond
@@ -49,11 +50,11 @@ func TestSlowBody(t *testing.T) {
 	}
 }
 
-// An answer that its client goes on reading may take longer than the limit.
+// A response that the client keeps reading may take longer than the grace period.
 func TestSlowAnswer(t *testing.T) {
 	f := newFixture(t)
 	f.http.writeGracePeriod = 50 * time.Millisecond
-	const size = 64 << 20 // beyond what the system keeps of it
+	const size = 64 << 20 // more than the kernel buffers
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { f.http.writeBody(w, http.StatusOK, make([]byte, size)) }))
 	defer s.Close()
 	resp, err := s.Client().Get(s.URL)
@@ -81,7 +82,7 @@ func TestSettleUnchargedAsJSON(t *testing.T) {
 	}
 }
 
-// Metadata names that no header can have are percent-encoded, as they are when packets are forwarded.
+// Metadata names that are invalid in a header are percent-encoded, as in forwarded packets.
 func TestMetadataNamesInHeaders(t *testing.T) {
 	f := newFixture(t)
 	status, _, body := f.do(t, "POST", "/v1/repos/a/packets", "x", "Waystation-Meta-Gr%C3%B6%C3%9Fe", "10 m²", "Waystation-Meta-50%off", "a%20b")

@@ -13,7 +13,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// maxRequestBytes bounds a JSON request that carries no packets.
+// maxRequestBytes limits a JSON request that carries no packets.
 const maxRequestBytes = 4 << 20
 
 // readRequest reads a JSON body with visit. An empty body stands for {}.
@@ -40,7 +40,7 @@ func queryNumber(values url.Values, name string, bits int) (uint64, error) {
 	return parseUint(name, text, bits)
 }
 
-// queryTime is a query's time; nil when it is not given.
+// queryTime parses a URL parameter as a time. It returns nil if the parameter is absent.
 func queryTime(values url.Values, name string) (*timestamppb.Timestamp, error) {
 	text := values.Get(name)
 	if text == "" {
@@ -120,9 +120,8 @@ func (h *HTTP) renew(w http.ResponseWriter, r *http.Request, p requestParams) er
 	return nil
 }
 
-// writeResults answers about several items. When all of them failed, the status
-// is the first one's: a script that settles one packet under a stale lease gets
-// its 409.
+// writeResults responds with a list of results. If all of them are errors, the status is that of
+// the first, so that a script that settles one packet under a stale lease gets a 409.
 func writeResults[P interface {
 	GetError() *waystationv1.Error
 }, J any](h *HTTP, w http.ResponseWriter, results []P, convert func(P) J,

@@ -64,10 +64,9 @@ func (h *HTTP) discard(w http.ResponseWriter, r *http.Request, p requestParams) 
 	return nil
 }
 
-// clearDeadlines keeps the server from ending an answer that takes its time: at a rate,
-// a redrive may take hours.
+// clearDeadlines keeps the server from ending a long request. A redrive with a rate may take hours.
 func clearDeadlines(w http.ResponseWriter) {
-	// Not every writer has deadlines, and without one there is nothing to lift.
+	// These fail only if the writer has no deadlines.
 	c := http.NewResponseController(w)
 	_ = c.SetReadDeadline(time.Time{})
 	_ = c.SetWriteDeadline(time.Time{})
@@ -81,9 +80,9 @@ type jsonDeadLetter struct {
 	Attempts  uint32 `json:"attempts"`
 	LastError string `json:"last_error"`
 	At        string `json:"at"`
-	// RedriveOf is the dead letter that it was before it was redriven.
+	// RedriveOf is the sequence of the dead letter from which this packet was redriven.
 	RedriveOf uint64 `json:"redrive_of,string,omitempty"`
-	// FirstSequence is the number under which it was published.
+	// FirstSequence is the sequence under which the packet was first published.
 	FirstSequence uint64 `json:"first_sequence,string"`
 	Worker        string `json:"worker,omitempty"`
 	WorkerVersion string `json:"worker_version,omitempty"`
@@ -105,7 +104,7 @@ type DeadJSON struct {
 	Cursor string           `json:"cursor"`
 }
 
-// DeadLettersJSON is what GET /v1/groups/{group}/dead answers.
+// DeadLettersJSON returns the response of GET /v1/groups/{group}/dead.
 func DeadLettersJSON(resp *waystationv1.ListDeadLettersResponse) DeadJSON {
 	out := DeadJSON{Dead: make([]jsonDeadLetter, 0, len(resp.GetDead())), Cursor: resp.GetCursor()}
 	for _, d := range resp.GetDead() {
@@ -125,16 +124,16 @@ func DeadLettersJSON(resp *waystationv1.ListDeadLettersResponse) DeadJSON {
 	return out
 }
 
-// DeadDoneJSON says how many dead letters were redriven, or discarded.
+// DeadDoneJSON reports how many dead letters were redriven or discarded.
 type DeadDoneJSON struct {
 	Redriven  *uint64 `json:"redriven,string,omitempty"`
 	Discarded *uint64 `json:"discarded,string,omitempty"`
-	// Scope says that the request named no repository, number, reason or time.
+	// Scope is set if the request had no filter: no repository, sequence, reason or time.
 	Scope  string `json:"scope,omitempty"`
 	Cursor string `json:"cursor"`
 }
 
-// DeadScope is what a request without any filter means, and empty for others.
+// DeadScope describes the scope of a request without a filter. It returns "" for other requests.
 func DeadScope(q *waystationv1.RedriveDeadLettersRequest) string {
 	if q.GetRepoId() != "" || q.GetSequence() != 0 || q.GetReason() != "" || q.GetSince() != nil || q.GetUntil() != nil {
 		return ""
@@ -142,13 +141,13 @@ func DeadScope(q *waystationv1.RedriveDeadLettersRequest) string {
 	return "all dead letters of the group"
 }
 
-// RedrivenJSON is what POST /v1/groups/{group}/dead/redrive answers to q.
+// RedrivenJSON returns the response of POST /v1/groups/{group}/dead/redrive to q.
 func RedrivenJSON(resp *waystationv1.RedriveDeadLettersResponse, q *waystationv1.RedriveDeadLettersRequest) DeadDoneJSON {
 	n := resp.GetRedriven()
 	return DeadDoneJSON{Redriven: &n, Scope: DeadScope(q), Cursor: resp.GetCursor()}
 }
 
-// DiscardedJSON is what POST /v1/groups/{group}/dead/discard answers to q.
+// DiscardedJSON returns the response of POST /v1/groups/{group}/dead/discard to q.
 func DiscardedJSON(resp *waystationv1.DiscardDeadLettersResponse, q *waystationv1.RedriveDeadLettersRequest) DeadDoneJSON {
 	n := resp.GetDiscarded()
 	return DeadDoneJSON{Discarded: &n, Scope: DeadScope(q), Cursor: resp.GetCursor()}

@@ -9,11 +9,12 @@ import (
 
 type httpHandler func(w http.ResponseWriter, r *http.Request, p requestParams) error
 
-// endpoint is a handler, and what it reads of a request beside the path. Everything else is refused before the handler
-// runs: a filter that is ignored would have a call act on more than its caller meant.
+// endpoint is a handler and the parts of a request that it reads, besides the path. A request with
+// any other part is refused before the handler runs, because an ignored filter would make a call
+// affect more than its caller intended.
 type endpoint struct {
 	handle httpHandler
-	query  []string // its parameters
+	query  []string // the allowed URL parameters
 	reads  requestParts
 }
 
@@ -21,23 +22,24 @@ type endpoint struct {
 type requestParts uint8
 
 const (
-	readsQuery  requestParts = iota // only the parameters
-	readsBody                       // the body, too
-	readsPacket                     // the body, and the Waystation- headers that describe it
-	readsAll                        // whatever there is, unchecked
+	readsQuery  requestParts = iota // only the URL parameters
+	readsBody                       // also the body
+	readsPacket                     // also the body and the Waystation- headers that describe it
+	readsAll                        // everything, without checks
 )
 
-// noBody, takes and takesPacket make an endpoint that reads no body, a body, or a packet.
+// noBody, withBody and withPacket return an endpoint that reads no body, a body, or a packet.
 func noBody(h httpHandler, query ...string) endpoint { return endpoint{h, query, readsQuery} }
 
 func withBody(h httpHandler, query ...string) endpoint { return endpoint{h, query, readsBody} }
 
 func withPacket(h httpHandler, query ...string) endpoint { return endpoint{h, query, readsPacket} }
 
-// maxIgnoredBodyBytes bounds the body of a call that reads none.
+// maxIgnoredBodyBytes limits the body of a call that expects none.
 const maxIgnoredBodyBytes = 4 << 10
 
-// checkRequest refuses what the endpoint would ignore, and returns the query's parameters.
+// checkRequest refuses a request with parts that the endpoint would ignore, and returns the URL
+// parameters.
 func (h *HTTP) checkRequest(w http.ResponseWriter, r *http.Request, e *endpoint) (url.Values, error) {
 	if e.reads == readsAll {
 		return nil, nil
@@ -59,7 +61,7 @@ func (h *HTTP) checkRequest(w http.ResponseWriter, r *http.Request, e *endpoint)
 	return values, err
 }
 
-// parseQuery reads the query's parseQuery; only those of the endpoint may be there.
+// parseQuery parses the URL parameters, and refuses those that the endpoint does not declare.
 func (e *endpoint) parseQuery(r *http.Request) (url.Values, error) {
 	values, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
@@ -76,7 +78,7 @@ func (e *endpoint) parseQuery(r *http.Request) (url.Values, error) {
 	return values, nil
 }
 
-// parameterHint says where a call takes what it is told.
+// parameterHint tells the sender of an unknown parameter where the call expects its input.
 func (e *endpoint) parameterHint() string {
 	switch e.reads {
 	case readsBody:
@@ -94,7 +96,7 @@ func (e *endpoint) parameterList() string {
 	return "it takes the URL parameters " + strings.Join(e.query, ", ")
 }
 
-// checkEmptyBody refuses a body with fields that nobody would read. {} has none.
+// checkEmptyBody refuses a body that has any field. It accepts {}.
 func (h *HTTP) checkEmptyBody(w http.ResponseWriter, r *http.Request, e *endpoint) error {
 	body, release, err := h.readBody(w, r, maxIgnoredBodyBytes, "body")
 	if err != nil {

@@ -34,7 +34,7 @@ var everyRoute = []struct{ method, path, query string }{
 	{"GET", "/v1/repos/a/b/results/7", "group=ci&"},
 }
 
-// A filter that is ignored would have a call act on more than was meant.
+// An ignored filter would make a call affect more than its caller intended.
 func TestNoCallIgnoresParameters(t *testing.T) {
 	f := newFixture(t)
 	known := 0
@@ -95,7 +95,7 @@ func TestNoCallIgnoresItsBody(t *testing.T) {
 	}
 }
 
-// Without any filter it is all of the group, and the answer says so.
+// A request without a filter covers the whole group, and the response says so.
 func TestDeadScope(t *testing.T) {
 	f := newFixture(t)
 	for body, all := range map[string]bool{``: true, `{}`: true, `{"rate":100}`: true, `{"repo_id":"a/b"}`: false, `{"reason":"poison"}`: false, `{"until":"2026-09-21T14:13:20Z"}`: false} {

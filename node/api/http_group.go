@@ -75,15 +75,15 @@ type jsonGroupSettings struct {
 	OrderPolicy string `json:"order_policy"`
 	Strategy    string `json:"strategy"`
 	TimeToLive  string `json:"time_to_live"`
-	// RateLimit is left out of a group without one.
+	// RateLimit is omitted if the group has none.
 	RateLimit uint32 `json:"rate_limit,omitempty"`
-	// WorkerRate and WorkerRateMin, likewise.
+	// WorkerRate and WorkerRateMin are omitted if the group has none.
 	WorkerRate    uint32 `json:"worker_rate,omitempty"`
 	WorkerRateMin uint32 `json:"worker_rate_min,omitempty"`
 	ResultTTL     string `json:"result_ttl"`
-	// KindResultTTL has the kinds with a time of their own.
+	// KindResultTTL lists the packet kinds that override ResultTTL.
 	KindResultTTL map[string]string `json:"kind_result_ttl,omitempty"`
-	// Variant and what it gets are left out of a group without one.
+	// The Variant fields are omitted if the group has no variant.
 	Variant            string `json:"variant,omitempty"`
 	VariantShare       string `json:"variant_share,omitempty"`
 	VariantMatch       string `json:"variant_match,omitempty"`
@@ -91,10 +91,10 @@ type jsonGroupSettings struct {
 	VariantStopped     string `json:"variant_stopped,omitempty"`
 }
 
-// GroupJSON is what GET /v1/groups/{group} answers.
+// GroupJSON returns the response of GET /v1/groups/{group}.
 func GroupJSON(g *waystationv1.Group) any { return groupJSON(g) }
 
-// GroupsJSON is what GET /v1/groups answers.
+// GroupsJSON returns the response of GET /v1/groups.
 func GroupsJSON(list []*waystationv1.Group) any {
 	out := struct {
 		Groups []jsonGroupSettings `json:"groups"`

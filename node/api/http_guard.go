@@ -10,15 +10,15 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// browserGuard refuses what a web page in a browser on this machine could send: a node
-// on loopback has no other protection. A page can reach 127.0.0.1 across origins,
-// and, by a name of its own that resolves to it (DNS rebinding), within one.
+// browserGuard refuses requests that a web page in a browser on this machine could send. A node on
+// loopback has no other protection. A page can reach 127.0.0.1 with a cross-origin request, or with
+// a same-origin request if its own host name resolves to that address (DNS rebinding).
 type browserGuard struct {
-	host string // what the node was told to listen on
+	host string // of the configured address
 }
 
-// newBrowserGuard protects a node that listens on listen; nil beyond loopback, where
-// any name may be the right one.
+// newBrowserGuard returns the guard for a node that listens on listen. It returns nil unless that
+// address is loopback, because any host name may be valid then.
 func newBrowserGuard(listen string) *browserGuard {
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil || !config.LoopbackHost(host) {
@@ -31,7 +31,7 @@ func (g *browserGuard) check(r *http.Request) error {
 	if g == nil {
 		return nil
 	}
-	// Without any Host it is no browser: those of HTTP/1.0 that look after a node.
+	// A request without a Host is not from a browser, but from an HTTP/1.0 health check or similar.
 	if host := hostOf(r.Host); host != "" && host != g.host && !config.LoopbackHost(host) {
 		return &callError{Code: codePermissionDenied, Field: "Host", Message: strconv.Quote(r.Host) +
 			" is not this node: on loopback only 127.0.0.1, ::1 and localhost are answered; a proxy in front has to send one of them as Host"}
@@ -40,7 +40,7 @@ func (g *browserGuard) check(r *http.Request) error {
 		return &callError{Code: codePermissionDenied, Field: "Origin", Message: strconv.Quote(origin) +
 			" is another origin: on loopback web pages of others are refused"}
 	}
-	// Browsers that leave Origin away, as with images and links, say it here.
+	// Browsers omit Origin for images and links, but send this header.
 	switch site := r.Header.Get("Sec-Fetch-Site"); site {
 	case "", "same-origin", "none":
 		return nil
@@ -55,7 +55,7 @@ func sameOrigin(origin, host string) bool {
 	return err == nil && u.Scheme == "http" && strings.EqualFold(u.Host, host)
 }
 
-// hostOf is a Host header without its port, without the dot that may end a name.
+// hostOf returns a Host header in lower case, without its port and without a trailing dot.
 func hostOf(header string) string {
 	host, _, err := net.SplitHostPort(header)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// TestRawBody holds what headers and body of a plain curl mean.
+// TestRawBody checks how the headers and the body of a plain curl request become a packet.
 func TestRawBody(t *testing.T) {
 	f := newFixture(t)
 	status, _, body := f.do(t, "POST", "/v1/repos/acme/api/packets", "\x1f\x8bbinary\xff",
@@ -88,7 +88,7 @@ func TestTooLarge(t *testing.T) {
 	if status, _, body := f.do(t, "POST", "/v1/packets", many); status != 400 || !strings.Contains(body, `"field":"packets[1024]"`) {
 		t.Errorf("1,025 packets: %d %s", status, body)
 	}
-	// Without a length, the limit is met on the way.
+	// Without a Content-Length, the limit is enforced while reading.
 	req, err := http.NewRequest(http.MethodPost, f.server.URL+"/v1/repos/a/packets", io.LimitReader(zeroReader{}, 9<<20))
 	if err != nil {
 		t.Fatal(err)
@@ -195,7 +195,7 @@ func TestListsNameTheirElement(t *testing.T) {
 	}
 }
 
-// What one packet of several says wrong, or one settlement, is answered for it alone.
+// An invalid packet or settlement in a list fails alone.
 func TestOneBadItemOfSeveral(t *testing.T) {
 	f := newFixture(t)
 	for _, x := range []struct{ path, body, want string }{
@@ -237,7 +237,8 @@ func TestOneBadItemOfSeveral(t *testing.T) {
 	}
 }
 
-// Clients that look at the answer only when they have sent all get to see why it is refused: too large, or anything else.
+// A client that reads the response only after sending everything still sees the reason for any
+// refusal.
 func TestRefusedBodiesAreReadToTheirEnd(t *testing.T) {
 	f := newFixture(t)
 	size := f.http.calls.limits.Content + 4<<20
@@ -283,8 +284,8 @@ func TestHeadersBesideJSON(t *testing.T) {
 	}
 }
 
-// TestBodyThatStops holds that a client which stops in mid-body costs nothing:
-// nothing of it is taken in, and what it held is given back.
+// TestBodyThatStops: if a client stops in the middle of a body, nothing is published and its memory
+// is released.
 func TestBodyThatStops(t *testing.T) {
 	f := newFixture(t)
 	conn, err := net.Dial("tcp", f.server.Listener.Addr().String())
@@ -346,7 +347,7 @@ func TestBodiesAreBounded(t *testing.T) {
 	}
 }
 
-// TestUnknownOutcome: a caller that goes away leaves the packet to its fate.
+// TestUnknownOutcome: if the caller leaves early, the packet's outcome is unknown.
 func TestUnknownOutcome(t *testing.T) {
 	f := newFixture(t)
 	f.relay.hold = true
@@ -383,7 +384,7 @@ func TestKeepAliveAfterABody(t *testing.T) {
 	}
 }
 
-// TestNamesAsDocumented: errors name the values that requests are documented to take, not the form of answers.
+// TestNamesAsDocumented: errors list values as requests spell them, not as responses do.
 func TestNamesAsDocumented(t *testing.T) {
 	f := newFixture(t)
 	for body, want := range map[string]string{

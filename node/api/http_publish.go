@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// publish takes one packet: as JSON, or as a body that is the content.
+// publish publishes one packet.
 func (h *HTTP) publish(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	packet, release, err := h.readPacket(w, r, p.repo)
 	if err != nil {
@@ -32,8 +32,8 @@ func (h *HTTP) publish(w http.ResponseWriter, r *http.Request, p requestParams) 
 	return nil
 }
 
-// readPacket reads a packet: as JSON, or as a body that is the content. release is
-// called once its bytes are needed no more; not after an error.
+// readPacket reads a packet, either from JSON or from a body that is the raw content. If err is
+// nil, the caller must call release when it no longer needs the packet's bytes.
 func (h *HTTP) readPacket(w http.ResponseWriter, r *http.Request, repo string) (packet wire.PacketFields, release func(), err error) {
 	json, err := isJSON(r)
 	switch {
@@ -56,8 +56,8 @@ func (h *HTTP) readPacket(w http.ResponseWriter, r *http.Request, repo string) (
 	return packet, release, nil
 }
 
-// checkSize finds what is too large before the relay does, which knows no status
-// of its own for it.
+// checkSize refuses content or metadata that is too large. The relay would refuse it too, but not
+// with the status 413.
 func (h *HTTP) checkSize(p *wire.PacketFields) error {
 	if n := len(p.Content); n > h.calls.limits.Content {
 		return bodyTooLarge("content", int64(h.calls.limits.Content))
@@ -72,7 +72,7 @@ func (h *HTTP) checkSize(p *wire.PacketFields) error {
 	return nil
 }
 
-// publishMany takes packets of any repositories. Each is answered for itself.
+// publishMany publishes packets to any repositories. Each packet gets its own result.
 func (h *HTTP) publishMany(w http.ResponseWriter, r *http.Request, _ requestParams) error {
 	body, release, err := h.readJSONBody(w, r, "packets")
 	if err != nil {
@@ -105,8 +105,8 @@ func (h *HTTP) publishMany(w http.ResponseWriter, r *http.Request, _ requestPara
 	return nil
 }
 
-// offer encodes packets as a gRPC client would have sent them. release is called
-// once the relay needs them no more.
+// offer encodes packets as a gRPC client would, and publishes them. release is called once the
+// relay no longer needs them.
 func (h *HTTP) offer(ctx context.Context, packets []wire.PacketFields, release func()) ([]publishOutcome, error) {
 	size := 0
 	for i := range packets {
@@ -129,7 +129,8 @@ func (h *HTTP) offer(ctx context.Context, packets []wire.PacketFields, release f
 	return h.calls.publish(ctx, views, size, release)
 }
 
-// readJSONPacket reads a packet as JSON. What headers say of it holds where the JSON says nothing.
+// readJSONPacket reads a packet from a JSON body. The headers supply the fields that the JSON
+// omits.
 func (h *HTTP) readJSONPacket(w http.ResponseWriter, r *http.Request, repo string) (p wire.PacketFields, release func(), err error) {
 	if err := parsePacketHeaders(r.Header, &p); err != nil {
 		return p, nil, err
@@ -155,7 +156,7 @@ func (h *HTTP) readJSONPacket(w http.ResponseWriter, r *http.Request, repo strin
 	return p, release, nil
 }
 
-// readJSONBody reads a JSON body: its contents grow by a third in base64.
+// readJSONBody reads a JSON body with packets. Its limit allows for base64, which adds a third.
 func (h *HTTP) readJSONBody(w http.ResponseWriter, r *http.Request, field string) ([]byte, func(), error) {
 	if encoding, err := encodingOf(r.Header.Values("Content-Encoding")); err != nil || encoding != 0 {
 		return nil, nil, invalid("Content-Encoding", strconv.Quote(r.Header.Get("Content-Encoding"))+": a compressed JSON body is not supported; the field content_encoding says how the packet's content is compressed")
@@ -178,9 +179,8 @@ const (
 	metaPrefix   = "Waystation-Meta-"
 )
 
-// parsePacketHeaders reads what a raw body's headers say of the packet. A
-// Waystation- header that is not known is a fault: a slip of the pen should not
-// cost a packet its id.
+// parsePacketHeaders sets a packet's fields from the headers. An unknown Waystation- header is an
+// error, so that a typo cannot silently drop the packet id.
 func parsePacketHeaders(header http.Header, p *wire.PacketFields) error {
 	for name, values := range header {
 		if !strings.HasPrefix(name, headerPrefix) {
@@ -246,7 +246,7 @@ func enumHeader(field, value string, names []string) (uint8, error) {
 	return 0, invalid(field, fmt.Sprintf("%.40q is unknown: want %s", value, strings.Join(names, ", ")))
 }
 
-// encodingOf reads the Content-Encoding headers, which name identity or nothing where a body is as it was.
+// encodingOf parses the Content-Encoding headers. It returns 0 if they are absent or say identity.
 func encodingOf(headers []string) (encoding uint8, err error) {
 	for value := range strings.SplitSeq(strings.Join(headers, ","), ",") {
 		value = strings.ToLower(strings.TrimSpace(value))
@@ -273,7 +273,7 @@ func durationHeader(field, value string) (time.Duration, error) {
 	return d, nil
 }
 
-// parseUint reads a number of a header or a parameter.
+// parseUint parses a number in a header or URL parameter.
 func parseUint(field, value string, bits int) (uint64, error) {
 	n, err := strconv.ParseUint(value, 10, bits)
 	if err != nil {

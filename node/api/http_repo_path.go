@@ -9,9 +9,9 @@ import (
 	"github.com/waystation/waystation/messages/reponame"
 )
 
-// repoOf reads a repository's name from the segments of an escaped path. Any name can be given with its slashes written
-// %2F. They may stand as they are where no client and no proxy would change them on the way: a path in which these merge
-// slashes or resolve dots would silently name another repository, so it is refused.
+// repoOf returns the repository name in the segments of an escaped path. Any name can be written
+// with its slashes as %2F. Plain slashes are accepted only if no client or proxy would rewrite the
+// path: merged slashes or resolved dots would silently name another repository.
 func repoOf(segments []string) (string, error) {
 	repo, err := url.PathUnescape(strings.Join(segments, "/"))
 	switch {
@@ -19,7 +19,7 @@ func repoOf(segments []string) (string, error) {
 		return "", invalid("repo_id", "is not a valid path: "+err.Error())
 	case repo == "":
 		return "", invalid("repo_id", "is missing: write it as in /v1/repos/acme/api")
-	case len(segments) == 1: // "%2E%2E" is a name, too
+	case len(segments) == 1: // "%2E%2E" is a valid name
 		if segments[0] != "." && segments[0] != ".." {
 			return repo, nil
 		}
@@ -30,11 +30,12 @@ func repoOf(segments []string) (string, error) {
 		"%q: HTTP clients and proxies may rewrite this path: remove the extra slash or dots, or write the name as /v1/repos/%s", repo, repoPathSegment(repo)))
 }
 
-// urlSchemes are those of URLs that are often a repository's name.
+// urlSchemes are the schemes of URLs that are commonly used as repository names.
 var urlSchemes = []string{"https:", "http:", "ssh:", "git:"}
 
-// mayBeRewritten says whether a path may not arrive as it was sent: it has an empty segment, or one of dots. The two slashes
-// behind a URL's scheme are fine, since one alone is not: so it shows if they were merged.
+// mayBeRewritten reports whether a client or proxy might rewrite a path, because it has a segment
+// that is empty, "." or "..". The two slashes after a URL scheme are allowed. A single slash there
+// is refused, so merged slashes are detected.
 func mayBeRewritten(segments []string) bool {
 	if slices.Contains(urlSchemes, strings.ToLower(segments[0])) {
 		if segments[1] != "" || len(segments) == 2 {
@@ -43,12 +44,12 @@ func mayBeRewritten(segments []string) bool {
 		segments = segments[2:]
 	}
 	return slices.ContainsFunc(segments, func(s string) bool {
-		s, _ = url.PathUnescape(s) // it was valid as a part of the whole
+		s, _ = url.PathUnescape(s) // cannot fail: the whole path was valid
 		return s == "" || s == "." || s == ".."
 	})
 }
 
-// repoPathSegment is a repository's name as one segment of a path.
+// repoPathSegment escapes a repository's name as one path segment.
 func repoPathSegment(repo string) string {
 	if repo == "." || repo == ".." {
 		return strings.ReplaceAll(repo, ".", "%2E")
@@ -56,7 +57,7 @@ func repoPathSegment(repo string) string {
 	return url.PathEscape(repo)
 }
 
-// sameRepo says whether two spellings are of one name.
+// sameRepo reports whether a and b are spellings of the same name.
 func sameRepo(a, b string) bool {
 	if a == b {
 		return true

@@ -9,11 +9,11 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// ResultJSON is what became of a packet in a group, as HTTP answers it.
+// ResultJSON is a packet's state and result in one consumer group.
 type ResultJSON struct {
 	RepoID   string `json:"repo_id"`
 	Sequence uint64 `json:"sequence,string"`
-	// PacketID, Duplicate and ContentDiffers are those of a call's receipt.
+	// PacketID, Duplicate and ContentDiffers are from a call's receipt.
 	PacketID       string  `json:"packet_id,omitempty"`
 	Duplicate      *bool   `json:"duplicate,omitempty"`
 	ContentDiffers *bool   `json:"content_differs,omitempty"`
@@ -27,7 +27,7 @@ type ResultJSON struct {
 	LastError      string  `json:"last_error,omitempty"`
 }
 
-// ResultAsJSON is what GET /v1/repos/{repo}/results/{packet} answers.
+// ResultAsJSON returns the response of GET /v1/repos/{repo}/results/{packet}.
 func ResultAsJSON(x *waystationv1.PacketResult) ResultJSON {
 	out := ResultJSON{
 		RepoID: x.GetRepoId(), Sequence: x.GetSequence(), Group: x.GetGroup(), State: x.GetState(), Pending: x.GetState() == "pending",
@@ -39,14 +39,14 @@ func ResultAsJSON(x *waystationv1.PacketResult) ResultJSON {
 	return out
 }
 
-// CallJSON is what POST /v1/repos/{repo}/call answers.
+// CallJSON returns the response of POST /v1/repos/{repo}/call.
 func CallJSON(x *waystationv1.CallResponse) ResultJSON {
 	out := ResultAsJSON(x.GetResult())
 	out.PacketID, out.Duplicate, out.ContentDiffers = x.GetReceipt().GetPacketId(), &x.Receipt.Duplicate, &x.Receipt.ContentDiffers
 	return out
 }
 
-// writeResult answers 202 while there is none yet.
+// writeResult responds with a result. The status is 202 while the result is pending.
 func (h *HTTP) writeResult(w http.ResponseWriter, out ResultJSON) {
 	status := http.StatusOK
 	if out.Pending {
@@ -76,7 +76,7 @@ func (h *HTTP) call(w http.ResponseWriter, r *http.Request, p requestParams) err
 	return nil
 }
 
-// parseWaitQuery reads for whose result, and how long, a call waits.
+// parseWaitQuery returns the group whose result a call waits for, and how long it waits.
 func parseWaitQuery(values url.Values) (group string, waitMs uint32, err error) {
 	if group = values.Get("group"); group == "" {
 		return "", 0, invalid("group", "is missing: write ?group=ci")

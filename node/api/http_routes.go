@@ -11,15 +11,16 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// requestParams are what the path and the query of a request say.
+// requestParams are the values in a request's path and query.
 type requestParams struct {
 	repo   string
 	group  string
-	packet string     // its id or its sequence
-	query  url.Values // only what the endpoint declares
+	packet string     // a packet id or a sequence
+	query  url.Values // only the parameters that the endpoint declares
 }
 
-// packetName says by what the path's last segment names a packet: an id, a sequence, or whichever a number turns out to be.
+// packetName interprets the path's last segment as a packet id or a sequence, as the parameter "by"
+// says. Without that parameter, a number may be either, and or is true.
 func (p *requestParams) packetName() (sequence uint64, id string, or bool, err error) {
 	switch by := p.query.Get("by"); by {
 	case "id":
@@ -36,8 +37,8 @@ func (p *requestParams) packetName() (sequence uint64, id string, or bool, err e
 	}
 }
 
-// pathEndpoints are a path's endpoints. HEAD goes where GET goes. Early ones answer
-// before there are any calls.
+// pathEndpoints are the endpoints of one path. HEAD uses the GET endpoint. With alwaysServed, the
+// path is served even while the node starts or has too many connections.
 type pathEndpoints struct {
 	get, post, delete endpoint
 	alwaysServed      bool
@@ -71,8 +72,8 @@ func (m pathEndpoints) allowHeader() string {
 
 var errNoRoute = &callError{Code: refuse.CodeNotFound, Message: "no such route: see docs/http.md, such as POST /v1/repos/{repo}/packets"}
 
-// match finds a path's handlers. It works on the escaped path, segment by
-// segment, as http.ServeMux would clean it and redirect: see repoOf.
+// match returns the endpoints of an escaped path. It replaces http.ServeMux, which would clean the
+// path and redirect (see repoOf).
 func (h *HTTP) match(escaped string) (pathEndpoints, requestParams, error) {
 	if m, ok := h.fixedRoutes[escaped]; ok {
 		return m, requestParams{}, nil
@@ -90,8 +91,8 @@ func (h *HTTP) match(escaped string) (pathEndpoints, requestParams, error) {
 	return pathEndpoints{}, requestParams{}, errNoRoute
 }
 
-// matchRepo reads {repo}, {repo}/packets, {repo}/packets/{packet}, {repo}/call,
-// {repo}/webhook, {repo}/unpark or {repo}/results/{packet}.
+// matchRepo matches {repo}, {repo}/packets, {repo}/packets/{packet}, {repo}/call, {repo}/webhook,
+// {repo}/unpark and {repo}/results/{packet}.
 func (h *HTTP) matchRepo(segments []string) (pathEndpoints, requestParams, error) {
 	const packets = "packets"
 	n := len(segments)
@@ -116,7 +117,7 @@ func (h *HTTP) matchRepo(segments []string) (pathEndpoints, requestParams, error
 	return matchWithRepo(pathEndpoints{get: noBody(h.repository)}, segments)
 }
 
-// matchPacket reads {repo}/results/{packet} and {repo}/packets/{packet}.
+// matchPacket matches {repo}/results/{packet} and {repo}/packets/{packet}.
 func (h *HTTP) matchPacket(m pathEndpoints, repo []string, packet string) (pathEndpoints, requestParams, error) {
 	name, err := url.PathUnescape(packet)
 	if err != nil || name == "" {
@@ -127,7 +128,8 @@ func (h *HTTP) matchPacket(m pathEndpoints, repo []string, packet string) (pathE
 	return m, p, err
 }
 
-// matchPost reads {repo}/call and the like, to which is posted; it may be a repository, too.
+// matchPost matches a POST route such as {repo}/call. A GET treats the whole path as a repository's
+// name.
 func (h *HTTP) matchPost(segments []string, post endpoint) (pathEndpoints, requestParams, error) {
 	whole, err := repoOf(segments)
 	if err != nil {

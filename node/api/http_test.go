@@ -34,7 +34,7 @@ const packetGolden = `"repo_id":"acme/api","sequence":"7","packet_id":"p1","prio
 	"metadata":{"branch":"main"},"kind":"diff","position":{"producer":"pr","epoch":"2","sequence":"3"},"time_to_live":"90s",
 	"deliver_after":"1.5s","created_at":"2026-09-21T14:13:19Z","accepted_at":"2026-09-21T14:13:20Z"`
 
-// TestAnswers holds the shape of every answer.
+// TestAnswers checks the shape of every response.
 func TestAnswers(t *testing.T) {
 	f := newFixture(t)
 	for _, x := range []struct {
@@ -127,12 +127,12 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// TestPaths holds how a path is taken apart: nothing is cleaned or redirected.
+// TestPaths checks how paths are parsed. None is cleaned or redirected.
 func TestPaths(t *testing.T) {
 	f := newFixture(t)
 	for _, x := range []struct {
 		path string
-		repo string // where a packet goes; empty: refused
+		repo string // the packet's repository; empty: refused
 	}{
 		{"/v1/repos/acme/packets", "acme"},
 		{"/v1/repos/acme/api/packets", "acme/api"},
@@ -189,7 +189,7 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-// A number in a path is an id first, and by says which is meant.
+// A number in a path is tried as a packet id first. The parameter "by" selects one meaning.
 func TestPacketsByIDOrNumber(t *testing.T) {
 	f := newFixture(t)
 	for path, want := range map[string]query.PacketName{
@@ -254,7 +254,7 @@ func TestRoutesThatAreNone(t *testing.T) {
 	}
 }
 
-// TestErrorsHaveOneStatusEach holds the mapping to HTTP.
+// TestErrorsHaveOneStatusEach checks the mapping to HTTP statuses.
 func TestErrorsHaveOneStatusEach(t *testing.T) {
 	f := newFixture(t)
 	for _, x := range []struct {
@@ -389,7 +389,7 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-// A node that starts answers health, and says so to everything else.
+// A starting node serves health checks, and refuses other requests as starting.
 func TestWithoutCalls(t *testing.T) {
 	f := newFixture(t)
 	f.server.Config.Handler = NewHTTP(nil, f.http.cfg)

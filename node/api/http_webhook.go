@@ -17,18 +17,18 @@ import (
 	"github.com/waystation/waystation/node/webhook"
 )
 
-// webhookWait is how long a webhook is offered again that the node cannot take at the moment. GitHub and GitLab wait 10 s
-// for an answer, and GitHub does not send again by itself.
+// webhookWait is how long the node retries a webhook that it cannot accept at once. GitHub and
+// GitLab wait 10 s for a response, and GitHub does not resend automatically.
 const webhookWait = 8 * time.Second
 
-// deliveryHeaders are the headers with which a relay hands packets on. They are about its own delivery: here they are kept like
-// any other header.
+// deliveryHeaders are the headers with which a relay forwards a packet (see node/forward). They
+// describe that relay's delivery, so a webhook stores them like any other header.
 var deliveryHeaders = []string{
 	"Waystation-Repo", "Waystation-Sequence", "Waystation-Attempt", "Waystation-Lease-Token", "Waystation-Group", "Waystation-Redrive-Of",
 }
 
-// webhook takes what a sender posts that knows nothing of packets: the body is the content, whatever its type, and headers
-// and URL parameters are kept as metadata.
+// webhook publishes a request from a sender that knows nothing about packets. The body is the
+// content, whatever its type. The headers and URL parameters are stored as metadata.
 func (h *HTTP) webhook(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	packet := wire.PacketFields{RepoID: p.repo}
 	if err := parseWebhookHeaders(r.Header, &packet); err != nil {
@@ -57,8 +57,8 @@ func (h *HTTP) webhook(w http.ResponseWriter, r *http.Request, p requestParams) 
 	return nil
 }
 
-// acceptHEADProbe lets HEAD succeed where no repository has the whole path as its name: some senders, such as Trello, ask so whether
-// a URL is there before they accept it.
+// acceptHEADProbe makes HEAD succeed even if no repository has the whole path as its name. Some
+// senders, such as Trello, check a URL with HEAD before they accept it.
 func acceptHEADProbe(get httpHandler) httpHandler {
 	return func(w http.ResponseWriter, r *http.Request, p requestParams) error {
 		err := get(w, r, p)
@@ -70,7 +70,8 @@ func acceptHEADProbe(get httpHandler) httpHandler {
 	}
 }
 
-// parseWebhookHeaders reads the Waystation- headers that whoever sets up a webhook, or a proxy, may add.
+// parseWebhookHeaders parses the Waystation- headers that the webhook's configuration or a proxy
+// may add.
 func parseWebhookHeaders(header http.Header, packet *wire.PacketFields) error {
 	ours := http.Header{}
 	for name, values := range header {
@@ -81,9 +82,9 @@ func parseWebhookHeaders(header http.Header, packet *wire.PacketFields) error {
 	return parsePacketHeaders(ours, packet)
 }
 
-// fillFromRequest fills in what the sender says of the packet without knowing it.
+// fillFromRequest derives the packet's encoding, trace parent, metadata and id from the request.
 func (h *HTTP) fillFromRequest(packet *wire.PacketFields, r *http.Request) {
-	var fields []string // headers that a field of the packet stands for
+	var fields []string // headers that became fields of the packet
 	encoding, err := encodingOf(r.Header.Values("Content-Encoding"))
 	if err == nil && encoding != 0 && CheckEncoding(encoding, packet.Content) == nil {
 		packet.Encoding = encoding
@@ -106,11 +107,12 @@ func (h *HTTP) fillFromRequest(packet *wire.PacketFields, r *http.Request) {
 		packet.PacketID = webhook.ID(r.Header, packet.Content)
 	}
 	if packet.PacketID == "" {
-		packet.PacketID = rand.Text() // it may be offered more than once
+		packet.PacketID = rand.Text() // the packet may be offered more than once
 	}
 }
 
-// checkWebhookMetadata says of a webhook's sender what it would not understand in terms of metadata.
+// checkWebhookMetadata refuses too much metadata, with a message in the sender's terms: headers and
+// URL parameters.
 func (h *HTTP) checkWebhookMetadata(packet *wire.PacketFields) error {
 	size, l := 0, &h.calls.limits
 	for k, v := range packet.Metadata {
@@ -126,11 +128,12 @@ func (h *HTTP) checkWebhookMetadata(packet *wire.PacketFields) error {
 // traceparentLen is the length of a W3C trace parent.
 const traceparentLen = 55
 
-// offerWithRetry offers a packet with an id until the node takes it or says that it never will, for webhookWait at most.
+// offerWithRetry offers a packet until the node accepts it or refuses it permanently, for
+// webhookWait at most. The packet must have an id.
 func (h *HTTP) offerWithRetry(ctx context.Context, packet wire.PacketFields, release func()) (*ReceiptJSON, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.webhookWait)
 	defer cancel()
-	var refs atomic.Int32 // of the content: this call, and each offer that the relay has
+	var refs atomic.Int32 // references to the content: this call, and each offer still in the relay
 	refs.Store(1)
 	done := func() {
 		if refs.Add(-1) == 0 {
@@ -161,7 +164,7 @@ func (h *HTTP) offerWithRetry(ctx context.Context, packet wire.PacketFields, rel
 	}
 }
 
-// retryDelay says whether the same packet may be taken by this node retryDelay, and when to ask.
+// retryDelay reports whether this node may accept the same packet later, and after what delay.
 func retryDelay(err error) (wait time.Duration, retriable bool) {
 	e := errorOf(err)
 	if errors.Is(err, errDraining) {
@@ -174,7 +177,7 @@ func retryDelay(err error) (wait time.Duration, retriable bool) {
 	return 0, false
 }
 
-// writeChallenge answers a sender that wants to see its own text before it sends events.
+// writeChallenge echoes the text with which a sender verifies the URL before it sends events.
 func (h *HTTP) writeChallenge(w http.ResponseWriter, text string, asJSON bool) {
 	if asJSON {
 		h.writeJSON(w, http.StatusOK, map[string]string{"challenge": text})

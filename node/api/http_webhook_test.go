@@ -36,7 +36,7 @@ func gzipped(t *testing.T, text string) string {
 	return b.String()
 }
 
-// A webhook is stored byte for byte, whatever its type, with what its sender says of it.
+// A webhook's body is stored unchanged, whatever its type, together with its headers.
 func TestWebhookIsStoredAsItCame(t *testing.T) {
 	f := newFixture(t)
 	zipped := gzipped(t, `{"a":1}`)
@@ -86,7 +86,7 @@ func TestWebhookIsStoredAsItCame(t *testing.T) {
 	}
 }
 
-// URL parameters are the sender's, too, and so are the headers of another relay that forwards.
+// URL parameters are stored too, and so are the headers of a forwarding relay.
 func TestWebhookParameters(t *testing.T) {
 	f := newFixture(t)
 	p := post(t, f, "/v1/repos/acme%2Fapi/webhook?project=7&token=hidden&x=%zz", "x",
@@ -126,7 +126,7 @@ func TestWebhookLimits(t *testing.T) {
 	}
 }
 
-// Some senders want their own text back before they send events. That is no packet.
+// Some senders want a challenge echoed before they send events. A challenge is not published.
 func TestWebhookChallenge(t *testing.T) {
 	f := newFixture(t)
 	status, header, body := f.do(t, "POST", "/v1/repos/a/webhook", `{"token":"x","challenge":"3eZbrw","type":"url_verification"}`, "Content-Type", "application/json")
@@ -143,7 +143,8 @@ func TestWebhookChallenge(t *testing.T) {
 	post(t, f, "/v1/repos/a/webhook", `{"type":"event_callback","challenge":"x"}`)
 }
 
-// GitHub does not send again by itself: a webhook waits while the node has a moment's trouble, and no longer than its sender.
+// GitHub does not resend automatically, so the node retries a webhook during a short failure, but
+// not for longer than the sender waits.
 func TestWebhookIsOfferedAgain(t *testing.T) {
 	f := newFixture(t)
 	f.relay.refusals = 3
@@ -152,7 +153,7 @@ func TestWebhookIsOfferedAgain(t *testing.T) {
 	if string(p.Content) != "x" || f.relay.count() != 4 {
 		t.Errorf("%+v after %d offers", p, f.relay.count())
 	}
-	f.relay.refusals = 0 // for ever
+	f.relay.refusals = 0 // refuse forever
 	f.relay.refuse = &refuse.Refusal{Code: refuse.CodeResourceExhausted, RetryAfter: time.Minute, Message: "full"}
 	status, header, body := f.do(t, "POST", "/v1/repos/a/webhook", "x")
 	if status != 429 || header.Get("Retry-After") != "60" || f.relay.count() != 5 {
@@ -170,7 +171,8 @@ func TestWebhookIsOfferedAgain(t *testing.T) {
 	await(t, "the bodies to be given back", func() bool { return f.http.bodyBudget.used.Load() == 0 })
 }
 
-// The content counts as held until the last offer is answered; a node that drains is not asked again.
+// The content's memory stays reserved until the last offer is answered. A draining node does not
+// retry.
 func TestWebhookIsHeldWhileItWaits(t *testing.T) {
 	f := newFixture(t)
 	f.relay.refusals, f.relay.refuse = 3, &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Millisecond}
@@ -187,7 +189,7 @@ func TestWebhookIsHeldWhileItWaits(t *testing.T) {
 	}
 }
 
-// A repository whose name ends so is still one.
+// A repository whose name ends in /webhook can still be read.
 func TestWebhookIsAlsoAName(t *testing.T) {
 	f := newFixture(t)
 	status, _, body := f.do(t, "GET", "/v1/repos/acme/webhook", "")

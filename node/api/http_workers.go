@@ -6,7 +6,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// workers answers for one group, or for all where the path names none.
+// workers lists the workers of one group, or of all groups if the path names none.
 func (h *HTTP) workers(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	limit, err := queryNumber(p.query, "limit", 32)
 	if err != nil {
@@ -36,9 +36,9 @@ type jsonWorker struct {
 	Held      uint32            `json:"held"`
 	Done      uint64            `json:"done,string"`
 	Failed    uint64            `json:"failed,string"`
-	// Rate is left out of workers without one.
+	// Rate is omitted if the worker has none.
 	Rate float64 `json:"rate,omitempty"`
-	// ID tells workers with the same name apart.
+	// ID distinguishes workers with the same name.
 	ID string `json:"id,omitempty"`
 }
 
@@ -46,11 +46,11 @@ type jsonWorker struct {
 type WorkersJSON struct {
 	Workers []jsonWorker `json:"workers"`
 	Cursor  string       `json:"cursor"`
-	// Unanswered are nodes whose workers are not among them.
+	// Unanswered lists the nodes that did not respond. Their workers are missing.
 	Unanswered []string `json:"unanswered"`
 }
 
-// ListWorkersJSON is what GET /v1/workers answers.
+// ListWorkersJSON returns the response of GET /v1/workers.
 func ListWorkersJSON(resp *waystationv1.ListWorkersResponse) WorkersJSON {
 	out := WorkersJSON{Workers: make([]jsonWorker, 0, len(resp.GetWorkers())), Cursor: resp.GetCursor(), Unanswered: nonNil(resp.GetUnanswered())}
 	for _, x := range resp.GetWorkers() {

@@ -35,7 +35,7 @@ type jsonPartition struct {
 	Moving        string   `json:"moving,omitempty"`
 }
 
-// ClusterJSON is the nodes and partitions of a cluster.
+// ClusterJSON describes the nodes and partitions of a cluster.
 type ClusterJSON struct {
 	ClusterID  string          `json:"cluster_id"`
 	Name       string          `json:"name"`
@@ -60,7 +60,7 @@ type jsonOperation struct {
 	Text string `json:"text"`
 }
 
-// DescribeJSON is what GET /v1/cluster answers.
+// DescribeJSON returns the response of GET /v1/cluster.
 func DescribeJSON(resp *waystationv1.DescribeClusterResponse) ClusterJSON {
 	out := ClusterJSON{
 		ClusterID: resp.GetClusterId(), Name: resp.GetName(), Update: SafeToUpdate(resp),
@@ -92,7 +92,7 @@ func DescribeJSON(resp *waystationv1.DescribeClusterResponse) ClusterJSON {
 	return out
 }
 
-// nonNil is never null.
+// nonNil makes a nil list empty, so that it is encoded as [] and not as null.
 func nonNil(s []string) []string {
 	if s == nil {
 		return []string{}

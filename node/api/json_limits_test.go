@@ -10,7 +10,8 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// TestLongJSON refuses lists and maps of half a million elements at their limits, and not once all are read.
+// TestLongJSON: lists and maps with half a million elements are refused at their limits, before the
+// rest is parsed.
 func TestLongJSON(t *testing.T) {
 	limits := wire.DefaultLimits()
 	var pairs strings.Builder
@@ -48,7 +49,8 @@ func TestLongJSON(t *testing.T) {
 	}
 }
 
-// TestLongJSONBody names the body where a JSON request is longer than any packet: its content may be short.
+// TestLongJSONBody: the error for an oversized JSON request names the body, because the content may
+// be short.
 func TestLongJSONBody(t *testing.T) {
 	f := newFixture(t)
 	status, _, body := f.do(t, "POST", "/v1/repos/a/packets", `{"kind":"`+strings.Repeat("x", 12<<20)+`"}`, "Content-Type", "application/json")

@@ -11,21 +11,22 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// jsonReader reads a request's JSON by hand. encoding/json would take invalid
-// UTF-8 for U+FFFD, ignore the case of keys, and could not say which element of
-// a list is at fault; and a content is decoded here straight from the body.
+// jsonReader parses a request's JSON. encoding/json is not used, because it replaces invalid UTF-8
+// with U+FFFD, ignores the case of keys, and cannot say which element of a list is wrong. This
+// reader also decodes content directly from the body.
 //
-// The first fault stays in err, and ends every loop. null stands for a field
-// that is not there.
+// The first error stays in err and ends every loop. null is treated as an absent field. This file
+// has the structure, json_values.go and json_string.go the values, and json_requests.go the
+// requests.
 type jsonReader struct {
 	data      []byte
 	offset    int
 	path      []pathElement
 	err       *callError
-	malformed bool // err is about the JSON itself, not about what it says
+	malformed bool // err is a syntax error, not an invalid value
 }
 
-// pathElement is a key, or an index when that is not negative.
+// pathElement is a list index or, if index is negative, an object key.
 type pathElement struct {
 	key   string
 	index int
@@ -36,7 +37,7 @@ func (r *jsonReader) pop()            { r.path = r.path[:len(r.path)-1] }
 
 // readJSON reads body with visit, which must read one value.
 func readJSON(body []byte, visit func(r *jsonReader)) *callError {
-	if CheckEncoding(1, body) == nil { // no JSON begins like that
+	if CheckEncoding(1, body) == nil { // JSON never starts with gzip's magic number
 		return invalid("body", "is compressed with gzip: send the JSON as it is")
 	}
 	r := &jsonReader{data: plaintext.UTF8(body)}
@@ -48,7 +49,7 @@ func readJSON(body []byte, visit func(r *jsonReader)) *callError {
 	return r.err
 }
 
-// fieldPath is the path as the caller would write it: packets[3].repo_id.
+// fieldPath returns the path of the current value, such as packets[3].repo_id.
 func (r *jsonReader) fieldPath() string {
 	var b strings.Builder
 	for _, s := range r.path {
@@ -64,7 +65,7 @@ func (r *jsonReader) fieldPath() string {
 	return b.String()
 }
 
-// shortKey cuts a key for an error: it may be as long as the body.
+// shortKey truncates a key for an error message. A key can be as long as the body.
 func shortKey(key string) string {
 	const limit = 128
 	if len(key) <= limit {
@@ -100,7 +101,7 @@ func (r *jsonReader) skipSpace() {
 	}
 }
 
-// peek is the next byte that is not space; 0 at the end.
+// peek skips white space and returns the next byte, or 0 at the end.
 func (r *jsonReader) peek() byte {
 	r.skipSpace()
 	if r.offset < len(r.data) {
@@ -125,10 +126,11 @@ func (r *jsonReader) null() bool {
 	return false
 }
 
-// maxObjectKeys bounds the keys of an object: some may have any, and each is compared with all before it.
+// maxObjectKeys limits the keys of an object. Some objects allow any key, and the check for
+// duplicates is quadratic.
 const maxObjectKeys = 256
 
-// object calls visit for each key; visit must read the value, or call unknown.
+// object calls visit for each key. visit must read the value or fail.
 func (r *jsonReader) object(visit func(key string)) {
 	if r.null() {
 		return
@@ -171,7 +173,7 @@ func (r *jsonReader) key() string {
 	return key
 }
 
-// nextElement says whether another element follows.
+// nextElement consumes a comma or the closing byte, and reports whether another element follows.
 func (r *jsonReader) nextElement(end byte, want string) bool {
 	switch {
 	case r.err != nil || r.consume(end):
@@ -183,7 +185,8 @@ func (r *jsonReader) nextElement(end byte, want string) bool {
 	return false
 }
 
-// array calls visit for each element, and fails at the first one above most; visit must read it.
+// array calls visit for each element, and fails if there are more than limit. visit must read the
+// element.
 func (r *jsonReader) array(limit int, visit func()) {
 	if r.null() {
 		return
@@ -209,8 +212,8 @@ func (r *jsonReader) array(limit int, visit func()) {
 	}
 }
 
-// independentElement reads an element of a list that is answered for itself: what it says wrong is its own fault, and the
-// reading goes on behind it.
+// independentElement reads a list element that gets its own result. If the element has an invalid
+// value, it returns that error, and reading continues after the element.
 func (r *jsonReader) independentElement(visit func()) *callError {
 	begin := r.offset
 	visit()
@@ -219,7 +222,7 @@ func (r *jsonReader) independentElement(visit func()) *callError {
 	}
 	element := json.NewDecoder(bytes.NewReader(r.data[begin:]))
 	var whole json.RawMessage
-	if valid := element.Decode(&whole) == nil; !valid { // r.err stands for all of the JSON then
+	if valid := element.Decode(&whole) == nil; !valid { // r.err then fails the whole request
 		return nil
 	}
 	fault := r.err
@@ -227,7 +230,8 @@ func (r *jsonReader) independentElement(visit func()) *callError {
 	return fault
 }
 
-// elementError is an element's fault as its own answer has it.
+// elementError returns an element's error for its own result, with the field relative to the
+// element.
 func elementError(fault *callError) *waystationv1.Error {
 	e := fault.proto()
 	if _, field, ok := strings.Cut(e.GetField(), "]."); ok {
@@ -236,8 +240,9 @@ func elementError(fault *callError) *waystationv1.Error {
 	return e
 }
 
-// filterValid parts the items that have no fault of their own from the others, of which refuse is told; places says where
-// they stood. If none is left, the first one's fault is that of all. The items' memory is used again.
+// filterValid returns the items without a fault and their original indexes, and calls refuse for
+// the others. If no item is valid, err is the first item's fault. The result reuses the memory of
+// items.
 func filterValid[T any](items []T, faults map[int]*callError, refuse func(i int, why *waystationv1.Error)) (valid []T, indexes []int, err error) {
 	valid, indexes = items[:0], make([]int, 0, len(items))
 	for i, x := range items {

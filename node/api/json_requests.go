@@ -15,7 +15,7 @@ var (
 	outcomeNames  = []string{unspecified, "done", "retry", "dead", "release"}
 )
 
-// unspecified is what a list of names begins with whose first number stands for nothing.
+// unspecified is the name of an enum's value 0, if that value has no meaning.
 const unspecified = "unspecified"
 
 // packet reads a CodePacket.
@@ -82,7 +82,7 @@ func (r *jsonReader) position(p *wire.PacketFields) {
 			r.failUnknownField()
 		}
 	})
-	// A position without its producer would be left out when it is encoded.
+	// The encoder would silently omit a position without a producer.
 	if r.err == nil && p.Producer == "" && (p.Epoch != 0 || p.Sequence != 0) {
 		r.push("producer")
 		r.fail("is missing: epoch and sequence count what one producer sends")
@@ -90,7 +90,7 @@ func (r *jsonReader) position(p *wire.PacketFields) {
 	}
 }
 
-// packets reads {"packets":[…]}. faults are those of single packets, by their places.
+// packets reads {"packets":[…]}. faults has the errors of single packets, by index.
 func (r *jsonReader) packets(l *wire.Limits) (packets []wire.PacketFields, faults map[int]*callError) {
 	faults = map[int]*callError{}
 	r.object(func(key string) {
@@ -131,7 +131,7 @@ func (r *jsonReader) pull(req *waystationv1.PullRequest) (existingGroup bool) {
 	return existingGroup
 }
 
-// settle reads {"settlements":[…]}. faults are those of single ones, by their places.
+// settle reads {"settlements":[…]}. It adds the errors of single settlements to faults, by index.
 func (r *jsonReader) settle(req *waystationv1.SettleRequest, faults map[int]*callError) {
 	r.object(func(key string) {
 		if key != "settlements" {
@@ -197,9 +197,9 @@ func (r *jsonReader) renew(req *waystationv1.RenewRequest) {
 	})
 }
 
-// deadOrder reads what redriving takes, and discarding. A filter without a value, as an unset variable of a script leaves
-// it, must not widen the order to everything, nor from one packet or repository to many. Beside another filter, typed clients
-// write 0 and "" for what they do not set: that is accepted.
+// deadOrder reads a redrive or discard request. An empty filter, such as a script's unset variable,
+// must not widen the request to all dead letters, or from one packet or repository to many. Typed
+// clients write 0 and "" for unset fields, so those values are accepted next to another filter.
 func (r *jsonReader) deadOrder(req *waystationv1.RedriveDeadLettersRequest) {
 	empty := ""
 	r.object(func(key string) {
@@ -241,11 +241,11 @@ func (r *jsonReader) deadOrder(req *waystationv1.RedriveDeadLettersRequest) {
 	}
 }
 
-// groupSettings reads a groupSettings's settings, and its name where that is not in the path.
+// groupSettings reads a group's settings, and also its name unless name is nil.
 func (r *jsonReader) groupSettings(name *string, s *waystationv1.GroupSettings) {
 	r.object(func(key string) {
 		switch {
-		case r.null(): // the setting stays as it is
+		case r.null(): // leaves the setting unchanged
 		case key == "name" && name != nil:
 			*name = r.text()
 		case key == "start":
@@ -291,8 +291,8 @@ func (r *jsonReader) groupSettings(name *string, s *waystationv1.GroupSettings) 
 	})
 }
 
-// settingDuration reads a duration of a group's settings. An empty one is a variable that was not set, and not 0s, which ends a
-// group's time to live.
+// settingDuration reads a duration in a group's settings. It refuses "", which is probably an unset
+// variable: read as 0s, it would turn off the group's time to live.
 func (r *jsonReader) settingDuration() *durationpb.Duration {
 	if r.peek() == '"' && bytes.HasPrefix(r.data[r.offset:], []byte(`""`)) {
 		r.fail(`is empty: give a duration such as "90s", or leave the field out`)

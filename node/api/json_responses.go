@@ -11,9 +11,9 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// The answers over HTTP: snake_case, 64-bit integers as strings, bytes as
-// base64. What is documented is always there; what a packet need not have is
-// left out when it has not.
+// HTTP responses use snake_case names, strings for 64-bit integers, and base64 for bytes.
+// Documented fields are always present, except for a packet's optional fields, which are omitted
+// when unset.
 
 type jsonError struct {
 	Code         string `json:"code"`
@@ -33,14 +33,14 @@ func errorJSON(e *waystationv1.Error) *jsonError {
 	}
 }
 
-// ReceiptJSON is a receipt as HTTP answers it.
+// ReceiptJSON is a receipt in an HTTP response.
 type ReceiptJSON struct {
 	RepoID         string `json:"repo_id"`
 	PacketID       string `json:"packet_id"`
 	Sequence       uint64 `json:"sequence,string"`
 	Duplicate      bool   `json:"duplicate"`
 	ContentDiffers bool   `json:"content_differs"`
-	// DeadGroup is absent if the packet is no duplicate, or no dead letter.
+	// DeadGroup is set only if the packet is a duplicate of a dead letter.
 	DeadGroup    string `json:"dead_group,omitempty"`
 	DeadSequence uint64 `json:"dead_sequence,string,omitempty"`
 }
@@ -60,7 +60,7 @@ type jsonPosition struct {
 	Sequence uint64 `json:"sequence,string"`
 }
 
-// jsonPacket is what a delivery and a stored packet have of the packet.
+// jsonPacket has the fields that deliveries and stored packets share.
 type jsonPacket struct {
 	RepoID          string            `json:"repo_id"`
 	Sequence        uint64            `json:"sequence,string"`
@@ -106,9 +106,9 @@ type jsonDelivery struct {
 	LeaseMs        uint32 `json:"lease_ms"`
 	LeaseExpiresAt string `json:"lease_expires_at"`
 	Redelivered    bool   `json:"redelivered"`
-	// RedriveOf is the dead letter that it was before it was redriven.
+	// RedriveOf is the sequence of the dead letter from which this packet was redriven.
 	RedriveOf uint64 `json:"redrive_of,string,omitempty"`
-	// FirstSequence is the number under which it was published.
+	// FirstSequence is the sequence under which the packet was first published.
 	FirstSequence uint64 `json:"first_sequence,string"`
 	Suspect       bool   `json:"suspect"`
 }
@@ -144,20 +144,20 @@ type jsonRenewResult struct {
 	Error          *jsonError `json:"error,omitempty"`
 }
 
-// jsonResultList is the answer about several items. Error is there when all of them
-// failed: it is the first one's, and gives the status.
+// jsonResultList is a response with several results. If all of them are errors, Error repeats the
+// first, which also sets the status.
 type jsonResultList[T any] struct {
 	Results []T        `json:"results"`
 	Error   *jsonError `json:"error,omitempty"`
 }
 
-// PacketsJSON is a repository's packets in order.
+// PacketsJSON lists a repository's packets in order.
 type PacketsJSON struct {
 	Packets []jsonPacket `json:"packets"`
 	Head    uint64       `json:"head,string"`
 }
 
-// ReadJSON is what GET /v1/repos/{repo}/packets answers.
+// ReadJSON returns the response of GET /v1/repos/{repo}/packets.
 func ReadJSON(resp *waystationv1.ReadPacketsResponse) PacketsJSON {
 	out := PacketsJSON{Packets: make([]jsonPacket, 0, len(resp.GetPackets())), Head: resp.GetHead()}
 	for _, p := range resp.GetPackets() {
@@ -186,8 +186,8 @@ type jsonDroppedPacketLookup struct {
 	Groups   []jsonPacketState `json:"groups"`
 }
 
-// lookupJSON is the packet and its state per group; without the packet's own
-// fields when it is known and no longer kept.
+// lookupJSON returns a packet and its state in each group. The packet's own fields are omitted if
+// it is no longer stored.
 func lookupJSON(repo string, resp *waystationv1.LookupPacketResponse) any {
 	groups := make([]jsonPacketState, 0, len(resp.GetGroups()))
 	for _, g := range resp.GetGroups() {
@@ -219,7 +219,7 @@ type jsonLane struct {
 	Waiting     uint64      `json:"waiting,string"`
 	Worker      string      `json:"worker,omitempty"`
 	Rate        float64     `json:"rate,omitempty"`
-	// BlockedBy is the dead letter that holds the repository for the group.
+	// BlockedBy is the sequence of the dead letter that blocks the lane.
 	BlockedBy         uint64          `json:"blocked_by,omitempty,string"`
 	DeadLetters       *uint64         `json:"dead_letters,string,omitempty"` // absent, like Status, if an older node leads
 	WaitingCapped     bool            `json:"waiting_capped,omitempty"`
@@ -248,17 +248,17 @@ type RepositoryJSON struct {
 	Groups       []jsonLane `json:"groups"`
 }
 
-// UnparkedJSON is what POST /v1/repos/{repo}/unpark answers.
+// UnparkedJSON is the response of POST /v1/repos/{repo}/unpark.
 type UnparkedJSON struct {
 	Unparked bool `json:"unparked"`
 }
 
-// UnparkJSON is the answer of UnparkRepository as HTTP has it.
+// UnparkJSON converts the response of UnparkRepository.
 func UnparkJSON(resp *waystationv1.UnparkRepositoryResponse) UnparkedJSON {
 	return UnparkedJSON{Unparked: resp.GetUnparked()}
 }
 
-// RepoJSON is what GET /v1/repos/{repo} answers.
+// RepoJSON returns the response of GET /v1/repos/{repo}.
 func RepoJSON(resp *waystationv1.GetRepositoryResponse) RepositoryJSON {
 	out := RepositoryJSON{
 		RepoID: resp.GetRepoId(), Head: resp.GetHead(), Backlog: resp.GetBacklog(), BacklogBytes: resp.GetBacklogBytes(),
@@ -283,7 +283,7 @@ func RepoJSON(resp *waystationv1.GetRepositoryResponse) RepositoryJSON {
 	return out
 }
 
-// formatTime is RFC 3339 in UTC; empty for a time that is not there.
+// formatTime returns RFC 3339 in UTC, or "" for an unset time.
 func formatTime(t *timestamppb.Timestamp) string {
 	if t == nil || (t.GetSeconds() == 0 && t.GetNanos() == 0) {
 		return ""
@@ -291,7 +291,7 @@ func formatTime(t *timestamppb.Timestamp) string {
 	return t.AsTime().UTC().Format(time.RFC3339Nano)
 }
 
-// formatDuration is a duration as protobuf's JSON has it; empty when not set.
+// formatDuration returns a duration in protobuf's JSON format, or "" if it is unset or zero.
 func formatDuration(d *durationpb.Duration) string {
 	if d == nil || d.AsDuration() == 0 {
 		return ""

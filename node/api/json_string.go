@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// rawString scans a string and returns what is between the quotes, and whether it has
-// escapes. JSON allows no line ends in a string; with lines they are taken all the same.
+// rawString scans a string, returns the bytes between the quotes, and reports whether they contain
+// escapes. If lines is true, it accepts line breaks, which JSON does not allow.
 func (r *jsonReader) rawString(lines bool) (s []byte, escaped bool) {
 	if !r.consume('"') {
 		r.failSyntax("a string")
@@ -62,7 +62,7 @@ func (r *jsonReader) unescape(s []byte) string {
 			i++
 			continue
 		}
-		if s[i+1] == 'u' { // raw saw a byte behind each backslash
+		if s[i+1] == 'u' { // in range: rawString saw a byte after each backslash
 			c, n := unicodeEscape(s[i:])
 			if n == 0 {
 				r.fail(`has a \u escape that is no character`)
@@ -83,8 +83,8 @@ func (r *jsonReader) unescape(s []byte) string {
 	return b.String()
 }
 
-// unicodeEscape reads \uXXXX, or two of them that are a surrogate pair. A lone
-// surrogate is no character: n is 0.
+// unicodeEscape decodes \uXXXX or a surrogate pair, and returns the bytes used. n is 0 for an
+// invalid escape or a lone surrogate.
 func unicodeEscape(s []byte) (c rune, n int) {
 	c, ok := hex4(s)
 	if !ok {
@@ -108,10 +108,11 @@ func hex4(s []byte) (rune, bool) {
 	return rune(v), err == nil
 }
 
-// bytesField is two fields for the same bytes: one takes base64, the other text.
+// bytesField is a value with two alternative keys: one for base64 and one for text.
 type bytesField struct{ base64Key, textKey, seenKey string }
 
-// bytesField reads one of x's fields, key, into dst. Text stands for the bytes of its UTF-8.
+// bytesField reads the value of key, which is one of x's two keys, into dst. Text is stored as
+// UTF-8.
 func (r *jsonReader) bytesField(x *bytesField, key string, dst *[]byte) {
 	switch {
 	case r.null():
@@ -126,14 +127,15 @@ func (r *jsonReader) bytesField(x *bytesField, key string, dst *[]byte) {
 	x.seenKey = key
 }
 
-// base64Bytes reads base64: the standard alphabet or the one for URLs, padded or not, in one line or several. Much text would
-// pass for it, so what no encoder writes is refused; inText is the field for text.
+// base64Bytes reads base64 in the standard or the URL alphabet, with or without padding and line
+// breaks. Much plain text looks like base64, so it refuses any input that no encoder would write.
+// inText is the key for text, which the errors suggest.
 func (r *jsonReader) base64Bytes(inText string) []byte {
 	if r.peek() != '"' {
 		r.fail("want a string of base64; text goes into the field %s", inText)
 		return nil
 	}
-	s, escaped := r.rawString(true) // "$(base64 FILE)" has a line end behind every 76 letters
+	s, escaped := r.rawString(true) // "$(base64 FILE)" has a line break after every 76 characters
 	if r.err != nil {
 		return nil
 	}

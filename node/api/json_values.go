@@ -23,7 +23,7 @@ func (r *jsonReader) text() string {
 	return r.quoted()
 }
 
-// stringMap reads an object whose values are stringMap: at most pairs of them.
+// stringMap reads an object with at most pairs keys and only string values.
 func (r *jsonReader) stringMap(pairs int) map[string]string {
 	if r.null() {
 		return nil
@@ -70,7 +70,7 @@ func (r *jsonReader) number(bits int) uint64 {
 		return 0
 	}
 	if whole, zeros, ok := strings.Cut(text, "."); ok && whole != "" && zeros != "" && strings.Trim(zeros, "0") == "" {
-		text = whole // languages whose numbers are all floats write 3.0
+		text = whole // languages that have only floats write 3.0
 	}
 	v, err := strconv.ParseUint(text, 10, bits)
 	if err != nil {
@@ -160,7 +160,7 @@ func (r *jsonReader) time() time.Time {
 	return t
 }
 
-// timestamp is time for messages; nil where there is none.
+// timestamp reads a time as a protobuf timestamp, or nil if it is absent.
 func (r *jsonReader) timestamp() *timestamppb.Timestamp {
 	if t := r.time(); !t.IsZero() {
 		return timestamppb.New(t)
@@ -168,7 +168,7 @@ func (r *jsonReader) timestamp() *timestamppb.Timestamp {
 	return nil
 }
 
-// percent reads a part of something, such as "5%".
+// percent reads a percentage such as "5%", in hundredths of a percent.
 func (r *jsonReader) percent() uint32 {
 	text := r.text()
 	v, ok := ParsePercent(text)

@@ -9,11 +9,12 @@ import (
 // overloadCounter counts requests that are refused for lack of memory. It may be nil.
 type overloadCounter func(reason, message string, n int)
 
-// CountOverloads has count called for each request that is refused for lack of memory. It must be called before
-// BoundAnswers and the first call, and count must not block.
+// CountOverloads sets the function that is called for each request refused for lack of memory.
+// count must not block. CountOverloads must be called before BoundAnswers and before the first
+// call.
 func (c *Calls) CountOverloads(count func(reason, message string, n int)) { c.overloads = count }
 
-// refuse counts and returns the refusal of so many bytes that do not fit into b, the memory for purpose.
+// refuse counts and returns a refusal for bytes that do not fit into b. purpose says what b is for.
 func (count overloadCounter) refuse(reason, purpose string, b *byteBudget, bytes int64) error {
 	message := fmt.Sprintf("the node's memory for %s is full (%d MiB, a share of --memory-limit); try again later, or fewer at a time", purpose, b.limit>>20)
 	if count != nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Percent writes hundredths of a percent as people do: 550 is 5.5%.
+// Percent formats hundredths of a percent: 550 is 5.5%.
 func Percent(hundredths uint32) string {
 	return strconv.FormatFloat(float64(hundredths)/100, 'f', -1, 64) + "%"
 }

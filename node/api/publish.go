@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// publishOutcome is what became of one packet: a receipt, or an error.
+// publishOutcome is the answer to one packet: a receipt or an error.
 type publishOutcome struct {
 	receipt *waystationv1.Receipt
 	err     *callError
@@ -57,9 +57,9 @@ func publishOutcomeOf(r *actors.PublishResult) publishOutcome {
 	}}
 }
 
-// publish offers packets and waits for all their answers, or for the end of ctx:
-// then what has no answer yet is of unknown outcome. size is the memory that the
-// packets alias; release is called once when they are needed no more.
+// publish offers packets and waits for all their answers. If ctx ends first, the unanswered packets
+// have an unknown outcome. size is the size of the memory that the packets alias. release is called
+// once, when that memory is no longer needed.
 func (c *Calls) publish(ctx context.Context, packets []wire.Packet, size int, release func()) ([]publishOutcome, error) {
 	if err := c.checkNotDraining(); err != nil {
 		release()

@@ -13,32 +13,32 @@ import (
 )
 
 const (
-	// maxUnansweredPackets bounds the packets of one stream that were taken in and whose
-	// answers the client has not been sent: who does not read is not read from.
+	// maxUnansweredPackets limits the packets of one stream whose answers are not yet sent. At the
+	// limit, the node stops reading from the stream.
 	maxUnansweredPackets = 16_384
-	// resultMessageBytes is about the size of one message of answers. Clients of other
-	// languages take 4 MiB at most.
+	// resultMessageBytes is the approximate size of one message of answers. gRPC clients accept 4
+	// MiB by default.
 	resultMessageBytes = 64 << 10
 )
 
-// publishStream is one PublishStream: a reader that offers frames, the handler's
-// goroutine that sends answers, and in between what is unanswered.
+// publishStream serves one PublishStream call. readLoop offers the frames to the relay, the relay
+// passes the answers to Results, and run sends them from the handler's goroutine.
 type publishStream struct {
 	calls   *Calls
 	stream  grpc.ServerStream
 	buffers *sync.Pool // of *[]byte, shared by all streams
 
 	mu           sync.Mutex
-	fullMessages [][]byte // messages ready to be sent
-	openMessage  []byte   // the message that is being filled
-	unanswered   int      // packets that are offered and not answered
-	unsent       int      // answers that are not sent
-	readerDone   bool     // the reader will offer no more
-	readErr      error    // why; io.EOF when the client is done
-	closed       bool     // the handler is gone: answers go nowhere
+	fullMessages [][]byte // ready to be sent
+	openMessage  []byte   // being filled
+	unanswered   int      // packets offered and not yet answered
+	unsent       int      // answers not yet sent
+	readerDone   bool     // no more frames will be offered
+	readErr      error    // why reading ended; io.EOF if the client closed its side
+	closed       bool     // run has returned, so answers are dropped
 
-	wake      chan struct{} // something for the handler, one place
-	roomFreed chan struct{} // something was sent, one place
+	wake      chan struct{} // wakes run; capacity 1
+	roomFreed chan struct{} // wakes reserve; capacity 1
 }
 
 func newPublishStream(c *Calls, stream grpc.ServerStream, buffer *sync.Pool) *publishStream {
@@ -48,8 +48,8 @@ func newPublishStream(c *Calls, stream grpc.ServerStream, buffer *sync.Pool) *pu
 	}
 }
 
-// run serves the stream. wg counts its reader, which ends soon after run: gRPC
-// cancels what it blocks in.
+// run serves the stream. wg counts the goroutine of readLoop, which ends soon after run returns,
+// because gRPC then cancels the stream.
 func (p *publishStream) run(wg *sync.WaitGroup) error {
 	wg.Add(1)
 	go func() {
@@ -83,7 +83,7 @@ func (p *publishStream) run(wg *sync.WaitGroup) error {
 				return err
 			}
 		case <-draining:
-			// What was offered is answered still; what comes now is the next node's.
+			// Packets already offered are still answered. Later ones must go to another node.
 			draining = nil
 			p.endReading(errDraining)
 		case <-p.stream.Context().Done():
@@ -92,8 +92,8 @@ func (p *publishStream) run(wg *sync.WaitGroup) error {
 	}
 }
 
-// sendRoutes sends who leads what, and returns what is closed when that changes:
-// nil where nothing is forwarded.
+// sendRoutes sends the partition leaders to the client, and returns a channel that is closed when
+// they change. The channel is nil if the relay does not forward.
 func (p *publishStream) sendRoutes() (changed <-chan struct{}, err error) {
 	r, ok := p.calls.relay.(Routed)
 	if !ok {
@@ -113,7 +113,7 @@ func streamEndStatus(cause error) error {
 	return grpcError(cause)
 }
 
-// readLoop offers frame after frame until there are no more.
+// readLoop offers frames to the relay until the stream ends.
 func (p *publishStream) readLoop() error {
 	var next uint64
 	for {
@@ -134,8 +134,8 @@ func (p *publishStream) readLoop() error {
 	}
 }
 
-// reserve waits until n more packets may be unanswered. It answers false when
-// the stream is to end.
+// reserve blocks until n more packets fit under the stream's limit. It returns false if the stream
+// is ending.
 func (p *publishStream) reserve(n int) bool {
 	for {
 		p.mu.Lock()
@@ -199,8 +199,8 @@ func (p *publishStream) newBuffer() []byte {
 	return make([]byte, 0, resultMessageBytes+resultMessageBytes/8)
 }
 
-// takeMessages returns what is to be sent, how many answers that is, and whether nothing
-// will come after it.
+// takeMessages removes and returns the messages to send, with the number of answers in them. done
+// is true if no more will follow.
 func (p *publishStream) takeMessages() (chunks [][]byte, answers int, cause error, done bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -213,12 +213,11 @@ func (p *publishStream) takeMessages() (chunks [][]byte, answers int, cause erro
 }
 
 func (p *publishStream) send(chunk []byte) error {
-	// gRPC may read the bytes after SendMsg has returned: they go back when it
-	// has let go of them.
+	// gRPC may read the bytes after SendMsg returns, so the buffer is reused only after Release.
 	return p.stream.SendMsg(&codec.Raw{Bytes: chunk, Release: func() { p.buffers.Put(&chunk) }})
 }
 
-// markSent makes room for the packets whose answers are on their way.
+// markSent frees the room of packets whose answers were sent.
 func (p *publishStream) markSent(answers int) {
 	if answers == 0 {
 		return
@@ -248,7 +247,7 @@ func (p *publishStream) close() {
 	signal(p.roomFreed)
 }
 
-// signal wakes who waits on a channel of one place.
+// signal wakes the receiver of a channel with capacity 1. It does not block.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

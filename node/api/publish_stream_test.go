@@ -45,7 +45,7 @@ func TestPublishStream(t *testing.T) {
 		}
 		send(t, s, packets...)
 	}
-	send(t, s) // an empty frame is nothing
+	send(t, s) // an empty frame is ignored
 	if err := s.CloseSend(); err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func TestPublishStreamRefusesBadFrames(t *testing.T) {
 		if resp, err := s.Recv(); err != nil || resp.GetResults()[0].GetReceipt() == nil {
 			t.Fatalf("%s: the frame before: %v, %v", name, resp, err)
 		}
-		_ = s.Send(&waystationv1.PublishStreamRequest{Packets: x.packets}) // may see the end already
+		_ = s.Send(&waystationv1.PublishStreamRequest{Packets: x.packets}) // the stream may have ended already
 		_, err = s.Recv()
 		if status.Code(err) != codes.InvalidArgument || field(t, err) != x.field {
 			t.Errorf("%s: field %q: %v", name, field(t, err), err)
@@ -132,8 +132,8 @@ func TestPublishStreamRefusesBadFrames(t *testing.T) {
 	}
 }
 
-// TestClientThatNeverReads: its answers are bounded, because it is not read from
-// any more; and another one does not notice.
+// TestClientThatNeverReads: the node stops reading from such a client, which limits its unsent
+// answers. Other clients are not affected.
 func TestClientThatNeverReads(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -169,7 +169,7 @@ func TestClientThatNeverReads(t *testing.T) {
 		}
 		return still
 	})
-	// What gRPC's own windows hold of the answers, and what is unanswered.
+	// The answers in gRPC's flow-control windows, plus the unanswered packets.
 	if most := 3 * maxUnansweredPackets / 1024 * 4; last > most {
 		t.Errorf("%d frames were taken in, want at most %d", last, most)
 	}
@@ -182,8 +182,8 @@ func TestClientThatNeverReads(t *testing.T) {
 	}
 }
 
-// TestManyThatNeverRead: what the node keeps for all of them together is bounded, and who
-// reads gets all answers meanwhile.
+// TestManyThatNeverRead: the unsent answers of all such clients together are limited, and a client
+// that reads still gets all its answers.
 func TestManyThatNeverRead(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	const much, streams = 8192, 6
@@ -260,8 +260,8 @@ func TestPublishStreamDrains(t *testing.T) {
 	}
 }
 
-// TestStreamDrainsBehindTooMuch: a client has sent more than may be unanswered when the node drains. What was taken is answered,
-// and the stream ends.
+// TestStreamDrainsBehindTooMuch: the node drains while a client is above its limit of unanswered
+// packets. The admitted packets are answered, and the stream ends.
 func TestStreamDrainsBehindTooMuch(t *testing.T) {
 	const frames = maxUnansweredPackets / 1024
 	f, _, c := grpcFixture(t)
@@ -291,7 +291,7 @@ func TestStreamDrainsBehindTooMuch(t *testing.T) {
 	}
 }
 
-// TestAnswersAfterTheStream: answers to a stream that is gone go nowhere.
+// TestAnswersAfterTheStream: answers for a stream that has ended are dropped.
 func TestAnswersAfterTheStream(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	f.relay.hold = true
@@ -310,7 +310,7 @@ func TestAnswersAfterTheStream(t *testing.T) {
 	}
 }
 
-// routedRelay tells routes.
+// routedRelay is a fakeRelay with routes.
 type routedRelay struct {
 	*fakeRelay
 	mu      sync.Mutex
@@ -338,8 +338,8 @@ func (r *routedRelay) tell(t *testing.T, node string) {
 	r.message, r.changed = message, make(chan struct{})
 }
 
-// TestPublishStreamTellsRoutes: before the first receipt, and whenever they change,
-// also to who sends nothing.
+// TestPublishStreamTellsRoutes: routes are sent before the first receipt and after each change,
+// even to an idle client.
 func TestPublishStreamTellsRoutes(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	r := &routedRelay{fakeRelay: f.relay}

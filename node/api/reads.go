@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// lookup answers a LookupPacketResponse, with the packet's bytes as they were sent.
+// lookup returns an encoded LookupPacketResponse, with the packet's bytes as they were sent.
 func (c *Calls) lookup(ctx context.Context, q *waystationv1.LookupPacketRequest) (*codec.Raw, error) {
 	info, err := c.delivery.Lookup(ctx, q.GetRepoId(),
 		query.PacketName{Seq: repository.Seq(q.GetSequence()), ID: q.GetPacketId(), OrNumber: q.GetOrSequence()})
@@ -35,7 +35,7 @@ func (c *Calls) lookup(ctx context.Context, q *waystationv1.LookupPacketRequest)
 	return appendRest(b, rest)
 }
 
-// readPackets answers a ReadPacketsResponse.
+// readPackets returns an encoded ReadPacketsResponse.
 func (c *Calls) readPackets(ctx context.Context, q *waystationv1.ReadPacketsRequest) (*codec.Raw, error) {
 	packets, head, err := c.delivery.ReadPackets(ctx, q.GetRepoId(), repository.Seq(q.GetFrom()), q.GetLimit())
 	if err != nil {
@@ -52,7 +52,7 @@ func (c *Calls) readPackets(ctx context.Context, q *waystationv1.ReadPacketsRequ
 	return appendRest(b, &waystationv1.ReadPacketsResponse{Head: uint64(head)})
 }
 
-// appendStored appends a packet as field 1, which it is in both answers.
+// appendStored appends a packet as field 1, its number in both responses.
 func appendStored(b []byte, p *query.StoredPacket) []byte {
 	return wire.AppendStoredPacket(b, &wire.StoredView{
 		Packet: p.Packet, Sequence: uint64(p.Seq), AcceptedMs: p.AcceptedMs,
@@ -86,7 +86,7 @@ func (c *Calls) repository(ctx context.Context, q *waystationv1.GetRepositoryReq
 	return out, nil
 }
 
-// laneStatus is nil if the partition's leader runs an older build, which reports none.
+// laneStatus returns nil if the partition's leader runs an older build, which reports no status.
 func laneStatus(s *diagnosis.Status) *waystationv1.LaneStatus {
 	if s.Reason == "" {
 		return nil
@@ -113,7 +113,7 @@ func (c *Calls) unpark(ctx context.Context, q *waystationv1.UnparkRepositoryRequ
 	return &waystationv1.UnparkRepositoryResponse{Unparked: was}, nil
 }
 
-// appendRest appends the other fields of an answer to what was encoded of it.
+// appendRest appends a response's remaining fields to its encoded packets.
 func appendRest(b []byte, rest proto.Message) (*codec.Raw, error) {
 	b, err := proto.MarshalOptions{}.MarshalAppend(b, rest)
 	if err != nil {

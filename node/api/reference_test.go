@@ -34,7 +34,7 @@ func TestHTTPReference(t *testing.T) {
 		}
 		path = strings.NewReplacer("/packets/1", "/packets/{packet}", "/results/1", "/results/{packet}").Replace(path)
 		if path == "/call" || path == "/unpark" {
-			m.get = endpoint{} // a repository may be called so
+			m.get = endpoint{} // this may be a repository's name
 		}
 		want("/v1/repos/{repo}"+path, m)
 	}

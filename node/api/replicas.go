@@ -8,7 +8,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// How long a comparison of all replicas may take: by default, and at most.
+// The default and maximum duration of a comparison of all replicas.
 const (
 	defaultVerifyTimeout = 10 * time.Minute
 	maxVerifyTimeout     = time.Hour
@@ -21,7 +21,7 @@ func verifyTimeout(ms uint32) time.Duration {
 	return min(time.Duration(ms)*time.Millisecond, maxVerifyTimeout)
 }
 
-// exportGroup streams one group's state.
+// exportGroup streams one raft group's state.
 func (g *GRPC) exportGroup(_ any, stream grpc.ServerStream) error {
 	q := new(waystationv1.ExportGroupRequest)
 	if err := receive(stream, q); err != nil {

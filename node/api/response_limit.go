@@ -11,36 +11,38 @@ import (
 )
 
 const (
-	// smallResponseBytes is what an answer may have without being counted, in bytes.
+	// smallResponseBytes is the size below which a response is not counted.
 	smallResponseBytes = 64 << 10
-	// jsonCopies is how often a packet is in memory while it becomes JSON.
+	// jsonCopies is how many copies of a packet are in memory while it is encoded as JSON.
 	jsonCopies = 4
-	// responsePollInterval is the time between two looks whether there is room for an answer.
+	// responsePollInterval is the time between two attempts to reserve memory for a response.
 	responsePollInterval = 10 * time.Millisecond
-	// maxResponseWait is how long one is waited for, with a turn that others may want.
+	// maxResponseWait limits the wait for memory, because the request holds a turn meanwhile.
 	maxResponseWait = time.Second
-	// minGCInterval is how often memory is looked for that connections held which broke.
+	// minGCInterval is the shortest time between two garbage collections forced by refuse.
 	minGCInterval = 10 * time.Second
 )
 
-// responseLimiter bounds what packets take that somebody asked to see: a few at a time are read, and what is on its way to
-// clients, which may read slowly or not at all, holds no more than a budget; so do packets of calls that wait for their
-// group. Deliveries are bounded by workers' credit.
+// responseLimiter limits the memory for packets that clients look up or read. Only a few responses
+// are read from storage at a time, and the responses not yet sent share a budget, because clients
+// may read slowly or not at all. The packets of calls that wait for their group use the same
+// budget. Deliveries are not counted: the workers' credit limits them.
 type responseLimiter struct {
 	reads     *Turns
 	budget    *byteBudget
 	overloads overloadCounter
-	lastGC    atomic.Int64 // when, in Unix nanoseconds
+	lastGC    atomic.Int64 // in Unix nanoseconds
 }
 
-// BoundAnswers has packets that are asked for, and not yet read by their clients, take about so many bytes at most. It
-// is to be called before the first call; without it there is no bound.
+// BoundAnswers limits the memory for packets that clients have requested and not yet read to about
+// bytes, and the concurrent reads to reads. It must be called before the first call. Without it
+// there is no limit.
 func (c *Calls) BoundAnswers(bytes int64, reads int) {
 	c.responses = &responseLimiter{reads: NewTurns(reads), budget: newByteBudget(bytes), overloads: c.overloads}
 }
 
-// read reads an answer in turn, and waits until there is room for copies of it. The room is given back by give, and at
-// the latest when the memory is.
+// read waits for a turn, runs call, and waits until copies times the response's size fits into the
+// budget. The reservation ends when release is called, or else when release is garbage collected.
 func (l *responseLimiter) read(ctx context.Context, copies int, call func() (*codec.Raw, error)) (raw *codec.Raw, release func(), err error) {
 	if l == nil {
 		raw, err = call()
@@ -54,7 +56,7 @@ func (l *responseLimiter) read(ctx context.Context, copies int, call func() (*co
 	if raw, err = call(); err != nil {
 		return nil, nil, err
 	}
-	n := min(int64(len(raw.Bytes)*copies), l.budget.limit/8*7) // small ones that nobody reads must not keep it away
+	n := min(int64(len(raw.Bytes)*copies), l.budget.limit/8*7) // so that a few unread small responses cannot block a huge one
 	if n < smallResponseBytes {
 		return raw, func() {}, nil
 	}
@@ -73,7 +75,7 @@ func (l *responseLimiter) read(ctx context.Context, copies int, call func() (*co
 	return raw, handle.release, nil
 }
 
-// reserve has n bytes of a request counted that waits for something, until they are given back.
+// reserve counts n bytes of a waiting request against the budget, until release is called.
 func (l *responseLimiter) reserve(n int64) (release func(), err error) {
 	if l == nil || n < smallResponseBytes {
 		return func() {}, nil
@@ -84,7 +86,8 @@ func (l *responseLimiter) reserve(n int64) (release func(), err error) {
 	return func() { l.budget.release(n) }, nil
 }
 
-// refuse refuses n bytes, and has memory looked for that connections held which broke.
+// refuse returns the refusal for n bytes. It also starts a garbage collection, which frees the
+// reservations of broken connections.
 func (l *responseLimiter) refuse(n int64) error {
 	now := time.Now().UnixNano()
 	if last := l.lastGC.Load(); now-last > int64(minGCInterval) && l.lastGC.CompareAndSwap(last, now) {
@@ -93,12 +96,13 @@ func (l *responseLimiter) refuse(n int64) error {
 	return l.overloads.refuse(refuse.ReasonAnswerMemory, "clients that wait for packets or results", l.budget, n)
 }
 
-// reservationHandle lives as long as somebody may still give its room back: a connection that breaks forgets to.
+// reservationHandle is reachable for as long as its reservation can still be released. A broken
+// connection never calls release, so a cleanup on the handle does it.
 type reservationHandle struct{ reservation *budgetReservation }
 
 func (h *reservationHandle) release() { h.reservation.release() }
 
-// budgetReservation is a part of the budget that is given back once.
+// budgetReservation is a part of the budget that is released only once.
 type budgetReservation struct {
 	budget   *byteBudget
 	bytes    int64
@@ -111,7 +115,8 @@ func (r *budgetReservation) release() {
 	}
 }
 
-// readForGRPC reads an answer for gRPC, which gives the room back once the client has it.
+// readForGRPC is read for a gRPC response. gRPC releases the reservation once it has sent the
+// response.
 func (l *responseLimiter) readForGRPC(ctx context.Context, call func() (*codec.Raw, error)) (any, error) {
 	raw, release, err := l.read(ctx, 1, call)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/messages/codec"
 )
 
-// TestAnswersAreBounded: what clients have not read yet takes no more than its budget; who asks for more waits, and is
-// refused for now when nobody reads. Small answers are always there.
+// TestAnswersAreBounded: unread responses stay within their budget. A further request waits, and
+// gets a retriable refusal if no client reads. Small responses always succeed.
 func TestAnswersAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 1 << 20
@@ -20,7 +20,7 @@ func TestAnswersAreBounded(t *testing.T) {
 		c.CountOverloads(func(reason, _ string, n int) { counted[reason] += n })
 		c.BoundAnswers(2*size, 4)
 		a := c.responses
-		var held []func() // what the garbage collector takes counts no more
+		var held []func() // keeps the reservations from being garbage collected
 		defer func() { runtime.KeepAlive(held) }()
 		read := func(n int) (func(), error) {
 			_, give, err := a.read(t.Context(), 1, func() (*codec.Raw, error) { return &codec.Raw{Bytes: make([]byte, n)}, nil })
@@ -61,7 +61,7 @@ func TestAnswersAreBounded(t *testing.T) {
 	})
 }
 
-// TestLostAnswers: an answer on a connection that broke counts no longer than it is in memory.
+// TestLostAnswers: the response on a broken connection stops counting once it is garbage collected.
 func TestLostAnswers(t *testing.T) {
 	a := &responseLimiter{reads: NewTurns(4), budget: newByteBudget(1 << 20)}
 	func() {

@@ -20,15 +20,15 @@ import (
 const (
 	defaultCallWaitMs = 30_000
 	maxCallWaitMs     = 60_000
-	// maxGroupWait is how long a call waits for its group: the first worker may be
-	// about to make it.
+	// maxGroupWait is how long a call waits for a missing group, which its first worker may be
+	// about to create.
 	maxGroupWait      = 5 * time.Second
 	groupPollInterval = 50 * time.Millisecond
-	// minResendDelay is the least pause before a packet is sent again.
+	// minResendDelay is the shortest delay before a packet is sent again.
 	minResendDelay = 10 * time.Millisecond
 )
 
-// result answers a GetResult.
+// result serves GetResult.
 func (c *Calls) result(ctx context.Context, q *waystationv1.GetResultRequest) (*waystationv1.GetResultResponse, error) {
 	x, err := c.awaitResult(ctx, query.ResultQuery{
 		Repo: q.GetRepoId(), Group: q.GetGroup(),
@@ -41,7 +41,8 @@ func (c *Calls) result(ctx context.Context, q *waystationv1.GetResultRequest) (*
 	return &waystationv1.GetResultResponse{Result: x}, nil
 }
 
-// awaitResult asks for a result. A drain ends its waiting: the caller goes on elsewhere.
+// awaitResult waits for a result. A drain of the node ends the wait, and the caller continues on
+// another node.
 func (c *Calls) awaitResult(ctx context.Context, q query.ResultQuery) (*waystationv1.PacketResult, error) {
 	waitCtx, done := c.untilDrain(ctx)
 	defer done()
@@ -65,7 +66,7 @@ func (c *Calls) awaitResult(ctx context.Context, q query.ResultQuery) (*waystati
 	return out, nil
 }
 
-// untilDrain is ctx, ended by a drain; done must be called.
+// untilDrain returns a context that also ends when the node starts to drain. done must be called.
 func (c *Calls) untilDrain(ctx context.Context) (waitCtx context.Context, done func()) {
 	waitCtx, cancel := context.WithCancelCause(ctx)
 	ended := make(chan struct{})
@@ -82,27 +83,27 @@ func (c *Calls) untilDrain(ctx context.Context) (waitCtx context.Context, done f
 	}
 }
 
-// call answers a Call.
+// call serves Call.
 func (c *Calls) call(ctx context.Context, q *waystationv1.CallRequest) (*waystationv1.CallResponse, error) {
 	if q.GetPacket() == nil {
 		return nil, invalid("packet", "is missing")
 	}
 	if q.GetPacket().GetPacketId() == "" && q.GetPacket().GetPosition() == nil {
-		q.Packet.PacketId = rand.Text() // what has neither cannot be sent again
+		q.Packet.PacketId = rand.Text() // a resend needs an id or a position
 	}
 	frame, err := proto.Marshal(&waystationv1.PublishRequest{Packet: q.GetPacket()})
 	if err != nil {
 		return nil, invalid("packet", err.Error())
 	}
-	release, err := c.responses.reserve(int64(len(frame))) // it may wait for its group for seconds
+	release, err := c.responses.reserve(int64(len(frame))) // the call may wait seconds for its group
 	if err != nil {
 		return nil, err
 	}
 	return c.callFrame(ctx, frame, q.GetGroup(), q.GetWaitMs(), release)
 }
 
-// callFrame publishes the one packet of a frame and waits for its result, all within
-// waitMs. release is called once the frame is needed no more.
+// callFrame publishes a frame's single packet and waits for its result, all within waitMs. It calls
+// release once the frame is no longer needed.
 func (c *Calls) callFrame(ctx context.Context, frame []byte, group string, waitMs uint32, release func()) (*waystationv1.CallResponse, error) {
 	release = sync.OnceFunc(release)
 	defer release()
@@ -117,7 +118,7 @@ func (c *Calls) callFrame(ctx context.Context, frame []byte, group string, waitM
 		return nil, err
 	}
 	receipt, err := c.publishWithRetry(ctx, frame, start.Add(wait))
-	release() // the wait for the result needs nothing of it
+	release() // the wait for the result does not need the frame
 	if err != nil {
 		return nil, err
 	}
@@ -131,8 +132,8 @@ func (c *Calls) callFrame(ctx context.Context, frame []byte, group string, waitM
 	return &waystationv1.CallResponse{Receipt: receipt, Result: x}, nil
 }
 
-// awaitGroup waits for a group that is not there yet. Nothing is published for one that
-// does not come: a packet that nobody asks for would wait for its retention's end.
+// awaitGroup waits up to maxWait for a group to exist. A call publishes nothing for a missing
+// group, because that packet would stay until its retention ends.
 func (c *Calls) awaitGroup(ctx context.Context, name string, maxWait time.Duration) error {
 	if err := delivery.CheckGroup(name); err != nil {
 		return err
@@ -160,8 +161,8 @@ func (c *Calls) awaitGroup(ctx context.Context, name string, maxWait time.Durati
 	}
 }
 
-// publishWithRetry publishes a packet, and sends it again under the same id or position
-// where its outcome is unknown or it cannot be taken at the moment, until then.
+// publishWithRetry publishes a packet. After an unknown outcome or UNAVAILABLE, it resends the
+// packet under the same id or position, until the deadline.
 func (c *Calls) publishWithRetry(ctx context.Context, frame []byte, deadline time.Time) (*waystationv1.Receipt, error) {
 	publishCtx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
@@ -187,7 +188,7 @@ func (c *Calls) publishWithRetry(ctx context.Context, frame []byte, deadline tim
 }
 
 func (c *Calls) publishFrame(ctx context.Context, frame []byte) (publishOutcome, error) {
-	frameCopy := slices.Clone(frame) // an answer that came too late may still be on its way
+	frameCopy := slices.Clone(frame) // an earlier attempt that timed out may still use its bytes
 	packets, err := c.limits.WalkFrame(frameCopy, make([]wire.Packet, 0, 1))
 	if err != nil {
 		return publishOutcome{}, err

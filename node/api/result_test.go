@@ -16,7 +16,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// TestCallOverHTTP holds the answers of a call and of a result, by what became of it.
+// TestCallOverHTTP checks the responses of a call and of a result, for each state of the packet.
 func TestCallOverHTTP(t *testing.T) {
 	for _, x := range []struct {
 		name   string
@@ -70,7 +70,7 @@ func TestCallOverHTTP(t *testing.T) {
 	}
 }
 
-// A packet without an id gets one, and the paths and parameters say what they mean.
+// A packet without an id gets one, and the paths and parameters are passed on correctly.
 func TestCallNamesItsPacket(t *testing.T) {
 	f := newFixture(t)
 	f.delivery.result = &query.PacketResult{State: query.ResultDone, Kept: true, Result: []byte("x")}
@@ -123,8 +123,8 @@ func TestCallNamesItsPacket(t *testing.T) {
 	}
 }
 
-// A packet whose outcome is not known is sent again under its id, as long as the call
-// may wait, and one that is refused for load or for good is not.
+// A packet with an unknown outcome is resent under its id for as long as the call may wait. A
+// packet that is refused for overload or permanently is not.
 func TestCallSendsAgain(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	f.delivery.result = &query.PacketResult{State: query.ResultDone, Kept: true, Result: []byte("x")}
@@ -166,7 +166,7 @@ func TestCallSendsAgain(t *testing.T) {
 	}
 }
 
-// A drain ends a wait at once, so that the caller goes on elsewhere.
+// A drain ends a wait at once, so that the caller can continue on another node.
 func TestDrainEndsACall(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	f.delivery.pullWaits = true

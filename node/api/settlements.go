@@ -20,7 +20,8 @@ func settlementsOf(list []*waystationv1.Settlement) []delivery.Settlement {
 	return out
 }
 
-// outcomeCode keeps what is out of range out of range.
+// outcomeCode converts an outcome. A value out of range becomes 0, so that truncation cannot make
+// it valid.
 func outcomeCode(o waystationv1.Outcome) delivery.Outcome {
 	if o < 0 || o > waystationv1.Outcome_RELEASE {
 		return 0

@@ -35,11 +35,11 @@ const (
 // else. Once the stream has survived the packet, sizeProbe passes all calls through.
 type sizeProbe struct {
 	Session
-	wake      func() // has Take called again
-	anonymous bool   // no other stream gets this worker's leases again
+	wake      func() // causes another call of Take
+	anonymous bool   // no later stream can take over this worker's leases
 
 	creditMu sync.Mutex // orders calls of Session.SetCredit; taken before mu
-	credit   uint32     // what the worker asked for
+	credit   uint32     // as requested by the worker
 	paused   bool
 
 	mu       sync.Mutex
@@ -79,7 +79,7 @@ func (p *sizeProbe) Take(limit int, dst []delivery.Delivery) []delivery.Delivery
 	if p.state == probeUnused || p.state == probePassed {
 		p.setPaused(false)
 	}
-	p.timer.Reset(readyPollInterval) // nothing signals that the worker holds less
+	p.timer.Reset(readyPollInterval) // there is no signal when the worker holds fewer packets
 	return dst
 }
 
@@ -110,8 +110,10 @@ func (p *sizeProbe) isWithholding() bool {
 	return p != nil && (p.state == probeWaiting || p.state == probeRenewing)
 }
 
-// renewIfAlone ends the waiting once the worker holds nothing else, or the time is up. The renewal gives the worker
-// the full lease. Redelivered packets get none: a client that reconnects after each would keep it from ever expiring.
+// renewIfAlone ends probeWaiting once the worker holds no other packets, or at the deadline. It
+// renews the withheld leases, so that the worker gets their full duration. Redelivered packets are
+// not renewed: a client that reconnects after each large packet would keep the lease from ever
+// expiring.
 func (p *sizeProbe) renewIfAlone() {
 	held := p.Held()
 	p.mu.Lock()
@@ -199,7 +201,7 @@ func (p *sizeProbe) SetCredit(n uint32) {
 func (p *sizeProbe) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 	p.mu.Lock()
 	if p.state == probeSent {
-		p.deadline = time.Time{} // the stream lives
+		p.deadline = time.Time{} // the stream has survived
 	}
 	for _, s := range list {
 		p.withheld = slices.DeleteFunc(p.withheld, func(d delivery.Delivery) bool {
@@ -231,7 +233,8 @@ func (p *sizeProbe) dropLease(lease delivery.LeaseRef) {
 	p.withheld = slices.DeleteFunc(p.withheld, func(d delivery.Delivery) bool { return leaseOf(&d) == lease })
 }
 
-// Close implements Session. Withheld packets go back uncharged, unless the worker can come back for them.
+// Close implements Session. Withheld packets are released without counting an attempt, unless the
+// worker can reconnect and take them.
 func (p *sizeProbe) Close() {
 	p.mu.Lock()
 	unsent := delivery.ReleaseSettlements(p.withheld)

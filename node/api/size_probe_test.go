@@ -35,7 +35,7 @@ func (s renewingSession) Renew(list []delivery.LeaseRef, done func([]delivery.Re
 	}
 }
 
-// SetCredit takes 0 for a heartbeat, as real sessions do.
+// SetCredit treats 0 as a heartbeat, as real sessions do.
 func (s renewingSession) SetCredit(n uint32) {
 	if n > 0 {
 		s.credit = n

@@ -9,16 +9,18 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// TurnLimit is how long what arrives keeps others from it. Who is slower is not ended, and its bytes
-// come as slowly.
+// TurnLimit is the longest duration of a turn. A slower request is not canceled, but continues
+// without its turn: its bytes arrive slowly anyway.
 const TurnLimit = time.Second
 
-// Turns bounds how much arrives at the same time. A message counts in the intake only once it is whole, and
-// may have 8 MiB: some hundred at a time would be more than a small node has. Until it is its turn, a request waits
-// where it is, in the connection, which takes no more than its window. Streams take no turns; their connections do.
+// Turns is a semaphore that limits how many requests are read at the same time. A message may have
+// 8 MiB, and counts against the intake budget only once it is complete, so a few hundred at once
+// would exhaust a small node's memory. A request without a turn waits in its connection, which
+// buffers at most its flow-control window. Streams do not take turns, but their connections do.
 type Turns struct{ taken chan struct{} }
 
-// NewTurns returns n turns; nil, which bounds nothing, for none.
+// NewTurns returns a semaphore with n turns. If n is not positive, it returns nil, which means no
+// limit.
 func NewTurns(n int) *Turns {
 	if n <= 0 {
 		return nil
@@ -26,14 +28,15 @@ func NewTurns(n int) *Turns {
 	return &Turns{taken: make(chan struct{}, n)}
 }
 
-// Turn is one that was taken.
+// Turn is one acquired turn.
 type Turn struct {
 	turns   *Turns
 	ended   atomic.Bool
 	timeout *time.Timer
 }
 
-// Take blocks until there is a turn, or ctx ends. The turn ends with Give, and by itself after TurnLimit.
+// Take blocks until a turn is free or ctx ends. The turn ends with Give, or automatically after
+// TurnLimit.
 func (t *Turns) Take(ctx context.Context) (*Turn, error) {
 	select {
 	case t.taken <- struct{}{}:
@@ -45,7 +48,7 @@ func (t *Turns) Take(ctx context.Context) (*Turn, error) {
 	return turn, nil
 }
 
-// Lasts says whether the turn is not over; that of nobody is.
+// Lasts reports whether the turn is still held. It is false for a nil Turn.
 func (t *Turn) Lasts() bool { return t != nil && !t.ended.Load() }
 
 // Give ends the turn. A second call does nothing.
@@ -60,7 +63,7 @@ func (t *Turn) end() {
 	}
 }
 
-// limitHandler has a handler of one request read it in turn.
+// limitHandler wraps a unary handler, so that it holds a turn while it reads its request.
 func (t *Turns) limitHandler(h grpc.StreamHandler) grpc.StreamHandler {
 	if t == nil {
 		return h

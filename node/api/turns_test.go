@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// TestTurns: no more requests arrive at a time than there are turns, and who is slow does not keep the others away.
+// TestTurns: no more requests are read at a time than there are turns, and a slow request does not
+// block the others.
 func TestTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		turns := NewTurns(2)

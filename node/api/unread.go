@@ -3,26 +3,26 @@ package api
 import "sync/atomic"
 
 const (
-	// unreadThreshold is from how many answers on that wait for their readers, of all streams, each
-	// that has some may leave only unreadFew: about 20 MiB.
+	// unreadThreshold is the number of unsent answers, over all streams, above which lagging
+	// streams are limited to unreadLimitWhenFull. That many answers take about 20 MiB.
 	unreadThreshold = 1 << 17
-	// unreadLimitWhenFull is what one frame may leave anyway. With less, a worker that is busy with what
-	// it has could not renew its leases as soon as others do not read.
+	// unreadLimitWhenFull is as many answers as one frame can cause. With a lower limit, a busy
+	// worker could not renew its leases while other clients do not read.
 	unreadLimitWhenFull = 1024
 )
 
-// unreadAnswers counts the answers that wait for their readers, of all streams. A client may send
-// thousands of packets first and read then; thousands of clients that never read may not
-// have the node keep as much for each of them.
+// unreadAnswers counts the answers that clients have not read yet, over all streams. One client may
+// send thousands of packets before it reads. The node must not keep that many answers for each of
+// thousands of clients that never read.
 type unreadAnswers struct {
 	count     atomic.Int64
-	threshold int64 // unreadMuch, but in tests
+	threshold int64 // unreadThreshold, except in tests
 }
 
 func (u *unreadAnswers) add(n int) { u.count.Add(int64(n)) }
 
-// streamLimit is how many answers a stream may be owed of which so many wait for it to read:
-// limit, as long as there is room.
+// streamLimit returns how many answers may be outstanding on a stream that has unsent answers
+// waiting. That is limit, unless the stream lags and the node is above the threshold.
 func (u *unreadAnswers) streamLimit(unsent, limit int) int {
 	if unsent > 0 && u.count.Load() > u.threshold {
 		return min(limit, unreadLimitWhenFull)

@@ -7,21 +7,21 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// UpdateSafety says whether any one node may be stopped now while all partitions go on serving.
+// UpdateSafety says whether any single node can be stopped now without interrupting a partition.
 type UpdateSafety struct {
 	Safe bool `json:"safe"`
-	// Reason is for people.
+	// Reason is text for the operator.
 	Reason string `json:"reason"`
 }
 
 const (
-	// minSafeVoters keep a majority when one of them stops.
+	// minSafeVoters is the fewest voters that keep a majority when one of them stops.
 	minSafeVoters = 3
-	// maxNamedNodes bounds the nodes that a reason names.
+	// maxNamedNodes limits the nodes that a reason lists.
 	maxNamedNodes = 3
 )
 
-// SafeToUpdate judges a cluster by its description, which may be that of an older node.
+// SafeToUpdate evaluates a cluster's description, which may come from an older node.
 func SafeToUpdate(r *waystationv1.DescribeClusterResponse) UpdateSafety {
 	var reasons []string
 	for _, n := range r.GetNodes() {
@@ -41,7 +41,7 @@ func SafeToUpdate(r *waystationv1.DescribeClusterResponse) UpdateSafety {
 	return UpdateSafety{Safe: true, Reason: "all nodes are up and all copies are current; stop one node at a time"}
 }
 
-// partitionRisk is the worst that speaks against stopping a node; empty if nothing does.
+// partitionRisk returns the most serious reason in the partitions not to stop a node, or "".
 func partitionRisk(r *waystationv1.DescribeClusterResponse) string {
 	all, moving := len(r.GetPartitions()), r.GetMoving() != ""
 	var leaderless, missingCopy, tooFewCopies int

@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	// maxUnansweredRequests bounds the settlements and renewals of one stream that are not
-	// answered: who does not read is not read from.
+	// maxUnansweredRequests limits the settlements and renewals of one stream whose answers are not
+	// yet sent. At the limit, the node stops reading from the stream.
 	maxUnansweredRequests = 16_384
-	// maxDeliveriesPerTake bounds the deliveries of one message.
+	// maxDeliveriesPerTake limits the deliveries that are taken from the session at once.
 	maxDeliveriesPerTake = 1024
-	// readyPollInterval is how often a session is asked whether every partition has said
-	// what it has, until it has.
+	// readyPollInterval is how often a new stream checks whether all partitions have reported their
+	// packets.
 	readyPollInterval = 20 * time.Millisecond
 )
 
-// workStream is one Work: a reader that carries out what the worker says, and the
-// handler's goroutine that sends deliveries and answers.
+// workStream serves one Work call. readLoop passes the worker's requests to its session, and
+// sendLoop sends deliveries and answers from the handler's goroutine.
 type workStream struct {
 	calls            *Calls
 	stream           grpc.ServerStream
@@ -34,28 +34,28 @@ type workStream struct {
 	probe            *sizeProbe // wraps the session; nil if the worker receives large messages
 	group            string
 	worker           string
-	lastMessageLarge bool // the last message is larger than stock clients take; of the handler's goroutine
+	lastMessageLarge bool // the last message exceeded a default client's limit; used only by sendLoop
 
 	mu            sync.Mutex
-	settlements   []*waystationv1.SettlementResult // to be sent
-	renewals      []*waystationv1.RenewResult      // to be sent
-	unanswered    int                              // settlements and renewals that are not answered
-	unsent        int                              // answers that are not sent
-	returned      uint32                           // leases that were taken back, to be said
-	readerDone    bool                             // the worker says no more
-	workerDrained bool                             // and it takes no more
-	readErr       error                            // why; io.EOF when it is done
+	settlements   []*waystationv1.SettlementResult // answers to send
+	renewals      []*waystationv1.RenewResult      // answers to send
+	unanswered    int                              // settlements and renewals not yet answered
+	unsent        int                              // answers not yet sent
+	returned      uint32                           // returned leases not yet confirmed to the worker
+	readerDone    bool                             // the worker sends no more requests
+	workerDrained bool                             // the worker asked for no more deliveries
+	readErr       error                            // why reading ended; io.EOF if the worker closed its side
 	closed        bool
 
-	wake      chan struct{} // something for the handler, one place
-	roomFreed chan struct{} // something was sent, one place
+	wake      chan struct{} // wakes sendLoop; capacity 1
+	roomFreed chan struct{} // wakes reserve; capacity 1
 }
 
 func newWorkStream(c *Calls, stream grpc.ServerStream) *workStream {
 	return &workStream{calls: c, stream: stream, wake: make(chan struct{}, 1), roomFreed: make(chan struct{}, 1)}
 }
 
-// run serves the stream. wg counts its reader.
+// run serves the stream. wg counts the goroutine of readLoop.
 func (w *workStream) run(wg *sync.WaitGroup) error {
 	first, err := w.open()
 	if err != nil {
@@ -74,7 +74,7 @@ func (w *workStream) run(wg *sync.WaitGroup) error {
 	return w.sendLoop()
 }
 
-// open reads the first request, which says for which group the worker works.
+// open reads the first request, which names the worker's group, and opens the session.
 func (w *workStream) open() (*waystationv1.WorkRequest, error) {
 	first := new(waystationv1.WorkRequest)
 	if err := receive(w.stream, first); err != nil {
@@ -115,7 +115,7 @@ func (w *workStream) sendLoop() error {
 	readyPoll := time.NewTicker(readyPollInterval)
 	defer readyPoll.Stop()
 	for {
-		pending := w.session.Pending() // before Take: what comes after it is not counted as looked for
+		pending := w.session.Pending() // before Take, so that Ready follows all deliveries that were pending
 		sent, err := w.sendPending()
 		if err != nil {
 			return err
@@ -138,14 +138,14 @@ func (w *workStream) sendLoop() error {
 		case <-w.wake:
 		case <-readyPoll.C:
 		case <-w.session.Done():
-			w.endReading(w.session.Err()) // it takes nothing more
+			w.endReading(w.session.Err()) // so that sendPending takes no more deliveries
 			if _, err := w.sendPending(); err != nil {
 				return err
 			}
 			return w.session.Err()
 		case <-draining:
 			draining, drained = nil, true
-			readySent = true // what it may take now is not what there is
+			readySent = true // Ready would be wrong: a draining session skips waiting packets
 			readyPoll.Stop()
 			w.session.Drain()
 			if err := w.stream.SendMsg(&waystationv1.WorkResponse{Draining: true}); err != nil {
@@ -161,10 +161,10 @@ func (w *workStream) sendLoop() error {
 	}
 }
 
-// finished says whether nothing more is to be done: the worker is done and was
-// answered, or the node drains and the worker holds nothing.
+// finished reports whether the stream should end, and with which error. It ends when all answers
+// are sent and either the worker is done, or the node drains and the worker holds no packets.
 func (w *workStream) finished(drained bool) (bool, error) {
-	holds := w.session.Held() > 0 // before the answers are counted: whoever settles the last one is owed one
+	holds := w.session.Held() > 0 // before counting the answers, because the last settlement still needs one
 	w.mu.Lock()
 	ended, cause, idle, workerDrained := w.readerDone, w.readErr, w.unanswered+w.unsent == 0, w.workerDrained
 	w.mu.Unlock()
@@ -172,7 +172,7 @@ func (w *workStream) finished(drained bool) (bool, error) {
 	case !idle:
 		return false, nil
 	case ended && errors.Is(cause, io.EOF):
-		if workerDrained { // it drained and went: what it has not settled it will never run
+		if workerDrained { // the worker drained and left, so it will never run its unsettled packets
 			w.session.Release()
 		}
 		return true, nil
@@ -184,7 +184,7 @@ func (w *workStream) finished(drained bool) (bool, error) {
 	return false, nil
 }
 
-// sendPending sends what there is, and says whether there was anything.
+// sendPending sends the pending answers and deliveries, and reports whether there were any.
 func (w *workStream) sendPending() (bool, error) {
 	w.mu.Lock()
 	answers := &waystationv1.WorkResponse{Settlements: takeAnswers(&w.settlements), Renewals: takeAnswers(&w.renewals), Returned: w.returned}
@@ -193,7 +193,7 @@ func (w *workStream) sendPending() (bool, error) {
 	w.mu.Unlock()
 	n := len(answers.GetSettlements()) + len(answers.GetRenewals())
 	var taken []delivery.Delivery
-	if !ended { // who says no more cannot settle either
+	if !ended { // a worker that sends no more requests could not settle
 		pooled := pooledSlice[delivery.Delivery](&w.calls.deliveryPool)
 		*pooled = w.session.Take(maxDeliveriesPerTake, *pooled)
 		taken = *pooled
@@ -228,7 +228,7 @@ func (w *workStream) sendPending() (bool, error) {
 	return true, nil
 }
 
-// sendMessage sends n answers and deliveries in one message.
+// sendMessage sends the n answers and the deliveries in one message.
 func (w *workStream) sendMessage(answers *waystationv1.WorkResponse, n int, list []delivery.Delivery) error {
 	pooled := pooledSlice[byte](&w.calls.messagePool)
 	message, err := proto.MarshalOptions{}.MarshalAppend(slices.Grow(*pooled, copiedSize(list)+64*n), answers)
@@ -236,7 +236,7 @@ func (w *workStream) sendMessage(answers *waystationv1.WorkResponse, n int, list
 		return err
 	}
 	raw := appendDeliveries(message, list)
-	if raw.Parts == nil { // else gRPC holds packets too, which are nobody's to use again
+	if raw.Parts == nil { // otherwise gRPC also holds packets' own memory, which must not be pooled
 		*pooled = raw.Bytes
 		raw.Release = func() { w.calls.messagePool.Put(pooled) }
 	}
@@ -247,7 +247,7 @@ func (w *workStream) sendMessage(answers *waystationv1.WorkResponse, n int, list
 	return nil
 }
 
-// takeAnswers takes the first answers off a list, as many as one message has.
+// takeAnswers removes and returns as many answers as fit into one message.
 func takeAnswers[T any](list *[]T) []T {
 	first := *list
 	if len(first) <= maxAnswersPerMessage {
@@ -258,7 +258,7 @@ func takeAnswers[T any](list *[]T) []T {
 	return first[:maxAnswersPerMessage:maxAnswersPerMessage]
 }
 
-// readLoop carries out request after request.
+// readLoop handles req, and then further requests until the stream ends.
 func (w *workStream) readLoop(req *waystationv1.WorkRequest) error {
 	for {
 		if err := w.handleRequest(req); err != nil {
@@ -287,7 +287,7 @@ func (w *workStream) handleRequest(req *waystationv1.WorkRequest) error {
 	if credit := req.GetCredit(); req.GetOpen() == nil && (credit > 0 || isHeartbeat(req)) {
 		w.session.SetCredit(credit)
 	}
-	if list := leaseRefsOf(req.GetReturns()); len(list) > 0 { // after the credit, or the worker would get the same again
+	if list := leaseRefsOf(req.GetReturns()); len(list) > 0 { // after the credit, or the worker would get the same leases again
 		w.session.Return(list)
 		w.mu.Lock()
 		w.returned += uint32(len(list))
@@ -303,13 +303,13 @@ func (w *workStream) handleRequest(req *waystationv1.WorkRequest) error {
 	return nil
 }
 
-// isHeartbeat says that the worker has nothing to say but that it lives.
+// isHeartbeat reports whether a request only shows that the worker is alive.
 func isHeartbeat(req *waystationv1.WorkRequest) bool {
 	return len(req.GetSettlements())+len(req.GetRenewals())+len(req.GetReturns()) == 0 && !req.GetDrain()
 }
 
-// reserve waits until n more answers may be outstanding; false when the stream
-// is to end.
+// reserve blocks until n more requests fit under the stream's limit. It returns false if the stream
+// is ending.
 func (w *workStream) reserve(n int) bool {
 	for {
 		w.mu.Lock()
@@ -349,7 +349,7 @@ func (w *workStream) onRenewed(outcomes []delivery.RenewReply) {
 	w.countAnswersAndUnlock(len(outcomes))
 }
 
-// countAnswersAndUnlock ends what settled and renewed began: it unlocks.
+// countAnswersAndUnlock counts n answers as ready to send, unlocks w.mu and wakes sendLoop.
 func (w *workStream) countAnswersAndUnlock(n int) {
 	w.unanswered -= n
 	if !w.closed {

@@ -46,7 +46,7 @@ func done(token uint64) []*waystationv1.Settlement {
 	return []*waystationv1.Settlement{{RepoId: "acme/api", Sequence: 7, LeaseToken: token, Outcome: waystationv1.Outcome_DONE}}
 }
 
-// openLooking opens a stream while a partition has not said what it has.
+// openLooking opens a stream while one partition has not reported its packets yet.
 func openLooking(t *testing.T) (*apiFixture, *fakeSession, workClient) {
 	t.Helper()
 	f, _, c := grpcFixture(t)
@@ -62,8 +62,8 @@ func openLooking(t *testing.T) (*apiFixture, *fakeSession, workClient) {
 	return f, session, s
 }
 
-// Who is told that the stream is ready may take what comes then for new: as long
-// as a partition has not said what it has, it is not.
+// After Ready, a worker may treat every delivery as new. So the stream is not ready until all
+// partitions have reported their packets.
 func TestWorkIsReadyOnceAllWasLookedFor(t *testing.T) {
 	_, session, s := openLooking(t)
 	for range 3 {
@@ -125,8 +125,8 @@ func TestWork(t *testing.T) {
 	await(t, "the session to be closed", func() bool { return session.is(func(s *fakeSession) bool { return s.closed }) })
 }
 
-// TestWorkSendsLargePacketsAsTheyLie mixes packets that are copied into the
-// message with such that are parts of it.
+// TestWorkSendsLargePacketsAsTheyLie mixes packets that are copied into the message with packets
+// that are sent from their own memory.
 func TestWorkSendsLargePacketsAsTheyLie(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	s := openWork(t, c, opening())
@@ -155,8 +155,8 @@ func TestWorkSendsLargePacketsAsTheyLie(t *testing.T) {
 	}
 }
 
-// TestWorkAnswersBeforeItEnds: a settlement that takes its time is answered
-// although the worker has said its last word.
+// TestWorkAnswersBeforeItEnds: a slow settlement is answered even after the worker has closed its
+// side.
 func TestWorkAnswersBeforeItEnds(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	f.delivery.session.onSettle = func(list []delivery.Settlement, done func([]delivery.SettleReply)) {
@@ -196,7 +196,7 @@ func TestWorkRefusals(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, r := range x.requests {
-			_ = s.Send(r) // may see the end already
+			_ = s.Send(r) // the stream may have ended already
 		}
 		for err == nil {
 			_, err = s.Recv()
@@ -207,8 +207,8 @@ func TestWorkRefusals(t *testing.T) {
 	}
 }
 
-// TestWorkDrains: the worker is told, may still settle, and the stream ends as
-// soon as it holds nothing more.
+// TestWorkDrains: the worker is notified and may still settle. The stream ends once the worker
+// holds no packets.
 func TestWorkDrains(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	s := openWork(t, c, opening())
@@ -233,8 +233,8 @@ func TestWorkDrains(t *testing.T) {
 	}
 }
 
-// TestWorkIsNotReadyOnceItDrains: a partition that has its say after the drain has it for
-// nobody here. Who was told that all was looked for would take the queue for empty.
+// TestWorkIsNotReadyOnceItDrains: a partition that reports after the drain began delivers nothing
+// here, so Ready would make the worker believe that the queue is empty.
 func TestWorkIsNotReadyOnceItDrains(t *testing.T) {
 	f, session, s := openLooking(t)
 	session.put(aDelivery())
@@ -263,8 +263,8 @@ func TestWorkIsNotReadyOnceItDrains(t *testing.T) {
 	}
 }
 
-// TestWorkDrainsUnderSettlement: who settles its last packet while the node looks
-// whether it holds any is answered before the stream ends.
+// TestWorkDrainsUnderSettlement: a worker that settles its last packet while the node counts its
+// held packets gets the answer before the stream ends.
 func TestWorkDrainsUnderSettlement(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	s := openWork(t, c, opening())
@@ -315,10 +315,10 @@ func TestWorkSessionTakenOver(t *testing.T) {
 	}
 }
 
-// TestWorkAnswersBeforeItIsTakenOver: what was settled when the session ended is said
-// before the stream ends, too.
+// TestWorkAnswersBeforeItIsTakenOver: settlements that were decided when the session ended are
+// answered before the stream ends.
 func TestWorkAnswersBeforeItIsTakenOver(t *testing.T) {
-	for range 10 { // every other time it could go well by chance
+	for range 10 { // a single run could pass by chance
 		f, _, c := grpcFixture(t)
 		s := openWork(t, c, opening())
 		session := f.delivery.session
@@ -348,7 +348,7 @@ func TestWorkAnswersBeforeItIsTakenOver(t *testing.T) {
 	}
 }
 
-// The credit of a request counts before its returns: else the worker would get the same packets again.
+// A request's credit is applied before its returns, or the worker would get the same packets again.
 func TestWorkTakesLeasesBack(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	session := f.delivery.session
@@ -368,8 +368,8 @@ func TestWorkTakesLeasesBack(t *testing.T) {
 	}
 }
 
-// TestRenewalsOfBusyWorker: who reads nothing while it works on what it has keeps its
-// leases, even when others leave the node full of answers.
+// TestRenewalsOfBusyWorker: a worker that does not read while it works keeps its leases, even if
+// other clients fill the node with unread answers.
 func TestRenewalsOfBusyWorker(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	s := openWork(t, c, opening())
@@ -387,7 +387,7 @@ func TestRenewalsOfBusyWorker(t *testing.T) {
 	await(t, "all renewals", func() bool { return f.delivery.session.is(func(s *fakeSession) bool { return s.renewed == renewals }) })
 }
 
-// TestWorkerThatNeverReads: its settlements are not taken in without end.
+// TestWorkerThatNeverReads: the node reads only a limited number of such a worker's settlements.
 func TestWorkerThatNeverReads(t *testing.T) {
 	f, _, c := grpcFixture(t)
 	s := openWork(t, c, opening())

@@ -10,17 +10,20 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// Clients that send no WorkOpen.name may use one string in several processes, as they do for a name. Each stream then ends the
-// one before, whose client opens another: all packets that either holds are delivered to both, for ever. A stream that is only
-// opened again ends one that is broken already, whose client does not come back. So where two streams under one worker are
-// ended by others within conflictInterval, each further one counts as a worker of its own.
+// A client that sends no WorkOpen.name may use the same WorkOpen.worker in several processes, as if
+// it were a name. Each new stream then replaces the previous one, whose client reconnects, and the
+// held packets are delivered to both processes forever.
+//
+// An ordinary reconnect differs: it replaces a stream that is already broken, and no second client
+// reconnects. So if a worker's stream is replaced twice within conflictInterval, the worker is in
+// conflict, and each further stream counts as a separate worker.
 const (
 	conflictInterval  = 10 * time.Second
-	conflictDuration  = time.Hour // since such a stream was opened last
+	conflictDuration  = time.Hour // counted from the last such stream
 	maxTrackedWorkers = 1024
 )
 
-// workerConflicts knows the workers that several processes claim to be. The zero value is ready.
+// workerConflicts tracks the worker ids that several processes use. The zero value is ready to use.
 type workerConflicts struct {
 	mu      sync.Mutex
 	workers map[workerKey]*conflictState
@@ -29,11 +32,12 @@ type workerConflicts struct {
 type workerKey struct{ group, worker string }
 
 type conflictState struct {
-	lastReplaced time.Time // when a stream was ended by another one last
-	until        time.Time // it is contested until then
+	lastReplaced time.Time // when a stream last replaced another
+	until        time.Time // the end of the conflict
 }
 
-// noteStreamEnd notes why a stream under a worker noteStreamEnd.
+// noteStreamEnd records that a worker's stream ended, if the cause is that another stream replaced
+// it.
 func (c *workerConflicts) noteStreamEnd(w workerKey, cause error, now time.Time) {
 	var r *refuse.Refusal
 	if w.worker == "" || !errors.As(cause, &r) || r.Code != refuse.CodeUnavailable || r.Field != "worker" {
@@ -55,7 +59,7 @@ func (c *workerConflicts) noteStreamEnd(w workerKey, cause error, now time.Time)
 	x.lastReplaced = now
 }
 
-// makeUnique gives a stream that says no makeUnique a worker of its own if others claim to be the same.
+// makeUnique gives a stream without a name a random worker id, if its own id is in conflict.
 func (c *workerConflicts) makeUnique(cfg *delivery.SessionConfig, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,35 +13,33 @@ import (
 	"github.com/waystation/waystation/node/webhook"
 )
 
-// Config says where packets go, and how.
+// Config configures a Forwarder.
 type Config struct {
-	// Group is the consumer group, as the service is told it.
+	// Group is the consumer group's name, which is sent to the service.
 	Group string
-	// URL takes the packets; Fallback, if set, those that URL gave no answer for,
-	// or one of 5xx.
+	// URL receives the packets. Fallback, if set, receives those for which URL returned 5xx or no
+	// response.
 	URL, Fallback string
-	// Keys sign each request, each with a signature of its own; none: unsigned.
+	// Keys sign each request, with one signature per key. Without keys, requests are unsigned.
 	Keys []Key
-	// Header is sent with each request. Its Content-Type is that of packets which have none of their own.
+	// Header is sent with each request. Its Content-Type applies only to packets that have none.
 	Header http.Header
-	// MaxHeaders bounds, in bytes, a request's headers. What is too much of a packet's metadata is left out.
+	// MaxHeaders limits a request's headers, in bytes. Metadata that does not fit is omitted.
 	MaxHeaders int
-	// Retry are the statuses after which a packet is tried again, beside those that say so themselves.
+	// Retry lists the statuses that cause a retry, in addition to 408, 425, 429 and 5xx.
 	Retry Statuses
-	// Timeout bounds one request, with its answer.
+	// Timeout limits one request, including its response.
 	Timeout time.Duration
-	// MaxResult bounds, in bytes, what is kept of an answer of 2xx; the rest of it
-	// is left unread.
+	// MaxResult limits how many bytes of a 2xx response become the result. The rest is dropped.
 	MaxResult int
-	// Pool bounds the connections to URL, and those to Fallback likewise.
+	// Pool limits the connections to URL, and separately those to Fallback.
 	Pool PoolConfig
 }
 
-// PoolConfig bounds the connections to one service, each of which carries one
-// request at a time.
+// PoolConfig limits the connections to one service. A connection carries one request at a time.
 type PoolConfig struct {
-	// KeepMin connections stay open once they are, KeepMax while they are used
-	// at least once in 90 s, and Burst more are closed after their request.
+	// KeepMin connections stay open once opened. Up to KeepMax stay open while they are used at
+	// least every 90 s. Burst further connections are closed after one request.
 	KeepMin, KeepMax, Burst int
 	// Wait is how long a request waits for a connection when all are busy.
 	Wait time.Duration
@@ -49,13 +47,12 @@ type PoolConfig struct {
 
 const (
 	minHeaderBytes, maxHeaderBytes = 1 << 10, 1 << 20
-	// maxResultBytes is the node's limit of a result.
+	// maxResultBytes is the node's limit for a result.
 	maxResultBytes = 1 << 20
 	maxConns       = 1 << 16
 )
 
-// DefaultConfig returns the settings that packets are forwarded with unless others
-// are asked for.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		Timeout: 30 * time.Second, MaxResult: 64 << 10, MaxHeaders: 15 << 10, Retry: defaultRetry(),
@@ -63,7 +60,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate joins all faults and changes nothing.
+// Validate returns all faults of c, joined.
 func (c *Config) Validate() error {
 	var errs []error
 	fault := func(bad bool, format string, args ...any) {
@@ -87,7 +84,7 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// validateHeader refuses headers that would be about another packet, or break the request.
+// validateHeader refuses headers that are invalid, or that are set separately for each request.
 func (c *Config) validateHeader() error {
 	for name, values := range c.Header {
 		for _, value := range values {
@@ -106,7 +103,7 @@ func validateURL(name, s string) error {
 	u, err := url.Parse(s)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%s: %w", name, errors.Unwrap(err)) // not the text itself: it may have a password
+		return fmt.Errorf("%s: %w", name, errors.Unwrap(err)) // without the URL, which may contain a password
 	case u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
 		return fmt.Errorf("%s: want http://… or https://…", name)
 	}

@@ -1,19 +1,17 @@
-// Package forward hands packets to a service over HTTP: each one is a POST whose
-// body is the content, signed after Standard Webhooks, and the answer's status
-// says what becomes of the packet. It is a client.Handler; leases, their renewal,
-// order, concurrency and the drain are the client's.
+// Package forward delivers packets to an HTTP service. Each packet is a POST with the content as
+// its body, signed according to Standard Webhooks. Start with forwarder.go. Forwarder.Handle is a
+// client.Handler, so package client manages leases, renewals, order, concurrency and draining.
 //
-// What an answer means:
+// The response's status decides the settlement:
 //
-//   - 2xx: done; the body, cut to Config.MaxResult, is the packet's result;
-//   - 429: the same as what follows, and no attempt counts;
-//   - 408, 425, 5xx, and no answer at all: tried again after the group's
-//     back-off, or after the answer's Retry-After where that is longer;
-//   - Config.Retry, by default what says something of the request's address and
-//     not of the packet, such as 404: the same;
-//   - anything else: dead, with the status and the first bytes of the body as the
-//     error.
+//   - 2xx: done. The body, truncated to Config.MaxResult, is the packet's result.
+//   - 408, 425, 5xx, or no response: retry after the group's back-off, or after the response's
+//     Retry-After if that is longer.
+//   - 429: the same, but no attempt is counted.
+//   - A status in Config.Retry: retry as for 408. By default, these are the statuses that concern
+//     the request's address or credentials and not the packet, such as 404.
+//   - Any other status: dead, with the status and the start of the body as the error.
 //
-// Redirects are not followed. A packet that was a webhook is sent with the headers and
-// URL parameters of that, as package webhook keeps them.
+// Redirects are not followed. A packet that arrived as a webhook is sent with that webhook's
+// headers and URL parameters, as package webhook stored them.
 package forward

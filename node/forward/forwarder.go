@@ -12,14 +12,14 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// Forwarder hands packets to a service. It is safe for use from several goroutines.
+// Forwarder posts packets to a service. It is safe for concurrent use.
 type Forwarder struct {
 	cfg      Config
 	service  *connPool
-	fallback *connPool // nil: none
+	fallback *connPool // nil without Config.Fallback
 }
 
-// New returns a forwarder, or what is wrong with cfg. Close closes its connections.
+// New returns a forwarder, or an error if cfg is invalid. Close closes its connections.
 func New(cfg Config) (*Forwarder, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("forward: %w", err)
@@ -31,8 +31,7 @@ func New(cfg Config) (*Forwarder, error) {
 	return f, nil
 }
 
-// Close closes the connections that are kept. It may be called twice; a request
-// under way goes on.
+// Close closes the idle connections. Requests in progress continue. It may be called twice.
 func (f *Forwarder) Close() {
 	f.service.close()
 	if f.fallback != nil {
@@ -40,14 +39,14 @@ func (f *Forwarder) Close() {
 	}
 }
 
-// Handle is a client.Handler: it posts the packet, waits for the answer, and returns
-// what that says of the packet. ctx ends the request.
+// Handle is a client.Handler. It posts the packet, waits for the response, and returns the error to
+// settle the packet with, or nil for done. ctx cancels the request.
 func (f *Forwarder) Handle(ctx context.Context, d *client.Delivery) error {
 	return f.settle(d, f.post(ctx, f.service, f.cfg.URL, d))
 }
 
-// Fallback is Handle for the fallback's URL: for client.WithFallback, with Down for
-// client.WithFallbackFor. There must be one.
+// Fallback is Handle for Config.Fallback, which must be set. Pass it to client.WithFallback, and
+// pass Down to client.WithFallbackFor.
 func (f *Forwarder) Fallback(ctx context.Context, d *client.Delivery) error {
 	return f.settle(d, f.post(ctx, f.fallback, f.cfg.Fallback, d))
 }
@@ -59,7 +58,7 @@ func (f *Forwarder) settle(d *client.Delivery, a serviceResponse) error {
 	return a.settlementError(time.Now(), f.cfg.Retry)
 }
 
-// post sends the packet once, and reads what is kept of the answer.
+// post sends the packet once and reads the response.
 func (f *Forwarder) post(ctx context.Context, p *connPool, to string, d *client.Delivery) serviceResponse {
 	c, release, err := p.acquire(ctx)
 	if err != nil {
@@ -84,8 +83,8 @@ func (f *Forwarder) post(ctx context.Context, p *connPool, to string, d *client.
 	return serviceResponse{status: resp.StatusCode, header: resp.Header, body: body}
 }
 
-// maxDiscardBytes is how much of an answer beyond what is kept is still read, so that
-// its connection can be used again.
+// maxDiscardBytes limits how much of a response is read and discarded, so that its connection can
+// be reused.
 const maxDiscardBytes = 256 << 10
 
 func (f *Forwarder) readBody(resp *http.Response) ([]byte, error) {
@@ -95,13 +94,13 @@ func (f *Forwarder) readBody(resp *http.Response) ([]byte, error) {
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, keep))
 	if err == nil {
-		_, _ = io.CopyN(io.Discard, resp.Body, maxDiscardBytes) // else the connection is closed
+		_, _ = io.CopyN(io.Discard, resp.Body, maxDiscardBytes) // on an error, the connection is just not reused
 	}
 	return body, err
 }
 
-// noResponseError says why there was no answer, without the URL, which may have
-// a password.
+// noResponseError returns why there was no response. It omits the URL, which may contain a
+// password.
 func noResponseError(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return cause

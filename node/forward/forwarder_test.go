@@ -22,7 +22,7 @@ func service(t *testing.T, h http.HandlerFunc) string {
 	return s.URL
 }
 
-// gone is the address of a service that is not there.
+// gone returns an address at which no service listens.
 func gone(t *testing.T) string {
 	t.Helper()
 	s := httptest.NewServer(http.NotFoundHandler())
@@ -55,11 +55,11 @@ func delivery() *client.Delivery {
 	return &client.Delivery{RepoID: "acme/api", PacketID: "push-1", Sequence: 7, Attempt: 2, LeaseToken: 9, Content: []byte("diff")}
 }
 
-// What each answer makes of a packet.
+// The settlement for each status.
 func TestVerdicts(t *testing.T) {
 	for status, want := range map[int]string{
 		200: "done", 201: "done", 204: "done", 400: "dead", 409: "dead", 413: "dead", 422: "dead",
-		301: "retry", 302: "retry", 307: "retry", 401: "retry", 403: "retry", 404: "retry", 405: "retry", 410: "retry", 415: "retry", // of any packet
+		301: "retry", 302: "retry", 307: "retry", 401: "retry", 403: "retry", 404: "retry", 405: "retry", 410: "retry", 415: "retry", // not specific to the packet
 		408: "retry", 425: "retry", 429: "retry", 500: "retry", 502: "retry", 503: "retry", 599: "retry",
 	} {
 		calls := 0
@@ -92,7 +92,7 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
-// Which answers are tried again is the operator's to say.
+// The operator chooses which statuses are retried.
 func TestStatuses(t *testing.T) {
 	for text, x := range map[string]struct{ again, dead []int }{
 		"":        {[]int{429, 500}, []int{301, 404, 409}},
@@ -124,7 +124,7 @@ func TestStatuses(t *testing.T) {
 
 func TestNoAnswer(t *testing.T) {
 	hangs := service(t, func(_ http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body) // or its end is not seen
+		_, _ = io.Copy(io.Discard, r.Body) // or the server does not notice the disconnect
 		<-r.Context().Done()               // the server's Close waits for it
 	})
 	cuts := service(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -167,7 +167,7 @@ func TestContextEndsRequest(t *testing.T) {
 	}
 }
 
-// Which answers are the fallback's, and what that makes of a packet.
+// Which responses send a packet to the fallback, and how it is settled then.
 func TestFallback(t *testing.T) {
 	status := func(code int) string {
 		return service(t, func(w http.ResponseWriter, _ *http.Request) {

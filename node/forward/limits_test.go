@@ -50,7 +50,7 @@ func TestKeysAndStatusesAtTheirLimits(t *testing.T) {
 	}
 }
 
-// Every status that is retried passes Retry-After on, and only 429 is free of charge.
+// Every status that is retried passes Retry-After on. Only 429 counts no attempt.
 func TestVerdictsPassTheDelayOn(t *testing.T) {
 	for status, want := range map[int]error{
 		404: client.RetryAfter(errors.New("answered 404 Not Found"), 7*time.Second),

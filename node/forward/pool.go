@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// idleConnTimeout is how long a connection beyond PoolConfig.KeepMin is kept unused.
+// idleConnTimeout is how long an idle connection beyond PoolConfig.KeepMin stays open.
 const idleConnTimeout = 90 * time.Second
 
-// connPool is the connections to one service. net/http bounds those that are kept
-// and those that there are, but has no least number that is kept: so there are three
-// sets with a bound each, and a request takes the first one with room.
+// connPool holds the connections to one service. net/http can limit idle and total connections, but
+// cannot keep a minimum open. So the pool has three tiers (permanent, idle timeout, burst), each
+// with its own transport and limit, and a request uses the first tier with a free connection.
 type connPool struct {
 	cfg   PoolConfig
-	inUse chan struct{} // one a connection
+	inUse chan struct{} // a semaphore: one element per busy connection
 
 	mu    sync.Mutex
 	tiers [3]connTier
@@ -33,11 +33,11 @@ func newConnPool(cfg PoolConfig) *connPool {
 	for i, limit := range []int{cfg.KeepMin, cfg.KeepMax - cfg.KeepMin, cfg.Burst} {
 		t := http.DefaultTransport.(*http.Transport).Clone()
 		t.Protocols = new(http.Protocols)
-		t.Protocols.SetHTTP1(true) // a connection is one request: what the bounds mean
+		t.Protocols.SetHTTP1(true) // the limits assume one request per connection
 		t.MaxIdleConns, t.MaxIdleConnsPerHost, t.MaxConnsPerHost = limit, limit, limit
 		t.IdleConnTimeout = []time.Duration{0, idleConnTimeout, 0}[i]
 		t.DisableKeepAlives = i == 2
-		t.DisableCompression = true // the body is passed on as it came
+		t.DisableCompression = true // the response body is passed on unchanged
 		p.tiers[i] = connTier{limit: limit, transport: t, client: &http.Client{
 			Transport:     t,
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -46,7 +46,7 @@ func newConnPool(cfg PoolConfig) *connPool {
 	return p
 }
 
-// acquire waits for a connection, PoolConfig.Wait at most. give gives it back.
+// acquire waits up to PoolConfig.Wait for a free connection. The caller must call release.
 func (p *connPool) acquire(ctx context.Context) (c *http.Client, release func(), err error) {
 	select {
 	case p.inUse <- struct{}{}:

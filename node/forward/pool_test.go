@@ -41,7 +41,7 @@ func TestPoolWaits(t *testing.T) {
 	})
 }
 
-// Of as many connections as there may be, those beyond KeepMax end with their request.
+// Connections beyond KeepMax are closed after their request.
 func TestPoolKeeps(t *testing.T) {
 	var mu sync.Mutex
 	conns := map[http.ConnState]int{}

@@ -19,11 +19,11 @@ import (
 	"github.com/waystation/waystation/node/webhook"
 )
 
-// newRequest makes the POST of a delivery. The id stays the same over all attempts,
-// the timestamp and with it the signature do not.
+// newRequest builds the POST for a delivery. The id is the same for all attempts, but the timestamp
+// and the signature change.
 func (c *Config) newRequest(ctx context.Context, url string, d *client.Delivery, now time.Time) (*http.Request, error) {
-	// With a body of known bytes and an Idempotency-Key net/http sends once more
-	// by itself what met a kept connection that the service had just closed.
+	// With a replayable body and an Idempotency-Key, net/http itself resends a request that failed
+	// because the service had just closed an idle connection.
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(d.Content))
 	if err != nil {
 		return nil, fmt.Errorf("make request: %w", err)
@@ -36,7 +36,7 @@ func (c *Config) newRequest(ctx context.Context, url string, d *client.Delivery,
 		h.Set("Content-Encoding", strings.ToLower(d.ContentEncoding.String()))
 	}
 	h.Set("Idempotency-Key", id)
-	h.Set("Packet-Key", escapeHeaderValue(d.Key())) // without the prefix: older relays refuse a Waystation- header that they do not know
+	h.Set("Packet-Key", escapeHeaderValue(d.Key())) // no prefix, because older relays refuse unknown Waystation- headers
 	h.Set("Waystation-Repo", escapeHeaderValue(d.RepoID))
 	h.Set("Waystation-Sequence", strconv.FormatUint(d.Sequence, 10))
 	h.Set("Waystation-Attempt", strconv.FormatUint(uint64(d.Attempt), 10))
@@ -64,8 +64,8 @@ func (c *Config) newRequest(ctx context.Context, url string, d *client.Delivery,
 	return r, nil
 }
 
-// setBaseHeaders sets the headers that say nothing of the packet's delivery: a webhook's own, and the operator's. Of those the
-// latter count, but for the type of a content that has one.
+// setBaseHeaders sets the headers that do not describe the delivery: the webhook's own and those in
+// Config.Header. Config.Header takes precedence, except for Content-Type.
 func (c *Config) setBaseHeaders(r *http.Request, d *client.Delivery) {
 	r.Header.Set("User-Agent", "waystation")
 	r.Header.Set("Content-Type", "application/octet-stream")
@@ -84,8 +84,9 @@ func (c *Config) setBaseHeaders(r *http.Request, d *client.Delivery) {
 	}
 }
 
-// addMetadataHeaders adds the addMetadataHeaders that are not a webhook's own, the shortest first, for as long as the headers have room for
-// them. What is left out is counted.
+// addMetadataHeaders adds the metadata as headers, shortest first, as long as they fit into
+// Config.MaxHeaders. It skips a webhook's stored headers and query. omittedHeader counts the
+// metadata that did not fit.
 func (c *Config) addMetadataHeaders(r *http.Request, metadata map[string]string) {
 	type line struct{ name, value string }
 	var lines []line
@@ -97,7 +98,7 @@ func (c *Config) addMetadataHeaders(r *http.Request, metadata map[string]string)
 	slices.SortFunc(lines, func(a, b line) int {
 		return cmp.Or(cmp.Compare(len(a.name)+len(a.value), len(b.name)+len(b.value)), cmp.Compare(a.name, b.name))
 	})
-	size := len(r.URL.RequestURI()) + len(r.URL.Host) + len(omittedHeader) + 100 // the request's first line, Host, Content-Length
+	size := len(r.URL.RequestURI()) + len(r.URL.Host) + len(omittedHeader) + 100 // 100 for the request line, Host and Content-Length
 	for name, values := range r.Header {
 		for _, value := range values {
 			size += headerSize(name, value)
@@ -112,14 +113,14 @@ func (c *Config) addMetadataHeaders(r *http.Request, metadata map[string]string)
 	}
 }
 
-// omittedHeader is the header that counts the metadata which had no room.
+// omittedHeader has the number of metadata pairs that did not fit.
 const omittedHeader = "Waystation-Metadata-Omitted"
 
-// headerSize is a header's line, with its colon, blank and end.
+// headerSize returns the size of a header's line, including ": " and CRLF.
 func headerSize(name, value string) int { return len(name) + len(value) + 4 }
 
-// Identity names a packet to a service: the same for each attempt of it, another
-// for each group, and without a character that a header or a signature minds.
+// Identity returns the id under which a service sees a packet. It is the same for all attempts,
+// differs between groups, and is safe to use in headers and signatures.
 func Identity(group, repo string, sequence uint64) string {
 	h := sha256.New()
 	for _, part := range []string{group, repo} { // with lengths: "a"+"bc" is not "ab"+"c"
@@ -130,8 +131,8 @@ func Identity(group, repo string, sequence uint64) string {
 	return "pkt_" + base64.RawURLEncoding.EncodeToString(h.Sum(nil)[:24])
 }
 
-// escapeHeaderValue percent-encodes what a header cannot carry as it is, and the percent sign,
-// so that unescaping gives any value back.
+// escapeHeaderValue percent-encodes the bytes that a header cannot carry, and the percent sign, so
+// that unescaping restores any value.
 func escapeHeaderValue(s string) string {
 	const hex = "0123456789ABCDEF"
 	plain := func(i int) bool {

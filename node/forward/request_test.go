@@ -99,7 +99,8 @@ func TestWhoseHeaderCounts(t *testing.T) {
 	}
 }
 
-// Receivers such as Node.js take 16 KiB of headers: what is too much of the metadata is left out, and counted.
+// Receivers such as Node.js accept 16 KiB of headers. Metadata that does not fit is omitted and
+// counted.
 func TestHeadersAreBounded(t *testing.T) {
 	var got http.Header
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got = r.Header }))

@@ -11,29 +11,30 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// maxQuotedBodyBytes is how much of a refusal's body is kept with the error.
+// maxQuotedBodyBytes limits how much of a failed response's body the error quotes.
 const maxQuotedBodyBytes = 512
 
-// maxQuotedLocationBytes is how much of a redirect's target is kept with the error.
+// maxQuotedLocationBytes limits how much of a redirect's target the error quotes.
 const maxQuotedLocationBytes = 256
 
-// maxRetryAfter bounds a Retry-After: the node takes no longer delay.
+// maxRetryAfter is the longest retry delay that the node accepts.
 const maxRetryAfter = 24 * time.Hour
 
-// serviceResponse is what a service said.
+// serviceResponse is the service's response to one request, or the reason why there was none.
 type serviceResponse struct {
-	status int // 0: nothing
+	status int // 0 without a response
 	header http.Header
 	body   []byte
-	err    error // why it said nothing
+	err    error // why there was no response
 }
 
 func (r *serviceResponse) succeeded() bool { return r.err == nil && r.status/100 == 2 }
 
-// serviceDown says whether the service, not the packet, is at fault: what a fallback is for.
+// serviceDown reports whether the service failed, as opposed to rejecting the packet.
 func (r *serviceResponse) serviceDown() bool { return r.err != nil || r.status/100 == 5 }
 
-// retriable says whether the same packet may be taken later: the answer says so itself, or is one of more.
+// retriable reports whether the service may accept the same packet later, because the status says
+// so or is in extra.
 func (r *serviceResponse) retriable(extra Statuses) bool {
 	switch r.status {
 	case http.StatusRequestTimeout, http.StatusTooEarly, http.StatusTooManyRequests:
@@ -42,29 +43,30 @@ func (r *serviceResponse) retriable(extra Statuses) bool {
 	return r.serviceDown() || extra.Has(r.status)
 }
 
-// serviceDownError is the fault of a service that is down.
+// serviceDownError marks an error for Down.
 type serviceDownError struct{ error }
 
 func (e *serviceDownError) Unwrap() error { return e.error }
 
-// Down says whether an error of Handle says that the service, not the packet, is at
-// fault: there was no answer, or one of 5xx.
+// Down reports whether an error from Handle means that the service is down: it returned 5xx or no
+// response.
 func Down(err error) bool {
 	var down *serviceDownError
 	return errors.As(err, &down)
 }
 
-// ErrGone is what an error of Handle wraps when the service answered 410: it wants no packets any more.
+// ErrGone is wrapped by the error from Handle if the service returned 410: it wants no more
+// packets.
 var ErrGone = errors.New("the service is gone for good")
 
-// settlementError is the error to settle the packet with: nil for done.
+// settlementError returns the error to settle the packet with, or nil for done.
 func (r *serviceResponse) settlementError(now time.Time, extra Statuses) error {
 	switch err := r.failure(); {
 	case r.succeeded():
 		return nil
 	case !r.retriable(extra):
 		return client.Dead(err)
-	case r.status == http.StatusTooManyRequests: // that is the service's limit, not the packet's fault
+	case r.status == http.StatusTooManyRequests: // the service's rate limit is not the packet's fault
 		return client.Uncharged(client.RetryAfter(err, parseRetryAfter(r.header.Get("Retry-After"), now)))
 	case r.serviceDown():
 		err = &serviceDownError{err}
@@ -74,7 +76,7 @@ func (r *serviceResponse) settlementError(now time.Time, extra Statuses) error {
 	}
 }
 
-// failure says what was wrong.
+// failure describes a failed request.
 func (r *serviceResponse) failure() error {
 	if r.err != nil {
 		return r.err
@@ -96,7 +98,7 @@ func (r *serviceResponse) failure() error {
 	return errors.New(text)
 }
 
-// parseRetryAfter reads the header: seconds, or a date; 0 for neither.
+// parseRetryAfter parses a Retry-After header, which has seconds or a date. It returns 0 otherwise.
 func parseRetryAfter(s string, now time.Time) time.Duration {
 	s = strings.TrimSpace(s)
 	d := time.Duration(0)

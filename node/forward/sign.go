@@ -20,13 +20,13 @@ type Key []byte
 
 const (
 	keyPrefix = "whsec_"
-	// minKeyBytes and maxKeyBytes are what Standard Webhooks asks of a secret, in bytes.
+	// minKeyBytes and maxKeyBytes are the key sizes that Standard Webhooks requires.
 	minKeyBytes, maxKeyBytes = 24, 64
 	maxKeys                  = 8
 )
 
-// ReadKeys reads keys, one a line: base64, with or without "whsec_" before it, of
-// 24 to 64 bytes. Empty lines, and what begins with #, are passed. At most 8.
+// ReadKeys reads 1 to 8 keys, one per line. A key is 24 to 64 bytes in base64, with an optional
+// prefix "whsec_". Empty lines and lines that start with # are skipped.
 func ReadKeys(r io.Reader) ([]Key, error) {
 	text, err := io.ReadAll(io.LimitReader(r, 64<<10))
 	if err != nil {
@@ -42,7 +42,7 @@ func ReadKeys(r io.Reader) ([]Key, error) {
 		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(text, keyPrefix))
 		switch {
 		case err != nil:
-			return nil, fmt.Errorf("read keys: line %d is not base64", n) // not its text: it is a secret
+			return nil, fmt.Errorf("read keys: line %d is not base64", n) // without the text, which is secret
 		case len(key) < minKeyBytes || len(key) > maxKeyBytes:
 			return nil, fmt.Errorf("read keys: line %d is a key of %d bytes, want %d to %d", n, len(key), minKeyBytes, maxKeyBytes)
 		}
@@ -57,9 +57,9 @@ func ReadKeys(r io.Reader) ([]Key, error) {
 	return keys, nil
 }
 
-// signatureHeader is the webhook-signatureHeader header: one signatureHeader a key, so that a service
-// that knows the old key or the new one can check it while they are changed.
-// The scheme is Standard Webhooks' (v1): HMAC-SHA256 of id.timestamp.body.
+// signatureHeader returns the Webhook-Signature header. It has one signature per key, so that
+// during a key rotation a service can verify it with the old or the new key. The scheme is v1 of
+// Standard Webhooks: HMAC-SHA256 of id.timestamp.body.
 func signatureHeader(keys []Key, id string, at time.Time, body []byte) string {
 	var b bytes.Buffer
 	for i, key := range keys {
@@ -74,5 +74,5 @@ func signatureHeader(keys []Key, id string, at time.Time, body []byte) string {
 	return b.String()
 }
 
-// timestampHeader is the webhook-timestamp header: seconds since 1970.
+// timestampHeader returns the Webhook-Timestamp header, in Unix seconds.
 func timestampHeader(at time.Time) string { return strconv.FormatInt(at.Unix(), 10) }

@@ -10,13 +10,13 @@ import (
 // Statuses are HTTP statuses: single ones, such as "404", and whole classes, such as "3xx".
 type Statuses []string
 
-// defaultRetry are the answers that say something of the request's address, credentials or form, which are the same for
-// all packets, and not of the packet.
+// defaultRetry returns the statuses that concern the request's address, credentials or form. Those
+// are the same for all packets, so the packet is not at fault.
 func defaultRetry() Statuses {
 	return Statuses{"3xx", "401", "403", "404", "405", "407", "410", "415", "421", "426"}
 }
 
-// ParseStatuses reads statuses with commas. "" is none.
+// ParseStatuses parses a comma-separated list of statuses. "" is the empty list.
 func ParseStatuses(text string) (Statuses, error) {
 	var out Statuses
 	for part := range strings.SplitSeq(text, ",") {
@@ -32,7 +32,7 @@ func ParseStatuses(text string) (Statuses, error) {
 	return out, nil
 }
 
-// Has says whether the status is one of them.
+// Has reports whether the list contains status or its class.
 func (s Statuses) Has(status int) bool {
 	text := strconv.Itoa(status)
 	return slices.Contains(s, text) || slices.Contains(s, text[:1]+"xx")
@@ -40,11 +40,11 @@ func (s Statuses) Has(status int) bool {
 
 func (s Statuses) String() string { return strings.Join(s, ",") }
 
-// Set makes s what ParseStatuses reads, for flags.
+// Set parses text into s, as a flag's value.
 func (s *Statuses) Set(text string) (err error) {
 	*s, err = ParseStatuses(text)
 	return err
 }
 
-// Type names the value for flags.
+// Type returns the name of the flag's value type.
 func (*Statuses) Type() string { return "statuses" }

@@ -43,7 +43,7 @@ func equal[T any](t *testing.T, what string, got, want T) {
 	}
 }
 
-// serve runs a node of its own cluster on a data folder.
+// serve runs a single-node cluster on a data folder.
 func serve(t *testing.T, dir string) (c *client.Client, addr string, stop func()) {
 	t.Helper()
 	cfg := config.Default()

@@ -1,10 +1,10 @@
-// Package mirror forwards the packets of one cluster to another, repository by
-// repository, in order and under the same ids: what regions, and a move to a
-// cluster with more partitions, are built of.
+// Package mirror forwards the packets of one cluster to another, in order within each repository
+// and under the same ids. Use it to connect regions, or to move to a cluster with more partitions.
+// mirror.go is its only file.
 //
-// A mirror is a worker of a consumer group of the source. The group's cursors say
-// how far it is, so that it goes on where it was after any end of its own; what it
-// had sent and not yet settled it sends again, and the target knows the ids.
+// A mirror is a worker of a consumer group on the source. The group's cursors store the mirror's
+// progress, so it resumes there after a stop or a crash. It then resends the packets that it had
+// not settled, and the target recognizes them as duplicates by their ids.
 package mirror
 
 import (
@@ -23,43 +23,44 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Route is the metadata that names the clusters which a packet came through, with
-// commas between: two clusters that mirror each other do not send it round.
+// Route is the metadata key that lists the clusters a packet has passed through, separated by
+// commas. It keeps two clusters that mirror each other from sending a packet back and forth.
 const Route = wire.RouteKey
 
-// Config is what a mirror works with.
+// Config configures a Mirror.
 type Config struct {
-	// Source and Target are the clients of the two clusters; they stay the caller's.
+	// Source and Target are the clients of the two clusters. The caller closes them.
 	Source, Target *client.Client
 	// SourceID and TargetID are the clusters' ids.
 	SourceID, TargetID string
-	// Group of the source, which must hold its lanes at a dead letter.
+	// Group is the consumer group on the source. Its order policy must stop a lane at a dead
+	// letter.
 	Group string
-	// Options are those of the source's worker.
+	// Options configure the worker on the source.
 	Options []client.WorkOption
 	Logger  *slog.Logger
 }
 
-// Mirror is one Run's doings. It is safe for use from several goroutines.
+// Mirror forwards packets and counts them. It is safe for concurrent use.
 type Mirror struct {
 	cfg                                     Config
 	forwarded, duplicates, skipped, refused atomic.Uint64
 	incomplete                              atomic.Uint64
 }
 
-// Stats counts packets: those that the target took, those among them that it had
-// already, those that came from it, and those that it refused for good.
+// Stats counts packets. Forwarded were accepted by the target, and include Duplicates, which it
+// already had. Skipped came from the target. Refused were refused by the target permanently.
 type Stats struct {
 	Forwarded  uint64 `json:"forwarded,string"`
 	Duplicates uint64 `json:"duplicates,string"`
 	Skipped    uint64 `json:"skipped,string"`
 	Refused    uint64 `json:"refused,string"`
-	// Incomplete counts repositories that begin in the target with a later packet than in the source: what was before it
-	// was no longer kept.
+	// Incomplete counts the repositories whose first packets are missing on the target, because the
+	// source no longer stored them.
 	Incomplete uint64 `json:"incomplete,string"`
 }
 
-// New prepares a mirror. It fails when both clusters are one.
+// New returns a mirror. It fails if the source and the target are the same cluster.
 func New(cfg Config) (*Mirror, error) {
 	if cfg.SourceID == cfg.TargetID {
 		return nil, fmt.Errorf("mirror: source and target are the same cluster, %s", cfg.SourceID)
@@ -67,7 +68,7 @@ func New(cfg Config) (*Mirror, error) {
 	return &Mirror{cfg: cfg}, nil
 }
 
-// Run forwards until ctx ends, or as the options say. It blocks, and returns nil
+// Run forwards packets until ctx ends or Config.Options end the worker. It blocks, and returns nil
 // after a drain.
 func (m *Mirror) Run(ctx context.Context) error {
 	return m.cfg.Source.WorkBatch(ctx, m.cfg.Group, m.handle, m.cfg.Options...)
@@ -78,17 +79,18 @@ func (m *Mirror) Stats() Stats {
 	return Stats{m.forwarded.Load(), m.duplicates.Load(), m.skipped.Load(), m.refused.Load(), m.incomplete.Load()}
 }
 
-// recoverySequenceJump is what numbers go up by when a cluster is recoverySequenceJump or restored: the first one behind it has none before it.
+// recoverySequenceJump is the step by which sequences jump when a cluster is recovered or restored.
+// The first packet after a jump has no predecessor.
 const recoverySequenceJump = 1 << 40
 
 var errExpired = errors.New("its time to live has passed")
 
-// handle forwards packets of one repository, all on their way at once. While the target
-// cannot be reached, or refuses for load, it waits: the lease is renewed meanwhile, and
-// no attempt is spent. Behind a packet that the target refuses for good it takes none.
+// handle forwards a batch of one repository's packets, all in flight together. While the target is
+// unreachable or overloaded, handle waits. The lease is renewed meanwhile, and no attempt is
+// counted. If the target refuses a packet permanently, it accepts none of the later ones.
 func (m *Mirror) handle(ctx context.Context, batch []*client.Delivery) (done int, err error) {
 	send := make([]*client.Packet, 0, len(batch))
-	indexes := make([]int, 0, len(batch)) // in the batch, of what is sent
+	indexes := make([]int, 0, len(batch)) // for each packet in send, its index in batch
 	var stop error
 	for i, d := range batch {
 		route := d.Metadata[Route]
@@ -115,7 +117,7 @@ func (m *Mirror) handle(ctx context.Context, batch []*client.Delivery) (done int
 	return done, stop
 }
 
-// countReceipt notes that the target has a packet.
+// countReceipt counts a packet that the target accepted, and warns of gaps and id conflicts.
 func (m *Mirror) countReceipt(d *client.Delivery, r *client.Receipt) {
 	m.forwarded.Add(1)
 	if r.Duplicate {
@@ -131,7 +133,7 @@ func (m *Mirror) countReceipt(d *client.Delivery, r *client.Receipt) {
 	}
 }
 
-// settlementError is what becomes of a packet that the target did not take.
+// settlementError returns the error to settle a packet with after the target did not accept it.
 func (m *Mirror) settlementError(d *client.Delivery, err error) error {
 	if client.ErrorCode(err) != client.CodeInvalidArgument {
 		return err
@@ -142,8 +144,7 @@ func (m *Mirror) settlementError(d *client.Delivery, err error) error {
 	return client.Dead(err)
 }
 
-// targetPacket is what the target gets. A targetPacket without an id has one made of where it
-// comes from, the same each time.
+// targetPacket builds the packet for the target. A packet without an id gets one from generatedID.
 func (m *Mirror) targetPacket(ctx context.Context, d *client.Delivery, route string) (*client.Packet, error) {
 	p := &client.Packet{
 		RepoID: d.RepoID, Content: d.Content, PacketID: d.PacketID, Priority: d.Priority,
@@ -163,19 +164,20 @@ func (m *Mirror) targetPacket(ctx context.Context, d *client.Delivery, route str
 	}
 	if !d.ExpiresAt.IsZero() {
 		if p.TimeToLive = time.Until(d.ExpiresAt); p.TimeToLive < time.Millisecond {
-			return nil, errExpired // it is the source's to bury, when it is asked for again
+			return nil, errExpired // the source makes it a dead letter at the next attempt
 		}
 	}
 	return p, nil
 }
 
-// generatedID names a packet that has no generatedID. Two repositories of the source whose names differ in their spelling only may be one
-// in the target: there each spelling has ids of its own, or one's packets would be taken for the other's.
+// generatedID derives a stable id from the source cluster and the sequence. Two source repositories
+// whose names differ only in spelling may be one repository on the target. Each spelling then gets
+// its own ids, or the packets of one would count as duplicates of the other's.
 func (m *Mirror) generatedID(ctx context.Context, d *client.Delivery) (string, error) {
 	id := fmt.Sprintf("%s%s/%d", wire.MirrorIDPrefix, m.cfg.SourceID, d.Sequence)
 	name, err := m.cfg.Target.ResolveRepository(ctx, d.RepoID)
 	switch {
-	case client.ErrorCode(err) == client.CodeInvalidArgument: // refused with its reason when it is sent
+	case client.ErrorCode(err) == client.CodeInvalidArgument: // the target gives the reason when the packet is sent
 		return id, nil
 	case err != nil:
 		return "", err

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// Delivery returns d for any spelling of names.
+// Delivery wraps d, so that it accepts any spelling of a repository's name.
 func (n *Names) Delivery(d api.Delivery) api.Delivery { return &resolvingDelivery{d, n} }
 
 type resolvingDelivery struct {
@@ -46,7 +46,7 @@ func (x *resolvingDelivery) Repository(ctx context.Context, repo string) (*query
 	return x.Delivery.Repository(ctx, name)
 }
 
-// DeadLetters implements api.Reads. Without a repository it lists those of all.
+// DeadLetters implements api.Reads. An empty name selects all repositories.
 func (x *resolvingDelivery) DeadLetters(ctx context.Context, q query.DeadLetterQuery) (dead []query.DeadLetter, next string, err error) {
 	if q.Repo, err = x.names.Resolve(ctx, q.Repo); err != nil {
 		return nil, "", err
@@ -70,7 +70,7 @@ func (x *resolvingDelivery) Result(ctx context.Context, q query.ResultQuery) (_ 
 	return x.Delivery.Result(ctx, q)
 }
 
-// Settle implements api.Delivery. The outcomes name repositories as list does.
+// Settle implements api.Delivery. The outcomes use the same spellings as list.
 func (x *resolvingDelivery) Settle(ctx context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error) {
 	resolved, changed := resolveNames(ctx, x.names, list, settlementRepo)
 	out, err := x.Delivery.Settle(ctx, group, resolved)
@@ -99,10 +99,10 @@ func (x *resolvingDelivery) Open(ctx context.Context, cfg delivery.SessionConfig
 	return &resolvingSession{s, ctx, x.names}, nil
 }
 
-// resolvingSession is a worker's, which may call a repository by another spelling than it was handed.
+// resolvingSession lets a worker use another spelling of a repository's name than the delivery had.
 type resolvingSession struct {
 	api.Session
-	ctx   context.Context // the worker's stream
+	ctx   context.Context // of the worker's stream
 	names *Names
 }
 
@@ -141,8 +141,8 @@ func (s *resolvingSession) Return(list []delivery.LeaseRef) {
 func settlementRepo(s *delivery.Settlement) *string { return &s.Repo }
 func leaseRepo(l *delivery.LeaseRef) *string        { return &l.Repo }
 
-// resolveNames gives the items of a list their repositories' names, in a copy if any changes. A name that cannot be resolved
-// stays as it is: who knows the leases refuses it.
+// resolveNames returns list with each repository's name resolved. It copies list if any name
+// changes. A name that cannot be resolved stays unchanged, and the lease's partition refuses it.
 func resolveNames[T any](ctx context.Context, names *Names, list []T, repo func(*T) *string) (resolved []T, changed bool) {
 	resolved = list
 	for i := range list {

@@ -51,7 +51,8 @@ func (s *spyDelivery) Result(_ context.Context, q query.ResultQuery) (*query.Pac
 	return nil, s.note(q.Repo, q.Group)
 }
 
-// Renew answers only the second lease, so that an outcome's place differs from its index.
+// Renew answers only the second lease, so that an outcome's position in the list differs from its
+// Index.
 func (s *spyDelivery) Renew(_ context.Context, _ string, list []delivery.LeaseRef) ([]delivery.RenewReply, error) {
 	return []delivery.RenewReply{{Index: 1, Repo: list[1].Repo}}, s.note(list[0].Repo, list[1].Repo)
 }

@@ -1,13 +1,15 @@
-// Package naming lets a repository be called by any spelling of its name. It stands between node/api and node/route, so
-// that the rule of package reponame holds on every way in.
+// Package naming lets clients use any spelling of a repository's name. It stands between node/api
+// and node/route, so that the rule of package reponame applies to every request. Start with
+// naming.go.
 //
-// Nothing is done for ordinary names, which are those that a new repository may have. For any other one the question is
-// whether a repository has it, made before the rule: then the name stands for that one. If none has it, and none ever
-// will, the name stands for its composed form, or is refused. The partition of the name knows, and both answers are
-// final, so that they are remembered.
+// Ordinary names, which are the names allowed for new repositories, pass through unchanged. Any
+// other name may belong to a repository created before the rule, and then means that repository. If
+// no repository has the name and none ever can, the name means its composed Unicode form, or is
+// refused. The name's partition knows which case applies. Both answers are final, so they are
+// cached.
 //
-// A packet that is sent on under the composed name says in sent_as how it was spelled: its producer may number packets
-// for each spelling apart.
+// A packet that is passed on under the composed name has its original spelling in sent_as, because
+// its producer may number the packets of each spelling separately.
 package naming
 
 import (
@@ -22,40 +24,40 @@ import (
 )
 
 const (
-	// maxCachedNames bounds the names that are remembered: some MiB.
+	// maxCachedNames limits the cache to a few MiB.
 	maxCachedNames = 16_384
-	// cacheTTL is how long they are remembered. Only `recover --accept-loss` can make an answer wrong.
+	// cacheTTL is how long the cache lives. Only `recover --accept-loss` can make an answer wrong.
 	cacheTTL = time.Minute
 )
 
-// LookupFunc says what a name's partition knows of it.
+// LookupFunc returns what a name's partition knows about the name.
 type LookupFunc func(ctx context.Context, repo string) (repository.Spelling, error)
 
 // Names resolves the names of repositories.
 type Names struct {
 	lookup       LookupFunc
-	maxNameBytes int // bytes of a name
+	maxNameBytes int
 
 	mu           sync.Mutex
 	cache        map[string]resolution
 	cacheCreated time.Time
 }
 
-// resolution is what a name stands for, or why it stands for nothing.
+// resolution is the name that a spelling resolves to, or the refusal of that spelling.
 type resolution struct {
 	name    string
 	refusal *refuse.Refusal
 }
 
-// New returns a resolver that asks look, of names that have so many bytes at most.
+// New returns a resolver that uses lookup for names of up to maxNameBytes.
 func New(lookup LookupFunc, maxNameBytes int) *Names {
 	return &Names{lookup: lookup, maxNameBytes: maxNameBytes}
 }
 
-// Resolve returns the name of the repository that a sender calls repo. The error is a *refuse.Refusal: the name is not
-// allowed, or nobody can say at the moment.
+// Resolve returns the name of the repository that a sender calls repo. The error is a
+// *refuse.Refusal: the name is not allowed, or cannot be looked up right now.
 func (n *Names) Resolve(ctx context.Context, repo string) (string, error) {
-	if reponame.Ordinary(repo) || len(repo) > n.maxNameBytes { // the latter is refused for its length
+	if reponame.Ordinary(repo) || len(repo) > n.maxNameBytes { // a name that is too long is refused later
 		return repo, nil
 	}
 	x, ok := n.cached(repo)
@@ -110,7 +112,7 @@ var refusedLookupTimeout = &refuse.Refusal{
 	Message: "the partition that knows whether this repository exists did not answer in time; send again",
 }
 
-// refusalOf is why a name could not be looked up. Nothing was done under it, so that it can be tried again.
+// refusalOf converts the error of a lookup. Nothing was done under the name, so a retry is safe.
 func refusalOf(err error) *refuse.Refusal {
 	var r *refuse.Refusal
 	if errors.As(err, &r) {

@@ -24,7 +24,7 @@ const (
 	decomposed = "gro\u0308\u00dfe"
 )
 
-// fakePartitions are what a test has them know.
+// fakePartitions answers lookups from a fixed map.
 type fakePartitions struct {
 	known map[string]repository.Spelling
 	err   error
@@ -144,7 +144,7 @@ func TestPacketsAreRenamed(t *testing.T) {
 	}
 }
 
-// What a sender writes into sent_as would split its positions.
+// A sent_as that the sender sets itself would split the producer's positions.
 func TestSentAsIsTheRelays(t *testing.T) {
 	inner := &acceptingRelay{}
 	f := frame(t, "acme/api")
@@ -157,7 +157,7 @@ func TestSentAsIsTheRelays(t *testing.T) {
 	}
 }
 
-// echoingDelivery answers each settlement with the repository that it was given for.
+// echoingDelivery refuses each settlement with the repository name that it received.
 type echoingDelivery struct{ api.Delivery }
 
 func (echoingDelivery) Settle(_ context.Context, _ string, list []delivery.Settlement) (out []delivery.SettleReply, _ error) {

@@ -10,10 +10,11 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// resolveTimeout bounds how long the names of one frame are asked about. The stream that the frame came on waits meanwhile.
+// resolveTimeout limits the lookups for one publish frame. The frame's stream waits meanwhile.
 const resolveTimeout = time.Second
 
-// Relay returns r for any spelling of names. It is an api.Resolver.
+// Relay wraps r, so that it accepts any spelling of a repository's name. The result implements
+// api.Resolver.
 func (n *Names) Relay(r api.Routed) api.Routed { return &resolvingRelay{r, n} }
 
 type resolvingRelay struct {
@@ -54,13 +55,14 @@ func (x *resolvingRelay) Offer(f *actors.Frame, sink actors.Sink) {
 	x.Routed.Offer(f, sink)
 }
 
-// mayNeedRenaming says whether a packet's bytes may have to be changed. What is wrong with a packet otherwise is said by who
-// validates it.
+// mayNeedRenaming reports whether a packet's bytes may have to change. Malformed packets are left
+// to the relay's validation.
 func mayNeedRenaming(p *wire.Packet) bool {
 	return p.Bad == nil && (!reponame.Ordinary(p.Repo) || len(p.SentAs) > 0)
 }
 
-// resolveAndOffer gives packets their repositories' names, answers those that have none, and hands on the others.
+// resolveAndOffer resolves the repository names in a frame, refuses the packets whose name does not
+// resolve, and offers the others.
 func (x *resolvingRelay) resolveAndOffer(f *actors.Frame, sink actors.Sink) {
 	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
@@ -82,7 +84,7 @@ func (x *resolvingRelay) resolveAndOffer(f *actors.Frame, sink actors.Sink) {
 		kept, indexes = append(kept, *p), append(indexes, index)
 	}
 	if len(refused) > 0 {
-		sink.Results(refused) // before the frame goes, which has the names
+		sink.Results(refused) // before the frame is released, because the results alias it
 	}
 	if len(kept) > 0 {
 		f.Packets, f.Indexes = kept, indexes
@@ -92,8 +94,8 @@ func (x *resolvingRelay) resolveAndOffer(f *actors.Frame, sink actors.Sink) {
 	}
 }
 
-// renamePacket puts the packet's view on new bytes with its repository's name, and says how many these are; 0: it is right
-// as it is.
+// renamePacket re-encodes a packet with the resolved name, and returns the size of the new bytes.
+// It returns 0 if the packet needs no change.
 func renamePacket(p *wire.Packet, name string) int {
 	sentAs := ""
 	if name != string(p.Repo) {
@@ -102,6 +104,6 @@ func renamePacket(p *wire.Packet, name string) int {
 		return 0
 	}
 	raw := wire.Renamed(p.Raw, name, sentAs)
-	_ = p.Parse(raw) // what is wrong with it is in p.Bad, and the relay refuses it
+	_ = p.Parse(raw) // an error is also stored in p.Bad, and the relay refuses the packet
 	return len(raw)
 }

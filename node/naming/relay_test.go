@@ -40,7 +40,7 @@ func TestNamesAreRememberedForAMinute(t *testing.T) {
 		p := &fakePartitions{}
 		r := New(p.lookup, len(decomposed)).Relay(&acceptingRelay{})
 		for _, want := range []int{1, 1, 1, 2, 2} {
-			r.Offer(frame(t, decomposed, decomposed+"x"), nil) // the second is too long to ask for
+			r.Offer(frame(t, decomposed, decomposed+"x"), nil) // the second name is too long for a lookup
 			if len(p.asked) != want {
 				t.Fatalf("asked for %q, want %d questions", p.asked, want)
 			}

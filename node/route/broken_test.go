@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// lentTo is how much of the worker's credit a node has.
+// lentTo returns how much of the worker's credit is lent to a node.
 func (w *testWorker) lentTo(at int) int {
 	s := w.session.(*routedSession)
 	s.mu.Lock()
@@ -20,15 +20,15 @@ func (w *testWorker) lentTo(at int) int {
 	return x.lent
 }
 
-// TestBrokenStreamsCostNoCredit: a connection between two nodes breaks again and again while one has credit of the
-// other's worker. Afterwards the worker still gets as many packets as it asks for.
+// TestBrokenStreamsCostNoCredit: the connection between two nodes breaks repeatedly while credit is
+// lent across it. Afterwards the worker still gets as many packets as it asks for.
 func TestBrokenStreamsCostNoCredit(t *testing.T) {
 	const credit, breaks = 12, 5
 	c := newThreeNodes(t, nil)
 	total := c.send(2, 4*breaks)
 	w := c.worker(0, "w", credit)
 	for range breaks {
-		c.w.hold(1, true) // what it grants is not decided
+		c.w.hold(1, true) // its grants are not committed
 		c.w.hold(4, true)
 		for w.lentTo(1) == 0 && !t.Failed() {
 			if w.take() == 0 {
@@ -53,8 +53,8 @@ func TestBrokenStreamsCostNoCredit(t *testing.T) {
 	w.session.Close()
 }
 
-// TestWorkWhileConnectionsBreak: all connections between the nodes break again and again under packets and settlements
-// that pass through them.
+// TestWorkWhileConnectionsBreak: all connections between the nodes break repeatedly while they
+// carry packets and settlements.
 func TestWorkWhileConnectionsBreak(t *testing.T) {
 	const packets = 60
 	c := newThreeNodes(t, nil)
@@ -80,7 +80,8 @@ func TestWorkWhileConnectionsBreak(t *testing.T) {
 	w.session.Close()
 }
 
-// TestNodesThatMove: each node's port comes back at another address, one after the other. A worker goes on getting the packets of all.
+// TestNodesThatMove: one node after another restarts its port at a new address. A worker keeps
+// getting the packets of all nodes.
 func TestNodesThatMove(t *testing.T) {
 	c := newThreeNodes(t, nil)
 	w := c.worker(0, "w", 10)
@@ -98,8 +99,9 @@ func TestNodesThatMove(t *testing.T) {
 	w.session.Close()
 }
 
-// TestWhatWasNotSentIsNotUnknown: while a node cannot be reached, packets for it are refused for certain, also after a stream on which
-// others were sent: who has neither a position nor an id can send them again.
+// TestWhatWasNotSentIsNotUnknown: packets for an unreachable node get a definite refusal, even
+// after a stream that sent other packets. A sender without a position or an id can then resend them
+// safely.
 func TestWhatWasNotSentIsNotUnknown(t *testing.T) {
 	c := newThreeNodes(t, nil)
 	packet := wire.PacketFields{RepoID: c.repoIn(1, 0)}

@@ -10,18 +10,19 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// clientRoutes is the table as clients are told it, until changed is closed.
+// clientRoutes is the leader table in the form that clients receive. changed is closed when a newer
+// one replaces it.
 type clientRoutes struct {
-	message []byte // a PublishStreamResponse
+	message []byte // an encoded PublishStreamResponse
 	changed chan struct{}
 }
 
-// publishRoutes keeps what clients are told in step with the table. The caller holds r.mu.
+// publishRoutes updates the routes that clients receive, if t changes them. The caller holds r.mu.
 func (r *Router) publishRoutes(t *leaderTable) {
 	message, err := proto.MarshalOptions{Deterministic: true}.Marshal(&waystationv1.PublishStreamResponse{Routes: r.routesProto(t)})
 	old := r.clientRoutes.Load()
 	if err != nil || old != nil && bytes.Equal(old.message, message) {
-		return // an error: an id or address that is not UTF-8; clients go on without
+		return // err: an id or address is not UTF-8; clients work without the new routes
 	}
 	r.clientRoutes.Store(&clientRoutes{message: message, changed: make(chan struct{})})
 	if old != nil {

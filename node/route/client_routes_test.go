@@ -10,8 +10,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// TestRoutesFollowTheTable: what clients are told is what the router goes by, and
-// they are told again when that changes.
+// TestRoutesFollowTheTable: clients receive the routes that the router uses, and receive them again
+// after a change.
 func TestRoutesFollowTheTable(t *testing.T) {
 	c := newThreeNodes(t, func(s *testConfig) { s.route.ClusterID, s.route.HashSeed, s.relay.HashSeed = "cluster", 7, 7 })
 	relay := c.nodes[1].router.Relay()

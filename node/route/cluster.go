@@ -2,40 +2,39 @@ package route
 
 import "github.com/waystation/waystation/actors/repository"
 
-// Cluster says who leads. All methods are quick, and may be called at the same
-// time.
+// Cluster reports the nodes and the partition leaders. Its methods return quickly and are safe for
+// concurrent use.
 type Cluster interface {
-	// Leader is the node that leads a partition. ok is false as long as nobody is
-	// known to.
+	// Leader returns the node that leads a partition. ok is false while no leader is known.
 	Leader(p repository.PartitionID) (l Leader, ok bool)
-	// Lost says that the only copy of a partition is here and damaged: nobody will lead it
-	// until its owner does something.
+	// Lost reports whether the only replica of a partition is on this node and is damaged. Such a
+	// partition has no leader until an operator intervenes.
 	Lost(p repository.PartitionID) bool
-	// Level is the cluster's feature level: that of its oldest node, or below.
+	// Level returns the cluster's feature level, which is at most that of its oldest node.
 	Level() uint32
-	// Self is this node; only its PeerAddr may be missing.
+	// Self returns this node. Its PeerAddr may be empty.
 	Self() Node
-	// Nodes are the other nodes that serve.
+	// Nodes returns the other nodes that are serving.
 	Nodes() []Node
-	// Changed is closed when a leader or a node is another one than now.
+	// Changed returns a channel that is closed at the next change of a leader or a node.
 	Changed() <-chan struct{}
-	// Suspect says that a node does not behave as p's leader.
+	// Suspect records that node did not respond as the leader of p should.
 	Suspect(p repository.PartitionID, node string)
 }
 
 // Leader is a partition's leader.
 type Leader struct {
-	// Node is its ID; Local says that it is this one.
+	// Node is the leader's ID. Local is true if the leader is this node.
 	Node  string
 	Local bool
-	// Term is when it leads: what nodes say of a higher one is newer.
+	// Term is the leader's raft term. Of two reports, the one with the higher term is newer.
 	Term uint64
 }
 
-// Node is a node.
+// Node has the ID and the addresses of a node.
 type Node struct {
-	// ID is what Leader names it by.
+	// ID is the value of Leader.Node for this node.
 	ID string
-	// PeerAddr is its peer port, GRPCAddr its public one: host:port.
+	// PeerAddr is the address for other nodes and GRPCAddr the address for clients, as host:port.
 	PeerAddr, GRPCAddr string
 }

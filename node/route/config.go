@@ -8,37 +8,37 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Config is what a Router needs to know.
+// Config configures a Router.
 type Config struct {
 	// Partitions and HashSeed are the cluster's, as in actors.Config.
 	Partitions int
 	HashSeed   uint64
-	// ClusterID is what clients know the cluster by.
+	// ClusterID identifies the cluster to clients.
 	ClusterID string
-	// Limits are those of the public interface, the same on every node.
+	// Limits are the limits of the public API. They are the same on every node.
 	Limits wire.Limits
 
-	// CreditBytes and CreditPackets bound what this node has forwarded to one
-	// partition and has no answer to.
+	// CreditBytes and CreditPackets limit the unanswered packets that this node has forwarded to
+	// one partition.
 	CreditBytes   int
 	CreditPackets int
-	// LinkPackets bounds the same for one node, over its partitions. It should be
-	// below what a server reads from one stream ahead of its answers.
+	// LinkPackets limits the unanswered packets forwarded to one node, over all its partitions. It
+	// should be below the number of packets that a server reads from a stream ahead of its answers.
 	LinkPackets int
-	// FrameBytes bounds the frames that packets are forwarded in; one bigger packet
-	// makes one alone.
+	// FrameBytes limits the size of a forwarded publish frame. A larger packet gets its own frame.
 	FrameBytes int
-	// FormerLeaderTimeout is how long a former leader may still answer what it was sent.
+	// FormerLeaderTimeout is how long a former leader has to answer the packets sent to it.
 	FormerLeaderTimeout time.Duration
-	// AnswerTimeout ends a stream on which nothing is answered any more.
+	// AnswerTimeout ends a stream that has unanswered packets and receives no answer for this long.
 	AnswerTimeout time.Duration
-	// CallTimeout bounds a forwarded call, beyond what its caller allows.
+	// CallTimeout limits a forwarded call, in addition to the caller's own deadline.
 	CallTimeout time.Duration
-	// CountOverload is told of packets that are refused for lack of credit. It must not block, and may be nil.
+	// CountOverload is called for packets that are refused for lack of credit. It must not block,
+	// and may be nil.
 	CountOverload func(reason, message string, n int)
 }
 
-// DefaultConfig returns the settings for a new cluster in one place.
+// DefaultConfig returns the settings for a new cluster in one region.
 func DefaultConfig() Config {
 	return Config{
 		Partitions: 6, Limits: wire.DefaultLimits(),
@@ -47,7 +47,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate joins everything that is wrong with c.
+// Validate returns all faults of c, joined.
 func (c *Config) Validate() error {
 	var errs []error
 	for _, v := range []struct {

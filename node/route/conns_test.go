@@ -35,7 +35,7 @@ func (x *breakableConns) cut() {
 	x.open = nil
 }
 
-// dialed is how often a node was connected to.
+// dialed returns the number of connections made to a node.
 func (x *breakableConns) dialed(n *testNode) int {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -51,7 +51,7 @@ func (n *testNode) links() (list []*forwardLink) {
 	return list
 }
 
-// empty fails the test unless a link that has ended has given back all the room that packets took of its credit.
+// empty fails the test unless a closed link has released all of its credit.
 func (l *forwardLink) empty(t testing.TB) {
 	t.Helper()
 	<-l.stopped

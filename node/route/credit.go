@@ -7,28 +7,31 @@ import (
 	"github.com/waystation/waystation/actors/delivery"
 )
 
-// A worker's credit is lent to the nodes that have packets for it. What comes from
-// another node than its own passes through two, and so does its settlement. So its own
-// node gets most of the credit, as long as packets do not wait for longer elsewhere.
-// Where all workers are connected to one node and are too few, the others' packets wait
-// for about twice as long as that node's: then the shares are alike. So they are where
-// packets wait for long at all: a node's old ones say nothing of those that came just now
-// there or at another node, which must not wait behind them.
+// A session lends its worker's credit to the nodes that have packets for the worker. A packet from
+// a remote node passes through two nodes, and so does its settlement. The local node therefore gets
+// most of the credit, unless packets wait longer on a remote node.
+//
+// The shares become equal in two cases:
+//
+//   - Remote packets wait about twice as long as local ones. This happens when there are too few
+//     workers and all are connected to one node.
+//   - Packets wait longer than longWaitMs on any node. The age of old packets says nothing about
+//     new packets on that node or on another, and the new ones must not wait behind the old.
 const (
-	// localShare is how much more than the others a worker's own node gets.
+	// localShare is the weight of the local node. A remote node's weight is 1 to localShare.
 	localShare = 16
-	// negligibleWaitMs is a difference between two nodes' packets that does not matter, in
-	// milliseconds.
+	// negligibleWaitMs is added to two waiting times before they are compared, so that small
+	// differences have no effect.
 	negligibleWaitMs = 20
-	// longWaitMs is how long packets may wait, in milliseconds, and the own node still come
-	// first.
+	// longWaitMs is the waiting time above which the local node is no longer preferred.
 	longWaitMs = 1000
-	// waitSamples is about how many deliveries say how long a node's packets wait.
+	// waitSamples is roughly the number of deliveries in a node's mean waiting time.
 	waitSamples = 64
 )
 
-// remoteShare is the part of the credit of each other node, to be held against near, the own
-// node's. All get the same: of one that gets little is learned late that its packets wait.
+// remoteShare returns the weight of each remote node, from 1 to localShare. All remote nodes get
+// the same weight: a node with little credit delivers little, so the session would learn late that
+// its packets are waiting.
 func (s *routedSession) remoteShare() float64 {
 	local, longest := s.subSessions[0], 0.0
 	for _, x := range s.subSessions {
@@ -43,16 +46,16 @@ func (s *routedSession) remoteShare() float64 {
 	return ratio * ratio * ratio * ratio
 }
 
-// useEqualShares has the credit lent to all nodes alike, whichever comes first: for a session
-// that is too short to learn where packets wait for longest.
+// useEqualShares lends the credit to all nodes equally, starting at a random one. It is for
+// sessions that are too short to learn where packets wait longest.
 func (s *routedSession) useEqualShares() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.equalShares, s.rotation = true, rand.IntN(len(s.subSessions))
 }
 
-// lendCredit asks the sub-sessions that may have packets for as many as there is credit,
-// each for its share. What does not come out even is owed. The caller holds s.mu.
+// lendCredit divides the free credit among the sub-sessions that may have packets, by their shares.
+// Rounding remainders are carried over in subSession.owed. The caller holds s.mu.
 func (s *routedSession) lendCredit() {
 	if s.draining || s.ended {
 		return
@@ -63,9 +66,9 @@ func (s *routedSession) lendCredit() {
 	s.declineOffers()
 }
 
-// assignShares sets the shares of those that may have packets, and returns their sum. Where
-// repositories belong to workers, these must have room for them on all nodes. The caller
-// holds s.mu.
+// assignShares sets the share of each sub-session and returns the sum. If the group binds
+// repositories to workers, the shares are equal: the worker needs credit for its repositories on
+// every node. The caller holds s.mu.
 func (s *routedSession) assignShares() (sum float64) {
 	remote := float64(localShare)
 	if !s.equalShares && !s.local.Sticky() {
@@ -85,7 +88,8 @@ func (s *routedSession) assignShares() (sum float64) {
 	return sum
 }
 
-// distributeCredit lends all of free by the shares, which make up sum. The caller holds s.mu.
+// distributeCredit lends all of free, in proportion to the shares. sum is the sum of the shares.
+// The caller holds s.mu.
 func (s *routedSession) distributeCredit(free int, sum float64) {
 	if sum == 0 {
 		return
@@ -98,7 +102,7 @@ func (s *routedSession) distributeCredit(free int, sum float64) {
 			left -= x.toLend
 		}
 	}
-	for ; left > 0; left-- { // fewer than there are nodes
+	for ; left > 0; left-- { // the remainder, which is less than the number of nodes
 		s.mostOwed().toLend++
 	}
 	for _, x := range s.subSessions {
@@ -111,8 +115,7 @@ func (s *routedSession) distributeCredit(free int, sum float64) {
 	s.rotation++
 }
 
-// mostOwed is the sub-session whose share is furthest from what it is asked for; of
-// those that are alike each in its turn.
+// mostOwed returns the sub-session that is furthest below its share. Ties are broken in rotation.
 func (s *routedSession) mostOwed() (best *subSession) {
 	for i := range s.subSessions {
 		x := s.subSessions[(s.rotation+i)%len(s.subSessions)]
@@ -123,7 +126,7 @@ func (s *routedSession) mostOwed() (best *subSession) {
 	return best
 }
 
-// lendTo lends n of the credit to a sub-session. The caller holds s.mu.
+// lendTo asks a sub-session for n packets. The caller holds s.mu.
 func (s *routedSession) lendTo(x *subSession, n int) {
 	x.lent += n
 	s.lent += n
@@ -136,8 +139,8 @@ func (s *routedSession) lendTo(x *subSession, n int) {
 	s.local.Ask(uint32(n))
 }
 
-// declineOffers answers who said that packets are ready and is not asked. The caller
-// holds s.mu.
+// declineOffers notifies the sub-sessions that offered packets and got no credit. The caller holds
+// s.mu.
 func (s *routedSession) declineOffers() {
 	for _, x := range s.subSessions {
 		if !x.up || !x.offered {
@@ -153,21 +156,22 @@ func (s *routedSession) declineOffers() {
 	}
 }
 
-// applyNotes takes what a sub-session says: how much it gives back, and whether it has
-// packets again. The caller holds s.mu.
+// applyNotes records a sub-session's report: how much credit it returns, and whether it has packets
+// again. The caller holds s.mu.
 func (s *routedSession) applyNotes(x *subSession, returned int, ready bool) {
 	if returned = min(returned, x.lent); returned > 0 {
 		x.lent -= returned
 		s.lent -= returned
-		x.mayHavePackets = x.declined // who was declined says nothing more until it is asked
+		x.mayHavePackets = x.declined // a declined sub-session makes no new offer until it is asked
 	}
 	if ready {
 		x.mayHavePackets, x.offered = true, true
 	}
 }
 
-// admitDelivery counts a delivery, and says whether it is the worker's: it is not if the
-// worker has it, or has settled it. The caller holds s.mu.
+// admitDelivery counts a delivery from x and reports whether to pass it to the worker. It returns
+// false if the worker holds the packet or has settled it, or if the lease has ended. The caller
+// holds s.mu.
 func (s *routedSession) admitDelivery(x *subSession, d *delivery.Delivery, now time.Time) bool {
 	if !d.Redelivered && x.lent > 0 {
 		x.lent--

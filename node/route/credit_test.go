@@ -7,7 +7,7 @@ import (
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 )
 
-// askCountingSession is a session of the own node that only counts what it is askCountingSession for.
+// askCountingSession is a local session that only counts the credit lent to it.
 type askCountingSession struct {
 	localSession
 	n      int
@@ -18,12 +18,12 @@ func (a *askCountingSession) Sticky() bool { return a.sticky }
 
 func (a *askCountingSession) Ask(n uint32) { a.n += int(n) }
 
-// TestLending: the worker's own node gets most of the credit while packets wait
-// everywhere alike, and no node is left out, however little there is to lend at once.
+// TestLending: the local node gets most of the credit while packets wait equally long everywhere.
+// No node is left out, however little credit is lent at a time.
 func TestLending(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		waits [3]float64 // ms, the own node first
+		waits [3]float64 // in ms, the local node first
 		even  bool
 		stick bool
 		least [3]int // of 3600 packets
@@ -54,7 +54,7 @@ func TestLending(t *testing.T) {
 					t.Fatalf("%s: %d of %d lent", c.name, s.lent, credit)
 				}
 				total += s.lent
-				for _, x := range s.subSessions { // all of it comes, and is settled
+				for _, x := range s.subSessions { // all packets are delivered and settled
 					x.lent = 0
 				}
 				s.lent = 0
@@ -72,7 +72,7 @@ func TestLending(t *testing.T) {
 	}
 }
 
-// TestWaited: how long packets wait is learned from those that waited for a worker.
+// TestWaited: only packets that waited for a worker count towards the mean waiting time.
 func TestWaited(t *testing.T) {
 	var x subSession
 	for range 10 * waitSamples {
@@ -85,8 +85,8 @@ func TestWaited(t *testing.T) {
 	}
 }
 
-// TestFreshBesideOld: where one node has old packets for a long time to come, those that come
-// to the others now do not wait behind them, with a slow worker and a small credit.
+// TestFreshBesideOld: with a slow worker and little credit, new packets on other nodes do not wait
+// behind one node's long backlog.
 func TestFreshBesideOld(t *testing.T) {
 	for old := range 3 {
 		local := &askCountingSession{}
@@ -98,7 +98,7 @@ func TestFreshBesideOld(t *testing.T) {
 			}
 			s.subSessions = append(s.subSessions, x)
 		}
-		var waiting [3][]int // since when, in seconds; the worker needs one for a packet
+		var waiting [3][]int // arrival times in seconds; the worker needs a second per packet
 		for range 10_000 {
 			waiting[old] = append(waiting[old], -3600)
 		}

@@ -14,18 +14,18 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// The bounds of a page of dead letters, as in actors.
+// The limits of a page of dead letters, as in actors.
 const (
 	defaultDeadPageLen = 100
 	maxDeadPageLen     = 1000
-	maxDeadPageBytes   = 3 << 20 // of an answer, unless a single dead letter has more
+	maxDeadPageBytes   = 3 << 20 // a single dead letter may be larger
 )
 
 // DeadLetters implements api.Reads.
 func (x routedDelivery) DeadLetters(ctx context.Context, q query.DeadLetterQuery) (dead []query.DeadLetter, next string, err error) {
 	r := x.r
 	if r.table.Load().allLocal || q.Limit > maxDeadPageLen {
-		return r.delivery.DeadLetters(ctx, q) // which says what is wrong with it
+		return r.delivery.DeadLetters(ctx, q) // it also refuses a limit that is too high
 	}
 	size := 0
 	next, err = r.forEachDeadPage(&q, func(p repository.PartitionID) (int, string, error) {
@@ -34,7 +34,7 @@ func (x routedDelivery) DeadLetters(ctx context.Context, q query.DeadLetterQuery
 			size += page[i].Size()
 		}
 		if len(dead) > 0 && size > maxDeadPageBytes {
-			return 0, q.Cursor, err // this partition's are the next page
+			return 0, q.Cursor, err // this partition's dead letters start the next page
 		}
 		dead = append(dead, page...)
 		return len(page), cursor, err
@@ -45,13 +45,13 @@ func (x routedDelivery) DeadLetters(ctx context.Context, q query.DeadLetterQuery
 	return dead, next, nil
 }
 
-// EndDead implements api.Delivery. After an error it is not known what was done.
+// EndDead implements api.Reads. After an error, it is unknown which dead letters were ended.
 func (x routedDelivery) EndDead(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	r := x.r
 	if r.table.Load().allLocal || o.Limit > maxDeadPageLen || o.Seq != 0 && o.Repo == "" {
 		return r.delivery.EndDead(ctx, o)
 	}
-	if o.UntilMs == 0 { // the nodes that are asked would each take their own time, and add it to the cursor
+	if o.UntilMs == 0 { // otherwise each node would use its own time, and add it to the cursor
 		o.UntilMs = max(r.delivery.LogTimeMs(), o.SinceMs)
 	}
 	done.Next, err = r.forEachDeadPage(&o.DeadLetterQuery, func(p repository.PartitionID) (int, string, error) {
@@ -66,9 +66,10 @@ func (x routedDelivery) EndDead(ctx context.Context, o query.DeadLetterCommand) 
 // LogTimeMs implements api.Reads.
 func (x routedDelivery) LogTimeMs() int64 { return x.r.delivery.LogTimeMs() }
 
-// forEachDeadPage goes through the partitions in order, whoever leads them: the cursor
-// says in which one the next page begins. page asks for q.Limit, which is what is
-// left, from q.Cursor on, and answers how many that came to.
+// forEachDeadPage calls page for one partition after another, until q.Limit dead letters are
+// reached. The cursor names the partition in which the next page starts. page must request q.Limit
+// dead letters from q.Cursor on, and return how many it got. Both fields of q are updated between
+// the calls.
 func (r *Router) forEachDeadPage(q *query.DeadLetterQuery, page func(p repository.PartitionID) (n int, cursor string, err error)) (next string, err error) {
 	if q.Limit == 0 {
 		q.Limit = defaultDeadPageLen
@@ -97,13 +98,13 @@ func (r *Router) forEachDeadPage(q *query.DeadLetterQuery, page func(p repositor
 		}
 		to, ok := r.cursorPartition(cursor)
 		if !ok || to < at || to == at && n == 0 {
-			return cursor, nil // the node has its reason to stop here
+			return cursor, nil // the leader ended the page early
 		}
 		at, q.Cursor = to, cursor
 	}
 }
 
-// cursorPartition is the partition that a cursor begins in.
+// cursorPartition returns the partition that a cursor points into.
 func (r *Router) cursorPartition(cursor string) (p int, ok bool) {
 	number, _, _ := strings.Cut(cursor, ".")
 	p, err := strconv.Atoi(number)

@@ -22,32 +22,31 @@ import (
 )
 
 const (
-	// maxDeliveriesPerMessage bounds the deliveries of one message.
 	maxDeliveriesPerMessage = 1024
-	// maxUnanswered bounds the settlements and renewals of one stream whose answers are
-	// not sent: who does not read is not read from.
+	// maxUnanswered limits the settlements and renewals of one stream whose answers are not yet
+	// sent. At the limit, the node stops reading from the stream.
 	maxUnanswered = 32_768
 )
 
-// deliverStream is one Deliver: a session of this node for a worker that is
-// connected to another one.
+// deliverStream is the server side of one Deliver stream: a session on this node for a worker that
+// is connected to another node. subSession is the client side.
 type deliverStream struct {
 	stream  grpc.ServerStream
 	session localSession
 	buffers *codec.Pool
 
 	mu          sync.Mutex
-	settlements []*peerv1.DeliverOutcome // to be sent
-	renewals    []*peerv1.DeliverOutcome // to be sent
-	unanswered  int                      // not answered, or not sent
-	readerDone  bool                     // the reader has ended
+	settlements []*peerv1.DeliverOutcome // answers to send
+	renewals    []*peerv1.DeliverOutcome // answers to send
+	unanswered  int                      // settlements and renewals whose answers are not yet sent
+	readerDone  bool
 	readErr     error
 
 	wake      chan struct{}
 	roomFreed chan struct{}
 }
 
-// deliver serves one stream.
+// deliver serves one Deliver stream.
 func (v *Service) deliver(_ any, stream grpc.ServerStream) error {
 	var first peerv1.DeliverRequest
 	if err := receive(stream, &first); err != nil {
@@ -57,7 +56,7 @@ func (v *Service) deliver(_ any, stream grpc.ServerStream) error {
 	if o == nil {
 		return status.Error(codes.InvalidArgument, "open: is missing")
 	}
-	if err := stream.Context().Err(); err != nil { // a broken stream must not take the session from its successor
+	if err := stream.Context().Err(); err != nil { // a broken stream must not replace the session of its successor
 		return err
 	}
 	session, err := v.r.openLocal(stream.Context(), delivery.SessionConfig{
@@ -91,7 +90,7 @@ func receive(stream grpc.ServerStream, m proto.Message) error {
 	return nil
 }
 
-// statusOf is a session's error with its refusal in the details.
+// statusOf converts a session's error to a gRPC status, with the refusal in the details.
 func statusOf(err error) error {
 	var r *refuse.Refusal
 	if !errors.As(err, &r) {
@@ -105,7 +104,7 @@ func statusOf(err error) error {
 	return st.Err()
 }
 
-// sendLoop sends until the stream or the session ends.
+// sendLoop sends answers and deliveries until the stream or the session ends.
 func (d *deliverStream) sendLoop() error {
 	for {
 		sent, err := d.sendPending()
@@ -118,7 +117,7 @@ func (d *deliverStream) sendLoop() error {
 		d.mu.Lock()
 		done, cause := d.readerDone && d.unanswered == 0, d.readErr
 		if d.readerDone && !errors.Is(cause, io.EOF) {
-			done = true // nobody reads the answers
+			done = true // the stream broke, so the answers cannot be sent
 		}
 		d.mu.Unlock()
 		if done {
@@ -138,8 +137,8 @@ func (d *deliverStream) sendLoop() error {
 	}
 }
 
-// sessionEndStatus is why a session sessionEndStatus that its stream did not end: ABORTED when another
-// one was opened under its name.
+// sessionEndStatus returns the status for a session that ended before its stream. The code is
+// ABORTED if another session was opened under the same worker name.
 func sessionEndStatus(err error) error {
 	var r *refuse.Refusal
 	if errors.As(err, &r) && r.Field == "worker" {
@@ -148,7 +147,7 @@ func sessionEndStatus(err error) error {
 	return statusOf(err)
 }
 
-// sendPending sends what there is, and says whether there was anything.
+// sendPending sends the pending answers and deliveries, and reports whether there were any.
 func (d *deliverStream) sendPending() (bool, error) {
 	d.mu.Lock()
 	resp := &peerv1.DeliverResponse{Settlements: d.settlements, Renewals: d.renewals}
@@ -189,7 +188,7 @@ func (d *deliverStream) sendPending() (bool, error) {
 	return true, nil
 }
 
-// readLoop carries out request after request.
+// readLoop handles requests until the stream ends.
 func (d *deliverStream) readLoop() error {
 	for {
 		req := new(peerv1.DeliverRequest)
@@ -271,7 +270,8 @@ func errorProto(r *refuse.Refusal) *waystationv1.Error {
 	}
 }
 
-// reserve waits until n more answers may be outstanding; false when the stream ends.
+// reserve blocks until n more requests fit under maxUnanswered. It returns false if the stream ends
+// first.
 func (d *deliverStream) reserve(n int) bool {
 	for {
 		d.mu.Lock()

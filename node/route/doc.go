@@ -1,26 +1,30 @@
-// Package route lets any node take anything: it stands between node/api and
-// actors, and does what the API asks on the nodes that lead the partitions
-// concerned.
+// Package route lets every node accept every request. It stands between node/api and actors, and
+// executes each request on the nodes that lead the partitions concerned. Start with router.go.
+// publish.go has the path of a packet, and session.go the path of a delivery.
 //
 // # What is forwarded
 //
-// Packets go to their partition's leader over one stream for each pair of nodes,
-// in the bytes in which they came. Calls that name repositories go to these
-// repositories' leaders. A worker's session keeps a sub-session on each leading
-// node, and owns the credit; a sub-session has none of its own: it is asked for
-// packets, hands out what is ready, and gives the rest of the ask back.
+// Packets are forwarded unchanged to their partition's leader, over one stream for each pair of
+// nodes (link.go). A call that names repositories goes to the leaders of those repositories
+// (invoke.go).
+//
+// A worker's session lives on the entry node and owns the worker's credit. It keeps a sub-session
+// on each node that leads a partition (subsession.go). A sub-session has no credit of its own: the
+// session asks it for a number of packets, and it delivers those that are ready and returns the
+// unused credit (credit.go). The session's ledger (ledger.go) keeps a packet from reaching the
+// worker twice under one lease. The doc of package actors/delivery explains why the client, this
+// package and actors each keep such a ledger.
 //
 // # One hop
 //
-// What is forwarded arrives at services that only know their own node (see
-// Router.Register), so that a wrong guess comes back as a refusal and never goes
-// round. The router does not try again, and makes neither ids nor positions: who
-// sent a packet does, under the same ones.
+// A forwarded request arrives at a service that never forwards (see Router.Register). A request
+// sent to the wrong node is therefore refused, and cannot circulate. The router does not resend
+// packets and creates no ids or positions. The sender resends, under the same id or position.
 //
-// # What a leader's change does
+// # When a leader changes
 //
-// Packets that are in flight to the former leader are answered by it; until they
-// are, others of that partition are refused with a short delay, so that none
-// overtakes them. What it does not answer within Config.Patience is of unknown
-// outcome. A partition that nobody leads takes nothing, and says so at once.
+// The former leader answers the packets that are in flight to it. Until then, new packets for that
+// partition are refused with a short delay, so that none overtakes an earlier one. Packets that the
+// former leader does not answer within Config.FormerLeaderTimeout have an unknown outcome. Packets
+// for a partition without a leader are refused at once.
 package route

@@ -29,11 +29,11 @@ import (
 // patience is how long a test waits for what must happen.
 const patience = 60 * time.Second
 
-// testNode is one testNode's relay and delivery, and its router over them.
+// testNode is one node's relay and delivery service, and its router over them.
 type testNode struct {
 	at       int
 	addr     string
-	gone     bool // guarded by world.mu
+	gone     bool // guarded by toyReplication.mu
 	relay    *actors.Relay
 	delivery *delivery.Service
 	queries  *query.Handler
@@ -46,7 +46,7 @@ type testNode struct {
 	halt     sync.Once
 }
 
-// localDelivery is a delivery service as the API wants it.
+// localDelivery adapts a delivery service to api.Delivery.
 type localDelivery struct {
 	*delivery.Service
 	*query.Handler
@@ -61,7 +61,7 @@ func (d localDelivery) Open(ctx context.Context, cfg delivery.SessionConfig) (ap
 	return s, nil
 }
 
-// threeNodes is three nodes.
+// threeNodes is a cluster of three test nodes.
 type threeNodes struct {
 	t      testing.TB
 	w      *toyReplication
@@ -71,7 +71,7 @@ type threeNodes struct {
 
 const testPartitions = 6
 
-// testConfig are what a test may change.
+// testConfig has the settings that a test may change.
 type testConfig struct {
 	route    Config
 	relay    actors.Config
@@ -159,7 +159,7 @@ func (n *testNode) serve(l net.Listener) {
 	go func() { _ = n.server.Serve(l) }()
 }
 
-// move has the node's peer port end, and come back at another address.
+// move restarts the node's peer port at another address.
 func (c *threeNodes) move(at int) {
 	c.t.Helper()
 	n := c.nodes[at]
@@ -276,7 +276,7 @@ func (g *groupRegistry) Missing(name string) *refuse.Refusal {
 	return &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", Message: "there is no such group"}
 }
 
-// command has a partition's leader apply a command, whoever that is.
+// command applies a command on a partition's current leader.
 func (w *toyReplication) command(ctx context.Context, p repository.PartitionID, add func(*repository.EntryBuilder)) error {
 	for {
 		w.mu.Lock()
@@ -305,7 +305,7 @@ func await(t testing.TB, what string, cond func() bool) {
 	awaiting.Until(t, patience, 200*time.Microsecond, what, cond)
 }
 
-// repoIn is a repository of a partition: the nth.
+// repoIn returns the nth repository name that belongs to a partition.
 func (c *threeNodes) repoIn(p, nth int) string {
 	for i := 0; ; i++ {
 		repo := fmt.Sprintf("repo-%d", i)
@@ -374,7 +374,7 @@ func (s *recordingSink) await(index uint64) publishAnswer {
 	return a
 }
 
-// offer offers packets as one frame to a node; released says whether it was let go.
+// offer offers packets to a node as one frame. released reports whether the frame was released.
 func (n *testNode) offer(s *recordingSink, first uint64, fields ...wire.PacketFields) (released func() bool) {
 	var mu sync.Mutex
 	times := 0
@@ -385,7 +385,7 @@ func (n *testNode) offer(s *recordingSink, first uint64, fields ...wire.PacketFi
 	}}
 	for i := range fields {
 		var p wire.Packet
-		_ = p.Parse(wire.AppendPacket(nil, &fields[i])) // Validate says it again
+		_ = p.Parse(wire.AppendPacket(nil, &fields[i])) // Validate reports the same error
 		f.Packets = append(f.Packets, p)
 	}
 	n.router.Relay().Offer(f, s)

@@ -11,13 +11,12 @@ import (
 	"github.com/waystation/waystation/messages/codec"
 )
 
-// leaderAddr is where a repository's, or a partition's, leader is to be asked: addr is
-// empty for this node.
+// leaderAddr is the ID and peer address of a partition's leader. It is zero for this node.
 type leaderAddr struct {
 	node, addr string
 }
 
-// leaderOf is where a partition is led.
+// leaderOf returns a partition's leader, or a refusal if it has none.
 func (r *Router) leaderOf(p repository.PartitionID) (leaderAddr, error) {
 	t := r.table.Load()
 	leader := &t.targets[p]
@@ -30,7 +29,7 @@ func (r *Router) leaderOf(p repository.PartitionID) (leaderAddr, error) {
 	return leaderAddr{leader.node, leader.link.node.PeerAddr}, nil
 }
 
-// invoke makes one forwarded invoke. req and answer are messages, or *codec.Raw.
+// invoke makes one unary call to the leader of p. answer is a message or a *codec.Raw.
 func (r *Router) invoke(ctx context.Context, leader leaderAddr, p repository.PartitionID, method string, req proto.Message, answer any) error {
 	conn, err := r.conns.Conn(leader.node, leader.addr)
 	if err != nil {
@@ -48,7 +47,8 @@ func (r *Router) invoke(ctx context.Context, leader leaderAddr, p repository.Par
 	return nil
 }
 
-// asUnavailable is err if it says that the node may not be the one to ask.
+// asUnavailable returns err if it is an UNAVAILABLE refusal, which may mean that the node is no
+// longer the leader. Otherwise it returns nil.
 func asUnavailable(err error) *refuse.Refusal {
 	if r, ok := err.(*refuse.Refusal); ok && r.Code == refuse.CodeUnavailable { //nolint:errorlint // what callError returns
 		return r
@@ -56,15 +56,16 @@ func asUnavailable(err error) *refuse.Refusal {
 	return nil
 }
 
-// leaderBatch is what of a list goes to one place.
+// leaderBatch has the elements of a list that go to one leader, and their indexes in that list.
 type leaderBatch[T any] struct {
 	leader    leaderAddr
-	partition repository.PartitionID // one of those concerned
+	partition repository.PartitionID // that of the first element
 	indexes   []int
 	list      []T
 }
 
-// splitByLeader divides a list by leaders, in order. refuse is told why something has none.
+// splitByLeader divides a list by leader and keeps the order. It calls refuse for each element
+// whose partition has no leader.
 func splitByLeader[T any](r *Router, list []T, repo func(*T) string, refuse func(i int, why *refuse.Refusal)) (out []*leaderBatch[T]) {
 	for i := range list {
 		p := r.partitionOf([]byte(repo(&list[i])))
@@ -89,14 +90,14 @@ func splitByLeader[T any](r *Router, list []T, repo func(*T) string, refuse func
 	return out
 }
 
-// isRetriable says whether the same call may succeed later: then only the items of the
-// node that failed are refused, and not the call.
+// isRetriable reports whether the same call may succeed later. If so, only the elements sent to the
+// failed node are refused, not the whole call.
 func isRetriable(err error) bool {
 	r, ok := err.(*refuse.Refusal) //nolint:errorlint // what callError returns
 	return ok && r.Retriable()
 }
 
-// forEachBatch runs f for all parts at once and waits; it returns the first error.
+// forEachBatch runs f for all batches concurrently, waits, and returns the first error.
 func forEachBatch[T any](list []*leaderBatch[T], f func(*leaderBatch[T]) error) error {
 	if len(list) == 1 {
 		return f(list[0])
@@ -114,7 +115,7 @@ func forEachBatch[T any](list []*leaderBatch[T], f func(*leaderBatch[T]) error) 
 	return first
 }
 
-// invokeRaw asks for a message in its bytes.
+// invokeRaw is like invoke, but returns the response undecoded.
 func (r *Router) invokeRaw(ctx context.Context, leader leaderAddr, p repository.PartitionID, method string, req proto.Message) ([]byte, error) {
 	var raw codec.Raw
 	if err := r.invoke(ctx, leader, p, method, req, &raw); err != nil {

@@ -65,7 +65,7 @@ func TestReadsGoToTheLeader(t *testing.T) {
 	}
 }
 
-// pulled gets every partition's packets under lease, from the nodes themselves.
+// pulled leases every partition's packets directly from the leaders.
 func (c *threeNodes) pulled(worker string) (list []delivery.Delivery) {
 	c.t.Helper()
 	for _, n := range c.nodes {
@@ -110,7 +110,7 @@ func TestSettleAndRenewThroughAnyNode(t *testing.T) {
 	}
 	stale := settle[1]
 	stale.Token++
-	for again := range 2 { // the same settlement twice is fine
+	for again := range 2 { // settlements are idempotent
 		out, err := d.Settle(t.Context(), "g", append(settle, stale))
 		if err != nil || len(out) != len(settle)+1 {
 			t.Fatalf("settled %+v, %v", out, err)
@@ -236,8 +236,7 @@ func TestDeadLettersOfAllPartitions(t *testing.T) {
 	}
 }
 
-// endDead does to some dead letters, through a node that leads a part of them, what
-// action says.
+// endDead applies action to some dead letters, through a node that leads only part of them.
 func (c *threeNodes) endDead(t *testing.T, n *testNode, action repository.DeadAction, most int) {
 	t.Helper()
 	count, o := 0, query.DeadLetterCommand{Action: action, DeadLetterQuery: query.DeadLetterQuery{Group: "g"}}

@@ -6,27 +6,27 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// leaderTable is who leads what, as the router goes by it. It does not change.
+// leaderTable is the router's immutable view of the partition leaders.
 type leaderTable struct {
 	targets []partitionTarget // by partition
-	// allLocal says that this node leads all partitions: nothing is to be routed.
+	// allLocal is true if this node leads all partitions, so that nothing is forwarded.
 	allLocal bool
-	// anyRemote says that another node leads one.
+	// anyRemote is true if another node leads at least one partition.
 	anyRemote bool
-	nodes     map[string]Node // but for this one
+	nodes     map[string]Node // without this node
 	self      Node
 }
 
-// partitionTarget is where a partition's packets go.
+// partitionTarget is the destination of one partition's packets.
 type partitionTarget struct {
 	node             string
 	term             uint64
 	local, hasLeader bool
-	link             *forwardLink   // nil if local or not ok
-	formerLinks      []*forwardLink // that had packets in flight when they were targets
+	link             *forwardLink   // nil if the leader is local or unknown
+	formerLinks      []*forwardLink // links to former leaders that may have packets in flight
 }
 
-// formerLinksDrained says that nothing is in flight to a former target.
+// formerLinksDrained reports whether the former leaders have answered all packets of p.
 func (t *partitionTarget) formerLinksDrained(p repository.PartitionID) bool {
 	for _, l := range t.formerLinks {
 		if l != t.link && l.packetsInFlight(p) > 0 {
@@ -36,10 +36,10 @@ func (t *partitionTarget) formerLinksDrained(p repository.PartitionID) bool {
 	return true
 }
 
-// watchCluster keeps the table up to date, and gives former leaders their time.
+// watchCluster rebuilds the table after each change in the cluster, until the router stops.
 func (r *Router) watchCluster() {
 	for {
-		changed := r.cluster.Changed() // asked first: what changes after it is seen next
+		changed := r.cluster.Changed() // before the rebuild, so that no change is missed
 		r.rebuildTable()
 		select {
 		case <-changed:
@@ -49,7 +49,7 @@ func (r *Router) watchCluster() {
 	}
 }
 
-// watchTable has told called after each new table, until forget is called.
+// watchTable calls onChange after each rebuild of the table, until unwatch is called.
 func (r *Router) watchTable(onChange func()) (unwatch func()) {
 	key := &onChange
 	r.mu.Lock()
@@ -62,7 +62,7 @@ func (r *Router) watchTable(onChange func()) (unwatch func()) {
 	}
 }
 
-// rebuildTable makes the next table.
+// rebuildTable builds a new table from the cluster's state, stores it and notifies the watchers.
 func (r *Router) rebuildTable() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -99,7 +99,8 @@ func (r *Router) rebuildTable() {
 	}
 }
 
-// formerLinks lists what may still have packets of p in flight besides the new target.
+// formerLinks returns the links, other than next's, that may still have packets of p in flight. It
+// also starts the timeout for a leader that has just been replaced.
 func (r *Router) formerLinks(old, next *partitionTarget, p repository.PartitionID) (list []*forwardLink) {
 	candidates := old.formerLinks
 	if old.link != nil && old.link != next.link {
@@ -114,8 +115,8 @@ func (r *Router) formerLinks(old, next *partitionTarget, p repository.PartitionI
 	return list
 }
 
-// scheduleAbandon abandons what a former leader has not answered when its time is over,
-// unless it leads again. The caller holds r.mu.
+// scheduleAbandon abandons the packets of p that a former leader has not answered after
+// Config.FormerLeaderTimeout, unless that node leads p again. The caller holds r.mu.
 func (r *Router) scheduleAbandon(l *forwardLink, p repository.PartitionID) {
 	r.spawn(func() {
 		timer := time.NewTimer(r.cfg.FormerLeaderTimeout)
@@ -131,8 +132,8 @@ func (r *Router) scheduleAbandon(l *forwardLink, p repository.PartitionID) {
 	})
 }
 
-// leaderHint is the public address of a partition's leader, if that is known and is
-// not the node that refused a packet of it.
+// leaderHint returns the public address of a partition's leader. It returns "" if the leader is
+// unknown or is the node that has just refused the packet.
 func (r *Router) leaderHint(p repository.PartitionID, refused string) string {
 	t := r.table.Load()
 	switch to := &t.targets[p]; {
@@ -145,7 +146,7 @@ func (r *Router) leaderHint(p repository.PartitionID, refused string) string {
 	}
 }
 
-// linkTo returns the link to a node, made if need be. The caller holds r.mu.
+// linkTo returns the link to a node, and creates it if necessary. The caller holds r.mu.
 func (r *Router) linkTo(n Node) *forwardLink {
 	if l := r.links[n.ID]; l != nil && l.node.PeerAddr == n.PeerAddr {
 		return l
@@ -157,7 +158,8 @@ func (r *Router) linkTo(n Node) *forwardLink {
 	return l
 }
 
-// closeUnusedLinks closes the links to nodes that are gone. The caller holds r.mu.
+// closeUnusedLinks closes the links to nodes that have left or changed their address. The caller
+// holds r.mu.
 func (r *Router) closeUnusedLinks(t *leaderTable) {
 	for id, l := range r.links {
 		if n, ok := t.nodes[id]; !ok || n.PeerAddr != l.node.PeerAddr {

@@ -9,60 +9,60 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// leaseKey names a lease within a group.
+// leaseKey identifies a lease within a consumer group.
 type leaseKey struct {
 	repo  string
 	token repository.Token
 }
 
-// deliveryKey names a packet under a lease.
+// deliveryKey identifies a packet under a lease.
 type deliveryKey struct {
 	leaseKey
 	seq repository.Seq
 }
 
-// leaseRecord is a lease: what a worker has of it, and what it had.
+// leaseRecord is the ledger's record of one lease.
 type leaseRecord struct {
 	key      leaseKey
-	packets  []packetRecord // by ascending numbers: as they are delivered
-	held     int            // of them in the worker's hands
-	settling int            // settlements without an answer
-	ended    bool           // the lease is: nothing more of it is the worker's
-	// returned: the worker gave it back.
+	packets  []packetRecord // by ascending sequence, which is the order of delivery
+	held     int            // packets that the worker holds
+	settling int            // unanswered settlements
+	ended    bool           // no further packet of this lease is passed to the worker
+	// returned is true if the worker returned the lease.
 	returned       bool
-	finishedWeight int           // what it counts for in the book's list of those to be forgotten; 0: it is not there
-	duration       time.Duration // a minute until a delivery says it
-	expiredBy      time.Time     // the lease is long over by then, unless it was renewed
+	finishedWeight int           // its part of leaseLedger.finishedWeight; 0 if it is not in that list
+	duration       time.Duration // a minute, until a delivery states the real duration
+	expiredBy      time.Time     // the lease has certainly expired by then, unless it is renewed
 }
 
-// packetRecord is a packet that a worker has or had.
+// packetRecord is a packet that the worker holds or has held.
 type packetRecord struct {
 	seq      repository.Seq
-	settling int32 // its settlements without an answer
+	settling int32 // unanswered settlements
 	held     bool
 	settled  bool
 }
 
-// maxFinishedPackets is how many deliveries of leases that are done with are remembered, in
-// case that a former leader's word of them comes late.
+// maxFinishedPackets is how many packets of finished leases the ledger remembers, in case a former
+// leader's delivery of one of them arrives late.
 const maxFinishedPackets = 4096
 
-// leaseLedger knows what a worker holds, has settled, and is done with, so that no packet
-// gets into its hands twice under one token. Packets of a lease come and go together:
-// all that is known of them lies in one place.
+// leaseLedger records the packets that a worker holds or has settled, by lease, so that the worker
+// never receives a packet twice under one lease token. The doc of package actors/delivery explains
+// how it differs from the ledgers in client and actors.
 type leaseLedger struct {
 	leases          map[leaseKey]*leaseRecord
 	held            int
-	lastUsed        *leaseRecord   // that was asked for
-	finished        []*leaseRecord // of which nothing is going on, those first of which that is so for longest
-	finishedWeight  int            // what they count for together: their packets, or one
-	recycled        *leaseRecord   // its memory is used again
+	lastUsed        *leaseRecord   // caches the last lookup
+	finished        []*leaseRecord // leases without held packets or unanswered settlements, oldest first
+	finishedWeight  int            // the packets in finished; a lease without any counts as one
+	recycled        *leaseRecord   // a forgotten record, for reuse
 	lastExpiryCheck time.Time
 }
 
 func (l *leaseLedger) init() { l.leases = map[leaseKey]*leaseRecord{} }
 
-// lookup returns a lease, or nil.
+// lookup returns the record of a lease, or nil.
 func (l *leaseLedger) lookup(k leaseKey) *leaseRecord {
 	if rec := l.lastUsed; rec != nil && rec.key == k {
 		return rec
@@ -74,7 +74,7 @@ func (l *leaseLedger) lookup(k leaseKey) *leaseRecord {
 	return rec
 }
 
-// lookupOrAdd is of for a lease that may be new.
+// lookupOrAdd returns the record of a lease, and adds it if there is none.
 func (l *leaseLedger) lookupOrAdd(k leaseKey) *leaseRecord {
 	if rec := l.lookup(k); rec != nil {
 		return rec
@@ -88,7 +88,7 @@ func (l *leaseLedger) lookupOrAdd(k leaseKey) *leaseRecord {
 	return rec
 }
 
-// find is where a packet stands in its lease, or belongs.
+// find returns the index of a packet in rec.packets, or the index at which to insert it.
 func (rec *leaseRecord) find(seq repository.Seq) (at int, known bool) {
 	if n := len(rec.packets); n == 0 || rec.packets[n-1].seq < seq {
 		return n, false
@@ -96,11 +96,12 @@ func (rec *leaseRecord) find(seq repository.Seq) (at int, known bool) {
 	return slices.BinarySearchFunc(rec.packets, seq, func(p packetRecord, seq repository.Seq) int { return cmp.Compare(p.seq, seq) })
 }
 
-// extend counts the lease from now on. The margin is wide: what is given up while
-// the lease lives would exceed the worker's credit.
+// extend restarts the lease's time at now. The margin is wide, because ending a live lease here
+// would free its credit and give the worker more packets than it asked for.
 func (rec *leaseRecord) extend(now time.Time) { rec.expiredBy = now.Add(2*rec.duration + time.Second) }
 
-// addDelivery counts a delivery as held, unless the worker has it, or had it.
+// addDelivery counts a delivery as held. It returns false if the packet is already recorded or its
+// lease has ended.
 func (l *leaseLedger) addDelivery(d *delivery.Delivery, now time.Time) bool {
 	rec := l.lookupOrAdd(leaseKey{d.Repo, d.Token})
 	if rec.ended {
@@ -113,12 +114,13 @@ func (l *leaseLedger) addDelivery(d *delivery.Delivery, now time.Time) bool {
 	rec.packets = slices.Insert(rec.packets, at, packetRecord{seq: d.Seq, held: true})
 	rec.held++
 	l.held++
-	rec.duration = time.Duration(d.LeaseMs) * time.Millisecond // a settlement that came first does not tell
+	rec.duration = time.Duration(d.LeaseMs) * time.Millisecond // the record may stem from a settlement, which has no duration
 	rec.extend(now)
 	return true
 }
 
-// beginSettlement notes that the worker settles a packet: it is out of its hands.
+// beginSettlement records that the worker has sent a settlement. The packet no longer counts as
+// held.
 func (l *leaseLedger) beginSettlement(k deliveryKey, now time.Time) {
 	rec := l.lookupOrAdd(k.leaseKey)
 	at, known := rec.find(k.seq)
@@ -136,8 +138,8 @@ func (l *leaseLedger) beginSettlement(k deliveryKey, now time.Time) {
 	rec.extend(now)
 }
 
-// finishSettlement ends a settlement that took effect, or never can: over says that so is the
-// whole lease.
+// finishSettlement records the final answer to a settlement, whether accepted or refused. If
+// leaseEnded is true, it also ends the lease.
 func (l *leaseLedger) finishSettlement(k deliveryKey, leaseEnded bool) {
 	rec, p := l.countAnswer(k)
 	if rec == nil {
@@ -150,8 +152,8 @@ func (l *leaseLedger) finishSettlement(k deliveryKey, leaseEnded bool) {
 	l.retireIfIdle(rec)
 }
 
-// abortSettlement ends a settlement that was not decided: the worker, which has the packet
-// still, is told to send it again.
+// abortSettlement records that a settlement was not decided. The worker is told to send it again,
+// so the packet counts as held again.
 func (l *leaseLedger) abortSettlement(k deliveryKey) {
 	rec, p := l.countAnswer(k)
 	if rec == nil {
@@ -166,7 +168,8 @@ func (l *leaseLedger) abortSettlement(k deliveryKey) {
 	l.retireIfIdle(rec)
 }
 
-// countAnswer counts an answer to a settlement; nil for one that settle was not told of.
+// countAnswer counts the answer to a settlement and returns its records. They are nil if there was
+// no matching beginSettlement.
 func (l *leaseLedger) countAnswer(k deliveryKey) (*leaseRecord, *packetRecord) {
 	rec := l.lookup(k.leaseKey)
 	if rec == nil {
@@ -181,20 +184,20 @@ func (l *leaseLedger) countAnswer(k deliveryKey) (*leaseRecord, *packetRecord) {
 	return rec, &rec.packets[at]
 }
 
-// endLease forgets a lease that is over, but for that.
+// endLease records that a lease has ended. The record stays, to reject late deliveries.
 func (l *leaseLedger) endLease(k leaseKey) {
 	rec := l.lookupOrAdd(k)
 	l.releasePackets(rec)
 	l.retireIfIdle(rec)
 }
 
-// returnLease is end for a lease that the worker returned.
+// returnLease is endLease for a lease that the worker returned.
 func (l *leaseLedger) returnLease(k leaseKey) {
 	l.lookupOrAdd(k).returned = true
 	l.endLease(k)
 }
 
-// releasePackets takes what is held of a lease out of the worker's hands.
+// releasePackets ends a lease and stops counting its packets as held.
 func (l *leaseLedger) releasePackets(rec *leaseRecord) {
 	l.held -= rec.held
 	rec.held, rec.ended = 0, true
@@ -203,7 +206,8 @@ func (l *leaseLedger) releasePackets(rec *leaseRecord) {
 	}
 }
 
-// retireIfIdle has a lease forgotten some time after nothing of it is going on any more.
+// retireIfIdle moves a lease without held packets or unanswered settlements to the finished list,
+// and forgets the oldest finished leases beyond maxFinishedPackets.
 func (l *leaseLedger) retireIfIdle(rec *leaseRecord) {
 	if rec.finishedWeight > 0 || rec.held > 0 || rec.settling > 0 {
 		return
@@ -216,7 +220,7 @@ func (l *leaseLedger) retireIfIdle(rec *leaseRecord) {
 		l.finished[0] = nil
 		l.finished = l.finished[1:]
 		l.finishedWeight -= oldest.finishedWeight
-		if oldest.finishedWeight = 0; oldest.held == 0 && oldest.settling == 0 { // else more of it came, and it will rest again
+		if oldest.finishedWeight = 0; oldest.held == 0 && oldest.settling == 0 { // otherwise it is active again, and will be retired later
 			l.forget(oldest)
 		}
 	}
@@ -230,15 +234,15 @@ func (l *leaseLedger) forget(rec *leaseRecord) {
 	l.recycled = rec
 }
 
-// extendLease counts a lease from now on.
+// extendLease restarts a lease's time after a renewal.
 func (l *leaseLedger) extendLease(k leaseKey) {
 	if rec := l.lookup(k); rec != nil {
 		rec.extend(time.Now())
 	}
 }
 
-// endExpired gives up what ran out in the worker's hands: it said something, so it is
-// not hung with it.
+// endExpired ends the held leases that have expired, at most once a second. It is called only when
+// the worker has sent something, because a worker that hangs must not get new packets.
 func (l *leaseLedger) endExpired(now time.Time) {
 	if now.Sub(l.lastExpiryCheck) < time.Second {
 		return
@@ -247,7 +251,7 @@ func (l *leaseLedger) endExpired(now time.Time) {
 	l.endHeldIf(func(rec *leaseRecord) bool { return now.After(rec.expiredBy) })
 }
 
-// endAllHeld gives up everything that is held.
+// endAllHeld ends every lease that has held packets.
 func (l *leaseLedger) endAllHeld() { l.endHeldIf(func(*leaseRecord) bool { return true }) }
 
 func (l *leaseLedger) endHeldIf(match func(rec *leaseRecord) bool) {

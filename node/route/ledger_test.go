@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// TestWhatIsBeingSettledIsNotTakenAgain: a new leader hands a lease's packets out
-// again, while the worker's settlement of them is on its way to it.
+// TestWhatIsBeingSettledIsNotTakenAgain: a new leader redelivers a lease's packets while the
+// worker's settlement of them is in flight.
 func TestWhatIsBeingSettledIsNotTakenAgain(t *testing.T) {
 	var b leaseLedger
 	b.init()
@@ -32,12 +32,12 @@ func TestWhatIsBeingSettledIsNotTakenAgain(t *testing.T) {
 	}
 	take(1, 7, false, 3) // the worker has it
 	b.beginSettlement(key(1, 7), now)
-	take(1, 7, false, 2) // on its way, the first time
+	take(1, 7, false, 2) // the first settlement is in flight
 	b.beginSettlement(key(1, 7), now)
 	b.abortSettlement(key(1, 7))
-	take(1, 7, false, 2) // one of two answers is there
+	take(1, 7, false, 2) // one of two answers has arrived
 	b.abortSettlement(key(1, 7))
-	take(1, 7, false, 3) // nobody decided it: the worker has it still, and was told to settle it again
+	take(1, 7, false, 3) // undecided: the worker still holds it and must settle it again
 	b.beginSettlement(key(1, 7), now)
 	b.finishSettlement(key(1, 7), false)
 	take(1, 7, false, 2) // done
@@ -47,8 +47,9 @@ func TestWhatIsBeingSettledIsNotTakenAgain(t *testing.T) {
 	take(2, 8, true, 1)  // another lease
 }
 
-// TestLeasesThatAreKeptCount: a worker takes hours for what it holds, and whatever it says of it keeps it in its hands: else it would
-// get more packets than its credit. What it says nothing of is given up in the end.
+// TestLeasesThatAreKeptCount: a worker takes hours for its packets. Any request about a lease keeps
+// that lease held, or the worker would get more packets than its credit. A lease without requests
+// ends eventually.
 func TestLeasesThatAreKeptCount(t *testing.T) {
 	const leaseMs = 10_000
 	for name, says := range map[string]func(b *leaseLedger, k deliveryKey){
@@ -75,8 +76,8 @@ func TestLeasesThatAreKeptCount(t *testing.T) {
 	}
 }
 
-// TestForgetfulBook: a lease that is done with is remembered for a while, and not for ever; one of
-// which more comes late is not forgotten with what the worker has of it.
+// TestForgetfulBook: a finished lease is remembered for a limited time. It is not forgotten while
+// the worker holds a late delivery of it.
 func TestForgetfulBook(t *testing.T) {
 	var b leaseLedger
 	b.init()
@@ -114,8 +115,8 @@ func TestForgetfulBook(t *testing.T) {
 	}
 }
 
-// TestSettledBeforeItComesAgain: a worker that came back settles first, and gets the rest of the
-// lease again then. Its length is the lease's own.
+// TestSettledBeforeItComesAgain: a worker reconnects, settles first, and then gets the rest of the
+// lease again. The record takes its duration from that delivery.
 func TestSettledBeforeItComesAgain(t *testing.T) {
 	var b leaseLedger
 	b.init()
@@ -132,7 +133,8 @@ func TestSettledBeforeItComesAgain(t *testing.T) {
 	}
 }
 
-// TestLeasesThatRanOutAreForgotten: a worker that never settles anything takes no more memory from lease to lease.
+// TestLeasesThatRanOutAreForgotten: the ledger of a worker that never settles does not grow with
+// each lease.
 func TestLeasesThatRanOutAreForgotten(t *testing.T) {
 	var b leaseLedger
 	b.init()

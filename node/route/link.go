@@ -13,28 +13,28 @@ import (
 	"github.com/waystation/waystation/internal/inflight"
 )
 
-// forwardLink is what this node forwards to another one: packets over one stream at a
-// time, in the order in which they came. A stream that breaks takes what is on
-// the forwardLink with it: what was sent is of unknown outcome, what was not is refused.
-// Nothing is sent twice.
+// forwardLink forwards packets to one other node, in their order of arrival and over one stream at
+// a time. It never sends a packet twice. When the stream breaks, all unanswered packets fail: those
+// already sent have an unknown outcome, and the others are refused. link_stream.go has the
+// goroutines that run the stream.
 type forwardLink struct {
 	r    *Router
 	node Node
-	// The router's refusals with the node's address.
+	// The router's refusals, with this link's node as the leader.
 	refusedUnsent, refusedCredit, refusedMoving *refuse.Refusal
 
-	ctx     context.Context // ends with the link
+	ctx     context.Context // canceled when the link is closed
 	cancel  context.CancelFunc
 	stopped chan struct{}
-	wake    chan struct{} // one place
+	wake    chan struct{} // wakes the sender; capacity 1
 
 	mu          sync.Mutex
 	closed      bool
-	retryAt     time.Time       // no stream is tried before
-	frames      []*publishFrame // to be sent; the last one is being filled
+	retryAt     time.Time       // after a failure, packets are refused until then
+	frames      []*publishFrame // not yet sent; the last one is being filled
 	unanswered  inflight.Table[forwardedPacket]
-	sent        uint64          // ordinals that were given to the stream
-	framesAhead int             // frames sent since the last answer came
+	sent        uint64          // packets passed to the current stream
+	framesAhead int             // frames sent since the last answer
 	loads       []partitionLoad // by partition
 	silentSince time.Time
 }
@@ -50,10 +50,10 @@ type forwardedPacket struct {
 // resultGatherer collects results under a lock, to be flushed to their sinks after the unlock.
 type resultGatherer = inflight.Gatherer[actors.Sink, actors.PublishResult]
 
-// partitionLoad is what is on a link for one partition.
+// partitionLoad counts a link's unanswered packets for one partition.
 type partitionLoad struct{ packets, bytes int }
 
-// publishFrame is packets on their way, encoded.
+// publishFrame is an encoded PublishStreamRequest that is not yet sent.
 type publishFrame struct {
 	buf     *[]byte
 	packets int
@@ -69,11 +69,11 @@ func (r *Router) newLink(n Node) *forwardLink {
 	return l
 }
 
-// packetOverhead is charged for each packet beside its bytes.
+// packetOverhead is added to each packet's size when it is counted against Config.CreditBytes.
 const packetOverhead = 64
 
-// enqueue takes packets over, copying them, and appends those to refused that it does
-// not take.
+// enqueue copies packets into the link's frames. It appends a result to refused for each packet
+// that the link does not accept, and returns that list.
 func (l *forwardLink) enqueue(list []routedPacket, sink actors.Sink, refused []actors.PublishResult) []actors.PublishResult {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -105,7 +105,7 @@ func (l *forwardLink) enqueue(list []routedPacket, sink actors.Sink, refused []a
 	return refused
 }
 
-// wakeSender has the sender look. The caller holds l.mu.
+// wakeSender wakes the sender if there are frames to send. The caller holds l.mu.
 func (l *forwardLink) wakeSender() {
 	if len(l.frames) == 0 {
 		return
@@ -113,7 +113,7 @@ func (l *forwardLink) wakeSender() {
 	signal(l.wake)
 }
 
-// packetsFieldTag is the key of PublishStreamRequest.packets.
+// packetsFieldTag is the protobuf tag of PublishStreamRequest.packets.
 const packetsFieldTag = 1<<3 | byte(protowire.BytesType)
 
 // appendToFrame appends a packet to the frame that is being filled. The caller holds l.mu.
@@ -138,20 +138,20 @@ func (l *forwardLink) appendToFrame(raw []byte) {
 	f.packets++
 }
 
-// initialFrameBytes is the room of a frame that has just begun.
+// initialFrameBytes is the capacity of a new frame's buffer.
 const initialFrameBytes = 16 << 10
 
-// A small frame is held back while maxFramesAhead frames have no answer, for no longer
-// than maxFrameDelay: the packets of all streams that come here make one frame for the
-// node then. Without that, each client's frame makes one for each node.
+// While maxFramesAhead frames are unanswered, a frame with fewer than smallFramePackets packets is
+// held back for up to maxFrameDelay. The packets of all clients then share one frame to the node.
+// Otherwise each client's frame would cause a frame to every node.
 const (
 	maxFramesAhead    = 2
 	smallFramePackets = 64
 	maxFrameDelay     = 500 * time.Microsecond
 )
 
-// nextFrame returns the next frame to send; nil when there is none, or held when it is
-// to wait for more packets or an answer, unless it has waited.
+// nextFrame removes and returns the next frame to send, or nil. held is true if a small frame
+// should wait for more packets or for an answer. waited says that it has waited long enough.
 func (l *forwardLink) nextFrame(waited bool) (f *publishFrame, held bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -171,23 +171,23 @@ func (l *forwardLink) nextFrame(waited bool) (f *publishFrame, held bool) {
 	return f, false
 }
 
-// releaseLoad takes an answered packet off the partition's load. The caller holds l.mu.
+// releaseLoad subtracts an answered packet from its partition's load. The caller holds l.mu.
 func (l *forwardLink) releaseLoad(s *forwardedPacket) {
 	f := &l.loads[s.partition]
 	f.packets--
 	f.bytes -= s.bytes
 }
 
-// packetsInFlight says how many packets of a partition have no answer.
+// packetsInFlight returns the number of unanswered packets of a partition.
 func (l *forwardLink) packetsInFlight(p repository.PartitionID) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.loads[p].packets
 }
 
-// abandon answers what is in flight to a partition as unknown: another node leads
-// it, and this one has had its time. That includes packets whose frame is still
-// queued: the frame is sent later, when the node may lead again.
+// abandon answers a partition's packets in flight with an unknown outcome, after a former leader
+// has timed out. That includes packets whose frame is still queued: the frame is sent later, and
+// the node may be the leader again by then.
 func (l *forwardLink) abandon(p repository.PartitionID) {
 	var out resultGatherer
 	l.mu.Lock()
@@ -201,15 +201,14 @@ func (l *forwardLink) abandon(p repository.PartitionID) {
 	out.Flush()
 }
 
-// failPacket answers a packet that will not be answered any more by the node. The
-// caller holds l.mu.
+// failPacket answers a packet with a refusal in place of the node. The caller holds l.mu.
 func (l *forwardLink) failPacket(out *resultGatherer, s *forwardedPacket, refusal *refuse.Refusal) {
 	*out.Next(s.sink) = actors.PublishResult{Index: s.index, Refusal: refusal}
 	l.releaseLoad(s)
 }
 
-// failAll answers everything on the link, as its stream broke, and lets no other
-// stream begin for a while.
+// failAll answers all packets on the link after its stream broke. New packets are refused until
+// wait has passed.
 func (l *forwardLink) failAll(wait time.Duration) {
 	var out resultGatherer
 	l.mu.Lock()
@@ -230,7 +229,7 @@ func (l *forwardLink) failAll(wait time.Duration) {
 	out.Flush()
 }
 
-// close ends the link and waits for it.
+// close closes the link and waits for its goroutine.
 func (l *forwardLink) close() {
 	l.mu.Lock()
 	l.closed = true

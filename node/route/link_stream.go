@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// How long a link rests after a stream that failed, at first and at most.
+// The back-off after a failed stream.
 const (
 	minReconnectDelay = 20 * time.Millisecond
 	maxReconnectDelay = 500 * time.Millisecond
@@ -25,7 +25,7 @@ const (
 
 var errSilent = errors.New("nothing was answered for too long")
 
-// run opens a stream whenever there is something to send.
+// run opens a stream whenever there are packets to send, until the link is closed.
 func (l *forwardLink) run() {
 	defer close(l.stopped)
 	delay := minReconnectDelay
@@ -50,8 +50,7 @@ func (l *forwardLink) run() {
 
 var publishStreamDesc = &waystationv1.Waystation_ServiceDesc.Streams[0] // PublishStream
 
-// runStream sends what comes until the runStream breaks, and says whether anything was
-// answered.
+// runStream opens a stream and runs it until it breaks. It reports whether any answer arrived.
 func (l *forwardLink) runStream() (answered bool, err error) {
 	conn, err := l.r.conns.Conn(l.node.ID, l.node.PeerAddr)
 	if err != nil {
@@ -87,7 +86,7 @@ func (l *forwardLink) sendLoop(s grpc.ClientStream, broken <-chan struct{}) {
 		f, held := l.nextFrame(waited)
 		if f == nil {
 			if held && !holding {
-				holdTimer.Reset(maxFrameDelay) // from the first packet on
+				holdTimer.Reset(maxFrameDelay) // further packets do not restart the delay
 			}
 			holding, waited = held, false
 			var holdExpired <-chan time.Time
@@ -106,12 +105,12 @@ func (l *forwardLink) sendLoop(s grpc.ClientStream, broken <-chan struct{}) {
 		holding, waited = false, false
 		buf := f.buf
 		if err := s.SendMsg(&codec.Raw{Bytes: *buf, Release: func() { l.r.buffers.Put(buf) }}); err != nil {
-			return // the receiver learns why
+			return // receiveLoop gets the error
 		}
 	}
 }
 
-// receiveLoop hands answers on until the stream ends.
+// receiveLoop passes answers to their sinks until the stream ends.
 func (l *forwardLink) receiveLoop(s grpc.ClientStream) (answered bool, err error) {
 	var raw codec.Raw
 	var out resultGatherer
@@ -126,7 +125,7 @@ func (l *forwardLink) receiveLoop(s grpc.ClientStream) (answered bool, err error
 	}
 }
 
-// handleResults takes one message of answers.
+// handleResults passes the results in one response message to their sinks.
 func (l *forwardLink) handleResults(message []byte, out *resultGatherer) error {
 	var suspects []repository.PartitionID
 	l.mu.Lock()
@@ -139,7 +138,7 @@ func (l *forwardLink) handleResults(message []byte, out *resultGatherer) error {
 		}
 		s, ok := l.unanswered.Take(ordinal)
 		if !ok {
-			return true // answered as unknown before
+			return true // the packet was abandoned
 		}
 		l.releaseLoad(&s)
 		r := actors.PublishResult{
@@ -171,10 +170,12 @@ func (l *forwardLink) handleResults(message []byte, out *resultGatherer) error {
 	return err
 }
 
-// pauseThreshold is how late a timer is after a pause of this process. Answers that came meanwhile have yet to be read.
+// pauseThreshold detects a pause of this process: the timer fires later than this. Answers may have
+// arrived during the pause and not been read yet, so the timeout starts again.
 const pauseThreshold = 500 * time.Millisecond
 
-// watchSilence ends a stream whose node answers nothing any more.
+// watchSilence cancels the stream if it has unanswered packets and no answer arrives for
+// Config.AnswerTimeout.
 func (l *forwardLink) watchSilence(cancel context.CancelCauseFunc) *time.Timer {
 	limit := l.r.cfg.AnswerTimeout
 	var t *time.Timer

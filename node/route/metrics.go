@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// metrics counts what passes.
+// metrics are the router's counters.
 type metrics struct {
 	forwarded prometheus.Counter
 	refused   prometheus.Counter

@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// localSession is a session of this node that is asked for packets. *delivery.Connection
-// is one.
+// localSession is a session on this node that can also serve as a sub-session. *delivery.Connection
+// implements it.
 type localSession interface {
 	api.Session
 	Ask(n uint32)
@@ -21,17 +21,17 @@ type localSession interface {
 	End(why *refuse.Refusal)
 }
 
-// openLocal opens a session of this node.
+// openLocal opens a session on this node.
 func (r *Router) openLocal(ctx context.Context, cfg delivery.SessionConfig) (localSession, error) {
 	s, err := r.delivery.Open(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
-	return s.(localSession), nil //nolint:forcetypeassert // New's delivery is said to have such ones
+	return s.(localSession), nil //nolint:forcetypeassert // the delivery passed to New must open such sessions
 }
 
-// directSession is a session of a node that leads everything that is led: nothing stands
-// between its worker and the node's own session. It ends when another node leads.
+// directSession connects a worker directly to the local session while no other node leads a
+// partition. It ends as soon as another node does.
 type directSession struct {
 	localSession
 	r       *Router
@@ -77,6 +77,6 @@ func (x routedDelivery) Open(ctx context.Context, cfg delivery.SessionConfig) (a
 		}
 	}
 	d := &directSession{localSession: s, r: r, unwatch: r.watchTable(endIfMoved)}
-	endIfMoved() // it may have changed before it was watched
+	endIfMoved() // the table may have changed before watchTable
 	return d, nil
 }

@@ -7,15 +7,15 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// routedPacket is a packet for a link. Its slices alias the frame that it came in.
+// routedPacket is a packet to forward. Its slices alias the publish frame that it arrived in.
 type routedPacket struct {
 	raw, repo, id []byte
 	partition     repository.PartitionID
-	index         uint64 // in its own stream
+	index         uint64 // in the sender's stream
 }
 
-// packetsByLink are one frame's packets by the links that they go over, so that each
-// link is locked, and its sender woken, once for all of them.
+// packetsByLink groups the packets of one publish frame by link, so that each link is locked, and
+// its sender woken, once per frame.
 type packetsByLink struct {
 	links []*forwardLink
 	lists [][]routedPacket
@@ -30,7 +30,7 @@ func (x *packetsByLink) add(l *forwardLink, p routedPacket) {
 	}
 	x.links = append(x.links, l)
 	if n := len(x.links); n <= cap(x.lists) {
-		x.lists = x.lists[:n] // with the memory of its list
+		x.lists = x.lists[:n] // reuses the memory of that list
 	} else {
 		x.lists = append(x.lists, nil)
 	}
@@ -38,7 +38,7 @@ func (x *packetsByLink) add(l *forwardLink, p routedPacket) {
 	x.lists[i] = append(x.lists[i], p)
 }
 
-// enqueue hands everything to the links, and appends what they do not take to refused.
+// enqueue passes the packets to their links, and appends the links' refusals to refused.
 func (x *packetsByLink) enqueue(r *Router, sink actors.Sink, refused []actors.PublishResult) []actors.PublishResult {
 	for i, l := range x.links {
 		before := len(refused)
@@ -48,7 +48,7 @@ func (x *packetsByLink) enqueue(r *Router, sink actors.Sink, refused []actors.Pu
 	return refused
 }
 
-// packetsByLinkPool keeps parcels for reuse. The zero value is ready.
+// packetsByLinkPool is a pool of packetsByLink. The zero value is ready to use.
 type packetsByLinkPool struct{ pool sync.Pool }
 
 func (q *packetsByLinkPool) get() *packetsByLink {
@@ -60,7 +60,7 @@ func (q *packetsByLinkPool) get() *packetsByLink {
 
 func (q *packetsByLinkPool) put(x *packetsByLink) {
 	for i := range x.lists {
-		clear(x.lists[i]) // or they would keep the frame
+		clear(x.lists[i]) // or the slices would keep the frame's memory alive
 		x.lists[i] = x.lists[i][:0]
 	}
 	clear(x.links)

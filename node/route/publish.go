@@ -13,14 +13,14 @@ import (
 // routedRelay implements api.Routed.
 type routedRelay struct{ r *Router }
 
-// Parked says whether the repository's actor is stopped on this node, if that is
-// the one that leads its partition: what it stopped earlier concerns nobody.
+// Parked reports whether the repository is parked on this node. It is false unless this node leads
+// the partition, because the state on a former leader has no effect.
 func (x routedRelay) Parked(repo string) bool {
 	to, err := x.r.leaderOf(x.r.partitionOf([]byte(repo)))
 	return err == nil && to.addr == "" && x.r.relay.Parked(repo)
 }
 
-// Unpark asks the repository's leader.
+// Unpark unparks the repository on its partition's leader.
 func (x routedRelay) Unpark(ctx context.Context, repo string) (bool, error) {
 	r := x.r
 	p := r.partitionOf([]byte(repo))
@@ -36,8 +36,8 @@ func (x routedRelay) Unpark(ctx context.Context, repo string) (bool, error) {
 	return a.GetUnparked(), err
 }
 
-// Offer sends each packet to its partition's leader. While this node leads all
-// partitions, frames pass through as they are.
+// Offer sends each packet to its partition's leader. If this node leads all partitions, the frame
+// is passed on unchanged.
 func (x routedRelay) Offer(f *actors.Frame, sink actors.Sink) {
 	t := x.r.table.Load()
 	if t.allLocal {
@@ -47,13 +47,13 @@ func (x routedRelay) Offer(f *actors.Frame, sink actors.Sink) {
 	x.r.routeFrame(t, f, sink)
 }
 
-// routeFrame forwards the packets of a frame that are led elsewhere, answers those that
-// go nowhere, and leaves the others to this node's own relay.
+// routeFrame forwards the packets whose leader is remote, refuses those that cannot be routed, and
+// offers the rest to the local relay.
 func (r *Router) routeFrame(t *leaderTable, f *actors.Frame, sink actors.Sink) {
 	var refused []actors.PublishResult
 	var remote *packetsByLink
 	kept := 0
-	allLocal := true // so far, all
+	allLocal := true // of the packets so far
 	var indexes []uint64
 	for i := range f.Packets {
 		p := &f.Packets[i]
@@ -93,11 +93,11 @@ func (r *Router) routeFrame(t *leaderTable, f *actors.Frame, sink actors.Sink) {
 	r.finishFrame(f, sink, kept, indexes, refused)
 }
 
-// routePacket is where a packet goes: over a link, or nowhere, for a reason; neither is
-// given for this node's own relay.
+// routePacket returns either the link to forward a packet over, or a refusal. Both are nil if the
+// packet is for the local relay.
 func (r *Router) routePacket(t *leaderTable, p *wire.Packet) (*forwardLink, repository.PartitionID, *refuse.Refusal) {
-	if p.Bad != nil || len(p.Repo) == 0 { // this node can say as well why it is refused
-		return nil, 0, nil //nolint:nilerr // the relay says what is wrong with the packet
+	if p.Bad != nil || len(p.Repo) == 0 { // any node can refuse an invalid packet
+		return nil, 0, nil //nolint:nilerr // the local relay refuses the packet
 	}
 	partition := r.partitionOf(p.Repo)
 	switch to := &t.targets[partition]; {
@@ -113,7 +113,7 @@ func (r *Router) routePacket(t *leaderTable, p *wire.Packet) (*forwardLink, repo
 	}
 }
 
-// firstIndexes is the indexes of the first n packets of a frame.
+// firstIndexes returns the stream indexes of a frame's first n packets.
 func (r *Router) firstIndexes(f *actors.Frame, n int) []uint64 {
 	out := make([]uint64, n, len(f.Packets))
 	for i := range out {
@@ -125,8 +125,8 @@ func (r *Router) firstIndexes(f *actors.Frame, n int) []uint64 {
 	return out
 }
 
-// finishFrame answers the refused packets, whose names are in the frame, and then lets
-// go of the frame, or hands on what is left of it.
+// finishFrame answers the refused packets, and then offers the first kept packets to the local
+// relay or releases the frame. The order matters, because the refusals alias the frame.
 func (r *Router) finishFrame(f *actors.Frame, sink actors.Sink, kept int, indexes []uint64, refused []actors.PublishResult) {
 	if len(refused) > 0 {
 		r.countRefused(refused)

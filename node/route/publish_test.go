@@ -34,7 +34,7 @@ func TestPublishThroughAnyNode(t *testing.T) {
 		if a := got[len(list)-1]; a.code() != refuse.CodeInvalidArgument || a.refusal.Field != "repo_id" {
 			t.Errorf("a packet without a repository: %+v", a)
 		}
-		// The same again, through another node, is known.
+		// The same packets through another node are duplicates.
 		for i, a := range c.nodes[(round+1)%3].publish(t, list[:testPartitions*3]...) {
 			if !a.duplicate || a.seq != got[i].seq {
 				t.Errorf("sent again: %+v, want a duplicate of %d", a, got[i].seq)
@@ -43,8 +43,8 @@ func TestPublishThroughAnyNode(t *testing.T) {
 	}
 }
 
-// testProducer sends positions of one repository over one stream, as a client does: it
-// goes back to the first one that was refused, in order.
+// testProducer sends one repository's positions over one stream. Like a client, it resends in order
+// from the first refused packet.
 type testProducer struct {
 	t      *testing.T
 	n      *testNode
@@ -78,7 +78,7 @@ func (p *testProducer) send(from, to uint64) (next uint64) {
 		case a.refusal == nil && uint64(a.seq) != at:
 			p.t.Errorf("position %d of %s has number %d", at, p.repo, a.seq)
 		case a.refusal == nil:
-		case !a.refusal.Retriable() && a.refusal.Code != refuse.CodeGap && (a.refusal.Code != refuse.CodeUnknownProducer || from > 1): // with nothing accepted yet it is a gap, too
+		case !a.refusal.Retriable() && a.refusal.Code != refuse.CodeGap && (a.refusal.Code != refuse.CodeUnknownProducer || from > 1): // before the first receipt, an unknown producer is a gap too
 			p.t.Fatalf("position %d of %s: %v", at, p.repo, a.refusal)
 		default:
 			next = min(next, at)
@@ -92,7 +92,7 @@ func TestOrderAndOnceAcrossLeaderSwitches(t *testing.T) {
 	stop := make(chan struct{})
 	var switching sync.WaitGroup
 	switching.Add(1)
-	go func() { // each partition is led by one after the other
+	go func() { // each node leads each partition in turn
 		defer switching.Done()
 		for i := 0; ; i++ {
 			select {
@@ -144,8 +144,7 @@ func TestNoLeaderRefusesAtOnce(t *testing.T) {
 	}
 }
 
-// A guess that is wrong comes back as a refusal: it never goes on to a third node,
-// and never back.
+// A packet sent to the wrong node is refused. It is never forwarded again.
 func TestForwardingIsOneHop(t *testing.T) {
 	c := newThreeNodes(t, nil)
 	wrong := *c.nodes[0].router.table.Load()
@@ -204,8 +203,8 @@ func TestBrokenStreamIsUnknownAndSafeToResend(t *testing.T) {
 	}
 }
 
-// What a former leader does not answer is of unknown outcome after a while, and
-// nothing goes to the next one before.
+// A packet that a former leader does not answer gets an unknown outcome after a timeout. Until
+// then, no packet goes to the new leader.
 func TestFormerLeaderThatHangs(t *testing.T) {
 	c := newThreeNodes(t, func(s *testConfig) { s.route.FormerLeaderTimeout = time.Second })
 	repo := c.repoIn(1, 0)
@@ -292,7 +291,7 @@ func TestFramesPassAsTheyAreWhereAllIsLedHere(t *testing.T) {
 	if n := testing.AllocsPerRun(100, func() { relay.Offer(f, nil) }); n != 0 {
 		t.Errorf("%v allocations a frame", n)
 	}
-	// With other nodes about, a frame that is all this node's is not changed either.
+	// In a cluster too, a frame whose packets are all local is passed on unchanged.
 	here := &leaderTable{targets: make([]partitionTarget, r.cfg.Partitions)}
 	for i := range here.targets {
 		here.targets[i] = partitionTarget{local: true, hasLeader: true}
@@ -334,7 +333,7 @@ func BenchmarkSplit(b *testing.B) {
 	})
 }
 
-// A node that takes packets and never says anything is given up after a while.
+// The stream to a node that accepts packets and never answers ends after a timeout.
 func TestSilentNodeIsGivenUp(t *testing.T) {
 	c := newThreeNodes(t, func(s *testConfig) { s.route.AnswerTimeout = 500 * time.Millisecond })
 	c.w.hold(1, true)

@@ -7,20 +7,20 @@ import (
 	"github.com/waystation/waystation/actors/delivery"
 )
 
-// The bounds of a pull, as in actors; what is beyond them is refused there.
+// The limits of a pull, as in actors, which refuses requests above them.
 const (
 	defaultPullPackets = 32
 	maxPullPackets     = 1024
 	maxPullWaitMs      = 60_000
-	// maxPullBytes bounds the packets that a pull returns, unless a single one is larger.
+	// maxPullBytes limits the total size of a pull's packets. A single packet may be larger.
 	maxPullBytes = 3 << 20
-	// remoteWait is how long a pull waits, whatever its own wait, for nodes that have
-	// not had their say yet.
+	// remoteWait is how long a pull waits for nodes that have not responded yet, even if the
+	// requested wait is shorter.
 	remoteWait = 2 * time.Second
 )
 
-// Pull implements api.Delivery: a short session over all nodes. A worker's open
-// grants come first, and alone.
+// Pull implements api.Delivery with a short session over all nodes. If the worker still holds
+// leases, Pull returns only their packets.
 func (x routedDelivery) Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.Delivery, error) {
 	r := x.r
 	if !r.table.Load().anyRemote || cfg.Max > maxPullPackets || cfg.WaitMs > maxPullWaitMs {
@@ -53,18 +53,18 @@ func (x routedDelivery) Pull(ctx context.Context, cfg delivery.PullConfig) ([]de
 	return out[:n], err
 }
 
-// routedPull is one round of work.
+// routedPull is the state of one Pull.
 type routedPull struct {
 	s           *routedSession
 	maxPackets  int
 	wait        time.Duration
 	start       time.Time
 	timer       *time.Timer
-	redelivered int // packets that the worker gets again; then there are no others
+	redelivered int // packets of leases that the worker still holds; if not 0, it gets no others
 }
 
-// awaitSubSessions waits until every node was heard of, or has had its time, and lends the
-// credit if the worker holds nothing.
+// awaitSubSessions waits until every sub-session has opened or failed, for remoteWait at most. It
+// then lends the credit, unless the worker still holds leases.
 func (p *routedPull) awaitSubSessions(ctx context.Context) error {
 	for {
 		all, redelivered := p.s.openProgress()
@@ -81,14 +81,13 @@ func (p *routedPull) awaitSubSessions(ctx context.Context) error {
 	return nil
 }
 
-// collect takes packets until all that there is for the credit is there, or the
-// wait is over.
+// collect takes packets until all lent credit is used or returned, or the wait is over.
 func (p *routedPull) collect(ctx context.Context) (out []delivery.Delivery, err error) {
 	bytesLeft := maxPullBytes
 	for {
 		n := len(out)
 		out = p.s.Take(p.maxPackets-n, out)
-		pending := p.expectsMore(len(out)) // after Take: it may have had the last of what is lent
+		pending := p.expectsMore(len(out)) // after Take, which may use the last of the lent credit
 		for i := n; i < len(out); i++ {
 			bytesLeft -= len(out[i].Packet)
 		}
@@ -107,14 +106,14 @@ func (p *routedPull) collect(ctx context.Context) (out []delivery.Delivery, err 
 		}
 		if err := p.awaitSignal(ctx, left); err != nil {
 			if len(out) > 0 {
-				return out, nil //nolint:nilerr // what is leased is the worker's
+				return out, nil //nolint:nilerr // the packets are already leased to the worker
 			}
 			return nil, err
 		}
 	}
 }
 
-// expectsMore says whether more may come at once.
+// expectsMore reports whether more packets may arrive without a wait.
 func (p *routedPull) expectsMore(got int) bool {
 	if p.redelivered > 0 {
 		return got < p.redelivered
@@ -124,7 +123,7 @@ func (p *routedPull) expectsMore(got int) bool {
 	return p.s.lent > 0 || len(p.s.queue) > 0
 }
 
-// awaitSignal waits for news of the session, for d at most.
+// awaitSignal waits until the session is ready or has ended, for d at most.
 func (p *routedPull) awaitSignal(ctx context.Context, d time.Duration) error {
 	p.timer.Reset(d)
 	select {

@@ -9,10 +9,10 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// TestPullAgainGetsWhatIsHeld: a worker that pulls again gets what it holds and nothing else, however many packets it asks for, and
-// however long the node that has them takes to read them.
+// TestPullAgainGetsWhatIsHeld: a worker that pulls again gets only the packets that it holds,
+// however many it asks for and however long their node takes to read them.
 func TestPullAgainGetsWhatIsHeld(t *testing.T) {
-	const far = 1 // the partition of what is held, and the node that leads it
+	const far = 1 // the partition of the held packets, and its leader
 	c := newThreeNodes(t, nil)
 	publish := func(p, nth int) {
 		t.Helper()
@@ -37,7 +37,7 @@ func TestPullAgainGetsWhatIsHeld(t *testing.T) {
 	c.w.reading[far].Lock()
 	again := make(chan []string, 1)
 	go func() { again <- pull(50) }()
-	for i := range 200 { // there is more to do than that, and time to hand it out
+	for i := range 200 { // more packets are waiting, with enough time to deliver them
 		publish(i%testPartitions, 2)
 	}
 	c.w.reading[far].Unlock()

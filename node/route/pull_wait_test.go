@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// pull starts a pull. The record gets the number of its packets, and its error.
+// pull starts a pull. The recorder gets its number of packets and its error.
 func (c *stubCluster) pull(ctx context.Context, cfg delivery.PullConfig) (*recorder[any], []*stubSession) {
 	out := new(recorder[any])
 	go func() {

@@ -51,7 +51,8 @@ func (x routedDelivery) Lookup(ctx context.Context, repo string, name query.Pack
 	return info, nil
 }
 
-// parseStoredPackets reads the parseStoredPackets packets of an answer, in the bytes in which they were sent.
+// parseStoredPackets returns the stored packets in an encoded response. The packets keep the bytes
+// that their sender sent, and alias response.
 func parseStoredPackets(response []byte) (list []query.StoredPacket, err error) {
 	err = wire.WalkFirst(response, func(b []byte) error {
 		var v wire.StoredView
@@ -91,7 +92,7 @@ func (x routedDelivery) ReadPackets(ctx context.Context, repo string, from repos
 	if err != nil {
 		return nil, 0, err
 	}
-	// What is left of the message without its packets is the head alone.
+	// Field 2 is the head. Reading it directly avoids decoding the packets.
 	var head uint64
 	if head, err = wire.UintField(b, 2); err != nil {
 		return nil, 0, malformedResponse(err)
@@ -139,7 +140,7 @@ func laneStatus(s *waystationv1.LaneStatus) diagnosis.Status {
 	}
 }
 
-// timestampOf is a time of milliseconds; nil for 0, which is none.
+// timestampOf converts Unix milliseconds to a timestamp, and 0 to nil.
 func timestampOf(ms int64) *timestamppb.Timestamp {
 	if ms == 0 {
 		return nil
@@ -147,7 +148,7 @@ func timestampOf(ms int64) *timestamppb.Timestamp {
 	return timestamppb.New(time.UnixMilli(ms))
 }
 
-// unixMs is a time in milliseconds; 0 for none.
+// unixMs converts a timestamp to Unix milliseconds, and nil to 0.
 func unixMs(t *timestamppb.Timestamp) int64 {
 	if t == nil {
 		return 0

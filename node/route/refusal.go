@@ -13,7 +13,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// The router's own refusals. All of them may be tried again.
+// The router's own refusals. All of them are retriable.
 var (
 	refusedLeaderless = &refuse.Refusal{
 		Code: refuse.CodeUnavailable, RetryAfter: 20 * time.Millisecond,
@@ -45,7 +45,7 @@ var (
 	}
 )
 
-// noLeaderRefusal says why nobody leads a partition.
+// noLeaderRefusal returns the refusal for a partition without a leader.
 func (r *Router) noLeaderRefusal(p repository.PartitionID) *refuse.Refusal {
 	if r.cluster.Lost(p) {
 		return refusedLost
@@ -53,14 +53,14 @@ func (r *Router) noLeaderRefusal(p repository.PartitionID) *refuse.Refusal {
 	return refusedLeaderless
 }
 
-// withLeader returns r with the leader's public address.
+// withLeader returns a copy of r with the leader's public address.
 func withLeader(r *refuse.Refusal, leader string) *refuse.Refusal {
 	c := *r
 	c.Leader = leader
 	return &c
 }
 
-// refusalOf is the refusal that e carries; nil for none.
+// refusalOf converts e to a refusal, and nil to nil.
 func refusalOf(e *waystationv1.Error) *refuse.Refusal {
 	if e == nil {
 		return nil
@@ -71,8 +71,8 @@ func refusalOf(e *waystationv1.Error) *refuse.Refusal {
 	}
 }
 
-// callError is what a forwarded call failed with: the refusal that the other node
-// gave, the caller's own end, or refusedRepeat.
+// callError converts the error of a forwarded call to the other node's refusal, to the cause of ctx
+// if ctx has ended, or else to refusedNoAnswer.
 func callError(ctx context.Context, err error) error {
 	if err == nil {
 		return nil

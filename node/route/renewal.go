@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// pendingRenewal is a worker's renewal on its way.
+// pendingRenewal is a renewal that is not yet answered.
 type pendingRenewal struct {
 	lease delivery.LeaseRef
 	index int
@@ -18,8 +18,8 @@ func (x *pendingRenewal) answer(expires int64, refusal *refuse.Refusal) {
 	x.done([]delivery.RenewReply{{Index: x.index, Repo: x.lease.Repo, Token: x.lease.Token, ExpiresMs: expires, Refusal: refusal}})
 }
 
-// Renew implements api.Session. What has no leader is refused: the worker's lease
-// does not hang on one renewal.
+// Renew implements api.Session. A renewal whose leader is unknown or unreachable is refused and not
+// resent: a lease survives one failed renewal.
 func (s *routedSession) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
 	t := s.r.table.Load()
 	var local []delivery.LeaseRef
@@ -61,7 +61,7 @@ func (s *routedSession) Renew(list []delivery.LeaseRef, done func([]delivery.Ren
 	})
 }
 
-// recordRenewal notes the answer to a renewal. The caller holds s.mu.
+// recordRenewal records the answer to a renewal in the ledger. The caller holds s.mu.
 func (s *routedSession) recordRenewal(k leaseKey, refusal *refuse.Refusal) {
 	switch {
 	case refusal == nil:

@@ -22,14 +22,14 @@ var (
 	errUnknown = errors.New("toy: leadership lost")
 )
 
-// toyReplication is a toy replication: each group has one log, which one goroutine applies
-// on every node. Leaders change when a test says so.
+// toyReplication stands in for raft: each raft group has one log, which one goroutine applies on
+// every node. Leaders change when the test says so.
 type toyReplication struct {
 	mu      sync.Mutex
 	logs    map[storage.GroupID]*toyLog
 	nodes   []*testNode
 	jobs    []func()
-	changed chan struct{} // of leaders
+	changed chan struct{} // closed when a leader changes
 	number  uint64
 
 	reading [3]sync.RWMutex // by node: locked while its payloads cannot be read
@@ -120,7 +120,7 @@ func (w *toyReplication) step() bool {
 	return len(list) > 0
 }
 
-// toyProposer is one node's access to the world.
+// toyProposer is one node's access to the toyReplication.
 type toyProposer struct {
 	w  *toyReplication
 	at int
@@ -180,7 +180,7 @@ func (p toyProposer) ReadAt(g storage.GroupID, index uint64, off, n int, dst []b
 	return append(dst, data[off:off+n]...), nil
 }
 
-// hold keeps what is proposed to a partition from being applied, or lets it go.
+// hold pauses or resumes applying a partition's proposals.
 func (w *toyReplication) hold(p repository.PartitionID, held bool) {
 	w.mu.Lock()
 	w.logs[storage.GroupID(p)+1].held = held
@@ -188,8 +188,8 @@ func (w *toyReplication) hold(p repository.PartitionID, held bool) {
 	w.signal()
 }
 
-// lead makes a node the leader of a partition, or nobody with -1. What the former
-// one has proposed is in the log: nobody waits for it any more.
+// lead makes a node the leader of a partition, or leaves it without one for -1. The former leader's
+// proposals stay in the log, but are no longer awaited.
 func (w *toyReplication) lead(p repository.PartitionID, to int) {
 	g := storage.GroupID(p) + 1
 	w.mu.Lock()
@@ -221,7 +221,7 @@ func (w *toyReplication) lead(p repository.PartitionID, to int) {
 	w.signal()
 }
 
-// tell says that something changed. The caller holds w.mu.
+// tell announces a change. The caller holds w.mu.
 func (w *toyReplication) tell() {
 	close(w.changed)
 	w.changed = make(chan struct{})
@@ -291,7 +291,7 @@ func (s *clusterView) Suspect(repository.PartitionID, string) {
 
 func nodeName(at int) string { return string(rune('a' + at)) }
 
-// groupRegistry are everybody's.
+// groupRegistry has the consumer groups that all nodes share.
 type groupRegistry struct {
 	w      *toyReplication
 	mu     sync.Mutex

@@ -10,29 +10,29 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// minResultRetryDelay is how long a wait for a result pauses where its leader is lost.
+// minResultRetryDelay is the shortest delay before Result asks again after losing a leader.
 const minResultRetryDelay = 20 * time.Millisecond
 
-// Result implements api.Reads. A wait goes on at the partition's next leader when the one
-// that was asked is lost; a leader is asked for a part of a forwarded call's time only,
-// so that one which is gone without a word does not keep it.
+// Result implements api.Reads. If the leader is lost during the wait, the wait continues at the
+// next leader. Each attempt waits for half of Config.CallTimeout at most, so that a leader that
+// disappears silently does not use up the whole wait.
 func (x routedDelivery) Result(ctx context.Context, q query.ResultQuery) (*query.PacketResult, error) {
 	r := x.r
 	start, wait := time.Now(), time.Duration(q.WaitMs)*time.Millisecond
 	if r.table.Load().allLocal || wait > time.Minute {
-		return r.delivery.Result(ctx, q) // which says what is wrong with it
+		return r.delivery.Result(ctx, q) // it also refuses a wait that is too long
 	}
 	for {
 		left := max(wait-time.Since(start), 0)
 		attempt := q
-		attempt.WaitMs = uint32((min(left, r.cfg.CallTimeout/2) + time.Millisecond - 1).Milliseconds()) // 0 does not wait: calls would follow at once
+		attempt.WaitMs = uint32((min(left, r.cfg.CallTimeout/2) + time.Millisecond - 1).Milliseconds()) // rounded up: with 0, the loop would spin
 		got, err := r.resultAt(ctx, attempt)
 		left = wait - time.Since(start)
 		switch {
 		case err == nil && (got.State != query.ResultPending || left <= 0):
 			return got, nil
 		case err == nil:
-			q.Empty = true // it was seen waiting: when it is done next, that is the answer
+			q.Empty = true // it was pending, so "done" without a stored result is not NOT_FOUND
 			continue
 		case !isLeaderLoss(err) || left <= 0:
 			return nil, err
@@ -47,7 +47,7 @@ func (x routedDelivery) Result(ctx context.Context, q query.ResultQuery) (*query
 	}
 }
 
-// isLeaderLoss says whether another node, or the same one soon, may answer what failed.
+// isLeaderLoss reports whether a retry may succeed, on another node or soon on the same one.
 func isLeaderLoss(err error) bool {
 	r, ok := err.(*refuse.Refusal) //nolint:errorlint // what resultAt returns
 	return ok && (r.Code == refuse.CodeUnavailable || r.Code == refuse.CodeUnknown)

@@ -5,11 +5,12 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// Returnable implements api.Session. A node of an older build may still lead a partition, and would not hear of it.
+// Returnable implements api.Session. Below feature level 6, a partition's leader may run an older
+// build that ignores returns.
 func (s *routedSession) Returnable() bool { return s.r.cluster.Level() >= repository.Level6 }
 
-// Return implements api.Session. A lease whose partition has no leader now is returned when the next leader hands it
-// out again.
+// Return implements api.Session. If a lease's partition has no leader now, the lease is returned
+// when the next leader delivers it again (see repeatReturn).
 func (s *routedSession) Return(list []delivery.LeaseRef) {
 	t := s.r.table.Load()
 	var local []delivery.LeaseRef
@@ -30,7 +31,8 @@ func (s *routedSession) Return(list []delivery.LeaseRef) {
 	}
 }
 
-// repeatReturn returns a lease once more of which x delivers a packet though the worker gave it back. The caller holds s.mu.
+// repeatReturn returns a lease again if x delivers one of its packets after the worker returned it.
+// The caller holds s.mu.
 func (s *routedSession) repeatReturn(x *subSession, d *delivery.Delivery) {
 	if rec := s.ledger.lookup(leaseKey{d.Repo, d.Token}); rec == nil || !rec.returned {
 		return
@@ -40,5 +42,5 @@ func (s *routedSession) repeatReturn(x *subSession, d *delivery.Delivery) {
 		x.queueReturn(l)
 		return
 	}
-	s.r.spawn(func() { s.local.Return([]delivery.LeaseRef{l}) }) // it answers settlements, which need s.mu
+	s.r.spawn(func() { s.local.Return([]delivery.LeaseRef{l}) }) // Return answers settlements, which takes s.mu
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/node/peers"
 )
 
-// Router does what the API asks where it is to be done. Stop must be called.
+// Router executes the API's requests on the partition leaders. Stop must be called.
 type Router struct {
 	cfg     Config
 	cluster Cluster
@@ -25,8 +25,8 @@ type Router struct {
 	log     *slog.Logger
 	metrics metrics
 
-	relay    Relay        // of this node
-	delivery api.Delivery // of this node
+	relay    Relay        // local
+	delivery api.Delivery // local
 
 	buffers      *codec.Pool
 	packetLists  packetsByLinkPool
@@ -37,19 +37,19 @@ type Router struct {
 	mu            sync.Mutex
 	stopped       bool
 	links         map[string]*forwardLink
-	tableWatchers map[*func()]func() // told after each new table, under mu: they must not block
+	tableWatchers map[*func()]func() // called under mu after each rebuild; must not block
 
 	stopping chan struct{}
-	ctx      context.Context // ends with the router
+	ctx      context.Context // canceled by Stop
 	cancel   context.CancelFunc
 
-	spawnMu     sync.Mutex // guards the growth of work against Stop
+	spawnMu     sync.Mutex // keeps spawn from adding a goroutine while Stop waits
 	spawnClosed bool
 	goroutines  sync.WaitGroup
 }
 
-// New returns a router over what this node has itself: relay and delivery answer
-// for the partitions that it leads, and refuse others. conns is not closed.
+// New returns a router. relay and delivery are the local services: they serve the partitions that
+// this node leads, and refuse the others. The router does not close conns.
 func New(cfg Config, relay Relay, delivery api.Delivery, cluster Cluster, conns *peers.Pool, logger *slog.Logger, reg prometheus.Registerer) (*Router, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("open router: %w", err)
@@ -69,7 +69,8 @@ func New(cfg Config, relay Relay, delivery api.Delivery, cluster Cluster, conns 
 	return r, nil
 }
 
-// spawn runs f in a goroutine that Stop waits for; not once that has begun.
+// spawn runs f in a goroutine that Stop waits for. Once Stop is waiting, spawn returns false and
+// does not run f.
 func (r *Router) spawn(f func()) bool {
 	r.spawnMu.Lock()
 	defer r.spawnMu.Unlock()
@@ -80,17 +81,17 @@ func (r *Router) spawn(f func()) bool {
 	return true
 }
 
-// Relay takes packets of all partitions.
+// Relay returns a relay that accepts packets for all partitions.
 func (r *Router) Relay() api.Routed { return routedRelay{r} }
 
 // routedDelivery implements api.Delivery.
 type routedDelivery struct{ r *Router }
 
-// Delivery hands out packets of all partitions.
+// Delivery returns a service that delivers the packets of all partitions.
 func (r *Router) Delivery() api.Delivery { return routedDelivery{r} }
 
-// Stop ends all forwarding: what was sent and not answered is of unknown outcome.
-// The API must have stopped before. A second call waits for the first.
+// Stop ends all forwarding. Packets that were sent and not answered get an unknown outcome. The API
+// must be stopped first. A second call waits for the first.
 func (r *Router) Stop(ctx context.Context) error {
 	r.mu.Lock()
 	if !r.stopped {

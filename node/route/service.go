@@ -13,11 +13,11 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// maxPeerStreams bounds the streams of one connection between two nodes: each
-// worker's session has one.
+// maxPeerStreams limits the streams on one connection between two nodes. Each worker's session uses
+// one stream.
 const maxPeerStreams = 1 << 16
 
-// ServerOptions are what a gRPC server needs for Register: its codec first of all.
+// ServerOptions returns the options, including the codec, that a gRPC server needs for Register.
 func ServerOptions(limits wire.Limits) []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.ForceServerCodecV2(codec.NewServer(codec.NewPool(), limits)),
@@ -28,16 +28,16 @@ func ServerOptions(limits wire.Limits) []grpc.ServerOption {
 	}
 }
 
-// Service is what a node serves on its peer port for the routers of others.
+// Service serves the routers of other nodes on the peer port.
 type Service struct {
 	r       *Router
 	calls   *api.GRPC
 	readers sync.WaitGroup
 }
 
-// Register makes what this node's own partitions do known to s, which is for
-// other nodes only: it never forwards. cluster and health are as in api.NewCalls;
-// a node that drains should go on here for as long as it leads partitions.
+// Register registers the services of the local partitions with s. They never forward, so s must
+// serve only other nodes. cluster and health are as in api.NewCalls, but health should not report a
+// drain while the node still leads partitions.
 func (r *Router) Register(s grpc.ServiceRegistrar, cluster api.Cluster, health *api.Health) *Service {
 	v := &Service{r: r, calls: api.NewGRPC(api.NewCalls(r.relay, r.delivery, cluster, health, r.cfg.Limits), 0)}
 	v.calls.Register(s)
@@ -53,8 +53,7 @@ func (r *Router) Register(s grpc.ServiceRegistrar, cluster api.Cluster, health *
 	return v
 }
 
-// Wait blocks until the goroutines of all streams have ended; they do once the
-// server is stopped.
+// Wait blocks until the goroutines of all streams have ended. They end once the server is stopped.
 func (v *Service) Wait() {
 	v.calls.Wait()
 	v.readers.Wait()

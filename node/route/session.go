@@ -12,34 +12,36 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// routedSession is a worker's routedSession over all nodes that lead partitions. It owns the
-// worker's credit: what is in the worker's hands, or on the way there, and what is
-// lent to its sub-sessions, one on each node, never exceed it together.
+// routedSession is a worker's session over all nodes that lead partitions. It has a sub-session on
+// each of them and owns the worker's credit: the packets that are held or queued and the credit
+// lent to sub-sessions together never exceed it.
+//
+// Its methods are in four more files: credit.go, settlement.go, renewal.go and returns.go.
 type routedSession struct {
 	r           *Router
 	cfg         delivery.SessionConfig
 	local       localSession
 	cancelWatch func()
-	ready       chan struct{} // one place
+	ready       chan struct{} // capacity 1
 	done        chan struct{}
 	ctx         context.Context // of the sub-sessions' streams
 	cancel      context.CancelFunc
 	unwatchOnce sync.Once
 
 	mu            sync.Mutex
-	err           error // why it ended
+	err           error // why the session ended
 	ended         bool
 	draining      bool
 	released      bool
 	credit        int
 	lent          int
 	ledger        leaseLedger
-	queue         []delivery.Delivery    // from other nodes, counted as held
-	remotes       map[string]*subSession // of other nodes
-	subSessions   []*subSession          // all, this node's own first
+	queue         []delivery.Delivery    // from remote nodes and not yet taken; counted as held
+	remotes       map[string]*subSession // by node ID
+	subSessions   []*subSession          // the local one first, then the remote ones
 	rotation      int
-	equalShares   bool                          // its credit is lent to all nodes alike
-	settlements   map[uint64]*pendingSettlement // by number
+	equalShares   bool                          // see useEqualShares
+	settlements   map[uint64]*pendingSettlement // unanswered, by id
 	lastRequestID uint64
 	resendTimer   *time.Timer
 }
@@ -56,7 +58,7 @@ func (r *Router) openRouted(ctx context.Context, cfg delivery.SessionConfig) (*r
 	return r.openRoutedWithCredit(ctx, cfg, limit)
 }
 
-// openRoutedWithCredit is open with a credit, which may be 0.
+// openRoutedWithCredit is openRouted with an explicit credit, which may be 0.
 func (r *Router) openRoutedWithCredit(ctx context.Context, cfg delivery.SessionConfig, limit int) (*routedSession, error) {
 	if cfg.Worker == "" {
 		cfg.Worker, cfg.Anonymous = anonymousWorkerName(), true
@@ -88,13 +90,13 @@ func (r *Router) openRoutedWithCredit(ctx context.Context, cfg delivery.SessionC
 
 func anonymousWorkerName() string {
 	var b [12]byte
-	_, _ = rand.Read(b[:]) // never fails, says its documentation
+	_, _ = rand.Read(b[:]) // documented never to fail
 	return "anonymous-" + hex.EncodeToString(b[:])
 }
 
-// onTableChange opens sub-sessions on the nodes that lead, drops those of nodes that are
-// gone, and sends settlements again whose leader is another one now. It is called
-// by the router, which it must not call.
+// onTableChange opens sub-sessions on new leaders, drops those of nodes that have left, and resends
+// the settlements whose leader has changed. The router calls it under Router.mu, so it must not
+// take that lock.
 func (s *routedSession) onTableChange() {
 	t := s.r.table.Load()
 	leading := map[string]bool{}
@@ -127,7 +129,7 @@ func (s *routedSession) onTableChange() {
 	s.settleLocally(pending)
 }
 
-// addRemote opens a sub-session. The caller holds s.mu.
+// addRemote starts a sub-session on n. The caller holds s.mu.
 func (s *routedSession) addRemote(n Node) {
 	x := &subSession{s: s, node: n, wake: make(chan struct{}, 1), stopped: make(chan struct{})}
 	x.ctx, x.cancel = context.WithCancel(s.ctx)
@@ -138,7 +140,8 @@ func (s *routedSession) addRemote(n Node) {
 	}
 }
 
-// dropRemote ends a sub-session whose node is gone. The caller holds s.mu.
+// dropRemote ends the sub-session of a node that has left or changed its address. The caller holds
+// s.mu.
 func (s *routedSession) dropRemote(x *subSession) {
 	x.cancel()
 	delete(s.remotes, x.node.ID)
@@ -152,7 +155,8 @@ func (s *routedSession) dropRemote(x *subSession) {
 	x.lent, x.up, x.dropped = 0, false, true
 }
 
-// localSettlements are settlements for this node's own session, once s.mu is free.
+// localSettlements are collected under s.mu, and passed to the local session by settleLocally after
+// the unlock.
 type localSettlements struct{ list []*pendingSettlement }
 
 func (s *routedSession) settleLocally(a localSettlements) {
@@ -161,16 +165,16 @@ func (s *routedSession) settleLocally(a localSettlements) {
 	}
 }
 
-// onLocalNotify is called when this node's own session has something to say.
+// onLocalNotify is called when the local session has packets or notes, or has ended.
 func (s *routedSession) onLocalNotify() {
 	s.mu.Lock()
 	local := s.local
 	s.mu.Unlock()
 	if local == nil {
-		return // it is being opened
+		return // the session is still being opened
 	}
 	s.mu.Lock()
-	returned, ready := local.Notes() // under the lock: they count in their order
+	returned, ready := local.Notes() // under the lock, so that notes are applied in order
 	s.applyNotes(s.subSessions[0], returned, ready)
 	s.lendCredit()
 	s.mu.Unlock()
@@ -184,7 +188,7 @@ func (s *routedSession) onLocalNotify() {
 
 func (s *routedSession) signalReady() { signal(s.ready) }
 
-// end ends the session with an error for its worker.
+// end ends the session with err, which the worker receives.
 func (s *routedSession) end(err error) {
 	s.mu.Lock()
 	if s.ended {
@@ -197,7 +201,7 @@ func (s *routedSession) end(err error) {
 	close(s.done)
 	s.cancel()
 	answerAll(unanswered, refusedNoAnswer)
-	s.r.spawn(s.unwatch) // not at once: the router may be calling
+	s.r.spawn(s.unwatch) // asynchronously, because the caller may hold Router.mu
 }
 
 func (s *routedSession) unwatch() { s.unwatchOnce.Do(s.cancelWatch) }
@@ -244,7 +248,7 @@ func (s *routedSession) Take(limit int, dst []delivery.Delivery) []delivery.Deli
 	return dst[:from+len(admitted)]
 }
 
-// takeQueued is what came from other nodes and was not taken.
+// takeQueued removes and returns the remote deliveries that were not taken.
 func (s *routedSession) takeQueued() []delivery.Delivery {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -253,8 +257,8 @@ func (s *routedSession) takeQueued() []delivery.Delivery {
 	return list
 }
 
-// openProgress says whether every sub-session was opened or failed to, and how many packets
-// the worker gets again.
+// openProgress reports whether every sub-session has opened or failed, and how many packets they
+// redeliver to the worker.
 func (s *routedSession) openProgress() (all bool, redelivered int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -273,9 +277,8 @@ func (s *routedSession) Held() int {
 	return s.ledger.held + s.lent
 }
 
-// Pending implements api.Session: a partition without a leader, or whose leader was
-// not reached yet, may have packets, and who was asked and did not give back is
-// still looking.
+// Pending implements api.Session. More packets may arrive while a partition has no leader, a leader
+// has not been reached, or a sub-session still has lent credit.
 func (s *routedSession) Pending() bool {
 	t := s.r.table.Load()
 	s.mu.Lock()
@@ -291,7 +294,7 @@ func (s *routedSession) Pending() bool {
 
 // SetCredit implements api.Session.
 func (s *routedSession) SetCredit(n uint32) {
-	s.local.SetCredit(0) // where the worker is known
+	s.local.SetCredit(0) // a heartbeat: the worker is registered with the local session
 	s.mu.Lock()
 	s.ledger.endExpired(time.Now())
 	if n > 0 {
@@ -301,7 +304,7 @@ func (s *routedSession) SetCredit(n uint32) {
 	s.mu.Unlock()
 }
 
-// Drain implements api.Session. What came from other nodes before is still taken.
+// Drain implements api.Session. Deliveries that are already queued can still be taken.
 func (s *routedSession) Drain() {
 	s.mu.Lock()
 	s.draining = true
@@ -331,7 +334,8 @@ func (s *routedSession) Release() {
 	s.local.Release()
 }
 
-// Close implements api.Session. What was said before still reaches the other nodes.
+// Close implements api.Session. Requests that are already queued are still sent to the remote
+// nodes.
 func (s *routedSession) Close() {
 	s.unwatch()
 	s.mu.Lock()
@@ -350,7 +354,6 @@ func (s *routedSession) Close() {
 	}
 }
 
-// partitionOf is the partition of a repository's name.
 func (s *routedSession) partitionOf(repo string) repository.PartitionID {
 	return s.r.partitionOf([]byte(repo))
 }

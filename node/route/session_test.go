@@ -12,7 +12,8 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// session opens a worker's session, and returns it with its parts on a, b and c. None has packets or credit.
+// session opens a worker's session, and returns it with its sub-sessions on a, b and c. None has
+// packets or credit.
 func (c *stubCluster) session(cfg delivery.SessionConfig) (s api.Session, subs []*stubSession) {
 	c.t.Helper()
 	s, err := c.r.Delivery().Open(c.t.Context(), cfg)

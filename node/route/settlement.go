@@ -8,32 +8,32 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// pendingSettlement is a worker's settlement that is not answered. It goes to the leader of
-// its partition, and to the next one if that changes: the same settlement twice is
-// fine.
+// pendingSettlement is a settlement that is not yet answered. It is sent to its partition's leader,
+// and again if the leader changes. That is safe, because settlements are idempotent.
 type pendingSettlement struct {
 	id         uint64
 	settlement delivery.Settlement
 	index      int
 	call       *settleCall
-	sentTo     *subSession // that it was sent to; nil: none
+	sentTo     *subSession // nil while it waits to be resent
 	start      time.Time
-	dead       bool // the answer says that it made a dead letter
+	dead       bool // the settlement created a dead letter
 }
 
-// settleAnswer is a leader's answer to the settlement of that number.
+// settleAnswer is a leader's answer to the pendingSettlement with that id.
 type settleAnswer struct {
 	id      uint64
 	refusal *refuse.Refusal
 	dead    bool
 }
 
-// settleCall is one call of Settle.
+// settleCall identifies one call of Settle, so that its settlements can be answered together.
 type settleCall struct {
 	done func([]delivery.SettleReply)
 }
 
-// How long a settlement is sent again before its worker is told to, and how often.
+// An undecided settlement is resent every settleResendInterval. After settleTimeout it is refused,
+// and the worker must resend it.
 const (
 	settleTimeout        = 10 * time.Second
 	settleResendInterval = 50 * time.Millisecond
@@ -73,8 +73,9 @@ func (s *routedSession) Settle(list []delivery.Settlement, done func([]delivery.
 	s.settleLocally(pending)
 }
 
-// routeSettlement sends a settlement to its partition's leader, or again later. The caller
-// holds s.mu.
+// routeSettlement queues a settlement for its partition's leader, or schedules a resend if that
+// leader cannot be reached. A settlement for the local session is appended to a. The caller holds
+// s.mu.
 func (s *routedSession) routeSettlement(t *leaderTable, x *pendingSettlement, a *localSettlements) {
 	to := &t.targets[s.partitionOf(x.settlement.Repo)]
 	x.sentTo = nil
@@ -91,7 +92,8 @@ func (s *routedSession) routeSettlement(t *leaderTable, x *pendingSettlement, a 
 	s.scheduleResend()
 }
 
-// scheduleResend sends again what is not on its way, in a while. The caller holds s.mu.
+// scheduleResend starts the timer for resendSettlements, unless it is running. The caller holds
+// s.mu.
 func (s *routedSession) scheduleResend() {
 	if s.resendTimer == nil && !s.ended {
 		s.resendTimer = time.AfterFunc(settleResendInterval, s.resendSettlements)
@@ -120,20 +122,20 @@ func (s *routedSession) resendSettlements() {
 	s.settleLocally(pending)
 }
 
-// rerouteSettlements sends settlements that are nowhere, or at a node that does not lead their
-// partition any more, to the one that does. The caller holds s.mu.
+// rerouteSettlements routes the settlements again that are unsent or were sent to a former leader.
+// The caller holds s.mu.
 func (s *routedSession) rerouteSettlements(t *leaderTable) (pending localSettlements) {
 	for _, x := range s.settlements {
 		to := &t.targets[s.partitionOf(x.settlement.Repo)]
 		if x.sentTo != nil && (!to.hasLeader || to.local && !x.sentTo.isRemote() || x.sentTo.node.ID == to.node && x.sentTo.up) {
-			continue // it is where it belongs, or nobody knows better
+			continue // it is at the leader, or no other leader is known
 		}
 		s.routeSettlement(t, x, &pending)
 	}
 	return pending
 }
 
-// submitLocally gives settlements to this node's own session.
+// submitLocally passes settlements to the local session.
 func (s *routedSession) submitLocally(list []*pendingSettlement) {
 	batch := make([]delivery.Settlement, len(list))
 	for i, x := range list {
@@ -148,14 +150,15 @@ func (s *routedSession) submitLocally(list []*pendingSettlement) {
 	})
 }
 
-// onSettleAnswers takes answers to settlements from a sub-session; nil: this node's own.
+// onSettleAnswers handles a sub-session's answers to settlements. from is nil for the local
+// session.
 func (s *routedSession) onSettleAnswers(from *subSession, answers []settleAnswer) {
 	finished, refusal := make([]*pendingSettlement, 0, len(answers)), make([]*refuse.Refusal, 0, len(answers))
 	s.mu.Lock()
 	for _, a := range answers {
 		x := s.settlements[a.id]
 		if x == nil {
-			continue // answered by another leader
+			continue // another leader has answered it
 		}
 		if isUndecided(a.refusal) {
 			if x.sentTo == from || from == nil && x.sentTo == s.subSessions[0] {
@@ -174,13 +177,14 @@ func (s *routedSession) onSettleAnswers(from *subSession, answers []settleAnswer
 	answerEach(finished, refusal)
 }
 
-// isUndecided says that a refusal is of a leader that does not lead, or does not know
-// yet: another try will tell.
+// isUndecided reports whether a refusal leaves a settlement undecided: the node is not the leader,
+// or does not know the outcome. Such a settlement must be sent again.
 func isUndecided(r *refuse.Refusal) bool {
 	return r != nil && (r.Code == refuse.CodeUnavailable || r.Code == refuse.CodeUnknown)
 }
 
-// finishSettlement ends a settlement. The caller holds s.mu.
+// finishSettlement removes a settlement and records its answer in the ledger. The caller holds
+// s.mu.
 func (s *routedSession) finishSettlement(x *pendingSettlement, refusal *refuse.Refusal) {
 	delete(s.settlements, x.id)
 	if isUndecided(refusal) {
@@ -191,7 +195,7 @@ func (s *routedSession) finishSettlement(x *pendingSettlement, refusal *refuse.R
 	s.ledger.finishSettlement(x.key(), stale || refusal == nil && x.settlement.Outcome != delivery.OutcomeDone)
 }
 
-// takeSettlements takes all that is open. The caller holds s.mu.
+// takeSettlements removes and returns all unanswered settlements. The caller holds s.mu.
 func (s *routedSession) takeSettlements() (list []*pendingSettlement) {
 	for _, x := range s.settlements {
 		list = append(list, x)
@@ -203,7 +207,8 @@ func (s *routedSession) takeSettlements() (list []*pendingSettlement) {
 	return list
 }
 
-// answerEach gives settlements their answers, those of one call that stand together at once.
+// answerEach answers list[i] with refusal[i]. Adjacent settlements of the same Settle call are
+// answered in one callback.
 func answerEach(list []*pendingSettlement, refusal []*refuse.Refusal) {
 	out := make([]delivery.SettleReply, 0, len(list))
 	for i, x := range list {

@@ -15,7 +15,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// TestSettlementWithoutLeaderIsAnswered: it is sent again until its time is over, and its worker is told to repeat it.
+// TestSettlementWithoutLeaderIsAnswered: the settlement is resent until settleTimeout, and then
+// refused, so that the worker resends it.
 func TestSettlementWithoutLeaderIsAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &Router{cfg: Config{Partitions: 1}}
@@ -51,7 +52,7 @@ func (instantSettleSession) Take(_ int, dst []delivery.Delivery) []delivery.Deli
 
 func (instantSettleSession) Notes() (returned int, ready bool) { return 0, false }
 
-// discardingStream takes what is sent.
+// discardingStream discards the messages sent to it.
 type discardingStream struct {
 	grpc.ServerStream
 	ctx context.Context
@@ -60,14 +61,14 @@ type discardingStream struct {
 func (s discardingStream) Context() context.Context { return s.ctx }
 
 func (discardingStream) SendMsg(m any) error {
-	m.(*codec.Raw).Release() //nolint:forcetypeassert // what deliverStream sends
+	m.(*codec.Raw).Release() //nolint:forcetypeassert // deliverStream sends only this type
 	return nil
 }
 
 // TestAnswersMakeRoomForSettlements: a stream may carry any number of settlements, as long as their answers are sent.
 func TestAnswersMakeRoomForSettlements(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
-	cancel() // who has to wait for room gives up
+	cancel() // makes reserve fail instead of wait
 	d := &deliverStream{
 		stream: discardingStream{ctx: ended}, session: instantSettleSession{}, buffers: codec.NewPool(),
 		wake: make(chan struct{}, 1), roomFreed: make(chan struct{}, 1),

@@ -12,15 +12,16 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// Relay is this node's own relay.
+// Relay is the local relay.
 type Relay interface {
 	api.Relay
-	// Spelling is what this node's replica knows of a name that a new repository may not have.
+	// Spelling reports what the local replica knows about a name that is not allowed for new
+	// repositories.
 	Spelling(repo string) (repository.Spelling, error)
 }
 
-// Spelling says whether a repository has a name that a new one may not have. This node's replica knows that in most
-// cases; else the partition's leader is asked.
+// Spelling reports whether an existing repository has a name that is not allowed for new
+// repositories. The local replica usually knows. Otherwise the partition's leader is asked.
 func (r *Router) Spelling(ctx context.Context, repo string) (repository.Spelling, error) {
 	spelling, err := r.relay.Spelling(repo)
 	if err == nil && spelling != repository.SpellingOpen {
@@ -45,7 +46,7 @@ func (r *Router) spellingAt(ctx context.Context, leader leaderAddr, repo string)
 	defer cancel()
 	resp, err := peerv1.NewLanesClient(conn).Spelling(callCtx, &peerv1.SpellingRequest{RepoId: repo}, r.callOption)
 	switch {
-	case status.Code(err) == codes.Unimplemented: // an older build, which takes any name
+	case status.Code(err) == codes.Unimplemented: // an older build, which accepts any name
 		return repository.SpellingOpen, nil
 	case err != nil:
 		return repository.SpellingOpen, callError(ctx, err)
@@ -57,7 +58,7 @@ func (r *Router) spellingAt(ctx context.Context, leader leaderAddr, repo string)
 	return repository.SpellingOpen, nil
 }
 
-// spelling answers another node's Spelling.
+// spelling serves another node's Spelling call.
 func (v *Service) spelling(_ any, stream grpc.ServerStream) error {
 	var q peerv1.SpellingRequest
 	if err := stream.RecvMsg(&q); err != nil {

@@ -16,7 +16,7 @@ const (
 	decomposed = "gro\u0308\u00dfe"
 )
 
-// level has all partitions follow the rules of a feature level.
+// level sets the feature level of all partitions.
 func (c *threeNodes) level(version, level uint64) {
 	c.t.Helper()
 	cfg := repository.DefaultConfig()
@@ -41,8 +41,9 @@ func (n *testNode) spell(t *testing.T, names *resolver.Names, repo, producer str
 	return s.await(7)
 }
 
-// A producer that sends under two spellings numbers its packets for each of them, as clients do that ask for no names.
-// None of its packets may be taken for another, whichever node takes them and however often they are sent.
+// A client that does not resolve names numbers the packets of each spelling separately. No packet
+// may count as a duplicate of another, whichever node receives them and however often they are
+// sent.
 func TestTwoSpellingsLoseNothing(t *testing.T) {
 	c := newThreeNodes(t, nil)
 	c.level(1, repository.LevelCorrected)
@@ -72,8 +73,8 @@ func TestTwoSpellingsLoseNothing(t *testing.T) {
 	}
 }
 
-// A repository that was made before the rule keeps its name, and whatever was sent to it is known; without one the
-// composed name counts from then on.
+// A repository created before the rule keeps its name, and its duplicates are still recognized. If
+// there is no such repository, the composed name is used from then on.
 func TestSpellingsThroughAnUpdate(t *testing.T) {
 	c := newThreeNodes(t, nil)
 	c.level(1, repository.LevelCorrected-1)
@@ -112,7 +113,8 @@ func TestSpellingsThroughAnUpdate(t *testing.T) {
 	}
 }
 
-// A packet that comes past the resolver, from a node that has not heard of the level, makes no repository.
+// A packet that bypasses the resolver, from a node that does not know the new level yet, creates no
+// repository.
 func TestNobodyMakesASpelling(t *testing.T) {
 	c := newThreeNodes(t, nil)
 	c.level(1, repository.LevelCorrected)

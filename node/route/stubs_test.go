@@ -163,7 +163,7 @@ type stubNode struct {
 	replies  recorder[any]
 	sessions recorder[*stubSession]
 	offered  recorder[func(actors.PublishResult)] // each answers one packet
-	again    atomic.Int32                         // what new sessions redeliver
+	again    atomic.Int32                         // the count that new sessions report as redelivered
 }
 
 func (n *stubNode) serve(t *testing.T, cfg Config, id string) *bufconn.Listener {
@@ -270,7 +270,7 @@ func (n *stubNode) Open(_ context.Context, cfg delivery.SessionConfig) (api.Sess
 	return s, nil
 }
 
-// stubSession is a node's own session. It says only what a test has it say.
+// stubSession is a node's local session. It reports only what the test passes to say.
 type stubSession struct {
 	cfg         delivery.SessionConfig
 	again       int

@@ -19,56 +19,57 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// sub is a session's part on one node: another one, over a stream that is opened
-// again when it breaks, or this one, of which it only has the counts. All but the
-// first fields are guarded by session.mu.
+// subSession is the part of a routedSession on one node. A remote sub-session runs over a Deliver
+// stream, which is reopened when it breaks. For the local node, subSession only keeps the counts.
+// The fields from up on are guarded by routedSession.mu.
 type subSession struct {
 	s       *routedSession
-	node    Node // zero: this one
+	node    Node // zero for the local node
 	ctx     context.Context
 	cancel  context.CancelFunc
-	wake    chan struct{} // something to be sent, one place
-	stopped chan struct{} // closed when run has ended
+	wake    chan struct{} // wakes sendLoop; capacity 1
+	stopped chan struct{} // closed when run returns
 
-	up             bool // it may be asked
-	mayHavePackets bool // it may have packets
-	offered        bool // it said so, and was not answered
-	declined       bool // it was answered that there is no credit
+	up             bool // the stream is open, so it can be asked for packets
+	mayHavePackets bool
+	offered        bool // it reported ready packets, and was neither asked nor declined
+	declined       bool // it was told that there is no credit
 	lent           int
-	meanWaitMs     float64 // of its packets before they were delivered, in milliseconds
-	share          float64 // of the credit that is being lent
-	owed           float64 // of what was lent, packets
-	toLend         int     // that it is about to be asked for
-	attempted      bool    // a first stream was tried
-	redelivered    int     // packets that it delivers again
+	meanWaitMs     float64 // moving average of the time from acceptance to delivery
+	share          float64 // its weight in the current distribution of credit
+	owed           float64 // its share of all credit so far, minus the credit lent to it
+	toLend         int     // credit that the current distribution is about to lend to it
+	attempted      bool    // the first stream has opened or failed
+	redelivered    int     // packets that the node redelivers on this stream
 	closing        bool
 	dropped        bool
 
-	request        *peerv1.DeliverRequest // to be sent; never nil while up
-	settlementSlab []settlementMessage    // for the next settlements
+	request        *peerv1.DeliverRequest // the next request to send; not nil while up
+	settlementSlab []settlementMessage    // preallocated for queueSettlement
 	renewals       map[uint64]*pendingRenewal
 }
 
 func (x *subSession) isRemote() bool { return x.wake != nil }
 
-// recordWait notes how long a packet recordWait at the node that delivers it. What had to wait
-// for another reason than workers does not count.
+// recordWait adds a packet's waiting time to the mean. Retries and redriven packets do not count,
+// because they did not wait for a worker.
 func (x *subSession) recordWait(d *delivery.Delivery, nowMs int64) {
 	if d.Attempt == 1 && d.RedriveOf == 0 {
 		x.meanWaitMs += (float64(max(nowMs-d.AcceptedMs, 0)) - x.meanWaitMs) / waitSamples
 	}
 }
 
-// wakeSender has what is in out sent. The caller holds session.mu.
+// wakeSender makes sendLoop send x.request. The caller holds routedSession.mu.
 func (x *subSession) wakeSender() { signal(x.wake) }
 
-// settlementMessage is a settlement as it is sent. They are made by the dozen.
+// settlementMessage has the two messages of one settlement, so that many settlements can share an
+// allocation.
 type settlementMessage struct {
 	outer peerv1.DeliverSettlement
 	inner waystationv1.Settlement
 }
 
-// queueSettlement sends a settlement. The caller holds session.mu.
+// queueSettlement adds a settlement to the next request. The caller holds routedSession.mu.
 func (x *subSession) queueSettlement(y *pendingSettlement) {
 	if len(x.settlementSlab) == 0 {
 		x.settlementSlab = make([]settlementMessage, 32)
@@ -81,7 +82,7 @@ func (x *subSession) queueSettlement(y *pendingSettlement) {
 	x.wakeSender()
 }
 
-// queueRenewal sends a renewal. The caller holds session.mu.
+// queueRenewal adds a renewal to the next request. The caller holds routedSession.mu.
 func (x *subSession) queueRenewal(number uint64, y *pendingRenewal) {
 	x.renewals[number] = y
 	x.request.Renewals = append(x.request.Renewals, &peerv1.DeliverRenewal{
@@ -90,16 +91,16 @@ func (x *subSession) queueRenewal(number uint64, y *pendingRenewal) {
 	x.wakeSender()
 }
 
-// queueReturn returns a lease. The caller holds session.mu.
+// queueReturn adds a returned lease to the next request. The caller holds routedSession.mu.
 func (x *subSession) queueReturn(l delivery.LeaseRef) {
 	x.request.Returns = append(x.request.Returns, &waystationv1.LeaseRef{RepoId: l.Repo, LeaseToken: uint64(l.Token)})
 	x.wakeSender()
 }
 
-// closeTimeout is how long the last words of a session may take to another node.
+// closeTimeout is how long a closed session waits for the remote node to end the stream.
 const closeTimeout = 5 * time.Second
 
-// run opens stream after stream until the session ends.
+// run keeps a stream open until the session ends.
 func (x *subSession) run() {
 	defer close(x.stopped)
 	defer x.cancel()
@@ -125,13 +126,13 @@ func (x *subSession) run() {
 	}
 }
 
-// errSessionReplaced says that another session was opened under the worker's name.
 var errSessionReplaced = &refuse.Refusal{
 	Code: refuse.CodeUnavailable, Field: "worker", RetryAfter: 100 * time.Millisecond,
 	Message: "another session was opened under the same worker name",
 }
 
-// onStreamEnd takes the end of a stream in, and says whether it was the last one.
+// onStreamEnd takes back the stream's credit, schedules its settlements for a resend and refuses
+// its renewals. It reports whether the sub-session has ended.
 func (x *subSession) onStreamEnd(err error) (final bool) {
 	s := x.s
 	s.mu.Lock()
@@ -162,7 +163,7 @@ func (x *subSession) onStreamEnd(err error) (final bool) {
 
 var deliverDesc = &peerv1.Lanes_ServiceDesc.Streams[0]
 
-// runStream is one runStream, from its opening to its end.
+// runStream opens a stream and runs it until it ends.
 func (x *subSession) runStream() (opened bool, err error) {
 	conn, err := x.s.r.conns.Conn(x.node.ID, x.node.PeerAddr)
 	if err != nil {
@@ -197,8 +198,8 @@ func (x *subSession) runStream() (opened bool, err error) {
 	return true, err
 }
 
-// onStreamOpen says that the stream is there: what was lent before is forgotten, and it
-// may have anything.
+// onStreamOpen marks the sub-session as up and as possibly having packets, and sends it the pending
+// settlements and a share of the credit.
 func (x *subSession) onStreamOpen(first *peerv1.DeliverResponse) {
 	s := x.s
 	var pending localSettlements
@@ -216,8 +217,8 @@ func (x *subSession) onStreamOpen(first *peerv1.DeliverResponse) {
 	s.settleLocally(pending)
 }
 
-// sendLoop sends what gathers until the stream breaks, or the session is closed and
-// everything is said.
+// sendLoop sends queued requests until the stream breaks, or until the session is closed and all
+// requests are sent.
 func (x *subSession) sendLoop(st grpc.ClientStream, broken <-chan struct{}, cancel func()) {
 	for {
 		s := x.s
@@ -229,12 +230,12 @@ func (x *subSession) sendLoop(st grpc.ClientStream, broken <-chan struct{}, canc
 		s.mu.Unlock()
 		if out != nil && hasContent(out) {
 			if st.SendMsg(out) != nil {
-				return // the receiver learns why
+				return // receiveLoop gets the error
 			}
 			continue
 		}
 		if closing {
-			_ = st.CloseSend() // a stream that broke is closed
+			_ = st.CloseSend() // fails only if the stream has already ended
 			timer := time.NewTimer(closeTimeout)
 			defer timer.Stop()
 			select {
@@ -256,7 +257,7 @@ func hasContent(q *peerv1.DeliverRequest) bool {
 	return q.Ask > 0 || q.Decline || q.Drain || q.Release || len(q.Settlements)+len(q.Renewals)+len(q.Returns) > 0
 }
 
-// receiveLoop takes what the node says until the stream ends.
+// receiveLoop handles the node's responses until the stream ends.
 func (x *subSession) receiveLoop(st grpc.ClientStream) error {
 	for {
 		var resp peerv1.DeliverResponse
@@ -317,7 +318,7 @@ func (x *subSession) handleResponse(resp *peerv1.DeliverResponse) error {
 	return nil
 }
 
-// parseDeliveries reads parseDeliveries, whose packets stay where they are.
+// parseDeliveries decodes deliveries. Their packets alias raw.
 func parseDeliveries(raw [][]byte) ([]delivery.Delivery, error) {
 	list := make([]delivery.Delivery, len(raw))
 	repo := ""
@@ -330,7 +331,7 @@ func parseDeliveries(raw [][]byte) ([]delivery.Delivery, error) {
 		if err != nil {
 			return nil, err
 		}
-		if repo != string(name) { // the packets of a lease come together
+		if repo != string(name) { // a lease's packets are adjacent, so they share one string
 			repo = string(name)
 		}
 		list[i] = delivery.Delivery{

@@ -16,8 +16,8 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// testWorker works for a group at one node, and fails the test when a packet comes
-// twice under one token, or more than its credit.
+// testWorker works for a group on one node. It fails the test if a packet arrives twice under one
+// token, or if deliveries exceed its credit.
 type testWorker struct {
 	t       testing.TB
 	c       *threeNodes
@@ -31,7 +31,7 @@ type testWorker struct {
 	order   map[string]repository.Seq
 	open    int // settlements without an answer
 	stale   int
-	doubt   map[string]string // "repo seq" -> repo of what was answered as stale
+	doubt   map[string]string // "repo seq" -> repo, for settlements refused as stale
 }
 
 func (c *threeNodes) worker(at int, name string, credit int) *testWorker {
@@ -43,7 +43,7 @@ func (c *threeNodes) worker(at int, name string, credit int) *testWorker {
 	return &testWorker{t: c.t, c: c, session: s, credit: credit, seen: map[deliveryKey]bool{}, settled: map[string]int{}, order: map[string]repository.Seq{}, doubt: map[string]string{}}
 }
 
-// take takes what there is.
+// take takes all available deliveries.
 func (w *testWorker) take() int {
 	w.t.Helper()
 	list := w.session.Take(1000, nil)
@@ -66,8 +66,8 @@ func (w *testWorker) take() int {
 		}
 		w.held = append(w.held, *d)
 	}
-	// Grants that were committed and never delivered come from a new leader whatever
-	// the credit is: their lanes would stand still otherwise.
+	// A new leader delivers committed but undelivered grants regardless of the credit. Their lanes
+	// would stall otherwise.
 	asked := 0
 	for i := range w.held {
 		if !w.held[i].Redelivered {
@@ -80,7 +80,8 @@ func (w *testWorker) take() int {
 	return len(list)
 }
 
-// balanced: the credit that is lent is what the nodes have of it. More would never be lent again.
+// balanced checks that the session's lent credit is the sum of its sub-sessions' credit. Any excess
+// would be lost for good.
 func (w *testWorker) balanced() {
 	w.t.Helper()
 	s, ok := w.session.(*routedSession)
@@ -98,7 +99,7 @@ func (w *testWorker) balanced() {
 	}
 }
 
-// settle settles n of the packets that are held, the first ones.
+// settle settles the first n held packets.
 func (w *testWorker) settle(n int) {
 	w.mu.Lock()
 	n = min(n, len(w.held))
@@ -133,9 +134,8 @@ func (w *testWorker) count() int {
 	return len(w.settled)
 }
 
-// clearUp counts what was settled by a leader that was gone before it answered: the
-// settlement came again at the next one, after the end of its lease. What was not
-// settled comes again itself.
+// clearUp counts the settlements that a leader applied but did not answer before it failed. The
+// next leader refused their resend as stale. Packets that were not settled are redelivered.
 func (w *testWorker) clearUp() {
 	w.mu.Lock()
 	doubt := maps.Clone(w.doubt)
@@ -143,7 +143,7 @@ func (w *testWorker) clearUp() {
 	for packet, repo := range doubt {
 		info, err := w.c.nodes[0].router.Delivery().Repository(w.t.Context(), repo)
 		if err != nil || slices.ContainsFunc(info.Groups, func(g query.GroupCursor) bool { return g.Waiting > 0 }) {
-			continue // later, when all of the repository is done
+			continue // retried when the whole repository is done
 		}
 		w.mu.Lock()
 		w.settled[packet]++
@@ -152,18 +152,18 @@ func (w *testWorker) clearUp() {
 	}
 }
 
-// next waits for news of the session.
+// next waits for a signal from the session.
 func (w *testWorker) next() {
 	w.t.Helper()
 	select {
 	case <-w.session.Ready():
 	case <-w.session.Done():
 		w.t.Fatalf("the session ended: %v", w.session.Err())
-	case <-time.After(10 * time.Millisecond): // a settlement's answer is no news
+	case <-time.After(10 * time.Millisecond): // the answer to a settlement sends no signal
 	}
 }
 
-// work settles everything until n packets are.
+// work settles all deliveries until n packets are settled.
 func (w *testWorker) work(n int) {
 	w.t.Helper()
 	deadline := time.Now().Add(patience)

@@ -8,8 +8,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Settle implements api.Delivery. What a leader does not answer is refused as
-// UNAVAILABLE: the same settlement twice is fine.
+// Settle implements api.Delivery. Settlements that a leader does not answer are refused as
+// UNAVAILABLE. The worker can resend them, because settlements are idempotent.
 func (x routedDelivery) Settle(ctx context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error) {
 	r := x.r
 	if r.table.Load().allLocal || len(list) == 0 {

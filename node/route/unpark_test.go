@@ -8,13 +8,13 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// brokenSink panics in the goroutine of whoever answers: here, a repository's actor.
+// brokenSink panics in the goroutine that answers, which here is a repository's actor.
 type brokenSink struct{}
 
 func (brokenSink) Results([]actors.PublishResult) { panic("sink is broken") }
 
-// TestUnparkFromAnyNode: a repository whose actor keeps failing is parked on the node
-// that leads it. Any node shows that, and any node can give it another chance.
+// TestUnparkFromAnyNode: a repository whose actor keeps failing is parked on its leader. Any node
+// reports that, and any node can unpark it.
 func TestUnparkFromAnyNode(t *testing.T) {
 	c := newThreeNodes(t, func(s *testConfig) { s.relay.ParkAfter = 1 })
 	leader, repo := c.nodes[1], c.repoIn(1, 0)

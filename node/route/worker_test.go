@@ -17,7 +17,7 @@ func TestWorkOverThreeNodes(t *testing.T) {
 			total := c.send(3, 5)
 			w := c.worker(0, "w", credit)
 			w.work(total)
-			total += c.send(2, 3) // what comes later is found as well
+			total += c.send(2, 3) // later packets are delivered too
 			w.work(total)
 			if w.stale > 0 {
 				t.Errorf("%d stale", w.stale)
@@ -27,9 +27,8 @@ func TestWorkOverThreeNodes(t *testing.T) {
 	}
 }
 
-// As long as a node was not reached or looks for packets, more may come; when
-// nothing is pending, everything that there was has come. A worker that is to end
-// when there is nothing left goes by it.
+// Pending is true while a node is not reached or is still looking for packets. Once it is false,
+// all waiting packets have been delivered. A worker that exits on an empty queue relies on this.
 func TestNothingIsPendingOnceAllHasCome(t *testing.T) {
 	c := newThreeNodes(t, nil)
 	total := c.send(2, 5)
@@ -58,8 +57,7 @@ func TestNothingIsPendingOnceAllHasCome(t *testing.T) {
 	lone.session.Close()
 }
 
-// Nobody starves: packets of one node don't keep those of another waiting, with
-// the smallest credit there is.
+// One node's packets do not starve another's, even with the smallest credit.
 func TestNoNodeStarves(t *testing.T) {
 	c := newThreeNodes(t, nil)
 	c.send(20, 1)
@@ -83,7 +81,7 @@ func TestNoNodeStarves(t *testing.T) {
 	w.session.Close()
 }
 
-// reached says whether a session has a stream to every other node that leads.
+// reached reports whether a session has a stream to every remote leader.
 func reached(s *routedSession) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,7 +142,7 @@ func TestFailoverInTheMidstOfLeases(t *testing.T) {
 	w.settle(total / 4)
 	c.settled()
 	w.work(total)
-	// Nothing is left anywhere, and what comes now is found.
+	// No packet is left, and new packets are delivered.
 	total += c.send(1, 2)
 	w.work(total)
 	if w.stale > 0 {
@@ -185,8 +183,8 @@ func TestWorkWhileLeadersChange(t *testing.T) {
 	w.session.Close()
 }
 
-// A node that is gone takes its streams with it; its partitions' new leaders hand
-// out what it did not, and take what it was settled.
+// When a node fails, its streams end. The new leaders of its partitions deliver the remaining
+// packets and accept the settlements that were sent to it.
 func TestNodeGoneInTheMidstOfLeases(t *testing.T) {
 	c := newThreeNodes(t, nil)
 	total := c.send(2, 6)
@@ -243,7 +241,7 @@ func TestRetryAndDeadEndTheirLease(t *testing.T) {
 	list := w.held
 	w.held = nil
 	w.mu.Unlock()
-	// The first of each lease is dead, of which the rest goes back with no word.
+	// The first packet of each lease is settled as dead, which implicitly releases the rest.
 	seen := map[string]bool{}
 	for _, d := range list {
 		if seen[d.Repo] {
@@ -261,8 +259,8 @@ func TestRetryAndDeadEndTheirLease(t *testing.T) {
 	w.session.Close()
 }
 
-// TestRetryAfterOnAnyNode: a worker's delay is kept, and its wish that the attempt does not count, whichever node leads the
-// packet's partition.
+// TestRetryAfterOnAnyNode: a settlement's delay and its uncharged flag take effect, whichever node
+// leads the packet's partition.
 func TestRetryAfterOnAnyNode(t *testing.T) {
 	const hourMs = 60 * 60 * 1000
 	c := newThreeNodes(t, nil)
@@ -310,7 +308,7 @@ func TestDrainedWorkerLeavesNothingBehind(t *testing.T) {
 	w.session.Release()
 	w.session.Close()
 	x := c.worker(2, "x", 1000)
-	x.work(total - 3) // at once, and not when leases have run out
+	x.work(total - 3) // at once, not after the leases expire
 	x.session.Close()
 }
 

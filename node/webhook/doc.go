@@ -1,6 +1,8 @@
-// Package webhook says what a node keeps of a webhook beside its body, and gives it back to whoever forwards it.
+// Package webhook decides which of a webhook's headers and URL parameters a node stores, and
+// restores them when the packet is forwarded. Start with metadata.go.
 //
-// A webhook's sender chooses headers and URL parameters, and knows nothing of packets. They are kept in the packet's
-// metadata, so that the signature can be checked where the packet is worked off. Three kinds are left out: what is only
-// about the connection, what is itself a secret, and what the packet has in a field of its own.
+// A webhook's sender chooses its headers and URL parameters, and knows nothing about packets. They
+// are stored in the packet's metadata, so that the worker can verify the signature. Three kinds are
+// omitted: those that concern only the connection, secrets, and those that became a field of the
+// packet.
 package webhook

@@ -6,18 +6,21 @@ import (
 	"net/url"
 )
 
-// idHeaders name a delivery and stay the same when it is sent again, as their senders' documentation says: GitHub (and
-// Gitea, which sends GitHub's headers too), Shopify, Jira.
+// idHeaders identify a webhook and, according to the senders' documentation, stay the same when it
+// is resent. The senders are GitHub (and Gitea, which also sends GitHub's headers), Shopify and
+// Jira.
 var idHeaders = []string{"X-Github-Delivery", "X-Shopify-Webhook-Id", "X-Atlassian-Webhook-Identifier"}
 
-// ID is the sender's own id of a webhook, which stays the same when it sends that again; "" if it gives none.
+// ID returns the sender's own id for a webhook, which stays the same when the webhook is resent. It
+// returns "" if there is none.
 func ID(header http.Header, body []byte) string {
 	for _, name := range idHeaders {
 		if id := header.Get(name); id != "" {
 			return id
 		}
 	}
-	// Of Standard Webhooks. Elsewhere a header of this name may stand for the subscription, and be the same for all events.
+	// Standard Webhooks. Other senders may use Webhook-Id for the subscription, with the same value
+	// for all events.
 	if id := header.Get("Webhook-Id"); id != "" && header.Get("Webhook-Timestamp") != "" {
 		return id
 	}
@@ -30,7 +33,7 @@ func ID(header http.Header, body []byte) string {
 	}
 	switch {
 	case header.Get("Stripe-Signature") != "":
-		_ = json.Unmarshal(body, &event) // a body of another kind has no id
+		_ = json.Unmarshal(body, &event) // any other body has no id
 		return event.ID
 	case header.Get("X-Slack-Signature") != "":
 		_ = json.Unmarshal(body, &event)
@@ -39,13 +42,14 @@ func ID(header http.Header, body []byte) string {
 	return ""
 }
 
-// Challenge is what a sender wants to be answered with before it sends any events: the text that it chose. "" for an event.
+// Challenge returns the text that a sender wants echoed before it sends events, or "" if the
+// request is an event.
 //
-//   - Slack and Feishu send JSON of the type url_verification, and take JSON as the answer;
-//   - Microsoft Graph sends a URL parameter and no body, and takes plain text.
+//   - Slack and Feishu send JSON of the type url_verification, and expect JSON.
+//   - Microsoft Graph sends a URL parameter and no body, and expects plain text.
 func Challenge(query string, body []byte) (text string, asJSON bool) {
 	if len(body) == 0 {
-		values, _ := url.ParseQuery(query) // what cannot be read is no challenge
+		values, _ := url.ParseQuery(query) // malformed parameters are not a challenge
 		return values.Get("validationToken"), false
 	}
 	if len(body) > maxChallengeBytes {
@@ -58,5 +62,5 @@ func Challenge(query string, body []byte) (text string, asJSON bool) {
 	return x.Challenge, true
 }
 
-// maxChallengeBytes is the size, in bytes, of the longest body that may be a challenge.
+// maxChallengeBytes is the size of the longest body that can be a challenge.
 const maxChallengeBytes = 4 << 10

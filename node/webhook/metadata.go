@@ -12,18 +12,19 @@ import (
 	"github.com/waystation/waystation/messages/httpmeta"
 )
 
-// connectionHeaders are the headers that are about one connectionHeaders or the coding of its messages (RFC 9110, 7.6.1), in the
-// spelling of http.Header.
+// connectionHeaders concern one connection or the coding of its messages (RFC 9110, 7.6.1). They
+// are in the canonical form of http.Header.
 var connectionHeaders = []string{
 	"Accept-Encoding", "Connection", "Content-Length", "Expect", "Host", "Keep-Alive", "Proxy-Connection", "Te", "Trailer",
 	"Transfer-Encoding", "Upgrade",
 }
 
-// OfConnection says whether a header is about one connection, or the coding of its messages. name is spelled as in http.Header.
+// OfConnection reports whether a header concerns one connection or the coding of its messages. name
+// must be in the canonical form of http.Header.
 func OfConnection(name string) bool { return slices.Contains(connectionHeaders, name) }
 
-// Keep puts a request's headers and URL parameters into metadata, but for secrets, for what is about the connection,
-// and for skip, names in the spelling of http.Header.
+// Keep stores a request's headers and URL parameters in metadata. It omits secrets, connection
+// headers and the headers in skip, which must be in the canonical form of http.Header.
 func (s *Secrets) Keep(metadata map[string]string, header http.Header, query string, skip ...string) {
 	named := strings.Split(strings.Join(header.Values("Connection"), ","), ",")
 	for name, values := range header {
@@ -38,7 +39,7 @@ func (s *Secrets) Keep(metadata map[string]string, header http.Header, query str
 	}
 }
 
-// withoutSecrets is a query without its secrets, and otherwise as it was sent.
+// withoutSecrets removes the secret parameters from a query, and leaves the rest unchanged.
 func (s *Secrets) withoutSecrets(query string) string {
 	var kept []string
 	for part := range strings.SplitSeq(query, "&") {
@@ -57,7 +58,8 @@ func parameterName(part string) string {
 	return name
 }
 
-// toUTF8 is a header's value in UTF-8, as metadata are. What is not UTF-8 is ISO 8859-1, as in older HTTP.
+// toUTF8 converts a header's value to UTF-8, which metadata requires. Invalid UTF-8 is read as ISO
+// 8859-1, as in older HTTP.
 func toUTF8(value string) string {
 	if utf8.ValidString(value) {
 		return value
@@ -69,9 +71,9 @@ func toUTF8(value string) string {
 	return string(runes)
 }
 
-// Restore sets the headers that Keep put into metadata. It leaves out those that are about a connection, and
-// Waystation- headers: they would be about another packet's delivery. Metadata can be anybody's: what no request can have
-// is left out, too.
+// Restore sets the headers that Keep stored in metadata. It omits connection headers, and
+// Waystation- headers, which would describe another delivery. Any sender can set metadata, so it
+// also omits invalid header names and values.
 func Restore(header http.Header, metadata map[string]string) {
 	for key, value := range metadata {
 		name, ok := strings.CutPrefix(key, httpmeta.Header)
@@ -83,7 +85,8 @@ func Restore(header http.Header, metadata map[string]string) {
 	}
 }
 
-// AddQuery returns the URL with the parameters that Keep put into metadata. A parameter that the URL has itself stays as it is.
+// AddQuery returns the URL with the parameters that Keep stored in metadata. The URL's own
+// parameters take precedence.
 func AddQuery(to *url.URL, metadata map[string]string) *url.URL {
 	own := to.Query()
 	parts := []string{to.RawQuery}

@@ -5,20 +5,21 @@ import (
 	"strings"
 )
 
-// secretWords are in the names of headers and URL parameters whose values give access to something.
+// secretWords mark the names of headers and URL parameters whose values are credentials.
 var secretWords = []string{
 	"apikey", "authorization", "cookie", "cookie2", "credential", "credentials", "jwt", "passwd", "password", "pwd", "secret", "token",
 }
 
-// secretKeyQualifiers are the words before "key" that make it a secret. Bitbucket's X-Event-Key names the event.
+// secretKeyQualifiers are the words that mark a following "key" as a secret. Not every key is one:
+// Bitbucket's X-Event-Key names the event.
 var secretKeyQualifiers = []string{
 	"access", "account", "admin", "api", "app", "auth", "functions", "master", "private", "secret", "service", "shared", "subscription", "x",
 }
 
-// Secrets are the names whose values are never stored.
+// Secrets recognizes the headers and URL parameters whose values are never stored.
 type Secrets struct{ extra []string }
 
-// NewSecrets adds names of headers and URL parameters, in any case, to those that are known.
+// NewSecrets returns the built-in secrets and the extra names, which are matched in any case.
 func NewSecrets(extra []string) *Secrets {
 	s := &Secrets{}
 	for _, name := range extra {
@@ -27,7 +28,7 @@ func NewSecrets(extra []string) *Secrets {
 	return s
 }
 
-// isSecretHeader says whether a isSecretHeader's value is a secret: the words of its name say so.
+// isSecretHeader reports whether the words in a header's name mark its value as a secret.
 func (s *Secrets) isSecretHeader(name string) bool {
 	name = strings.ToLower(name)
 	if slices.Contains(s.extra, name) {
@@ -42,7 +43,8 @@ func (s *Secrets) isSecretHeader(name string) bool {
 		n > 0 && words[n-1] == "key" && (n == 1 || slices.Contains(secretKeyQualifiers, words[n-2]))
 }
 
-// isSecretParameter is header for URL parameters, which have short names for secrets, too, and names such as accessToken.
+// isSecretParameter is isSecretHeader for URL parameters. It also matches short names such as sig,
+// and names such as accessToken.
 func (s *Secrets) isSecretParameter(name string) bool {
 	lower := strings.ToLower(name)
 	return s.isSecretHeader(name) || slices.Contains([]string{"auth", "code", "pass", "sig"}, lower) ||

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// What a sender proves itself with by showing it is not stored; what it signs is.
+// Credentials are not stored, but signatures are.
 func TestSecrets(t *testing.T) {
 	s := NewSecrets([]string{"X-My-Pass"})
 	for name, secret := range map[string]bool{
@@ -49,7 +49,7 @@ func TestKeepAndRestore(t *testing.T) {
 	if !maps.Equal(kept, want) {
 		t.Errorf("kept %v\nwant %v", kept, want)
 	}
-	for _, name := range []string{"host", "connection", "", "a b", "é"} { // from whoever publishes by other means
+	for _, name := range []string{"host", "connection", "", "a b", "é"} { // metadata that another kind of sender could set
 		kept["header:"+name] = "x"
 	}
 	kept["header:evil"] = "a\r\nb: c"
@@ -81,7 +81,7 @@ func TestID(t *testing.T) {
 	for _, x := range []struct{ headers, body, want string }{
 		{"X-GitHub-Delivery: 72d3162e-cc78-11e3-81ab-4c9367dc0958", `{"id":"evt_1"}`, "72d3162e-cc78-11e3-81ab-4c9367dc0958"},
 		{"Webhook-Id: msg_1\nWebhook-Timestamp: 1", "", "msg_1"},
-		{"Webhook-Id: subscription-7", "", ""}, // the same for each event of it
+		{"Webhook-Id: subscription-7", "", ""}, // the same for all events of the subscription
 		{"Idempotency-Key: 908a6d9e", "", "908a6d9e"},
 		{"Stripe-Signature: t=1,v1=0", `{"id": "evt_1", "object": "event"}`, "evt_1"},
 		{"Stripe-Signature: t=1,v1=0", `not JSON`, ""},
