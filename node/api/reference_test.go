@@ -38,7 +38,7 @@ func TestHTTPReference(t *testing.T) {
 		}
 		want("/v1/repos/{repo}"+path, m)
 	}
-	code, err := os.ReadFile("jsonreq.go")
+	code, err := os.ReadFile("json_requests.go")
 	if err != nil {
 		t.Fatal(err)
 	}
