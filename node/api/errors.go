@@ -57,11 +57,11 @@ func unavailable(message string, retryAfter time.Duration) *callError {
 
 // errDraining has a short delay, so that the client continues on another node at once. The
 // leaderships have already moved by then. A client that finds no other node uses its own back-off.
-var errDraining = unavailable("the node is draining; go on at another one, or here once it is back", 10*time.Millisecond)
+var errDraining = unavailable("the node is draining; use another node, or this one after it restarts", 10*time.Millisecond)
 
 var errStarting = unavailable("the node is starting; send again", 200*time.Millisecond)
 
-var errTooManyConnections = unavailable("this port has as many connections as it may have; close some, go on at another node, or send again", time.Second)
+var errTooManyConnections = unavailable("this port has reached its connection limit; close some connections, use another node, or send again", time.Second)
 
 // unknownOutcomeRetryDelay is the retry delay after an unknown outcome.
 const unknownOutcomeRetryDelay = 100 * time.Millisecond

@@ -169,7 +169,7 @@ func (g *GRPC) publish(_ any, stream grpc.ServerStream) error {
 	}
 	if len(f.Packets) != 1 {
 		f.Free()
-		return invalid("packet", "is missing, or is there twice: send one").grpcError()
+		return invalid("packet", "is missing or given more than once: send exactly one").grpcError()
 	}
 	outcomes, err := g.calls.publish(stream.Context(), f.Packets, f.Bytes(), f.Free)
 	switch {

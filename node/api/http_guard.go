@@ -38,7 +38,7 @@ func (g *browserGuard) check(r *http.Request) error {
 	}
 	if origin := r.Header.Get("Origin"); origin != "" && !sameOrigin(origin, r.Host) {
 		return &callError{Code: codePermissionDenied, Field: "Origin", Message: strconv.Quote(origin) +
-			" is another origin: on loopback web pages of others are refused"}
+			" is another origin: a node on loopback refuses requests from other sites' web pages"}
 	}
 	// Browsers omit Origin for images and links, but send this header.
 	switch site := r.Header.Get("Sec-Fetch-Site"); site {
@@ -46,7 +46,7 @@ func (g *browserGuard) check(r *http.Request) error {
 		return nil
 	default:
 		return &callError{Code: codePermissionDenied, Field: "Sec-Fetch-Site", Message: strconv.Quote(site) +
-			": on loopback web pages of others are refused"}
+			": a node on loopback refuses requests from other sites' web pages"}
 	}
 }
 

@@ -202,7 +202,7 @@ func parsePacketHeaders(header http.Header, p *wire.PacketFields) error {
 func parsePacketHeader(name, value string, p *wire.PacketFields) (err error) {
 	if key, ok := strings.CutPrefix(name, metaPrefix); ok {
 		if key == "" {
-			return invalid(name, "names no metadata: write Waystation-Meta-Branch: main")
+			return invalid(name, "has no metadata name: write Waystation-Meta-Branch: main")
 		}
 		if p.Metadata == nil {
 			p.Metadata = make(map[string]string)

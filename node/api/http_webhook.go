@@ -121,7 +121,7 @@ func (h *HTTP) checkWebhookMetadata(packet *wire.PacketFields) error {
 	if len(packet.Metadata) <= l.MetadataPairs && size <= l.MetadataBytes {
 		return nil
 	}
-	return tooLarge("metadata", fmt.Sprintf("the request's headers and URL parameters are stored as metadata: %d of %d bytes, at most %d of %d bytes are allowed: have a proxy remove those that nobody needs",
+	return tooLarge("metadata", fmt.Sprintf("the request's headers and URL parameters are stored as metadata: %d of %d bytes, at most %d of %d bytes are allowed: remove the unneeded ones with a proxy",
 		len(packet.Metadata), size, l.MetadataPairs, l.MetadataBytes))
 }
 

@@ -72,7 +72,7 @@ func (r *jsonReader) position(p *wire.PacketFields) {
 		switch key {
 		case "producer":
 			if p.Producer = r.text(); p.Producer == "" {
-				r.fail("is empty: 1 to 128 bytes of UTF-8 name the producer")
+				r.fail("is empty: give the producer's name, 1 to 128 bytes of UTF-8")
 			}
 		case "epoch":
 			p.Epoch = r.uint64()
@@ -85,7 +85,7 @@ func (r *jsonReader) position(p *wire.PacketFields) {
 	// The encoder would silently omit a position without a producer.
 	if r.err == nil && p.Producer == "" && (p.Epoch != 0 || p.Sequence != 0) {
 		r.push("producer")
-		r.fail("is missing: epoch and sequence count what one producer sends")
+		r.fail("is missing: a position with an epoch or a sequence needs a producer")
 		r.pop()
 	}
 }

@@ -26,7 +26,7 @@ func (r *jsonReader) rawString(lines bool) (s []byte, escaped bool) {
 			escaped = true
 			r.offset += 2
 		case c < ' ' && (!lines || c != '\r' && c != '\n'):
-			r.failSyntax(`\n for a line end and \t for a tab, as a string has no control characters`)
+			r.failSyntax(`\n for a line end and \t for a tab, because a string cannot contain control characters`)
 			return nil, false
 		default:
 			r.offset++
@@ -65,7 +65,7 @@ func (r *jsonReader) unescape(s []byte) string {
 		if s[i+1] == 'u' { // in range: rawString saw a byte after each backslash
 			c, n := unicodeEscape(s[i:])
 			if n == 0 {
-				r.fail(`has a \u escape that is no character`)
+				r.fail(`has a \u escape that is not a valid character`)
 				return ""
 			}
 			b.WriteRune(c)

@@ -148,7 +148,7 @@ func (c *Calls) awaitGroup(ctx context.Context, name string, maxWait time.Durati
 		}
 		if time.Since(start) >= maxWait {
 			refusal := NoGroup(name, GroupNames(list))
-			refusal.Message += "; a group is made by its first worker, or by `group create`; nothing was published"
+			refusal.Message += "; a group is created by its first worker, or by `group create`; nothing was published"
 			return refused(refusal)
 		}
 		select {
@@ -194,7 +194,7 @@ func (c *Calls) publishFrame(ctx context.Context, frame []byte) (publishOutcome,
 		return publishOutcome{}, err
 	}
 	if len(packets) != 1 {
-		return publishOutcome{}, invalid("packet", "is missing, or is there twice: send one")
+		return publishOutcome{}, invalid("packet", "is missing or given more than once: send exactly one")
 	}
 	outcomes, err := c.publish(ctx, packets, len(frameCopy), func() {})
 	if err != nil {

@@ -153,7 +153,7 @@ func (w *workStream) sendLoop() error {
 			}
 		case <-w.stream.Context().Done():
 			if w.lastMessageLarge {
-				w.calls.log.Warn("a worker's stream ended at a message of more than 4 MiB: if this happens again, have its gRPC client receive larger messages (grpc.max_receive_message_length)",
+				w.calls.log.Warn("a worker's stream ended at a message of more than 4 MiB: if this happens again, raise the message size limit of its gRPC client (grpc.max_receive_message_length)",
 					"group", w.group, "worker", w.worker)
 			}
 			return w.stream.Context().Err()
@@ -269,7 +269,7 @@ func (w *workStream) readLoop(req *waystationv1.WorkRequest) error {
 			return err
 		}
 		if req.GetOpen() != nil {
-			return invalid("open", "is there twice: it belongs into the first request alone")
+			return invalid("open", "is given twice: send it only in the first request")
 		}
 	}
 }

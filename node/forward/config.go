@@ -78,8 +78,8 @@ func (c *Config) Validate() error {
 	fault(c.Timeout <= 0, "timeout: %v must be positive", c.Timeout)
 	fault(c.MaxResult < 0 || c.MaxResult > maxResultBytes, "result: %d bytes are not between 0 and %d", c.MaxResult, maxResultBytes)
 	fault(p.KeepMin < 0 || p.KeepMax < p.KeepMin || p.KeepMax > maxConns,
-		"connections: %d to %d kept, want 0 to %d, the least first", p.KeepMin, p.KeepMax, maxConns)
-	fault(p.Burst < 0 || p.Burst > maxConns || p.KeepMax+p.Burst < 1, "connections: a burst of %d, want at least one in all", p.Burst)
+		"connections: %d to %d kept, want 0 to %d, with the minimum first", p.KeepMin, p.KeepMax, maxConns)
+	fault(p.Burst < 0 || p.Burst > maxConns || p.KeepMax+p.Burst < 1, "connections: a burst of %d, want at least one connection in total", p.Burst)
 	fault(p.Wait <= 0, "connections: a wait of %v must be positive", p.Wait)
 	return errors.Join(errs...)
 }

@@ -69,7 +69,7 @@ func (p *connPool) acquire(ctx context.Context) (c *http.Client, release func(),
 			return s.client, func() { p.release(s) }, nil
 		}
 	}
-	panic("a ticket without a connection")
+	panic("no tier has a free connection")
 }
 
 func (p *connPool) release(s *connTier) {

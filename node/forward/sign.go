@@ -52,7 +52,7 @@ func ReadKeys(r io.Reader) ([]Key, error) {
 		return nil, fmt.Errorf("read keys: %w", err)
 	}
 	if len(keys) == 0 || len(keys) > maxKeys {
-		return nil, fmt.Errorf("read keys: %d of them, want 1 to %d", len(keys), maxKeys)
+		return nil, fmt.Errorf("read keys: found %d, want 1 to %d", len(keys), maxKeys)
 	}
 	return keys, nil
 }

@@ -124,11 +124,11 @@ func (m *Mirror) countReceipt(d *client.Delivery, r *client.Receipt) {
 		m.duplicates.Add(1)
 	}
 	if r.Sequence == 1 && !r.Duplicate && d.Sequence%recoverySequenceJump > 1 && m.incomplete.Add(1) == 1 {
-		m.cfg.Logger.Warn("the target had nothing of this repository, and gets only what the source still keeps: earlier packets were settled by all groups, or by this one for another target. Others like it are counted at the end",
+		m.cfg.Logger.Warn("the target gets this repository without its first packets: they were already settled by all groups, or by this group for another target. Further such repositories are only counted",
 			"repository", d.RepoID, "first_forwarded", d.Sequence)
 	}
 	if r.ContentDiffers {
-		m.cfg.Logger.Warn("the target has another content under this id, and keeps it",
+		m.cfg.Logger.Warn("the target already has different content under this packet id, and keeps that content",
 			"repository", d.RepoID, "sequence", d.Sequence, "packet_id", r.PacketID)
 	}
 }
@@ -139,7 +139,7 @@ func (m *Mirror) settlementError(d *client.Delivery, err error) error {
 		return err
 	}
 	m.refused.Add(1)
-	m.cfg.Logger.Error("the target refuses a packet for good: its lane waits until the dead letter is redriven or discarded",
+	m.cfg.Logger.Error("the target refused a packet permanently: its lane waits until the dead letter is redriven or discarded",
 		"repository", d.RepoID, "sequence", d.Sequence, "error", err)
 	return client.Dead(err)
 }

@@ -109,7 +109,7 @@ func (n *Names) addToCache(repo string, x resolution) {
 
 var refusedLookupTimeout = &refuse.Refusal{
 	Code: refuse.CodeUnavailable, Field: "repo_id", RetryAfter: 100 * time.Millisecond,
-	Message: "the partition that knows whether this repository exists did not answer in time; send again",
+	Message: "the lookup of this repository's name timed out; send again",
 }
 
 // refusalOf converts the error of a lookup. Nothing was done under the name, so a retry is safe.

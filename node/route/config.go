@@ -57,9 +57,9 @@ func (c *Config) Validate() error {
 		{"partitions", c.Partitions},
 		{"credit bytes", c.CreditBytes},
 		{"credit packets", c.CreditPackets},
-		{"packets of a link", c.LinkPackets},
+		{"link packets", c.LinkPackets},
 		{"frame bytes", c.FrameBytes},
-		{"patience", int(c.FormerLeaderTimeout)},
+		{"former leader timeout", int(c.FormerLeaderTimeout)},
 		{"answer timeout", int(c.AnswerTimeout)},
 		{"call timeout", int(c.CallTimeout)},
 	} {

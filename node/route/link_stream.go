@@ -23,7 +23,7 @@ const (
 	maxReconnectDelay = 500 * time.Millisecond
 )
 
-var errSilent = errors.New("nothing was answered for too long")
+var errSilent = errors.New("no answer within the answer timeout")
 
 // run opens a stream whenever there are packets to send, until the link is closed.
 func (l *forwardLink) run() {
@@ -165,7 +165,7 @@ func (l *forwardLink) handleResults(message []byte, out *resultGatherer) error {
 		l.r.cluster.Suspect(p, l.node.ID)
 	}
 	if unsent {
-		return errors.New("an answer to a packet that was not sent")
+		return errors.New("received an answer to a packet that was not sent")
 	}
 	return err
 }

@@ -141,7 +141,7 @@ func TestLinkLimits(t *testing.T) {
 		change func(*Config)
 		frames []int // packets in each
 	}{
-		"packets of a link":      {func(c *Config) { c.LinkPackets = 3 }, []int{3}},
+		"link packets":           {func(c *Config) { c.LinkPackets = 3 }, []int{3}},
 		"packets of a partition": {func(c *Config) { c.CreditPackets = 2 }, []int{4}},
 		"bytes that just fit":    {func(c *Config) { c.CreditBytes = 300 }, []int{6}},
 		"a byte less":            {func(c *Config) { c.CreditBytes = 299 }, []int{4}},

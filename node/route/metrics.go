@@ -17,13 +17,13 @@ type metrics struct {
 
 func (m *metrics) register(reg prometheus.Registerer, r *Router) error {
 	m.forwarded = prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "waystation_route_forwarded_packets_total", Help: "Packets sent on to their partition's leader.",
+		Name: "waystation_route_forwarded_packets_total", Help: "Packets forwarded to their partition's leader.",
 	})
 	m.refused = prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "waystation_route_refused_packets_total", Help: "Packets refused here, for want of a leader or of credit.",
+		Name: "waystation_route_refused_packets_total", Help: "Packets that this node refused to forward, because it had no reachable leader or no credit.",
 	})
 	unanswered := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "waystation_route_unanswered_packets", Help: "Packets that were sent on and have no answer.",
+		Name: "waystation_route_unanswered_packets", Help: "Forwarded packets that are not yet answered.",
 	}, func() float64 { return float64(r.unansweredPackets()) })
 	return errors.Join(reg.Register(m.forwarded), reg.Register(m.refused), reg.Register(unanswered))
 }

@@ -69,7 +69,7 @@ func parseStoredPackets(response []byte) (list []query.StoredPacket, err error) 
 }
 
 func malformedResponse(err error) error {
-	return &refuse.Refusal{Code: refuse.CodeInternal, Message: "answer of another node: " + err.Error()}
+	return &refuse.Refusal{Code: refuse.CodeInternal, Message: "invalid response from another node: " + err.Error()}
 }
 
 // ReadPackets implements api.Reads.

@@ -25,11 +25,11 @@ var (
 	}
 	refusedMoving = &refuse.Refusal{
 		Code: refuse.CodeUnavailable, RetryAfter: 20 * time.Millisecond,
-		Message: "the partition has a new leader, and the former one has not answered all yet; send again",
+		Message: "the partition has a new leader, and the former leader still has unanswered packets; send again",
 	}
 	refusedCredit = &refuse.Refusal{
 		Code: refuse.CodeResourceExhausted, RetryAfter: 50 * time.Millisecond,
-		Message: "too much is on its way to the partition's leader; send again later",
+		Message: "too many packets are in flight to the partition's leader; send again later",
 	}
 	refusedUnsent = &refuse.Refusal{
 		Code: refuse.CodeUnavailable, RetryAfter: 100 * time.Millisecond,

@@ -281,7 +281,7 @@ func (x *subSession) handleResponse(resp *peerv1.DeliverResponse) error {
 	s.mu.Lock()
 	if x.dropped {
 		s.mu.Unlock()
-		return errors.New("the node is gone")
+		return errors.New("the node has left the cluster")
 	}
 	for i := range list {
 		if s.admitDelivery(x, &list[i], now) {
