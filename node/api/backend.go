@@ -39,8 +39,8 @@ type Resolver interface {
 	Resolve(ctx context.Context, repo string) (string, error)
 }
 
-// Delivery delivers packets to workers. It is delivery.Service with its sessions behind an
-// interface.
+// Delivery delivers packets to workers. It combines *delivery.Service, with its sessions behind an
+// interface, and *query.Handler.
 type Delivery interface {
 	Open(ctx context.Context, cfg delivery.SessionConfig) (Session, error)
 	Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.Delivery, error)
@@ -71,7 +71,7 @@ type Session interface {
 }
 
 // Reads reads packets, repositories, results and dead letters. It also redrives and discards dead
-// letters. delivery.Service implements it.
+// letters. *query.Handler implements it.
 type Reads interface {
 	Lookup(ctx context.Context, repo string, name query.PacketName) (*query.PacketInfo, error)
 	ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error)

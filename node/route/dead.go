@@ -14,7 +14,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// The limits of a page of dead letters, as in actors.
+// The limits of a page of dead letters, as in actors/query.
 const (
 	defaultDeadPageLen = 100
 	maxDeadPageLen     = 1000

@@ -49,7 +49,7 @@ const maxFinishedPackets = 4096
 
 // leaseLedger records the packets that a worker holds or has settled, by lease, so that the worker
 // never receives a packet twice under one lease token. The doc of package actors/delivery explains
-// how it differs from the ledgers in client and actors.
+// how it differs from the ledgers in client and in that package.
 type leaseLedger struct {
 	leases          map[leaseKey]*leaseRecord
 	held            int

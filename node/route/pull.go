@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/delivery"
 )
 
-// The limits of a pull, as in actors, which refuses requests above them.
+// The limits of a pull, as in actors/delivery, which refuses requests above them.
 const (
 	defaultPullPackets = 32
 	maxPullPackets     = 1024
