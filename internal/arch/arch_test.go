@@ -23,13 +23,14 @@ var table = map[string][]string{
 	"cluster":            {"cluster", "storage", "messages", "internal/cadence", "internal/event", "internal/invariant"},
 	"client":             {"client", "messages", "internal/hashtable", "internal/prefetch"},
 	"client/clienttest":  {"client", "node/config", "node/embedded"},
-	"node":               {"node", "actors", "cluster", "storage", "client", "messages", "internal/cadence", "internal/days", "internal/event", "internal/host", "internal/invariant"},
+	"node":               {"node", "actors", "cluster", "storage", "client", "messages", "internal/cadence", "internal/days", "internal/event", "internal/host", "internal/inflight", "internal/invariant"},
 	"loadtest":           {"loadtest", "client", "messages", "internal/alarm", "internal/freeport", "internal/host", "internal/prefetch"},
 	"internal/sim":       {"internal/sim", "actors", "cluster", "storage", "messages", "internal/invariant"},
 	"internal/alarm":     {},
 	"internal/cadence":   {},
 	"internal/days":      {},
 	"internal/event":     {},
+	"internal/inflight":  {},
 	"internal/invariant": {},
 	"internal/freeport":  {},
 	"internal/hashtable": {"internal/prefetch"},
@@ -66,7 +67,7 @@ var libraries = map[string][]string{
 }
 
 // cores are deterministic: no goroutine, clock, randomness, lock or IO.
-var cores = []string{"actors/repository", "actors/intake", "actors/lease", "actors/diagnosis", "cluster/replica", "cluster/placement", "cluster/mover", "cluster/discovery/expect"}
+var cores = []string{"actors/repository", "actors/intake", "actors/lease", "actors/diagnosis", "cluster/replica", "cluster/placement", "cluster/mover", "cluster/discovery/expect", "internal/inflight"}
 
 // impure imports, and why a core must not have them.
 var impure = map[string]string{
