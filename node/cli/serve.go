@@ -48,7 +48,7 @@ func runServe(ctx context.Context, s Streams, args []string) error {
 		logger.Warn("a variable has no effect: it is probably misspelt", slog.String("variable", typo.Name), slog.String("did_you_mean", typo.Meant))
 	}
 	err = server.Run(ctx, cfg, s.Out, logger)
-	if server.AwaitRoom(ctx, err, &cfg, logger) {
+	if server.AwaitDiskSpace(ctx, err, &cfg, logger) {
 		err = errors.Join(err, host.Again())
 	}
 	var wrong *config.Wrong

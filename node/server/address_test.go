@@ -38,7 +38,7 @@ func TestAdvertised(t *testing.T) {
 	} {
 		cfg := config.Default()
 		cfg.Listen, cfg.HTTP, cfg.Peer, cfg.Gossip, cfg.Advertise = x.listen, x.listen, x.peer, x.peer, x.advertise
-		got, err := advertised(&cfg, open)
+		got, err := advertisedAddresses(&cfg, open)
 		if private == "nobody" && x.others == at(private) {
 			if err == nil {
 				t.Errorf("%s: %+v on a machine without a private address", name, got)
@@ -48,7 +48,7 @@ func TestAdvertised(t *testing.T) {
 		if err != nil || got.GRPC != x.grpc || got.HTTP != x.grpc || got.Peer != x.others {
 			t.Errorf("%s: others are told %+v, %v", name, got, err)
 		}
-		if mine := local(&cfg, open, 77); mine.GRPC != x.tools || mine.HTTP != x.tools || !strings.HasSuffix(mine.Gossip, ":77") {
+		if mine := localAddresses(&cfg, open, 77); mine.GRPC != x.tools || mine.HTTP != x.tools || !strings.HasSuffix(mine.Gossip, ":77") {
 			t.Errorf("%s: tools are told %+v", name, mine)
 		}
 	}

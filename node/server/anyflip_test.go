@@ -59,7 +59,7 @@ func TestFlippedBitAnywhere(t *testing.T) {
 
 // stock fills a data folder with something of everything in it: packets in the log and
 // beside it, settled ones, leases and ids.
-func stock(t *testing.T, dir string) *books {
+func stock(t *testing.T, dir string) *packetLedger {
 	t.Helper()
 	b := openBooks(12)
 	fill := func(n *node) {
@@ -70,7 +70,7 @@ func stock(t *testing.T, dir string) *books {
 		}
 	}
 	var engine *cluster.Engine
-	n := startWith(t, dir, server.Hooks{Running: func(e *cluster.Engine) { engine = e }})
+	n := startWith(t, dir, server.Hooks{OnEngineStart: func(e *cluster.Engine) { engine = e }})
 	fill(n)
 	for range 4 {
 		if err := b.work(t.Context(), n, 30); err != nil {
@@ -125,7 +125,7 @@ func filesOf(t *testing.T, dir string) (files []writtenFile) {
 type bitFlip struct {
 	t       *testing.T
 	dir     string
-	books   *books
+	books   *packetLedger
 	running bool // the node runs meanwhile
 	file    string
 	at      int

@@ -128,7 +128,7 @@ func TestTokensOfOthers(t *testing.T) {
 	if stolen.LeaseToken = b.LeaseToken; a.LeaseToken == b.LeaseToken {
 		stolen.LeaseToken += "0" // tokens are told apart by their repositories only
 	}
-	var f fault
+	var f errorResponse
 	if status := stolen.settle(n, "ci", "done", &f); status != 409 || f.Error.Code != "STALE_LEASE" || f.Error.Field != "lease_token" {
 		t.Errorf("another's token: %d %+v", status, f)
 	}
@@ -139,7 +139,7 @@ func TestTokensOfOthers(t *testing.T) {
 	if len(again) != 1 || again[0].Attempt != 2 || again[0].LeaseToken == a.LeaseToken {
 		t.Fatalf("second attempt: %+v", again)
 	}
-	f = fault{}
+	f = errorResponse{}
 	if status := a.settle(n, "ci", "done", &f); status != 409 || f.Error.Code != "STALE_LEASE" {
 		t.Errorf("old token: %d %+v", status, f)
 	}
@@ -289,7 +289,7 @@ func TestClientThatStopsMidFrame(t *testing.T) {
 
 func TestForeignHostAndOrigin(t *testing.T) {
 	n := start(t, dataDir(t))
-	var f fault
+	var f errorResponse
 	if status := n.http("POST", "/v1/repos/acme/api/packets", "x", &f, "Origin", "http://evil.example"); status != 403 || f.Error.Field != "Origin" {
 		t.Errorf("cross-origin: %d %+v", status, f)
 	}

@@ -13,14 +13,14 @@ import (
 // the node, which then has the hard reserve to make room with.
 const ballastFile = "BALLAST"
 
-// ballastRoom times the reserve must be free before a ballast is made.
-const ballastRoom = 3
+// ballastFreeFactor times the reserve must be free before a ballast is made.
+const ballastFreeFactor = 3
 
-// keepBallast makes the ballast once there is plenty of room.
-func (d *disk) keepBallast(free int64) error {
-	size := d.reserve / hardShare
+// ensureBallast makes the ballast once there is plenty of room.
+func (d *diskMonitor) ensureBallast(free int64) error {
+	size := d.reserve / hardReserveDivisor
 	path := filepath.Join(d.dir, ballastFile)
-	if size == 0 || free < ballastRoom*d.reserve || d.quota.Load() {
+	if size == 0 || free < ballastFreeFactor*d.reserve || d.quotaReached.Load() {
 		return nil
 	}
 	if info, err := os.Stat(path); err == nil && info.Size() == size {
@@ -40,10 +40,10 @@ func (d *disk) keepBallast(free int64) error {
 	return nil
 }
 
-// releaseBallast gives the ballast back if the disk is too full to start on.
-func releaseBallast(dir string, reserve int64, measure func(string) (int64, bool), logger *slog.Logger) {
+// removeBallastIfFull gives the ballast back if the disk is too full to start on.
+func removeBallastIfFull(dir string, reserve int64, measure func(string) (int64, bool), logger *slog.Logger) {
 	free, known := measure(dir)
-	if !known || free >= reserve/hardShare {
+	if !known || free >= reserve/hardReserveDivisor {
 		return
 	}
 	if err := os.Remove(filepath.Join(dir, ballastFile)); err == nil {
@@ -51,10 +51,10 @@ func releaseBallast(dir string, reserve int64, measure func(string) (int64, bool
 	}
 }
 
-// dropBallast gives the ballast back after a start that was refused room by a disk which seems to have some: a
+// removeBallastForQuota gives the ballast back after a start that was refused room by a disk which seems to have some: a
 // quota is used up, which the free space does not show. It returns whether there was a ballast.
-func (d *disk) dropBallast(refusal error) bool {
-	d.quota.Store(true)
+func (d *diskMonitor) removeBallastForQuota(refusal error) bool {
+	d.quotaReached.Store(true)
 	if os.Remove(filepath.Join(d.dir, ballastFile)) != nil {
 		return false
 	}
@@ -62,8 +62,8 @@ func (d *disk) dropBallast(refusal error) bool {
 	return true
 }
 
-// fill writes zeros, where space can't be had by asking for it.
-func fill(f *os.File, size int64) error {
+// writeZeros writes zeros, where space can't be had by asking for it.
+func writeZeros(f *os.File, size int64) error {
 	zeros := make([]byte, 1<<20)
 	for size > 0 {
 		n, err := f.Write(zeros[:min(size, int64(len(zeros)))])

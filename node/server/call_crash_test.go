@@ -14,7 +14,7 @@ import (
 )
 
 // fell kills the process of one node, without a word to anybody.
-func (m *machine) fell(n *node) {
+func (m *localMachine) fell(n *node) {
 	m.t.Helper()
 	for i, c := range m.runs {
 		if c.Process.Pid == n.PID {
@@ -27,14 +27,14 @@ func (m *machine) fell(n *node) {
 	m.t.Fatalf("no process %d", n.PID)
 }
 
-// caller makes one call after the other about a repository of its own.
-type caller struct {
+// callClient makes one call after the other about a repository of its own.
+type callClient struct {
 	repo    string
 	answers []string
 	made    atomic.Int64
 }
 
-func (x *caller) run(ctx context.Context, c *client.Client, over <-chan struct{}) error {
+func (x *callClient) run(ctx context.Context, c *client.Client, over <-chan struct{}) error {
 	for {
 		select {
 		case <-over:
@@ -87,12 +87,12 @@ func TestCallWhileLeadersCrash(t *testing.T) {
 			return nil
 		}, client.WithLease(2*time.Second))
 	}()
-	callers := make([]*caller, 6)
+	callers := make([]*callClient, 6)
 	over := make(chan struct{})
 	var calls sync.WaitGroup
 	asks := dial()
 	for i := range callers {
-		x := &caller{repo: fmt.Sprint("acme/", i)}
+		x := &callClient{repo: fmt.Sprint("acme/", i)}
 		callers[i] = x
 		calls.Go(func() {
 			if err := x.run(ctx, asks, over); err != nil {

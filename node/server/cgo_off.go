@@ -2,5 +2,5 @@
 
 package server
 
-// outsideHeap says that the stores take their memory from Go's heap.
-const outsideHeap = false
+// storesOutsideHeap says that the stores take their memory from Go's heap.
+const storesOutsideHeap = false

@@ -2,5 +2,5 @@
 
 package server
 
-// outsideHeap says that the stores take their memory from C.
-const outsideHeap = true
+// storesOutsideHeap says that the stores take their memory from C.
+const storesOutsideHeap = true

@@ -38,16 +38,16 @@ func hosts(both bool) func(*x509.Certificate) {
 	}
 }
 
-// impostor has the certificate of a machine of the cluster's, and another node's id.
-type impostor struct {
+// fakePeer has the certificate of a machine of the cluster's, and another node's id.
+type fakePeer struct {
 	t     *testing.T
 	tls   *tls.Config
-	of    claim
+	of    claimedIdentity
 	first *node
 }
 
-// claim is the node that it says it is.
-type claim struct {
+// claimedIdentity is the node that it says it is.
+type claimedIdentity struct {
 	id      identity.NodeID
 	name    string
 	cluster meta.ClusterID
@@ -55,7 +55,7 @@ type claim struct {
 }
 
 // claimed asks a node at the first one's peer port who the second one is.
-func claimed(t *testing.T, ca *authority, first, second *node) *impostor {
+func claimed(t *testing.T, ca *testCA, first, second *node) *fakePeer {
 	t.Helper()
 	ca.node("impostor", hosts(false))
 	cert, err := tls.LoadX509KeyPair(ca.file("impostor.pem"), ca.file("impostor.key"))
@@ -64,7 +64,7 @@ func claimed(t *testing.T, ca *authority, first, second *node) *impostor {
 	}
 	signers := x509.NewCertPool()
 	signers.AddCert(ca.cert)
-	x := &impostor{t: t, first: first, tls: &tls.Config{
+	x := &fakePeer{t: t, first: first, tls: &tls.Config{
 		MinVersion: tls.VersionTLS13, RootCAs: signers, ClientCAs: signers, ClientAuth: tls.RequireAndVerifyClientCert,
 		Certificates: []tls.Certificate{cert}, NextProtos: []string{"h2"},
 	}}
@@ -77,7 +77,7 @@ func claimed(t *testing.T, ca *authority, first, second *node) *impostor {
 	return x
 }
 
-func (x *impostor) peer(n *node) peerv1.PeerClient {
+func (x *fakePeer) peer(n *node) peerv1.PeerClient {
 	x.t.Helper()
 	pool := peers.NewPool(x.tls)
 	x.t.Cleanup(pool.Close)
@@ -89,7 +89,7 @@ func (x *impostor) peer(n *node) peerv1.PeerClient {
 }
 
 // connects tries to be the node in raft's streams, and returns why it is not.
-func (x *impostor) connects(boot uint64) (why error) {
+func (x *fakePeer) connects(boot uint64) (why error) {
 	x.t.Helper()
 	l, err := net.Listen("tcp", elsewhere+":0")
 	if err != nil {
@@ -133,7 +133,7 @@ func (x *impostor) connects(boot uint64) (why error) {
 }
 
 // joins tries to be taken in as the node.
-func (x *impostor) joins(boot uint64) error {
+func (x *fakePeer) joins(boot uint64) error {
 	_, err := x.peer(x.first).Join(x.t.Context(), &peerv1.JoinRequest{ClusterName: "waystation", ClusterId: x.of.cluster[:], Node: &peerv1.Node{
 		NodeId: x.of.id[:], Name: x.of.name, Boot: boot, Life: 1, PeerAddress: elsewhere + ":7403", Format: x.of.format, FeatureMin: 1, FeatureMax: 2,
 	}})

@@ -24,12 +24,12 @@ type clusterView struct {
 	health     *api.Health
 }
 
-const maxProducer = 128
+const maxProducerBytes = 128
 
 // OpenProducer implements api.Cluster: the epoch is meta's, and every partition
 // refuses the older ones before anybody learns it.
 func (c *clusterView) OpenProducer(ctx context.Context, producer string) (uint64, error) {
-	if producer == "" || len(producer) > maxProducer || !utf8.ValidString(producer) {
+	if producer == "" || len(producer) > maxProducerBytes || !utf8.ValidString(producer) {
 		return 0, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "producer", Message: "must be 1 to 128 bytes of UTF-8"}
 	}
 	epoch, err := c.node.calls.OpenProducer(ctx, producer)
@@ -39,11 +39,11 @@ func (c *clusterView) OpenProducer(ctx context.Context, producer string) (uint64
 	if err != nil {
 		return 0, err
 	}
-	return epoch, c.node.spread.everywhere(ctx, fenceRequest([]byte(producer), epoch))
+	return epoch, c.node.broadcaster.broadcast(ctx, fenceRequest([]byte(producer), epoch))
 }
 
-// quorum says why the node could not serve everything, or nil. It does not block.
-func (c *clusterView) quorum() error {
+// checkQuorum says why the node could not serve everything, or nil. It does not block.
+func (c *clusterView) checkQuorum() error {
 	for _, p := range c.partitions {
 		status := c.node.engine.Status(p.Group())
 		if status.Err != nil && !errors.Is(status.Err, cluster.ErrNoGroup) {
@@ -82,34 +82,34 @@ func (c *clusterView) Drain(ctx context.Context, node string, undo bool) error {
 	if undo {
 		state = meta.NodeActive
 	}
-	return c.node.events.names().Wrap(c.setState(ctx, node, state))
+	return c.node.events.names().Wrap(c.setNodeState(ctx, node, state))
 }
 
 // Remove implements api.Cluster.
 func (c *clusterView) Remove(ctx context.Context, node string) error {
-	return c.node.events.names().Wrap(c.setState(ctx, node, meta.NodeRemoved))
+	return c.node.events.names().Wrap(c.setNodeState(ctx, node, meta.NodeRemoved))
 }
 
-func (c *clusterView) setState(ctx context.Context, node string, state meta.NodeState) error {
+func (c *clusterView) setNodeState(ctx context.Context, node string, state meta.NodeState) error {
 	v := c.node.meta.View()
 	n, ok := v.NodeByName(node)
 	if id, err := identity.ParseNodeID(node); !ok && err == nil {
 		n, ok = v.Node(id)
 	}
 	if !ok && !c.node.caughtUp() {
-		return refusedBehind
+		return refusalCatchingUp
 	}
 	if !ok {
 		return &refuse.Refusal{Code: refuse.CodeNotFound, Field: "node", Message: "no node of the cluster has this name or id: see `nodes`"}
 	}
-	if why := lastOne(v, n.ID, state); why != "" {
+	if why := lastNodeReason(v, n.ID, state); why != "" {
 		return &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "node", Message: why}
 	}
 	if state == meta.NodeRemoved {
-		return c.removal(n.ID).run(ctx)
+		return c.newRemoval(n.ID).run(ctx)
 	}
 	if state == meta.NodeDraining {
-		joined(ctx, c.node.meta.Await, n.ID)
+		awaitJoined(ctx, c.node.meta.Await, n.ID)
 	}
 	return c.node.calls.SetNodeState(ctx, n.ID, state)
 }
@@ -117,9 +117,9 @@ func (c *clusterView) setState(ctx context.Context, node string, state meta.Node
 // joinWait is how long a drain waits for a node that joins.
 const joinWait = 8 * time.Second
 
-// joined waits until a node that joins is active. It says so itself once it is ready, which would end a drain
+// awaitJoined waits until a node that joins is active. It says so itself once it is ready, which would end a drain
 // that had begun by then. await is meta's.
-func joined(ctx context.Context, await func(context.Context, func(*meta.View) bool), id identity.NodeID) {
+func awaitJoined(ctx context.Context, await func(context.Context, func(*meta.View) bool), id identity.NodeID) {
 	limited, cancel := context.WithTimeout(ctx, joinWait)
 	defer cancel()
 	await(limited, func(v *meta.View) bool {
@@ -128,8 +128,8 @@ func joined(ctx context.Context, await func(context.Context, func(*meta.View) bo
 	})
 }
 
-// lastOne says why a node cannot go: there would be no other.
-func lastOne(v *meta.View, n identity.NodeID, state meta.NodeState) string {
+// lastNodeReason says why a node cannot go: there would be no other.
+func lastNodeReason(v *meta.View, n identity.NodeID, state meta.NodeState) string {
 	if state == meta.NodeActive {
 		return ""
 	}

@@ -16,13 +16,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// reportLimit is how long the others have to say what their replicas do. Who
+// reportTimeout is how long the others have to say what their replicas do. Who
 // does not is shown as unreachable.
-const reportLimit = time.Second
+const reportTimeout = time.Second
 
 // Describe implements api.Cluster: it asks every node.
 func (c *clusterView) Describe(ctx context.Context) *waystationv1.DescribeClusterResponse {
-	ctx, cancel := context.WithTimeout(ctx, reportLimit)
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	view := c.node.meta.View()
 	reports := c.node.member.ReportsWithEvents(ctx)
@@ -44,9 +44,9 @@ func (c *clusterView) Describe(ctx context.Context) *waystationv1.DescribeCluste
 		out.Operations = append(out.Operations, &waystationv1.Operation{At: timestamppb.New(time.UnixMilli(o.TimeMs)), Text: o.Text})
 	}
 	out.Events = mergeEvents(reports)
-	out.Moving = c.describe(0, meta.MetaGroup, view, reports, nil).GetMoving()
+	out.Moving = c.describeRaftGroup(0, meta.MetaGroup, view, reports, nil).GetMoving()
 	for _, p := range c.partitions {
-		out.Partitions = append(out.Partitions, c.describe(uint32(p.ID()), p.Group(), view, reports, nodes))
+		out.Partitions = append(out.Partitions, c.describeRaftGroup(uint32(p.ID()), p.Group(), view, reports, nodes))
 	}
 	return out
 }
@@ -55,7 +55,7 @@ func (c *clusterView) Describe(ctx context.Context) *waystationv1.DescribeCluste
 func (c *clusterView) stateOf(n *meta.Node, r *peerv1.ReportResponse) string {
 	switch {
 	case n.ID == c.node.stores.id.Node && n.State == meta.NodeActive:
-		if t := c.node.trouble(); t != "" {
+		if t := c.node.problem(); t != "" {
 			return t
 		}
 		return c.health.State()
@@ -70,11 +70,11 @@ func (c *clusterView) stateOf(n *meta.Node, r *peerv1.ReportResponse) string {
 	return r.GetState()
 }
 
-func (c *clusterView) describe(id uint32, g storage.GroupID, view *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse, nodes map[identity.NodeID]*waystationv1.Node) *waystationv1.Partition {
+func (c *clusterView) describeRaftGroup(id uint32, g storage.GroupID, view *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse, nodes map[identity.NodeID]*waystationv1.Node) *waystationv1.Partition {
 	d := &waystationv1.Partition{Id: id}
 	var leads *peerv1.GroupReport
 	for n, r := range reports {
-		x := groupOfReport(r, g)
+		x := groupReport(r, g)
 		if x == nil {
 			continue
 		}
@@ -94,17 +94,17 @@ func (c *clusterView) describe(id uint32, g storage.GroupID, view *meta.View, re
 		nodes[n].Leaders++
 	}
 	for _, v := range leads.GetVoters() {
-		d.Voters = append(d.Voters, nameOf(view, g, v))
+		d.Voters = append(d.Voters, replicaNodeID(view, g, v))
 	}
 	for _, v := range leads.GetLearners() {
-		d.Learners = append(d.Learners, nameOf(view, g, v))
+		d.Learners = append(d.Learners, replicaNodeID(view, g, v))
 	}
-	d.DurableCopies, d.Moving = (&durability{view, reports}).copies(g, leads), leads.GetMoves()
+	d.DurableCopies, d.Moving = (&copyCounter{view, reports}).durableCopies(g, leads), leads.GetMoves()
 	return d
 }
 
-// nameOf is the id of the node that a replica lies on.
-func nameOf(view *meta.View, g storage.GroupID, replica uint64) string {
+// replicaNodeID is the id of the node that a replica lies on.
+func replicaNodeID(view *meta.View, g storage.GroupID, replica uint64) string {
 	n, ok := view.NodeOf(g, storage.ReplicaID(replica))
 	if !ok {
 		return "?"
@@ -112,7 +112,7 @@ func nameOf(view *meta.View, g storage.GroupID, replica uint64) string {
 	return n.String()
 }
 
-func groupOfReport(r *peerv1.ReportResponse, g storage.GroupID) *peerv1.GroupReport {
+func groupReport(r *peerv1.ReportResponse, g storage.GroupID) *peerv1.GroupReport {
 	for _, x := range r.GetGroups() {
 		if storage.GroupID(x.GetGroup()) == g {
 			return x

@@ -64,12 +64,12 @@ func TestPartitionIsDescribedByItsNewestLeader(t *testing.T) {
 			v, reports := fourNodes()
 			x.change(reports[identity.NodeID{1}], reports[identity.NodeID{2}])
 			leader, second := &waystationv1.Node{}, &waystationv1.Node{}
-			got := (&clusterView{}).describe(7, 1, v, reports, map[identity.NodeID]*waystationv1.Node{{1}: leader, {2}: second})
+			got := (&clusterView{}).describeRaftGroup(7, 1, v, reports, map[identity.NodeID]*waystationv1.Node{{1}: leader, {2}: second})
 			equal(t, name, got, &waystationv1.Partition{
 				Id: 7, Leader: id(1), Voters: []string{id(1), id(2), id(3)}, Learners: []string{id(4)}, Applied: 94, BusyMs: 4, Moving: "moves of 1", DurableCopies: x.copies,
 			})
 			equal(t, name+": counts", fmt.Sprint(leader.Leaders, leader.Replicas, second.Leaders, second.Replicas), "1 1 0 1")
-			equal(t, name+": leader", leaderOf(reports, 1).GetReplica(), 11)
+			equal(t, name+": leader", leaderReport(reports, 1).GetReplica(), 11)
 		}
 	}
 }
@@ -77,17 +77,17 @@ func TestPartitionIsDescribedByItsNewestLeader(t *testing.T) {
 func TestWhichNodesMayLeave(t *testing.T) {
 	v, reports := fourNodes()
 	v.Nodes[2].State = meta.NodeRemoved // and still answers
-	equal(t, "a voter", counted(v, reports, identity.NodeID{2}), "meta counts on it: of 3 voters, 1 would be left")
+	equal(t, "a voter", removalBlocker(v, reports, identity.NodeID{2}), "meta counts on it: of 3 voters, 1 would be left")
 	delete(reports, identity.NodeID{2})
-	equal(t, "a learner", counted(v, reports, identity.NodeID{4}), "")
+	equal(t, "a learner", removalBlocker(v, reports, identity.NodeID{4}), "")
 	v.Nodes = v.Nodes[:2]
 	for other, want := range map[meta.NodeState]string{meta.NodeJoining: "", meta.NodeActive: "", meta.NodeDraining: "all others drain", meta.NodeRemoved: "is the only node"} {
 		v.Nodes[1].State = other
 		for _, to := range []meta.NodeState{meta.NodeDraining, meta.NodeRemoved} {
-			why, _, _ := strings.Cut(lastOne(v, identity.NodeID{1}, to), ":")
+			why, _, _ := strings.Cut(lastNodeReason(v, identity.NodeID{1}, to), ":")
 			equal(t, "beside a node that is "+other.String(), why, want)
 		}
-		equal(t, "undo", lastOne(v, identity.NodeID{1}, meta.NodeActive), "")
+		equal(t, "undo", lastNodeReason(v, identity.NodeID{1}, meta.NodeActive), "")
 	}
 }
 
@@ -98,7 +98,7 @@ func TestClusterListsItsMembersAndWorkers(t *testing.T) {
 	eventually(t, "removal by id", func() bool { return f.view.Remove(f.ctx, gone.String()) == nil })
 	f.join("zed", meta.Supported())
 	f.join("absent", meta.Supported())
-	equal(t, "missing", f.missing(), "absent, zed")
+	equal(t, "missing", f.absentNodes(), "absent, zed")
 	d, v, at := f.view.Describe(f.ctx), f.meta.View(), f.member.Addresses()
 	equal(t, "cluster", []any{d.ClusterId, d.Name, d.HashSeed, len(d.Nodes), len(d.Operations) > 0}, []any{v.Cluster.ID.String(), "fixture", f.member.Belonging().HashSeed, 3, true})
 	equal(t, "node", d.Nodes[1], &waystationv1.Node{
@@ -108,7 +108,7 @@ func TestClusterListsItsMembersAndWorkers(t *testing.T) {
 	equal(t, "silent node", d.Nodes[0].State, "down")
 	equal(t, "draining node", f.view.stateOf(&meta.Node{ID: f.stores.id.Node, State: meta.NodeDraining}, &peerv1.ReportResponse{State: "serving"}), "draining")
 	equal(t, "troubled node", f.view.stateOf(&meta.Node{State: meta.NodeActive}, &peerv1.ReportResponse{State: "disk full"}), "disk full")
-	r := routing{member: f.member, self: f.stores.id.Node, view: f.meta.View}
+	r := routingView{member: f.member, self: f.stores.id.Node, view: f.meta.View}
 	equal(t, "self", r.Self(), route.Node{ID: r.self.String(), PeerAddr: at.Peer, GRPCAddr: at.GRPC})
 	equal(t, "nodes with an address", r.Nodes(), nil)
 	leader, _ := r.Leader(1)
@@ -153,17 +153,17 @@ func TestWorkerPageEndsAtTheFirstLimit(t *testing.T) {
 		"one large worker": {answer(false, worker("a", 4*mib), worker("b", 0))},
 		"shortest answer":  {answer(true, worker("c", 0)), answer(true, worker("a", 0)), answer(true, worker("b", 0)), answer(true)},
 	} {
-		r := newRoll(time.Now())
+		r := newWorkerList(time.Now())
 		for _, a := range answers {
 			r.add("n", a)
 		}
 		list, cursor := r.page(10)
-		equal(t, name, []any{len(list), cursor}, []any{1, workerName{name: "a"}.cursor()})
+		equal(t, name, []any{len(list), cursor}, []any{1, workerKey{name: "a"}.cursor()})
 	}
 	order := []*peerv1.KnownWorker{{Connected: true, SinceMs: 8}, {Connected: true, SinceMs: 9}, {SinceMs: 1}, {SinceMs: 2}}
 	for i, x := range order {
 		for j, y := range order {
-			equal(t, fmt.Sprint(i, " is newer than ", j), later(x, y), i < j)
+			equal(t, fmt.Sprint(i, " is newer than ", j), isNewerReport(x, y), i < j)
 		}
 	}
 }

@@ -29,8 +29,8 @@ func TestFailedDiskEndsTheNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer lock.Close()
-	r := &run{cfg: cfg, stdout: io.Discard, logger: slog.New(slog.DiscardHandler), registry: prometheus.NewRegistry(), fatal: make(chan error, 1)}
-	r.founder = &founder{cfg: &r.cfg}
+	r := &instance{cfg: cfg, stdout: io.Discard, logger: slog.New(slog.DiscardHandler), registry: prometheus.NewRegistry(), fatal: make(chan error, 1)}
+	r.bootstrap = &bootstrapper{cfg: &r.cfg}
 	ended := make(chan error, 1)
 	go func() { ended <- r.run(context.Background()) }()
 	deadline := time.NewTimer(time.Minute)
@@ -67,23 +67,23 @@ func TestFailedDiskEndsTheNode(t *testing.T) {
 
 func TestSizesFitTheMemory(t *testing.T) {
 	for _, memory := range []int64{128 * mib, 230 * mib, 256 * mib, 512 * mib, 1024 * mib, 4096 * mib, 65536 * mib} {
-		s := sizes{memory: memory}
+		s := resourcePlan{memory: memory}
 		l := config.Default().Limits
-		outside := s.stores()
+		outside := s.storeBytes()
 		if s.heap() < memory/2 || memory >= 230*mib && s.heap()+outside > memory {
 			t.Errorf("%d MiB: heap %d MiB and stores %d MiB", memory/mib, s.heap()/mib, outside/mib)
 		}
 		// What is counted must leave room for what is not.
-		if held := int64(s.intake(&l)) + s.bodies() + memory/8; held > s.heap()*2/3 && memory >= 230*mib {
+		if held := int64(s.intakeBytes(&l)) + s.httpBodyBytes() + memory/8; held > s.heap()*2/3 && memory >= 230*mib {
 			t.Errorf("%d MiB: %d MiB of buffers in a heap of %d MiB", memory/mib, held/mib, s.heap()/mib)
 		}
-		if w := limits(&l); s.message() < w.MessageBytes() || s.intake(&l) < w.MessageBytes() {
-			t.Errorf("%d MiB: message %d MiB, intake %d MiB", memory/mib, s.message()/mib, s.intake(&l)/mib)
+		if w := wireLimits(&l); s.maxMessageBytes() < w.MessageBytes() || s.intakeBytes(&l) < w.MessageBytes() {
+			t.Errorf("%d MiB: message %d MiB, intake %d MiB", memory/mib, s.maxMessageBytes()/mib, s.intakeBytes(&l)/mib)
 		}
 	}
 	l := config.Default().Limits
 	l.IntakeBytes = 77 * config.MiB
-	if got := (sizes{memory: 256 * mib}).intake(&l); got != 77*mib {
+	if got := (resourcePlan{memory: 256 * mib}).intakeBytes(&l); got != 77*mib {
 		t.Errorf("--intake-bytes is not heard: %d", got)
 	}
 }

@@ -19,33 +19,33 @@ import (
 // Free space is measured once a second, and more often as soon as a fast writer could use up most of the
 // reserve by then.
 const (
-	lookAtDisk       = time.Second
-	lookAtScarceDisk = 100 * time.Millisecond
-	scarceReserves   = 8 // so many times the reserve are left
+	diskPollInterval       = time.Second
+	scarceDiskPollInterval = 100 * time.Millisecond
+	scarceReserveFactor    = 8 // so many times the reserve are left
 )
 
-// hardShare of the reserve is the hard reserve: with less, a follower acknowledges
+// hardReserveDivisor of the reserve is the hard reserve: with less, a follower acknowledges
 // nothing and this node leads nothing. The ballast is of the same size.
-const hardShare = 4
+const hardReserveDivisor = 4
 
-// disk knows how much may still be written where the data folder is. The other nodes
+// diskMonitor knows how much may still be written where the data folder is. The other nodes
 // hear of it in heartbeats: a partition takes packets as long as a majority of its
 // voters is above the reserve. Settlements and expiry, which make room, always go on.
-type disk struct {
-	dir     string
-	reserve int64 // bytes
-	measure func(dir string) (free int64, known bool)
-	free    atomic.Int64 // bytes; -1: unknown
-	low     atomic.Bool
-	hard    atomic.Bool
-	quota   atomic.Bool // less may be written than is free: there is no ballast then
-	logger  *slog.Logger
+type diskMonitor struct {
+	dir              string
+	reserve          int64 // bytes
+	measure          func(dir string) (free int64, known bool)
+	free             atomic.Int64 // bytes; -1: unknown
+	belowReserve     atomic.Bool
+	belowHardReserve atomic.Bool
+	quotaReached     atomic.Bool // less may be written than is free: there is no ballast then
+	logger           *slog.Logger
 	// makeRoom is called every time that too little is found to be free. It does not block.
 	makeRoom func()
 }
 
-func newDisk(dir string, reserve int64, measure func(string) (int64, bool), logger *slog.Logger, reg prometheus.Registerer) (*disk, error) {
-	d := &disk{dir: dir, reserve: reserve, measure: measure, logger: logger}
+func newDiskMonitor(dir string, reserve int64, measure func(string) (int64, bool), logger *slog.Logger, reg prometheus.Registerer) (*diskMonitor, error) {
+	d := &diskMonitor{dir: dir, reserve: reserve, measure: measure, logger: logger}
 	free := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "waystation_disk_free_bytes", Help: "Free space where the data folder is; -1 where it cannot be measured.",
 	}, func() float64 { return float64(d.free.Load()) })
@@ -55,69 +55,69 @@ func newDisk(dir string, reserve int64, measure func(string) (int64, bool), logg
 	if err := errors.Join(reg.Register(free), reg.Register(reserved)); err != nil {
 		return nil, err
 	}
-	d.look()
+	d.poll()
 	return d, nil
 }
 
 // watch measures until ctx ends.
-func (d *disk) watch(ctx context.Context) {
+func (d *diskMonitor) watch(ctx context.Context) {
 	tick := time.NewTimer(0)
 	defer tick.Stop()
 	var made time.Time // room was, last
 	for {
 		select {
 		case <-tick.C:
-			d.look()
-			if now := time.Now(); d.low.Load() && now.Sub(made) >= lookAtDisk {
+			d.poll()
+			if now := time.Now(); d.belowReserve.Load() && now.Sub(made) >= diskPollInterval {
 				made = now
 				d.makeRoom()
 			}
-			tick.Reset(cadence.Until(time.Now(), d.every()))
+			tick.Reset(cadence.Until(time.Now(), d.pollInterval()))
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// every is how often to look.
-func (d *disk) every() time.Duration {
-	if free := d.free.Load(); free >= 0 && free < scarceReserves*d.reserve {
-		return lookAtScarceDisk
+// pollInterval is how often to look.
+func (d *diskMonitor) pollInterval() time.Duration {
+	if free := d.free.Load(); free >= 0 && free < scarceReserveFactor*d.reserve {
+		return scarceDiskPollInterval
 	}
-	return lookAtDisk
+	return diskPollInterval
 }
 
-func (d *disk) look() {
+func (d *diskMonitor) poll() {
 	free, known := d.measure(d.dir)
 	if !known {
 		d.free.Store(-1)
 		return
 	}
 	d.free.Store(free)
-	low, hard := free < d.reserve, free < d.reserve/hardShare
-	if wasLow, wasHard := d.low.Swap(low), d.hard.Swap(hard); low != wasLow || hard != wasHard {
+	low, hard := free < d.reserve, free < d.reserve/hardReserveDivisor
+	if wasLow, wasHard := d.belowReserve.Swap(low), d.belowHardReserve.Swap(hard); low != wasLow || hard != wasHard {
 		d.logger.Warn("disk space", slog.Int64("free_bytes", free), slog.Int64("reserve_bytes", d.reserve), slog.Int64("free_inodes", freeInodes(d.dir)),
 			slog.Bool("publishing_stopped", low), slog.Bool("acknowledging_stopped", hard), d.event(free))
 	}
-	if err := d.keepBallast(free); err != nil {
+	if err := d.ensureBallast(free); err != nil {
 		d.logger.Warn("no ballast: the disk may fill up to its last byte", slog.Any("error", err))
 	}
 }
 
 // event describes the state that the disk has just entered.
-func (d *disk) event(free int64) slog.Attr {
+func (d *diskMonitor) event(free int64) slog.Attr {
 	space := fmt.Sprintf("%d MiB are free in %s, and --disk-reserve is %d MiB", free/mib, d.dir, d.reserve/mib)
 	switch {
-	case d.hard.Load():
+	case d.belowHardReserve.Load():
 		return event.DiskFull.Because(space + ": the node acknowledges nothing and hands its leaderships over; make room")
-	case d.low.Load():
+	case d.belowReserve.Load():
 		return event.DiskLow.Because(space + ": packets are refused unless a majority of voters has room; make room")
 	}
 	return event.DiskOK.Because(space)
 }
 
-// told is the headroom that the other nodes hear of.
-func (d *disk) told() int64 {
+// reportedHeadroom is the headroom that the other nodes hear of.
+func (d *diskMonitor) reportedHeadroom() int64 {
 	if d.full() {
 		return member.DiskFull
 	}
@@ -126,32 +126,34 @@ func (d *disk) told() int64 {
 
 // headroom is how many bytes may be written until the reserve begins, negative
 // under it.
-func (d *disk) headroom() int64 {
+func (d *diskMonitor) headroom() int64 {
 	if free := d.free.Load(); free >= 0 {
 		return free - d.reserve
 	}
 	return 1<<63 - 1
 }
 
-// left is headroom, if the free space can be measured.
-func (d *disk) left() (bytes int64, known bool) { return d.headroom(), d.free.Load() >= 0 }
+// knownHeadroom is headroom, if the free space can be measured.
+func (d *diskMonitor) knownHeadroom() (bytes int64, known bool) {
+	return d.headroom(), d.free.Load() >= 0
+}
 
-// spare is how many bytes may be copied to make room: a quarter of what is above the hard reserve, as
+// spillAllowance is how many bytes may be copied to make room: a quarter of what is above the hard reserve, as
 // tables are written twice, and the log is cut only then. Under it little is left, which must not end:
 // a single packet that waits may be in the way of all that would make room.
-func (d *disk) spare() int64 {
+func (d *diskMonitor) spillAllowance() int64 {
 	free, known := d.measure(d.dir)
 	if !known {
 		return math.MaxInt64
 	}
-	return max(free-d.reserve/hardShare, free/4) / 4
+	return max(free-d.reserve/hardReserveDivisor, free/4) / 4
 }
 
 // full says that the hard reserve is reached.
-func (d *disk) full() bool { return d.hard.Load() }
+func (d *diskMonitor) full() bool { return d.belowHardReserve.Load() }
 
-// room says whether bytes more of a snapshot may be written.
-func (d *disk) room(bytes int64) error {
+// checkSnapshotSpace says whether bytes more of a snapshot may be written.
+func (d *diskMonitor) checkSnapshotSpace(bytes int64) error {
 	free, known := d.measure(d.dir)
 	if known && free-bytes < d.reserve {
 		return fmt.Errorf("no room for a snapshot: %d bytes are free, %d of them are the reserve", free, d.reserve)
@@ -159,12 +161,12 @@ func (d *disk) room(bytes int64) error {
 	return nil
 }
 
-// trouble is what the disk's state is called.
-func (d *disk) trouble() string {
+// problem is what the disk's state is called.
+func (d *diskMonitor) problem() string {
 	switch {
-	case d.hard.Load():
+	case d.belowHardReserve.Load():
 		return "disk full"
-	case d.low.Load():
+	case d.belowReserve.Load():
 		return "disk nearly full"
 	}
 	return ""

@@ -11,7 +11,7 @@ func diskFree(dir string) (int64, bool) {
 	if err != nil {
 		return 0, false
 	}
-	return writable(&s), true
+	return writableBytes(&s), true
 }
 
 func statfs(dir string) (s syscall.Statfs_t, err error) {
@@ -22,10 +22,10 @@ func statfs(dir string) (s syscall.Statfs_t, err error) {
 	}
 }
 
-// writable computes the free bytes from statfs(2). Blocks are counted in units of f_frsize; f_bsize is the
+// writableBytes computes the free bytes from statfs(2). Blocks are counted in units of f_frsize; f_bsize is the
 // preferred size of a transfer, which some file systems (FUSE, NFS) set to a megabyte. f_bavail leaves out
 // the blocks that are reserved for root.
-func writable(s *syscall.Statfs_t) int64 {
+func writableBytes(s *syscall.Statfs_t) int64 {
 	unit := s.Frsize
 	if unit <= 0 {
 		unit = s.Bsize // from kernels and file systems that leave f_frsize out

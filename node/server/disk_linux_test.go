@@ -20,7 +20,7 @@ func TestFreeSpaceOfFileSystems(t *testing.T) {
 		"no inode left":         {syscall.Statfs_t{Bsize: 4096, Frsize: 4096, Bavail: many, Files: many}, 0},
 		"unlimited":             {syscall.Statfs_t{Bsize: 4096, Frsize: 4096, Bavail: 1 << 63, Files: 1, Ffree: ^uint64(0)}, maxFree},
 	} {
-		if got := writable(&c.s); got != c.want {
+		if got := writableBytes(&c.s); got != c.want {
 			t.Errorf("%s: %d bytes free, want %d", name, got, c.want)
 		}
 	}

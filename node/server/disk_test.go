@@ -20,8 +20,8 @@ import (
 )
 
 // testDisk has a reserve of 4,000 bytes. Negative free space cannot be measured.
-func testDisk(t *testing.T, free *atomic.Int64) *disk {
-	d, err := newDisk(t.TempDir(), 4000, func(string) (int64, bool) { return max(free.Load(), 0), free.Load() >= 0 }, noLog(), prometheus.NewRegistry())
+func testDisk(t *testing.T, free *atomic.Int64) *diskMonitor {
+	d, err := newDiskMonitor(t.TempDir(), 4000, func(string) (int64, bool) { return max(free.Load(), 0), free.Load() >= 0 }, noLog(), prometheus.NewRegistry())
 	must(t, err)
 	return d
 }
@@ -43,16 +43,16 @@ func TestDiskThresholds(t *testing.T) {
 		{32000, 28000, 7750, ""},
 	} {
 		free.Store(x.free)
-		d.look()
-		left, known := d.left()
+		d.poll()
+		left, known := d.knownHeadroom()
 		equal(t, fmt.Sprint(x.free, " free"),
-			[]any{d.told(), d.spare(), d.trouble(), left, known, d.every() == time.Second, d.room(0) == nil, d.room(1) == nil},
+			[]any{d.reportedHeadroom(), d.spillAllowance(), d.problem(), left, known, d.pollInterval() == time.Second, d.checkSnapshotSpace(0) == nil, d.checkSnapshotSpace(1) == nil},
 			[]any{x.told, x.spare, x.trouble, x.free - 4000, true, x.free >= 32000, x.free >= 4000, x.free > 4000})
 	}
 	free.Store(-1)
-	d.look()
-	_, known := d.left()
-	equal(t, "not measured", []any{d.told(), d.spare(), d.trouble(), known, d.every(), d.room(1)}, []any{int64(math.MaxInt64), int64(math.MaxInt64), "", false, time.Second, nil})
+	d.poll()
+	_, known := d.knownHeadroom()
+	equal(t, "not measured", []any{d.reportedHeadroom(), d.spillAllowance(), d.problem(), known, d.pollInterval(), d.checkSnapshotSpace(1)}, []any{int64(math.MaxInt64), int64(math.MaxInt64), "", false, time.Second, nil})
 }
 
 func TestRoomIsMadeOnceASecondWhileLow(t *testing.T) {
@@ -78,19 +78,19 @@ func TestBallastThresholds(t *testing.T) {
 	size := func() int { data, _ := os.ReadFile(path); return len(data) }
 	for _, x := range [][2]int{{11999, 0}, {12000, 1000}, {-1, 1000}, {1000, 1000}, {999, 0}, {12000, 1000}} {
 		free.Store(int64(x[0]))
-		releaseBallast(d.dir, d.reserve, d.measure, noLog())
-		d.look()
+		removeBallastIfFull(d.dir, d.reserve, d.measure, noLog())
+		d.poll()
 		equal(t, fmt.Sprint("ballast with ", x[0], " free"), size(), x[1])
 	}
 	d.reserve = 2000
-	d.look()
+	d.poll()
 	equal(t, "ballast of another reserve", size(), 500)
-	equal(t, "dropped", d.dropBallast(syscall.EDQUOT), true)
-	d.look()
-	equal(t, "made again under a quota", d.dropBallast(syscall.EDQUOT), false)
+	equal(t, "dropped", d.removeBallastForQuota(syscall.EDQUOT), true)
+	d.poll()
+	equal(t, "made again under a quota", d.removeBallastForQuota(syscall.EDQUOT), false)
 	file, err := os.Create(path)
 	must(t, err)
-	must(t, errors.Join(fill(file, mib+1), file.Close()))
+	must(t, errors.Join(writeZeros(file, mib+1), file.Close()))
 	equal(t, "filled", size(), mib+1)
 }
 
@@ -99,16 +99,16 @@ func TestOnlyAFullDiskIsAwaited(t *testing.T) {
 		cfg, dir := config.Default(), filepath.Join(t.TempDir(), "unmeasured")
 		for err, want := range map[error]time.Duration{syscall.EIO: 0, syscall.ENOSPC: time.Second, syscall.EDQUOT: 31 * time.Second} {
 			begin := time.Now()
-			equal(t, "starts again", AwaitRoom(t.Context(), ended(dir, err), &cfg, noLog()), want > 0)
+			equal(t, "starts again", AwaitDiskSpace(t.Context(), wrapDiskFull(dir, err), &cfg, noLog()), want > 0)
 			equal(t, err.Error(), time.Since(begin), want)
 		}
 		free := int64(16*mib - 3)
-		awaitRoom(t.Context(), dir, 0, func(string) (int64, bool) { free++; return free, true }, noLog())
+		awaitFreeBytes(t.Context(), dir, 0, func(string) (int64, bool) { free++; return free, true }, noLog())
 		equal(t, "room without a reserve", free, 16*mib)
 	})
 }
 
 func TestVoterExactlyAtItsReserveHasRoom(t *testing.T) {
-	b := brakes{headroom: func(n identity.NodeID) (int64, bool) { return -int64(n[0]), true }}
-	equal(t, "full", []bool{b.full([]identity.NodeID{{0}}), b.full([]identity.NodeID{{0}, {1}})}, []bool{false, true})
+	b := admissionControl{headroom: func(n identity.NodeID) (int64, bool) { return -int64(n[0]), true }}
+	equal(t, "full", []bool{b.majorityLacksDisk([]identity.NodeID{{0}}), b.majorityLacksDisk([]identity.NodeID{{0}, {1}})}, []bool{false, true})
 }

@@ -74,8 +74,8 @@ func (k faultKind) String() string {
 	return [...]string{"one write fails", "writes fail", "one read fails", "reads fail", "all fails"}[k]
 }
 
-// badDisk fails from its n-th operation of a kind on, counted from the start or from when the node serves.
-type badDisk struct {
+// failingDisk fails from its n-th operation of a kind on, counted from the start or from when the node serves.
+type failingDisk struct {
 	t    *testing.T
 	dir  string
 	kind faultKind
@@ -87,15 +87,15 @@ type badDisk struct {
 	dead atomic.Bool                // one failed after which nothing may be acknowledged
 }
 
-func newBadDisk(t *testing.T, i int) *badDisk {
+func newBadDisk(t *testing.T, i int) *failingDisk {
 	rng := rand.New(rand.NewPCG(uint64(i), 5))
-	x := &badDisk{t: t, dir: filepath.Join(t.TempDir(), "waystation-data"), kind: faultKind(i) % faultKinds, late: rng.IntN(3) > 0}
+	x := &failingDisk{t: t, dir: filepath.Join(t.TempDir(), "waystation-data"), kind: faultKind(i) % faultKinds, late: rng.IntN(3) > 0}
 	x.n = 1 + rng.Int64N(100) // a start has some dozens
 	x.bad.Store(!x.late)
 	return x
 }
 
-func (x *badDisk) String() string {
+func (x *failingDisk) String() string {
 	at := "never came to it"
 	if op := x.hit.Load(); op != nil {
 		at = op.Path[len(x.dir):]
@@ -108,7 +108,7 @@ func (x *badDisk) String() string {
 }
 
 // MaybeError implements errorfs.Injector.
-func (x *badDisk) MaybeError(op errorfs.Op) error {
+func (x *failingDisk) MaybeError(op errorfs.Op) error {
 	read := op.Kind.ReadOrWrite() == errorfs.OpIsRead
 	if !x.bad.Load() || !strings.HasPrefix(op.Path, x.dir) || read && x.kind < oneRead || !read && (x.kind == oneRead || x.kind == allReads) {
 		return nil
@@ -127,7 +127,7 @@ func (x *badDisk) MaybeError(op errorfs.Op) error {
 }
 
 // life runs a node on the disk, with clients, and says what it came to.
-func (x *badDisk) life(b *books) string {
+func (x *failingDisk) life(b *packetLedger) string {
 	lossy, err := faultfs.NewLossyFS(faultfs.LossyConfig{Dir: x.dir, Seed: uint64(x.n), Through: 30})
 	if err != nil {
 		x.t.Fatal(err)
@@ -157,7 +157,7 @@ func (x *badDisk) life(b *books) string {
 }
 
 // load reads, publishes and works until the node ends, or a while.
-func (x *badDisk) load(n *node, b *books) {
+func (x *failingDisk) load(n *node, b *packetLedger) {
 	ctx, cancel := context.WithCancel(x.t.Context())
 	defer cancel()
 	var clients sync.WaitGroup
@@ -182,7 +182,7 @@ func (x *badDisk) load(n *node, b *books) {
 }
 
 // named wants a node that ended to say that it was for the disk.
-func (x *badDisk) named(err error) {
+func (x *failingDisk) named(err error) {
 	op := x.hit.Load()
 	if op == nil || !errors.Is(err, syscall.EIO) || errors.Is(err, storage.ErrCorrupt) {
 		x.t.Errorf("%v: the node ended, and does not say that it was for the disk: %v", x, err)

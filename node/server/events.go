@@ -15,22 +15,22 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// events records the events in a node's log, and has the log call nodes by their names.
-type events struct {
-	journal event.Journal
-	source  atomic.Pointer[identity.Names] // nil until the data folder is open
+// eventRecorder records the eventRecorder in a node's log, and has the log call nodes by their names.
+type eventRecorder struct {
+	journal    event.Journal
+	nameSource atomic.Pointer[identity.Names] // nil until the data folder is open
 }
 
 // logger returns the logger that all parts of the node use.
-func (e *events) logger(to *slog.Logger) *slog.Logger {
+func (e *eventRecorder) logger(to *slog.Logger) *slog.Logger {
 	return slog.New(e.journal.Handler(to.Handler(), e.names().Text))
 }
 
-func (e *events) useNames(names identity.Names) { e.source.Store(&names) }
+func (e *eventRecorder) setNames(names identity.Names) { e.nameSource.Store(&names) }
 
-func (e *events) names() identity.Names {
+func (e *eventRecorder) names() identity.Names {
 	return func(id identity.NodeID) string {
-		if names := e.source.Load(); names != nil {
+		if names := e.nameSource.Load(); names != nil {
 			return (*names)(id)
 		}
 		return ""
@@ -47,8 +47,8 @@ func (n *node) latestEvents() (list []*waystationv1.Event) {
 	return list
 }
 
-// sameIncident is how far apart two nodes may notice the same event of a third one.
-const sameIncident = 10 * time.Second
+// sameIncidentWindow is how far apart two nodes may notice the same event of a third one.
+const sameIncidentWindow = 10 * time.Second
 
 // mergeEvents returns the latest events of each kind that the nodes report, oldest first. An incident that several
 // nodes noticed is listed once.
@@ -68,7 +68,7 @@ func mergeEvents(reports map[identity.NodeID]*peerv1.ReportResponse) (merged []*
 	kept := map[string][]reported{}
 	for _, e := range slices.Backward(all) {
 		same := func(k reported) bool {
-			return k.by != e.by && k.GetNode() == e.GetNode() && k.at.Sub(e.at) <= sameIncident
+			return k.by != e.by && k.GetNode() == e.GetNode() && k.at.Sub(e.at) <= sameIncidentWindow
 		}
 		if list := kept[e.GetName()]; len(list) < event.PerName && !slices.ContainsFunc(list, same) {
 			kept[e.GetName()], merged = append(list, e), append(merged, e.Event)

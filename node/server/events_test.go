@@ -27,12 +27,12 @@ func TestIncidentsAreDescribed(t *testing.T) {
 	f.disk.reserve = 8 * mib
 	for _, left := range []int64{9, 7, 1, 9} {
 		free.Store(left * mib)
-		f.disk.look()
-		if why := f.brakes.why(1); left == 7 && !strings.Contains(why().Message, "under their reserve: self") {
+		f.disk.poll()
+		if why := f.admission.refusalFor(1); left == 7 && !strings.Contains(why().Message, "under their reserve: self") {
 			t.Errorf("refused with %v", why())
 		}
 	}
-	f.noteTrouble("clock off by 3s")
+	f.logClockProblem("clock off by 3s")
 	f.quarantine(2)
 	f.logger.Warn("test", event.ReplicaStopped.Because("dial "+f.stores.id.Node.String()))
 	var got strings.Builder
@@ -75,10 +75,10 @@ func TestEveryRefusalIsLoggedInFewLines(t *testing.T) {
 		var log strings.Builder
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		port := &crowd{most: 7}
+		port := &limitListener{limit: 7}
 		watchRefusals(ctx, slog.New(slog.NewTextHandler(&log, nil)), func() []actors.Overload {
 			port.refused.Store(min(port.refused.Load()+10, 42))
-			return (&ports{http: port, grpc: &crowd{}}).overloads()
+			return (&ports{http: port, grpc: &limitListener{}}).overloads()
 		})
 		want := `count=32 event=refused cause="http_connections, 42 since the node started: the port is at its limit of 7`
 		if got := log.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "count=10 ") || !strings.Contains(got, want) {
@@ -106,7 +106,7 @@ func TestHTTPRefusalForMemoryIsCounted(t *testing.T) {
 		}
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "http://127.0.0.1/v1/repos/r/packets", post)
 		r.Header.Set("Expect", "100-continue") // a refused body is not read
-		f.run.front.http.Handler.ServeHTTP(w, r)
+		f.run.servers.http.Handler.ServeHTTP(w, r)
 		if w.Code == http.StatusTooManyRequests {
 			refusal = w.Body.String()
 		}

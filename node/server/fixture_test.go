@@ -77,7 +77,7 @@ type fixture struct {
 	ctx    context.Context
 	view   *clusterView
 	banner chan struct{}
-	run    *run
+	run    *instance
 }
 
 // Write takes the banner.
@@ -95,8 +95,8 @@ func newFixture(t *testing.T, h Hooks) *fixture {
 	h.Disk = vfs.NewMem()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	f := &fixture{t: t, ctx: ctx, banner: make(chan struct{})}
-	r := &run{cfg: cfg, stdout: f, logger: noLog(), registry: prometheus.NewRegistry(), fatal: make(chan error, 1), hooks: h}
-	r.founder = &founder{cfg: &r.cfg}
+	r := &instance{cfg: cfg, stdout: f, logger: noLog(), registry: prometheus.NewRegistry(), fatal: make(chan error, 1), hooks: h}
+	r.bootstrap = &bootstrapper{cfg: &r.cfg}
 	over := make(chan struct{})
 	go func() {
 		defer close(over)
@@ -111,7 +111,7 @@ func newFixture(t *testing.T, h Hooks) *fixture {
 		t.Fatal("the node did not start")
 	}
 	f.node, f.view, f.run = r.node, r.view, r
-	f.tending()
+	f.stopTasks()
 	f.tasks.Wait()
 	return f
 }
@@ -147,7 +147,7 @@ func (f *fixture) eachPartition(what, want string, read func(*repository.Machine
 
 func (f *fixture) quarantine(g storage.GroupID) {
 	f.t.Helper()
-	f.damaged(storage.Damage{Group: g, Err: storage.ErrCorrupt})
+	f.reportDamage(storage.Damage{Group: g, Err: storage.ErrCorrupt})
 	eventually(f.t, "quarantine", func() bool { return errors.Is(f.engine.Status(g).Err, cluster.ErrQuarantined) })
 }
 

@@ -33,8 +33,8 @@ func BenchmarkFrames(b *testing.B) {
 	}
 }
 
-// frames has packets of many repositories in turn, each with its producer's position.
-type frames struct {
+// benchFrames has packets of many repositories in turn, each with its producer's position.
+type benchFrames struct {
 	content  []byte
 	producer string
 	sent     int
@@ -42,7 +42,7 @@ type frames struct {
 
 const framesRepos = 1000
 
-func (f *frames) next(size int) []byte {
+func (f *benchFrames) next(size int) []byte {
 	var frame []byte
 	for range size {
 		frame = wire.AppendFramePacket(frame, &wire.PacketFields{
@@ -61,7 +61,7 @@ func benchmarkFrames(b *testing.B, size, ahead int) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	f := frames{content: make([]byte, 1024), producer: fmt.Sprintf("bench-%d", time.Now().UnixNano())}
+	f := benchFrames{content: make([]byte, 1024), producer: fmt.Sprintf("bench-%d", time.Now().UnixNano())}
 	receipts := 0
 	receive := func() {
 		var answer codec.Raw

@@ -17,7 +17,7 @@ import (
 // refused says whether a packet of a repository is refused for now, and what for.
 func (n *node) refused(repo string) string {
 	n.t.Helper()
-	var f fault
+	var f errorResponse
 	switch status := n.http("POST", "/v1/repos/"+repo+"/packets", "x", &f); status {
 	case http.StatusOK, http.StatusServiceUnavailable:
 		return ""
@@ -103,7 +103,7 @@ func TestDiskOfAnyVoter(t *testing.T) {
 // packets are refused, with a short delay, and others are taken.
 func TestSnapshotSlowsPublishing(t *testing.T) {
 	t.Parallel()
-	n := startWith(t, dataDir(t), server.Hooks{Strain: func() float64 { return 1 }})
+	n := startWith(t, dataDir(t), server.Hooks{LogPressure: func() float64 { return 1 }})
 	taken, slowed := false, false
 	await(t, "packets that are refused and packets that are not", func() bool {
 		switch why := n.refused("acme/api"); {

@@ -8,7 +8,7 @@ import (
 
 // FuzzTexts: what clients give back or make up is read or refused.
 func FuzzTexts(f *testing.F) {
-	f.Add(workerName{"ci", "w1"}.cursor())
+	f.Add(workerKey{"ci", "w1"}.cursor())
 	f.Add("2026-12-01T08:00:00.5+01:00")
 	f.Add("earliest")
 	f.Fuzz(func(t *testing.T, text string) {
@@ -22,7 +22,7 @@ func FuzzTexts(f *testing.F) {
 			return
 		}
 		c := repository.GroupConfig{Start: start, StartMs: at}
-		if s, again, ok := parseStart(startText(&c)); !ok || s != start || again != at {
+		if s, again, ok := parseStart(formatStart(&c)); !ok || s != start || again != at {
 			t.Fatalf("start %q: %d ms came back as %d", text, at, again)
 		}
 	})

@@ -18,35 +18,35 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// groups are the cluster's consumer groups. Meta knows them all; one is active
+// groupRegistry are the cluster's consumer groupRegistry. Meta knows them all; one is active
 // here once every partition has applied it.
-type groups struct {
-	calls  *meta.Calls
-	store  *meta.Store
-	spread *spreader
-	seed   *config.Seed
-	logger *slog.Logger
+type groupRegistry struct {
+	calls       *meta.Calls
+	store       *meta.Store
+	broadcaster *partitionBroadcaster
+	seed        *config.Seed
+	logger      *slog.Logger
 	// caughtUp says whether store has all that was decided before this node's start.
 	caughtUp func() bool
-	// forget ends what goes on here for a group that was deleted, changed has it go by
+	// onDelete ends what goes on here for a group that was deleted, changed has it go by
 	// new settings.
-	forget  func(repository.GroupID)
-	changed func(repository.GroupConfig)
+	onDelete func(repository.GroupID)
+	onUpdate func(repository.GroupConfig)
 
-	active atomic.Pointer[map[string]repository.GroupConfig] // replaced whole, under mu
-	mu     sync.Mutex
-	making map[string]chan struct{} // closed when the attempt is over
-	since  map[uint32]time.Time     // when this node first had the active groups, by id
+	active      atomic.Pointer[map[string]repository.GroupConfig] // replaced whole, under mu
+	mu          sync.Mutex
+	creating    map[string]chan struct{} // closed when the attempt is over
+	activeSince map[uint32]time.Time     // when this node first had the active groups, by id
 }
 
-func newGroups(calls *meta.Calls, store *meta.Store, spread *spreader, seed *config.Seed, logger *slog.Logger) *groups {
-	g := &groups{calls: calls, store: store, spread: spread, seed: seed, logger: logger, making: make(map[string]chan struct{}), since: make(map[uint32]time.Time)}
+func newGroupRegistry(calls *meta.Calls, store *meta.Store, spread *partitionBroadcaster, seed *config.Seed, logger *slog.Logger) *groupRegistry {
+	g := &groupRegistry{calls: calls, store: store, broadcaster: spread, seed: seed, logger: logger, creating: make(map[string]chan struct{}), activeSince: make(map[uint32]time.Time)}
 	g.active.Store(&map[string]repository.GroupConfig{})
 	return g
 }
 
 // Group returns an active group.
-func (g *groups) Group(name string) (repository.GroupConfig, bool) {
+func (g *groupRegistry) Group(name string) (repository.GroupConfig, bool) {
 	c, ok := (*g.active.Load())[name]
 	if ok && g.store.View().GroupDeleted(uint32(c.ID)) {
 		return repository.GroupConfig{}, false
@@ -55,17 +55,17 @@ func (g *groups) Group(name string) (repository.GroupConfig, bool) {
 }
 
 // Missing implements delivery.GroupSource.
-func (g *groups) Missing(name string) *refuse.Refusal {
+func (g *groupRegistry) Missing(name string) *refuse.Refusal {
 	if _, ok := g.store.View().Group(name); ok {
 		return nil
 	}
-	return g.none(name)
+	return g.notFound(name)
 }
 
-// none is the answer for a group that this node does not find.
-func (g *groups) none(name string) *refuse.Refusal {
+// notFound is the answer for a group that this node does not find.
+func (g *groupRegistry) notFound(name string) *refuse.Refusal {
 	if !g.caughtUp() {
-		return refusedBehind
+		return refusalCatchingUp
 	}
 	return api.NoGroup(name, namesOfGroups(g.store.View()))
 }
@@ -80,19 +80,19 @@ func namesOfGroups(v *meta.View) []string {
 
 // EnsureGroup returns the group, and makes it if there is none. Who comes while
 // it is being made waits for that.
-func (g *groups) EnsureGroup(ctx context.Context, name string) (repository.GroupConfig, error) {
+func (g *groupRegistry) EnsureGroup(ctx context.Context, name string) (repository.GroupConfig, error) {
 	for {
 		if c, ok := g.Group(name); ok {
 			return c, nil
 		}
 		g.mu.Lock()
-		other, busy := g.making[name]
+		other, busy := g.creating[name]
 		if !busy {
-			g.making[name] = make(chan struct{})
+			g.creating[name] = make(chan struct{})
 		}
 		g.mu.Unlock()
 		if !busy {
-			return g.make(ctx, name)
+			return g.createOnDemand(ctx, name)
 		}
 		select {
 		case <-other: // made, or given up: then it is our turn
@@ -102,22 +102,22 @@ func (g *groups) EnsureGroup(ctx context.Context, name string) (repository.Group
 	}
 }
 
-func (g *groups) make(ctx context.Context, name string) (repository.GroupConfig, error) {
+func (g *groupRegistry) createOnDemand(ctx context.Context, name string) (repository.GroupConfig, error) {
 	defer func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		close(g.making[name])
-		delete(g.making, name)
+		close(g.creating[name])
+		delete(g.creating, name)
 	}()
 	// The group may have been deleted, or made anew, while this node was down.
 	if g.store.Await(ctx, func(*meta.View) bool { return g.caughtUp() }); !g.caughtUp() {
-		return repository.GroupConfig{}, refusedBehind
+		return repository.GroupConfig{}, refusalCatchingUp
 	}
 	if err := delivery.CheckNewGroup(name); err != nil {
 		return repository.GroupConfig{}, err
 	}
-	g.noteNew(name)
-	settings := groupSettings(g.seed, name)
+	g.logNewGroup(name)
+	settings := defaultGroupConfig(g.seed, name)
 	record, err := g.calls.EnsureGroup(ctx, name, settings.Append(nil))
 	if errors.Is(err, meta.ErrTooMany) {
 		return repository.GroupConfig{}, tooManyGroups(err)
@@ -128,9 +128,9 @@ func (g *groups) make(ctx context.Context, name string) (repository.GroupConfig,
 	return g.activate(ctx, record)
 }
 
-// noteNew says that a worker's group is about to be made: from then on it holds each packet until it has settled it, also
+// logNewGroup says that a worker's group is about to be made: from then on it holds each packet until it has settled it, also
 // if its name is a misspelling.
-func (g *groups) noteNew(name string) {
+func (g *groupRegistry) logNewGroup(name string) {
 	v := g.store.View()
 	if _, ok := v.Group(name); ok {
 		return
@@ -144,28 +144,28 @@ func (g *groups) noteNew(name string) {
 }
 
 // activate brings a group into every partition, and lets it be used here.
-func (g *groups) activate(ctx context.Context, record meta.Group) (repository.GroupConfig, error) {
-	c, err := groupOf(record)
+func (g *groupRegistry) activate(ctx context.Context, record meta.Group) (repository.GroupConfig, error) {
+	c, err := decodeGroup(record)
 	if err != nil {
 		return c, err
 	}
-	if err := g.spread.everywhere(ctx, groupRequest(record)); err != nil {
+	if err := g.broadcaster.broadcast(ctx, groupRequest(record)); err != nil {
 		return c, fmt.Errorf("activate group %s: %w", c.Name, err)
 	}
-	c, err = g.use(record, c)
+	c, err = g.markActive(record, c)
 	if err == nil {
-		g.changed(c)
+		g.onUpdate(c)
 	}
 	return c, err
 }
 
-// use lets a group be used here that every partition has, and returns its newest
+// markActive lets a group be used here that every partition has, and returns its newest
 // settings.
-func (g *groups) use(record meta.Group, c repository.GroupConfig) (repository.GroupConfig, error) {
+func (g *groupRegistry) markActive(record meta.Group, c repository.GroupConfig) (repository.GroupConfig, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.store.View().GroupDeleted(record.ID) {
-		return c, refusedNoGroup
+		return c, refusalNoGroup
 	}
 	active := *g.active.Load()
 	if have, ok := active[c.Name]; ok && (have.ID > c.ID || have.ID == c.ID && have.Version >= c.Version) {
@@ -174,16 +174,16 @@ func (g *groups) use(record meta.Group, c repository.GroupConfig) (repository.Gr
 	next := maps.Clone(active)
 	next[c.Name] = c
 	g.active.Store(&next)
-	if _, ok := g.since[record.ID]; !ok {
-		g.since[record.ID] = time.Now()
+	if _, ok := g.activeSince[record.ID]; !ok {
+		g.activeSince[record.ID] = time.Now()
 	}
 	g.logger.Info("group is active", slog.String("group", c.Name))
 	return c, nil
 }
 
-// groupOf reads meta's record: its id, name and version count, not those that
+// decodeGroup reads meta's record: its id, name and version count, not those that
 // the settings were first written with.
-func groupOf(record meta.Group) (repository.GroupConfig, error) {
+func decodeGroup(record meta.Group) (repository.GroupConfig, error) {
 	var c repository.GroupConfig
 	if err := c.Decode(record.Settings); err != nil {
 		return c, fmt.Errorf("group %s: %w", record.Name, err)
@@ -192,11 +192,11 @@ func groupOf(record meta.Group) (repository.GroupConfig, error) {
 	return c, nil
 }
 
-// restore activates the groups that meta knows and this node does not use yet, and
+// reconcile activates the groups that meta knows and this node does not use yet, and
 // ends those that were deleted.
-func (g *groups) restore(ctx context.Context) error {
-	g.prune()
-	errs := []error{g.drop(ctx)}
+func (g *groupRegistry) reconcile(ctx context.Context) error {
+	g.deactivateDeleted()
+	errs := []error{g.dropDeletedFromPartitions(ctx)}
 	for _, record := range g.store.View().Groups {
 		if have, ok := g.Group(record.Name); ok && uint32(have.ID) == record.ID && have.Version >= uint64(record.Version) {
 			continue

@@ -19,29 +19,29 @@ func (c *clusterView) DeleteGroup(ctx context.Context, name string) error {
 
 // remove deletes a group, and returns once no partition serves it. Where one has no
 // leader meanwhile, it is told as soon as it has one.
-func (g *groups) remove(ctx context.Context, name string) error {
+func (g *groupRegistry) remove(ctx context.Context, name string) error {
 	if err := delivery.CheckGroup(name); err != nil {
 		return err
 	}
 	record, ok := g.store.View().Group(name)
 	if !ok {
-		return g.none(name)
+		return g.notFound(name)
 	}
 	if err := g.calls.DropGroup(ctx, record.ID); err != nil {
 		if errors.Is(err, meta.ErrNoGroup) {
-			return refusedNoGroup
+			return refusalNoGroup
 		}
 		return err
 	}
-	g.end(record.ID, record.Name)
-	if err := g.spread.everywhere(ctx, dropRequest(record.ID)); err != nil {
+	g.deactivate(record.ID, record.Name)
+	if err := g.broadcaster.broadcast(ctx, dropRequest(record.ID)); err != nil {
 		return fmt.Errorf("delete group %s: %w", record.Name, err)
 	}
 	return nil
 }
 
-// end ends a deleted group on this node.
-func (g *groups) end(id uint32, name string) {
+// deactivate ends a deleted group on this node.
+func (g *groupRegistry) deactivate(id uint32, name string) {
 	g.mu.Lock()
 	if active := *g.active.Load(); uint32(active[name].ID) == id {
 		next := maps.Clone(active)
@@ -49,35 +49,35 @@ func (g *groups) end(id uint32, name string) {
 		g.active.Store(&next)
 	}
 	g.mu.Unlock()
-	g.forget(repository.GroupID(id))
+	g.onDelete(repository.GroupID(id))
 	g.logger.Info("group is deleted", slog.String("group", name))
 }
 
-// prune ends the groups that are active here and were deleted at another node.
-func (g *groups) prune() {
+// deactivateDeleted ends the groups that are active here and were deleted at another node.
+func (g *groupRegistry) deactivateDeleted() {
 	v := g.store.View()
 	for name, c := range *g.active.Load() {
 		if v.GroupDeleted(uint32(c.ID)) {
-			g.end(uint32(c.ID), name)
+			g.deactivate(uint32(c.ID), name)
 		}
 	}
 }
 
-// drop tells the partitions that this node leads which of their groups were deleted
+// dropDeletedFromPartitions tells the partitions that this node leads which of their groups were deleted
 // while they had no leader.
-func (g *groups) drop(ctx context.Context) error {
+func (g *groupRegistry) dropDeletedFromPartitions(ctx context.Context) error {
 	v := g.store.View()
 	var errs []error
-	for _, p := range g.spread.partitions {
+	for _, p := range g.broadcaster.partitions {
 		if _, leads := p.Leading(); !leads {
 			continue
 		}
-		for _, id := range groupsOf(p) {
+		for _, id := range partitionGroupIDs(p) {
 			if !v.GroupDeleted(uint32(id)) {
 				continue
 			}
-			errs = append(errs, command(ctx, p, func(b *repository.EntryBuilder) { b.AddDropGroup(id) }))
-			g.forget(id)
+			errs = append(errs, applyCommand(ctx, p, func(b *repository.EntryBuilder) { b.AddDropGroup(id) }))
+			g.onDelete(id)
 		}
 	}
 	return errors.Join(errs...)

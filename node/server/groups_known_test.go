@@ -13,8 +13,8 @@ import (
 func TestKnownGroupsAreACopy(t *testing.T) {
 	store, err := meta.Open(storage.NewState(memstore.New(), noLog()))
 	must(t, err)
-	g := newGroups(nil, store, nil, nil, noLog())
-	before := g.known()
-	must(t, errorOf(g.use(meta.Group{ID: 1}, repository.GroupConfig{ID: 1, Name: "a"})))
-	equal(t, "groups before and after", []int{len(before), len(g.known())}, []int{0, 1})
+	g := newGroupRegistry(nil, store, nil, nil, noLog())
+	before := g.activeSinceByID()
+	must(t, errorOf(g.markActive(meta.Group{ID: 1}, repository.GroupConfig{ID: 1, Name: "a"})))
+	equal(t, "groups before and after", []int{len(before), len(g.activeSinceByID())}, []int{0, 1})
 }

@@ -44,7 +44,7 @@ func TestWorkerRateSettings(t *testing.T) {
 			if c.most != none {
 				s.WorkerRate = new(uint32(c.most))
 			}
-			err := setGroup(&g, s, false)
+			err := applyGroupSettings(&g, s, false)
 			var refused *refuse.Refusal
 			if errors.As(err, &refused) != (c.field != "") || refused != nil && refused.Field != c.field {
 				t.Fatalf("%+v, want field %q refused", refused, c.field)

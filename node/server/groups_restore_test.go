@@ -29,23 +29,23 @@ func TestPartitionsFollowTheGroupsInMeta(t *testing.T) {
 	g := f.groups
 	var changes int
 	forgotten := map[repository.GroupID]bool{}
-	g.changed, g.forget = func(repository.GroupConfig) { changes++ }, func(id repository.GroupID) { forgotten[id] = true }
+	g.onUpdate, g.onDelete = func(repository.GroupConfig) { changes++ }, func(id repository.GroupID) { forgotten[id] = true }
 	restore := func(want string, wantChanges int) {
 		t.Helper()
 		for range 2 {
-			must(t, g.restore(f.ctx))
+			must(t, g.reconcile(f.ctx))
 			f.eachPartition("groups", want, servedGroups)
 			equal(t, "changes passed to delivery", changes, wantChanges)
 		}
 	}
 	first := f.record("a", 0)
-	equal(t, "start", refusedField(f.unsettled()), "group a is not active yet")
+	equal(t, "start", refusedField(f.notReady()), "group a is not active yet")
 	equal(t, "missing", g.Missing("a"), nil)
 	restore("a/1/10", 1)
-	since := g.known()[first.ID]
+	since := g.activeSinceByID()[first.ID]
 	f.record("a", 1)
 	restore("a/2/11", 2)
-	equal(t, "known since", g.known()[first.ID], since)
+	equal(t, "known since", g.activeSinceByID()[first.ID], since)
 	late, err := g.activate(f.ctx, first)
 	must(t, err)
 	equal(t, "version after a late activation", late.Version, 2)
@@ -55,13 +55,13 @@ func TestPartitionsFollowTheGroupsInMeta(t *testing.T) {
 	_, active := g.Group("a")
 	equal(t, "a deleted group is active", active, false)
 	restore("", 3)
-	equal(t, "forgotten, known", []any{forgotten[late.ID], len(g.known()), len(g.since)}, []any{true, 0, 0})
+	equal(t, "forgotten, known", []any{forgotten[late.ID], len(g.activeSinceByID()), len(g.activeSince)}, []any{true, 0, 0})
 	equal(t, "activation after the deletion", refusedField(errorOf(g.activate(f.ctx, first))), "group")
 	f.eachPartition("groups", "", servedGroups)
 
 	second := f.record("a", 0)
 	restore("a/1/10", 4)
-	g.end(first.ID, "a")
+	g.deactivate(first.ID, "a")
 	_, active = g.Group("a")
 	equal(t, "a new group of the same name is active", active, true)
 	must(t, g.remove(f.ctx, "a"))
@@ -69,14 +69,14 @@ func TestPartitionsFollowTheGroupsInMeta(t *testing.T) {
 	f.eachPartition("groups", "", servedGroups)
 
 	spread := f.record("b", 0) // reaches the partitions through another node
-	must(t, f.spread.everywhere(f.ctx, groupRequest(spread)))
+	must(t, f.broadcaster.broadcast(f.ctx, groupRequest(spread)))
 	must(t, f.calls.DropGroup(f.ctx, spread.ID))
 	restore("", 4)
 	equal(t, "forgotten without having been active", forgotten[repository.GroupID(spread.ID)], true)
 
 	must(t, errorOf(f.calls.SetGroup(f.ctx, "unreadable", 0, []byte{0xff})))
 	f.record("c", 0)
-	equal(t, "restore fails", g.restore(f.ctx) != nil, true)
+	equal(t, "restore fails", g.reconcile(f.ctx) != nil, true)
 	f.eachPartition("groups behind an unreadable one", "c/1/10", servedGroups)
 }
 
@@ -96,7 +96,7 @@ func TestConcurrentGroupChanges(t *testing.T) {
 	all.Wait()
 	c, _ := f.groups.Group("z")
 	equal(t, "settings", []uint64{c.Version, c.MaxAttempts, c.MaxBatch, c.LeaseMs, c.RateLimit}, []uint64{5, 7, 8, 9000, 10})
-	equal(t, "attempts left", len(f.groups.making), 0)
+	equal(t, "attempts left", len(f.groups.creating), 0)
 
 	must(t, errorOf(f.groups.create(f.ctx, "v", settingsOf(t, `"variant":"canary"`))))
 	for _, x := range []struct {
@@ -118,7 +118,7 @@ func TestUnusedGroupsAreCheckedAtIntervals(t *testing.T) {
 	add := func(name string, age time.Duration) {
 		c, err := f.groups.EnsureGroup(f.ctx, name)
 		must(t, err)
-		f.groups.since[uint32(c.ID)] = f.groups.since[uint32(c.ID)].Add(-age)
+		f.groups.activeSince[uint32(c.ID)] = f.groups.activeSince[uint32(c.ID)].Add(-age)
 	}
 	add("old", 2*time.Hour)
 	add("new", 0)
@@ -126,49 +126,49 @@ func TestUnusedGroupsAreCheckedAtIntervals(t *testing.T) {
 	s, err := f.delivery.Open(f.ctx, delivery.SessionConfig{Group: "used", Worker: "w"})
 	must(t, err)
 	defer s.Close()
-	f.dropUnused(f.ctx)
+	f.deleteUnusedGroups(f.ctx)
 	equal(t, "groups without the flag", len(f.meta.View().Groups), 3)
 	f.cfg.UnusedGroups = time.Hour
-	f.dropUnused(f.ctx)
+	f.deleteUnusedGroups(f.ctx)
 	eventually(t, "the deletion", func() bool { return f.groups.Missing("old") != nil })
 	add("next", 2*time.Hour)
-	f.dropUnused(f.ctx)
+	f.deleteUnusedGroups(f.ctx)
 	equal(t, "groups before the next check", len(f.meta.View().Groups), 3)
 }
 
 func TestFeatureLevelRisesInOrder(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, Hooks{Level: 2})
+	f := newFixture(t, Hooks{FeatureLevel: 2})
 	check := func(level uint32, partitions string) {
 		t.Helper()
 		equal(t, "level", f.meta.View().Cluster.FeatureLevel, level)
 		f.eachPartition("version and level", partitions, func(m *repository.Machine) string { return fmt.Sprint(m.Config().Version, m.Config().FeatureLevel) })
 	}
 	marks, markErr := 0, errInjected
-	f.stores.raise = func() error { marks++; return markErr }
+	f.stores.markFormat = func() error { marks++; return markErr }
 	f.join("old", meta.Features{Min: 1, Max: 5})
-	f.level = 6
-	must(t, f.raise(f.ctx))
+	f.targetLevel = 6
+	must(t, f.raiseFeatureLevel(f.ctx))
 	check(2, "1 2")
 	must(t, errorOf(f.groups.create(f.ctx, "a", settingsOf(t, `"start":"2020-01-01T00:00:00Z"`))))
 	check(3, "1 2")
 	must(t, errorOf(f.groups.update(f.ctx, "a", settingsOf(t, `"worker_rate":5`))))
-	must(t, f.raise(f.ctx))
+	must(t, f.raiseFeatureLevel(f.ctx))
 	check(4, "1 2")
-	f.level = 5
-	must(t, f.raise(f.ctx))
-	equal(t, "without the mark", f.raise(f.ctx), errInjected)
+	f.targetLevel = 5
+	must(t, f.raiseFeatureLevel(f.ctx))
+	equal(t, "without the mark", f.raiseFeatureLevel(f.ctx), errInjected)
 	check(5, "1 2")
 	markErr = nil
 	for range 2 {
-		must(t, f.raise(f.ctx))
+		must(t, f.raiseFeatureLevel(f.ctx))
 		check(5, "2 5")
 	}
 	equal(t, "marks", marks, 2)
-	must(t, configure(f.ctx, f.relay.Partitions(), true, &f.cfg.Seed, 6))
+	must(t, configurePartitions(f.ctx, f.relay.Partitions(), true, &f.cfg.Seed, 6))
 	check(5, "2 5")
 	for state := meta.NodeJoining; state <= meta.NodeRemoved; state++ {
-		equal(t, "an old node that is "+state.String(), allKnow(&meta.View{Nodes: []meta.Node{{State: state}}}, 5), state == meta.NodeRemoved)
+		equal(t, "an old node that is "+state.String(), allNodesSupport(&meta.View{Nodes: []meta.Node{{State: state}}}, 5), state == meta.NodeRemoved)
 	}
 }
 
@@ -176,13 +176,13 @@ func TestWorkersWaitForTheOneThatMakesTheirGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, err := meta.Open(storage.NewState(memstore.New(), noLog()))
 		must(t, err)
-		g := newGroups(nil, store, nil, nil, noLog())
+		g := newGroupRegistry(nil, store, nil, nil, noLog())
 		g.caughtUp = func() bool { return false }
 		var all sync.WaitGroup
 		for _, x := range []struct {
 			limit time.Duration
 			want  error
-		}{{time.Minute, refusedBehind}, {time.Second, context.DeadlineExceeded}, {time.Hour, refusedBehind}} { // the last one takes over from the first
+		}{{time.Minute, refusalCatchingUp}, {time.Second, context.DeadlineExceeded}, {time.Hour, refusalCatchingUp}} { // the last one takes over from the first
 			all.Go(func() {
 				ctx, cancel := context.WithTimeout(t.Context(), x.limit)
 				defer cancel()

@@ -16,47 +16,47 @@ import (
 
 // The bounds of a group's settings.
 const (
-	maxAttempts  = 1000
-	maxBatch     = 1024
-	maxBackoff   = 24 * time.Hour
-	leastBackoff = time.Millisecond
-	leastLease   = time.Second
-	maxLease     = time.Hour
-	leastResult  = time.Second
-	maxResult    = 7 * 24 * time.Hour
-	leastLife    = time.Second
-	maxLife      = 365 * 24 * time.Hour
-	maxRate      = 1_000_000
+	maxAttempts   = 1000
+	maxBatch      = 1024
+	maxBackoff    = 24 * time.Hour
+	minBackoff    = time.Millisecond
+	minLease      = time.Second
+	maxLease      = time.Hour
+	minResultTTL  = time.Second
+	maxResultTTL  = 7 * 24 * time.Hour
+	minTimeToLive = time.Second
+	maxTimeToLive = 365 * 24 * time.Hour
+	maxRate       = 1_000_000
 )
 
-// setGroup changes what s gives. The error names the field and what it may be.
-func setGroup(c *repository.GroupConfig, s *waystationv1.GroupSettings, makes bool) error {
+// applyGroupSettings changes what s gives. The error names the field and what it may be.
+func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings, makes bool) error {
 	if s == nil {
 		s = &waystationv1.GroupSettings{}
 	}
-	x := setter{s: s}
+	x := settingsUpdate{s: s}
 	x.start(c, makes)
 	x.number("max_attempts", s.MaxAttempts, maxAttempts, &c.MaxAttempts)
 	x.number("max_batch", s.MaxBatch, maxBatch, &c.MaxBatch)
-	x.duration("backoff_base", s.GetBackoffBase(), leastBackoff, maxBackoff, &c.BackoffBaseMs)
-	x.duration("backoff_max", s.GetBackoffMax(), leastBackoff, maxBackoff, &c.BackoffMaxMs)
-	x.duration("lease", s.GetLease(), leastLease, maxLease, &c.LeaseMs)
-	x.policy(c)
+	x.duration("backoff_base", s.GetBackoffBase(), minBackoff, maxBackoff, &c.BackoffBaseMs)
+	x.duration("backoff_max", s.GetBackoffMax(), minBackoff, maxBackoff, &c.BackoffMaxMs)
+	x.duration("lease", s.GetLease(), minLease, maxLease, &c.LeaseMs)
+	x.orderPolicy(c)
 	x.strategy(c)
-	x.upTo("time_to_live", x.s.GetTimeToLive(), leastLife, maxLife, &c.TimeToLiveMs)
-	x.rate(c)
+	x.optionalDuration("time_to_live", x.s.GetTimeToLive(), minTimeToLive, maxTimeToLive, &c.TimeToLiveMs)
+	x.rateLimit(c)
 	x.workerRate(c)
-	x.results(c)
+	x.resultTTLs(c)
 	x.variant(c)
-	x.together(c)
+	x.checkConsistency(c)
 	if x.err == nil && c.BackoffMaxMs < c.BackoffBaseMs {
 		x.refuse("backoff_max", "must be at least backoff_base, which is %v", time.Duration(c.BackoffBaseMs)*time.Millisecond)
 	}
 	return x.err
 }
 
-// together refuses settings that contradict each other, where one of them is given: groups from before keep theirs.
-func (x *setter) together(c *repository.GroupConfig) {
+// checkConsistency refuses settings that contradict each other, where one of them is given: groups from before keep theirs.
+func (x *settingsUpdate) checkConsistency(c *repository.GroupConfig) {
 	s := x.s
 	if (s.RateLimit != nil || s.WorkerRateMin != nil) && c.RateLimit > 0 && c.WorkerRateMin > c.RateLimit {
 		x.refuse("worker_rate_min", "is %d packets a second for each worker, and rate_limit %d for all together: want at most that", c.WorkerRateMin, c.RateLimit)
@@ -67,19 +67,19 @@ func (x *setter) together(c *repository.GroupConfig) {
 	}
 }
 
-// setter keeps the first thing that is wrong.
-type setter struct {
+// settingsUpdate keeps the first thing that is wrong.
+type settingsUpdate struct {
 	s   *waystationv1.GroupSettings
 	err error
 }
 
-func (x *setter) refuse(field, format string, args ...any) {
+func (x *settingsUpdate) refuse(field, format string, args ...any) {
 	if x.err == nil {
 		x.err = &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: field, Message: fmt.Sprintf(format, args...)}
 	}
 }
 
-func (x *setter) number(field string, v *uint32, most uint32, into *uint64) {
+func (x *settingsUpdate) number(field string, v *uint32, most uint32, into *uint64) {
 	switch {
 	case v == nil:
 	case *v < 1 || *v > most:
@@ -89,7 +89,7 @@ func (x *setter) number(field string, v *uint32, most uint32, into *uint64) {
 	}
 }
 
-func (x *setter) duration(field string, v *durationpb.Duration, least, most time.Duration, into *uint64) {
+func (x *settingsUpdate) duration(field string, v *durationpb.Duration, least, most time.Duration, into *uint64) {
 	if v == nil {
 		return
 	}
@@ -100,8 +100,8 @@ func (x *setter) duration(field string, v *durationpb.Duration, least, most time
 	*into = ms(v.AsDuration())
 }
 
-// upTo is duration for what may be 0, which is none.
-func (x *setter) upTo(field string, v *durationpb.Duration, least, most time.Duration, into *uint64) {
+// optionalDuration is duration for what may be 0, which is none.
+func (x *settingsUpdate) optionalDuration(field string, v *durationpb.Duration, least, most time.Duration, into *uint64) {
 	if v != nil && v.GetSeconds() == 0 && v.GetNanos() == 0 {
 		*into = 0
 		return
@@ -109,7 +109,7 @@ func (x *setter) upTo(field string, v *durationpb.Duration, least, most time.Dur
 	x.duration(field, v, least, most, into)
 }
 
-func (x *setter) policy(c *repository.GroupConfig) {
+func (x *settingsUpdate) orderPolicy(c *repository.GroupConfig) {
 	if x.s.GetOrderPolicy() == "" {
 		return
 	}
@@ -122,7 +122,7 @@ func (x *setter) policy(c *repository.GroupConfig) {
 	x.refuse("order_policy", "must be skip, block or park")
 }
 
-func (x *setter) strategy(c *repository.GroupConfig) {
+func (x *settingsUpdate) strategy(c *repository.GroupConfig) {
 	if x.s.GetStrategy() == "" {
 		return
 	}
@@ -135,7 +135,7 @@ func (x *setter) strategy(c *repository.GroupConfig) {
 	x.refuse("strategy", "must be least-loaded, round-robin, random, weighted or sticky")
 }
 
-func (x *setter) rate(c *repository.GroupConfig) {
+func (x *settingsUpdate) rateLimit(c *repository.GroupConfig) {
 	switch {
 	case x.s.RateLimit == nil:
 	case x.s.GetRateLimit() > maxRate:
@@ -146,7 +146,7 @@ func (x *setter) rate(c *repository.GroupConfig) {
 }
 
 // workerRate sets what each worker gets. Without a limit there is no least either.
-func (x *setter) workerRate(c *repository.GroupConfig) {
+func (x *settingsUpdate) workerRate(c *repository.GroupConfig) {
 	for field, v := range map[string]*uint32{"worker_rate": x.s.WorkerRate, "worker_rate_min": x.s.WorkerRateMin} {
 		if v != nil && *v > maxRate {
 			x.refuse(field, "must be at most %d packets a second", maxRate)
@@ -171,13 +171,13 @@ func (x *setter) workerRate(c *repository.GroupConfig) {
 	}
 }
 
-// results sets how long results are kept. A kind whose time is 0 has that of all others.
-func (x *setter) results(c *repository.GroupConfig) {
-	x.duration("result_ttl", x.s.GetResultTtl(), leastResult, maxResult, &c.ResultTTLMs)
+// resultTTLs sets how long resultTTLs are kept. A kind whose time is 0 has that of all others.
+func (x *settingsUpdate) resultTTLs(c *repository.GroupConfig) {
+	x.duration("result_ttl", x.s.GetResultTtl(), minResultTTL, maxResultTTL, &c.ResultTTLMs)
 	for kind, ttl := range x.s.GetKindResultTtl() {
 		var keep uint64
 		if ttl.GetSeconds() != 0 || ttl.GetNanos() != 0 {
-			x.duration("kind_result_ttl", ttl, leastResult, maxResult, &keep)
+			x.duration("kind_result_ttl", ttl, minResultTTL, maxResultTTL, &keep)
 		}
 		if limit := wire.DefaultLimits().Kind; kind == "" || len(kind) > limit || !utf8.ValidString(kind) {
 			x.refuse("kind_result_ttl", "%.80q: a kind is 1 to %d bytes of UTF-8", kind, limit)

@@ -19,7 +19,7 @@ func TestGroupSettingBounds(t *testing.T) {
 		if ok {
 			field = ""
 		}
-		equal(t, fields, refusedField(setGroup(&c, settingsOf(t, fields), true)), field)
+		equal(t, fields, refusedField(applyGroupSettings(&c, settingsOf(t, fields), true)), field)
 	}
 	for field, r := range map[string][2]int{
 		"max_attempts": {1, 1000}, "max_batch": {1, 1024}, "rate_limit": {0, 1e6}, "worker_rate": {0, 1e6}, "worker_rate_min": {0, 1e6},
@@ -75,7 +75,7 @@ func TestOldContradictionsStayUntilTouched(t *testing.T) {
 	} {
 		c := repository.DefaultGroupConfig("g")
 		c.RateLimit, c.WorkerRateMin, c.WorkerRate, c.TimeToLiveMs, c.BackoffBaseMs = 1, 5, 5, 1000, 5000
-		equal(t, fields, refusedField(setGroup(&c, settingsOf(t, fields), false)), want)
+		equal(t, fields, refusedField(applyGroupSettings(&c, settingsOf(t, fields), false)), want)
 	}
 }
 
@@ -88,17 +88,17 @@ func TestEveryGroupSettingComesBack(t *testing.T) {
 		equal(t, "the test sets "+fields.Get(i).TextName(), want.ProtoReflect().Has(fields.Get(i)), true)
 	}
 	c := repository.DefaultGroupConfig("g")
-	must(t, setGroup(&c, want, true))
+	must(t, applyGroupSettings(&c, want, true))
 	c.Variant.Stopped = "why"
-	must(t, setGroup(&c, settingsOf(t, `"start":"2020-01-02T03:04:05.005000001Z"`), false)) // rounds up to the same start
-	got, err := publicGroup(meta.Group{ID: 3, Name: "g", Version: 4, Settings: c.Append(nil)})
+	must(t, applyGroupSettings(&c, settingsOf(t, `"start":"2020-01-02T03:04:05.005000001Z"`), false)) // rounds up to the same start
+	got, err := groupToProto(meta.Group{ID: 3, Name: "g", Version: 4, Settings: c.Append(nil)})
 	must(t, err)
 	equal(t, "group", got, &waystationv1.Group{Name: "g", Version: 4, Settings: want})
-	equal(t, "another start", refusedField(setGroup(&c, settingsOf(t, `"start":"2021-01-01T00:00:00Z"`), false)), "start")
+	equal(t, "another start", refusedField(applyGroupSettings(&c, settingsOf(t, `"start":"2021-01-01T00:00:00Z"`), false)), "start")
 	for i, change := range []string{`"variant_match":"a=c"`, `"variant_match":"b=c"`, `"variant":"w"`} {
-		must(t, setGroup(&c, settingsOf(t, change), false))
+		must(t, applyGroupSettings(&c, settingsOf(t, change), false))
 		equal(t, "epoch after "+change, c.Variant.Epoch, uint64(i+2))
 	}
-	must(t, setGroup(&c, settingsOf(t, `"time_to_live":"0s","kind_result_ttl":{"k":"0s"},"rate_limit":0,"worker_rate":0`), false))
+	must(t, applyGroupSettings(&c, settingsOf(t, `"time_to_live":"0s","kind_result_ttl":{"k":"0s"},"rate_limit":0,"worker_rate":0`), false))
 	equal(t, "cleared", []uint64{c.TimeToLiveMs, uint64(len(c.KindTTLs)), c.RateLimit, c.WorkerRate, c.WorkerRateMin}, make([]uint64, 5))
 }

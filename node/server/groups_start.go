@@ -7,7 +7,7 @@ import (
 )
 
 // start sets where a group that is made begins.
-func (x *setter) start(c *repository.GroupConfig, makes bool) {
+func (x *settingsUpdate) start(c *repository.GroupConfig, makes bool) {
 	if x.s.GetStart() == "" {
 		return
 	}
@@ -35,8 +35,8 @@ func parseStart(text string) (start repository.Start, atMs int64, ok bool) {
 	return repository.StartTime, at, err == nil && at >= 0
 }
 
-// startText is a group's start as the API has it.
-func startText(c *repository.GroupConfig) string {
+// formatStart is a group's start as the API has it.
+func formatStart(c *repository.GroupConfig) string {
 	if c.Start == repository.StartTime {
 		return time.UnixMilli(c.StartMs).UTC().Format(time.RFC3339Nano)
 	}

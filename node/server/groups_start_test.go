@@ -87,7 +87,7 @@ func TestGroupStartsAtATime(t *testing.T) {
 // one, so there is none while it belongs to the cluster, and it cannot join any more
 // once there is.
 func TestStartTimeWaitsForOlderNodes(t *testing.T) {
-	n := startWith(t, dataDir(t), server.Hooks{Level: meta.FeatureFirst})
+	n := startWith(t, dataDir(t), server.Hooks{FeatureLevel: meta.FeatureFirst})
 	join := olderNodes(t, n)
 	if err := join(1, "older"); err != nil {
 		t.Fatal(err)
@@ -111,7 +111,7 @@ func TestStartTimeWaitsForOlderNodes(t *testing.T) {
 // TestWorkerRateWaitsForOlderNodes: they would stop at such a group, too, be it made so or
 // changed.
 func TestWorkerRateWaitsForOlderNodes(t *testing.T) {
-	n := startWith(t, dataDir(t), server.Hooks{Level: meta.FeatureFirst})
+	n := startWith(t, dataDir(t), server.Hooks{FeatureLevel: meta.FeatureFirst})
 	join := olderNodes(t, n)
 	if err := join(1, "older"); err != nil {
 		t.Fatal(err)
@@ -142,13 +142,13 @@ func TestWorkerRateWaitsForOlderNodes(t *testing.T) {
 // olderNodes has nodes of the first build join.
 func olderNodes(t *testing.T, n *node) (join func(id byte, name string) error) {
 	t.Helper()
-	x := &impostor{t: t, first: n}
+	x := &fakePeer{t: t, first: n}
 	info, err := x.peer(n).Info(t.Context(), &peerv1.InfoRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return func(id byte, name string) error {
-		x.of = claim{id: identity.NodeID{id}, name: name, cluster: meta.ClusterID(info.GetClusterId()), format: info.GetFormat()}
+		x.of = claimedIdentity{id: identity.NodeID{id}, name: name, cluster: meta.ClusterID(info.GetClusterId()), format: info.GetFormat()}
 		return x.joins(1)
 	}
 }

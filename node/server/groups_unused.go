@@ -12,12 +12,12 @@ import (
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 )
 
-// unusedLooks is how often in --unused-groups the nodes are asked which groups nobody works for.
-const unusedLooks = 10
+// unusedChecksPerLimit is how often in --unused-groups the nodes are asked which groups nobody works for.
+const unusedChecksPerLimit = 10
 
 // idleGroups says for how long nobody has worked for each group here, as far as this node knows: since its start.
 func (n *node) idleGroups() (list []*peerv1.IdleGroup) {
-	for id, since := range n.groups.known() {
+	for id, since := range n.groups.activeSinceByID() {
 		idle := time.Since(since)
 		if used, ok := n.delivery.Unused(repository.GroupID(id)); ok {
 			idle = min(idle, used)
@@ -27,31 +27,31 @@ func (n *node) idleGroups() (list []*peerv1.IdleGroup) {
 	return list
 }
 
-// known is since when this node has known its groups.
-func (g *groups) known() map[uint32]time.Time {
+// activeSinceByID is since when this node has activeSinceByID its groups.
+func (g *groupRegistry) activeSinceByID() map[uint32]time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	out := make(map[uint32]time.Time, len(g.since))
+	out := make(map[uint32]time.Time, len(g.activeSince))
 	for _, c := range *g.active.Load() {
-		out[uint32(c.ID)] = g.since[uint32(c.ID)]
+		out[uint32(c.ID)] = g.activeSince[uint32(c.ID)]
 	}
-	g.since = maps.Clone(out) // the caller reads out without the lock
+	g.activeSince = maps.Clone(out) // the caller reads out without the lock
 	return out
 }
 
-// dropUnused deletes the groups that nobody has worked for in --unused-groups. One node does it for all: the one that
+// deleteUnusedGroups deletes the groups that nobody has worked for in --unused-groups. One node does it for all: the one that
 // leads the first partition.
-func (n *node) dropUnused(ctx context.Context) {
+func (n *node) deleteUnusedGroups(ctx context.Context) {
 	limit := n.cfg.UnusedGroups
-	if _, leads := n.relay.Partitions()[0].Leading(); limit == 0 || !leads || time.Since(n.lookedUnused) < limit/unusedLooks {
+	if _, leads := n.relay.Partitions()[0].Leading(); limit == 0 || !leads || time.Since(n.lastUnusedCheck) < limit/unusedChecksPerLimit {
 		return
 	}
-	n.lookedUnused = time.Now()
-	ctx, cancel := context.WithTimeout(ctx, reportLimit)
+	n.lastUnusedCheck = time.Now()
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	answers := n.member.Workers(ctx, &peerv1.WorkersRequest{Limit: 1, Idle: true})
 	v := n.meta.View()
-	for _, g := range unused(v, answers, limit) {
+	for _, g := range unusedGroups(v, answers, limit) {
 		n.logger.Warn("deleting a group that nobody works for (--unused-groups)", slog.String("group", g.Name), slog.Duration("unused_for", limit))
 		if err := n.groups.remove(ctx, g.Name); err != nil {
 			n.logger.Warn("delete unused group", slog.String("group", g.Name), slog.Any("error", err))
@@ -59,9 +59,9 @@ func (n *node) dropUnused(ctx context.Context) {
 	}
 }
 
-// unused are the groups that every node of the cluster says to have been idle for so long. A node that does not answer, or
+// unusedGroups are the groups that every node of the cluster says to have been idle for so long. A node that does not answer, or
 // does not know of such questions, may have workers for any group.
-func unused(v *meta.View, answers map[identity.NodeID]*peerv1.WorkersResponse, limit time.Duration) (list []meta.Group) {
+func unusedGroups(v *meta.View, answers map[identity.NodeID]*peerv1.WorkersResponse, limit time.Duration) (list []meta.Group) {
 	idle, nodes := map[uint32]int{}, 0
 	for _, n := range v.Nodes {
 		if n.State == meta.NodeRemoved {

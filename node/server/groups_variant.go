@@ -20,7 +20,7 @@ const (
 
 // variant sets what the group's variant gets. Whatever is changed of it starts it
 // again; another name, or other metadata, forgets what matched before.
-func (x *setter) variant(c *repository.GroupConfig) {
+func (x *settingsUpdate) variant(c *repository.GroupConfig) {
 	s, was := x.s, c.Variant
 	if s.Variant == nil && s.VariantShare == nil && s.VariantMatch == nil && s.VariantMaxFailures == nil {
 		return
@@ -39,8 +39,8 @@ func (x *setter) variant(c *repository.GroupConfig) {
 	case v.Name == "" && (s.GetVariantShare() != 0 || s.GetVariantMatch() != "" || s.GetVariantMaxFailures() != 0):
 		x.refuse("variant", "is missing: name the workers that get it")
 	}
-	x.portion("variant_share", s.VariantShare, &v.Share)
-	x.portion("variant_max_failures", s.VariantMaxFailures, &v.MaxFailures)
+	x.percentage("variant_share", s.VariantShare, &v.Share)
+	x.percentage("variant_max_failures", s.VariantMaxFailures, &v.MaxFailures)
 	if s.VariantMatch != nil {
 		var ok bool
 		v.MatchName, v.MatchValue, ok = strings.Cut(s.GetVariantMatch(), "=")
@@ -55,8 +55,8 @@ func (x *setter) variant(c *repository.GroupConfig) {
 	c.Variant = v
 }
 
-// portion sets a part of something, in hundredths of a percent.
-func (x *setter) portion(field string, v *uint32, into *uint64) {
+// percentage sets a part of something, in hundredths of a percent.
+func (x *settingsUpdate) percentage(field string, v *uint32, into *uint64) {
 	switch {
 	case v == nil:
 	case *v > repository.Whole:
@@ -66,7 +66,7 @@ func (x *setter) portion(field string, v *uint32, into *uint64) {
 	}
 }
 
-func publicVariant(v *repository.Variant, s *waystationv1.GroupSettings) {
+func variantToProto(v *repository.Variant, s *waystationv1.GroupSettings) {
 	if v.Name == "" {
 		return
 	}
@@ -78,22 +78,22 @@ func publicVariant(v *repository.Variant, s *waystationv1.GroupSettings) {
 
 // stopVariant has the group's variant get nothing any more, unless somebody has changed
 // it since that run began.
-func (g *groups) stopVariant(ctx context.Context, name string, run uint64, why string) error {
+func (g *groupRegistry) stopVariant(ctx context.Context, name string, run uint64, why string) error {
 	for {
 		record, ok := g.store.View().Group(name)
 		if !ok {
 			return nil // deleted, and its variant with it
 		}
-		cfg, err := groupOf(record)
+		cfg, err := decodeGroup(record)
 		if err != nil || cfg.Variant.Run != run || cfg.Variant.Stopped != "" {
 			return err
 		}
 		cfg.Variant.Stopped = fmt.Sprintf("%s, %s", why, time.Now().UTC().Format(time.RFC3339))
-		if _, err = g.put(ctx, name, record.Version, &cfg); !errors.Is(err, meta.ErrGroupChanged) {
+		if _, err = g.save(ctx, name, record.Version, &cfg); !errors.Is(err, meta.ErrGroupChanged) {
 			return err
 		}
 		select { // this node hears of it in a moment
-		case <-time.After(retryCommand):
+		case <-time.After(commandRetryDelay):
 		case <-ctx.Done():
 			return ctx.Err()
 		}

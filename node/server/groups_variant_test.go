@@ -29,13 +29,13 @@ func TestVariantSettings(t *testing.T) {
 		{&settings{Variant: new("")}, repository.Variant{Epoch: 3, Run: 5}},
 	} {
 		c.Variant.Stopped = "" // else the first step that changes it would have to clear it
-		if err := setGroup(&c, step.set, false); err != nil || c.Variant != step.want {
+		if err := applyGroupSettings(&c, step.set, false); err != nil || c.Variant != step.want {
 			t.Errorf("step %d: %+v, %v, want %+v", i, c.Variant, err, step.want)
 		}
 	}
 	stopped := repository.DefaultGroupConfig("ci")
 	stopped.Variant = repository.Variant{Name: "canary", Stopped: "it failed", Run: 4}
-	if err := setGroup(&stopped, &settings{Variant: new("canary")}, false); err != nil || stopped.Variant.Stopped != "" || stopped.Variant.Run != 5 {
+	if err := applyGroupSettings(&stopped, &settings{Variant: new("canary")}, false); err != nil || stopped.Variant.Stopped != "" || stopped.Variant.Run != 5 {
 		t.Errorf("started again: %+v, %v", stopped.Variant, err)
 	}
 	for field, set := range map[string]*settings{
@@ -46,7 +46,7 @@ func TestVariantSettings(t *testing.T) {
 	} {
 		c := repository.DefaultGroupConfig("ci")
 		var r *refuse.Refusal
-		if err := setGroup(&c, set, false); !errors.As(err, &r) || r.Field != field {
+		if err := applyGroupSettings(&c, set, false); !errors.As(err, &r) || r.Field != field {
 			t.Errorf("%s: %v", field, err)
 		}
 	}

@@ -16,13 +16,13 @@ import (
 // Hooks replace parts of a node's environment, for tests and for packages trial and embedded. The
 // zero value replaces nothing, and the waystation binary sets none.
 type Hooks struct {
-	// Ahead is by how much the node's clock is ahead of the machine's.
-	Ahead time.Duration
-	// Level is the feature level at which a cluster is founded, and to which it is raised without being asked; 0: the
+	// ClockOffset is by how much the node's clock is ahead of the machine's.
+	ClockOffset time.Duration
+	// FeatureLevel is the feature level at which a cluster is founded, and to which it is raised without being asked; 0: the
 	// newest.
-	Level uint32
-	// Format is another storage format than this build's.
-	Format uint32
+	FeatureLevel uint32
+	// StorageFormat is another storage format than this build's.
+	StorageFormat uint32
 	// HoldBytes is how much of a group's log is kept for a replica that is away.
 	HoldBytes int64
 	// Disk is what the stores lie on; nil: the machine's own.
@@ -31,34 +31,34 @@ type Hooks struct {
 	Network *Network
 	// DiskFree is what is free where the data folder is, in bytes; nil: the truth.
 	DiskFree func() int64
-	// Strain is how near a log that is kept for a snapshot is to its limit; nil: the
+	// LogPressure is how near a log that is kept for a snapshot is to its limit; nil: the
 	// truth.
-	Strain func() float64
+	LogPressure func() float64
 	// ReplaceAfter is a time that no flag may set.
 	ReplaceAfter time.Duration
-	// Running is told of the node's engine, once it runs.
-	Running func(*cluster.Engine)
+	// OnEngineStart is told of the node's engine, once it runs.
+	OnEngineStart func(*cluster.Engine)
 	// Embedded is set for a node inside another program, and is called once the node serves: see package embedded.
 	Embedded func()
 }
 
-// level is the feature level that the node brings a cluster to.
-func (h Hooks) level() uint32 { return cmp.Or(h.Level, meta.Feature7) }
+// targetLevel is the feature targetLevel that the node brings a cluster to.
+func (h Hooks) targetLevel() uint32 { return cmp.Or(h.FeatureLevel, meta.Feature7) }
 
-// measure is how free space is found out.
-func (h Hooks) measure() func(string) (int64, bool) {
+// freeSpaceFunc is how free space is found out.
+func (h Hooks) freeSpaceFunc() func(string) (int64, bool) {
 	if h.DiskFree == nil {
 		return diskFree
 	}
 	return func(string) (int64, bool) { return h.DiskFree(), true }
 }
 
-// wall is the node's clock.
-func (h Hooks) wall() func() time.Time {
-	if h.Ahead == 0 {
+// wallClock is the node's clock.
+func (h Hooks) wallClock() func() time.Time {
+	if h.ClockOffset == 0 {
 		return time.Now
 	}
-	return func() time.Time { return time.Now().Add(h.Ahead) }
+	return func() time.Time { return time.Now().Add(h.ClockOffset) }
 }
 
 // Network replaces the network between nodes, with proxies or with a network in memory.
@@ -88,6 +88,6 @@ func (n *Network) listenFor(most, more int) func(address string) (net.Listener, 
 		if err != nil {
 			return nil, err
 		}
-		return newCrowd(l, most, more), nil
+		return newLimitListener(l, most, more), nil
 	}
 }

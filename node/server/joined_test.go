@@ -20,7 +20,7 @@ func TestDrainWaitsForAJoin(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			begin := time.Now()
-			joined(t.Context(), func(ctx context.Context, ok func(*meta.View) bool) {
+			awaitJoined(t.Context(), func(ctx context.Context, ok func(*meta.View) bool) {
 				n := meta.Node{ID: id, State: meta.NodeJoining}
 				if x.ready == 0 {
 					n.State = meta.NodeActive

@@ -24,9 +24,9 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// watchedRun is a node that has not started yet. It counts the locks of its stores.
-type watchedRun struct {
-	*run
+// watchedInstance is a node that has not started yet. It counts the locks of its stores.
+type watchedInstance struct {
+	*instance
 	vfs.FS
 	locks    atomic.Int32
 	onBanner func() error
@@ -36,7 +36,7 @@ type closerFunc func() error
 
 func (f closerFunc) Close() error { return f() }
 
-func (w *watchedRun) Lock(name string) (io.Closer, error) {
+func (w *watchedInstance) Lock(name string) (io.Closer, error) {
 	lock, err := w.FS.Lock(name)
 	if err != nil {
 		return nil, err
@@ -45,28 +45,28 @@ func (w *watchedRun) Lock(name string) (io.Closer, error) {
 	return closerFunc(func() error { w.locks.Add(-1); return lock.Close() }), nil
 }
 
-func (w *watchedRun) Write(b []byte) (int, error) { return len(b), w.onBanner() }
+func (w *watchedInstance) Write(b []byte) (int, error) { return len(b), w.onBanner() }
 
-func newWatchedRun(t *testing.T) *watchedRun {
+func newWatchedRun(t *testing.T) *watchedInstance {
 	cfg := config.Default()
 	cfg.Name, cfg.ClusterName, cfg.Join, cfg.Partitions = "self", "lifecycle", "none", 1
 	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	cfg.DataDir, cfg.MemoryLimit, cfg.Limits.DiskReserve, cfg.DrainTimeout = t.TempDir(), 256*config.MiB, 0, 2*time.Minute
-	w := &watchedRun{FS: vfs.NewMem(), onBanner: func() error { return errInjected }}
-	w.run = &run{cfg: cfg, stdout: w, logger: noLog(), registry: prometheus.NewRegistry(), fatal: make(chan error, 1), hooks: Hooks{Disk: w}}
-	w.founder = &founder{cfg: &w.cfg}
+	w := &watchedInstance{FS: vfs.NewMem(), onBanner: func() error { return errInjected }}
+	w.instance = &instance{cfg: cfg, stdout: w, logger: noLog(), registry: prometheus.NewRegistry(), fatal: make(chan error, 1), hooks: Hooks{Disk: w}}
+	w.bootstrap = &bootstrapper{cfg: &w.cfg}
 	return w
 }
 
 // finish runs the node to its end, and checks that its ports and stores are closed.
-func (w *watchedRun) finish(ctx context.Context, t *testing.T) error {
+func (w *watchedInstance) finish(ctx context.Context, t *testing.T) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	err := w.run.run(ctx)
+	err := w.instance.run(ctx)
 	equal(t, "timed out", errors.Is(ctx.Err(), context.DeadlineExceeded), false)
 	equal(t, "open stores", w.locks.Load(), 0)
-	for _, l := range []net.Listener{w.open.grpc, w.open.http, w.open.peer} {
+	for _, l := range []net.Listener{w.ports.grpc, w.ports.http, w.ports.peer} {
 		equal(t, "port closed", errors.Is(l.Close(), net.ErrClosed), true)
 	}
 	return err
@@ -94,10 +94,10 @@ func (r failingRegistry) Register(c prometheus.Collector) (err error) {
 func TestFailedPartClosesTheEarlierOnes(t *testing.T) {
 	t.Parallel()
 	for _, part := range []string{"disk", "lost", "storage", "transport", "gossip", "cluster", "actors", "delivery", "route"} {
-		w, s := newWatchedRun(t), sizes{memory: 256 * mib, files: 1000}
-		open, err := listen(t.Context(), &w.cfg, s, w.founder, nil)
+		w, s := newWatchedRun(t), resourcePlan{memory: 256 * mib, files: 1000}
+		open, err := openPorts(t.Context(), &w.cfg, s, w.bootstrap, nil)
 		must(t, err)
-		x, err := w.parts(open, s)
+		x, err := w.nodeDeps(open, s)
 		must(t, err)
 		x.reg = failingRegistry{w.registry, part}
 		x.member.Registerer = x.reg
@@ -116,7 +116,7 @@ func TestInterruptedStart(t *testing.T) {
 	for _, cause := range []error{errInjected, nil} { // nil: a signal
 		w := newWatchedRun(t)
 		ctx, cancel := context.WithCancel(t.Context())
-		w.hooks.Running = func(e *cluster.Engine) {
+		w.hooks.OnEngineStart = func(e *cluster.Engine) {
 			must(t, e.Stop(ctx)) // the start cannot succeed any more
 			if cause == nil {
 				cancel()
@@ -136,7 +136,7 @@ func TestUnwritableBannerEndsTheNode(t *testing.T) {
 	equal(t, "cause", errors.Is(newWatchedRun(t).finish(t.Context(), t), errInjected), true)
 }
 
-func (w *watchedRun) refusesWork() bool {
+func (w *watchedInstance) refusesWork() bool {
 	select {
 	case <-w.health.Draining():
 		return true
@@ -148,7 +148,7 @@ func (w *watchedRun) refusesWork() bool {
 func TestFailedPortEndsTheNode(t *testing.T) {
 	t.Parallel()
 	w := newWatchedRun(t)
-	w.onBanner = func() error { w.front.failed <- errInjected; return nil }
+	w.onBanner = func() error { w.servers.failed <- errInjected; return nil }
 	equal(t, "cause", errors.Is(w.finish(t.Context(), t), errInjected), true)
 	equal(t, "state, refuses work", []any{w.health.State(), w.refusesWork()}, []any{"down", true})
 	equal(t, "endpoints removed", os.IsNotExist(errorOf(os.Stat(filepath.Join(w.cfg.DataDir, config.EndpointsFile)))), true)
@@ -165,17 +165,17 @@ func TestDrainGoesFromTheOutsideIn(t *testing.T) {
 			" resigned=", w.node.resigned.Load(), " refuses=", w.refusesWork()))
 	}
 	w.onBanner = func() error {
-		n, stopTasks := w.node, w.node.tending
+		n, stopTasks := w.node, w.node.stopTasks
 		// The drain logs when it begins and after the handover.
-		w.logger = slog.New(slog.NewTextHandler(&watchedRun{onBanner: func() error {
+		w.logger = slog.New(slog.NewTextHandler(&watchedInstance{onBanner: func() error {
 			if w.locks.Load() > 0 {
 				note()
 			}
 			return nil
 		}}, nil))
-		n.tending = func() {
+		n.stopTasks = func() {
 			note()
-			equal(t, "the API closes before the parts stop", errors.Is(w.open.http.Close(), net.ErrClosed), true)
+			equal(t, "the API closes before the parts stop", errors.Is(w.ports.http.Close(), net.ErrClosed), true)
 			stopTasks()
 			n.tasks.Go(func() {
 				<-time.After(200 * time.Millisecond)
@@ -203,6 +203,6 @@ func TestFullDiskIsMarkedForARestart(t *testing.T) {
 	t.Parallel()
 	w := newWatchedRun(t)
 	w.onBanner = func() error { return syscall.ENOSPC }
-	full, ok := errors.AsType[*fullError](RunWithHooks(t.Context(), w.cfg, w, noLog(), w.hooks))
+	full, ok := errors.AsType[*diskFullError](RunWithHooks(t.Context(), w.cfg, w, noLog(), w.hooks))
 	equal(t, "marked, unlocked", []bool{ok && full.dir == w.cfg.DataDir, w.locks.Load() == 0}, []bool{true, true})
 }

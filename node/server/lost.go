@@ -39,8 +39,8 @@ const lostDir = "lost"
 // Unconfirmed is the reason of a packet whose sender may not have got a receipt, and may have sent it again. `dead import` says so.
 const Unconfirmed = "unconfirmed"
 
-// lostLine is one packet in such a file, as `dead export` writes it.
-type lostLine struct {
+// lostPacketLine is one packet in such a file, as `dead export` writes it.
+type lostPacketLine struct {
 	RepoID          string            `json:"repo_id"`
 	PacketID        string            `json:"packet_id"`
 	Content         []byte            `json:"content"`
@@ -56,17 +56,17 @@ type lostLine struct {
 	At        time.Time `json:"at"` // when it was accepted
 }
 
-// setAside writes what this node's replica of g has and its group has forgotten, unless
+// saveLostPackets writes what this node's replica of g has and its group has forgotten, unless
 // that was done. The replica must not be deleted as long as it fails.
-func (n *node) setAside(g storage.GroupID) error {
+func (n *node) saveLostPackets(g storage.GroupID) error {
 	missing, err := n.engine.Missing(g)
 	if err != nil || missing == nil {
 		return err
 	}
-	x := &aside{log: n.stores.log, group: g, missing: missing, cluster: n.member.Belonging().Cluster.String()}
+	x := &lostPacketWriter{log: n.stores.log, group: g, missing: missing, cluster: n.member.Belonging().Cluster.String()}
 	dir := filepath.Join(n.cfg.DataDir, lostDir)
-	before, err := filepath.Glob(filepath.Join(globbed(dir), x.name()+".*"))
-	if _, done := n.aside.Load(x.name()); err != nil || done {
+	before, err := filepath.Glob(filepath.Join(escapeGlob(dir), x.filePrefix()+".*"))
+	if _, done := n.savedLostFiles.Load(x.filePrefix()); err != nil || done {
 		return err
 	}
 	if len(before) > 0 {
@@ -75,47 +75,47 @@ func (n *node) setAside(g storage.GroupID) error {
 	if err := x.save(dir); err != nil {
 		return fmt.Errorf("set packets aside that are missing in the cluster: %w", err)
 	}
-	n.aside.Store(x.name(), true)
-	log := n.logger.With(slog.String("what", x.what()), slog.Uint64("from_entry", missing.From), slog.Uint64("to_entry", missing.Last),
-		slog.Int("packets", x.packets), slog.Int("other_commands", x.others))
+	n.savedLostFiles.Store(x.filePrefix(), true)
+	log := n.logger.With(slog.String("what", x.groupLabel()), slog.Uint64("from_entry", missing.From), slog.Uint64("to_entry", missing.Last),
+		slog.Int("packets", x.packets), slog.Int("other_commands", x.otherCommands))
 	if missing.Before {
 		log.Error("the cluster may have forgotten earlier entries as well: this node has cut them off its log, and cannot compare them",
 			slog.Uint64("before_entry", missing.From))
 	}
-	if len(x.unread) > 0 {
+	if len(x.unreadable) > 0 {
 		log.Error("ACKNOWLEDGED PACKETS ARE LOST: the cluster has forgotten these entries, and this node, which had them, cannot read them whole: "+
-			"have the packets sent again that were accepted between the others", slog.Any("entries", x.unread), slog.Any("err", x.why),
-			event.PacketsLost.Of(x.what()+", unreadable", fmt.Sprintf("%s: the cluster has forgotten %d entries that this node cannot read: see its log", x.what(), len(x.unread))))
+			"have the packets sent again that were accepted between the others", slog.Any("entries", x.unreadable), slog.Any("err", x.firstReadErr),
+			event.PacketsLost.Of(x.groupLabel()+", unreadable", fmt.Sprintf("%s: the cluster has forgotten %d entries that this node cannot read: see its log", x.groupLabel(), len(x.unreadable))))
 	}
 	switch {
 	case x.file == "":
 		log.Error("the cluster has forgotten acknowledged entries, because a node came back with an old data folder: there are no packets among them")
-	case x.packets+x.others > 0:
+	case x.packets+x.otherCommands > 0:
 		log.Error("THE CLUSTER HAS LOST ACKNOWLEDGED PACKETS, because a node came back with an old data folder: this node has kept them; "+
 			"send them again with `waystation dead import --same-ids FILE`, then remove the file", slog.String("file", x.file),
-			event.PacketsLost.Of(x.file, fmt.Sprintf("%s: a node came back with an old data folder; %d acknowledged packets are kept in %s", x.what(), x.packets, x.file)))
+			event.PacketsLost.Of(x.file, fmt.Sprintf("%s: a node came back with an old data folder; %d acknowledged packets are kept in %s", x.groupLabel(), x.packets, x.file)))
 	}
 	return nil
 }
 
-// globbed is a path in which Glob sees no pattern.
-func globbed(path string) string {
+// escapeGlob is a path in which Glob sees no pattern.
+func escapeGlob(path string) string {
 	return strings.NewReplacer(`[`, `\[`, `*`, `\*`, `?`, `\?`).Replace(path)
 }
 
-// aside writes one group's file.
-type aside struct {
+// lostPacketWriter writes one group's file.
+type lostPacketWriter struct {
 	log     entryReader
 	group   storage.GroupID
 	missing *cluster.Contradicted
 	cluster string
 
-	doubtful int64 // in ms: what was accepted from then on may have been sent again, see doubts
+	unconfirmedFromMs int64 // in ms: what was accepted from then on may have been sent again, see doubts
 
-	file            string // empty: there was nothing to write
-	packets, others int
-	unread          []uint64 // entries that are damaged, why the first one is
-	why             error
+	file                   string // empty: there was nothing to write
+	packets, otherCommands int
+	unreadable             []uint64 // entries that are damaged, why the first one is
+	firstReadErr           error
 }
 
 // entryReader is what is needed of a log.
@@ -124,20 +124,20 @@ type entryReader interface {
 	Salvage(g storage.GroupID, index uint64) ([]byte, error)
 }
 
-func (x *aside) what() string {
+func (x *lostPacketWriter) groupLabel() string {
 	if x.group == meta.MetaGroup {
 		return "cluster state"
 	}
 	return fmt.Sprintf("partition %d", x.group-1)
 }
 
-// name is how the file's name begins.
-func (x *aside) name() string {
-	return fmt.Sprintf("%s.entries-%d-%d", strings.ReplaceAll(x.what(), " ", "-"), x.missing.From, x.missing.Last)
+// filePrefix is how the file's filePrefix begins.
+func (x *lostPacketWriter) filePrefix() string {
+	return fmt.Sprintf("%s.entries-%d-%d", strings.ReplaceAll(x.groupLabel(), " ", "-"), x.missing.From, x.missing.Last)
 }
 
 // save writes the file under another name first, so that it is whole if it is there.
-func (x *aside) save(dir string) (err error) {
+func (x *lostPacketWriter) save(dir string) (err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -151,7 +151,7 @@ func (x *aside) save(dir string) (err error) {
 		}
 	}()
 	w := bufio.NewWriter(f)
-	x.doubtful = x.doubts()
+	x.unconfirmedFromMs = x.unconfirmedFrom()
 	err = x.write(w)
 	if err = errors.Join(err, w.Flush(), f.Sync(), f.Close()); err != nil {
 		return err
@@ -160,12 +160,12 @@ func (x *aside) save(dir string) (err error) {
 	if x.group == meta.MetaGroup {
 		ending = "txt"
 	}
-	if len(x.unread) > 0 {
-		ending = fmt.Sprintf("unreadable-%d.%s", len(x.unread), ending)
-	} else if x.packets == 0 && ending == "jsonl" || x.others == 0 && ending == "txt" {
+	if len(x.unreadable) > 0 {
+		ending = fmt.Sprintf("unreadable-%d.%s", len(x.unreadable), ending)
+	} else if x.packets == 0 && ending == "jsonl" || x.otherCommands == 0 && ending == "txt" {
 		return nil
 	}
-	file := filepath.Join(dir, fmt.Sprintf("%s.packets-%d.%s", x.name(), x.packets, ending))
+	file := filepath.Join(dir, fmt.Sprintf("%s.packets-%d.%s", x.filePrefix(), x.packets, ending))
 	if err := os.Rename(f.Name(), file); err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (x *aside) save(dir string) (err error) {
 
 // write writes a line for each packet, or for each command of the cluster's own state. What
 // is damaged is left out and noted: the replica is to be replaced all the same.
-func (x *aside) write(w io.Writer) error {
+func (x *lostPacketWriter) write(w io.Writer) error {
 	for at := x.missing.From; at <= x.missing.Last; {
 		entries, err := x.log.Entries(x.group, at, x.missing.Last+1, mib)
 		if err != nil {
@@ -185,7 +185,7 @@ func (x *aside) write(w io.Writer) error {
 			return nil // a crash took the last ones, which were not synced
 		}
 		if errors.Is(err, storage.ErrCorrupt) {
-			x.note(at, err)
+			x.markUnreadable(at, err)
 			data, _ := x.log.Salvage(x.group, at) // without any there is nothing to keep
 			entries, err = []storage.Entry{{Index: at, Data: data}}, nil
 		}
@@ -193,9 +193,9 @@ func (x *aside) write(w io.Writer) error {
 			return fmt.Errorf("read entry %d: %w", at, err)
 		}
 		for i := range entries {
-			text, err := x.entry(&entries[i])
+			text, err := x.formatEntry(&entries[i])
 			if err != nil {
-				x.note(entries[i].Index, err)
+				x.markUnreadable(entries[i].Index, err)
 			}
 			if _, err := w.Write(text); err != nil {
 				return err
@@ -206,36 +206,36 @@ func (x *aside) write(w io.Writer) error {
 	return nil
 }
 
-// receiptWithin is how long before the end of a log its packets' senders certainly had their receipts.
-const receiptWithin = time.Second
+// maxReceiptDelay is how long before the end of a log its packets' senders certainly had their receipts.
+const maxReceiptDelay = time.Second
 
-// doubts returns from when on packets may have been accepted whose senders got no receipt: those that were under way when the log ended. A sender
+// unconfirmedFrom returns from when on packets may have been accepted whose senders got no receipt: those that were under way when the log ended. A sender
 // without a receipt has sent its packet again, to a cluster that did not know it.
-func (x *aside) doubts() int64 {
+func (x *lostPacketWriter) unconfirmedFrom() int64 {
 	for at := x.missing.Last; at >= x.missing.From; at-- {
 		entries, err := x.log.Entries(x.group, at, at+1, mib)
 		if err != nil || len(entries) == 0 || len(entries[0].Data) == 0 || replica.IsConfChange(&entries[0]) {
 			continue
 		}
 		if env, _, err := envelope.Parse(entries[0].Data); err == nil {
-			return env.TimeMs - receiptWithin.Milliseconds()
+			return env.TimeMs - maxReceiptDelay.Milliseconds()
 		}
 	}
 	return 0
 }
 
-// note keeps in mind that an entry cannot be read whole.
-func (x *aside) note(index uint64, err error) {
-	if n := len(x.unread); n > 0 && x.unread[n-1] == index {
+// markUnreadable keeps in mind that an entry cannot be read whole.
+func (x *lostPacketWriter) markUnreadable(index uint64, err error) {
+	if n := len(x.unreadable); n > 0 && x.unreadable[n-1] == index {
 		return
 	}
-	if x.unread = append(x.unread, index); x.why == nil {
-		x.why = err
+	if x.unreadable = append(x.unreadable, index); x.firstReadErr == nil {
+		x.firstReadErr = err
 	}
 }
 
-// entry returns the lines for one entry, as far as it can be read.
-func (x *aside) entry(e *storage.Entry) ([]byte, error) {
+// formatEntry returns the lines for one formatEntry, as far as it can be read.
+func (x *lostPacketWriter) formatEntry(e *storage.Entry) ([]byte, error) {
 	if len(e.Data) == 0 || replica.IsConfChange(e) {
 		return nil, nil
 	}
@@ -248,7 +248,7 @@ func (x *aside) entry(e *storage.Entry) ([]byte, error) {
 		if err != nil || text == "" {
 			return nil, err
 		}
-		x.others++
+		x.otherCommands++
 		return []byte(text + "\n"), nil
 	}
 	var lines bytes.Buffer
@@ -259,18 +259,18 @@ func (x *aside) entry(e *storage.Entry) ([]byte, error) {
 			return err
 		}
 		x.packets++
-		l := x.line(p, fmt.Sprintf("%d/%d/%d", x.group-1, e.Index, offset), time.UnixMilli(env.TimeMs).UTC())
-		if p.GetPacketId() == "" && (e.Index > x.missing.Commit || env.TimeMs >= x.doubtful) {
+		l := x.packetLine(p, fmt.Sprintf("%d/%d/%d", x.group-1, e.Index, offset), time.UnixMilli(env.TimeMs).UTC())
+		if p.GetPacketId() == "" && (e.Index > x.missing.Commit || env.TimeMs >= x.unconfirmedFromMs) {
 			l.Reason = Unconfirmed
 		}
 		return enc.Encode(l)
 	})
-	x.others += others
+	x.otherCommands += others
 	return lines.Bytes(), err
 }
 
-// line gives each packet an id that is the same whenever it is sent again.
-func (x *aside) line(p *waystationv1.CodePacket, where string, at time.Time) *lostLine {
+// packetLine gives each packet an id that is the same whenever it is sent again.
+func (x *lostPacketWriter) packetLine(p *waystationv1.CodePacket, where string, at time.Time) *lostPacketLine {
 	id := p.GetPacketId()
 	if pos := p.GetPosition(); id == "" && pos != nil {
 		where = fmt.Sprintf("%s/%d/%d", pos.GetProducer(), pos.GetEpoch(), pos.GetSequence())
@@ -278,7 +278,7 @@ func (x *aside) line(p *waystationv1.CodePacket, where string, at time.Time) *lo
 	if id == "" {
 		id = "lost/" + x.cluster + "/" + where
 	}
-	l := &lostLine{
+	l := &lostPacketLine{
 		RepoID: p.GetRepoId(), PacketID: id, Content: p.GetContent(), Metadata: p.GetMetadata(), Kind: p.GetKind(), Traceparent: p.GetTraceparent(),
 		Priority:        strings.ToLower(p.GetPriority().String()),
 		ContentEncoding: strings.ToLower(p.GetContentEncoding().String()),
@@ -290,9 +290,9 @@ func (x *aside) line(p *waystationv1.CodePacket, where string, at time.Time) *lo
 	return l
 }
 
-// lostPackets counts what lies in the files below a data folder, by their names: whoever
+// countLostPackets counts what lies in the files below a data folder, by their names: whoever
 // has sent the packets again removes them. unread are entries that could not be read whole.
-func lostPackets(dir string) (packets, files, unread int) {
+func countLostPackets(dir string) (packets, files, unread int) {
 	all, err := os.ReadDir(filepath.Join(dir, lostDir))
 	if err != nil {
 		return 0, 0, 0 // there is no such folder, mostly
@@ -311,9 +311,9 @@ func lostPackets(dir string) (packets, files, unread int) {
 	return packets, files, unread
 }
 
-// lossTrouble says that packets wait to be sent again.
-func (n *node) lossTrouble() string {
-	packets, files, unread := lostPackets(n.cfg.DataDir)
+// lossProblem says that packets wait to be sent again.
+func (n *node) lossProblem() string {
+	packets, files, unread := countLostPackets(n.cfg.DataDir)
 	if files == 0 {
 		return ""
 	}
@@ -324,13 +324,13 @@ func (n *node) lossTrouble() string {
 	return fmt.Sprintf("the cluster lost %d acknowledged packets%s: see %s on this node", packets, also, filepath.Join(n.cfg.DataDir, lostDir))
 }
 
-// watchLost registers the metric.
-func watchLost(dir string, reg prometheus.Registerer) error {
+// registerLostMetric registers the metric.
+func registerLostMetric(dir string, reg prometheus.Registerer) error {
 	return reg.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "waystation_lost_packets",
 		Help: "Acknowledged packets that the cluster has forgotten and this node has kept in files: send them again, and remove the files.",
 	}, func() float64 {
-		packets, files, _ := lostPackets(dir)
+		packets, files, _ := countLostPackets(dir)
 		return float64(max(packets, files)) // the cluster's own state has no packets
 	}))
 }

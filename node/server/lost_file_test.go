@@ -20,17 +20,17 @@ import (
 )
 
 func TestLostPacketKeepsEveryField(t *testing.T) {
-	x, at := &aside{cluster: "c"}, time.Unix(9, 0).UTC()
+	x, at := &lostPacketWriter{cluster: "c"}, time.Unix(9, 0).UTC()
 	p := &waystationv1.CodePacket{}
 	must(t, protojson.Unmarshal([]byte(`{"repo_id":"r","packet_id":"id","content":"eA==","content_encoding":"GZIP","metadata":{"a":"b"},"priority":"HIGH",
 		"kind":"k","created_at":"1970-01-01T00:00:05Z","traceparent":"t","position":{"producer":"prod","epoch":2,"sequence":3}}`), p))
-	equal(t, "line", x.line(p, "0/7/1", at), &lostLine{
+	equal(t, "line", x.packetLine(p, "0/7/1", at), &lostPacketLine{
 		RepoID: "r", PacketID: "id", Content: []byte("x"), ContentEncoding: "gzip", Metadata: map[string]string{"a": "b"}, Priority: "high",
 		Kind: "k", CreatedAt: time.Unix(5, 0).UTC(), Traceparent: "t", ClusterID: "c", Reason: "lost", At: at,
 	})
 	p.PacketId = ""
-	equal(t, "id from the position", x.line(p, "0/7/1", at).PacketID, fmt.Sprintf("lost/c/%s/2/3", p.GetPosition().GetProducer()))
-	bare := x.line(&waystationv1.CodePacket{}, "0/7/1", at)
+	equal(t, "id from the position", x.packetLine(p, "0/7/1", at).PacketID, fmt.Sprintf("lost/c/%s/2/3", p.GetPosition().GetProducer()))
+	bare := x.packetLine(&waystationv1.CodePacket{}, "0/7/1", at)
 	equal(t, "id from the entry, no creation time", []any{bare.PacketID, bare.CreatedAt.IsZero()}, []any{"lost/c/0/7/1", true})
 }
 
@@ -63,13 +63,13 @@ func TestLostFileIsWholeOrAbsent(t *testing.T) {
 		"empty meta": {0, shortReads{{}, {}}, "", 0},
 	} {
 		dir, reg := filepath.Join(t.TempDir(), "data[1]"), prometheus.NewRegistry()
-		a := &aside{log: x.log, group: x.group, missing: &cluster.Contradicted{From: 1, Commit: 2, Last: 2}}
+		a := &lostPacketWriter{log: x.log, group: x.group, missing: &cluster.Contradicted{From: 1, Commit: 2, Last: 2}}
 		equal(t, name+": fails", a.save(filepath.Join(dir, lostDir)) != nil, len(x.log) < 2)
-		files, err := filepath.Glob(filepath.Join(globbed(dir), lostDir, "*"))
+		files, err := filepath.Glob(filepath.Join(escapeGlob(dir), lostDir, "*"))
 		must(t, err)
 		_, file := filepath.Split(strings.Join(files, ""))
 		equal(t, name, file, x.file)
-		must(t, watchLost(dir, reg))
+		must(t, registerLostMetric(dir, reg))
 		metrics, err := reg.Gather()
 		must(t, err)
 		equal(t, name+": metric", metrics[0].Metric[0].Gauge.GetValue(), x.gauge)

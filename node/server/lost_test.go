@@ -78,12 +78,12 @@ func TestDamagedEntriesAreNamed(t *testing.T) {
 	}
 	dir := t.TempDir()
 	// The last entry was never synced.
-	x := &aside{log: log, group: 1, missing: &cluster.Contradicted{From: 7, Commit: 10, Last: 11}, cluster: "c"}
+	x := &lostPacketWriter{log: log, group: 1, missing: &cluster.Contradicted{From: 7, Commit: 10, Last: 11}, cluster: "c"}
 	if err := x.save(filepath.Join(dir, lostDir)); err != nil {
 		t.Fatal(err)
 	}
-	if want := []uint64{8, 9}; !slices.Equal(x.unread, want) || x.why == nil {
-		t.Errorf("unreadable: %v, %v; want %v", x.unread, x.why, want)
+	if want := []uint64{8, 9}; !slices.Equal(x.unreadable, want) || x.firstReadErr == nil {
+		t.Errorf("unreadable: %v, %v; want %v", x.unreadable, x.firstReadErr, want)
 	}
 	if got := filepath.Base(x.file); got != "partition-0.entries-7-11.packets-4.unreadable-2.jsonl" {
 		t.Errorf("the file is %s", got)
@@ -94,7 +94,7 @@ func TestDamagedEntriesAreNamed(t *testing.T) {
 	}
 	var ids, reasons []string
 	for line := range strings.Lines(string(text)) {
-		var l lostLine
+		var l lostPacketLine
 		if err := json.Unmarshal([]byte(line), &l); err != nil {
 			t.Fatal(err)
 		}
@@ -106,7 +106,7 @@ func TestDamagedEntriesAreNamed(t *testing.T) {
 	if got := fmt.Sprint(reasons); got != "[lost lost lost lost]" {
 		t.Errorf("reasons: %s: packets with ids can be sent twice", got)
 	}
-	if packets, files, unread := lostPackets(dir); packets != 4 || files != 1 || unread != 2 {
+	if packets, files, unread := countLostPackets(dir); packets != 4 || files != 1 || unread != 2 {
 		t.Errorf("counted: %d packets in %d files, %d unreadable entries", packets, files, unread)
 	}
 }
@@ -129,7 +129,7 @@ func TestUnconfirmedPacketsAreMarked(t *testing.T) {
 		t.Fatal(err)
 	}
 	for commit, want := range map[uint64]string{10: "[lost unconfirmed lost unconfirmed unconfirmed]", 5: "[unconfirmed unconfirmed lost unconfirmed unconfirmed]"} {
-		x := &aside{log: log, group: 1, missing: &cluster.Contradicted{From: 6, Commit: commit, Last: 10}, cluster: "c"}
+		x := &lostPacketWriter{log: log, group: 1, missing: &cluster.Contradicted{From: 6, Commit: commit, Last: 10}, cluster: "c"}
 		if err := x.save(t.TempDir()); err != nil {
 			t.Fatal(err)
 		}
@@ -139,7 +139,7 @@ func TestUnconfirmedPacketsAreMarked(t *testing.T) {
 		}
 		var reasons []string
 		for line := range strings.Lines(string(text)) {
-			var l lostLine
+			var l lostPacketLine
 			if err := json.Unmarshal([]byte(line), &l); err != nil {
 				t.Fatal(err)
 			}

@@ -14,7 +14,7 @@ import (
 
 func (f *fixture) scrape() string {
 	w := httptest.NewRecorder()
-	f.run.front.http.Handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://127.0.0.1/metrics", http.NoBody))
+	f.run.servers.http.Handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://127.0.0.1/metrics", http.NoBody))
 	return w.Body.String()
 }
 

@@ -21,7 +21,7 @@ func TestDamagedMetaIsReplaced(t *testing.T) {
 	engines := make(chan *cluster.Engine, 1)
 	first := start(t, dataDir(t))
 	start(t, dataDir(t), joining(first, "second"))
-	startWith(t, dataDir(t), server.Hooks{Running: func(e *cluster.Engine) { engines <- e }}, joining(first, "third"))
+	startWith(t, dataDir(t), server.Hooks{OnEngineStart: func(e *cluster.Engine) { engines <- e }}, joining(first, "third"))
 	third := <-engines
 	voter := func() storage.ReplicaID {
 		st := third.Status(meta.MetaGroup)

@@ -31,58 +31,58 @@ import (
 
 // node is the parts behind the API.
 type node struct {
-	cfg      *config.Config
-	logger   *slog.Logger
-	events   *events
-	stores   *stores
-	clock    *logclock.Clock
-	member   *member.Member
-	meta     *meta.Store
-	calls    *meta.Calls
-	engine   *cluster.Engine
-	relay    *actors.Relay
-	delivery *delivery.Service
-	queries  *query.Handler
-	router   *route.Router
-	peers    *route.Service
-	spread   *spreader
-	copies   *copies.Copies
-	groups   *groups
-	disk     *disk
-	brakes   *brakes
-	running  atomic.Pointer[cluster.Engine] // the engine, for the stores, which came before
-	changed  chan struct{}                  // a partition is led, or meta has news
-	level    uint32                         // the feature level that the node brings the cluster to
-	raised   bool                           // its state is marked for the corrected rules
-	resigned atomic.Bool                    // it is about to stop
-	current  atomic.Bool                    // see caughtUp
-	tending  context.CancelFunc
+	cfg           *config.Config
+	logger        *slog.Logger
+	events        *eventRecorder
+	stores        *stores
+	clock         *logclock.Clock
+	member        *member.Member
+	meta          *meta.Store
+	calls         *meta.Calls
+	engine        *cluster.Engine
+	relay         *actors.Relay
+	delivery      *delivery.Service
+	queries       *query.Handler
+	router        *route.Router
+	peers         *route.Service
+	broadcaster   *partitionBroadcaster
+	copies        *copies.Copies
+	groups        *groupRegistry
+	disk          *diskMonitor
+	admission     *admissionControl
+	startedEngine atomic.Pointer[cluster.Engine] // the engine, for the stores, which came before
+	changed       chan struct{}                  // a partition is led, or meta has news
+	targetLevel   uint32                         // the feature level that the node brings the cluster to
+	folderMarked  bool                           // its state is marked for the corrected rules
+	resigned      atomic.Bool                    // it is about to stop
+	metaCurrent   atomic.Bool                    // see caughtUp
+	stopTasks     context.CancelFunc
 
-	lookedUnused time.Time // when this node last asked which groups nobody works for; tend's
-	tasks        sync.WaitGroup
-	aside        sync.Map // what setAside has written, by name
+	lastUnusedCheck time.Time // when this node last asked which groups nobody works for; tend's
+	tasks           sync.WaitGroup
+	savedLostFiles  sync.Map // what setAside has written, by name
 }
 
-// initLimit is what one try to make the cluster may take.
-const initLimit = 5 * time.Second
+// initTimeout is what one try to make the cluster may take.
+const initTimeout = 5 * time.Second
 
-// startLimit is how long a start may take that needs no other node.
-const startLimit = time.Minute
+// reconcileTimeout is how long a start may take that needs no other node.
+const reconcileTimeout = time.Minute
 
-// parts are what openNode is given.
-type parts struct {
-	fs      storage.FS // nil: the disk
-	cfg     *config.Config
-	sizes   sizes
-	founder *founder
-	secured *peerTLS // nil without
-	member  member.Config
-	logger  *slog.Logger
-	reg     prometheus.Registerer
-	fatal   func(error)
-	hooks   Hooks
-	events  *events
-	ports   *ports
+// nodeDeps are what openNode is given.
+type nodeDeps struct {
+	fs        storage.FS // nil: the disk
+	cfg       *config.Config
+	sizes     resourcePlan
+	bootstrap *bootstrapper
+	tls       *peerTLS // nil without
+	member    member.Config
+	logger    *slog.Logger
+	reg       prometheus.Registerer
+	fatal     func(error)
+	hooks     Hooks
+	events    *eventRecorder
+	ports     *ports
 	// view is the cluster for the calls of other nodes, peerHealth what they see of
 	// this node: one that drains still serves them.
 	view       func(*node) api.Cluster
@@ -91,27 +91,27 @@ type parts struct {
 
 // openNode makes the parts and starts them; they are ready when it returns. What
 // it has opened is closed again if it fails.
-func openNode(ctx context.Context, x parts) (_ *node, err error) {
-	n := &node{cfg: x.cfg, logger: x.logger, events: x.events, changed: make(chan struct{}, 1), level: x.hooks.level()}
-	releaseBallast(x.cfg.DataDir, int64(x.cfg.Limits.DiskReserve), x.hooks.measure(), x.logger)
-	if n.disk, err = newDisk(x.cfg.DataDir, int64(x.cfg.Limits.DiskReserve), x.hooks.measure(), x.logger, x.reg); err != nil {
-		return nil, errors.Join(err, x.member.Listener.Close(), x.founder.close(nil))
+func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
+	n := &node{cfg: x.cfg, logger: x.logger, events: x.events, changed: make(chan struct{}, 1), targetLevel: x.hooks.targetLevel()}
+	removeBallastIfFull(x.cfg.DataDir, int64(x.cfg.Limits.DiskReserve), x.hooks.freeSpaceFunc(), x.logger)
+	if n.disk, err = newDiskMonitor(x.cfg.DataDir, int64(x.cfg.Limits.DiskReserve), x.hooks.freeSpaceFunc(), x.logger, x.reg); err != nil {
+		return nil, errors.Join(err, x.member.Listener.Close(), x.bootstrap.close(nil))
 	}
-	if err = watchLost(x.cfg.DataDir, x.reg); err != nil {
-		return nil, errors.Join(err, x.member.Listener.Close(), x.founder.close(nil))
+	if err = registerLostMetric(x.cfg.DataDir, x.reg); err != nil {
+		return nil, errors.Join(err, x.member.Listener.Close(), x.bootstrap.close(nil))
 	}
-	disks := disks{
-		fs: x.fs, dir: x.cfg.DataDir, logger: x.logger, reg: x.reg, fatal: x.fatal, groups: n.ranges, damaged: n.damaged,
+	disks := storesConfig{
+		fs: x.fs, dir: x.cfg.DataDir, logger: x.logger, reg: x.reg, fatal: x.fatal, groups: n.keyRanges, damaged: n.reportDamage,
 	}
 	n.stores, err = openStores(disks, x.sizes)
-	if storage.NoSpace(err) && n.disk.dropBallast(err) {
+	if storage.NoSpace(err) && n.disk.removeBallastForQuota(err) {
 		n.stores, err = openStores(disks, x.sizes)
 	}
 	if err != nil {
-		return nil, errors.Join(err, x.member.Listener.Close(), x.founder.close(nil))
+		return nil, errors.Join(err, x.member.Listener.Close(), x.bootstrap.close(nil))
 	}
-	if n.level >= meta.FeatureCorrected {
-		if err := n.mark(); err != nil {
+	if n.targetLevel >= meta.FeatureCorrected {
+		if err := n.markDataFolder(); err != nil {
 			x.logger.Warn("the data folder is not marked for this version yet", slog.Any("error", err))
 		}
 	}
@@ -120,27 +120,27 @@ func openNode(ctx context.Context, x parts) (_ *node, err error) {
 			stop, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 			defer cancel()
 			err = errors.Join(err, n.stop(stop))
-			err = errors.Join(err, x.founder.close(n.member))
+			err = errors.Join(err, x.bootstrap.close(n.member))
 		}
 	}()
-	n.clock = logclock.New(0, x.hooks.wall()) // raised below, once the partitions are read
-	x.member.Headroom = n.disk.told
+	n.clock = logclock.New(0, x.hooks.wallClock()) // raised below, once the partitions are read
+	x.member.Headroom = n.disk.reportedHeadroom
 	x.member.Identity, x.member.Log = n.stores.id, n.stores.log
-	x.member.Near, x.member.FreeGossip = x.founder.near(n.stores.id.Node), x.founder.anyGossip
+	x.member.Near, x.member.FreeGossip = x.bootstrap.localGossipAddresses(n.stores.id.Node), x.bootstrap.gossipPortFlexible
 	if n.meta, err = meta.Open(n.stores.state); err != nil {
 		return nil, errors.Join(err, x.member.Listener.Close())
 	}
 	x.member.View = n.meta.View
-	n.events.useNames(func(id identity.NodeID) string { known, _ := n.meta.View().Node(id); return known.Name })
+	n.events.setNames(func(id identity.NodeID) string { known, _ := n.meta.View().Node(id); return known.Name })
 	if n.member, err = member.Open(x.member); err != nil {
 		return nil, err
 	}
-	n.events.useNames(n.member.NameOf)
+	n.events.setNames(n.member.NameOf)
 	n.clock.Follow(n.member.Clocks)
 	if err = n.member.Alone(ctx, n.meta.View()); err != nil {
 		return nil, err
 	}
-	b, err := x.founder.belong(ctx, n.member)
+	b, err := x.bootstrap.joinOrCreateCluster(ctx, n.member)
 	if err != nil {
 		return nil, err
 	}
@@ -158,47 +158,47 @@ func openNode(ctx context.Context, x parts) (_ *node, err error) {
 	}
 	n.copies = copies.New(copies.Config{
 		Self: n.stores.id.Node, Nodes: n.member, Engine: n.engine, Meta: n.meta, Calls: n.calls, Partitions: n.relay.Partitions(),
-		Damaged: n.stores.giveUp, BytesPerSecond: copies.DefaultBytesPerSecond, Logger: n.logger,
+		Damaged: n.stores.quarantineIfReplaceable, BytesPerSecond: copies.DefaultBytesPerSecond, Logger: n.logger,
 	})
 	n.member.Run(member.Work{
 		Services: func(s *grpc.Server) {
 			n.peers = n.router.Register(s, x.view(n), x.peerHealth)
 			n.copies.Register(s)
 		},
-		Machine: n.machine, Spread: n.spread.here, Workers: n.knownWorkers, DiskFree: n.disk.free.Load, Events: n.latestEvents,
-		Resign: func() bool { return n.resigned.Load() || n.clock.Off() || n.disk.full() }, Trouble: n.trouble, SetAside: n.setAside,
+		Machine: n.stateMachine, Spread: n.broadcaster.applyLocal, Workers: n.knownWorkers, DiskFree: n.disk.free.Load, Events: n.latestEvents,
+		Resign: func() bool { return n.resigned.Load() || n.clock.Off() || n.disk.full() }, Trouble: n.problem, SetAside: n.saveLostPackets,
 	})
-	n.meta.Watch(func(*meta.View) { n.ring() })
+	n.meta.Watch(func(*meta.View) { n.notifyChanged() })
 	tending, stop := context.WithCancel(context.Background())
-	n.tending = stop
+	n.stopTasks = stop
 	if b.Founder {
 		// Beside the rest: a founder that starts again may need the others to know
 		// that there is a cluster, and they need it.
-		n.tasks.Go(func() { n.found(tending, &b) })
+		n.tasks.Go(func() { n.createCluster(tending, &b) })
 	}
-	n.tasks.Go(func() { n.tend(tending, b.Founder) })
-	n.startBrakes(tending, x.hooks)
+	n.tasks.Go(func() { n.reconcileLoop(tending, b.Founder) })
+	n.startDiskTasks(tending, x.hooks)
 	overloads := func() []actors.Overload { return append(n.relay.Overloads(), x.ports.overloads()...) }
 	n.tasks.Go(func() { watchRefusals(tending, n.logger, overloads) })
-	n.tasks.Go(func() { x.secured.watch(tending) })
-	if err = x.founder.announce(n.member); err != nil {
+	n.tasks.Go(func() { x.tls.watch(tending) })
+	if err = x.bootstrap.announce(n.member); err != nil {
 		return nil, err
 	}
-	err = n.settle(ctx)
-	n.brakes.look() // once more before the first packet: now the voters are known
+	err = n.awaitReady(ctx)
+	n.admission.update() // once more before the first packet: now the voters are known
 	return n, err
 }
 
 // startEngine runs the meta group, and through it learns what else there is.
-func (n *node) startEngine(b *member.Belonging, x *parts) (err error) {
+func (n *node) startEngine(b *member.Belonging, x *nodeDeps) (err error) {
 	c := cluster.DefaultConfig()
 	c.Log, c.State, c.Clock, c.Fatal = n.stores.log, n.stores.state, n.clock.NowMs, x.fatal
 	c.Changed, c.Held = n.member.Changed, true
 	c.Watched = func(g storage.GroupID) bool { return g == meta.MetaGroup }
-	c.Room, c.Full, c.Free = n.disk.room, n.disk.full, n.disk.left
-	c.Spare = n.disk.spare
+	c.Room, c.Full, c.Free = n.disk.checkSnapshotSpace, n.disk.full, n.disk.knownHeadroom
+	c.Spare = n.disk.spillAllowance
 	c.Transport, c.Logger, c.Registerer = n.member.Transport(), n.logger, x.reg
-	x.sizes.engine(&c, int(b.Partitions)+1)
+	x.sizes.configureEngine(&c, int(b.Partitions)+1)
 	if x.hooks.HoldBytes > 0 {
 		c.HoldBytes = x.hooks.HoldBytes
 	}
@@ -219,21 +219,21 @@ func (n *node) startEngine(b *member.Belonging, x *parts) (err error) {
 		return err
 	}
 	n.member.Attach(n.engine, n.meta, n.calls)
-	n.running.Store(n.engine)
+	n.startedEngine.Store(n.engine)
 	n.engine.Start()
-	if x.hooks.Running != nil {
-		x.hooks.Running(n.engine)
+	if x.hooks.OnEngineStart != nil {
+		x.hooks.OnEngineStart(n.engine)
 	}
 	return nil
 }
 
-// found makes the cluster, unless that is done, and tries until it is or ctx ends.
-func (n *node) found(ctx context.Context, b *member.Belonging) {
+// createCluster makes the cluster, unless that is done, and tries until it is or ctx ends.
+func (n *node) createCluster(ctx context.Context, b *member.Belonging) {
 	init := meta.Init{
-		Cluster: b.Cluster, Name: b.Name, Partitions: b.Partitions, HashSeed: b.HashSeed, FeatureLevel: n.level, Node: n.member.Self(),
+		Cluster: b.Cluster, Name: b.Name, Partitions: b.Partitions, HashSeed: b.HashSeed, FeatureLevel: n.targetLevel, Node: n.member.Self(),
 	}
 	for !n.meta.View().Made() {
-		limited, cancel := context.WithTimeout(ctx, initLimit)
+		limited, cancel := context.WithTimeout(ctx, initTimeout)
 		_, err := n.calls.Init(limited, init)
 		cancel()
 		if err == nil || errors.Is(err, meta.ErrMade) {
@@ -241,7 +241,7 @@ func (n *node) found(ctx context.Context, b *member.Belonging) {
 		}
 		n.logger.Debug("there is no cluster yet", slog.Any("error", err))
 		select {
-		case <-time.After(retryCommand):
+		case <-time.After(commandRetryDelay):
 		case <-ctx.Done():
 			return
 		}
@@ -251,67 +251,67 @@ func (n *node) found(ctx context.Context, b *member.Belonging) {
 	}
 }
 
-func (n *node) startActors(b *member.Belonging, x *parts) (err error) {
+func (n *node) startActors(b *member.Belonging, x *nodeDeps) (err error) {
 	c := actors.DefaultConfig()
 	c.Partitions, c.HashSeed = int(b.Partitions), b.HashSeed
-	c.NotProposed, c.Damaged, c.Alone, c.NowMs = notProposed, n.stores.giveUp, n.engine.Alone, n.clock.NowMs
+	c.NotProposed, c.Damaged, c.Alone, c.NowMs = notProposed, n.stores.quarantineIfReplaceable, n.engine.Alone, n.clock.NowMs
 	c.Groups, c.StandsIn = n.groupNames, n.member.StandsIn
-	x.sizes.relay(&c, &n.cfg.Limits)
+	x.sizes.configureRelay(&c, &n.cfg.Limits)
 	if n.relay, err = actors.NewRelay(c, n.engine, n.stores.state, n.logger, x.reg); err != nil {
 		return err
 	}
 	if err := n.raiseClock(); err != nil {
 		return err
 	}
-	n.spread = &spreader{
-		member: n.member, partitions: n.relay.Partitions(), stranded: n.stranded,
+	n.broadcaster = &partitionBroadcaster{
+		member: n.member, partitions: n.relay.Partitions(), unrecoverable: n.unrecoverable,
 		deleted: func(id uint32) bool { return n.meta.View().GroupDeleted(id) },
 	}
-	n.groups = newGroups(n.calls, n.meta, n.spread, &n.cfg.Seed, n.logger)
+	n.groups = newGroupRegistry(n.calls, n.meta, n.broadcaster, &n.cfg.Seed, n.logger)
 	n.groups.caughtUp = n.caughtUp
 	d := delivery.DefaultConfig()
 	d.NowMs, d.Mono = n.clock.NowMs, n.engine.Awake
 	d.StopVariant, d.Groups = n.groups.stopVariant, n.groupNames
-	d.Workers = (&workerCensus{node: n}).workers
-	x.sizes.delivery(&d)
+	d.Workers = (&workerPoller{node: n}).workers
+	x.sizes.configureDelivery(&d)
 	if n.delivery, err = delivery.New(d, n.relay.Partitions(), n.relay.PartitionOf, n.groups, n.logger, x.reg); err != nil {
 		return err
 	}
 	q := query.DefaultConfig()
 	q.NowMs, q.Mono = d.NowMs, d.Mono
-	x.sizes.queries(&q)
+	x.sizes.configureQueries(&q)
 	if n.queries, err = query.New(q, n.relay.Partitions(), n.relay.PartitionOf, n.delivery, n.logger, x.reg); err != nil {
 		return err
 	}
-	n.groups.forget, n.groups.changed = n.delivery.Forget, n.delivery.Update
-	n.relay.Listen(&listener{delivery: n.delivery, raise: n.clock.Raise, changed: n.changed})
+	n.groups.onDelete, n.groups.onUpdate = n.delivery.Forget, n.delivery.Update
+	n.relay.Listen(&partitionListener{delivery: n.delivery, raiseClock: n.clock.Raise, changed: n.changed})
 	return nil
 }
 
 // startRouter has the API reach the partitions that other nodes lead.
-func (n *node) startRouter(b *member.Belonging, x *parts) (err error) {
+func (n *node) startRouter(b *member.Belonging, x *nodeDeps) (err error) {
 	c := route.DefaultConfig()
-	c.Partitions, c.HashSeed, c.Limits = int(b.Partitions), b.HashSeed, limits(&n.cfg.Limits)
+	c.Partitions, c.HashSeed, c.Limits = int(b.Partitions), b.HashSeed, wireLimits(&n.cfg.Limits)
 	c.ClusterID, c.CountOverload = b.Cluster.String(), n.relay.CountOverload
 	c.FrameBytes = min(c.FrameBytes, c.Limits.FrameBytes)
-	view := routing{member: n.member, self: n.stores.id.Node, view: n.meta.View, lost: n.lost}
+	view := routingView{member: n.member, self: n.stores.id.Node, view: n.meta.View, lost: n.unrecoverableID}
 	n.router, err = route.New(c, n.relay, localDelivery{n.delivery, n.queries}, view, n.member.Pool(), n.logger, x.reg)
 	return err
 }
 
-// startBrakes watches the disks, this node's and the others', and what is kept for
+// startDiskTasks watches the disks, this node's and the others', and what is kept for
 // snapshots.
-func (n *node) startBrakes(ctx context.Context, h Hooks) {
+func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
 	strain := n.engine.Strain
-	if h.Strain != nil {
-		strain = func(storage.GroupID) float64 { return h.Strain() }
+	if h.LogPressure != nil {
+		strain = func(storage.GroupID) float64 { return h.LogPressure() }
 	}
-	n.brakes = &brakes{partitions: n.relay.Partitions(), voters: n.votersOf, headroom: n.headroom, strain: strain, name: n.member.NameOf}
+	n.admission = &admissionControl{partitions: n.relay.Partitions(), voters: n.votersOf, headroom: n.headroom, logPressure: strain, nodeName: n.member.NameOf}
 	spill := newSpillReclaimer(n.stores.state, n.relay.Partitions(), n.disk.free.Load, n.logger)
-	n.disk.makeRoom = func() { n.engine.MakeRoom(); spill.ring() }
+	n.disk.makeRoom = func() { n.engine.MakeRoom(); spill.trigger() }
 	n.tasks.Go(func() { spill.watch(ctx) })
 	n.tasks.Go(func() { n.disk.watch(ctx) })
-	n.tasks.Go(func() { n.brakes.watch(ctx) })
+	n.tasks.Go(func() { n.admission.watch(ctx) })
 }
 
 // votersOf are the nodes on which a group's voters lie; this one alone while it
@@ -335,9 +335,9 @@ func (n *node) headroom(id identity.NodeID) (bytes int64, known bool) {
 	return n.member.Headroom(id)
 }
 
-// answerBytes bounds one answer with packets, unless a single one is larger:
+// maxResponseBytes bounds one answer with packets, unless a single one is larger:
 // gRPC clients take 4 MiB unless told otherwise.
-const answerBytes = 3 * mib
+const maxResponseBytes = 3 * mib
 
 // notProposed says which of the engine's errors are a definite no.
 func notProposed(err error) bool {
@@ -355,60 +355,60 @@ func (n *node) raiseClock() error {
 	return nil
 }
 
-// ranges says where the keys of each replica lie. A store asks for it from its
+// keyRanges says where the keys of each replica lie. A store asks for it from its
 // start on, when there is no engine yet.
-func (n *node) ranges() []storage.GroupRange {
-	if e := n.running.Load(); e != nil {
+func (n *node) keyRanges() []storage.GroupRange {
+	if e := n.startedEngine.Load(); e != nil {
 		return e.Ranges()
 	}
 	return nil
 }
 
-// damaged stops the replica that a damaged table belongs to.
-func (n *node) damaged(d storage.Damage) {
-	if e := n.running.Load(); e != nil {
+// reportDamage stops the replica that a reportDamage table belongs to.
+func (n *node) reportDamage(d storage.Damage) {
+	if e := n.startedEngine.Load(); e != nil {
 		e.Damaged(d)
 	}
 }
 
-// machine is the state machine of a partition's group.
-func (n *node) machine(g storage.GroupID) cluster.StateMachine { return n.relay.Partitions()[g-1] }
+// stateMachine is the state stateMachine of a partition's group.
+func (n *node) stateMachine(g storage.GroupID) cluster.StateMachine { return n.relay.Partitions()[g-1] }
 
-func (n *node) ring() {
+func (n *node) notifyChanged() {
 	select {
 	case n.changed <- struct{}{}:
 	default:
 	}
 }
 
-// tendEvery is how often a node looks whether a partition lacks something, should
+// reconcileInterval is how often a node looks whether a partition lacks something, should
 // no change have told.
-const tendEvery = time.Second
+const reconcileInterval = time.Second
 
-// tend brings settings and groups into the partitions that this node leads, as
+// reconcileLoop brings settings and groups into the partitions that this node leads, as
 // leaderships and meta's groups change.
-func (n *node) tend(ctx context.Context, founder bool) {
-	tick := time.NewTimer(cadence.Until(time.Now(), tendEvery))
+func (n *node) reconcileLoop(ctx context.Context, founder bool) {
+	tick := time.NewTimer(cadence.Until(time.Now(), reconcileInterval))
 	defer tick.Stop()
 	trouble, compared := "", false
 	for {
-		trouble = n.noteTrouble(trouble)
-		limited, cancel := context.WithTimeout(ctx, startLimit)
+		trouble = n.logClockProblem(trouble)
+		limited, cancel := context.WithTimeout(ctx, reconcileTimeout)
 		v := n.meta.View()
-		err := configure(limited, n.relay.Partitions(), founder && v.Made(), &n.cfg.Seed, v.Cluster.FeatureLevel)
-		compared = compared || n.noteIgnoredFlags()
+		err := configurePartitions(limited, n.relay.Partitions(), founder && v.Made(), &n.cfg.Seed, v.Cluster.FeatureLevel)
+		compared = compared || n.logIgnoredFlags()
 		if err == nil {
-			err = n.groups.restore(limited)
+			err = n.groups.reconcile(limited)
 		}
 		if err == nil {
-			err = n.raise(limited) // last: groups are used whether all partitions can follow or not
+			err = n.raiseFeatureLevel(limited) // last: groups are used whether all partitions can follow or not
 		}
-		n.dropUnused(limited)
+		n.deleteUnusedGroups(limited)
 		cancel()
 		if err != nil && ctx.Err() == nil {
 			n.logger.Warn("partitions are not set up yet", slog.Any("error", err))
 		}
-		tick.Reset(cadence.Until(time.Now(), tendEvery))
+		tick.Reset(cadence.Until(time.Now(), reconcileInterval))
 		select {
 		case <-n.changed:
 		case <-tick.C:
@@ -418,10 +418,10 @@ func (n *node) tend(ctx context.Context, founder bool) {
 	}
 }
 
-// handOver gives the leaderships of this node to others, all at once, as far as
+// transferLeaderships gives the leaderships of this node to others, all at once, as far as
 // there are any, and waits until that is done or ctx ends. From then on what
 // comes back is passed on too.
-func (n *node) handOver(ctx context.Context) {
+func (n *node) transferLeaderships(ctx context.Context) {
 	n.resigned.Store(true)
 	n.member.Resigned()
 	tick := time.NewTicker(2 * time.Millisecond)
@@ -440,8 +440,8 @@ func (n *node) handOver(ctx context.Context) {
 // ctx; the stores close last, if nothing can use them any more.
 func (n *node) stop(ctx context.Context) error {
 	var errs []error
-	if n.tending != nil {
-		n.tending()
+	if n.stopTasks != nil {
+		n.stopTasks()
 	}
 	if n.router != nil {
 		errs = append(errs, n.router.Stop(ctx))

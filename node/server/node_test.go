@@ -245,7 +245,7 @@ func (n *node) read(path string, out any) (status int) {
 	return status
 }
 
-type fault struct {
+type errorResponse struct {
 	Error struct {
 		Code    string `json:"code"`
 		Field   string `json:"field"`
@@ -273,7 +273,7 @@ func (n *node) publish(repo, content string, headers ...string) receipt {
 	await(n.t, "a receipt for "+repo, func() bool {
 		var answer struct {
 			receipt
-			fault
+			errorResponse
 		}
 		status := n.http("POST", "/v1/repos/"+repo+"/packets", content, &answer, headers...)
 		if status != 200 && status != 503 {

@@ -19,7 +19,7 @@ func TestOutageIsVisible(t *testing.T) {
 	var used atomic.Int64
 	first := start(t, dataDir(t), func(c *config.Config) { c.Partitions = 1 })
 	var engine atomic.Pointer[cluster.Engine]
-	second := startWith(t, dataDir(t), server.Hooks{Running: engine.Store}, joining(first, "second"))
+	second := startWith(t, dataDir(t), server.Hooks{OnEngineStart: engine.Store}, joining(first, "second"))
 	third := startWith(t, dataDir(t), server.Hooks{DiskFree: func() int64 { return 1<<30 - used.Load() }},
 		joining(first, "third"), func(c *config.Config) { c.Limits.DiskReserve = 4096 })
 	await(t, "safety", func() bool { return api.SafeToUpdate(first.describe()).Safe })

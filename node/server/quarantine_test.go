@@ -165,12 +165,12 @@ func TestDamagedLogOfOneNode(t *testing.T) {
 	if _, err := fmt.Sscanf(state, "quarantined: partition %d; no other copy: see recover", &partition); err != nil || !lost["acme/r0"] {
 		t.Errorf("the node is %q, %v: %v", state, lost, err)
 	}
-	var refused fault
+	var refused errorResponse
 	if status := n.http("POST", "/v1/repos/acme/r0/packets", "x", &refused); status != http.StatusServiceUnavailable ||
 		!strings.Contains(refused.Error.Message, "damaged") {
 		t.Errorf("a packet for it: %d %+v", status, refused.Error)
 	}
-	var settled struct{ Results []fault }
+	var settled struct{ Results []errorResponse }
 	held := delivery{RepoID: "acme/r0", Sequence: "1", LeaseToken: "1"}
 	if status := held.settle(n, "early", "done", &settled); len(settled.Results) != 1 || !strings.Contains(settled.Results[0].Error.Message, "damaged") {
 		t.Errorf("a settlement for it: %d %+v", status, settled)

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// reclaimLeast is how many bytes a compaction of one partition's spill should give back.
-	reclaimLeast = 1 << 20
+	// minReclaimBytes is how many bytes a compaction of one partition's spill should give back.
+	minReclaimBytes = 1 << 20
 	// reclaimPause is for how long a partition is left alone whose compaction failed, or gave back less
 	// than it seemed: dead letters lie in the spill too, and are not counted.
 	reclaimPause = 10 * time.Minute
@@ -21,35 +21,35 @@ const (
 // spillReclaimer gives back what payloads take in the state though workers have settled them. The store
 // does so by itself as more is written after them; on a disk without room nothing may be.
 type spillReclaimer struct {
-	state      *storage.State
-	partitions []*actors.Partition
-	free       func() int64 // bytes on disk
-	logger     *slog.Logger
-	bell       chan struct{}
-	paused     map[repository.PartitionID]time.Time // until when
+	state       *storage.State
+	partitions  []*actors.Partition
+	free        func() int64 // bytes on disk
+	logger      *slog.Logger
+	wakeup      chan struct{}
+	pausedUntil map[repository.PartitionID]time.Time // until when
 }
 
 func newSpillReclaimer(state *storage.State, partitions []*actors.Partition, free func() int64, logger *slog.Logger) *spillReclaimer {
 	return &spillReclaimer{
 		state: state, partitions: partitions, free: free, logger: logger,
-		bell: make(chan struct{}, 1), paused: map[repository.PartitionID]time.Time{},
+		wakeup: make(chan struct{}, 1), pausedUntil: map[repository.PartitionID]time.Time{},
 	}
 }
 
-// spilled is what a partition's payloads take in the state, and at most still need there, in bytes.
-type spilled struct {
+// spillUsage is what a partition's payloads take in the state, and at most still need there, in bytes.
+type spillUsage struct {
 	partition repository.PartitionID
 	used      int64
 	needed    int64
 }
 
-// settled is what a compaction should give back.
-func (s *spilled) settled() int64 { return s.used - s.needed }
+// reclaimable is what a compaction should give back.
+func (s *spillUsage) reclaimable() int64 { return s.used - s.needed }
 
-// ring asks for a look at all partitions. It does not block.
-func (r *spillReclaimer) ring() {
+// trigger asks for a look at all partitions. It does not block.
+func (r *spillReclaimer) trigger() {
 	select {
-	case r.bell <- struct{}{}:
+	case r.wakeup <- struct{}{}:
 	default:
 	}
 }
@@ -58,7 +58,7 @@ func (r *spillReclaimer) ring() {
 func (r *spillReclaimer) watch(ctx context.Context) {
 	for {
 		select {
-		case <-r.bell:
+		case <-r.wakeup:
 		case <-ctx.Done():
 			return
 		}
@@ -72,14 +72,14 @@ func (r *spillReclaimer) watch(ctx context.Context) {
 // them: there must be room for a second copy of all that the state needs.
 func (r *spillReclaimer) reclaim(ctx context.Context) error {
 	needed := r.state.DiskBytes()
-	var worth []spilled
+	var worth []spillUsage
 	for _, p := range r.partitions {
 		s, err := r.measure(p)
 		if err != nil {
 			return err
 		}
-		needed -= max(s.settled(), 0)
-		if s.settled() >= max(s.needed, reclaimLeast) && time.Now().After(r.paused[s.partition]) {
+		needed -= max(s.reclaimable(), 0)
+		if s.reclaimable() >= max(s.needed, minReclaimBytes) && time.Now().After(r.pausedUntil[s.partition]) {
 			worth = append(worth, s)
 		}
 	}
@@ -93,8 +93,8 @@ func (r *spillReclaimer) reclaim(ctx context.Context) error {
 		if err == nil {
 			after, err = r.state.Usage(lower, upper)
 		}
-		if err != nil || after > s.needed+s.settled()/2 {
-			r.paused[s.partition] = time.Now().Add(reclaimPause)
+		if err != nil || after > s.needed+s.reclaimable()/2 {
+			r.pausedUntil[s.partition] = time.Now().Add(reclaimPause)
 		}
 		if err != nil {
 			return err
@@ -103,7 +103,7 @@ func (r *spillReclaimer) reclaim(ctx context.Context) error {
 	return nil
 }
 
-func (r *spillReclaimer) measure(p *actors.Partition) (s spilled, err error) {
+func (r *spillReclaimer) measure(p *actors.Partition) (s spillUsage, err error) {
 	s.partition = p.ID()
 	lower, upper := repository.SpillRange(s.partition)
 	if s.used, err = r.state.Usage(lower, upper); err != nil {

@@ -30,15 +30,15 @@ func TestSpillIsCompactedWhenWorthItAndThereIsRoom(t *testing.T) {
 	free := int64(-64 * mib)
 	r := newSpillReclaimer(state, f.relay.Partitions(), func() int64 { return free }, noLog())
 	must(t, r.reclaim(f.ctx))
-	equal(t, "compactions without room", len(r.paused), 0)
+	equal(t, "compactions without room", len(r.pausedUntil), 0)
 	free = 2 * (state.DiskBytes() - mib) // enough only because the spills are not needed
 	must(t, r.reclaim(f.ctx))
-	until := r.paused[0]
-	equal(t, "paused partitions, pause lasts", []any{len(r.paused), until.After(time.Now())}, []any{1, true})
+	until := r.pausedUntil[0]
+	equal(t, "paused partitions, pause lasts", []any{len(r.pausedUntil), until.After(time.Now())}, []any{1, true})
 	free = math.MaxInt64
 	must(t, r.reclaim(f.ctx))
-	equal(t, "end of the pause", r.paused[0], until)
-	r.paused[0] = time.Now().Add(-time.Second)
+	equal(t, "end of the pause", r.pausedUntil[0], until)
+	r.pausedUntil[0] = time.Now().Add(-time.Second)
 	must(t, r.reclaim(f.ctx))
-	equal(t, "compacted again after the pause", r.paused[0].After(time.Now()), true)
+	equal(t, "compacted again after the pause", r.pausedUntil[0].After(time.Now()), true)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/internal/event"
 )
 
-// logRefusalsEvery is the least time between two log lines about refusals of one reason.
-const logRefusalsEvery = 10 * time.Second
+// refusalLogInterval is the least time between two log lines about refusals of one reason.
+const refusalLogInterval = 10 * time.Second
 
 // refusalLog turns the counters of refusals into events. Code that refuses only counts: an overloaded node must not
 // write a line for each packet.
@@ -33,7 +33,7 @@ func watchRefusals(ctx context.Context, logger *slog.Logger, totals func() []act
 		select {
 		case now := <-time.After(cadence.Until(time.Now(), time.Second)):
 			for _, o := range totals() {
-				l.note(o, now)
+				l.logIfDue(o, now)
 			}
 		case <-ctx.Done():
 			return
@@ -41,9 +41,9 @@ func watchRefusals(ctx context.Context, logger *slog.Logger, totals func() []act
 	}
 }
 
-func (l *refusalLog) note(o actors.Overload, now time.Time) {
+func (l *refusalLog) logIfDue(o actors.Overload, now time.Time) {
 	last := l.logged[o.Reason]
-	if o.Total == last.total || now.Sub(last.at) < logRefusalsEvery {
+	if o.Total == last.total || now.Sub(last.at) < refusalLogInterval {
 		return
 	}
 	l.logged[o.Reason] = loggedRefusals{o.Total, now}

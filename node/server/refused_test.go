@@ -59,7 +59,7 @@ func TestJoinIsRefused(t *testing.T) {
 			"itself":         {server.Hooks{}, []string{"--join", own, "--gossip", own}, []string{"--join", own, "this node"}},
 			"another name":   {server.Hooks{}, []string{"--join", seed, "--cluster-name", "other"}, []string{"--cluster-name", "other", "waystation"}},
 			"another key":    {server.Hooks{}, []string{"--join", seed, "--gossip-key-file", key}, []string{"--join", "--gossip-key-file", seed}},
-			"another format": {server.Hooks{Format: storage.StateFormat + 1}, []string{"--join", seed, "--name", "newer"}, []string{"format " + strconv.Itoa(storage.StateFormat+1), "update"}},
+			"another format": {server.Hooks{StorageFormat: storage.StateFormat + 1}, []string{"--join", seed, "--name", "newer"}, []string{"format " + strconv.Itoa(storage.StateFormat+1), "update"}},
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
@@ -138,7 +138,7 @@ func TestWrongClock(t *testing.T) {
 	t.Parallel()
 	first := start(t, dataDir(t))
 	start(t, dataDir(t), joining(first, "second"))
-	wrong := startWith(t, dataDir(t), server.Hooks{Ahead: 2 * time.Hour}, joining(first, "third"))
+	wrong := startWith(t, dataDir(t), server.Hooks{ClockOffset: 2 * time.Hour}, joining(first, "third"))
 	await(t, "three voters, and the wrong clock to be seen", func() bool {
 		d := first.describe()
 		for _, n := range d.GetNodes() {
@@ -165,7 +165,7 @@ func TestWrongClock(t *testing.T) {
 // are some, and is given nothing back while its clock is off.
 func TestWrongClockOfWhoLed(t *testing.T) {
 	t.Parallel()
-	wrong := startWith(t, dataDir(t), server.Hooks{Ahead: 2 * time.Hour})
+	wrong := startWith(t, dataDir(t), server.Hooks{ClockOffset: 2 * time.Hour})
 	second := start(t, dataDir(t), joining(wrong, "second"))
 	start(t, dataDir(t), joining(wrong, "third"))
 	start(t, dataDir(t), joining(wrong, "fourth")) // so that each is to lead its share
@@ -190,7 +190,7 @@ func TestWrongClockOfWhoLed(t *testing.T) {
 // which of the two is to be updated, and the others go on.
 func TestPreviousFormatBesideTheNewOne(t *testing.T) {
 	t.Parallel()
-	newer := server.Hooks{Format: storage.StateFormat + 1}
+	newer := server.Hooks{StorageFormat: storage.StateFormat + 1}
 	older, now := strconv.Itoa(storage.StateFormat), strconv.Itoa(storage.StateFormat+1)
 	first, dir := startWith(t, dataDir(t), newer), dataDir(t)
 	says(t, refusal(t, "--join", first.Addresses.Gossip, "--name", "older"), "storage format "+older, now, "update the older build")

@@ -20,7 +20,7 @@ const (
 	removePoll = 100 * time.Millisecond
 )
 
-// removal takes a node out of the cluster once every group can do without it: from
+// nodeRemoval takes a node out of the cluster once every group can do without it: from
 // then on nobody talks to it any more. Two nodes of three that are removed one right
 // after the other could else take meta's majority with them, before it has let go of
 // them.
@@ -28,38 +28,38 @@ const (
 // Two are asked, and both must agree, again after each wait: the groups' leaders, who
 // know who votes now and who of them is there; and meta, which decides by its records
 // in the order of its log, so that two removals at a time cannot both be right.
-type removal struct {
-	// counted says which group counts on the node now, as its leader says; empty if
+type nodeRemoval struct {
+	// blocker says which group counts on the node now, as its leader says; empty if
 	// none.
-	counted func(ctx context.Context) string
-	// take has meta remove the node. ErrLastCopies says that its records count on it:
+	blocker func(ctx context.Context) string
+	// commit has meta remove the node. ErrLastCopies says that its records count on it:
 	// a group has yet to report.
-	take func(ctx context.Context) error
-	wait time.Duration
+	commit func(ctx context.Context) error
+	wait   time.Duration
 }
 
-func (c *clusterView) removal(n identity.NodeID) *removal {
-	return &removal{
-		counted: func(ctx context.Context) string {
-			limited, cancel := context.WithTimeout(ctx, reportLimit)
+func (c *clusterView) newRemoval(n identity.NodeID) *nodeRemoval {
+	return &nodeRemoval{
+		blocker: func(ctx context.Context) string {
+			limited, cancel := context.WithTimeout(ctx, reportTimeout)
 			defer cancel()
-			return counted(c.node.meta.View(), c.node.member.Reports(limited), n)
+			return removalBlocker(c.node.meta.View(), c.node.member.Reports(limited), n)
 		},
-		take: func(ctx context.Context) error { return c.node.calls.SetNodeState(ctx, n, meta.NodeRemoved) },
-		wait: removeWait,
+		commit: func(ctx context.Context) error { return c.node.calls.SetNodeState(ctx, n, meta.NodeRemoved) },
+		wait:   removeWait,
 	}
 }
 
 // run blocks until the node is removed, for r.wait at most; then it is refused.
-func (r *removal) run(ctx context.Context) error {
+func (r *nodeRemoval) run(ctx context.Context) error {
 	over := time.NewTimer(r.wait)
 	defer over.Stop()
 	tick := time.NewTicker(removePoll)
 	defer tick.Stop()
 	for {
-		why := r.counted(ctx)
+		why := r.blocker(ctx)
 		if why == "" {
-			err := r.take(ctx)
+			err := r.commit(ctx)
 			if !errors.Is(err, meta.ErrLastCopies) {
 				return err
 			}
@@ -78,13 +78,13 @@ func (r *removal) run(ctx context.Context) error {
 	}
 }
 
-// counted says which group would be without a majority if a node were gone; empty
+// removalBlocker says which group would be without a majority if a node were gone; empty
 // if none.
-func counted(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse, gone identity.NodeID) string {
+func removalBlocker(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse, gone identity.NodeID) string {
 	for g := meta.MetaGroup; g <= meta.PartitionGroup(v.Cluster.Partitions-1); g++ {
-		leads := leaderOf(reports, g)
+		leads := leaderReport(reports, g)
 		if leads == nil {
-			return groupName(g) + " has no leader"
+			return raftGroupName(g) + " has no leader"
 		}
 		all, stay, counts := len(leads.GetVoters()), 0, false
 		for _, r := range leads.GetVoters() {
@@ -97,16 +97,16 @@ func counted(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse, g
 			}
 		}
 		if counts && stay <= all/2 {
-			return fmt.Sprintf("%s counts on it: of %d voters, %d would be left", groupName(g), all, stay)
+			return fmt.Sprintf("%s counts on it: of %d voters, %d would be left", raftGroupName(g), all, stay)
 		}
 	}
 	return ""
 }
 
-// leaderOf is the report of a group's leader, nil while there is none.
-func leaderOf(reports map[identity.NodeID]*peerv1.ReportResponse, g storage.GroupID) (leads *peerv1.GroupReport) {
+// leaderReport is the report of a group's leader, nil while there is none.
+func leaderReport(reports map[identity.NodeID]*peerv1.ReportResponse, g storage.GroupID) (leads *peerv1.GroupReport) {
 	for _, r := range reports {
-		x := groupOfReport(r, g)
+		x := groupReport(r, g)
 		if x != nil && x.GetError() == "" && x.GetLeader() == x.GetReplica() && x.GetReplica() != 0 && (leads == nil || x.GetTerm() > leads.GetTerm()) {
 			leads = x
 		}
@@ -114,7 +114,7 @@ func leaderOf(reports map[identity.NodeID]*peerv1.ReportResponse, g storage.Grou
 	return leads
 }
 
-func groupName(g storage.GroupID) string {
+func raftGroupName(g storage.GroupID) string {
 	if g == meta.MetaGroup {
 		return "meta"
 	}

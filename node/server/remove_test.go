@@ -56,7 +56,7 @@ func TestWhoIsCountedOn(t *testing.T) {
 	}
 	want := func(gone byte, r map[identity.NodeID]*peerv1.ReportResponse, text string) {
 		t.Helper()
-		if got := counted(&v, r, node(gone)); !strings.HasPrefix(got, text) || text == "" && got != "" {
+		if got := removalBlocker(&v, r, node(gone)); !strings.HasPrefix(got, text) || text == "" && got != "" {
 			t.Errorf("node %d: %q, want %q", gone, got, text)
 		}
 	}
@@ -110,9 +110,9 @@ func TestRemovalAsksBothEachTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				asked, tries := 0, 0
-				r := removal{wait: removeWait}
-				r.counted = func(context.Context) string { asked++; return x.counted[min(asked, len(x.counted))-1] }
-				r.take = func(context.Context) error { tries++; return x.take[min(tries, len(x.take))-1] }
+				r := nodeRemoval{wait: removeWait}
+				r.blocker = func(context.Context) string { asked++; return x.counted[min(asked, len(x.counted))-1] }
+				r.commit = func(context.Context) error { tries++; return x.take[min(tries, len(x.take))-1] }
 				begin := time.Now()
 				err := r.run(t.Context())
 				if x.want == "" && err != nil || x.want != "" && (err == nil || !strings.Contains(err.Error(), x.want)) {

@@ -12,9 +12,9 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// machine is nodes that find each other by themselves, as processes of one
-// machine that is the test's own.
-type machine struct {
+// localMachine is nodes that find each other by themselves, as processes of one
+// localMachine that is the test's own.
+type localMachine struct {
 	t     *testing.T
 	home  string
 	dir   string // of the first; the others take dir-2 and dir-3
@@ -22,17 +22,17 @@ type machine struct {
 	runs  []*exec.Cmd
 }
 
-func newMachine(t *testing.T) *machine {
+func newMachine(t *testing.T) *localMachine {
 	written.Races(t)
 	root := t.TempDir()
-	m := &machine{t: t, home: filepath.Join(root, "home"), dir: filepath.Join(root, "waystation-data")}
+	m := &localMachine{t: t, home: filepath.Join(root, "home"), dir: filepath.Join(root, "waystation-data")}
 	m.ports = strings.Join([]string{freePort(t), freePort(t), freePort(t), freePort(t)}, ",")
 	t.Cleanup(m.kill)
 	return m
 }
 
 // run starts a node without flags.
-func (m *machine) run() {
+func (m *localMachine) run() {
 	m.t.Helper()
 	c := exec.Command(os.Args[0])
 	c.Env = append(os.Environ(), childNode+"="+m.dir, childNode+"_AUTO="+m.ports, "HOME="+m.home, "XDG_CACHE_HOME="+m.home)
@@ -44,7 +44,7 @@ func (m *machine) run() {
 }
 
 // kill ends all of them as a failing machine would.
-func (m *machine) kill() {
+func (m *localMachine) kill() {
 	for _, c := range m.runs {
 		_ = c.Process.Kill()
 		_ = c.Wait() // says that it was killed
@@ -53,7 +53,7 @@ func (m *machine) kill() {
 }
 
 // nodes are those that run now and serve.
-func (m *machine) nodes() (out []*node) {
+func (m *localMachine) nodes() (out []*node) {
 	for _, suffix := range []string{"", "-2", "-3"} {
 		e, err := config.ReadEndpoints(m.dir + suffix)
 		if err != nil {
@@ -70,7 +70,7 @@ func (m *machine) nodes() (out []*node) {
 
 // together waits until three nodes are one cluster with three copies of all, and
 // returns them by data folder.
-func (m *machine) together() []*node {
+func (m *localMachine) together() []*node {
 	m.t.Helper()
 	var all []*node
 	await(m.t, "three nodes that serve", func() bool { all = m.nodes(); return len(all) == 3 })

@@ -77,7 +77,7 @@ func TestCommandIsRepeatedUntilItIsApplied(t *testing.T) {
 			defer cancel()
 			c := repository.DefaultConfig()
 			c.Version = 1
-			equal(t, name, command(ctx, p, func(b *repository.EntryBuilder) { b.AddConfigure(&c) }), nil)
+			equal(t, name, applyCommand(ctx, p, func(b *repository.EntryBuilder) { b.AddConfigure(&c) }), nil)
 			equal(t, name+": version", settingsIn(t, p).Version, 1)
 		})
 	}
@@ -102,7 +102,7 @@ func TestOnlyTheFoundersFlagsBecomeSettings(t *testing.T) {
 			}
 			synctest.Wait()
 			seed.Retention = time.Duration(i+1) * time.Hour
-			must(t, configure(ctx, all, x.founder, &seed, 2))
+			must(t, configurePartitions(ctx, all, x.founder, &seed, 2))
 			got := []byte("---")
 			for j, p := range all {
 				if c := settingsIn(t, p); c.Version > 0 {
@@ -115,13 +115,13 @@ func TestOnlyTheFoundersFlagsBecomeSettings(t *testing.T) {
 }
 
 // directGroups returns the groups of a cluster without partitions.
-func directGroups(t *testing.T) (*groups, *directProposer) {
+func directGroups(t *testing.T) (*groupRegistry, *directProposer) {
 	store, err := meta.Open(storage.NewState(memstore.New(), noLog()))
 	must(t, err)
 	store.LeaderStart(1)
 	d, seed := &directProposer{machine: store}, config.Default().Seed
-	g := newGroups(meta.NewCalls(store, d, nil), store, &spreader{}, &seed, noLog())
-	g.caughtUp, g.forget, g.changed = func() bool { return true }, func(repository.GroupID) {}, func(repository.GroupConfig) {}
+	g := newGroupRegistry(meta.NewCalls(store, d, nil), store, &partitionBroadcaster{}, &seed, noLog())
+	g.caughtUp, g.onDelete, g.onUpdate = func() bool { return true }, func(repository.GroupID) {}, func(repository.GroupConfig) {}
 	must(t, errorOf(g.calls.Init(t.Context(), meta.Init{
 		Cluster: meta.ClusterID{1}, Name: "c", Partitions: 1, FeatureLevel: meta.Feature6,
 		Node: meta.Node{ID: identity.NodeID{1}, Name: "n", Boot: 1, Features: meta.Supported()},
@@ -171,8 +171,8 @@ func TestFoundingIsRepeated(t *testing.T) {
 	must(t, err)
 	store.LeaderStart(1)
 	d := &directProposer{machine: store, before: func(*storage.Entry) error { return errInjected }}
-	n := &node{cfg: f.cfg, logger: noLog(), member: f.member, meta: store, calls: meta.NewCalls(store, d, nil), level: 3}
-	n.found(f.ctx, &member.Belonging{Cluster: meta.ClusterID{7}, Name: "c", Partitions: 5, HashSeed: 42})
+	n := &node{cfg: f.cfg, logger: noLog(), member: f.member, meta: store, calls: meta.NewCalls(store, d, nil), targetLevel: 3}
+	n.createCluster(f.ctx, &member.Belonging{Cluster: meta.ClusterID{7}, Name: "c", Partitions: 5, HashSeed: 42})
 	c := store.View().Cluster
 	equal(t, "cluster", fmt.Sprintln(c.ID[0], c.Name, c.Partitions, c.HashSeed, c.FeatureLevel), "7 c 5 42 3\n")
 }
@@ -182,15 +182,15 @@ func TestSpreadingWaitsForALeader(t *testing.T) {
 	f := newFixture(t, Hooks{})
 	p, _ := directPartition(t)
 	rounds := 0
-	s := &spreader{member: f.member, partitions: []*actors.Partition{p}, deleted: f.spread.deleted, stranded: func(*actors.Partition) bool {
+	s := &partitionBroadcaster{member: f.member, partitions: []*actors.Partition{p}, deleted: f.broadcaster.deleted, unrecoverable: func(*actors.Partition) bool {
 		if rounds++; rounds == 2 {
 			p.LeaderStart(1)
 		}
 		return false
 	}}
-	must(t, s.everywhere(f.ctx, groupRequest(f.record("a", 0))))
-	equal(t, "groups", len(groupsOf(p)), 1)
-	equal(t, "an empty request fails", errorOf(s.here(f.ctx, nil)) != nil, true)
+	must(t, s.broadcast(f.ctx, groupRequest(f.record("a", 0))))
+	equal(t, "groups", len(partitionGroupIDs(p)), 1)
+	equal(t, "an empty request fails", errorOf(s.applyLocal(f.ctx, nil)) != nil, true)
 }
 
 func TestMaintenanceIsRepeatedWithoutASignal(t *testing.T) {
@@ -198,13 +198,13 @@ func TestMaintenanceIsRepeatedWithoutASignal(t *testing.T) {
 	f := newFixture(t, Hooks{})
 	n := &node{
 		cfg: f.cfg, logger: noLog(), stores: f.stores, clock: f.clock, member: f.member, meta: f.meta, calls: f.calls,
-		engine: f.engine, relay: f.relay, groups: f.groups, disk: f.disk, level: f.level, raised: true,
+		engine: f.engine, relay: f.relay, groups: f.groups, disk: f.disk, targetLevel: f.targetLevel, folderMarked: true,
 	}
 	ctx, cancel := context.WithCancel(f.ctx)
 	defer n.tasks.Wait()
 	defer cancel()
 	f.record("a", 0)
-	n.tasks.Go(func() { n.tend(ctx, true) })
+	n.tasks.Go(func() { n.reconcileLoop(ctx, true) })
 	for version := range uint32(3) {
 		eventually(t, "the group's new version", func() bool { c, _ := f.groups.Group("a"); return c.Version > uint64(version) })
 		f.record("a", version+1)

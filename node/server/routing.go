@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/node/route"
 )
 
-// routing is the cluster as the router wants to know it.
-type routing struct {
+// routingView is the cluster as the router wants to know it.
+type routingView struct {
 	member *member.Member
 	self   identity.NodeID
 	view   func() *meta.View
@@ -17,7 +17,7 @@ type routing struct {
 }
 
 // Leader implements route.Cluster.
-func (r routing) Leader(p repository.PartitionID) (route.Leader, bool) {
+func (r routingView) Leader(p repository.PartitionID) (route.Leader, bool) {
 	n, term, ok := r.member.LeaderIn(uint16(p))
 	if !ok {
 		return route.Leader{}, false
@@ -26,13 +26,13 @@ func (r routing) Leader(p repository.PartitionID) (route.Leader, bool) {
 }
 
 // Lost implements route.Cluster.
-func (r routing) Lost(p repository.PartitionID) bool { return r.lost(p) }
+func (r routingView) Lost(p repository.PartitionID) bool { return r.lost(p) }
 
 // Level implements route.Cluster.
-func (r routing) Level() uint32 { return r.view().Cluster.FeatureLevel }
+func (r routingView) Level() uint32 { return r.view().Cluster.FeatureLevel }
 
 // Self implements route.Cluster.
-func (r routing) Self() route.Node {
+func (r routingView) Self() route.Node {
 	n := route.Node{ID: r.self.String()}
 	for _, x := range r.view().Nodes {
 		if x.ID == r.self {
@@ -43,7 +43,7 @@ func (r routing) Self() route.Node {
 }
 
 // Nodes implements route.Cluster.
-func (r routing) Nodes() []route.Node {
+func (r routingView) Nodes() []route.Node {
 	var out []route.Node
 	for _, n := range r.view().NodesIn(meta.NodeJoining, meta.NodeActive, meta.NodeDraining) {
 		if n.ID == r.self {
@@ -59,7 +59,7 @@ func (r routing) Nodes() []route.Node {
 }
 
 // Changed implements route.Cluster.
-func (r routing) Changed() <-chan struct{} { return r.member.LeadersChanged() }
+func (r routingView) Changed() <-chan struct{} { return r.member.LeadersChanged() }
 
 // Suspect implements route.Cluster: leaders are looked at all the time.
-func (r routing) Suspect(repository.PartitionID, string) {}
+func (r routingView) Suspect(repository.PartitionID, string) {}

@@ -40,29 +40,29 @@ func RunWithHooks(ctx context.Context, cfg config.Config, stdout io.Writer, logg
 	if err != nil {
 		return fmt.Errorf("--data-dir %s: %w", cfg.DataDir, err)
 	}
-	r := &run{cfg: cfg, stdout: stdout, logger: logger, registry: prometheus.NewRegistry(), fatal: make(chan error, 1), hooks: h}
+	r := &instance{cfg: cfg, stdout: stdout, logger: logger, registry: prometheus.NewRegistry(), fatal: make(chan error, 1), hooks: h}
 	if h.Network != nil && h.Network.Inspect != nil {
 		h.Network.Inspect(r)
 	}
 	if h.ReplaceAfter > 0 {
 		r.cfg.ReplaceAfter = h.ReplaceAfter
 	}
-	if r.founder, err = openFounder(&r.cfg, logger); err != nil {
+	if r.bootstrap, err = newBootstrapper(&r.cfg, logger); err != nil {
 		return err
 	}
-	dir, lock, err := r.founder.lock(h.Disk, dir)
+	dir, lock, err := r.bootstrap.lockDataDir(h.Disk, dir)
 	if err != nil {
-		return cfg.Wrong("data-dir", "", dirError(err))
+		return cfg.Wrong("data-dir", "", dataDirError(err))
 	}
 	r.cfg.DataDir = dir
 	if err := backup.Interrupted(dir); err != nil {
 		return errors.Join(err, lock.Close())
 	}
-	return ended(dir, errors.Join(r.events.names().Wrap(r.run(ctx)), lock.Close()))
+	return wrapDiskFull(dir, errors.Join(r.events.names().Wrap(r.run(ctx)), lock.Close()))
 }
 
-// dirError says what to do about a data folder that cannot be taken, where that is not said.
-func dirError(err error) error {
+// dataDirError says what to do about a data folder that cannot be taken, where that is not said.
+func dataDirError(err error) error {
 	var cause *os.PathError
 	if errors.As(err, &cause) && !errors.Is(err, storage.ErrLocked) && !storage.NoSpace(err) {
 		err = fmt.Errorf("%w: name a folder that this user may write", err)
@@ -73,111 +73,111 @@ func dirError(err error) error {
 	return err
 }
 
-// run is one life of a node, within a data folder that is locked.
-type run struct {
-	cfg       config.Config
-	stdout    io.Writer
-	logger    *slog.Logger
-	registry  *prometheus.Registry
-	fatal     chan error // one place
-	abort     func()     // ends a start that is under way
-	hooks     Hooks
-	events    events
-	health    *api.Health
-	front     *front
-	founder   *founder
-	node      *node
-	view      *clusterView
-	open      *ports
-	endpoints config.Endpoints
-	headroom  [][]byte // see sizes.headroom
-	growth    *host.Pages
+// instance is one life of a node, within a data folder that is locked.
+type instance struct {
+	cfg        config.Config
+	stdout     io.Writer
+	logger     *slog.Logger
+	registry   *prometheus.Registry
+	fatal      chan error // one place
+	abortStart func()     // ends a start that is under way
+	hooks      Hooks
+	events     eventRecorder
+	health     *api.Health
+	servers    *apiServers
+	bootstrap  *bootstrapper
+	node       *node
+	view       *clusterView
+	ports      *ports
+	endpoints  config.Endpoints
+	gcBallast  [][]byte // see sizes.headroom
+	hugePages  *host.Pages
 }
 
-func (r *run) run(ctx context.Context) error {
+func (r *instance) run(ctx context.Context) error {
 	r.logger = r.events.logger(r.logger)
 	starting, abort := context.WithCancel(ctx)
 	var growing sync.WaitGroup
 	defer growing.Wait()
 	defer abort()
-	r.abort = abort
-	s := r.sizes()
-	growing.Go(func() { r.growth.Fill(starting, pagesAhead) })
-	open, err := listen(ctx, &r.cfg, s, r.founder, r.hooks.Network)
+	r.abortStart = abort
+	s := r.planMemory()
+	growing.Go(func() { r.hugePages.Fill(starting, prefaultBytes) })
+	open, err := openPorts(ctx, &r.cfg, s, r.bootstrap, r.hooks.Network)
 	if err != nil {
 		return err
 	}
 	defer open.close()
-	r.open = open
+	r.ports = open
 	r.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	if err := open.measure(r.registry); err != nil {
+	if err := open.registerMetrics(r.registry); err != nil {
 		return err
 	}
-	r.health = api.NewHealth(func() error { return r.view.quorum() })
-	r.front = newFront(limits(&r.cfg.Limits), s.message(), s.window(), r.logger)
-	r.front.openHTTP(open.http, r.pages(nil, s))
-	parts, err := r.parts(open, s)
+	r.health = api.NewHealth(func() error { return r.view.checkQuorum() })
+	r.servers = newAPIServers(wireLimits(&r.cfg.Limits), s.maxMessageBytes(), s.streamWindowBytes(), r.logger)
+	r.servers.startHTTP(open.http, r.httpHandler(nil, s))
+	parts, err := r.nodeDeps(open, s)
 	if err != nil {
-		r.front.cut()
+		r.servers.stopNow()
 		return err
 	}
 	if r.node, err = openNode(starting, parts); err != nil {
-		r.front.cut()
+		r.servers.stopNow()
 		if ctx.Err() != nil { // it was told to end before it could serve: no failure
 			r.logger.Info("ended before the start was through", "why", err)
 			return nil
 		}
-		return r.because(err)
+		return r.withFatalCause(err)
 	}
-	r.describe()
+	r.recordEndpoints()
 	names := naming.New(r.node.router.Spelling, r.cfg.Limits.RepoIDBytes)
-	calls := api.NewCalls(names.Relay(r.node.router.Relay()), names.Delivery(r.node.router.Delivery()), r.view, r.health, limits(&r.cfg.Limits))
+	calls := api.NewCalls(names.Relay(r.node.router.Relay()), names.Delivery(r.node.router.Delivery()), r.view, r.health, wireLimits(&r.cfg.Limits))
 	calls.CountOverloads(r.node.relay.CountOverload)
-	calls.BoundAnswers(s.answers(), s.arriving())
+	calls.BoundAnswers(s.unreadResponseBytes(), s.concurrentReads())
 	calls.LogTo(r.logger)
-	arriving := newArrivals(s, r.logger)
-	arriving.refused = r.node.relay.CountOverload
-	open.count(arriving)
-	r.front.open(open.grpc, api.NewGRPC(calls, s.arriving()), r.pages(calls, s))
+	arriving := newReceiveBudget(s, r.logger)
+	arriving.countRefusal = r.node.relay.CountOverload
+	open.setReceiveBudget(arriving)
+	r.servers.startAPI(open.grpc, api.NewGRPC(calls, s.concurrentReads()), r.httpHandler(calls, s))
 	r.node.member.SetState(gossip.Serving)
 	r.health.Ready()
 	if r.hooks.Embedded != nil {
 		return r.waitEmbedded(ctx)
 	}
 	if err := r.announce(); err != nil {
-		r.front.cut()
+		r.servers.stopNow()
 		return errors.Join(err, r.stopNode(5*time.Second))
 	}
 	return r.wait(ctx)
 }
 
-// sizes divides the memory, and tells the garbage collector its part.
-func (r *run) sizes() sizes {
+// planMemory divides the memory, and tells the garbage collector its part.
+func (r *instance) planMemory() resourcePlan {
 	plan, bound := r.cfg.Memory(os.LookupEnv)
-	s := sizes{memory: int64(plan), files: filesLeft(host.OpenFiles())}
+	s := resourcePlan{memory: int64(plan), files: filesForConnections(host.OpenFiles())}
 	if r.hooks.Embedded != nil { // the heap belongs to the program around the node
-		r.growth = new(host.Pages)
+		r.hugePages = new(host.Pages)
 		return s
 	}
 	if bound {
-		debug.SetMemoryLimit(s.heap() + s.headroom())
+		debug.SetMemoryLimit(s.heap() + s.gcHeadroom())
 	}
-	r.headroom = host.Untouched(int(s.headroom())) // before the large pages, or it would lie in them
-	r.growth = host.LargePages(int(s.largePages()))
+	r.gcBallast = host.Untouched(int(s.gcHeadroom())) // before the large pages, or it would lie in them
+	r.hugePages = host.LargePages(int(s.largePages()))
 	return s
 }
 
 // fail notes the first failure after which the node must end.
-func (r *run) fail(err error) {
+func (r *instance) fail(err error) {
 	select {
 	case r.fatal <- err:
-		r.abort()
+		r.abortStart()
 	default:
 	}
 }
 
-// because prefers the failure that was reported to the one that it led to.
-func (r *run) because(err error) error {
+// withFatalCause prefers the failure that was reported to the one that it led to.
+func (r *instance) withFatalCause(err error) error {
 	select {
 	case cause := <-r.fatal:
 		return fmt.Errorf("%w (%w)", cause, err)
@@ -186,29 +186,29 @@ func (r *run) because(err error) error {
 	}
 }
 
-// pages is what HTTP answers; without calls, that the node is starting.
-func (r *run) pages(calls *api.Calls, s sizes) http.Handler {
+// httpHandler is what HTTP answers; without calls, that the node is starting.
+func (r *instance) httpHandler(calls *api.Calls, s resourcePlan) http.Handler {
 	return api.NewHTTP(calls, api.HTTPConfig{
-		Listen: r.cfg.HTTP, Health: r.health, Logger: r.logger, BodyBytes: s.bodies(),
+		Listen: r.cfg.HTTP, Health: r.health, Logger: r.logger, BodyBytes: s.httpBodyBytes(),
 		WebhookSecrets: r.cfg.WebhookSecretNames(),
 		Metrics:        promhttp.HandlerFor(r.registry, promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(r.logger.Handler(), slog.LevelWarn)}),
 	})
 }
 
-// parts are what the node is made from.
-func (r *run) parts(open *ports, s sizes) (parts, error) {
-	at, err := advertised(&r.cfg, open)
+// nodeDeps are what the node is made from.
+func (r *instance) nodeDeps(open *ports, s resourcePlan) (nodeDeps, error) {
+	at, err := advertisedAddresses(&r.cfg, open)
 	if err != nil {
-		return parts{}, err
+		return nodeDeps{}, err
 	}
-	secured, err := newPeerTLS(&r.cfg, at.Peer, r.hooks.wall(), r.logger)
-	p := parts{
-		fs: r.hooks.Disk, cfg: &r.cfg, sizes: s, founder: r.founder, secured: secured,
+	secured, err := newPeerTLS(&r.cfg, at.Peer, r.hooks.wallClock(), r.logger)
+	p := nodeDeps{
+		fs: r.hooks.Disk, cfg: &r.cfg, sizes: s, bootstrap: r.bootstrap, tls: secured,
 		member: member.Config{
 			Settings: &r.cfg, Listener: open.peer, Fatal: r.fail, Logger: r.logger, Registerer: r.registry,
 			Addresses: at,
-			Format:    r.hooks.Format, Wall: func() int64 { return r.hooks.wall()().UnixNano() },
-			TLS: secured.config(), ServerOptions: peerOptions(limits(&r.cfg.Limits), s.message()),
+			Format:    r.hooks.StorageFormat, Wall: func() int64 { return r.hooks.wallClock()().UnixNano() },
+			TLS: secured.config(), ServerOptions: peerOptions(wireLimits(&r.cfg.Limits), s.maxMessageBytes()),
 		},
 		logger: r.logger, reg: r.registry, fatal: r.fail, hooks: r.hooks, events: &r.events, ports: open,
 		view: func(n *node) api.Cluster { return r.viewOf(n) }, peerHealth: r.peerHealth(),
@@ -219,31 +219,31 @@ func (r *run) parts(open *ports, s sizes) (parts, error) {
 	return p, err
 }
 
-// describe notes what this node says of itself.
-func (r *run) describe() {
+// recordEndpoints notes what this node says of itself.
+func (r *instance) recordEndpoints() {
 	v := r.node.meta.View()
 	r.endpoints = config.Endpoints{
 		PID: os.Getpid(), Name: r.cfg.Name, Cluster: v.Cluster.Name, NodeID: r.node.stores.id.Node.String(), Version: config.Version(),
 		DataDir: r.cfg.DataDir, StartedAt: time.Now().UTC().Truncate(time.Millisecond),
-		Addresses: local(&r.cfg, r.open, r.node.member.GossipPort()),
+		Addresses: localAddresses(&r.cfg, r.ports, r.node.member.GossipPort()),
 	}
 	r.view = r.viewOf(r.node)
 }
 
-func (r *run) viewOf(n *node) *clusterView {
+func (r *instance) viewOf(n *node) *clusterView {
 	return &clusterView{node: n, partitions: n.relay.Partitions(), health: r.health}
 }
 
 // peerHealth is what other nodes see: it never drains, because what this node
 // leads is served until it leads it no more.
-func (r *run) peerHealth() *api.Health {
+func (r *instance) peerHealth() *api.Health {
 	h := api.NewHealth(func() error { return nil })
 	h.Ready()
 	return h
 }
 
 // announce writes the endpoints file and the banner.
-func (r *run) announce() error {
+func (r *instance) announce() error {
 	if err := r.publishEndpoints(); err != nil {
 		return err
 	}
@@ -266,34 +266,34 @@ func (r *run) announce() error {
 }
 
 // wait blocks until the node is to end, and ends it.
-func (r *run) wait(ctx context.Context) error {
+func (r *instance) wait(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return r.drain()
 	case err := <-r.fatal:
-		return r.die(err)
-	case err := <-r.front.failed:
-		return r.die(err)
+		return r.stopAfterFailure(err)
+	case err := <-r.servers.failed:
+		return r.stopAfterFailure(err)
 	}
 }
 
 // waitEmbedded replaces announce and wait in an embedded node: it prints no banner and stops without a drain.
-func (r *run) waitEmbedded(ctx context.Context) (err error) {
+func (r *instance) waitEmbedded(ctx context.Context) (err error) {
 	r.hooks.Embedded()
 	select {
 	case <-ctx.Done():
 	case err = <-r.fatal:
-	case err = <-r.front.failed:
+	case err = <-r.servers.failed:
 	}
 	r.health.Drain()
-	r.front.cut()
+	r.servers.stopNow()
 	return errors.Join(err, r.stopNode(time.Minute))
 }
 
 // drain stops the node in order: nobody is sent here any more, others lead what
 // it led, then clients are told to go on there, what is in flight is finished,
 // the stores closed. Who is told first goes on at once where it is waited for.
-func (r *run) drain() error {
+func (r *instance) drain() error {
 	r.logger.Info("draining")
 	begin := time.Now()
 	r.health.Leave()
@@ -302,30 +302,30 @@ func (r *run) drain() error {
 	ctx, cancel := context.WithTimeout(context.Background(), r.cfg.DrainTimeout*4/5)
 	defer cancel()
 	handing, done := context.WithTimeout(ctx, r.cfg.DrainTimeout/4)
-	r.node.handOver(handing)
+	r.node.transferLeaderships(handing)
 	done()
 	r.logger.Info("leaderships handed over", slog.Duration("after", time.Since(begin)))
 	r.health.Drain()
-	r.front.drain(ctx)
+	r.servers.drain(ctx)
 	err := r.stopNode(max(r.cfg.DrainTimeout-time.Since(begin), time.Second))
 	err = errors.Join(err, r.removeEndpoints())
 	r.logger.Info("stopped", slog.Duration("after", time.Since(begin)))
 	return err
 }
 
-func (r *run) stopNode(limit time.Duration) error {
+func (r *instance) stopNode(limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	return errors.Join(r.founder.close(r.node.member), r.node.stop(ctx))
+	return errors.Join(r.bootstrap.close(r.node.member), r.node.stop(ctx))
 }
 
-// die ends a node whose disk or port failed. Its parts get a moment only: some of
+// stopAfterFailure ends a node whose disk or port failed. Its parts get a moment only: some of
 // them may hang on that very disk.
-func (r *run) die(cause error) error {
+func (r *instance) stopAfterFailure(cause error) error {
 	r.logger.Error("the node cannot go on", slog.Any("error", cause))
 	r.health.Fail(cause)
 	r.health.Drain()
-	r.front.cut()
+	r.servers.stopNow()
 	if err := r.stopNode(2 * time.Second); err != nil {
 		r.logger.Warn("stop after failure", slog.Any("error", err))
 	}

@@ -411,7 +411,7 @@ func TestDiskReserve(t *testing.T) {
 	n.publish("acme/api", "x")
 	n.stop()
 	n = start(t, dir, func(c *config.Config) { c.Limits.DiskReserve = 1000 * config.TiB })
-	var f fault
+	var f errorResponse
 	if status := n.http("POST", "/v1/repos/acme/api/packets", "y", &f); status != 429 || !strings.Contains(f.Error.Message, "disk") {
 		t.Errorf("publish: %d %+v", status, f)
 	}

@@ -11,12 +11,12 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// retryCommand is the pause before a command that was refused is tried again.
-const retryCommand = 20 * time.Millisecond
+// commandRetryDelay is the pause before a command that was refused is tried again.
+const commandRetryDelay = 20 * time.Millisecond
 
-// command has a partition apply what add adds. It tries until that is done or
+// applyCommand has a partition apply what add adds. It tries until that is done or
 // ctx ends, so add must do no harm when it is applied twice.
-func command(ctx context.Context, p *actors.Partition, add func(*repository.EntryBuilder)) error {
+func applyCommand(ctx context.Context, p *actors.Partition, add func(*repository.EntryBuilder)) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	<-timer.C
@@ -24,7 +24,7 @@ func command(ctx context.Context, p *actors.Partition, add func(*repository.Entr
 		done := make(chan error, 1)
 		p.Command(add, func(r *repository.Results, err error) {
 			if err == nil && r.Void {
-				err = errVoid
+				err = errVoided
 			}
 			done <- err
 		})
@@ -37,7 +37,7 @@ func command(ctx context.Context, p *actors.Partition, add func(*repository.Entr
 		case <-ctx.Done():
 			return fmt.Errorf("command to partition %d: %w", p.ID(), ctx.Err())
 		}
-		timer.Reset(retryCommand)
+		timer.Reset(commandRetryDelay)
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
@@ -46,13 +46,13 @@ func command(ctx context.Context, p *actors.Partition, add func(*repository.Entr
 	}
 }
 
-var errVoid = errors.New("proposed in another term")
+var errVoided = errors.New("proposed in another term")
 
-// everywhere gives a command to all partitions at once and waits for them all.
-func everywhere(ctx context.Context, partitions []*actors.Partition, add func(*repository.EntryBuilder)) error {
+// applyCommandToAll gives a command to all partitions at once and waits for them all.
+func applyCommandToAll(ctx context.Context, partitions []*actors.Partition, add func(*repository.EntryBuilder)) error {
 	errs := make(chan error, len(partitions))
 	for _, p := range partitions {
-		go func() { errs <- command(ctx, p, add) }()
+		go func() { errs <- applyCommand(ctx, p, add) }()
 	}
 	var all []error
 	for range partitions {
@@ -61,11 +61,11 @@ func everywhere(ctx context.Context, partitions []*actors.Partition, add func(*r
 	return errors.Join(all...)
 }
 
-// configure gives their settings to the partitions that this node leads and that
+// configurePartitions gives their settings to the partitions that this node leads and that
 // have none yet. They come from a partition that has them, else, on the node that
 // founded the cluster, from its flags: a start that broke off may have left some
 // without.
-func configure(ctx context.Context, partitions []*actors.Partition, founder bool, seed *config.Seed, level uint32) error {
+func configurePartitions(ctx context.Context, partitions []*actors.Partition, founder bool, seed *config.Seed, level uint32) error {
 	settings, known := partitionSettings(seed, len(partitions), level), founder
 	var bare []*actors.Partition
 	for _, p := range partitions {
@@ -82,7 +82,7 @@ func configure(ctx context.Context, partitions []*actors.Partition, founder bool
 	if len(bare) == 0 || !known {
 		return nil
 	}
-	err := everywhere(ctx, bare, func(b *repository.EntryBuilder) { b.AddConfigure(&settings) })
+	err := applyCommandToAll(ctx, bare, func(b *repository.EntryBuilder) { b.AddConfigure(&settings) })
 	if err != nil {
 		return fmt.Errorf("set up partitions: %w", err)
 	}
@@ -99,8 +99,8 @@ func partitionSettings(s *config.Seed, partitions int, level uint32) repository.
 	return c
 }
 
-// groupSettings are those of a group that its first worker makes.
-func groupSettings(s *config.Seed, name string) repository.GroupConfig {
+// defaultGroupConfig are those of a group that its first worker makes.
+func defaultGroupConfig(s *config.Seed, name string) repository.GroupConfig {
 	c := repository.DefaultGroupConfig(name)
 	c.MaxAttempts, c.LeaseMs, c.MaxBatch = uint64(s.MaxAttempts), ms(s.Lease), uint64(s.MaxBatch)
 	c.BackoffBaseMs, c.BackoffMaxMs = ms(s.BackoffBase), ms(s.BackoffMax)

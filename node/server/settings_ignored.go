@@ -8,9 +8,9 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// noteIgnoredFlags logs each given flag that differs from what the cluster was made with. It returns false as long as
+// logIgnoredFlags logs each given flag that differs from what the cluster was made with. It returns false as long as
 // no partition on this node has the cluster's settings.
-func (n *node) noteIgnoredFlags() bool {
+func (n *node) logIgnoredFlags() bool {
 	partitions := n.relay.Partitions()
 	for _, p := range partitions {
 		var have repository.Config
@@ -18,15 +18,15 @@ func (n *node) noteIgnoredFlags() bool {
 			continue
 		}
 		for _, f := range fixedFlags(&n.cfg.Seed, &have, len(partitions)) {
-			n.noteIgnored(f)
+			n.logIfIgnored(f)
 		}
-		n.noteIgnored(fixedFlag{"partitions", n.cfg.Partitions, len(partitions)})
+		n.logIfIgnored(fixedFlag{"partitions", n.cfg.Partitions, len(partitions)})
 		return true
 	}
 	return false
 }
 
-func (n *node) noteIgnored(f fixedFlag) {
+func (n *node) logIfIgnored(f fixedFlag) {
 	if n.cfg.Given(f.name) && f.given != f.inForce {
 		n.logger.Warn("a flag has no effect: the cluster keeps the value that it was made with; see Settings in docs/operations.md",
 			slog.String("flag", "--"+f.name), slog.Any("given", f.given), slog.Any("in_force", f.inForce))

@@ -40,7 +40,7 @@ func TestOnlyGivenFlagsThatDifferAreLogged(t *testing.T) {
 		must(t, err)
 		var log strings.Builder
 		n := &node{cfg: &cfg, relay: f.relay, logger: slog.New(slog.NewTextHandler(&log, nil))}
-		equal(t, "compared", n.noteIgnoredFlags(), true)
+		equal(t, "compared", n.logIgnoredFlags(), true)
 		equal(t, "warnings for "+args, captured(`flag=--(\S+)`, log.String()), want)
 	}
 }

@@ -11,16 +11,16 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// load publishes to a node, one packet after the other to a few repositories,
+// publishLoad publishes to a node, one packet after the other to a few repositories,
 // until it is stopped; what is acknowledged is counted.
-type load struct {
+type publishLoad struct {
 	mu   sync.Mutex
 	acks map[string]int
 	stop func() map[string]int
 }
 
-func (n *node) load() *load {
-	l := &load{acks: map[string]int{}}
+func (n *node) load() *publishLoad {
+	l := &publishLoad{acks: map[string]int{}}
 	ctx, cancel := context.WithCancel(n.t.Context())
 	var wait sync.WaitGroup
 	for i := range 4 {

@@ -21,14 +21,14 @@ type stores struct {
 	log   *storage.Log
 	state *storage.State
 	id    identity.Identity
-	// raise marks the state's folder as one that follows the corrected rules of Apply. After an error it can be called again.
-	raise func() error
+	// markFormat marks the state's folder as one that follows the corrected rules of Apply. After an error it can be called again.
+	markFormat func() error
 	// engine runs the replicas whose records may turn out to be damaged.
 	engine atomic.Pointer[cluster.Engine]
 }
 
-// disks is where the stores are, and who is told what of them.
-type disks struct {
+// storesConfig is where the stores are, and who is told what of them.
+type storesConfig struct {
 	fs     storage.FS // nil: the operating system's
 	dir    string
 	logger *slog.Logger
@@ -43,15 +43,15 @@ type disks struct {
 
 // openStores opens what is in the data folder, which is locked, and begins a
 // life of it.
-func openStores(d disks, s sizes) (*stores, error) {
+func openStores(d storesConfig, s resourcePlan) (*stores, error) {
 	logCfg := storage.DefaultLogConfig(filepath.Join(d.dir, "log"))
 	logCfg.FS, logCfg.Logger, logCfg.Registerer, logCfg.Fatal = d.fs, d.logger, d.reg, d.fatal
 	logCfg.Damaged = d.damaged
-	s.log(&logCfg)
+	s.configureLog(&logCfg)
 	stateCfg := storage.DefaultStateConfig(filepath.Join(d.dir, "state"))
 	stateCfg.FS, stateCfg.Logger, stateCfg.Fatal = d.fs, d.logger, d.fatal
 	stateCfg.Groups, stateCfg.Damaged = d.groups, d.damaged
-	s.state(&stateCfg)
+	s.configureState(&stateCfg)
 	log, err := storage.OpenLog(logCfg)
 	if err != nil {
 		return nil, err
@@ -60,16 +60,16 @@ func openStores(d disks, s sizes) (*stores, error) {
 	if err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
-	st := &stores{log: log, state: state, raise: func() error { return storage.RaiseState(d.fs, stateCfg.Dir) }}
+	st := &stores{log: log, state: state, markFormat: func() error { return storage.RaiseState(d.fs, stateCfg.Dir) }}
 	if st.id, err = identity.Start(log, rand.Reader); err != nil {
 		return nil, errors.Join(fmt.Errorf("start in %s: %w", d.dir, err), st.close())
 	}
 	return st, nil
 }
 
-// giveUp has a replica replaced whose payloads are damaged, if the others are
+// quarantineIfReplaceable has a replica replaced whose payloads are damaged, if the others are
 // enough to go on with: what they have is lost here only.
-func (s *stores) giveUp(g storage.GroupID, err error) bool {
+func (s *stores) quarantineIfReplaceable(g storage.GroupID, err error) bool {
 	e := s.engine.Load()
 	if e == nil {
 		return false

@@ -16,8 +16,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// certAgain is how often the certificate's files are looked at.
-const certAgain = 2 * time.Second
+// certReloadInterval is how often the certificate's files are looked at.
+const certReloadInterval = 2 * time.Second
 
 // peerTLS is how the nodes talk to each other: both sides show a certificate that
 // the CA has signed, for the address under which they are reached. It is nil without
@@ -27,11 +27,11 @@ const certAgain = 2 * time.Second
 // one in the same files is shown from the next connection on. The CA is read once.
 type peerTLS struct {
 	cfg     *config.Config
-	at      string // this node's address for the others
+	address string // this node's address for the others
 	wall    func() time.Time
 	logger  *slog.Logger
-	signers *x509.CertPool
-	now     atomic.Pointer[tls.Certificate]
+	roots   *x509.CertPool
+	current atomic.Pointer[tls.Certificate]
 }
 
 // newPeerTLS reads the files: a certificate that nobody would take is an error now,
@@ -44,20 +44,20 @@ func newPeerTLS(cfg *config.Config, at string, wall func() time.Time, logger *sl
 	if err != nil {
 		return nil, cfg.Wrong("peer-ca", cfg.PeerCA, err)
 	}
-	p := &peerTLS{cfg: cfg, at: at, wall: wall, logger: logger, signers: x509.NewCertPool()}
-	if !p.signers.AppendCertsFromPEM(pem) {
+	p := &peerTLS{cfg: cfg, address: at, wall: wall, logger: logger, roots: x509.NewCertPool()}
+	if !p.roots.AppendCertsFromPEM(pem) {
 		return nil, cfg.Wrong("peer-ca", cfg.PeerCA, errors.New("no certificate in it: want PEM, with BEGIN CERTIFICATE"))
 	}
-	cert, err := p.read()
+	cert, err := p.loadCertificate()
 	if err != nil {
 		return nil, err
 	}
-	p.now.Store(cert)
+	p.current.Store(cert)
 	return p, nil
 }
 
-// read reads the certificate's files, and looks whether it is of use.
-func (p *peerTLS) read() (*tls.Certificate, error) {
+// loadCertificate reads the certificate's files, and looks whether it is of use.
+func (p *peerTLS) loadCertificate() (*tls.Certificate, error) {
 	certPEM, err := config.ReadFile(p.cfg.PeerCert)
 	if err != nil {
 		return nil, p.cfg.Wrong("peer-cert", p.cfg.PeerCert, err)
@@ -70,7 +70,7 @@ func (p *peerTLS) read() (*tls.Certificate, error) {
 	if err != nil {
 		return nil, p.cfg.Wrong("peer-cert", p.cfg.PeerCert, fmt.Errorf("with --peer-key %s: %w: want a certificate and its key, both as PEM", p.cfg.PeerKey, err))
 	}
-	if err := goodFor(&cert, p.signers, p.at, p.wall()); err != nil {
+	if err := verifyCertificate(&cert, p.roots, p.address, p.wall()); err != nil {
 		return nil, p.cfg.Wrong("peer-cert", p.cfg.PeerCert, err)
 	}
 	return &cert, nil
@@ -83,9 +83,9 @@ func (p *peerTLS) config() *tls.Config {
 	}
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS13,
-		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return p.now.Load(), nil },
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return p.now.Load(), nil },
-		ClientAuth:           tls.RequireAndVerifyClientCert, ClientCAs: p.signers, RootCAs: p.signers,
+		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return p.current.Load(), nil },
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return p.current.Load(), nil },
+		ClientAuth:           tls.RequireAndVerifyClientCert, ClientCAs: p.roots, RootCAs: p.roots,
 		NextProtos: []string{"h2"}, // what gRPC insists on
 		// A session that is resumed would show the certificate that it began with.
 		SessionTicketsDisabled: true,
@@ -99,7 +99,7 @@ func (p *peerTLS) watch(ctx context.Context) {
 	if p == nil {
 		return
 	}
-	tick := time.NewTicker(certAgain)
+	tick := time.NewTicker(certReloadInterval)
 	defer tick.Stop()
 	seen, said := "", ""
 	for {
@@ -108,12 +108,12 @@ func (p *peerTLS) watch(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		cert, err := p.read()
+		cert, err := p.loadCertificate()
 		switch {
-		case err == nil && slices.EqualFunc(cert.Certificate, p.now.Load().Certificate, bytes.Equal):
+		case err == nil && slices.EqualFunc(cert.Certificate, p.current.Load().Certificate, bytes.Equal):
 			seen, said = "", ""
 		case err == nil:
-			p.now.Store(cert)
+			p.current.Store(cert)
 			seen, said = "", ""
 			p.logger.Info("peer certificate read again", "until", cert.Leaf.NotAfter)
 		case err.Error() != seen:
@@ -125,9 +125,9 @@ func (p *peerTLS) watch(ctx context.Context) {
 	}
 }
 
-// goodFor looks at a certificate as the other nodes will: when they dial at, and
+// verifyCertificate looks at a certificate as the other nodes will: when they dial at, and
 // when this node dials them.
-func goodFor(cert *tls.Certificate, signers *x509.CertPool, at string, now time.Time) error {
+func verifyCertificate(cert *tls.Certificate, signers *x509.CertPool, at string, now time.Time) error {
 	leaf, between := cert.Leaf, x509.NewCertPool()
 	for _, der := range cert.Certificate[1:] {
 		c, err := x509.ParseCertificate(der)

@@ -19,27 +19,27 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// authority signs nodes' certificates.
-type authority struct {
+// testCA signs nodes' certificates.
+type testCA struct {
 	t    *testing.T
 	dir  string
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-func newAuthority(t *testing.T) *authority {
+func newAuthority(t *testing.T) *testCA {
 	t.Helper()
-	a := &authority{t: t, dir: t.TempDir()}
+	a := &testCA{t: t, dir: t.TempDir()}
 	a.cert, a.key = a.sign("ca", &x509.Certificate{
 		Subject: pkix.Name{CommonName: "waystation"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	})
 	return a
 }
 
-func (a *authority) file(name string) string { return filepath.Join(a.dir, name) }
+func (a *testCA) file(name string) string { return filepath.Join(a.dir, name) }
 
 // sign writes name.pem and name.key.
-func (a *authority) sign(name string, c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
+func (a *testCA) sign(name string, c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -77,7 +77,7 @@ func (a *authority) sign(name string, c *x509.Certificate) (*x509.Certificate, *
 
 // node makes a certificate as operations.md does, but for what change changes, and
 // returns the flags of a node that has it.
-func (a *authority) node(name string, change func(*x509.Certificate)) []string {
+func (a *testCA) node(name string, change func(*x509.Certificate)) []string {
 	a.t.Helper()
 	c := &x509.Certificate{
 		Subject: pkix.Name{CommonName: name}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
@@ -90,7 +90,7 @@ func (a *authority) node(name string, change func(*x509.Certificate)) []string {
 	return a.flags(name)
 }
 
-func (a *authority) flags(name string) []string {
+func (a *testCA) flags(name string) []string {
 	return []string{"--peer-cert", a.file(name + ".pem"), "--peer-key", a.file(name + ".key"), "--peer-ca", a.file("ca.pem")}
 }
 
@@ -118,7 +118,7 @@ func TestMutualTLSBetweenNodes(t *testing.T) {
 	unknown := other.node("unknown", nil)
 	both := filepath.Join(t.TempDir(), "both.pem")
 	var list []byte
-	for _, a := range []*authority{ca, other} {
+	for _, a := range []*testCA{ca, other} {
 		b, err := os.ReadFile(a.file("ca.pem"))
 		if err != nil {
 			t.Fatal(err)
@@ -154,7 +154,7 @@ func TestCertificateThatNobodyWouldTake(t *testing.T) {
 	ca, other := newAuthority(t), newAuthority(t)
 	for name, x := range map[string]struct {
 		change func(*x509.Certificate)
-		ca     *authority
+		ca     *testCA
 		want   []string
 	}{
 		"another host":  {func(c *x509.Certificate) { c.IPAddresses = []net.IP{net.IPv4(10, 0, 0, 8)} }, ca, []string{"10.0.0.8", "not for 127.0.0.1", "--advertise"}},

@@ -37,15 +37,15 @@ func TestBrokenCertificateIsKeptOutAndLoggedOnce(t *testing.T) {
 		c := p.config()
 		equal(t, "TLS", []any{c.MinVersion, c.ClientAuth, c.SessionTicketsDisabled}, []any{uint16(tls.VersionTLS13), tls.RequireAndVerifyClientCert, true})
 		go p.watch(t.Context())
-		time.Sleep(certAgain / 2)
+		time.Sleep(certReloadInterval / 2)
 		for i, x := range []struct {
 			content []byte
 			lines   int
 		}{{nil, 0}, {good, 0}, {nil, 0}, {nil, 1}, {nil, 1}, {good, 1}, {nil, 1}, {nil, 2}} {
 			must(t, os.WriteFile(file, x.content, 0o600))
-			time.Sleep(certAgain)
+			time.Sleep(certReloadInterval)
 			equal(t, fmt.Sprint("lines after check ", i), strings.Count(log.String(), "\n"), x.lines)
-			equal(t, "certificate", p.now.Load().Certificate[0], cert)
+			equal(t, "certificate", p.current.Load().Certificate[0], cert)
 		}
 	})
 }

@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	defaultWorkers = 100
-	mostWorkers    = 1000
+	defaultWorkersPage = 100
+	maxWorkersPage     = 1000
 )
 
 // knownWorkers is what this node says of the workers that it knows.
 func (n *node) knownWorkers(q *peerv1.WorkersRequest) *peerv1.WorkersResponse {
 	list, more := n.delivery.Workers(delivery.WorkerQuery{
-		Group: q.GetGroup(), AfterGroup: q.GetAfterGroup(), AfterName: q.GetAfterName(), Limit: int(max(1, min(q.GetLimit(), mostWorkers))),
+		Group: q.GetGroup(), AfterGroup: q.GetAfterGroup(), AfterName: q.GetAfterName(), Limit: int(max(1, min(q.GetLimit(), maxWorkersPage))),
 	})
 	out := &peerv1.WorkersResponse{More: more}
 	for i := range list {
@@ -47,23 +47,23 @@ func (n *node) knownWorkers(q *peerv1.WorkersRequest) *peerv1.WorkersResponse {
 func (c *clusterView) Workers(ctx context.Context, q *waystationv1.ListWorkersRequest) (*waystationv1.ListWorkersResponse, error) {
 	view := c.node.meta.View()
 	if _, ok := view.Group(q.GetGroup()); !ok && q.GetGroup() != "" {
-		return nil, c.node.groups.none(q.GetGroup())
+		return nil, c.node.groups.notFound(q.GetGroup())
 	}
-	if q.GetLimit() > mostWorkers {
+	if q.GetLimit() > maxWorkersPage {
 		return nil, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "limit", Message: "must be at most 1,000"}
 	}
 	after, err := parseWorkersCursor(q.GetCursor())
 	if err != nil {
 		return nil, err
 	}
-	limit := int(cmp.Or(q.GetLimit(), defaultWorkers))
-	ctx, cancel := context.WithTimeout(ctx, reportLimit)
+	limit := int(cmp.Or(q.GetLimit(), defaultWorkersPage))
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	answers := c.node.member.Workers(ctx, &peerv1.WorkersRequest{
 		Group: q.GetGroup(), AfterGroup: after.group, AfterName: after.name, Limit: uint32(limit),
 	})
 	out := &waystationv1.ListWorkersResponse{}
-	roll := newRoll(time.Now())
+	roll := newWorkerList(time.Now())
 	for _, n := range view.Nodes {
 		if n.State == meta.NodeRemoved {
 			continue

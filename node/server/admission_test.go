@@ -1,0 +1,116 @@
+package server
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/storage"
+)
+
+// TestBrakedShare: the nearer to the limit, the greater the part of the time in
+// which packets are refused, with the delay until they are taken; some always are.
+func TestBrakedShare(t *testing.T) {
+	begin := time.Unix(1_700_000_000, 0)
+	last := -1
+	for _, strain := range []float64{0, 0.1, 0.5, 0.8, 1} {
+		refused := 0
+		for i := range 200 {
+			now := begin.Add(time.Duration(i) * time.Millisecond)
+			wait := throttleDelay(strain, now)
+			if wait > 0 {
+				refused++
+				if throttleDelay(strain, now.Add(wait)) != 0 {
+					t.Fatalf("strain %v: %v later it is refused again", strain, wait)
+				}
+			}
+		}
+		if refused <= last || refused > 176 {
+			t.Errorf("strain %v: refused in %d of 200 ms, %d with less", strain, refused, last)
+		}
+		last = refused
+	}
+}
+
+// TestBrakesAskForVoters: packets are refused as soon as no majority of the voters has room.
+func TestBrakesAskForVoters(t *testing.T) {
+	const room, low, silent = 1, -1, 0
+	disks, strained := [4]int64{}, 0.0
+	b := admissionControl{
+		voters:      func(g storage.GroupID) []identity.NodeID { return []identity.NodeID{{0}, {1}, {2}}[:g] },
+		headroom:    func(n identity.NodeID) (int64, bool) { return disks[n[0]], disks[n[0]] != silent },
+		logPressure: func(storage.GroupID) float64 { return strained },
+	}
+	for _, x := range []struct {
+		disks   [4]int64
+		voters  storage.GroupID
+		refused bool
+	}{
+		{[4]int64{room, room, room}, 3, false},
+		{[4]int64{room, low, room}, 3, false},
+		{[4]int64{low, room, room}, 3, false}, // the leader itself
+		{[4]int64{low, room, low}, 3, true},
+		{[4]int64{room, low, silent}, 3, true},     // a node is down
+		{[4]int64{room, silent, silent}, 3, false}, // there is no majority, and not for want of room
+		{[4]int64{low, room, room}, 1, true},
+		{[4]int64{room, room, room, low}, 3, false}, // no voter
+	} {
+		disks = x.disks
+		if why := b.refusalFor(x.voters); (why != nil) != x.refused || why != nil && (why() == nil || why().RetryAfter <= 0) {
+			t.Errorf("%v, %d voters: refused %v", x.disks, x.voters, why != nil)
+		}
+	}
+	disks, strained = [4]int64{room, room, room}, 1
+	why := b.refusalFor(3)
+	if why == nil {
+		t.Fatal("not slowed down")
+	}
+	for end := time.Now().Add(30 * time.Second); why() == nil; {
+		if time.Now().After(end) {
+			t.Fatal("never refused")
+		}
+	}
+}
+
+// TestBallast: it is made where there is plenty of room, of real bytes, and given
+// up for a start on a full disk.
+func TestBallast(t *testing.T) {
+	dir, free := t.TempDir(), int64(1<<30)
+	measure := func(string) (int64, bool) { return free, true }
+	const reserve = 4 << 20
+	d, err := newDiskMonitor(dir, reserve, measure, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
+	if err != nil {
+		t.Fatal(err)
+	}
+	info, err := os.Stat(filepath.Join(dir, ballastFile))
+	if err != nil || info.Size() != reserve/hardReserveDivisor {
+		t.Fatalf("the ballast: %v, %v", info, err)
+	}
+	for _, x := range []struct {
+		free      int64
+		low, full bool
+	}{{reserve - 1, true, false}, {reserve/hardReserveDivisor - 1, true, true}, {reserve, false, false}} {
+		free = x.free
+		d.poll()
+		if d.belowReserve.Load() != x.low || d.full() != x.full || d.headroom() != x.free-reserve || (d.problem() == "") == x.low {
+			t.Errorf("%d bytes: low %v, full %v, headroom %d, %q", x.free, d.belowReserve.Load(), d.full(), d.headroom(), d.problem())
+		}
+	}
+	if d.checkSnapshotSpace(1) == nil {
+		t.Error("there is room for a snapshot in the reserve")
+	}
+	removeBallastIfFull(dir, reserve, measure, d.logger)
+	if _, err := os.Stat(filepath.Join(dir, ballastFile)); err != nil {
+		t.Errorf("it was given up with room left: %v", err)
+	}
+	free = 1000
+	removeBallastIfFull(dir, reserve, measure, d.logger)
+	if _, err := os.Stat(filepath.Join(dir, ballastFile)); err == nil {
+		t.Error("it was not given up")
+	}
+}

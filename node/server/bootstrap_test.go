@@ -1,0 +1,47 @@
+package server
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/waystation/waystation/cluster/discovery"
+	"github.com/waystation/waystation/node/config"
+)
+
+// In a container with a read-only file system no folder can be made in which nodes could meet: the node starts all the same,
+// unless it was told to look for others.
+func TestNoPlaceToMeet(t *testing.T) {
+	plain := filepath.Join(t.TempDir(), "plain")
+	if err := os.WriteFile(plain, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "TMPDIR", "LocalAppData", "TMP", "TEMP"} {
+		t.Setenv(name, filepath.Join(plain, "none"))
+	}
+	none := func(string) (string, bool) { return "", false }
+	cfg, err := config.Load(nil, none)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if f, err := newBootstrapper(&cfg, slog.New(slog.DiscardHandler)); err != nil || f.home != nil {
+		t.Errorf("got %+v, %v", f, err)
+	}
+	if cfg, err = config.Load([]string{"--join", "auto"}, none); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := newBootstrapper(&cfg, slog.New(slog.DiscardHandler)); !errors.Is(err, discovery.ErrNoHome) {
+		t.Errorf("--join auto: %v", err)
+	}
+}
+
+// A container whose user is not root is often given a new volume that is.
+func TestFolderOfAnotherUser(t *testing.T) {
+	text := dataDirError(&os.PathError{Op: "mkdir", Path: "/data", Err: os.ErrPermission}).Error()
+	if !strings.Contains(text, "name a folder that this user may write") || strings.Contains(text, "chown -R") != (os.Getuid() > 0) {
+		t.Error(text)
+	}
+}

@@ -1,0 +1,41 @@
+package server
+
+import (
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// partitionListener tells the delivery service what happens in the partitions, and the
+// node when leaderships change.
+type partitionListener struct {
+	delivery   *delivery.Service
+	raiseClock func(logTimeMs int64)
+	changed    chan struct{} // one place
+}
+
+// LeaderStarted implements actors.PartitionListener.
+func (l *partitionListener) LeaderStarted(p *actors.Partition, term uint64) {
+	// What earlier leaders have seen of time must not come again.
+	_ = p.View(func(m *repository.Machine) error { l.raiseClock(m.LogTime()); return nil }) // the callback has no error
+	l.delivery.LeaderStarted(p, term)
+	select {
+	case l.changed <- struct{}{}:
+	default:
+	}
+}
+
+// LeaderStopped implements actors.PartitionListener.
+func (l *partitionListener) LeaderStopped(p *actors.Partition, term uint64) {
+	l.delivery.LeaderStopped(p, term)
+}
+
+// Expect implements actors.PartitionListener.
+func (l *partitionListener) Expect(p *actors.Partition, term uint64, arrivals []actors.Arrival, grant actors.GrantFunc) {
+	l.delivery.Expect(p, term, arrivals, grant)
+}
+
+// Lanes implements actors.PartitionListener.
+func (l *partitionListener) Lanes(p *actors.Partition, events []repository.LaneEvent) {
+	l.delivery.Lanes(p, events)
+}

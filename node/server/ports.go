@@ -1,0 +1,120 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"syscall"
+
+	"github.com/waystation/waystation/node/config"
+)
+
+// ports are the node's TCP ports. Gossip opens its own.
+type ports struct {
+	grpc, http, peer net.Listener
+}
+
+// close closes what is not served; it may be served and closed already.
+func (p *ports) close() {
+	for _, l := range []net.Listener{p.grpc, p.http, p.peer} {
+		if l != nil {
+			_ = l.Close() // nothing was accepted, or it is closed
+		}
+	}
+}
+
+// openPorts opens the node's ports. What takes one is named where it is known. On
+// this machine a second node whose flags say nothing takes free ones.
+func openPorts(ctx context.Context, cfg *config.Config, s resourcePlan, f *bootstrapper, n *Network) (p *ports, err error) {
+	p = &ports{}
+	defer func() {
+		if err != nil {
+			p.close()
+		}
+	}()
+	last := config.LastAddresses(cfg.DataDir)
+	for _, x := range []struct {
+		flag, addr, last string
+		most, more       int // connections
+		to               *net.Listener
+	}{
+		{"listen", cfg.Listen, last.GRPC, s.grpcConnections(), 0, &p.grpc},
+		{"http", cfg.HTTP, last.HTTP, s.httpConnections(), probeConnections, &p.http},
+		{"peer", cfg.Peer, last.Peer, s.peerConnections(), 0, &p.peer},
+	} {
+		var l net.Listener
+		if l, err = f.listen(ctx, x.addr, x.last, cfg.Given(x.flag), n.listenFor(x.most, x.more)); err != nil {
+			return p, portError(cfg, x.flag, x.addr, err)
+		}
+		*x.to = l
+	}
+	if n != nil && n.Packets != nil {
+		return p, nil
+	}
+	if err = pickGossipPort(ctx, cfg, last.Gossip, f); err != nil {
+		return p, err
+	}
+	return p, f.claimPorts(p.grpc.Addr(), p.http.Addr(), p.peer.Addr())
+}
+
+// pickGossipPort has gossip, which opens its port itself, take its last or a free one
+// where another node of this machine has that of the settings.
+func pickGossipPort(ctx context.Context, cfg *config.Config, last string, f *bootstrapper) error {
+	l, err := f.listen(ctx, cfg.Gossip, last, cfg.Given("gossip"), listenGossip)
+	if err != nil {
+		return portError(cfg, "gossip", cfg.Gossip, err)
+	}
+	host, port, err := net.SplitHostPort(cfg.Gossip)
+	f.gossipPortFlexible = port == "0" || f.home != nil && !cfg.Given("gossip")
+	if _, taken, _ := net.SplitHostPort(l.Addr().String()); err == nil && taken != port {
+		cfg.Gossip = net.JoinHostPort(host, taken)
+	}
+	return errors.Join(err, l.Close())
+}
+
+func listenTCP(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
+
+// gossipPortTries is for a free port that streams have and packets have not.
+const gossipPortTries = 10
+
+// listenGossip listens where packets can be had, too, as gossip needs both.
+func listenGossip(addr string) (net.Listener, error) {
+	for try := 1; ; try++ {
+		l, err := listenTCP(addr)
+		if err != nil {
+			return nil, err
+		}
+		packets, err := net.ListenPacket("udp", l.Addr().String())
+		if err == nil {
+			return l, packets.Close()
+		}
+		if err = errors.Join(err, l.Close()); !strings.HasSuffix(addr, ":0") || try == gossipPortTries {
+			return nil, err
+		}
+	}
+}
+
+func portError(cfg *config.Config, flag, addr string, err error) error {
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		err = fmt.Errorf("the address is in use%s; stop what uses it, or choose another port (0 takes a free one)", portOwner(addr))
+	case errors.Is(err, syscall.EACCES):
+		err = errors.New("not permitted; choose a port above 1023")
+	default:
+		err = fmt.Errorf("%w: name an address of this machine, such as 127.0.0.1, or 0.0.0.0 for all", err)
+	}
+	return cfg.Wrong(flag, addr, err)
+}
+
+// portOwner names the node on addr, if its data folder is one of those nearby.
+func portOwner(addr string) string {
+	for _, e := range config.FindEndpoints(".") {
+		a := e.Addresses
+		if a.GRPC == addr || a.HTTP == addr || a.Peer == addr || a.Gossip == addr {
+			return fmt.Sprintf(" by the node with PID %d on %s", e.PID, e.DataDir)
+		}
+	}
+	return ""
+}

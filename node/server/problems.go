@@ -1,0 +1,97 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/event"
+	"github.com/waystation/waystation/storage"
+)
+
+// problem is what is wrong with this node, though it serves; empty if nothing is.
+// The others see it in the node's state.
+func (n *node) problem() string {
+	if t := n.clockProblem(); t != "" {
+		return t
+	}
+	if t := n.disk.problem(); t != "" {
+		return t
+	}
+	if t := n.lossProblem(); t != "" {
+		return t
+	}
+	return n.quarantineProblem()
+}
+
+func (n *node) clockProblem() string {
+	if !n.clock.Off() {
+		return ""
+	}
+	return fmt.Sprintf("clock off by %v", n.clock.Skew().Round(time.Second))
+}
+
+// quarantineProblem names the replicas that are quarantined.
+func (n *node) quarantineProblem() string {
+	var names []string
+	for _, g := range n.engine.Groups() {
+		if !errors.Is(n.engine.Status(g).Err, cluster.ErrQuarantined) {
+			continue
+		}
+		name := "cluster state"
+		if g != meta.MetaGroup {
+			name = fmt.Sprintf("partition %d", g-1)
+		}
+		names = append(names, name)
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	if more := len(names) - maxQuarantinedShown; more > 0 {
+		names = append(names[:maxQuarantinedShown], fmt.Sprintf("%d more", more))
+	}
+	text := "quarantined: " + strings.Join(names, ", ")
+	if slices.ContainsFunc(n.relay.Partitions(), n.unrecoverable) {
+		text += "; no other copy: see recover"
+	}
+	return text
+}
+
+// unrecoverable says that a partition is quarantined here that nobody else votes on: it
+// stays so until its owner does something.
+func (n *node) unrecoverable(p *actors.Partition) bool {
+	st := n.engine.Status(p.Group())
+	if !errors.Is(st.Err, cluster.ErrQuarantined) {
+		return false // the router asks for each packet that finds no leader
+	}
+	at, known := n.meta.View().Placement(p.Group())
+	return known && slices.Equal(at.Voters, []storage.ReplicaID{st.Replica})
+}
+
+// unrecoverableID is stranded, for the router.
+func (n *node) unrecoverableID(p repository.PartitionID) bool {
+	return n.unrecoverable(n.relay.Partitions()[p])
+}
+
+// maxQuarantinedShown bounds how many quarantined replicas a node's state names.
+const maxQuarantinedShown = 3
+
+// logClockProblem logs what is wrong when that begins and when it ends.
+func (n *node) logClockProblem(said string) string {
+	now := n.clockProblem()
+	switch {
+	case now != "" && said == "":
+		n.logger.Error("this node hands its leaderships over: set its clock", slog.String("trouble", now),
+			event.ClockOff.Because(now+" from the median of the voters: the node leads nothing until its clock is set"))
+	case now == "" && said != "":
+		n.logger.Info("this node may lead again", slog.String("was", said), event.ClockOK.Because("the clock agrees with the other nodes again"))
+	}
+	return now
+}

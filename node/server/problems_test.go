@@ -1,0 +1,99 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/logclock"
+	"github.com/waystation/waystation/storage"
+)
+
+func TestNodeServesBesideAQuarantinedPartition(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, Hooks{})
+	must(t, f.view.checkQuorum())
+	equal(t, "key ranges", len(f.keyRanges()), 3)
+	equal(t, "the only copy is given up", f.stores.quarantineIfReplaceable(1, storage.ErrCorrupt), false)
+	equal(t, "a missing replica is given up", f.stores.quarantineIfReplaceable(9, storage.ErrCorrupt), false)
+	eventually(t, "the voters' report", func() bool { at, _ := f.meta.View().Placement(1); return len(at.Voters) == 1 })
+	f.quarantine(1)
+	equal(t, "given up, lost, other lost, ready", []bool{f.stores.quarantineIfReplaceable(1, storage.ErrCorrupt), f.unrecoverableID(0), f.unrecoverableID(1), f.view.checkQuorum() == nil}, []bool{true, true, false, false})
+	eventually(t, "the end of the leadership", func() bool { _, leads := f.relay.Partitions()[0].Leading(); return !leads })
+	g := f.record("a", 0)
+	must(t, f.notReady())
+	done, err := f.broadcaster.applyLocal(f.ctx, groupRequest(g))
+	must(t, err)
+	equal(t, "partitions that have the group", done, []uint32{1})
+	must(t, f.groups.reconcile(f.ctx))
+	must(t, raisePartitionLevels(f.ctx, f.relay.Partitions()[:1], 99))
+
+	f.broadcaster.unrecoverable = func(*actors.Partition) bool { return false } // now it merely has no leader
+	for name, call := range map[string]func(context.Context) error{
+		"producer": func(ctx context.Context) error { return errorOf(f.view.OpenProducer(ctx, "p")) },
+		"create":   func(ctx context.Context) error { return errorOf(f.groups.create(ctx, "b", nil)) },
+		"delete":   func(ctx context.Context) error { return f.groups.remove(ctx, "a") },
+		"command": func(ctx context.Context) error {
+			return applyCommandToAll(ctx, f.relay.Partitions(), func(b *repository.EntryBuilder) { b.AddFence([]byte("p"), 1) })
+		},
+	} {
+		ctx, cancel := context.WithTimeout(f.ctx, 60*time.Millisecond)
+		if err := call(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("%s without a leader: %v", name, err)
+		}
+		cancel()
+	}
+	_, active := f.groups.Group("b")
+	equal(t, "a group that one partition lacks is active", active, false)
+
+	restarted := &node{meta: f.meta, engine: f.engine, stores: &stores{id: identity.Identity{Node: f.stores.id.Node, Boot: 2}}}
+	equal(t, "start while meta runs", restarted.catchUpPending(catchUpLimit-1), errCatchingUp)
+	f.quarantine(0)
+	equal(t, "start without meta", restarted.catchUpPending(0), nil)
+	equal(t, "trouble", f.problem(), "quarantined: cluster state, partition 0; no other copy: see recover")
+	dir := filepath.Join(f.cfg.DataDir, lostDir)
+	must(t, os.Mkdir(dir, 0o700))
+	for _, name := range []string{"a.packets-2.unreadable-1.jsonl", "b.packets-3.unreadable-3.jsonl", "c.packets-4.jsonl", ".new-1"} {
+		must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+	}
+	equal(t, "trouble", f.problem(), "the cluster lost 9 acknowledged packets, and those in 4 entries that cannot be read: see "+dir+" on this node")
+	f.disk.belowReserve.Store(true)
+	equal(t, "state", f.view.Describe(f.ctx).Nodes[0].State, "disk nearly full")
+}
+
+func TestWhichProposalsCertainlyFailed(t *testing.T) {
+	for err, want := range map[error]bool{
+		cluster.ErrNotLeader: true, cluster.ErrDropped: true, cluster.ErrStopped: true, cluster.ErrNoGroup: true, cluster.ErrUnknown: false, context.Canceled: false,
+	} {
+		equal(t, err.Error(), notProposed(fmt.Errorf("propose: %w", err)), want)
+	}
+}
+
+func TestNewLeaderRaisesTheClockAndWakesTheNode(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, Hooks{})
+	var raised int64
+	l := &partitionListener{delivery: f.delivery, raiseClock: func(at int64) { raised = at }, changed: make(chan struct{}, 1)}
+	p := f.relay.Partitions()[0]
+	term, _ := p.Leading()
+	l.LeaderStopped(p, term)
+	l.LeaderStarted(p, term)
+	equal(t, "raised, woken", []bool{raised > 0, len(l.changed) == 1}, []bool{true, true})
+	restarted := &node{relay: f.relay, clock: logclock.New(0, func() time.Time { return time.UnixMilli(1) })}
+	must(t, restarted.raiseClock())
+	equal(t, "a clock that was set back is at the log's time", restarted.clock.NowMs() >= raised, true)
+	select {
+	case <-f.changed:
+	default:
+	}
+	f.record("a", 0)
+	eventually(t, "a signal for a change of meta", func() bool { return len(f.changed) == 1 })
+}

@@ -1,0 +1,91 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/meta"
+)
+
+// awaitReady waits until every partition has a leader, those that this node leads
+// have their settings, and this node has the cluster's state. Alone that takes a moment; a node of several may have to wait
+// for the others.
+func (n *node) awaitReady(ctx context.Context) error {
+	tick := time.NewTicker(5 * time.Millisecond)
+	defer tick.Stop()
+	begin, said := time.Now(), time.Now()
+	for {
+		why := n.notReady()
+		if why == nil {
+			why = n.catchUpPending(time.Since(begin))
+		}
+		if why == nil {
+			return nil
+		}
+		if time.Since(said) > 10*time.Second {
+			said = time.Now()
+			n.logger.Info("waiting", slog.Any("for", why), slog.Duration("since", time.Since(begin)), slog.String("start_these", n.absentNodes()))
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return fmt.Errorf("start: %w: %w", why, ctx.Err())
+		}
+	}
+}
+
+// absentNodes names the cluster's other nodes that have not been heard of.
+func (n *node) absentNodes() string {
+	var names []string
+	for _, x := range n.meta.View().Nodes {
+		if _, heard := n.member.Headroom(x.ID); !heard && x.ID != n.stores.id.Node && x.State != meta.NodeRemoved {
+			names = append(names, x.Name)
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+func (n *node) notReady() error {
+	v := n.meta.View()
+	if !v.Made() {
+		return errors.New("the cluster's map has not come yet")
+	}
+	hurt := false
+	for _, p := range n.relay.Partitions() {
+		err := n.engine.Status(p.Group()).Err
+		if errors.Is(err, cluster.ErrQuarantined) {
+			hurt = true // the others are served meanwhile
+			continue
+		}
+		if err != nil && !errors.Is(err, cluster.ErrNoGroup) {
+			return fmt.Errorf("partition %d: %w", p.ID(), err)
+		}
+		leader, ok := n.member.Leader(uint16(p.ID()))
+		switch {
+		case !ok:
+			return fmt.Errorf("partition %d has no leader", p.ID())
+		case leader != n.stores.id.Node:
+			continue
+		}
+		if _, ok := p.Leading(); !ok {
+			return fmt.Errorf("partition %d is not led yet", p.ID())
+		}
+		var have repository.Config
+		_ = p.View(func(m *repository.Machine) error { have = m.Config(); return nil }) // the callback has no error
+		if have.Version == 0 {
+			return fmt.Errorf("partition %d has no settings yet", p.ID())
+		}
+	}
+	for _, g := range v.Groups {
+		if _, ok := n.groups.Group(g.Name); !ok && !hurt {
+			return fmt.Errorf("group %s is not active yet", g.Name)
+		}
+	}
+	return nil
+}

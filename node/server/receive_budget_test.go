@@ -1,0 +1,203 @@
+package server
+
+import (
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/waystation/waystation/node/api"
+)
+
+func testArrivals(limit int64, turns int) *receiveBudget {
+	return &receiveBudget{softLimit: limit, hardLimit: 1 << 40, maxMessage: mib, turns: api.NewTurns(turns), logger: slog.New(slog.DiscardHandler)}
+}
+
+// TestArrivalsTakeTurns: beyond the limit only so many connections go on with a message that is large, each until that is
+// whole, and others at once.
+func TestArrivalsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := testArrivals(mib, 1)
+		a, b, c := &connBudget{budget: all}, &connBudget{budget: all}, &connBudget{budget: all}
+		next := func(x *connBudget, n int) {
+			if x.mustWait() {
+				x.awaitTurn()
+			}
+			x.countRead(n)
+		}
+		next(a, mib)
+		next(b, mib)
+		begin := time.Now()
+		next(a, mib) // takes the only turn
+		next(a, mib)
+		next(c, 100)
+		if took := time.Since(begin); took != 0 {
+			t.Errorf("who has a turn, or little, waited %v", took)
+		}
+		went := make(chan time.Duration)
+		go func() {
+			next(b, 100)
+			went <- time.Since(begin)
+		}()
+		time.Sleep(api.TurnLimit / 4)
+		a.messageComplete(3 * mib)
+		if took := <-went; took != api.TurnLimit/4 {
+			t.Errorf("the next one waited %v", took)
+		}
+		next(a, 2*mib)
+		next(a, 100) // b is slow
+		if took := time.Since(begin); took != api.TurnLimit/4+api.TurnLimit {
+			t.Errorf("a slow one kept others away until %v", took)
+		}
+		for _, x := range []*connBudget{a, b, c} {
+			x.reset(true)
+		}
+		if held := all.used.Load(); held != 0 {
+			t.Errorf("%d bytes are held for nobody", held)
+		}
+		begin = time.Now()
+		if turn, err := all.turns.Take(t.Context()); err != nil || time.Since(begin) != 0 {
+			t.Errorf("the turn is held for nobody: %v after %v", err, time.Since(begin))
+		} else {
+			turn.Give()
+		}
+	})
+}
+
+// TestArrivalsTurnsAreApart: a turn lasts as long as any, though the connection had one shortly before.
+func TestArrivalsTurnsAreApart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := &connBudget{budget: testArrivals(mib, 1)}
+		a.awaitTurn()
+		time.Sleep(api.TurnLimit / 2)
+		a.messageComplete(mib)
+		a.awaitTurn()
+		time.Sleep(api.TurnLimit * 3 / 4)
+		if !a.turn.Load().Lasts() {
+			t.Error("the turn ended with the one before")
+		}
+		a.reset(true)
+	})
+}
+
+// TestArrivalsAddUp: whatever comes while messages turn whole and connections end, nothing is left in the end.
+func TestArrivalsAddUp(t *testing.T) {
+	all := testArrivals(1<<40, 1)
+	var conns sync.WaitGroup
+	for range 8 {
+		a := &connBudget{budget: all}
+		var both sync.WaitGroup
+		both.Go(func() {
+			for range 2000 {
+				a.countRead(rand.IntN(2 * uncountedBytes))
+			}
+		})
+		both.Go(func() {
+			for range 500 {
+				a.messageComplete(rand.IntN(uncountedBytes))
+			}
+			a.reset(true)
+		})
+		conns.Go(both.Wait)
+	}
+	conns.Wait()
+	if held := all.used.Load(); held != 0 {
+		t.Errorf("%d bytes are held for nobody", held)
+	}
+}
+
+// TestArrivalsEndACrammedConnection: one that has begun more than the node has room for is ended; and a message that is whole
+// counts no more, as its stream tells the connection.
+func TestArrivalsEndACrammedConnection(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := testArrivals(1<<40, 1)
+	all.hardLimit = 12 * mib
+	c := newLimitListener(l, 10, 0)
+	c.budget = all
+	s := grpc.NewServer(grpc.MaxRecvMsgSize(64*mib), grpc.StatsHandler(budgetStats{}), grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+		for {
+			if err := stream.RecvMsg(&wrapperspb.BytesValue{}); err == io.EOF { //nolint:errorlint // gRPC's own, as it is
+				return stream.SendMsg(&wrapperspb.BytesValue{})
+			} else if err != nil {
+				return err
+			}
+		}
+	}))
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = s.Serve(c) })
+	defer func() { s.Stop(); serving.Wait() }()
+	conn, err := grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	send := func(sizes ...int) error {
+		stream, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ClientStreams: true}, "/any/Call")
+		if err != nil {
+			return err
+		}
+		for _, n := range sizes {
+			if err := stream.SendMsg(wrapperspb.Bytes(make([]byte, n))); err != nil {
+				break // RecvMsg says why
+			}
+		}
+		_ = stream.CloseSend()
+		return stream.RecvMsg(&wrapperspb.BytesValue{})
+	}
+	if err := send(3*mib, 3*mib, 3*mib, 3*mib, 3*mib); err != nil {
+		t.Errorf("messages one after the other: %v", err)
+	}
+	if held := all.used.Load(); held != 0 {
+		t.Errorf("%d bytes are held once the messages were whole", held)
+	}
+	if err := send(20 * mib); err == nil {
+		t.Error("a connection brought more than it may")
+	}
+}
+
+// TestArrivalsEndWhoStops: a connection that stops in the midst of a large message is ended after a while, and one that
+// goes on without a turn once all of them have brought too much.
+func TestArrivalsEndWhoStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := testArrivals(mib, 1)
+		all.hardLimit = 4 * mib
+		counted := map[string]int{}
+		all.countRefusal = func(reason, _ string, n int) { counted[reason] += n }
+		a, b, ping := &connBudget{budget: all}, &connBudget{budget: all}, controlFrameBytes-1
+		if !a.countRead(2*mib) || !a.countRead(ping) {
+			t.Fatal("it was ended at once")
+		}
+		time.Sleep(partialStallLimit / 2)
+		if !a.countRead(ping) || !a.countRead(controlFrameBytes) {
+			t.Error("it was ended though it goes on")
+		}
+		time.Sleep(partialStallLimit / 2)
+		if !a.countRead(ping) {
+			t.Error("it was ended too soon")
+		}
+		if !b.countRead(mib) || b.countRead(2*mib) {
+			t.Error("another one brought more than there is room for, or was ended before")
+		}
+		time.Sleep(partialStallLimit)
+		if a.countRead(ping) {
+			t.Error("it may stop for ever")
+		}
+		equal(t, "refusals, without the connection that stalled", counted, map[string]int{"grpc_memory": 1})
+		b.reset(true)
+		a.messageAborted()
+		if held := all.used.Load(); held > mib+controlFrameBytes {
+			t.Errorf("%d bytes are held by a message that was given up", held)
+		}
+	})
+}

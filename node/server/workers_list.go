@@ -1,0 +1,156 @@
+package server
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/binary"
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/waystation/waystation/actors/refuse"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+const (
+	// missedHeartbeats make a worker unhealthy.
+	missedHeartbeats = 3
+	// defaultHeartbeat is counted with for a worker that promises none, once it is
+	// neither connected nor holds anything.
+	defaultHeartbeat = 10 * time.Second
+)
+
+// workerKey names a worker in the cluster.
+type workerKey struct{ group, name string }
+
+func (w workerKey) compare(x workerKey) int {
+	return cmp.Or(cmp.Compare(w.group, x.group), cmp.Compare(w.name, x.name))
+}
+
+// cursor is where the page after this worker begins.
+func (w workerKey) cursor() string {
+	b := append(binary.AppendUvarint(nil, uint64(len(w.group))), w.group...)
+	return base64.RawURLEncoding.EncodeToString(append(b, w.name...))
+}
+
+func parseWorkersCursor(s string) (w workerKey, err error) {
+	if s == "" {
+		return w, nil
+	}
+	b, err := base64.RawURLEncoding.DecodeString(s)
+	size, n := binary.Uvarint(b)
+	if err != nil || n <= 0 || size > uint64(len(b)-n) {
+		return w, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "cursor", Message: "is none that an answer gave"}
+	}
+	return workerKey{string(b[n : n+int(size)]), string(b[n+int(size):])}, nil
+}
+
+// workerList merges what the nodes know of the workers.
+type workerList struct {
+	now          time.Time
+	byKey        map[workerKey]*mergedWorker
+	completeUpTo *workerKey // up to it every node has said all that it knows; nil: all have
+}
+
+type mergedWorker struct {
+	node         string
+	newest       *peerv1.KnownWorker // of the node that it is connected to, or was last
+	heardMs      int64
+	held         uint32
+	done, failed uint64
+	rate         float64
+}
+
+func newWorkerList(now time.Time) *workerList {
+	return &workerList{now: now, byKey: map[workerKey]*mergedWorker{}}
+}
+
+// add takes a node's answer.
+func (r *workerList) add(node string, a *peerv1.WorkersResponse) {
+	for _, x := range a.GetWorkers() {
+		k := workerKey{x.GetGroup(), x.GetName()}
+		e := r.byKey[k]
+		if e == nil {
+			e = &mergedWorker{heardMs: x.GetHeardMs()}
+			r.byKey[k] = e
+		}
+		e.heardMs = min(e.heardMs, x.GetHeardMs())
+		e.held += x.GetHeld()
+		e.done += x.GetDone()
+		e.failed += x.GetFailed()
+		e.rate += x.GetRate()
+		if x.GetSelf() != nil && (e.newest == nil || isNewerReport(x, e.newest)) {
+			e.node, e.newest = node, x
+		}
+	}
+	if n := len(a.GetWorkers()); a.GetMore() && n > 0 {
+		x := a.GetWorkers()[n-1]
+		if k := (workerKey{x.GetGroup(), x.GetName()}); r.completeUpTo == nil || k.compare(*r.completeUpTo) < 0 {
+			r.completeUpTo = &k
+		}
+	}
+}
+
+// isNewerReport says whether what x says of a worker is newer than what y does: it moved, or
+// one of the two nodes has not noticed yet that it is gone.
+func isNewerReport(x, y *peerv1.KnownWorker) bool {
+	if x.GetConnected() != y.GetConnected() {
+		return x.GetConnected()
+	}
+	return x.GetSinceMs() < y.GetSinceMs()
+}
+
+// page is the first workers by group and name, with the cursor of the next page. One
+// of which nobody knows what it says of itself is left out: the node that it is
+// connected to did not answer, or it said good-bye.
+func (r *workerList) page(limit int) (list []*waystationv1.Worker, cursor string) {
+	size := 0
+	names := slices.SortedFunc(maps.Keys(r.byKey), workerKey.compare)
+	for i, k := range names {
+		if r.completeUpTo != nil && k.compare(*r.completeUpTo) > 0 {
+			return list, names[i-1].cursor()
+		}
+		e := r.byKey[k]
+		if e.newest == nil {
+			continue
+		}
+		w := r.toProto(k, e)
+		if size += proto.Size(w); len(list) == limit || size > maxResponseBytes && len(list) > 0 {
+			return list, names[i-1].cursor()
+		}
+		list = append(list, w)
+	}
+	if r.completeUpTo != nil {
+		cursor = r.completeUpTo.cursor()
+	}
+	return list, cursor
+}
+
+func (r *workerList) toProto(k workerKey, e *mergedWorker) *waystationv1.Worker {
+	self := e.newest.GetSelf()
+	return &waystationv1.Worker{
+		Group: k.group, Name: cmp.Or(self.GetName(), k.name), Id: k.name, Version: self.GetVersion(), Weight: cmp.Or(self.GetWeight(), 1), Variant: self.GetVariant(),
+		Metadata: self.GetMetadata(),
+		Node:     e.node, Since: r.ago(e.newest.GetSinceMs()), LastHeard: r.ago(e.heardMs), Healthy: e.healthy(),
+		Held: e.held, Done: e.done, Failed: e.failed, Rate: e.rate,
+	}
+}
+
+func (r *workerList) ago(ms int64) *timestamppb.Timestamp {
+	return timestamppb.New(r.now.Add(-time.Duration(ms) * time.Millisecond))
+}
+
+func (e *mergedWorker) healthy() bool {
+	every := time.Duration(e.newest.GetSelf().GetHeartbeatMs()) * time.Millisecond
+	if every == 0 {
+		if e.newest.GetConnected() || e.held > 0 {
+			return true
+		}
+		every = defaultHeartbeat
+	}
+	return time.Duration(e.heardMs)*time.Millisecond < missedHeartbeats*every
+}

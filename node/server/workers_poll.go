@@ -1,0 +1,56 @@
+package server
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/waystation/waystation/actors/diagnosis"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+)
+
+// workerPollReuse is how long a census that timed out is reused, so that a frozen node does not delay every call.
+const workerPollReuse = 5 * time.Second
+
+// workerPoller asks all nodes for their workers. A partition's leader alone cannot tell an absent worker from one that
+// pulled packets of another leader and is busy with them.
+type workerPoller struct {
+	node     *node
+	timedOut atomic.Pointer[timedOutPoll]
+}
+
+type timedOutPoll struct {
+	byGroup map[string][]diagnosis.Worker
+	at      time.Time
+}
+
+// workers is delivery.Config.Workers. It blocks for reportLimit at most.
+func (c *workerPoller) workers(ctx context.Context) map[string][]diagnosis.Worker {
+	if last := c.timedOut.Load(); last != nil && time.Since(last.at) < workerPollReuse {
+		return last.byGroup
+	}
+	asking, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	byGroup := map[string][]diagnosis.Worker{}
+	for after := (&workerKey{}); after != nil; {
+		page := newWorkerList(time.Now())
+		for _, a := range c.node.member.Workers(asking, &peerv1.WorkersRequest{AfterGroup: after.group, AfterName: after.name, Limit: maxWorkersPage}) {
+			page.add("", a)
+		}
+		after = page.completeUpTo
+		for k, e := range page.byKey {
+			if after != nil && k.compare(*after) > 0 {
+				continue // it is on the next page, too
+			}
+			self := e.newest.GetSelf()
+			byGroup[k.group] = append(byGroup[k.group], diagnosis.Worker{
+				ID: k.name, Variant: self.GetVariant(), Connected: e.newest.GetConnected(), Held: int(e.held),
+				Known: self != nil, HeartbeatMs: int64(self.GetHeartbeatMs()), SilentMs: e.heardMs,
+			})
+		}
+	}
+	if asking.Err() != nil && ctx.Err() == nil {
+		c.timedOut.Store(&timedOutPoll{byGroup, time.Now()})
+	}
+	return byGroup
+}
