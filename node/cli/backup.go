@@ -15,22 +15,22 @@ import (
 
 // runBackup writes a backup of the running cluster into a new folder.
 func runBackup(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("backup")
+	fs, output := newFlagSet("backup")
 	addrFlag(fs)
-	n, dir, err := lookAt(ctx, s, fs, args, "backup DIR [flags]", "one folder, which must be new or empty")
+	n, dir, err := parseAndConnect(ctx, s, fs, args, "backup DIR [flags]", "one folder, which must be new or empty")
 	if err != nil {
 		return helped(err)
 	}
-	p := persist(ctx, n, s.Err, "backup")
+	p := newFailoverConn(ctx, n, s.Err, "backup")
 	defer p.close()
 	d, err := call(ctx, n, n.DescribeCluster, &waystationv1.DescribeClusterRequest{})
 	if err != nil {
 		return err
 	}
-	far, done := newPulse(s.Err, "backup"), 0
+	far, done := newProgressPrinter(s.Err, "backup"), 0
 	m, err := backup.Write(ctx, dir, len(d.GetPartitions()), p.export, func(backup.File) {
 		done++
-		far.say("%d of %d partitions are written", done, len(d.GetPartitions()))
+		far.printf("%d of %d partitions are written", done, len(d.GetPartitions()))
 	})
 	if err != nil {
 		return err
@@ -49,17 +49,17 @@ func runBackup(ctx context.Context, s Streams, args []string) error {
 }
 
 // export is a backup's source. A group whose node ends meanwhile is asked for again on another node.
-func (p *persistent) export(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error {
+func (p *failoverConn) export(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error {
 	err := p.node.export(ctx, group, each)
 	if _, away := errors.AsType[*unreachableError](err); !away || ctx.Err() != nil {
 		return err
 	}
-	p.move(ctx, err)
+	p.reconnect(ctx, err)
 	return backup.ErrAgain
 }
 
 // export streams a group's records.
-func (n *node) export(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error {
+func (n *nodeConn) export(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := n.ExportGroup(ctx, &waystationv1.ExportGroupRequest{Group: group})
@@ -74,16 +74,16 @@ func (n *node) export(ctx context.Context, group uint32, each func(*waystationv1
 	if errors.Is(err, io.EOF) {
 		return nil
 	}
-	return explain(err, n.addr)
+	return explainRPCError(err, n.addr)
 }
 
 // runRestore makes a data folder out of a backup. It needs no node.
 func runRestore(_ context.Context, s Streams, args []string) error {
-	fs, output := flags("restore")
+	fs, output := newFlagSet("restore")
 	data := fs.String("data-dir", "", "the new node's data `folder`, which must be new or empty")
 	name := fs.String("name", "", "the new node's `name` (default: the host's name)")
 	keep := fs.Duration("retention", 0, "how `long` the new cluster keeps packets, and dead letters for at least as long (default: as long as the old cluster)")
-	if err := parse(s, fs, args, "restore DIR --data-dir NEW [flags]"); err != nil {
+	if err := parseFlags(s, fs, args, "restore DIR --data-dir NEW [flags]"); err != nil {
 		return helped(err)
 	}
 	if fs.NArg() != 1 || *data == "" {
@@ -93,7 +93,7 @@ func runRestore(_ context.Context, s Streams, args []string) error {
 		return err
 	}
 	folders := []string{fs.Arg(0), *data}
-	if err := expand("restore", folders); err != nil {
+	if err := expandPaths("restore", folders); err != nil {
 		return err
 	}
 	*data = folders[1]
@@ -113,8 +113,8 @@ func runRestore(_ context.Context, s Streams, args []string) error {
 	return err
 }
 
-// expand replaces ~ in folders where the shell did not, as behind an equals sign.
-func expand(command string, folders []string) error {
+// expandPaths replaces ~ in folders where the shell did not, as behind an equals sign.
+func expandPaths(command string, folders []string) error {
 	for i, folder := range folders {
 		full, err := config.Path(folder)
 		if err != nil {

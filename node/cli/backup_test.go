@@ -43,17 +43,17 @@ func TestRestoredNodeHasAName(t *testing.T) {
 func TestRestoreForLonger(t *testing.T) {
 	startNode(t)
 	late := []string{"send", "--repo", "acme/api", "--deliver-after", "10d"}
-	cli(t, "x", late...).says(t, exitNo, "packets are retained for")
-	cli(t, "", "backup", "saved").says(t, exitGood)
+	cli(t, "x", late...).says(t, exitFailure, "packets are retained for")
+	cli(t, "", "backup", "saved").says(t, exitOK)
 	cli(t, "", "restore", "saved", "--data-dir", "again", "--retention", "5s").says(t, exitUsage, "want 1m to 3650d")
-	if r := cli(t, "", "restore", "saved", "--data-dir", "again", "--retention", "30d"); r.code != exitGood || r.err != "" {
+	if r := cli(t, "", "restore", "saved", "--data-dir", "again", "--retention", "30d"); r.code != exitOK || r.err != "" {
 		t.Fatalf("restore: %+v", r)
 	}
 	cfg := config.Default()
 	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	cfg.Join, cfg.DataDir, cfg.Name, cfg.Limits.DiskReserve = "none", "again", config.HostName(), 0
 	e, _ := serve(t, cfg)
-	cli(t, "x", append(late, "--addr", e.Addresses.GRPC)...).says(t, exitGood)
+	cli(t, "x", append(late, "--addr", e.Addresses.GRPC)...).says(t, exitOK)
 }
 
 func TestOverdueIsSaid(t *testing.T) {

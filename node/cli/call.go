@@ -12,16 +12,16 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// callWait is how long a call waits for its result, unless told otherwise.
-const callWait = 30 * time.Second
+// defaultCallWait is how long a call waits for its result, unless told otherwise.
+const defaultCallWait = 30 * time.Second
 
 func runCall(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("call")
+	fs, output := newFlagSet("call")
 	addr := addrFlag(fs)
 	o := sendFlags(fs)
 	group := fs.String("group", "", "`group` whose worker answers (required)")
-	wait := fs.Duration("wait", callWait, "how `long` to wait for the result")
-	if err := parse(s, fs, args, "call --repo R --group G [flags] [FILE|-]"); err != nil {
+	wait := fs.Duration("wait", defaultCallWait, "how `long` to wait for the result")
+	if err := parseFlags(s, fs, args, "call --repo R --group G [flags] [FILE|-]"); err != nil {
 		return helped(err)
 	}
 	packet, err := o.packet(fs)
@@ -45,7 +45,7 @@ func runCall(ctx context.Context, s Streams, args []string) error {
 	if err := api.CheckEncoding(uint8(packet.ContentEncoding), packet.Content); err != nil {
 		return usagef("call: --encoding: %v", err)
 	}
-	c, err := dial(ctx, s, *addr)
+	c, err := dialClient(ctx, s, *addr)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func runCall(ctx context.Context, s Streams, args []string) error {
 	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
 		return fmt.Errorf("call: no result within %v: %s; call again under the same --id", *wait, whyWaiting(ctx, s, *addr, packet.RepoID, *group))
 	case err != nil:
-		return callFailure(err)
+		return classifyClientError(err)
 	}
 	if x.ContentDiffers {
 		fmt.Fprintf(s.Err, "waystation: call: this content was not sent: the id %s was used before for another, whose result this is: give a new --id\n", printable(x.PacketID))
@@ -68,9 +68,9 @@ func runCall(ctx context.Context, s Streams, args []string) error {
 	return showResult(s, *output, x)
 }
 
-// callFailure tells who cannot be reached, and what is wrong with the packet, from an
+// classifyClientError tells who cannot be reached, and what is wrong with the packet, from an
 // answer that is no.
-func callFailure(err error) error {
+func classifyClientError(err error) error {
 	switch client.ErrorCode(err) {
 	case client.CodeUnavailable, client.CodeUnknown:
 		return &unreachableError{err.Error()}
@@ -79,12 +79,12 @@ func callFailure(err error) error {
 }
 
 func runResult(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("result")
+	fs, output := newFlagSet("result")
 	addr := addrFlag(fs)
 	group := fs.String("group", "", "`group` whose worker left it (required)")
 	byID := fs.Bool("by-id", false, "PACKET is an id, although it is a number")
 	bySequence := fs.Bool("sequence", false, "PACKET is the packet's number in the repository (default: an id, or that number where no such id is known)")
-	if err := parse(s, fs, args, "result R PACKET --group G [flags]"); err != nil {
+	if err := parseFlags(s, fs, args, "result R PACKET --group G [flags]"); err != nil {
 		return helped(err)
 	}
 	if *group == "" || fs.NArg() != 2 {
@@ -98,12 +98,12 @@ func runResult(ctx context.Context, s Streams, args []string) error {
 	if *bySequence && (err != nil || sequence == 0) {
 		return usagef("result: --sequence with %q: want a whole number from 1", packet)
 	}
-	c, err := dial(ctx, s, *addr)
+	c, err := dialClient(ctx, s, *addr)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	limited, cancel := context.WithTimeout(ctx, callLimit)
+	limited, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var x *client.PacketResult
 	switch {
@@ -115,7 +115,7 @@ func runResult(ctx context.Context, s Streams, args []string) error {
 		x, err = c.ResultOf(limited, repo, packet, *group)
 	}
 	if err != nil {
-		return callFailure(err)
+		return classifyClientError(err)
 	}
 	return showResult(s, *output, x)
 }
@@ -134,7 +134,7 @@ func showResult(s Streams, output string, x *client.PacketResult) error {
 	case x.State == client.ResultPending && output != "json":
 		return fmt.Errorf("packet %d of %s is not settled yet", x.Sequence, x.RepoID)
 	case x.State != client.ResultDone:
-		return errSilent
+		return errReported
 	case output == "json":
 		return nil
 	}

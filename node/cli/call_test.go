@@ -32,33 +32,33 @@ func TestCall(t *testing.T) {
 		}, client.WithMaxPackets(2))
 	}()
 	r := cli(t, "question", "call", "--repo", "acme/api", "--group", "ci", "--id", "q1")
-	if r.code != exitGood || r.out != "re: question" {
+	if r.code != exitOK || r.out != "re: question" {
 		t.Fatalf("call: %+v", r)
 	}
-	if r := cli(t, "question", "call", "--repo", "acme/api", "--group", "ci", "--id", "q1"); r.code != exitGood || r.out != "re: question" {
+	if r := cli(t, "question", "call", "--repo", "acme/api", "--group", "ci", "--id", "q1"); r.code != exitOK || r.out != "re: question" {
 		t.Errorf("the same call: %+v", r)
 	}
-	if r := cli(t, "another question", "call", "--repo", "acme/api", "--group", "ci", "--id", "q1"); r.code != exitGood || r.out != "re: question" || !strings.Contains(r.err, "this content was not sent") {
+	if r := cli(t, "another question", "call", "--repo", "acme/api", "--group", "ci", "--id", "q1"); r.code != exitOK || r.out != "re: question" || !strings.Contains(r.err, "this content was not sent") {
 		t.Errorf("another question under the same id: %+v", r)
 	}
 	for _, packet := range []string{"q1", "1"} {
-		if r := cli(t, "", "result", "acme/api", packet, "--group", "ci"); r.code != exitGood || r.out != "re: question" {
+		if r := cli(t, "", "result", "acme/api", packet, "--group", "ci"); r.code != exitOK || r.out != "re: question" {
 			t.Errorf("result %s: %+v", packet, r)
 		}
 	}
-	if r := cli(t, "die", "call", "--repo", "acme/api", "--group", "ci"); r.code != exitNo || r.out != "" || !strings.Contains(r.err, "rejected: as told") {
+	if r := cli(t, "die", "call", "--repo", "acme/api", "--group", "ci"); r.code != exitFailure || r.out != "" || !strings.Contains(r.err, "rejected: as told") {
 		t.Errorf("a dead letter: %+v", r)
 	}
 	if err := <-ended; err != nil {
 		t.Fatalf("work: %v", err)
 	}
-	if r := cli(t, "", "result", "acme/api", "2", "--group", "ci", "--output", "json"); r.code != exitNo || !strings.Contains(r.out, `"reason": "rejected"`) && !strings.Contains(r.out, `"reason":"rejected"`) {
+	if r := cli(t, "", "result", "acme/api", "2", "--group", "ci", "--output", "json"); r.code != exitFailure || !strings.Contains(r.out, `"reason": "rejected"`) && !strings.Contains(r.out, `"reason":"rejected"`) {
 		t.Errorf("result of a dead letter: %+v", r)
 	}
-	if r := cli(t, "slow", "call", "--repo", "acme/api", "--group", "ci", "--wait", "50ms"); r.code == exitGood || r.out != "" {
+	if r := cli(t, "slow", "call", "--repo", "acme/api", "--group", "ci", "--wait", "50ms"); r.code == exitOK || r.out != "" {
 		t.Errorf("nobody works: %+v", r)
 	}
-	if r := cli(t, "", "result", "acme/api", "1", "--group", "ci", "--by-id"); r.code != exitNo {
+	if r := cli(t, "", "result", "acme/api", "1", "--group", "ci", "--by-id"); r.code != exitFailure {
 		t.Errorf("no such id: %+v", r)
 	}
 	for _, args := range [][]string{
@@ -74,13 +74,13 @@ func TestCall(t *testing.T) {
 		}
 	}
 	r = cli(t, "", "group", "set", "ci", "--result-ttl", "2h", "--kind-result-ttl", "review=48h")
-	if r.code != exitGood || !strings.Contains(r.out, "2h0m0s") || !strings.Contains(r.out, "48h0m0s") {
+	if r.code != exitOK || !strings.Contains(r.out, "2h0m0s") || !strings.Contains(r.out, "48h0m0s") {
 		t.Errorf("group set: %+v", r)
 	}
-	if r := cli(t, "", "group", "set", "ci", "--kind-result-ttl", "review=0s"); r.code != exitGood || strings.Contains(r.out, "review") {
+	if r := cli(t, "", "group", "set", "ci", "--kind-result-ttl", "review=0s"); r.code != exitOK || strings.Contains(r.out, "review") {
 		t.Errorf("group set, taken back: %+v", r)
 	}
-	if r := cli(t, "", "group", "set", "ci", "--result-ttl", "1ms"); r.code == exitGood || !strings.Contains(r.err, "result_ttl") {
+	if r := cli(t, "", "group", "set", "ci", "--result-ttl", "1ms"); r.code == exitOK || !strings.Contains(r.err, "result_ttl") {
 		t.Errorf("too short: %+v", r)
 	}
 }
@@ -89,22 +89,22 @@ func TestCall(t *testing.T) {
 // there is none.
 func TestCallOfCommand(t *testing.T) {
 	startNode(t)
-	call := func(id string, flags ...string) result {
+	call := func(id string, flags ...string) commandResult {
 		t.Helper()
-		ended := make(chan result, 1)
+		ended := make(chan commandResult, 1)
 		go func() {
 			ended <- cli(t, "", append([]string{"work", "--group", "ci", "--max", "1"}, append(flags, "--", "/bin/sh", "-c", "echo reviewed: $(cat)")...)...)
 		}()
 		r := cli(t, "question", "call", "--repo", "acme/api", "--group", "ci", "--id", id)
-		if w := <-ended; w.code != exitGood {
+		if w := <-ended; w.code != exitOK {
 			t.Errorf("work: %+v", w)
 		}
 		return r
 	}
-	if r := call("kept", "--keep-output"); r.code != exitGood || r.out != "reviewed: question\n" || r.err != "" {
+	if r := call("kept", "--keep-output"); r.code != exitOK || r.out != "reviewed: question\n" || r.err != "" {
 		t.Errorf("with its output kept: %+v", r)
 	}
-	if r := call("not kept"); r.code != exitGood || r.out != "" || !strings.Contains(r.err, "there is no result") || !strings.Contains(r.err, "--keep-output") {
+	if r := call("not kept"); r.code != exitOK || r.out != "" || !strings.Contains(r.err, "there is no result") || !strings.Contains(r.err, "--keep-output") {
 		t.Errorf("without: %+v", r)
 	}
 	cli(t, "", "work", "--group", "ci", "--keep-output", "--forward", "http://127.0.0.1:1").says(t, exitUsage, "goes with a command")
@@ -114,13 +114,13 @@ func TestCallOfCommand(t *testing.T) {
 func TestKeptOutputIsBounded(t *testing.T) {
 	var d client.Delivery
 	var notes strings.Builder
-	f := &firstBytes{}
+	f := &resultBuffer{}
 	for range 3 {
-		if n, err := f.Write(make([]byte, mostOutput/2)); n != mostOutput/2 || err != nil {
+		if n, err := f.Write(make([]byte, maxResultBytes/2)); n != maxResultBytes/2 || err != nil {
 			t.Fatalf("write: %d, %v", n, err)
 		}
 	}
-	if f.leave(&d, &notes); len(d.Result()) != mostOutput || !strings.Contains(notes.String(), "cut") {
+	if f.attachTo(&d, &notes); len(d.Result()) != maxResultBytes || !strings.Contains(notes.String(), "cut") {
 		t.Errorf("%d bytes, %q", len(d.Result()), notes.String())
 	}
 }

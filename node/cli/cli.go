@@ -18,8 +18,8 @@ import (
 
 // The exit codes.
 const (
-	exitGood        = 0
-	exitNo          = 1 // the answer is no, or a node had to end
+	exitOK          = 0
+	exitFailure     = 1 // the answer is no, or a node had to end
 	exitUsage       = 2
 	exitUnreachable = 3
 )
@@ -51,26 +51,26 @@ type unreachableError struct{ message string }
 
 func (e *unreachableError) Error() string { return e.message }
 
-// errSilent ends with exitNo and says no more: what there is to say was said.
-var errSilent = errors.New("no")
+// errReported ends with exitNo and says no more: what there is to say was said.
+var errReported = errors.New("no")
 
 // command is one subcommand.
 type command struct {
 	name    string
 	args    string
 	summary string
-	about   string // heading under which the usage text has it
+	heading string // heading under which the usage text has it
 	run     func(ctx context.Context, s Streams, args []string) error
 	subs    []command // instead of run: a family of commands
 }
 
-// perform runs the command, or the one of its family that args name.
+// execute runs the command, or the one of its family that args name.
 // common are flags that stood before the command.
-func (c command) perform(ctx context.Context, s Streams, common, args []string) error {
+func (c command) execute(ctx context.Context, s Streams, common, args []string) error {
 	if c.subs == nil {
 		return c.run(ctx, s, slices.Concat(common, args))
 	}
-	more, args := commonFlags(args)
+	more, args := splitCommonFlags(args)
 	names := make([]string, len(c.subs))
 	for i, sub := range c.subs {
 		names[i] = sub.name
@@ -83,7 +83,7 @@ func (c command) perform(ctx context.Context, s Streams, common, args []string) 
 		return usagef("%s: want one of: %s", c.name, strings.Join(names, ", "))
 	case args[0] == "--help" || args[0] == "-h":
 		fmt.Fprintf(s.Out, "Usage: node %s COMMAND [flags]\n\n", c.name)
-		return table(s.Out, func(w io.Writer) {
+		return printTable(s.Out, func(w io.Writer) {
 			for _, sub := range c.subs {
 				fmt.Fprintf(w, "  %s %s %s\t%s\n", c.name, sub.name, sub.args, sub.summary)
 			}
@@ -97,34 +97,34 @@ func (c command) perform(ctx context.Context, s Streams, common, args []string) 
 
 // The headings of the usage text, in their order.
 const (
-	aboutPackets = "Packets"
-	aboutWorkers = "Groups and their workers"
-	aboutCluster = "The cluster"
-	aboutData    = "Its data"
+	headingPackets = "Packets"
+	headingWorkers = "Groups and their workers"
+	headingCluster = "The cluster"
+	headingData    = "Its data"
 )
 
 // commands in the order of the usage text, under each heading.
 func commands() []command {
 	return []command{
-		{name: "send", about: aboutPackets, args: "--repo R [FILE…|-]", summary: "send files, or standard input, as packets", run: runSend},
-		{name: "work", about: aboutWorkers, args: "--group G (-- CMD | --forward URL)", summary: "run a command for each packet of a group, or post it to a service", run: runWork},
-		{name: "call", about: aboutPackets, args: "--repo R --group G [FILE|-]", summary: "send a packet, and print what a worker of a group leaves with it", run: runCall},
-		{name: "result", about: aboutPackets, args: "R PACKET --group G", summary: "print what a worker of a group left with a packet", run: runResult},
-		{name: "status", about: aboutCluster, args: "", summary: "show the cluster and its partitions", run: runStatus},
-		{name: "repo", about: aboutPackets, args: "R", summary: "show a repository's head, backlog and cursors", run: runRepo},
-		{name: "tail", about: aboutPackets, args: "R", summary: "show a repository's last packets, and follow with -f", run: runTail},
-		{name: "dead", about: aboutWorkers, summary: "list dead letters, give them another life, end them, keep them as files", subs: deadCommands()},
-		{name: "group", about: aboutWorkers, summary: "make, change, delete, list and show consumer groups", subs: groupCommands()},
-		{name: "workers", about: aboutWorkers, args: "[--group G]", summary: "list who works for the groups, on any node", run: runWorkers},
-		{name: "mirror", about: aboutPackets, args: "--to ADDR", summary: "forward the packets to another cluster, in order, under the same ids", run: runMirror},
-		{name: "nodes", about: aboutCluster, args: "", summary: "show the nodes, and what moves between them", run: runNodes},
-		{name: "drain", about: aboutCluster, args: "NODE", summary: "have a node give what it has to the others", run: runDrain},
-		{name: "remove", about: aboutCluster, args: "NODE", summary: "end a node's membership for good", run: runRemove},
-		{name: "backup", about: aboutData, args: "DIR", summary: "write a backup of the cluster into a new folder", run: runBackup},
-		{name: "restore", about: aboutData, args: "DIR --data-dir NEW", summary: "make a new cluster's first node out of a backup", run: runRestore},
-		{name: "recover", about: aboutData, args: "--data-dir DIR", summary: "go on without a majority that is gone for good", run: runRecover},
-		{name: "verify", about: aboutData, args: "", summary: "compare the replicas, and read every payload", run: runVerify},
-		{name: "version", about: aboutCluster, args: "", summary: "print the version", run: runVersion},
+		{name: "send", heading: headingPackets, args: "--repo R [FILE…|-]", summary: "send files, or standard input, as packets", run: runSend},
+		{name: "work", heading: headingWorkers, args: "--group G (-- CMD | --forward URL)", summary: "run a command for each packet of a group, or post it to a service", run: runWork},
+		{name: "call", heading: headingPackets, args: "--repo R --group G [FILE|-]", summary: "send a packet, and print what a worker of a group leaves with it", run: runCall},
+		{name: "result", heading: headingPackets, args: "R PACKET --group G", summary: "print what a worker of a group left with a packet", run: runResult},
+		{name: "status", heading: headingCluster, args: "", summary: "show the cluster and its partitions", run: runStatus},
+		{name: "repo", heading: headingPackets, args: "R", summary: "show a repository's head, backlog and cursors", run: runRepo},
+		{name: "tail", heading: headingPackets, args: "R", summary: "show a repository's last packets, and follow with -f", run: runTail},
+		{name: "dead", heading: headingWorkers, summary: "list dead letters, give them another life, end them, keep them as files", subs: deadCommands()},
+		{name: "group", heading: headingWorkers, summary: "make, change, delete, list and show consumer groups", subs: groupCommands()},
+		{name: "workers", heading: headingWorkers, args: "[--group G]", summary: "list who works for the groups, on any node", run: runWorkers},
+		{name: "mirror", heading: headingPackets, args: "--to ADDR", summary: "forward the packets to another cluster, in order, under the same ids", run: runMirror},
+		{name: "nodes", heading: headingCluster, args: "", summary: "show the nodes, and what moves between them", run: runNodes},
+		{name: "drain", heading: headingCluster, args: "NODE", summary: "have a node give what it has to the others", run: runDrain},
+		{name: "remove", heading: headingCluster, args: "NODE", summary: "end a node's membership for good", run: runRemove},
+		{name: "backup", heading: headingData, args: "DIR", summary: "write a backup of the cluster into a new folder", run: runBackup},
+		{name: "restore", heading: headingData, args: "DIR --data-dir NEW", summary: "make a new cluster's first node out of a backup", run: runRestore},
+		{name: "recover", heading: headingData, args: "--data-dir DIR", summary: "go on without a majority that is gone for good", run: runRecover},
+		{name: "verify", heading: headingData, args: "", summary: "compare the replicas, and read every payload", run: runVerify},
+		{name: "version", heading: headingCluster, args: "", summary: "print the version", run: runVersion},
 	}
 }
 
@@ -135,9 +135,9 @@ func Main(ctx context.Context, s Streams, args []string) int {
 	var unreachable *unreachableError
 	switch {
 	case err == nil:
-		return exitGood
-	case errors.Is(err, errSilent):
-		return exitNo
+		return exitOK
+	case errors.Is(err, errReported):
+		return exitFailure
 	case errors.As(err, &usage):
 		fmt.Fprintf(s.Err, "waystation: %v\n", err)
 		return exitUsage
@@ -146,18 +146,18 @@ func Main(ctx context.Context, s Streams, args []string) int {
 		return exitUnreachable
 	}
 	fmt.Fprintf(s.Err, "waystation: %v\n", err)
-	return exitNo
+	return exitFailure
 }
 
 // Serves says whether a command line starts a node, and not a command that talks to
 // one.
 func Serves(args []string) bool {
-	_, args = commonFlags(args)
+	_, args = splitCommonFlags(args)
 	return len(args) == 0 || strings.HasPrefix(args[0], "-")
 }
 
-// commonFlags parts the flags that commands have in common from what they stand before.
-func commonFlags(args []string) (flags, rest []string) {
+// splitCommonFlags parts the flags that commands have in common from what they stand before.
+func splitCommonFlags(args []string) (flags, rest []string) {
 	for rest = args; len(rest) > 0; {
 		name, _, whole := strings.Cut(rest[0], "=")
 		n := 2
@@ -176,7 +176,7 @@ func dispatch(ctx context.Context, s Streams, args []string) error {
 	if len(args) == 1 && args[0] == "--version" {
 		args = []string{"version"}
 	}
-	common, args := commonFlags(args)
+	common, args := splitCommonFlags(args)
 	switch {
 	case len(common) > 0 && (len(args) == 0 || strings.HasPrefix(args[0], "-")):
 		return usagef("%s goes with a command, as in: %s status", common[0], strings.Join(common, " "))
@@ -186,7 +186,7 @@ func dispatch(ctx context.Context, s Streams, args []string) error {
 	name, rest := args[0], args[1:]
 	for _, c := range commands() {
 		if c.name == name {
-			return c.perform(ctx, s, common, rest)
+			return c.execute(ctx, s, common, rest)
 		}
 	}
 	switch name {
@@ -209,8 +209,8 @@ func dispatch(ctx context.Context, s Streams, args []string) error {
 	return usagef("unknown command %q: see --help", name)
 }
 
-// flags returns an empty flag set for a command, and its --output.
-func flags(name string) (fs *pflag.FlagSet, output *string) {
+// newFlagSet returns an empty flag set for a command, and its --output.
+func newFlagSet(name string) (fs *pflag.FlagSet, output *string) {
 	fs = pflag.NewFlagSet(name, pflag.ContinueOnError)
 	fs.SortFlags = false
 	fs.Usage = func() {}
@@ -221,23 +221,23 @@ func flags(name string) (fs *pflag.FlagSet, output *string) {
 // errHelp says that the usage was asked for and printed.
 var errHelp = errors.New("help")
 
-// wanted says what a flag takes, by its type.
-var wanted = map[string]string{
+// valueHints says what a flag takes, by its type.
+var valueHints = map[string]string{
 	"int": "a whole number", "uint32": "a whole number from 0 on", "uint64": "a whole number from 0 on", "float64": "a number",
 	"duration": "a duration such as 30s, 1h30m or 7d", "bool": "true or false", "stringToString": "key=value",
 }
 
-// needValue are the flags whose empty value would have a command act on something else than its user meant: another
+// nonEmptyFlags are the flags whose empty value would have a command act on something else than its user meant: another
 // cluster, all repositories, a packet without an id. Scripts pass an empty value where a variable is not set.
-var needValue = []string{"addr", "id", "order-policy", "reason", "repo", "start", "strategy"}
+var nonEmptyFlags = []string{"addr", "id", "order-policy", "reason", "repo", "start", "strategy"}
 
-// parse reads args into fs; errHelp when --help was among them.
-func parse(s Streams, fs *pflag.FlagSet, args []string, usageLine string) error {
+// parseFlags reads args into fs; errHelp when --help was among them.
+func parseFlags(s Streams, fs *pflag.FlagSet, args []string, usageLine string) error {
 	err := fs.ParseAll(args, func(f *pflag.Flag, value string) error {
 		if err := config.Swallowed(fs, args, f, value); err != nil {
 			return err
 		}
-		if value == "" && slices.Contains(needValue, f.Name) {
+		if value == "" && slices.Contains(nonEmptyFlags, f.Name) {
 			return fmt.Errorf("--%s has no value: give one, or leave it out", f.Name)
 		}
 		return fs.Set(f.Name, config.FlagValue(f, value))
@@ -250,7 +250,7 @@ func parse(s Streams, fs *pflag.FlagSet, args []string, usageLine string) error 
 		return errHelp
 	}
 	if wrong, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
-		if want := wanted[wrong.GetFlag().Value.Type()]; want != "" {
+		if want := valueHints[wrong.GetFlag().Value.Type()]; want != "" {
 			return usagef("%s: --%s %q: want %s", fs.Name(), wrong.GetFlag().Name, wrong.GetValue(), want)
 		}
 	}

@@ -40,8 +40,8 @@ func TestMain(m *testing.M) {
 	leak.Main(m)
 }
 
-// seen is what a command was given.
-type seen struct {
+// commandInput is what a command was given.
+type commandInput struct {
 	Content string
 	Env     map[string]string
 }
@@ -52,7 +52,7 @@ func child(path string) int {
 	if err != nil {
 		return 70
 	}
-	s := seen{Content: string(content), Env: make(map[string]string)}
+	s := commandInput{Content: string(content), Env: make(map[string]string)}
 	for _, v := range os.Environ() {
 		if k, v, _ := strings.Cut(v, "="); strings.HasPrefix(k, "WAYSTATION_") || k == "PATH" || k == "LD_PRELOAD" {
 			s.Env[k] = v
@@ -138,23 +138,23 @@ func nobodys(t *testing.T) string {
 	return at
 }
 
-// result is how a command ended.
-type result struct {
+// commandResult is how a command ended.
+type commandResult struct {
 	code     int
 	out, err string
 }
 
-func (r result) lines() []string {
+func (r commandResult) lines() []string {
 	return strings.Split(strings.TrimSuffix(r.out, "\n"), "\n")
 }
 
 // cli runs a command line.
-func cli(t *testing.T, stdin string, args ...string) result {
+func cli(t *testing.T, stdin string, args ...string) commandResult {
 	t.Helper()
 	return cliEnv(t, stdin, nil, args...)
 }
 
-func cliEnv(t *testing.T, stdin string, env map[string]string, args ...string) result {
+func cliEnv(t *testing.T, stdin string, env map[string]string, args ...string) commandResult {
 	t.Helper()
 	var out, errs written.Text
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
@@ -163,7 +163,7 @@ func cliEnv(t *testing.T, stdin string, env map[string]string, args ...string) r
 		In: strings.NewReader(stdin), Out: &out, Err: &errs,
 		Getenv: func(name string) (string, bool) { v, ok := env[name]; return v, ok },
 	}, args)
-	return result{code, out.String(), errs.String()}
+	return commandResult{code, out.String(), errs.String()}
 }
 
 func file(t *testing.T, name, content string) string {
@@ -258,7 +258,7 @@ func TestWork(t *testing.T) {
 	}
 	count := make(map[string]int)
 	for _, line := range strings.Split(strings.TrimSpace(string(data)), "\n") {
-		var s seen
+		var s commandInput
 		if err := json.Unmarshal([]byte(line), &s); err != nil {
 			t.Fatal(err)
 		}
@@ -469,15 +469,15 @@ func TestFlagsOfTheUsageText(t *testing.T) {
 }
 
 func TestLastBytes(t *testing.T) {
-	l := &lastBytes{}
+	l := &tailBuffer{}
 	for i := range 1000 {
 		fmt.Fprintf(l, "line %d\n", i)
 	}
-	if _, err := l.Write(bytes.Repeat([]byte("é"), mostError)); err != nil {
+	if _, err := l.Write(bytes.Repeat([]byte("é"), maxErrorBytes)); err != nil {
 		t.Fatal(err)
 	}
 	fmt.Fprint(l, " the end\n")
-	if got := l.text(); !strings.HasSuffix(got, "é the end") || len(got) > mostError/2+3 {
+	if got := l.text(); !strings.HasSuffix(got, "é the end") || len(got) > maxErrorBytes/2+3 {
 		t.Errorf("%d bytes, ending in %q", len(got), got[max(len(got)-20, 0):])
 	}
 }

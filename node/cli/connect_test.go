@@ -23,7 +23,7 @@ func TestTunnelSendsTheProxyPassword(t *testing.T) {
 	defer s.Close()
 	addr := s.Listener.Addr().String()
 	for password, good := range map[string]bool{"p": true, "hidden": false} {
-		conn, err := connect(t.Context(), "tcp", addr)
+		conn, err := dialNode(t.Context(), "tcp", addr)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +42,7 @@ func TestKnockAtAnHTTPPort(t *testing.T) {
 			w.WriteHeader(code)
 			fmt.Fprintf(w, `{"nodes":[{"addresses":{"grpc":%q}},{"addresses":{"grpc":%q}}]}`, down, up)
 		}))
-		if got := knock(t.Context(), s.Listener.Addr().String()); !slices.Equal(got, want) {
+		if got := probe(t.Context(), s.Listener.Addr().String()); !slices.Equal(got, want) {
 			t.Errorf("%d: %v, want %v", code, got, want)
 		}
 		s.Close()
@@ -52,7 +52,7 @@ func TestKnockAtAnHTTPPort(t *testing.T) {
 // The others get one second from the first answer on. A failure is no answer.
 func TestAskAllWaitsFromTheFirstAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		got := askAll(t.Context(), 4, func(ctx context.Context, i int) []string {
+		got := probeAll(t.Context(), 4, func(ctx context.Context, i int) []string {
 			select {
 			case <-time.After([]time.Duration{0, 2900 * time.Millisecond, 2 * time.Second, 3100 * time.Millisecond}[i]):
 				return [][]string{nil, {"second"}, {"first"}, {"late"}}[i]

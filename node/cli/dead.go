@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-const reasons = "attempts, expired, rejected, retention, poison or parked"
+const deadReasons = "attempts, expired, rejected, retention, poison or parked"
 
 func deadCommands() []command {
 	return []command{
@@ -27,16 +27,16 @@ func deadCommands() []command {
 }
 
 func runDeadList(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("dead list")
+	fs, output := newFlagSet("dead list")
 	addr := addrFlag(fs)
 	req := &waystationv1.ListDeadLettersRequest{}
 	fs.StringVar(&req.Group, "group", "", "`group` whose dead letters are listed (required)")
 	fs.StringVar(&req.RepoId, "repo", "", "`repository`: only its")
-	fs.StringVar(&req.Reason, "reason", "", "`reason`: "+reasons)
+	fs.StringVar(&req.Reason, "reason", "", "`reason`: "+deadReasons)
 	fs.Uint32Var(&req.Limit, "limit", 100, "at most so `many`, up to 1000")
 	fs.StringVar(&req.Cursor, "cursor", "", "`cursor` that the page before ended with")
 	age := ageFlags(fs)
-	if err := parse(s, fs, args, "dead list --group G [flags]"); err != nil {
+	if err := parseFlags(s, fs, args, "dead list --group G [flags]"); err != nil {
 		return helped(err)
 	}
 	if req.GetGroup() == "" || fs.NArg() > 0 {
@@ -46,7 +46,7 @@ func runDeadList(ctx context.Context, s Streams, args []string) error {
 	if req.Since, req.Until, err = age(); err != nil {
 		return err
 	}
-	n, err := look(ctx, s, *addr)
+	n, err := connect(ctx, s, *addr)
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func runDeadList(ctx context.Context, s Streams, args []string) error {
 	if *output == "json" {
 		return printJSON(s.Out, api.DeadLettersJSON(answer))
 	}
-	return table(s.Out, func(w io.Writer) {
+	return printTable(s.Out, func(w io.Writer) {
 		fmt.Fprintf(w, "REPOSITORY\tSEQUENCE\tREASON\tATTEMPTS\tAT\tWORKER\tVERSION\tLAST ERROR\n")
 		for _, d := range answer.GetDead() {
 			fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%s\t%s\t%s\t%s\n", printable(d.GetRepoId()), d.GetSequence(), d.GetReason(), d.GetAttempts(),
@@ -93,12 +93,12 @@ func ageFlags(fs *pflag.FlagSet) (age func() (since, until *timestamppb.Timestam
 	}
 }
 
-// deadFlags name the dead letters that something is to be done to.
-func deadFlags(fs *pflag.FlagSet, req *waystationv1.RedriveDeadLettersRequest) (check func() error) {
+// deadSelectionFlags name the dead letters that something is to be done to.
+func deadSelectionFlags(fs *pflag.FlagSet, req *waystationv1.RedriveDeadLettersRequest) (check func() error) {
 	fs.StringVar(&req.Group, "group", "", "`group` whose dead letters they are (required)")
 	fs.StringVar(&req.RepoId, "repo", "", "`repository`: only its")
 	fs.Uint64Var(&req.Sequence, "sequence", 0, "`number` in --repo: only that one")
-	fs.StringVar(&req.Reason, "reason", "", "`reason`: "+reasons)
+	fs.StringVar(&req.Reason, "reason", "", "`reason`: "+deadReasons)
 	fs.Uint32Var(&req.Limit, "limit", 0, "look at so `many` at most; 0: at all")
 	fs.StringVar(&req.Cursor, "cursor", "", "`cursor` that the call before ended with")
 	all := fs.Bool("all", false, "all of the group: needed where neither --repo, --reason nor an age is given")
@@ -107,11 +107,11 @@ func deadFlags(fs *pflag.FlagSet, req *waystationv1.RedriveDeadLettersRequest) (
 		if req.Since, req.Until, err = age(); err != nil {
 			return err
 		}
-		return checkDead(fs, req, *all)
+		return checkDeadSelection(fs, req, *all)
 	}
 }
 
-func checkDead(fs *pflag.FlagSet, req *waystationv1.RedriveDeadLettersRequest, all bool) error {
+func checkDeadSelection(fs *pflag.FlagSet, req *waystationv1.RedriveDeadLettersRequest, all bool) error {
 	name := fs.Name()
 	switch {
 	case fs.Changed("sequence") && req.GetSequence() == 0:
@@ -127,86 +127,86 @@ func checkDead(fs *pflag.FlagSet, req *waystationv1.RedriveDeadLettersRequest, a
 }
 
 func runDeadRedrive(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("dead redrive")
+	fs, output := newFlagSet("dead redrive")
 	addr := addrFlag(fs)
 	req := &waystationv1.RedriveDeadLettersRequest{}
-	check := deadFlags(fs, req)
+	check := deadSelectionFlags(fs, req)
 	fs.Uint32Var(&req.Rate, "rate", 0, "at most so many a `second`; 0: as fast as it goes")
-	if err := parse(s, fs, args, "dead redrive --group G [flags]"); err != nil {
+	if err := parseFlags(s, fs, args, "dead redrive --group G [flags]"); err != nil {
 		return helped(err)
 	}
 	if err := check(); err != nil {
 		return err
 	}
-	n, err := look(ctx, s, *addr)
+	n, err := connect(ctx, s, *addr)
 	if err != nil {
 		return err
 	}
-	p := persist(ctx, n, s.Err, "dead redrive")
+	p := newFailoverConn(ctx, n, s.Err, "dead redrive")
 	defer p.close()
 	answer := &waystationv1.RedriveDeadLettersResponse{}
-	answer.Redriven, answer.Cursor, err = inSlices(ctx, req, newPulse(s.Err, fs.Name()), func(req *waystationv1.RedriveDeadLettersRequest) (done, looked uint64, cursor string, err error) {
-		a, err := callAgain(ctx, p, waystationv1.WaystationClient.RedriveDeadLetters, req, sliceLimit)
+	answer.Redriven, answer.Cursor, err = inChunks(ctx, req, newProgressPrinter(s.Err, fs.Name()), func(req *waystationv1.RedriveDeadLettersRequest) (done, looked uint64, cursor string, err error) {
+		a, err := callWithFailover(ctx, p, waystationv1.WaystationClient.RedriveDeadLetters, req, chunkTimeout)
 		return a.GetRedriven(), a.GetLooked(), a.GetCursor(), err
 	})
 	if err != nil {
-		return halfDone(err, "redriven", answer.GetRedriven(), answer.GetCursor())
+		return withPartialProgress(err, "redriven", answer.GetRedriven(), answer.GetCursor())
 	}
-	return deadDone(s, *output, "redriven", answer.GetRedriven(), answer.GetCursor(), api.RedrivenJSON(answer, req))
+	return printDeadCount(s, *output, "redriven", answer.GetRedriven(), answer.GetCursor(), api.RedrivenJSON(answer, req))
 }
 
 func runDeadDiscard(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("dead discard")
+	fs, output := newFlagSet("dead discard")
 	addr := addrFlag(fs)
 	req := &waystationv1.RedriveDeadLettersRequest{}
-	check := deadFlags(fs, req)
-	if err := parse(s, fs, args, "dead discard --group G [flags]"); err != nil {
+	check := deadSelectionFlags(fs, req)
+	if err := parseFlags(s, fs, args, "dead discard --group G [flags]"); err != nil {
 		return helped(err)
 	}
 	if err := check(); err != nil {
 		return err
 	}
-	n, err := look(ctx, s, *addr)
+	n, err := connect(ctx, s, *addr)
 	if err != nil {
 		return err
 	}
-	p := persist(ctx, n, s.Err, "dead discard")
+	p := newFailoverConn(ctx, n, s.Err, "dead discard")
 	defer p.close()
 	answer := &waystationv1.DiscardDeadLettersResponse{}
-	answer.Discarded, answer.Cursor, err = inSlices(ctx, req, newPulse(s.Err, fs.Name()), func(req *waystationv1.RedriveDeadLettersRequest) (done, looked uint64, cursor string, err error) {
-		a, err := callAgain(ctx, p, waystationv1.WaystationClient.DiscardDeadLetters, &waystationv1.DiscardDeadLettersRequest{
+	answer.Discarded, answer.Cursor, err = inChunks(ctx, req, newProgressPrinter(s.Err, fs.Name()), func(req *waystationv1.RedriveDeadLettersRequest) (done, looked uint64, cursor string, err error) {
+		a, err := callWithFailover(ctx, p, waystationv1.WaystationClient.DiscardDeadLetters, &waystationv1.DiscardDeadLettersRequest{
 			Group: req.GetGroup(), RepoId: req.GetRepoId(), Sequence: req.GetSequence(), Reason: req.GetReason(),
 			Limit: req.GetLimit(), Cursor: req.GetCursor(), Since: req.GetSince(), Until: req.GetUntil(),
-		}, sliceLimit)
+		}, chunkTimeout)
 		return a.GetDiscarded(), a.GetLooked(), a.GetCursor(), err
 	})
 	if err != nil {
-		return halfDone(err, "discarded", answer.GetDiscarded(), answer.GetCursor())
+		return withPartialProgress(err, "discarded", answer.GetDiscarded(), answer.GetCursor())
 	}
-	return deadDone(s, *output, "discarded", answer.GetDiscarded(), answer.GetCursor(), api.DiscardedJSON(answer, req))
+	return printDeadCount(s, *output, "discarded", answer.GetDiscarded(), answer.GetCursor(), api.DiscardedJSON(answer, req))
 }
 
 const (
-	// mostSlice is how many dead letters one call looks at, and sliceTime for how long a call with a rate lasts.
-	mostSlice = 10_000
-	sliceTime = 2 * time.Second
-	// sliceLimit is how long one call may take.
-	sliceLimit = time.Minute
+	// maxChunkLetters is how many dead letters one call looks at, and sliceTime for how long a call with a rate lasts.
+	maxChunkLetters = 10_000
+	chunkDuration   = 2 * time.Second
+	// chunkTimeout is how long one call may take.
+	chunkTimeout = time.Minute
 )
 
-// inSlices redrives or discards dead letters with several short calls, each of which goes on at the last one's cursor. A
+// inChunks redrives or discards dead letters with several short calls, each of which goes on at the last one's cursor. A
 // single long call would end with its node, and nobody would know how far it was.
 //
 // After an error sum is how many were surely done, and cursor where to go on.
-func inSlices(ctx context.Context, all *waystationv1.RedriveDeadLettersRequest, far *pulse,
+func inChunks(ctx context.Context, all *waystationv1.RedriveDeadLettersRequest, far *progressPrinter,
 	do func(*waystationv1.RedriveDeadLettersRequest) (done, looked uint64, cursor string, err error),
 ) (sum uint64, cursor string, err error) {
 	begun, left := time.Now(), uint64(all.GetLimit())
 	req := proto.CloneOf(all)
 	for {
-		slice := uint64(mostSlice)
+		slice := uint64(maxChunkLetters)
 		if rate := uint64(all.GetRate()); rate > 0 {
-			slice = min(slice, rate*uint64(sliceTime/time.Second))
+			slice = min(slice, rate*uint64(chunkDuration/time.Second))
 		}
 		if all.GetLimit() > 0 {
 			slice = min(slice, left)
@@ -220,23 +220,23 @@ func inSlices(ctx context.Context, all *waystationv1.RedriveDeadLettersRequest, 
 		if next == "" || all.GetLimit() > 0 && left == 0 {
 			return sum, next, nil
 		}
-		far.say("%d so far", sum)
-		if err := pace(ctx, begun, sum, all.GetRate()); err != nil {
+		far.printf("%d so far", sum)
+		if err := waitForRate(ctx, begun, sum, all.GetRate()); err != nil {
 			return sum, next, err
 		}
 	}
 }
 
-// halfDone adds to an error what was done before it.
-func halfDone(err error, what string, count uint64, cursor string) error {
+// withPartialProgress adds to an error what was done before it.
+func withPartialProgress(err error, what string, count uint64, cursor string) error {
 	if count == 0 {
 		return err
 	}
 	return fmt.Errorf("%w: %d were %s before: go on with --cursor %s", err, count, what, cursor)
 }
 
-// pace waits until so many may have been done at a rate.
-func pace(ctx context.Context, begun time.Time, done uint64, rate uint32) error {
+// waitForRate waits until so many may have been done at a rate.
+func waitForRate(ctx context.Context, begun time.Time, done uint64, rate uint32) error {
 	if rate == 0 {
 		return ctx.Err()
 	}
@@ -250,7 +250,7 @@ func pace(ctx context.Context, begun time.Time, done uint64, rate uint32) error 
 	}
 }
 
-func deadDone(s Streams, output, what string, count uint64, cursor string, j api.DeadDoneJSON) error {
+func printDeadCount(s Streams, output, what string, count uint64, cursor string, j api.DeadDoneJSON) error {
 	if output == "json" {
 		return printJSON(s.Out, j)
 	}

@@ -31,7 +31,7 @@ func TestInSlices(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var notes strings.Builder
 			calls, at, begun := 0, uint32(0), time.Now()
-			done, cursor, err := inSlices(t.Context(), &waystationv1.RedriveDeadLettersRequest{Limit: x.limit, Rate: x.rate}, newPulse(&notes, "dead redrive"),
+			done, cursor, err := inChunks(t.Context(), &waystationv1.RedriveDeadLettersRequest{Limit: x.limit, Rate: x.rate}, newProgressPrinter(&notes, "dead redrive"),
 				func(req *waystationv1.RedriveDeadLettersRequest) (uint64, uint64, string, error) {
 					if calls++; calls > 1 && req.GetCursor() != strconv.Itoa(int(at)) {
 						t.Errorf("%s: call %d begins at %q, want %d", name, calls, req.GetCursor(), at)

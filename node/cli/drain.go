@@ -12,41 +12,41 @@ import (
 
 // runDrain asks for a drain and follows it until the node holds nothing.
 func runDrain(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("drain")
+	fs, output := newFlagSet("drain")
 	addrFlag(fs)
 	undo := fs.Bool("undo", false, "make the node an ordinary one again")
 	wait := fs.Duration("wait", 10*time.Minute, "how long to follow it; 0: not at all")
-	n, name, err := lookAt(ctx, s, fs, args, "drain NODE [flags]", "one node, by the name or id that `nodes` shows")
+	n, name, err := parseAndConnect(ctx, s, fs, args, "drain NODE [flags]", "one node, by the name or id that `nodes` shows")
 	if err != nil {
 		return helped(err)
 	}
-	p := persist(ctx, n, s.Err, "drain")
+	p := newFailoverConn(ctx, n, s.Err, "drain")
 	defer p.close()
 	if _, err := call(ctx, n, n.DrainNode, &waystationv1.DrainNodeRequest{Node: name, Undo: *undo}); err != nil {
-		return refusal(err)
+		return asFailure(err)
 	}
-	d := drain{node: p, name: name, out: s.Out, json: *output == "json", wait: *wait}
+	d := drainWatcher{node: p, name: name, out: s.Out, json: *output == "json", wait: *wait}
 	if *undo {
-		return d.undone()
+		return d.printUndone()
 	}
 	return d.follow(ctx)
 }
 
-const followEvery = 250 * time.Millisecond
+const clusterPollInterval = 250 * time.Millisecond
 
-// drain is one that is followed.
-type drain struct {
-	node *persistent
-	name string // or id
-	out  io.Writer
-	json bool
-	wait time.Duration
-	said string
-	told bool // what it means for the others
+// drainWatcher is one that is followed.
+type drainWatcher struct {
+	node     *failoverConn
+	name     string // or id
+	out      io.Writer
+	json     bool
+	wait     time.Duration
+	lastLine string
+	warned   bool // what it means for the others
 }
 
-// drained is a line of the command's output as JSON.
-type drained struct {
+// drainProgress is a line of the command's output as JSON.
+type drainProgress struct {
 	Node       string `json:"node"`
 	Leaders    int    `json:"leaders"`
 	Holds      int    `json:"holds"`
@@ -56,7 +56,7 @@ type drained struct {
 	Done bool   `json:"done"`
 }
 
-func (d *drain) undone() error {
+func (d *drainWatcher) printUndone() error {
 	if d.json {
 		return printJSON(d.out, map[string]any{"node": d.name, "undone": true})
 	}
@@ -65,18 +65,18 @@ func (d *drain) undone() error {
 }
 
 // follow prints what is left of a node whenever that changes, until nothing is.
-func (d *drain) follow(ctx context.Context) error {
+func (d *drainWatcher) follow(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, d.wait)
 	defer cancel()
-	tick := time.NewTicker(followEvery)
+	tick := time.NewTicker(clusterPollInterval)
 	defer tick.Stop()
 	for {
 		answer, err := d.describe(ctx)
-		x := nodeOf(answer, d.name)
+		x := findNode(answer, d.name)
 		switch {
 		case err == nil && x == nil:
 			return fmt.Errorf("%s is no node of the cluster any more", d.name)
-		case err == nil && d.say(answer, x):
+		case err == nil && d.report(answer, x):
 			return nil
 		case d.wait == 0:
 			return err
@@ -87,34 +87,34 @@ func (d *drain) follow(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			return d.unfinished(answer, x)
+			return d.timeoutError(answer, x)
 		}
 	}
 }
 
 // describe asks for the cluster's state, once even if the time to follow the drain is over.
-func (d *drain) describe(ctx context.Context) (*waystationv1.DescribeClusterResponse, error) {
-	answer, err := callAgain(ctx, d.node, waystationv1.WaystationClient.DescribeCluster, &waystationv1.DescribeClusterRequest{}, callLimit)
+func (d *drainWatcher) describe(ctx context.Context) (*waystationv1.DescribeClusterResponse, error) {
+	answer, err := callWithFailover(ctx, d.node, waystationv1.WaystationClient.DescribeCluster, &waystationv1.DescribeClusterRequest{}, callTimeout)
 	if err != nil && ctx.Err() != nil {
 		return call(context.WithoutCancel(ctx), d.node.node, d.node.node.DescribeCluster, &waystationv1.DescribeClusterRequest{})
 	}
 	return answer, err
 }
 
-// say prints the news, and says whether the node holds nothing any more. What a
-// node that is down would say of itself is not there: the others' word counts.
-func (d *drain) say(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node) bool {
-	holds := holding(r, x)
-	if holds == 0 && !led(r) {
+// report prints the news, and says whether the node holds nothing any more. What a
+// node that is down would report of itself is not there: the others' word counts.
+func (d *drainWatcher) report(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node) bool {
+	holds := partitionsOn(r, x)
+	if holds == 0 && !allHaveLeaders(r) {
 		return false // a partition whose leader nobody has heard of may be held still
 	}
 	note := ""
-	if !d.told {
-		d.told = true
-		note = meaning(r, x)
+	if !d.warned {
+		d.warned = true
+		note = voterLossWarning(r, x)
 	}
 	if d.json {
-		return d.sayJSON(drained{
+		return d.reportJSON(drainProgress{
 			Node: x.GetName(), Leaders: int(x.GetLeaders()), Holds: holds, Partitions: len(r.GetPartitions()), Note: note, Done: holds == 0,
 		})
 	}
@@ -126,35 +126,35 @@ func (d *drain) say(r *waystationv1.DescribeClusterResponse, x *waystationv1.Nod
 		return true
 	}
 	now := fmt.Sprintf("%s: leads %d, holds %d of %d partitions", x.GetName(), x.GetLeaders(), holds, len(r.GetPartitions()))
-	if now != d.said {
-		d.said = now
+	if now != d.lastLine {
+		d.lastLine = now
 		fmt.Fprintln(d.out, now)
 	}
 	return false
 }
 
-func (d *drain) sayJSON(now drained) bool {
+func (d *drainWatcher) reportJSON(now drainProgress) bool {
 	// What cannot be written shows at the end of the command's output.
 	line := now
 	line.Note = ""
-	if said := fmt.Sprint(line); said != d.said {
-		d.said = said
+	if said := fmt.Sprint(line); said != d.lastLine {
+		d.lastLine = said
 		_ = printJSON(d.out, now)
 	}
 	return now.Done
 }
 
-// unfinished says what is left, and why.
-func (d *drain) unfinished(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node) error {
+// timeoutError says what is left, and why.
+func (d *drainWatcher) timeoutError(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node) error {
 	why := ""
 	if moves := movesOf(r); len(moves) > 0 {
 		why = " (" + printable(moves[0]) + ")"
 	}
 	return fmt.Errorf("%s still holds %d of %d partitions after %v%s: it goes on draining; see `nodes`, or `drain %s --undo`",
-		x.GetName(), holding(r, x), len(r.GetPartitions()), d.wait, why, x.GetName())
+		x.GetName(), partitionsOn(r, x), len(r.GetPartitions()), d.wait, why, x.GetName())
 }
 
-func nodeOf(r *waystationv1.DescribeClusterResponse, name string) *waystationv1.Node {
+func findNode(r *waystationv1.DescribeClusterResponse, name string) *waystationv1.Node {
 	for _, x := range r.GetNodes() {
 		if x.GetName() == name || x.GetId() == name {
 			return x
@@ -163,9 +163,9 @@ func nodeOf(r *waystationv1.DescribeClusterResponse, name string) *waystationv1.
 	return nil
 }
 
-// holding counts the partitions of which a node has a replica, or is still
+// partitionsOn counts the partitions of which a node has a replica, or is still
 // counted on.
-func holding(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node) int {
+func partitionsOn(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node) int {
 	n := 0
 	for _, p := range r.GetPartitions() {
 		if slices.Contains(p.GetVoters(), x.GetId()) || slices.Contains(p.GetLearners(), x.GetId()) {
@@ -175,14 +175,14 @@ func holding(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node) int 
 	return max(n, int(x.GetReplicas()))
 }
 
-// led says whether each partition has a leader to say who holds it.
-func led(r *waystationv1.DescribeClusterResponse) bool {
+// allHaveLeaders says whether each partition has a leader to say who holds it.
+func allHaveLeaders(r *waystationv1.DescribeClusterResponse) bool {
 	return !slices.ContainsFunc(r.GetPartitions(), func(p *waystationv1.Partition) bool { return p.GetLeader() == "" })
 }
 
-// meaning says what a drain leaves, where that is fewer copies than before:
+// voterLossWarning says what a drain leaves, where that is fewer copies than before:
 // voters are 1, 3 or 5.
-func meaning(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node) string {
+func voterLossWarning(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node) string {
 	stay, voters := 0, 0
 	for _, n := range r.GetNodes() {
 		if n.GetState() != "draining" && n.GetId() != x.GetId() {
@@ -207,39 +207,39 @@ func meaning(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node) stri
 		"Another node that joins, or `drain %s --undo`, brings the others back.", nodes, voters, copies, left, x.GetName())
 }
 
-// undrained is why a node is not removed unless that is meant: it runs and holds partitions.
-func undrained(ctx context.Context, n *node, name string) error {
+// checkDrained is why a node is not removed unless that is meant: it runs and holds partitions.
+func checkDrained(ctx context.Context, n *nodeConn, name string) error {
 	answer, err := call(ctx, n, n.DescribeCluster, &waystationv1.DescribeClusterRequest{})
 	if err != nil {
 		return err
 	}
-	x := nodeOf(answer, name)
-	if x == nil || len(answer.GetNodes()) == 1 || x.GetState() != "up" || holding(answer, x) == 0 {
+	x := findNode(answer, name)
+	if x == nil || len(answer.GetNodes()) == 1 || x.GetState() != "up" || partitionsOn(answer, x) == 0 {
 		return nil // what else there is to say, the cluster does
 	}
-	err = fmt.Errorf("%s runs, and holds %d partitions: `drain %s` first, or say --yes", x.GetName(), holding(answer, x), x.GetName())
-	if what := meaning(answer, x); what != "" {
+	err = fmt.Errorf("%s runs, and holds %d partitions: `drain %s` first, or say --yes", x.GetName(), partitionsOn(answer, x), x.GetName())
+	if what := voterLossWarning(answer, x); what != "" {
 		err = fmt.Errorf("%w. %s", err, what)
 	}
 	return err
 }
 
 func runRemove(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("remove")
+	fs, output := newFlagSet("remove")
 	addrFlag(fs)
 	yes := fs.Bool("yes", false, "remove it though it runs and has not been drained")
-	n, name, err := lookAt(ctx, s, fs, args, "remove NODE [flags]", "one node, by the name or id that `nodes` shows; `drain` it first if it runs")
+	n, name, err := parseAndConnect(ctx, s, fs, args, "remove NODE [flags]", "one node, by the name or id that `nodes` shows; `drain` it first if it runs")
 	if err != nil {
 		return helped(err)
 	}
 	defer n.close()
 	if !*yes {
-		if err := undrained(ctx, n, name); err != nil {
+		if err := checkDrained(ctx, n, name); err != nil {
 			return err
 		}
 	}
 	if _, err = call(ctx, n, n.RemoveNode, &waystationv1.RemoveNodeRequest{Node: name}); err != nil {
-		return refusal(err)
+		return asFailure(err)
 	}
 	if *output == "json" {
 		return printJSON(s.Out, map[string]any{"node": name, "removed": true})

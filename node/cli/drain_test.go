@@ -11,12 +11,12 @@ import (
 func TestDrainPrintsChangesOnly(t *testing.T) {
 	for asJSON, lines := range map[bool]int{false: 4, true: 3} {
 		var out strings.Builder
-		d := drain{out: &out, json: asJSON}
+		d := drainWatcher{out: &out, json: asJSON}
 		r := &waystationv1.DescribeClusterResponse{
 			Nodes: []*waystationv1.Node{{Id: "b"}}, Partitions: []*waystationv1.Partition{{Leader: "b", Voters: []string{"b", "c", "d"}}},
 		}
 		for _, x := range [][2]uint32{{1, 1}, {1, 1}, {0, 1}, {0, 1}, {0, 0}} {
-			if done := d.say(r, &waystationv1.Node{Id: "a", Leaders: x[0], Replicas: x[1]}); done != (x[1] == 0) {
+			if done := d.report(r, &waystationv1.Node{Id: "a", Leaders: x[0], Replicas: x[1]}); done != (x[1] == 0) {
 				t.Errorf("%v: done %v", x, done)
 			}
 		}

@@ -17,10 +17,10 @@ import (
 )
 
 // cliTo runs a command line with out as its standard output.
-func cliTo(ctx context.Context, out io.Writer, args ...string) result {
+func cliTo(ctx context.Context, out io.Writer, args ...string) commandResult {
 	var errs written.Text
 	code := Main(ctx, Streams{In: strings.NewReader("input"), Out: out, Err: &errs, Getenv: func(string) (string, bool) { return "", false }}, args)
-	return result{code: code, err: errs.String()}
+	return commandResult{code: code, err: errs.String()}
 }
 
 // failsWithItsOutput checks that a command that prints something reports that it could not.
@@ -76,7 +76,7 @@ func TestUnusableFilesAndArguments(t *testing.T) {
 	t.Chdir(filepath.Dir(file(t, "plain", "x")))
 	t.Setenv("HOME", "")
 	t.Setenv("USERPROFILE", "")
-	for line, want := range map[string]result{
+	for line, want := range map[string]commandResult{
 		"send --repo r plain/x":                 {code: 2, err: "nothing was sent"},
 		"send --repo r plain .":                 {code: 2, err: "is a folder"},
 		"send --repo r --encoding rar":          {code: 2, err: "want identity"},

@@ -24,11 +24,11 @@ func TestImportKeepsEveryField(t *testing.T) {
 			RepoID: "r", PacketID: id, Content: []byte("x"), ContentEncoding: client.EncodingZstd, Metadata: map[string]string{"a": "b"},
 			Priority: client.PriorityLow, Kind: "k", CreatedAt: time.Unix(2, 0).UTC(), Traceparent: "t",
 		}
-		if got, err := deadPacket([]byte(line), same); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := parseDeadLetter([]byte(line), same); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%+v, %v", got, err)
 		}
 		for _, field := range []string{`,"cluster_id":"c"`, `,"group":"g"`, `,"sequence":"3"`} {
-			if _, err := deadPacket([]byte(strings.Replace(line, field, "", 1)), same); (err == nil) != same {
+			if _, err := parseDeadLetter([]byte(strings.Replace(line, field, "", 1)), same); (err == nil) != same {
 				t.Errorf("without %s: %v", field, err)
 			}
 		}
@@ -38,7 +38,7 @@ func TestImportKeepsEveryField(t *testing.T) {
 func TestImportNamesLinesAndReadErrors(t *testing.T) {
 	text := fmt.Sprintf("\ufeff{\"text\":%q}\n\n{\"text\":\"x\",\"reason\":%[2]q}\n{\"reason\":%[2]q}\n", strings.Repeat("x", 70_000), server.Unconfirmed)
 	doubtful, got := 0, ""
-	for it := range deadLines(io.MultiReader(strings.NewReader(text), iotest.ErrReader(io.ErrClosedPipe)), true, &doubtful) {
+	for it := range deadLetterInputs(io.MultiReader(strings.NewReader(text), iotest.ErrReader(io.ErrClosedPipe)), true, &doubtful) {
 		_, err := it.load()
 		got += fmt.Sprintf("%s %v;", it.name, err == nil)
 	}
@@ -53,7 +53,7 @@ func TestExportedFileIsWholeOrAbsent(t *testing.T) {
 		fault, err error
 		want       string
 	}{{io.ErrClosedPipe, io.ErrClosedPipe, ""}, {nil, nil, "1"}, {nil, os.ErrExist, "1"}} {
-		err := newFile(name, func(w io.Writer) error {
+		err := writeNewFile(name, func(w io.Writer) error {
 			fmt.Fprint(w, i)
 			return x.fault
 		})
@@ -84,7 +84,7 @@ func TestContentAtItsLimit(t *testing.T) {
 
 func TestRetentionAtItsLimits(t *testing.T) {
 	for text, good := range map[string]bool{"0s": false, "59s": false, "1m": true, "87600h": true, "87600h1s": false} {
-		fs, _ := flags("restore")
+		fs, _ := newFlagSet("restore")
 		keep := fs.Duration("retention", 0, "")
 		if err := fs.Set("retention", text); err != nil || (checkRetention(fs, *keep) == nil) != good {
 			t.Errorf("%s: %v, %v", text, err, checkRetention(fs, *keep))

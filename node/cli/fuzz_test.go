@@ -13,7 +13,7 @@ import (
 // FuzzDeadLines: whatever a file of dead letters holds, each line is a packet or has a
 // fault; a packet that is written as an export does it comes back the same.
 func FuzzDeadLines(f *testing.F) {
-	seed := deadLine{
+	seed := deadLetterLine{
 		RepoID: "acme/api", PacketID: "id", Content: []byte("diff"), ContentEncoding: "gzip", Metadata: map[string]string{"k": "<v>"},
 		Priority: "high", Kind: "k", CreatedAt: time.Unix(1e9, 5).UTC(), Traceparent: "00",
 		ClusterID: "0a", Group: "ci", Sequence: 3, Reason: "rejected", Attempts: 1, At: time.Unix(2e9, 0).UTC(),
@@ -33,7 +33,7 @@ func FuzzDeadLines(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte, same bool) {
 		lines := 0
-		for line := range deadLines(bytes.NewReader(data), same, new(int)) {
+		for line := range deadLetterInputs(bytes.NewReader(data), same, new(int)) {
 			lines++
 			p, err := line.load()
 			if err != nil {
@@ -56,13 +56,13 @@ func FuzzDeadLines(f *testing.F) {
 func exported(t *testing.T, p *client.Packet) (client.Packet, error) {
 	t.Helper()
 	var text bytes.Buffer
-	if err := printJSON(&text, deadLine{
+	if err := printJSON(&text, deadLetterLine{
 		RepoID: p.RepoID, PacketID: p.PacketID, Content: p.Content, ContentEncoding: p.ContentEncoding.String(), Metadata: p.Metadata,
 		Priority: p.Priority.String(), Kind: p.Kind, CreatedAt: p.CreatedAt, Traceparent: p.Traceparent,
 	}); err != nil {
 		t.Fatal(err)
 	}
-	return deadPacket(text.Bytes(), true)
+	return parseDeadLetter(text.Bytes(), true)
 }
 
 func samePacket(a, b *client.Packet) bool {

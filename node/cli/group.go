@@ -82,7 +82,7 @@ func groupFlags(fs *pflag.FlagSet, makes bool) (settings func() (*waystationv1.G
 			}
 		})
 		if x.Start != nil {
-			from, err := startOf(*start, time.Now())
+			from, err := resolveStart(*start, time.Now())
 			if err != nil {
 				return nil, err
 			}
@@ -102,8 +102,8 @@ func groupFlags(fs *pflag.FlagSet, makes bool) (settings func() (*waystationv1.G
 	}
 }
 
-// startOf returns a group's start in the form that the API takes: -2h becomes the time of two hours ago.
-func startOf(text string, now time.Time) (string, error) {
+// resolveStart returns a group's start in the form that the API takes: -2h becomes the time of two hours ago.
+func resolveStart(text string, now time.Time) (string, error) {
 	ago, err := days.Parse(text)
 	switch {
 	case err != nil:
@@ -120,10 +120,10 @@ func runGroupPut(ctx context.Context, s Streams, args []string, makes bool) erro
 	if makes {
 		name = "group create"
 	}
-	fs, output := flags(name)
+	fs, output := newFlagSet(name)
 	addr := addrFlag(fs)
 	settings := groupFlags(fs, makes)
-	if err := parse(s, fs, args, name+" GROUP [flags]"); err != nil {
+	if err := parseFlags(s, fs, args, name+" GROUP [flags]"); err != nil {
 		return helped(err)
 	}
 	if fs.NArg() != 1 {
@@ -133,7 +133,7 @@ func runGroupPut(ctx context.Context, s Streams, args []string, makes bool) erro
 	if err != nil {
 		return err
 	}
-	n, err := look(ctx, s, *addr)
+	n, err := connect(ctx, s, *addr)
 	if err != nil {
 		return err
 	}
@@ -143,8 +143,8 @@ func runGroupPut(ctx context.Context, s Streams, args []string, makes bool) erro
 		answer, fault := call(ctx, n, n.CreateGroup, &waystationv1.CreateGroupRequest{Name: fs.Arg(0), Settings: given})
 		g, err = answer.GetGroup(), fault
 		if err != nil && strings.HasPrefix(err.Error(), "group: ") {
-			if there, _ := groupNamed(ctx, n, fs.Arg(0)); there != nil { // err says more than why that is not known
-				err = refusal(err)
+			if there, _ := fetchGroup(ctx, n, fs.Arg(0)); there != nil { // err says more than why that is not known
+				err = asFailure(err)
 			}
 		}
 	} else {
@@ -157,13 +157,13 @@ func runGroupPut(ctx context.Context, s Streams, args []string, makes bool) erro
 	return showGroup(s, *output, g)
 }
 
-// groupNamed returns a group, nil if there is none of that name.
-func groupNamed(ctx context.Context, n *node, name string) (g *waystationv1.Group, err error) {
+// fetchGroup returns a group, nil if there is none of that name.
+func fetchGroup(ctx context.Context, n *nodeConn, name string) (g *waystationv1.Group, err error) {
 	answer, err := call(ctx, n, n.ListGroups, &waystationv1.ListGroupsRequest{})
-	return groupOf(answer.GetGroups(), name), err
+	return findGroup(answer.GetGroups(), name), err
 }
 
-func groupOf(groups []*waystationv1.Group, name string) *waystationv1.Group {
+func findGroup(groups []*waystationv1.Group, name string) *waystationv1.Group {
 	for _, g := range groups {
 		if g.GetName() == name {
 			return g
@@ -177,7 +177,7 @@ func showGroup(s Streams, output string, g *waystationv1.Group) error {
 		return printJSON(s.Out, api.GroupJSON(g))
 	}
 	x := g.GetSettings()
-	return table(s.Out, func(w io.Writer) {
+	return printTable(s.Out, func(w io.Writer) {
 		fmt.Fprintf(w, "group\t%s\n", printable(g.GetName()))
 		fmt.Fprintf(w, "version\t%d\n", g.GetVersion())
 		fmt.Fprintf(w, "start\t%s\n", x.GetStart())
@@ -213,10 +213,10 @@ func orNone(d time.Duration) string {
 }
 
 func runGroupDelete(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("group delete")
+	fs, output := newFlagSet("group delete")
 	addr := addrFlag(fs)
 	yes := fs.Bool("yes", false, "it is meant: what is deleted cannot be had back (required)")
-	if err := parse(s, fs, args, "group delete GROUP --yes"); err != nil {
+	if err := parseFlags(s, fs, args, "group delete GROUP --yes"); err != nil {
 		return helped(err)
 	}
 	if fs.NArg() != 1 {
@@ -225,7 +225,7 @@ func runGroupDelete(ctx context.Context, s Streams, args []string) error {
 	if !*yes {
 		return usagef("group delete: its dead letters, its results, and the packets that only it has still to settle are gone then, and its workers end: say --yes")
 	}
-	n, err := look(ctx, s, *addr)
+	n, err := connect(ctx, s, *addr)
 	if err != nil {
 		return err
 	}
@@ -243,15 +243,15 @@ func runGroupDelete(ctx context.Context, s Streams, args []string) error {
 }
 
 func runGroupList(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("group list")
+	fs, output := newFlagSet("group list")
 	addr := addrFlag(fs)
-	if err := parse(s, fs, args, "group list [flags]"); err != nil {
+	if err := parseFlags(s, fs, args, "group list [flags]"); err != nil {
 		return helped(err)
 	}
 	if fs.NArg() > 0 {
 		return usagef("group list: there are no arguments")
 	}
-	n, err := look(ctx, s, *addr)
+	n, err := connect(ctx, s, *addr)
 	if err != nil {
 		return err
 	}
@@ -263,7 +263,7 @@ func runGroupList(ctx context.Context, s Streams, args []string) error {
 	if *output == "json" {
 		return printJSON(s.Out, api.GroupsJSON(answer.GetGroups()))
 	}
-	return table(s.Out, func(w io.Writer) {
+	return printTable(s.Out, func(w io.Writer) {
 		fmt.Fprintf(w, "GROUP\tVERSION\tSTART\tMAX ATTEMPTS\tLEASE\tMAX BATCH\tORDER POLICY\n")
 		for _, g := range answer.GetGroups() {
 			x := g.GetSettings()
@@ -274,15 +274,15 @@ func runGroupList(ctx context.Context, s Streams, args []string) error {
 }
 
 func runGroupShow(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("group show")
+	fs, output := newFlagSet("group show")
 	addr := addrFlag(fs)
-	if err := parse(s, fs, args, "group show GROUP [flags]"); err != nil {
+	if err := parseFlags(s, fs, args, "group show GROUP [flags]"); err != nil {
 		return helped(err)
 	}
 	if fs.NArg() != 1 {
 		return usagef("group show: want one group")
 	}
-	n, err := look(ctx, s, *addr)
+	n, err := connect(ctx, s, *addr)
 	if err != nil {
 		return err
 	}
@@ -291,7 +291,7 @@ func runGroupShow(ctx context.Context, s Streams, args []string) error {
 	if err != nil {
 		return err
 	}
-	g := groupOf(answer.GetGroups(), fs.Arg(0))
+	g := findGroup(answer.GetGroups(), fs.Arg(0))
 	if g == nil {
 		return fmt.Errorf("%q: %s", fs.Arg(0), api.NoGroup(fs.Arg(0), api.GroupNames(answer.GetGroups())).Message)
 	}

@@ -17,7 +17,7 @@ func TestGroupStart(t *testing.T) {
 		{"group", "list"},
 		{"group", "list", "--output", "json"},
 	} {
-		if r := cli(t, "", args...); r.code != exitGood || !strings.Contains(r.out, at) {
+		if r := cli(t, "", args...); r.code != exitOK || !strings.Contains(r.out, at) {
 			t.Errorf("%v: %+v", args, r)
 		}
 	}
@@ -25,7 +25,7 @@ func TestGroupStart(t *testing.T) {
 	r := cli(t, "", "group", "create", "ago", "--start", "-2h")
 	_, rest, _ := strings.Cut(r.out, "\nstart")
 	text, _, _ := strings.Cut(strings.TrimSpace(rest), "\n")
-	if got, err := time.Parse(time.RFC3339Nano, text); r.code != exitGood || err != nil || got.Before(before) || got.After(time.Now().Add(-2*time.Hour+time.Millisecond)) {
+	if got, err := time.Parse(time.RFC3339Nano, text); r.code != exitOK || err != nil || got.Before(before) || got.After(time.Now().Add(-2*time.Hour+time.Millisecond)) {
 		t.Errorf("two hours ago: %+v", r)
 	}
 	cli(t, "", "group", "set", "ci", "--start", "latest").says(t, exitUsage, "cannot be changed: make another group")

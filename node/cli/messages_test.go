@@ -40,7 +40,7 @@ func TestWorkersTableHasEveryField(t *testing.T) {
 	if err := printWorkers(&out, &r, time.Unix(10, 5)); err != nil {
 		t.Fatal(err)
 	}
-	result{out: strings.Join(strings.Fields(timeless(out.String())), " ")}.says(t, 0,
+	commandResult{out: strings.Join(strings.Fields(timeless(out.String())), " ")}.says(t, 0,
 		"g w unhealthy n [second 1] 2s ago 3 4 5 6/s 7 a v k=1 healthy [second 0] 0s ago 0 0 0 - 0 - - - no answer from: x")
 }
 
@@ -52,7 +52,7 @@ func TestPlanTableHasEveryField(t *testing.T) {
 	}}); err != nil || strings.Contains(out.String(), "only node") {
 		t.Fatal(out.String(), err)
 	}
-	result{out: strings.Join(strings.Fields(timeless(out.String())), " ")}.says(t, 0, "for good b, c", "1 f 2 3 4 [second 5] a l quarantined: q cluster 0 0 0 -")
+	commandResult{out: strings.Join(strings.Fields(timeless(out.String())), " ")}.says(t, 0, "for good b, c", "1 f 2 3 4 [second 5] a l quarantined: q cluster 0 0 0 -")
 }
 
 func TestReceiptHasEveryField(t *testing.T) {
@@ -61,12 +61,12 @@ func TestReceiptHasEveryField(t *testing.T) {
 		"json": `{"repo_id":"r","packet_id":"i","sequence":"1","duplicate":true,"content_differs":true,"dead_group":"g","dead_sequence":"2"}`,
 	} {
 		var out strings.Builder
-		s := &sender{output: output, out: &out, notes: &out}
-		a := answer{receipt: client.Receipt{RepoID: "r", PacketID: "i", Sequence: 1, Duplicate: true, ContentDiffers: true, DeadGroup: "g", DeadSequence: 2}}
+		s := &sender{output: output, out: &out, stderr: &out}
+		a := sendResult{receipt: client.Receipt{RepoID: "r", PacketID: "i", Sequence: 1, Duplicate: true, ContentDiffers: true, DeadGroup: "g", DeadSequence: 2}}
 		if err := s.print(a); err != nil {
 			t.Fatal(err)
 		}
-		result{out: out.String()}.says(t, 0, want, "--group g --repo r --sequence 2")
+		commandResult{out: out.String()}.says(t, 0, want, "--group g --repo r --sequence 2")
 		if s.out = writerFunc(func([]byte) (int, error) { return 0, io.ErrClosedPipe }); s.print(a) == nil {
 			t.Errorf("%s: a lost receipt is no error", output)
 		}
@@ -76,7 +76,7 @@ func TestReceiptHasEveryField(t *testing.T) {
 // Scripts send again after exit code 3. Of several failures the first decides.
 func TestWhichFailuresAreUnreachable(t *testing.T) {
 	for cause, want := range map[*client.Error]bool{{Code: client.CodeUnavailable}: true, {Code: client.CodeUnknown}: true, {Code: client.CodeNotFound}: false} {
-		for _, err := range []error{callFailure(cause), failures{sendFailure(answer{err: cause}), io.EOF}.err()} {
+		for _, err := range []error{classifyClientError(cause), errorList{sendFailure(sendResult{err: cause}), io.EOF}.err()} {
 			if _, got := errors.AsType[*unreachableError](err); got != want {
 				t.Errorf("%v: unreachable %v", cause.Code, got)
 			}

@@ -15,9 +15,9 @@ import (
 )
 
 type mirrorOptions struct {
-	to, group    string
-	concurrency  int
-	exitWhenDone bool
+	to, group     string
+	concurrency   int
+	exitWhenEmpty bool
 }
 
 func mirrorFlags(fs *pflag.FlagSet) *mirrorOptions {
@@ -25,7 +25,7 @@ func mirrorFlags(fs *pflag.FlagSet) *mirrorOptions {
 	fs.StringVar(&o.to, "to", "", "`address` of a node of the other cluster, or several with commas (required)")
 	fs.StringVar(&o.group, "group", "", "`group` whose cursors say how far the mirror is; made when there is none (default: one for each target cluster)")
 	fs.IntVar(&o.concurrency, "concurrency", 64, "repositories that are forwarded at the same time")
-	fs.BoolVar(&o.exitWhenDone, "exit-when-empty", false, "end once nothing is left to forward; exit code 1 if dead letters hold packets back")
+	fs.BoolVar(&o.exitWhenEmpty, "exit-when-empty", false, "end once nothing is left to forward; exit code 1 if dead letters hold packets back")
 	return o
 }
 
@@ -38,10 +38,10 @@ const mirrorBatch = 128
 
 // runMirror forwards one cluster's packets to another until it is told to end.
 func runMirror(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("mirror")
+	fs, output := newFlagSet("mirror")
 	addr := addrFlag(fs)
 	o := mirrorFlags(fs)
-	if err := parse(s, fs, args, "mirror --to ADDR [flags]"); err != nil {
+	if err := parseFlags(s, fs, args, "mirror --to ADDR [flags]"); err != nil {
 		return helped(err)
 	}
 	switch {
@@ -54,58 +54,58 @@ func runMirror(ctx context.Context, s Streams, args []string) error {
 	}
 	drain, _, stop := drainThenKill(ctx, s.Err, "draining: what is on its way is finished")
 	defer stop()
-	source, err := dial(drain, s, *addr)
+	source, err := dialClient(drain, s, *addr)
 	if err != nil {
 		return err
 	}
 	defer source.Close()
-	target, err := dial(drain, s, o.to, client.WithRetry(patient()), (&refusals{notes: s.Err, name: "mirror: the target"}).option())
+	target, err := dialClient(drain, s, o.to, client.WithRetry(retryForever()), (&refusalNotifier{stderr: s.Err, command: "mirror: the target"}).option())
 	if err != nil {
 		return fmt.Errorf("--to: %w", err)
 	}
 	defer target.Close()
-	r := &rest{client: source, notes: s.Err}
-	m, err := o.mirror(drain, s, *addr, source, target, r)
+	r := &emptyWatcher{client: source, stderr: s.Err}
+	m, err := o.newMirror(drain, s, *addr, source, target, r)
 	if err != nil {
 		return err
 	}
-	if o.exitWhenDone {
-		defer r.follow(drain)()
+	if o.exitWhenEmpty {
+		defer r.start(drain)()
 	}
-	p := &progress{source: source, group: r.group, stats: m.Stats, notes: s.Err}
-	defer p.follow(drain, progressEvery)()
+	p := &mirrorProgress{source: source, group: r.group, stats: m.Stats, stderr: s.Err}
+	defer p.start(drain, progressInterval)()
 	err = m.Run(drain)
 	if err != nil && drain.Err() == nil {
 		return fmt.Errorf("mirror: %w", err)
 	}
-	if err := mirrored(s, *output, m.Stats()); err != nil {
+	if err := printMirrorStats(s, *output, m.Stats()); err != nil {
 		return err
 	}
-	return mirrorVerdict(r, m.Stats())
+	return mirrorExitError(r, m.Stats())
 }
 
-// mirrorVerdict fails a mirror that ended by itself and has not forwarded everything. Its own count of refusals
+// mirrorExitError fails a mirror that ended by itself and has not forwarded everything. Its own count of refusals
 // decides where the nodes could not be asked what is left.
-func mirrorVerdict(r *rest, x mirror.Stats) error {
-	if err := r.verdict(); err != nil {
+func mirrorExitError(r *emptyWatcher, x mirror.Stats) error {
+	if err := r.exitError(); err != nil {
 		return err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ended && x.Refused > 0 {
+	if r.exitAllowed && x.Refused > 0 {
 		return fmt.Errorf("mirror: the target refused %d packets: see `dead list` for the group %s", x.Refused, printable(r.group))
 	}
 	return nil
 }
 
-// patient never gives a packet up: whoever mirrors waits until the target is back.
-func patient() client.RetryPolicy {
+// retryForever never gives a packet up: whoever mirrors waits until the target is back.
+func retryForever() client.RetryPolicy {
 	p := client.DefaultRetryPolicy()
 	p.GiveUpAfter = 0
 	return p
 }
 
-func (o *mirrorOptions) mirror(ctx context.Context, s Streams, addr string, source, target *client.Client, r *rest) (*mirror.Mirror, error) {
+func (o *mirrorOptions) newMirror(ctx context.Context, s Streams, addr string, source, target *client.Client, r *emptyWatcher) (*mirror.Mirror, error) {
 	from, err := source.Cluster(ctx)
 	if err != nil {
 		return nil, err
@@ -123,8 +123,8 @@ func (o *mirrorOptions) mirror(ctx context.Context, s Streams, addr string, sour
 	options := []client.WorkOption{
 		client.WithConcurrency(o.concurrency), client.WithMaxBatch(mirrorBatch), client.WithCredit(max(16*o.concurrency, mirrorBatch)),
 	}
-	if o.exitWhenDone {
-		options = append(options, client.WithExitWhenEmpty(whenEmpty), client.WithExitIf(r.over))
+	if o.exitWhenEmpty {
+		options = append(options, client.WithExitWhenEmpty(emptyExitDelay), client.WithExitIf(r.emptySince))
 	}
 	m, err := mirror.New(mirror.Config{
 		Source: source, Target: target, SourceID: from.ClusterID, TargetID: to.ClusterID,
@@ -133,14 +133,14 @@ func (o *mirrorOptions) mirror(ctx context.Context, s Streams, addr string, sour
 	if err != nil {
 		return nil, err
 	}
-	return m, mirrorGroup(ctx, s, addr, group)
+	return m, ensureMirrorGroup(ctx, s, addr, group)
 }
 
-// mirrorGroup makes the mirror's group, or makes sure that the one there is holds its
+// ensureMirrorGroup makes the mirror's group, or makes sure that the one there is holds its
 // lanes: with another policy, packets behind one that the target refuses would
 // overtake it.
-func mirrorGroup(ctx context.Context, s Streams, addr, group string) error {
-	n, err := look(ctx, s, addr)
+func ensureMirrorGroup(ctx context.Context, s Streams, addr, group string) error {
+	n, err := connect(ctx, s, addr)
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func mirrorGroup(ctx context.Context, s Streams, addr, group string) error {
 	if err != nil {
 		return err
 	}
-	if g := groupOf(groups.GetGroups(), group); g != nil {
+	if g := findGroup(groups.GetGroups(), group); g != nil {
 		if policy := g.GetSettings().GetOrderPolicy(); policy != "block" {
 			return fmt.Errorf("group %q does not hold a lane at a dead letter, but would %s: `group set %s --order-policy block`, or name another --group",
 				group, policy, group)
@@ -162,12 +162,12 @@ func mirrorGroup(ctx context.Context, s Streams, addr, group string) error {
 		BackoffBase: durationpb.New(100 * time.Millisecond), BackoffMax: durationpb.New(10 * time.Second),
 	}})
 	if err == nil {
-		aboutNewGroup(s.Err, group, groups.GetGroups())
+		warnNewMirrorGroup(s.Err, group, groups.GetGroups())
 	}
 	return err
 }
 
-func mirrored(s Streams, output string, x mirror.Stats) error {
+func printMirrorStats(s Streams, output string, x mirror.Stats) error {
 	if output == "json" {
 		return printJSON(s.Out, x)
 	}

@@ -13,20 +13,20 @@ import (
 	"github.com/waystation/waystation/node/mirror"
 )
 
-// progressEvery is how often a mirror says how far it is, if that changed.
-const progressEvery = 10 * time.Second
+// progressInterval is how often a mirror says how far it is, if that changed.
+const progressInterval = 10 * time.Second
 
-// progress prints how far a mirror is.
-type progress struct {
-	source *client.Client
-	group  string
-	stats  func() mirror.Stats
-	notes  io.Writer
-	said   string
+// mirrorProgress prints how far a mirror is.
+type mirrorProgress struct {
+	source   *client.Client
+	group    string
+	stats    func() mirror.Stats
+	stderr   io.Writer
+	lastLine string
 }
 
-// follow prints until stop is called.
-func (p *progress) follow(ctx context.Context, every time.Duration) (stop func()) {
+// start prints until stop is called.
+func (p *mirrorProgress) start(ctx context.Context, every time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
@@ -34,7 +34,7 @@ func (p *progress) follow(ctx context.Context, every time.Duration) (stop func()
 		tick := time.NewTicker(every)
 		defer tick.Stop()
 		for {
-			p.say(ctx)
+			p.report(ctx)
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
@@ -45,26 +45,26 @@ func (p *progress) follow(ctx context.Context, every time.Duration) (stop func()
 	return func() { cancel(); <-done }
 }
 
-func (p *progress) say(ctx context.Context) {
+func (p *mirrorProgress) report(ctx context.Context) {
 	now := fmt.Sprintf("%d forwarded", p.stats().Forwarded)
-	sum, err := leftIn(ctx, p.source, p.group)
+	sum, err := remainingInCluster(ctx, p.source, p.group)
 	switch {
 	case ctx.Err() != nil:
 		return
 	case err != nil: // the source is away, or its HTTP ports cannot be reached from here
 		now += fmt.Sprintf(", what waits is not known: %v", err)
 	default:
-		now += ", " + cmp.Or(sum.later(time.Now()), fmt.Sprintf("%d wait", sum.waiting))
+		now += ", " + cmp.Or(sum.delayNotice(time.Now()), fmt.Sprintf("%d wait", sum.packets))
 	}
-	if now != p.said {
-		p.said = now
-		fmt.Fprintf(p.notes, "waystation: mirror: %s\n", printable(now))
+	if now != p.lastLine {
+		p.lastLine = now
+		fmt.Fprintf(p.stderr, "waystation: mirror: %s\n", printable(now))
 	}
 }
 
-// leftIn asks all nodes of a cluster what a group has left.
-func leftIn(ctx context.Context, c *client.Client, group string) (sum left, err error) {
-	ctx, cancel := context.WithTimeout(ctx, knockRemote)
+// remainingInCluster asks all nodes of a cluster what a group has left.
+func remainingInCluster(ctx context.Context, c *client.Client, group string) (sum remainingWork, err error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	info, err := c.Cluster(ctx)
 	if err != nil {
@@ -74,7 +74,7 @@ func leftIn(ctx context.Context, c *client.Client, group string) (sum left, err 
 		if n.State == "down" {
 			continue
 		}
-		here, err := leftAt(ctx, n.HTTP, group)
+		here, err := remainingOnNode(ctx, n.HTTP, group)
 		if err != nil {
 			return sum, err
 		}
@@ -83,8 +83,8 @@ func leftIn(ctx context.Context, c *client.Client, group string) (sum left, err 
 	return sum, nil
 }
 
-// aboutNewGroup says what a mirror that begins now does not forward, and which groups of other mirrors are there.
-func aboutNewGroup(notes io.Writer, group string, groups []*waystationv1.Group) {
+// warnNewMirrorGroup says what a mirror that begins now does not forward, and which groups of other mirrors are there.
+func warnNewMirrorGroup(notes io.Writer, group string, groups []*waystationv1.Group) {
 	fmt.Fprintf(notes, "waystation: mirror: group %s is new: it begins with the earliest packet that is kept; packets that all groups had settled before are gone, and the target does not get them\n", printable(group))
 	for _, g := range groups {
 		if name := g.GetName(); strings.HasPrefix(name, mirrorPrefix) && name != group {

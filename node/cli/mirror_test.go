@@ -139,7 +139,7 @@ func TestMirrorRefused(t *testing.T) {
 
 func TestMirrorFailsOnRefusalsWithoutMetrics(t *testing.T) {
 	for _, byItself := range []bool{false, true} {
-		if err := mirrorVerdict(&rest{ended: byItself}, mirror.Stats{Refused: 1}); (err != nil) != byItself {
+		if err := mirrorExitError(&emptyWatcher{exitAllowed: byItself}, mirror.Stats{Refused: 1}); (err != nil) != byItself {
 			t.Errorf("ended by itself: %t: %v", byItself, err)
 		}
 	}
@@ -274,12 +274,12 @@ func TestMirrorGroupSettings(t *testing.T) {
 	for fail := range 3 {
 		n.script(fail)
 		var notes strings.Builder
-		err := mirrorGroup(t.Context(), Streams{Err: &notes}, n.addr, "m")
+		err := ensureMirrorGroup(t.Context(), Streams{Err: &notes}, n.addr, "m")
 		if (err == nil) != (fail == 0) || (notes.Len() > 0) != (fail == 0) || fail != 1 && n.requests()[1] != want {
 			t.Errorf("call %d fails: %v after %q", fail, err, n.requests())
 		}
 	}
-	if patient().GiveUpAfter != 0 || retryWithin(time.Second).GiveUpAfter != time.Second {
-		t.Errorf("a mirror retries with %+v, send with %+v", patient(), retryWithin(time.Second))
+	if retryForever().GiveUpAfter != 0 || retryWithin(time.Second).GiveUpAfter != time.Second {
+		t.Errorf("a mirror retries with %+v, send with %+v", retryForever(), retryWithin(time.Second))
 	}
 }

@@ -12,12 +12,12 @@ import (
 // runNodes shows the nodes, what moves between them, what was done to the
 // cluster lately, and its events.
 func runNodes(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("nodes")
+	fs, output := newFlagSet("nodes")
 	addr := addrFlag(fs)
-	if err := parse(s, fs, args, "nodes [flags]"); err != nil {
+	if err := parseFlags(s, fs, args, "nodes [flags]"); err != nil {
 		return helped(err)
 	}
-	answer, err := describe(ctx, s, fs, *addr)
+	answer, err := describeCluster(ctx, s, fs, *addr)
 	if err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func runNodes(ctx context.Context, s Streams, args []string) error {
 }
 
 func printNodes(w io.Writer, r *waystationv1.DescribeClusterResponse) error {
-	return table(w, func(w io.Writer) {
+	return printTable(w, func(w io.Writer) {
 		fmt.Fprintf(w, "NODE\tSTATE\tZONE\tGRPC\tPEER\tLEADERS\tREPLICAS\tVERSION\tID\n")
 		for _, n := range r.GetNodes() {
 			zone := n.GetZone()
@@ -38,7 +38,7 @@ func printNodes(w io.Writer, r *waystationv1.DescribeClusterResponse) error {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\n", printable(n.GetName()), n.GetState(), printable(zone), n.GetAddresses().GetGrpc(),
 				n.GetAddresses().GetPeer(), n.GetLeaders(), n.GetReplicas(), n.GetVersion(), n.GetId())
 		}
-		fmt.Fprintf(w, "\nsafe to update\t%s\n", updateAnswer(r))
+		fmt.Fprintf(w, "\nsafe to update\t%s\n", safeToUpdateText(r))
 		if moves := movesOf(r); len(moves) > 0 {
 			fmt.Fprintf(w, "\nMOVING\n")
 			for _, m := range moves {

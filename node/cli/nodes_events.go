@@ -12,8 +12,8 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// updateAnswer answers "is it safe to update now?"
-func updateAnswer(r *waystationv1.DescribeClusterResponse) string {
+// safeToUpdateText answers "is it safe to update now?"
+func safeToUpdateText(r *waystationv1.DescribeClusterResponse) string {
 	u := api.SafeToUpdate(r)
 	if u.Safe {
 		return "yes: " + u.Reason

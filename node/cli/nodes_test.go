@@ -53,7 +53,7 @@ func awaitOut(t *testing.T, wanted func(out string) bool, args ...string) {
 }
 
 // says checks how a command ended and what it wrote.
-func (r result) says(t *testing.T, code int, words ...string) {
+func (r commandResult) says(t *testing.T, code int, words ...string) {
 	t.Helper()
 	if r.code != code {
 		t.Errorf("exit code %d: %+v", r.code, r)
@@ -69,7 +69,7 @@ func (r result) says(t *testing.T, code int, words ...string) {
 // stopped and removed, and each command says what that means.
 func TestDrainStopRemove(t *testing.T) {
 	addr, stop := trio(t)
-	do := func(args ...string) result { return cli(t, "", append(args, "--addr", addr)...) }
+	do := func(args ...string) commandResult { return cli(t, "", append(args, "--addr", addr)...) }
 	copies := func(n string) func(string) bool {
 		return func(out string) bool {
 			return strings.Contains(strings.Join(strings.Fields(out), " "), "durable copies "+n)
@@ -109,7 +109,7 @@ func TestDrainStopRemove(t *testing.T) {
 // so, and not because one of them is not heard of for the moment, as of a busy machine.
 func TestDrainIsNotOverUnheard(t *testing.T) {
 	var out strings.Builder
-	d := drain{name: "one", out: &out}
+	d := drainWatcher{name: "one", out: &out}
 	x := &waystationv1.Node{Id: "a", Name: "one", State: "draining"}
 	answer := func(leaders ...string) *waystationv1.DescribeClusterResponse {
 		r := &waystationv1.DescribeClusterResponse{Nodes: []*waystationv1.Node{x, {Id: "b", Name: "two", State: "up"}}}
@@ -122,13 +122,13 @@ func TestDrainIsNotOverUnheard(t *testing.T) {
 		}
 		return r
 	}
-	if d.say(answer("b", ""), x) || out.Len() > 0 {
+	if d.report(answer("b", ""), x) || out.Len() > 0 {
 		t.Errorf("without one of the leaders: %q", out.String())
 	}
-	if d.say(answer("b", "a"), x) || !strings.Contains(out.String(), "holds 1 of 2") {
+	if d.report(answer("b", "a"), x) || !strings.Contains(out.String(), "holds 1 of 2") {
 		t.Errorf("while it leads one: %q", out.String())
 	}
-	if !d.say(answer("b", "b"), x) || !strings.Contains(out.String(), "holds no partition any more") {
+	if !d.report(answer("b", "b"), x) || !strings.Contains(out.String(), "holds no partition any more") {
 		t.Errorf("at the end: %q", out.String())
 	}
 }
@@ -169,7 +169,7 @@ func TestWhatADrainMeans(t *testing.T) {
 		{cluster(3, "draining", "up", "up", "up"), ""},
 		{cluster(1, "draining", "up"), ""},
 	} {
-		got := meaning(c.r, c.r.GetNodes()[0])
+		got := voterLossWarning(c.r, c.r.GetNodes()[0])
 		if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%q, want %q", got, c.want)
 		}

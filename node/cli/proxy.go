@@ -24,8 +24,8 @@ func proxyOf(addr string) *url.URL {
 	return proxy
 }
 
-// likeGRPC has HTTP requests to a node take the way of the gRPC calls, instead of that of HTTP_PROXY.
-func likeGRPC(r *http.Request) (*url.URL, error) { return proxyOf(r.URL.Host), nil }
+// grpcProxy has HTTP requests to a node take the way of the gRPC calls, instead of that of HTTP_PROXY.
+func grpcProxy(r *http.Request) (*url.URL, error) { return proxyOf(r.URL.Host), nil }
 
 // proxyHint says that a proxy stands between a command and the nodes that it can't reach, and how to do without; "" if none does.
 func proxyHint(addrs ...string) string {
@@ -38,8 +38,8 @@ func proxyHint(addrs ...string) string {
 	return ""
 }
 
-// connect opens a connection to a node in the way that gRPC does. It has the signature of net.Dialer's DialContext.
-func connect(ctx context.Context, network, addr string) (net.Conn, error) {
+// dialNode opens a connection to a node in the way that gRPC does. It has the signature of net.Dialer's DialContext.
+func dialNode(ctx context.Context, network, addr string) (net.Conn, error) {
 	proxy := proxyOf(addr)
 	if proxy == nil {
 		return (&net.Dialer{}).DialContext(ctx, network, addr)
@@ -56,7 +56,7 @@ func connect(ctx context.Context, network, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	return tunneled{conn, in}, nil
+	return tunneledConn{conn, in}, nil
 }
 
 // tunnel has a proxy connect to addr, and returns the reader of what comes from there.
@@ -81,11 +81,11 @@ func tunnel(conn net.Conn, proxy *url.URL, addr string) (io.Reader, error) {
 	return in, nil
 }
 
-// tunneled is a connection through a proxy, whose first bytes may have come with the proxy's answer.
-type tunneled struct {
+// tunneledConn is a connection through a proxy, whose first bytes may have come with the proxy's answer.
+type tunneledConn struct {
 	net.Conn
 	in io.Reader
 }
 
 // Read implements net.Conn.
-func (t tunneled) Read(p []byte) (int, error) { return t.in.Read(p) }
+func (t tunneledConn) Read(p []byte) (int, error) { return t.in.Read(p) }

@@ -16,13 +16,13 @@ import (
 // node, and none may run on the folders. Without --accept-loss it says what it
 // would do, and that is a no.
 func runRecover(_ context.Context, s Streams, args []string) error {
-	fs, output := flags("recover")
+	fs, output := newFlagSet("recover")
 	data := fs.String("data-dir", "", "the data `folder` of the node that goes on")
 	with := fs.StringArray("with", nil, "the data `folder` of another node that is left; may be given again")
 	empty := fs.UintSlice("empty-partition", nil, "a `partition` that begins anew, with nothing in it, because no copy of it can be read; may be given again")
 	accept := fs.Bool("accept-loss", false, "do it: what only the lost nodes had is gone, and they may never come back")
 	keep := fs.Duration("retention", 0, "how `long` the cluster keeps packets from now on, and dead letters for at least as long (default: as long as before)")
-	if err := parse(s, fs, args, "recover --data-dir DIR [--with DIR]… [--empty-partition N]… [--accept-loss] [flags]"); err != nil {
+	if err := parseFlags(s, fs, args, "recover --data-dir DIR [--with DIR]… [--empty-partition N]… [--accept-loss] [flags]"); err != nil {
 		return helped(err)
 	}
 	if fs.NArg() > 0 {
@@ -35,7 +35,7 @@ func runRecover(_ context.Context, s Streams, args []string) error {
 		return err
 	}
 	folders := append([]string{*data}, *with...)
-	if err := expand("recover", folders); err != nil {
+	if err := expandPaths("recover", folders); err != nil {
 		return err
 	}
 	logger := slog.New(slog.NewTextHandler(s.Err, &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -69,7 +69,7 @@ func printPlan(w io.Writer, p *backup.Plan) error {
 	if len(gone) == 0 {
 		gone = []string{"nobody"}
 	}
-	err := table(w, func(w io.Writer) {
+	err := printTable(w, func(w io.Writer) {
 		fmt.Fprintf(w, "cluster\t%s (%s)\n", printable(p.Cluster), p.ClusterID)
 		fmt.Fprintf(w, "goes on\t%s, on %s\n", printable(p.Node), printable(p.Folder))
 		fmt.Fprintf(w, "given up for good\t%s\n", printable(strings.Join(gone, ", ")))

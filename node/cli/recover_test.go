@@ -44,24 +44,24 @@ func TestRecover(t *testing.T) {
 			t.Errorf("%v: exit code %d", args, r.code)
 		}
 	}
-	if r := cli(t, "", "recover", "--data-dir", t.TempDir(), "--accept-loss"); r.code != exitNo || !strings.Contains(r.err, "not a data folder") {
+	if r := cli(t, "", "recover", "--data-dir", t.TempDir(), "--accept-loss"); r.code != exitFailure || !strings.Contains(r.err, "not a data folder") {
 		t.Errorf("an empty folder: %+v", r)
 	}
 	r := cli(t, "", "recover", "--data-dir", dir)
-	if r.code != exitNo || !strings.Contains(r.err, "--accept-loss") || !strings.Contains(r.out, "nobody") || !strings.Contains(r.out, "MAY BE LOST") {
+	if r.code != exitFailure || !strings.Contains(r.err, "--accept-loss") || !strings.Contains(r.out, "nobody") || !strings.Contains(r.out, "MAY BE LOST") {
 		t.Errorf("without --accept-loss: %+v", r)
 	}
 	for _, want := range []struct {
 		code int
 		args []string
-	}{{exitNo, nil}, {exitGood, []string{"--accept-loss"}}} {
+	}{{exitFailure, nil}, {exitOK, []string{"--accept-loss"}}} {
 		r := cli(t, "", append([]string{"recover", "--data-dir", dir, "--output", "json"}, want.args...)...)
 		var p backup.Plan
-		if err := json.Unmarshal([]byte(r.out), &p); err != nil || r.code != want.code || p.Done != (want.code == exitGood) || len(p.Groups) != 3 {
+		if err := json.Unmarshal([]byte(r.out), &p); err != nil || r.code != want.code || p.Done != (want.code == exitOK) || len(p.Groups) != 3 {
 			t.Errorf("%v: %+v, %v", want.args, r, err)
 		}
 	}
-	if r := cli(t, "", "recover", "--data-dir", dir, "--accept-loss"); r.code != exitGood || !strings.Contains(r.out, "start it with --data-dir") {
+	if r := cli(t, "", "recover", "--data-dir", dir, "--accept-loss"); r.code != exitOK || !strings.Contains(r.out, "start it with --data-dir") {
 		t.Errorf("again: %+v", r)
 	}
 }
@@ -71,12 +71,12 @@ func TestRecoverForLonger(t *testing.T) {
 	alone(t)
 	dir := oneLife(t)
 	cli(t, "", "recover", "--data-dir", dir, "--accept-loss", "--retention", "1s").says(t, exitUsage, "want 1m to 3650d")
-	if r := cli(t, "", "recover", "--data-dir", dir, "--accept-loss", "--retention", "30d"); r.code != exitGood || strings.Contains(r.err, "WARNING") {
+	if r := cli(t, "", "recover", "--data-dir", dir, "--accept-loss", "--retention", "30d"); r.code != exitOK || strings.Contains(r.err, "WARNING") {
 		t.Fatalf("recover: %+v", r)
 	}
 	cfg := config.Default()
 	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	cfg.Join, cfg.DataDir, cfg.Name, cfg.Limits.DiskReserve = "none", dir, "test", 0
 	e, _ := serve(t, cfg)
-	cli(t, "x", "send", "--repo", "acme/api", "--deliver-after", "10d", "--addr", e.Addresses.GRPC).says(t, exitGood)
+	cli(t, "x", "send", "--repo", "acme/api", "--deliver-after", "10d", "--addr", e.Addresses.GRPC).says(t, exitOK)
 }

@@ -12,10 +12,10 @@ import (
 )
 
 func runRepo(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("repo")
+	fs, output := newFlagSet("repo")
 	addrFlag(fs)
 	again := fs.Bool("unpark", false, "have a repository take packets again that the node has stopped, because its actor kept failing; the answer is no if it is not stopped. For packets that a group with --order-policy park set aside, see dead redrive")
-	n, repo, err := lookAt(ctx, s, fs, args, "repo R [flags]", "one repository, as in: repo acme/api")
+	n, repo, err := parseAndConnect(ctx, s, fs, args, "repo R [flags]", "one repository, as in: repo acme/api")
 	if err != nil {
 		return helped(err)
 	}
@@ -34,7 +34,7 @@ func runRepo(ctx context.Context, s Streams, args []string) error {
 }
 
 func printRepo(w io.Writer, answer *waystationv1.GetRepositoryResponse) error {
-	return table(w, func(w io.Writer) {
+	return printTable(w, func(w io.Writer) {
 		fmt.Fprintf(w, "repository\t%s\n", printable(answer.GetRepoId()))
 		fmt.Fprintf(w, "head\t%d\n", answer.GetHead())
 		fmt.Fprintf(w, "backlog\t%d packets, %d bytes\n", answer.GetBacklog(), answer.GetBacklogBytes())
@@ -52,13 +52,13 @@ func printRepo(w io.Writer, answer *waystationv1.GetRepositoryResponse) error {
 		}
 		for _, g := range answer.GetGroups() {
 			c := g.GetCursors()
-			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\t%s\n", printable(g.GetGroup()), atLeast(g.GetWaiting(), g.GetWaitingCapped()),
+			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\t%s\n", printable(g.GetGroup()), cappedCount(g.GetWaiting(), g.GetWaitingCapped()),
 				c.GetHigh(), c.GetNormal(), c.GetLow(),
 				g.GetAttempts(), localTime(g.GetLeasedUntil()), orDash(printable(g.GetWorker())), perSecond(g.GetRate()), localTime(g.GetReadyAt()), deadCount(g))
 		}
 		gap := "\n"
 		for _, g := range answer.GetGroups() {
-			if line := laneLine(answer.GetRepoId(), g); line != "" {
+			if line := laneStatusLine(answer.GetRepoId(), g); line != "" {
 				fmt.Fprintln(w, gap+line)
 				gap = ""
 			}
@@ -66,13 +66,13 @@ func printRepo(w io.Writer, answer *waystationv1.GetRepositoryResponse) error {
 	})
 }
 
-// laneLine says why a group's packets move or wait, since when, and which command helps. It may be empty for the answer
+// laneStatusLine says why a group's packets move or wait, since when, and which command helps. It may be empty for the answer
 // of an older node.
-func laneLine(repo string, g *waystationv1.GroupCursor) string {
+func laneStatusLine(repo string, g *waystationv1.GroupCursor) string {
 	s := g.GetStatus()
 	if s == nil {
 		if seq := g.GetBlockedBy(); seq != 0 {
-			return blocked(repo, g.GetGroup(), seq)
+			return blockedLaneLine(repo, g.GetGroup(), seq)
 		}
 		return ""
 	}
@@ -90,8 +90,8 @@ func laneLine(repo string, g *waystationv1.GroupCursor) string {
 	return printable(line)
 }
 
-// atLeast is a count, with a plus if counting stopped early.
-func atLeast(n uint64, capped bool) string {
+// cappedCount is a count, with a plus if counting stopped early.
+func cappedCount(n uint64, capped bool) string {
 	if capped {
 		return strconv.FormatUint(n, 10) + "+"
 	}
@@ -102,5 +102,5 @@ func deadCount(g *waystationv1.GroupCursor) string {
 	if g.GetStatus() == nil { // an older node does not count them
 		return "-"
 	}
-	return atLeast(g.GetDeadLetters(), g.GetDeadLettersCapped())
+	return cappedCount(g.GetDeadLetters(), g.GetDeadLettersCapped())
 }

@@ -31,7 +31,7 @@ func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/script", func(t *testing.T, file string) {
 		datadriven.RunTest(t, file, func(t *testing.T, d *datadriven.TestData) string {
 			input := strings.Split(d.Input, "\n")
-			run := func(fail int, more ...string) (result, []string) {
+			run := func(fail int, more ...string) (commandResult, []string) {
 				n := startScripted(t)
 				n.script(fail, input[1:]...)
 				r := cli(t, "input", slices.Concat([]string{"--addr", n.addr}, more, strings.Fields(input[0]))...)
@@ -40,7 +40,7 @@ func TestScripts(t *testing.T) {
 				})
 			}
 			var out strings.Builder
-			show := func(r result) {
+			show := func(r commandResult) {
 				out.WriteString(r.out)
 				for line := range strings.Lines(r.err) {
 					out.WriteString("! " + line)

@@ -18,29 +18,29 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// sendLimit is how long a packet is tried for: a script should get to know.
-const sendLimit = 30 * time.Second
+// sendTimeout is how long a packet is tried for: a script should get to know.
+const sendTimeout = 30 * time.Second
 
-// ahead is how many packets are on their way while the first's receipt is awaited.
-const ahead = 64
+// maxUnacknowledged is how many packets are on their way while the first's receipt is awaited.
+const maxUnacknowledged = 64
 
 // sender sends packets in order and prints their receipts.
 type sender struct {
 	client *client.Client
 	output string
 	out    io.Writer
-	notes  io.Writer
+	stderr io.Writer
 }
 
-// item is one packet to be sent, and what it is called until it has a receipt.
-type item struct {
+// packetInput is one packet to be sent, and what it is called until it has a receipt.
+type packetInput struct {
 	name string
 	load func() (client.Packet, error)
 }
 
-// files are the packets of a command line: each has a file's content.
-func files(packet client.Packet, s Streams, names []string) iter.Seq[item] {
-	return func(yield func(item) bool) {
+// fileInputs are the packets of a command line: each has a file's content.
+func fileInputs(packet client.Packet, s Streams, names []string) iter.Seq[packetInput] {
+	return func(yield func(packetInput) bool) {
 		for _, name := range names {
 			load := func() (client.Packet, error) {
 				content, err := readContent(s.In, name)
@@ -54,7 +54,7 @@ func files(packet client.Packet, s Streams, names []string) iter.Seq[item] {
 				}
 				return p, err
 			}
-			if !yield(item{name, load}) {
+			if !yield(packetInput{name, load}) {
 				return
 			}
 		}
@@ -62,10 +62,10 @@ func files(packet client.Packet, s Streams, names []string) iter.Seq[item] {
 }
 
 func runSend(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("send")
+	fs, output := newFlagSet("send")
 	addr := addrFlag(fs)
 	o := sendFlags(fs)
-	if err := parse(s, fs, args, "send --repo R [flags] [FILE…|-]"); err != nil {
+	if err := parseFlags(s, fs, args, "send --repo R [flags] [FILE…|-]"); err != nil {
 		return helped(err)
 	}
 	packet, err := o.packet(fs)
@@ -85,12 +85,12 @@ func runSend(ctx context.Context, s Streams, args []string) error {
 	if err := checkFiles(names, uint8(packet.ContentEncoding)); err != nil {
 		return usagef("%v", err)
 	}
-	c, err := dial(ctx, s, *addr, client.WithRetry(retryWithin(sendLimit)), (&refusals{notes: s.Err, name: "send"}).option())
+	c, err := dialClient(ctx, s, *addr, client.WithRetry(retryWithin(sendTimeout)), (&refusalNotifier{stderr: s.Err, command: "send"}).option())
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	return (&sender{client: c, output: *output, out: s.Out, notes: s.Err}).run(ctx, files(packet, s, names))
+	return (&sender{client: c, output: *output, out: s.Out, stderr: s.Err}).run(ctx, fileInputs(packet, s, names))
 }
 
 func retryWithin(limit time.Duration) client.RetryPolicy {
@@ -125,11 +125,11 @@ func (o *sendOptions) packet(fs *pflag.FlagSet) (client.Packet, error) {
 	if o.repo == "" {
 		return p, usagef("%s: --repo is required: name a repository, as in --repo acme/api", fs.Name())
 	}
-	priority, ok := index(o.priority, "normal", "high", "low")
+	priority, ok := indexFold(o.priority, "normal", "high", "low")
 	if !ok {
 		return p, usagef("%s: --priority %q: want normal, high or low", fs.Name(), o.priority)
 	}
-	encoding, ok := index(o.encoding, "identity", "gzip", "zstd")
+	encoding, ok := indexFold(o.encoding, "identity", "gzip", "zstd")
 	if !ok {
 		return p, usagef("%s: --encoding %q: want identity, gzip or zstd", fs.Name(), o.encoding)
 	}
@@ -150,7 +150,7 @@ func (o *sendOptions) packet(fs *pflag.FlagSet) (client.Packet, error) {
 	return p, nil
 }
 
-func index(name string, names ...string) (uint8, bool) {
+func indexFold(name string, names ...string) (uint8, bool) {
 	for i, n := range names {
 		if strings.EqualFold(n, name) {
 			return uint8(i), true
@@ -159,8 +159,8 @@ func index(name string, names ...string) (uint8, bool) {
 	return 0, false
 }
 
-// answer is what became of one packet.
-type answer struct {
+// sendResult is what became of one packet.
+type sendResult struct {
 	name    string
 	receipt client.Receipt
 	err     error
@@ -169,8 +169,8 @@ type answer struct {
 // run sends the packets in order, several on their way at a time, and prints their
 // receipts in the same order. After the first that is not accepted it sends no more, and
 // still prints the receipts of those that were on their way.
-func (s *sender) run(ctx context.Context, items iter.Seq[item]) error {
-	queue := make(chan chan answer, ahead)
+func (s *sender) run(ctx context.Context, items iter.Seq[packetInput]) error {
+	queue := make(chan chan sendResult, maxUnacknowledged)
 	var refused atomic.Bool
 	var next string // the first that was not sent, and how many
 	unsent := 0
@@ -184,7 +184,7 @@ func (s *sender) run(ctx context.Context, items iter.Seq[item]) error {
 				}
 				continue
 			}
-			done := make(chan answer, 1)
+			done := make(chan sendResult, 1)
 			s.send(ctx, it, done)
 			select {
 			case queue <- done:
@@ -194,7 +194,7 @@ func (s *sender) run(ctx context.Context, items iter.Seq[item]) error {
 			}
 		}
 	}()
-	var failed failures
+	var failed errorList
 	for done := range queue {
 		select {
 		case a := <-done:
@@ -215,11 +215,11 @@ func (s *sender) run(ctx context.Context, items iter.Seq[item]) error {
 	return failed.err()
 }
 
-// failures are said a line each.
-type failures []error
+// errorList are said a line each.
+type errorList []error
 
 // err is one error of all, which says that no node could be reached if the first does.
-func (f failures) err() error {
+func (f errorList) err() error {
 	if len(f) == 0 {
 		return nil
 	}
@@ -235,26 +235,26 @@ func (f failures) err() error {
 }
 
 // send loads one packet and hands it to the client; done gets its answer.
-func (s *sender) send(ctx context.Context, it item, done chan answer) {
+func (s *sender) send(ctx context.Context, it packetInput, done chan sendResult) {
 	p, err := it.load()
 	if err != nil {
-		done <- answer{name: it.name, err: err}
+		done <- sendResult{name: it.name, err: err}
 		return
 	}
-	err = s.client.PublishAsync(ctx, &p, func(r client.Receipt, err error) { done <- answer{name: it.name, receipt: r, err: err} })
+	err = s.client.PublishAsync(ctx, &p, func(r client.Receipt, err error) { done <- sendResult{name: it.name, receipt: r, err: err} })
 	if err != nil {
-		done <- answer{name: it.name, err: err}
+		done <- sendResult{name: it.name, err: err}
 	}
 }
 
-// mostContent is what is read of a file: beyond the limit of any node, so that
+// maxReadBytes is what is read of a file: beyond the limit of any node, so that
 // the node refuses what is too large, in its words.
-const mostContent = 8<<20 + 1
+const maxReadBytes = 8<<20 + 1
 
 // checkFiles looks at all files before the first is sent, so that a slip in one name does
 // not leave half of them sent. What is no regular file, such as a pipe, can be read once.
 func checkFiles(names []string, encoding uint8) error {
-	var wrong failures
+	var wrong errorList
 	for _, name := range names {
 		if name == "-" {
 			continue
@@ -277,8 +277,8 @@ func checkFile(name string, encoding uint8) error {
 		return errors.New("is a folder: name the files in it")
 	case !info.Mode().IsRegular():
 		return nil
-	case info.Size() >= mostContent:
-		return fmt.Errorf("content has %d bytes, of at most %d: split it", info.Size(), mostContent-1)
+	case info.Size() >= maxReadBytes:
+		return fmt.Errorf("content has %d bytes, of at most %d: split it", info.Size(), maxReadBytes-1)
 	}
 	f, err := os.Open(name)
 	if err != nil {
@@ -302,20 +302,20 @@ func readContent(in io.Reader, file string) ([]byte, error) {
 		defer f.Close()
 		in = f
 	}
-	content, err := io.ReadAll(io.LimitReader(in, mostContent))
+	content, err := io.ReadAll(io.LimitReader(in, maxReadBytes))
 	if err != nil {
 		return nil, fmt.Errorf("read packet %s: %w", file, err)
 	}
 	return content, nil
 }
 
-func (s *sender) print(a answer) error {
+func (s *sender) print(a sendResult) error {
 	if a.err != nil {
 		return sendFailure(a)
 	}
 	r := a.receipt
 	if r.DeadGroup != "" {
-		fmt.Fprintf(s.notes, "waystation: %s #%d is a dead letter of group %s and was not sent again: `dead redrive --group %s --repo %s --sequence %d` has it delivered again\n",
+		fmt.Fprintf(s.stderr, "waystation: %s #%d is a dead letter of group %s and was not sent again: `dead redrive --group %s --repo %s --sequence %d` has it delivered again\n",
 			printable(r.RepoID), r.Sequence, printable(r.DeadGroup), shellWord(r.DeadGroup), shellWord(r.RepoID), r.DeadSequence)
 	}
 	if s.output == "json" {
@@ -340,7 +340,7 @@ func (s *sender) print(a answer) error {
 	return nil
 }
 
-func sendFailure(a answer) error {
+func sendFailure(a sendResult) error {
 	err := fmt.Errorf("send %s: %w", a.name, a.err)
 	if code := client.ErrorCode(a.err); code == client.CodeUnavailable || code == client.CodeUnknown {
 		return &unreachableError{err.Error()}

@@ -19,9 +19,9 @@ func TestCanceledSendDoesNotWaitForReceipts(t *testing.T) {
 	defer c.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	s, stopped := &sender{client: c, out: io.Discard, notes: io.Discard}, make(chan struct{})
-	packet := item{"a", func() (client.Packet, error) { return client.Packet{RepoID: "r"}, nil }}
-	err = s.run(ctx, func(yield func(item) bool) {
+	s, stopped := &sender{client: c, out: io.Discard, stderr: io.Discard}, make(chan struct{})
+	packet := packetInput{"a", func() (client.Packet, error) { return client.Packet{RepoID: "r"}, nil }}
+	err = s.run(ctx, func(yield func(packetInput) bool) {
 		defer close(stopped)
 		for yield(packet) {
 			cancel()
@@ -32,7 +32,7 @@ func TestCanceledSendDoesNotWaitForReceipts(t *testing.T) {
 	}
 	<-stopped
 	_ = c.Close() // the first packet is still unanswered
-	if s.run(t.Context(), slices.Values([]item{packet})) == nil {
+	if s.run(t.Context(), slices.Values([]packetInput{packet})) == nil {
 		t.Error("a packet that the client refuses counts as sent")
 	}
 }
@@ -40,10 +40,10 @@ func TestCanceledSendDoesNotWaitForReceipts(t *testing.T) {
 func TestSendCanceledBetweenPacketsFails(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	s := &sender{out: io.Discard, notes: io.Discard}
-	packet := item{"a", func() (client.Packet, error) { return client.Packet{}, context.Canceled }}
+	s := &sender{out: io.Discard, stderr: io.Discard}
+	packet := packetInput{"a", func() (client.Packet, error) { return client.Packet{}, context.Canceled }}
 	for range 64 { // select chooses at random
-		if s.run(ctx, slices.Values([]item{packet})) == nil {
+		if s.run(ctx, slices.Values([]packetInput{packet})) == nil {
 			t.Fatal("no error, though the packet was not sent")
 		}
 	}

@@ -10,7 +10,7 @@ import (
 // Who sends a packet again that is a dead letter expects it to run again. It does not, so every way to send says so.
 func TestSendAgainWhatIsDead(t *testing.T) {
 	e := startNode(t)
-	send := func(output string) result {
+	send := func(output string) commandResult {
 		return cli(t, "x", "send", "--repo", "a b", "--id", "build-7", "--output", output)
 	}
 	fail := func() { cli(t, "", "work", "--group", "ci", "--max", "1", "--", "sh", "-c", "exit 65").says(t, 0) }

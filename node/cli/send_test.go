@@ -22,7 +22,7 @@ func TestSendSaysWhatWasTaken(t *testing.T) {
 	}
 	defer c.Close()
 	var out strings.Builder
-	err = (&sender{client: c, output: "text", out: &out, notes: io.Discard}).run(t.Context(), func(yield func(item) bool) {
+	err = (&sender{client: c, output: "text", out: &out, stderr: io.Discard}).run(t.Context(), func(yield func(packetInput) bool) {
 		for _, name := range []string{"a", "gone", "b"} {
 			load := func() (client.Packet, error) {
 				if name == "gone" {
@@ -30,7 +30,7 @@ func TestSendSaysWhatWasTaken(t *testing.T) {
 				}
 				return client.Packet{RepoID: name}, nil
 			}
-			if !yield(item{name, load}) {
+			if !yield(packetInput{name, load}) {
 				return
 			}
 		}
@@ -53,22 +53,22 @@ func TestSendStopsAfterARefusal(t *testing.T) {
 	}
 	defer c.Close()
 	sent := 0
-	err = (&sender{client: c, output: "text", out: io.Discard, notes: io.Discard}).run(t.Context(), func(yield func(item) bool) {
-		for i := range 4 * ahead {
+	err = (&sender{client: c, output: "text", out: io.Discard, stderr: io.Discard}).run(t.Context(), func(yield func(packetInput) bool) {
+		for i := range 4 * maxUnacknowledged {
 			load := func() (client.Packet, error) {
 				if sent++; i == 0 {
 					return client.Packet{}, errors.New("refused")
 				}
 				return client.Packet{RepoID: "acme/api"}, nil
 			}
-			if !yield(item{fmt.Sprint("file", i), load}) {
+			if !yield(packetInput{fmt.Sprint("file", i), load}) {
 				return
 			}
 		}
 	})
 	// Some are on their way before the refusal is known.
-	if sent > ahead+4 || err == nil || !strings.Contains(err.Error(), "not sent after that: ") {
-		t.Errorf("%d of %d were sent: %v", sent, 4*ahead, err)
+	if sent > maxUnacknowledged+4 || err == nil || !strings.Contains(err.Error(), "not sent after that: ") {
+		t.Errorf("%d of %d were sent: %v", sent, 4*maxUnacknowledged, err)
 	}
 }
 

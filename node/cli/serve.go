@@ -30,7 +30,7 @@ func runServe(ctx context.Context, s Streams, args []string) error {
 	if _, absent := os.Stat(cfg.DataDir); err == nil && errors.Is(absent, os.ErrNotExist) {
 		err = cfg.ValidateNew()
 	}
-	typos := misspelt(s, config.Variables()...)
+	typos := misspeltVariables(s, config.Variables()...)
 	if err != nil {
 		text := err.Error()
 		for _, typo := range typos { // which may be why
@@ -58,9 +58,9 @@ func runServe(ctx context.Context, s Streams, args []string) error {
 	return err
 }
 
-// misspelt names the variables that are probably meant as one of those named. That is no error: others set variables that
+// misspeltVariables names the variables that are probably meant as one of those named. That is no error: others set variables that
 // begin with WAYSTATION_, too.
-func misspelt(s Streams, variables ...string) []config.Typo {
+func misspeltVariables(s Streams, variables ...string) []config.Typo {
 	if s.Environ == nil {
 		return nil
 	}
@@ -83,11 +83,11 @@ func usage() string {
 	b.WriteString("Waystation relays code packets: durable, in order per repository, once.\n\n")
 	b.WriteString("Usage: node [flags]              serve\n       node COMMAND [flags]      talk to a node\n\n")
 	b.WriteString("Commands: each has a --help of its own.\n\n")
-	for _, about := range []string{aboutPackets, aboutWorkers, aboutCluster, aboutData} {
+	for _, about := range []string{headingPackets, headingWorkers, headingCluster, headingData} {
 		fmt.Fprintf(&b, "%s:\n", about)
 		for _, c := range commands() {
-			if c.about == about {
-				b.WriteString(c.line())
+			if c.heading == about {
+				b.WriteString(c.usageLine())
 			}
 		}
 		b.WriteString("\n")
@@ -99,9 +99,9 @@ func usage() string {
 	return b.String()
 }
 
-// line is the command's in the usage text, or two lines where its arguments are long. A family is shown with the names of
+// usageLine is the command's in the usage text, or two lines where its arguments are long. A family is shown with the names of
 // its commands.
-func (c *command) line() string {
+func (c *command) usageLine() string {
 	const width = 28
 	args := c.args
 	if c.subs != nil {

@@ -10,7 +10,7 @@ import (
 // An existing cluster keeps its own settings, so flags that a new cluster refuses must not prevent a restart.
 func TestChecksForNewClustersSpareExistingFolders(t *testing.T) {
 	alone(t)
-	start := func(dir, more string) result {
+	start := func(dir, more string) commandResult {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		banner := writerFunc(func(p []byte) (int, error) { cancel(); return len(p), nil })

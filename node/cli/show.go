@@ -42,7 +42,7 @@ func printMessage(w io.Writer, m proto.Message) error {
 	return printJSON(w, json.RawMessage(line))
 }
 
-func table(w io.Writer, fill func(w io.Writer)) error {
+func printTable(w io.Writer, fill func(w io.Writer)) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fill(t)
 	if err := t.Flush(); err != nil {
@@ -52,8 +52,8 @@ func table(w io.Writer, fill func(w io.Writer)) error {
 }
 
 func runVersion(_ context.Context, s Streams, args []string) error {
-	fs, output := flags("version")
-	if err := parse(s, fs, args, "version"); err != nil {
+	fs, output := newFlagSet("version")
+	if err := parseFlags(s, fs, args, "version"); err != nil {
 		return helped(err)
 	}
 	if *output == "json" {
@@ -65,18 +65,18 @@ func runVersion(_ context.Context, s Streams, args []string) error {
 
 // runStatus shows the cluster; the answer is no when a partition has no leader.
 func runStatus(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("status")
+	fs, output := newFlagSet("status")
 	addr := addrFlag(fs)
 	wait := fs.Duration("wait", 0, "how long to wait until every partition has a leader, as after the loss of a node, and --copies; 0: not at all")
 	copies := fs.Uint32("copies", 0, "durable copies that every partition has to have: else the answer is no")
-	if err := parse(s, fs, args, "status [flags]"); err != nil {
+	if err := parseFlags(s, fs, args, "status [flags]"); err != nil {
 		return helped(err)
 	}
 	if *wait < 0 {
 		return usagef("status: --wait %v: want a time such as 10s", *wait)
 	}
 	want := func(r *waystationv1.DescribeClusterResponse) bool {
-		return leaderless(r) == 0 && leastCopies(r) >= *copies
+		return countLeaderless(r) == 0 && minDurableCopies(r) >= *copies
 	}
 	answer, err := describeUntil(ctx, s, fs, *addr, *wait, want)
 	if err != nil {
@@ -88,18 +88,18 @@ func runStatus(ctx context.Context, s Streams, args []string) error {
 		err = printStatus(s.Out, answer)
 	}
 	if err == nil && !want(answer) {
-		return errSilent
+		return errReported
 	}
 	return err
 }
 
-// describe asks a node for its picture of the cluster, for a command without
+// describeCluster asks a node for its picture of the cluster, for a command without
 // arguments.
-func describe(ctx context.Context, s Streams, fs *pflag.FlagSet, addr string) (*waystationv1.DescribeClusterResponse, error) {
+func describeCluster(ctx context.Context, s Streams, fs *pflag.FlagSet, addr string) (*waystationv1.DescribeClusterResponse, error) {
 	if fs.NArg() > 0 {
 		return nil, usagef("%s: unknown argument %q", fs.Name(), fs.Arg(0))
 	}
-	n, err := look(ctx, s, addr)
+	n, err := connect(ctx, s, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -114,10 +114,10 @@ func describeUntil(ctx context.Context, s Streams, fs *pflag.FlagSet, addr strin
 ) (*waystationv1.DescribeClusterResponse, error) {
 	over := time.NewTimer(wait)
 	defer over.Stop()
-	tick := time.NewTicker(followEvery)
+	tick := time.NewTicker(clusterPollInterval)
 	defer tick.Stop()
 	for {
-		answer, err := describe(ctx, s, fs, addr)
+		answer, err := describeCluster(ctx, s, fs, addr)
 		if _, usage := errors.AsType[*usageError](err); usage || err == nil && want(answer) {
 			return answer, err
 		}
@@ -136,7 +136,7 @@ func describeUntil(ctx context.Context, s Streams, fs *pflag.FlagSet, addr strin
 	}
 }
 
-func leaderless(r *waystationv1.DescribeClusterResponse) (n int) {
+func countLeaderless(r *waystationv1.DescribeClusterResponse) (n int) {
 	for _, p := range r.GetPartitions() {
 		if p.GetLeader() == "" {
 			n++
@@ -145,8 +145,8 @@ func leaderless(r *waystationv1.DescribeClusterResponse) (n int) {
 	return n
 }
 
-// leastCopies are the durable copies of the partition that has the fewest.
-func leastCopies(r *waystationv1.DescribeClusterResponse) uint32 {
+// minDurableCopies are the durable copies of the partition that has the fewest.
+func minDurableCopies(r *waystationv1.DescribeClusterResponse) uint32 {
 	if len(r.GetPartitions()) == 0 {
 		return 0
 	}
@@ -161,12 +161,12 @@ func leastCopies(r *waystationv1.DescribeClusterResponse) uint32 {
 const slowCommand = 250 * time.Millisecond
 
 func printStatus(w io.Writer, r *waystationv1.DescribeClusterResponse) error {
-	return table(w, func(w io.Writer) {
+	return printTable(w, func(w io.Writer) {
 		fmt.Fprintf(w, "cluster\t%s (%s)\n", r.GetName(), r.GetClusterId())
-		fmt.Fprintf(w, "partitions\t%d, %d without a leader\n", len(r.GetPartitions()), leaderless(r))
+		fmt.Fprintf(w, "partitions\t%d, %d without a leader\n", len(r.GetPartitions()), countLeaderless(r))
 		if len(r.GetPartitions()) > 0 {
-			fmt.Fprintf(w, "durable copies\t%d\n", leastCopies(r))
-			fmt.Fprintf(w, "safe to update\t%s\n", updateAnswer(r))
+			fmt.Fprintf(w, "durable copies\t%d\n", minDurableCopies(r))
+			fmt.Fprintf(w, "safe to update\t%s\n", safeToUpdateText(r))
 		}
 		if names := recentEvents(r.GetEvents(), time.Now()); names != "" {
 			fmt.Fprintf(w, "last hour\t%s: see `nodes`\n", names)

@@ -12,15 +12,15 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// electing describes a cluster of one partition that has a leader from the given
+// electingCluster describes a cluster of one partition that has a leader from the given
 // question on.
-type electing struct {
+type electingCluster struct {
 	waystationv1.UnimplementedWaystationServer
 	from  int64
 	asked atomic.Int64
 }
 
-func (e *electing) DescribeCluster(context.Context, *waystationv1.DescribeClusterRequest) (*waystationv1.DescribeClusterResponse, error) {
+func (e *electingCluster) DescribeCluster(context.Context, *waystationv1.DescribeClusterRequest) (*waystationv1.DescribeClusterResponse, error) {
 	p := &waystationv1.Partition{Id: 1}
 	if e.asked.Add(1) >= e.from {
 		p.Leader, p.DurableCopies, p.BusyMs = "one", 2, 1500
@@ -30,7 +30,7 @@ func (e *electing) DescribeCluster(context.Context, *waystationv1.DescribeCluste
 
 func startElecting(t *testing.T, from int64) (addr string) {
 	t.Helper()
-	return answering(t, &electing{from: from})
+	return answering(t, &electingCluster{from: from})
 }
 
 // answering is the address of a node that does no more than what the test made of it.

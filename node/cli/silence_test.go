@@ -18,38 +18,38 @@ func TestNothingHappensIsExplained(t *testing.T) {
 		{"group", "create", "idle"},
 		{"group", "create", "reviewers", "--variant", "canary=5%"},
 	} {
-		cli(t, "", args...).says(t, exitGood)
+		cli(t, "", args...).says(t, exitOK)
 	}
 	t.Run("a variant that is misspelt", func(t *testing.T) {
 		cli(t, "", "work", "--group", "reviewers", "--variant", "canry", "--exit-when-empty", "--", "true").
-			says(t, exitGood, "gets no packets until group reviewers has the variant canry (it has: canary)")
-		if r := cli(t, "", "work", "--group", "reviewers", "--variant", "canary", "--exit-when-empty", "--", "true"); r.code != exitGood || r.err != "" {
+			says(t, exitOK, "gets no packets until group reviewers has the variant canry (it has: canary)")
+		if r := cli(t, "", "work", "--group", "reviewers", "--variant", "canary", "--exit-when-empty", "--", "true"); r.code != exitOK || r.err != "" {
 			t.Errorf("the right one: %+v", r)
 		}
 	})
 	t.Run("a call behind a dead letter", func(t *testing.T) {
-		cli(t, "bad", "send", "--repo", "acme/api").says(t, exitGood)
-		cli(t, "", "work", "--group", "block", "--max", "1", "--", "/bin/false").says(t, exitGood)
+		cli(t, "bad", "send", "--repo", "acme/api").says(t, exitOK)
+		cli(t, "", "work", "--group", "block", "--max", "1", "--", "/bin/false").says(t, exitOK)
 		cli(t, "question", "call", "--repo", "acme/api", "--group", "block", "--wait", "300ms").
-			says(t, exitNo, "held by dead letter 1", "--sequence 1")
+			says(t, exitFailure, "held by dead letter 1", "--sequence 1")
 	})
 	t.Run("a call that nobody answers", func(t *testing.T) {
-		cli(t, "question", "call", "--repo", "acme/web", "--group", "idle", "--wait", "300ms").says(t, exitNo, "idle: no_worker", "work --group idle")
+		cli(t, "question", "call", "--repo", "acme/web", "--group", "idle", "--wait", "300ms").says(t, exitFailure, "idle: no_worker", "work --group idle")
 	})
 	t.Run("a dead letter that was redriven", func(t *testing.T) {
 		redrive := []string{"dead", "redrive", "--group", "block", "--repo", "acme/api", "--sequence", "1"}
-		if r := cli(t, "", redrive...); r.code != exitGood || r.out != "redriven: 1\n" || r.err != "" {
+		if r := cli(t, "", redrive...); r.code != exitOK || r.out != "redriven: 1\n" || r.err != "" {
 			t.Errorf("the first time: %+v", r)
 		}
-		cli(t, "", redrive...).says(t, exitGood, "redriven: 0", "no dead letter was selected")
+		cli(t, "", redrive...).says(t, exitOK, "redriven: 0", "no dead letter was selected")
 	})
 	t.Run("a file without dead letters", func(t *testing.T) {
-		cli(t, "", "dead", "import", "-").says(t, exitGood, "no dead letters in it")
+		cli(t, "", "dead", "import", "-").says(t, exitOK, "no dead letters in it")
 	})
 	t.Run("a delivery time", func(t *testing.T) {
-		cli(t, "later", "send", "--repo", "acme/later", "--deliver-after", "1h").says(t, exitGood)
-		cli(t, "behind", "send", "--repo", "acme/later").says(t, exitGood)
-		cli(t, "q", "call", "--repo", "acme/later", "--group", "idle", "--wait", "300ms").says(t, exitNo, "a delay of 1h")
+		cli(t, "later", "send", "--repo", "acme/later", "--deliver-after", "1h").says(t, exitOK)
+		cli(t, "behind", "send", "--repo", "acme/later").says(t, exitOK)
+		cli(t, "q", "call", "--repo", "acme/later", "--group", "idle", "--wait", "300ms").says(t, exitFailure, "a delay of 1h")
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		var errs written.Text

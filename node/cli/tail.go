@@ -11,12 +11,12 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// pollEvery is how often tail -f looks for more.
-const pollEvery = 500 * time.Millisecond
+// tailPollInterval is how often tail -f looks for more.
+const tailPollInterval = 500 * time.Millisecond
 
-type tail struct {
-	node   *persistent
-	notes  io.Writer
+type tailer struct {
+	node   *failoverConn
+	stderr io.Writer
 	repo   string
 	output string
 	follow bool
@@ -26,20 +26,20 @@ type tail struct {
 
 // runTail shows packets without taking a lease, as tail(1) shows lines.
 func runTail(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("tail")
+	fs, output := newFlagSet("tail")
 	addrFlag(fs)
-	t := tail{notes: s.Err}
+	t := tailer{stderr: s.Err}
 	fs.Uint64VarP(&t.lines, "lines", "n", 10, "begin with the last `N` packets that are kept")
 	fs.Uint64Var(&t.from, "from", 0, "begin with this `sequence` number instead")
 	fs.BoolVarP(&t.follow, "follow", "f", false, "wait for more, over restarts of nodes too")
-	n, repo, err := lookAt(ctx, s, fs, args, "tail R [flags]", "one repository, as in: tail acme/api")
+	n, repo, err := parseAndConnect(ctx, s, fs, args, "tail R [flags]", "one repository, as in: tail acme/api")
 	if err != nil {
 		return helped(err)
 	}
-	t.node = &persistent{node: n}
+	t.node = &failoverConn{node: n}
 	if t.follow {
-		t.node = persist(ctx, n, s.Err, "tail")
-		t.node.patience = 0
+		t.node = newFailoverConn(ctx, n, s.Err, "tail")
+		t.node.maxUnavailable = 0
 	}
 	defer t.node.close()
 	if fs.Changed("from") && fs.Changed("lines") {
@@ -53,19 +53,19 @@ func runTail(ctx context.Context, s Streams, args []string) error {
 	return err
 }
 
-func (t *tail) run(ctx context.Context, out io.Writer) error {
-	next, err := t.first(ctx)
+func (t *tailer) run(ctx context.Context, out io.Writer) error {
+	next, err := t.firstSequence(ctx)
 	if err != nil {
 		return err
 	}
 	shown, current := false, false // current: all that was there at the beginning is shown
 	for {
-		page, err := t.page(ctx, next, 100)
+		page, err := t.readPage(ctx, next, 100)
 		if err != nil {
 			return err
 		}
 		if current {
-			t.missed(next, page)
+			t.reportMissed(next, page)
 		}
 		if err := t.print(out, page); err != nil {
 			return err
@@ -81,20 +81,20 @@ func (t *tail) run(ctx context.Context, out io.Writer) error {
 			return fmt.Errorf("nothing was ever accepted for %q", t.repo)
 		default:
 			if !shown && t.lines > 0 {
-				fmt.Fprintf(t.notes, "waystation: tail: nothing to show: the newest packet had number %d, and packets that every group has settled are no longer kept\n", page.GetHead())
+				fmt.Fprintf(t.stderr, "waystation: tail: nothing to show: the newest packet had number %d, and packets that every group has settled are no longer kept\n", page.GetHead())
 			}
 			return nil
 		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(pollEvery):
+		case <-time.After(tailPollInterval):
 		}
 	}
 }
 
-// missed says how many new packets can't be shown: those that every group settles within pollEvery are gone by then.
-func (t *tail) missed(next uint64, page *waystationv1.ReadPacketsResponse) {
+// reportMissed says how many new packets can't be shown: those that every group settles within pollEvery are gone by then.
+func (t *tailer) reportMissed(next uint64, page *waystationv1.ReadPacketsResponse) {
 	first, n := next, uint64(0)
 	for _, p := range page.GetPackets() {
 		n += p.GetSequence() - next
@@ -104,26 +104,26 @@ func (t *tail) missed(next uint64, page *waystationv1.ReadPacketsResponse) {
 		n += head + 1 - next
 	}
 	if n > 0 && n < repository.Jump/2 { // else the cluster was recovered, and goes on with far higher numbers
-		fmt.Fprintf(t.notes, "waystation: tail: from number %d on %d new packets are not shown: every group has settled them already\n", first, n)
+		fmt.Fprintf(t.stderr, "waystation: tail: from number %d on %d new packets are not shown: every group has settled them already\n", first, n)
 	}
 }
 
-func (t *tail) page(ctx context.Context, from, limit uint64) (*waystationv1.ReadPacketsResponse, error) {
-	req := &waystationv1.ReadPacketsRequest{RepoId: t.repo, From: from, Limit: uint32(min(limit, mostPage))}
-	return callAgain(ctx, t.node, waystationv1.WaystationClient.ReadPackets, req, callLimit)
+func (t *tailer) readPage(ctx context.Context, from, limit uint64) (*waystationv1.ReadPacketsResponse, error) {
+	req := &waystationv1.ReadPacketsRequest{RepoId: t.repo, From: from, Limit: uint32(min(limit, maxPagePackets))}
+	return callWithFailover(ctx, t.node, waystationv1.WaystationClient.ReadPackets, req, callTimeout)
 }
 
-// mostPage is how many packets one answer may have.
-const mostPage = 1000
+// maxPagePackets is how many packets one answer may have.
+const maxPagePackets = 1000
 
-// first finds the number of the first packet to show. Numbers have gaps: packets that every group has settled are no
+// firstSequence finds the number of the firstSequence packet to show. Numbers have gaps: packets that every group has settled are no
 // longer kept, and a recovered cluster continues with far higher numbers. So it searches for the largest number from which
 // on enough packets are kept.
-func (t *tail) first(ctx context.Context) (uint64, error) {
+func (t *tailer) firstSequence(ctx context.Context) (uint64, error) {
 	if t.from > 0 {
 		return t.from, nil
 	}
-	page, err := t.page(ctx, 0, 1)
+	page, err := t.readPage(ctx, 0, 1)
 	if err != nil {
 		return 0, err
 	}
@@ -137,7 +137,7 @@ func (t *tail) first(ctx context.Context) (uint64, error) {
 	}
 	high := head - t.lines + 2 // too few numbers are left from there on
 	for at := high - 1; high-low > 1; at = low + (high-low)/2 {
-		enough, err := t.enough(ctx, at)
+		enough, err := t.hasEnoughFrom(ctx, at)
 		if err != nil {
 			return 0, err
 		}
@@ -150,10 +150,10 @@ func (t *tail) first(ctx context.Context) (uint64, error) {
 	return low, nil
 }
 
-// enough says whether as many packets as are to be shown are kept from a number on.
-func (t *tail) enough(ctx context.Context, from uint64) (bool, error) {
+// hasEnoughFrom says whether as many packets as are to be shown are kept from a number on.
+func (t *tailer) hasEnoughFrom(ctx context.Context, from uint64) (bool, error) {
 	for want := t.lines; want > 0; {
-		page, err := t.page(ctx, from, want)
+		page, err := t.readPage(ctx, from, want)
 		if err != nil {
 			return false, err
 		}
@@ -167,7 +167,7 @@ func (t *tail) enough(ctx context.Context, from uint64) (bool, error) {
 	return true, nil
 }
 
-func (t *tail) print(w io.Writer, page *waystationv1.ReadPacketsResponse) error {
+func (t *tailer) print(w io.Writer, page *waystationv1.ReadPacketsResponse) error {
 	if t.output == "json" {
 		for _, p := range api.ReadJSON(page).Packets {
 			if err := printJSON(w, p); err != nil {

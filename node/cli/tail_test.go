@@ -26,13 +26,13 @@ func TestTailOverGaps(t *testing.T) {
 	startNode(t)
 	send := func(content string, flags ...string) {
 		t.Helper()
-		if r := cli(t, content, append([]string{"send", "--repo", "acme/api"}, flags...)...); r.code != exitGood {
+		if r := cli(t, content, append([]string{"send", "--repo", "acme/api"}, flags...)...); r.code != exitOK {
 			t.Fatalf("send: %+v", r)
 		}
 	}
 	work := func() {
 		t.Helper()
-		if r := cli(t, "", "work", "--group", "ci", "--max", "20", "--", "true"); r.code != exitGood {
+		if r := cli(t, "", "work", "--group", "ci", "--max", "20", "--", "true"); r.code != exitOK {
 			t.Fatalf("work: %+v", r)
 		}
 	}
@@ -46,7 +46,7 @@ func TestTailOverGaps(t *testing.T) {
 	for _, x := range []struct {
 		lines, want string
 	}{{"10", "1 2 3"}, {"2", "2 3"}, {"1", "3"}, {"0", ""}} {
-		if r := cli(t, "", "tail", "acme/api", "-n", x.lines); r.code != exitGood || numbers(r.out) != x.want {
+		if r := cli(t, "", "tail", "acme/api", "-n", x.lines); r.code != exitOK || numbers(r.out) != x.want {
 			t.Errorf("-n %s: want %q: %+v", x.lines, x.want, r)
 		}
 	}
@@ -55,12 +55,12 @@ func TestTailOverGaps(t *testing.T) {
 		t.Errorf("on both sides of the gap: %+v", r)
 	}
 	for range 20 {
-		if r := cli(t, "x", "send", "--repo", "acme/web"); r.code != exitGood {
+		if r := cli(t, "x", "send", "--repo", "acme/web"); r.code != exitOK {
 			t.Fatalf("send: %+v", r)
 		}
 	}
 	work()
-	if r := cli(t, "", "tail", "acme/web"); r.code != exitGood || r.out != "" || !strings.Contains(r.err, "number 20") {
+	if r := cli(t, "", "tail", "acme/web"); r.code != exitOK || r.out != "" || !strings.Contains(r.err, "number 20") {
 		t.Errorf("nothing is kept: %+v", r)
 	}
 }
@@ -85,7 +85,7 @@ func TestTailSaysWhatItMisses(t *testing.T) {
 		{stored(1<<40+1, 1<<40+1), ""},
 	} {
 		var notes strings.Builder
-		if (&tail{notes: &notes}).missed(5, x.page); (notes.Len() > 0) != (x.want != "") || !strings.Contains(notes.String(), x.want) {
+		if (&tailer{stderr: &notes}).reportMissed(5, x.page); (notes.Len() > 0) != (x.want != "") || !strings.Contains(notes.String(), x.want) {
 			t.Errorf("%v: %q, want %q", x.page, notes.String(), x.want)
 		}
 	}
@@ -97,7 +97,7 @@ func TestTailFollowsOverRestart(t *testing.T) {
 	awaitOut(t, func(out string) bool {
 		return strings.Contains(strings.Join(strings.Fields(out), " "), "durable copies 3")
 	}, "status", "--addr", addr)
-	if r := cli(t, "first", "send", "--repo", "acme/api", "--addr", addr); r.code != exitGood {
+	if r := cli(t, "first", "send", "--repo", "acme/api", "--addr", addr); r.code != exitOK {
 		t.Fatalf("send: %+v", r)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -109,12 +109,12 @@ func TestTailFollowsOverRestart(t *testing.T) {
 	}()
 	until(t, "the first packet", func() bool { return strings.Contains(out.String(), "first") })
 	stop["one"]()
-	if r := cli(t, "second", "send", "--repo", "acme/api"); r.code != exitGood {
+	if r := cli(t, "second", "send", "--repo", "acme/api"); r.code != exitOK {
 		t.Fatalf("send: %+v", r)
 	}
 	until(t, "the packet after the restart", func() bool { return len(ended) > 0 || strings.Contains(out.String(), "second") })
 	cancel()
-	if code := <-ended; code != exitGood || numbers(out.String()) != "1 2" || !strings.Contains(errs.String(), "as soon as a node answers") {
+	if code := <-ended; code != exitOK || numbers(out.String()) != "1 2" || !strings.Contains(errs.String(), "as soon as a node answers") {
 		t.Errorf("exit code %d, %q, %q", code, out.String(), errs.String())
 	}
 }

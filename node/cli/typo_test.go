@@ -85,7 +85,7 @@ func TestMisspeltVariable(t *testing.T) {
 	}
 	alone(t)
 	t.Chdir(t.TempDir())
-	_, _ = targets(t.Context(), s, "") // there may be a node at the usual port
+	_, _ = findNodes(t.Context(), s, "") // there may be a node at the usual port
 	if want := "waystation: the variable WAYSTATION_ADDRESS has no effect: did you mean WAYSTATION_ADDR?\n"; out.String() != want {
 		t.Errorf("got %q", out.String())
 	}

@@ -56,7 +56,7 @@ func TestSilentNodeIsUnreachable(t *testing.T) {
 func TestUnansweredCallIsUnreachable(t *testing.T) {
 	ctx, cancel := context.WithDeadline(t.Context(), time.Unix(1, 0))
 	defer cancel()
-	n, err := lookAmong(ctx, []string{hung(t)})
+	n, err := connectFastest(ctx, []string{hung(t)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,9 +37,9 @@ func TestValuesThatMeanSomethingElse(t *testing.T) {
 
 // pflag would read 010 as 8, and that packet would be discarded.
 func TestNumbersPaddedWithZeros(t *testing.T) {
-	fs, _ := flags("dead discard")
+	fs, _ := newFlagSet("dead discard")
 	sequence := fs.Uint64("sequence", 0, "")
-	if err := parse(Streams{}, fs, []string{"--sequence", "010"}, ""); err != nil || *sequence != 10 {
+	if err := parseFlags(Streams{}, fs, []string{"--sequence", "010"}, ""); err != nil || *sequence != 10 {
 		t.Errorf("--sequence 010 is %d, %v", *sequence, err)
 	}
 }

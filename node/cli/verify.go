@@ -11,10 +11,10 @@ import (
 
 // runVerify has all replicas compared, and says which one is not as the others.
 func runVerify(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("verify")
+	fs, output := newFlagSet("verify")
 	addr := addrFlag(fs)
 	limit := fs.Duration("limit", 10*time.Minute, "how long it may take, up to 1h")
-	if err := parse(s, fs, args, "verify [flags]"); err != nil {
+	if err := parseFlags(s, fs, args, "verify [flags]"); err != nil {
 		return helped(err)
 	}
 	if fs.NArg() > 0 {
@@ -23,15 +23,15 @@ func runVerify(ctx context.Context, s Streams, args []string) error {
 	if *limit < time.Second || *limit > time.Hour {
 		return usagef("verify: --limit %s: want 1s to 1h", *limit)
 	}
-	n, err := look(ctx, s, *addr)
+	n, err := connect(ctx, s, *addr)
 	if err != nil {
 		return err
 	}
-	p := persist(ctx, n, s.Err, "verify")
+	p := newFailoverConn(ctx, n, s.Err, "verify")
 	defer p.close()
-	ctx, cancel := context.WithTimeout(ctx, *limit+callLimit)
+	ctx, cancel := context.WithTimeout(ctx, *limit+callTimeout)
 	defer cancel()
-	answer, err := callAgain(ctx, p, waystationv1.WaystationClient.VerifyCluster, &waystationv1.VerifyClusterRequest{LimitMs: uint32(limit.Milliseconds())}, *limit+callLimit)
+	answer, err := callWithFailover(ctx, p, waystationv1.WaystationClient.VerifyCluster, &waystationv1.VerifyClusterRequest{LimitMs: uint32(limit.Milliseconds())}, *limit+callTimeout)
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func runVerify(ctx context.Context, s Streams, args []string) error {
 		}
 	}
 	if good := printVerified(out, answer); !good {
-		return errSilent
+		return errReported
 	}
 	return nil
 }
@@ -72,7 +72,7 @@ func printVerified(w io.Writer, r *waystationv1.VerifyClusterResponse) bool {
 			if i == 0 {
 				records, payloads = records+x.GetRecords(), payloads+x.GetPayloads()
 			}
-			if why := wrongWith(x); why != "" {
+			if why := replicaProblem(x); why != "" {
 				fmt.Fprintf(w, "%s on %s, replica %d, at entry %d: %s\n", what, printable(x.GetNode()), x.GetReplica(), g.GetIndex(), why)
 				bad++
 			}
@@ -84,7 +84,7 @@ func printVerified(w io.Writer, r *waystationv1.VerifyClusterResponse) bool {
 	return bad == 0
 }
 
-func wrongWith(x *waystationv1.VerifiedReplica) string {
+func replicaProblem(x *waystationv1.VerifiedReplica) string {
 	switch {
 	case x.GetDamaged():
 		return "damaged, and rebuilt from the others if there are two of them: " + printable(x.GetError())

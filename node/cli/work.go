@@ -25,12 +25,12 @@ import (
 const (
 	// exitDead is sysexits' EX_DATAERR: the packet can never be worked off.
 	exitDead = 65
-	// whenEmpty is how long nothing must come before --exit-when-empty ends.
-	whenEmpty = time.Second
+	// emptyExitDelay is how long nothing must come before --exit-when-empty ends.
+	emptyExitDelay = time.Second
 	// killAfter is how long a command whose lease is lost may take to end, and output may come after a command's end.
 	killAfter = 5 * time.Second
-	// mostError is what is kept of a command's standard error: the node's limit.
-	mostError = 4 << 10
+	// maxErrorBytes is what is kept of a command's standard error: the node's limit.
+	maxErrorBytes = 4 << 10
 )
 
 type workOptions struct {
@@ -46,11 +46,11 @@ type workOptions struct {
 	variant                    string
 	breaker                    int
 	breakerRest                time.Duration
-	least                      int
+	minConcurrency             int
 	rate                       float64
 	keepOutput                 bool
 	credit                     int
-	drain                      time.Duration
+	drainTimeout               time.Duration
 }
 
 func workFlags(fs *pflag.FlagSet) *workOptions {
@@ -71,16 +71,16 @@ func workFlags(fs *pflag.FlagSet) *workOptions {
 	fs.BoolVar(&o.slowStart, "slow-start", false, "begin with one packet at a time, and double that as they are done")
 	fs.IntVar(&o.breaker, "breaker", 0, "after so many `failures` in a row take no packets for a while, or give them to --fallback, then try one; 0: never (default with --forward: 10)")
 	fs.DurationVar(&o.breakerRest, "breaker-rest", time.Minute, "how long that while is")
-	fs.IntVar(&o.least, "concurrency-min", 0, "follow how long packets take, between this `number` at the same time and --concurrency; 0: always that one")
+	fs.IntVar(&o.minConcurrency, "concurrency-min", 0, "follow how long packets take, between this `number` at the same time and --concurrency; 0: always that one")
 	fs.Float64Var(&o.rate, "rate", 0, "begin with at most so many `packets` a second; 0: no limit")
 	fs.BoolVar(&o.keepOutput, "keep-output", false, "keep what the command writes to standard output, up to 1 MiB, as the packet's result: `call` prints it")
-	fs.DurationVar(&o.drain, "drain-timeout", drainTimeout, "how long what runs may take once the worker is told to end; then it is ended, and its packets go back without an attempt charged")
+	fs.DurationVar(&o.drainTimeout, "drain-timeout", defaultDrainTimeout, "how long what runs may take once the worker is told to end; then it is ended, and its packets go back without an attempt charged")
 	o.forward.flags(fs)
 	return o
 }
 
-func (o *workOptions) client() []client.WorkOption {
-	opts := []client.WorkOption{client.WithConcurrency(o.concurrency), client.WithMaxPackets(o.max), client.WithLease(o.lease), client.WithCredit(o.credit), client.WithDrainTimeout(o.drain)}
+func (o *workOptions) clientOptions() []client.WorkOption {
+	opts := []client.WorkOption{client.WithConcurrency(o.concurrency), client.WithMaxPackets(o.max), client.WithLease(o.lease), client.WithCredit(o.credit), client.WithDrainTimeout(o.drainTimeout)}
 	opts = append(opts, client.WithWorkerVersion(cmp.Or(o.version, config.Version())), client.WithWorkerWeight(o.weight), client.WithWorkerMetadata(o.meta), client.WithVariant(o.variant))
 	if o.existingGroup {
 		opts = append(opts, client.WithExistingGroup())
@@ -88,8 +88,8 @@ func (o *workOptions) client() []client.WorkOption {
 	if o.slowStart {
 		opts = append(opts, client.WithSlowStart())
 	}
-	if o.least > 0 {
-		opts = append(opts, client.WithAdaptiveConcurrency(o.least, o.concurrency))
+	if o.minConcurrency > 0 {
+		opts = append(opts, client.WithAdaptiveConcurrency(o.minConcurrency, o.concurrency))
 	}
 	if o.rate > 0 {
 		opts = append(opts, client.WithRateLimit(o.rate, int(max(1, min(o.rate, 1e6)))))
@@ -109,14 +109,14 @@ func (o *workOptions) client() []client.WorkOption {
 // work works until ctx ends, or as --max and --exit-when-empty say.
 func (o *workOptions) work(ctx context.Context, notes io.Writer, c *client.Client, h client.Handler, more ...client.WorkOption) error {
 	if !o.existingGroup {
-		noteNewGroup(ctx, notes, c, o.group)
+		warnNewGroup(ctx, notes, c, o.group)
 	}
-	opts := append(o.client(), more...)
-	var r *rest
+	opts := append(o.clientOptions(), more...)
+	var r *emptyWatcher
 	if o.exitWhenEmpty {
-		r = &rest{client: c, group: o.group, notes: notes}
-		defer r.follow(ctx)()
-		opts = append(opts, client.WithExitWhenEmpty(whenEmpty), client.WithExitIf(r.over))
+		r = &emptyWatcher{client: c, group: o.group, stderr: notes}
+		defer r.start(ctx)()
+		opts = append(opts, client.WithExitWhenEmpty(emptyExitDelay), client.WithExitIf(r.emptySince))
 	}
 	if err := c.Work(ctx, o.group, h, opts...); err != nil && ctx.Err() == nil {
 		if o.existingGroup {
@@ -124,17 +124,17 @@ func (o *workOptions) work(ctx context.Context, notes io.Writer, c *client.Clien
 		}
 		return fmt.Errorf("work: %w", err)
 	}
-	return r.verdict()
+	return r.exitError()
 }
 
 // observer says why packets fail, when the worker takes no packets for a while, or gives them to the
 // fallback, and when it is as before.
 func (o *workOptions) observer(notes io.Writer) client.Observer {
 	away, back := "takes no packets", "takes packets again"
-	if o.forward.to.Fallback != "" {
+	if o.forward.config.Fallback != "" {
 		away, back = "gives all packets to the fallback", "gives packets to the service again"
 	}
-	return client.Observer{OnWorked: (&failureNotes{notes: notes}).worked, OnBreaker: func(_ string, state client.BreakerState, err error, _ time.Time) {
+	return client.Observer{OnWorked: (&failureReporter{stderr: notes}).onWorked, OnBreaker: func(_ string, state client.BreakerState, err error, _ time.Time) {
 		switch state {
 		case client.BreakerOpen:
 			fmt.Fprintf(notes, "waystation: %s for %v, as one after the other fails: %v\n", away, o.breakerRest, err)
@@ -145,11 +145,11 @@ func (o *workOptions) observer(notes io.Writer) client.Observer {
 }
 
 func runWork(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("work")
+	fs, output := newFlagSet("work")
 	fs.Lookup("output").Usage = "`format`: text; standard output is the commands' own"
 	addr := addrFlag(fs)
 	o := workFlags(fs)
-	if err := parse(s, fs, args, "work --group G [flags] (-- CMD [ARG…] | --forward URL)"); err != nil {
+	if err := parseFlags(s, fs, args, "work --group G [flags] (-- CMD [ARG…] | --forward URL)"); err != nil {
 		return helped(err)
 	}
 	argv := fs.Args()
@@ -158,52 +158,52 @@ func runWork(ctx context.Context, s Streams, args []string) error {
 		return usagef("work: --output json: standard output is the commands' own; `workers --output json` and `dead list --output json` say what became of the packets")
 	case o.group == "":
 		return usagef("work: --group is required")
-	case o.forward.to.URL != "" && len(argv) > 0:
+	case o.forward.config.URL != "" && len(argv) > 0:
 		return usagef("work: want a command or --forward, not both")
-	case o.forward.to.URL == "" && o.forward.given(fs) != "":
-		return usagef("work: --%s goes with --forward", o.forward.given(fs))
-	case o.forward.to.URL != "" && o.keepOutput:
+	case o.forward.config.URL == "" && o.forward.firstGivenFlag(fs) != "":
+		return usagef("work: --%s goes with --forward", o.forward.firstGivenFlag(fs))
+	case o.forward.config.URL != "" && o.keepOutput:
 		return usagef("work: --keep-output goes with a command: with --forward the service's answer is the result")
-	case o.forward.to.URL == "" && len(argv) == 0:
+	case o.forward.config.URL == "" && len(argv) == 0:
 		return usagef("work: want a command, as in: work --group %s -- ./index.sh; or --forward URL", o.group)
 	case fs.ArgsLenAtDash() > 0:
 		return usagef("work: unknown argument %q before --", argv[0])
 	case o.concurrency < 1 || o.max < 0 || o.maxBatch < 0 || o.credit < 0:
 		return usagef("work: --concurrency must be at least 1, --max, --max-batch and --credit not negative")
-	case o.least < 0 || o.least > o.concurrency:
+	case o.minConcurrency < 0 || o.minConcurrency > o.concurrency:
 		return usagef("work: --concurrency-min must be between 0 and --concurrency")
 	case !(o.rate >= 0) || math.IsInf(o.rate, 0):
 		return usagef("work: --rate must not be negative")
-	case o.drain < 0:
+	case o.drainTimeout < 0:
 		return usagef("work: --drain-timeout must not be negative")
 	case o.breaker < 0 || o.breakerRest <= 0:
 		return usagef("work: --breaker must not be negative, and --breaker-rest be more than 0")
-	case o.breaker == 0 && fs.Changed("breaker-rest") && (o.forward.to.URL == "" || fs.Changed("breaker")):
+	case o.breaker == 0 && fs.Changed("breaker-rest") && (o.forward.config.URL == "" || fs.Changed("breaker")):
 		return usagef("work: --breaker-rest goes with --breaker")
 	case strings.HasSuffix(o.variant, "%"): // as in canary=5%
 		return usagef("work: --variant %q: want the name alone, such as canary; its share is a setting of the group", o.variant)
 	}
-	noteVariant(ctx, s, *addr, o.group, o.variant)
-	if o.forward.to.URL != "" {
+	warnUnknownVariant(ctx, s, *addr, o.group, o.variant)
+	if o.forward.config.URL != "" {
 		if !fs.Changed("breaker") {
-			o.breaker = forwardBreaker
+			o.breaker = defaultForwardBreaker
 		}
 		return o.forward.run(ctx, s, *addr, o)
 	}
 	if err := checkCommand(argv[0]); err != nil {
 		return usagef("work: %v", err)
 	}
-	drain, kill, stop := drainThenKill(ctx, s.Err, o.draining())
+	drain, kill, stop := drainThenKill(ctx, s.Err, o.drainNotice())
 	defer stop()
-	c, err := dial(drain, s, *addr, client.WithObserver(o.observer(s.Err)))
+	c, err := dialClient(drain, s, *addr, client.WithObserver(o.observer(s.Err)))
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	working, end := context.WithCancelCause(drain)
 	defer end(nil)
-	err = o.work(working, s.Err, c, (&worker{
-		streams: s, group: o.group, argv: argv, ending: working, kill: kill, end: end, linger: killAfter, keepOutput: o.keepOutput,
+	err = o.work(working, s.Err, c, (&commandRunner{
+		streams: s, group: o.group, argv: argv, stopping: working, kill: kill, stopWorker: end, waitDelay: killAfter, keepOutput: o.keepOutput,
 	}).handle)
 	if cannot, ok := errors.AsType[*startError](context.Cause(working)); ok {
 		return fmt.Errorf("work: %w", cannot)
@@ -211,15 +211,15 @@ func runWork(ctx context.Context, s Streams, args []string) error {
 	return err
 }
 
-// worker runs a command for each packet.
-type worker struct {
-	streams Streams
-	group   string
-	argv    []string
-	ending  context.Context // Work's own: has ended once the worker is told to end
-	kill    context.Context // ends the commands that run
-	end     context.CancelCauseFunc
-	linger  time.Duration // how long a command may take to end, and what it left behind to close its output
+// commandRunner runs a command for each packet.
+type commandRunner struct {
+	streams    Streams
+	group      string
+	argv       []string
+	stopping   context.Context // Work's own: has ended once the worker is told to end
+	kill       context.Context // ends the commands that run
+	stopWorker context.CancelCauseFunc
+	waitDelay  time.Duration // how long a command may take to end, and what it left behind to close its output
 
 	keepOutput bool
 }
@@ -227,7 +227,7 @@ type worker struct {
 // handle runs the command on one packet. How it ended is the settlement: 0 done,
 // 65 dead, anything else again. A command that cannot be started ends the worker, and
 // one that fails while the worker ends may have been interrupted: both charge no attempt.
-func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
+func (w *commandRunner) handle(ctx context.Context, d *client.Delivery) error {
 	env, err := w.environment(d)
 	if err != nil {
 		return client.Dead(err)
@@ -236,15 +236,15 @@ func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(w.kill, cancel)()
-	last, result := &lastBytes{}, &firstBytes{off: !w.keepOutput}
-	defer result.leave(d, w.streams.Err)
-	cmd, err := start(ctx, func() *exec.Cmd {
+	last, result := &tailBuffer{}, &resultBuffer{disabled: !w.keepOutput}
+	defer result.attachTo(d, w.streams.Err)
+	cmd, err := runWithStartRetry(ctx, func() *exec.Cmd {
 		cmd := exec.CommandContext(ctx, w.argv[0], w.argv[1:]...)
 		cmd.Env = env
 		cmd.Stdin = bytes.NewReader(d.Content)
-		cmd.Stdout = result.or(w.streams.Out)
-		cmd.Stderr = &both{a: w.streams.Err, b: last}
-		cmd.WaitDelay = w.linger
+		cmd.Stdout = result.writerOr(w.streams.Out)
+		cmd.Stderr = &teeWriter{a: w.streams.Err, b: last}
+		cmd.WaitDelay = w.waitDelay
 		detach(cmd)
 		return cmd
 	})
@@ -256,9 +256,9 @@ func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
 		return nil
 	case errors.Is(err, exec.ErrWaitDelay): // it ended with 0, and left a process behind that has its standard error open
 		return nil
-	case cmd.Process == nil && notStarted(err):
+	case cmd.Process == nil && failsForEveryPacket(err):
 		err = &startError{w.argv[0], err}
-		w.end(err)
+		w.stopWorker(err)
 		return &interruptedError{err}
 	}
 	err = fmt.Errorf("%w: %s", err, last.text())
@@ -276,7 +276,7 @@ func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
 // environment is this process's, and what a packet says. A publisher chooses
 // names and values of metadata: they get a prefix of their own, so that none can
 // be PATH or LD_PRELOAD.
-func (w *worker) environment(d *client.Delivery) ([]string, error) {
+func (w *commandRunner) environment(d *client.Delivery) ([]string, error) {
 	if strings.ContainsRune(d.RepoID+d.PacketID, 0) {
 		return nil, errors.New("repository or packet id has a zero byte, which no environment can carry")
 	}
@@ -286,7 +286,7 @@ func (w *worker) environment(d *client.Delivery) ([]string, error) {
 	}
 	env := make([]string, 0, 64)
 	for _, v := range os.Environ() {
-		if !strings.HasPrefix(v, metaVariable) { // not those of a packet around us
+		if !strings.HasPrefix(v, metaVariablePrefix) { // not those of a packet around us
 			env = append(env, v)
 		}
 	}
@@ -308,7 +308,7 @@ func (w *worker) environment(d *client.Delivery) ([]string, error) {
 	), nil
 }
 
-const metaVariable = "WAYSTATION_META_"
+const metaVariablePrefix = "WAYSTATION_META_"
 
 // metaVariables are the metadata whose names are of letters, digits and _ alone once they are in upper case, and -, . and : are _:
 // header:x-github-event is WAYSTATION_META_HEADER_X_GITHUB_EVENT. Where two become one, the name counts that needs the least
@@ -322,8 +322,8 @@ func metaVariables(metadata map[string]string) map[string]string {
 			if name == "" || strings.Trim(upper, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") != "" || strings.ContainsRune(value, 0) {
 				continue
 			}
-			if _, there := out[metaVariable+upper]; !there {
-				out[metaVariable+upper] = value
+			if _, there := out[metaVariablePrefix+upper]; !there {
+				out[metaVariablePrefix+upper] = value
 			}
 		}
 	}

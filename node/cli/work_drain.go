@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	// drainTimeout and killAfter together are the 30 s that Kubernetes gives a pod to end.
-	drainTimeout = 25 * time.Second
-	// oneSignal is how soon after a signal another one is the same: `npm run` and some service managers send it twice.
-	oneSignal = 500 * time.Millisecond
-	// signalSoon is how long the worker's own signal may take to arrive after the one that ended its command.
-	signalSoon = time.Second
+	// defaultDrainTimeout and killAfter together are the 30 s that Kubernetes gives a pod to end.
+	defaultDrainTimeout = 25 * time.Second
+	// signalDebounce is how soon after a signal another one is the same: `npm run` and some service managers send it twice.
+	signalDebounce = 500 * time.Millisecond
+	// signalGrace is how long the worker's own signal may take to arrive after the one that ended its command.
+	signalGrace = time.Second
 )
 
-// draining is what the first signal is answered with.
-func (o *workOptions) draining() string {
-	return fmt.Sprintf("draining: what runs has %v to finish (--drain-timeout); another signal ends it now", o.drain)
+// drainNotice is what the first signal is answered with.
+func (o *workOptions) drainNotice() string {
+	return fmt.Sprintf("draining: what runs has %v to finish (--drain-timeout); another signal ends it now", o.drainTimeout)
 }
 
 // drainThenKill ends drain at the first signal, so that what runs is finished, and
@@ -48,7 +48,7 @@ func drainThenKill(ctx context.Context, notes io.Writer, draining string) (drain
 				first = time.Now()
 				fmt.Fprintf(notes, "waystation: %s\n", draining)
 				endDrain()
-			case time.Since(first) >= oneSignal:
+			case time.Since(first) >= signalDebounce:
 				fmt.Fprintln(notes, "waystation: ending what runs")
 				endKill()
 				signal.Stop(signals)
@@ -73,14 +73,14 @@ func (e *interruptedError) Unwrap() []error { return []error{e.err, context.Canc
 
 // interrupted says whether a command that failed may have been interrupted because the worker ends. A service manager
 // or a terminal can signal both at once, and the command may end before the worker's signal has arrived.
-func (w *worker) interrupted(exit *exec.ExitError) bool {
-	if w.ending.Err() == nil && signaled(exit) {
-		timer := time.NewTimer(signalSoon)
+func (w *commandRunner) interrupted(exit *exec.ExitError) bool {
+	if w.stopping.Err() == nil && signaled(exit) {
+		timer := time.NewTimer(signalGrace)
 		defer timer.Stop()
 		select {
-		case <-w.ending.Done():
+		case <-w.stopping.Done():
 		case <-timer.C:
 		}
 	}
-	return w.ending.Err() != nil
+	return w.stopping.Err() != nil
 }

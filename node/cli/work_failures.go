@@ -10,31 +10,31 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// failuresEvery is how often a line says that packets fail.
-const failuresEvery = time.Second
+// failureLogInterval is how often a line says that packets fail.
+const failureLogInterval = time.Second
 
-// failureNotes report why packets fail: each dead letter, and other failures once in failuresEvery.
-type failureNotes struct {
-	notes io.Writer
+// failureReporter report why packets fail: each dead letter, and other failures once in failuresEvery.
+type failureReporter struct {
+	stderr io.Writer
 
-	mu     sync.Mutex
-	said   time.Time
-	passed int // failures without a line since then
+	mu         sync.Mutex
+	lastReport time.Time
+	suppressed int // failures without a line since then
 }
 
-// worked is the client's OnWorked.
-func (f *failureNotes) worked(e client.WorkEvent) {
+// onWorked is the client's OnWorked.
+func (f *failureReporter) onWorked(e client.WorkEvent) {
 	if e.Err == nil || e.Outcome == client.WorkDone || e.Outcome == client.WorkInterrupted {
 		return
 	}
 	d := e.Delivery
 	why, _, _ := strings.Cut(strings.TrimSpace(e.Err.Error()), "\n")
 	if line := f.line(&e, printable(why)); line != "" {
-		fmt.Fprintf(f.notes, "waystation: %s #%d %s\n", printable(d.RepoID), d.Sequence, line)
+		fmt.Fprintf(f.stderr, "waystation: %s #%d %s\n", printable(d.RepoID), d.Sequence, line)
 	}
 }
 
-func (f *failureNotes) line(e *client.WorkEvent, why string) string {
+func (f *failureReporter) line(e *client.WorkEvent, why string) string {
 	d := e.Delivery
 	if e.Outcome == client.WorkDead {
 		return fmt.Sprintf("is a dead letter now: %s; that was attempt %d. To try again: `dead redrive --group %s --repo %s --sequence %d`",
@@ -42,14 +42,14 @@ func (f *failureNotes) line(e *client.WorkEvent, why string) string {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if time.Since(f.said) < failuresEvery {
-		f.passed++
+	if time.Since(f.lastReport) < failureLogInterval {
+		f.suppressed++
 		return ""
 	}
 	line := fmt.Sprintf("failed at attempt %d: %s", d.Attempt, why)
-	if f.passed > 0 {
-		line += fmt.Sprintf("; %d others failed since the last such line", f.passed)
+	if f.suppressed > 0 {
+		line += fmt.Sprintf("; %d others failed since the last such line", f.suppressed)
 	}
-	f.said, f.passed = time.Now(), 0
+	f.lastReport, f.suppressed = time.Now(), 0
 	return line
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// noteNewGroup says that a worker's group does not exist yet: the worker makes it, and from then on the group holds each
+// warnNewGroup says that a worker's group does not exist yet: the worker makes it, and from then on the group holds each
 // packet until it has settled it, also if its name is a misspelling.
-func noteNewGroup(ctx context.Context, notes io.Writer, c *client.Client, group string) {
-	ctx, cancel := context.WithTimeout(ctx, knockRemote)
+func warnNewGroup(ctx context.Context, notes io.Writer, c *client.Client, group string) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	names, err := c.Groups(ctx)
 	if err != nil || slices.Contains(names, group) {
@@ -28,7 +28,7 @@ func noteNewGroup(ctx context.Context, notes io.Writer, c *client.Client, group 
 
 // suggestGroup replaces a worker's error if its group does not exist.
 func suggestGroup(ctx context.Context, c *client.Client, group string, cause error) error {
-	ctx, cancel := context.WithTimeout(ctx, knockRemote)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	if names, err := c.Groups(ctx); err == nil && !slices.Contains(names, group) {
 		return fmt.Errorf("%q: %s", group, api.NoGroup(group, names).Message)

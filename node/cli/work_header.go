@@ -11,7 +11,7 @@ import (
 // readHeaders reads what --header was given: headers, and files with one a line, so that a secret is not in the list of
 // processes.
 func (o *forwardOptions) readHeaders() error {
-	o.to.Header = http.Header{}
+	o.config.Header = http.Header{}
 	for _, given := range o.headers {
 		lines := []string{given}
 		if path, ok := strings.CutPrefix(given, "@"); ok {
@@ -29,7 +29,7 @@ func (o *forwardOptions) readHeaders() error {
 			if name = strings.TrimSpace(name); !ok || name == "" {
 				return errors.New("want a name and a value, such as 'Content-Type: application/json'") // not its text: it may be a secret
 			}
-			o.to.Header.Add(name, strings.TrimSpace(value))
+			o.config.Header.Add(name, strings.TrimSpace(value))
 		}
 	}
 	return nil

@@ -7,38 +7,38 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// mostOutput is what is kept of a command's standard output as a result: the node's limit.
-const mostOutput = 1 << 20
+// maxResultBytes is what is kept of a command's standard output as a result: the node's limit.
+const maxResultBytes = 1 << 20
 
-// firstBytes keeps the beginning of what a command writes to standard output, as its packet's result.
-type firstBytes struct {
-	off   bool // nothing is kept
-	begin []byte
-	cut   bool
+// resultBuffer keeps the beginning of what a command writes to standard output, as its packet's result.
+type resultBuffer struct {
+	disabled  bool // nothing is kept
+	data      []byte
+	truncated bool
 }
 
-// or returns where the command's standard output goes.
-func (f *firstBytes) or(out io.Writer) io.Writer {
-	if f.off {
+// writerOr returns where the command's standard output goes.
+func (f *resultBuffer) writerOr(out io.Writer) io.Writer {
+	if f.disabled {
 		return out
 	}
 	return f
 }
 
-func (f *firstBytes) Write(p []byte) (int, error) {
-	n := min(len(p), mostOutput-len(f.begin))
-	f.begin = append(f.begin, p[:n]...)
-	f.cut = f.cut || n < len(p)
+func (f *resultBuffer) Write(p []byte) (int, error) {
+	n := min(len(p), maxResultBytes-len(f.data))
+	f.data = append(f.data, p[:n]...)
+	f.truncated = f.truncated || n < len(p)
 	return len(p), nil
 }
 
-// leave makes the output the packet's result, which counts only if the packet is done.
-func (f *firstBytes) leave(d *client.Delivery, notes io.Writer) {
-	if f.off {
+// attachTo makes the output the packet's result, which counts only if the packet is done.
+func (f *resultBuffer) attachTo(d *client.Delivery, notes io.Writer) {
+	if f.disabled {
 		return
 	}
-	d.SetResult(f.begin)
-	if f.cut {
-		fmt.Fprintf(notes, "waystation: %s #%d: the result is cut: only the first %d bytes of the command's output are kept\n", printable(d.RepoID), d.Sequence, mostOutput)
+	d.SetResult(f.data)
+	if f.truncated {
+		fmt.Fprintf(notes, "waystation: %s #%d: the result is cut: only the first %d bytes of the command's output are kept\n", printable(d.RepoID), d.Sequence, maxResultBytes)
 	}
 }

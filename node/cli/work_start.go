@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// startWithin is how long a command is tried to be started for a reason that passes, and startAgain how often.
-	startWithin = 10 * time.Second
-	startAgain  = 100 * time.Millisecond
+	// startRetryTimeout is how long a command is tried to be started for a reason that passes, and startAgain how often.
+	startRetryTimeout  = 10 * time.Second
+	startRetryInterval = 100 * time.Millisecond
 )
 
 // startError says that the worker's command cannot be started. That is no fault of a packet: each would fail, and be a dead
@@ -40,15 +40,15 @@ func (e *startError) Error() string {
 
 func (e *startError) Unwrap() error { return e.err }
 
-// notStarted says whether a command could not be started for a reason that the next packet meets too. Only a packet with
+// failsForEveryPacket says whether a command could not be started for a reason that the next packet meets too. Only a packet with
 // too much metadata for an environment is at fault itself.
-func notStarted(err error) bool {
+func failsForEveryPacket(err error) bool {
 	return !errors.Is(err, syscall.E2BIG) && !errors.Is(err, context.Canceled)
 }
 
-// startPasses says whether a command may start in a moment: its program is just being replaced, or the machine lacks
+// transientStartError says whether a command may start in a moment: its program is just being replaced, or the machine lacks
 // memory, processes or files.
-func startPasses(err error) bool {
+func transientStartError(err error) bool {
 	for _, passing := range []error{syscall.ETXTBSY, syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE} {
 		if errors.Is(err, passing) {
 			return true
@@ -57,15 +57,15 @@ func startPasses(err error) bool {
 	return false
 }
 
-// start runs a command that is made anew for each try, until it was started or there is no hope of that.
-func start(ctx context.Context, command func() *exec.Cmd) (*exec.Cmd, error) {
+// runWithStartRetry runs a command that is made anew for each try, until it was started or there is no hope of that.
+func runWithStartRetry(ctx context.Context, command func() *exec.Cmd) (*exec.Cmd, error) {
 	for began := time.Now(); ; {
 		cmd := command()
 		err := cmd.Run()
-		if cmd.Process != nil || !startPasses(err) || time.Since(began) > startWithin {
+		if cmd.Process != nil || !transientStartError(err) || time.Since(began) > startRetryTimeout {
 			return cmd, err
 		}
-		timer := time.NewTimer(startAgain)
+		timer := time.NewTimer(startRetryInterval)
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
@@ -100,7 +100,7 @@ func checkCommand(name string) error {
 	}
 	_, err = os.Stat(words[0])
 	program := words[0]
-	if named := namedByEnv(words); err == nil && named != "" {
+	if named := envProgram(words); err == nil && named != "" {
 		program = named
 		_, err = exec.LookPath(named)
 	}
@@ -110,9 +110,9 @@ func checkCommand(name string) error {
 	return nil
 }
 
-// namedByEnv is the program that a first line such as #!/usr/bin/env python3 has looked up; empty: there is none, or env
+// envProgram is the program that a first line such as #!/usr/bin/env python3 has looked up; empty: there is none, or env
 // may look elsewhere than this process.
-func namedByEnv(words []string) string {
+func envProgram(words []string) string {
 	if filepath.Base(words[0]) != "env" || len(words) == 1 {
 		return ""
 	}

@@ -45,13 +45,13 @@ func TestWorkFlagsReachTheClient(t *testing.T) {
 		"--breaker 1 --breaker-rest 3s":       client.WithCircuitBreaker(client.CircuitBreaker{Failures: 1, Rest: 3 * time.Second}),
 		"--concurrency 3 --concurrency-min 1": client.WithAdaptiveConcurrency(1, 3),
 	} {
-		fs, _ := flags("work")
+		fs, _ := newFlagSet("work")
 		o := workFlags(fs)
 		if err := fs.Parse(strings.Fields(args)); err != nil {
 			t.Fatal(err)
 		}
 		all := []client.WorkOption{client.WithConcurrency(1), client.WithDrainTimeout(25 * time.Second), client.WithWorkerVersion(config.Version()), want}
-		if got := applied(o.client()); !reflect.DeepEqual(got, applied(all)) {
+		if got := applied(o.clientOptions()); !reflect.DeepEqual(got, applied(all)) {
 			t.Errorf("%s:\n got %+v\nwant %+v", args, got, applied(all))
 		}
 	}
@@ -74,7 +74,7 @@ func TestWorkFlagsAtTheirLimits(t *testing.T) {
 }
 
 func TestEnvironmentHasEveryField(t *testing.T) {
-	w := &worker{group: "g"}
+	w := &commandRunner{group: "g"}
 	t.Setenv("WAYSTATION_REPO", "of an outer worker")
 	env, err := w.environment(&client.Delivery{
 		RepoID: "r", PacketID: "i", Sequence: 9, FirstSequence: 1, Attempt: 2, LeaseToken: 3, Kind: "k\x00", Priority: client.PriorityLow, ContentEncoding: client.EncodingGzip,
@@ -98,10 +98,10 @@ func TestEnvironmentHasEveryField(t *testing.T) {
 func TestFailureNotesOnceASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var notes strings.Builder
-		f, bad := &failureNotes{notes: &notes}, errors.New("bad\nmore")
+		f, bad := &failureReporter{stderr: &notes}, errors.New("bad\nmore")
 		fail := func(after time.Duration, outcome client.WorkOutcome) {
 			time.Sleep(after)
-			f.worked(client.WorkEvent{Group: "g h", Outcome: outcome, Err: bad, Delivery: &client.Delivery{RepoID: "r", Sequence: 1, Attempt: 2}})
+			f.onWorked(client.WorkEvent{Group: "g h", Outcome: outcome, Err: bad, Delivery: &client.Delivery{RepoID: "r", Sequence: 1, Attempt: 2}})
 		}
 		for _, outcome := range []client.WorkOutcome{client.WorkDone, client.WorkInterrupted, client.WorkRetry, client.WorkUnsettled} {
 			fail(0, outcome)
@@ -119,12 +119,12 @@ func TestFailureNotesOnceASecond(t *testing.T) {
 }
 
 func TestOutputBuffersAtTheirLimits(t *testing.T) {
-	first, last := &firstBytes{}, &lastBytes{}
+	first, last := &resultBuffer{}, &tailBuffer{}
 	for i, size := range []int{1<<20 - 1, 1, 1, 0} {
 		a, _ := first.Write(make([]byte, size))
 		b, _ := last.Write(make([]byte, size))
-		if a != size || b != size || first.cut != (i >= 2) || len(first.begin) > 1<<20 || len(last.end) != 4096 {
-			t.Errorf("write %d: %d and %d bytes written, %d and %d kept, cut %v", i, a, b, len(first.begin), len(last.end), first.cut)
+		if a != size || b != size || first.truncated != (i >= 2) || len(first.data) > 1<<20 || len(last.end) != 4096 {
+			t.Errorf("write %d: %d and %d bytes written, %d and %d kept, cut %v", i, a, b, len(first.data), len(last.end), first.truncated)
 		}
 	}
 }
@@ -138,10 +138,10 @@ func TestStartRetriesOnlyWhatPasses(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 			defer cancel()
 			begun, command := time.Now(), func() *exec.Cmd { return &exec.Cmd{Err: cause} }
-			if _, err := start(ctx, command); !errors.Is(err, cause) || time.Since(begun) != want || notStarted(err) == errors.Is(cause, syscall.E2BIG) {
+			if _, err := runWithStartRetry(ctx, command); !errors.Is(err, cause) || time.Since(begun) != want || failsForEveryPacket(err) == errors.Is(cause, syscall.E2BIG) {
 				t.Errorf("%v: %v after %v", cause, err, time.Since(begun))
 			}
-			if _, err := start(ctx, command); want > 0 && notStarted(err) {
+			if _, err := runWithStartRetry(ctx, command); want > 0 && failsForEveryPacket(err) {
 				t.Errorf("%v: an interrupted start ends the worker: %v", cause, err)
 			}
 		})
@@ -152,7 +152,7 @@ func TestForwardedRequestEndsWithTheKill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kill, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		h := endedBy(kill, func(ctx context.Context, _ *client.Delivery) error {
+		h := withCancelOn(kill, func(ctx context.Context, _ *client.Delivery) error {
 			<-ctx.Done()
 			return ctx.Err()
 		})
@@ -164,8 +164,8 @@ func TestForwardedRequestEndsWithTheKill(t *testing.T) {
 
 func TestHeadersFromFlagsAndFiles(t *testing.T) {
 	o := forwardOptions{headers: []string{"A: 1", "@" + file(t, "headers", "a : 2\r\n\nB: x:y\n")}}
-	if err := o.readHeaders(); err != nil || fmt.Sprint(o.to.Header) != "map[A:[1 2] B:[x:y]]" {
-		t.Errorf("%v, %v", o.to.Header, err)
+	if err := o.readHeaders(); err != nil || fmt.Sprint(o.config.Header) != "map[A:[1 2] B:[x:y]]" {
+		t.Errorf("%v, %v", o.config.Header, err)
 	}
 	for _, bad := range []string{"", ": x", "x", "@" + t.TempDir()} {
 		if o.headers = []string{bad}; o.readHeaders() == nil {

@@ -5,18 +5,18 @@ import (
 	"fmt"
 )
 
-// noteVariant says that a worker gets no packets because its group has no such variant: a name that is misspelt would else
+// warnUnknownVariant says that a worker gets no packets because its group has no such variant: a name that is misspelt would else
 // look like a group without packets. What cannot be found out is left to the work itself.
-func noteVariant(ctx context.Context, s Streams, addr, group, variant string) {
+func warnUnknownVariant(ctx context.Context, s Streams, addr, group, variant string) {
 	if variant == "" {
 		return
 	}
-	n, err := look(ctx, s, addr)
+	n, err := connect(ctx, s, addr)
 	if err != nil {
 		return
 	}
 	defer n.close()
-	g, err := groupNamed(ctx, n, group)
+	g, err := fetchGroup(ctx, n, group)
 	if has := g.GetSettings().GetVariant(); err == nil && has != variant {
 		if has == "" {
 			has = "none"

@@ -18,16 +18,16 @@ const workersPage = 1000
 
 // runWorkers lists the workers of the whole cluster, page after page.
 func runWorkers(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("workers")
+	fs, output := newFlagSet("workers")
 	addr := addrFlag(fs)
 	group := fs.String("group", "", "`group` whose workers are listed (default: all groups)")
-	if err := parse(s, fs, args, "workers [--group G] [flags]"); err != nil {
+	if err := parseFlags(s, fs, args, "workers [--group G] [flags]"); err != nil {
 		return helped(err)
 	}
 	if fs.NArg() > 0 {
 		return usagef("workers: unknown argument %q: name a group with --group", fs.Arg(0))
 	}
-	n, err := look(ctx, s, *addr)
+	n, err := connect(ctx, s, *addr)
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func runWorkers(ctx context.Context, s Streams, args []string) error {
 }
 
 func printWorkers(w io.Writer, r *waystationv1.ListWorkersResponse, now time.Time) error {
-	return table(w, func(w io.Writer) {
+	return printTable(w, func(w io.Writer) {
 		fmt.Fprintf(w, "GROUP\tWORKER\tSTATE\tNODE\tSINCE\tHEARD\tHELD\tDONE\tFAILED\tRATE\tWEIGHT\tVARIANT\tVERSION\tMETADATA\n")
 		for _, x := range r.GetWorkers() {
 			state := "healthy"

@@ -15,7 +15,7 @@ import (
 // holds nobody up for long once another has opened.
 func TestBusyMachineIsKnockedAtLonger(t *testing.T) {
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
-		takes := map[string]time.Duration{"at once": 0, "soon": knockLate / 2, "slow": 4 * time.Second}
+		takes := map[string]time.Duration{"at once": 0, "soon": probeGrace / 2, "slow": 4 * time.Second}
 		after, opens := takes[addr]
 		switch {
 		case addr == "closed":
@@ -37,12 +37,12 @@ func TestBusyMachineIsKnockedAtLonger(t *testing.T) {
 		takes       time.Duration
 	}{
 		{[]string{"slow", "closed"}, []string{"slow"}, 4 * time.Second},
-		{[]string{"silent", "soon", "at once", "closed"}, []string{"soon", "at once"}, knockLate},
-		{[]string{"silent", "closed"}, nil, knockRemote},
+		{[]string{"silent", "soon", "at once", "closed"}, []string{"soon", "at once"}, probeGrace},
+		{[]string{"silent", "closed"}, nil, probeTimeout},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			begin := time.Now()
-			if got := open(t.Context(), x.addrs, dial); !slices.Equal(got, x.want) {
+			if got := reachableAddrs(t.Context(), x.addrs, dial); !slices.Equal(got, x.want) {
 				t.Errorf("of %q %q open, want %q", x.addrs, got, x.want)
 			}
 			if took := time.Since(begin); took != x.takes {

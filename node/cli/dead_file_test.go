@@ -57,18 +57,18 @@ func TestDeadFiles(t *testing.T) {
 	if r := cli(t, "", "dead", "export", "--group", "ci"); r.out != string(text) {
 		t.Errorf("to standard output: %+v, want %s", r, text)
 	}
-	n, err := look(t.Context(), Streams{Err: io.Discard}, e.Addresses.GRPC)
+	n, err := connect(t.Context(), Streams{Err: io.Discard}, e.Addresses.GRPC)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer n.close()
 	// Without a client none can be looked up: the list has the packets.
-	listed := deadExport{node: &persistent{node: n}, req: &waystationv1.ListDeadLettersRequest{Group: "ci", Packets: true}}
+	listed := deadExporter{node: &failoverConn{node: n}, req: &waystationv1.ListDeadLettersRequest{Group: "ci", Packets: true}}
 	if err := listed.write(t.Context(), io.Discard); err != nil || listed.written != 2 {
 		t.Errorf("%d dead letters from the list alone, %v", listed.written, err)
 	}
 	first, _, _ := strings.Cut(string(text), "\n")
-	var line deadLine
+	var line deadLetterLine
 	if err := json.Unmarshal([]byte(first), &line); err != nil {
 		t.Fatal(err)
 	}
@@ -120,17 +120,17 @@ func TestDeadFiles(t *testing.T) {
 	}
 }
 
-// older is a node of an older build: it lists dead letters without their packets, and no packet that was redriven or discarded
+// olderNode is a node of an olderNode build: it lists dead letters without their packets, and no packet that was redriven or discarded
 // since. Of four, the second was, and the content of the fourth is no longer kept.
-type older struct {
+type olderNode struct {
 	waystationv1.UnimplementedWaystationServer
 }
 
-func (older) DescribeCluster(context.Context, *waystationv1.DescribeClusterRequest) (*waystationv1.DescribeClusterResponse, error) {
+func (olderNode) DescribeCluster(context.Context, *waystationv1.DescribeClusterRequest) (*waystationv1.DescribeClusterResponse, error) {
 	return &waystationv1.DescribeClusterResponse{ClusterId: "c", Name: "waystation"}, nil
 }
 
-func (older) ListDeadLetters(_ context.Context, q *waystationv1.ListDeadLettersRequest) (*waystationv1.ListDeadLettersResponse, error) {
+func (olderNode) ListDeadLetters(_ context.Context, q *waystationv1.ListDeadLettersRequest) (*waystationv1.ListDeadLettersResponse, error) {
 	letter := func(n uint64) *waystationv1.DeadLetter {
 		return &waystationv1.DeadLetter{RepoId: "r", Sequence: n, Reason: "rejected", Attempts: 1}
 	}
@@ -140,7 +140,7 @@ func (older) ListDeadLetters(_ context.Context, q *waystationv1.ListDeadLettersR
 	return &waystationv1.ListDeadLettersResponse{Dead: []*waystationv1.DeadLetter{letter(3), letter(4)}}, nil
 }
 
-func (older) LookupPacket(_ context.Context, q *waystationv1.LookupPacketRequest) (*waystationv1.LookupPacketResponse, error) {
+func (olderNode) LookupPacket(_ context.Context, q *waystationv1.LookupPacketRequest) (*waystationv1.LookupPacketResponse, error) {
 	out := &waystationv1.LookupPacketResponse{Sequence: q.GetSequence()}
 	switch q.GetSequence() {
 	case 2:
@@ -155,10 +155,10 @@ func (older) LookupPacket(_ context.Context, q *waystationv1.LookupPacketRequest
 
 // TestDeadFilesOfAnOlderNode: an export goes on behind dead letters that are gone by the time they are looked up.
 func TestDeadFilesOfAnOlderNode(t *testing.T) {
-	r := cli(t, "", "dead", "export", "--group", "g", "--addr", answering(t, older{}))
+	r := cli(t, "", "dead", "export", "--group", "g", "--addr", answering(t, olderNode{}))
 	var contents []string
 	for _, text := range r.lines() {
-		var line deadLine
+		var line deadLetterLine
 		if err := json.Unmarshal([]byte(text), &line); err != nil {
 			t.Fatalf("%v: %+v", err, r)
 		}
@@ -186,7 +186,7 @@ func TestEditedDeadLetters(t *testing.T) {
 		`{"repo_id":"r","text":"gr` + "\xf6\xdf" + `e"` + where:                "not UTF-8",
 		`{"repo_id":"r","text":"x","metadata":{"a":"1","content":"2"}` + where: "",
 	} {
-		p, err := deadPacket([]byte(line), false)
+		p, err := parseDeadLetter([]byte(line), false)
 		switch {
 		case want == "" && (err != nil || p.RepoID != "r"):
 			t.Errorf("%s: %+v, %v", line, p, err)

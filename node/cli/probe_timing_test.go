@@ -45,11 +45,11 @@ func TestHungNodeHoldsNobodyUp(t *testing.T) {
 // TestHungNodeNearby: of several nodes that are found, the one that answers is asked.
 func TestHungNodeNearby(t *testing.T) {
 	e, stuck := startNode(t), hung(t)
-	found, err := targets(t.Context(), Streams{Getenv: func(string) (string, bool) { return "", false }}, "")
+	found, err := findNodes(t.Context(), Streams{Getenv: func(string) (string, bool) { return "", false }}, "")
 	if err != nil || len(found) == 0 {
 		t.Fatalf("found %v, %v", found, err)
 	}
-	n, err := lookAmong(t.Context(), []string{stuck, e.Addresses.GRPC})
+	n, err := connectFastest(t.Context(), []string{stuck, e.Addresses.GRPC})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestNobodyAnswers(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	addr := hung(t) + ",127.0.0.1:1"
-	_, err := named(ctx, addr)
+	_, err := probeNamedNodes(ctx, addr)
 	if _, ok := errors.AsType[*unreachableError](err); !ok || !strings.Contains(err.Error(), addr) {
 		t.Errorf("got %v", err)
 	}
@@ -78,11 +78,11 @@ func TestGRPCPortAskedForHTTP(t *testing.T) {
 	log.SetOutput(&said)
 	defer log.SetOutput(os.Stderr)
 	for range 50 {
-		if found := knock(t.Context(), e.Addresses.GRPC); len(found) != 1 || found[0] != e.Addresses.GRPC {
+		if found := probe(t.Context(), e.Addresses.GRPC); len(found) != 1 || found[0] != e.Addresses.GRPC {
 			t.Fatalf("found %v", found)
 		}
 	}
-	if found := knock(t.Context(), e.Addresses.HTTP); len(found) != 1 || found[0] != e.Addresses.GRPC {
+	if found := probe(t.Context(), e.Addresses.HTTP); len(found) != 1 || found[0] != e.Addresses.GRPC {
 		t.Errorf("behind the HTTP address: %v", found)
 	}
 	if said.Len() > 0 {

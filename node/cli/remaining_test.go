@@ -25,7 +25,7 @@ func scriptedMetrics(t *testing.T) (c *client.Client, set func(leader, metrics s
 	}))
 	t.Cleanup(s.Close)
 	n := startScripted(t)
-	c, err := dial(t.Context(), Streams{}, n.addr)
+	c, err := dialClient(t.Context(), Streams{}, n.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ waystation_actors_next_ready_timestamp_seconds{group="g\""} 9e+09
 func TestRestStepByStep(t *testing.T) {
 	c, set := scriptedMetrics(t)
 	var notes strings.Builder
-	r := &rest{client: c, group: `g"`, notes: &notes}
+	r := &emptyWatcher{client: c, group: `g"`, stderr: &notes}
 	for i, x := range []struct {
 		leader, metrics string
 		busy, over      bool
@@ -76,12 +76,12 @@ func TestRestStepByStep(t *testing.T) {
 		notes.Reset()
 		set(x.leader, x.metrics)
 		for range max(x.times, 1) {
-			r.none = time.Time{}
-			if r.look(t.Context(), !x.busy); r.over(time.Now().Add(time.Second)) || r.over(time.Time{}) != x.over {
+			r.emptyAt = time.Time{}
+			if r.poll(t.Context(), !x.busy); r.emptySince(time.Now().Add(time.Second)) || r.emptySince(time.Time{}) != x.over {
 				t.Fatalf("step %d: want over %v, and never for a time after the look", i, x.over)
 			}
 		}
-		if err := r.verdict(); (err == nil) != (x.verdict == "") || !strings.Contains(fmt.Sprint(err), x.verdict) {
+		if err := r.exitError(); (err == nil) != (x.verdict == "") || !strings.Contains(fmt.Sprint(err), x.verdict) {
 			t.Errorf("step %d: verdict %v", i, err)
 		}
 		if strings.Count(notes.String(), "\n") != min(len(x.note), 1) || !strings.Contains(notes.String(), x.note) {
@@ -93,25 +93,25 @@ func TestRestStepByStep(t *testing.T) {
 func TestProgressPrintsChangesOnly(t *testing.T) {
 	c, set := scriptedMetrics(t)
 	var notes strings.Builder
-	p := &progress{source: c, group: `g"`, notes: &notes, stats: func() mirror.Stats { return mirror.Stats{Forwarded: 4} }}
+	p := &mirrorProgress{source: c, group: `g"`, stderr: &notes, stats: func() mirror.Stats { return mirror.Stats{Forwarded: 4} }}
 	for metrics, want := range map[string]string{
 		metricDepth: "4 forwarded, 6 wait\n", "": "is not known", metricDelayed: time.Unix(9e9, 0).Format(time.DateTime),
 	} {
 		notes.Reset()
 		set("a", metrics)
-		p.say(t.Context())
-		if p.say(t.Context()); strings.Count(notes.String(), want) != 1 {
+		p.report(t.Context())
+		if p.report(t.Context()); strings.Count(notes.String(), want) != 1 {
 			t.Errorf("%q, want %q once", notes.String(), want)
 		}
 	}
 }
 
 func TestLeftKeepsTheEarliestTime(t *testing.T) {
-	var sum left
+	var sum remainingWork
 	for _, next := range []time.Time{{}, time.Unix(30, 0), time.Unix(20, 0), time.Unix(40, 0), {}} {
-		sum.add(left{waiting: 2, coming: 1, next: next})
+		sum.add(remainingWork{packets: 2, runnable: 1, nextReady: next})
 	}
-	if sum.waiting != 10 || sum.coming != 5 || sum.later(time.Unix(10, 0)) == "" || sum.later(time.Unix(10, 1)) != "" {
+	if sum.packets != 10 || sum.runnable != 5 || sum.delayNotice(time.Unix(10, 0)) == "" || sum.delayNotice(time.Unix(10, 1)) != "" {
 		t.Errorf("%+v", sum)
 	}
 }

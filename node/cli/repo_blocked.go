@@ -8,14 +8,14 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// blocked says what a repository waits for where its group's order policy is block.
-func blocked(repo, group string, seq uint64) string {
+// blockedLaneLine says what a repository waits for where its group's order policy is block.
+func blockedLaneLine(repo, group string, seq uint64) string {
 	name := fmt.Sprintf("--group %s --repo %s --sequence %d", shellWord(group), shellWord(repo), seq)
 	return fmt.Sprintf("%s: packets wait behind dead letter %d (--order-policy block), until `dead redrive %s` or `dead discard %s`", printable(group), seq, name, name)
 }
 
 // unpark has a repository take packets again whose actor was stopped.
-func unpark(ctx context.Context, s Streams, n *node, repo, output string) error {
+func unpark(ctx context.Context, s Streams, n *nodeConn, repo, output string) error {
 	answer, err := call(ctx, n, n.UnparkRepository, &waystationv1.UnparkRepositoryRequest{RepoId: repo})
 	if err != nil {
 		return err
@@ -29,20 +29,20 @@ func unpark(ctx context.Context, s Streams, n *node, repo, output string) error 
 	case answer.GetUnparked() && output != "json":
 		fmt.Fprintf(s.Out, "takes packets again: %s\n", printable(repo))
 	case !answer.GetUnparked() && output == "json":
-		return errSilent
+		return errReported
 	case !answer.GetUnparked():
 		fmt.Fprintf(s.Out, "not stopped: %s takes packets\n", printable(repo))
-		if err := setAside(ctx, s, n, repo); err != nil {
+		if err := printParkedGroups(ctx, s, n, repo); err != nil {
 			return err
 		}
-		return errSilent
+		return errReported
 	}
 	return nil
 }
 
-// setAside names the groups that have packets of a repository as dead letters because their order policy is park: who
+// printParkedGroups names the groups that have packets of a repository as dead letters because their order policy is park: who
 // wants these back may have tried --unpark.
-func setAside(ctx context.Context, s Streams, n *node, repo string) error {
+func printParkedGroups(ctx context.Context, s Streams, n *nodeConn, repo string) error {
 	groups, err := call(ctx, n, n.ListGroups, &waystationv1.ListGroupsRequest{})
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func setAside(ctx context.Context, s Streams, n *node, repo string) error {
 // whyWaiting says why a group has not settled a repository's newest packet yet, as far as the cluster knows.
 func whyWaiting(ctx context.Context, s Streams, addr, repo, group string) string {
 	const unknown = "the packet runs if it was accepted"
-	n, err := look(ctx, s, addr)
+	n, err := connect(ctx, s, addr)
 	if err != nil {
 		return unknown
 	}
@@ -79,7 +79,7 @@ func whyWaiting(ctx context.Context, s Streams, addr, repo, group string) string
 		switch {
 		case g.GetGroup() != group || g.GetWaiting() == 0:
 		case g.GetStatus() != nil || g.GetBlockedBy() != 0:
-			return laneLine(repo, g)
+			return laneStatusLine(repo, g)
 		case g.GetReadyAt() != nil:
 			return fmt.Sprintf("the repository waits until %s for a delivery time or the end of a back-off", localTime(g.GetReadyAt()))
 		case g.GetLeasedUntil() == nil:

@@ -35,17 +35,17 @@ func TestSeveralClustersOnOneMachine(t *testing.T) {
 func TestNodesOfOneCluster(t *testing.T) {
 	a, b, usual := hung(t), hung(t), hung(t)
 	for name, x := range map[string]struct {
-		near []nearNode
+		near []localNode
 		want []string
 	}{
-		"one cluster":           {[]nearNode{{a, "id", "n", "/a"}, {b, "id", "n", "/b"}}, []string{a, b}},
-		"one that is gone":      {[]nearNode{{a, "id", "n", "/a"}, {nobodys(t), "other", "n", "/b"}}, []string{a}},
+		"one cluster":           {[]localNode{{a, "id", "n", "/a"}, {b, "id", "n", "/b"}}, []string{a, b}},
+		"one that is gone":      {[]localNode{{a, "id", "n", "/a"}, {nobodys(t), "other", "n", "/b"}}, []string{a}},
 		"none":                  {nil, []string{usual}},
-		"none that runs":        {[]nearNode{{nobodys(t), "other", "n", "/b"}}, []string{usual}},
-		"two clusters":          {[]nearNode{{a, "id", "n", "/a"}, {b, "other", "n", "/b"}}, nil},
-		"one of an older build": {[]nearNode{{a, "id", "n", "/a"}, {b, "", "n", "/b"}}, []string{a, b}},
+		"none that runs":        {[]localNode{{nobodys(t), "other", "n", "/b"}}, []string{usual}},
+		"two clusters":          {[]localNode{{a, "id", "n", "/a"}, {b, "other", "n", "/b"}}, nil},
+		"one of an older build": {[]localNode{{a, "id", "n", "/a"}, {b, "", "n", "/b"}}, []string{a, b}},
 	} {
-		got, err := choose(t.Context(), x.near, usual)
+		got, err := chooseLocalCluster(t.Context(), x.near, usual)
 		slices.Sort(x.want)
 		if !slices.Equal(got, x.want) || (err != nil) != (x.want == nil) {
 			t.Errorf("%s: %v, %v", name, got, err)

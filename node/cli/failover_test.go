@@ -19,13 +19,13 @@ import (
 	"github.com/waystation/waystation/node/backup"
 )
 
-func persistAt(t *testing.T, n *scriptedNode, notes io.Writer) *persistent {
+func persistAt(t *testing.T, n *scriptedNode, notes io.Writer) *failoverConn {
 	t.Helper()
-	first, err := lookAmong(t.Context(), []string{n.addr})
+	first, err := connectFastest(t.Context(), []string{n.addr})
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := persist(t.Context(), first, notes, "test")
+	p := newFailoverConn(t.Context(), first, notes, "test")
 	t.Cleanup(p.close)
 	return p
 }
@@ -40,8 +40,8 @@ func TestPersistentMovesOn(t *testing.T) {
 	p := persistAt(t, a, &notes)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	_, err := callAgain(ctx, p, waystationv1.WaystationClient.ListGroups, &waystationv1.ListGroupsRequest{}, time.Minute)
-	if err != nil || !slices.Equal(p.others, []string{a.addr, b.addr, third}) || p.said || !p.since.IsZero() || strings.Count(notes.String(), "\n") != 1 {
+	_, err := callWithFailover(ctx, p, waystationv1.WaystationClient.ListGroups, &waystationv1.ListGroupsRequest{}, time.Minute)
+	if err != nil || !slices.Equal(p.addrs, []string{a.addr, b.addr, third}) || p.outageReported || !p.unavailableSince.IsZero() || strings.Count(notes.String(), "\n") != 1 {
 		t.Errorf("%v: %+v, notes %q", err, p, notes.String())
 	}
 }
@@ -66,14 +66,14 @@ func TestPersistentGivesUp(t *testing.T) {
 		"patient for ever": {refused.Err(), true, 0, time.Hour, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := &persistent{node: &node{addr: "127.0.0.1:0"}, notes: io.Discard, reached: x.reached, patience: x.patience}
+			p := &failoverConn{node: &nodeConn{addr: "127.0.0.1:0"}, stderr: io.Discard, reached: x.reached, maxUnavailable: x.patience}
 			if x.since > 0 {
-				p.stuck(x.err)
+				p.unavailableTooLong(x.err)
 				time.Sleep(x.since)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 1700*time.Millisecond)
 			defer cancel()
-			_, err := callAgain(ctx, p, func(waystationv1.WaystationClient, context.Context, int, ...grpc.CallOption) (int, error) {
+			_, err := callWithFailover(ctx, p, func(waystationv1.WaystationClient, context.Context, int, ...grpc.CallOption) (int, error) {
 				return 0, x.err
 			}, 0, time.Second)
 			_, unreachable := errors.AsType[*unreachableError](err)

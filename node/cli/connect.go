@@ -26,24 +26,24 @@ import (
 )
 
 const (
-	// knockRemote is how long a node may take to answer, and a port to open, knockLate
+	// probeTimeout is how long a node may take to answer, and a port to open, knockLate
 	// how long after another one has.
-	knockRemote = 5 * time.Second
-	knockLate   = time.Second
-	// callLimit is how long one answer may take.
-	callLimit = 15 * time.Second
+	probeTimeout = 5 * time.Second
+	probeGrace   = time.Second
+	// callTimeout is how long one answer may take.
+	callTimeout = 15 * time.Second
 )
 
-// noAnswer is said of a node whose port opens, which it does at the beginning of a start.
-const noAnswer = "it takes connections and does not answer: the node is still starting, waits for others of its cluster, or hangs; see its log, or try again in a moment"
+// noResponseHint is said of a node whose port opens, which it does at the beginning of a start.
+const noResponseHint = "it takes connections and does not answer: the node is still starting, waits for others of its cluster, or hangs; see its log, or try again in a moment"
 
 func addrFlag(fs *pflag.FlagSet) *string {
 	return fs.String("addr", "", "gRPC `address` of a node, or several with commas; an HTTP address does too (default: WAYSTATION_ADDR, else the nodes of this machine)")
 }
 
-// named finds which of the named nodes answer, and asks them all at once: one that is
+// probeNamedNodes finds which of the probeNamedNodes nodes answer, and asks them all at once: one that is
 // gone, or that hangs, holds nobody up for long once another has answered.
-func named(ctx context.Context, addr string) ([]string, error) {
+func probeNamedNodes(ctx context.Context, addr string) ([]string, error) {
 	var parts []string
 	for part := range strings.SplitSeq(addr, ",") {
 		part = strings.TrimSpace(part)
@@ -53,29 +53,29 @@ func named(ctx context.Context, addr string) ([]string, error) {
 		}
 		parts = append(parts, config.Unzoned(part))
 	}
-	found := askAll(ctx, len(parts), func(ctx context.Context, i int) []string { return knock(ctx, parts[i]) })
+	found := probeAll(ctx, len(parts), func(ctx context.Context, i int) []string { return probe(ctx, parts[i]) })
 	if len(found) == 0 {
 		why := "is a node running there?"
-		if len(open(ctx, parts, connect)) > 0 {
-			why = noAnswer
+		if len(reachableAddrs(ctx, parts, dialNode)) > 0 {
+			why = noResponseHint
 		}
 		return nil, &unreachableError{fmt.Sprintf("could not reach %s%s: %s", addr, proxyHint(parts...), why)}
 	}
 	return found, nil
 }
 
-// askAll asks n at the same time, knockRemote long, or knockLate from the first that
+// probeAll asks n at the same time, knockRemote long, or knockLate from the first that
 // answers on, and returns their answers in order.
-func askAll(ctx context.Context, n int, ask func(ctx context.Context, i int) []string) []string {
-	ctx, cancel := context.WithTimeout(ctx, knockRemote)
+func probeAll(ctx context.Context, n int, ask func(ctx context.Context, i int) []string) []string {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var late *time.Timer
 	answers := make([][]string, n)
-	forEach(ctx, n, func(ctx context.Context, i int) {
+	inParallel(ctx, n, func(ctx context.Context, i int) {
 		answers[i] = ask(ctx, i)
 	}, func(i int) {
 		if len(answers[i]) > 0 && late == nil {
-			late = time.AfterFunc(knockLate, cancel)
+			late = time.AfterFunc(probeGrace, cancel)
 		}
 	})
 	if late != nil {
@@ -84,9 +84,9 @@ func askAll(ctx context.Context, n int, ask func(ctx context.Context, i int) []s
 	return slices.Concat(answers...)
 }
 
-// forEach calls do for 0 to n-1 at the same time, and done, one call after the other,
+// inParallel calls do for 0 to n-1 at the same time, and done, one call after the other,
 // as each ends. It returns once all have.
-func forEach(ctx context.Context, n int, do func(ctx context.Context, i int), done func(i int)) {
+func inParallel(ctx context.Context, n int, do func(ctx context.Context, i int), done func(i int)) {
 	ended := make(chan int)
 	for i := range n {
 		go func() {
@@ -99,28 +99,28 @@ func forEach(ctx context.Context, n int, do func(ctx context.Context, i int), do
 	}
 }
 
-// knock returns the gRPC addresses behind addr: those of the cluster, if it is a
+// probe returns the gRPC addresses behind addr: those of the cluster, if it is a
 // node's HTTP address and not its gRPC one, and none if nobody answers.
-func knock(ctx context.Context, addr string) []string {
-	conn, err := connect(ctx, "tcp", addr)
+func probe(ctx context.Context, addr string) []string {
+	conn, err := dialNode(ctx, "tcp", addr)
 	if err != nil {
 		return nil
 	}
 	defer conn.Close()
-	behind, spoken := clusterTargets(ctx, conn, addr)
+	behind, spoken := clusterAddrsOverHTTP(ctx, conn, addr)
 	if !spoken {
 		return nil
 	}
 	if len(behind) > 0 {
-		return open(ctx, behind, connect)
+		return reachableAddrs(ctx, behind, dialNode)
 	}
 	return []string{addr}
 }
 
-// clusterTargets asks over a new connection for the gRPC addresses of a cluster, as
+// clusterAddrsOverHTTP asks over a new connection for the gRPC addresses of a cluster, as
 // HTTP is asked. It returns none when HTTP is not what is spoken there: a gRPC port
 // begins by itself, and in another way. spoken says whether anybody said anything.
-func clusterTargets(ctx context.Context, conn net.Conn, addr string) (found []string, spoken bool) {
+func clusterAddrsOverHTTP(ctx context.Context, conn net.Conn, addr string) (found []string, spoken bool) {
 	if until, ok := ctx.Deadline(); ok {
 		_ = conn.SetDeadline(until) // shows in what follows
 	}
@@ -159,11 +159,11 @@ func clusterTargets(ctx context.Context, conn net.Conn, addr string) (found []st
 	return found, true
 }
 
-// open returns the addresses whose port opens, in their order, and asks them all at
+// reachableAddrs returns the addresses whose port opens, in their order, and asks them all at
 // once: most of them are near. On a busy machine even a near one takes its time, so
 // the short limit of the others begins when the first has opened.
-func open(ctx context.Context, addrs []string, dial func(ctx context.Context, network, addr string) (net.Conn, error)) []string {
-	return askAll(ctx, len(addrs), func(ctx context.Context, i int) []string {
+func reachableAddrs(ctx context.Context, addrs []string, dial func(ctx context.Context, network, addr string) (net.Conn, error)) []string {
+	return probeAll(ctx, len(addrs), func(ctx context.Context, i int) []string {
 		conn, err := dial(ctx, "tcp", addrs[i])
 		if err != nil {
 			return nil
@@ -173,9 +173,9 @@ func open(ctx context.Context, addrs []string, dial func(ctx context.Context, ne
 	})
 }
 
-// dial makes a client of the nodes that answer.
-func dial(ctx context.Context, s Streams, addr string, opts ...client.Option) (*client.Client, error) {
-	found, err := targets(ctx, s, addr)
+// dialClient makes a client of the nodes that answer.
+func dialClient(ctx context.Context, s Streams, addr string, opts ...client.Option) (*client.Client, error) {
+	found, err := findNodes(ctx, s, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -183,58 +183,58 @@ func dial(ctx context.Context, s Streams, addr string, opts ...client.Option) (*
 	if err != nil {
 		return nil, err
 	}
-	wait, cancel := context.WithTimeout(ctx, callLimit)
+	wait, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if err := c.WaitReady(wait); err != nil {
 		_ = c.Close() // nothing was sent yet
 		if errors.Is(err, context.DeadlineExceeded) {
-			err = errors.New(noAnswer)
+			err = errors.New(noResponseHint)
 		}
 		return nil, &unreachableError{fmt.Sprintf("could not reach %s%s: %v", strings.Join(found, ","), proxyHint(found...), err)}
 	}
 	return c, nil
 }
 
-// node is a connection for calls that only look.
-type node struct {
+// nodeConn is a connection for calls that only look.
+type nodeConn struct {
 	waystationv1.WaystationClient
 	conn *grpc.ClientConn
 	addr string
 }
 
-// look connects to the node that answers first: one that hangs takes connections
+// connect connects to the node that answers first: one that hangs takes connections
 // too, and says nothing on them. The caller closes it.
-func look(ctx context.Context, s Streams, addr string) (*node, error) {
-	found, err := targets(ctx, s, addr)
+func connect(ctx context.Context, s Streams, addr string) (*nodeConn, error) {
+	found, err := findNodes(ctx, s, addr)
 	if err != nil {
 		return nil, err
 	}
-	return lookAmong(ctx, found)
+	return connectFastest(ctx, found)
 }
 
-func lookAmong(ctx context.Context, found []string) (*node, error) {
+func connectFastest(ctx context.Context, found []string) (*nodeConn, error) {
 	conns := make([]*grpc.ClientConn, 0, len(found))
 	for _, a := range found {
 		conn, err := grpc.NewClient("passthrough:///"+strings.ReplaceAll(a, "%", "%25"), grpc.WithTransportCredentials(insecure.NewCredentials()),
 			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)))
 		if err != nil {
-			closeBut(conns, -1)
+			closeAllExcept(conns, -1)
 			return nil, usagef("--addr %q: %v", a, err)
 		}
 		conns = append(conns, conn)
 	}
-	at := fastest(ctx, conns)
-	closeBut(conns, at)
-	return &node{WaystationClient: waystationv1.NewWaystationClient(conns[at]), conn: conns[at], addr: found[at]}, nil
+	at := firstReady(ctx, conns)
+	closeAllExcept(conns, at)
+	return &nodeConn{WaystationClient: waystationv1.NewWaystationClient(conns[at]), conn: conns[at], addr: found[at]}, nil
 }
 
-// fastest returns the connection that is ready first, or the first one if none is
+// firstReady returns the connection that is ready first, or the first one if none is
 // within a while: a call over it says why not.
-func fastest(ctx context.Context, conns []*grpc.ClientConn) int {
-	ctx, cancel := context.WithTimeout(ctx, knockRemote)
+func firstReady(ctx context.Context, conns []*grpc.ClientConn) int {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	at := -1
-	forEach(ctx, len(conns), func(ctx context.Context, i int) {
+	inParallel(ctx, len(conns), func(ctx context.Context, i int) {
 		conns[i].Connect()
 		for state := conns[i].GetState(); state != connectivity.Ready && conns[i].WaitForStateChange(ctx, state); {
 			state = conns[i].GetState()
@@ -248,7 +248,7 @@ func fastest(ctx context.Context, conns []*grpc.ClientConn) int {
 	return max(at, 0)
 }
 
-func closeBut(conns []*grpc.ClientConn, at int) {
+func closeAllExcept(conns []*grpc.ClientConn, at int) {
 	for i, c := range conns {
 		if i != at {
 			_ = c.Close() // nothing was sent on it
@@ -256,10 +256,10 @@ func closeBut(conns []*grpc.ClientConn, at int) {
 	}
 }
 
-// lookAt is look for a command about one thing, which its only argument names. It
+// parseAndConnect is look for a command about one thing, which its only argument names. It
 // parses args into fs, which has --addr; want says what the argument has to be.
-func lookAt(ctx context.Context, s Streams, fs *pflag.FlagSet, args []string, usageLine, want string) (n *node, arg string, err error) {
-	if err := parse(s, fs, args, usageLine); err != nil {
+func parseAndConnect(ctx context.Context, s Streams, fs *pflag.FlagSet, args []string, usageLine, want string) (n *nodeConn, arg string, err error) {
+	if err := parseFlags(s, fs, args, usageLine); err != nil {
 		return nil, "", err
 	}
 	if fs.NArg() != 1 {
@@ -269,34 +269,34 @@ func lookAt(ctx context.Context, s Streams, fs *pflag.FlagSet, args []string, us
 	if err != nil {
 		return nil, "", fmt.Errorf("%s: %w", fs.Name(), err)
 	}
-	n, err = look(ctx, s, addr)
+	n, err = connect(ctx, s, addr)
 	return n, fs.Arg(0), err
 }
 
-func (n *node) close() { _ = n.conn.Close() } // nothing is left to be sent
+func (n *nodeConn) close() { _ = n.conn.Close() } // nothing is left to be sent
 
 // call makes one call within its limit, and its failure fit to be read.
-func call[Q, A any](ctx context.Context, n *node, do func(context.Context, Q, ...grpc.CallOption) (A, error), req Q) (A, error) {
-	limited, cancel := context.WithTimeout(ctx, callLimit)
+func call[Q, A any](ctx context.Context, n *nodeConn, do func(context.Context, Q, ...grpc.CallOption) (A, error), req Q) (A, error) {
+	limited, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	answer, err := do(limited, req)
 	if err != nil && errors.Is(limited.Err(), context.DeadlineExceeded) {
-		return answer, &unreachableError{fmt.Sprintf("could not reach %s%s: %s", n.addr, proxyHint(n.addr), noAnswer)}
+		return answer, &unreachableError{fmt.Sprintf("could not reach %s%s: %s", n.addr, proxyHint(n.addr), noResponseHint)}
 	}
-	return answer, explain(err, n.addr)
+	return answer, explainRPCError(err, n.addr)
 }
 
-// refusal is the answer no to a command that was given as it should be, although the
+// asFailure is the answer no to a command that was given as it should be, although the
 // node calls it a wrong argument.
-func refusal(err error) error {
+func asFailure(err error) error {
 	if usage, ok := errors.AsType[*usageError](err); ok {
 		return errors.New(usage.message)
 	}
 	return err
 }
 
-// explain makes a call's failure fit to be read.
-func explain(err error, addr string) error {
+// explainRPCError makes a call's failure fit to be read.
+func explainRPCError(err error, addr string) error {
 	if err == nil {
 		return nil
 	}

@@ -20,9 +20,9 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// deadLine is one dead letter in a file: the packet, and why it is dead. What an
+// deadLetterLine is one dead letter in a file: the packet, and why it is dead. What an
 // import needs is the packet alone.
-type deadLine struct {
+type deadLetterLine struct {
 	RepoID          string            `json:"repo_id"`
 	PacketID        string            `json:"packet_id,omitempty"`
 	Content         []byte            `json:"content"`
@@ -55,18 +55,18 @@ type failureLine struct {
 	WorkerVersion string    `json:"worker_version,omitempty"`
 }
 
-// mostLine bounds a line of such a file: the largest packet in base64, and the rest.
-const mostLine = 16 << 20
+// maxLineBytes bounds a line of such a file: the largest packet in base64, and the rest.
+const maxLineBytes = 16 << 20
 
 func runDeadExport(ctx context.Context, s Streams, args []string) error {
-	fs, _ := flags("dead export")
+	fs, _ := newFlagSet("dead export")
 	addr := addrFlag(fs)
 	req := &waystationv1.ListDeadLettersRequest{Limit: 1000, Packets: true}
 	fs.StringVar(&req.Group, "group", "", "`group` whose dead letters are written (required)")
 	fs.StringVar(&req.RepoId, "repo", "", "`repository`: only its")
-	fs.StringVar(&req.Reason, "reason", "", "`reason`: "+reasons)
+	fs.StringVar(&req.Reason, "reason", "", "`reason`: "+deadReasons)
 	age := ageFlags(fs)
-	if err := parse(s, fs, args, "dead export --group G [flags] [FILE|-]"); err != nil {
+	if err := parseFlags(s, fs, args, "dead export --group G [flags] [FILE|-]"); err != nil {
 		return helped(err)
 	}
 	if req.GetGroup() == "" || fs.NArg() > 1 {
@@ -76,41 +76,41 @@ func runDeadExport(ctx context.Context, s Streams, args []string) error {
 	if req.Since, req.Until, err = age(); err != nil {
 		return err
 	}
-	c, err := dial(ctx, s, *addr)
+	c, err := dialClient(ctx, s, *addr)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	n, err := look(ctx, s, *addr)
+	n, err := connect(ctx, s, *addr)
 	if err != nil {
 		return err
 	}
-	p := persist(ctx, n, s.Err, "dead export")
+	p := newFailoverConn(ctx, n, s.Err, "dead export")
 	defer p.close()
 	about, err := c.Cluster(ctx)
 	if err != nil {
 		return err
 	}
-	x := deadExport{client: c, node: p, req: req, cluster: about.ClusterID}
+	x := deadExporter{client: c, node: p, req: req, cluster: about.ClusterID}
 	name := fs.Arg(0)
 	if name == "" || name == "-" {
 		err = x.write(ctx, s.Out)
 	} else {
-		err = newFile(name, func(w io.Writer) error { return x.write(ctx, w) })
+		err = writeNewFile(name, func(w io.Writer) error { return x.write(ctx, w) })
 	}
 	if err != nil {
 		return fmt.Errorf("dead export: %w", err)
 	}
 	fmt.Fprintf(s.Err, "exported: %d\n", x.written)
-	if x.gone > 0 {
-		return fmt.Errorf("dead export: the content of %d dead letters is no longer kept", x.gone)
+	if x.missingContent > 0 {
+		return fmt.Errorf("dead export: the content of %d dead letters is no longer kept", x.missingContent)
 	}
 	return nil
 }
 
-// newFile has a file written that must not be there yet, and that is whole if it is
+// writeNewFile has a file written that must not be there yet, and that is whole if it is
 // there afterwards.
-func newFile(name string, write func(io.Writer) error) (err error) {
+func writeNewFile(name string, write func(io.Writer) error) (err error) {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
@@ -133,23 +133,23 @@ func newFile(name string, write func(io.Writer) error) (err error) {
 	return f.Sync()
 }
 
-// deadExport writes dead letters as lines of JSON.
-type deadExport struct {
-	client        *client.Client
-	node          *persistent
-	req           *waystationv1.ListDeadLettersRequest
-	cluster       string
-	written, gone int
+// deadExporter writes dead letters as lines of JSON.
+type deadExporter struct {
+	client                  *client.Client
+	node                    *failoverConn
+	req                     *waystationv1.ListDeadLettersRequest
+	cluster                 string
+	written, missingContent int
 }
 
-func (x *deadExport) write(ctx context.Context, w io.Writer) error {
+func (x *deadExporter) write(ctx context.Context, w io.Writer) error {
 	for {
-		page, err := callAgain(ctx, x.node, waystationv1.WaystationClient.ListDeadLetters, x.req, callLimit)
+		page, err := callWithFailover(ctx, x.node, waystationv1.WaystationClient.ListDeadLetters, x.req, callTimeout)
 		if err != nil {
 			return err
 		}
 		for _, d := range page.GetDead() {
-			if err := x.one(ctx, w, d); err != nil {
+			if err := x.writeLetter(ctx, w, d); err != nil {
 				return err
 			}
 		}
@@ -160,12 +160,12 @@ func (x *deadExport) write(ctx context.Context, w io.Writer) error {
 	}
 }
 
-func (x *deadExport) one(ctx context.Context, w io.Writer, d *waystationv1.DeadLetter) error {
-	p := packetOf(d.GetPacket())
+func (x *deadExporter) writeLetter(ctx context.Context, w io.Writer, d *waystationv1.DeadLetter) error {
+	p := packetFromProto(d.GetPacket())
 	if p == nil { // it is gone, or a node of an older build has it, which lists no packets
 		info, err := x.client.Lookup(ctx, d.GetRepoId(), d.GetSequence())
 		if client.ErrorCode(err) == client.CodeNotFound || err == nil && info.Packet == nil {
-			x.gone++
+			x.missingContent++
 			return nil
 		}
 		if err != nil {
@@ -173,7 +173,7 @@ func (x *deadExport) one(ctx context.Context, w io.Writer, d *waystationv1.DeadL
 		}
 		p = &info.Packet.Packet
 	}
-	line := deadLine{
+	line := deadLetterLine{
 		RepoID: d.GetRepoId(), PacketID: p.PacketID, Content: p.Content, ContentEncoding: p.ContentEncoding.String(), Metadata: p.Metadata,
 		Priority: p.Priority.String(), Kind: p.Kind, CreatedAt: p.CreatedAt, Traceparent: p.Traceparent,
 		ClusterID: x.cluster, Group: x.req.GetGroup(), Sequence: d.GetSequence(), Reason: d.GetReason(),
@@ -187,8 +187,8 @@ func (x *deadExport) one(ctx context.Context, w io.Writer, d *waystationv1.DeadL
 	return printJSON(w, line)
 }
 
-// packetOf is what a file of dead letters has of a packet; nil: there is none.
-func packetOf(p *waystationv1.CodePacket) *client.Packet {
+// packetFromProto is what a file of dead letters has of a packet; nil: there is none.
+func packetFromProto(p *waystationv1.CodePacket) *client.Packet {
 	if p == nil {
 		return nil
 	}
@@ -203,10 +203,10 @@ func packetOf(p *waystationv1.CodePacket) *client.Packet {
 }
 
 func runDeadImport(ctx context.Context, s Streams, args []string) error {
-	fs, output := flags("dead import")
+	fs, output := newFlagSet("dead import")
 	addr := addrFlag(fs)
 	same := fs.Bool("same-ids", false, "send the packets under the ids that they had; else each has one made of where it was a dead letter, so that no id from before stands in its way and importing a file twice does nothing more")
-	if err := parse(s, fs, args, "dead import [flags] FILE|-"); err != nil {
+	if err := parseFlags(s, fs, args, "dead import [flags] FILE|-"); err != nil {
 		return helped(err)
 	}
 	if fs.NArg() != 1 {
@@ -221,15 +221,15 @@ func runDeadImport(ctx context.Context, s Streams, args []string) error {
 		defer f.Close()
 		in = f
 	}
-	c, err := dial(ctx, s, *addr, client.WithRetry(retryWithin(sendLimit)), (&refusals{notes: s.Err, name: "dead import"}).option())
+	c, err := dialClient(ctx, s, *addr, client.WithRetry(retryWithin(sendTimeout)), (&refusalNotifier{stderr: s.Err, command: "dead import"}).option())
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	doubtful := 0
-	err = (&sender{client: c, output: *output, out: s.Out, notes: s.Err}).run(ctx, func(yield func(item) bool) {
+	err = (&sender{client: c, output: *output, out: s.Out, stderr: s.Err}).run(ctx, func(yield func(packetInput) bool) {
 		n := 0
-		for x := range deadLines(in, *same, &doubtful) {
+		for x := range deadLetterInputs(in, *same, &doubtful) {
 			if n++; !yield(x) {
 				return
 			}
@@ -245,11 +245,11 @@ func runDeadImport(ctx context.Context, s Streams, args []string) error {
 	return err
 }
 
-// deadLines are the packets of a file of dead letters. doubtful counts those that are server.Unconfirmed.
-func deadLines(in io.Reader, sameIDs bool, doubtful *int) iter.Seq[item] {
-	return func(yield func(item) bool) {
+// deadLetterInputs are the packets of a file of dead letters. doubtful counts those that are server.Unconfirmed.
+func deadLetterInputs(in io.Reader, sameIDs bool, doubtful *int) iter.Seq[packetInput] {
+	return func(yield func(packetInput) bool) {
 		lines := bufio.NewScanner(in)
-		lines.Buffer(nil, mostLine)
+		lines.Buffer(nil, maxLineBytes)
 		n := 0
 		for lines.Scan() {
 			n++
@@ -257,17 +257,17 @@ func deadLines(in io.Reader, sameIDs bool, doubtful *int) iter.Seq[item] {
 			if len(text) == 0 {
 				continue
 			}
-			p, err := deadPacket(text, sameIDs)
+			p, err := parseDeadLetter(text, sameIDs)
 			var why struct{ Reason string }
 			if err == nil && json.Unmarshal(text, &why) == nil && why.Reason == server.Unconfirmed {
 				*doubtful++
 			}
-			if !yield(item{fmt.Sprintf("line %d", n), func() (client.Packet, error) { return p, err }}) {
+			if !yield(packetInput{fmt.Sprintf("line %d", n), func() (client.Packet, error) { return p, err }}) {
 				return
 			}
 		}
 		if err := lines.Err(); err != nil {
-			yield(item{fmt.Sprintf("line %d", n+1), func() (client.Packet, error) { return client.Packet{}, err }})
+			yield(packetInput{fmt.Sprintf("line %d", n+1), func() (client.Packet, error) { return client.Packet{}, err }})
 		}
 	}
 }
@@ -297,11 +297,11 @@ func checkFields(line []byte) error {
 	return err
 }
 
-func deadPacket(text []byte, sameID bool) (client.Packet, error) {
+func parseDeadLetter(text []byte, sameID bool) (client.Packet, error) {
 	if !utf8.Valid(text) { // the decoder would replace what is not
 		return client.Packet{}, errors.New("is not UTF-8: save the file as UTF-8")
 	}
-	var line deadLine
+	var line deadLetterLine
 	in := json.NewDecoder(bytes.NewReader(text))
 	in.DisallowUnknownFields() // a slip in a name would leave the content empty
 	err := in.Decode(&line)
@@ -321,7 +321,7 @@ func deadPacket(text []byte, sameID bool) (client.Packet, error) {
 		if len(line.Content) > 0 {
 			return client.Packet{}, errors.New("has both content and text: leave one of them out")
 		}
-		if _, compressed := index(line.ContentEncoding, "gzip", "zstd"); compressed {
+		if _, compressed := indexFold(line.ContentEncoding, "gzip", "zstd"); compressed {
 			return client.Packet{}, fmt.Errorf("text is not compressed with %s: remove content_encoding", line.ContentEncoding)
 		}
 		line.Content = []byte(line.Text)
@@ -347,7 +347,7 @@ func deadPacket(text []byte, sameID bool) (client.Packet, error) {
 		if x.value == "" {
 			continue
 		}
-		i, ok := index(x.value, x.names...)
+		i, ok := indexFold(x.value, x.names...)
 		if !ok {
 			return p, fmt.Errorf("%s: %q: want one of %v", x.field, x.value, x.names)
 		}

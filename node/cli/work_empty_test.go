@@ -47,10 +47,10 @@ func TestWorkSaysThatItCannot(t *testing.T) {
 	}
 	defer c.Close()
 	var notes strings.Builder
-	r := &rest{client: c, group: "ci", notes: &notes}
-	r.look(t.Context(), false)
-	r.look(t.Context(), true)
-	if strings.Count(notes.String(), "\n") != 1 || !strings.Contains(notes.String(), "see `status`") || r.over(time.Time{}) {
+	r := &emptyWatcher{client: c, group: "ci", stderr: &notes}
+	r.poll(t.Context(), false)
+	r.poll(t.Context(), true)
+	if strings.Count(notes.String(), "\n") != 1 || !strings.Contains(notes.String(), "see `status`") || r.emptySince(time.Time{}) {
 		t.Errorf("%q", notes.String())
 	}
 }

@@ -12,7 +12,7 @@ import (
 // TestRefusalsAreSaid: once for each time of more than a moment in which the relay takes nothing.
 func TestRefusalsAreSaid(t *testing.T) {
 	var notes strings.Builder
-	r := &refusals{notes: &notes, name: "send"}
+	r := &refusalNotifier{stderr: &notes, command: "send"}
 	begin := time.Now()
 	for _, x := range []struct {
 		after, delay time.Duration
@@ -26,7 +26,7 @@ func TestRefusalsAreSaid(t *testing.T) {
 		{10*time.Minute + 3*time.Second, 0, 2},  // that lasts
 		{10*time.Minute + 3500*time.Millisecond, 0, 2},
 	} {
-		r.note("acme/api", &client.Error{Message: "acme/api: the backlog is full", RetryAfter: x.delay}, begin.Add(x.after))
+		r.onRefused("acme/api", &client.Error{Message: "acme/api: the backlog is full", RetryAfter: x.delay}, begin.Add(x.after))
 		if got := strings.Count(notes.String(), "acme/api takes no packets for now, trying again: the backlog is full\n"); got != x.said {
 			t.Fatalf("after %v said %d times, want %d: %s", x.after, got, x.said, notes.String())
 		}
@@ -41,7 +41,7 @@ func TestCallNamesAFullBacklog(t *testing.T) {
 	cfg.Name, cfg.Join, cfg.Partitions, cfg.Limits.DiskReserve, cfg.Seed.BacklogPackets = "test", "none", 1, 0, 1
 	e, _ := serve(t, cfg)
 	addr := "--addr=" + e.Addresses.GRPC
-	cli(t, "", "group", "create", "g", addr).says(t, exitGood)
-	cli(t, "x", "send", "--repo", "r", addr).says(t, exitGood)
-	cli(t, "x", "call", "--repo", "r", "--group", "g", "--wait", "100ms", addr).says(t, exitNo, "backlog is full")
+	cli(t, "", "group", "create", "g", addr).says(t, exitOK)
+	cli(t, "x", "send", "--repo", "r", addr).says(t, exitOK)
+	cli(t, "x", "call", "--repo", "r", "--group", "g", "--wait", "100ms", addr).says(t, exitFailure, "backlog is full")
 }

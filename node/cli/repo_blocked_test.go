@@ -13,18 +13,18 @@ import (
 func TestHeldRepository(t *testing.T) {
 	e := startNode(t)
 	for _, policy := range []string{"block", "park"} {
-		cli(t, "", "group", "create", policy, "--order-policy", policy, "--max-attempts", "1").says(t, exitGood)
+		cli(t, "", "group", "create", policy, "--order-policy", policy, "--max-attempts", "1").says(t, exitOK)
 	}
 	for range 3 {
-		cli(t, "x", "send", "--repo", "acme/api").says(t, exitGood)
+		cli(t, "x", "send", "--repo", "acme/api").says(t, exitOK)
 	}
-	cli(t, "", "repo", "acme/api", "--unpark").says(t, exitNo, "not stopped")
+	cli(t, "", "repo", "acme/api", "--unpark").says(t, exitFailure, "not stopped")
 	for _, policy := range []string{"block", "park"} {
-		cli(t, "", "work", "--group", policy, "--max", "1", "--", "/bin/false").says(t, exitGood)
+		cli(t, "", "work", "--group", policy, "--max", "1", "--", "/bin/false").says(t, exitOK)
 	}
 	r := cli(t, "", "repo", "acme/api")
-	r.says(t, exitGood, "block: blocked since", "held by dead letter 1", "dead redrive --group block --repo acme/api --sequence 1")
-	cli(t, "", "repo", "acme/api", "--output", "json").says(t, exitGood, `"blocked_by":"1"`)
+	r.says(t, exitOK, "block: blocked since", "held by dead letter 1", "dead redrive --group block --repo acme/api --sequence 1")
+	cli(t, "", "repo", "acme/api", "--output", "json").says(t, exitOK, `"blocked_by":"1"`)
 	c, err := client.Dial(t.Context(), e.Addresses.GRPC)
 	if err != nil {
 		t.Fatal(err)
@@ -37,9 +37,9 @@ func TestHeldRepository(t *testing.T) {
 	until(t, "what is set aside", func() bool {
 		return strings.Contains(cli(t, "", "dead", "list", "--group", "park").out, "parked")
 	})
-	cli(t, "", "repo", "acme/api", "--unpark").says(t, exitNo, "not stopped", "dead redrive --group park --repo acme/api")
-	cli(t, "", "dead", "discard", "--group", "block", "--repo", "acme/api", "--sequence", "1").says(t, exitGood, "discarded: 1")
-	if r := cli(t, "", "repo", "acme/api"); r.code != exitGood || strings.Contains(r.out, "held by") {
+	cli(t, "", "repo", "acme/api", "--unpark").says(t, exitFailure, "not stopped", "dead redrive --group park --repo acme/api")
+	cli(t, "", "dead", "discard", "--group", "block", "--repo", "acme/api", "--sequence", "1").says(t, exitOK, "discarded: 1")
+	if r := cli(t, "", "repo", "acme/api"); r.code != exitOK || strings.Contains(r.out, "held by") {
 		t.Errorf("no dead letter holds it any more: %+v", r)
 	}
 }

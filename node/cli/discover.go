@@ -1,0 +1,87 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/waystation/waystation/cluster/discovery"
+	"github.com/waystation/waystation/node/config"
+)
+
+// findNodes finds the nodes that answer: those that addr or WAYSTATION_ADDR names, else those of this machine.
+func findNodes(ctx context.Context, s Streams, addr string) ([]string, error) {
+	if addr == "" {
+		addr, _ = s.Getenv(config.AddrVariable)
+	}
+	if addr == "" {
+		for _, typo := range misspeltVariables(s, config.AddrVariable) {
+			fmt.Fprintf(s.Err, "waystation: %v\n", typo)
+		}
+	}
+	if addr != "" {
+		return probeNamedNodes(ctx, addr)
+	}
+	found, err := chooseLocalCluster(ctx, localNodes(), config.Default().Listen)
+	if err == nil && len(found) == 0 {
+		err = &unreachableError{"no node found on this machine: start one with `go run ./node`, or name one with --addr HOST:PORT"}
+	}
+	return found, err
+}
+
+// localNode is a node of this machine. Its cluster is "" where a node of an older build does not say it.
+type localNode struct{ addr, cluster, name, dir string }
+
+// sameCluster says whether two nodes are of one cluster, as far as they say.
+func (n localNode) sameCluster(o localNode) bool {
+	if n.cluster == "" || o.cluster == "" {
+		return n.name == o.name
+	}
+	return n.cluster == o.cluster
+}
+
+// localNodes lists the nodes that run under this user, and those whose data folders are in the current one.
+func localNodes() (list []localNode) {
+	if home, err := discovery.OpenHome(""); err == nil { // without it there are the folders
+		for _, e := range home.Running() {
+			list = append(list, localNode{e.GRPC, e.ClusterID, e.Cluster, e.DataDir})
+		}
+	}
+	for _, e := range config.FindEndpoints(".") {
+		if !slices.ContainsFunc(list, func(n localNode) bool { return n.addr == e.Addresses.GRPC }) {
+			list = append(list, localNode{addr: e.Addresses.GRPC, name: e.Cluster, dir: e.DataDir})
+		}
+	}
+	return list
+}
+
+// chooseLocalCluster returns the addresses that answer, which must be those of one cluster: which of several is meant must not depend
+// on the current folder. Only if there is none is the node at the usual port asked.
+func chooseLocalCluster(ctx context.Context, near []localNode, usual string) ([]string, error) {
+	slices.SortFunc(near, func(a, b localNode) int { return cmp.Compare(a.addr, b.addr) })
+	addrs := make([]string, len(near))
+	for i := range near {
+		addrs[i] = near[i].addr
+	}
+	dial := (&net.Dialer{}).DialContext
+	found := reachableAddrs(ctx, addrs, dial)
+	if len(found) == 0 {
+		return reachableAddrs(ctx, []string{usual}, dial), nil
+	}
+	near = slices.DeleteFunc(near, func(n localNode) bool { return !slices.Contains(found, n.addr) })
+	var clusters []localNode
+	var which []string
+	for _, n := range near {
+		if !slices.ContainsFunc(clusters, n.sameCluster) {
+			clusters = append(clusters, n)
+			which = append(which, fmt.Sprintf("%s at %s (%s)", n.name, n.addr, n.dir))
+		}
+	}
+	if len(clusters) > 1 {
+		return nil, usagef("%d clusters run on this machine: %s: choose one with --addr or WAYSTATION_ADDR", len(clusters), strings.Join(which, ", "))
+	}
+	return found, nil
+}
