@@ -116,7 +116,7 @@ func runRestore(_ context.Context, s Streams, args []string) error {
 // expandPaths replaces ~ in folders where the shell did not, as behind an equals sign.
 func expandPaths(command string, folders []string) error {
 	for i, folder := range folders {
-		full, err := config.Path(folder)
+		full, err := config.ExpandPath(folder)
 		if err != nil {
 			return usagef("%s: %s: %v", command, folder, err)
 		}

@@ -234,13 +234,13 @@ var nonEmptyFlags = []string{"addr", "id", "order-policy", "reason", "repo", "st
 // parseFlags reads args into fs; errHelp when --help was among them.
 func parseFlags(s Streams, fs *pflag.FlagSet, args []string, usageLine string) error {
 	err := fs.ParseAll(args, func(f *pflag.Flag, value string) error {
-		if err := config.Swallowed(fs, args, f, value); err != nil {
+		if err := config.CheckMissingValue(fs, args, f, value); err != nil {
 			return err
 		}
 		if value == "" && slices.Contains(nonEmptyFlags, f.Name) {
 			return fmt.Errorf("--%s has no value: give one, or leave it out", f.Name)
 		}
-		return fs.Set(f.Name, config.FlagValue(f, value))
+		return fs.Set(f.Name, config.NormalizeFlagValue(f, value))
 	})
 	if err != nil {
 		err = config.FlagError(fs, args, err)

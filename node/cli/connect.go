@@ -51,7 +51,7 @@ func probeNamedNodes(ctx context.Context, addr string) ([]string, error) {
 		if _, _, err := net.SplitHostPort(part); err != nil {
 			return nil, usagef("--addr %q: want HOST:PORT, such as 127.0.0.1:7400", part)
 		}
-		parts = append(parts, config.Unzoned(part))
+		parts = append(parts, config.StripLoopbackZone(part))
 	}
 	found := probeAll(ctx, len(parts), func(ctx context.Context, i int) []string { return probe(ctx, parts[i]) })
 	if len(found) == 0 {

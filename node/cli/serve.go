@@ -51,7 +51,7 @@ func runServe(ctx context.Context, s Streams, args []string) error {
 	if server.AwaitDiskSpace(ctx, err, &cfg, logger) {
 		err = errors.Join(err, host.Again())
 	}
-	var wrong *config.Wrong
+	var wrong *config.SettingError
 	if errors.As(err, &wrong) {
 		return usagef("%v", err)
 	}

@@ -13,8 +13,8 @@ import (
 // of tests.
 func cgroupLimit(root string) (limit Bytes, ok bool) {
 	base := strings.TrimSuffix(root, "/") + "/sys/fs/cgroup"
-	own1, own2 := ownCgroups(strings.TrimSuffix(root, "/") + "/proc/self/cgroup")
-	for _, n := range append(limits1(base+"/memory", own1), limits2(base, own2)...) {
+	own1, own2 := processCgroups(strings.TrimSuffix(root, "/") + "/proc/self/cgroup")
+	for _, n := range append(cgroupV1Limits(base+"/memory", own1), cgroupV2Limits(base, own2)...) {
 		// Version 1 has a number near 2⁶³ where there is no limit, version 2 "max".
 		if n > 0 && n < 1<<60 && (!ok || n < limit) {
 			limit, ok = n, true
@@ -23,8 +23,8 @@ func cgroupLimit(root string) (limit Bytes, ok bool) {
 	return limit, ok
 }
 
-// ownCgroups reads the paths of this process's cgroups below the mounts of version 1's memory controller and of version 2.
-func ownCgroups(file string) (own1, own2 string) {
+// processCgroups reads the paths of this process's cgroups below the mounts of version 1's memory controller and of version 2.
+func processCgroups(file string) (own1, own2 string) {
 	data, err := os.ReadFile(file)
 	if err != nil {
 		return "", ""
@@ -43,27 +43,27 @@ func ownCgroups(file string) (own1, own2 string) {
 	return own1, own2
 }
 
-// upwards returns the folders from own up to base. In a container, base may be the container's cgroup while own is its path
+// cgroupAncestors returns the folders from own up to base. In a container, base may be the container's cgroup while own is its path
 // on the host, so that only base exists.
-func upwards(base, own string) (folders []string) {
+func cgroupAncestors(base, own string) (folders []string) {
 	for at := path.Clean("/" + own); at != "/"; at = path.Dir(at) {
 		folders = append(folders, base+at)
 	}
 	return append(folders, base)
 }
 
-// limits2 reads version 2's limits: beyond memory.max processes are killed, beyond memory.high they are slowed down.
-func limits2(base, own string) (limits []Bytes) {
-	for _, dir := range upwards(base, own) {
+// cgroupV2Limits reads version 2's limits: beyond memory.max processes are killed, beyond memory.high they are slowed down.
+func cgroupV2Limits(base, own string) (limits []Bytes) {
+	for _, dir := range cgroupAncestors(base, own) {
 		limits = append(limits, readLimit(dir+"/memory.max"), readLimit(dir+"/memory.high"))
 	}
 	return limits
 }
 
-// limits1 reads version 1's limits. The kernel itself says what holds with the cgroups above, some of which a container does
+// cgroupV1Limits reads version 1's limits. The kernel itself says what holds with the cgroups above, some of which a container does
 // not see.
-func limits1(base, own string) (limits []Bytes) {
-	for _, dir := range upwards(base, own) {
+func cgroupV1Limits(base, own string) (limits []Bytes) {
+	for _, dir := range cgroupAncestors(base, own) {
 		stat, err := os.ReadFile(dir + "/memory.stat")
 		if err != nil {
 			limits = append(limits, readLimit(dir+"/memory.limit_in_bytes"))

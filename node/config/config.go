@@ -45,7 +45,7 @@ type Config struct {
 	Limits      Limits
 	Seed        Seed
 
-	given map[string]string // where each setting came from that was made, as Wrong.From says it
+	sources map[string]string // where each setting came from that was made, as Wrong.From says it
 }
 
 // Limits bound what one node holds and takes in.
@@ -116,7 +116,7 @@ func (c *Config) JoinAddresses() []string {
 	var out []string
 	for part := range strings.SplitSeq(c.Join, ",") {
 		if part = strings.TrimSpace(part); part != "" {
-			out = append(out, Unzoned(part))
+			out = append(out, StripLoopbackZone(part))
 		}
 	}
 	return out
@@ -130,6 +130,6 @@ func (c *Config) WebhookSecretNames() []string {
 // Given says that a flag was set, by whatever means: on the command line, in the
 // environment or in the settings file.
 func (c *Config) Given(flag string) bool {
-	_, given := c.given[flag]
+	_, given := c.sources[flag]
 	return given
 }

@@ -82,7 +82,7 @@ func TestDefaultsAreTheContract(t *testing.T) {
 // TestEverySettingHasAFlag keeps a field from being added without one.
 func TestEverySettingHasAFlag(t *testing.T) {
 	c := Default()
-	flags := newSet()
+	flags := newFlagSet()
 	for _, g := range c.Groups() {
 		flags.AddFlagSet(g.Flags)
 	}
@@ -295,7 +295,7 @@ func TestMemory(t *testing.T) {
 	if n, bound := c.Memory(env("GOMEMLIMIT", "256MiB")); n != 256*MiB || !bound {
 		t.Errorf("GOMEMLIMIT: %v, %v", n, bound)
 	}
-	if n, _ := c.Memory(env("GOMEMLIMIT", "off")); n < 200*MiB || n > largest {
+	if n, _ := c.Memory(env("GOMEMLIMIT", "off")); n < 200*MiB || n > maxDefaultMemory {
 		t.Errorf("no limit: %v", n)
 	}
 	c.MemoryLimit = GiB

@@ -11,10 +11,10 @@ import (
 )
 
 // EndpointsFile is the name of the endpoints file in a data folder. What a node that
-// has stopped leaves of it is lastFile.
+// has stopped leaves of it is lastEndpointsFile.
 const (
-	EndpointsFile = "endpoints.json"
-	lastFile      = "endpoints.last.json"
+	EndpointsFile     = "endpoints.json"
+	lastEndpointsFile = "endpoints.last.json"
 )
 
 // Addresses are where a node listens, as host:port.
@@ -75,7 +75,7 @@ func readEndpoints(path string) (*Endpoints, error) {
 // LastAddresses are where the node of a data folder listened when it last ran; empty if
 // that is not known.
 func LastAddresses(dir string) Addresses {
-	for _, name := range []string{EndpointsFile, lastFile} { // the first one is left by a node that was killed
+	for _, name := range []string{EndpointsFile, lastEndpointsFile} { // the first one is left by a node that was killed
 		if e, err := readEndpoints(filepath.Join(dir, name)); err == nil {
 			return e.Addresses
 		}
@@ -90,7 +90,7 @@ func RemoveEndpoints(dir string, pid int) error {
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && e.PID != pid) {
 		return nil
 	}
-	if err := os.Rename(filepath.Join(dir, EndpointsFile), filepath.Join(dir, lastFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Rename(filepath.Join(dir, EndpointsFile), filepath.Join(dir, lastEndpointsFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove endpoints: %w", err)
 	}
 	return nil

@@ -23,14 +23,14 @@ func (c *Config) Groups() []FlagGroup {
 	}
 }
 
-func newSet() *pflag.FlagSet {
+func newFlagSet() *pflag.FlagSet {
 	fs := pflag.NewFlagSet("node", pflag.ContinueOnError)
 	fs.SortFlags = false
 	return fs
 }
 
 func (c *Config) nodeFlags() *pflag.FlagSet {
-	fs := newSet()
+	fs := newFlagSet()
 	fs.StringVar(&c.Listen, "listen", c.Listen, "gRPC `address`; port 0 takes a free one")
 	fs.StringVar(&c.HTTP, "http", c.HTTP, "HTTP `address`")
 	fs.StringVar(&c.DataDir, "data-dir", c.DataDir, "`folder` of everything durable")
@@ -46,7 +46,7 @@ func (c *Config) nodeFlags() *pflag.FlagSet {
 }
 
 func (c *Config) clusterFlags() *pflag.FlagSet {
-	fs := newSet()
+	fs := newFlagSet()
 	fs.StringVar(&c.ClusterName, "cluster-name", c.ClusterName, "cluster's `name`")
 	fs.StringVar(&c.Join, "join", c.Join, "auto: nodes of this machine; none; or gossip `addresses` with commas")
 	fs.StringVar(&c.Gossip, "gossip", c.Gossip, "gossip `address`, TCP and UDP")
@@ -66,7 +66,7 @@ func (c *Config) clusterFlags() *pflag.FlagSet {
 }
 
 func (c *Config) limitFlags() *pflag.FlagSet {
-	fs, l := newSet(), &c.Limits
+	fs, l := newFlagSet(), &c.Limits
 	fs.Var(&l.ContentBytes, "max-content-bytes", "content of one packet")
 	fs.IntVar(&l.RepoIDBytes, "max-repo-id-bytes", l.RepoIDBytes, "`bytes` of a repository id")
 	fs.IntVar(&l.PacketIDBytes, "max-packet-id-bytes", l.PacketIDBytes, "`bytes` of a packet id")
@@ -84,7 +84,7 @@ func (c *Config) limitFlags() *pflag.FlagSet {
 }
 
 func (c *Config) seedFlags() *pflag.FlagSet {
-	fs, s := newSet(), &c.Seed
+	fs, s := newFlagSet(), &c.Seed
 	fs.DurationVar(&s.DedupWindow, "dedup-window", s.DedupWindow, "how long a packet id is remembered")
 	fs.DurationVar(&s.Retention, "retention", s.Retention, "age at which packets end")
 	fs.Var(&s.RetentionBytes, "retention-bytes", "bytes retained of all repositories together; 0: no bound")
@@ -96,7 +96,7 @@ func (c *Config) seedFlags() *pflag.FlagSet {
 }
 
 func (c *Config) groupFlags() *pflag.FlagSet {
-	fs, s := newSet(), &c.Seed
+	fs, s := newFlagSet(), &c.Seed
 	fs.DurationVar(&s.ResultRetention, "result-retention", s.ResultRetention, "how long a worker's results are kept")
 	fs.IntVar(&s.MaxAttempts, "max-attempts", s.MaxAttempts, "attempts before a packet is a dead letter")
 	fs.DurationVar(&s.BackoffBase, "backoff-base", s.BackoffBase, "delay after the first failure; doubles")
@@ -106,10 +106,10 @@ func (c *Config) groupFlags() *pflag.FlagSet {
 	return fs
 }
 
-// prefix of the environment variables.
-const prefix = "WAYSTATION_"
+// variablePrefix of the environment variables.
+const variablePrefix = "WAYSTATION_"
 
-// variable is the environment variable of a flag.
-func variable(flag string) string {
-	return prefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+// variableName is the environment variableName of a flag.
+func variableName(flag string) string {
+	return variablePrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }

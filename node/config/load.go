@@ -15,25 +15,25 @@ import (
 // fault. pflag.ErrHelp comes back as it is.
 func Load(args []string, getenv func(string) (string, bool)) (Config, error) {
 	c := Default()
-	flags := newSet()
+	flags := newFlagSet()
 	flags.Usage = func() {}
 	for _, g := range c.Groups() {
 		flags.AddFlagSet(g.Flags)
 	}
-	l := loader{flags: flags, from: make(map[string]string)}
-	if err := l.arguments(args); err != nil {
+	l := loader{flags: flags, sources: make(map[string]string)}
+	if err := l.readArguments(args); err != nil {
 		return c, err
 	}
-	l.environment(getenv)
-	if l.paths("config") && c.File != "" {
-		l.file(c.File)
+	l.readEnvironment(getenv)
+	if l.expandPaths("config") && c.File != "" {
+		l.readFile(c.File)
 	}
-	l.paths("data-dir", "gossip-key-file", "peer-cert", "peer-key", "peer-ca")
+	l.expandPaths("data-dir", "gossip-key-file", "peer-cert", "peer-key", "peer-ca")
 	c.LogLevel, c.LogFormat = strings.ToLower(c.LogLevel), strings.ToLower(c.LogFormat) // many write INFO
 	for _, addr := range []*string{&c.Listen, &c.HTTP, &c.Gossip, &c.Peer} {
-		*addr = Unzoned(*addr)
+		*addr = StripLoopbackZone(*addr)
 	}
-	c.given = l.from
+	c.sources = l.sources
 	if c.Name == "" {
 		c.Name = HostName()
 	}
@@ -45,23 +45,23 @@ func Load(args []string, getenv func(string) (string, bool)) (Config, error) {
 
 type loader struct {
 	flags *pflag.FlagSet
-	// from is where each setting came from that was made: the first one counts.
-	from map[string]string
-	errs []error
+	// sources is where each setting came sources that was made: the first one counts.
+	sources map[string]string
+	errs    []error
 }
 
-// arguments reads the command line. Values that cannot be read are noted with all
+// readArguments reads the command line. Values that cannot be read are noted with all
 // other faults; what is no flag ends it, as the rest may be meant otherwise.
-func (l *loader) arguments(args []string) error {
+func (l *loader) readArguments(args []string) error {
 	err := l.flags.ParseAll(args, func(f *pflag.Flag, value string) error {
-		if err := Swallowed(l.flags, args, f, value); err != nil {
+		if err := CheckMissingValue(l.flags, args, f, value); err != nil {
 			return err
 		}
-		l.put(f, value, "")
+		l.set(f, value, "")
 		return nil
 	})
 	if empty, ok := errors.AsType[*pflag.ValueRequiredError](err); ok {
-		return &Wrong{Flag: empty.GetFlag().Name, Err: fmt.Errorf("has no value: %s", want(empty.GetFlag()))}
+		return &SettingError{Flag: empty.GetFlag().Name, Err: fmt.Errorf("has no value: %s", valueHint(empty.GetFlag()))}
 	}
 	if err != nil {
 		return FlagError(l.flags, args, err)
@@ -72,33 +72,33 @@ func (l *loader) arguments(args []string) error {
 	return nil
 }
 
-func (l *loader) environment(getenv func(string) (string, bool)) {
+func (l *loader) readEnvironment(getenv func(string) (string, bool)) {
 	l.flags.VisitAll(func(f *pflag.Flag) {
-		if l.made(f.Name) {
+		if l.isSet(f.Name) {
 			return
 		}
 		// An empty variable is how shells and compose files say "not set".
-		if v, ok := getenv(variable(f.Name)); ok && v != "" {
-			l.put(f, v, variable(f.Name))
+		if v, ok := getenv(variableName(f.Name)); ok && v != "" {
+			l.set(f, v, variableName(f.Name))
 		}
 	})
 }
 
-func (l *loader) made(flag string) bool {
-	_, made := l.from[flag]
+func (l *loader) isSet(flag string) bool {
+	_, made := l.sources[flag]
 	return made
 }
 
-func (l *loader) put(f *pflag.Flag, value, from string) {
-	l.from[f.Name] = from
-	if err := f.Value.Set(FlagValue(f, value)); err != nil {
-		l.errs = append(l.errs, &Wrong{Flag: f.Name, From: from, Err: fmt.Errorf("%q: %s", value, want(f))})
+func (l *loader) set(f *pflag.Flag, value, from string) {
+	l.sources[f.Name] = from
+	if err := f.Value.Set(NormalizeFlagValue(f, value)); err != nil {
+		l.errs = append(l.errs, &SettingError{Flag: f.Name, Source: from, Err: fmt.Errorf("%q: %s", value, valueHint(f))})
 		_ = f.Value.Set(f.DefValue) // which is right: nothing more is to be said of it
 	}
 }
 
-// want says what a flag's value looks like.
-func want(f *pflag.Flag) string {
+// valueHint says what a flag's value looks like.
+func valueHint(f *pflag.Flag) string {
 	switch f.Value.Type() {
 	case "bool":
 		return "want true or false"

@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// unknownMachine is taken where neither a limit nor the machine's memory is known.
-const unknownMachine = 2 * GiB
+// fallbackMemory is taken where neither a limit nor the machine's memory is known.
+const fallbackMemory = 2 * GiB
 
-// largest bounds what a node without any limit plans with: beyond it caches
+// maxDefaultMemory bounds what a node without any limit plans with: beyond it caches
 // bring nothing that the file system's own would not.
-const largest = 4 * GiB
+const maxDefaultMemory = 4 * GiB
 
 // Memory is how much memory the node may plan with: --memory-limit, else
 // GOMEMLIMIT, else nine tenths of the smallest limit of its cgroups, else a quarter of the
@@ -30,12 +30,12 @@ func (c *Config) Memory(getenv func(string) (string, bool)) (plan Bytes, bound b
 		}
 	}
 	if n, ok := cgroupLimit("/"); ok {
-		return min(n/10*9, largest), true
+		return min(n/10*9, maxDefaultMemory), true
 	}
 	if n, ok := machineMemory("/proc/meminfo"); ok {
-		return min(max(n/4, 256*MiB), largest), false
+		return min(max(n/4, 256*MiB), maxDefaultMemory), false
 	}
-	return unknownMachine, false
+	return fallbackMemory, false
 }
 
 func machineMemory(path string) (Bytes, bool) {

@@ -30,7 +30,7 @@ func TestHomeInPaths(t *testing.T) {
 		}
 	}
 	for _, path := range []string{"./~/ws", "a~b", "cash$", "100%"} {
-		if got, err := Path(path); err != nil || got != path {
+		if got, err := ExpandPath(path); err != nil || got != path {
 			t.Errorf("%s: %s, %v", path, got, err)
 		}
 	}
@@ -45,16 +45,16 @@ func TestFolderThatIsCalledHome(t *testing.T) {
 	if err := os.MkdirAll("~/ws", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Path("~/ws"); err == nil || !strings.Contains(err.Error(), "./~/ws") {
+	if _, err := ExpandPath("~/ws"); err == nil || !strings.Contains(err.Error(), "./~/ws") {
 		t.Errorf("old data: %v", err)
 	}
-	if got, err := Path("./~/ws"); err != nil || got != "./~/ws" {
+	if got, err := ExpandPath("./~/ws"); err != nil || got != "./~/ws" {
 		t.Errorf("where it is: %s, %v", got, err)
 	}
 	if err := os.Mkdir(filepath.Join(home, "ws"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := Path("~/ws"); err != nil || got != filepath.Join(home, "ws") {
+	if got, err := ExpandPath("~/ws"); err != nil || got != filepath.Join(home, "ws") {
 		t.Errorf("once it was moved: %s, %v", got, err)
 	}
 }

@@ -15,7 +15,7 @@ import (
 func Nearest(name string, names []string) string {
 	best, least := "", min(3, (len(name)+1)/2)
 	for _, candidate := range names {
-		if d := edits(name, candidate); d < least {
+		if d := editDistance(name, candidate); d < least {
 			best, least = candidate, d
 		}
 	}
@@ -23,21 +23,21 @@ func Nearest(name string, names []string) string {
 		return best
 	}
 	for _, candidate := range names {
-		if strings.HasPrefix(plain(candidate), plain(name)) && (best == "" || len(candidate) < len(best)) {
+		if strings.HasPrefix(normalizeName(candidate), normalizeName(name)) && (best == "" || len(candidate) < len(best)) {
 			best = candidate
 		}
 	}
 	return best
 }
 
-// plain is a name without what makes no difference between two spellings: dashes, underscores and capitals.
-func plain(name string) string {
+// normalizeName is a name without what makes no difference between two spellings: dashes, underscores and capitals.
+func normalizeName(name string) string {
 	return strings.NewReplacer("-", "", "_", "").Replace(strings.ToLower(name))
 }
 
-// edits is how many letters must be changed, added, left out or swapped with the next one to make b of a.
-func edits(a, b string) int {
-	x, y := plain(a), plain(b)
+// editDistance is how many letters must be changed, added, left out or swapped with the next one to make b of a.
+func editDistance(a, b string) int {
+	x, y := normalizeName(a), normalizeName(b)
 	var before []int // the row before the last one
 	row := make([]int, len(y)+1)
 	for j := range row {
@@ -99,8 +99,8 @@ func FlagError(flags *pflag.FlagSet, args []string, err error) error {
 	return err
 }
 
-// Swallowed is an error if a flag took the next flag for its value, as in `--name --insecure`.
-func Swallowed(flags *pflag.FlagSet, args []string, f *pflag.Flag, value string) error {
+// CheckMissingValue is an error if a flag took the next flag for its value, as in `--name --insecure`.
+func CheckMissingValue(flags *pflag.FlagSet, args []string, f *pflag.Flag, value string) error {
 	name, isFlag := strings.CutPrefix(value, "--")
 	name, _, _ = strings.Cut(name, "=")
 	if !isFlag || flags.Lookup(name) == nil || !slices.Contains(args, value) {
@@ -109,15 +109,15 @@ func Swallowed(flags *pflag.FlagSet, args []string, f *pflag.Flag, value string)
 	return fmt.Errorf("--%s has no value: the flag %s follows it", f.Name, value)
 }
 
-// ofWork are the variables that `work` sets for its commands, and those that this program sets for itself.
-var ofWork = regexp.MustCompile(`^WAYSTATION_(REPO|SEQUENCE|PACKET_ID|PACKET_KEY|ATTEMPT|LEASE_TOKEN|METADATA_JSON|META_.*|GROUP|KIND|PRIORITY|CONTENT_ENCODING|BEGUN_AGAIN)$`)
+// workVariables are the variables that `work` sets for its commands, and those that this program sets for itself.
+var workVariables = regexp.MustCompile(`^WAYSTATION_(REPO|SEQUENCE|PACKET_ID|PACKET_KEY|ATTEMPT|LEASE_TOKEN|METADATA_JSON|META_.*|GROUP|KIND|PRIORITY|CONTENT_ENCODING|BEGUN_AGAIN)$`)
 
-// ofKubernetes are the variables, as NAME=value, that Kubernetes sets in each container for a service whose name begins with
+// kubernetesVariables are the variables, as NAME=value, that Kubernetes sets in each container for a service whose name begins with
 // waystation.
-var ofKubernetes = regexp.MustCompile(`^[A-Z0-9_]+(_SERVICE_HOST=|_SERVICE_PORT(_[A-Z0-9_]+)?=|_PORT=[a-z]+://|_PORT_[0-9]+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=)`)
+var kubernetesVariables = regexp.MustCompile(`^[A-Z0-9_]+(_SERVICE_HOST=|_SERVICE_PORT(_[A-Z0-9_]+)?=|_PORT=[a-z]+://|_PORT_[0-9]+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=)`)
 
 // AddrVariable names the nodes that commands talk to.
-const AddrVariable = prefix + "ADDR"
+const AddrVariable = variablePrefix + "ADDR"
 
 // Typo is a variable that has no effect, and the one that was probably meant.
 type Typo struct{ Name, Meant string }
@@ -130,23 +130,23 @@ func (t Typo) String() string {
 func Misspelt(environ, variables []string) (typos []Typo) {
 	short := make([]string, len(variables))
 	for i, v := range variables {
-		short[i] = strings.TrimPrefix(v, prefix)
+		short[i] = strings.TrimPrefix(v, variablePrefix)
 	}
 	for _, line := range environ {
 		name, value, _ := strings.Cut(line, "=")
-		rest, ours := strings.CutPrefix(name, prefix)
-		if !ours || value == "" || name == AddrVariable || slices.Contains(variables, name) || ofWork.MatchString(name) || ofKubernetes.MatchString(line) {
+		rest, ours := strings.CutPrefix(name, variablePrefix)
+		if !ours || value == "" || name == AddrVariable || slices.Contains(variables, name) || workVariables.MatchString(name) || kubernetesVariables.MatchString(line) {
 			continue
 		}
 		rest = strings.ReplaceAll(rest, "ADDRESS", "ADDR")
 		near := Nearest(rest, short)
 		for _, s := range short { // WAYSTATION_HTTP_ADDRESS
-			if strings.HasPrefix(rest, s+"_") && (near == "" || edits(rest, near) > 1) {
+			if strings.HasPrefix(rest, s+"_") && (near == "" || editDistance(rest, near) > 1) {
 				near = s
 			}
 		}
 		if near != "" {
-			typos = append(typos, Typo{Name: name, Meant: prefix + near})
+			typos = append(typos, Typo{Name: name, Meant: variablePrefix + near})
 		}
 	}
 	return typos
@@ -156,7 +156,7 @@ func Misspelt(environ, variables []string) (typos []Typo) {
 func Variables() (names []string) {
 	c := Default()
 	for _, g := range c.Groups() {
-		g.Flags.VisitAll(func(f *pflag.Flag) { names = append(names, variable(f.Name)) })
+		g.Flags.VisitAll(func(f *pflag.Flag) { names = append(names, variableName(f.Name)) })
 	}
 	return names
 }

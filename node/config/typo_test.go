@@ -55,7 +55,7 @@ func TestNearest(t *testing.T) {
 // Every flag is suggested for its name with one dash, with underscores, and with a letter too many.
 func TestEveryTypoIsRecognized(t *testing.T) {
 	for _, name := range Variables() {
-		name = strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, prefix), "_", "-"))
+		name = strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, variablePrefix), "_", "-"))
 		for _, typo := range []string{"-" + name, "--" + strings.ReplaceAll(name, "-", "_"), "--" + name + name[len(name)-1:]} {
 			if typo == "--"+name { // it has no dash to be replaced
 				continue

@@ -46,7 +46,7 @@ func (v *validator) addresses(c *Config) {
 			v.fail(a.flag, "port %q: want 0 to 65535; 0 takes a free one", port)
 			continue
 		}
-		if zoned(host) && (a.flag == "gossip" || a.flag == "peer") {
+		if hasInterfaceZone(host) && (a.flag == "gossip" || a.flag == "peer") {
 			v.fail(a.flag, "%s holds for one interface of this machine only: name an address that the other nodes can reach", a.addr)
 			continue
 		}
@@ -54,13 +54,13 @@ func (v *validator) addresses(c *Config) {
 			v.fail(a.flag, "%s is the address of --%s too: give each its own port", a.addr, other)
 		}
 		taken[a.addr] = a.flag
-		v.reach(a.flag, host, a.addr)
+		v.exposure(a.flag, host, a.addr)
 	}
 }
 
-// Unzoned returns a host:port without the interface of a loopback address: [::1%lo]:7400 is [::1]:7400. Gossip would take what
+// StripLoopbackZone returns a host:port without the interface of a loopback address: [::1%lo]:7400 is [::1]:7400. Gossip would take what
 // it can't parse for every address of the machine, and a % is an escape in a URL.
-func Unzoned(addr string) string {
+func StripLoopbackZone(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return addr
@@ -71,14 +71,14 @@ func Unzoned(addr string) string {
 	return addr
 }
 
-// zoned says whether a host is an IPv6 address of one interface, such as fe80::1%eth0.
-func zoned(host string) bool {
+// hasInterfaceZone says whether a host is an IPv6 address of one interface, such as fe80::1%eth0.
+func hasInterfaceZone(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return err == nil && ip.Zone() != "" && !ip.Unmap().IsLoopback()
 }
 
-// reach refuses what the network could reach and nothing protects.
-func (v *validator) reach(flag, host, addr string) {
+// exposure refuses what the network could exposure and nothing protects.
+func (v *validator) exposure(flag, host, addr string) {
 	if LoopbackHost(host) {
 		return
 	}
@@ -106,7 +106,7 @@ func (v *validator) node(c *Config) {
 	if c.DataDir == "" {
 		v.fail("data-dir", "is empty: name a folder, such as ./waystation-data")
 	}
-	if !label(c.Name) {
+	if !validLabel(c.Name) {
 		v.fail("name", "%q: want 1 to 64 printable characters", c.Name)
 	}
 	switch c.LogLevel {
@@ -117,7 +117,7 @@ func (v *validator) node(c *Config) {
 	if c.LogFormat != "text" && c.LogFormat != "json" {
 		v.fail("log-format", "%q: want text or json", c.LogFormat)
 	}
-	duration(v, "drain-timeout", c.DrainTimeout, 0, time.Hour)
+	checkDuration(v, "drain-timeout", c.DrainTimeout, 0, time.Hour)
 	for _, name := range c.WebhookSecretNames() {
 		if strings.ContainsAny(name, ":=\"'") {
 			v.fail("webhook-secrets", "%q: want names alone, without values, such as X-My-Key,sig", name)
@@ -129,23 +129,23 @@ func (v *validator) node(c *Config) {
 }
 
 func (v *validator) cluster(c *Config) {
-	if !label(c.ClusterName) {
+	if !validLabel(c.ClusterName) {
 		v.fail("cluster-name", "%q: want 1 to 64 printable characters", c.ClusterName)
 	}
 	v.join(c)
-	between(v, "partitions", c.Partitions, 1, 1024)
+	checkRange(v, "partitions", c.Partitions, 1, 1024)
 	if c.Replication != 1 && c.Replication != 3 && c.Replication != 5 {
 		v.fail("replication", "%d: want 1, 3 or 5; an even number survives no more than one less", c.Replication)
 	}
-	between(v, "bootstrap-expect", c.BootstrapExpect, 1, 9)
+	checkRange(v, "bootstrap-expect", c.BootstrapExpect, 1, 9)
 	if c.BootstrapExpect > 1 && (c.Join == "auto" || c.Join == "none") {
 		v.fail("bootstrap-expect", "%d nodes that found a cluster must know of each other: name them with --join", c.BootstrapExpect)
 	}
-	duration(v, "replace-after", c.ReplaceAfter, 10*time.Second, 30*day)
+	checkDuration(v, "replace-after", c.ReplaceAfter, 10*time.Second, 30*day)
 	if c.UnusedGroups != 0 {
-		duration(v, "unused-groups", c.UnusedGroups, time.Second, 3650*day)
+		checkDuration(v, "unused-groups", c.UnusedGroups, time.Second, 3650*day)
 	}
-	if c.Zone != "" && !label(c.Zone) {
+	if c.Zone != "" && !validLabel(c.Zone) {
 		v.fail("zone", "%q: want at most 64 printable characters", c.Zone)
 	}
 	if ip, err := netip.ParseAddr(c.Advertise); err == nil && (ip.IsUnspecified() || ip.Zone() != "") {
@@ -168,7 +168,7 @@ func (v *validator) join(c *Config) {
 		host, port, err := net.SplitHostPort(addr)
 		if err != nil || port == "" || port == "0" {
 			v.fail("join", "%q: want auto, none, or gossip addresses with commas, such as 10.0.0.7:7402,10.0.0.8:7402", addr)
-		} else if zoned(host) {
+		} else if hasInterfaceZone(host) {
 			v.fail("join", "%s holds for one interface of this machine only: name an address that all nodes can reach", addr)
 		}
 	}
@@ -178,57 +178,57 @@ func (v *validator) join(c *Config) {
 }
 
 func (v *validator) limits(l *Limits) {
-	between(v, "max-content-bytes", l.ContentBytes, 1, 8*MiB)
-	between(v, "max-repo-id-bytes", l.RepoIDBytes, 1, 512)
-	between(v, "max-packet-id-bytes", l.PacketIDBytes, 1, 256)
-	between(v, "max-metadata-pairs", l.MetadataPairs, 1, 64)
-	between(v, "max-metadata-bytes", l.MetadataBytes, 1, 16*KiB)
-	between(v, "max-frame-bytes", l.FrameBytes, 4*KiB, 4*MiB)
-	between(v, "max-frame-packets", l.FramePackets, 1, 1024)
-	between(v, "mailbox-packets", l.MailboxPackets, 1, 1<<20)
-	between(v, "mailbox-bytes", l.MailboxBytes, 64*KiB, GiB)
+	checkRange(v, "max-content-bytes", l.ContentBytes, 1, 8*MiB)
+	checkRange(v, "max-repo-id-bytes", l.RepoIDBytes, 1, 512)
+	checkRange(v, "max-packet-id-bytes", l.PacketIDBytes, 1, 256)
+	checkRange(v, "max-metadata-pairs", l.MetadataPairs, 1, 64)
+	checkRange(v, "max-metadata-bytes", l.MetadataBytes, 1, 16*KiB)
+	checkRange(v, "max-frame-bytes", l.FrameBytes, 4*KiB, 4*MiB)
+	checkRange(v, "max-frame-packets", l.FramePackets, 1, 1024)
+	checkRange(v, "mailbox-packets", l.MailboxPackets, 1, 1<<20)
+	checkRange(v, "mailbox-bytes", l.MailboxBytes, 64*KiB, GiB)
 	if l.IntakeBytes != 0 {
-		between(v, "intake-bytes", l.IntakeBytes, MiB, TiB)
+		checkRange(v, "intake-bytes", l.IntakeBytes, MiB, TiB)
 		if v.c.MemoryLimit != 0 && l.IntakeBytes >= v.c.MemoryLimit {
 			v.fail("intake-bytes", "%v is not less than --memory-limit %v: lower it; 0 means an eighth of the limit", l.IntakeBytes, v.c.MemoryLimit)
 		}
 	}
-	between(v, "max-actors", l.Actors, 1, 10_000_000)
-	duration(v, "linger", l.Linger, 0, 100*time.Millisecond)
-	between(v, "disk-reserve", l.DiskReserve, 0, 1024*TiB)
+	checkRange(v, "max-actors", l.Actors, 1, 10_000_000)
+	checkDuration(v, "linger", l.Linger, 0, 100*time.Millisecond)
+	checkRange(v, "disk-reserve", l.DiskReserve, 0, 1024*TiB)
 }
 
 func (v *validator) seed(s *Seed) {
-	duration(v, "dedup-window", s.DedupWindow, time.Minute, 7*day)
-	duration(v, "retention", s.Retention, time.Minute, 3650*day)
+	checkDuration(v, "dedup-window", s.DedupWindow, time.Minute, 7*day)
+	checkDuration(v, "retention", s.Retention, time.Minute, 3650*day)
 	if s.RetentionBytes != 0 {
-		between(v, "retention-bytes", s.RetentionBytes, 64*MiB, 1024*TiB)
+		checkRange(v, "retention-bytes", s.RetentionBytes, 64*MiB, 1024*TiB)
 	}
-	duration(v, "dead-retention", s.DeadRetention, time.Minute, 3650*day)
-	duration(v, "producer-idle", s.ProducerIdle, time.Minute, 3650*day)
-	duration(v, "result-retention", s.ResultRetention, 0, 3650*day)
-	between(v, "backlog-packets", s.BacklogPackets, 1, 1<<40)
-	between(v, "backlog-bytes", s.BacklogBytes, KiB, 1024*TiB)
-	between(v, "max-attempts", s.MaxAttempts, 1, 1000)
-	duration(v, "backoff-base", s.BackoffBase, time.Millisecond, day)
-	duration(v, "backoff-max", s.BackoffMax, s.BackoffBase, 7*day)
-	duration(v, "lease", s.Lease, time.Second, 12*time.Hour)
-	between(v, "max-batch", s.MaxBatch, 1, 1024)
+	checkDuration(v, "dead-retention", s.DeadRetention, time.Minute, 3650*day)
+	checkDuration(v, "producer-idle", s.ProducerIdle, time.Minute, 3650*day)
+	checkDuration(v, "result-retention", s.ResultRetention, 0, 3650*day)
+	checkRange(v, "backlog-packets", s.BacklogPackets, 1, 1<<40)
+	checkRange(v, "backlog-bytes", s.BacklogBytes, KiB, 1024*TiB)
+	checkRange(v, "max-attempts", s.MaxAttempts, 1, 1000)
+	checkDuration(v, "backoff-base", s.BackoffBase, time.Millisecond, day)
+	checkDuration(v, "backoff-max", s.BackoffMax, s.BackoffBase, 7*day)
+	checkDuration(v, "lease", s.Lease, time.Second, 12*time.Hour)
+	checkRange(v, "max-batch", s.MaxBatch, 1, 1024)
 }
 
-func between[T int | int64 | Bytes](v *validator, flag string, n, low, high T) {
+func checkRange[T int | int64 | Bytes](v *validator, flag string, n, low, high T) {
 	if n < low || n > high {
 		v.fail(flag, "%v: want %v to %v", n, low, high)
 	}
 }
 
-func duration(v *validator, flag string, d, low, high time.Duration) {
+func checkDuration(v *validator, flag string, d, low, high time.Duration) {
 	if d < low || d > high {
 		v.fail(flag, "%v: want %v to %v", d, low, high)
 	}
 }
 
-func label(s string) bool {
+func validLabel(s string) bool {
 	if s == "" || len(s) > 64 || !utf8.ValidString(s) {
 		return false
 	}

@@ -32,7 +32,7 @@ func TestFlagValue(t *testing.T) {
 		{"time", "90s", "1m30s"},
 		{"time", "soon", "soon"},
 	} {
-		if got := FlagValue(fs.Lookup(x.flag), x.value); got != x.want {
+		if got := NormalizeFlagValue(fs.Lookup(x.flag), x.value); got != x.want {
 			t.Errorf("--%s %s is %q, want %q", x.flag, x.value, got, x.want)
 		}
 	}

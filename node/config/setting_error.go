@@ -9,13 +9,13 @@ import (
 	"github.com/waystation/waystation/messages/plaintext"
 )
 
-// Wrong is a setting that a node cannot start with.
-type Wrong struct {
+// SettingError is a setting that a node cannot start with.
+type SettingError struct {
 	// Flag is its name, without the dashes.
 	Flag string
-	// From is the variable, or the file and the line, that it came from; empty for the
+	// Source is the variable, or the file and the line, that it came from; empty for the
 	// command line and the default.
-	From string
+	Source string
 	// Value is told where Err does not tell it.
 	Value string
 	// Err says what is wrong, and what to do.
@@ -23,21 +23,21 @@ type Wrong struct {
 }
 
 // Error begins with where the setting is to be changed.
-func (w *Wrong) Error() string {
+func (w *SettingError) Error() string {
 	text := fmt.Sprintf("--%s: %v", strings.TrimSpace(w.Flag+" "+w.Value), w.Err)
-	if w.From != "" {
-		text = w.From + ": " + text
+	if w.Source != "" {
+		text = w.Source + ": " + text
 	}
 	return text
 }
 
 // Unwrap returns Err.
-func (w *Wrong) Unwrap() error { return w.Err }
+func (w *SettingError) Unwrap() error { return w.Err }
 
 // Wrong says of a flag what is wrong with its value: for what only a start can find out,
 // such as a port that is taken.
 func (c *Config) Wrong(flag, value string, err error) error {
-	return &Wrong{Flag: flag, From: c.given[flag], Value: value, Err: err}
+	return &SettingError{Flag: flag, Source: c.sources[flag], Value: value, Err: err}
 }
 
 // ReadFile reads a file that a setting names, as UTF-8; its error leaves the name to Wrong.

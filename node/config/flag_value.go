@@ -8,10 +8,10 @@ import (
 	"github.com/waystation/waystation/internal/days"
 )
 
-// FlagValue returns the value of a flag in the form that pflag is to parse. pflag knows no days: 7d becomes 168h0m0s. It
+// NormalizeFlagValue returns the value of a flag in the form that pflag is to parse. pflag knows no days: 7d becomes 168h0m0s. It
 // reads 010 as the octal number 8, but whoever pads numbers with zeros, as `seq -w` does, means 10. All other values are
 // returned unchanged.
-func FlagValue(f *pflag.Flag, value string) string {
+func NormalizeFlagValue(f *pflag.Flag, value string) string {
 	if f.Value.Type() == "duration" {
 		if d, err := days.Parse(value); err == nil {
 			return d.String()

@@ -86,7 +86,7 @@ func TestLoadJoinsAllFaults(t *testing.T) {
 			t.Errorf("%q is not in: %v", want, err)
 		}
 	}
-	var wrong *Wrong
+	var wrong *SettingError
 	if !errors.As(err, &wrong) || wrong.Flag != "linger" {
 		t.Errorf("got %v", wrong)
 	}

@@ -9,7 +9,7 @@ import (
 // whatever the flags say, so a node with a data folder need not be held up by them.
 func (c *Config) ValidateNew() error {
 	v, s := validator{c: c}, &c.Seed
-	if wait := s.backoff(); wait >= s.Retention {
+	if wait := s.totalBackoff(); wait >= s.Retention {
 		v.fail("retention", "%v: a packet that keeps failing waits for %v between its %d attempts (--backoff-base, --backoff-max, --max-attempts), and would end before the last one: retain packets for longer",
 			s.Retention, wait, s.MaxAttempts)
 	}
@@ -20,8 +20,8 @@ func (c *Config) ValidateNew() error {
 	return errors.Join(v.errs...)
 }
 
-// backoff is how long a packet waits that fails each time, until its last attempt.
-func (s *Seed) backoff() (sum time.Duration) {
+// totalBackoff is how long a packet waits that fails each time, until its last attempt.
+func (s *Seed) totalBackoff() (sum time.Duration) {
 	delay := s.BackoffBase
 	for range s.MaxAttempts - 1 {
 		sum += delay
