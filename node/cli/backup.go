@@ -19,7 +19,7 @@ func runBackup(ctx context.Context, s Streams, args []string) error {
 	addrFlag(fs)
 	n, dir, err := parseAndConnect(ctx, s, fs, args, "backup DIR [flags]", "one folder, which must be new or empty")
 	if err != nil {
-		return helped(err)
+		return err
 	}
 	p := newFailoverConn(ctx, n, s.Err, "backup")
 	defer p.close()
@@ -83,8 +83,8 @@ func runRestore(_ context.Context, s Streams, args []string) error {
 	data := fs.String("data-dir", "", "the new node's data `folder`, which must be new or empty")
 	name := fs.String("name", "", "the new node's `name` (default: the host's name)")
 	keep := fs.Duration("retention", 0, "how `long` the new cluster keeps packets, and dead letters for at least as long (default: as long as the old cluster)")
-	if err := parseFlags(s, fs, args, "restore DIR --data-dir NEW [flags]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "restore DIR --data-dir NEW [flags]"); err != nil {
+		return err
 	}
 	if fs.NArg() != 1 || *data == "" {
 		return usagef("restore: want the backup's folder, and --data-dir with a new one")

@@ -21,8 +21,8 @@ func runCall(ctx context.Context, s Streams, args []string) error {
 	o := sendFlags(fs)
 	group := fs.String("group", "", "`group` whose worker answers (required)")
 	wait := fs.Duration("wait", defaultCallWait, "how `long` to wait for the result")
-	if err := parseFlags(s, fs, args, "call --repo R --group G [flags] [FILE|-]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "call --repo R --group G [flags] [FILE|-]"); err != nil {
+		return err
 	}
 	packet, err := o.packet(fs)
 	if err != nil {
@@ -84,8 +84,8 @@ func runResult(ctx context.Context, s Streams, args []string) error {
 	group := fs.String("group", "", "`group` whose worker left it (required)")
 	byID := fs.Bool("by-id", false, "PACKET is an id, although it is a number")
 	bySequence := fs.Bool("sequence", false, "PACKET is the packet's number in the repository (default: an id, or that number where no such id is known)")
-	if err := parseFlags(s, fs, args, "result R PACKET --group G [flags]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "result R PACKET --group G [flags]"); err != nil {
+		return err
 	}
 	if *group == "" || fs.NArg() != 2 {
 		return usagef("result: want a repository, a packet's id or sequence, and --group")

@@ -131,10 +131,14 @@ func commands() []command {
 // Main runs the command line and returns the exit code.
 func Main(ctx context.Context, s Streams, args []string) int {
 	err := dispatch(ctx, s, args)
+	var help *helpRequest
 	var usage *usageError
 	var unreachable *unreachableError
 	switch {
 	case err == nil:
+		return exitOK
+	case errors.As(err, &help):
+		fmt.Fprint(s.Out, help)
 		return exitOK
 	case errors.Is(err, errReported):
 		return exitFailure
@@ -218,8 +222,15 @@ func newFlagSet(name string) (fs *pflag.FlagSet, output *string) {
 	return fs, output
 }
 
-// errHelp says that the usage was asked for and printed.
-var errHelp = errors.New("help")
+// helpRequest is the error with which a command ends when it is given --help. Main prints it.
+type helpRequest struct {
+	usageLine string
+	flags     *pflag.FlagSet
+}
+
+func (h *helpRequest) Error() string {
+	return fmt.Sprintf("Usage: node %s\n\n%s", h.usageLine, h.flags.FlagUsagesWrapped(100))
+}
 
 // valueHints says what a flag takes, by its type.
 var valueHints = map[string]string{
@@ -232,7 +243,7 @@ var valueHints = map[string]string{
 var nonEmptyFlags = []string{"addr", "id", "order-policy", "reason", "repo", "start", "strategy"}
 
 // parseFlags reads args into fs; errHelp when --help was among them.
-func parseFlags(s Streams, fs *pflag.FlagSet, args []string, usageLine string) error {
+func parseFlags(fs *pflag.FlagSet, args []string, usageLine string) error {
 	err := fs.ParseAll(args, func(f *pflag.Flag, value string) error {
 		if err := config.CheckMissingValue(fs, args, f, value); err != nil {
 			return err
@@ -246,8 +257,7 @@ func parseFlags(s Streams, fs *pflag.FlagSet, args []string, usageLine string) e
 		err = config.FlagError(fs, args, err)
 	}
 	if errors.Is(err, pflag.ErrHelp) {
-		fmt.Fprintf(s.Out, "Usage: node %s\n\n%s", usageLine, fs.FlagUsagesWrapped(100))
-		return errHelp
+		return &helpRequest{usageLine, fs}
 	}
 	if wrong, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		if want := valueHints[wrong.GetFlag().Value.Type()]; want != "" {
@@ -261,12 +271,4 @@ func parseFlags(s Streams, fs *pflag.FlagSet, args []string, usageLine string) e
 		return usagef("%s: --output %q: want text or json", fs.Name(), f.Value)
 	}
 	return nil
-}
-
-// helped makes errHelp of parse a good end.
-func helped(err error) error {
-	if errors.Is(err, errHelp) {
-		return nil
-	}
-	return err
 }

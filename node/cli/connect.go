@@ -259,7 +259,7 @@ func closeAllExcept(conns []*grpc.ClientConn, at int) {
 // parseAndConnect is look for a command about one thing, which its only argument names. It
 // parses args into fs, which has --addr; want says what the argument has to be.
 func parseAndConnect(ctx context.Context, s Streams, fs *pflag.FlagSet, args []string, usageLine, want string) (n *nodeConn, arg string, err error) {
-	if err := parseFlags(s, fs, args, usageLine); err != nil {
+	if err := parseFlags(fs, args, usageLine); err != nil {
 		return nil, "", err
 	}
 	if fs.NArg() != 1 {

@@ -36,8 +36,8 @@ func runDeadList(ctx context.Context, s Streams, args []string) error {
 	fs.Uint32Var(&req.Limit, "limit", 100, "at most so `many`, up to 1000")
 	fs.StringVar(&req.Cursor, "cursor", "", "`cursor` that the page before ended with")
 	age := ageFlags(fs)
-	if err := parseFlags(s, fs, args, "dead list --group G [flags]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "dead list --group G [flags]"); err != nil {
+		return err
 	}
 	if req.GetGroup() == "" || fs.NArg() > 0 {
 		return usagef("dead list: --group is required, and there are no arguments")
@@ -132,8 +132,8 @@ func runDeadRedrive(ctx context.Context, s Streams, args []string) error {
 	req := &waystationv1.RedriveDeadLettersRequest{}
 	check := deadSelectionFlags(fs, req)
 	fs.Uint32Var(&req.Rate, "rate", 0, "at most so many a `second`; 0: as fast as it goes")
-	if err := parseFlags(s, fs, args, "dead redrive --group G [flags]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "dead redrive --group G [flags]"); err != nil {
+		return err
 	}
 	if err := check(); err != nil {
 		return err
@@ -160,8 +160,8 @@ func runDeadDiscard(ctx context.Context, s Streams, args []string) error {
 	addr := addrFlag(fs)
 	req := &waystationv1.RedriveDeadLettersRequest{}
 	check := deadSelectionFlags(fs, req)
-	if err := parseFlags(s, fs, args, "dead discard --group G [flags]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "dead discard --group G [flags]"); err != nil {
+		return err
 	}
 	if err := check(); err != nil {
 		return err

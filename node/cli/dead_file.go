@@ -66,8 +66,8 @@ func runDeadExport(ctx context.Context, s Streams, args []string) error {
 	fs.StringVar(&req.RepoId, "repo", "", "`repository`: only its")
 	fs.StringVar(&req.Reason, "reason", "", "`reason`: "+deadReasons)
 	age := ageFlags(fs)
-	if err := parseFlags(s, fs, args, "dead export --group G [flags] [FILE|-]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "dead export --group G [flags] [FILE|-]"); err != nil {
+		return err
 	}
 	if req.GetGroup() == "" || fs.NArg() > 1 {
 		return usagef("dead export: --group is required, and there is one file at most")
@@ -206,8 +206,8 @@ func runDeadImport(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("dead import")
 	addr := addrFlag(fs)
 	same := fs.Bool("same-ids", false, "send the packets under the ids that they had; else each has one made of where it was a dead letter, so that no id from before stands in its way and importing a file twice does nothing more")
-	if err := parseFlags(s, fs, args, "dead import [flags] FILE|-"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "dead import [flags] FILE|-"); err != nil {
+		return err
 	}
 	if fs.NArg() != 1 {
 		return usagef("dead import: want one file, or - for standard input")

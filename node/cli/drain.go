@@ -18,7 +18,7 @@ func runDrain(ctx context.Context, s Streams, args []string) error {
 	wait := fs.Duration("wait", 10*time.Minute, "how long to follow it; 0: not at all")
 	n, name, err := parseAndConnect(ctx, s, fs, args, "drain NODE [flags]", "one node, by the name or id that `nodes` shows")
 	if err != nil {
-		return helped(err)
+		return err
 	}
 	p := newFailoverConn(ctx, n, s.Err, "drain")
 	defer p.close()
@@ -230,7 +230,7 @@ func runRemove(ctx context.Context, s Streams, args []string) error {
 	yes := fs.Bool("yes", false, "remove it though it runs and has not been drained")
 	n, name, err := parseAndConnect(ctx, s, fs, args, "remove NODE [flags]", "one node, by the name or id that `nodes` shows; `drain` it first if it runs")
 	if err != nil {
-		return helped(err)
+		return err
 	}
 	defer n.close()
 	if !*yes {

@@ -123,8 +123,8 @@ func runGroupPut(ctx context.Context, s Streams, args []string, makes bool) erro
 	fs, output := newFlagSet(name)
 	addr := addrFlag(fs)
 	settings := groupFlags(fs, makes)
-	if err := parseFlags(s, fs, args, name+" GROUP [flags]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, name+" GROUP [flags]"); err != nil {
+		return err
 	}
 	if fs.NArg() != 1 {
 		return usagef("%s: want one group", name)
@@ -216,8 +216,8 @@ func runGroupDelete(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("group delete")
 	addr := addrFlag(fs)
 	yes := fs.Bool("yes", false, "it is meant: what is deleted cannot be had back (required)")
-	if err := parseFlags(s, fs, args, "group delete GROUP --yes"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "group delete GROUP --yes"); err != nil {
+		return err
 	}
 	if fs.NArg() != 1 {
 		return usagef("group delete: want one group")
@@ -245,8 +245,8 @@ func runGroupDelete(ctx context.Context, s Streams, args []string) error {
 func runGroupList(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("group list")
 	addr := addrFlag(fs)
-	if err := parseFlags(s, fs, args, "group list [flags]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "group list [flags]"); err != nil {
+		return err
 	}
 	if fs.NArg() > 0 {
 		return usagef("group list: there are no arguments")
@@ -276,8 +276,8 @@ func runGroupList(ctx context.Context, s Streams, args []string) error {
 func runGroupShow(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("group show")
 	addr := addrFlag(fs)
-	if err := parseFlags(s, fs, args, "group show GROUP [flags]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "group show GROUP [flags]"); err != nil {
+		return err
 	}
 	if fs.NArg() != 1 {
 		return usagef("group show: want one group")

@@ -41,8 +41,8 @@ func runMirror(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("mirror")
 	addr := addrFlag(fs)
 	o := mirrorFlags(fs)
-	if err := parseFlags(s, fs, args, "mirror --to ADDR [flags]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "mirror --to ADDR [flags]"); err != nil {
+		return err
 	}
 	switch {
 	case o.to == "":

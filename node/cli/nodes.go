@@ -14,8 +14,8 @@ import (
 func runNodes(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("nodes")
 	addr := addrFlag(fs)
-	if err := parseFlags(s, fs, args, "nodes [flags]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "nodes [flags]"); err != nil {
+		return err
 	}
 	answer, err := describeCluster(ctx, s, fs, *addr)
 	if err != nil {

@@ -22,8 +22,8 @@ func runRecover(_ context.Context, s Streams, args []string) error {
 	empty := fs.UintSlice("empty-partition", nil, "a `partition` that begins anew, with nothing in it, because no copy of it can be read; may be given again")
 	accept := fs.Bool("accept-loss", false, "do it: what only the lost nodes had is gone, and they may never come back")
 	keep := fs.Duration("retention", 0, "how `long` the cluster keeps packets from now on, and dead letters for at least as long (default: as long as before)")
-	if err := parseFlags(s, fs, args, "recover --data-dir DIR [--with DIR]… [--empty-partition N]… [--accept-loss] [flags]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "recover --data-dir DIR [--with DIR]… [--empty-partition N]… [--accept-loss] [flags]"); err != nil {
+		return err
 	}
 	if fs.NArg() > 0 {
 		return usagef("recover: unknown argument %q", fs.Arg(0))

@@ -17,7 +17,7 @@ func runRepo(ctx context.Context, s Streams, args []string) error {
 	again := fs.Bool("unpark", false, "have a repository take packets again that the node has stopped, because its actor kept failing; the answer is no if it is not stopped. For packets that a group with --order-policy park set aside, see dead redrive")
 	n, repo, err := parseAndConnect(ctx, s, fs, args, "repo R [flags]", "one repository, as in: repo acme/api")
 	if err != nil {
-		return helped(err)
+		return err
 	}
 	defer n.close()
 	if *again {

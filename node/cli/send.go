@@ -65,8 +65,8 @@ func runSend(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("send")
 	addr := addrFlag(fs)
 	o := sendFlags(fs)
-	if err := parseFlags(s, fs, args, "send --repo R [flags] [FILE…|-]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "send --repo R [flags] [FILE…|-]"); err != nil {
+		return err
 	}
 	packet, err := o.packet(fs)
 	if err != nil {

@@ -53,8 +53,8 @@ func printTable(w io.Writer, fill func(w io.Writer)) error {
 
 func runVersion(_ context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("version")
-	if err := parseFlags(s, fs, args, "version"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "version"); err != nil {
+		return err
 	}
 	if *output == "json" {
 		return printJSON(s.Out, map[string]string{"version": config.Version(), "go": runtime.Version()})
@@ -69,8 +69,8 @@ func runStatus(ctx context.Context, s Streams, args []string) error {
 	addr := addrFlag(fs)
 	wait := fs.Duration("wait", 0, "how long to wait until every partition has a leader, as after the loss of a node, and --copies; 0: not at all")
 	copies := fs.Uint32("copies", 0, "durable copies that every partition has to have: else the answer is no")
-	if err := parseFlags(s, fs, args, "status [flags]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "status [flags]"); err != nil {
+		return err
 	}
 	if *wait < 0 {
 		return usagef("status: --wait %v: want a time such as 10s", *wait)

@@ -34,7 +34,7 @@ func runTail(ctx context.Context, s Streams, args []string) error {
 	fs.BoolVarP(&t.follow, "follow", "f", false, "wait for more, over restarts of nodes too")
 	n, repo, err := parseAndConnect(ctx, s, fs, args, "tail R [flags]", "one repository, as in: tail acme/api")
 	if err != nil {
-		return helped(err)
+		return err
 	}
 	t.node = &failoverConn{node: n}
 	if t.follow {

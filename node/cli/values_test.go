@@ -39,7 +39,7 @@ func TestValuesThatMeanSomethingElse(t *testing.T) {
 func TestNumbersPaddedWithZeros(t *testing.T) {
 	fs, _ := newFlagSet("dead discard")
 	sequence := fs.Uint64("sequence", 0, "")
-	if err := parseFlags(Streams{}, fs, []string{"--sequence", "010"}, ""); err != nil || *sequence != 10 {
+	if err := parseFlags(fs, []string{"--sequence", "010"}, ""); err != nil || *sequence != 10 {
 		t.Errorf("--sequence 010 is %d, %v", *sequence, err)
 	}
 }

@@ -14,8 +14,8 @@ func runVerify(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("verify")
 	addr := addrFlag(fs)
 	limit := fs.Duration("limit", 10*time.Minute, "how long it may take, up to 1h")
-	if err := parseFlags(s, fs, args, "verify [flags]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "verify [flags]"); err != nil {
+		return err
 	}
 	if fs.NArg() > 0 {
 		return usagef("verify: unknown argument %q", fs.Arg(0))

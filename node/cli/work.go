@@ -149,8 +149,8 @@ func runWork(ctx context.Context, s Streams, args []string) error {
 	fs.Lookup("output").Usage = "`format`: text; standard output is the commands' own"
 	addr := addrFlag(fs)
 	o := workFlags(fs)
-	if err := parseFlags(s, fs, args, "work --group G [flags] (-- CMD [ARG…] | --forward URL)"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "work --group G [flags] (-- CMD [ARG…] | --forward URL)"); err != nil {
+		return err
 	}
 	argv := fs.Args()
 	switch {

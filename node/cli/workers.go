@@ -21,8 +21,8 @@ func runWorkers(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("workers")
 	addr := addrFlag(fs)
 	group := fs.String("group", "", "`group` whose workers are listed (default: all groups)")
-	if err := parseFlags(s, fs, args, "workers [--group G] [flags]"); err != nil {
-		return helped(err)
+	if err := parseFlags(fs, args, "workers [--group G] [flags]"); err != nil {
+		return err
 	}
 	if fs.NArg() > 0 {
 		return usagef("workers: unknown argument %q: name a group with --group", fs.Arg(0))
