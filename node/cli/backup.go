@@ -80,10 +80,10 @@ func (n *nodeConn) export(ctx context.Context, group uint32, each func(*waystati
 // runRestore makes a data folder out of a backup. It needs no node.
 func runRestore(_ context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("restore")
-	data := fs.String("data-dir", "", "the new node's data `folder`, which must be new or empty")
-	name := fs.String("name", "", "the new node's `name` (default: the host's name)")
-	keep := fs.Duration("retention", 0, "how `long` the new cluster keeps packets, and dead letters for at least as long (default: as long as the old cluster)")
-	if err := parseFlags(fs, args, "restore DIR --data-dir NEW [flags]"); err != nil {
+	data := fs.String("data-dir", "", "data folder `DIR` of the new node; it must be new or empty")
+	name := fs.String("name", "", "`NAME` of the new node (default: the host name)")
+	keep := fs.Duration("retention", 0, "the new cluster keeps packets for `DURATION`, and dead letters at least that long (default: as in the old cluster)")
+	if err := parseFlags(fs, args, "restore BACKUP --data-dir DIR [flags]"); err != nil {
 		return err
 	}
 	if fs.NArg() != 1 || *data == "" {

@@ -19,9 +19,9 @@ func runCall(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("call")
 	addr := addrFlag(fs)
 	o := sendFlags(fs)
-	group := fs.String("group", "", "`group` whose worker answers (required)")
-	wait := fs.Duration("wait", defaultCallWait, "how `long` to wait for the result")
-	if err := parseFlags(fs, args, "call --repo R --group G [flags] [FILE|-]"); err != nil {
+	group := fs.String("group", "", "`GROUP` whose worker returns the result (required)")
+	wait := fs.Duration("wait", defaultCallWait, "wait up to `DURATION` for the result")
+	if err := parseFlags(fs, args, "call --repo REPO --group GROUP [flags] [FILE|-]"); err != nil {
 		return err
 	}
 	packet, err := o.packet(fs)
@@ -81,10 +81,10 @@ func classifyClientError(err error) error {
 func runResult(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("result")
 	addr := addrFlag(fs)
-	group := fs.String("group", "", "`group` whose worker left it (required)")
-	byID := fs.Bool("by-id", false, "PACKET is an id, although it is a number")
-	bySequence := fs.Bool("sequence", false, "PACKET is the packet's number in the repository (default: an id, or that number where no such id is known)")
-	if err := parseFlags(fs, args, "result R PACKET --group G [flags]"); err != nil {
+	group := fs.String("group", "", "`GROUP` whose worker returned the result (required)")
+	byID := fs.Bool("by-id", false, "treat PACKET as a packet id, even if it is a number")
+	bySequence := fs.Bool("sequence", false, "treat PACKET as a sequence number (default: as a packet id, and as a sequence number if no such id is known)")
+	if err := parseFlags(fs, args, "result REPO PACKET --group GROUP [flags]"); err != nil {
 		return err
 	}
 	if *group == "" || fs.NArg() != 2 {

@@ -98,31 +98,31 @@ func (c command) execute(ctx context.Context, s Streams, common, args []string) 
 // The headings of the usage text, in their order.
 const (
 	headingPackets = "Packets"
-	headingWorkers = "Groups and their workers"
-	headingCluster = "The cluster"
-	headingData    = "Its data"
+	headingWorkers = "Groups and workers"
+	headingCluster = "Cluster"
+	headingData    = "Backup and recovery"
 )
 
 // commands in the order of the usage text, under each heading.
 func commands() []command {
 	return []command{
-		{name: "send", heading: headingPackets, args: "--repo R [FILE…|-]", summary: "send files, or standard input, as packets", run: runSend},
-		{name: "work", heading: headingWorkers, args: "--group G (-- CMD | --forward URL)", summary: "run a command for each packet of a group, or post it to a service", run: runWork},
-		{name: "call", heading: headingPackets, args: "--repo R --group G [FILE|-]", summary: "send a packet, and print what a worker of a group leaves with it", run: runCall},
-		{name: "result", heading: headingPackets, args: "R PACKET --group G", summary: "print what a worker of a group left with a packet", run: runResult},
+		{name: "send", heading: headingPackets, args: "--repo REPO [FILE…|-]", summary: "send files, or standard input, as packets", run: runSend},
+		{name: "work", heading: headingWorkers, args: "--group GROUP (-- CMD | --forward URL)", summary: "run a command for each packet of a group, or post it to a service", run: runWork},
+		{name: "call", heading: headingPackets, args: "--repo REPO --group GROUP [FILE|-]", summary: "send a packet and print the result that a group's worker returns", run: runCall},
+		{name: "result", heading: headingPackets, args: "REPO PACKET --group GROUP", summary: "print the result that a group's worker returned for a packet", run: runResult},
 		{name: "status", heading: headingCluster, args: "", summary: "show the cluster and its partitions", run: runStatus},
-		{name: "repo", heading: headingPackets, args: "R", summary: "show a repository's head, backlog and cursors", run: runRepo},
-		{name: "tail", heading: headingPackets, args: "R", summary: "show a repository's last packets, and follow with -f", run: runTail},
-		{name: "dead", heading: headingWorkers, summary: "list dead letters, give them another life, end them, keep them as files", subs: deadCommands()},
-		{name: "group", heading: headingWorkers, summary: "make, change, delete, list and show consumer groups", subs: groupCommands()},
-		{name: "workers", heading: headingWorkers, args: "[--group G]", summary: "list who works for the groups, on any node", run: runWorkers},
-		{name: "mirror", heading: headingPackets, args: "--to ADDR", summary: "forward the packets to another cluster, in order, under the same ids", run: runMirror},
-		{name: "nodes", heading: headingCluster, args: "", summary: "show the nodes, and what moves between them", run: runNodes},
-		{name: "drain", heading: headingCluster, args: "NODE", summary: "have a node give what it has to the others", run: runDrain},
-		{name: "remove", heading: headingCluster, args: "NODE", summary: "end a node's membership for good", run: runRemove},
+		{name: "repo", heading: headingPackets, args: "REPO", summary: "show a repository's head, backlog and cursors", run: runRepo},
+		{name: "tail", heading: headingPackets, args: "REPO", summary: "show a repository's last packets, and follow with -f", run: runTail},
+		{name: "dead", heading: headingWorkers, summary: "list, redrive, export, import and discard dead letters", subs: deadCommands()},
+		{name: "group", heading: headingWorkers, summary: "create, change, delete, list and show consumer groups", subs: groupCommands()},
+		{name: "workers", heading: headingWorkers, args: "[--group GROUP]", summary: "list the workers on all nodes", run: runWorkers},
+		{name: "mirror", heading: headingPackets, args: "--to ADDR", summary: "forward packets to another cluster, in order and with the same ids", run: runMirror},
+		{name: "nodes", heading: headingCluster, args: "", summary: "show the nodes, replica moves and recent events", run: runNodes},
+		{name: "drain", heading: headingCluster, args: "NODE", summary: "move a node's replicas to the other nodes", run: runDrain},
+		{name: "remove", heading: headingCluster, args: "NODE", summary: "remove a node from the cluster permanently", run: runRemove},
 		{name: "backup", heading: headingData, args: "DIR", summary: "write a backup of the cluster into a new folder", run: runBackup},
-		{name: "restore", heading: headingData, args: "DIR --data-dir NEW", summary: "make a new cluster's first node out of a backup", run: runRestore},
-		{name: "recover", heading: headingData, args: "--data-dir DIR", summary: "go on without a majority that is gone for good", run: runRecover},
+		{name: "restore", heading: headingData, args: "BACKUP --data-dir DIR", summary: "create the first node of a new cluster from a backup", run: runRestore},
+		{name: "recover", heading: headingData, args: "--data-dir DIR", summary: "continue a cluster that has permanently lost its majority", run: runRecover},
 		{name: "verify", heading: headingData, args: "", summary: "compare the replicas, and read every payload", run: runVerify},
 		{name: "version", heading: headingCluster, args: "", summary: "print the version", run: runVersion},
 	}
@@ -218,7 +218,7 @@ func newFlagSet(name string) (fs *pflag.FlagSet, output *string) {
 	fs = pflag.NewFlagSet(name, pflag.ContinueOnError)
 	fs.SortFlags = false
 	fs.Usage = func() {}
-	output = fs.String("output", "text", "`format`: text or json")
+	output = fs.String("output", "text", "output `FORMAT`: text or json")
 	return fs, output
 }
 

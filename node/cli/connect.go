@@ -38,7 +38,7 @@ const (
 const noResponseHint = "it takes connections and does not answer: the node is still starting, waits for others of its cluster, or hangs; see its log, or try again in a moment"
 
 func addrFlag(fs *pflag.FlagSet) *string {
-	return fs.String("addr", "", "gRPC `address` of a node, or several with commas; an HTTP address does too (default: WAYSTATION_ADDR, else the nodes of this machine)")
+	return fs.String("addr", "", "gRPC or HTTP `ADDR` of a node, or several separated by commas (default: WAYSTATION_ADDR, else the nodes on this machine)")
 }
 
 // probeNamedNodes finds which of the probeNamedNodes nodes answer, and asks them all at once: one that is

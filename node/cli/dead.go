@@ -18,11 +18,11 @@ const deadReasons = "attempts, expired, rejected, retention, poison or parked"
 
 func deadCommands() []command {
 	return []command{
-		{name: "list", args: "--group G", summary: "list dead letters, with the errors of their attempts", run: runDeadList},
-		{name: "redrive", args: "--group G", summary: "give them another life, at the end of their lanes", run: runDeadRedrive},
-		{name: "export", args: "--group G [FILE|-]", summary: "write them, content and all, as lines of JSON", run: runDeadExport},
-		{name: "import", args: "FILE|-", summary: "send the packets of such a file", run: runDeadImport},
-		{name: "discard", args: "--group G", summary: "end them", run: runDeadDiscard},
+		{name: "list", args: "--group GROUP", summary: "list dead letters, with the errors of their attempts", run: runDeadList},
+		{name: "redrive", args: "--group GROUP", summary: "queue dead letters again, behind their repositories' other packets", run: runDeadRedrive},
+		{name: "export", args: "--group GROUP [FILE|-]", summary: "write dead letters with their content as JSON lines", run: runDeadExport},
+		{name: "import", args: "FILE|-", summary: "send the packets of an exported file", run: runDeadImport},
+		{name: "discard", args: "--group GROUP", summary: "delete dead letters", run: runDeadDiscard},
 	}
 }
 
@@ -30,13 +30,13 @@ func runDeadList(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("dead list")
 	addr := addrFlag(fs)
 	req := &waystationv1.ListDeadLettersRequest{}
-	fs.StringVar(&req.Group, "group", "", "`group` whose dead letters are listed (required)")
-	fs.StringVar(&req.RepoId, "repo", "", "`repository`: only its")
-	fs.StringVar(&req.Reason, "reason", "", "`reason`: "+deadReasons)
-	fs.Uint32Var(&req.Limit, "limit", 100, "at most so `many`, up to 1000")
-	fs.StringVar(&req.Cursor, "cursor", "", "`cursor` that the page before ended with")
+	fs.StringVar(&req.Group, "group", "", "`GROUP` whose dead letters to list (required)")
+	fs.StringVar(&req.RepoId, "repo", "", "only dead letters of the repository `REPO`")
+	fs.StringVar(&req.Reason, "reason", "", "only dead letters with the reason `NAME`: "+deadReasons)
+	fs.Uint32Var(&req.Limit, "limit", 100, "list at most `N` dead letters, up to 1000")
+	fs.StringVar(&req.Cursor, "cursor", "", "continue at the `CURSOR` that the previous page printed")
 	age := ageFlags(fs)
-	if err := parseFlags(fs, args, "dead list --group G [flags]"); err != nil {
+	if err := parseFlags(fs, args, "dead list --group GROUP [flags]"); err != nil {
 		return err
 	}
 	if req.GetGroup() == "" || fs.NArg() > 0 {
@@ -73,8 +73,8 @@ func runDeadList(ctx context.Context, s Streams, args []string) error {
 // ageFlags bound for how long dead letters have been dead; age is what was given, as
 // times. A negative age would be a time to come, and select every dead letter.
 func ageFlags(fs *pflag.FlagSet) (age func() (since, until *timestamppb.Timestamp, err error)) {
-	older := fs.Duration("older-than", 0, "only those that have been dead for so `long`")
-	newer := fs.Duration("newer-than", 0, "only those that were not dead so `long` ago")
+	older := fs.Duration("older-than", 0, "only dead letters that have been dead for at least `DURATION`")
+	newer := fs.Duration("newer-than", 0, "only dead letters that have been dead for less than `DURATION`")
 	return func() (since, until *timestamppb.Timestamp, err error) {
 		if *older < 0 {
 			return nil, nil, usagef("%s: --older-than %v: want an age, such as 24h", fs.Name(), *older)
@@ -95,13 +95,13 @@ func ageFlags(fs *pflag.FlagSet) (age func() (since, until *timestamppb.Timestam
 
 // deadSelectionFlags name the dead letters that something is to be done to.
 func deadSelectionFlags(fs *pflag.FlagSet, req *waystationv1.RedriveDeadLettersRequest) (check func() error) {
-	fs.StringVar(&req.Group, "group", "", "`group` whose dead letters they are (required)")
-	fs.StringVar(&req.RepoId, "repo", "", "`repository`: only its")
-	fs.Uint64Var(&req.Sequence, "sequence", 0, "`number` in --repo: only that one")
-	fs.StringVar(&req.Reason, "reason", "", "`reason`: "+deadReasons)
-	fs.Uint32Var(&req.Limit, "limit", 0, "look at so `many` at most; 0: at all")
-	fs.StringVar(&req.Cursor, "cursor", "", "`cursor` that the call before ended with")
-	all := fs.Bool("all", false, "all of the group: needed where neither --repo, --reason nor an age is given")
+	fs.StringVar(&req.Group, "group", "", "`GROUP` that the dead letters belong to (required)")
+	fs.StringVar(&req.RepoId, "repo", "", "only dead letters of the repository `REPO`")
+	fs.Uint64Var(&req.Sequence, "sequence", 0, "only the dead letter with sequence number `N` in --repo")
+	fs.StringVar(&req.Reason, "reason", "", "only dead letters with the reason `NAME`: "+deadReasons)
+	fs.Uint32Var(&req.Limit, "limit", 0, "examine at most `N` dead letters; 0: no limit")
+	fs.StringVar(&req.Cursor, "cursor", "", "continue at the `CURSOR` that the previous call printed")
+	all := fs.Bool("all", false, "select all of the group's dead letters; required without --repo, --reason, --older-than or --newer-than")
 	age := ageFlags(fs)
 	return func() (err error) {
 		if req.Since, req.Until, err = age(); err != nil {
@@ -131,8 +131,8 @@ func runDeadRedrive(ctx context.Context, s Streams, args []string) error {
 	addr := addrFlag(fs)
 	req := &waystationv1.RedriveDeadLettersRequest{}
 	check := deadSelectionFlags(fs, req)
-	fs.Uint32Var(&req.Rate, "rate", 0, "at most so many a `second`; 0: as fast as it goes")
-	if err := parseFlags(fs, args, "dead redrive --group G [flags]"); err != nil {
+	fs.Uint32Var(&req.Rate, "rate", 0, "redrive at most `N` dead letters per second; 0: no limit")
+	if err := parseFlags(fs, args, "dead redrive --group GROUP [flags]"); err != nil {
 		return err
 	}
 	if err := check(); err != nil {
@@ -160,7 +160,7 @@ func runDeadDiscard(ctx context.Context, s Streams, args []string) error {
 	addr := addrFlag(fs)
 	req := &waystationv1.RedriveDeadLettersRequest{}
 	check := deadSelectionFlags(fs, req)
-	if err := parseFlags(fs, args, "dead discard --group G [flags]"); err != nil {
+	if err := parseFlags(fs, args, "dead discard --group GROUP [flags]"); err != nil {
 		return err
 	}
 	if err := check(); err != nil {

@@ -62,11 +62,11 @@ func runDeadExport(ctx context.Context, s Streams, args []string) error {
 	fs, _ := newFlagSet("dead export")
 	addr := addrFlag(fs)
 	req := &waystationv1.ListDeadLettersRequest{Limit: 1000, Packets: true}
-	fs.StringVar(&req.Group, "group", "", "`group` whose dead letters are written (required)")
-	fs.StringVar(&req.RepoId, "repo", "", "`repository`: only its")
-	fs.StringVar(&req.Reason, "reason", "", "`reason`: "+deadReasons)
+	fs.StringVar(&req.Group, "group", "", "`GROUP` whose dead letters to export (required)")
+	fs.StringVar(&req.RepoId, "repo", "", "only dead letters of the repository `REPO`")
+	fs.StringVar(&req.Reason, "reason", "", "only dead letters with the reason `NAME`: "+deadReasons)
 	age := ageFlags(fs)
-	if err := parseFlags(fs, args, "dead export --group G [flags] [FILE|-]"); err != nil {
+	if err := parseFlags(fs, args, "dead export --group GROUP [flags] [FILE|-]"); err != nil {
 		return err
 	}
 	if req.GetGroup() == "" || fs.NArg() > 1 {
@@ -205,7 +205,7 @@ func packetFromProto(p *waystationv1.CodePacket) *client.Packet {
 func runDeadImport(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("dead import")
 	addr := addrFlag(fs)
-	same := fs.Bool("same-ids", false, "send the packets under the ids that they had; else each has one made of where it was a dead letter, so that no id from before stands in its way and importing a file twice does nothing more")
+	same := fs.Bool("same-ids", false, "send the packets with their original ids. Otherwise each id is derived from the dead letter's cluster, group and sequence, so that the packet is not a duplicate of the original and a second import of the file has no effect")
 	if err := parseFlags(fs, args, "dead import [flags] FILE|-"); err != nil {
 		return err
 	}

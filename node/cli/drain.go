@@ -14,8 +14,8 @@ import (
 func runDrain(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("drain")
 	addrFlag(fs)
-	undo := fs.Bool("undo", false, "make the node an ordinary one again")
-	wait := fs.Duration("wait", 10*time.Minute, "how long to follow it; 0: not at all")
+	undo := fs.Bool("undo", false, "cancel the drain, so that the node gets replicas again")
+	wait := fs.Duration("wait", 10*time.Minute, "follow the drain for up to `DURATION`; 0: do not wait")
 	n, name, err := parseAndConnect(ctx, s, fs, args, "drain NODE [flags]", "one node, by the name or id that `nodes` shows")
 	if err != nil {
 		return err
@@ -227,7 +227,7 @@ func checkDrained(ctx context.Context, n *nodeConn, name string) error {
 func runRemove(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("remove")
 	addrFlag(fs)
-	yes := fs.Bool("yes", false, "remove it though it runs and has not been drained")
+	yes := fs.Bool("yes", false, "remove the node even if it is running and has not been drained")
 	n, name, err := parseAndConnect(ctx, s, fs, args, "remove NODE [flags]", "one node, by the name or id that `nodes` shows; `drain` it first if it runs")
 	if err != nil {
 		return err

@@ -20,13 +20,13 @@ import (
 
 func groupCommands() []command {
 	return []command{
-		{name: "create", args: "GROUP", summary: "make a group, with the settings that are given", run: func(ctx context.Context, s Streams, args []string) error {
+		{name: "create", args: "GROUP", summary: "create a group with the given settings", run: func(ctx context.Context, s Streams, args []string) error {
 			return runGroupPut(ctx, s, args, true)
 		}},
-		{name: "set", args: "GROUP", summary: "change the settings that are given", run: func(ctx context.Context, s Streams, args []string) error {
+		{name: "set", args: "GROUP", summary: "change the given settings of a group", run: func(ctx context.Context, s Streams, args []string) error {
 			return runGroupPut(ctx, s, args, false)
 		}},
-		{name: "delete", args: "GROUP --yes", summary: "end a group, its dead letters and results, and what only it had still to settle", run: runGroupDelete},
+		{name: "delete", args: "GROUP --yes", summary: "delete a group, its dead letters and results, and the packets that only it still needs", run: runGroupDelete},
 		{name: "list", summary: "list the groups", run: runGroupList},
 		{name: "show", args: "GROUP", summary: "show a group's settings", run: runGroupShow},
 	}
@@ -36,25 +36,25 @@ func groupCommands() []command {
 func groupFlags(fs *pflag.FlagSet, makes bool) (settings func() (*waystationv1.GroupSettings, error)) {
 	start := new(string)
 	if makes {
-		fs.StringVar(start, "start", "", "where it `begins`: earliest (the default), latest, or with what was accepted since a time: 2026-12-01T08:00:00Z, or -2h or -7d from now")
+		fs.StringVar(start, "start", "", "where the group starts: earliest (the default), latest, or at the packets accepted since a `TIME`, such as 2026-12-01T08:00:00Z, -2h or -7d")
 	}
 	if !makes {
 		fs.Func("start", "", func(string) error { return errors.New("a group's start cannot be changed: make another group") })
 		_ = fs.MarkHidden("start") // it is there
 	}
-	attempts := fs.Uint32("max-attempts", 0, "a packet that failed so `often` is a dead letter")
-	base := fs.Duration("backoff-base", 0, "`delay` after the first failure, doubled by each further one")
-	most := fs.Duration("backoff-max", 0, "the longest `delay` after a failure")
-	lease := fs.Duration("lease", 0, "how `long` a worker may hold a repository without renewing it")
-	batch := fs.Uint32("max-batch", 0, "`packets` of one repository that a worker gets at once")
-	policy := fs.String("order-policy", "", "what becomes of a lane after a dead letter: `skip`, block or park")
-	strategy := fs.String("strategy", "", "who gets packets where several workers wait: `least-loaded`, round-robin, random, weighted or sticky")
-	life := fs.Duration("time-to-live", 0, "how `long` packets that say nothing of it may wait before they are dead letters; 0s: for ever")
-	rate := fs.Uint32("rate-limit", 0, "`packets` a second for all workers together, over the whole cluster; 0: any number")
-	workerMost := fs.Uint32("worker-rate", 0, "`packets` a second that each worker gets at the most; fewer once they take longer then, or fail; 0: any number")
-	workerLeast := fs.Uint32("worker-rate-min", 0, "`packets` a second that it gets all the same; 0: 30, or --worker-rate where that is less")
-	keep := fs.Duration("result-ttl", 0, "how `long` what workers leave with a packet is kept")
-	kinds := fs.StringToString("kind-result-ttl", nil, "`kind=duration`: for packets of a kind; 0s ends it. May be given again")
+	attempts := fs.Uint32("max-attempts", 0, "make a packet a dead letter after `N` failed attempts")
+	base := fs.Duration("backoff-base", 0, "wait for `DURATION` after the first failure; each further failure doubles the wait")
+	most := fs.Duration("backoff-max", 0, "wait for at most `DURATION` after a failure")
+	lease := fs.Duration("lease", 0, "a worker may hold a repository for `DURATION` without renewing its lease")
+	batch := fs.Uint32("max-batch", 0, "give a worker up to `N` packets of one repository at a time")
+	policy := fs.String("order-policy", "", "`NAME` of the policy for a repository's packets after a dead letter: skip, block or park")
+	strategy := fs.String("strategy", "", "`NAME` of the strategy that chooses among waiting workers: least-loaded, round-robin, random, weighted or sticky")
+	life := fs.Duration("time-to-live", 0, "a packet without its own time to live becomes a dead letter after waiting for `DURATION`; 0s: never")
+	rate := fs.Uint32("rate-limit", 0, "deliver at most `N` packets per second to all workers together, across the cluster; 0: no limit")
+	workerMost := fs.Uint32("worker-rate", 0, "deliver at most `N` packets per second to each worker, and fewer while its packets slow down or fail; 0: no limit")
+	workerLeast := fs.Uint32("worker-rate-min", 0, "never lower a worker's rate below `N` packets per second; 0: 30, or --worker-rate if that is lower")
+	keep := fs.Duration("result-ttl", 0, "keep the workers' results for `DURATION`")
+	kinds := fs.StringToString("kind-result-ttl", nil, "override --result-ttl for one kind of packet, as `KIND=DURATION`; 0s removes the override; repeatable")
 	variant := variantFlags(fs)
 	return func() (*waystationv1.GroupSettings, error) {
 		x := &waystationv1.GroupSettings{}
@@ -215,7 +215,7 @@ func orNone(d time.Duration) string {
 func runGroupDelete(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("group delete")
 	addr := addrFlag(fs)
-	yes := fs.Bool("yes", false, "it is meant: what is deleted cannot be had back (required)")
+	yes := fs.Bool("yes", false, "confirm the deletion, which cannot be undone (required)")
 	if err := parseFlags(fs, args, "group delete GROUP --yes"); err != nil {
 		return err
 	}

@@ -13,9 +13,9 @@ import (
 
 // variantFlags define what a group's variant gets; read takes what was given.
 func variantFlags(fs *pflag.FlagSet) (read func(x *waystationv1.GroupSettings) error) {
-	variant := fs.String("variant", "", "`name=share`: workers of this variant get this share of the repositories, as in canary=5%; \"\" ends it")
-	match := fs.String("variant-match", "", "`name=value`: and those that get a packet with this metadata, from then on")
-	failures := fs.String("variant-max-failures", "", "`share`: the variant is stopped when more of its last 100 settlements failed, as in 20%; 0%: never")
+	variant := fs.String("variant", "", "give the workers of a variant a share of the repositories, as `NAME=PERCENT`, such as canary=5%; \"\" removes the variant")
+	match := fs.String("variant-match", "", "also give the variant each repository, from its first packet with the metadata `KEY=VALUE` on")
+	failures := fs.String("variant-max-failures", "", "stop the variant when more than `PERCENT` of its last 100 settlements failed, such as 20%; 0%: never")
 	return func(x *waystationv1.GroupSettings) error {
 		if fs.Changed("variant") {
 			name, share, shared := strings.Cut(*variant, "=")

@@ -22,10 +22,10 @@ type mirrorOptions struct {
 
 func mirrorFlags(fs *pflag.FlagSet) *mirrorOptions {
 	o := &mirrorOptions{}
-	fs.StringVar(&o.to, "to", "", "`address` of a node of the other cluster, or several with commas (required)")
-	fs.StringVar(&o.group, "group", "", "`group` whose cursors say how far the mirror is; made when there is none (default: one for each target cluster)")
-	fs.IntVar(&o.concurrency, "concurrency", 64, "repositories that are forwarded at the same time")
-	fs.BoolVar(&o.exitWhenEmpty, "exit-when-empty", false, "end once nothing is left to forward; exit code 1 if dead letters hold packets back")
+	fs.StringVar(&o.to, "to", "", "`ADDR` of a node of the target cluster, or several separated by commas (required)")
+	fs.StringVar(&o.group, "group", "", "`GROUP` that stores the mirror's progress; created if missing (default: one for each target cluster)")
+	fs.IntVar(&o.concurrency, "concurrency", 64, "forward up to `N` repositories at a time")
+	fs.BoolVar(&o.exitWhenEmpty, "exit-when-empty", false, "exit once nothing is left to forward; exit code 1 if dead letters block packets")
 	return o
 }
 

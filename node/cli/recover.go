@@ -17,11 +17,11 @@ import (
 // would do, and that is a no.
 func runRecover(_ context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("recover")
-	data := fs.String("data-dir", "", "the data `folder` of the node that goes on")
-	with := fs.StringArray("with", nil, "the data `folder` of another node that is left; may be given again")
-	empty := fs.UintSlice("empty-partition", nil, "a `partition` that begins anew, with nothing in it, because no copy of it can be read; may be given again")
-	accept := fs.Bool("accept-loss", false, "do it: what only the lost nodes had is gone, and they may never come back")
-	keep := fs.Duration("retention", 0, "how `long` the cluster keeps packets from now on, and dead letters for at least as long (default: as long as before)")
+	data := fs.String("data-dir", "", "data folder `DIR` of the node that will continue")
+	with := fs.StringArray("with", nil, "data folder `DIR` of another surviving node; repeatable")
+	empty := fs.UintSlice("empty-partition", nil, "restart partition `N` empty, because none of its replicas can be read; repeatable")
+	accept := fs.Bool("accept-loss", false, "carry out the recovery: data that only the lost nodes had is gone, and those nodes can never rejoin")
+	keep := fs.Duration("retention", 0, "from now on keep packets for `DURATION`, and dead letters at least that long (default: unchanged)")
 	if err := parseFlags(fs, args, "recover --data-dir DIR [--with DIR]… [--empty-partition N]… [--accept-loss] [flags]"); err != nil {
 		return err
 	}

@@ -20,20 +20,23 @@ func reference(t *testing.T) string {
 	var b strings.Builder
 	b.WriteString(`# Commands and flags
 
-What ` + "`--help`" + ` says, of every command; a test holds this page against the program, and
-` + "`go test ./node/cli -run TestReference -update`" + ` writes it. ` + "`node`" + ` below is ` + "`go run ./node`" + ` in the source tree, or
-` + "`bin/waystation`" + `, which ` + "`make build`" + ` makes. How to use them: [operations](operations.md). The load test has a ` + "`--help`" + `
-of its own: ` + "`go run ./loadtest --help`" + `.
+The ` + "`--help`" + ` output of every command. A test compares this page with the program, and
+` + "`go test ./node/cli -run TestReference -update`" + ` regenerates it. ` + "`node`" + ` below is ` + "`go run ./node`" + ` in the source tree, or
+` + "`bin/waystation`" + `, which ` + "`make build`" + ` builds. [Operations](operations.md) explains how to use the commands. The load test has
+its own help: ` + "`go run ./loadtest --help`" + `.
 
 Exit codes of a command: 0 success, 1 refused or failed, 2 usage, 3 no node could be reached ([details](operations.md#exit-codes));
-` + "`go run`" + ` turns every code but 0 into 1. ` + "`WAYSTATION_ADDR`" + ` stands for
-` + "`--addr`" + ` where that is not given. With ` + "`--output json`" + ` a command prints JSON objects, a line each, for programs.
+` + "`go run`" + ` turns every code but 0 into 1. ` + "`WAYSTATION_ADDR`" + ` sets
+` + "`--addr`" + ` if the flag is not given. With ` + "`--output json`" + ` a command prints one JSON object per line.
+
+A ` + "`DURATION`" + ` has a unit: 500ms, 30s, 12h or 7d. A ` + "`SIZE`" + ` is a number of bytes with an optional unit: 64KiB, 8MiB or 1GiB.
+An ` + "`ADDR`" + ` is a host and a port: 127.0.0.1:7400.
 
 `)
 	section := func(title, text string) {
 		fmt.Fprintf(&b, "## %s\n\n```text\n%s\n```\n\n", title, strings.TrimSpace(text))
 	}
-	section("node: without a command it serves", "Usage: node [flags]\n\n"+config.Usage())
+	section("node: without a command, run a node", "Usage: node [flags]\n\n"+config.Usage())
 	help := func(c command, args ...string) {
 		r := cli(t, "", append(args, "--help")...)
 		if r.code != 0 {

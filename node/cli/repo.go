@@ -14,8 +14,8 @@ import (
 func runRepo(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("repo")
 	addrFlag(fs)
-	again := fs.Bool("unpark", false, "have a repository take packets again that the node has stopped, because its actor kept failing; the answer is no if it is not stopped. For packets that a group with --order-policy park set aside, see dead redrive")
-	n, repo, err := parseAndConnect(ctx, s, fs, args, "repo R [flags]", "one repository, as in: repo acme/api")
+	again := fs.Bool("unpark", false, "make a repository accept packets again after the node stopped it because its actor kept failing; exit code 1 if it is not stopped. For packets that --order-policy park set aside, see dead redrive")
+	n, repo, err := parseAndConnect(ctx, s, fs, args, "repo REPO [flags]", "one repository, as in: repo acme/api")
 	if err != nil {
 		return err
 	}

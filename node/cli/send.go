@@ -65,7 +65,7 @@ func runSend(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("send")
 	addr := addrFlag(fs)
 	o := sendFlags(fs)
-	if err := parseFlags(fs, args, "send --repo R [flags] [FILE…|-]"); err != nil {
+	if err := parseFlags(fs, args, "send --repo REPO [flags] [FILE…|-]"); err != nil {
 		return err
 	}
 	packet, err := o.packet(fs)
@@ -107,14 +107,14 @@ type sendOptions struct {
 
 func sendFlags(fs *pflag.FlagSet) *sendOptions {
 	o := &sendOptions{}
-	fs.StringVar(&o.repo, "repo", "", "`repository` that the packets belong to (required)")
-	fs.StringVar(&o.id, "id", "", "packet `id`: sent twice, it is accepted once")
-	fs.StringVar(&o.priority, "priority", "normal", "`priority`: normal, high or low")
-	fs.StringVar(&o.kind, "kind", "", "`kind` of packet, for metrics and routing")
-	fs.StringArrayVar(&o.meta, "meta", nil, "metadata as `key=value`; may be given again")
-	fs.StringVar(&o.encoding, "encoding", "identity", "how the content is compressed `already`: identity, gzip or zstd")
-	fs.DurationVar(&o.ttl, "ttl", 0, "time to live: then it is a dead letter")
-	fs.DurationVar(&o.delay, "deliver-after", 0, "not delivered before")
+	fs.StringVar(&o.repo, "repo", "", "repository `REPO` that the packets belong to (required)")
+	fs.StringVar(&o.id, "id", "", "packet `ID`; a second packet with the same id is a duplicate and is not stored")
+	fs.StringVar(&o.priority, "priority", "normal", "`NAME` of the priority: normal, high or low")
+	fs.StringVar(&o.kind, "kind", "", "`NAME` of the packet's kind, for metrics and routing")
+	fs.StringArrayVar(&o.meta, "meta", nil, "packet metadata as `KEY=VALUE`; repeatable")
+	fs.StringVar(&o.encoding, "encoding", "identity", "`FORMAT` in which the content is already compressed: identity, gzip or zstd")
+	fs.DurationVar(&o.ttl, "ttl", 0, "time to live: the packet becomes a dead letter after `DURATION`")
+	fs.DurationVar(&o.delay, "deliver-after", 0, "delay the delivery by `DURATION`")
 	return o
 }
 

@@ -80,9 +80,9 @@ func newLogger(cfg *config.Config, s Streams) *slog.Logger {
 // usage is the text of --help.
 func usage() string {
 	var b strings.Builder
-	b.WriteString("Waystation relays code packets: durable, in order per repository, once.\n\n")
+	b.WriteString("Waystation relays code packets: durable, ordered per repository, and deduplicated.\n\n")
 	b.WriteString("Usage: node [flags]              serve\n       node COMMAND [flags]      talk to a node\n\n")
-	b.WriteString("Commands: each has a --help of its own.\n\n")
+	b.WriteString("Commands (each has its own --help):\n\n")
 	for _, about := range []string{headingPackets, headingWorkers, headingCluster, headingData} {
 		fmt.Fprintf(&b, "%s:\n", about)
 		for _, c := range commands() {
@@ -92,9 +92,9 @@ func usage() string {
 		}
 		b.WriteString("\n")
 	}
-	b.WriteString("A flag is read from its WAYSTATION_… variable too (--data-dir: WAYSTATION_DATA_DIR), and from the\n")
-	b.WriteString("--config file (data-dir: folder); the flag comes first, then the variable.\n")
-	b.WriteString("Exit codes: 0 good, 1 the answer is no, 2 usage, 3 could not reach a node.\n\n")
+	b.WriteString("Each flag below can also be set by a variable (--data-dir: WAYSTATION_DATA_DIR) or in the\n")
+	b.WriteString("--config file (data-dir: DIR). A flag overrides its variable, and a variable overrides the file.\n")
+	b.WriteString("Exit codes: 0 success, 1 refused or failed, 2 usage error, 3 no node could be reached.\n\n")
 	b.WriteString(config.Usage())
 	return b.String()
 }

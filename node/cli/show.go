@@ -67,8 +67,8 @@ func runVersion(_ context.Context, s Streams, args []string) error {
 func runStatus(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("status")
 	addr := addrFlag(fs)
-	wait := fs.Duration("wait", 0, "how long to wait until every partition has a leader, as after the loss of a node, and --copies; 0: not at all")
-	copies := fs.Uint32("copies", 0, "durable copies that every partition has to have: else the answer is no")
+	wait := fs.Duration("wait", 0, "wait up to `DURATION` until every partition has a leader and --copies is met, as after the loss of a node; 0: do not wait")
+	copies := fs.Uint32("copies", 0, "exit with code 1 unless every partition has `N` durable copies")
 	if err := parseFlags(fs, args, "status [flags]"); err != nil {
 		return err
 	}

@@ -29,10 +29,10 @@ func runTail(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("tail")
 	addrFlag(fs)
 	t := tailer{stderr: s.Err}
-	fs.Uint64VarP(&t.lines, "lines", "n", 10, "begin with the last `N` packets that are kept")
-	fs.Uint64Var(&t.from, "from", 0, "begin with this `sequence` number instead")
-	fs.BoolVarP(&t.follow, "follow", "f", false, "wait for more, over restarts of nodes too")
-	n, repo, err := parseAndConnect(ctx, s, fs, args, "tail R [flags]", "one repository, as in: tail acme/api")
+	fs.Uint64VarP(&t.lines, "lines", "n", 10, "start with the last `N` stored packets")
+	fs.Uint64Var(&t.from, "from", 0, "start at sequence number `N` instead")
+	fs.BoolVarP(&t.follow, "follow", "f", false, "keep waiting for new packets, also across node restarts")
+	n, repo, err := parseAndConnect(ctx, s, fs, args, "tail REPO [flags]", "one repository, as in: tail acme/api")
 	if err != nil {
 		return err
 	}

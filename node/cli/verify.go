@@ -13,7 +13,7 @@ import (
 func runVerify(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("verify")
 	addr := addrFlag(fs)
-	limit := fs.Duration("limit", 10*time.Minute, "how long it may take, up to 1h")
+	limit := fs.Duration("limit", 10*time.Minute, "give up after `DURATION`, at most 1h")
 	if err := parseFlags(fs, args, "verify [flags]"); err != nil {
 		return err
 	}

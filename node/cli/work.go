@@ -55,26 +55,26 @@ type workOptions struct {
 
 func workFlags(fs *pflag.FlagSet) *workOptions {
 	o := &workOptions{}
-	fs.StringVar(&o.group, "group", "", "`group` to work for; made when there is none (required)")
-	fs.BoolVar(&o.existingGroup, "existing-group", false, "end with exit code 1 if there is no such group, instead of making it")
-	fs.IntVar(&o.concurrency, "concurrency", 1, "commands, or requests, that run at the same time, each for another repository")
-	fs.IntVar(&o.max, "max", 0, "end after so many packets; 0: never")
-	fs.BoolVar(&o.exitWhenEmpty, "exit-when-empty", false, "end once nothing is left to do")
-	fs.StringVar(&o.name, "worker", "", "`name` that workers lists; others may have the same (default: random)")
-	fs.StringVar(&o.version, "worker-version", "", "`version` of the command or service, which workers and dead letters show (default: this program's)")
-	fs.DurationVar(&o.lease, "lease", 0, "how soon another takes over when this one dies (default: the group's)")
-	fs.IntVar(&o.credit, "credit", 0, "`packets` to hold at the same time at most, those that wait for a command included (default: 4 for each of --concurrency)")
-	fs.IntVar(&o.maxBatch, "max-batch", 0, "`packets` of one repository under one lease (default: the group's)")
-	fs.Uint32Var(&o.weight, "weight", 0, "this worker's share relative to the group's others (default 1)")
-	fs.StringToStringVar(&o.meta, "meta", nil, "what to know of this worker, as `key=value`; may be given again")
-	fs.StringVar(&o.variant, "variant", "", "`name` of the group's variant that this worker works for, such as canary (default: it is a stable one)")
-	fs.BoolVar(&o.slowStart, "slow-start", false, "begin with one packet at a time, and double that as they are done")
-	fs.IntVar(&o.breaker, "breaker", 0, "after so many `failures` in a row take no packets for a while, or give them to --fallback, then try one; 0: never (default with --forward: 10)")
-	fs.DurationVar(&o.breakerRest, "breaker-rest", time.Minute, "how long that while is")
-	fs.IntVar(&o.minConcurrency, "concurrency-min", 0, "follow how long packets take, between this `number` at the same time and --concurrency; 0: always that one")
-	fs.Float64Var(&o.rate, "rate", 0, "begin with at most so many `packets` a second; 0: no limit")
-	fs.BoolVar(&o.keepOutput, "keep-output", false, "keep what the command writes to standard output, up to 1 MiB, as the packet's result: `call` prints it")
-	fs.DurationVar(&o.drainTimeout, "drain-timeout", defaultDrainTimeout, "how long what runs may take once the worker is told to end; then it is ended, and its packets go back without an attempt charged")
+	fs.StringVar(&o.group, "group", "", "`GROUP` to work for; created if missing (required)")
+	fs.BoolVar(&o.existingGroup, "existing-group", false, "exit with code 1 if the group does not exist, instead of creating it")
+	fs.IntVar(&o.concurrency, "concurrency", 1, "run up to `N` commands or requests at a time, each for a different repository")
+	fs.IntVar(&o.max, "max", 0, "exit after `N` packets; 0: never")
+	fs.BoolVar(&o.exitWhenEmpty, "exit-when-empty", false, "exit once the group has no packets left")
+	fs.StringVar(&o.name, "worker", "", "`NAME` that the workers command shows; need not be unique (default: random)")
+	fs.StringVar(&o.version, "worker-version", "", "`VERSION` of the command or service, shown by the workers command and in dead letters (default: this program's)")
+	fs.DurationVar(&o.lease, "lease", 0, "if this worker dies, another takes over its repositories after `DURATION` (default: the group's lease)")
+	fs.IntVar(&o.credit, "credit", 0, "hold at most `N` packets at a time, including those that wait for a command (default: 4 times --concurrency)")
+	fs.IntVar(&o.maxBatch, "max-batch", 0, "take up to `N` packets of one repository under one lease (default: the group's)")
+	fs.Uint32Var(&o.weight, "weight", 0, "weight `N` of this worker relative to the group's other workers (default 1)")
+	fs.StringToStringVar(&o.meta, "meta", nil, "metadata that describes this worker, as `KEY=VALUE`; repeatable")
+	fs.StringVar(&o.variant, "variant", "", "`NAME` of the group's variant that this worker belongs to, such as canary (default: none, a stable worker)")
+	fs.BoolVar(&o.slowStart, "slow-start", false, "start with one packet at a time, and double the number as packets succeed")
+	fs.IntVar(&o.breaker, "breaker", 0, "after `N` failures in a row, take no packets for --breaker-rest (or send them to --fallback), then try one; 0: never (default with --forward: 10)")
+	fs.DurationVar(&o.breakerRest, "breaker-rest", time.Minute, "keep the circuit breaker open for `DURATION`")
+	fs.IntVar(&o.minConcurrency, "concurrency-min", 0, "adapt the concurrency to the packets' latency, between `N` and --concurrency; 0: do not adapt")
+	fs.Float64Var(&o.rate, "rate", 0, "start at most `N` packets per second; 0: no limit")
+	fs.BoolVar(&o.keepOutput, "keep-output", false, "store up to 1 MiB of the command's standard output as the packet's result, which the call command prints")
+	fs.DurationVar(&o.drainTimeout, "drain-timeout", defaultDrainTimeout, "after a stop signal, let running packets finish for up to `DURATION`; then stop them and return them without counting an attempt")
 	o.forward.flags(fs)
 	return o
 }
@@ -146,10 +146,10 @@ func (o *workOptions) observer(notes io.Writer) client.Observer {
 
 func runWork(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("work")
-	fs.Lookup("output").Usage = "`format`: text; standard output is the commands' own"
+	fs.Lookup("output").Usage = "output `FORMAT`: only text, because standard output belongs to the command"
 	addr := addrFlag(fs)
 	o := workFlags(fs)
-	if err := parseFlags(fs, args, "work --group G [flags] (-- CMD [ARG…] | --forward URL)"); err != nil {
+	if err := parseFlags(fs, args, "work --group GROUP [flags] (-- CMD [ARG…] | --forward URL)"); err != nil {
 		return err
 	}
 	argv := fs.Args()

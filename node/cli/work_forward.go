@@ -26,19 +26,19 @@ func (o *forwardOptions) flags(fs *pflag.FlagSet) {
 	o.config = forward.DefaultConfig()
 	p := &o.config.Pool
 	add := func(name string) string { o.dependentFlags = append(o.dependentFlags, name); return name }
-	fs.StringVar(&o.config.URL, "forward", "", "`URL` to POST each packet to, instead of a command: 2xx done; 408, 425, 429, 5xx, no answer and --retry-status again; anything else dead")
-	fs.StringVar(&o.config.Fallback, add("fallback"), "", "`URL` for what --forward has no answer for, or one of 5xx; and for all that --breaker keeps from it")
-	fs.StringVar(&o.secretFile, add("secret-file"), "", "`file` of keys that sign the requests after Standard Webhooks, one a line: whsec_… or base64")
-	fs.StringArrayVar(&o.headers, add("header"), nil, "`'Name: value'` to send with each request, or @file with such lines; may be given again. Content-Type is that of packets without one")
-	fs.IntVar(&o.config.MaxHeaders, add("max-headers"), o.config.MaxHeaders, "`bytes` of a request's headers; metadata beyond that are left out, and counted in Waystation-Metadata-Omitted")
-	fs.Var(&o.config.Retry, add("retry-status"), "`statuses` with commas, or 3xx and 4xx, after which a packet is tried again, and that count for --breaker")
-	fs.BoolVar(&o.exitWhenGone, add("exit-when-gone"), false, "end with exit code 1 once the service answers 410 Gone")
-	fs.DurationVar(&o.config.Timeout, add("timeout"), o.config.Timeout, "how long a request may last, with its answer")
-	fs.IntVar(&o.config.MaxResult, add("max-result"), o.config.MaxResult, "`bytes` of an answer of 2xx that are kept as the packet's result, at most 1048576")
-	fs.IntVar(&p.KeepMin, add("connections-min"), p.KeepMin, "`connections` to a service that stay open, once they are, until the worker ends")
-	fs.IntVar(&p.KeepMax, add("connections-max"), p.KeepMax, "`connections` that stay open while used at least every 90s")
-	fs.IntVar(&p.Burst, add("connections-burst"), p.Burst, "`connections` beyond those, closed after a request")
-	fs.DurationVar(&p.Wait, add("connection-wait"), p.Wait, "how long a request waits when all connections are busy")
+	fs.StringVar(&o.config.URL, "forward", "", "POST each packet to `URL` instead of running a command: 2xx is done; 408, 425, 429, 5xx, no response and --retry-status are retried; any other status makes a dead letter")
+	fs.StringVar(&o.config.Fallback, add("fallback"), "", "POST a packet to `URL` if --forward gives no response or a 5xx, and while the --breaker is open")
+	fs.StringVar(&o.secretFile, add("secret-file"), "", "`FILE` of keys that sign the requests as Standard Webhooks, one per line: whsec_… or base64")
+	fs.StringArrayVar(&o.headers, add("header"), nil, "send `HEADER` ('Name: value') with each request, or the lines of @FILE; repeatable. A Content-Type applies only to packets without their own")
+	fs.IntVar(&o.config.MaxHeaders, add("max-headers"), o.config.MaxHeaders, "limit a request's headers to `N` bytes; metadata that does not fit is left out and counted in Waystation-Metadata-Omitted")
+	fs.Var(&o.config.Retry, add("retry-status"), "comma-separated `LIST` of statuses (or 3xx, 4xx) that are retried and count for --breaker")
+	fs.BoolVar(&o.exitWhenGone, add("exit-when-gone"), false, "exit with code 1 once the service responds with 410 Gone")
+	fs.DurationVar(&o.config.Timeout, add("timeout"), o.config.Timeout, "allow `DURATION` for a request and its response")
+	fs.IntVar(&o.config.MaxResult, add("max-result"), o.config.MaxResult, "store up to `N` bytes of a 2xx response as the packet's result, at most 1048576")
+	fs.IntVar(&p.KeepMin, add("connections-min"), p.KeepMin, "once opened, keep `N` connections to a service until the worker exits")
+	fs.IntVar(&p.KeepMax, add("connections-max"), p.KeepMax, "keep up to `N` connections open, as long as each is used at least every 90s")
+	fs.IntVar(&p.Burst, add("connections-burst"), p.Burst, "open up to `N` more connections, each closed after one request")
+	fs.DurationVar(&p.Wait, add("connection-wait"), p.Wait, "let a request wait up to `DURATION` when all connections are busy")
 }
 
 // defaultForwardBreaker is --breaker's default for a service. A wrong address would else make a dead letter of each packet. It is more

@@ -20,8 +20,8 @@ const workersPage = 1000
 func runWorkers(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("workers")
 	addr := addrFlag(fs)
-	group := fs.String("group", "", "`group` whose workers are listed (default: all groups)")
-	if err := parseFlags(fs, args, "workers [--group G] [flags]"); err != nil {
+	group := fs.String("group", "", "list only the workers of `GROUP` (default: all groups)")
+	if err := parseFlags(fs, args, "workers [--group GROUP] [flags]"); err != nil {
 		return err
 	}
 	if fs.NArg() > 0 {

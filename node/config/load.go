@@ -111,7 +111,7 @@ func valueHint(f *pflag.Flag) string {
 	}
 	if f.DefValue == "" {
 		what, _ := pflag.UnquoteUsage(f)
-		return "want a " + what
+		return "want a " + strings.ToLower(what)
 	}
 	return "want a value, such as " + f.DefValue
 }

@@ -26,7 +26,7 @@ func TestWrongSettings(t *testing.T) {
 		"begin of a name":       {args: "--data x", want: "--data: there is no such flag: did you mean --data-dir?"},
 		"a flag as value":       {args: "--data-dir --insecure", want: "--data-dir has no value: the flag --insecure follows it"},
 		"no value":              {args: "--listen", want: "--listen: has no value: want a value, such as 127.0.0.1:7400"},
-		"no value, no default":  {args: "--zone", want: "--zone: has no value: want a label"},
+		"no value, no default":  {args: "--zone", want: "--zone: has no value: want a name"},
 		"no flag":               {args: "--insecure yes", want: `"yes": a node is given flags only; the value of a switch is joined to it, as in --insecure=false`},
 		"no number":             {args: "--partitions many", want: `--partitions: "many": want a whole number, such as 6`},
 		"no duration":           {args: "--lease soon", want: `--lease: "soon": want a time with its unit, such as 500ms, 30s, 12h or 7d`},

@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+
+	"github.com/waystation/waystation/node/config"
+)
+
+// flagSets returns the flags of every command by its full name. The serving node's are under "node".
+func flagSets(t *testing.T) map[string]*pflag.FlagSet {
+	t.Helper()
+	sets := map[string]*pflag.FlagSet{"node": pflag.NewFlagSet("node", pflag.ContinueOnError)}
+	defaults := config.Default()
+	for _, g := range defaults.Groups() {
+		sets["node"].AddFlagSet(g.Flags)
+	}
+	add := func(args ...string) {
+		err := dispatch(t.Context(), Streams{Out: io.Discard, Err: io.Discard}, append(args, "--help"))
+		help, ok := errors.AsType[*helpRequest](err)
+		if !ok {
+			t.Fatalf("%v --help: %v", args, err)
+		}
+		sets[strings.Join(args, " ")] = help.flags
+	}
+	for _, c := range commands() {
+		if c.subs == nil {
+			add(c.name)
+		}
+		for _, sub := range c.subs {
+			add(c.name, sub.name)
+		}
+	}
+	return sets
+}
+
+// placeholders are the words that --help may show after a flag, each with the types of flag that it
+// fits. A switch has none.
+var placeholders = map[string][]string{
+	"":              {"bool"},
+	"N":             {"int", "int64", "uint32", "uint64", "uintSlice", "float64"},
+	"DURATION":      {"duration"},
+	"SIZE":          {"size"},
+	"PERCENT":       {"string"},
+	"TIME":          {"string"},
+	"ADDR":          {"string"},
+	"HOST":          {"string"},
+	"URL":           {"string"},
+	"DIR":           {"string", "stringArray"},
+	"FILE":          {"string"},
+	"NAME":          {"string"},
+	"ID":            {"string"},
+	"GROUP":         {"string"},
+	"REPO":          {"string"},
+	"CURSOR":        {"string"},
+	"FORMAT":        {"string"},
+	"LEVEL":         {"string"},
+	"VERSION":       {"string"},
+	"LIST":          {"string", "statuses"},
+	"HEADER":        {"stringArray"},
+	"KEY=VALUE":     {"string", "stringArray", "stringToString"},
+	"KIND=DURATION": {"stringToString"},
+	"NAME=PERCENT":  {"string"},
+}
+
+func TestPlaceholdersAreTypesOrUnits(t *testing.T) {
+	for command, fs := range flagSets(t) {
+		fs.VisitAll(func(f *pflag.Flag) {
+			if word, _ := pflag.UnquoteUsage(f); !f.Hidden && !slices.Contains(placeholders[word], f.Value.Type()) {
+				t.Errorf("%s --%s: %q is not a placeholder for a flag of type %s", command, f.Name, word, f.Value.Type())
+			}
+		})
+	}
+}
+
+// describeFlag returns a flag's line in testdata/released_flags.txt.
+func describeFlag(f *pflag.Flag) string {
+	name := "--" + f.Name
+	if f.Shorthand != "" {
+		name += " -" + f.Shorthand
+	}
+	return strings.TrimSpace(fmt.Sprintf("%s %s %s", name, f.Value.Type(), f.DefValue))
+}
+
+// Scripts written against an earlier docs/commands.md keep working: each command and flag of that
+// page exists, with the same short flag, type and default.
+func TestReleasedFlagsStillExist(t *testing.T) {
+	released, err := os.ReadFile("testdata/released_flags.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sets, command, checked := flagSets(t), "", 0
+	for line := range strings.Lines(string(released)) {
+		switch line = strings.TrimSpace(line); {
+		case line == "" || strings.HasPrefix(line, "#"):
+		case !strings.HasPrefix(line, "--"):
+			if command = line; sets[command] == nil {
+				t.Errorf("the command %q is gone", command)
+			}
+		case sets[command] != nil:
+			checked++
+			f := sets[command].Lookup(strings.Fields(line)[0][2:])
+			if f == nil {
+				t.Errorf("%s: %q is gone", command, line)
+			} else if now := describeFlag(f); now != line {
+				t.Errorf("%s: %q has become %q", command, line, now)
+			}
+		}
+	}
+	if checked == 0 {
+		t.Error("no flag was checked")
+	}
+}
