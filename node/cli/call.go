@@ -33,7 +33,7 @@ func runCall(ctx context.Context, s Streams, args []string) error {
 	case *group == "":
 		return usagef("call: --group is required")
 	case packet.DeliverAfter >= *wait:
-		return usagef("call: --deliver-after %v is not shorter than --wait %v: no result could come in that time", packet.DeliverAfter, *wait)
+		return usagef("call: --deliver-after %v is not shorter than --wait %v: no result could arrive in time", packet.DeliverAfter, *wait)
 	case fs.NArg() > 1:
 		return usagef("call: want one file, or - for standard input")
 	case fs.NArg() == 1:
@@ -63,7 +63,7 @@ func runCall(ctx context.Context, s Streams, args []string) error {
 		return classifyClientError(err)
 	}
 	if x.ContentDiffers {
-		fmt.Fprintf(s.Err, "waystation: call: this content was not sent: the id %s was used before for another, whose result this is: give a new --id\n", printable(x.PacketID))
+		fmt.Fprintf(s.Err, "waystation: call: this content was not sent: the id %s was already used for other content, and this is that packet's result: give a new --id\n", printable(x.PacketID))
 	}
 	return showResult(s, *output, x)
 }
@@ -139,7 +139,7 @@ func showResult(s Streams, output string, x *client.PacketResult) error {
 		return nil
 	}
 	if !x.Kept {
-		fmt.Fprintf(s.Err, "waystation: packet %d of %s is done, and there is no result: the worker left none, or it is no longer kept. A command leaves its output with `work --keep-output`\n",
+		fmt.Fprintf(s.Err, "waystation: packet %d of %s is done, and there is no result: the worker returned none, or it has expired. To store a command's output, use `work --keep-output`\n",
 			x.Sequence, printable(x.RepoID))
 	}
 	if _, err := s.Out.Write(x.Value); err != nil {

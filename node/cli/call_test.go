@@ -107,7 +107,7 @@ func TestCallOfCommand(t *testing.T) {
 	if r := call("not kept"); r.code != exitOK || r.out != "" || !strings.Contains(r.err, "there is no result") || !strings.Contains(r.err, "--keep-output") {
 		t.Errorf("without: %+v", r)
 	}
-	cli(t, "", "work", "--group", "ci", "--keep-output", "--forward", "http://127.0.0.1:1").says(t, exitUsage, "goes with a command")
+	cli(t, "", "work", "--group", "ci", "--keep-output", "--forward", "http://127.0.0.1:1").says(t, exitUsage, "requires a command")
 }
 
 // TestKeptOutputIsBounded: what is beyond the node's limit for results is left out, and that is said.

@@ -183,7 +183,7 @@ func dispatch(ctx context.Context, s Streams, args []string) error {
 	common, args := splitCommonFlags(args)
 	switch {
 	case len(common) > 0 && (len(args) == 0 || strings.HasPrefix(args[0], "-")):
-		return usagef("%s goes with a command, as in: %s status", common[0], strings.Join(common, " "))
+		return usagef("%s needs a command, as in: %s status", common[0], strings.Join(common, " "))
 	case Serves(args):
 		return runServe(ctx, s, args)
 	}
@@ -201,7 +201,7 @@ func dispatch(ctx context.Context, s Streams, args []string) error {
 		fmt.Fprint(s.Out, usage())
 		return nil
 	case "serve", "server", "start", "run":
-		return usagef("a node serves without a subcommand: leave %q away", name)
+		return usagef("a node serves without a subcommand: leave out %q", name)
 	}
 	var names []string
 	for _, c := range commands() {

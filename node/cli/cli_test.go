@@ -407,7 +407,7 @@ func TestUsageAndReach(t *testing.T) {
 		want string // on standard error, or output when the code is 0
 	}{
 		"help":               {[]string{"--help"}, 0, "--data-dir"},
-		"help command":       {[]string{"help"}, 0, "Commands:"},
+		"help command":       {[]string{"help"}, 0, "Commands (each has its own --help):"},
 		"help of a command":  {[]string{"send", "--help"}, 0, "--repo"},
 		"help of work":       {[]string{"work", "-h"}, 0, "-- CMD"},
 		"help of dead":       {[]string{"dead", "--help"}, 0, "--group"},
@@ -444,7 +444,7 @@ func TestUsageAndReach(t *testing.T) {
 		"flags before":       {[]string{"--output=json", "version"}, 0, `"version":"`},
 		"address before":     {[]string{"--output", "json", "--addr", nobody, "status"}, 3, nobody},
 		"before a family":    {[]string{"--addr", nobody, "group", "--output", "json", "list"}, 3, nobody},
-		"before no command":  {[]string{"--addr", nobody}, 2, "goes with a command"},
+		"before no command":  {[]string{"--addr", nobody}, 2, "needs a command"},
 		"still starting":     {[]string{"status", "--addr", hung(t)}, 3, "still starting"},
 		"unknown flag":       {[]string{"--nope"}, 2, "--nope"},
 	} {

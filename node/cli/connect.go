@@ -35,7 +35,7 @@ const (
 )
 
 // noResponseHint is said of a node whose port opens, which it does at the beginning of a start.
-const noResponseHint = "it takes connections and does not answer: the node is still starting, waits for others of its cluster, or hangs; see its log, or try again in a moment"
+const noResponseHint = "it accepts connections but does not answer: the node is still starting, is waiting for other nodes, or hangs; see its log, or try again in a moment"
 
 func addrFlag(fs *pflag.FlagSet) *string {
 	return fs.String("addr", "", "gRPC or HTTP `ADDR` of a node, or several separated by commas (default: WAYSTATION_ADDR, else the nodes on this machine)")

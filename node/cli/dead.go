@@ -119,7 +119,7 @@ func checkDeadSelection(fs *pflag.FlagSet, req *waystationv1.RedriveDeadLettersR
 	case req.GetGroup() == "" || fs.NArg() > 0:
 		return usagef("%s: --group is required, and there are no arguments", name)
 	case req.GetSequence() != 0 && req.GetRepoId() == "":
-		return usagef("%s: --sequence is one of a repository: name it with --repo", name)
+		return usagef("%s: --sequence needs a repository: name it with --repo", name)
 	case req.GetRepoId() == "" && req.GetReason() == "" && req.GetSince() == nil && req.GetUntil() == nil && !all:
 		return usagef("%s: name --repo, --reason, --older-than, --newer-than or --all", name)
 	}
@@ -232,7 +232,7 @@ func withPartialProgress(err error, what string, count uint64, cursor string) er
 	if count == 0 {
 		return err
 	}
-	return fmt.Errorf("%w: %d were %s before: go on with --cursor %s", err, count, what, cursor)
+	return fmt.Errorf("%w: %d were %s before the error: continue with --cursor %s", err, count, what, cursor)
 }
 
 // waitForRate waits until so many may have been done at a rate.
@@ -259,7 +259,7 @@ func printDeadCount(s Streams, output, what string, count uint64, cursor string,
 	}
 	fmt.Fprintf(s.Out, "%s: %d\n", what, count)
 	if count == 0 && cursor == "" {
-		fmt.Fprintln(s.Err, "waystation: no dead letter was selected: `dead list` shows those that are there; one that was redriven has another number")
+		fmt.Fprintln(s.Err, "waystation: no dead letter was selected: `dead list` shows the existing ones; a redriven packet has a new sequence number")
 	}
 	if cursor != "" {
 		fmt.Fprintf(s.Out, "more with --cursor %s\n", cursor)

@@ -235,12 +235,12 @@ func runDeadImport(ctx context.Context, s Streams, args []string) error {
 			}
 		}
 		if n == 0 {
-			fmt.Fprintln(s.Err, "waystation: dead import: there are no dead letters in it")
+			fmt.Fprintln(s.Err, "waystation: dead import: the file has no dead letters")
 		}
 	})
 	if doubtful > 0 {
-		fmt.Fprintf(s.Err, "waystation: %d of these packets were accepted just before the node ended, and their senders may have got no receipt. "+
-			"Those that were sent again are there twice now.\n", doubtful)
+		fmt.Fprintf(s.Err, "waystation: %d of these packets were accepted just before the node ended, and their senders may not have received a receipt. "+
+			"Packets that their senders resent are now stored twice.\n", doubtful)
 	}
 	return err
 }
@@ -332,7 +332,7 @@ func parseDeadLetter(text []byte, sameID bool) (client.Packet, error) {
 	}
 	if !sameID {
 		if line.ClusterID == "" || line.Group == "" || line.Sequence == 0 {
-			return p, errors.New("cluster_id, group and sequence must say where it was a dead letter; or use --same-ids")
+			return p, errors.New("cluster_id, group and sequence are needed to derive a packet id; add them, or use --same-ids")
 		}
 		p.PacketID = fmt.Sprintf("dead/%s/%s/%d", line.ClusterID, line.Group, line.Sequence)
 	}

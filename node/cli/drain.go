@@ -75,7 +75,7 @@ func (d *drainWatcher) follow(ctx context.Context) error {
 		x := findNode(answer, d.name)
 		switch {
 		case err == nil && x == nil:
-			return fmt.Errorf("%s is no node of the cluster any more", d.name)
+			return fmt.Errorf("%s is no longer a node of the cluster", d.name)
 		case err == nil && d.report(answer, x):
 			return nil
 		case d.wait == 0:
@@ -150,7 +150,7 @@ func (d *drainWatcher) timeoutError(r *waystationv1.DescribeClusterResponse, x *
 	if moves := movesOf(r); len(moves) > 0 {
 		why = " (" + printable(moves[0]) + ")"
 	}
-	return fmt.Errorf("%s still holds %d of %d partitions after %v%s: it goes on draining; see `nodes`, or `drain %s --undo`",
+	return fmt.Errorf("%s still holds %d of %d partitions after %v%s: the drain continues; see `nodes`, or `drain %s --undo`",
 		x.GetName(), partitionsOn(r, x), len(r.GetPartitions()), d.wait, why, x.GetName())
 }
 
@@ -217,7 +217,7 @@ func checkDrained(ctx context.Context, n *nodeConn, name string) error {
 	if x == nil || len(answer.GetNodes()) == 1 || x.GetState() != "up" || partitionsOn(answer, x) == 0 {
 		return nil // what else there is to say, the cluster does
 	}
-	err = fmt.Errorf("%s runs, and holds %d partitions: `drain %s` first, or say --yes", x.GetName(), partitionsOn(answer, x), x.GetName())
+	err = fmt.Errorf("%s is running and holds %d partitions: `drain %s` first, or give --yes", x.GetName(), partitionsOn(answer, x), x.GetName())
 	if what := voterLossWarning(answer, x); what != "" {
 		err = fmt.Errorf("%w. %s", err, what)
 	}

@@ -87,7 +87,7 @@ func (p *failoverConn) unavailableTooLong(err error) bool {
 func (p *failoverConn) reconnect(ctx context.Context, why error) {
 	if !p.outageReported {
 		p.outageReported = true
-		fmt.Fprintf(p.stderr, "waystation: %s: %v: it goes on as soon as a node answers\n", p.command, explainRPCError(why, p.node.addr))
+		fmt.Fprintf(p.stderr, "waystation: %s: %v: retrying until a node answers\n", p.command, explainRPCError(why, p.node.addr))
 	}
 	before := p.node.addr
 	for {

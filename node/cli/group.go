@@ -39,7 +39,7 @@ func groupFlags(fs *pflag.FlagSet, makes bool) (settings func() (*waystationv1.G
 		fs.StringVar(start, "start", "", "where the group starts: earliest (the default), latest, or at the packets accepted since a `TIME`, such as 2026-12-01T08:00:00Z, -2h or -7d")
 	}
 	if !makes {
-		fs.Func("start", "", func(string) error { return errors.New("a group's start cannot be changed: make another group") })
+		fs.Func("start", "", func(string) error { return errors.New("a group's start cannot be changed: create another group") })
 		_ = fs.MarkHidden("start") // it is there
 	}
 	attempts := fs.Uint32("max-attempts", 0, "make a packet a dead letter after `N` failed attempts")
@@ -111,8 +111,8 @@ func resolveStart(text string, now time.Time) (string, error) {
 	case ago < 0:
 		return now.Add(ago).UTC().Format(time.RFC3339Nano), nil
 	}
-	return "", usagef("group create: --start %s: a time before now has a minus: did you mean -%s? "+
-		"For a start in the future give the time, as in 2026-12-01T08:00:00Z; for what comes from now on, latest", text, strings.TrimPrefix(text, "+"))
+	return "", usagef("group create: --start %s: a time in the past needs a minus sign: did you mean -%s? "+
+		"For a start in the future give the time, as in 2026-12-01T08:00:00Z; for new packets only, give latest", text, strings.TrimPrefix(text, "+"))
 }
 
 func runGroupPut(ctx context.Context, s Streams, args []string, makes bool) error {
@@ -223,7 +223,7 @@ func runGroupDelete(ctx context.Context, s Streams, args []string) error {
 		return usagef("group delete: want one group")
 	}
 	if !*yes {
-		return usagef("group delete: its dead letters, its results, and the packets that only it has still to settle are gone then, and its workers end: say --yes")
+		return usagef("group delete: this deletes the group's dead letters, its results and the packets that only it still needs, and stops its workers: confirm with --yes")
 	}
 	n, err := connect(ctx, s, *addr)
 	if err != nil {

@@ -14,7 +14,7 @@ func TestWorkerRateOfAGroup(t *testing.T) {
 	cli(t, "", "group", "set", "ci", "--worker-rate-min", "40").says(t, 0, "40 to 100 packets/s")
 	cli(t, "", "group", "set", "ci", "--worker-rate-min", "101").says(t, 2, "worker_rate_min", "at most worker_rate, which is 100")
 	cli(t, "", "group", "set", "ci", "--worker-rate", "-1").says(t, 2, "--worker-rate")
-	cli(t, "", "group", "create", "other", "--worker-rate-min", "5").says(t, 2, "worker_rate_min", "give that too")
+	cli(t, "", "group", "create", "other", "--worker-rate-min", "5").says(t, 2, "worker_rate_min", "set it too")
 	c, err := client.Dial(t.Context(), e.Addresses.GRPC)
 	if err != nil {
 		t.Fatal(err)

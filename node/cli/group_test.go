@@ -28,7 +28,7 @@ func TestGroupStart(t *testing.T) {
 	if got, err := time.Parse(time.RFC3339Nano, text); r.code != exitOK || err != nil || got.Before(before) || got.After(time.Now().Add(-2*time.Hour+time.Millisecond)) {
 		t.Errorf("two hours ago: %+v", r)
 	}
-	cli(t, "", "group", "set", "ci", "--start", "latest").says(t, exitUsage, "cannot be changed: make another group")
+	cli(t, "", "group", "set", "ci", "--start", "latest").says(t, exitUsage, "cannot be changed: create another group")
 	if r := cli(t, "", "group", "create", "ago", "--start", "7d"); r.code != exitUsage || !strings.Contains(r.err, "did you mean -7d?") {
 		t.Errorf("without a minus: %+v", r)
 	}

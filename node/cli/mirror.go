@@ -52,7 +52,7 @@ func runMirror(ctx context.Context, s Streams, args []string) error {
 	case o.concurrency < 1:
 		return usagef("mirror: --concurrency must be at least 1")
 	}
-	drain, _, stop := drainThenKill(ctx, s.Err, "draining: what is on its way is finished")
+	drain, _, stop := drainThenKill(ctx, s.Err, "draining: finishing the packets in flight")
 	defer stop()
 	source, err := dialClient(drain, s, *addr)
 	if err != nil {
@@ -151,7 +151,7 @@ func ensureMirrorGroup(ctx context.Context, s Streams, addr, group string) error
 	}
 	if g := findGroup(groups.GetGroups(), group); g != nil {
 		if policy := g.GetSettings().GetOrderPolicy(); policy != "block" {
-			return fmt.Errorf("group %q does not hold a lane at a dead letter, but would %s: `group set %s --order-policy block`, or name another --group",
+			return fmt.Errorf("group %q has the order policy %s, so packets could overtake a dead letter: `group set %s --order-policy block`, or name another --group",
 				group, policy, group)
 		}
 		return nil

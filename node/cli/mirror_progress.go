@@ -52,7 +52,7 @@ func (p *mirrorProgress) report(ctx context.Context) {
 	case ctx.Err() != nil:
 		return
 	case err != nil: // the source is away, or its HTTP ports cannot be reached from here
-		now += fmt.Sprintf(", what waits is not known: %v", err)
+		now += fmt.Sprintf(", the backlog is unknown: %v", err)
 	default:
 		now += ", " + cmp.Or(sum.delayNotice(time.Now()), fmt.Sprintf("%d wait", sum.packets))
 	}
@@ -85,7 +85,7 @@ func remainingInCluster(ctx context.Context, c *client.Client, group string) (su
 
 // warnNewMirrorGroup says what a mirror that begins now does not forward, and which groups of other mirrors are there.
 func warnNewMirrorGroup(notes io.Writer, group string, groups []*waystationv1.Group) {
-	fmt.Fprintf(notes, "waystation: mirror: group %s is new: it begins with the earliest packet that is kept; packets that all groups had settled before are gone, and the target does not get them\n", printable(group))
+	fmt.Fprintf(notes, "waystation: mirror: group %s is new: it starts at the earliest stored packet; packets that all groups had settled before are gone, and the target does not get them\n", printable(group))
 	for _, g := range groups {
 		if name := g.GetName(); strings.HasPrefix(name, mirrorPrefix) && name != group {
 			fmt.Fprintf(notes, "waystation: mirror: group %s belongs to another target, and packets are kept for it: if that cluster no longer exists, `group delete %s --yes`\n", printable(name), printable(name))

@@ -99,7 +99,7 @@ func TestDrainStopRemove(t *testing.T) {
 	}
 	do("drain", "three").says(t, 1, "no node")
 	do("drain", "two").says(t, 0, "two holds no partition any more")
-	do("drain", "one").says(t, 1, "none would be left")
+	do("drain", "one").says(t, 1, "none could take its replicas")
 	stop["two"]()
 	do("remove", "two", "--output", "json").says(t, 0, `{"node":"two","removed":true}`)
 	do("remove", "one").says(t, 1, "only node")

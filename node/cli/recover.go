@@ -29,7 +29,7 @@ func runRecover(_ context.Context, s Streams, args []string) error {
 		return usagef("recover: unknown argument %q", fs.Arg(0))
 	}
 	if *data == "" {
-		return usagef("recover: want --data-dir with the folder of the node that goes on")
+		return usagef("recover: want --data-dir with the folder of the node that will continue")
 	}
 	if err := checkRetention(fs, *keep); err != nil {
 		return err

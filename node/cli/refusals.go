@@ -40,5 +40,5 @@ func (r *refusalNotifier) onRefused(repo string, err *client.Error, at time.Time
 	}
 	r.reported = true
 	why := strings.TrimPrefix(err.Message, repo+": ")
-	fmt.Fprintf(r.stderr, "waystation: %s: %s takes no packets for now, trying again: %s\n", r.command, printable(repo), printable(why))
+	fmt.Fprintf(r.stderr, "waystation: %s: %s refuses packets for now, retrying: %s\n", r.command, printable(repo), printable(why))
 }

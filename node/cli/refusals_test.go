@@ -27,7 +27,7 @@ func TestRefusalsAreSaid(t *testing.T) {
 		{10*time.Minute + 3500*time.Millisecond, 0, 2},
 	} {
 		r.onRefused("acme/api", &client.Error{Message: "acme/api: the backlog is full", RetryAfter: x.delay}, begin.Add(x.after))
-		if got := strings.Count(notes.String(), "acme/api takes no packets for now, trying again: the backlog is full\n"); got != x.said {
+		if got := strings.Count(notes.String(), "acme/api refuses packets for now, retrying: the backlog is full\n"); got != x.said {
 			t.Fatalf("after %v said %d times, want %d: %s", x.after, got, x.said, notes.String())
 		}
 	}

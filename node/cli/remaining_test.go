@@ -95,7 +95,7 @@ func TestProgressPrintsChangesOnly(t *testing.T) {
 	var notes strings.Builder
 	p := &mirrorProgress{source: c, group: `g"`, stderr: &notes, stats: func() mirror.Stats { return mirror.Stats{Forwarded: 4} }}
 	for metrics, want := range map[string]string{
-		metricDepth: "4 forwarded, 6 wait\n", "": "is not known", metricDelayed: time.Unix(9e9, 0).Format(time.DateTime),
+		metricDepth: "4 forwarded, 6 wait\n", "": "is unknown", metricDelayed: time.Unix(9e9, 0).Format(time.DateTime),
 	} {
 		notes.Reset()
 		set("a", metrics)

@@ -80,7 +80,7 @@ func runSend(ctx context.Context, s Streams, args []string) error {
 		return usagef("send: --id names one packet, and there are %d files", len(names))
 	}
 	if first := slices.Index(names, "-"); first >= 0 && slices.Contains(names[first+1:], "-") {
-		return usagef("send: - is there twice: standard input can be read once")
+		return usagef("send: - is given twice: standard input can be read only once")
 	}
 	if err := checkFiles(names, uint8(packet.ContentEncoding)); err != nil {
 		return usagef("%v", err)
@@ -143,7 +143,7 @@ func (o *sendOptions) packet(fs *pflag.FlagSet) (client.Packet, error) {
 			p.Metadata = make(map[string]string)
 		}
 		if _, twice := p.Metadata[k]; twice {
-			return p, usagef("%s: --meta %s is there twice: a packet has one value for each key", fs.Name(), k)
+			return p, usagef("%s: --meta %s is given twice: a packet has one value for each key", fs.Name(), k)
 		}
 		p.Metadata[k] = v
 	}
@@ -270,7 +270,7 @@ func checkFile(name string, encoding uint8) error {
 	info, err := os.Stat(name)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return errors.New("there is no such file: correct its name or leave it away")
+		return errors.New("there is no such file: correct its name or leave it out")
 	case err != nil:
 		return err
 	case info.IsDir():
@@ -278,7 +278,7 @@ func checkFile(name string, encoding uint8) error {
 	case !info.Mode().IsRegular():
 		return nil
 	case info.Size() >= maxReadBytes:
-		return fmt.Errorf("content has %d bytes, of at most %d: split it", info.Size(), maxReadBytes-1)
+		return fmt.Errorf("content has %d bytes, and the limit is %d: split it", info.Size(), maxReadBytes-1)
 	}
 	f, err := os.Open(name)
 	if err != nil {
@@ -315,7 +315,7 @@ func (s *sender) print(a sendResult) error {
 	}
 	r := a.receipt
 	if r.DeadGroup != "" {
-		fmt.Fprintf(s.stderr, "waystation: %s #%d is a dead letter of group %s and was not sent again: `dead redrive --group %s --repo %s --sequence %d` has it delivered again\n",
+		fmt.Fprintf(s.stderr, "waystation: %s #%d is a dead letter of group %s and was not sent again: `dead redrive --group %s --repo %s --sequence %d` delivers it again\n",
 			printable(r.RepoID), r.Sequence, printable(r.DeadGroup), shellWord(r.DeadGroup), shellWord(r.RepoID), r.DeadSequence)
 	}
 	if s.output == "json" {

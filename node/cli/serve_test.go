@@ -32,7 +32,7 @@ func TestSettingsThatAStartRefuses(t *testing.T) {
 			"WAYSTATION_GOSSIP: --gossip " + port + ": the address is in use",
 		}},
 		"foreign address": {args: []string{"--http", "192.0.2.1:0", "--insecure"}, want: []string{"--http 192.0.2.1:0: ", "name an address of this machine"}},
-		"folder":          {args: []string{"--data-dir", filepath.Join(plain, "x")}, want: []string{"--data-dir: ", plain, "name a folder that this user may write"}},
+		"folder":          {args: []string{"--data-dir", filepath.Join(plain, "x")}, want: []string{"--data-dir: ", plain, "name a folder that this user can write to"}},
 		"no keys":         {args: []string{"--gossip-key-file", absent}, want: []string{"--gossip-key-file " + absent + ": cannot be read", "name a file"}},
 		"bad keys":        {args: []string{"--gossip-key-file", plain}, want: []string{"--gossip-key-file " + plain + ": ", "line 1", "base64"}},
 		"no authority": {args: []string{"--peer-ca", absent, "--peer-cert", plain, "--peer-key", plain}, want: []string{

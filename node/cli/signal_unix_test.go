@@ -94,7 +94,7 @@ func TestWorkerFinishesAndEnds(t *testing.T) {
 		"second signal": {
 			script: `echo started $$; sleep 60`,
 			signal: func(worker, _ int) { _ = syscall.Kill(worker, syscall.SIGINT) }, // as often as needed
-			told:   []string{"draining", "ending what runs", "goes back"},
+			told:   []string{"draining", "stopping the running packets", "goes back"},
 		},
 		"takes too long": {
 			flags:  []string{"--drain-timeout", "50ms"},
@@ -151,7 +151,7 @@ func TestWorkerFinishesAndEnds(t *testing.T) {
 			if line, err := out.ReadString('\n'); err != nil || !strings.Contains(line, want) {
 				t.Errorf("%s: the worker says %q, %v, want %q", repo, line, err, want)
 			}
-			if want == "ending what runs" {
+			if want == "stopping the running packets" {
 				close(over)
 			}
 		}

@@ -44,7 +44,7 @@ func TestNothingHappensIsExplained(t *testing.T) {
 		cli(t, "", redrive...).says(t, exitOK, "redriven: 0", "no dead letter was selected")
 	})
 	t.Run("a file without dead letters", func(t *testing.T) {
-		cli(t, "", "dead", "import", "-").says(t, exitOK, "no dead letters in it")
+		cli(t, "", "dead", "import", "-").says(t, exitOK, "has no dead letters")
 	})
 	t.Run("a delivery time", func(t *testing.T) {
 		cli(t, "later", "send", "--repo", "acme/later", "--deliver-after", "1h").says(t, exitOK)

@@ -137,7 +137,7 @@ func (o *workOptions) observer(notes io.Writer) client.Observer {
 	return client.Observer{OnWorked: (&failureReporter{stderr: notes}).onWorked, OnBreaker: func(_ string, state client.BreakerState, err error, _ time.Time) {
 		switch state {
 		case client.BreakerOpen:
-			fmt.Fprintf(notes, "waystation: %s for %v, as one after the other fails: %v\n", away, o.breakerRest, err)
+			fmt.Fprintf(notes, "waystation: %s for %v, after consecutive failures: %v\n", away, o.breakerRest, err)
 		case client.BreakerClosed:
 			fmt.Fprintln(notes, "waystation:", back)
 		}
@@ -155,15 +155,15 @@ func runWork(ctx context.Context, s Streams, args []string) error {
 	argv := fs.Args()
 	switch {
 	case *output == "json":
-		return usagef("work: --output json: standard output is the commands' own; `workers --output json` and `dead list --output json` say what became of the packets")
+		return usagef("work: --output json: standard output belongs to the command; for the packets' outcomes use `workers --output json` and `dead list --output json`")
 	case o.group == "":
 		return usagef("work: --group is required")
 	case o.forward.config.URL != "" && len(argv) > 0:
 		return usagef("work: want a command or --forward, not both")
 	case o.forward.config.URL == "" && o.forward.firstGivenFlag(fs) != "":
-		return usagef("work: --%s goes with --forward", o.forward.firstGivenFlag(fs))
+		return usagef("work: --%s requires --forward", o.forward.firstGivenFlag(fs))
 	case o.forward.config.URL != "" && o.keepOutput:
-		return usagef("work: --keep-output goes with a command: with --forward the service's answer is the result")
+		return usagef("work: --keep-output requires a command: with --forward the service's answer is the result")
 	case o.forward.config.URL == "" && len(argv) == 0:
 		return usagef("work: want a command, as in: work --group %s -- ./index.sh; or --forward URL", o.group)
 	case fs.ArgsLenAtDash() > 0:
@@ -177,9 +177,9 @@ func runWork(ctx context.Context, s Streams, args []string) error {
 	case o.drainTimeout < 0:
 		return usagef("work: --drain-timeout must not be negative")
 	case o.breaker < 0 || o.breakerRest <= 0:
-		return usagef("work: --breaker must not be negative, and --breaker-rest be more than 0")
+		return usagef("work: --breaker must not be negative, and --breaker-rest must be more than 0")
 	case o.breaker == 0 && fs.Changed("breaker-rest") && (o.forward.config.URL == "" || fs.Changed("breaker")):
-		return usagef("work: --breaker-rest goes with --breaker")
+		return usagef("work: --breaker-rest requires --breaker")
 	case strings.HasSuffix(o.variant, "%"): // as in canary=5%
 		return usagef("work: --variant %q: want the name alone, such as canary; its share is a setting of the group", o.variant)
 	}
@@ -267,7 +267,7 @@ func (w *commandRunner) handle(ctx context.Context, d *client.Delivery) error {
 		return client.Dead(err)
 	}
 	if !errors.Is(context.Cause(lease), client.ErrLeaseLost) && w.interrupted(exit) {
-		fmt.Fprintf(w.streams.Err, "waystation: %s #%d goes back to the relay, without an attempt charged: interrupted as the worker ends\n", printable(d.RepoID), d.Sequence)
+		fmt.Fprintf(w.streams.Err, "waystation: %s #%d was interrupted by the worker's shutdown and goes back to the relay; the attempt does not count\n", printable(d.RepoID), d.Sequence)
 		return &interruptedError{err}
 	}
 	return err

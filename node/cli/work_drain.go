@@ -22,7 +22,7 @@ const (
 
 // drainNotice is what the first signal is answered with.
 func (o *workOptions) drainNotice() string {
-	return fmt.Sprintf("draining: what runs has %v to finish (--drain-timeout); another signal ends it now", o.drainTimeout)
+	return fmt.Sprintf("draining: running packets have %v to finish (--drain-timeout); another signal stops them now", o.drainTimeout)
 }
 
 // drainThenKill ends drain at the first signal, so that what runs is finished, and
@@ -49,7 +49,7 @@ func drainThenKill(ctx context.Context, notes io.Writer, draining string) (drain
 				fmt.Fprintf(notes, "waystation: %s\n", draining)
 				endDrain()
 			case time.Since(first) >= signalDebounce:
-				fmt.Fprintln(notes, "waystation: ending what runs")
+				fmt.Fprintln(notes, "waystation: stopping the running packets")
 				endKill()
 				signal.Stop(signals)
 				return

@@ -57,7 +57,7 @@ func (r *emptyWatcher) exitError() error {
 	if !r.exitAllowed || r.blockedPackets == 0 {
 		return nil
 	}
-	return fmt.Errorf("group %s has %d packets left that are dead letters which hold their lanes up, or wait behind such: see `dead list --group %s`, then redrive or discard them",
+	return fmt.Errorf("group %s has %d packets left that are blocking dead letters or wait behind them: see `dead list --group %s`, then redrive or discard them",
 		printable(r.group), r.blockedPackets, printable(r.group))
 }
 
@@ -126,7 +126,7 @@ func (r *emptyWatcher) poll(ctx context.Context, asked bool) {
 				return
 			}
 			if r.metricsFailures == maxMetricsFailures {
-				fmt.Fprintf(r.stderr, "waystation: --exit-when-empty does not wait for what %s has for later, as that cannot be seen: %v\n", n.Name, err)
+				fmt.Fprintf(r.stderr, "waystation: --exit-when-empty cannot read the metrics of %s and does not wait for its delayed packets: %v\n", n.Name, err)
 			}
 		}
 		sum.add(here)

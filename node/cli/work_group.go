@@ -22,7 +22,7 @@ func warnNewGroup(ctx context.Context, notes io.Writer, c *client.Client, group 
 	}
 	fmt.Fprintf(notes, "waystation: group %s is new: packets are kept until it has settled them\n", printable(group))
 	if near := config.Nearest(group, names); near != "" {
-		fmt.Fprintf(notes, "waystation: did you mean %s? Then end this worker, and delete the new group: `group delete %s --yes`\n", printable(near), shellWord(group))
+		fmt.Fprintf(notes, "waystation: did you mean %s? Then stop this worker and delete the new group: `group delete %s --yes`\n", printable(near), shellWord(group))
 	}
 }
 

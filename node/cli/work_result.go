@@ -39,6 +39,6 @@ func (f *resultBuffer) attachTo(d *client.Delivery, notes io.Writer) {
 	}
 	d.SetResult(f.data)
 	if f.truncated {
-		fmt.Fprintf(notes, "waystation: %s #%d: the result is cut: only the first %d bytes of the command's output are kept\n", printable(d.RepoID), d.Sequence, maxResultBytes)
+		fmt.Fprintf(notes, "waystation: %s #%d: the result is truncated: only the first %d bytes of the command's output are kept\n", printable(d.RepoID), d.Sequence, maxResultBytes)
 	}
 }

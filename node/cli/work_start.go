@@ -33,7 +33,7 @@ func (e *startError) Error() string {
 	if errors.Is(e.err, syscall.ENOEXEC) {
 		hint = ": a script begins with the name of its interpreter, as in #!/bin/sh; a program must be built for this machine"
 	} else if _, err := exec.LookPath(e.command); err == nil && errors.Is(e.err, fs.ErrNotExist) {
-		hint = ": the file is there, but not the interpreter or loader that it names"
+		hint = ": the file exists, but the interpreter or loader that it names does not"
 	}
 	return fmt.Sprintf("%s cannot be started: %v%s", printable(e.command), e.err, hint)
 }
@@ -92,7 +92,7 @@ func checkCommand(name string) error {
 		return nil
 	}
 	if strings.HasSuffix(interpreter, "\r") {
-		return fmt.Errorf("%s has the line ends of Windows, with which its interpreter is not found: save it with those of Unix", printable(name))
+		return fmt.Errorf("%s has Windows line endings, so its interpreter is not found: save it with Unix line endings", printable(name))
 	}
 	words := strings.Fields(interpreter)
 	if len(words) == 0 {
@@ -105,7 +105,7 @@ func checkCommand(name string) error {
 		_, err = exec.LookPath(named)
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, exec.ErrNotFound) {
-		return fmt.Errorf("%s names the interpreter %s, which is not there: install it, or correct the first line", printable(name), printable(program))
+		return fmt.Errorf("%s names the interpreter %s, which does not exist: install it, or correct the first line", printable(name), printable(program))
 	}
 	return nil
 }

@@ -29,8 +29,8 @@ func TestCheckCommand(t *testing.T) {
 		"#! /bin/sh -e\n":                       "",
 		"#!\n":                                  "",
 		"":                                      "",
-		"#!/bin/sh\r\nexit 0\r\n":               "line ends of Windows",
-		"#!/usr/bin/env bash\r\nexit 0\r\n":     "line ends of Windows",
+		"#!/bin/sh\r\nexit 0\r\n":               "Windows line endings",
+		"#!/usr/bin/env bash\r\nexit 0\r\n":     "Windows line endings",
 		"#!/nowhere/python3 -u\nprint(1)\n":     "interpreter /nowhere/python3",
 		"#!/usr/bin/env sh\nexit 0\n":           "",
 		"#!/usr/bin/env -S sh -e\n":             "",
@@ -38,7 +38,7 @@ func TestCheckCommand(t *testing.T) {
 		"#!/usr/bin/env PATH=/opt nothing\n":    "",
 		"#!/usr/bin/env no-such-python\n":       "interpreter no-such-python",
 		"#!/usr/bin/env -S no-such-python -u\n": "interpreter no-such-python",
-		"#!" + strings.Repeat("/x", 200) + "\n": "which is not there",
+		"#!" + strings.Repeat("/x", 200) + "\n": "which does not exist",
 	} {
 		err := checkCommand(script(t, text))
 		if fine := err == nil; fine != (want == "") || !fine && !strings.Contains(err.Error(), want) {

@@ -156,7 +156,7 @@ func TestValidateJoinsAllFaults(t *testing.T) {
 		{"bootstrap-expect", "--join", func(c *Config) { c.BootstrapExpect = 3 }},
 		{"bootstrap-expect", "1 to 9", func(c *Config) { c.BootstrapExpect, c.Join = 10, "a:1" }},
 		{"advertise", "without a port", func(c *Config) { c.Advertise = "10.0.0.7:7403" }},
-		{"advertise", "no address that others", func(c *Config) { c.Advertise = "0.0.0.0" }},
+		{"advertise", "not an address that other nodes", func(c *Config) { c.Advertise = "0.0.0.0" }},
 		{"zone", "printable", func(c *Config) { c.Zone = "a\n" }},
 		{"replace-after", "10s", func(c *Config) { c.ReplaceAfter = time.Second }},
 		{"partitions", "1 to 1024", func(c *Config) { c.Partitions = 0 }},
@@ -372,7 +372,7 @@ func TestAddressesOfAnInterface(t *testing.T) {
 		if err == nil {
 			err = c.Validate()
 		}
-		if err == nil || !strings.Contains(err.Error(), "--"+flag+": [fe80::1%eth0]:7402 holds for one interface") {
+		if err == nil || !strings.Contains(err.Error(), "--"+flag+": [fe80::1%eth0]:7402 is valid only on one interface") {
 			t.Errorf("--%s: %v", flag, err)
 		}
 	}

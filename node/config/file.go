@@ -37,12 +37,12 @@ func (l *loader) readFile(path string) {
 	switch {
 	case root.Tag == "!!null": // nothing but comments
 	case root.Kind != yaml.MappingNode:
-		l.addErrorAt(path, root, "is no setting: "+syntaxHint)
+		l.addErrorAt(path, root, "is not a setting: "+syntaxHint)
 	default:
 		l.readSettings(path, root)
 	}
 	if err := documents.Decode(&more); err == nil {
-		l.addErrorAt(path, &more, "begins a second document, which nobody would read: leave the line --- out")
+		l.addErrorAt(path, &more, "begins a second document, which would be ignored: remove the line ---")
 	} else if !errors.Is(err, io.EOF) {
 		l.addSyntaxError(path, err)
 	}
@@ -71,7 +71,7 @@ func (l *loader) addSyntaxError(path string, err error) {
 			at += ":" + m[1]
 		}
 	}
-	l.errs = append(l.errs, fmt.Errorf("%s: is no YAML: %s: %s", at, what, syntaxHint))
+	l.errs = append(l.errs, fmt.Errorf("%s: is not valid YAML: %s: %s", at, what, syntaxHint))
 }
 
 func (l *loader) addErrorAt(path string, at *yaml.Node, format string, args ...any) {
@@ -98,7 +98,7 @@ func (l *loader) readSetting(path, name string, key, value *yaml.Node) {
 	case name == "config":
 		l.addErrorAt(path, key, "%q: one settings file cannot name another", key.Value)
 	case f == nil && value.Kind == yaml.MappingNode:
-		l.addErrorAt(path, key, "%q: settings have no groups: write each on a line of its own, with its flag's name", key.Value)
+		l.addErrorAt(path, key, "%q: settings cannot be nested: write each on its own line, with its flag's name", key.Value)
 	case f == nil:
 		l.addErrorAt(path, key, "%q: there is no such setting%s", key.Value, suggestion(l.flags, "", name))
 	case value.Tag == "!!null":

@@ -67,7 +67,7 @@ func (l *loader) readArguments(args []string) error {
 		return FlagError(l.flags, args, err)
 	}
 	if rest := l.flags.Args(); len(rest) > 0 {
-		return fmt.Errorf("%q: a node is given flags only; the value of a switch is joined to it, as in --insecure=false", rest[0])
+		return fmt.Errorf("%q: a node takes only flags; give a switch its value with =, as in --insecure=false", rest[0])
 	}
 	return nil
 }

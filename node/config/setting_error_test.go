@@ -27,7 +27,7 @@ func TestWrongSettings(t *testing.T) {
 		"a flag as value":       {args: "--data-dir --insecure", want: "--data-dir has no value: the flag --insecure follows it"},
 		"no value":              {args: "--listen", want: "--listen: has no value: want a value, such as 127.0.0.1:7400"},
 		"no value, no default":  {args: "--zone", want: "--zone: has no value: want a name"},
-		"no flag":               {args: "--insecure yes", want: `"yes": a node is given flags only; the value of a switch is joined to it, as in --insecure=false`},
+		"no flag":               {args: "--insecure yes", want: `"yes": a node takes only flags; give a switch its value with =, as in --insecure=false`},
 		"no number":             {args: "--partitions many", want: `--partitions: "many": want a whole number, such as 6`},
 		"no duration":           {args: "--lease soon", want: `--lease: "soon": want a time with its unit, such as 500ms, 30s, 12h or 7d`},
 		"no unit":               {args: "--lease 30", want: `--lease: "30": want a time with its unit`},
@@ -48,16 +48,16 @@ func TestWrongSettings(t *testing.T) {
 		"key without a value":   {yaml: "lease:", want: `FILE:1: "lease": has no value: want a time with its unit`},
 		"several values":        {yaml: "max-attempts: [1, 2]", want: `FILE:1: "max-attempts": has more than one value: want a whole number`},
 		"addresses as a list":   {yaml: "join:\n  - 10.0.0.7:7402\n  - 10.0.0.8:7402", want: "FILE:1: \"join\": is a list: write the addresses on one line, with commas: `join: 10.0.0.7:7402,10.0.0.8:7402`"},
-		"groups":                {yaml: "limits:\n  linger: 1s", want: `FILE:1: "limits": settings have no groups: write each on a line of its own`},
+		"groups":                {yaml: "limits:\n  linger: 1s", want: `FILE:1: "limits": settings cannot be nested: write each on its own line`},
 		"twice":                 {yaml: "zone: a\nzone: b", want: `FILE:2: "zone": line 1 sets it too: leave one of them out`},
 		"twice, two spellings":  {yaml: "data-dir: a\ndata_dir: b", want: `FILE:2: "data_dir": line 1 sets it too`},
 		"another file":          {yaml: "config: other", want: `FILE:1: "config": one settings file cannot name another`},
 		"a list":                {yaml: "- a", want: "FILE:1: is no setting: want lines such as `http: 127.0.0.1:7401`"},
-		"no YAML":               {yaml: "http: a\n b: [", want: "FILE:2: is no YAML: mapping values are not allowed in this context: want lines such as"},
+		"not YAML":              {yaml: "http: a\n b: [", want: "FILE:2: is not valid YAML: mapping values are not allowed in this context: want lines such as"},
 		"two documents":         {yaml: "zone: a\n---\nzone: b", want: "FILE:2: begins a second document, which nobody would read"},
 		"contradiction":         {args: "--http 127.0.0.1:7400", want: "--http: 127.0.0.1:7400 is the address of --listen too: give each its own port"},
 		"file against defaults": {yaml: "peer: 0.0.0.0:7403", want: "FILE:1: --peer: 0.0.0.0:7403 is beyond loopback"},
-		"file against variable": {yaml: "bootstrap_expect: 3", env: []string{"WAYSTATION_JOIN", "none"}, want: "FILE:1: --bootstrap-expect: 3 nodes that found a cluster must know of each other: name them with --join"},
+		"file against variable": {yaml: "bootstrap_expect: 3", env: []string{"WAYSTATION_JOIN", "none"}, want: "FILE:1: --bootstrap-expect: 3 nodes that create a cluster together must know each other: name them with --join"},
 	} {
 		args, want := strings.Fields(x.args), x.want
 		if x.yaml != "" {

@@ -39,7 +39,7 @@ func (v *validator) addresses(c *Config) {
 	} {
 		host, port, err := net.SplitHostPort(a.addr)
 		if err != nil {
-			v.fail(a.flag, "%q is no address: want host:port, such as 127.0.0.1:7400", a.addr)
+			v.fail(a.flag, "%q is not an address: want host:port, such as 127.0.0.1:7400", a.addr)
 			continue
 		}
 		if n, err := strconv.Atoi(port); err != nil || n < 0 || n > 65535 {
@@ -47,7 +47,7 @@ func (v *validator) addresses(c *Config) {
 			continue
 		}
 		if hasInterfaceZone(host) && (a.flag == "gossip" || a.flag == "peer") {
-			v.fail(a.flag, "%s holds for one interface of this machine only: name an address that the other nodes can reach", a.addr)
+			v.fail(a.flag, "%s is valid only on one interface of this machine: name an address that the other nodes can reach", a.addr)
 			continue
 		}
 		if other, ok := taken[a.addr]; ok && port != "0" {
@@ -135,11 +135,11 @@ func (v *validator) cluster(c *Config) {
 	v.join(c)
 	checkRange(v, "partitions", c.Partitions, 1, 1024)
 	if c.Replication != 1 && c.Replication != 3 && c.Replication != 5 {
-		v.fail("replication", "%d: want 1, 3 or 5; an even number survives no more than one less", c.Replication)
+		v.fail("replication", "%d: want 1, 3 or 5; an even number tolerates no more failures than the odd number below it", c.Replication)
 	}
 	checkRange(v, "bootstrap-expect", c.BootstrapExpect, 1, 9)
 	if c.BootstrapExpect > 1 && (c.Join == "auto" || c.Join == "none") {
-		v.fail("bootstrap-expect", "%d nodes that found a cluster must know of each other: name them with --join", c.BootstrapExpect)
+		v.fail("bootstrap-expect", "%d nodes that create a cluster together must know each other: name them with --join", c.BootstrapExpect)
 	}
 	checkDuration(v, "replace-after", c.ReplaceAfter, 10*time.Second, 30*day)
 	if c.UnusedGroups != 0 {
@@ -149,13 +149,13 @@ func (v *validator) cluster(c *Config) {
 		v.fail("zone", "%q: want at most 64 printable characters", c.Zone)
 	}
 	if ip, err := netip.ParseAddr(c.Advertise); err == nil && (ip.IsUnspecified() || ip.Zone() != "") {
-		v.fail("advertise", "%s is no address that others could reach: name this machine's", c.Advertise)
+		v.fail("advertise", "%s is not an address that other nodes can reach: give this machine's address", c.Advertise)
 	}
 	if (c.PeerCert == "") != (c.PeerKey == "") || (c.PeerCert == "") != (c.PeerCA == "") {
-		v.fail("peer-cert", "TLS between the nodes takes all three: --peer-cert, --peer-key and --peer-ca")
+		v.fail("peer-cert", "TLS between the nodes needs all three: --peer-cert, --peer-key and --peer-ca")
 	}
 	if _, _, err := net.SplitHostPort(c.Advertise); err == nil || strings.ContainsAny(c.Advertise, " ,/[]") {
-		v.fail("advertise", "%q: want a host without a port, such as 10.0.0.7; the ports are those that are listened on", c.Advertise)
+		v.fail("advertise", "%q: want a host without a port, such as 10.0.0.7; the node advertises the ports that it listens on", c.Advertise)
 	}
 }
 
@@ -169,7 +169,7 @@ func (v *validator) join(c *Config) {
 		if err != nil || port == "" || port == "0" {
 			v.fail("join", "%q: want auto, none, or gossip addresses with commas, such as 10.0.0.7:7402,10.0.0.8:7402", addr)
 		} else if hasInterfaceZone(host) {
-			v.fail("join", "%s holds for one interface of this machine only: name an address that all nodes can reach", addr)
+			v.fail("join", "%s is valid only on one interface of this machine: name an address that all nodes can reach", addr)
 		}
 	}
 	if len(c.JoinAddresses()) == 0 {

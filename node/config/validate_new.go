@@ -10,11 +10,11 @@ import (
 func (c *Config) ValidateNew() error {
 	v, s := validator{c: c}, &c.Seed
 	if wait := s.totalBackoff(); wait >= s.Retention {
-		v.fail("retention", "%v: a packet that keeps failing waits for %v between its %d attempts (--backoff-base, --backoff-max, --max-attempts), and would end before the last one: retain packets for longer",
+		v.fail("retention", "%v: a packet that keeps failing waits for %v between its %d attempts (--backoff-base, --backoff-max, --max-attempts), and would expire before the last one: retain packets for longer",
 			s.Retention, wait, s.MaxAttempts)
 	}
 	if share := s.RetentionBytes / Bytes(max(c.Partitions, 1)); s.RetentionBytes != 0 && share < c.Limits.ContentBytes {
-		v.fail("retention-bytes", "%v: each of the %d partitions retains %v of it, less than one packet of --max-content-bytes %v, which would end at once: want at least %v",
+		v.fail("retention-bytes", "%v: each of the %d partitions retains %v of it, less than one packet of --max-content-bytes %v, which would expire at once: want at least %v",
 			s.RetentionBytes, c.Partitions, share, c.Limits.ContentBytes, c.Limits.ContentBytes*Bytes(c.Partitions))
 	}
 	return errors.Join(v.errs...)

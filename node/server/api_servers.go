@@ -130,7 +130,7 @@ func (f *apiServers) drain(ctx context.Context) {
 	// GracefulStop waits for every client to take note, those that are gone without
 	// a word too, and for those who only watch the node's health.
 	if !f.awaitQuiet(ctx, graceful) {
-		f.logger.Warn("drain took too long", slog.String("left", "calls are cut off"))
+		f.logger.Warn("drain took too long", slog.String("left", "running calls are aborted"))
 	}
 	f.grpc.Stop()
 	<-graceful

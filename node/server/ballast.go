@@ -47,7 +47,7 @@ func removeBallastIfFull(dir string, reserve int64, measure func(string) (int64,
 		return
 	}
 	if err := os.Remove(filepath.Join(dir, ballastFile)); err == nil {
-		logger.Warn("the disk is full: the ballast was removed to start at all; make room", slog.Int64("free_bytes", free))
+		logger.Warn("the disk is full: removed the ballast file in order to start; free disk space", slog.Int64("free_bytes", free))
 	}
 }
 
@@ -58,7 +58,7 @@ func (d *diskMonitor) removeBallastForQuota(refusal error) bool {
 	if os.Remove(filepath.Join(d.dir, ballastFile)) != nil {
 		return false
 	}
-	d.logger.Warn("nothing can be written: the ballast was removed to start at all; make room, or raise the quota", slog.Any("error", refusal))
+	d.logger.Warn("nothing can be written: removed the ballast file in order to start; free disk space, or raise the quota", slog.Any("error", refusal))
 	return true
 }
 

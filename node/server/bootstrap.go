@@ -35,7 +35,7 @@ func newBootstrapper(cfg *config.Config, logger *slog.Logger) (*bootstrapper, er
 	}
 	home, err := discovery.OpenHome("")
 	if errors.Is(err, discovery.ErrNoHome) && !cfg.Given("join") {
-		logger.Warn("this node does not look for others on this machine, as with --join none: give it a HOME or TMPDIR that it may write to if there are any", "err", err)
+		logger.Warn("this node does not look for others on this machine, as with --join none: if there are other nodes, set HOME or TMPDIR to a writable folder", "err", err)
 		return f, nil
 	}
 	if err != nil {

@@ -41,7 +41,7 @@ func TestNoPlaceToMeet(t *testing.T) {
 // A container whose user is not root is often given a new volume that is.
 func TestFolderOfAnotherUser(t *testing.T) {
 	text := dataDirError(&os.PathError{Op: "mkdir", Path: "/data", Err: os.ErrPermission}).Error()
-	if !strings.Contains(text, "name a folder that this user may write") || strings.Contains(text, "chown -R") != (os.Getuid() > 0) {
+	if !strings.Contains(text, "name a folder that this user can write to") || strings.Contains(text, "chown -R") != (os.Getuid() > 0) {
 		t.Error(text)
 	}
 }

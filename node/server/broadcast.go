@@ -54,7 +54,7 @@ func (s *partitionBroadcaster) broadcast(ctx context.Context, q *peerv1.SpreadRe
 		case <-timer.C:
 		case <-ctx.Done():
 			timer.Stop()
-			return fmt.Errorf("%d of %d partitions did not take it: %w", len(s.partitions)-len(done), len(s.partitions), errors.Join(ctx.Err(), err))
+			return fmt.Errorf("%d of %d partitions did not apply the change: %w", len(s.partitions)-len(done), len(s.partitions), errors.Join(ctx.Err(), err))
 		}
 	}
 }
@@ -108,7 +108,7 @@ func (s *partitionBroadcaster) pendingLeaders(done map[uint32]bool) (local bool,
 func (s *partitionBroadcaster) applyRemote(ctx context.Context, n identity.NodeID, q *peerv1.SpreadRequest) ([]uint32, error) {
 	addr, ok := s.member.PeerAddress(n)
 	if !ok {
-		return nil, fmt.Errorf("nobody knows where node %s is", n)
+		return nil, fmt.Errorf("the address of node %s is unknown", n)
 	}
 	peer, err := s.member.Pool().Peer(n.String(), addr)
 	if err != nil {

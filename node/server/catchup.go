@@ -19,7 +19,7 @@ var errCatchingUp = errors.New("the cluster's state has not caught up yet")
 
 var refusalCatchingUp = &refuse.Refusal{
 	Code: refuse.CodeUnavailable, RetryAfter: 200 * time.Millisecond,
-	Message: "this node has started and does not know the cluster's groups and nodes yet; send again",
+	Message: "this node has just started and does not know the cluster's groups and nodes yet; send again",
 }
 
 // caughtUp says whether this node's view has the record of its own start, and with it all that was decided before.

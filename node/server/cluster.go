@@ -34,7 +34,7 @@ func (c *clusterView) OpenProducer(ctx context.Context, producer string) (uint64
 	}
 	epoch, err := c.node.calls.OpenProducer(ctx, producer)
 	if errors.Is(err, meta.ErrTooMany) {
-		return 0, &refuse.Refusal{Code: refuse.CodeResourceExhausted, Field: "producer", Message: err.Error() + "; names are not freed: use fewer, or random ones without an epoch"}
+		return 0, &refuse.Refusal{Code: refuse.CodeResourceExhausted, Field: "producer", Message: err.Error() + "; producer names are never freed: use fewer names, or random names without an epoch"}
 	}
 	if err != nil {
 		return 0, err
@@ -141,5 +141,5 @@ func lastNodeReason(v *meta.View, n identity.NodeID, state meta.NodeState) strin
 			return ""
 		}
 	}
-	return "all others drain: none would be left to take what it has; undo the drain of another one first, or start a new one"
+	return "all other nodes are draining, so none could take its replicas; undo another node's drain first, or start a new node"
 }

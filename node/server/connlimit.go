@@ -173,7 +173,7 @@ func (p *ports) registerMetrics(reg prometheus.Registerer) error {
 			Name: "waystation_server_connections", Help: "Open connections, by port.", ConstLabels: of,
 		}, func() float64 { return float64(c.open.Load()) })), reg.Register(prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "waystation_server_refused_connections_total", ConstLabels: of,
-			Help: "Connections that were ended at once, or told no more than how the node is, as the port had as many as it may, by port.",
+			Help: "Connections that were closed at once or limited to health checks because the port was at its limit, by port.",
 		}, func() float64 { return float64(c.refused.Load()) })))
 	}
 	return errors.Join(errs...)

@@ -47,7 +47,7 @@ type diskMonitor struct {
 func newDiskMonitor(dir string, reserve int64, measure func(string) (int64, bool), logger *slog.Logger, reg prometheus.Registerer) (*diskMonitor, error) {
 	d := &diskMonitor{dir: dir, reserve: reserve, measure: measure, logger: logger}
 	free := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "waystation_disk_free_bytes", Help: "Free space where the data folder is; -1 where it cannot be measured.",
+		Name: "waystation_disk_free_bytes", Help: "Free space on the data folder's file system; -1 where it cannot be measured.",
 	}, func() float64 { return float64(d.free.Load()) })
 	reserved := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "waystation_disk_reserve_bytes", Help: "This node's --disk-reserve: publishing stops when a majority of voters has less free.",
@@ -100,7 +100,7 @@ func (d *diskMonitor) poll() {
 			slog.Bool("publishing_stopped", low), slog.Bool("acknowledging_stopped", hard), d.event(free))
 	}
 	if err := d.ensureBallast(free); err != nil {
-		d.logger.Warn("no ballast: the disk may fill up to its last byte", slog.Any("error", err))
+		d.logger.Warn("cannot create the ballast file: the disk may fill up completely", slog.Any("error", err))
 	}
 }
 
@@ -109,9 +109,9 @@ func (d *diskMonitor) event(free int64) slog.Attr {
 	space := fmt.Sprintf("%d MiB are free in %s, and --disk-reserve is %d MiB", free/mib, d.dir, d.reserve/mib)
 	switch {
 	case d.belowHardReserve.Load():
-		return event.DiskFull.Because(space + ": the node acknowledges nothing and hands its leaderships over; make room")
+		return event.DiskFull.Because(space + ": the node acknowledges nothing and hands its leaderships over; free disk space")
 	case d.belowReserve.Load():
-		return event.DiskLow.Because(space + ": packets are refused unless a majority of voters has room; make room")
+		return event.DiskLow.Because(space + ": packets are refused unless a majority of voters has space; free disk space")
 	}
 	return event.DiskOK.Because(space)
 }

@@ -38,6 +38,6 @@ func (r *instance) updateNodeList(change func(*discovery.Home) error) {
 		err = change(h)
 	}
 	if err != nil {
-		r.logger.Debug("list of this machine's nodes", slog.Any("error", err))
+		r.logger.Debug("cannot update the list of this machine's nodes", slog.Any("error", err))
 	}
 }

@@ -136,11 +136,11 @@ func (g *groupRegistry) logNewGroup(name string) {
 		return
 	}
 	if near := config.Nearest(name, namesOfGroups(v)); near != "" {
-		g.logger.Warn("a worker makes a new group whose name is like another group's: if it is misspelt, delete the group, as it holds all packets",
+		g.logger.Warn("a worker creates a group whose name resembles another group's: if the name is misspelt, delete the group, because it retains all packets",
 			slog.String("group", name), slog.String("like", near))
 		return
 	}
-	g.logger.Info("a worker makes a new group", slog.String("group", name))
+	g.logger.Info("a worker creates a new group", slog.String("group", name))
 }
 
 // activate brings a group into every partition, and lets it be used here.

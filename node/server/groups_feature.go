@@ -27,7 +27,7 @@ func (g *groupRegistry) requireFeatureLevel(ctx context.Context, c *repository.G
 		what := map[string]string{"start": "a time", "worker_rate": "a rate for each worker"}[field]
 		return &refuse.Refusal{
 			Code: refuse.CodeInvalidArgument, Field: field,
-			Message: what + " can be given once all nodes run a build that knows it: update the older one: " + err.Error(),
+			Message: what + " can be set only once all nodes run a build that supports it: update the older node: " + err.Error(),
 		}
 	}
 	return err

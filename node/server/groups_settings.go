@@ -59,7 +59,7 @@ func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings
 func (x *settingsUpdate) checkConsistency(c *repository.GroupConfig) {
 	s := x.s
 	if (s.RateLimit != nil || s.WorkerRateMin != nil) && c.RateLimit > 0 && c.WorkerRateMin > c.RateLimit {
-		x.refuse("worker_rate_min", "is %d packets a second for each worker, and rate_limit %d for all together: want at most that", c.WorkerRateMin, c.RateLimit)
+		x.refuse("worker_rate_min", "is %d packets a second for each worker, and rate_limit %d for all workers together: must not exceed rate_limit", c.WorkerRateMin, c.RateLimit)
 	}
 	if (s.TimeToLive != nil || s.BackoffBase != nil) && c.TimeToLiveMs > 0 && c.BackoffBaseMs > c.TimeToLiveMs {
 		x.refuse("time_to_live", "is %v, and a packet that failed waits for backoff_base %v: it would expire before it is tried again",
@@ -165,7 +165,7 @@ func (x *settingsUpdate) workerRate(c *repository.GroupConfig) {
 	switch {
 	case c.WorkerRateMin == 0:
 	case c.WorkerRate == 0:
-		x.refuse("worker_rate_min", "goes with worker_rate, the most that each worker gets: give that too")
+		x.refuse("worker_rate_min", "requires worker_rate, the maximum rate of each worker: set it too")
 	case c.WorkerRateMin > c.WorkerRate:
 		x.refuse("worker_rate_min", "is %d: must be at most worker_rate, which is %d", c.WorkerRateMin, c.WorkerRate)
 	}
@@ -185,6 +185,6 @@ func (x *settingsUpdate) resultTTLs(c *repository.GroupConfig) {
 		c.SetKindTTL(kind, keep)
 	}
 	if len(c.KindTTLs) > repository.MaxKindTTLs {
-		x.refuse("kind_result_ttl", "names %d kinds: at most %d may have a time of their own", len(c.KindTTLs), repository.MaxKindTTLs)
+		x.refuse("kind_result_ttl", "names %d kinds: at most %d may have their own result TTL", len(c.KindTTLs), repository.MaxKindTTLs)
 	}
 }

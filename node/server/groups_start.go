@@ -16,7 +16,7 @@ func (x *settingsUpdate) start(c *repository.GroupConfig, makes bool) {
 	case !ok:
 		x.refuse("start", "must be earliest, latest, or a time since 1970 such as 2026-12-01T08:00:00Z")
 	case !makes && (start != c.Start || atMs != c.StartMs):
-		x.refuse("start", "cannot be changed: make another group")
+		x.refuse("start", "cannot be changed: create another group")
 	default:
 		c.Start, c.StartMs = start, atMs
 	}

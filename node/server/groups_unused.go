@@ -52,7 +52,7 @@ func (n *node) deleteUnusedGroups(ctx context.Context) {
 	answers := n.member.Workers(ctx, &peerv1.WorkersRequest{Limit: 1, Idle: true})
 	v := n.meta.View()
 	for _, g := range unusedGroups(v, answers, limit) {
-		n.logger.Warn("deleting a group that nobody works for (--unused-groups)", slog.String("group", g.Name), slog.Duration("unused_for", limit))
+		n.logger.Warn("deleting a group that has no workers (--unused-groups)", slog.String("group", g.Name), slog.Duration("unused_for", limit))
 		if err := n.groups.remove(ctx, g.Name); err != nil {
 			n.logger.Warn("delete unused group", slog.String("group", g.Name), slog.Any("error", err))
 		}

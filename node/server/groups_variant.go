@@ -35,9 +35,9 @@ func (x *settingsUpdate) variant(c *repository.GroupConfig) {
 	case len(v.Name) > maxVariantName || !utf8.ValidString(v.Name):
 		x.refuse("variant", "must be at most %d bytes of UTF-8", maxVariantName)
 	case v.Name == "stable":
-		x.refuse("variant", "is what workers without one are called: take another name")
+		x.refuse("variant", "is reserved for workers without a variant: choose another name")
 	case v.Name == "" && (s.GetVariantShare() != 0 || s.GetVariantMatch() != "" || s.GetVariantMaxFailures() != 0):
-		x.refuse("variant", "is missing: name the workers that get it")
+		x.refuse("variant", "is missing: name the variant that these settings apply to")
 	}
 	x.percentage("variant_share", s.VariantShare, &v.Share)
 	x.percentage("variant_max_failures", s.VariantMaxFailures, &v.MaxFailures)

@@ -73,18 +73,18 @@ func (n *node) saveLostPackets(g storage.GroupID) error {
 		return syncDir(dir) // the file is whole, but its name may not be durable yet
 	}
 	if err := x.save(dir); err != nil {
-		return fmt.Errorf("set packets aside that are missing in the cluster: %w", err)
+		return fmt.Errorf("save packets that the cluster has lost: %w", err)
 	}
 	n.savedLostFiles.Store(x.filePrefix(), true)
 	log := n.logger.With(slog.String("what", x.groupLabel()), slog.Uint64("from_entry", missing.From), slog.Uint64("to_entry", missing.Last),
 		slog.Int("packets", x.packets), slog.Int("other_commands", x.otherCommands))
 	if missing.Before {
-		log.Error("the cluster may have forgotten earlier entries as well: this node has cut them off its log, and cannot compare them",
+		log.Error("the cluster may have forgotten earlier entries as well: this node has truncated them from its log and cannot compare them",
 			slog.Uint64("before_entry", missing.From))
 	}
 	if len(x.unreadable) > 0 {
-		log.Error("ACKNOWLEDGED PACKETS ARE LOST: the cluster has forgotten these entries, and this node, which had them, cannot read them whole: "+
-			"have the packets sent again that were accepted between the others", slog.Any("entries", x.unreadable), slog.Any("err", x.firstReadErr),
+		log.Error("ACKNOWLEDGED PACKETS ARE LOST: the cluster has forgotten these entries, and this node, which had them, cannot read them completely: "+
+			"resend the packets that were accepted between the readable entries", slog.Any("entries", x.unreadable), slog.Any("err", x.firstReadErr),
 			event.PacketsLost.Of(x.groupLabel()+", unreadable", fmt.Sprintf("%s: the cluster has forgotten %d entries that this node cannot read: see its log", x.groupLabel(), len(x.unreadable))))
 	}
 	switch {

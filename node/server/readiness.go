@@ -54,7 +54,7 @@ func (n *node) absentNodes() string {
 func (n *node) notReady() error {
 	v := n.meta.View()
 	if !v.Made() {
-		return errors.New("the cluster's map has not come yet")
+		return errors.New("the placement map has not arrived yet")
 	}
 	hurt := false
 	for _, p := range n.relay.Partitions() {

@@ -48,7 +48,7 @@ type receiveBudget struct {
 	countRefusal func(reason, message string, n int) // nil: not counted
 }
 
-var errReceiveBudget = errors.New("the connection has begun more than the node has memory for, or does not go on")
+var errReceiveBudget = errors.New("the connection stalled in a message, or its incomplete messages exceed the node's memory budget")
 
 func newReceiveBudget(s resourcePlan, logger *slog.Logger) *receiveBudget {
 	return &receiveBudget{softLimit: s.partialMessageBytes(), hardLimit: s.share(2, 64*mib, 1<<40), maxMessage: int64(s.maxMessageBytes()), turns: api.NewTurns(s.concurrentReads()), logger: logger}
@@ -111,16 +111,16 @@ func (a *connBudget) countRead(n int) bool {
 	case a.partialBytes < uncountedBytes:
 		return true
 	case now.Sub(a.lastRead) > partialStallLimit:
-		why = "it stopped in the midst of a large message"
+		why = "the client stalled in the middle of a large message"
 	case a.partialBytes > a.budget.hardLimit || a.budget.used.Load() > a.budget.hardLimit && !a.turn.Load().Lasts():
-		why = "large messages that are not whole take half of this node's memory; send fewer at a time, or raise --memory-limit"
+		why = "incomplete large messages take half of this node's memory; send fewer at a time, or raise --memory-limit"
 		if a.budget.countRefusal != nil {
 			a.budget.countRefusal(refuse.ReasonGRPCMemory, why, 1)
 		}
 	default:
 		return true
 	}
-	a.budget.logger.Warn("a client's connection was ended", "why", why, "bytes", a.partialBytes, "bytes_of_all", a.budget.used.Load())
+	a.budget.logger.Warn("closed a client's connection", "why", why, "bytes", a.partialBytes, "bytes_of_all", a.budget.used.Load())
 	return false
 }
 

@@ -63,7 +63,7 @@ func (r *spillReclaimer) watch(ctx context.Context) {
 			return
 		}
 		if err := r.reclaim(ctx); err != nil && ctx.Err() == nil {
-			r.logger.Warn("no room made in the state", slog.Any("error", err))
+			r.logger.Warn("cannot reclaim disk space from the state", slog.Any("error", err))
 		}
 	}
 }

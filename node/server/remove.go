@@ -63,7 +63,7 @@ func (r *nodeRemoval) run(ctx context.Context) error {
 			if !errors.Is(err, meta.ErrLastCopies) {
 				return err
 			}
-			why = "has copies without which there is no majority"
+			why = "has replicas that a majority depends on"
 		}
 		select {
 		case <-tick.C:
@@ -72,7 +72,7 @@ func (r *nodeRemoval) run(ctx context.Context) error {
 		case <-over.C:
 			return &refuse.Refusal{
 				Code: refuse.CodeUnavailable, Field: "node", RetryAfter: time.Second,
-				Message: why + ": `drain` it first, until it holds none, or bring back those that are down; see `nodes`",
+				Message: why + ": `drain` it first until it has no replicas, or restart the nodes that are down; see `nodes`",
 			}
 		}
 	}

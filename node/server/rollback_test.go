@@ -158,7 +158,7 @@ func TestForgottenPacketsAreKept(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if !strings.Contains(said.String(), "Those that were sent again are there twice now") {
+	if !strings.Contains(said.String(), "Packets that their senders resent are now stored twice") {
 		t.Errorf("a packet was sent again, and the import says: %s", &said)
 	}
 	await(t, "the end of the alarm", func() bool { return first.state("test") == "up" })

@@ -65,7 +65,7 @@ func RunWithHooks(ctx context.Context, cfg config.Config, stdout io.Writer, logg
 func dataDirError(err error) error {
 	var cause *os.PathError
 	if errors.As(err, &cause) && !errors.Is(err, storage.ErrLocked) && !storage.NoSpace(err) {
-		err = fmt.Errorf("%w: name a folder that this user may write", err)
+		err = fmt.Errorf("%w: name a folder that this user can write to", err)
 		if errors.Is(err, os.ErrPermission) && os.Getuid() > 0 { // as a new volume is root's
 			err = fmt.Errorf("%w, or make it this user's: chown -R %d FOLDER", err, os.Getuid())
 		}
@@ -124,7 +124,7 @@ func (r *instance) run(ctx context.Context) error {
 	if r.node, err = openNode(starting, parts); err != nil {
 		r.servers.stopNow()
 		if ctx.Err() != nil { // it was told to end before it could serve: no failure
-			r.logger.Info("ended before the start was through", "why", err)
+			r.logger.Info("stopped before the start was complete", "why", err)
 			return nil
 		}
 		return r.withFatalCause(err)

@@ -28,7 +28,7 @@ func (n *node) logIgnoredFlags() bool {
 
 func (n *node) logIfIgnored(f fixedFlag) {
 	if n.cfg.Given(f.name) && f.given != f.inForce {
-		n.logger.Warn("a flag has no effect: the cluster keeps the value that it was made with; see Settings in docs/operations.md",
+		n.logger.Warn("a flag has no effect: the cluster keeps the value that it was created with; see Settings in docs/operations.md",
 			slog.String("flag", "--"+f.name), slog.Any("given", f.given), slog.Any("in_force", f.inForce))
 	}
 }

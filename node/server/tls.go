@@ -120,7 +120,7 @@ func (p *peerTLS) watch(ctx context.Context) {
 			seen = err.Error()
 		case seen != said:
 			said = seen
-			p.logger.Error("the peer certificate stays as it was: mend its files", "err", err)
+			p.logger.Error("keeping the previous peer certificate: fix the certificate files", "err", err)
 		}
 	}
 }
@@ -132,7 +132,7 @@ func verifyCertificate(cert *tls.Certificate, signers *x509.CertPool, at string,
 	for _, der := range cert.Certificate[1:] {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
-			return fmt.Errorf("parse certificate behind the first: %w", err)
+			return fmt.Errorf("parse intermediate certificate: %w", err)
 		}
 		between.AddCert(c)
 	}
@@ -149,11 +149,11 @@ func verifyCertificate(cert *tls.Certificate, signers *x509.CertPool, at string,
 		)
 		switch {
 		case errors.As(err, &unknown):
-			return fmt.Errorf("is not signed by --peer-ca: give the CA that signed it, and to all nodes the same: %w", err)
+			return fmt.Errorf("is not signed by --peer-ca: give all nodes the CA that signed it: %w", err)
 		case errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage:
 			return fmt.Errorf("lacks %s: every node also dials; make it with extendedKeyUsage=serverAuth,clientAuth: %w", use.name, err)
 		case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-			return fmt.Errorf("holds from %v to %v: make a new one, or set this machine's clock: %w", leaf.NotBefore, leaf.NotAfter, err)
+			return fmt.Errorf("is valid from %v to %v: issue a new one, or set this machine's clock: %w", leaf.NotBefore, leaf.NotAfter, err)
 		case err != nil:
 			return err
 		}
@@ -163,7 +163,7 @@ func verifyCertificate(cert *tls.Certificate, signers *x509.CertPool, at string,
 		return err
 	}
 	if err := leaf.VerifyHostname(host); err != nil {
-		return fmt.Errorf("is not for %s, under which the others reach this node: make one with that subjectAltName, or set --advertise: %w", host, err)
+		return fmt.Errorf("is not for %s, the address at which the other nodes reach this node: issue one with that subjectAltName, or set --advertise: %w", host, err)
 	}
 	return nil
 }

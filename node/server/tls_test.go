@@ -159,7 +159,7 @@ func TestCertificateThatNobodyWouldTake(t *testing.T) {
 	}{
 		"another host":  {func(c *x509.Certificate) { c.IPAddresses = []net.IP{net.IPv4(10, 0, 0, 8)} }, ca, []string{"10.0.0.8", "not for 127.0.0.1", "--advertise"}},
 		"only a server": {func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[:1] }, ca, []string{"lacks clientAuth"}},
-		"out of date":   {func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Hour) }, ca, []string{"holds from", "clock"}},
+		"out of date":   {func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Hour) }, ca, []string{"is valid from", "clock"}},
 		"another CA":    {nil, other, []string{"not signed by --peer-ca"}},
 	} {
 		flags := ca.node("node", x.change)
@@ -205,7 +205,7 @@ func TestCertificateIsReadAgain(t *testing.T) {
 	}
 	// It is for another host: nobody would take it.
 	renew(func(c *x509.Certificate) { c.IPAddresses = []net.IP{net.IPv4(10, 0, 0, 8)} })
-	await(t, "a word about it", func() bool { return strings.Contains(n.said.String(), "the peer certificate stays as it was") })
+	await(t, "a word about it", func() bool { return strings.Contains(n.said.String(), "keeping the previous peer certificate") })
 	if name := shown().Subject.CommonName; name != "first" {
 		t.Fatalf("shows the certificate of %s, which is of no use", name)
 	}

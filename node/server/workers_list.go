@@ -44,7 +44,7 @@ func parseWorkersCursor(s string) (w workerKey, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(s)
 	size, n := binary.Uvarint(b)
 	if err != nil || n <= 0 || size > uint64(len(b)-n) {
-		return w, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "cursor", Message: "is none that an answer gave"}
+		return w, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "cursor", Message: "is not a cursor from an earlier response"}
 	}
 	return workerKey{string(b[n : n+int(size)]), string(b[n+int(size):])}, nil
 }
