@@ -23,3 +23,6 @@ func (p *progressPrinter) printf(format string, args ...any) {
 		fmt.Fprintf(p.stderr, "waystation: %s: %s\n", p.command, fmt.Sprintf(format, args...))
 	}
 }
+
+// progressInterval is how often a mirror says how far it is, if that changed.
+const progressInterval = 10 * time.Second

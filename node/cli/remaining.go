@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/waystation/waystation/client"
 )
 
 // remainingWork is what a group still has to settle, as the nodes' metrics say.
@@ -73,4 +75,25 @@ func remainingOnNode(ctx context.Context, addr, group string) (l remainingWork, 
 		}
 	}
 	return l, lines.Err()
+}
+
+// remainingInCluster asks all nodes of a cluster what a group has left.
+func remainingInCluster(ctx context.Context, c *client.Client, group string) (sum remainingWork, err error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	info, err := c.Cluster(ctx)
+	if err != nil {
+		return sum, err
+	}
+	for _, n := range info.Nodes {
+		if n.State == "down" {
+			continue
+		}
+		here, err := remainingOnNode(ctx, n.HTTP, group)
+		if err != nil {
+			return sum, err
+		}
+		sum.add(here)
+	}
+	return sum, nil
 }

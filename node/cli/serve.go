@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 
 	"github.com/spf13/pflag"
@@ -75,45 +74,4 @@ func newLogger(cfg *config.Config, s Streams) *slog.Logger {
 		return slog.New(slog.NewJSONHandler(s.Err, opts))
 	}
 	return slog.New(slog.NewTextHandler(s.Err, opts))
-}
-
-// usage is the text of --help.
-func usage() string {
-	var b strings.Builder
-	b.WriteString("Waystation relays code packets: durable, ordered per repository, and deduplicated.\n\n")
-	b.WriteString("Usage: node [flags]              serve\n       node COMMAND [flags]      talk to a node\n\n")
-	b.WriteString("Commands (each has its own --help):\n\n")
-	for _, about := range []string{headingPackets, headingWorkers, headingCluster, headingData} {
-		fmt.Fprintf(&b, "%s:\n", about)
-		for _, c := range commands() {
-			if c.heading == about {
-				b.WriteString(c.usageLine())
-			}
-		}
-		b.WriteString("\n")
-	}
-	b.WriteString("Each flag below can also be set by a variable (--data-dir: WAYSTATION_DATA_DIR) or in the\n")
-	b.WriteString("--config file (data-dir: DIR). A flag overrides its variable, and a variable overrides the file.\n")
-	b.WriteString("Exit codes: 0 success, 1 refused or failed, 2 usage error, 3 no node could be reached.\n\n")
-	b.WriteString(config.Usage())
-	return b.String()
-}
-
-// usageLine is the command's in the usage text, or two lines where its arguments are long. A family is shown with the names of
-// its commands.
-func (c *command) usageLine() string {
-	const width = 28
-	args := c.args
-	if c.subs != nil {
-		names := make([]string, len(c.subs))
-		for i, sub := range c.subs {
-			names[i] = sub.name
-		}
-		args = strings.Join(names, "|")
-	}
-	call := strings.TrimSpace(c.name + " " + args)
-	if len([]rune(call)) > width {
-		call += fmt.Sprintf("\n%*s", width+2, "")
-	}
-	return fmt.Sprintf("  %-*s %s\n", width, call, c.summary)
 }

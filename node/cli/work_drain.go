@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"os/signal"
 	"syscall"
 	"time"
@@ -62,25 +61,4 @@ func drainThenKill(ctx context.Context, notes io.Writer, draining string) (drain
 		endKill()
 		<-done
 	}
-}
-
-// interruptedError says that a command did not fail because of its packet. To the client it is a canceled call, which is
-// not settled while the worker ends.
-type interruptedError struct{ err error }
-
-func (e *interruptedError) Error() string   { return e.err.Error() }
-func (e *interruptedError) Unwrap() []error { return []error{e.err, context.Canceled} }
-
-// interrupted says whether a command that failed may have been interrupted because the worker ends. A service manager
-// or a terminal can signal both at once, and the command may end before the worker's signal has arrived.
-func (w *commandRunner) interrupted(exit *exec.ExitError) bool {
-	if w.stopping.Err() == nil && signaled(exit) {
-		timer := time.NewTimer(signalGrace)
-		defer timer.Stop()
-		select {
-		case <-w.stopping.Done():
-		case <-timer.C:
-		}
-	}
-	return w.stopping.Err() != nil
 }

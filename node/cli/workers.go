@@ -73,21 +73,6 @@ func printWorkers(w io.Writer, r *waystationv1.ListWorkersResponse, now time.Tim
 	})
 }
 
-// perSecond is a rate, of which 0 is none.
-func perSecond(rate float64) string {
-	if rate == 0 {
-		return "-"
-	}
-	return fmt.Sprintf("%.0f/s", rate)
-}
-
-func orDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return printable(s)
-}
-
 // pairs is metadata on one line, by name.
 func pairs(m map[string]string) string {
 	out := make([]string, 0, len(m))

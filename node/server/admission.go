@@ -119,3 +119,39 @@ func throttleDelay(strain float64, now time.Time) time.Duration {
 	into := time.Duration(now.UnixNano() % int64(throttlePeriod))
 	return max(refused-into, 0)
 }
+
+// startDiskTasks watches the disks, this node's and the others', and what is kept for
+// snapshots.
+func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
+	strain := n.engine.Strain
+	if h.LogPressure != nil {
+		strain = func(storage.GroupID) float64 { return h.LogPressure() }
+	}
+	n.admission = &admissionControl{partitions: n.relay.Partitions(), voters: n.votersOf, headroom: n.headroom, logPressure: strain, nodeName: n.member.NameOf}
+	spill := newSpillReclaimer(n.stores.state, n.relay.Partitions(), n.disk.free.Load, n.logger)
+	n.disk.makeRoom = func() { n.engine.MakeRoom(); spill.trigger() }
+	n.tasks.Go(func() { spill.watch(ctx) })
+	n.tasks.Go(func() { n.disk.watch(ctx) })
+	n.tasks.Go(func() { n.admission.watch(ctx) })
+}
+
+// votersOf are the nodes on which a group's voters lie; this one alone while it
+// does not know better.
+func (n *node) votersOf(g storage.GroupID) (nodes []identity.NodeID) {
+	view := n.meta.View()
+	for _, r := range n.engine.Status(g).Conf.Voters {
+		if id, ok := view.NodeOf(g, r); ok {
+			nodes = append(nodes, id)
+		}
+	}
+	return nodes
+}
+
+// headroom is how many bytes a node, this one too, may write until its disk's reserve
+// begins, as it said last.
+func (n *node) headroom(id identity.NodeID) (bytes int64, known bool) {
+	if id == n.stores.id.Node {
+		return n.disk.headroom(), true
+	}
+	return n.member.Headroom(id)
+}

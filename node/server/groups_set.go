@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -141,4 +142,62 @@ func groupToProto(record meta.Group) (*waystationv1.Group, error) {
 
 func msToProto(ms uint64) *durationpb.Duration {
 	return durationpb.New(time.Duration(ms) * time.Millisecond)
+}
+
+// requireFeatureLevel has the cluster keep nodes away that do not know what the settings ask for:
+// their partitions would stop at it.
+func (g *groupRegistry) requireFeatureLevel(ctx context.Context, c *repository.GroupConfig) error {
+	level, field := uint32(meta.FeatureFirst), ""
+	if c.Start == repository.StartTime {
+		level, field = meta.FeatureStartTime, "start"
+	}
+	if c.WorkerRate != 0 {
+		level, field = meta.FeatureWorkerRate, "worker_rate"
+	}
+	if g.store.View().Cluster.FeatureLevel >= level {
+		return nil
+	}
+	err := g.calls.RaiseFeature(ctx, level)
+	if errors.Is(err, meta.ErrFeature) {
+		what := map[string]string{"start": "a time", "worker_rate": "a rate for each worker"}[field]
+		return &refuse.Refusal{
+			Code: refuse.CodeInvalidArgument, Field: field,
+			Message: what + " can be set only once all nodes run a build that supports it: update the older node: " + err.Error(),
+		}
+	}
+	return err
+}
+
+func variantToProto(v *repository.Variant, s *waystationv1.GroupSettings) {
+	if v.Name == "" {
+		return
+	}
+	s.Variant, s.VariantShare, s.VariantMaxFailures = new(v.Name), new(uint32(v.Share)), new(uint32(v.MaxFailures))
+	if s.VariantStopped = v.Stopped; v.MatchName != "" {
+		s.VariantMatch = new(v.MatchName + "=" + v.MatchValue)
+	}
+}
+
+// stopVariant has the group's variant get nothing any more, unless somebody has changed
+// it since that run began.
+func (g *groupRegistry) stopVariant(ctx context.Context, name string, run uint64, why string) error {
+	for {
+		record, ok := g.store.View().Group(name)
+		if !ok {
+			return nil // deleted, and its variant with it
+		}
+		cfg, err := decodeGroup(record)
+		if err != nil || cfg.Variant.Run != run || cfg.Variant.Stopped != "" {
+			return err
+		}
+		cfg.Variant.Stopped = fmt.Sprintf("%s, %s", why, time.Now().UTC().Format(time.RFC3339))
+		if _, err = g.save(ctx, name, record.Version, &cfg); !errors.Is(err, meta.ErrGroupChanged) {
+			return err
+		}
+		select { // this node hears of it in a moment
+		case <-time.After(commandRetryDelay):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }

@@ -188,3 +188,93 @@ func (x *settingsUpdate) resultTTLs(c *repository.GroupConfig) {
 		x.refuse("kind_result_ttl", "names %d kinds: at most %d may have their own result TTL", len(c.KindTTLs), repository.MaxKindTTLs)
 	}
 }
+
+// start sets where a group that is made begins.
+func (x *settingsUpdate) start(c *repository.GroupConfig, makes bool) {
+	if x.s.GetStart() == "" {
+		return
+	}
+	start, atMs, ok := parseStart(x.s.GetStart())
+	switch {
+	case !ok:
+		x.refuse("start", "must be earliest, latest, or a time since 1970 such as 2026-12-01T08:00:00Z")
+	case !makes && (start != c.Start || atMs != c.StartMs):
+		x.refuse("start", "cannot be changed: create another group")
+	default:
+		c.Start, c.StartMs = start, atMs
+	}
+}
+
+// parseStart reads what startText wrote. Between two milliseconds the later one counts,
+// so that nothing from before the time is the group's.
+func parseStart(text string) (start repository.Start, atMs int64, ok bool) {
+	for _, s := range []repository.Start{repository.StartEarliest, repository.StartLatest} {
+		if s.String() == text {
+			return s, 0, true
+		}
+	}
+	t, err := time.Parse(time.RFC3339Nano, text)
+	at := t.Add(time.Millisecond - time.Nanosecond).UnixMilli()
+	return repository.StartTime, at, err == nil && at >= 0
+}
+
+// formatStart is a group's start as the API has it.
+func formatStart(c *repository.GroupConfig) string {
+	if c.Start == repository.StartTime {
+		return time.UnixMilli(c.StartMs).UTC().Format(time.RFC3339Nano)
+	}
+	return c.Start.String()
+}
+
+const (
+	maxVariantName  = 64
+	maxVariantMatch = 256
+)
+
+// variant sets what the group's variant gets. Whatever is changed of it starts it
+// again; another name, or other metadata, forgets what matched before.
+func (x *settingsUpdate) variant(c *repository.GroupConfig) {
+	s, was := x.s, c.Variant
+	if s.Variant == nil && s.VariantShare == nil && s.VariantMatch == nil && s.VariantMaxFailures == nil {
+		return
+	}
+	v := was
+	if s.Variant != nil {
+		if v.Name = s.GetVariant(); v.Name == "" { // ended
+			v = repository.Variant{Epoch: was.Epoch}
+		}
+	}
+	switch {
+	case len(v.Name) > maxVariantName || !utf8.ValidString(v.Name):
+		x.refuse("variant", "must be at most %d bytes of UTF-8", maxVariantName)
+	case v.Name == "stable":
+		x.refuse("variant", "is reserved for workers without a variant: choose another name")
+	case v.Name == "" && (s.GetVariantShare() != 0 || s.GetVariantMatch() != "" || s.GetVariantMaxFailures() != 0):
+		x.refuse("variant", "is missing: name the variant that these settings apply to")
+	}
+	x.percentage("variant_share", s.VariantShare, &v.Share)
+	x.percentage("variant_max_failures", s.VariantMaxFailures, &v.MaxFailures)
+	if s.VariantMatch != nil {
+		var ok bool
+		v.MatchName, v.MatchValue, ok = strings.Cut(s.GetVariantMatch(), "=")
+		if s.GetVariantMatch() != "" && (!ok || v.MatchName == "") || len(s.GetVariantMatch()) > maxVariantMatch || !utf8.ValidString(s.GetVariantMatch()) {
+			x.refuse("variant_match", "%.80q: want metadata as name=value, of at most %d bytes", s.GetVariantMatch(), maxVariantMatch)
+		}
+	}
+	if v.Name != was.Name || v.MatchName != was.MatchName || v.MatchValue != was.MatchValue {
+		v.Epoch++
+	}
+	v.Stopped, v.Run = "", was.Run+1
+	c.Variant = v
+}
+
+// percentage sets a part of something, in hundredths of a percent.
+func (x *settingsUpdate) percentage(field string, v *uint32, into *uint64) {
+	switch {
+	case v == nil:
+	case *v > repository.Whole:
+		x.refuse(field, "must be 0 to %d hundredths of a percent", repository.Whole)
+	default:
+		*into = uint64(*v)
+	}
+}

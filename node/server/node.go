@@ -20,7 +20,6 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/logclock"
 	"github.com/waystation/waystation/cluster/meta"
-	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/node/api"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/copies"
@@ -65,9 +64,6 @@ type node struct {
 
 // initTimeout is what one try to make the cluster may take.
 const initTimeout = 5 * time.Second
-
-// reconcileTimeout is how long a start may take that needs no other node.
-const reconcileTimeout = time.Minute
 
 // nodeDeps are what openNode is given.
 type nodeDeps struct {
@@ -299,42 +295,6 @@ func (n *node) startRouter(b *member.Belonging, x *nodeDeps) (err error) {
 	return err
 }
 
-// startDiskTasks watches the disks, this node's and the others', and what is kept for
-// snapshots.
-func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
-	strain := n.engine.Strain
-	if h.LogPressure != nil {
-		strain = func(storage.GroupID) float64 { return h.LogPressure() }
-	}
-	n.admission = &admissionControl{partitions: n.relay.Partitions(), voters: n.votersOf, headroom: n.headroom, logPressure: strain, nodeName: n.member.NameOf}
-	spill := newSpillReclaimer(n.stores.state, n.relay.Partitions(), n.disk.free.Load, n.logger)
-	n.disk.makeRoom = func() { n.engine.MakeRoom(); spill.trigger() }
-	n.tasks.Go(func() { spill.watch(ctx) })
-	n.tasks.Go(func() { n.disk.watch(ctx) })
-	n.tasks.Go(func() { n.admission.watch(ctx) })
-}
-
-// votersOf are the nodes on which a group's voters lie; this one alone while it
-// does not know better.
-func (n *node) votersOf(g storage.GroupID) (nodes []identity.NodeID) {
-	view := n.meta.View()
-	for _, r := range n.engine.Status(g).Conf.Voters {
-		if id, ok := view.NodeOf(g, r); ok {
-			nodes = append(nodes, id)
-		}
-	}
-	return nodes
-}
-
-// headroom is how many bytes a node, this one too, may write until its disk's reserve
-// begins, as it said last.
-func (n *node) headroom(id identity.NodeID) (bytes int64, known bool) {
-	if id == n.stores.id.Node {
-		return n.disk.headroom(), true
-	}
-	return n.member.Headroom(id)
-}
-
 // maxResponseBytes bounds one answer with packets, unless a single one is larger:
 // gRPC clients take 4 MiB unless told otherwise.
 const maxResponseBytes = 3 * mib
@@ -373,50 +333,6 @@ func (n *node) reportDamage(d storage.Damage) {
 
 // stateMachine is the state stateMachine of a partition's group.
 func (n *node) stateMachine(g storage.GroupID) cluster.StateMachine { return n.relay.Partitions()[g-1] }
-
-func (n *node) notifyChanged() {
-	select {
-	case n.changed <- struct{}{}:
-	default:
-	}
-}
-
-// reconcileInterval is how often a node looks whether a partition lacks something, should
-// no change have told.
-const reconcileInterval = time.Second
-
-// reconcileLoop brings settings and groups into the partitions that this node leads, as
-// leaderships and meta's groups change.
-func (n *node) reconcileLoop(ctx context.Context, founder bool) {
-	tick := time.NewTimer(cadence.Until(time.Now(), reconcileInterval))
-	defer tick.Stop()
-	trouble, compared := "", false
-	for {
-		trouble = n.logClockProblem(trouble)
-		limited, cancel := context.WithTimeout(ctx, reconcileTimeout)
-		v := n.meta.View()
-		err := configurePartitions(limited, n.relay.Partitions(), founder && v.Made(), &n.cfg.Seed, v.Cluster.FeatureLevel)
-		compared = compared || n.logIgnoredFlags()
-		if err == nil {
-			err = n.groups.reconcile(limited)
-		}
-		if err == nil {
-			err = n.raiseFeatureLevel(limited) // last: groups are used whether all partitions can follow or not
-		}
-		n.deleteUnusedGroups(limited)
-		cancel()
-		if err != nil && ctx.Err() == nil {
-			n.logger.Warn("partitions are not set up yet", slog.Any("error", err))
-		}
-		tick.Reset(cadence.Until(time.Now(), reconcileInterval))
-		select {
-		case <-n.changed:
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
 
 // transferLeaderships gives the leaderships of this node to others, all at once, as far as
 // there are any, and waits until that is done or ctx ends. From then on what

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -117,4 +120,43 @@ func portOwner(addr string) string {
 		}
 	}
 	return ""
+}
+
+// setReceiveBudget has the connections of clients over gRPC counted in what arrives. It is to be called before they are served.
+func (p *ports) setReceiveBudget(a *receiveBudget) {
+	if c, ok := p.grpc.(*limitListener); ok {
+		c.budget = a
+	}
+}
+
+// registerMetrics registers how many connections each port has, and how many were refused.
+func (p *ports) registerMetrics(reg prometheus.Registerer) error {
+	var errs []error
+	for name, l := range map[string]net.Listener{"grpc": p.grpc, "http": p.http, "peer": p.peer} {
+		c, ok := l.(*limitListener)
+		if !ok {
+			continue
+		}
+		of := prometheus.Labels{"port": name}
+		errs = append(errs, reg.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "waystation_server_connections", Help: "Open connections, by port.", ConstLabels: of,
+		}, func() float64 { return float64(c.open.Load()) })), reg.Register(prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "waystation_server_refused_connections_total", ConstLabels: of,
+			Help: "Connections that were closed at once or limited to health checks because the port was at its limit, by port.",
+		}, func() float64 { return float64(c.refused.Load()) })))
+	}
+	return errors.Join(errs...)
+}
+
+// overloads lists the ports that have refused connections.
+func (p *ports) overloads() (list []actors.Overload) {
+	for name, l := range map[string]net.Listener{"grpc": p.grpc, "http": p.http, "peer": p.peer} {
+		if c, ok := l.(*limitListener); ok && c.refused.Load() > 0 {
+			list = append(list, actors.Overload{
+				Reason: name + "_connections", Total: uint64(c.refused.Load()),
+				Message: fmt.Sprintf("the port is at its limit of %d connections; close some, or raise --memory-limit and `ulimit -n`", c.limit),
+			})
+		}
+	}
+	return list
 }

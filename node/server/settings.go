@@ -2,64 +2,14 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/node/config"
 )
-
-// commandRetryDelay is the pause before a command that was refused is tried again.
-const commandRetryDelay = 20 * time.Millisecond
-
-// applyCommand has a partition apply what add adds. It tries until that is done or
-// ctx ends, so add must do no harm when it is applied twice.
-func applyCommand(ctx context.Context, p *actors.Partition, add func(*repository.EntryBuilder)) error {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	<-timer.C
-	for {
-		done := make(chan error, 1)
-		p.Command(add, func(r *repository.Results, err error) {
-			if err == nil && r.Void {
-				err = errVoided
-			}
-			done <- err
-		})
-		var err error
-		select {
-		case err = <-done:
-			if err == nil {
-				return nil
-			}
-		case <-ctx.Done():
-			return fmt.Errorf("command to partition %d: %w", p.ID(), ctx.Err())
-		}
-		timer.Reset(commandRetryDelay)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return fmt.Errorf("command to partition %d: %w", p.ID(), errors.Join(ctx.Err(), err))
-		}
-	}
-}
-
-var errVoided = errors.New("proposed in another term")
-
-// applyCommandToAll gives a command to all partitions at once and waits for them all.
-func applyCommandToAll(ctx context.Context, partitions []*actors.Partition, add func(*repository.EntryBuilder)) error {
-	errs := make(chan error, len(partitions))
-	for _, p := range partitions {
-		go func() { errs <- applyCommand(ctx, p, add) }()
-	}
-	var all []error
-	for range partitions {
-		all = append(all, <-errs)
-	}
-	return errors.Join(all...)
-}
 
 // configurePartitions gives their settings to the partitions that this node leads and that
 // have none yet. They come from a partition that has them, else, on the node that
@@ -109,3 +59,52 @@ func defaultGroupConfig(s *config.Seed, name string) repository.GroupConfig {
 }
 
 func ms(d time.Duration) uint64 { return uint64(d.Milliseconds()) }
+
+// logIgnoredFlags logs each given flag that differs from what the cluster was made with. It returns false as long as
+// no partition on this node has the cluster's settings.
+func (n *node) logIgnoredFlags() bool {
+	partitions := n.relay.Partitions()
+	for _, p := range partitions {
+		var have repository.Config
+		if err := p.View(func(m *repository.Machine) error { have = m.Config(); return nil }); err != nil || have.Version == 0 {
+			continue
+		}
+		for _, f := range fixedFlags(&n.cfg.Seed, &have, len(partitions)) {
+			n.logIfIgnored(f)
+		}
+		n.logIfIgnored(fixedFlag{"partitions", n.cfg.Partitions, len(partitions)})
+		return true
+	}
+	return false
+}
+
+func (n *node) logIfIgnored(f fixedFlag) {
+	if n.cfg.Given(f.name) && f.given != f.inForce {
+		n.logger.Warn("a flag has no effect: the cluster keeps the value that it was created with; see Settings in docs/operations.md",
+			slog.String("flag", "--"+f.name), slog.Any("given", f.given), slog.Any("in_force", f.inForce))
+	}
+}
+
+// fixedFlag is a setting that is fixed when a cluster is made. Both values have the same type.
+type fixedFlag struct {
+	name           string
+	given, inForce any
+}
+
+func fixedFlags(seed *config.Seed, have *repository.Config, partitions int) []fixedFlag {
+	want := partitionSettings(seed, partitions, 0)
+	duration := func(ms uint64) string { return (time.Duration(ms) * time.Millisecond).String() }
+	// The partitions' shares were rounded down.
+	total := func(share uint64) string {
+		return ((config.Bytes(share)*config.Bytes(partitions) + config.KiB - 1) / config.KiB * config.KiB).String()
+	}
+	return []fixedFlag{
+		{"dedup-window", duration(want.DedupWindowMs), duration(have.DedupWindowMs)},
+		{"retention", duration(want.RetentionMs), duration(have.RetentionMs)},
+		{"retention-bytes", total(want.RetentionBytes), total(have.RetentionBytes)},
+		{"dead-retention", duration(want.DeadRetentionMs), duration(have.DeadRetentionMs)},
+		{"producer-idle", duration(want.ProducerIdleMs), duration(have.ProducerIdleMs)},
+		{"backlog-packets", want.BacklogPackets, have.BacklogPackets},
+		{"backlog-bytes", seed.BacklogBytes.String(), config.Bytes(have.BacklogBytes).String()},
+	}
+}

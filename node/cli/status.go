@@ -2,66 +2,16 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"runtime"
-	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/pflag"
-	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/waystation/waystation/messages/shell"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/api"
-	"github.com/waystation/waystation/node/config"
 )
-
-// printJSON writes v as one line, as the HTTP interface would answer it.
-func printJSON(w io.Writer, v any) error {
-	enc := json.NewEncoder(w)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(v); err != nil {
-		return fmt.Errorf("write answer: %w", err)
-	}
-	return nil
-}
-
-// printMessage writes what a call answered as one line, in the names and forms of the
-// HTTP interface.
-func printMessage(w io.Writer, m proto.Message) error {
-	line, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(m)
-	if err != nil {
-		return fmt.Errorf("write answer: %w", err)
-	}
-	return printJSON(w, json.RawMessage(line))
-}
-
-func printTable(w io.Writer, fill func(w io.Writer)) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fill(t)
-	if err := t.Flush(); err != nil {
-		return fmt.Errorf("write answer: %w", err)
-	}
-	return nil
-}
-
-func runVersion(_ context.Context, s Streams, args []string) error {
-	fs, output := newFlagSet("version")
-	if err := parseFlags(fs, args, "version"); err != nil {
-		return err
-	}
-	if *output == "json" {
-		return printJSON(s.Out, map[string]string{"version": config.Version(), "go": runtime.Version()})
-	}
-	_, err := fmt.Fprintf(s.Out, "waystation %s (%s %s/%s)\n", config.Version(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
-	return err
-}
 
 // runStatus shows the cluster; the answer is no when a partition has no leader.
 func runStatus(ctx context.Context, s Streams, args []string) error {
@@ -93,20 +43,6 @@ func runStatus(ctx context.Context, s Streams, args []string) error {
 	return err
 }
 
-// describeCluster asks a node for its picture of the cluster, for a command without
-// arguments.
-func describeCluster(ctx context.Context, s Streams, fs *pflag.FlagSet, addr string) (*waystationv1.DescribeClusterResponse, error) {
-	if fs.NArg() > 0 {
-		return nil, usagef("%s: unknown argument %q", fs.Name(), fs.Arg(0))
-	}
-	n, err := connect(ctx, s, addr)
-	if err != nil {
-		return nil, err
-	}
-	defer n.close()
-	return call(ctx, n, n.DescribeCluster, &waystationv1.DescribeClusterRequest{})
-}
-
 // describeUntil asks again, perhaps another node, until the cluster is as wanted or
 // wait is over; then it gives what it heard last.
 func describeUntil(ctx context.Context, s Streams, fs *pflag.FlagSet, addr string, wait time.Duration,
@@ -134,6 +70,20 @@ func describeUntil(ctx context.Context, s Streams, fs *pflag.FlagSet, addr strin
 		case <-tick.C:
 		}
 	}
+}
+
+// describeCluster asks a node for its picture of the cluster, for a command without
+// arguments.
+func describeCluster(ctx context.Context, s Streams, fs *pflag.FlagSet, addr string) (*waystationv1.DescribeClusterResponse, error) {
+	if fs.NArg() > 0 {
+		return nil, usagef("%s: unknown argument %q", fs.Name(), fs.Arg(0))
+	}
+	n, err := connect(ctx, s, addr)
+	if err != nil {
+		return nil, err
+	}
+	defer n.close()
+	return call(ctx, n, n.DescribeCluster, &waystationv1.DescribeClusterRequest{})
 }
 
 func countLeaderless(r *waystationv1.DescribeClusterResponse) (n int) {
@@ -183,37 +133,3 @@ func printStatus(w io.Writer, r *waystationv1.DescribeClusterResponse) error {
 		}
 	})
 }
-
-// localTime is for a person at this machine; a dash for no time.
-func localTime(t *timestamppb.Timestamp) string {
-	if t == nil {
-		return "-"
-	}
-	return t.AsTime().Local().Format(time.DateTime)
-}
-
-// printable keeps what a stranger wrote from driving the terminal.
-func printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f || (r >= 0x80 && r < 0xa0) {
-			return '\uFFFD'
-		}
-		return r
-	}, s)
-}
-
-// preview is the beginning of content on one line, for a terminal.
-func preview(content []byte, most int) string {
-	if len(content) > 4*most {
-		content = content[:4*most]
-	}
-	text := strings.Join(strings.Fields(strings.ToValidUTF8(string(content), "\uFFFD")), " ")
-	runes := []rune(printable(text))
-	if len(runes) > most {
-		runes = append(runes[:most-1], '…')
-	}
-	return string(runes)
-}
-
-// shellWord is s as a word of a command that can be copied into a shell.
-func shellWord(s string) string { return shell.Word(s) }

@@ -1,0 +1,157 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/waystation/waystation/client"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+func runDeadExport(ctx context.Context, s Streams, args []string) error {
+	fs, _ := newFlagSet("dead export")
+	addr := addrFlag(fs)
+	req := &waystationv1.ListDeadLettersRequest{Limit: 1000, Packets: true}
+	fs.StringVar(&req.Group, "group", "", "`GROUP` whose dead letters to export (required)")
+	fs.StringVar(&req.RepoId, "repo", "", "only dead letters of the repository `REPO`")
+	fs.StringVar(&req.Reason, "reason", "", "only dead letters with the reason `NAME`: "+deadReasons)
+	age := ageFlags(fs)
+	if err := parseFlags(fs, args, "dead export --group GROUP [flags] [FILE|-]"); err != nil {
+		return err
+	}
+	if req.GetGroup() == "" || fs.NArg() > 1 {
+		return usagef("dead export: --group is required, and there is one file at most")
+	}
+	var err error
+	if req.Since, req.Until, err = age(); err != nil {
+		return err
+	}
+	c, err := dialClient(ctx, s, *addr)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	n, err := connect(ctx, s, *addr)
+	if err != nil {
+		return err
+	}
+	p := newFailoverConn(ctx, n, s.Err, "dead export")
+	defer p.close()
+	about, err := c.Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	x := deadExporter{client: c, node: p, req: req, cluster: about.ClusterID}
+	name := fs.Arg(0)
+	if name == "" || name == "-" {
+		err = x.write(ctx, s.Out)
+	} else {
+		err = writeNewFile(name, func(w io.Writer) error { return x.write(ctx, w) })
+	}
+	if err != nil {
+		return fmt.Errorf("dead export: %w", err)
+	}
+	fmt.Fprintf(s.Err, "exported: %d\n", x.written)
+	if x.missingContent > 0 {
+		return fmt.Errorf("dead export: the content of %d dead letters is no longer kept", x.missingContent)
+	}
+	return nil
+}
+
+// writeNewFile has a file written that must not be there yet, and that is whole if it is
+// there afterwards.
+func writeNewFile(name string, write func(io.Writer) error) (err error) {
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if e := f.Close(); err == nil {
+			err = e
+		}
+		if err != nil {
+			err = errors.Join(err, os.Remove(name))
+		}
+	}()
+	buffered := bufio.NewWriter(f)
+	if err := write(buffered); err != nil {
+		return err
+	}
+	if err := buffered.Flush(); err != nil {
+		return err
+	}
+	return f.Sync()
+}
+
+// deadExporter writes dead letters as lines of JSON.
+type deadExporter struct {
+	client                  *client.Client
+	node                    *failoverConn
+	req                     *waystationv1.ListDeadLettersRequest
+	cluster                 string
+	written, missingContent int
+}
+
+func (x *deadExporter) write(ctx context.Context, w io.Writer) error {
+	for {
+		page, err := callWithFailover(ctx, x.node, waystationv1.WaystationClient.ListDeadLetters, x.req, callTimeout)
+		if err != nil {
+			return err
+		}
+		for _, d := range page.GetDead() {
+			if err := x.writeLetter(ctx, w, d); err != nil {
+				return err
+			}
+		}
+		if page.GetCursor() == "" {
+			return nil
+		}
+		x.req.Cursor = page.GetCursor()
+	}
+}
+
+func (x *deadExporter) writeLetter(ctx context.Context, w io.Writer, d *waystationv1.DeadLetter) error {
+	p := packetFromProto(d.GetPacket())
+	if p == nil { // it is gone, or a node of an older build has it, which lists no packets
+		info, err := x.client.Lookup(ctx, d.GetRepoId(), d.GetSequence())
+		if client.ErrorCode(err) == client.CodeNotFound || err == nil && info.Packet == nil {
+			x.missingContent++
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		p = &info.Packet.Packet
+	}
+	line := deadLetterLine{
+		RepoID: d.GetRepoId(), PacketID: p.PacketID, Content: p.Content, ContentEncoding: p.ContentEncoding.String(), Metadata: p.Metadata,
+		Priority: p.Priority.String(), Kind: p.Kind, CreatedAt: p.CreatedAt, Traceparent: p.Traceparent,
+		ClusterID: x.cluster, Group: x.req.GetGroup(), Sequence: d.GetSequence(), Reason: d.GetReason(),
+		Attempts: d.GetAttempts(), At: d.GetAt().AsTime(),
+		FirstSequence: d.GetFirstSequence(), Worker: d.GetWorker(), WorkerVersion: d.GetWorkerVersion(),
+	}
+	for _, f := range d.GetFailures() {
+		line.Failures = append(line.Failures, failureLine{f.GetAt().AsTime(), f.GetError(), f.GetSilent(), f.GetWorker(), f.GetWorkerVersion()})
+	}
+	x.written++
+	return printJSON(w, line)
+}
+
+// packetFromProto is what a file of dead letters has of a packet; nil: there is none.
+func packetFromProto(p *waystationv1.CodePacket) *client.Packet {
+	if p == nil {
+		return nil
+	}
+	out := &client.Packet{
+		PacketID: p.GetPacketId(), Content: p.GetContent(), ContentEncoding: client.ContentEncoding(p.GetContentEncoding()),
+		Metadata: p.GetMetadata(), Priority: client.Priority(p.GetPriority()), Kind: p.GetKind(), Traceparent: p.GetTraceparent(),
+	}
+	if p.GetCreatedAt() != nil {
+		out.CreatedAt = p.GetCreatedAt().AsTime()
+	}
+	return out
+}

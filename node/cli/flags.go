@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/waystation/waystation/node/config"
+)
+
+// newFlagSet returns an empty flag set for a command, and its --output.
+func newFlagSet(name string) (fs *pflag.FlagSet, output *string) {
+	fs = pflag.NewFlagSet(name, pflag.ContinueOnError)
+	fs.SortFlags = false
+	fs.Usage = func() {}
+	output = fs.String("output", "text", "output `FORMAT`: text or json")
+	return fs, output
+}
+
+// valueHints says what a flag takes, by its type.
+var valueHints = map[string]string{
+	"int": "a whole number", "uint32": "a whole number from 0 on", "uint64": "a whole number from 0 on", "float64": "a number",
+	"duration": "a duration such as 30s, 1h30m or 7d", "bool": "true or false", "stringToString": "key=value",
+}
+
+// nonEmptyFlags are the flags whose empty value would have a command act on something else than its user meant: another
+// cluster, all repositories, a packet without an id. Scripts pass an empty value where a variable is not set.
+var nonEmptyFlags = []string{"addr", "id", "order-policy", "reason", "repo", "start", "strategy"}
+
+// parseFlags reads args into fs; errHelp when --help was among them.
+func parseFlags(fs *pflag.FlagSet, args []string, usageLine string) error {
+	err := fs.ParseAll(args, func(f *pflag.Flag, value string) error {
+		if err := config.CheckMissingValue(fs, args, f, value); err != nil {
+			return err
+		}
+		if value == "" && slices.Contains(nonEmptyFlags, f.Name) {
+			return fmt.Errorf("--%s has no value: give one, or leave it out", f.Name)
+		}
+		return fs.Set(f.Name, config.NormalizeFlagValue(f, value))
+	})
+	if err != nil {
+		err = config.FlagError(fs, args, err)
+	}
+	if errors.Is(err, pflag.ErrHelp) {
+		return &helpRequest{usageLine, fs}
+	}
+	if wrong, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
+		if want := valueHints[wrong.GetFlag().Value.Type()]; want != "" {
+			return usagef("%s: --%s %q: want %s", fs.Name(), wrong.GetFlag().Name, wrong.GetValue(), want)
+		}
+	}
+	if err != nil {
+		return usagef("%s: %v", fs.Name(), err)
+	}
+	if f := fs.Lookup("output"); f != nil && f.Value.String() != "text" && f.Value.String() != "json" {
+		return usagef("%s: --output %q: want text or json", fs.Name(), f.Value)
+	}
+	return nil
+}
+
+// helpRequest is the error with which a command ends when it is given --help. Main prints it.
+type helpRequest struct {
+	usageLine string
+	flags     *pflag.FlagSet
+}
+
+func (h *helpRequest) Error() string {
+	return fmt.Sprintf("Usage: node %s\n\n%s", h.usageLine, h.flags.FlagUsagesWrapped(100))
+}
+
+// splitCommonFlags parts the flags that commands have in common from what they stand before.
+func splitCommonFlags(args []string) (flags, rest []string) {
+	for rest = args; len(rest) > 0; {
+		name, _, whole := strings.Cut(rest[0], "=")
+		n := 2
+		if whole {
+			n = 1
+		}
+		if name != "--addr" && name != "--output" || len(rest) < n {
+			break
+		}
+		rest = rest[n:]
+	}
+	return args[:len(args)-len(rest)], rest
+}

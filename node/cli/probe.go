@@ -1,0 +1,148 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/waystation/waystation/node/config"
+)
+
+// probeNamedNodes finds which of the probeNamedNodes nodes answer, and asks them all at once: one that is
+// gone, or that hangs, holds nobody up for long once another has answered.
+func probeNamedNodes(ctx context.Context, addr string) ([]string, error) {
+	var parts []string
+	for part := range strings.SplitSeq(addr, ",") {
+		part = strings.TrimSpace(part)
+		part = strings.TrimSuffix(strings.TrimPrefix(part, "http://"), "/")
+		if _, _, err := net.SplitHostPort(part); err != nil {
+			return nil, usagef("--addr %q: want HOST:PORT, such as 127.0.0.1:7400", part)
+		}
+		parts = append(parts, config.StripLoopbackZone(part))
+	}
+	found := probeAll(ctx, len(parts), func(ctx context.Context, i int) []string { return probe(ctx, parts[i]) })
+	if len(found) == 0 {
+		why := "is a node running there?"
+		if len(reachableAddrs(ctx, parts, dialNode)) > 0 {
+			why = noResponseHint
+		}
+		return nil, &unreachableError{fmt.Sprintf("could not reach %s%s: %s", addr, proxyHint(parts...), why)}
+	}
+	return found, nil
+}
+
+// probe returns the gRPC addresses behind addr: those of the cluster, if it is a
+// node's HTTP address and not its gRPC one, and none if nobody answers.
+func probe(ctx context.Context, addr string) []string {
+	conn, err := dialNode(ctx, "tcp", addr)
+	if err != nil {
+		return nil
+	}
+	defer conn.Close()
+	behind, spoken := clusterAddrsOverHTTP(ctx, conn, addr)
+	if !spoken {
+		return nil
+	}
+	if len(behind) > 0 {
+		return reachableAddrs(ctx, behind, dialNode)
+	}
+	return []string{addr}
+}
+
+// clusterAddrsOverHTTP asks over a new connection for the gRPC addresses of a cluster, as
+// HTTP is asked. It returns none when HTTP is not what is spoken there: a gRPC port
+// begins by itself, and in another way. spoken says whether anybody said anything.
+func clusterAddrsOverHTTP(ctx context.Context, conn net.Conn, addr string) (found []string, spoken bool) {
+	if until, ok := ctx.Deadline(); ok {
+		_ = conn.SetDeadline(until) // shows in what follows
+	}
+	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/v1/cluster", http.NoBody)
+	if err != nil {
+		return nil, false
+	}
+	req.Close = true
+	if err := req.Write(conn); err != nil {
+		return nil, false
+	}
+	in := bufio.NewReader(conn)
+	if _, err := in.Peek(1); err != nil {
+		return nil, false
+	}
+	resp, err := http.ReadResponse(in, req)
+	if err != nil {
+		return nil, true
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusServiceUnavailable {
+		return nil, false // it is starting
+	}
+	var cluster struct {
+		Nodes []struct {
+			Addresses config.Addresses `json:"addresses"`
+		} `json:"nodes"`
+	}
+	if err := json.NewDecoder(io.LimitReader(resp.Body, 4<<20)).Decode(&cluster); err != nil {
+		return nil, true
+	}
+	for _, n := range cluster.Nodes {
+		found = append(found, n.Addresses.GRPC)
+	}
+	return found, true
+}
+
+// reachableAddrs returns the addresses whose port opens, in their order, and asks them all at
+// once: most of them are near. On a busy machine even a near one takes its time, so
+// the short limit of the others begins when the first has opened.
+func reachableAddrs(ctx context.Context, addrs []string, dial func(ctx context.Context, network, addr string) (net.Conn, error)) []string {
+	return probeAll(ctx, len(addrs), func(ctx context.Context, i int) []string {
+		conn, err := dial(ctx, "tcp", addrs[i])
+		if err != nil {
+			return nil
+		}
+		_ = conn.Close() // it was only knocked at
+		return addrs[i : i+1]
+	})
+}
+
+// probeAll asks n at the same time, knockRemote long, or knockLate from the first that
+// answers on, and returns their answers in order.
+func probeAll(ctx context.Context, n int, ask func(ctx context.Context, i int) []string) []string {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	var late *time.Timer
+	answers := make([][]string, n)
+	inParallel(ctx, n, func(ctx context.Context, i int) {
+		answers[i] = ask(ctx, i)
+	}, func(i int) {
+		if len(answers[i]) > 0 && late == nil {
+			late = time.AfterFunc(probeGrace, cancel)
+		}
+	})
+	if late != nil {
+		late.Stop()
+	}
+	return slices.Concat(answers...)
+}
+
+// inParallel calls do for 0 to n-1 at the same time, and done, one call after the other,
+// as each ends. It returns once all have.
+func inParallel(ctx context.Context, n int, do func(ctx context.Context, i int), done func(i int)) {
+	ended := make(chan int)
+	for i := range n {
+		go func() {
+			do(ctx, i)
+			ended <- i
+		}()
+	}
+	for range n {
+		done(<-ended)
+	}
+}

@@ -1,0 +1,228 @@
+package server
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/messages/envelope"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/storage"
+)
+
+// lostPacketLine is one packet in such a file, as `dead export` writes it.
+type lostPacketLine struct {
+	RepoID          string            `json:"repo_id"`
+	PacketID        string            `json:"packet_id"`
+	Content         []byte            `json:"content"`
+	ContentEncoding string            `json:"content_encoding,omitempty"`
+	Metadata        map[string]string `json:"metadata,omitempty"`
+	Priority        string            `json:"priority,omitempty"`
+	Kind            string            `json:"kind,omitempty"`
+	CreatedAt       time.Time         `json:"created_at,omitzero"`
+	Traceparent     string            `json:"traceparent,omitempty"`
+
+	ClusterID string    `json:"cluster_id"`
+	Reason    string    `json:"reason"`
+	At        time.Time `json:"at"` // when it was accepted
+}
+
+// lostPacketWriter writes one group's file.
+type lostPacketWriter struct {
+	log     entryReader
+	group   storage.GroupID
+	missing *cluster.Contradicted
+	cluster string
+
+	unconfirmedFromMs int64 // in ms: what was accepted from then on may have been sent again, see doubts
+
+	file                   string // empty: there was nothing to write
+	packets, otherCommands int
+	unreadable             []uint64 // entries that are damaged, why the first one is
+	firstReadErr           error
+}
+
+// entryReader is what is needed of a log.
+type entryReader interface {
+	Entries(g storage.GroupID, lo, hi, maxBytes uint64) ([]storage.Entry, error)
+	Salvage(g storage.GroupID, index uint64) ([]byte, error)
+}
+
+func (x *lostPacketWriter) groupLabel() string {
+	if x.group == meta.MetaGroup {
+		return "cluster state"
+	}
+	return fmt.Sprintf("partition %d", x.group-1)
+}
+
+// filePrefix is how the file's filePrefix begins.
+func (x *lostPacketWriter) filePrefix() string {
+	return fmt.Sprintf("%s.entries-%d-%d", strings.ReplaceAll(x.groupLabel(), " ", "-"), x.missing.From, x.missing.Last)
+}
+
+// save writes the file under another name first, so that it is whole if it is there.
+func (x *lostPacketWriter) save(dir string) (err error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(dir, ".new-*")
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil || x.file == "" {
+			err = errors.Join(err, os.Remove(f.Name()))
+		}
+	}()
+	w := bufio.NewWriter(f)
+	x.unconfirmedFromMs = x.unconfirmedFrom()
+	err = x.write(w)
+	if err = errors.Join(err, w.Flush(), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	ending := "jsonl"
+	if x.group == meta.MetaGroup {
+		ending = "txt"
+	}
+	if len(x.unreadable) > 0 {
+		ending = fmt.Sprintf("unreadable-%d.%s", len(x.unreadable), ending)
+	} else if x.packets == 0 && ending == "jsonl" || x.otherCommands == 0 && ending == "txt" {
+		return nil
+	}
+	file := filepath.Join(dir, fmt.Sprintf("%s.packets-%d.%s", x.filePrefix(), x.packets, ending))
+	if err := os.Rename(f.Name(), file); err != nil {
+		return err
+	}
+	x.file = file
+	return syncDir(dir)
+}
+
+// maxReceiptDelay is how long before the end of a log its packets' senders certainly had their receipts.
+const maxReceiptDelay = time.Second
+
+// unconfirmedFrom returns from when on packets may have been accepted whose senders got no receipt: those that were under way when the log ended. A sender
+// without a receipt has sent its packet again, to a cluster that did not know it.
+func (x *lostPacketWriter) unconfirmedFrom() int64 {
+	for at := x.missing.Last; at >= x.missing.From; at-- {
+		entries, err := x.log.Entries(x.group, at, at+1, mib)
+		if err != nil || len(entries) == 0 || len(entries[0].Data) == 0 || replica.IsConfChange(&entries[0]) {
+			continue
+		}
+		if env, _, err := envelope.Parse(entries[0].Data); err == nil {
+			return env.TimeMs - maxReceiptDelay.Milliseconds()
+		}
+	}
+	return 0
+}
+
+// write writes a line for each packet, or for each command of the cluster's own state. What
+// is damaged is left out and noted: the replica is to be replaced all the same.
+func (x *lostPacketWriter) write(w io.Writer) error {
+	for at := x.missing.From; at <= x.missing.Last; {
+		entries, err := x.log.Entries(x.group, at, x.missing.Last+1, mib)
+		if err != nil {
+			entries, err = x.log.Entries(x.group, at, at+1, mib)
+		}
+		if errors.Is(err, storage.ErrUnavailable) {
+			return nil // a crash took the last ones, which were not synced
+		}
+		if errors.Is(err, storage.ErrCorrupt) {
+			x.markUnreadable(at, err)
+			data, _ := x.log.Salvage(x.group, at) // without any there is nothing to keep
+			entries, err = []storage.Entry{{Index: at, Data: data}}, nil
+		}
+		if err != nil {
+			return fmt.Errorf("read entry %d: %w", at, err)
+		}
+		for i := range entries {
+			text, err := x.formatEntry(&entries[i])
+			if err != nil {
+				x.markUnreadable(entries[i].Index, err)
+			}
+			if _, err := w.Write(text); err != nil {
+				return err
+			}
+		}
+		at += uint64(len(entries))
+	}
+	return nil
+}
+
+// markUnreadable keeps in mind that an entry cannot be read whole.
+func (x *lostPacketWriter) markUnreadable(index uint64, err error) {
+	if n := len(x.unreadable); n > 0 && x.unreadable[n-1] == index {
+		return
+	}
+	if x.unreadable = append(x.unreadable, index); x.firstReadErr == nil {
+		x.firstReadErr = err
+	}
+}
+
+// formatEntry returns the lines for one formatEntry, as far as it can be read.
+func (x *lostPacketWriter) formatEntry(e *storage.Entry) ([]byte, error) {
+	if len(e.Data) == 0 || replica.IsConfChange(e) {
+		return nil, nil
+	}
+	env, _, err := envelope.Parse(e.Data)
+	if err != nil {
+		return nil, err
+	}
+	if x.group == meta.MetaGroup {
+		text, err := meta.Describe(e.Data)
+		if err != nil || text == "" {
+			return nil, err
+		}
+		x.otherCommands++
+		return []byte(text + "\n"), nil
+	}
+	var lines bytes.Buffer
+	enc := json.NewEncoder(&lines)
+	others, err := repository.EachPacket(e.Data, func(offset int, raw []byte) error {
+		p := &waystationv1.CodePacket{}
+		if err := proto.Unmarshal(raw, p); err != nil {
+			return err
+		}
+		x.packets++
+		l := x.packetLine(p, fmt.Sprintf("%d/%d/%d", x.group-1, e.Index, offset), time.UnixMilli(env.TimeMs).UTC())
+		if p.GetPacketId() == "" && (e.Index > x.missing.Commit || env.TimeMs >= x.unconfirmedFromMs) {
+			l.Reason = Unconfirmed
+		}
+		return enc.Encode(l)
+	})
+	x.otherCommands += others
+	return lines.Bytes(), err
+}
+
+// packetLine gives each packet an id that is the same whenever it is sent again.
+func (x *lostPacketWriter) packetLine(p *waystationv1.CodePacket, where string, at time.Time) *lostPacketLine {
+	id := p.GetPacketId()
+	if pos := p.GetPosition(); id == "" && pos != nil {
+		where = fmt.Sprintf("%s/%d/%d", pos.GetProducer(), pos.GetEpoch(), pos.GetSequence())
+	}
+	if id == "" {
+		id = "lost/" + x.cluster + "/" + where
+	}
+	l := &lostPacketLine{
+		RepoID: p.GetRepoId(), PacketID: id, Content: p.GetContent(), Metadata: p.GetMetadata(), Kind: p.GetKind(), Traceparent: p.GetTraceparent(),
+		Priority:        strings.ToLower(p.GetPriority().String()),
+		ContentEncoding: strings.ToLower(p.GetContentEncoding().String()),
+		ClusterID:       x.cluster, Reason: "lost", At: at,
+	}
+	if p.GetCreatedAt() != nil {
+		l.CreatedAt = p.GetCreatedAt().AsTime()
+	}
+	return l
+}
