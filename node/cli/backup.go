@@ -27,10 +27,10 @@ func runBackup(ctx context.Context, s Streams, args []string) error {
 	if err != nil {
 		return err
 	}
-	far, done := newProgressPrinter(s.Err, "backup"), 0
+	progress, done := newProgressPrinter(s.Err, "backup"), 0
 	m, err := backup.Write(ctx, dir, len(d.GetPartitions()), p.export, func(backup.File) {
 		done++
-		far.printf("%d of %d partitions are written", done, len(d.GetPartitions()))
+		progress.printf("%d of %d partitions are written", done, len(d.GetPartitions()))
 	})
 	if err != nil {
 		return err
@@ -49,12 +49,12 @@ func runBackup(ctx context.Context, s Streams, args []string) error {
 }
 
 // export is a backup's source. A group whose node ends meanwhile is asked for again on another node.
-func (p *failoverConn) export(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error {
-	err := p.node.export(ctx, group, each)
-	if _, away := errors.AsType[*unreachableError](err); !away || ctx.Err() != nil {
+func (f *failoverConn) export(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error {
+	err := f.node.export(ctx, group, each)
+	if _, unavailable := errors.AsType[*unreachableError](err); !unavailable || ctx.Err() != nil {
 		return err
 	}
-	p.reconnect(ctx, err)
+	f.reconnect(ctx, err)
 	return backup.ErrAgain
 }
 
@@ -82,14 +82,14 @@ func runRestore(_ context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("restore")
 	data := fs.String("data-dir", "", "data folder `DIR` of the new node; it must be new or empty")
 	name := fs.String("name", "", "`NAME` of the new node (default: the host name)")
-	keep := fs.Duration("retention", 0, "the new cluster keeps packets for `DURATION`, and dead letters at least that long (default: as in the old cluster)")
+	retention := fs.Duration("retention", 0, "the new cluster keeps packets for `DURATION`, and dead letters at least that long (default: as in the old cluster)")
 	if err := parseFlags(fs, args, "restore BACKUP --data-dir DIR [flags]"); err != nil {
 		return err
 	}
 	if fs.NArg() != 1 || *data == "" {
 		return usagef("restore: want the backup's folder, and --data-dir with a new one")
 	}
-	if err := checkRetention(fs, *keep); err != nil {
+	if err := checkRetention(fs, *retention); err != nil {
 		return err
 	}
 	folders := []string{fs.Arg(0), *data}
@@ -101,7 +101,7 @@ func runRestore(_ context.Context, s Streams, args []string) error {
 		*name = config.HostName()
 	}
 	logger := slog.New(slog.NewTextHandler(s.Err, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	c, err := backup.Restore(folders[0], *data, *name, *keep, logger)
+	c, err := backup.Restore(folders[0], *data, *name, *retention, logger)
 	if err != nil {
 		return err
 	}

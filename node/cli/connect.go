@@ -140,11 +140,11 @@ func (n *nodeConn) close() { _ = n.conn.Close() } // nothing is left to be sent
 func call[Q, A any](ctx context.Context, n *nodeConn, do func(context.Context, Q, ...grpc.CallOption) (A, error), req Q) (A, error) {
 	limited, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	answer, err := do(limited, req)
+	resp, err := do(limited, req)
 	if err != nil && errors.Is(limited.Err(), context.DeadlineExceeded) {
-		return answer, &unreachableError{fmt.Sprintf("could not reach %s%s: %s", n.addr, proxyHint(n.addr), noResponseHint)}
+		return resp, &unreachableError{fmt.Sprintf("could not reach %s%s: %s", n.addr, proxyHint(n.addr), noResponseHint)}
 	}
-	return answer, explainRPCError(err, n.addr)
+	return resp, explainRPCError(err, n.addr)
 }
 
 // asFailure is the answer no to a command that was given as it should be, although the

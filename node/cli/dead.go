@@ -51,21 +51,21 @@ func runDeadList(ctx context.Context, s Streams, args []string) error {
 		return err
 	}
 	defer n.close()
-	answer, err := call(ctx, n, n.ListDeadLetters, req)
+	resp, err := call(ctx, n, n.ListDeadLetters, req)
 	if err != nil {
 		return err
 	}
 	if *output == "json" {
-		return printJSON(s.Out, api.DeadLettersJSON(answer))
+		return printJSON(s.Out, api.DeadLettersJSON(resp))
 	}
 	return printTable(s.Out, func(w io.Writer) {
 		fmt.Fprintf(w, "REPOSITORY\tSEQUENCE\tREASON\tATTEMPTS\tAT\tWORKER\tVERSION\tLAST ERROR\n")
-		for _, d := range answer.GetDead() {
+		for _, d := range resp.GetDead() {
 			fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%s\t%s\t%s\t%s\n", printable(d.GetRepoId()), d.GetSequence(), d.GetReason(), d.GetAttempts(),
 				d.GetAt().AsTime().Local().Format(time.DateTime), orDash(d.GetWorker()), orDash(d.GetWorkerVersion()), preview([]byte(d.GetLastError()), 80))
 		}
-		if answer.GetCursor() != "" {
-			fmt.Fprintf(w, "\nmore with --cursor %s\n", answer.GetCursor())
+		if resp.GetCursor() != "" {
+			fmt.Fprintf(w, "\nmore with --cursor %s\n", resp.GetCursor())
 		}
 	})
 }
@@ -144,15 +144,15 @@ func runDeadRedrive(ctx context.Context, s Streams, args []string) error {
 	}
 	p := newFailoverConn(ctx, n, s.Err, "dead redrive")
 	defer p.close()
-	answer := &waystationv1.RedriveDeadLettersResponse{}
-	answer.Redriven, answer.Cursor, err = inChunks(ctx, req, newProgressPrinter(s.Err, fs.Name()), func(req *waystationv1.RedriveDeadLettersRequest) (done, looked uint64, cursor string, err error) {
+	resp := &waystationv1.RedriveDeadLettersResponse{}
+	resp.Redriven, resp.Cursor, err = inChunks(ctx, req, newProgressPrinter(s.Err, fs.Name()), func(req *waystationv1.RedriveDeadLettersRequest) (done, looked uint64, cursor string, err error) {
 		a, err := callWithFailover(ctx, p, waystationv1.WaystationClient.RedriveDeadLetters, req, chunkTimeout)
 		return a.GetRedriven(), a.GetLooked(), a.GetCursor(), err
 	})
 	if err != nil {
-		return withPartialProgress(err, "redriven", answer.GetRedriven(), answer.GetCursor())
+		return withPartialProgress(err, "redriven", resp.GetRedriven(), resp.GetCursor())
 	}
-	return printDeadCount(s, *output, "redriven", answer.GetRedriven(), answer.GetCursor(), api.RedrivenJSON(answer, req))
+	return printDeadCount(s, *output, "redriven", resp.GetRedriven(), resp.GetCursor(), api.RedrivenJSON(resp, req))
 }
 
 func runDeadDiscard(ctx context.Context, s Streams, args []string) error {
@@ -172,8 +172,8 @@ func runDeadDiscard(ctx context.Context, s Streams, args []string) error {
 	}
 	p := newFailoverConn(ctx, n, s.Err, "dead discard")
 	defer p.close()
-	answer := &waystationv1.DiscardDeadLettersResponse{}
-	answer.Discarded, answer.Cursor, err = inChunks(ctx, req, newProgressPrinter(s.Err, fs.Name()), func(req *waystationv1.RedriveDeadLettersRequest) (done, looked uint64, cursor string, err error) {
+	resp := &waystationv1.DiscardDeadLettersResponse{}
+	resp.Discarded, resp.Cursor, err = inChunks(ctx, req, newProgressPrinter(s.Err, fs.Name()), func(req *waystationv1.RedriveDeadLettersRequest) (done, looked uint64, cursor string, err error) {
 		a, err := callWithFailover(ctx, p, waystationv1.WaystationClient.DiscardDeadLetters, &waystationv1.DiscardDeadLettersRequest{
 			Group: req.GetGroup(), RepoId: req.GetRepoId(), Sequence: req.GetSequence(), Reason: req.GetReason(),
 			Limit: req.GetLimit(), Cursor: req.GetCursor(), Since: req.GetSince(), Until: req.GetUntil(),
@@ -181,9 +181,9 @@ func runDeadDiscard(ctx context.Context, s Streams, args []string) error {
 		return a.GetDiscarded(), a.GetLooked(), a.GetCursor(), err
 	})
 	if err != nil {
-		return withPartialProgress(err, "discarded", answer.GetDiscarded(), answer.GetCursor())
+		return withPartialProgress(err, "discarded", resp.GetDiscarded(), resp.GetCursor())
 	}
-	return printDeadCount(s, *output, "discarded", answer.GetDiscarded(), answer.GetCursor(), api.DiscardedJSON(answer, req))
+	return printDeadCount(s, *output, "discarded", resp.GetDiscarded(), resp.GetCursor(), api.DiscardedJSON(resp, req))
 }
 
 const (
@@ -198,20 +198,20 @@ const (
 // single long call would end with its node, and nobody would know how far it was.
 //
 // After an error sum is how many were surely done, and cursor where to go on.
-func inChunks(ctx context.Context, all *waystationv1.RedriveDeadLettersRequest, far *progressPrinter,
+func inChunks(ctx context.Context, all *waystationv1.RedriveDeadLettersRequest, progress *progressPrinter,
 	do func(*waystationv1.RedriveDeadLettersRequest) (done, looked uint64, cursor string, err error),
 ) (sum uint64, cursor string, err error) {
 	begun, left := time.Now(), uint64(all.GetLimit())
 	req := proto.CloneOf(all)
 	for {
-		slice := uint64(maxChunkLetters)
+		chunk := uint64(maxChunkLetters)
 		if rate := uint64(all.GetRate()); rate > 0 {
-			slice = min(slice, rate*uint64(chunkDuration/time.Second))
+			chunk = min(chunk, rate*uint64(chunkDuration/time.Second))
 		}
 		if all.GetLimit() > 0 {
-			slice = min(slice, left)
+			chunk = min(chunk, left)
 		}
-		req.Limit = uint32(slice)
+		req.Limit = uint32(chunk)
 		done, looked, next, err := do(req)
 		if err != nil {
 			return sum, req.GetCursor(), err
@@ -220,7 +220,7 @@ func inChunks(ctx context.Context, all *waystationv1.RedriveDeadLettersRequest, 
 		if next == "" || all.GetLimit() > 0 && left == 0 {
 			return sum, next, nil
 		}
-		far.printf("%d so far", sum)
+		progress.printf("%d so far", sum)
 		if err := waitForRate(ctx, begun, sum, all.GetRate()); err != nil {
 			return sum, next, err
 		}

@@ -41,11 +41,11 @@ func runDeadExport(ctx context.Context, s Streams, args []string) error {
 	}
 	p := newFailoverConn(ctx, n, s.Err, "dead export")
 	defer p.close()
-	about, err := c.Cluster(ctx)
+	info, err := c.Cluster(ctx)
 	if err != nil {
 		return err
 	}
-	x := deadExporter{client: c, node: p, req: req, cluster: about.ClusterID}
+	x := deadExporter{client: c, node: p, req: req, cluster: info.ClusterID}
 	name := fs.Arg(0)
 	if name == "" || name == "-" {
 		err = x.write(ctx, s.Out)
@@ -96,30 +96,30 @@ type deadExporter struct {
 	written, missingContent int
 }
 
-func (x *deadExporter) write(ctx context.Context, w io.Writer) error {
+func (e *deadExporter) write(ctx context.Context, w io.Writer) error {
 	for {
-		page, err := callWithFailover(ctx, x.node, waystationv1.WaystationClient.ListDeadLetters, x.req, callTimeout)
+		page, err := callWithFailover(ctx, e.node, waystationv1.WaystationClient.ListDeadLetters, e.req, callTimeout)
 		if err != nil {
 			return err
 		}
 		for _, d := range page.GetDead() {
-			if err := x.writeLetter(ctx, w, d); err != nil {
+			if err := e.writeLetter(ctx, w, d); err != nil {
 				return err
 			}
 		}
 		if page.GetCursor() == "" {
 			return nil
 		}
-		x.req.Cursor = page.GetCursor()
+		e.req.Cursor = page.GetCursor()
 	}
 }
 
-func (x *deadExporter) writeLetter(ctx context.Context, w io.Writer, d *waystationv1.DeadLetter) error {
+func (e *deadExporter) writeLetter(ctx context.Context, w io.Writer, d *waystationv1.DeadLetter) error {
 	p := packetFromProto(d.GetPacket())
 	if p == nil { // it is gone, or a node of an older build has it, which lists no packets
-		info, err := x.client.Lookup(ctx, d.GetRepoId(), d.GetSequence())
+		info, err := e.client.Lookup(ctx, d.GetRepoId(), d.GetSequence())
 		if client.ErrorCode(err) == client.CodeNotFound || err == nil && info.Packet == nil {
-			x.missingContent++
+			e.missingContent++
 			return nil
 		}
 		if err != nil {
@@ -130,14 +130,14 @@ func (x *deadExporter) writeLetter(ctx context.Context, w io.Writer, d *waystati
 	line := deadLetterLine{
 		RepoID: d.GetRepoId(), PacketID: p.PacketID, Content: p.Content, ContentEncoding: p.ContentEncoding.String(), Metadata: p.Metadata,
 		Priority: p.Priority.String(), Kind: p.Kind, CreatedAt: p.CreatedAt, Traceparent: p.Traceparent,
-		ClusterID: x.cluster, Group: x.req.GetGroup(), Sequence: d.GetSequence(), Reason: d.GetReason(),
+		ClusterID: e.cluster, Group: e.req.GetGroup(), Sequence: d.GetSequence(), Reason: d.GetReason(),
 		Attempts: d.GetAttempts(), At: d.GetAt().AsTime(),
 		FirstSequence: d.GetFirstSequence(), Worker: d.GetWorker(), WorkerVersion: d.GetWorkerVersion(),
 	}
 	for _, f := range d.GetFailures() {
 		line.Failures = append(line.Failures, failureLine{f.GetAt().AsTime(), f.GetError(), f.GetSilent(), f.GetWorker(), f.GetWorkerVersion()})
 	}
-	x.written++
+	e.written++
 	return printJSON(w, line)
 }
 

@@ -45,10 +45,10 @@ func runDeadImport(ctx context.Context, s Streams, args []string) error {
 		return err
 	}
 	defer c.Close()
-	doubtful := 0
+	unconfirmed := 0
 	err = (&sender{client: c, output: *output, out: s.Out, stderr: s.Err}).run(ctx, func(yield func(packetInput) bool) {
 		n := 0
-		for x := range deadLetterInputs(in, *same, &doubtful) {
+		for x := range deadLetterInputs(in, *same, &unconfirmed) {
 			if n++; !yield(x) {
 				return
 			}
@@ -57,15 +57,15 @@ func runDeadImport(ctx context.Context, s Streams, args []string) error {
 			fmt.Fprintln(s.Err, "waystation: dead import: the file has no dead letters")
 		}
 	})
-	if doubtful > 0 {
+	if unconfirmed > 0 {
 		fmt.Fprintf(s.Err, "waystation: %d of these packets were accepted just before the node ended, and their senders may not have received a receipt. "+
-			"Packets that their senders resent are now stored twice.\n", doubtful)
+			"Packets that their senders resent are now stored twice.\n", unconfirmed)
 	}
 	return err
 }
 
 // deadLetterInputs are the packets of a file of dead letters. doubtful counts those that are server.Unconfirmed.
-func deadLetterInputs(in io.Reader, sameIDs bool, doubtful *int) iter.Seq[packetInput] {
+func deadLetterInputs(in io.Reader, sameIDs bool, unconfirmed *int) iter.Seq[packetInput] {
 	return func(yield func(packetInput) bool) {
 		lines := bufio.NewScanner(in)
 		lines.Buffer(nil, maxLineBytes)
@@ -79,7 +79,7 @@ func deadLetterInputs(in io.Reader, sameIDs bool, doubtful *int) iter.Seq[packet
 			p, err := parseDeadLetter(text, sameIDs)
 			var why struct{ Reason string }
 			if err == nil && json.Unmarshal(text, &why) == nil && why.Reason == server.Unconfirmed {
-				*doubtful++
+				*unconfirmed++
 			}
 			if !yield(packetInput{fmt.Sprintf("line %d", n), func() (client.Packet, error) { return p, err }}) {
 				return

@@ -71,12 +71,12 @@ func (d *drainWatcher) follow(ctx context.Context) error {
 	tick := time.NewTicker(clusterPollInterval)
 	defer tick.Stop()
 	for {
-		answer, err := d.describe(ctx)
-		x := findNode(answer, d.name)
+		resp, err := d.describe(ctx)
+		x := findNode(resp, d.name)
 		switch {
 		case err == nil && x == nil:
 			return fmt.Errorf("%s is no longer a node of the cluster", d.name)
-		case err == nil && d.report(answer, x):
+		case err == nil && d.report(resp, x):
 			return nil
 		case d.wait == 0:
 			return err
@@ -87,18 +87,18 @@ func (d *drainWatcher) follow(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			return d.timeoutError(answer, x)
+			return d.timeoutError(resp, x)
 		}
 	}
 }
 
 // describe asks for the cluster's state, once even if the time to follow the drain is over.
 func (d *drainWatcher) describe(ctx context.Context) (*waystationv1.DescribeClusterResponse, error) {
-	answer, err := callWithFailover(ctx, d.node, waystationv1.WaystationClient.DescribeCluster, &waystationv1.DescribeClusterRequest{}, callTimeout)
+	resp, err := callWithFailover(ctx, d.node, waystationv1.WaystationClient.DescribeCluster, &waystationv1.DescribeClusterRequest{}, callTimeout)
 	if err != nil && ctx.Err() != nil {
 		return call(context.WithoutCancel(ctx), d.node.node, d.node.node.DescribeCluster, &waystationv1.DescribeClusterRequest{})
 	}
-	return answer, err
+	return resp, err
 }
 
 // report prints the news, and says whether the node holds nothing any more. What a

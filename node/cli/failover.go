@@ -33,24 +33,24 @@ type failoverConn struct {
 }
 
 // newFailoverConn has the calls of a command go on over the restart of n. It takes n over: close the persistent instead.
-func newFailoverConn(ctx context.Context, n *nodeConn, notes io.Writer, name string) *failoverConn {
-	p := &failoverConn{node: n, stderr: notes, command: name, addrs: []string{n.addr}, maxUnavailable: time.Minute}
+func newFailoverConn(ctx context.Context, n *nodeConn, stderr io.Writer, name string) *failoverConn {
+	p := &failoverConn{node: n, stderr: stderr, command: name, addrs: []string{n.addr}, maxUnavailable: time.Minute}
 	p.discoverNodes(ctx)
 	return p
 }
 
-func (p *failoverConn) close() { p.node.close() }
+func (f *failoverConn) close() { f.node.close() }
 
 // discoverNodes asks for the addresses of all nodes. Without an answer those that are known stay.
-func (p *failoverConn) discoverNodes(ctx context.Context) {
-	answer, err := call(ctx, p.node, p.node.DescribeCluster, &waystationv1.DescribeClusterRequest{})
+func (f *failoverConn) discoverNodes(ctx context.Context) {
+	resp, err := call(ctx, f.node, f.node.DescribeCluster, &waystationv1.DescribeClusterRequest{})
 	if err != nil {
 		return // the command's own call says what is wrong
 	}
-	p.reached = true
-	for _, n := range answer.GetNodes() {
-		if addr := n.GetAddresses().GetGrpc(); addr != "" && !slices.Contains(p.addrs, addr) {
-			p.addrs = append(p.addrs, addr)
+	f.reached = true
+	for _, n := range resp.GetNodes() {
+		if addr := n.GetAddresses().GetGrpc(); addr != "" && !slices.Contains(f.addrs, addr) {
+			f.addrs = append(f.addrs, addr)
 		}
 	}
 }
@@ -62,41 +62,41 @@ type rpcMethod[Q, A any] func(c waystationv1.WaystationClient, ctx context.Conte
 func callWithFailover[Q, A any](ctx context.Context, p *failoverConn, do rpcMethod[Q, A], req Q, limit time.Duration) (A, error) {
 	for {
 		limited, cancel := context.WithTimeout(ctx, limit)
-		answer, err := do(p.node, limited, req)
+		resp, err := do(p.node, limited, req)
 		cancel()
 		switch code := status.Code(err); {
 		case err == nil:
 			p.reached, p.outageReported, p.unavailableSince = true, false, time.Time{}
-			return answer, nil
+			return resp, nil
 		case ctx.Err() != nil, !p.reached, p.unavailableTooLong(err), code != codes.Unavailable && code != codes.DeadlineExceeded:
-			return answer, explainRPCError(err, p.node.addr)
+			return resp, explainRPCError(err, p.node.addr)
 		}
 		p.reconnect(ctx, err)
 	}
 }
 
 // unavailableTooLong says whether the nodes have answered for too long that they can't do it for now.
-func (p *failoverConn) unavailableTooLong(err error) bool {
-	if p.unavailableSince.IsZero() {
-		p.unavailableSince = time.Now()
+func (f *failoverConn) unavailableTooLong(err error) bool {
+	if f.unavailableSince.IsZero() {
+		f.unavailableSince = time.Now()
 	}
-	return p.maxUnavailable > 0 && len(status.Convert(err).Details()) > 0 && time.Since(p.unavailableSince) > p.maxUnavailable
+	return f.maxUnavailable > 0 && len(status.Convert(err).Details()) > 0 && time.Since(f.unavailableSince) > f.maxUnavailable
 }
 
 // reconnect connects to a node that answers, and prefers another one than before. It returns when there is one, or when ctx ends.
-func (p *failoverConn) reconnect(ctx context.Context, why error) {
-	if !p.outageReported {
-		p.outageReported = true
-		fmt.Fprintf(p.stderr, "waystation: %s: %v: retrying until a node answers\n", p.command, explainRPCError(why, p.node.addr))
+func (f *failoverConn) reconnect(ctx context.Context, why error) {
+	if !f.outageReported {
+		f.outageReported = true
+		fmt.Fprintf(f.stderr, "waystation: %s: %v: retrying until a node answers\n", f.command, explainRPCError(why, f.node.addr))
 	}
-	before := p.node.addr
+	before := f.node.addr
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(reconnectInterval):
 		}
-		found := reachableAddrs(ctx, p.addrs, dialNode)
+		found := reachableAddrs(ctx, f.addrs, dialNode)
 		if len(found) > 1 {
 			found = slices.DeleteFunc(found, func(addr string) bool { return addr == before })
 		}
@@ -107,9 +107,9 @@ func (p *failoverConn) reconnect(ctx context.Context, why error) {
 		if err != nil {
 			continue
 		}
-		p.node.close()
-		p.node = n
-		p.discoverNodes(ctx)
+		f.node.close()
+		f.node = n
+		f.discoverNodes(ctx)
 		return
 	}
 }

@@ -33,12 +33,12 @@ func groupCommands() []command {
 }
 
 // groupFlags define a group's settings; settings are those that were given.
-func groupFlags(fs *pflag.FlagSet, makes bool) (settings func() (*waystationv1.GroupSettings, error)) {
+func groupFlags(fs *pflag.FlagSet, creating bool) (settings func() (*waystationv1.GroupSettings, error)) {
 	start := new(string)
-	if makes {
+	if creating {
 		fs.StringVar(start, "start", "", "where the group starts: earliest (the default), latest, or at the packets accepted since a `TIME`, such as 2026-12-01T08:00:00Z, -2h or -7d")
 	}
-	if !makes {
+	if !creating {
 		fs.Func("start", "", func(string) error { return errors.New("a group's start cannot be changed: create another group") })
 		_ = fs.MarkHidden("start") // it is there
 	}
@@ -49,10 +49,10 @@ func groupFlags(fs *pflag.FlagSet, makes bool) (settings func() (*waystationv1.G
 	batch := fs.Uint32("max-batch", 0, "give a worker up to `N` packets of one repository at a time")
 	policy := fs.String("order-policy", "", "`NAME` of the policy for a repository's packets after a dead letter: skip, block or park")
 	strategy := fs.String("strategy", "", "`NAME` of the strategy that chooses among waiting workers: least-loaded, round-robin, random, weighted or sticky")
-	life := fs.Duration("time-to-live", 0, "a packet without its own time to live becomes a dead letter after waiting for `DURATION`; 0s: never")
+	ttl := fs.Duration("time-to-live", 0, "a packet without its own time to live becomes a dead letter after waiting for `DURATION`; 0s: never")
 	rate := fs.Uint32("rate-limit", 0, "deliver at most `N` packets per second to all workers together, across the cluster; 0: no limit")
-	workerMost := fs.Uint32("worker-rate", 0, "deliver at most `N` packets per second to each worker, and fewer while its packets slow down or fail; 0: no limit")
-	workerLeast := fs.Uint32("worker-rate-min", 0, "never lower a worker's rate below `N` packets per second; 0: 30, or --worker-rate if that is lower")
+	workerRate := fs.Uint32("worker-rate", 0, "deliver at most `N` packets per second to each worker, and fewer while its packets slow down or fail; 0: no limit")
+	workerRateMin := fs.Uint32("worker-rate-min", 0, "never lower a worker's rate below `N` packets per second; 0: 30, or --worker-rate if that is lower")
 	keep := fs.Duration("result-ttl", 0, "keep the workers' results for `DURATION`")
 	kinds := fs.StringToString("kind-result-ttl", nil, "override --result-ttl for one kind of packet, as `KIND=DURATION`; 0s removes the override; repeatable")
 	variant := variantFlags(fs)
@@ -70,10 +70,10 @@ func groupFlags(fs *pflag.FlagSet, makes bool) (settings func() (*waystationv1.G
 			"max-batch":       func() { x.MaxBatch = batch },
 			"order-policy":    func() { x.OrderPolicy = policy },
 			"strategy":        func() { x.Strategy = strategy },
-			"time-to-live":    func() { x.TimeToLive = durationpb.New(*life) },
+			"time-to-live":    func() { x.TimeToLive = durationpb.New(*ttl) },
 			"rate-limit":      func() { x.RateLimit = rate },
-			"worker-rate":     func() { x.WorkerRate = workerMost },
-			"worker-rate-min": func() { x.WorkerRateMin = workerLeast },
+			"worker-rate":     func() { x.WorkerRate = workerRate },
+			"worker-rate-min": func() { x.WorkerRateMin = workerRateMin },
 			"result-ttl":      func() { x.ResultTtl = durationpb.New(*keep) },
 		}
 		fs.Visit(func(f *pflag.Flag) {
@@ -115,14 +115,14 @@ func resolveStart(text string, now time.Time) (string, error) {
 		"For a start in the future give the time, as in 2026-12-01T08:00:00Z; for new packets only, give latest", text, strings.TrimPrefix(text, "+"))
 }
 
-func runGroupPut(ctx context.Context, s Streams, args []string, makes bool) error {
+func runGroupPut(ctx context.Context, s Streams, args []string, creating bool) error {
 	name := "group set"
-	if makes {
+	if creating {
 		name = "group create"
 	}
 	fs, output := newFlagSet(name)
 	addr := addrFlag(fs)
-	settings := groupFlags(fs, makes)
+	settings := groupFlags(fs, creating)
 	if err := parseFlags(fs, args, name+" GROUP [flags]"); err != nil {
 		return err
 	}
@@ -139,17 +139,17 @@ func runGroupPut(ctx context.Context, s Streams, args []string, makes bool) erro
 	}
 	defer n.close()
 	var g *waystationv1.Group
-	if makes {
-		answer, fault := call(ctx, n, n.CreateGroup, &waystationv1.CreateGroupRequest{Name: fs.Arg(0), Settings: given})
-		g, err = answer.GetGroup(), fault
+	if creating {
+		resp, callErr := call(ctx, n, n.CreateGroup, &waystationv1.CreateGroupRequest{Name: fs.Arg(0), Settings: given})
+		g, err = resp.GetGroup(), callErr
 		if err != nil && strings.HasPrefix(err.Error(), "group: ") {
 			if there, _ := fetchGroup(ctx, n, fs.Arg(0)); there != nil { // err says more than why that is not known
 				err = asFailure(err)
 			}
 		}
 	} else {
-		answer, fault := call(ctx, n, n.UpdateGroup, &waystationv1.UpdateGroupRequest{Name: fs.Arg(0), Settings: given})
-		g, err = answer.GetGroup(), fault
+		resp, callErr := call(ctx, n, n.UpdateGroup, &waystationv1.UpdateGroupRequest{Name: fs.Arg(0), Settings: given})
+		g, err = resp.GetGroup(), callErr
 	}
 	if err != nil {
 		return err
@@ -159,8 +159,8 @@ func runGroupPut(ctx context.Context, s Streams, args []string, makes bool) erro
 
 // fetchGroup returns a group, nil if there is none of that name.
 func fetchGroup(ctx context.Context, n *nodeConn, name string) (g *waystationv1.Group, err error) {
-	answer, err := call(ctx, n, n.ListGroups, &waystationv1.ListGroupsRequest{})
-	return findGroup(answer.GetGroups(), name), err
+	resp, err := call(ctx, n, n.ListGroups, &waystationv1.ListGroupsRequest{})
+	return findGroup(resp.GetGroups(), name), err
 }
 
 func findGroup(groups []*waystationv1.Group, name string) *waystationv1.Group {
@@ -256,16 +256,16 @@ func runGroupList(ctx context.Context, s Streams, args []string) error {
 		return err
 	}
 	defer n.close()
-	answer, err := call(ctx, n, n.ListGroups, &waystationv1.ListGroupsRequest{})
+	resp, err := call(ctx, n, n.ListGroups, &waystationv1.ListGroupsRequest{})
 	if err != nil {
 		return err
 	}
 	if *output == "json" {
-		return printJSON(s.Out, api.GroupsJSON(answer.GetGroups()))
+		return printJSON(s.Out, api.GroupsJSON(resp.GetGroups()))
 	}
 	return printTable(s.Out, func(w io.Writer) {
 		fmt.Fprintf(w, "GROUP\tVERSION\tSTART\tMAX ATTEMPTS\tLEASE\tMAX BATCH\tORDER POLICY\n")
-		for _, g := range answer.GetGroups() {
+		for _, g := range resp.GetGroups() {
 			x := g.GetSettings()
 			fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%v\t%d\t%s\n", printable(g.GetName()), g.GetVersion(), x.GetStart(), x.GetMaxAttempts(),
 				x.GetLease().AsDuration(), x.GetMaxBatch(), x.GetOrderPolicy())
@@ -287,13 +287,13 @@ func runGroupShow(ctx context.Context, s Streams, args []string) error {
 		return err
 	}
 	defer n.close()
-	answer, err := call(ctx, n, n.ListGroups, &waystationv1.ListGroupsRequest{})
+	resp, err := call(ctx, n, n.ListGroups, &waystationv1.ListGroupsRequest{})
 	if err != nil {
 		return err
 	}
-	g := findGroup(answer.GetGroups(), fs.Arg(0))
+	g := findGroup(resp.GetGroups(), fs.Arg(0))
 	if g == nil {
-		return fmt.Errorf("%q: %s", fs.Arg(0), api.NoGroup(fs.Arg(0), api.GroupNames(answer.GetGroups())).Message)
+		return fmt.Errorf("%q: %s", fs.Arg(0), api.NoGroup(fs.Arg(0), api.GroupNames(resp.GetGroups())).Message)
 	}
 	return showGroup(s, *output, g)
 }

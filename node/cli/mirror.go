@@ -182,11 +182,11 @@ func printMirrorStats(s Streams, output string, x mirror.Stats) error {
 }
 
 // warnNewMirrorGroup says what a mirror that begins now does not forward, and which groups of other mirrors are there.
-func warnNewMirrorGroup(notes io.Writer, group string, groups []*waystationv1.Group) {
-	fmt.Fprintf(notes, "waystation: mirror: group %s is new: it starts at the earliest stored packet; packets that all groups had settled before are gone, and the target does not get them\n", printable(group))
+func warnNewMirrorGroup(stderr io.Writer, group string, groups []*waystationv1.Group) {
+	fmt.Fprintf(stderr, "waystation: mirror: group %s is new: it starts at the earliest stored packet; packets that all groups had settled before are gone, and the target does not get them\n", printable(group))
 	for _, g := range groups {
 		if name := g.GetName(); strings.HasPrefix(name, mirrorPrefix) && name != group {
-			fmt.Fprintf(notes, "waystation: mirror: group %s belongs to another target, and packets are kept for it: if that cluster no longer exists, `group delete %s --yes`\n", printable(name), printable(name))
+			fmt.Fprintf(stderr, "waystation: mirror: group %s belongs to another target, and packets are kept for it: if that cluster no longer exists, `group delete %s --yes`\n", printable(name), printable(name))
 		}
 	}
 }

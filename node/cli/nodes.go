@@ -17,14 +17,14 @@ func runNodes(ctx context.Context, s Streams, args []string) error {
 	if err := parseFlags(fs, args, "nodes [flags]"); err != nil {
 		return err
 	}
-	answer, err := describeCluster(ctx, s, fs, *addr)
+	resp, err := describeCluster(ctx, s, fs, *addr)
 	if err != nil {
 		return err
 	}
 	if *output == "json" {
-		return printJSON(s.Out, api.DescribeJSON(answer))
+		return printJSON(s.Out, api.DescribeJSON(resp))
 	}
-	return printNodes(s.Out, answer)
+	return printNodes(s.Out, resp)
 }
 
 func printNodes(w io.Writer, r *waystationv1.DescribeClusterResponse) error {

@@ -46,8 +46,8 @@ func probe(ctx context.Context, addr string) []string {
 		return nil
 	}
 	defer conn.Close()
-	behind, spoken := clusterAddrsOverHTTP(ctx, conn, addr)
-	if !spoken {
+	behind, responded := clusterAddrsOverHTTP(ctx, conn, addr)
+	if !responded {
 		return nil
 	}
 	if len(behind) > 0 {
@@ -59,7 +59,7 @@ func probe(ctx context.Context, addr string) []string {
 // clusterAddrsOverHTTP asks over a new connection for the gRPC addresses of a cluster, as
 // HTTP is asked. It returns none when HTTP is not what is spoken there: a gRPC port
 // begins by itself, and in another way. spoken says whether anybody said anything.
-func clusterAddrsOverHTTP(ctx context.Context, conn net.Conn, addr string) (found []string, spoken bool) {
+func clusterAddrsOverHTTP(ctx context.Context, conn net.Conn, addr string) (found []string, responded bool) {
 	if until, ok := ctx.Deadline(); ok {
 		_ = conn.SetDeadline(until) // shows in what follows
 	}

@@ -13,8 +13,8 @@ type progressPrinter struct {
 	last    time.Time
 }
 
-func newProgressPrinter(notes io.Writer, name string) *progressPrinter {
-	return &progressPrinter{notes, name, time.Now()}
+func newProgressPrinter(stderr io.Writer, name string) *progressPrinter {
+	return &progressPrinter{stderr, name, time.Now()}
 }
 
 func (p *progressPrinter) printf(format string, args ...any) {

@@ -21,7 +21,7 @@ func runRecover(_ context.Context, s Streams, args []string) error {
 	with := fs.StringArray("with", nil, "data folder `DIR` of another surviving node; repeatable")
 	empty := fs.UintSlice("empty-partition", nil, "restart partition `N` empty, because none of its replicas can be read; repeatable")
 	accept := fs.Bool("accept-loss", false, "carry out the recovery: data that only the lost nodes had is gone, and those nodes can never rejoin")
-	keep := fs.Duration("retention", 0, "from now on keep packets for `DURATION`, and dead letters at least that long (default: unchanged)")
+	retention := fs.Duration("retention", 0, "from now on keep packets for `DURATION`, and dead letters at least that long (default: unchanged)")
 	if err := parseFlags(fs, args, "recover --data-dir DIR [--with DIR]… [--empty-partition N]… [--accept-loss] [flags]"); err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func runRecover(_ context.Context, s Streams, args []string) error {
 	if *data == "" {
 		return usagef("recover: want --data-dir with the folder of the node that will continue")
 	}
-	if err := checkRetention(fs, *keep); err != nil {
+	if err := checkRetention(fs, *retention); err != nil {
 		return err
 	}
 	folders := append([]string{*data}, *with...)
@@ -42,7 +42,7 @@ func runRecover(_ context.Context, s Streams, args []string) error {
 	var plan *backup.Plan
 	var err error
 	if *accept {
-		plan, err = backup.Recover(folders, *empty, *keep, logger)
+		plan, err = backup.Recover(folders, *empty, *retention, logger)
 	} else {
 		plan, err = backup.Survey(folders, *empty, logger)
 	}

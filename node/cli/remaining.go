@@ -20,10 +20,10 @@ type remainingWork struct {
 	nextReady time.Time
 }
 
-func (l *remainingWork) add(x remainingWork) {
-	l.packets, l.runnable = l.packets+x.packets, l.runnable+x.runnable
-	if l.nextReady.IsZero() || !x.nextReady.IsZero() && x.nextReady.Before(l.nextReady) {
-		l.nextReady = x.nextReady
+func (r *remainingWork) add(x remainingWork) {
+	r.packets, r.runnable = r.packets+x.packets, r.runnable+x.runnable
+	if r.nextReady.IsZero() || !x.nextReady.IsZero() && x.nextReady.Before(r.nextReady) {
+		r.nextReady = x.nextReady
 	}
 }
 
@@ -31,11 +31,11 @@ func (l *remainingWork) add(x remainingWork) {
 const minNoticedDelay = 10 * time.Second
 
 // delayNotice says how many packets wait where some wait for a time that is not near; "" where none does.
-func (l *remainingWork) delayNotice(now time.Time) string {
-	if l.nextReady.Sub(now) < minNoticedDelay {
+func (r *remainingWork) delayNotice(now time.Time) string {
+	if r.nextReady.Sub(now) < minNoticedDelay {
 		return ""
 	}
-	return fmt.Sprintf("%d wait, some for a delivery time or a back-off: the first until %s", l.packets, l.nextReady.Local().Format(time.DateTime))
+	return fmt.Sprintf("%d wait, some for a delivery time or a back-off: the first until %s", r.packets, r.nextReady.Local().Format(time.DateTime))
 }
 
 // remainingOnNode asks a node's metrics what a group has left in the partitions that it leads.
@@ -89,11 +89,11 @@ func remainingInCluster(ctx context.Context, c *client.Client, group string) (su
 		if n.State == "down" {
 			continue
 		}
-		here, err := remainingOnNode(ctx, n.HTTP, group)
+		onNode, err := remainingOnNode(ctx, n.HTTP, group)
 		if err != nil {
 			return sum, err
 		}
-		sum.add(here)
+		sum.add(onNode)
 	}
 	return sum, nil
 }

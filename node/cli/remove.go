@@ -33,16 +33,16 @@ func runRemove(ctx context.Context, s Streams, args []string) error {
 
 // checkDrained is why a node is not removed unless that is meant: it runs and holds partitions.
 func checkDrained(ctx context.Context, n *nodeConn, name string) error {
-	answer, err := call(ctx, n, n.DescribeCluster, &waystationv1.DescribeClusterRequest{})
+	resp, err := call(ctx, n, n.DescribeCluster, &waystationv1.DescribeClusterRequest{})
 	if err != nil {
 		return err
 	}
-	x := findNode(answer, name)
-	if x == nil || len(answer.GetNodes()) == 1 || x.GetState() != "up" || partitionsOn(answer, x) == 0 {
+	x := findNode(resp, name)
+	if x == nil || len(resp.GetNodes()) == 1 || x.GetState() != "up" || partitionsOn(resp, x) == 0 {
 		return nil // what else there is to say, the cluster does
 	}
-	err = fmt.Errorf("%s is running and holds %d partitions: `drain %s` first, or give --yes", x.GetName(), partitionsOn(answer, x), x.GetName())
-	if what := voterLossWarning(answer, x); what != "" {
+	err = fmt.Errorf("%s is running and holds %d partitions: `drain %s` first, or give --yes", x.GetName(), partitionsOn(resp, x), x.GetName())
+	if what := voterLossWarning(resp, x); what != "" {
 		err = fmt.Errorf("%w. %s", err, what)
 	}
 	return err

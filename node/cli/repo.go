@@ -23,42 +23,42 @@ func runRepo(ctx context.Context, s Streams, args []string) error {
 	if *again {
 		return unpark(ctx, s, n, repo, *output)
 	}
-	answer, err := call(ctx, n, n.GetRepository, &waystationv1.GetRepositoryRequest{RepoId: repo})
+	resp, err := call(ctx, n, n.GetRepository, &waystationv1.GetRepositoryRequest{RepoId: repo})
 	if err != nil {
 		return err
 	}
 	if *output == "json" {
-		return printJSON(s.Out, api.RepoJSON(answer))
+		return printJSON(s.Out, api.RepoJSON(resp))
 	}
-	return printRepo(s.Out, answer)
+	return printRepo(s.Out, resp)
 }
 
-func printRepo(w io.Writer, answer *waystationv1.GetRepositoryResponse) error {
+func printRepo(w io.Writer, resp *waystationv1.GetRepositoryResponse) error {
 	return printTable(w, func(w io.Writer) {
-		fmt.Fprintf(w, "repository\t%s\n", printable(answer.GetRepoId()))
-		fmt.Fprintf(w, "head\t%d\n", answer.GetHead())
-		fmt.Fprintf(w, "backlog\t%d packets, %d bytes\n", answer.GetBacklog(), answer.GetBacklogBytes())
-		fmt.Fprintf(w, "partition\t%d\n", answer.GetPartition())
-		if answer.GetParked() {
+		fmt.Fprintf(w, "repository\t%s\n", printable(resp.GetRepoId()))
+		fmt.Fprintf(w, "head\t%d\n", resp.GetHead())
+		fmt.Fprintf(w, "backlog\t%d packets, %d bytes\n", resp.GetBacklog(), resp.GetBacklogBytes())
+		fmt.Fprintf(w, "partition\t%d\n", resp.GetPartition())
+		if resp.GetParked() {
 			fmt.Fprintf(w, "stopped\tits actor kept failing: see the node's log, and --unpark\n")
 		}
-		if answer.GetFull() {
+		if resp.GetFull() {
 			fmt.Fprintf(w, "full\tpackets are refused until workers have caught up\n")
 		}
-		if len(answer.GetGroups()) == 0 {
+		if len(resp.GetGroups()) == 0 {
 			fmt.Fprintf(w, "groups\tnone: packets wait for the first worker. Try `work --group G -- CMD`\n")
 		} else {
 			fmt.Fprintf(w, "\nGROUP\tWAITING\tHIGH\tNORMAL\tLOW\tATTEMPTS\tLEASED UNTIL\tWORKER\tRATE\tNOT BEFORE\tDEAD\n")
 		}
-		for _, g := range answer.GetGroups() {
+		for _, g := range resp.GetGroups() {
 			c := g.GetCursors()
 			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\t%s\n", printable(g.GetGroup()), cappedCount(g.GetWaiting(), g.GetWaitingCapped()),
 				c.GetHigh(), c.GetNormal(), c.GetLow(),
 				g.GetAttempts(), localTime(g.GetLeasedUntil()), orDash(printable(g.GetWorker())), perSecond(g.GetRate()), localTime(g.GetReadyAt()), deadCount(g))
 		}
 		gap := "\n"
-		for _, g := range answer.GetGroups() {
-			if line := laneStatusLine(answer.GetRepoId(), g); line != "" {
+		for _, g := range resp.GetGroups() {
+			if line := laneStatusLine(resp.GetRepoId(), g); line != "" {
 				fmt.Fprintln(w, gap+line)
 				gap = ""
 			}

@@ -16,21 +16,21 @@ func blockedLaneLine(repo, group string, seq uint64) string {
 
 // unpark has a repository take packets again whose actor was stopped.
 func unpark(ctx context.Context, s Streams, n *nodeConn, repo, output string) error {
-	answer, err := call(ctx, n, n.UnparkRepository, &waystationv1.UnparkRepositoryRequest{RepoId: repo})
+	resp, err := call(ctx, n, n.UnparkRepository, &waystationv1.UnparkRepositoryRequest{RepoId: repo})
 	if err != nil {
 		return err
 	}
 	if output == "json" {
-		if err := printJSON(s.Out, api.UnparkJSON(answer)); err != nil {
+		if err := printJSON(s.Out, api.UnparkJSON(resp)); err != nil {
 			return err
 		}
 	}
 	switch {
-	case answer.GetUnparked() && output != "json":
+	case resp.GetUnparked() && output != "json":
 		fmt.Fprintf(s.Out, "takes packets again: %s\n", printable(repo))
-	case !answer.GetUnparked() && output == "json":
+	case !resp.GetUnparked() && output == "json":
 		return errReported
-	case !answer.GetUnparked():
+	case !resp.GetUnparked():
 		fmt.Fprintf(s.Out, "not stopped: %s takes packets\n", printable(repo))
 		if err := printParkedGroups(ctx, s, n, repo); err != nil {
 			return err

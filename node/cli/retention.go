@@ -11,9 +11,9 @@ import (
 )
 
 // checkRetention refuses a --retention that a node would not take.
-func checkRetention(fs *pflag.FlagSet, keep time.Duration) error {
-	if fs.Changed("retention") && (keep < time.Minute || keep > 3650*24*time.Hour) {
-		return usagef("%s: --retention %v: want 1m to 3650d", fs.Name(), keep)
+func checkRetention(fs *pflag.FlagSet, retention time.Duration) error {
+	if fs.Changed("retention") && (retention < time.Minute || retention > 3650*24*time.Hour) {
+		return usagef("%s: --retention %v: want 1m to 3650d", fs.Name(), retention)
 	}
 	return nil
 }

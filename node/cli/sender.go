@@ -142,16 +142,16 @@ func sendFailure(a sendResult) error {
 type errorList []error
 
 // err is one error of all, which says that no node could be reached if the first does.
-func (f errorList) err() error {
-	if len(f) == 0 {
+func (l errorList) err() error {
+	if len(l) == 0 {
 		return nil
 	}
-	lines := make([]string, len(f))
-	for i, err := range f {
+	lines := make([]string, len(l))
+	for i, err := range l {
 		lines[i] = err.Error()
 	}
 	text := strings.Join(lines, "\nwaystation: ")
-	if _, unreachable := errors.AsType[*unreachableError](f[0]); unreachable {
+	if _, unreachable := errors.AsType[*unreachableError](l[0]); unreachable {
 		return &unreachableError{text}
 	}
 	return errors.New(text)

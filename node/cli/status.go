@@ -28,16 +28,16 @@ func runStatus(ctx context.Context, s Streams, args []string) error {
 	want := func(r *waystationv1.DescribeClusterResponse) bool {
 		return countLeaderless(r) == 0 && minDurableCopies(r) >= *copies
 	}
-	answer, err := describeUntil(ctx, s, fs, *addr, *wait, want)
+	resp, err := describeUntil(ctx, s, fs, *addr, *wait, want)
 	if err != nil {
 		return err
 	}
 	if *output == "json" {
-		err = printJSON(s.Out, api.DescribeJSON(answer))
+		err = printJSON(s.Out, api.DescribeJSON(resp))
 	} else {
-		err = printStatus(s.Out, answer)
+		err = printStatus(s.Out, resp)
 	}
-	if err == nil && !want(answer) {
+	if err == nil && !want(resp) {
 		return errReported
 	}
 	return err
@@ -53,20 +53,20 @@ func describeUntil(ctx context.Context, s Streams, fs *pflag.FlagSet, addr strin
 	tick := time.NewTicker(clusterPollInterval)
 	defer tick.Stop()
 	for {
-		answer, err := describeCluster(ctx, s, fs, addr)
-		if _, usage := errors.AsType[*usageError](err); usage || err == nil && want(answer) {
-			return answer, err
+		resp, err := describeCluster(ctx, s, fs, addr)
+		if _, usage := errors.AsType[*usageError](err); usage || err == nil && want(resp) {
+			return resp, err
 		}
 		select { // first, as the tick may have come meanwhile, too
 		case <-over.C:
-			return answer, err
+			return resp, err
 		default:
 		}
 		select {
 		case <-over.C:
-			return answer, err
+			return resp, err
 		case <-ctx.Done():
-			return answer, err
+			return resp, err
 		case <-tick.C:
 		}
 	}

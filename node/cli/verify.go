@@ -31,18 +31,18 @@ func runVerify(ctx context.Context, s Streams, args []string) error {
 	defer p.close()
 	ctx, cancel := context.WithTimeout(ctx, *limit+callTimeout)
 	defer cancel()
-	answer, err := callWithFailover(ctx, p, waystationv1.WaystationClient.VerifyCluster, &waystationv1.VerifyClusterRequest{LimitMs: uint32(limit.Milliseconds())}, *limit+callTimeout)
+	resp, err := callWithFailover(ctx, p, waystationv1.WaystationClient.VerifyCluster, &waystationv1.VerifyClusterRequest{LimitMs: uint32(limit.Milliseconds())}, *limit+callTimeout)
 	if err != nil {
 		return err
 	}
 	out := s.Out
 	if *output == "json" {
 		out = io.Discard
-		if err := printMessage(s.Out, answer); err != nil {
+		if err := printMessage(s.Out, resp); err != nil {
 			return err
 		}
 	}
-	if good := printVerified(out, answer); !good {
+	if good := printVerified(out, resp); !good {
 		return errReported
 	}
 	return nil

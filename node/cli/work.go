@@ -101,14 +101,14 @@ func (o *workOptions) clientOptions() []client.WorkOption {
 }
 
 // work works until ctx ends, or as --max and --exit-when-empty say.
-func (o *workOptions) work(ctx context.Context, notes io.Writer, c *client.Client, h client.Handler, more ...client.WorkOption) error {
+func (o *workOptions) work(ctx context.Context, stderr io.Writer, c *client.Client, h client.Handler, more ...client.WorkOption) error {
 	if !o.existingGroup {
-		warnNewGroup(ctx, notes, c, o.group)
+		warnNewGroup(ctx, stderr, c, o.group)
 	}
 	opts := append(o.clientOptions(), more...)
 	var r *emptyWatcher
 	if o.exitWhenEmpty {
-		r = &emptyWatcher{client: c, group: o.group, stderr: notes}
+		r = &emptyWatcher{client: c, group: o.group, stderr: stderr}
 		defer r.start(ctx)()
 		opts = append(opts, client.WithExitWhenEmpty(emptyExitDelay), client.WithExitIf(r.emptySince))
 	}
@@ -123,17 +123,17 @@ func (o *workOptions) work(ctx context.Context, notes io.Writer, c *client.Clien
 
 // observer says why packets fail, when the worker takes no packets for a while, or gives them to the
 // fallback, and when it is as before.
-func (o *workOptions) observer(notes io.Writer) client.Observer {
+func (o *workOptions) observer(stderr io.Writer) client.Observer {
 	away, back := "takes no packets", "takes packets again"
 	if o.forward.config.Fallback != "" {
 		away, back = "gives all packets to the fallback", "gives packets to the service again"
 	}
-	return client.Observer{OnWorked: (&failureReporter{stderr: notes}).onWorked, OnBreaker: func(_ string, state client.BreakerState, err error, _ time.Time) {
+	return client.Observer{OnWorked: (&failureReporter{stderr: stderr}).onWorked, OnBreaker: func(_ string, state client.BreakerState, err error, _ time.Time) {
 		switch state {
 		case client.BreakerOpen:
-			fmt.Fprintf(notes, "waystation: %s for %v, after consecutive failures: %v\n", away, o.breakerRest, err)
+			fmt.Fprintf(stderr, "waystation: %s for %v, after consecutive failures: %v\n", away, o.breakerRest, err)
 		case client.BreakerClosed:
-			fmt.Fprintln(notes, "waystation:", back)
+			fmt.Fprintln(stderr, "waystation:", back)
 		}
 	}}
 }
@@ -199,8 +199,8 @@ func runWork(ctx context.Context, s Streams, args []string) error {
 	err = o.work(working, s.Err, c, (&commandRunner{
 		streams: s, group: o.group, argv: argv, stopping: working, kill: kill, stopWorker: end, waitDelay: killAfter, keepOutput: o.keepOutput,
 	}).handle)
-	if cannot, ok := errors.AsType[*startError](context.Cause(working)); ok {
-		return fmt.Errorf("work: %w", cannot)
+	if startErr, ok := errors.AsType[*startError](context.Cause(working)); ok {
+		return fmt.Errorf("work: %w", startErr)
 	}
 	return err
 }

@@ -32,24 +32,24 @@ type commandRunner struct {
 // handle runs the command on one packet. How it ended is the settlement: 0 done,
 // 65 dead, anything else again. A command that cannot be started ends the worker, and
 // one that fails while the worker ends may have been interrupted: both charge no attempt.
-func (w *commandRunner) handle(ctx context.Context, d *client.Delivery) error {
-	env, err := w.environment(d)
+func (r *commandRunner) handle(ctx context.Context, d *client.Delivery) error {
+	env, err := r.environment(d)
 	if err != nil {
 		return client.Dead(err)
 	}
 	lease := ctx
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(w.kill, cancel)()
-	last, result := &tailBuffer{}, &resultBuffer{disabled: !w.keepOutput}
-	defer result.attachTo(d, w.streams.Err)
+	defer context.AfterFunc(r.kill, cancel)()
+	last, result := &tailBuffer{}, &resultBuffer{disabled: !r.keepOutput}
+	defer result.attachTo(d, r.streams.Err)
 	cmd, err := runWithStartRetry(ctx, func() *exec.Cmd {
-		cmd := exec.CommandContext(ctx, w.argv[0], w.argv[1:]...)
+		cmd := exec.CommandContext(ctx, r.argv[0], r.argv[1:]...)
 		cmd.Env = env
 		cmd.Stdin = bytes.NewReader(d.Content)
-		cmd.Stdout = result.writerOr(w.streams.Out)
-		cmd.Stderr = &teeWriter{a: w.streams.Err, b: last}
-		cmd.WaitDelay = w.waitDelay
+		cmd.Stdout = result.writerOr(r.streams.Out)
+		cmd.Stderr = &teeWriter{a: r.streams.Err, b: last}
+		cmd.WaitDelay = r.waitDelay
 		detach(cmd)
 		return cmd
 	})
@@ -62,8 +62,8 @@ func (w *commandRunner) handle(ctx context.Context, d *client.Delivery) error {
 	case errors.Is(err, exec.ErrWaitDelay): // it ended with 0, and left a process behind that has its standard error open
 		return nil
 	case cmd.Process == nil && failsForEveryPacket(err):
-		err = &startError{w.argv[0], err}
-		w.stopWorker(err)
+		err = &startError{r.argv[0], err}
+		r.stopWorker(err)
 		return &interruptedError{err}
 	}
 	err = fmt.Errorf("%w: %s", err, last.text())
@@ -71,8 +71,8 @@ func (w *commandRunner) handle(ctx context.Context, d *client.Delivery) error {
 	if errors.As(err, &exit) && exit.ExitCode() == exitDead {
 		return client.Dead(err)
 	}
-	if !errors.Is(context.Cause(lease), client.ErrLeaseLost) && w.interrupted(exit) {
-		fmt.Fprintf(w.streams.Err, "waystation: %s #%d was interrupted by the worker's shutdown and goes back to the relay; the attempt does not count\n", printable(d.RepoID), d.Sequence)
+	if !errors.Is(context.Cause(lease), client.ErrLeaseLost) && r.interrupted(exit) {
+		fmt.Fprintf(r.streams.Err, "waystation: %s #%d was interrupted by the worker's shutdown and goes back to the relay; the attempt does not count\n", printable(d.RepoID), d.Sequence)
 		return &interruptedError{err}
 	}
 	return err
@@ -80,16 +80,16 @@ func (w *commandRunner) handle(ctx context.Context, d *client.Delivery) error {
 
 // interrupted says whether a command that failed may have been interrupted because the worker ends. A service manager
 // or a terminal can signal both at once, and the command may end before the worker's signal has arrived.
-func (w *commandRunner) interrupted(exit *exec.ExitError) bool {
-	if w.stopping.Err() == nil && signaled(exit) {
+func (r *commandRunner) interrupted(exit *exec.ExitError) bool {
+	if r.stopping.Err() == nil && signaled(exit) {
 		timer := time.NewTimer(signalGrace)
 		defer timer.Stop()
 		select {
-		case <-w.stopping.Done():
+		case <-r.stopping.Done():
 		case <-timer.C:
 		}
 	}
-	return w.stopping.Err() != nil
+	return r.stopping.Err() != nil
 }
 
 // interruptedError says that a command did not fail because of its packet. To the client it is a canceled call, which is
@@ -103,7 +103,7 @@ func (e *interruptedError) Unwrap() []error { return []error{e.err, context.Canc
 // environment is this process's, and what a packet says. A publisher chooses
 // names and values of metadata: they get a prefix of their own, so that none can
 // be PATH or LD_PRELOAD.
-func (w *commandRunner) environment(d *client.Delivery) ([]string, error) {
+func (r *commandRunner) environment(d *client.Delivery) ([]string, error) {
 	if strings.ContainsRune(d.RepoID+d.PacketID, 0) {
 		return nil, errors.New("repository or packet id has a zero byte, which no environment can carry")
 	}
@@ -128,7 +128,7 @@ func (w *commandRunner) environment(d *client.Delivery) ([]string, error) {
 		fmt.Sprintf("WAYSTATION_ATTEMPT=%d", d.Attempt),
 		fmt.Sprintf("WAYSTATION_LEASE_TOKEN=%d", d.LeaseToken),
 		"WAYSTATION_METADATA_JSON="+string(metadata),
-		"WAYSTATION_GROUP="+w.group,
+		"WAYSTATION_GROUP="+r.group,
 		"WAYSTATION_KIND="+strings.ReplaceAll(d.Kind, "\x00", ""),
 		"WAYSTATION_PRIORITY="+d.Priority.String(),
 		"WAYSTATION_CONTENT_ENCODING="+d.ContentEncoding.String(),

@@ -27,7 +27,7 @@ func (o *workOptions) drainNotice() string {
 // drainThenKill ends drain at the first signal, so that what runs is finished, and
 // kill at the second, which ends the commands too: they are in process groups of
 // their own, and would else go on without a lease. A third signal has its default.
-func drainThenKill(ctx context.Context, notes io.Writer, draining string) (drain, kill context.Context, stop func()) {
+func drainThenKill(ctx context.Context, stderr io.Writer, draining string) (drain, kill context.Context, stop func()) {
 	drain, endDrain := context.WithCancel(ctx)
 	kill, endKill := context.WithCancel(ctx)
 	signals := make(chan os.Signal, 1)
@@ -45,10 +45,10 @@ func drainThenKill(ctx context.Context, notes io.Writer, draining string) (drain
 			switch {
 			case first.IsZero():
 				first = time.Now()
-				fmt.Fprintf(notes, "waystation: %s\n", draining)
+				fmt.Fprintf(stderr, "waystation: %s\n", draining)
 				endDrain()
 			case time.Since(first) >= signalDebounce:
-				fmt.Fprintln(notes, "waystation: stopping the running packets")
+				fmt.Fprintln(stderr, "waystation: stopping the running packets")
 				endKill()
 				signal.Stop(signals)
 				return

@@ -39,30 +39,30 @@ type emptyWatcher struct {
 }
 
 // emptySince says whether nothing has been left at some time after since.
-func (r *emptyWatcher) emptySince(since time.Time) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.workerIdle = true
-	r.exitAllowed = r.emptyAt.After(since)
-	return r.exitAllowed
+func (w *emptyWatcher) emptySince(since time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.workerIdle = true
+	w.exitAllowed = w.emptyAt.After(since)
+	return w.exitAllowed
 }
 
 // exitError is no where packets are left that no waiting brings.
-func (r *emptyWatcher) exitError() error {
-	if r == nil {
+func (w *emptyWatcher) exitError() error {
+	if w == nil {
 		return nil
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.exitAllowed || r.blockedPackets == 0 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.exitAllowed || w.blockedPackets == 0 {
 		return nil
 	}
 	return fmt.Errorf("group %s has %d packets left that are blocking dead letters or wait behind them: see `dead list --group %s`, then redrive or discard them",
-		printable(r.group), r.blockedPackets, printable(r.group))
+		printable(w.group), w.blockedPackets, printable(w.group))
 }
 
 // start looks until stop is called.
-func (r *emptyWatcher) start(ctx context.Context) (stop func()) {
+func (w *emptyWatcher) start(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
@@ -76,12 +76,12 @@ func (r *emptyWatcher) start(ctx context.Context) (stop func()) {
 			case <-ctx.Done():
 				return
 			}
-			r.mu.Lock()
-			asked := r.workerIdle
-			r.workerIdle = false
-			r.mu.Unlock()
+			w.mu.Lock()
+			asked := w.workerIdle
+			w.workerIdle = false
+			w.mu.Unlock()
 			if asked || time.Since(last) >= leaderPollInterval {
-				r.poll(ctx, asked)
+				w.poll(ctx, asked)
 				last = time.Now()
 			}
 		}
@@ -91,25 +91,25 @@ func (r *emptyWatcher) start(ctx context.Context) (stop func()) {
 
 // poll asks the cluster whether it can say what is left and, if the worker wants to
 // know, what that is.
-func (r *emptyWatcher) poll(ctx context.Context, asked bool) {
+func (w *emptyWatcher) poll(ctx context.Context, asked bool) {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	began := time.Now()
-	info, err := r.client.Cluster(limited)
+	info, err := w.client.Cluster(limited)
 	if ctx.Err() != nil {
 		return
 	}
 	if missing := partitionsWithoutLeader(info); err != nil || missing > 0 {
-		if !r.outageReported {
-			r.outageReported = true
+		if !w.outageReported {
+			w.outageReported = true
 			if err == nil {
 				err = fmt.Errorf("%d of %d partitions have no leader", missing, len(info.Partitions))
 			}
-			fmt.Fprintf(r.stderr, "waystation: nothing can be worked on for now: %v; see `status`\n", err)
+			fmt.Fprintf(w.stderr, "waystation: nothing can be worked on for now: %v; see `status`\n", err)
 		}
 		return
 	}
-	r.outageReported = false
+	w.outageReported = false
 	if !asked {
 		return
 	}
@@ -119,28 +119,28 @@ func (r *emptyWatcher) poll(ctx context.Context, asked bool) {
 		if n.State == "down" {
 			continue
 		}
-		here, err := remainingOnNode(limited, n.HTTP, r.group)
+		onNode, err := remainingOnNode(limited, n.HTTP, w.group)
 		if err != nil {
 			seen = false
-			if r.metricsFailures++; r.metricsFailures < maxMetricsFailures {
+			if w.metricsFailures++; w.metricsFailures < maxMetricsFailures {
 				return
 			}
-			if r.metricsFailures == maxMetricsFailures {
-				fmt.Fprintf(r.stderr, "waystation: --exit-when-empty cannot read the metrics of %s and does not wait for its delayed packets: %v\n", n.Name, err)
+			if w.metricsFailures == maxMetricsFailures {
+				fmt.Fprintf(w.stderr, "waystation: --exit-when-empty cannot read the metrics of %s and does not wait for its delayed packets: %v\n", n.Name, err)
 			}
 		}
-		sum.add(here)
+		sum.add(onNode)
 	}
 	if seen {
-		r.metricsFailures = 0
+		w.metricsFailures = 0
 	}
 	if sum.runnable == 0 {
-		r.mu.Lock()
-		r.emptyAt, r.blockedPackets = began, sum.packets
-		r.mu.Unlock()
-	} else if later := sum.delayNotice(began); later != "" && !r.delayReported {
-		r.delayReported = true
-		fmt.Fprintf(r.stderr, "waystation: --exit-when-empty: group %s: %s\n", printable(r.group), later)
+		w.mu.Lock()
+		w.emptyAt, w.blockedPackets = began, sum.packets
+		w.mu.Unlock()
+	} else if later := sum.delayNotice(began); later != "" && !w.delayReported {
+		w.delayReported = true
+		fmt.Fprintf(w.stderr, "waystation: --exit-when-empty: group %s: %s\n", printable(w.group), later)
 	}
 }
 

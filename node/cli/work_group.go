@@ -13,16 +13,16 @@ import (
 
 // warnNewGroup says that a worker's group does not exist yet: the worker makes it, and from then on the group holds each
 // packet until it has settled it, also if its name is a misspelling.
-func warnNewGroup(ctx context.Context, notes io.Writer, c *client.Client, group string) {
+func warnNewGroup(ctx context.Context, stderr io.Writer, c *client.Client, group string) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	names, err := c.Groups(ctx)
 	if err != nil || slices.Contains(names, group) {
 		return // the worker itself will say what is wrong
 	}
-	fmt.Fprintf(notes, "waystation: group %s is new: packets are kept until it has settled them\n", printable(group))
+	fmt.Fprintf(stderr, "waystation: group %s is new: packets are kept until it has settled them\n", printable(group))
 	if near := config.Nearest(group, names); near != "" {
-		fmt.Fprintf(notes, "waystation: did you mean %s? Then stop this worker and delete the new group: `group delete %s --yes`\n", printable(near), shellWord(group))
+		fmt.Fprintf(stderr, "waystation: did you mean %s? Then stop this worker and delete the new group: `group delete %s --yes`\n", printable(near), shellWord(group))
 	}
 }
 

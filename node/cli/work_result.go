@@ -18,27 +18,27 @@ type resultBuffer struct {
 }
 
 // writerOr returns where the command's standard output goes.
-func (f *resultBuffer) writerOr(out io.Writer) io.Writer {
-	if f.disabled {
+func (b *resultBuffer) writerOr(out io.Writer) io.Writer {
+	if b.disabled {
 		return out
 	}
-	return f
+	return b
 }
 
-func (f *resultBuffer) Write(p []byte) (int, error) {
-	n := min(len(p), maxResultBytes-len(f.data))
-	f.data = append(f.data, p[:n]...)
-	f.truncated = f.truncated || n < len(p)
+func (b *resultBuffer) Write(p []byte) (int, error) {
+	n := min(len(p), maxResultBytes-len(b.data))
+	b.data = append(b.data, p[:n]...)
+	b.truncated = b.truncated || n < len(p)
 	return len(p), nil
 }
 
 // attachTo makes the output the packet's result, which counts only if the packet is done.
-func (f *resultBuffer) attachTo(d *client.Delivery, notes io.Writer) {
-	if f.disabled {
+func (b *resultBuffer) attachTo(d *client.Delivery, stderr io.Writer) {
+	if b.disabled {
 		return
 	}
-	d.SetResult(f.data)
-	if f.truncated {
-		fmt.Fprintf(notes, "waystation: %s #%d: the result is truncated: only the first %d bytes of the command's output are kept\n", printable(d.RepoID), d.Sequence, maxResultBytes)
+	d.SetResult(b.data)
+	if b.truncated {
+		fmt.Fprintf(stderr, "waystation: %s #%d: the result is truncated: only the first %d bytes of the command's output are kept\n", printable(d.RepoID), d.Sequence, maxResultBytes)
 	}
 }

@@ -12,21 +12,21 @@ type tailBuffer struct {
 	end []byte
 }
 
-func (l *tailBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.end = append(l.end, p[max(len(p)-maxErrorBytes, 0):]...)
-	if n := len(l.end); n > maxErrorBytes {
-		l.end = append(l.end[:0], l.end[n-maxErrorBytes:]...)
+func (b *tailBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.end = append(b.end, p[max(len(p)-maxErrorBytes, 0):]...)
+	if n := len(b.end); n > maxErrorBytes {
+		b.end = append(b.end[:0], b.end[n-maxErrorBytes:]...)
 	}
 	return len(p), nil
 }
 
 // text is what was kept, short enough to go with the exit status.
-func (l *tailBuffer) text() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	end := l.end[max(len(l.end)-maxErrorBytes/2, 0):]
+func (b *tailBuffer) text() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	end := b.end[max(len(b.end)-maxErrorBytes/2, 0):]
 	return strings.TrimSpace(strings.ToValidUTF8(string(end), "\uFFFD"))
 }
 

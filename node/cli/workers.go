@@ -34,17 +34,17 @@ func runWorkers(ctx context.Context, s Streams, args []string) error {
 	defer n.close()
 	all, req := &waystationv1.ListWorkersResponse{}, &waystationv1.ListWorkersRequest{Group: *group, Limit: workersPage}
 	for {
-		answer, err := call(ctx, n, n.ListWorkers, req)
+		resp, err := call(ctx, n, n.ListWorkers, req)
 		if err != nil {
 			return err
 		}
-		all.Workers = append(all.Workers, answer.GetWorkers()...)
-		for _, name := range answer.GetUnanswered() { // a node may miss only one of the pages
+		all.Workers = append(all.Workers, resp.GetWorkers()...)
+		for _, name := range resp.GetUnanswered() { // a node may miss only one of the pages
 			if !slices.Contains(all.Unanswered, name) {
 				all.Unanswered = append(all.Unanswered, name)
 			}
 		}
-		if req.Cursor = answer.GetCursor(); req.Cursor == "" {
+		if req.Cursor = resp.GetCursor(); req.Cursor == "" {
 			break
 		}
 	}

@@ -13,8 +13,8 @@ import (
 // of tests.
 func cgroupLimit(root string) (limit Bytes, ok bool) {
 	base := strings.TrimSuffix(root, "/") + "/sys/fs/cgroup"
-	own1, own2 := processCgroups(strings.TrimSuffix(root, "/") + "/proc/self/cgroup")
-	for _, n := range append(cgroupV1Limits(base+"/memory", own1), cgroupV2Limits(base, own2)...) {
+	v1Path, v2Path := processCgroups(strings.TrimSuffix(root, "/") + "/proc/self/cgroup")
+	for _, n := range append(cgroupV1Limits(base+"/memory", v1Path), cgroupV2Limits(base, v2Path)...) {
 		// Version 1 has a number near 2⁶³ where there is no limit, version 2 "max".
 		if n > 0 && n < 1<<60 && (!ok || n < limit) {
 			limit, ok = n, true
@@ -24,7 +24,7 @@ func cgroupLimit(root string) (limit Bytes, ok bool) {
 }
 
 // processCgroups reads the paths of this process's cgroups below the mounts of version 1's memory controller and of version 2.
-func processCgroups(file string) (own1, own2 string) {
+func processCgroups(file string) (v1Path, v2Path string) {
 	data, err := os.ReadFile(file)
 	if err != nil {
 		return "", ""
@@ -35,12 +35,12 @@ func processCgroups(file string) (own1, own2 string) {
 		switch {
 		case len(part) < 3:
 		case part[0] == "0" && part[1] == "":
-			own2 = part[2]
+			v2Path = part[2]
 		case slices.Contains(strings.Split(part[1], ","), "memory"):
-			own1 = part[2]
+			v1Path = part[2]
 		}
 	}
-	return own1, own2
+	return v1Path, v2Path
 }
 
 // cgroupAncestors returns the folders from own up to base. In a container, base may be the container's cgroup while own is its path

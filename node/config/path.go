@@ -45,8 +45,8 @@ func exists(path string) bool {
 }
 
 // expandPaths replaces ~ in settings that are expandPaths, and says whether all are sound.
-func (l *loader) expandPaths(flags ...string) (sound bool) {
-	sound = true
+func (l *loader) expandPaths(flags ...string) (ok bool) {
+	ok = true
 	for _, flag := range flags {
 		f := l.flags.Lookup(flag)
 		path := f.Value.String()
@@ -59,8 +59,8 @@ func (l *loader) expandPaths(flags ...string) (sound bool) {
 		}
 		if err != nil {
 			l.errs = append(l.errs, &SettingError{Flag: flag, Source: l.sources[flag], Value: path, Err: err})
-			sound = false
+			ok = false
 		}
 	}
-	return sound
+	return ok
 }

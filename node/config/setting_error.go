@@ -23,16 +23,16 @@ type SettingError struct {
 }
 
 // Error begins with where the setting is to be changed.
-func (w *SettingError) Error() string {
-	text := fmt.Sprintf("--%s: %v", strings.TrimSpace(w.Flag+" "+w.Value), w.Err)
-	if w.Source != "" {
-		text = w.Source + ": " + text
+func (e *SettingError) Error() string {
+	text := fmt.Sprintf("--%s: %v", strings.TrimSpace(e.Flag+" "+e.Value), e.Err)
+	if e.Source != "" {
+		text = e.Source + ": " + text
 	}
 	return text
 }
 
 // Unwrap returns Err.
-func (w *SettingError) Unwrap() error { return w.Err }
+func (e *SettingError) Unwrap() error { return e.Err }
 
 // Wrong says of a flag what is wrong with its value: for what only a start can find out,
 // such as a port that is taken.

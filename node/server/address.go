@@ -13,14 +13,14 @@ import (
 // under --advertise, else under the machine's private address, unless the nodes
 // talk on loopback only.
 func advertisedAddresses(cfg *config.Config, open *ports) (at meta.Addresses, err error) {
-	anywhere := "127.0.0.1"
+	wildcardHost := "127.0.0.1"
 	if peer, _, _ := net.SplitHostPort(cfg.Peer); cfg.Advertise == "" && !config.LoopbackHost(peer) {
 		ip, err := gossip.PrivateAddr()
 		if err != nil && isWildcardHost(peer) {
 			return at, cfg.Wrong("peer", cfg.Peer, err)
 		}
 		if err == nil {
-			anywhere = ip.String()
+			wildcardHost = ip.String()
 		}
 	}
 	for _, p := range []struct {
@@ -28,7 +28,7 @@ func advertisedAddresses(cfg *config.Config, open *ports) (at meta.Addresses, er
 		flag  string
 		bound net.Listener
 	}{{&at.GRPC, cfg.Listen, open.grpc}, {&at.HTTP, cfg.HTTP, open.http}, {&at.Peer, cfg.Peer, open.peer}} {
-		*p.to = reachableAddress(p.flag, p.bound.Addr(), anywhere, cfg.Advertise)
+		*p.to = reachableAddress(p.flag, p.bound.Addr(), wildcardHost, cfg.Advertise)
 	}
 	return at, nil
 }
@@ -45,16 +45,16 @@ func localAddresses(cfg *config.Config, open *ports, gossip int) config.Addresse
 
 // reachableAddress is the configured host with the port that was really taken. A host that
 // means every interface is named anywhere; instead, if not empty, stands for all.
-func reachableAddress(configured string, bound net.Addr, anywhere, instead string) string {
+func reachableAddress(configured string, bound net.Addr, wildcardHost, override string) string {
 	_, port, err := net.SplitHostPort(bound.String())
 	host, _, _ := net.SplitHostPort(configured)
 	switch {
 	case err != nil:
 		return bound.String()
-	case instead != "":
-		host = instead
+	case override != "":
+		host = override
 	case isWildcardHost(host):
-		host = anywhere
+		host = wildcardHost
 	}
 	return net.JoinHostPort(host, port)
 }

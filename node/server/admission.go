@@ -39,11 +39,11 @@ type admissionControl struct {
 }
 
 // watch looks until ctx ends.
-func (b *admissionControl) watch(ctx context.Context) {
+func (a *admissionControl) watch(ctx context.Context) {
 	tick := time.NewTimer(cadence.Until(time.Now(), admissionInterval))
 	defer tick.Stop()
 	for {
-		b.update()
+		a.update()
 		tick.Reset(cadence.Until(time.Now(), admissionInterval))
 		select {
 		case <-tick.C:
@@ -53,24 +53,24 @@ func (b *admissionControl) watch(ctx context.Context) {
 	}
 }
 
-func (b *admissionControl) update() {
-	for _, p := range b.partitions {
-		p.Hold(b.refusalFor(p.Group()))
+func (a *admissionControl) update() {
+	for _, p := range a.partitions {
+		p.Hold(a.refusalFor(p.Group()))
 	}
 }
 
 // refusalFor is what a partition's packets are refused for, nil for nothing.
-func (b *admissionControl) refusalFor(g storage.GroupID) func() *refuse.Refusal {
-	if b.majorityLacksDisk(b.voters(g)) {
-		r := refuse.DiskFull(diskFullRetryAfter, b.slowestGroup(g), b.votersLowOnDisk(g)...)
+func (a *admissionControl) refusalFor(g storage.GroupID) func() *refuse.Refusal {
+	if a.majorityLacksDisk(a.voters(g)) {
+		r := refuse.DiskFull(diskFullRetryAfter, a.slowestGroup(g), a.votersLowOnDisk(g)...)
 		return func() *refuse.Refusal { return r }
 	}
-	strain := b.logPressure(g)
-	if strain <= 0 {
+	pressure := a.logPressure(g)
+	if pressure <= 0 {
 		return nil
 	}
 	return func() *refuse.Refusal {
-		if wait := throttleDelay(strain, time.Now()); wait > 0 {
+		if wait := throttleDelay(pressure, time.Now()); wait > 0 {
 			return refuse.SnapshotThrottle(wait)
 		}
 		return nil
@@ -78,18 +78,18 @@ func (b *admissionControl) refusalFor(g storage.GroupID) func() *refuse.Refusal 
 }
 
 // votersLowOnDisk names a group's voters that are under their disks' reserves.
-func (b *admissionControl) votersLowOnDisk(g storage.GroupID) (names []string) {
-	for _, n := range b.voters(g) {
-		if left, known := b.headroom(n); known && left < 0 && b.nodeName != nil {
-			names = append(names, b.nodeName(n))
+func (a *admissionControl) votersLowOnDisk(g storage.GroupID) (names []string) {
+	for _, n := range a.voters(g) {
+		if left, known := a.headroom(n); known && left < 0 && a.nodeName != nil {
+			names = append(names, a.nodeName(n))
 		}
 	}
 	return names
 }
 
 // slowestGroup is the consumer group that has the most to settle in a partition.
-func (b *admissionControl) slowestGroup(g storage.GroupID) string {
-	for _, p := range b.partitions {
+func (a *admissionControl) slowestGroup(g storage.GroupID) string {
+	for _, p := range a.partitions {
 		if p.Group() == g {
 			return p.Behind()
 		}
@@ -99,10 +99,10 @@ func (b *admissionControl) slowestGroup(g storage.GroupID) string {
 
 // majorityLacksDisk says that too many voters are under their disks' reserves for the others to be a majority. A voter
 // that is not heard of writes nothing: it cannot be one of those with room.
-func (b *admissionControl) majorityLacksDisk(voters []identity.NodeID) bool {
+func (a *admissionControl) majorityLacksDisk(voters []identity.NodeID) bool {
 	low, room := 0, 0
 	for _, n := range voters {
-		switch left, known := b.headroom(n); {
+		switch left, known := a.headroom(n); {
 		case known && left < 0:
 			low++
 		case known:
@@ -114,8 +114,8 @@ func (b *admissionControl) majorityLacksDisk(voters []identity.NodeID) bool {
 
 // throttleDelay is how long packets are refused from now on, 0 if they are taken: in the
 // first part of each period, which grows with the strain.
-func throttleDelay(strain float64, now time.Time) time.Duration {
-	refused := time.Duration(min(strain, maxThrottleShare) * float64(throttlePeriod))
+func throttleDelay(pressure float64, now time.Time) time.Duration {
+	refused := time.Duration(min(pressure, maxThrottleShare) * float64(throttlePeriod))
 	into := time.Duration(now.UnixNano() % int64(throttlePeriod))
 	return max(refused-into, 0)
 }
@@ -123,11 +123,11 @@ func throttleDelay(strain float64, now time.Time) time.Duration {
 // startDiskTasks watches the disks, this node's and the others', and what is kept for
 // snapshots.
 func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
-	strain := n.engine.Strain
+	pressure := n.engine.Strain
 	if h.LogPressure != nil {
-		strain = func(storage.GroupID) float64 { return h.LogPressure() }
+		pressure = func(storage.GroupID) float64 { return h.LogPressure() }
 	}
-	n.admission = &admissionControl{partitions: n.relay.Partitions(), voters: n.votersOf, headroom: n.headroom, logPressure: strain, nodeName: n.member.NameOf}
+	n.admission = &admissionControl{partitions: n.relay.Partitions(), voters: n.votersOf, headroom: n.headroom, logPressure: pressure, nodeName: n.member.NameOf}
 	spill := newSpillReclaimer(n.stores.state, n.relay.Partitions(), n.disk.free.Load, n.logger)
 	n.disk.makeRoom = func() { n.engine.MakeRoom(); spill.trigger() }
 	n.tasks.Go(func() { spill.watch(ctx) })

@@ -91,25 +91,25 @@ func newAPIServers(l wire.Limits, largest, window int, logger *slog.Logger) *api
 }
 
 // startHTTP begins to answer HTTP, with pages.
-func (f *apiServers) startHTTP(l net.Listener, pages http.Handler) {
-	f.handler.Store(&pages)
-	f.serving.Go(func() {
-		if err := f.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			f.failed <- fmt.Errorf("serve HTTP: %w", err)
+func (s *apiServers) startHTTP(l net.Listener, pages http.Handler) {
+	s.handler.Store(&pages)
+	s.serving.Go(func() {
+		if err := s.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			s.failed <- fmt.Errorf("serve HTTP: %w", err)
 		}
 	})
 }
 
 // startAPI begins to serve everything.
-func (f *apiServers) startAPI(l net.Listener, calls *api.GRPC, pages http.Handler) {
-	f.calls = calls
-	calls.Register(f.grpc)
-	reflection.Register(f.grpc)
-	f.handler.Store(&pages)
-	f.health.SetServingStatus("", healthv1.HealthCheckResponse_SERVING)
-	f.serving.Go(func() {
-		if err := f.grpc.Serve(l); err != nil {
-			f.failed <- fmt.Errorf("serve gRPC: %w", err)
+func (s *apiServers) startAPI(l net.Listener, calls *api.GRPC, pages http.Handler) {
+	s.calls = calls
+	calls.Register(s.grpc)
+	reflection.Register(s.grpc)
+	s.handler.Store(&pages)
+	s.health.SetServingStatus("", healthv1.HealthCheckResponse_SERVING)
+	s.serving.Go(func() {
+		if err := s.grpc.Serve(l); err != nil {
+			s.failed <- fmt.Errorf("serve gRPC: %w", err)
 		}
 	})
 }
@@ -120,32 +120,32 @@ const drainQuietPeriod = 200 * time.Millisecond
 // drain ends both servers: gRPC once its calls are done, then HTTP, so that
 // /readyz says why for as long as there is something to wait for. At the end of
 // ctx what is left is cut off.
-func (f *apiServers) drain(ctx context.Context) {
-	f.health.Shutdown()
+func (s *apiServers) drain(ctx context.Context) {
+	s.health.Shutdown()
 	graceful := make(chan struct{})
 	go func() {
-		f.grpc.GracefulStop()
+		s.grpc.GracefulStop()
 		close(graceful)
 	}()
 	// GracefulStop waits for every client to take note, those that are gone without
 	// a word too, and for those who only watch the node's health.
-	if !f.awaitQuiet(ctx, graceful) {
-		f.logger.Warn("drain took too long", slog.String("left", "running calls are aborted"))
+	if !s.awaitQuiet(ctx, graceful) {
+		s.logger.Warn("drain took too long", slog.String("left", "running calls are aborted"))
 	}
-	f.grpc.Stop()
+	s.grpc.Stop()
 	<-graceful
-	if err := f.http.Shutdown(ctx); err != nil {
-		_ = f.http.Close() // its connections are what it waited for
+	if err := s.http.Shutdown(ctx); err != nil {
+		_ = s.http.Close() // its connections are what it waited for
 	}
-	f.wait()
+	s.wait()
 }
 
 // awaitQuiet waits until all is over, or no call was running for a while; false when
 // ctx ended before.
-func (f *apiServers) awaitQuiet(ctx context.Context, over <-chan struct{}) bool {
+func (s *apiServers) awaitQuiet(ctx context.Context, over <-chan struct{}) bool {
 	tick := time.NewTicker(drainQuietPeriod / 10)
 	defer tick.Stop()
-	for calm := 0; calm < 10; calm++ {
+	for quietTicks := 0; quietTicks < 10; quietTicks++ {
 		select {
 		case <-over:
 			return true
@@ -153,50 +153,50 @@ func (f *apiServers) awaitQuiet(ctx context.Context, over <-chan struct{}) bool 
 		case <-ctx.Done():
 			return false
 		}
-		if f.activeCalls.Load() > 0 {
-			calm = 0
+		if s.activeCalls.Load() > 0 {
+			quietTicks = 0
 		}
 	}
 	return true
 }
 
 // stopNow ends both servers at once.
-func (f *apiServers) stopNow() {
-	f.grpc.Stop()
-	_ = f.http.Close() // whatever it says, it is over
-	f.wait()
+func (s *apiServers) stopNow() {
+	s.grpc.Stop()
+	_ = s.http.Close() // whatever it says, it is over
+	s.wait()
 }
 
-func (f *apiServers) wait() {
-	f.serving.Wait()
-	if f.calls != nil {
-		f.calls.Wait()
+func (s *apiServers) wait() {
+	s.serving.Wait()
+	if s.calls != nil {
+		s.calls.Wait()
 	}
 }
 
-func (f *apiServers) recoverUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (_ any, err error) {
-	defer f.finishCall(info.FullMethod, &err)
+func (s *apiServers) recoverUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (_ any, err error) {
+	defer s.finishCall(info.FullMethod, &err)
 	return handle(ctx, req)
 }
 
-func (f *apiServers) recoverStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) (err error) {
-	defer f.finishCall(info.FullMethod, &err)
+func (s *apiServers) recoverStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) (err error) {
+	defer s.finishCall(info.FullMethod, &err)
 	if _, ours := srv.(*api.GRPC); ours {
-		f.activeCalls.Add(1)
-		defer f.activeCalls.Add(-1)
+		s.activeCalls.Add(1)
+		defer s.activeCalls.Add(-1)
 	}
 	return handle(srv, stream)
 }
 
 // finishCall keeps one call's defect from ending the node, and tells the log of what is
 // this node's own fault, as damage is: the caller may be a program that tells nobody.
-func (f *apiServers) finishCall(method string, err *error) {
+func (s *apiServers) finishCall(method string, err *error) {
 	if r := recover(); r != nil {
-		f.logger.Error("call panicked", slog.String("method", method), slog.Any("panic", r), slog.String("stack", string(debug.Stack())))
+		s.logger.Error("call panicked", slog.String("method", method), slog.Any("panic", r), slog.String("stack", string(debug.Stack())))
 		*err = status.Error(codes.Internal, "the node failed in this call; see its log")
 		return
 	}
 	if status.Code(*err) == codes.Internal {
-		f.logger.Error("call failed", slog.String("method", method), slog.Any("error", *err))
+		s.logger.Error("call failed", slog.String("method", method), slog.Any("error", *err))
 	}
 }

@@ -52,46 +52,46 @@ func isLoopback(addr string) bool {
 
 // lockDataDir takes the data folder. A second node of this machine whose flags name none
 // takes the next free one.
-func (f *bootstrapper) lockDataDir(fs storage.FS, dir string) (string, *storage.DirLock, error) {
+func (bs *bootstrapper) lockDataDir(fs storage.FS, dir string) (string, *storage.DirLock, error) {
 	take := func(dir string) (*storage.DirLock, error) { return storage.LockDir(fs, dir) }
-	if f.home == nil {
+	if bs.home == nil {
 		lock, err := take(dir)
 		return dir, lock, err
 	}
-	return discovery.PickDataDir(dir, f.cfg.Given("data-dir"), discovery.Exists, take)
+	return discovery.PickDataDir(dir, bs.cfg.Given("data-dir"), discovery.Exists, take)
 }
 
 // listen takes a port. Where another node of this machine has it and no flag asks for
 // it, that is the port that this node had when it last ran, or a free one.
-func (f *bootstrapper) listen(ctx context.Context, addr, last string, given bool, on func(addr string) (net.Listener, error)) (net.Listener, error) {
-	if f.home == nil {
+func (bs *bootstrapper) listen(ctx context.Context, addr, last string, given bool, on func(addr string) (net.Listener, error)) (net.Listener, error) {
+	if bs.home == nil {
 		return on(addr)
 	}
-	return discovery.PickPort(ctx, addr, last, given, f.home.Serves, on)
+	return discovery.PickPort(ctx, addr, last, given, bs.home.Serves, on)
 }
 
 // claimPorts tells nodes that start beside this one what it holds.
-func (f *bootstrapper) claimPorts(addrs ...net.Addr) (err error) {
-	if f.home == nil {
+func (bs *bootstrapper) claimPorts(addrs ...net.Addr) (err error) {
+	if bs.home == nil {
 		return nil
 	}
-	list := []string{f.cfg.Gossip}
+	list := []string{bs.cfg.Gossip}
 	for _, a := range addrs {
 		list = append(list, a.String())
 	}
-	f.claim, err = f.home.Claim(list)
+	bs.claim, err = bs.home.Claim(list)
 	return err
 }
 
 // localGossipAddresses returns where the nodes of this cluster that run on this machine gossip.
 // It is asked whenever this node is alone, so that nodes that all start again at
 // other ports find each other.
-func (f *bootstrapper) localGossipAddresses(self identity.NodeID) func(context.Context) []string {
-	if f.home == nil {
+func (bs *bootstrapper) localGossipAddresses(self identity.NodeID) func(context.Context) []string {
+	if bs.home == nil {
 		return nil
 	}
 	return func(ctx context.Context) (out []string) {
-		list, err := f.home.Entries(ctx, f.cfg.ClusterName)
+		list, err := bs.home.Entries(ctx, bs.cfg.ClusterName)
 		if err != nil {
 			return nil
 		}
@@ -105,44 +105,44 @@ func (f *bootstrapper) localGossipAddresses(self identity.NodeID) func(context.C
 }
 
 // joinOrCreateCluster returns the cluster of this node. It blocks until there is one.
-func (f *bootstrapper) joinOrCreateCluster(ctx context.Context, m *member.Member) (member.Belonging, error) {
-	if f.home == nil {
-		seeds := f.cfg.JoinAddresses()
+func (bs *bootstrapper) joinOrCreateCluster(ctx context.Context, m *member.Member) (member.Belonging, error) {
+	if bs.home == nil {
+		seeds := bs.cfg.JoinAddresses()
 		return m.Belong(ctx, seeds, len(seeds) == 0)
 	}
 	// Before there is anything to join: who is started beside this node must find
 	// it, and not make a cluster of its own.
-	if err := f.home.Introduce(ctx, f.discoveryEntry(m)); err != nil {
+	if err := bs.home.Introduce(ctx, bs.discoveryEntry(m)); err != nil {
 		return member.Belonging{}, err
 	}
-	self := discovery.Self{Node: m.Self().ID, DataDir: f.cfg.DataDir}
+	self := discovery.Self{Node: m.Self().ID, DataDir: bs.cfg.DataDir}
 	if b := m.Belonging(); b != nil {
 		self.Cluster = b.Cluster
 	}
-	d, err := f.home.Decide(ctx, f.cfg.ClusterName, self)
+	d, err := bs.home.Decide(ctx, bs.cfg.ClusterName, self)
 	if err != nil {
 		return member.Belonging{}, err
 	}
-	f.decision = d
+	bs.decision = d
 	return m.Belong(ctx, d.Gossip(), d.Choice == discovery.Bootstrap)
 }
 
 // announce lets other nodes of this machine find this one, and gives back the
 // right to be the first.
-func (f *bootstrapper) announce(m *member.Member) error {
-	if f.home == nil {
+func (bs *bootstrapper) announce(m *member.Member) error {
+	if bs.home == nil {
 		return nil
 	}
-	e := f.discoveryEntry(m)
-	return errors.Join(f.home.Write(e), f.decision.Done(&e))
+	e := bs.discoveryEntry(m)
+	return errors.Join(bs.home.Write(e), bs.decision.Done(&e))
 }
 
 // discoveryEntry is this node as the others of this machine find it.
-func (f *bootstrapper) discoveryEntry(m *member.Member) discovery.Entry {
+func (bs *bootstrapper) discoveryEntry(m *member.Member) discovery.Entry {
 	at := m.Addresses()
 	e := discovery.Entry{
-		Cluster: f.cfg.ClusterName, NodeID: m.Self().ID.String(), Name: m.Self().Name,
-		DataDir: f.cfg.DataDir, GRPC: at.GRPC, HTTP: at.HTTP, Gossip: at.Gossip, Peer: at.Peer,
+		Cluster: bs.cfg.ClusterName, NodeID: m.Self().ID.String(), Name: m.Self().Name,
+		DataDir: bs.cfg.DataDir, GRPC: at.GRPC, HTTP: at.HTTP, Gossip: at.Gossip, Peer: at.Peer,
 	}
 	if b := m.Belonging(); b != nil {
 		e.ClusterID = b.Cluster.String()
@@ -151,19 +151,19 @@ func (f *bootstrapper) discoveryEntry(m *member.Member) discovery.Entry {
 }
 
 // close ends what a start that failed, or a node that stops, has left.
-func (f *bootstrapper) close(m *member.Member) error {
-	if f.home == nil {
+func (bs *bootstrapper) close(m *member.Member) error {
+	if bs.home == nil {
 		return nil
 	}
 	var errs []error
-	if f.claim != nil {
-		errs = append(errs, f.claim.Close())
+	if bs.claim != nil {
+		errs = append(errs, bs.claim.Close())
 	}
-	if f.decision != nil {
-		errs = append(errs, f.decision.Done(nil))
+	if bs.decision != nil {
+		errs = append(errs, bs.decision.Done(nil))
 	}
 	if m != nil {
-		errs = append(errs, f.home.Remove(f.cfg.ClusterName, m.Self().ID))
+		errs = append(errs, bs.home.Remove(bs.cfg.ClusterName, m.Self().ID))
 	}
 	return errors.Join(errs...)
 }

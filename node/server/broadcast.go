@@ -37,16 +37,16 @@ type partitionBroadcaster struct {
 
 // broadcast returns once every partition has applied what q says, but those that
 // are stranded.
-func (s *partitionBroadcaster) broadcast(ctx context.Context, q *peerv1.SpreadRequest) error {
+func (b *partitionBroadcaster) broadcast(ctx context.Context, q *peerv1.SpreadRequest) error {
 	done := map[uint32]bool{}
 	for {
-		for _, p := range s.partitions {
-			if s.unrecoverable(p) {
+		for _, p := range b.partitions {
+			if b.unrecoverable(p) {
 				done[uint32(p.ID())] = true
 			}
 		}
-		err := s.attempt(ctx, q, done)
-		if len(done) == len(s.partitions) {
+		err := b.attempt(ctx, q, done)
+		if len(done) == len(b.partitions) {
 			return nil
 		}
 		timer := time.NewTimer(broadcastRetryDelay)
@@ -54,13 +54,13 @@ func (s *partitionBroadcaster) broadcast(ctx context.Context, q *peerv1.SpreadRe
 		case <-timer.C:
 		case <-ctx.Done():
 			timer.Stop()
-			return fmt.Errorf("%d of %d partitions did not apply the change: %w", len(s.partitions)-len(done), len(s.partitions), errors.Join(ctx.Err(), err))
+			return fmt.Errorf("%d of %d partitions did not apply the change: %w", len(b.partitions)-len(done), len(b.partitions), errors.Join(ctx.Err(), err))
 		}
 	}
 }
 
 // attempt asks this node, and each other one that leads something that is not done.
-func (s *partitionBroadcaster) attempt(ctx context.Context, q *peerv1.SpreadRequest, done map[uint32]bool) error {
+func (b *partitionBroadcaster) attempt(ctx context.Context, q *peerv1.SpreadRequest, done map[uint32]bool) error {
 	ctx, cancel := context.WithTimeout(ctx, broadcastTimeout)
 	defer cancel()
 	var mu sync.Mutex
@@ -75,56 +75,56 @@ func (s *partitionBroadcaster) attempt(ctx context.Context, q *peerv1.SpreadRequ
 			errs = append(errs, err)
 		}
 	}
-	local, others := s.pendingLeaders(done)
+	local, others := b.pendingLeaders(done)
 	var wait sync.WaitGroup
 	if local {
-		wait.Go(func() { note(s.applyLocal(ctx, q)) })
+		wait.Go(func() { note(b.applyLocal(ctx, q)) })
 	}
 	for n := range others {
 		wait.Go(func() {
-			list, err := s.applyRemote(ctx, n, q)
-			note(list, identity.Names(s.member.NameOf).Wrap(err))
+			list, err := b.applyRemote(ctx, n, q)
+			note(list, identity.Names(b.member.NameOf).Wrap(err))
 		})
 	}
 	wait.Wait()
 	return errors.Join(errs...)
 }
 
-func (s *partitionBroadcaster) pendingLeaders(done map[uint32]bool) (local bool, others map[identity.NodeID]bool) {
+func (b *partitionBroadcaster) pendingLeaders(done map[uint32]bool) (local bool, others map[identity.NodeID]bool) {
 	others = map[identity.NodeID]bool{}
-	for _, p := range s.partitions {
+	for _, p := range b.partitions {
 		if done[uint32(p.ID())] {
 			continue
 		}
 		if _, leads := p.Leading(); leads {
 			local = true
-		} else if n, ok := s.member.Leader(uint16(p.ID())); ok && n != s.member.Self().ID {
+		} else if n, ok := b.member.Leader(uint16(p.ID())); ok && n != b.member.Self().ID {
 			others[n] = true
 		}
 	}
 	return local, others
 }
 
-func (s *partitionBroadcaster) applyRemote(ctx context.Context, n identity.NodeID, q *peerv1.SpreadRequest) ([]uint32, error) {
-	addr, ok := s.member.PeerAddress(n)
+func (b *partitionBroadcaster) applyRemote(ctx context.Context, n identity.NodeID, q *peerv1.SpreadRequest) ([]uint32, error) {
+	addr, ok := b.member.PeerAddress(n)
 	if !ok {
 		return nil, fmt.Errorf("the address of node %s is unknown", n)
 	}
-	peer, err := s.member.Pool().Peer(n.String(), addr)
+	peer, err := b.member.Pool().Peer(n.String(), addr)
 	if err != nil {
 		return nil, err
 	}
-	answer, err := peer.Spread(ctx, q)
+	resp, err := peer.Spread(ctx, q)
 	if err != nil {
 		return nil, fmt.Errorf("node %s: %w", n, err)
 	}
-	return answer.GetDone(), nil
+	return resp.GetDone(), nil
 }
 
 // applyLocal brings it into the partitions that this node leads, and returns those that
 // have it.
-func (s *partitionBroadcaster) applyLocal(ctx context.Context, q *peerv1.SpreadRequest) ([]uint32, error) {
-	has, add, err := s.commandFor(q)
+func (b *partitionBroadcaster) applyLocal(ctx context.Context, q *peerv1.SpreadRequest) ([]uint32, error) {
+	has, add, err := b.commandFor(q)
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +132,7 @@ func (s *partitionBroadcaster) applyLocal(ctx context.Context, q *peerv1.SpreadR
 	var done []uint32
 	var errs []error
 	var wait sync.WaitGroup
-	for _, p := range s.partitions {
+	for _, p := range b.partitions {
 		if _, leads := p.Leading(); !leads {
 			continue
 		}
@@ -158,7 +158,7 @@ func (s *partitionBroadcaster) applyLocal(ctx context.Context, q *peerv1.SpreadR
 }
 
 // commandFor is a request as a command, and whether a partition needs it.
-func (s *partitionBroadcaster) commandFor(q *peerv1.SpreadRequest) (has func(*actors.Partition) bool, add func(*repository.EntryBuilder), err error) {
+func (b *partitionBroadcaster) commandFor(q *peerv1.SpreadRequest) (has func(*actors.Partition) bool, add func(*repository.EntryBuilder), err error) {
 	switch x := q.GetWhat().(type) {
 	case *peerv1.SpreadRequest_Fence:
 		never := func(*actors.Partition) bool { return false }
@@ -170,7 +170,7 @@ func (s *partitionBroadcaster) commandFor(q *peerv1.SpreadRequest) (has func(*ac
 		if err != nil {
 			return nil, nil, err
 		}
-		gone := s.deleted(x.Group.GetId()) // who asks has not heard of it
+		gone := b.deleted(x.Group.GetId()) // who asks has not heard of it
 		return func(p *actors.Partition) bool { return gone || hasGroup(p, &c) }, func(b *repository.EntryBuilder) { b.AddSetGroup(&c) }, nil
 	case *peerv1.SpreadRequest_DroppedGroup:
 		id := repository.GroupID(x.DroppedGroup)

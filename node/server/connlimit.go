@@ -32,14 +32,14 @@ const (
 	probeLifetime    = 5 * time.Second
 )
 
-func newLimitListener(l net.Listener, most, more int) *limitListener {
-	return &limitListener{Listener: l, limit: int64(most), probeAllowance: int64(more)}
+func newLimitListener(l net.Listener, limit, more int) *limitListener {
+	return &limitListener{Listener: l, limit: int64(limit), probeAllowance: int64(more)}
 }
 
 // Accept implements net.Listener.
-func (c *limitListener) Accept() (net.Conn, error) {
+func (l *limitListener) Accept() (net.Conn, error) {
 	for {
-		conn, err := c.Listener.Accept()
+		conn, err := l.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
@@ -47,15 +47,15 @@ func (c *limitListener) Accept() (net.Conn, error) {
 		if !ok {
 			return nil, errors.Join(errors.New("accept: not a TCP connection"), conn.Close())
 		}
-		number := c.open.Add(1)
-		if number > c.limit {
-			c.refused.Add(1)
+		number := l.open.Add(1)
+		if number > l.limit {
+			l.refused.Add(1)
 		}
-		if number <= c.limit+c.probeAllowance {
+		if number <= l.limit+l.probeAllowance {
 			// An error here would end the server.
-			if g, err := newCountedConn(tcp, c); err == nil {
-				g.budget = c.budget
-				if number > c.limit {
+			if g, err := newCountedConn(tcp, l); err == nil {
+				g.budget = l.budget
+				if number > l.limit {
 					err = g.limitToProbe()
 				}
 				if err == nil {
@@ -63,7 +63,7 @@ func (c *limitListener) Accept() (net.Conn, error) {
 				}
 			}
 		}
-		c.open.Add(-1)
+		l.open.Add(-1)
 		_ = tcp.SetLinger(0) // nothing was said that could be lost, and nothing of it stays
 		_ = tcp.Close()
 	}
@@ -81,29 +81,29 @@ type countedConn struct {
 }
 
 // limitToProbe has the connection end after a moment, whatever deadlines are set.
-func (g *countedConn) limitToProbe() error {
-	g.expiry = time.Now().Add(probeLifetime)
-	return g.SetDeadline(g.expiry)
+func (c *countedConn) limitToProbe() error {
+	c.expiry = time.Now().Add(probeLifetime)
+	return c.SetDeadline(c.expiry)
 }
 
-func (g *countedConn) capDeadline(t time.Time) time.Time {
-	if !g.expiry.IsZero() && (t.IsZero() || t.After(g.expiry)) {
-		return g.expiry
+func (c *countedConn) capDeadline(t time.Time) time.Time {
+	if !c.expiry.IsZero() && (t.IsZero() || t.After(c.expiry)) {
+		return c.expiry
 	}
 	return t
 }
 
 // SetDeadline implements net.Conn.
-func (g *countedConn) SetDeadline(t time.Time) error { return g.TCPConn.SetDeadline(g.capDeadline(t)) }
+func (c *countedConn) SetDeadline(t time.Time) error { return c.TCPConn.SetDeadline(c.capDeadline(t)) }
 
 // SetReadDeadline implements net.Conn.
-func (g *countedConn) SetReadDeadline(t time.Time) error {
-	return g.TCPConn.SetReadDeadline(g.capDeadline(t))
+func (c *countedConn) SetReadDeadline(t time.Time) error {
+	return c.TCPConn.SetReadDeadline(c.capDeadline(t))
 }
 
 // SetWriteDeadline implements net.Conn.
-func (g *countedConn) SetWriteDeadline(t time.Time) error {
-	return g.TCPConn.SetWriteDeadline(g.capDeadline(t))
+func (c *countedConn) SetWriteDeadline(t time.Time) error {
+	return c.TCPConn.SetWriteDeadline(c.capDeadline(t))
 }
 
 // markProbeConn tells HTTP's handlers who is here for a moment only.
@@ -115,36 +115,36 @@ func markProbeConn(ctx context.Context, conn net.Conn) context.Context {
 }
 
 // throttleRead returns when the connection may be read from.
-func (g *countedConn) throttleRead() {
-	if g.mustWait() {
-		g.awaitReadable() // else it would keep others waiting, and bring nothing
-		g.awaitTurn()
+func (c *countedConn) throttleRead() {
+	if c.mustWait() {
+		c.awaitReadable() // else it would keep others waiting, and bring nothing
+		c.awaitTurn()
 	}
 }
 
 // Read implements net.Conn.
-func (g *countedConn) Read(b []byte) (int, error) {
-	g.throttleRead()
-	n, err := g.TCPConn.Read(b)
-	if !g.countRead(n) {
+func (c *countedConn) Read(b []byte) (int, error) {
+	c.throttleRead()
+	n, err := c.TCPConn.Read(b)
+	if !c.countRead(n) {
 		err = errReceiveBudget
 	}
 	return n, err
 }
 
 // RemoteAddr implements net.Conn.
-func (g *countedConn) RemoteAddr() net.Addr {
-	if g.budget == nil {
-		return g.TCPConn.RemoteAddr()
+func (c *countedConn) RemoteAddr() net.Addr {
+	if c.budget == nil {
+		return c.TCPConn.RemoteAddr()
 	}
-	return budgetAddr{g.TCPConn.RemoteAddr(), &g.connBudget}
+	return budgetAddr{c.TCPConn.RemoteAddr(), &c.connBudget}
 }
 
 // Close implements net.Conn.
-func (g *countedConn) Close() error {
-	g.closeOnce.Do(func() {
-		g.listener.open.Add(-1)
-		g.reset(true)
+func (c *countedConn) Close() error {
+	c.closeOnce.Do(func() {
+		c.listener.open.Add(-1)
+		c.reset(true)
 	})
-	return g.TCPConn.Close()
+	return c.TCPConn.Close()
 }

@@ -36,10 +36,10 @@ func newCountedConn(conn *net.TCPConn, of *limitListener) (*countedConn, error) 
 
 // ReadOnReady waits until there is something to read, takes a buffer of size bytes
 // from pool and reads into it. The buffer is the caller's unless there is an error.
-func (g *countedConn) ReadOnReady(size int, pool mem.BufferPool) (*[]byte, int, error) {
-	g.throttleRead()
-	buf, n, err := g.readPooled(size, pool)
-	if err != nil || g.countRead(n) {
+func (c *countedConn) ReadOnReady(size int, pool mem.BufferPool) (*[]byte, int, error) {
+	c.throttleRead()
+	buf, n, err := c.readPooled(size, pool)
+	if err != nil || c.countRead(n) {
 		return buf, n, err
 	}
 	pool.Put(buf)

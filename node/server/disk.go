@@ -63,13 +63,13 @@ func newDiskMonitor(dir string, reserve int64, measure func(string) (int64, bool
 func (d *diskMonitor) watch(ctx context.Context) {
 	tick := time.NewTimer(0)
 	defer tick.Stop()
-	var made time.Time // room was, last
+	var lastReclaim time.Time // room was, last
 	for {
 		select {
 		case <-tick.C:
 			d.poll()
-			if now := time.Now(); d.belowReserve.Load() && now.Sub(made) >= diskPollInterval {
-				made = now
+			if now := time.Now(); d.belowReserve.Load() && now.Sub(lastReclaim) >= diskPollInterval {
+				lastReclaim = now
 				d.makeRoom()
 			}
 			tick.Reset(cadence.Until(time.Now(), d.pollInterval()))

@@ -65,7 +65,7 @@ func awaitFreeBytes(ctx context.Context, dir string, reserve int64, measure func
 	need := max(reserve/hardReserveDivisor, minRestartBytes)
 	tick := time.NewTicker(spacePollInterval)
 	defer tick.Stop()
-	for said := time.Now(); ; {
+	for lastLogged := time.Now(); ; {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -78,8 +78,8 @@ func awaitFreeBytes(ctx context.Context, dir string, reserve int64, measure func
 		if !known || free >= need {
 			return true
 		}
-		if time.Since(said) >= spaceLogInterval {
-			said = time.Now()
+		if time.Since(lastLogged) >= spaceLogInterval {
+			lastLogged = time.Now()
 			logger.Warn("waiting for room on disk", slog.String("data_dir", dir), slog.Int64("free_bytes", free), slog.Int64("needed_bytes", need))
 		}
 	}

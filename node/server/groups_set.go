@@ -124,7 +124,7 @@ func groupToProto(record meta.Group) (*waystationv1.Group, error) {
 	if err != nil {
 		return nil, err
 	}
-	least, most := c.WorkerRates()
+	lower, upper := c.WorkerRates()
 	kinds := map[string]*durationpb.Duration{}
 	for _, x := range c.KindTTLs {
 		kinds[x.Kind] = msToProto(x.TTLMs)
@@ -133,7 +133,7 @@ func groupToProto(record meta.Group) (*waystationv1.Group, error) {
 		Start: new(formatStart(&c)), MaxAttempts: new(uint32(c.MaxAttempts)), MaxBatch: new(uint32(c.MaxBatch)),
 		BackoffBase: msToProto(c.BackoffBaseMs), BackoffMax: msToProto(c.BackoffMaxMs), Lease: msToProto(c.LeaseMs),
 		OrderPolicy: new(c.OrderPolicy.String()), TimeToLive: msToProto(c.TimeToLiveMs), Strategy: new(c.Strategy.String()),
-		RateLimit: new(uint32(c.RateLimit)), WorkerRate: new(uint32(most)), WorkerRateMin: new(uint32(least)),
+		RateLimit: new(uint32(c.RateLimit)), WorkerRate: new(uint32(upper)), WorkerRateMin: new(uint32(lower)),
 		ResultTtl: msToProto(c.ResultTTLMs), KindResultTtl: kinds,
 	}}
 	variantToProto(&c.Variant, out.Settings)

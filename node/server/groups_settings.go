@@ -30,12 +30,12 @@ const (
 )
 
 // applyGroupSettings changes what s gives. The error names the field and what it may be.
-func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings, makes bool) error {
+func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings, creating bool) error {
 	if s == nil {
 		s = &waystationv1.GroupSettings{}
 	}
 	x := settingsUpdate{s: s}
-	x.start(c, makes)
+	x.start(c, creating)
 	x.number("max_attempts", s.MaxAttempts, maxAttempts, &c.MaxAttempts)
 	x.number("max_batch", s.MaxBatch, maxBatch, &c.MaxBatch)
 	x.duration("backoff_base", s.GetBackoffBase(), minBackoff, maxBackoff, &c.BackoffBaseMs)
@@ -56,13 +56,13 @@ func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings
 }
 
 // checkConsistency refuses settings that contradict each other, where one of them is given: groups from before keep theirs.
-func (x *settingsUpdate) checkConsistency(c *repository.GroupConfig) {
-	s := x.s
+func (u *settingsUpdate) checkConsistency(c *repository.GroupConfig) {
+	s := u.s
 	if (s.RateLimit != nil || s.WorkerRateMin != nil) && c.RateLimit > 0 && c.WorkerRateMin > c.RateLimit {
-		x.refuse("worker_rate_min", "is %d packets a second for each worker, and rate_limit %d for all workers together: must not exceed rate_limit", c.WorkerRateMin, c.RateLimit)
+		u.refuse("worker_rate_min", "is %d packets a second for each worker, and rate_limit %d for all workers together: must not exceed rate_limit", c.WorkerRateMin, c.RateLimit)
 	}
 	if (s.TimeToLive != nil || s.BackoffBase != nil) && c.TimeToLiveMs > 0 && c.BackoffBaseMs > c.TimeToLiveMs {
-		x.refuse("time_to_live", "is %v, and a packet that failed waits for backoff_base %v: it would expire before it is tried again",
+		u.refuse("time_to_live", "is %v, and a packet that failed waits for backoff_base %v: it would expire before it is tried again",
 			time.Duration(c.TimeToLiveMs)*time.Millisecond, time.Duration(c.BackoffBaseMs)*time.Millisecond)
 	}
 }
@@ -73,133 +73,133 @@ type settingsUpdate struct {
 	err error
 }
 
-func (x *settingsUpdate) refuse(field, format string, args ...any) {
-	if x.err == nil {
-		x.err = &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: field, Message: fmt.Sprintf(format, args...)}
+func (u *settingsUpdate) refuse(field, format string, args ...any) {
+	if u.err == nil {
+		u.err = &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: field, Message: fmt.Sprintf(format, args...)}
 	}
 }
 
-func (x *settingsUpdate) number(field string, v *uint32, most uint32, into *uint64) {
+func (u *settingsUpdate) number(field string, v *uint32, upper uint32, into *uint64) {
 	switch {
 	case v == nil:
-	case *v < 1 || *v > most:
-		x.refuse(field, "must be 1 to %d", most)
+	case *v < 1 || *v > upper:
+		u.refuse(field, "must be 1 to %d", upper)
 	default:
 		*into = uint64(*v)
 	}
 }
 
-func (x *settingsUpdate) duration(field string, v *durationpb.Duration, least, most time.Duration, into *uint64) {
+func (u *settingsUpdate) duration(field string, v *durationpb.Duration, lower, upper time.Duration, into *uint64) {
 	if v == nil {
 		return
 	}
-	if d := v.AsDuration(); v.CheckValid() != nil || d < least || d > most {
-		x.refuse(field, "must be %v to %v", least, most)
+	if d := v.AsDuration(); v.CheckValid() != nil || d < lower || d > upper {
+		u.refuse(field, "must be %v to %v", lower, upper)
 		return
 	}
 	*into = ms(v.AsDuration())
 }
 
 // optionalDuration is duration for what may be 0, which is none.
-func (x *settingsUpdate) optionalDuration(field string, v *durationpb.Duration, least, most time.Duration, into *uint64) {
+func (u *settingsUpdate) optionalDuration(field string, v *durationpb.Duration, lower, upper time.Duration, into *uint64) {
 	if v != nil && v.GetSeconds() == 0 && v.GetNanos() == 0 {
 		*into = 0
 		return
 	}
-	x.duration(field, v, least, most, into)
+	u.duration(field, v, lower, upper, into)
 }
 
-func (x *settingsUpdate) orderPolicy(c *repository.GroupConfig) {
-	if x.s.GetOrderPolicy() == "" {
+func (u *settingsUpdate) orderPolicy(c *repository.GroupConfig) {
+	if u.s.GetOrderPolicy() == "" {
 		return
 	}
 	for _, p := range []repository.OrderPolicy{repository.OrderSkip, repository.OrderBlock, repository.OrderPark} {
-		if strings.EqualFold(p.String(), x.s.GetOrderPolicy()) {
+		if strings.EqualFold(p.String(), u.s.GetOrderPolicy()) {
 			c.OrderPolicy = p
 			return
 		}
 	}
-	x.refuse("order_policy", "must be skip, block or park")
+	u.refuse("order_policy", "must be skip, block or park")
 }
 
-func (x *settingsUpdate) strategy(c *repository.GroupConfig) {
-	if x.s.GetStrategy() == "" {
+func (u *settingsUpdate) strategy(c *repository.GroupConfig) {
+	if u.s.GetStrategy() == "" {
 		return
 	}
 	for _, s := range repository.Strategies() {
-		if strings.EqualFold(s.String(), x.s.GetStrategy()) {
+		if strings.EqualFold(s.String(), u.s.GetStrategy()) {
 			c.Strategy = s
 			return
 		}
 	}
-	x.refuse("strategy", "must be least-loaded, round-robin, random, weighted or sticky")
+	u.refuse("strategy", "must be least-loaded, round-robin, random, weighted or sticky")
 }
 
-func (x *settingsUpdate) rateLimit(c *repository.GroupConfig) {
+func (u *settingsUpdate) rateLimit(c *repository.GroupConfig) {
 	switch {
-	case x.s.RateLimit == nil:
-	case x.s.GetRateLimit() > maxRate:
-		x.refuse("rate_limit", "must be at most %d packets a second, or 0 for no limit", maxRate)
+	case u.s.RateLimit == nil:
+	case u.s.GetRateLimit() > maxRate:
+		u.refuse("rate_limit", "must be at most %d packets a second, or 0 for no limit", maxRate)
 	default:
-		c.RateLimit = uint64(x.s.GetRateLimit())
+		c.RateLimit = uint64(u.s.GetRateLimit())
 	}
 }
 
 // workerRate sets what each worker gets. Without a limit there is no least either.
-func (x *settingsUpdate) workerRate(c *repository.GroupConfig) {
-	for field, v := range map[string]*uint32{"worker_rate": x.s.WorkerRate, "worker_rate_min": x.s.WorkerRateMin} {
+func (u *settingsUpdate) workerRate(c *repository.GroupConfig) {
+	for field, v := range map[string]*uint32{"worker_rate": u.s.WorkerRate, "worker_rate_min": u.s.WorkerRateMin} {
 		if v != nil && *v > maxRate {
-			x.refuse(field, "must be at most %d packets a second", maxRate)
+			u.refuse(field, "must be at most %d packets a second", maxRate)
 			return
 		}
 	}
-	if x.s.WorkerRate != nil {
-		c.WorkerRate = uint64(x.s.GetWorkerRate())
+	if u.s.WorkerRate != nil {
+		c.WorkerRate = uint64(u.s.GetWorkerRate())
 		if c.WorkerRate == 0 {
 			c.WorkerRateMin = 0
 		}
 	}
-	if x.s.WorkerRateMin != nil {
-		c.WorkerRateMin = uint64(x.s.GetWorkerRateMin())
+	if u.s.WorkerRateMin != nil {
+		c.WorkerRateMin = uint64(u.s.GetWorkerRateMin())
 	}
 	switch {
 	case c.WorkerRateMin == 0:
 	case c.WorkerRate == 0:
-		x.refuse("worker_rate_min", "requires worker_rate, the maximum rate of each worker: set it too")
+		u.refuse("worker_rate_min", "requires worker_rate, the maximum rate of each worker: set it too")
 	case c.WorkerRateMin > c.WorkerRate:
-		x.refuse("worker_rate_min", "is %d: must be at most worker_rate, which is %d", c.WorkerRateMin, c.WorkerRate)
+		u.refuse("worker_rate_min", "is %d: must be at most worker_rate, which is %d", c.WorkerRateMin, c.WorkerRate)
 	}
 }
 
 // resultTTLs sets how long resultTTLs are kept. A kind whose time is 0 has that of all others.
-func (x *settingsUpdate) resultTTLs(c *repository.GroupConfig) {
-	x.duration("result_ttl", x.s.GetResultTtl(), minResultTTL, maxResultTTL, &c.ResultTTLMs)
-	for kind, ttl := range x.s.GetKindResultTtl() {
+func (u *settingsUpdate) resultTTLs(c *repository.GroupConfig) {
+	u.duration("result_ttl", u.s.GetResultTtl(), minResultTTL, maxResultTTL, &c.ResultTTLMs)
+	for kind, ttl := range u.s.GetKindResultTtl() {
 		var keep uint64
 		if ttl.GetSeconds() != 0 || ttl.GetNanos() != 0 {
-			x.duration("kind_result_ttl", ttl, minResultTTL, maxResultTTL, &keep)
+			u.duration("kind_result_ttl", ttl, minResultTTL, maxResultTTL, &keep)
 		}
 		if limit := wire.DefaultLimits().Kind; kind == "" || len(kind) > limit || !utf8.ValidString(kind) {
-			x.refuse("kind_result_ttl", "%.80q: a kind is 1 to %d bytes of UTF-8", kind, limit)
+			u.refuse("kind_result_ttl", "%.80q: a kind is 1 to %d bytes of UTF-8", kind, limit)
 		}
 		c.SetKindTTL(kind, keep)
 	}
 	if len(c.KindTTLs) > repository.MaxKindTTLs {
-		x.refuse("kind_result_ttl", "names %d kinds: at most %d may have their own result TTL", len(c.KindTTLs), repository.MaxKindTTLs)
+		u.refuse("kind_result_ttl", "names %d kinds: at most %d may have their own result TTL", len(c.KindTTLs), repository.MaxKindTTLs)
 	}
 }
 
 // start sets where a group that is made begins.
-func (x *settingsUpdate) start(c *repository.GroupConfig, makes bool) {
-	if x.s.GetStart() == "" {
+func (u *settingsUpdate) start(c *repository.GroupConfig, creating bool) {
+	if u.s.GetStart() == "" {
 		return
 	}
-	start, atMs, ok := parseStart(x.s.GetStart())
+	start, atMs, ok := parseStart(u.s.GetStart())
 	switch {
 	case !ok:
-		x.refuse("start", "must be earliest, latest, or a time since 1970 such as 2026-12-01T08:00:00Z")
-	case !makes && (start != c.Start || atMs != c.StartMs):
-		x.refuse("start", "cannot be changed: create another group")
+		u.refuse("start", "must be earliest, latest, or a time since 1970 such as 2026-12-01T08:00:00Z")
+	case !creating && (start != c.Start || atMs != c.StartMs):
+		u.refuse("start", "cannot be changed: create another group")
 	default:
 		c.Start, c.StartMs = start, atMs
 	}
@@ -233,8 +233,8 @@ const (
 
 // variant sets what the group's variant gets. Whatever is changed of it starts it
 // again; another name, or other metadata, forgets what matched before.
-func (x *settingsUpdate) variant(c *repository.GroupConfig) {
-	s, was := x.s, c.Variant
+func (u *settingsUpdate) variant(c *repository.GroupConfig) {
+	s, was := u.s, c.Variant
 	if s.Variant == nil && s.VariantShare == nil && s.VariantMatch == nil && s.VariantMaxFailures == nil {
 		return
 	}
@@ -246,19 +246,19 @@ func (x *settingsUpdate) variant(c *repository.GroupConfig) {
 	}
 	switch {
 	case len(v.Name) > maxVariantName || !utf8.ValidString(v.Name):
-		x.refuse("variant", "must be at most %d bytes of UTF-8", maxVariantName)
+		u.refuse("variant", "must be at most %d bytes of UTF-8", maxVariantName)
 	case v.Name == "stable":
-		x.refuse("variant", "is reserved for workers without a variant: choose another name")
+		u.refuse("variant", "is reserved for workers without a variant: choose another name")
 	case v.Name == "" && (s.GetVariantShare() != 0 || s.GetVariantMatch() != "" || s.GetVariantMaxFailures() != 0):
-		x.refuse("variant", "is missing: name the variant that these settings apply to")
+		u.refuse("variant", "is missing: name the variant that these settings apply to")
 	}
-	x.percentage("variant_share", s.VariantShare, &v.Share)
-	x.percentage("variant_max_failures", s.VariantMaxFailures, &v.MaxFailures)
+	u.percentage("variant_share", s.VariantShare, &v.Share)
+	u.percentage("variant_max_failures", s.VariantMaxFailures, &v.MaxFailures)
 	if s.VariantMatch != nil {
 		var ok bool
 		v.MatchName, v.MatchValue, ok = strings.Cut(s.GetVariantMatch(), "=")
 		if s.GetVariantMatch() != "" && (!ok || v.MatchName == "") || len(s.GetVariantMatch()) > maxVariantMatch || !utf8.ValidString(s.GetVariantMatch()) {
-			x.refuse("variant_match", "%.80q: want metadata as name=value, of at most %d bytes", s.GetVariantMatch(), maxVariantMatch)
+			u.refuse("variant_match", "%.80q: want metadata as name=value, of at most %d bytes", s.GetVariantMatch(), maxVariantMatch)
 		}
 	}
 	if v.Name != was.Name || v.MatchName != was.MatchName || v.MatchValue != was.MatchValue {
@@ -269,11 +269,11 @@ func (x *settingsUpdate) variant(c *repository.GroupConfig) {
 }
 
 // percentage sets a part of something, in hundredths of a percent.
-func (x *settingsUpdate) percentage(field string, v *uint32, into *uint64) {
+func (u *settingsUpdate) percentage(field string, v *uint32, into *uint64) {
 	switch {
 	case v == nil:
 	case *v > repository.Whole:
-		x.refuse(field, "must be 0 to %d hundredths of a percent", repository.Whole)
+		u.refuse(field, "must be 0 to %d hundredths of a percent", repository.Whole)
 	default:
 		*into = uint64(*v)
 	}

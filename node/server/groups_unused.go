@@ -49,9 +49,9 @@ func (n *node) deleteUnusedGroups(ctx context.Context) {
 	n.lastUnusedCheck = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	answers := n.member.Workers(ctx, &peerv1.WorkersRequest{Limit: 1, Idle: true})
+	responses := n.member.Workers(ctx, &peerv1.WorkersRequest{Limit: 1, Idle: true})
 	v := n.meta.View()
-	for _, g := range unusedGroups(v, answers, limit) {
+	for _, g := range unusedGroups(v, responses, limit) {
 		n.logger.Warn("deleting a group that has no workers (--unused-groups)", slog.String("group", g.Name), slog.Duration("unused_for", limit))
 		if err := n.groups.remove(ctx, g.Name); err != nil {
 			n.logger.Warn("delete unused group", slog.String("group", g.Name), slog.Any("error", err))
@@ -61,14 +61,14 @@ func (n *node) deleteUnusedGroups(ctx context.Context) {
 
 // unusedGroups are the groups that every node of the cluster says to have been idle for so long. A node that does not answer, or
 // does not know of such questions, may have workers for any group.
-func unusedGroups(v *meta.View, answers map[identity.NodeID]*peerv1.WorkersResponse, limit time.Duration) (list []meta.Group) {
+func unusedGroups(v *meta.View, responses map[identity.NodeID]*peerv1.WorkersResponse, limit time.Duration) (list []meta.Group) {
 	idle, nodes := map[uint32]int{}, 0
 	for _, n := range v.Nodes {
 		if n.State == meta.NodeRemoved {
 			continue
 		}
 		nodes++
-		for _, g := range answers[n.ID].GetIdle() {
+		for _, g := range responses[n.ID].GetIdle() {
 			if time.Duration(g.GetIdleMs())*time.Millisecond >= limit {
 				idle[g.GetId()]++
 			}

@@ -79,7 +79,7 @@ type Network struct {
 
 // listenFor returns the function that opens a port with a connection limit and a few extra
 // connections for health probes. n may be nil.
-func (n *Network) listenFor(most, more int) func(address string) (net.Listener, error) {
+func (n *Network) listenFor(limit, more int) func(address string) (net.Listener, error) {
 	if n != nil && n.Listen != nil {
 		return n.Listen
 	}
@@ -88,6 +88,6 @@ func (n *Network) listenFor(most, more int) func(address string) (net.Listener, 
 		if err != nil {
 			return nil, err
 		}
-		return newLimitListener(l, most, more), nil
+		return newLimitListener(l, limit, more), nil
 	}
 }

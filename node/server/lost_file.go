@@ -61,20 +61,20 @@ type entryReader interface {
 	Salvage(g storage.GroupID, index uint64) ([]byte, error)
 }
 
-func (x *lostPacketWriter) groupLabel() string {
-	if x.group == meta.MetaGroup {
+func (lw *lostPacketWriter) groupLabel() string {
+	if lw.group == meta.MetaGroup {
 		return "cluster state"
 	}
-	return fmt.Sprintf("partition %d", x.group-1)
+	return fmt.Sprintf("partition %d", lw.group-1)
 }
 
 // filePrefix is how the file's filePrefix begins.
-func (x *lostPacketWriter) filePrefix() string {
-	return fmt.Sprintf("%s.entries-%d-%d", strings.ReplaceAll(x.groupLabel(), " ", "-"), x.missing.From, x.missing.Last)
+func (lw *lostPacketWriter) filePrefix() string {
+	return fmt.Sprintf("%s.entries-%d-%d", strings.ReplaceAll(lw.groupLabel(), " ", "-"), lw.missing.From, lw.missing.Last)
 }
 
 // save writes the file under another name first, so that it is whole if it is there.
-func (x *lostPacketWriter) save(dir string) (err error) {
+func (lw *lostPacketWriter) save(dir string) (err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -83,30 +83,30 @@ func (x *lostPacketWriter) save(dir string) (err error) {
 		return err
 	}
 	defer func() {
-		if err != nil || x.file == "" {
+		if err != nil || lw.file == "" {
 			err = errors.Join(err, os.Remove(f.Name()))
 		}
 	}()
 	w := bufio.NewWriter(f)
-	x.unconfirmedFromMs = x.unconfirmedFrom()
-	err = x.write(w)
+	lw.unconfirmedFromMs = lw.unconfirmedFrom()
+	err = lw.write(w)
 	if err = errors.Join(err, w.Flush(), f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	ending := "jsonl"
-	if x.group == meta.MetaGroup {
+	if lw.group == meta.MetaGroup {
 		ending = "txt"
 	}
-	if len(x.unreadable) > 0 {
-		ending = fmt.Sprintf("unreadable-%d.%s", len(x.unreadable), ending)
-	} else if x.packets == 0 && ending == "jsonl" || x.otherCommands == 0 && ending == "txt" {
+	if len(lw.unreadable) > 0 {
+		ending = fmt.Sprintf("unreadable-%d.%s", len(lw.unreadable), ending)
+	} else if lw.packets == 0 && ending == "jsonl" || lw.otherCommands == 0 && ending == "txt" {
 		return nil
 	}
-	file := filepath.Join(dir, fmt.Sprintf("%s.packets-%d.%s", x.filePrefix(), x.packets, ending))
+	file := filepath.Join(dir, fmt.Sprintf("%s.packets-%d.%s", lw.filePrefix(), lw.packets, ending))
 	if err := os.Rename(f.Name(), file); err != nil {
 		return err
 	}
-	x.file = file
+	lw.file = file
 	return syncDir(dir)
 }
 
@@ -115,9 +115,9 @@ const maxReceiptDelay = time.Second
 
 // unconfirmedFrom returns from when on packets may have been accepted whose senders got no receipt: those that were under way when the log ended. A sender
 // without a receipt has sent its packet again, to a cluster that did not know it.
-func (x *lostPacketWriter) unconfirmedFrom() int64 {
-	for at := x.missing.Last; at >= x.missing.From; at-- {
-		entries, err := x.log.Entries(x.group, at, at+1, mib)
+func (lw *lostPacketWriter) unconfirmedFrom() int64 {
+	for at := lw.missing.Last; at >= lw.missing.From; at-- {
+		entries, err := lw.log.Entries(lw.group, at, at+1, mib)
 		if err != nil || len(entries) == 0 || len(entries[0].Data) == 0 || replica.IsConfChange(&entries[0]) {
 			continue
 		}
@@ -130,27 +130,27 @@ func (x *lostPacketWriter) unconfirmedFrom() int64 {
 
 // write writes a line for each packet, or for each command of the cluster's own state. What
 // is damaged is left out and noted: the replica is to be replaced all the same.
-func (x *lostPacketWriter) write(w io.Writer) error {
-	for at := x.missing.From; at <= x.missing.Last; {
-		entries, err := x.log.Entries(x.group, at, x.missing.Last+1, mib)
+func (lw *lostPacketWriter) write(w io.Writer) error {
+	for at := lw.missing.From; at <= lw.missing.Last; {
+		entries, err := lw.log.Entries(lw.group, at, lw.missing.Last+1, mib)
 		if err != nil {
-			entries, err = x.log.Entries(x.group, at, at+1, mib)
+			entries, err = lw.log.Entries(lw.group, at, at+1, mib)
 		}
 		if errors.Is(err, storage.ErrUnavailable) {
 			return nil // a crash took the last ones, which were not synced
 		}
 		if errors.Is(err, storage.ErrCorrupt) {
-			x.markUnreadable(at, err)
-			data, _ := x.log.Salvage(x.group, at) // without any there is nothing to keep
+			lw.markUnreadable(at, err)
+			data, _ := lw.log.Salvage(lw.group, at) // without any there is nothing to keep
 			entries, err = []storage.Entry{{Index: at, Data: data}}, nil
 		}
 		if err != nil {
 			return fmt.Errorf("read entry %d: %w", at, err)
 		}
 		for i := range entries {
-			text, err := x.formatEntry(&entries[i])
+			text, err := lw.formatEntry(&entries[i])
 			if err != nil {
-				x.markUnreadable(entries[i].Index, err)
+				lw.markUnreadable(entries[i].Index, err)
 			}
 			if _, err := w.Write(text); err != nil {
 				return err
@@ -162,17 +162,17 @@ func (x *lostPacketWriter) write(w io.Writer) error {
 }
 
 // markUnreadable keeps in mind that an entry cannot be read whole.
-func (x *lostPacketWriter) markUnreadable(index uint64, err error) {
-	if n := len(x.unreadable); n > 0 && x.unreadable[n-1] == index {
+func (lw *lostPacketWriter) markUnreadable(index uint64, err error) {
+	if n := len(lw.unreadable); n > 0 && lw.unreadable[n-1] == index {
 		return
 	}
-	if x.unreadable = append(x.unreadable, index); x.firstReadErr == nil {
-		x.firstReadErr = err
+	if lw.unreadable = append(lw.unreadable, index); lw.firstReadErr == nil {
+		lw.firstReadErr = err
 	}
 }
 
 // formatEntry returns the lines for one formatEntry, as far as it can be read.
-func (x *lostPacketWriter) formatEntry(e *storage.Entry) ([]byte, error) {
+func (lw *lostPacketWriter) formatEntry(e *storage.Entry) ([]byte, error) {
 	if len(e.Data) == 0 || replica.IsConfChange(e) {
 		return nil, nil
 	}
@@ -180,12 +180,12 @@ func (x *lostPacketWriter) formatEntry(e *storage.Entry) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if x.group == meta.MetaGroup {
+	if lw.group == meta.MetaGroup {
 		text, err := meta.Describe(e.Data)
 		if err != nil || text == "" {
 			return nil, err
 		}
-		x.otherCommands++
+		lw.otherCommands++
 		return []byte(text + "\n"), nil
 	}
 	var lines bytes.Buffer
@@ -195,31 +195,31 @@ func (x *lostPacketWriter) formatEntry(e *storage.Entry) ([]byte, error) {
 		if err := proto.Unmarshal(raw, p); err != nil {
 			return err
 		}
-		x.packets++
-		l := x.packetLine(p, fmt.Sprintf("%d/%d/%d", x.group-1, e.Index, offset), time.UnixMilli(env.TimeMs).UTC())
-		if p.GetPacketId() == "" && (e.Index > x.missing.Commit || env.TimeMs >= x.unconfirmedFromMs) {
+		lw.packets++
+		l := lw.packetLine(p, fmt.Sprintf("%d/%d/%d", lw.group-1, e.Index, offset), time.UnixMilli(env.TimeMs).UTC())
+		if p.GetPacketId() == "" && (e.Index > lw.missing.Commit || env.TimeMs >= lw.unconfirmedFromMs) {
 			l.Reason = Unconfirmed
 		}
 		return enc.Encode(l)
 	})
-	x.otherCommands += others
+	lw.otherCommands += others
 	return lines.Bytes(), err
 }
 
 // packetLine gives each packet an id that is the same whenever it is sent again.
-func (x *lostPacketWriter) packetLine(p *waystationv1.CodePacket, where string, at time.Time) *lostPacketLine {
+func (lw *lostPacketWriter) packetLine(p *waystationv1.CodePacket, where string, at time.Time) *lostPacketLine {
 	id := p.GetPacketId()
 	if pos := p.GetPosition(); id == "" && pos != nil {
 		where = fmt.Sprintf("%s/%d/%d", pos.GetProducer(), pos.GetEpoch(), pos.GetSequence())
 	}
 	if id == "" {
-		id = "lost/" + x.cluster + "/" + where
+		id = "lost/" + lw.cluster + "/" + where
 	}
 	l := &lostPacketLine{
 		RepoID: p.GetRepoId(), PacketID: id, Content: p.GetContent(), Metadata: p.GetMetadata(), Kind: p.GetKind(), Traceparent: p.GetTraceparent(),
 		Priority:        strings.ToLower(p.GetPriority().String()),
 		ContentEncoding: strings.ToLower(p.GetContentEncoding().String()),
-		ClusterID:       x.cluster, Reason: "lost", At: at,
+		ClusterID:       lw.cluster, Reason: "lost", At: at,
 	}
 	if p.GetCreatedAt() != nil {
 		l.CreatedAt = p.GetCreatedAt().AsTime()

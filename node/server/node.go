@@ -165,18 +165,18 @@ func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 		Resign: func() bool { return n.resigned.Load() || n.clock.Off() || n.disk.full() }, Trouble: n.problem, SetAside: n.saveLostPackets,
 	})
 	n.meta.Watch(func(*meta.View) { n.notifyChanged() })
-	tending, stop := context.WithCancel(context.Background())
+	background, stop := context.WithCancel(context.Background())
 	n.stopTasks = stop
 	if b.Founder {
 		// Beside the rest: a founder that starts again may need the others to know
 		// that there is a cluster, and they need it.
-		n.tasks.Go(func() { n.createCluster(tending, &b) })
+		n.tasks.Go(func() { n.createCluster(background, &b) })
 	}
-	n.tasks.Go(func() { n.reconcileLoop(tending, b.Founder) })
-	n.startDiskTasks(tending, x.hooks)
+	n.tasks.Go(func() { n.reconcileLoop(background, b.Founder) })
+	n.startDiskTasks(background, x.hooks)
 	overloads := func() []actors.Overload { return append(n.relay.Overloads(), x.ports.overloads()...) }
-	n.tasks.Go(func() { watchRefusals(tending, n.logger, overloads) })
-	n.tasks.Go(func() { x.tls.watch(tending) })
+	n.tasks.Go(func() { watchRefusals(background, n.logger, overloads) })
+	n.tasks.Go(func() { x.tls.watch(background) })
 	if err = x.bootstrap.announce(n.member); err != nil {
 		return nil, err
 	}

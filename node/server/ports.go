@@ -40,7 +40,7 @@ func openPorts(ctx context.Context, cfg *config.Config, s resourcePlan, f *boots
 	last := config.LastAddresses(cfg.DataDir)
 	for _, x := range []struct {
 		flag, addr, last string
-		most, more       int // connections
+		limit, more      int // connections
 		to               *net.Listener
 	}{
 		{"listen", cfg.Listen, last.GRPC, s.grpcConnections(), 0, &p.grpc},
@@ -48,7 +48,7 @@ func openPorts(ctx context.Context, cfg *config.Config, s resourcePlan, f *boots
 		{"peer", cfg.Peer, last.Peer, s.peerConnections(), 0, &p.peer},
 	} {
 		var l net.Listener
-		if l, err = f.listen(ctx, x.addr, x.last, cfg.Given(x.flag), n.listenFor(x.most, x.more)); err != nil {
+		if l, err = f.listen(ctx, x.addr, x.last, cfg.Given(x.flag), n.listenFor(x.limit, x.more)); err != nil {
 			return p, portError(cfg, x.flag, x.addr, err)
 		}
 		*x.to = l

@@ -84,14 +84,14 @@ func (n *node) unrecoverableID(p repository.PartitionID) bool {
 const maxQuarantinedShown = 3
 
 // logClockProblem logs what is wrong when that begins and when it ends.
-func (n *node) logClockProblem(said string) string {
+func (n *node) logClockProblem(lastLogged string) string {
 	now := n.clockProblem()
 	switch {
-	case now != "" && said == "":
+	case now != "" && lastLogged == "":
 		n.logger.Error("this node hands its leaderships over: set its clock", slog.String("trouble", now),
 			event.ClockOff.Because(now+" from the median of the voters: the node leads nothing until its clock is set"))
-	case now == "" && said != "":
-		n.logger.Info("this node may lead again", slog.String("was", said), event.ClockOK.Because("the clock agrees with the other nodes again"))
+	case now == "" && lastLogged != "":
+		n.logger.Info("this node may lead again", slog.String("was", lastLogged), event.ClockOK.Because("the clock agrees with the other nodes again"))
 	}
 	return now
 }

@@ -19,7 +19,7 @@ import (
 func (n *node) awaitReady(ctx context.Context) error {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	begin, said := time.Now(), time.Now()
+	begin, lastLogged := time.Now(), time.Now()
 	for {
 		why := n.notReady()
 		if why == nil {
@@ -28,8 +28,8 @@ func (n *node) awaitReady(ctx context.Context) error {
 		if why == nil {
 			return nil
 		}
-		if time.Since(said) > 10*time.Second {
-			said = time.Now()
+		if time.Since(lastLogged) > 10*time.Second {
+			lastLogged = time.Now()
 			n.logger.Info("waiting", slog.Any("for", why), slog.Duration("since", time.Since(begin)), slog.String("start_these", n.absentNodes()))
 		}
 		select {
@@ -56,11 +56,11 @@ func (n *node) notReady() error {
 	if !v.Made() {
 		return errors.New("the placement map has not arrived yet")
 	}
-	hurt := false
+	quarantined := false
 	for _, p := range n.relay.Partitions() {
 		err := n.engine.Status(p.Group()).Err
 		if errors.Is(err, cluster.ErrQuarantined) {
-			hurt = true // the others are served meanwhile
+			quarantined = true // the others are served meanwhile
 			continue
 		}
 		if err != nil && !errors.Is(err, cluster.ErrNoGroup) {
@@ -83,7 +83,7 @@ func (n *node) notReady() error {
 		}
 	}
 	for _, g := range v.Groups {
-		if _, ok := n.groups.Group(g.Name); !ok && !hurt {
+		if _, ok := n.groups.Group(g.Name); !ok && !quarantined {
 			return fmt.Errorf("group %s is not active yet", g.Name)
 		}
 	}

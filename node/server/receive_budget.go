@@ -67,98 +67,98 @@ type connBudget struct {
 }
 
 // mustWait says whether the connection is in the midst of a large message, and has to wait for its turn.
-func (a *connBudget) mustWait() bool {
-	if a.budget == nil || a.budget.used.Load() <= a.budget.softLimit || a.turn.Load().Lasts() {
+func (c *connBudget) mustWait() bool {
+	if c.budget == nil || c.budget.used.Load() <= c.budget.softLimit || c.turn.Load().Lasts() {
 		return false
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.partialBytes >= uncountedBytes && !a.closed
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.partialBytes >= uncountedBytes && !c.closed
 }
 
 // awaitTurn blocks until it is the connection's turn, or some of it has to be read all the same.
-func (a *connBudget) awaitTurn() {
+func (c *connBudget) awaitTurn() {
 	limited, cancel := context.WithTimeout(context.Background(), maxReadDelay)
 	defer cancel()
-	if turn, err := a.budget.turns.Take(limited); err == nil {
-		a.turn.Store(turn)
+	if turn, err := c.budget.turns.Take(limited); err == nil {
+		c.turn.Store(turn)
 	}
 }
 
-func (a *connBudget) releaseTurn() {
-	if turn := a.turn.Load(); turn != nil {
+func (c *connBudget) releaseTurn() {
+	if turn := c.turn.Load(); turn != nil {
 		turn.Give()
 	}
 }
 
 // countRead counts n bytes. It answers false when the connection is to end.
-func (a *connBudget) countRead(n int) bool {
-	if a.budget == nil {
+func (c *connBudget) countRead(n int) bool {
+	if c.budget == nil {
 		return true
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.closed {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
 		return true
 	}
 	now := time.Now()
 	if n >= controlFrameBytes {
-		a.setPartial(a.partialBytes + int64(n))
-		a.lastRead = now
+		c.setPartial(c.partialBytes + int64(n))
+		c.lastRead = now
 	}
 	var why string
 	switch {
-	case a.partialBytes < uncountedBytes:
+	case c.partialBytes < uncountedBytes:
 		return true
-	case now.Sub(a.lastRead) > partialStallLimit:
+	case now.Sub(c.lastRead) > partialStallLimit:
 		why = "the client stalled in the middle of a large message"
-	case a.partialBytes > a.budget.hardLimit || a.budget.used.Load() > a.budget.hardLimit && !a.turn.Load().Lasts():
+	case c.partialBytes > c.budget.hardLimit || c.budget.used.Load() > c.budget.hardLimit && !c.turn.Load().Lasts():
 		why = "incomplete large messages take half of this node's memory; send fewer at a time, or raise --memory-limit"
-		if a.budget.countRefusal != nil {
-			a.budget.countRefusal(refuse.ReasonGRPCMemory, why, 1)
+		if c.budget.countRefusal != nil {
+			c.budget.countRefusal(refuse.ReasonGRPCMemory, why, 1)
 		}
 	default:
 		return true
 	}
-	a.budget.logger.Warn("closed a client's connection", "why", why, "bytes", a.partialBytes, "bytes_of_all", a.budget.used.Load())
+	c.budget.logger.Warn("closed a client's connection", "why", why, "bytes", c.partialBytes, "bytes_of_all", c.budget.used.Load())
 	return false
 }
 
 // setPartial changes what the connection has brought. The caller holds a.mu.
-func (a *connBudget) setPartial(part int64) {
-	a.budget.used.Add(max(part, uncountedBytes) - max(a.partialBytes, uncountedBytes))
-	a.partialBytes = part
+func (c *connBudget) setPartial(part int64) {
+	c.budget.used.Add(max(part, uncountedBytes) - max(c.partialBytes, uncountedBytes))
+	c.partialBytes = part
 }
 
 // messageComplete says that a message of so many bytes is there. What came with it, or of messages that were given up, cannot be
 // told from others' bytes: so twice as much counts no more.
-func (a *connBudget) messageComplete(bytes int) {
-	a.mu.Lock()
-	a.setPartial(max(a.partialBytes-2*int64(bytes)-framingBytes, 0))
-	a.mu.Unlock()
+func (c *connBudget) messageComplete(bytes int) {
+	c.mu.Lock()
+	c.setPartial(max(c.partialBytes-2*int64(bytes)-framingBytes, 0))
+	c.mu.Unlock()
 	if bytes >= uncountedBytes {
-		a.releaseTurn()
+		c.releaseTurn()
 	}
 }
 
 // messageAborted says that a call has ended in the midst of a message, of which nobody knows how much had come.
-func (a *connBudget) messageAborted() {
-	a.mu.Lock()
-	a.setPartial(max(a.partialBytes-a.budget.maxMessage, 0))
-	a.mu.Unlock()
-	a.releaseTurn()
+func (c *connBudget) messageAborted() {
+	c.mu.Lock()
+	c.setPartial(max(c.partialBytes-c.budget.maxMessage, 0))
+	c.mu.Unlock()
+	c.releaseTurn()
 }
 
 // reset says that no call is left, or that the connection is ended.
-func (a *connBudget) reset(done bool) {
-	if a.budget == nil {
+func (c *connBudget) reset(done bool) {
+	if c.budget == nil {
 		return
 	}
-	a.mu.Lock()
-	a.closed = a.closed || done
-	a.setPartial(0)
-	a.mu.Unlock()
-	a.releaseTurn()
+	c.mu.Lock()
+	c.closed = c.closed || done
+	c.setPartial(0)
+	c.mu.Unlock()
+	c.releaseTurn()
 }
 
 // budgetAddr is the address of a connection's other end, by which gRPC's reports find the connection.

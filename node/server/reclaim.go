@@ -72,7 +72,7 @@ func (r *spillReclaimer) watch(ctx context.Context) {
 // them: there must be room for a second copy of all that the state needs.
 func (r *spillReclaimer) reclaim(ctx context.Context) error {
 	needed := r.state.DiskBytes()
-	var worth []spillUsage
+	var candidates []spillUsage
 	for _, p := range r.partitions {
 		s, err := r.measure(p)
 		if err != nil {
@@ -80,13 +80,13 @@ func (r *spillReclaimer) reclaim(ctx context.Context) error {
 		}
 		needed -= max(s.reclaimable(), 0)
 		if s.reclaimable() >= max(s.needed, minReclaimBytes) && time.Now().After(r.pausedUntil[s.partition]) {
-			worth = append(worth, s)
+			candidates = append(candidates, s)
 		}
 	}
 	if needed > r.free()/2 {
 		return nil
 	}
-	for _, s := range worth {
+	for _, s := range candidates {
 		lower, upper := repository.SpillRange(s.partition)
 		err := r.state.Compact(ctx, lower, upper)
 		var after int64

@@ -20,9 +20,9 @@ const reconcileTimeout = time.Minute
 func (n *node) reconcileLoop(ctx context.Context, founder bool) {
 	tick := time.NewTimer(cadence.Until(time.Now(), reconcileInterval))
 	defer tick.Stop()
-	trouble, compared := "", false
+	problem, compared := "", false
 	for {
-		trouble = n.logClockProblem(trouble)
+		problem = n.logClockProblem(problem)
 		limited, cancel := context.WithTimeout(ctx, reconcileTimeout)
 		v := n.meta.View()
 		err := configurePartitions(limited, n.relay.Partitions(), founder && v.Made(), &n.cfg.Seed, v.Cluster.FeatureLevel)

@@ -42,76 +42,76 @@ const localBeatsPerSoleBeat = 3
 
 // heap is what is left for Go's own heap once the stores have their memory,
 // which with cgo lies outside of it.
-func (s resourcePlan) heap() int64 {
-	left := s.memory - processOverhead
+func (p resourcePlan) heap() int64 {
+	left := p.memory - processOverhead
 	if storesOutsideHeap {
 		// Twice, as measured: C's arenas keep holes about as large as what is used.
-		left -= 2 * s.storeBytes()
+		left -= 2 * p.storeBytes()
 	}
-	return max(left, s.memory/2)
+	return max(left, p.memory/2)
 }
 
 // gcHeadroom is how much the heap grows at least between two rounds of the garbage
 // collector. What is live is small beside what passes through: without it a round
 // comes every second under load, and each one costs some tens of milliseconds of
 // everybody's latency.
-func (s resourcePlan) gcHeadroom() int64 { return s.share(64, 0, 64*mib) }
+func (p resourcePlan) gcHeadroom() int64 { return p.share(64, 0, 64*mib) }
 
 // largePages is how much of the heap may lie in large pages. Where memory is scarce
 // there are none, as each takes 2 MiB for the first byte that is used of it.
-func (s resourcePlan) largePages() int64 {
-	if s.memory < 1024*mib {
+func (p resourcePlan) largePages() int64 {
+	if p.memory < 1024*mib {
 		return 0
 	}
-	return s.share(4, 0, 1024*mib)
+	return p.share(4, 0, 1024*mib)
 }
 
 // prefaultBytes is how much memory a heap that grows has ahead of it, so that nobody waits for a page.
 const prefaultBytes = 16 * mib
 
 // storeBytes is what the state's memtables and cache take.
-func (s resourcePlan) storeBytes() int64 { return stateMemTables*s.stateMemTable() + s.stateCache() }
+func (p resourcePlan) storeBytes() int64 { return stateMemTables*p.stateMemTable() + p.stateCache() }
 
-func (s resourcePlan) stateMemTable() int64 { return s.share(128, 4*mib, 16*mib) }
-func (s resourcePlan) stateCache() int64    { return s.share(64, 4*mib, 128*mib) }
+func (p resourcePlan) stateMemTable() int64 { return p.share(128, 4*mib, 16*mib) }
+func (p resourcePlan) stateCache() int64    { return p.share(64, 4*mib, 128*mib) }
 
 // share is a part of the memory within bounds.
-func (s resourcePlan) share(part, low, high int64) int64 { return min(max(s.memory/part, low), high) }
+func (p resourcePlan) share(part, low, high int64) int64 { return min(max(p.memory/part, low), high) }
 
-func (s resourcePlan) intakeBytes(l *config.Limits) int {
+func (p resourcePlan) intakeBytes(l *config.Limits) int {
 	if l.IntakeBytes > 0 {
 		return int(l.IntakeBytes)
 	}
-	return int(s.share(8, 16*mib, 1<<40))
+	return int(p.share(8, 16*mib, 1<<40))
 }
 
-func (s resourcePlan) maxActors(l *config.Limits) int {
-	return min(l.Actors, int(s.share(16, 0, 1<<40)/(2*kib))) // an actor takes 1 to 2 KiB
+func (p resourcePlan) maxActors(l *config.Limits) int {
+	return min(l.Actors, int(p.share(16, 0, 1<<40)/(2*kib))) // an actor takes 1 to 2 KiB
 }
 
-func (s resourcePlan) configureLog(c *storage.LogConfig) {
-	c.SegmentBytes = s.share(16, 16*mib, 64*mib)
+func (p resourcePlan) configureLog(c *storage.LogConfig) {
+	c.SegmentBytes = p.share(16, 16*mib, 64*mib)
 }
 
-func (s resourcePlan) configureState(c *storage.StateConfig) {
-	c.MemTableBytes, c.MemTables, c.CacheBytes = uint64(s.stateMemTable()), stateMemTables, s.stateCache()
+func (p resourcePlan) configureState(c *storage.StateConfig) {
+	c.MemTableBytes, c.MemTables, c.CacheBytes = uint64(p.stateMemTable()), stateMemTables, p.stateCache()
 }
 
-func (s resourcePlan) configureEngine(c *cluster.Config, groups int) {
-	c.CacheBytes = min(max(s.memory/8/int64(groups), 512*kib), 4*mib)
+func (p resourcePlan) configureEngine(c *cluster.Config, groups int) {
+	c.CacheBytes = min(max(p.memory/8/int64(groups), 512*kib), 4*mib)
 	c.FollowerCacheBytes = min(c.CacheBytes, 2*mib)
 }
 
-func (s resourcePlan) configureDelivery(c *delivery.Config) {
+func (p resourcePlan) configureDelivery(c *delivery.Config) {
 	// A worker that does not read has two of these on their way.
-	c.TakeBytes = s.replyBytes()
+	c.TakeBytes = p.replyBytes()
 }
 
-func (s resourcePlan) configureQueries(c *query.Config) {
-	c.ReplyBytes, c.ResultCacheBytes = s.replyBytes(), int(s.share(64, 2*mib, 64*mib))
+func (p resourcePlan) configureQueries(c *query.Config) {
+	c.ReplyBytes, c.ResultCacheBytes = p.replyBytes(), int(p.share(64, 2*mib, 64*mib))
 }
 
-func (s resourcePlan) replyBytes() int { return int(s.share(512, 512*kib, maxResponseBytes)) }
+func (p resourcePlan) replyBytes() int { return int(p.share(512, 512*kib, maxResponseBytes)) }
 
 // cachedRepositories is how many repositories the partitions keep in memory together, at most, ready to be
 // used, with what is known of their lanes. recordCacheBytes are for the records of others: a million take 130 MB.
@@ -120,15 +120,15 @@ const (
 	recordCacheBytes   = 256 * mib
 )
 
-func (s resourcePlan) configureRelay(c *actors.Config, l *config.Limits) {
+func (p resourcePlan) configureRelay(c *actors.Config, l *config.Limits) {
 	c.Limits = wireLimits(l)
 	c.MailboxPackets, c.MailboxBytes = l.MailboxPackets, int(l.MailboxBytes)
-	c.IntakeBytes, c.MaxActors = s.intakeBytes(l), s.maxActors(l)
+	c.IntakeBytes, c.MaxActors = p.intakeBytes(l), p.maxActors(l)
 	c.Beat, c.SoleBeat, c.OwnBeat = l.Linger, localBeatsPerSoleBeat*l.Linger/localBeatsPerBeat, l.Linger/localBeatsPerBeat
-	c.Machine.FilterBytes = int(s.share(16, 8*mib, 1<<40)) / c.Partitions // two bytes an id
+	c.Machine.FilterBytes = int(p.share(16, 8*mib, 1<<40)) / c.Partitions // two bytes an id
 	// A repository that is ready takes about half a KiB.
-	c.Machine.CachedRepositories = max(int(min(s.memory/64/512, cachedRepositories))/c.Partitions, 512)
-	c.Machine.ShelfBytes = int(s.share(24, 0, recordCacheBytes)) / c.Partitions
+	c.Machine.CachedRepositories = max(int(min(p.memory/64/512, cachedRepositories))/c.Partitions, 512)
+	c.Machine.ShelfBytes = int(p.share(24, 0, recordCacheBytes)) / c.Partitions
 }
 
 // What an open connection takes that says nothing, in the node: goroutines, their
@@ -137,13 +137,13 @@ const idleConnectionBytes = 24 * kib
 
 // Connections: a sixteenth of the memory for those of clients that say nothing. Files
 // are as scarce: a store that can open none ends the node.
-func (s resourcePlan) grpcConnections() int { return s.connections(16, 256, 12) }
-func (s resourcePlan) httpConnections() int { return s.connections(32, 256, 5) }
-func (s resourcePlan) peerConnections() int { return s.connections(256, 64, 1) }
+func (p resourcePlan) grpcConnections() int { return p.connections(16, 256, 12) }
+func (p resourcePlan) httpConnections() int { return p.connections(32, 256, 5) }
+func (p resourcePlan) peerConnections() int { return p.connections(256, 64, 1) }
 
 // connections are what part of the memory bears, and so many eighteenths of the files.
-func (s resourcePlan) connections(part, least, eighteenths int64) int {
-	return int(min(s.share(part*idleConnectionBytes, least, 1<<20), s.files*eighteenths/18))
+func (p resourcePlan) connections(part, lower, eighteenths int64) int {
+	return int(min(p.share(part*idleConnectionBytes, lower, 1<<20), p.files*eighteenths/18))
 }
 
 // storeFiles is what the stores may have open: a thousand tables, segments, and some more.
@@ -153,25 +153,25 @@ const storeFiles = 1536
 func filesForConnections(all int) int64 { return max(int64(all)-storeFiles, int64(all)/2) }
 
 // httpBodyBytes bounds what HTTP requests hold before the intake counts them.
-func (s resourcePlan) httpBodyBytes() int64 { return s.share(16, 16*mib, 1<<40) }
+func (p resourcePlan) httpBodyBytes() int64 { return p.share(16, 16*mib, 1<<40) }
 
 // streamWindowBytes is how much a client may send of a call before the node has begun to read it. A connection may have
 // maxStreams of them: gRPC gives its own streamWindowBytes back at once.
-func (s resourcePlan) streamWindowBytes() int { return int(s.share(1024, 64*kib, windowBytes)) }
+func (p resourcePlan) streamWindowBytes() int { return int(p.share(1024, 64*kib, windowBytes)) }
 
 // concurrentReads is how many gRPC requests are read at a time, each of which may be as large as the largest message.
-func (s resourcePlan) concurrentReads() int { return int(s.share(64*mib, 4, 1024)) }
+func (p resourcePlan) concurrentReads() int { return int(p.share(64*mib, 4, 1024)) }
 
 // partialMessageBytes bounds what has come of gRPC messages that are not whole; beyond it they come a few at a time.
-func (s resourcePlan) partialMessageBytes() int64 { return s.share(16, 16*mib, 1<<40) }
+func (p resourcePlan) partialMessageBytes() int64 { return p.share(16, 16*mib, 1<<40) }
 
 // unreadResponseBytes bounds what clients have asked to see and not read yet.
-func (s resourcePlan) unreadResponseBytes() int64 { return s.share(8, 16*mib, 1<<40) }
+func (p resourcePlan) unreadResponseBytes() int64 { return p.share(8, 16*mib, 1<<40) }
 
 // maxMessageBytes is the largest maxMessageBytes that gRPC reads at all. It is far above what is
 // allowed, because gRPC itself answers what is beyond with RESOURCE_EXHAUSTED, and
 // nothing can change that; what it reads is refused by its field's name.
-func (s resourcePlan) maxMessageBytes() int { return int(s.share(8, 24*mib, 64*mib)) }
+func (p resourcePlan) maxMessageBytes() int { return int(p.share(8, 24*mib, 64*mib)) }
 
 func wireLimits(l *config.Limits) wire.Limits {
 	w := wire.DefaultLimits()

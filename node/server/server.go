@@ -94,92 +94,92 @@ type instance struct {
 	hugePages  *host.Pages
 }
 
-func (r *instance) run(ctx context.Context) error {
-	r.logger = r.events.logger(r.logger)
+func (in *instance) run(ctx context.Context) error {
+	in.logger = in.events.logger(in.logger)
 	starting, abort := context.WithCancel(ctx)
-	var growing sync.WaitGroup
-	defer growing.Wait()
+	var prefaulting sync.WaitGroup
+	defer prefaulting.Wait()
 	defer abort()
-	r.abortStart = abort
-	s := r.planMemory()
-	growing.Go(func() { r.hugePages.Fill(starting, prefaultBytes) })
-	open, err := openPorts(ctx, &r.cfg, s, r.bootstrap, r.hooks.Network)
+	in.abortStart = abort
+	s := in.planMemory()
+	prefaulting.Go(func() { in.hugePages.Fill(starting, prefaultBytes) })
+	open, err := openPorts(ctx, &in.cfg, s, in.bootstrap, in.hooks.Network)
 	if err != nil {
 		return err
 	}
 	defer open.close()
-	r.ports = open
-	r.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	if err := open.registerMetrics(r.registry); err != nil {
+	in.ports = open
+	in.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	if err := open.registerMetrics(in.registry); err != nil {
 		return err
 	}
-	r.health = api.NewHealth(func() error { return r.view.checkQuorum() })
-	r.servers = newAPIServers(wireLimits(&r.cfg.Limits), s.maxMessageBytes(), s.streamWindowBytes(), r.logger)
-	r.servers.startHTTP(open.http, r.httpHandler(nil, s))
-	parts, err := r.nodeDeps(open, s)
+	in.health = api.NewHealth(func() error { return in.view.checkQuorum() })
+	in.servers = newAPIServers(wireLimits(&in.cfg.Limits), s.maxMessageBytes(), s.streamWindowBytes(), in.logger)
+	in.servers.startHTTP(open.http, in.httpHandler(nil, s))
+	parts, err := in.nodeDeps(open, s)
 	if err != nil {
-		r.servers.stopNow()
+		in.servers.stopNow()
 		return err
 	}
-	if r.node, err = openNode(starting, parts); err != nil {
-		r.servers.stopNow()
+	if in.node, err = openNode(starting, parts); err != nil {
+		in.servers.stopNow()
 		if ctx.Err() != nil { // it was told to end before it could serve: no failure
-			r.logger.Info("stopped before the start was complete", "why", err)
+			in.logger.Info("stopped before the start was complete", "why", err)
 			return nil
 		}
-		return r.withFatalCause(err)
+		return in.withFatalCause(err)
 	}
-	r.recordEndpoints()
-	names := naming.New(r.node.router.Spelling, r.cfg.Limits.RepoIDBytes)
-	calls := api.NewCalls(names.Relay(r.node.router.Relay()), names.Delivery(r.node.router.Delivery()), r.view, r.health, wireLimits(&r.cfg.Limits))
-	calls.CountOverloads(r.node.relay.CountOverload)
+	in.recordEndpoints()
+	names := naming.New(in.node.router.Spelling, in.cfg.Limits.RepoIDBytes)
+	calls := api.NewCalls(names.Relay(in.node.router.Relay()), names.Delivery(in.node.router.Delivery()), in.view, in.health, wireLimits(&in.cfg.Limits))
+	calls.CountOverloads(in.node.relay.CountOverload)
 	calls.BoundAnswers(s.unreadResponseBytes(), s.concurrentReads())
-	calls.LogTo(r.logger)
-	arriving := newReceiveBudget(s, r.logger)
-	arriving.countRefusal = r.node.relay.CountOverload
-	open.setReceiveBudget(arriving)
-	r.servers.startAPI(open.grpc, api.NewGRPC(calls, s.concurrentReads()), r.httpHandler(calls, s))
-	r.node.member.SetState(gossip.Serving)
-	r.health.Ready()
-	if r.hooks.Embedded != nil {
-		return r.waitEmbedded(ctx)
+	calls.LogTo(in.logger)
+	budget := newReceiveBudget(s, in.logger)
+	budget.countRefusal = in.node.relay.CountOverload
+	open.setReceiveBudget(budget)
+	in.servers.startAPI(open.grpc, api.NewGRPC(calls, s.concurrentReads()), in.httpHandler(calls, s))
+	in.node.member.SetState(gossip.Serving)
+	in.health.Ready()
+	if in.hooks.Embedded != nil {
+		return in.waitEmbedded(ctx)
 	}
-	if err := r.announce(); err != nil {
-		r.servers.stopNow()
-		return errors.Join(err, r.stopNode(5*time.Second))
+	if err := in.announce(); err != nil {
+		in.servers.stopNow()
+		return errors.Join(err, in.stopNode(5*time.Second))
 	}
-	return r.wait(ctx)
+	return in.wait(ctx)
 }
 
 // planMemory divides the memory, and tells the garbage collector its part.
-func (r *instance) planMemory() resourcePlan {
-	plan, bound := r.cfg.Memory(os.LookupEnv)
+func (in *instance) planMemory() resourcePlan {
+	plan, bound := in.cfg.Memory(os.LookupEnv)
 	s := resourcePlan{memory: int64(plan), files: filesForConnections(host.OpenFiles())}
-	if r.hooks.Embedded != nil { // the heap belongs to the program around the node
-		r.hugePages = new(host.Pages)
+	if in.hooks.Embedded != nil { // the heap belongs to the program around the node
+		in.hugePages = new(host.Pages)
 		return s
 	}
 	if bound {
 		debug.SetMemoryLimit(s.heap() + s.gcHeadroom())
 	}
-	r.gcBallast = host.Untouched(int(s.gcHeadroom())) // before the large pages, or it would lie in them
-	r.hugePages = host.LargePages(int(s.largePages()))
+	in.gcBallast = host.Untouched(int(s.gcHeadroom())) // before the large pages, or it would lie in them
+	in.hugePages = host.LargePages(int(s.largePages()))
 	return s
 }
 
 // fail notes the first failure after which the node must end.
-func (r *instance) fail(err error) {
+func (in *instance) fail(err error) {
 	select {
-	case r.fatal <- err:
-		r.abortStart()
+	case in.fatal <- err:
+		in.abortStart()
 	default:
 	}
 }
 
 // withFatalCause prefers the failure that was reported to the one that it led to.
-func (r *instance) withFatalCause(err error) error {
+func (in *instance) withFatalCause(err error) error {
 	select {
-	case cause := <-r.fatal:
+	case cause := <-in.fatal:
 		return fmt.Errorf("%w (%w)", cause, err)
 	default:
 		return err
@@ -187,68 +187,68 @@ func (r *instance) withFatalCause(err error) error {
 }
 
 // httpHandler is what HTTP answers; without calls, that the node is starting.
-func (r *instance) httpHandler(calls *api.Calls, s resourcePlan) http.Handler {
+func (in *instance) httpHandler(calls *api.Calls, s resourcePlan) http.Handler {
 	return api.NewHTTP(calls, api.HTTPConfig{
-		Listen: r.cfg.HTTP, Health: r.health, Logger: r.logger, BodyBytes: s.httpBodyBytes(),
-		WebhookSecrets: r.cfg.WebhookSecretNames(),
-		Metrics:        promhttp.HandlerFor(r.registry, promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(r.logger.Handler(), slog.LevelWarn)}),
+		Listen: in.cfg.HTTP, Health: in.health, Logger: in.logger, BodyBytes: s.httpBodyBytes(),
+		WebhookSecrets: in.cfg.WebhookSecretNames(),
+		Metrics:        promhttp.HandlerFor(in.registry, promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(in.logger.Handler(), slog.LevelWarn)}),
 	})
 }
 
 // nodeDeps are what the node is made from.
-func (r *instance) nodeDeps(open *ports, s resourcePlan) (nodeDeps, error) {
-	at, err := advertisedAddresses(&r.cfg, open)
+func (in *instance) nodeDeps(open *ports, s resourcePlan) (nodeDeps, error) {
+	at, err := advertisedAddresses(&in.cfg, open)
 	if err != nil {
 		return nodeDeps{}, err
 	}
-	secured, err := newPeerTLS(&r.cfg, at.Peer, r.hooks.wallClock(), r.logger)
+	peerCerts, err := newPeerTLS(&in.cfg, at.Peer, in.hooks.wallClock(), in.logger)
 	p := nodeDeps{
-		fs: r.hooks.Disk, cfg: &r.cfg, sizes: s, bootstrap: r.bootstrap, tls: secured,
+		fs: in.hooks.Disk, cfg: &in.cfg, sizes: s, bootstrap: in.bootstrap, tls: peerCerts,
 		member: member.Config{
-			Settings: &r.cfg, Listener: open.peer, Fatal: r.fail, Logger: r.logger, Registerer: r.registry,
+			Settings: &in.cfg, Listener: open.peer, Fatal: in.fail, Logger: in.logger, Registerer: in.registry,
 			Addresses: at,
-			Format:    r.hooks.StorageFormat, Wall: func() int64 { return r.hooks.wallClock()().UnixNano() },
-			TLS: secured.config(), ServerOptions: peerOptions(wireLimits(&r.cfg.Limits), s.maxMessageBytes()),
+			Format:    in.hooks.StorageFormat, Wall: func() int64 { return in.hooks.wallClock()().UnixNano() },
+			TLS: peerCerts.config(), ServerOptions: peerOptions(wireLimits(&in.cfg.Limits), s.maxMessageBytes()),
 		},
-		logger: r.logger, reg: r.registry, fatal: r.fail, hooks: r.hooks, events: &r.events, ports: open,
-		view: func(n *node) api.Cluster { return r.viewOf(n) }, peerHealth: r.peerHealth(),
+		logger: in.logger, reg: in.registry, fatal: in.fail, hooks: in.hooks, events: &in.events, ports: open,
+		view: func(n *node) api.Cluster { return in.viewOf(n) }, peerHealth: in.peerHealth(),
 	}
-	if n := r.hooks.Network; n != nil {
+	if n := in.hooks.Network; n != nil {
 		p.member.Addresses.Peer, p.member.Gossip, p.member.Dial, p.member.Packets = n.Peer, n.Gossip, n.Dial, n.Packets
 	}
 	return p, err
 }
 
 // recordEndpoints notes what this node says of itself.
-func (r *instance) recordEndpoints() {
-	v := r.node.meta.View()
-	r.endpoints = config.Endpoints{
-		PID: os.Getpid(), Name: r.cfg.Name, Cluster: v.Cluster.Name, NodeID: r.node.stores.id.Node.String(), Version: config.Version(),
-		DataDir: r.cfg.DataDir, StartedAt: time.Now().UTC().Truncate(time.Millisecond),
-		Addresses: localAddresses(&r.cfg, r.ports, r.node.member.GossipPort()),
+func (in *instance) recordEndpoints() {
+	v := in.node.meta.View()
+	in.endpoints = config.Endpoints{
+		PID: os.Getpid(), Name: in.cfg.Name, Cluster: v.Cluster.Name, NodeID: in.node.stores.id.Node.String(), Version: config.Version(),
+		DataDir: in.cfg.DataDir, StartedAt: time.Now().UTC().Truncate(time.Millisecond),
+		Addresses: localAddresses(&in.cfg, in.ports, in.node.member.GossipPort()),
 	}
-	r.view = r.viewOf(r.node)
+	in.view = in.viewOf(in.node)
 }
 
-func (r *instance) viewOf(n *node) *clusterView {
-	return &clusterView{node: n, partitions: n.relay.Partitions(), health: r.health}
+func (in *instance) viewOf(n *node) *clusterView {
+	return &clusterView{node: n, partitions: n.relay.Partitions(), health: in.health}
 }
 
 // peerHealth is what other nodes see: it never drains, because what this node
 // leads is served until it leads it no more.
-func (r *instance) peerHealth() *api.Health {
+func (in *instance) peerHealth() *api.Health {
 	h := api.NewHealth(func() error { return nil })
 	h.Ready()
 	return h
 }
 
 // announce writes the endpoints file and the banner.
-func (r *instance) announce() error {
-	if err := r.publishEndpoints(); err != nil {
+func (in *instance) announce() error {
+	if err := in.publishEndpoints(); err != nil {
 		return err
 	}
-	e, at := &r.endpoints, r.node.member.Addresses()
-	_, err := fmt.Fprintf(r.stdout, `Waystation %s, PID %d
+	e, at := &in.endpoints, in.node.member.Addresses()
+	_, err := fmt.Fprintf(in.stdout, `Waystation %s, PID %d
   gRPC     %s
   HTTP     http://%s
   gossip   %s, peers %s
@@ -258,7 +258,7 @@ func (r *instance) announce() error {
 
   curl --data-binary hello http://%s/v1/repos/acme/api/packets
 `, e.Version, e.PID, e.Addresses.GRPC, e.Addresses.HTTP, at.Gossip, at.Peer, e.DataDir, e.Name, e.NodeID,
-		e.Cluster, r.node.meta.View().Cluster.ID, len(r.view.partitions), e.Addresses.HTTP)
+		e.Cluster, in.node.meta.View().Cluster.ID, len(in.view.partitions), e.Addresses.HTTP)
 	if err != nil {
 		return fmt.Errorf("write banner: %w", err)
 	}

@@ -17,7 +17,7 @@ import (
 // without.
 func configurePartitions(ctx context.Context, partitions []*actors.Partition, founder bool, seed *config.Seed, level uint32) error {
 	settings, known := partitionSettings(seed, len(partitions), level), founder
-	var bare []*actors.Partition
+	var unconfigured []*actors.Partition
 	for _, p := range partitions {
 		var have repository.Config
 		if err := p.View(func(m *repository.Machine) error { have = m.Config(); return nil }); err != nil {
@@ -26,13 +26,13 @@ func configurePartitions(ctx context.Context, partitions []*actors.Partition, fo
 		if have.Version != 0 {
 			settings, known = have, true
 		} else if _, leads := p.Leading(); leads {
-			bare = append(bare, p)
+			unconfigured = append(unconfigured, p)
 		}
 	}
-	if len(bare) == 0 || !known {
+	if len(unconfigured) == 0 || !known {
 		return nil
 	}
-	err := applyCommandToAll(ctx, bare, func(b *repository.EntryBuilder) { b.AddConfigure(&settings) })
+	err := applyCommandToAll(ctx, unconfigured, func(b *repository.EntryBuilder) { b.AddConfigure(&settings) })
 	if err != nil {
 		return fmt.Errorf("set up partitions: %w", err)
 	}

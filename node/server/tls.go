@@ -101,7 +101,7 @@ func (p *peerTLS) watch(ctx context.Context) {
 	}
 	tick := time.NewTicker(certReloadInterval)
 	defer tick.Stop()
-	seen, said := "", ""
+	seen, lastLogged := "", ""
 	for {
 		select {
 		case <-tick.C:
@@ -111,15 +111,15 @@ func (p *peerTLS) watch(ctx context.Context) {
 		cert, err := p.loadCertificate()
 		switch {
 		case err == nil && slices.EqualFunc(cert.Certificate, p.current.Load().Certificate, bytes.Equal):
-			seen, said = "", ""
+			seen, lastLogged = "", ""
 		case err == nil:
 			p.current.Store(cert)
-			seen, said = "", ""
+			seen, lastLogged = "", ""
 			p.logger.Info("peer certificate read again", "until", cert.Leaf.NotAfter)
 		case err.Error() != seen:
 			seen = err.Error()
-		case seen != said:
-			said = seen
+		case seen != lastLogged:
+			lastLogged = seen
 			p.logger.Error("keeping the previous peer certificate: fix the certificate files", "err", err)
 		}
 	}
@@ -128,20 +128,20 @@ func (p *peerTLS) watch(ctx context.Context) {
 // verifyCertificate looks at a certificate as the other nodes will: when they dial at, and
 // when this node dials them.
 func verifyCertificate(cert *tls.Certificate, signers *x509.CertPool, at string, now time.Time) error {
-	leaf, between := cert.Leaf, x509.NewCertPool()
+	leaf, intermediates := cert.Leaf, x509.NewCertPool()
 	for _, der := range cert.Certificate[1:] {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
 			return fmt.Errorf("parse intermediate certificate: %w", err)
 		}
-		between.AddCert(c)
+		intermediates.AddCert(c)
 	}
 	for _, use := range []struct {
 		key  x509.ExtKeyUsage
 		name string
 	}{{x509.ExtKeyUsageServerAuth, "serverAuth"}, {x509.ExtKeyUsageClientAuth, "clientAuth"}} {
 		_, err := leaf.Verify(x509.VerifyOptions{
-			Roots: signers, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{use.key},
+			Roots: signers, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{use.key},
 		})
 		var (
 			invalid x509.CertificateInvalidError

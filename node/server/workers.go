@@ -59,22 +59,22 @@ func (c *clusterView) Workers(ctx context.Context, q *waystationv1.ListWorkersRe
 	limit := int(cmp.Or(q.GetLimit(), defaultWorkersPage))
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	answers := c.node.member.Workers(ctx, &peerv1.WorkersRequest{
+	responses := c.node.member.Workers(ctx, &peerv1.WorkersRequest{
 		Group: q.GetGroup(), AfterGroup: after.group, AfterName: after.name, Limit: uint32(limit),
 	})
 	out := &waystationv1.ListWorkersResponse{}
-	roll := newWorkerList(time.Now())
+	merged := newWorkerList(time.Now())
 	for _, n := range view.Nodes {
 		if n.State == meta.NodeRemoved {
 			continue
 		}
-		if a := answers[n.ID]; a != nil {
-			roll.add(n.Name, a)
+		if a := responses[n.ID]; a != nil {
+			merged.add(n.Name, a)
 		} else {
 			out.Unanswered = append(out.Unanswered, n.Name)
 		}
 	}
 	slices.Sort(out.Unanswered)
-	out.Workers, out.Cursor = roll.page(limit)
+	out.Workers, out.Cursor = merged.page(limit)
 	return out, nil
 }

@@ -70,13 +70,13 @@ func newWorkerList(now time.Time) *workerList {
 }
 
 // add takes a node's answer.
-func (r *workerList) add(node string, a *peerv1.WorkersResponse) {
+func (l *workerList) add(node string, a *peerv1.WorkersResponse) {
 	for _, x := range a.GetWorkers() {
 		k := workerKey{x.GetGroup(), x.GetName()}
-		e := r.byKey[k]
+		e := l.byKey[k]
 		if e == nil {
 			e = &mergedWorker{heardMs: x.GetHeardMs()}
-			r.byKey[k] = e
+			l.byKey[k] = e
 		}
 		e.heardMs = min(e.heardMs, x.GetHeardMs())
 		e.held += x.GetHeld()
@@ -89,8 +89,8 @@ func (r *workerList) add(node string, a *peerv1.WorkersResponse) {
 	}
 	if n := len(a.GetWorkers()); a.GetMore() && n > 0 {
 		x := a.GetWorkers()[n-1]
-		if k := (workerKey{x.GetGroup(), x.GetName()}); r.completeUpTo == nil || k.compare(*r.completeUpTo) < 0 {
-			r.completeUpTo = &k
+		if k := (workerKey{x.GetGroup(), x.GetName()}); l.completeUpTo == nil || k.compare(*l.completeUpTo) < 0 {
+			l.completeUpTo = &k
 		}
 	}
 }
@@ -107,50 +107,50 @@ func isNewerReport(x, y *peerv1.KnownWorker) bool {
 // page is the first workers by group and name, with the cursor of the next page. One
 // of which nobody knows what it says of itself is left out: the node that it is
 // connected to did not answer, or it said good-bye.
-func (r *workerList) page(limit int) (list []*waystationv1.Worker, cursor string) {
+func (l *workerList) page(limit int) (list []*waystationv1.Worker, cursor string) {
 	size := 0
-	names := slices.SortedFunc(maps.Keys(r.byKey), workerKey.compare)
+	names := slices.SortedFunc(maps.Keys(l.byKey), workerKey.compare)
 	for i, k := range names {
-		if r.completeUpTo != nil && k.compare(*r.completeUpTo) > 0 {
+		if l.completeUpTo != nil && k.compare(*l.completeUpTo) > 0 {
 			return list, names[i-1].cursor()
 		}
-		e := r.byKey[k]
+		e := l.byKey[k]
 		if e.newest == nil {
 			continue
 		}
-		w := r.toProto(k, e)
+		w := l.toProto(k, e)
 		if size += proto.Size(w); len(list) == limit || size > maxResponseBytes && len(list) > 0 {
 			return list, names[i-1].cursor()
 		}
 		list = append(list, w)
 	}
-	if r.completeUpTo != nil {
-		cursor = r.completeUpTo.cursor()
+	if l.completeUpTo != nil {
+		cursor = l.completeUpTo.cursor()
 	}
 	return list, cursor
 }
 
-func (r *workerList) toProto(k workerKey, e *mergedWorker) *waystationv1.Worker {
+func (l *workerList) toProto(k workerKey, e *mergedWorker) *waystationv1.Worker {
 	self := e.newest.GetSelf()
 	return &waystationv1.Worker{
 		Group: k.group, Name: cmp.Or(self.GetName(), k.name), Id: k.name, Version: self.GetVersion(), Weight: cmp.Or(self.GetWeight(), 1), Variant: self.GetVariant(),
 		Metadata: self.GetMetadata(),
-		Node:     e.node, Since: r.ago(e.newest.GetSinceMs()), LastHeard: r.ago(e.heardMs), Healthy: e.healthy(),
+		Node:     e.node, Since: l.ago(e.newest.GetSinceMs()), LastHeard: l.ago(e.heardMs), Healthy: e.healthy(),
 		Held: e.held, Done: e.done, Failed: e.failed, Rate: e.rate,
 	}
 }
 
-func (r *workerList) ago(ms int64) *timestamppb.Timestamp {
-	return timestamppb.New(r.now.Add(-time.Duration(ms) * time.Millisecond))
+func (l *workerList) ago(ms int64) *timestamppb.Timestamp {
+	return timestamppb.New(l.now.Add(-time.Duration(ms) * time.Millisecond))
 }
 
-func (e *mergedWorker) healthy() bool {
-	every := time.Duration(e.newest.GetSelf().GetHeartbeatMs()) * time.Millisecond
+func (m *mergedWorker) healthy() bool {
+	every := time.Duration(m.newest.GetSelf().GetHeartbeatMs()) * time.Millisecond
 	if every == 0 {
-		if e.newest.GetConnected() || e.held > 0 {
+		if m.newest.GetConnected() || m.held > 0 {
 			return true
 		}
 		every = defaultHeartbeat
 	}
-	return time.Duration(e.heardMs)*time.Millisecond < missedHeartbeats*every
+	return time.Duration(m.heardMs)*time.Millisecond < missedHeartbeats*every
 }

@@ -25,16 +25,16 @@ type timedOutPoll struct {
 }
 
 // workers is delivery.Config.Workers. It blocks for reportLimit at most.
-func (c *workerPoller) workers(ctx context.Context) map[string][]diagnosis.Worker {
-	if last := c.timedOut.Load(); last != nil && time.Since(last.at) < workerPollReuse {
+func (p *workerPoller) workers(ctx context.Context) map[string][]diagnosis.Worker {
+	if last := p.timedOut.Load(); last != nil && time.Since(last.at) < workerPollReuse {
 		return last.byGroup
 	}
-	asking, cancel := context.WithTimeout(ctx, reportTimeout)
+	polling, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	byGroup := map[string][]diagnosis.Worker{}
 	for after := (&workerKey{}); after != nil; {
 		page := newWorkerList(time.Now())
-		for _, a := range c.node.member.Workers(asking, &peerv1.WorkersRequest{AfterGroup: after.group, AfterName: after.name, Limit: maxWorkersPage}) {
+		for _, a := range p.node.member.Workers(polling, &peerv1.WorkersRequest{AfterGroup: after.group, AfterName: after.name, Limit: maxWorkersPage}) {
 			page.add("", a)
 		}
 		after = page.completeUpTo
@@ -49,8 +49,8 @@ func (c *workerPoller) workers(ctx context.Context) map[string][]diagnosis.Worke
 			})
 		}
 	}
-	if asking.Err() != nil && ctx.Err() == nil {
-		c.timedOut.Store(&timedOutPoll{byGroup, time.Now()})
+	if polling.Err() != nil && ctx.Err() == nil {
+		p.timedOut.Store(&timedOutPoll{byGroup, time.Now()})
 	}
 	return byGroup
 }
