@@ -48,7 +48,8 @@ func runBackup(ctx context.Context, s Streams, args []string) error {
 	return err
 }
 
-// export is a backup's source. A group whose node ends meanwhile is asked for again on another node.
+// export is the source of a backup. If the node stops during an export, it reconnects and asks the
+// backup to export that raft group again.
 func (f *failoverConn) export(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error {
 	err := f.node.export(ctx, group, each)
 	if _, unavailable := errors.AsType[*unreachableError](err); !unavailable || ctx.Err() != nil {
@@ -58,7 +59,7 @@ func (f *failoverConn) export(ctx context.Context, group uint32, each func(*ways
 	return backup.ErrAgain
 }
 
-// export streams a group's records.
+// export streams a raft group's records.
 func (n *nodeConn) export(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -77,7 +78,7 @@ func (n *nodeConn) export(ctx context.Context, group uint32, each func(*waystati
 	return explainRPCError(err, n.addr)
 }
 
-// runRestore makes a data folder out of a backup. It needs no node.
+// runRestore creates a data folder from a backup. It needs no running node.
 func runRestore(_ context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("restore")
 	data := fs.String("data-dir", "", "data folder `DIR` of the new node; it must be new or empty")
@@ -113,7 +114,7 @@ func runRestore(_ context.Context, s Streams, args []string) error {
 	return err
 }
 
-// expandPaths replaces ~ in folders where the shell did not, as behind an equals sign.
+// expandPaths expands ~ in paths where the shell did not, such as after an equals sign.
 func expandPaths(command string, folders []string) error {
 	for i, folder := range folders {
 		full, err := config.ExpandPath(folder)

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// defaultCallWait is how long a call waits for its result, unless told otherwise.
+// defaultCallWait is the default of call --wait.
 const defaultCallWait = 30 * time.Second
 
 func runCall(ctx context.Context, s Streams, args []string) error {
@@ -68,8 +68,8 @@ func runCall(ctx context.Context, s Streams, args []string) error {
 	return showResult(s, *output, x)
 }
 
-// classifyClientError tells who cannot be reached, and what is wrong with the packet, from an
-// answer that is no.
+// classifyClientError turns a client's connection error into an unreachableError, and returns other
+// errors unchanged.
 func classifyClientError(err error) error {
 	switch client.ErrorCode(err) {
 	case client.CodeUnavailable, client.CodeUnknown:
@@ -120,8 +120,7 @@ func runResult(ctx context.Context, s Streams, args []string) error {
 	return showResult(s, *output, x)
 }
 
-// showResult prints what a worker left as it is, and ends with exitNo where there is
-// nothing of the kind.
+// showResult prints a worker's result unchanged. It fails if the packet is dead or not settled yet.
 func showResult(s Streams, output string, x *client.PacketResult) error {
 	if output == "json" {
 		if err := printJSON(s.Out, resultJSON(x)); err != nil {

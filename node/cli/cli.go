@@ -1,5 +1,8 @@
-// Package cli is the command line: the node itself, and the commands that talk
-// to one.
+// Package cli implements the command line: running a node, and the commands that talk to one.
+//
+// Start with commands and Main in cli.go. Each command has a file of its name; serve.go runs a
+// node. flags.go parses flags, discover.go and connect.go find a node and connect to it, and
+// output.go formats what commands print. docs/commands.md is generated from the help texts.
 package cli
 
 import (
@@ -17,25 +20,25 @@ import (
 // The exit codes.
 const (
 	exitOK          = 0
-	exitFailure     = 1 // the answer is no, or a node had to end
+	exitFailure     = 1 // refused or failed, or a node had to stop
 	exitUsage       = 2
 	exitUnreachable = 3
 )
 
-// Streams is what a command reads and writes, so that tests need no process.
+// Streams are a command's input, output and environment. Tests replace them and so need no process.
 type Streams struct {
 	In       io.Reader
 	Out, Err io.Writer
 	Getenv   func(string) (string, bool)
-	Environ  func() []string // all variables; nil: not looked at
+	Environ  func() []string // all variables; if nil, they are not checked for typos
 }
 
-// OSStreams are those of this process.
+// OSStreams returns the streams of this process.
 func OSStreams() Streams {
 	return Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Getenv: os.LookupEnv, Environ: os.Environ}
 }
 
-// usageError is a fault of the command line itself.
+// usageError is a mistake in the command line. It leads to exitUsage.
 type usageError struct{ message string }
 
 func (e *usageError) Error() string { return e.message }
@@ -44,12 +47,13 @@ func usagef(format string, args ...any) error {
 	return &usageError{message: fmt.Sprintf(format, args...)}
 }
 
-// unreachableError is a node that does not answer.
+// unreachableError reports that no node answered. It leads to exitUnreachable.
 type unreachableError struct{ message string }
 
 func (e *unreachableError) Error() string { return e.message }
 
-// errReported ends with exitNo and says no more: what there is to say was said.
+// errReported leads to exitFailure without a message, because the command has already printed the
+// reason.
 var errReported = errors.New("no")
 
 // command is one subcommand.
@@ -57,13 +61,13 @@ type command struct {
 	name    string
 	args    string
 	summary string
-	heading string // heading under which the usage text has it
+	heading string // section of the usage text
 	run     func(ctx context.Context, s Streams, args []string) error
-	subs    []command // instead of run: a family of commands
+	subs    []command // subcommands; set instead of run
 }
 
-// execute runs the command, or the one of its family that args name.
-// common are flags that stood before the command.
+// execute runs the command, or the subcommand that args name. common are the flags that preceded
+// the command.
 func (c command) execute(ctx context.Context, s Streams, common, args []string) error {
 	if c.subs == nil {
 		return c.run(ctx, s, slices.Concat(common, args))
@@ -101,7 +105,7 @@ const (
 	headingData    = "Backup and recovery"
 )
 
-// commands in the order of the usage text, under each heading.
+// commands returns all commands. The usage text keeps this order within each heading.
 func commands() []command {
 	return []command{
 		{name: "send", heading: headingPackets, args: "--repo REPO [FILE…|-]", summary: "send files, or standard input, as packets", run: runSend},
@@ -151,8 +155,7 @@ func Main(ctx context.Context, s Streams, args []string) int {
 	return exitFailure
 }
 
-// Serves says whether a command line starts a node, and not a command that talks to
-// one.
+// Serves reports whether a command line starts a node rather than running a command.
 func Serves(args []string) bool {
 	_, args = splitCommonFlags(args)
 	return len(args) == 0 || strings.HasPrefix(args[0], "-")

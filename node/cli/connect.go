@@ -19,22 +19,23 @@ import (
 )
 
 const (
-	// probeTimeout is how long a node may take to answer, and a port to open, knockLate
-	// how long after another one has.
+	// probeTimeout is how long a node may take to accept a connection and answer. Once one node has
+	// answered, the others get only probeGrace.
 	probeTimeout = 5 * time.Second
 	probeGrace   = time.Second
-	// callTimeout is how long one answer may take.
+	// callTimeout limits one call.
 	callTimeout = 15 * time.Second
 )
 
-// noResponseHint is said of a node whose port opens, which it does at the beginning of a start.
+// noResponseHint describes a node whose port is open but silent. A node opens its ports at the very
+// beginning of its start.
 const noResponseHint = "it accepts connections but does not answer: the node is still starting, is waiting for other nodes, or hangs; see its log, or try again in a moment"
 
 func addrFlag(fs *pflag.FlagSet) *string {
 	return fs.String("addr", "", "gRPC or HTTP `ADDR` of a node, or several separated by commas (default: WAYSTATION_ADDR, else the nodes on this machine)")
 }
 
-// dialClient makes a client of the nodes that answer.
+// dialClient returns a client for the nodes that answer.
 func dialClient(ctx context.Context, s Streams, addr string, opts ...client.Option) (*client.Client, error) {
 	found, err := findNodes(ctx, s, addr)
 	if err != nil {
@@ -56,15 +57,15 @@ func dialClient(ctx context.Context, s Streams, addr string, opts ...client.Opti
 	return c, nil
 }
 
-// nodeConn is a connection for calls that only look.
+// nodeConn is a plain gRPC connection to one node, for administrative calls.
 type nodeConn struct {
 	waystationv1.WaystationClient
 	conn *grpc.ClientConn
 	addr string
 }
 
-// connect connects to the node that answers first: one that hangs takes connections
-// too, and says nothing on them. The caller closes it.
+// connect connects to the node that answers first, because a hung node accepts connections too. The
+// caller closes the connection.
 func connect(ctx context.Context, s Streams, addr string) (*nodeConn, error) {
 	found, err := findNodes(ctx, s, addr)
 	if err != nil {
@@ -89,8 +90,8 @@ func connectFastest(ctx context.Context, found []string) (*nodeConn, error) {
 	return &nodeConn{WaystationClient: waystationv1.NewWaystationClient(conns[at]), conn: conns[at], addr: found[at]}, nil
 }
 
-// firstReady returns the connection that is ready first, or the first one if none is
-// within a while: a call over it says why not.
+// firstReady returns the index of the connection that becomes ready first. If none does within
+// probeTimeout it returns 0, so that a call on that connection reports the reason.
 func firstReady(ctx context.Context, conns []*grpc.ClientConn) int {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -117,8 +118,8 @@ func closeAllExcept(conns []*grpc.ClientConn, at int) {
 	}
 }
 
-// parseAndConnect is look for a command about one thing, which its only argument names. It
-// parses args into fs, which has --addr; want says what the argument has to be.
+// parseAndConnect parses the arguments of a command that takes exactly one, and connects. fs must
+// have --addr. want describes the argument for the error message.
 func parseAndConnect(ctx context.Context, s Streams, fs *pflag.FlagSet, args []string, usageLine, want string) (n *nodeConn, arg string, err error) {
 	if err := parseFlags(fs, args, usageLine); err != nil {
 		return nil, "", err
@@ -136,7 +137,7 @@ func parseAndConnect(ctx context.Context, s Streams, fs *pflag.FlagSet, args []s
 
 func (n *nodeConn) close() { _ = n.conn.Close() } // nothing is left to be sent
 
-// call makes one call within its limit, and its failure fit to be read.
+// call makes one call within callTimeout, and turns a failure into a readable error.
 func call[Q, A any](ctx context.Context, n *nodeConn, do func(context.Context, Q, ...grpc.CallOption) (A, error), req Q) (A, error) {
 	limited, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -147,8 +148,8 @@ func call[Q, A any](ctx context.Context, n *nodeConn, do func(context.Context, Q
 	return resp, explainRPCError(err, n.addr)
 }
 
-// asFailure is the answer no to a command that was given as it should be, although the
-// node calls it a wrong argument.
+// asFailure turns a usageError into a plain failure. It is for refusals that the node reports as an
+// invalid argument although the command line was correct.
 func asFailure(err error) error {
 	if usage, ok := errors.AsType[*usageError](err); ok {
 		return errors.New(usage.message)
@@ -156,7 +157,7 @@ func asFailure(err error) error {
 	return err
 }
 
-// explainRPCError makes a call's failure fit to be read.
+// explainRPCError turns a gRPC error into a readable error with the right exit code.
 func explainRPCError(err error, addr string) error {
 	if err == nil {
 		return nil
@@ -164,7 +165,7 @@ func explainRPCError(err error, addr string) error {
 	st := status.Convert(err)
 	switch st.Code() {
 	case codes.Unavailable, codes.DeadlineExceeded:
-		if len(st.Details()) == 0 { // not the node's own answer
+		if len(st.Details()) == 0 { // the error comes from gRPC, not from the node
 			return &unreachableError{fmt.Sprintf("could not reach %s%s: %s", addr, proxyHint(addr), st.Message())}
 		}
 	case codes.InvalidArgument:

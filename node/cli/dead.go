@@ -70,8 +70,8 @@ func runDeadList(ctx context.Context, s Streams, args []string) error {
 	})
 }
 
-// ageFlags bound for how long dead letters have been dead; age is what was given, as
-// times. A negative age would be a time to come, and select every dead letter.
+// ageFlags defines --older-than and --newer-than. The returned function converts them to times. It
+// refuses a negative age, which would be a time in the future and select every dead letter.
 func ageFlags(fs *pflag.FlagSet) (age func() (since, until *timestamppb.Timestamp, err error)) {
 	older := fs.Duration("older-than", 0, "only dead letters that have been dead for at least `DURATION`")
 	newer := fs.Duration("newer-than", 0, "only dead letters that have been dead for less than `DURATION`")
@@ -93,7 +93,8 @@ func ageFlags(fs *pflag.FlagSet) (age func() (since, until *timestamppb.Timestam
 	}
 }
 
-// deadSelectionFlags name the dead letters that something is to be done to.
+// deadSelectionFlags defines the flags that select dead letters to redrive or discard. The returned
+// function validates them.
 func deadSelectionFlags(fs *pflag.FlagSet, req *waystationv1.RedriveDeadLettersRequest) (check func() error) {
 	fs.StringVar(&req.Group, "group", "", "`GROUP` that the dead letters belong to (required)")
 	fs.StringVar(&req.RepoId, "repo", "", "only dead letters of the repository `REPO`")
@@ -187,17 +188,20 @@ func runDeadDiscard(ctx context.Context, s Streams, args []string) error {
 }
 
 const (
-	// maxChunkLetters is how many dead letters one call looks at, and sliceTime for how long a call with a rate lasts.
+	// maxChunkLetters is how many dead letters one call examines. With --rate, a call lasts about
+	// chunkDuration.
 	maxChunkLetters = 10_000
 	chunkDuration   = 2 * time.Second
-	// chunkTimeout is how long one call may take.
+	// chunkTimeout limits one call.
 	chunkTimeout = time.Minute
 )
 
-// inChunks redrives or discards dead letters with several short calls, each of which goes on at the last one's cursor. A
-// single long call would end with its node, and nobody would know how far it was.
+// inChunks redrives or discards dead letters in several short calls, each continuing at the
+// previous cursor. A single long call would fail when its node stops, and its progress would be
+// unknown.
 //
-// After an error sum is how many were surely done, and cursor where to go on.
+// After an error, sum counts the dead letters that were certainly handled, and cursor is where to
+// continue.
 func inChunks(ctx context.Context, all *waystationv1.RedriveDeadLettersRequest, progress *progressPrinter,
 	do func(*waystationv1.RedriveDeadLettersRequest) (done, looked uint64, cursor string, err error),
 ) (sum uint64, cursor string, err error) {
@@ -227,7 +231,7 @@ func inChunks(ctx context.Context, all *waystationv1.RedriveDeadLettersRequest, 
 	}
 }
 
-// withPartialProgress adds to an error what was done before it.
+// withPartialProgress adds the count so far and the cursor to an error.
 func withPartialProgress(err error, what string, count uint64, cursor string) error {
 	if count == 0 {
 		return err
@@ -235,7 +239,7 @@ func withPartialProgress(err error, what string, count uint64, cursor string) er
 	return fmt.Errorf("%w: %d were %s before the error: continue with --cursor %s", err, count, what, cursor)
 }
 
-// waitForRate waits until so many may have been done at a rate.
+// waitForRate waits until done items since begun no longer exceed rate per second.
 func waitForRate(ctx context.Context, begun time.Time, done uint64, rate uint32) error {
 	if rate == 0 {
 		return ctx.Err()

@@ -62,8 +62,7 @@ func runDeadExport(ctx context.Context, s Streams, args []string) error {
 	return nil
 }
 
-// writeNewFile has a file written that must not be there yet, and that is whole if it is
-// there afterwards.
+// writeNewFile creates a file that must not exist yet, and removes it again if writing fails.
 func writeNewFile(name string, write func(io.Writer) error) (err error) {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -116,7 +115,7 @@ func (e *deadExporter) write(ctx context.Context, w io.Writer) error {
 
 func (e *deadExporter) writeLetter(ctx context.Context, w io.Writer, d *waystationv1.DeadLetter) error {
 	p := packetFromProto(d.GetPacket())
-	if p == nil { // it is gone, or a node of an older build has it, which lists no packets
+	if p == nil { // the content is gone, or the node runs an older build that lists no packets
 		info, err := e.client.Lookup(ctx, d.GetRepoId(), d.GetSequence())
 		if client.ErrorCode(err) == client.CodeNotFound || err == nil && info.Packet == nil {
 			e.missingContent++
@@ -141,7 +140,7 @@ func (e *deadExporter) writeLetter(ctx context.Context, w io.Writer, d *waystati
 	return printJSON(w, line)
 }
 
-// packetFromProto is what a file of dead letters has of a packet; nil: there is none.
+// packetFromProto converts the fields that an export needs. It returns nil for nil.
 func packetFromProto(p *waystationv1.CodePacket) *client.Packet {
 	if p == nil {
 		return nil

@@ -4,13 +4,13 @@ import (
 	"time"
 )
 
-// deadLetterLine is one dead letter in a file: the packet, and why it is dead. What an
-// import needs is the packet alone.
+// deadLetterLine is one line of an export: the packet, and why it is dead. An import sends only the
+// packet.
 type deadLetterLine struct {
 	RepoID          string            `json:"repo_id"`
 	PacketID        string            `json:"packet_id,omitempty"`
 	Content         []byte            `json:"content"`
-	Text            string            `json:"text,omitempty"` // instead of Content, for those who write such a file
+	Text            string            `json:"text,omitempty"` // alternative to Content, for files written by hand
 	ContentEncoding string            `json:"content_encoding,omitempty"`
 	Metadata        map[string]string `json:"metadata,omitempty"`
 	Priority        string            `json:"priority,omitempty"`

@@ -18,7 +18,7 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// maxLineBytes bounds a line of such a file: the largest packet in base64, and the rest.
+// maxLineBytes limits a line of an export: the largest packet in base64, plus the other fields.
 const maxLineBytes = 16 << 20
 
 func runDeadImport(ctx context.Context, s Streams, args []string) error {
@@ -64,7 +64,8 @@ func runDeadImport(ctx context.Context, s Streams, args []string) error {
 	return err
 }
 
-// deadLetterInputs are the packets of a file of dead letters. doubtful counts those that are server.Unconfirmed.
+// deadLetterInputs yields the packets of an exported file. It counts those with the reason
+// server.Unconfirmed in unconfirmed.
 func deadLetterInputs(in io.Reader, sameIDs bool, unconfirmed *int) iter.Seq[packetInput] {
 	return func(yield func(packetInput) bool) {
 		lines := bufio.NewScanner(in)
@@ -72,7 +73,7 @@ func deadLetterInputs(in io.Reader, sameIDs bool, unconfirmed *int) iter.Seq[pac
 		n := 0
 		for lines.Scan() {
 			n++
-			text := bytes.TrimSpace(bytes.TrimPrefix(lines.Bytes(), []byte("\ufeff"))) // as some editors begin a file
+			text := bytes.TrimSpace(bytes.TrimPrefix(lines.Bytes(), []byte("\ufeff"))) // some editors write a byte order mark
 			if len(text) == 0 {
 				continue
 			}
@@ -92,12 +93,12 @@ func deadLetterInputs(in io.Reader, sameIDs bool, unconfirmed *int) iter.Seq[pac
 }
 
 func parseDeadLetter(text []byte, sameID bool) (client.Packet, error) {
-	if !utf8.Valid(text) { // the decoder would replace what is not
+	if !utf8.Valid(text) { // the decoder would silently replace invalid bytes
 		return client.Packet{}, errors.New("is not UTF-8: save the file as UTF-8")
 	}
 	var line deadLetterLine
 	in := json.NewDecoder(bytes.NewReader(text))
-	in.DisallowUnknownFields() // a slip in a name would leave the content empty
+	in.DisallowUnknownFields() // a misspelt field name would leave the content empty
 	err := in.Decode(&line)
 	if _, corrupt := errors.AsType[base64.CorruptInputError](err); corrupt {
 		return client.Packet{}, errors.New("content is not valid base64; text goes into the field text")
@@ -150,8 +151,8 @@ func parseDeadLetter(text []byte, sameID bool) (client.Packet, error) {
 	return p, nil
 }
 
-// checkFields refuses a valid line whose content was lost when the file was edited, and fields of which the decoder would
-// keep the last one only. It knows no difference between upper and lower case.
+// checkFields refuses a line that has neither content nor text, or that has a field twice, of which
+// the decoder would keep only the last. Like the decoder, it ignores the case of names.
 func checkFields(line []byte) error {
 	in := json.NewDecoder(bytes.NewReader(line))
 	seen := make(map[string]bool)

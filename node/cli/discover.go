@@ -12,7 +12,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// findNodes finds the nodes that answer: those that addr or WAYSTATION_ADDR names, else those of this machine.
+// findNodes returns the nodes that answer, among those that addr or WAYSTATION_ADDR names, or else
+// among those on this machine.
 func findNodes(ctx context.Context, s Streams, addr string) ([]string, error) {
 	if addr == "" {
 		addr, _ = s.Getenv(config.AddrVariable)
@@ -32,10 +33,11 @@ func findNodes(ctx context.Context, s Streams, addr string) ([]string, error) {
 	return found, err
 }
 
-// localNode is a node of this machine. Its cluster is "" where a node of an older build does not say it.
+// localNode is a node on this machine. cluster is its cluster's id, or "" if that is unknown, as
+// with an older build. name is the cluster's name.
 type localNode struct{ addr, cluster, name, dir string }
 
-// sameCluster says whether two nodes are of one cluster, as far as they say.
+// sameCluster compares two nodes' cluster ids, or their cluster names if an id is unknown.
 func (n localNode) sameCluster(o localNode) bool {
 	if n.cluster == "" || o.cluster == "" {
 		return n.name == o.name
@@ -43,9 +45,10 @@ func (n localNode) sameCluster(o localNode) bool {
 	return n.cluster == o.cluster
 }
 
-// localNodes lists the nodes that run under this user, and those whose data folders are in the current one.
+// localNodes lists this user's running nodes, and the nodes whose data folders are in the current
+// folder.
 func localNodes() (list []localNode) {
-	if home, err := discovery.OpenHome(""); err == nil { // without it there are the folders
+	if home, err := discovery.OpenHome(""); err == nil { // on error, only the data folders are searched
 		for _, e := range home.Running() {
 			list = append(list, localNode{e.GRPC, e.ClusterID, e.Cluster, e.DataDir})
 		}
@@ -58,8 +61,9 @@ func localNodes() (list []localNode) {
 	return list
 }
 
-// chooseLocalCluster returns the addresses that answer, which must be those of one cluster: which of several is meant must not depend
-// on the current folder. Only if there is none is the node at the usual port asked.
+// chooseLocalCluster returns the addresses that answer. They must belong to one cluster, because
+// the choice among several must not depend on the current folder. The default address, usual, is
+// tried only if no other answers.
 func chooseLocalCluster(ctx context.Context, near []localNode, usual string) ([]string, error) {
 	slices.SortFunc(near, func(a, b localNode) int { return cmp.Compare(a.addr, b.addr) })
 	addrs := make([]string, len(near))

@@ -10,7 +10,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// runDrain asks for a drain and follows it until the node holds nothing.
+// runDrain starts a drain and follows it until the node holds no partition.
 func runDrain(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("drain")
 	addrFlag(fs)
@@ -34,24 +34,24 @@ func runDrain(ctx context.Context, s Streams, args []string) error {
 
 const clusterPollInterval = 250 * time.Millisecond
 
-// drainWatcher is one that is followed.
+// drainWatcher prints the progress of a drain.
 type drainWatcher struct {
 	node     *failoverConn
-	name     string // or id
+	name     string // the node's name or id
 	out      io.Writer
 	json     bool
 	wait     time.Duration
 	lastLine string
-	warned   bool // what it means for the others
+	warned   bool // voterLossWarning was checked
 }
 
-// drainProgress is a line of the command's output as JSON.
+// drainProgress is one line of the command's JSON output.
 type drainProgress struct {
 	Node       string `json:"node"`
 	Leaders    int    `json:"leaders"`
 	Holds      int    `json:"holds"`
 	Partitions int    `json:"partitions"`
-	// Note is what the drain means for the others.
+	// Note warns that the partitions will have fewer voters.
 	Note string `json:"note,omitempty"`
 	Done bool   `json:"done"`
 }
@@ -64,7 +64,7 @@ func (d *drainWatcher) printUndone() error {
 	return err
 }
 
-// follow prints what is left of a node whenever that changes, until nothing is.
+// follow prints each change of the node's partitions, until it has none.
 func (d *drainWatcher) follow(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, d.wait)
 	defer cancel()
@@ -92,7 +92,7 @@ func (d *drainWatcher) follow(ctx context.Context) error {
 	}
 }
 
-// describe asks for the cluster's state, once even if the time to follow the drain is over.
+// describe fetches the cluster's state. It makes one attempt even if --wait has expired.
 func (d *drainWatcher) describe(ctx context.Context) (*waystationv1.DescribeClusterResponse, error) {
 	resp, err := callWithFailover(ctx, d.node, waystationv1.WaystationClient.DescribeCluster, &waystationv1.DescribeClusterRequest{}, callTimeout)
 	if err != nil && ctx.Err() != nil {
@@ -101,12 +101,12 @@ func (d *drainWatcher) describe(ctx context.Context) (*waystationv1.DescribeClus
 	return resp, err
 }
 
-// report prints the news, and says whether the node holds nothing any more. What a
-// node that is down would report of itself is not there: the others' word counts.
+// report prints the progress if it has changed, and reports whether the drain is complete. It
+// relies on the partitions' leaders, because a node that is down does not report on itself.
 func (d *drainWatcher) report(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node) bool {
 	holds := partitionsOn(r, x)
 	if holds == 0 && !allHaveLeaders(r) {
-		return false // a partition whose leader nobody has heard of may be held still
+		return false // a partition without a known leader may still be on the node
 	}
 	note := ""
 	if !d.warned {
@@ -134,7 +134,7 @@ func (d *drainWatcher) report(r *waystationv1.DescribeClusterResponse, x *waysta
 }
 
 func (d *drainWatcher) reportJSON(now drainProgress) bool {
-	// What cannot be written shows at the end of the command's output.
+	// Leave the note out of the comparison, because only the first line has it.
 	line := now
 	line.Note = ""
 	if said := fmt.Sprint(line); said != d.lastLine {
@@ -144,7 +144,7 @@ func (d *drainWatcher) reportJSON(now drainProgress) bool {
 	return now.Done
 }
 
-// timeoutError says what is left, and why.
+// timeoutError says how many partitions remain on the node, and why.
 func (d *drainWatcher) timeoutError(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node) error {
 	why := ""
 	if moves := movesOf(r); len(moves) > 0 {
@@ -163,8 +163,8 @@ func findNode(r *waystationv1.DescribeClusterResponse, name string) *waystationv
 	return nil
 }
 
-// partitionsOn counts the partitions of which a node has a replica, or is still
-// counted on.
+// partitionsOn counts the partitions that have a replica on a node, or still list it as a voter or
+// learner.
 func partitionsOn(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node) int {
 	n := 0
 	for _, p := range r.GetPartitions() {
@@ -175,13 +175,13 @@ func partitionsOn(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node)
 	return max(n, int(x.GetReplicas()))
 }
 
-// allHaveLeaders says whether each partition has a leader to say who holds it.
+// allHaveLeaders reports whether every partition has a leader, which is needed to know its voters.
 func allHaveLeaders(r *waystationv1.DescribeClusterResponse) bool {
 	return !slices.ContainsFunc(r.GetPartitions(), func(p *waystationv1.Partition) bool { return p.GetLeader() == "" })
 }
 
-// voterLossWarning says what a drain leaves, where that is fewer copies than before:
-// voters are 1, 3 or 5.
+// voterLossWarning returns a warning if draining x leaves the partitions with fewer voters, whose
+// number is always 1, 3 or 5. Otherwise it returns "".
 func voterLossWarning(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node) string {
 	stay, voters := 0, 0
 	for _, n := range r.GetNodes() {

@@ -4,11 +4,11 @@ package cli
 
 import "os/exec"
 
-// detach leaves the command as it is: only its own process ends with its lease.
+// detach does nothing here, so a lost lease stops only the command's own process.
 func detach(*exec.Cmd) {}
 
 // killGroup has nothing to do: there are no process groups.
 func killGroup(*exec.Cmd) {}
 
-// signaled is false: no signal ends a command here.
+// signaled returns false: this system has no such signals.
 func signaled(*exec.ExitError) bool { return false }

@@ -7,23 +7,22 @@ import (
 	"syscall"
 )
 
-// detach gives the command a process group of its own: a terminal's Ctrl-C then
-// drains the worker and leaves what runs alone, and a lost lease ends the
-// command's children too.
+// detach gives the command its own process group. Ctrl-C in a terminal then drains the worker
+// without interrupting the command, and a lost lease stops the command's children too.
 func detach(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 }
 
-// killGroup ends what a command that was told to end has left behind.
+// killGroup kills the processes that a canceled command has left behind.
 func killGroup(cmd *exec.Cmd) {
 	if cmd.Process != nil {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // an error: nothing is left
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // fails if no process is left
 	}
 }
 
-// signaled says whether a command ended with a signal by which processes are told to end, or with the exit code by which
-// a shell and others report one.
+// signaled reports whether a command was ended by SIGTERM, SIGINT or SIGHUP, or exited with the
+// code by which a shell reports one of these.
 func signaled(exit *exec.ExitError) bool {
 	if exit == nil {
 		return false

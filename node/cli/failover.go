@@ -14,25 +14,26 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// reconnectInterval is how often the nodes are tried again while none answers.
+// reconnectInterval is how often the nodes are tried while none answers.
 const reconnectInterval = 500 * time.Millisecond
 
-// failoverConn is a connection for commands that run for long. When its node stops or restarts, calls are repeated on
-// another node of the cluster, or on the same one once it is back.
+// failoverConn is a connection for long-running commands. When its node stops or restarts, calls
+// are retried on another node of the cluster, or on the same node once it is back.
 type failoverConn struct {
 	node    *nodeConn
 	stderr  io.Writer
-	command string // of the command
-	// addrs are the gRPC addresses of the cluster's nodes, learned while one answers.
+	command string // for messages
+	// addrs are the gRPC addresses of the cluster's nodes, learned from a node that answers.
 	addrs          []string
-	reached        bool // a node answered: what fails from then on is tried again
-	outageReported bool // that none answers now
-	// maxUnavailable is how long a node may go on to answer that it can't do it for now, such as without a leader; 0: for ever.
+	reached        bool // a node has answered; only later failures are retried
+	outageReported bool // the current outage was printed
+	// maxUnavailable is how long calls are retried while the nodes answer that they are
+	// unavailable, for example without a leader; 0: forever.
 	maxUnavailable   time.Duration
-	unavailableSince time.Time // when it began to
+	unavailableSince time.Time // first failure since the last success
 }
 
-// newFailoverConn has the calls of a command go on over the restart of n. It takes n over: close the persistent instead.
+// newFailoverConn wraps n and takes ownership of it: close the failoverConn, not n.
 func newFailoverConn(ctx context.Context, n *nodeConn, stderr io.Writer, name string) *failoverConn {
 	p := &failoverConn{node: n, stderr: stderr, command: name, addrs: []string{n.addr}, maxUnavailable: time.Minute}
 	p.discoverNodes(ctx)
@@ -41,11 +42,11 @@ func newFailoverConn(ctx context.Context, n *nodeConn, stderr io.Writer, name st
 
 func (f *failoverConn) close() { f.node.close() }
 
-// discoverNodes asks for the addresses of all nodes. Without an answer those that are known stay.
+// discoverNodes adds the addresses of all the cluster's nodes to addrs.
 func (f *failoverConn) discoverNodes(ctx context.Context) {
 	resp, err := call(ctx, f.node, f.node.DescribeCluster, &waystationv1.DescribeClusterRequest{})
 	if err != nil {
-		return // the command's own call says what is wrong
+		return // the command's own call will report the problem
 	}
 	f.reached = true
 	for _, n := range resp.GetNodes() {
@@ -55,10 +56,11 @@ func (f *failoverConn) discoverNodes(ctx context.Context) {
 	}
 }
 
-// rpcMethod is a call of the API, as in waystationv1.WaystationClient.ReadPackets.
+// rpcMethod is a method expression of the API, such as waystationv1.WaystationClient.ReadPackets.
 type rpcMethod[Q, A any] func(c waystationv1.WaystationClient, ctx context.Context, req Q, opts ...grpc.CallOption) (A, error)
 
-// callWithFailover makes a call that may be repeated, until a node answers it or ctx ends. limit bounds each try.
+// callWithFailover retries a repeatable call until a node answers it or ctx ends. limit is the
+// timeout of each attempt.
 func callWithFailover[Q, A any](ctx context.Context, p *failoverConn, do rpcMethod[Q, A], req Q, limit time.Duration) (A, error) {
 	for {
 		limited, cancel := context.WithTimeout(ctx, limit)
@@ -75,7 +77,8 @@ func callWithFailover[Q, A any](ctx context.Context, p *failoverConn, do rpcMeth
 	}
 }
 
-// unavailableTooLong says whether the nodes have answered for too long that they can't do it for now.
+// unavailableTooLong reports whether err is a node's own answer and calls have failed for longer
+// than maxUnavailable.
 func (f *failoverConn) unavailableTooLong(err error) bool {
 	if f.unavailableSince.IsZero() {
 		f.unavailableSince = time.Now()
@@ -83,7 +86,7 @@ func (f *failoverConn) unavailableTooLong(err error) bool {
 	return f.maxUnavailable > 0 && len(status.Convert(err).Details()) > 0 && time.Since(f.unavailableSince) > f.maxUnavailable
 }
 
-// reconnect connects to a node that answers, and prefers another one than before. It returns when there is one, or when ctx ends.
+// reconnect blocks until it has connected to a node, preferably a different one, or until ctx ends.
 func (f *failoverConn) reconnect(ctx context.Context, why error) {
 	if !f.outageReported {
 		f.outageReported = true

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// newFlagSet returns an empty flag set for a command, and its --output.
+// newFlagSet returns a command's flag set, which has only --output so far.
 func newFlagSet(name string) (fs *pflag.FlagSet, output *string) {
 	fs = pflag.NewFlagSet(name, pflag.ContinueOnError)
 	fs.SortFlags = false
@@ -20,17 +20,18 @@ func newFlagSet(name string) (fs *pflag.FlagSet, output *string) {
 	return fs, output
 }
 
-// valueHints says what a flag takes, by its type.
+// valueHints describes the valid values of a flag, by its type.
 var valueHints = map[string]string{
 	"int": "a whole number", "uint32": "a whole number from 0 on", "uint64": "a whole number from 0 on", "float64": "a number",
 	"duration": "a duration such as 30s, 1h30m or 7d", "bool": "true or false", "stringToString": "key=value",
 }
 
-// nonEmptyFlags are the flags whose empty value would have a command act on something else than its user meant: another
-// cluster, all repositories, a packet without an id. Scripts pass an empty value where a variable is not set.
+// nonEmptyFlags are the flags that refuse an empty value. Scripts pass one when a variable is
+// unset, and the command would then do something unintended: use another cluster, select all
+// repositories, or send a packet without an id.
 var nonEmptyFlags = []string{"addr", "id", "order-policy", "reason", "repo", "start", "strategy"}
 
-// parseFlags reads args into fs; errHelp when --help was among them.
+// parseFlags parses args into fs. It returns a *helpRequest for --help.
 func parseFlags(fs *pflag.FlagSet, args []string, usageLine string) error {
 	err := fs.ParseAll(args, func(f *pflag.Flag, value string) error {
 		if err := config.CheckMissingValue(fs, args, f, value); err != nil {
@@ -71,7 +72,7 @@ func (h *helpRequest) Error() string {
 	return fmt.Sprintf("Usage: node %s\n\n%s", h.usageLine, h.flags.FlagUsagesWrapped(100))
 }
 
-// splitCommonFlags parts the flags that commands have in common from what they stand before.
+// splitCommonFlags splits leading --addr and --output flags from the remaining arguments.
 func splitCommonFlags(args []string) (flags, rest []string) {
 	for rest = args; len(rest) > 0; {
 		name, _, whole := strings.Cut(rest[0], "=")

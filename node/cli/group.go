@@ -32,7 +32,8 @@ func groupCommands() []command {
 	}
 }
 
-// groupFlags define a group's settings; settings are those that were given.
+// groupFlags defines the flags for a group's settings. The returned function collects the settings
+// that were given.
 func groupFlags(fs *pflag.FlagSet, creating bool) (settings func() (*waystationv1.GroupSettings, error)) {
 	start := new(string)
 	if creating {
@@ -40,7 +41,7 @@ func groupFlags(fs *pflag.FlagSet, creating bool) (settings func() (*waystationv
 	}
 	if !creating {
 		fs.Func("start", "", func(string) error { return errors.New("a group's start cannot be changed: create another group") })
-		_ = fs.MarkHidden("start") // it is there
+		_ = fs.MarkHidden("start") // cannot fail: the flag was just defined
 	}
 	attempts := fs.Uint32("max-attempts", 0, "make a packet a dead letter after `N` failed attempts")
 	base := fs.Duration("backoff-base", 0, "wait for `DURATION` after the first failure; each further failure doubles the wait")
@@ -143,7 +144,7 @@ func runGroupPut(ctx context.Context, s Streams, args []string, creating bool) e
 		resp, callErr := call(ctx, n, n.CreateGroup, &waystationv1.CreateGroupRequest{Name: fs.Arg(0), Settings: given})
 		g, err = resp.GetGroup(), callErr
 		if err != nil && strings.HasPrefix(err.Error(), "group: ") {
-			if there, _ := fetchGroup(ctx, n, fs.Arg(0)); there != nil { // err says more than why that is not known
+			if there, _ := fetchGroup(ctx, n, fs.Arg(0)); there != nil { // if the lookup fails, err is still the better message
 				err = asFailure(err)
 			}
 		}
@@ -157,7 +158,7 @@ func runGroupPut(ctx context.Context, s Streams, args []string, creating bool) e
 	return showGroup(s, *output, g)
 }
 
-// fetchGroup returns a group, nil if there is none of that name.
+// fetchGroup returns the named group, or nil if it does not exist.
 func fetchGroup(ctx context.Context, n *nodeConn, name string) (g *waystationv1.Group, err error) {
 	resp, err := call(ctx, n, n.ListGroups, &waystationv1.ListGroupsRequest{})
 	return findGroup(resp.GetGroups(), name), err
@@ -204,7 +205,7 @@ func showGroup(s Streams, output string, g *waystationv1.Group) error {
 	})
 }
 
-// orNone is a duration of which 0 is none.
+// orNone formats a duration, or "none" for 0.
 func orNone(d time.Duration) string {
 	if d == 0 {
 		return "none"

@@ -11,7 +11,8 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// variantFlags define what a group's variant gets; read takes what was given.
+// variantFlags defines the flags for a group's variant. The returned function copies the given ones
+// into x.
 func variantFlags(fs *pflag.FlagSet) (read func(x *waystationv1.GroupSettings) error) {
 	variant := fs.String("variant", "", "give the workers of a variant a share of the repositories, as `NAME=PERCENT`, such as canary=5%; \"\" removes the variant")
 	match := fs.String("variant-match", "", "also give the variant each repository, from its first packet with the metadata `KEY=VALUE` on")
@@ -21,7 +22,7 @@ func variantFlags(fs *pflag.FlagSet) (read func(x *waystationv1.GroupSettings) e
 			name, share, shared := strings.Cut(*variant, "=")
 			name = strings.TrimSpace(name)
 			n, ok := api.ParsePercent(strings.TrimSpace(share))
-			if shared && !ok || !shared && strings.Contains(name, "%") { // "canary 5%" would be a variant that no worker works for
+			if shared && !ok || !shared && strings.Contains(name, "%") { // "canary 5%" would name a variant without workers
 				return usagef("%s: --variant %q: want a name and a percentage, as in canary=5%%", fs.Name(), *variant)
 			}
 			x.Variant = &name

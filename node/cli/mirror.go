@@ -31,14 +31,14 @@ func mirrorFlags(fs *pflag.FlagSet) *mirrorOptions {
 	return o
 }
 
-// mirrorPrefix begins the names of mirrors' groups, unless --group names another.
+// mirrorPrefix starts the default name of a mirror's group.
 const mirrorPrefix = "mirror-"
 
-// mirrorBatch is how many packets of a repository are on their way at once: as many
-// cost one round trip to the other cluster, which may be far.
+// mirrorBatch is how many packets of one repository are in flight at a time. They share one round
+// trip to the target cluster, which may be far away.
 const mirrorBatch = 128
 
-// runMirror forwards one cluster's packets to another until it is told to end.
+// runMirror forwards one cluster's packets to another until it is stopped.
 func runMirror(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("mirror")
 	addr := addrFlag(fs)
@@ -86,8 +86,8 @@ func runMirror(ctx context.Context, s Streams, args []string) error {
 	return mirrorExitError(r, m.Stats())
 }
 
-// mirrorExitError fails a mirror that ended by itself and has not forwarded everything. Its own count of refusals
-// decides where the nodes could not be asked what is left.
+// mirrorExitError returns an error if the mirror exited by itself without forwarding everything. If
+// the nodes could not report the remaining packets, the mirror's own count of refusals decides.
 func mirrorExitError(r *emptyWatcher, x mirror.Stats) error {
 	if err := r.exitError(); err != nil {
 		return err
@@ -100,7 +100,8 @@ func mirrorExitError(r *emptyWatcher, x mirror.Stats) error {
 	return nil
 }
 
-// retryForever never gives a packet up: whoever mirrors waits until the target is back.
+// retryForever returns a policy that never gives up, so that a mirror waits for its target to
+// return.
 func retryForever() client.RetryPolicy {
 	p := client.DefaultRetryPolicy()
 	p.GiveUpAfter = 0
@@ -138,9 +139,8 @@ func (o *mirrorOptions) newMirror(ctx context.Context, s Streams, addr string, s
 	return m, ensureMirrorGroup(ctx, s, addr, group)
 }
 
-// ensureMirrorGroup makes the mirror's group, or makes sure that the one there is holds its
-// lanes: with another policy, packets behind one that the target refuses would
-// overtake it.
+// ensureMirrorGroup creates the mirror's group, or checks that the existing group has the order
+// policy block. With another policy, later packets would overtake a packet that the target refuses.
 func ensureMirrorGroup(ctx context.Context, s Streams, addr, group string) error {
 	n, err := connect(ctx, s, addr)
 	if err != nil {
@@ -181,7 +181,8 @@ func printMirrorStats(s Streams, output string, x mirror.Stats) error {
 	return nil
 }
 
-// warnNewMirrorGroup says what a mirror that begins now does not forward, and which groups of other mirrors are there.
+// warnNewMirrorGroup explains which packets a new mirror does not forward, and names the groups of
+// other mirrors.
 func warnNewMirrorGroup(stderr io.Writer, group string, groups []*waystationv1.Group) {
 	fmt.Fprintf(stderr, "waystation: mirror: group %s is new: it starts at the earliest stored packet; packets that all groups had settled before are gone, and the target does not get them\n", printable(group))
 	for _, g := range groups {

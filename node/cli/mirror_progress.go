@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/node/mirror"
 )
 
-// mirrorProgress prints how far a mirror is.
+// mirrorProgress prints a mirror's progress whenever it has changed.
 type mirrorProgress struct {
 	source   *client.Client
 	group    string
@@ -20,7 +20,7 @@ type mirrorProgress struct {
 	lastLine string
 }
 
-// start prints until stop is called.
+// start prints in the background until stop is called.
 func (p *mirrorProgress) start(ctx context.Context, every time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
@@ -46,7 +46,7 @@ func (p *mirrorProgress) report(ctx context.Context) {
 	switch {
 	case ctx.Err() != nil:
 		return
-	case err != nil: // the source is away, or its HTTP ports cannot be reached from here
+	case err != nil: // the source is down, or its HTTP ports are unreachable from here
 		now += fmt.Sprintf(", the backlog is unknown: %v", err)
 	default:
 		now += ", " + cmp.Or(sum.delayNotice(time.Now()), fmt.Sprintf("%d wait", sum.packets))

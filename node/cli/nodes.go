@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// runNodes shows the nodes, what moves between them, what was done to the
-// cluster lately, and its events.
+// runNodes shows the nodes, the replica moves in progress, and the cluster's recent operations and
+// events.
 func runNodes(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("nodes")
 	addr := addrFlag(fs)

@@ -21,7 +21,7 @@ func safeToUpdateText(r *waystationv1.DescribeClusterResponse) string {
 	return "no: " + printable(u.Reason)
 }
 
-// recentEvents names the kinds of the last hour's events, the latest first; empty if there were none.
+// recentEvents lists the distinct names of the last hour's events, newest first.
 func recentEvents(events []*waystationv1.Event, now time.Time) string {
 	var names []string
 	for _, e := range slices.Backward(events) {
@@ -45,8 +45,8 @@ func printEvents(w io.Writer, events []*waystationv1.Event) {
 	}
 }
 
-// operationKinds says how many operations of each kind are shown; the first match counts. Kinds are told by their text,
-// because it is replicated state that nodes of all versions write alike.
+// operationKinds sets how many operations of each kind are shown; the first match counts. A kind is
+// recognized by its text, which is replicated state and therefore the same in all versions.
 var operationKinds = []struct {
 	text  *regexp.Regexp
 	shown int

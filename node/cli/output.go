@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/messages/shell"
 )
 
-// printJSON writes v as one line, as the HTTP interface would answer it.
+// printJSON writes v as one line, encoded as in the HTTP API.
 func printJSON(w io.Writer, v any) error {
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
@@ -25,8 +25,7 @@ func printJSON(w io.Writer, v any) error {
 	return nil
 }
 
-// printMessage writes what a call answered as one line, in the names and forms of the
-// HTTP interface.
+// printMessage writes a response as one line, with the field names and formats of the HTTP API.
 func printMessage(w io.Writer, m proto.Message) error {
 	line, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(m)
 	if err != nil {
@@ -44,7 +43,7 @@ func printTable(w io.Writer, fill func(w io.Writer)) error {
 	return nil
 }
 
-// localTime is for a person at this machine; a dash for no time.
+// localTime formats t in the local time zone, or a dash for nil.
 func localTime(t *timestamppb.Timestamp) string {
 	if t == nil {
 		return "-"
@@ -52,7 +51,7 @@ func localTime(t *timestamppb.Timestamp) string {
 	return t.AsTime().Local().Format(time.DateTime)
 }
 
-// printable keeps what a stranger wrote from driving the terminal.
+// printable replaces control characters, so that untrusted text cannot control the terminal.
 func printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f || (r >= 0x80 && r < 0xa0) {
@@ -62,7 +61,7 @@ func printable(s string) string {
 	}, s)
 }
 
-// preview is the beginning of content on one line, for a terminal.
+// preview returns the start of content as one printable line.
 func preview(content []byte, most int) string {
 	if len(content) > 4*most {
 		content = content[:4*most]
@@ -75,10 +74,10 @@ func preview(content []byte, most int) string {
 	return string(runes)
 }
 
-// shellWord is s as a word of a command that can be copied into a shell.
+// shellWord quotes s for a command that the user can copy into a shell.
 func shellWord(s string) string { return shell.Word(s) }
 
-// perSecond is a rate, of which 0 is none.
+// perSecond formats a rate, or a dash for 0.
 func perSecond(rate float64) string {
 	if rate == 0 {
 		return "-"

@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// probeNamedNodes finds which of the probeNamedNodes nodes answer, and asks them all at once: one that is
-// gone, or that hangs, holds nobody up for long once another has answered.
+// probeNamedNodes returns the gRPC addresses that answer among the comma-separated addr. It probes
+// them in parallel, so a dead or hung node causes little delay once another has answered.
 func probeNamedNodes(ctx context.Context, addr string) ([]string, error) {
 	var parts []string
 	for part := range strings.SplitSeq(addr, ",") {
@@ -38,8 +38,8 @@ func probeNamedNodes(ctx context.Context, addr string) ([]string, error) {
 	return found, nil
 }
 
-// probe returns the gRPC addresses behind addr: those of the cluster, if it is a
-// node's HTTP address and not its gRPC one, and none if nobody answers.
+// probe returns addr if it is a gRPC address, the cluster's reachable gRPC addresses if it is a
+// node's HTTP address, and nil if nothing answers.
 func probe(ctx context.Context, addr string) []string {
 	conn, err := dialNode(ctx, "tcp", addr)
 	if err != nil {
@@ -56,12 +56,12 @@ func probe(ctx context.Context, addr string) []string {
 	return []string{addr}
 }
 
-// clusterAddrsOverHTTP asks over a new connection for the gRPC addresses of a cluster, as
-// HTTP is asked. It returns none when HTTP is not what is spoken there: a gRPC port
-// begins by itself, and in another way. spoken says whether anybody said anything.
+// clusterAddrsOverHTTP requests the cluster's gRPC addresses by HTTP over a new connection. It
+// finds none on a gRPC port, which answers with an HTTP/2 frame. responded is false if nothing
+// answered or the node is still starting.
 func clusterAddrsOverHTTP(ctx context.Context, conn net.Conn, addr string) (found []string, responded bool) {
 	if until, ok := ctx.Deadline(); ok {
-		_ = conn.SetDeadline(until) // shows in what follows
+		_ = conn.SetDeadline(until) // a failure shows in the next read or write
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/v1/cluster", http.NoBody)
@@ -82,7 +82,7 @@ func clusterAddrsOverHTTP(ctx context.Context, conn net.Conn, addr string) (foun
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusServiceUnavailable {
-		return nil, false // it is starting
+		return nil, false // the node is starting
 	}
 	var cluster struct {
 		Nodes []struct {
@@ -98,22 +98,22 @@ func clusterAddrsOverHTTP(ctx context.Context, conn net.Conn, addr string) (foun
 	return found, true
 }
 
-// reachableAddrs returns the addresses whose port opens, in their order, and asks them all at
-// once: most of them are near. On a busy machine even a near one takes its time, so
-// the short limit of the others begins when the first has opened.
+// reachableAddrs dials all addresses in parallel and returns those that accept, in their original
+// order. On a busy machine even a local port can be slow, so the short timeout starts only when the
+// first has accepted.
 func reachableAddrs(ctx context.Context, addrs []string, dial func(ctx context.Context, network, addr string) (net.Conn, error)) []string {
 	return probeAll(ctx, len(addrs), func(ctx context.Context, i int) []string {
 		conn, err := dial(ctx, "tcp", addrs[i])
 		if err != nil {
 			return nil
 		}
-		_ = conn.Close() // it was only knocked at
+		_ = conn.Close() // only a probe
 		return addrs[i : i+1]
 	})
 }
 
-// probeAll asks n at the same time, knockRemote long, or knockLate from the first that
-// answers on, and returns their answers in order.
+// probeAll runs n probes in parallel and returns their results in order. It waits for probeTimeout,
+// or for probeGrace after the first success.
 func probeAll(ctx context.Context, n int, ask func(ctx context.Context, i int) []string) []string {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -132,8 +132,8 @@ func probeAll(ctx context.Context, n int, ask func(ctx context.Context, i int) [
 	return slices.Concat(answers...)
 }
 
-// inParallel calls do for 0 to n-1 at the same time, and done, one call after the other,
-// as each ends. It returns once all have.
+// inParallel calls do for 0 to n-1 in parallel. As each call ends, it calls done on the caller's
+// goroutine. It returns when all have ended.
 func inParallel(ctx context.Context, n int, do func(ctx context.Context, i int), done func(i int)) {
 	ended := make(chan int)
 	for i := range n {

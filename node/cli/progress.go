@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// progressPrinter says how far a command is that runs for long, at most every progressEvery.
+// progressPrinter prints a long-running command's progress, at most once per progressInterval.
 type progressPrinter struct {
 	stderr  io.Writer
-	command string // of the command
+	command string // for messages
 	last    time.Time
 }
 
@@ -24,5 +24,5 @@ func (p *progressPrinter) printf(format string, args ...any) {
 	}
 }
 
-// progressInterval is how often a mirror says how far it is, if that changed.
+// progressInterval is the minimum time between two lines of progress.
 const progressInterval = 10 * time.Second

@@ -24,10 +24,11 @@ func proxyOf(addr string) *url.URL {
 	return proxy
 }
 
-// grpcProxy has HTTP requests to a node take the way of the gRPC calls, instead of that of HTTP_PROXY.
+// grpcProxy makes HTTP requests to a node use the same proxy as gRPC, instead of HTTP_PROXY.
 func grpcProxy(r *http.Request) (*url.URL, error) { return proxyOf(r.URL.Host), nil }
 
-// proxyHint says that a proxy stands between a command and the nodes that it can't reach, and how to do without; "" if none does.
+// proxyHint names the proxy through which unreachable nodes were dialed, and how to bypass it. It
+// returns "" without a proxy.
 func proxyHint(addrs ...string) string {
 	for _, addr := range addrs {
 		if proxy := proxyOf(addr); proxy != nil {
@@ -38,7 +39,8 @@ func proxyHint(addrs ...string) string {
 	return ""
 }
 
-// dialNode opens a connection to a node in the way that gRPC does. It has the signature of net.Dialer's DialContext.
+// dialNode connects to a node as gRPC does, through a proxy if there is one. It has the signature
+// of net.Dialer.DialContext.
 func dialNode(ctx context.Context, network, addr string) (net.Conn, error) {
 	proxy := proxyOf(addr)
 	if proxy == nil {
@@ -48,7 +50,7 @@ func dialNode(ctx context.Context, network, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) }) // shows in what follows
+	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) }) // a failure shows in the next read or write
 	in, err := tunnel(conn, proxy, addr)
 	if !stop() {
 		err = errors.Join(ctx.Err(), err)
@@ -59,7 +61,7 @@ func dialNode(ctx context.Context, network, addr string) (net.Conn, error) {
 	return tunneledConn{conn, in}, nil
 }
 
-// tunnel has a proxy connect to addr, and returns the reader of what comes from there.
+// tunnel asks a proxy to connect to addr, and returns the reader for the tunneled data.
 func tunnel(conn net.Conn, proxy *url.URL, addr string) (io.Reader, error) {
 	req := &http.Request{Method: http.MethodConnect, URL: &url.URL{Host: addr}, Host: addr, Header: http.Header{}}
 	if proxy.User != nil {
@@ -74,14 +76,15 @@ func tunnel(conn net.Conn, proxy *url.URL, addr string) (io.Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = resp.Body.Close() // the answer to CONNECT has none
+	_ = resp.Body.Close() // the response to CONNECT has no body
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("the proxy %s answers %s", proxy.Redacted(), resp.Status)
 	}
 	return in, nil
 }
 
-// tunneledConn is a connection through a proxy, whose first bytes may have come with the proxy's answer.
+// tunneledConn is a connection through a proxy. Its first bytes may already be buffered with the
+// proxy's response.
 type tunneledConn struct {
 	net.Conn
 	in io.Reader

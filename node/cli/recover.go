@@ -12,9 +12,8 @@ import (
 	"github.com/waystation/waystation/node/backup"
 )
 
-// runRecover has a cluster go on whose majority is gone for good. It needs no
-// node, and none may run on the folders. Without --accept-loss it says what it
-// would do, and that is a no.
+// runRecover continues a cluster that has permanently lost its majority. It works on data folders,
+// on which no node may be running. Without --accept-loss it only prints its plan and fails.
 func runRecover(_ context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("recover")
 	data := fs.String("data-dir", "", "data folder `DIR` of the node that will continue")

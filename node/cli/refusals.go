@@ -10,20 +10,22 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// refusalNoticeDelay is how long packets must have been refused before that is said: a change of leaders takes less.
+// refusalNoticeDelay is how long packets must be refused before the user is told. A change of
+// leader takes less.
 const refusalNoticeDelay = 2 * time.Second
 
-// refusalNotifier says why a command that sends packets waits: the relay refuses them for now.
+// refusalNotifier tells the user that a command is waiting because the relay refuses its packets
+// for now.
 type refusalNotifier struct {
 	stderr  io.Writer
-	command string // of the command
+	command string // for messages
 
 	mu          sync.Mutex
-	since, last time.Time // of refusals that follow each other
+	since, last time.Time // first and last of the current series of refusals
 	reported    bool
 }
 
-// option has a client tell of refusals.
+// option returns the client option that reports refusals to r.
 func (r *refusalNotifier) option() client.Option {
 	return client.WithObserver(client.Observer{OnRefused: r.onRefused})
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// remainingWork is what a group still has to settle, as the nodes' metrics say.
+// remainingWork is what a group still has to settle, according to the nodes' metrics.
 type remainingWork struct {
-	packets  int // packets in all
-	runnable int // repositories that are worked on, or will be without anybody's help
-	// nextReady is when the first of the repositories that wait for a time can be worked on; zero where none waits for one.
+	packets  int
+	runnable int // repositories that are leased, or will be without an operator's action
+	// nextReady is when the first delayed repository becomes ready; zero if none is delayed.
 	nextReady time.Time
 }
 
@@ -27,10 +27,12 @@ func (r *remainingWork) add(x remainingWork) {
 	}
 }
 
-// minNoticedDelay is how long packets must have to wait for their time to be spoken of: a back-off after a failure is shorter.
+// minNoticedDelay is the shortest delay that is worth a notice. The first back-offs after a failure
+// are shorter.
 const minNoticedDelay = 10 * time.Second
 
-// delayNotice says how many packets wait where some wait for a time that is not near; "" where none does.
+// delayNotice describes the waiting packets if the next delayed one is at least minNoticedDelay
+// away. Otherwise it returns "".
 func (r *remainingWork) delayNotice(now time.Time) string {
 	if r.nextReady.Sub(now) < minNoticedDelay {
 		return ""
@@ -38,7 +40,8 @@ func (r *remainingWork) delayNotice(now time.Time) string {
 	return fmt.Sprintf("%d wait, some for a delivery time or a back-off: the first until %s", r.packets, r.nextReady.Local().Format(time.DateTime))
 }
 
-// remainingOnNode asks a node's metrics what a group has left in the partitions that it leads.
+// remainingOnNode reads a group's remaining work in the partitions that a node leads from that
+// node's metrics.
 func remainingOnNode(ctx context.Context, addr, group string) (l remainingWork, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/metrics", http.NoBody)
 	if err != nil {
@@ -77,7 +80,7 @@ func remainingOnNode(ctx context.Context, addr, group string) (l remainingWork, 
 	return l, lines.Err()
 }
 
-// remainingInCluster asks all nodes of a cluster what a group has left.
+// remainingInCluster sums a group's remaining work over all nodes that are not down.
 func remainingInCluster(ctx context.Context, c *client.Client, group string) (sum remainingWork, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

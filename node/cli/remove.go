@@ -31,7 +31,7 @@ func runRemove(ctx context.Context, s Streams, args []string) error {
 	return err
 }
 
-// checkDrained is why a node is not removed unless that is meant: it runs and holds partitions.
+// checkDrained refuses to remove a node that is running and still holds partitions.
 func checkDrained(ctx context.Context, n *nodeConn, name string) error {
 	resp, err := call(ctx, n, n.DescribeCluster, &waystationv1.DescribeClusterRequest{})
 	if err != nil {
@@ -39,7 +39,7 @@ func checkDrained(ctx context.Context, n *nodeConn, name string) error {
 	}
 	x := findNode(resp, name)
 	if x == nil || len(resp.GetNodes()) == 1 || x.GetState() != "up" || partitionsOn(resp, x) == 0 {
-		return nil // what else there is to say, the cluster does
+		return nil // the cluster checks everything else
 	}
 	err = fmt.Errorf("%s is running and holds %d partitions: `drain %s` first, or give --yes", x.GetName(), partitionsOn(resp, x), x.GetName())
 	if what := voterLossWarning(resp, x); what != "" {

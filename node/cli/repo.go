@@ -66,8 +66,8 @@ func printRepo(w io.Writer, resp *waystationv1.GetRepositoryResponse) error {
 	})
 }
 
-// laneStatusLine says why a group's packets move or wait, since when, and which command helps. It may be empty for the answer
-// of an older node.
+// laneStatusLine says why a group's packets are moving or waiting, since when, and which command
+// helps. It may be empty if the response came from an older node.
 func laneStatusLine(repo string, g *waystationv1.GroupCursor) string {
 	s := g.GetStatus()
 	if s == nil {
@@ -90,7 +90,7 @@ func laneStatusLine(repo string, g *waystationv1.GroupCursor) string {
 	return printable(line)
 }
 
-// cappedCount is a count, with a plus if counting stopped early.
+// cappedCount formats a count, with a plus if counting stopped early.
 func cappedCount(n uint64, capped bool) string {
 	if capped {
 		return strconv.FormatUint(n, 10) + "+"

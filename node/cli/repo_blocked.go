@@ -8,13 +8,13 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// blockedLaneLine says what a repository waits for where its group's order policy is block.
+// blockedLaneLine describes a repository that a dead letter blocks under the order policy block.
 func blockedLaneLine(repo, group string, seq uint64) string {
 	name := fmt.Sprintf("--group %s --repo %s --sequence %d", shellWord(group), shellWord(repo), seq)
 	return fmt.Sprintf("%s: packets wait behind dead letter %d (--order-policy block), until `dead redrive %s` or `dead discard %s`", printable(group), seq, name, name)
 }
 
-// unpark has a repository take packets again whose actor was stopped.
+// unpark makes a repository whose actor was stopped accept packets again.
 func unpark(ctx context.Context, s Streams, n *nodeConn, repo, output string) error {
 	resp, err := call(ctx, n, n.UnparkRepository, &waystationv1.UnparkRepositoryRequest{RepoId: repo})
 	if err != nil {
@@ -40,8 +40,8 @@ func unpark(ctx context.Context, s Streams, n *nodeConn, repo, output string) er
 	return nil
 }
 
-// printParkedGroups names the groups that have packets of a repository as dead letters because their order policy is park: who
-// wants these back may have tried --unpark.
+// printParkedGroups names the groups whose order policy park has turned a repository's packets into
+// dead letters. A user who wants those back may have tried --unpark by mistake.
 func printParkedGroups(ctx context.Context, s Streams, n *nodeConn, repo string) error {
 	groups, err := call(ctx, n, n.ListGroups, &waystationv1.ListGroupsRequest{})
 	if err != nil {

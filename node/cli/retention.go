@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/node/backup"
 )
 
-// checkRetention refuses a --retention that a node would not take.
+// checkRetention refuses a --retention that a node would not accept.
 func checkRetention(fs *pflag.FlagSet, retention time.Duration) error {
 	if fs.Changed("retention") && (retention < time.Minute || retention > 3650*24*time.Hour) {
 		return usagef("%s: --retention %v: want 1m to 3650d", fs.Name(), retention)
@@ -18,8 +18,8 @@ func checkRetention(fs *pflag.FlagSet, retention time.Duration) error {
 	return nil
 }
 
-// warnOverdue says what is given up once a node runs on the data folder that a command made, while that can still be prevented
-// by doing it again.
+// warnOverdue warns of the packets and dead letters that will expire as soon as a node starts on
+// the new data folder, while repeating the command can still prevent that.
 func warnOverdue(w io.Writer, command, again string, o *backup.Overdue) {
 	if o.Packets > 0 {
 		fmt.Fprintf(w, "waystation: %s: WARNING: %d packets are older than the cluster's retention of %v: as soon as the node starts, they become dead letters (reason retention)\n",

@@ -17,16 +17,16 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// sendTimeout is how long a packet is tried for: a script should get to know.
+// sendTimeout is how long a packet is retried. It is finite so that a script learns of a failure.
 const sendTimeout = 30 * time.Second
 
-// fileInputs are the packets of a command line: each has a file's content.
+// fileInputs yields one packet for each named file.
 func fileInputs(packet client.Packet, s Streams, names []string) iter.Seq[packetInput] {
 	return func(yield func(packetInput) bool) {
 		for _, name := range names {
 			load := func() (client.Packet, error) {
 				content, err := readContent(s.In, name)
-				if name == "-" && err == nil && len(content) == 0 { // the command before a pipe may have failed
+				if name == "-" && err == nil && len(content) == 0 { // the command before the pipe may have failed
 					fmt.Fprintln(s.Err, "waystation: standard input was empty: the packet has no content")
 				}
 				p := packet
@@ -141,12 +141,12 @@ func indexFold(name string, names ...string) (uint8, bool) {
 	return 0, false
 }
 
-// maxReadBytes is what is read of a file: beyond the limit of any node, so that
-// the node refuses what is too large, in its words.
+// maxReadBytes limits how much of a file is read. It exceeds every node's limit, so that the node
+// refuses oversized content with its own message.
 const maxReadBytes = 8<<20 + 1
 
-// checkFiles looks at all files before the first is sent, so that a slip in one name does
-// not leave half of them sent. What is no regular file, such as a pipe, can be read once.
+// checkFiles checks all files before the first is sent, so that one wrong name does not leave half
+// of them sent. It skips pipes and other special files, which can be read only once.
 func checkFiles(names []string, encoding uint8) error {
 	var wrong errorList
 	for _, name := range names {

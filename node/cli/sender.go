@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// maxUnacknowledged is how many packets are on their way while the first's receipt is awaited.
+// maxUnacknowledged is how many packets may be in flight behind the oldest one without a receipt.
 const maxUnacknowledged = 64
 
 // sender sends packets in order and prints their receipts.
@@ -24,26 +24,25 @@ type sender struct {
 	stderr io.Writer
 }
 
-// packetInput is one packet to be sent, and what it is called until it has a receipt.
+// packetInput is one packet to send, with the name that error messages use for it.
 type packetInput struct {
 	name string
 	load func() (client.Packet, error)
 }
 
-// sendResult is what became of one packet.
+// sendResult is one packet's receipt or error.
 type sendResult struct {
 	name    string
 	receipt client.Receipt
 	err     error
 }
 
-// run sends the packets in order, several on their way at a time, and prints their
-// receipts in the same order. After the first that is not accepted it sends no more, and
-// still prints the receipts of those that were on their way.
+// run sends the packets in order, several at a time, and prints their receipts in the same order.
+// After the first failure it sends no more, but still prints the results of the packets in flight.
 func (s *sender) run(ctx context.Context, items iter.Seq[packetInput]) error {
 	queue := make(chan chan sendResult, maxUnacknowledged)
 	var refused atomic.Bool
-	var next string // the first that was not sent, and how many
+	var next string // name of the first packet that was not sent
 	unsent := 0
 	var canceled error // read once the queue is closed
 	go func() {
@@ -86,7 +85,7 @@ func (s *sender) run(ctx context.Context, items iter.Seq[packetInput]) error {
 	return failed.err()
 }
 
-// send loads one packet and hands it to the client; done gets its answer.
+// send loads one packet and passes it to the client. done receives the result.
 func (s *sender) send(ctx context.Context, it packetInput, done chan sendResult) {
 	p, err := it.load()
 	if err != nil {
@@ -138,10 +137,10 @@ func sendFailure(a sendResult) error {
 	return err
 }
 
-// errorList are said a line each.
+// errorList is printed with one error per line.
 type errorList []error
 
-// err is one error of all, which says that no node could be reached if the first does.
+// err joins the errors. The result is an unreachableError if the first error is one.
 func (l errorList) err() error {
 	if len(l) == 0 {
 		return nil

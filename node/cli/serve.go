@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// runServe runs a node until a signal comes or it cannot go on.
+// runServe runs a node until it receives a signal or fails.
 func runServe(ctx context.Context, s Streams, args []string) error {
 	cfg, err := config.Load(args, s.Getenv)
 	if errors.Is(err, pflag.ErrHelp) {
@@ -32,15 +32,15 @@ func runServe(ctx context.Context, s Streams, args []string) error {
 	typos := misspeltVariables(s, config.Variables()...)
 	if err != nil {
 		text := err.Error()
-		for _, typo := range typos { // which may be why
+		for _, typo := range typos { // a typo may be the cause
 			text += "\n" + typo.String()
 		}
 		return usagef("%s", text)
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	// The first signal drains; after it the default is back, so that a second ends
-	// the process at once.
+	// The first signal drains the node. It also restores the default handling, so that a second
+	// signal ends the process at once.
 	context.AfterFunc(ctx, stop)
 	logger := newLogger(&cfg, s)
 	for _, typo := range typos {
@@ -57,8 +57,9 @@ func runServe(ctx context.Context, s Streams, args []string) error {
 	return err
 }
 
-// misspeltVariables names the variables that are probably meant as one of those named. That is no error: others set variables that
-// begin with WAYSTATION_, too.
+// misspeltVariables returns the environment variables that look like misspellings of the given
+// ones. They are not an error, because other software also sets variables that begin with
+// WAYSTATION_.
 func misspeltVariables(s Streams, variables ...string) []config.Typo {
 	if s.Environ == nil {
 		return nil
@@ -68,7 +69,7 @@ func misspeltVariables(s Streams, variables ...string) []config.Typo {
 
 func newLogger(cfg *config.Config, s Streams) *slog.Logger {
 	var level slog.Level
-	_ = level.UnmarshalText([]byte(cfg.LogLevel)) // Validate knows the four that there are
+	_ = level.UnmarshalText([]byte(cfg.LogLevel)) // Validate has checked the level
 	opts := &slog.HandlerOptions{Level: level}
 	if cfg.LogFormat == "json" {
 		return slog.New(slog.NewJSONHandler(s.Err, opts))

@@ -13,7 +13,8 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// runStatus shows the cluster; the answer is no when a partition has no leader.
+// runStatus shows the cluster. It fails if a partition has no leader, or fewer copies than
+// --copies.
 func runStatus(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("status")
 	addr := addrFlag(fs)
@@ -43,8 +44,8 @@ func runStatus(ctx context.Context, s Streams, args []string) error {
 	return err
 }
 
-// describeUntil asks again, perhaps another node, until the cluster is as wanted or
-// wait is over; then it gives what it heard last.
+// describeUntil polls, possibly at different nodes, until want accepts the cluster's state or wait
+// has passed. It returns the last result.
 func describeUntil(ctx context.Context, s Streams, fs *pflag.FlagSet, addr string, wait time.Duration,
 	want func(*waystationv1.DescribeClusterResponse) bool,
 ) (*waystationv1.DescribeClusterResponse, error) {
@@ -57,7 +58,7 @@ func describeUntil(ctx context.Context, s Streams, fs *pflag.FlagSet, addr strin
 		if _, usage := errors.AsType[*usageError](err); usage || err == nil && want(resp) {
 			return resp, err
 		}
-		select { // first, as the tick may have come meanwhile, too
+		select { // check the deadline first, because the tick may be ready too
 		case <-over.C:
 			return resp, err
 		default:
@@ -72,8 +73,7 @@ func describeUntil(ctx context.Context, s Streams, fs *pflag.FlagSet, addr strin
 	}
 }
 
-// describeCluster asks a node for its picture of the cluster, for a command without
-// arguments.
+// describeCluster fetches a node's view of the cluster, for a command that takes no arguments.
 func describeCluster(ctx context.Context, s Streams, fs *pflag.FlagSet, addr string) (*waystationv1.DescribeClusterResponse, error) {
 	if fs.NArg() > 0 {
 		return nil, usagef("%s: unknown argument %q", fs.Name(), fs.Arg(0))
@@ -95,7 +95,7 @@ func countLeaderless(r *waystationv1.DescribeClusterResponse) (n int) {
 	return n
 }
 
-// minDurableCopies are the durable copies of the partition that has the fewest.
+// minDurableCopies returns the lowest number of durable copies of any partition.
 func minDurableCopies(r *waystationv1.DescribeClusterResponse) uint32 {
 	if len(r.GetPartitions()) == 0 {
 		return 0
@@ -107,7 +107,7 @@ func minDurableCopies(r *waystationv1.DescribeClusterResponse) uint32 {
 	return least
 }
 
-// slowCommand is from when on status names a partition that one command kept busy.
+// slowCommand is the duration of a single command from which status reports its partition as busy.
 const slowCommand = 250 * time.Millisecond
 
 func printStatus(w io.Writer, r *waystationv1.DescribeClusterResponse) error {

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// tailPollInterval is how often tail -f looks for more.
+// tailPollInterval is how often tail -f polls for new packets.
 const tailPollInterval = 500 * time.Millisecond
 
 type tailer struct {
@@ -48,7 +48,7 @@ func runTail(ctx context.Context, s Streams, args []string) error {
 	t.repo, t.output = repo, *output
 	err = t.run(ctx, s.Out)
 	if t.follow && ctx.Err() != nil {
-		return nil // interrupted, perhaps during a call
+		return nil // interrupted, possibly during a call
 	}
 	return err
 }
@@ -58,7 +58,7 @@ func (t *tailer) run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	shown, current := false, false // current: all that was there at the beginning is shown
+	shown, current := false, false // current: all packets that existed at the start were shown
 	for {
 		page, err := t.readPage(ctx, next, 100)
 		if err != nil {
@@ -93,7 +93,8 @@ func (t *tailer) run(ctx context.Context, out io.Writer) error {
 	}
 }
 
-// reportMissed says how many new packets can't be shown: those that every group settles within pollEvery are gone by then.
+// reportMissed prints how many new packets cannot be shown, because every group settled them
+// between two polls.
 func (t *tailer) reportMissed(next uint64, page *waystationv1.ReadPacketsResponse) {
 	first, n := next, uint64(0)
 	for _, p := range page.GetPackets() {
@@ -103,7 +104,7 @@ func (t *tailer) reportMissed(next uint64, page *waystationv1.ReadPacketsRespons
 	if head := page.GetHead(); len(page.GetPackets()) == 0 && head >= next {
 		n += head + 1 - next
 	}
-	if n > 0 && n < repository.Jump/2 { // else the cluster was recovered, and goes on with far higher numbers
+	if n > 0 && n < repository.Jump/2 { // a larger gap means that the cluster was recovered, which skips sequence numbers
 		fmt.Fprintf(t.stderr, "waystation: tail: from number %d on %d new packets are not shown: every group has settled them already\n", first, n)
 	}
 }
@@ -113,12 +114,12 @@ func (t *tailer) readPage(ctx context.Context, from, limit uint64) (*waystationv
 	return callWithFailover(ctx, t.node, waystationv1.WaystationClient.ReadPackets, req, callTimeout)
 }
 
-// maxPagePackets is how many packets one answer may have.
+// maxPagePackets is the most packets that one response may have.
 const maxPagePackets = 1000
 
-// firstSequence finds the number of the firstSequence packet to show. Numbers have gaps: packets that every group has settled are no
-// longer kept, and a recovered cluster continues with far higher numbers. So it searches for the largest number from which
-// on enough packets are kept.
+// firstSequence returns the sequence of the first packet to show. Sequences have gaps: packets that
+// every group has settled are deleted, and a recovered cluster continues with far higher numbers.
+// It therefore does a binary search for the highest sequence from which enough packets are stored.
 func (t *tailer) firstSequence(ctx context.Context) (uint64, error) {
 	if t.from > 0 {
 		return t.from, nil
@@ -135,7 +136,7 @@ func (t *tailer) firstSequence(ctx context.Context) (uint64, error) {
 	if head < t.lines || head-t.lines < low {
 		return low, nil
 	}
-	high := head - t.lines + 2 // too few numbers are left from there on
+	high := head - t.lines + 2 // from here on, too few sequences remain
 	for at := high - 1; high-low > 1; at = low + (high-low)/2 {
 		enough, err := t.hasEnoughFrom(ctx, at)
 		if err != nil {
@@ -150,7 +151,7 @@ func (t *tailer) firstSequence(ctx context.Context) (uint64, error) {
 	return low, nil
 }
 
-// hasEnoughFrom says whether as many packets as are to be shown are kept from a number on.
+// hasEnoughFrom reports whether at least t.lines packets are stored from a sequence on.
 func (t *tailer) hasEnoughFrom(ctx context.Context, from uint64) (bool, error) {
 	for want := t.lines; want > 0; {
 		page, err := t.readPage(ctx, from, want)

@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// usage is the text of --help.
+// usage returns the text of --help.
 func usage() string {
 	var b strings.Builder
 	b.WriteString("Waystation relays code packets: durable, ordered per repository, and deduplicated.\n\n")
@@ -31,8 +31,8 @@ func usage() string {
 	return b.String()
 }
 
-// usageLine is the command's in the usage text, or two lines where its arguments are long. A family is shown with the names of
-// its commands.
+// usageLine returns the command's line in the usage text, or two lines if its arguments are long. A
+// command with subcommands lists their names.
 func (c *command) usageLine() string {
 	const width = 28
 	args := c.args

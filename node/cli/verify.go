@@ -9,7 +9,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// runVerify has all replicas compared, and says which one is not as the others.
+// runVerify makes the cluster compare all replicas, and prints those that differ.
 func runVerify(ctx context.Context, s Streams, args []string) error {
 	fs, output := newFlagSet("verify")
 	addr := addrFlag(fs)
@@ -48,7 +48,8 @@ func runVerify(ctx context.Context, s Streams, args []string) error {
 	return nil
 }
 
-// printVerified prints what is wrong, and the sum of what is not.
+// printVerified prints each problem, or totals if there is none. It reports whether all replicas
+// agree.
 func printVerified(w io.Writer, r *waystationv1.VerifyClusterResponse) bool {
 	replicas, partitions, bad := 0, 0, 0
 	var records, payloads uint64

@@ -17,13 +17,15 @@ import (
 )
 
 const (
-	// exitDead is sysexits' EX_DATAERR: the packet can never be worked off.
+	// exitDead is EX_DATAERR of sysexits: the command says that the packet can never be processed.
 	exitDead = 65
-	// emptyExitDelay is how long nothing must come before --exit-when-empty ends.
+	// emptyExitDelay is how long no packet must arrive before --exit-when-empty exits.
 	emptyExitDelay = time.Second
-	// killAfter is how long a command whose lease is lost may take to end, and output may come after a command's end.
+	// killAfter is how long a canceled command may take to exit, and how long its output may stay
+	// open after it has exited.
 	killAfter = 5 * time.Second
-	// maxErrorBytes is what is kept of a command's standard error: the node's limit.
+	// maxErrorBytes is how much of a command's standard error is kept. It is the node's limit for
+	// an error text.
 	maxErrorBytes = 4 << 10
 )
 
@@ -100,7 +102,7 @@ func (o *workOptions) clientOptions() []client.WorkOption {
 	return opts
 }
 
-// work works until ctx ends, or as --max and --exit-when-empty say.
+// work handles packets until ctx ends, or until --max or --exit-when-empty applies.
 func (o *workOptions) work(ctx context.Context, stderr io.Writer, c *client.Client, h client.Handler, more ...client.WorkOption) error {
 	if !o.existingGroup {
 		warnNewGroup(ctx, stderr, c, o.group)
@@ -121,8 +123,7 @@ func (o *workOptions) work(ctx context.Context, stderr io.Writer, c *client.Clie
 	return r.exitError()
 }
 
-// observer says why packets fail, when the worker takes no packets for a while, or gives them to the
-// fallback, and when it is as before.
+// observer prints why packets fail, and when the circuit breaker opens and closes.
 func (o *workOptions) observer(stderr io.Writer) client.Observer {
 	away, back := "takes no packets", "takes packets again"
 	if o.forward.config.Fallback != "" {

@@ -21,17 +21,18 @@ type commandRunner struct {
 	streams    Streams
 	group      string
 	argv       []string
-	stopping   context.Context // Work's own: has ended once the worker is told to end
-	kill       context.Context // ends the commands that run
+	stopping   context.Context // the context of Work: ends when the worker is told to stop
+	kill       context.Context // ends when the running commands must be stopped
 	stopWorker context.CancelCauseFunc
-	waitDelay  time.Duration // how long a command may take to end, and what it left behind to close its output
+	waitDelay  time.Duration // see killAfter
 
 	keepOutput bool
 }
 
-// handle runs the command on one packet. How it ended is the settlement: 0 done,
-// 65 dead, anything else again. A command that cannot be started ends the worker, and
-// one that fails while the worker ends may have been interrupted: both charge no attempt.
+// handle runs the command on one packet. The exit code decides the settlement: 0 is done, 65 is
+// dead, and any other is a retry. Two failures count no attempt: a command that cannot be started,
+// which stops the worker, and a command that fails during the worker's shutdown and so may have
+// been interrupted.
 func (r *commandRunner) handle(ctx context.Context, d *client.Delivery) error {
 	env, err := r.environment(d)
 	if err != nil {
@@ -54,12 +55,12 @@ func (r *commandRunner) handle(ctx context.Context, d *client.Delivery) error {
 		return cmd
 	})
 	if ctx.Err() != nil {
-		killGroup(cmd) // what the command started may go on without it
+		killGroup(cmd) // the command's children may have survived it
 	}
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, exec.ErrWaitDelay): // it ended with 0, and left a process behind that has its standard error open
+	case errors.Is(err, exec.ErrWaitDelay): // it exited with 0, but a child still has its standard error open
 		return nil
 	case cmd.Process == nil && failsForEveryPacket(err):
 		err = &startError{r.argv[0], err}
@@ -78,8 +79,9 @@ func (r *commandRunner) handle(ctx context.Context, d *client.Delivery) error {
 	return err
 }
 
-// interrupted says whether a command that failed may have been interrupted because the worker ends. A service manager
-// or a terminal can signal both at once, and the command may end before the worker's signal has arrived.
+// interrupted reports whether the worker's shutdown may have caused a command's failure. A service
+// manager or a terminal can signal both processes at once, and the command may exit before the
+// worker's own signal arrives.
 func (r *commandRunner) interrupted(exit *exec.ExitError) bool {
 	if r.stopping.Err() == nil && signaled(exit) {
 		timer := time.NewTimer(signalGrace)
@@ -92,17 +94,16 @@ func (r *commandRunner) interrupted(exit *exec.ExitError) bool {
 	return r.stopping.Err() != nil
 }
 
-// interruptedError says that a command did not fail because of its packet. To the client it is a canceled call, which is
-// not settled while the worker ends.
+// interruptedError reports a command's failure that its packet did not cause. It wraps
+// context.Canceled, so the client does not settle the packet as failed while the worker stops.
 type interruptedError struct{ err error }
 
 func (e *interruptedError) Error() string { return e.err.Error() }
 
 func (e *interruptedError) Unwrap() []error { return []error{e.err, context.Canceled} }
 
-// environment is this process's, and what a packet says. A publisher chooses
-// names and values of metadata: they get a prefix of their own, so that none can
-// be PATH or LD_PRELOAD.
+// environment returns this process's environment plus the packet's variables. The publisher chooses
+// the metadata's names and values, so they get their own prefix and cannot set PATH or LD_PRELOAD.
 func (r *commandRunner) environment(d *client.Delivery) ([]string, error) {
 	if strings.ContainsRune(d.RepoID+d.PacketID, 0) {
 		return nil, errors.New("repository or packet id has a zero byte, which no environment can carry")
@@ -113,7 +114,7 @@ func (r *commandRunner) environment(d *client.Delivery) ([]string, error) {
 	}
 	env := make([]string, 0, 64)
 	for _, v := range os.Environ() {
-		if !strings.HasPrefix(v, metaVariablePrefix) { // not those of a packet around us
+		if !strings.HasPrefix(v, metaVariablePrefix) { // do not inherit the metadata of an outer worker's packet
 			env = append(env, v)
 		}
 	}
@@ -137,9 +138,11 @@ func (r *commandRunner) environment(d *client.Delivery) ([]string, error) {
 
 const metaVariablePrefix = "WAYSTATION_META_"
 
-// metaVariables are the metadata whose names are of letters, digits and _ alone once they are in upper case, and -, . and : are _:
-// header:x-github-event is WAYSTATION_META_HEADER_X_GITHUB_EVENT. Where two become one, the name counts that needs the least
-// change, and of two that differ in case the first in byte order: upper case before lower case.
+// metaVariables converts metadata to environment variables. A name is put in upper case, with _ for
+// each of - . and :, so that header:x-github-event becomes WAYSTATION_META_HEADER_X_GITHUB_EVENT.
+// Names with characters other than letters, digits and _ after that are skipped. If two names
+// collide, a name that needs no replacement wins, and then the first in byte order (upper case
+// before lower case).
 func metaVariables(metadata map[string]string) map[string]string {
 	out := make(map[string]string)
 	names := slices.Sorted(maps.Keys(metadata))

@@ -11,22 +11,24 @@ import (
 )
 
 const (
-	// defaultDrainTimeout and killAfter together are the 30 s that Kubernetes gives a pod to end.
+	// defaultDrainTimeout plus killAfter is the 30 s that Kubernetes gives a pod to stop.
 	defaultDrainTimeout = 25 * time.Second
-	// signalDebounce is how soon after a signal another one is the same: `npm run` and some service managers send it twice.
+	// signalDebounce is the time within which a second signal counts as the first: `npm run` and
+	// some service managers send it twice.
 	signalDebounce = 500 * time.Millisecond
-	// signalGrace is how long the worker's own signal may take to arrive after the one that ended its command.
+	// signalGrace is how long the worker's own signal may arrive after the one that ended its
+	// command.
 	signalGrace = time.Second
 )
 
-// drainNotice is what the first signal is answered with.
+// drainNotice returns the message for the first signal.
 func (o *workOptions) drainNotice() string {
 	return fmt.Sprintf("draining: running packets have %v to finish (--drain-timeout); another signal stops them now", o.drainTimeout)
 }
 
-// drainThenKill ends drain at the first signal, so that what runs is finished, and
-// kill at the second, which ends the commands too: they are in process groups of
-// their own, and would else go on without a lease. A third signal has its default.
+// drainThenKill returns two contexts. drain ends at the first signal, which lets running packets
+// finish. kill ends at the second and stops the commands too; they are in their own process groups
+// and would otherwise keep running without a lease. A third signal gets the default handling.
 func drainThenKill(ctx context.Context, stderr io.Writer, draining string) (drain, kill context.Context, stop func()) {
 	drain, endDrain := context.WithCancel(ctx)
 	kill, endKill := context.WithCancel(ctx)

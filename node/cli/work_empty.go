@@ -11,34 +11,36 @@ import (
 )
 
 const (
-	// emptyPollInterval is how often the nodes are asked for what a group has left, once its
-	// worker has nothing to do; leadersEvery how often whether they can say it.
+	// emptyPollInterval is how often an idle worker asks the nodes for its group's remaining work.
+	// leaderPollInterval is how often a busy worker checks that all partitions have leaders.
 	emptyPollInterval  = emptyExitDelay / 4
 	leaderPollInterval = 5 * time.Second
-	// maxMetricsFailures is how often in a row a node may not say it before it is left out.
+	// maxMetricsFailures is how many consecutive reads of metrics may fail before the failing nodes
+	// are ignored.
 	maxMetricsFailures = 5
 )
 
-// emptyWatcher is what a group has left while its worker has nothing to do: packets that wait
-// for the end of a back-off, or are with other workers. Only the nodes know.
+// emptyWatcher decides when --exit-when-empty may exit. An idle worker is not enough: packets may
+// be in a back-off or leased to other workers, and only the nodes know that.
 type emptyWatcher struct {
 	client *client.Client
 	group  string
 	stderr io.Writer
 
 	mu             sync.Mutex
-	workerIdle     bool      // the worker has nothing to do
-	emptyAt        time.Time // when a look began that found nothing to come
-	blockedPackets int       // packets that it found and that nothing brings
-	exitAllowed    bool      // the worker was told so
+	workerIdle     bool      // emptySince was called since the last poll
+	emptyAt        time.Time // start of the latest poll that found no runnable repository
+	blockedPackets int       // packets that remained in that poll
+	exitAllowed    bool      // the latest result of emptySince
 
-	// Of the goroutine that looks.
-	metricsFailures int  // nodes in a row that did not say what they have
-	outageReported  bool // that nothing can be worked on
-	delayReported   bool // said that packets wait for a time
+	// Used only by the polling goroutine.
+	metricsFailures int  // consecutive failures
+	outageReported  bool // the lack of a leader was printed
+	delayReported   bool // the notice about delayed packets was printed
 }
 
-// emptySince says whether nothing has been left at some time after since.
+// emptySince reports whether a poll that began after since found no runnable work. The client calls
+// it while the worker is idle.
 func (w *emptyWatcher) emptySince(since time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -47,7 +49,7 @@ func (w *emptyWatcher) emptySince(since time.Time) bool {
 	return w.exitAllowed
 }
 
-// exitError is no where packets are left that no waiting brings.
+// exitError returns an error if the worker exited although blocked packets remain. w may be nil.
 func (w *emptyWatcher) exitError() error {
 	if w == nil {
 		return nil
@@ -61,7 +63,7 @@ func (w *emptyWatcher) exitError() error {
 		printable(w.group), w.blockedPackets, printable(w.group))
 }
 
-// start looks until stop is called.
+// start polls in the background until stop is called.
 func (w *emptyWatcher) start(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
@@ -89,8 +91,8 @@ func (w *emptyWatcher) start(ctx context.Context) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-// poll asks the cluster whether it can say what is left and, if the worker wants to
-// know, what that is.
+// poll checks that all partitions have leaders. If asked is set, it also reads the group's
+// remaining work.
 func (w *emptyWatcher) poll(ctx context.Context, asked bool) {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -144,7 +146,6 @@ func (w *emptyWatcher) poll(ctx context.Context, asked bool) {
 	}
 }
 
-// partitionsWithoutLeader counts the partitions that have no leader.
 func partitionsWithoutLeader(info *client.ClusterInfo) (n int) {
 	if info == nil {
 		return 0

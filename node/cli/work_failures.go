@@ -10,19 +10,20 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// failureLogInterval is how often a line says that packets fail.
+// failureLogInterval is the minimum time between two lines about failed packets.
 const failureLogInterval = time.Second
 
-// failureReporter report why packets fail: each dead letter, and other failures once in failuresEvery.
+// failureReporter prints why packets fail: every dead letter, and other failures once per
+// failureLogInterval.
 type failureReporter struct {
 	stderr io.Writer
 
 	mu         sync.Mutex
 	lastReport time.Time
-	suppressed int // failures without a line since then
+	suppressed int // failures since lastReport that were not printed
 }
 
-// onWorked is the client's OnWorked.
+// onWorked is the client's OnWorked hook.
 func (f *failureReporter) onWorked(e client.WorkEvent) {
 	if e.Err == nil || e.Outcome == client.WorkDone || e.Outcome == client.WorkInterrupted {
 		return

@@ -15,12 +15,12 @@ import (
 	"github.com/waystation/waystation/node/forward"
 )
 
-// forwardOptions are the flags of work that hand packets to a service.
+// forwardOptions are the flags of work --forward, which posts packets to a service.
 type forwardOptions struct {
 	config     forward.Config
-	secretFile string // a file of keys
+	secretFile string
 	headers    []string
-	// exitWhenGone ends the worker once the service answers 410.
+	// exitWhenGone stops the worker once the service responds with 410.
 	exitWhenGone   bool
 	dependentFlags []string
 }
@@ -44,11 +44,12 @@ func (o *forwardOptions) flags(fs *pflag.FlagSet) {
 	fs.DurationVar(&p.Wait, add("connection-wait"), p.Wait, "let a request wait up to `DURATION` when all connections are busy")
 }
 
-// defaultForwardBreaker is --breaker's default for a service. A wrong address would else make a dead letter of each packet. It is more
-// than a group's usual attempts, so that one packet that fails alone does not stop its worker.
+// defaultForwardBreaker is the default of --breaker with --forward. Without a breaker, a wrong
+// address would turn every packet into a dead letter. It exceeds a group's default number of
+// attempts, so that a single failing packet does not open the breaker.
 const defaultForwardBreaker = 10
 
-// firstGivenFlag is a flag that was set though it means nothing without --forward.
+// firstGivenFlag returns the name of a given flag that requires --forward, or "".
 func (o *forwardOptions) firstGivenFlag(fs *pflag.FlagSet) string {
 	for _, name := range o.dependentFlags {
 		if fs.Changed(name) {
@@ -58,8 +59,8 @@ func (o *forwardOptions) firstGivenFlag(fs *pflag.FlagSet) string {
 	return ""
 }
 
-// run posts packets until the first signal. Requests that are under way then have
-// --drain-timeout to finish, or until the second signal.
+// run posts packets until the first signal. Requests in flight then have until --drain-timeout or
+// the second signal to finish.
 func (o *forwardOptions) run(ctx context.Context, s Streams, addr string, work *workOptions) error {
 	o.config.Group = work.group
 	if err := o.readKeys(); err != nil {
@@ -93,8 +94,8 @@ func (o *forwardOptions) run(ctx context.Context, s Streams, addr string, work *
 	return err
 }
 
-// stopWhenGone is a handler that ends the worker once the service wants no packets any more, if that is asked for. The packet
-// goes back, as the worker ends and not the packet is at fault.
+// stopWhenGone wraps h so that a 410 stops the worker, if --exit-when-gone is set. The packet goes
+// back to the relay, because it did not cause the failure.
 func (o *forwardOptions) stopWhenGone(end context.CancelCauseFunc, h client.Handler) client.Handler {
 	if !o.exitWhenGone {
 		return h
@@ -109,7 +110,7 @@ func (o *forwardOptions) stopWhenGone(end context.CancelCauseFunc, h client.Hand
 	}
 }
 
-// withCancelOn is a handler whose context ends with another one, too.
+// withCancelOn wraps h so that its context is also canceled when end ends.
 func withCancelOn(end context.Context, h client.Handler) client.Handler {
 	return func(ctx context.Context, d *client.Delivery) error {
 		ctx, cancel := context.WithCancel(ctx)
@@ -132,8 +133,8 @@ func (o *forwardOptions) readKeys() error {
 	return err
 }
 
-// readHeaders reads what --header was given: headers, and files with one a line, so that a secret is not in the list of
-// processes.
+// readHeaders parses the values of --header. A value of @FILE names a file with one header per
+// line, which keeps secrets out of the process list.
 func (o *forwardOptions) readHeaders() error {
 	o.config.Header = http.Header{}
 	for _, given := range o.headers {
@@ -151,7 +152,7 @@ func (o *forwardOptions) readHeaders() error {
 			}
 			name, value, ok := strings.Cut(line, ":")
 			if name = strings.TrimSpace(name); !ok || name == "" {
-				return errors.New("want a name and a value, such as 'Content-Type: application/json'") // not its text: it may be a secret
+				return errors.New("want a name and a value, such as 'Content-Type: application/json'") // do not quote the line: it may be a secret
 			}
 			o.config.Header.Add(name, strings.TrimSpace(value))
 		}

@@ -11,14 +11,14 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// warnNewGroup says that a worker's group does not exist yet: the worker makes it, and from then on the group holds each
-// packet until it has settled it, also if its name is a misspelling.
+// warnNewGroup warns that the worker will create its group. From then on every packet is retained
+// until that group settles it, even if the name is only a misspelling.
 func warnNewGroup(ctx context.Context, stderr io.Writer, c *client.Client, group string) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	names, err := c.Groups(ctx)
 	if err != nil || slices.Contains(names, group) {
-		return // the worker itself will say what is wrong
+		return // on error, the worker itself will report the problem
 	}
 	fmt.Fprintf(stderr, "waystation: group %s is new: packets are kept until it has settled them\n", printable(group))
 	if near := config.Nearest(group, names); near != "" {
@@ -26,7 +26,7 @@ func warnNewGroup(ctx context.Context, stderr io.Writer, c *client.Client, group
 	}
 }
 
-// suggestGroup replaces a worker's error if its group does not exist.
+// suggestGroup replaces a worker's error with a suggestion if its group does not exist.
 func suggestGroup(ctx context.Context, c *client.Client, group string, cause error) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -36,8 +36,9 @@ func suggestGroup(ctx context.Context, c *client.Client, group string, cause err
 	return cause
 }
 
-// warnUnknownVariant says that a worker gets no packets because its group has no such variant: a name that is misspelt would else
-// look like a group without packets. What cannot be found out is left to the work itself.
+// warnUnknownVariant warns that the worker gets no packets because its group has no such variant. A
+// misspelt variant would otherwise look like an empty group. Errors are left for the worker itself
+// to report.
 func warnUnknownVariant(ctx context.Context, s Streams, addr, group, variant string) {
 	if variant == "" {
 		return

@@ -7,17 +7,18 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// maxResultBytes is what is kept of a command's standard output as a result: the node's limit.
+// maxResultBytes is how much of a command's standard output is kept as the result. It is the node's
+// limit.
 const maxResultBytes = 1 << 20
 
-// resultBuffer keeps the beginning of what a command writes to standard output, as its packet's result.
+// resultBuffer keeps the start of a command's standard output as its packet's result.
 type resultBuffer struct {
-	disabled  bool // nothing is kept
+	disabled  bool // without --keep-output
 	data      []byte
 	truncated bool
 }
 
-// writerOr returns where the command's standard output goes.
+// writerOr returns the buffer, or out if the buffer is disabled.
 func (b *resultBuffer) writerOr(out io.Writer) io.Writer {
 	if b.disabled {
 		return out
@@ -32,7 +33,7 @@ func (b *resultBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// attachTo makes the output the packet's result, which counts only if the packet is done.
+// attachTo sets the output as the packet's result. The result is stored only if the packet is done.
 func (b *resultBuffer) attachTo(d *client.Delivery, stderr io.Writer) {
 	if b.disabled {
 		return

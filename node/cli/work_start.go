@@ -16,13 +16,14 @@ import (
 )
 
 const (
-	// startRetryTimeout is how long a command is tried to be started for a reason that passes, and startAgain how often.
+	// After a transient error, starting a command is retried every startRetryInterval for up to
+	// startRetryTimeout.
 	startRetryTimeout  = 10 * time.Second
 	startRetryInterval = 100 * time.Millisecond
 )
 
-// startError says that the worker's command cannot be started. That is no fault of a packet: each would fail, and be a dead
-// letter in the end.
+// startError reports that the worker's command cannot be started. No packet is at fault, but all of
+// them would fail and become dead letters.
 type startError struct {
 	command string
 	err     error
@@ -40,14 +41,14 @@ func (e *startError) Error() string {
 
 func (e *startError) Unwrap() error { return e.err }
 
-// failsForEveryPacket says whether a command could not be started for a reason that the next packet meets too. Only a packet with
-// too much metadata for an environment is at fault itself.
+// failsForEveryPacket reports whether an error in starting a command would recur with the next
+// packet. The only error that a packet itself causes is too much metadata for the environment.
 func failsForEveryPacket(err error) bool {
 	return !errors.Is(err, syscall.E2BIG) && !errors.Is(err, context.Canceled)
 }
 
-// transientStartError says whether a command may start in a moment: its program is just being replaced, or the machine lacks
-// memory, processes or files.
+// transientStartError reports whether a start may succeed shortly: the program is being replaced,
+// or the machine is short of memory, processes or file descriptors.
 func transientStartError(err error) bool {
 	for _, passing := range []error{syscall.ETXTBSY, syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE} {
 		if errors.Is(err, passing) {
@@ -57,7 +58,8 @@ func transientStartError(err error) bool {
 	return false
 }
 
-// runWithStartRetry runs a command that is made anew for each try, until it was started or there is no hope of that.
+// runWithStartRetry runs a command, and retries its start after a transient error. command creates
+// a new Cmd for each attempt.
 func runWithStartRetry(ctx context.Context, command func() *exec.Cmd) (*exec.Cmd, error) {
 	for began := time.Now(); ; {
 		cmd := command()
@@ -75,7 +77,7 @@ func runWithStartRetry(ctx context.Context, command func() *exec.Cmd) (*exec.Cmd
 	}
 }
 
-// checkCommand finds before the first packet what would have each one fail.
+// checkCommand detects, before the first packet, a command or interpreter that cannot be started.
 func checkCommand(name string) error {
 	path, err := exec.LookPath(name)
 	if err != nil || runtime.GOOS == "windows" {
@@ -83,10 +85,10 @@ func checkCommand(name string) error {
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return nil // a program may be run by who may not read it
+		return nil // a program can be executable without being readable
 	}
 	defer f.Close()
-	first, _ := bufio.NewReaderSize(f, 256).ReadSlice('\n') // as much as Linux reads of it
+	first, _ := bufio.NewReaderSize(f, 256).ReadSlice('\n') // Linux reads no more of the first line
 	interpreter, script := strings.CutPrefix(strings.TrimSuffix(string(first), "\n"), "#!")
 	if !script {
 		return nil
@@ -110,8 +112,8 @@ func checkCommand(name string) error {
 	return nil
 }
 
-// envProgram is the program that a first line such as #!/usr/bin/env python3 has looked up; empty: there is none, or env
-// may look elsewhere than this process.
+// envProgram returns the program that a first line such as #!/usr/bin/env python3 looks up. It
+// returns "" if there is none, or if env may search another PATH than this process.
 func envProgram(words []string) string {
 	if filepath.Base(words[0]) != "env" || len(words) == 1 {
 		return ""

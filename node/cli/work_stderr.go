@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// tailBuffer keeps the end of what is written to it.
+// tailBuffer keeps the last maxErrorBytes that are written to it.
 type tailBuffer struct {
 	mu  sync.Mutex
 	end []byte
@@ -22,7 +22,7 @@ func (b *tailBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// text is what was kept, short enough to go with the exit status.
+// text returns the end of the output, short enough to fit into an error with the exit status.
 func (b *tailBuffer) text() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -30,7 +30,7 @@ func (b *tailBuffer) text() string {
 	return strings.TrimSpace(strings.ToValidUTF8(string(end), "\uFFFD"))
 }
 
-// teeWriter writes to two; the second never fails.
+// teeWriter writes to a and b, and ignores errors of b.
 type teeWriter struct{ a, b io.Writer }
 
 func (w *teeWriter) Write(p []byte) (int, error) {

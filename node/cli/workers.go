@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// workersPage is how many workers are asked for at once.
+// workersPage is how many workers one call requests.
 const workersPage = 1000
 
 // runWorkers lists the workers of the whole cluster, page after page.
@@ -73,7 +73,7 @@ func printWorkers(w io.Writer, r *waystationv1.ListWorkersResponse, now time.Tim
 	})
 }
 
-// pairs is metadata on one line, by name.
+// pairs formats metadata on one line, sorted by key.
 func pairs(m map[string]string) string {
 	out := make([]string, 0, len(m))
 	for _, k := range slices.Sorted(maps.Keys(m)) {

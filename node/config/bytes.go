@@ -18,7 +18,7 @@ const (
 	TiB Bytes = 1 << 40
 )
 
-// units in the order in which a suffix must be tried: the longer ones first.
+// units lists the suffixes in the order in which they must be tried: longer ones first.
 var units = []struct {
 	suffix string
 	factor Bytes
@@ -39,7 +39,7 @@ var units = []struct {
 	{"", 1},
 }
 
-// ParseBytes reads a size as described at Bytes.
+// ParseBytes parses a size as described at Bytes.
 func ParseBytes(s string) (Bytes, error) {
 	text := strings.ToLower(strings.TrimSpace(s))
 	for _, u := range units {
@@ -56,7 +56,7 @@ func ParseBytes(s string) (Bytes, error) {
 	return 0, fmt.Errorf("parse size %q: want a whole number with an optional unit, such as 64KiB, 8MiB or 1GiB", s)
 }
 
-// String is the size with the largest unit that keeps it whole.
+// String formats the size with the largest unit that gives a whole number.
 func (b Bytes) String() string {
 	for _, u := range []struct {
 		name   string
@@ -69,7 +69,7 @@ func (b Bytes) String() string {
 	return strconv.FormatInt(int64(b), 10)
 }
 
-// Set and Type make Bytes a flag's value.
+// Set implements pflag.Value.
 func (b *Bytes) Set(s string) error {
 	v, err := ParseBytes(s)
 	if err == nil {
@@ -78,5 +78,5 @@ func (b *Bytes) Set(s string) error {
 	return err
 }
 
-// Type names the value in a flag's usage.
+// Type implements pflag.Value.
 func (b *Bytes) Type() string { return "size" }

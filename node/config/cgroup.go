@@ -8,14 +8,14 @@ import (
 	"strings"
 )
 
-// cgroupLimit returns the smallest memory limit of the cgroups that this process is in: a limit holds for all cgroups below
-// it, too, such as that of a Kubernetes pod for its containers or of a systemd slice for its services. root is "/" outside
-// of tests.
+// cgroupLimit returns the smallest memory limit of this process's cgroups and their ancestors. An
+// ancestor's limit applies too, such as a Kubernetes pod's for its containers or a systemd slice's
+// for its services. root is "/" outside of tests.
 func cgroupLimit(root string) (limit Bytes, ok bool) {
 	base := strings.TrimSuffix(root, "/") + "/sys/fs/cgroup"
 	v1Path, v2Path := processCgroups(strings.TrimSuffix(root, "/") + "/proc/self/cgroup")
 	for _, n := range append(cgroupV1Limits(base+"/memory", v1Path), cgroupV2Limits(base, v2Path)...) {
-		// Version 1 has a number near 2⁶³ where there is no limit, version 2 "max".
+		// Without a limit, version 1 reports a number near 2⁶³ and version 2 reports "max".
 		if n > 0 && n < 1<<60 && (!ok || n < limit) {
 			limit, ok = n, true
 		}
@@ -60,8 +60,8 @@ func cgroupV2Limits(base, own string) (limits []Bytes) {
 	return limits
 }
 
-// cgroupV1Limits reads version 1's limits. The kernel itself says what holds with the cgroups above, some of which a container does
-// not see.
+// cgroupV1Limits reads version 1's limits. It prefers the kernel's hierarchical limit, which
+// includes ancestors that a container cannot see.
 func cgroupV1Limits(base, own string) (limits []Bytes) {
 	for _, dir := range cgroupAncestors(base, own) {
 		stat, err := os.ReadFile(dir + "/memory.stat")

@@ -1,6 +1,8 @@
-// Package config holds a node's settings: their defaults, where they come from
-// (flag over WAYSTATION_… variable over file over default), and what is wrong
-// with them. It also knows the endpoints file by which local tools find a node.
+// Package config holds a node's settings: their defaults, their sources and their validation. A
+// flag overrides a WAYSTATION_… variable, which overrides the settings file, which overrides the
+// default. The package also reads and writes the endpoints file, by which local tools find a node.
+//
+// Start with Config in config.go, then read flags.go, load.go and validate.go.
 package config
 
 import (
@@ -10,45 +12,45 @@ import (
 
 // Config is a node's settings. Each field has a flag of the same name.
 type Config struct {
-	Listen string // gRPC address, host:port; port 0 takes a free one
+	Listen string // gRPC address, host:port; port 0 picks a free port
 	HTTP   string // HTTP address
-	Gossip string // membership's address, TCP and UDP
-	Peer   string // where the other nodes replicate to and call this one
+	Gossip string // gossip address, TCP and UDP
+	Peer   string // address for replication and calls from other nodes
 
-	DataDir     string // folder of everything durable; made when missing
-	Name        string // label of this node; the host's name by default
+	DataDir     string // holds all durable data; created if missing
+	Name        string // this node's name; the host name by default
 	ClusterName string
-	Join        string // auto, none, or gossip addresses with commas
-	Advertise   string // host under which the other nodes reach this one; "": where it listens
-	Zone        string // what fails together: copies are spread over zones
+	Join        string // auto, none, or comma-separated gossip addresses
+	Advertise   string // host at which other nodes reach this one; "": the host it listens on
+	Zone        string // failure domain; replicas are spread over zones
 	File        string // the settings file, if any
 	Insecure    bool   // allows addresses beyond loopback without keys and TLS
-	// WebhookSecrets are the headers and URL parameters of webhooks, with commas, that are never stored, beside those that
-	// are known.
+	// WebhookSecrets are comma-separated names of webhook headers and URL parameters that are never
+	// stored, in addition to the built-in ones.
 	WebhookSecrets string
 
 	Partitions      int           // of a new cluster
 	Replication     int           // voters of a partition: 1, 3 or 5
-	BootstrapExpect int           // nodes that found a cluster together
-	ReplaceAfter    time.Duration // a node that is gone for so long gives its replicas to others
-	UnusedGroups    time.Duration // groups that nobody has worked for in so long are deleted; 0: never
-	GossipKeyFile   string        // base64 keys, one a line; the first encrypts
-	PeerCert        string        // PEM files of TLS between the nodes: certificate,
-	PeerKey         string        // its key,
-	PeerCA          string        // and who signs the nodes' certificates
+	BootstrapExpect int           // nodes that create a cluster together
+	ReplaceAfter    time.Duration // downtime after which a node's replicas move to other nodes
+	UnusedGroups    time.Duration // time without workers after which a group is deleted; 0: never
+	GossipKeyFile   string        // base64 keys, one per line; the first encrypts
+	PeerCert        string        // PEM file: this node's certificate for TLS between nodes
+	PeerKey         string        // PEM file: the key of PeerCert
+	PeerCA          string        // PEM file: the CA that signs the nodes' certificates
 
 	LogLevel     string        // debug, info, warn or error
 	LogFormat    string        // text or json
-	DrainTimeout time.Duration // how long a stop waits for what is in flight
+	DrainTimeout time.Duration // how long a shutdown waits for requests in flight
 
-	MemoryLimit Bytes // 0: follows GOMEMLIMIT, the cgroup, the machine
+	MemoryLimit Bytes // 0: derived from GOMEMLIMIT, the cgroup or the machine
 	Limits      Limits
 	Seed        Seed
 
-	sources map[string]string // where each setting came from that was made, as Wrong.From says it
+	sources map[string]string // by flag, for each given setting: see SettingError.Source
 }
 
-// Limits bound what one node holds and takes in.
+// Limits bound what one node accepts and holds in memory.
 type Limits struct {
 	ContentBytes  Bytes // of one packet
 	RepoIDBytes   int
@@ -62,16 +64,17 @@ type Limits struct {
 	MailboxBytes   Bytes         // of one repository
 	IntakeBytes    Bytes         // of the node; 0: an eighth of the memory limit
 	Actors         int           // live repository actors
-	Linger         time.Duration // longest wait for other packets while many come
+	Linger         time.Duration // longest delay of a packet for batching, under load
 	DiskReserve    Bytes         // publishing stops when less is free
 }
 
-// Seed is what a new cluster starts with; one that exists keeps its settings in its own log.
-// ResultRetention and the fields from MaxAttempts on are the defaults of each group made through this node.
+// Seed holds the initial settings of a new cluster; an existing cluster keeps its settings in its
+// own log. ResultRetention and the fields from MaxAttempts on are the defaults of each group that
+// is created through this node.
 type Seed struct {
 	DedupWindow     time.Duration
 	Retention       time.Duration
-	RetentionBytes  Bytes // of all partitions together; 0: none
+	RetentionBytes  Bytes // of all partitions together; 0: no limit
 	DeadRetention   time.Duration
 	ProducerIdle    time.Duration
 	ResultRetention time.Duration
@@ -85,7 +88,7 @@ type Seed struct {
 	MaxBatch    int
 }
 
-// Default is the contract's defaults. Name is left empty: Load fills it in.
+// Default returns the default settings. Name is left empty: Load fills it in.
 func Default() Config {
 	return Config{
 		Listen: "127.0.0.1:7400", HTTP: "127.0.0.1:7401", Gossip: "127.0.0.1:7402", Peer: "127.0.0.1:7403",
@@ -108,7 +111,7 @@ func Default() Config {
 
 const day = 24 * time.Hour
 
-// JoinAddresses are the gossip addresses that Join names; none for auto and none.
+// JoinAddresses returns the gossip addresses in Join, or nil for auto and none.
 func (c *Config) JoinAddresses() []string {
 	if c.Join == "auto" || c.Join == "none" {
 		return nil
@@ -122,13 +125,13 @@ func (c *Config) JoinAddresses() []string {
 	return out
 }
 
-// WebhookSecretNames are the names in WebhookSecrets.
+// WebhookSecretNames returns the names in WebhookSecrets.
 func (c *Config) WebhookSecretNames() []string {
 	return strings.FieldsFunc(c.WebhookSecrets, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// Given says that a flag was set, by whatever means: on the command line, in the
-// environment or in the settings file.
+// Given reports whether a flag was set on the command line, in the environment or in the settings
+// file.
 func (c *Config) Given(flag string) bool {
 	_, given := c.sources[flag]
 	return given

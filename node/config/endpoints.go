@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// EndpointsFile is the name of the endpoints file in a data folder. What a node that
-// has stopped leaves of it is lastEndpointsFile.
+// EndpointsFile is the name of the endpoints file in a data folder. A node that stops renames it to
+// lastEndpointsFile.
 const (
 	EndpointsFile     = "endpoints.json"
 	lastEndpointsFile = "endpoints.last.json"
@@ -25,7 +25,7 @@ type Addresses struct {
 	Peer   string `json:"peer,omitempty"`
 }
 
-// Endpoints is what a running node tells local tools.
+// Endpoints describes a running node for local tools.
 type Endpoints struct {
 	PID       int       `json:"pid"`
 	Name      string    `json:"name"`
@@ -37,8 +37,7 @@ type Endpoints struct {
 	StartedAt time.Time `json:"started_at"`
 }
 
-// WriteEndpoints puts e into its data folder, so that a reader sees all of it or
-// nothing.
+// WriteEndpoints atomically writes e to its data folder.
 func WriteEndpoints(e *Endpoints) error {
 	data, err := json.MarshalIndent(e, "", "  ")
 	if err != nil {
@@ -72,10 +71,10 @@ func readEndpoints(path string) (*Endpoints, error) {
 	return &e, nil
 }
 
-// LastAddresses are where the node of a data folder listened when it last ran; empty if
-// that is not known.
+// LastAddresses returns the addresses at which a data folder's node last listened, or the zero
+// value if they are unknown.
 func LastAddresses(dir string) Addresses {
-	for _, name := range []string{EndpointsFile, lastEndpointsFile} { // the first one is left by a node that was killed
+	for _, name := range []string{EndpointsFile, lastEndpointsFile} { // a killed node leaves EndpointsFile behind
 		if e, err := readEndpoints(filepath.Join(dir, name)); err == nil {
 			return e.Addresses
 		}
@@ -83,8 +82,8 @@ func LastAddresses(dir string) Addresses {
 	return Addresses{}
 }
 
-// RemoveEndpoints takes dir's endpoints file away if it is that of pid, so that nobody
-// looks for the node; LastAddresses still knows it.
+// RemoveEndpoints retires dir's endpoints file if it belongs to pid, so that tools stop looking for
+// the node. LastAddresses can still read it.
 func RemoveEndpoints(dir string, pid int) error {
 	e, err := ReadEndpoints(dir)
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && e.PID != pid) {
@@ -96,8 +95,7 @@ func RemoveEndpoints(dir string, pid int) error {
 	return nil
 }
 
-// FindEndpoints reads the endpoints files of the default data folder and of the
-// data folders right below dir.
+// FindEndpoints reads the endpoints files in dir and in the folders directly below it.
 func FindEndpoints(dir string) []*Endpoints {
 	paths := []string{filepath.Join(dir, EndpointsFile)}
 	if more, err := filepath.Glob(filepath.Join(dir, "*", EndpointsFile)); err == nil {

@@ -14,7 +14,7 @@ import (
 
 const syntaxHint = "want lines such as `http: 127.0.0.1:7401`"
 
-// readFile reads the settings readFile: YAML, with the flags' names as keys.
+// readFile reads the settings file: YAML, with the flags' names as keys.
 func (l *loader) readFile(path string) {
 	data, err := ReadFile(path)
 	if err != nil {
@@ -28,7 +28,7 @@ func (l *loader) readFile(path string) {
 	documents := yaml.NewDecoder(bytes.NewReader(data))
 	var doc, more yaml.Node
 	if err := documents.Decode(&doc); err != nil {
-		if !errors.Is(err, io.EOF) { // there is nothing in it
+		if !errors.Is(err, io.EOF) { // EOF means an empty file
 			l.addSyntaxError(path, err)
 		}
 		return
@@ -48,7 +48,8 @@ func (l *loader) readFile(path string) {
 	}
 }
 
-// encodingProblem says why a file that an editor wrote is no YAML, where the parser's reason would not help; "" if it may be.
+// encodingProblem describes mistakes of text editors for which the YAML parser's error would not
+// help. It returns "" if there is none.
 func encodingProblem(data []byte) string {
 	for i, line := range bytes.Split(data, []byte("\n")) {
 		if !utf8.Valid(line) {
@@ -63,7 +64,7 @@ func encodingProblem(data []byte) string {
 
 var yamlLine = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)$`)
 
-// addSyntaxError says which line is no YAML, in the way of all other faults.
+// addSyntaxError records a YAML syntax error in the FILE:LINE form of the other errors.
 func (l *loader) addSyntaxError(path string, err error) {
 	at, what := path, err.Error()
 	if m := yamlLine.FindStringSubmatch(what); m != nil {
@@ -112,7 +113,7 @@ func (l *loader) readSetting(path, name string, key, value *yaml.Node) {
 	}
 }
 
-// joinWithCommas is a YAML list as one value with commas.
+// joinWithCommas formats a YAML list as one comma-separated value.
 func joinWithCommas(list *yaml.Node) string {
 	parts := make([]string, 0, len(list.Content))
 	for _, x := range list.Content {

@@ -8,9 +8,9 @@ import (
 	"github.com/waystation/waystation/internal/days"
 )
 
-// NormalizeFlagValue returns the value of a flag in the form that pflag is to parse. pflag knows no days: 7d becomes 168h0m0s. It
-// reads 010 as the octal number 8, but whoever pads numbers with zeros, as `seq -w` does, means 10. All other values are
-// returned unchanged.
+// NormalizeFlagValue converts a flag's value to the form that pflag parses. pflag has no unit for
+// days, so 7d becomes 168h0m0s. pflag reads 010 as octal 8, but a number padded with zeros, as by
+// `seq -w`, means 10. All other values are returned unchanged.
 func NormalizeFlagValue(f *pflag.Flag, value string) string {
 	if f.Value.Type() == "duration" {
 		if d, err := days.Parse(value); err == nil {

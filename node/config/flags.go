@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// FlagGroup is flags that belong together in the usage text.
+// FlagGroup is one section of flags in the usage text.
 type FlagGroup struct {
 	Title string
 	Flags *pflag.FlagSet
@@ -106,10 +106,10 @@ func (c *Config) groupFlags() *pflag.FlagSet {
 	return fs
 }
 
-// variablePrefix of the environment variables.
+// variablePrefix starts the name of every environment variable.
 const variablePrefix = "WAYSTATION_"
 
-// variableName is the environment variableName of a flag.
+// variableName returns the environment variable of a flag.
 func variableName(flag string) string {
 	return variablePrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Load reads the settings from args, the environment and the settings file, over
-// Default. It joins all faults, each naming where the value came from; with any, what
-// Validate finds too, so that all is named at once. What args hold beyond flags is a
-// fault. pflag.ErrHelp comes back as it is.
+// Load reads the settings from args, the environment and the settings file, on top of Default. It
+// joins all errors, each naming the value's source. If there are any, it adds those of Validate, so
+// that the user sees everything at once. Arguments other than flags are an error. pflag.ErrHelp is
+// returned unchanged.
 func Load(args []string, getenv func(string) (string, bool)) (Config, error) {
 	c := Default()
 	flags := newFlagSet()
@@ -29,7 +29,7 @@ func Load(args []string, getenv func(string) (string, bool)) (Config, error) {
 		l.readFile(c.File)
 	}
 	l.expandPaths("data-dir", "gossip-key-file", "peer-cert", "peer-key", "peer-ca")
-	c.LogLevel, c.LogFormat = strings.ToLower(c.LogLevel), strings.ToLower(c.LogFormat) // many write INFO
+	c.LogLevel, c.LogFormat = strings.ToLower(c.LogLevel), strings.ToLower(c.LogFormat) // accept INFO too
 	for _, addr := range []*string{&c.Listen, &c.HTTP, &c.Gossip, &c.Peer} {
 		*addr = StripLoopbackZone(*addr)
 	}
@@ -45,13 +45,14 @@ func Load(args []string, getenv func(string) (string, bool)) (Config, error) {
 
 type loader struct {
 	flags *pflag.FlagSet
-	// sources is where each setting came sources that was made: the first one counts.
+	// sources records where each given setting came from. The first source wins.
 	sources map[string]string
 	errs    []error
 }
 
-// readArguments reads the command line. Values that cannot be read are noted with all
-// other faults; what is no flag ends it, as the rest may be meant otherwise.
+// readArguments parses the command line. An invalid value is collected with the other errors. An
+// unknown flag or a plain argument stops the parsing, because the meaning of the rest is then
+// unclear.
 func (l *loader) readArguments(args []string) error {
 	err := l.flags.ParseAll(args, func(f *pflag.Flag, value string) error {
 		if err := CheckMissingValue(l.flags, args, f, value); err != nil {
@@ -93,11 +94,11 @@ func (l *loader) set(f *pflag.Flag, value, from string) {
 	l.sources[f.Name] = from
 	if err := f.Value.Set(NormalizeFlagValue(f, value)); err != nil {
 		l.errs = append(l.errs, &SettingError{Flag: f.Name, Source: from, Err: fmt.Errorf("%q: %s", value, valueHint(f))})
-		_ = f.Value.Set(f.DefValue) // which is right: nothing more is to be said of it
+		_ = f.Value.Set(f.DefValue) // restore the valid default, so that Validate adds no second error
 	}
 }
 
-// valueHint says what a flag's value looks like.
+// valueHint describes the valid values of a flag.
 func valueHint(f *pflag.Flag) string {
 	switch f.Value.Type() {
 	case "bool":
@@ -116,7 +117,7 @@ func valueHint(f *pflag.Flag) string {
 	return "want a value, such as " + f.DefValue
 }
 
-// HostName is the name of a node that was given none: the host's.
+// HostName returns the default name of a node.
 func HostName() string {
 	name, err := os.Hostname()
 	if err != nil || name == "" {
@@ -125,7 +126,7 @@ func HostName() string {
 	return name
 }
 
-// Usage is the text of the serving flags, in groups.
+// Usage returns the help for a node's flags, in sections.
 func Usage() string {
 	c := Default()
 	var b strings.Builder

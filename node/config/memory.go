@@ -8,24 +8,24 @@ import (
 	"strings"
 )
 
-// fallbackMemory is taken where neither a limit nor the machine's memory is known.
+// fallbackMemory is used if neither a limit nor the machine's memory is known.
 const fallbackMemory = 2 * GiB
 
-// maxDefaultMemory bounds what a node without any limit plans with: beyond it caches
-// bring nothing that the file system's own would not.
+// maxDefaultMemory caps the memory that is derived from a cgroup or the machine. Larger caches
+// would gain nothing over the operating system's page cache.
 const maxDefaultMemory = 4 * GiB
 
-// Memory is how much memory the node may plan with: --memory-limit, else
-// GOMEMLIMIT, else nine tenths of the smallest limit of its cgroups, else a quarter of the
-// machine. bound says whether it is somebody's limit, or only a plan.
+// Memory returns how much memory the node may plan with: --memory-limit, else GOMEMLIMIT, else nine
+// tenths of its smallest cgroup limit, else a quarter of the machine's memory. bound reports
+// whether the value is an actual limit rather than only a target.
 func (c *Config) Memory(getenv func(string) (string, bool)) (plan Bytes, bound bool) {
 	if c.MemoryLimit > 0 {
 		return c.MemoryLimit, true
 	}
-	// The runtime has read the variable already; asking it would also find what an
+	// Read the variable instead of asking the runtime, which would also report a limit that an
 	// earlier node in this process has set.
 	if text, ok := getenv("GOMEMLIMIT"); ok {
-		if n, err := ParseBytes(text); err == nil && n > 0 { // "off" is none
+		if n, err := ParseBytes(text); err == nil && n > 0 { // "off" means no limit
 			return n, true
 		}
 	}

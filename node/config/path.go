@@ -9,12 +9,12 @@ import (
 	"strings"
 )
 
-// shellVariable is a variable that a shell would have replaced.
+// shellVariable matches a variable that a shell would have expanded.
 var shellVariable = regexp.MustCompile(`\$[A-Za-z_{]|%[A-Za-z_]+%`)
 
-// ExpandPath returns a path of the settings with ~ as the user's home folder. Shells replace it only at the beginning of a word:
-// not in a settings file, a variable, or behind --data-dir=. What else only a shell would replace is refused, as it would
-// become the name of a new folder; a path that exists is taken as it is.
+// ExpandPath expands a leading ~ to the user's home folder. Shells do that only at the start of a
+// word: not in a settings file, in a variable, or after --data-dir=. Other shell syntax is refused,
+// because it would become the name of a new folder, unless the path already exists as written.
 func ExpandPath(path string) (string, error) {
 	rest, home := strings.CutPrefix(path, "~")
 	if home && (rest == "" || os.IsPathSeparator(rest[0])) {
@@ -23,7 +23,7 @@ func ExpandPath(path string) (string, error) {
 			return "", fmt.Errorf("~ is not known here: %w: write the whole path", err)
 		}
 		full := filepath.Join(dir, rest)
-		if exists(path) && !exists(full) { // an earlier build took ~ for a folder's name
+		if exists(path) && !exists(full) { // an earlier build treated ~ as a folder's name
 			return "", fmt.Errorf("there is ./%s, and ~ now stands for %s: move it to %s, or write ./%s", path, dir, full, path)
 		}
 		return full, nil
@@ -44,7 +44,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// expandPaths replaces ~ in settings that are expandPaths, and says whether all are sound.
+// expandPaths applies ExpandPath to the named flags, and reports whether all are valid.
 func (l *loader) expandPaths(flags ...string) (ok bool) {
 	ok = true
 	for _, flag := range flags {

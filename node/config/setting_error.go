@@ -9,20 +9,20 @@ import (
 	"github.com/waystation/waystation/messages/plaintext"
 )
 
-// SettingError is a setting that a node cannot start with.
+// SettingError reports a setting that a node cannot start with.
 type SettingError struct {
-	// Flag is its name, without the dashes.
+	// Flag is the setting's name, without the dashes.
 	Flag string
-	// Source is the variable, or the file and the line, that it came from; empty for the
-	// command line and the default.
+	// Source is the variable, or the file and line, that set it; empty for the command line and the
+	// default.
 	Source string
-	// Value is told where Err does not tell it.
+	// Value is set if Err does not already quote it.
 	Value string
 	// Err says what is wrong, and what to do.
 	Err error
 }
 
-// Error begins with where the setting is to be changed.
+// Error starts with the place where the setting has to be changed.
 func (e *SettingError) Error() string {
 	text := fmt.Sprintf("--%s: %v", strings.TrimSpace(e.Flag+" "+e.Value), e.Err)
 	if e.Source != "" {
@@ -34,13 +34,14 @@ func (e *SettingError) Error() string {
 // Unwrap returns Err.
 func (e *SettingError) Unwrap() error { return e.Err }
 
-// Wrong says of a flag what is wrong with its value: for what only a start can find out,
-// such as a port that is taken.
+// Wrong returns a SettingError for a problem that shows only at the start, such as a port that is
+// in use.
 func (c *Config) Wrong(flag, value string, err error) error {
 	return &SettingError{Flag: flag, Source: c.sources[flag], Value: value, Err: err}
 }
 
-// ReadFile reads a file that a setting names, as UTF-8; its error leaves the name to Wrong.
+// ReadFile reads a file that a setting names, and converts it to UTF-8. Its error omits the path,
+// which the caller's SettingError adds.
 func ReadFile(path string) ([]byte, error) {
 	data, err := os.ReadFile(path)
 	var cause *os.PathError

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Nearest returns which of the names was probably meant, "" when none is like it: the one with the fewest typing errors, else
-// the shortest that begins with name.
+// Nearest returns the candidate that name most likely means: the one with the fewest typing errors,
+// or else the shortest that begins with name. It returns "" if none is similar.
 func Nearest(name string, names []string) string {
 	best, least := "", min(3, (len(name)+1)/2)
 	for _, candidate := range names {
@@ -30,12 +30,13 @@ func Nearest(name string, names []string) string {
 	return best
 }
 
-// normalizeName is a name without what makes no difference between two spellings: dashes, underscores and capitals.
+// normalizeName removes dashes and underscores, and converts to lower case.
 func normalizeName(name string) string {
 	return strings.NewReplacer("-", "", "_", "").Replace(strings.ToLower(name))
 }
 
-// editDistance is how many letters must be changed, added, left out or swapped with the next one to make b of a.
+// editDistance counts the substitutions, insertions, deletions and swaps of adjacent letters that
+// turn a into b.
 func editDistance(a, b string) int {
 	x, y := normalizeName(a), normalizeName(b)
 	var before []int // the row before the last one
@@ -61,7 +62,8 @@ func editDistance(a, b string) int {
 	return row[len(y)]
 }
 
-// suggestion is the end of an error about an unknown flag: the one that was probably meant, or where they are listed.
+// suggestion returns the end of an error about an unknown flag: the flag that was probably meant,
+// or a pointer to --help.
 func suggestion(flags *pflag.FlagSet, dashes, name string) string {
 	var names []string
 	flags.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
@@ -71,20 +73,20 @@ func suggestion(flags *pflag.FlagSet, dashes, name string) string {
 	return ": see --help"
 }
 
-// FlagError says what is wrong where pflag ended with an error about args, and which flag was probably meant. It returns
-// pflag.ErrHelp if the usage was asked for, and other errors as they are.
+// FlagError improves an error that pflag returned for args, and suggests the flag that was probably
+// meant. It returns pflag.ErrHelp if help was requested, and other errors unchanged.
 func FlagError(flags *pflag.FlagSet, args []string, err error) error {
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	var is func(arg string) bool
 	switch {
-	case errors.Is(err, pflag.ErrHelp): // -http is read as -h, too
+	case errors.Is(err, pflag.ErrHelp): // pflag also reads -http as -h
 		is = func(arg string) bool { return strings.HasPrefix(arg, "-h") }
 	case !ok:
 		return err
 	case unknown.GetSpecifiedShortnames() == "":
 		name := unknown.GetSpecifiedName()
 		return fmt.Errorf("--%s: there is no such flag%s", name, suggestion(flags, "--", name))
-	default: // of -follow, pflag has taken -f before it names the rest
+	default: // for -follow, pflag consumes -f and reports the rest
 		is = func(arg string) bool { return strings.HasSuffix(arg, unknown.GetSpecifiedShortnames()) }
 	}
 	for _, arg := range args {
@@ -99,7 +101,8 @@ func FlagError(flags *pflag.FlagSet, args []string, err error) error {
 	return err
 }
 
-// CheckMissingValue is an error if a flag took the next flag for its value, as in `--name --insecure`.
+// CheckMissingValue returns an error if a flag took the next flag as its value, as in `--name
+// --insecure`.
 func CheckMissingValue(flags *pflag.FlagSet, args []string, f *pflag.Flag, value string) error {
 	name, isFlag := strings.CutPrefix(value, "--")
 	name, _, _ = strings.Cut(name, "=")
@@ -109,11 +112,12 @@ func CheckMissingValue(flags *pflag.FlagSet, args []string, f *pflag.Flag, value
 	return fmt.Errorf("--%s has no value: the flag %s follows it", f.Name, value)
 }
 
-// workVariables are the variables that `work` sets for its commands, and those that this program sets for itself.
+// workVariables matches the variables that `work` sets for its commands, and those that this
+// program sets for itself.
 var workVariables = regexp.MustCompile(`^WAYSTATION_(REPO|SEQUENCE|PACKET_ID|PACKET_KEY|ATTEMPT|LEASE_TOKEN|METADATA_JSON|META_.*|GROUP|KIND|PRIORITY|CONTENT_ENCODING|BEGUN_AGAIN)$`)
 
-// kubernetesVariables are the variables, as NAME=value, that Kubernetes sets in each container for a service whose name begins with
-// waystation.
+// kubernetesVariables matches the variables, as NAME=value, that Kubernetes sets in each container
+// for a service whose name begins with waystation.
 var kubernetesVariables = regexp.MustCompile(`^[A-Z0-9_]+(_SERVICE_HOST=|_SERVICE_PORT(_[A-Z0-9_]+)?=|_PORT=[a-z]+://|_PORT_[0-9]+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=)`)
 
 // AddrVariable names the nodes that commands talk to.
@@ -126,7 +130,8 @@ func (t Typo) String() string {
 	return fmt.Sprintf("the variable %s has no effect: did you mean %s?", t.Name, t.Meant)
 }
 
-// Misspelt returns those of environ, lines of NAME=value, that are probably meant as one of the variables named.
+// Misspelt returns the entries of environ, given as NAME=value, that are probably misspellings of
+// one of variables.
 func Misspelt(environ, variables []string) (typos []Typo) {
 	short := make([]string, len(variables))
 	for i, v := range variables {
@@ -152,7 +157,7 @@ func Misspelt(environ, variables []string) (typos []Typo) {
 	return typos
 }
 
-// Variables are the names of all variables that a node reads.
+// Variables returns the names of all variables that a node reads.
 func Variables() (names []string) {
 	c := Default()
 	for _, g := range c.Groups() {

@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 )
 
-// Validate joins everything that is wrong with c; each fault names its flag and
-// what to do. It changes nothing and looks at nothing outside.
+// Validate returns all errors in c, joined. Each names its flag and what to do. It changes nothing
+// and does no IO.
 func (c *Config) Validate() error {
 	v := validator{c: c}
 	v.addresses(c)
@@ -58,8 +58,9 @@ func (v *validator) addresses(c *Config) {
 	}
 }
 
-// StripLoopbackZone returns a host:port without the interface of a loopback address: [::1%lo]:7400 is [::1]:7400. Gossip would take what
-// it can't parse for every address of the machine, and a % is an escape in a URL.
+// StripLoopbackZone removes the interface from a loopback address: [::1%lo]:7400 becomes
+// [::1]:7400. Gossip would treat an address that it cannot parse as all of the machine's addresses,
+// and % is an escape character in a URL.
 func StripLoopbackZone(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -71,13 +72,14 @@ func StripLoopbackZone(addr string) string {
 	return addr
 }
 
-// hasInterfaceZone says whether a host is an IPv6 address of one interface, such as fe80::1%eth0.
+// hasInterfaceZone reports whether host is an IPv6 address that is tied to one interface, such as
+// fe80::1%eth0.
 func hasInterfaceZone(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return err == nil && ip.Zone() != "" && !ip.Unmap().IsLoopback()
 }
 
-// exposure refuses what the network could exposure and nothing protects.
+// exposure refuses an unprotected address that other machines can reach.
 func (v *validator) exposure(flag, host, addr string) {
 	if LoopbackHost(host) {
 		return
@@ -159,7 +161,7 @@ func (v *validator) cluster(c *Config) {
 	}
 }
 
-// join takes auto, none, or addresses.
+// join accepts auto, none, or addresses.
 func (v *validator) join(c *Config) {
 	if c.Join == "auto" || c.Join == "none" {
 		return

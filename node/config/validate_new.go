@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// ValidateNew joins what is wrong with the settings of a new cluster beside each other. One that exists keeps its own,
-// whatever the flags say, so a node with a data folder need not be held up by them.
+// ValidateNew returns the contradictions among the settings of a new cluster, joined. An existing
+// cluster keeps its own settings whatever the flags say, so a node that has a data folder skips
+// this check.
 func (c *Config) ValidateNew() error {
 	v, s := validator{c: c}, &c.Seed
 	if wait := s.totalBackoff(); wait >= s.Retention {
@@ -20,7 +21,7 @@ func (c *Config) ValidateNew() error {
 	return errors.Join(v.errs...)
 }
 
-// totalBackoff is how long a packet waits that fails each time, until its last attempt.
+// totalBackoff returns the total time that an always failing packet waits before its last attempt.
 func (s *Seed) totalBackoff() (sum time.Duration) {
 	delay := s.BackoffBase
 	for range s.MaxAttempts - 1 {

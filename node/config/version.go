@@ -4,10 +4,10 @@ import (
 	"runtime/debug"
 )
 
-// release is the version that this source is, or is on the way to.
+// release is the version of this source, or of its next release.
 const release = "0.1.0"
 
-// Version is the release, and the revision where the build knows it.
+// Version returns the release, plus the revision if the build recorded it.
 func Version() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

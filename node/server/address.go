@@ -8,10 +8,10 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// advertisedAddresses is where the other nodes, and their clients, reach this node's ports;
-// gossip finds its own address the same way. A port on every interface is told
-// under --advertise, else under the machine's private address, unless the nodes
-// talk on loopback only.
+// advertisedAddresses returns the addresses at which other nodes and their clients reach this
+// node's ports. Gossip derives its own address in the same way. --advertise replaces the host of
+// every port. Without it, a port bound to all interfaces is advertised under the machine's private
+// address, or under loopback if the peer port is on loopback.
 func advertisedAddresses(cfg *config.Config, open *ports) (at meta.Addresses, err error) {
 	wildcardHost := "127.0.0.1"
 	if peer, _, _ := net.SplitHostPort(cfg.Peer); cfg.Advertise == "" && !config.LoopbackHost(peer) {
@@ -33,8 +33,8 @@ func advertisedAddresses(cfg *config.Config, open *ports) (at meta.Addresses, er
 	return at, nil
 }
 
-// localAddresses is where tools of this machine reach the node: not under --advertise, which
-// may lead through another machine.
+// localAddresses returns the addresses at which tools on this machine reach the node. It ignores
+// --advertise, which may lead through another machine.
 func localAddresses(cfg *config.Config, open *ports, gossip int) config.Addresses {
 	const here = "127.0.0.1"
 	return config.Addresses{
@@ -43,8 +43,8 @@ func localAddresses(cfg *config.Config, open *ports, gossip int) config.Addresse
 	}
 }
 
-// reachableAddress is the configured host with the port that was really taken. A host that
-// means every interface is named anywhere; instead, if not empty, stands for all.
+// reachableAddress joins the configured host with the port that was actually bound. wildcardHost
+// replaces a host that means all interfaces; a non-empty override replaces any host.
 func reachableAddress(configured string, bound net.Addr, wildcardHost, override string) string {
 	_, port, err := net.SplitHostPort(bound.String())
 	host, _, _ := net.SplitHostPort(configured)
@@ -59,7 +59,7 @@ func reachableAddress(configured string, bound net.Addr, wildcardHost, override 
 	return net.JoinHostPort(host, port)
 }
 
-// isWildcardHost says that a host means every interface.
+// isWildcardHost reports whether host means all interfaces.
 func isWildcardHost(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "" || ip != nil && ip.IsUnspecified()

@@ -12,33 +12,35 @@ import (
 )
 
 const (
-	// admissionInterval is how often it is looked at what packets are refused for.
-	admissionInterval = 300 * time.Millisecond // with every other heartbeat
-	// diskFullRetryAfter is when a packet may come again that the disk had no room for.
+	// admissionInterval is how often each partition's admission is decided again.
+	admissionInterval = 300 * time.Millisecond // coincides with every second heartbeat
+	// diskFullRetryAfter is the retry delay of a packet that is refused for lack of disk space.
 	diskFullRetryAfter = 5 * time.Second
-	// throttlePeriod is divided into a part in which packets are refused and one in
-	// which they are taken. At most brakeMost of it is refused: publishing slows
-	// down, and never stops, for a replica that catches up.
+	// A throttled partition refuses packets in the first part of each throttlePeriod and accepts
+	// them in the rest. The refusing part is at most maxThrottleShare, so a replica that is
+	// catching up slows publishing down but never stops it.
 	throttlePeriod   = 200 * time.Millisecond
 	maxThrottleShare = 0.875
 )
 
-// admissionControl hold partitions' packets back: all of them while no majority of the voters
-// has room on disk, some of them while a replica must catch up with what comes.
+// admissionControl makes partitions refuse packets. A partition refuses all packets while no
+// majority of its voters has disk space, and a share of them while a replica has to catch up from a
+// snapshot.
 type admissionControl struct {
 	partitions []*actors.Partition
-	// voters are the nodes on which a group's voters lie.
+	// voters returns the nodes that hold a raft group's voters.
 	voters func(g storage.GroupID) []identity.NodeID
-	// headroom is how many bytes a node may write until its disk's reserve begins,
-	// negative under it, and whether that was heard lately.
+	// headroom returns the bytes that a node may write before it reaches its disk reserve (negative
+	// below the reserve), and whether the node has reported that recently.
 	headroom func(n identity.NodeID) (bytes int64, known bool)
-	// logPressure is how near the log kept for a snapshot is to its limit, 0 to 1.
+	// logPressure returns how close the log that is retained for a snapshot is to its limit, from 0
+	// to 1.
 	logPressure func(g storage.GroupID) float64
-	// nodeName is for refusals; nil: they nodeName no node.
+	// nodeName supplies the node names in refusals. If it is nil, refusals name no node.
 	nodeName identity.Names
 }
 
-// watch looks until ctx ends.
+// watch updates the partitions' admission until ctx ends.
 func (a *admissionControl) watch(ctx context.Context) {
 	tick := time.NewTimer(cadence.Until(time.Now(), admissionInterval))
 	defer tick.Stop()
@@ -59,7 +61,8 @@ func (a *admissionControl) update() {
 	}
 }
 
-// refusalFor is what a partition's packets are refused for, nil for nothing.
+// refusalFor returns the function that decides whether a partition refuses a packet, or nil if it
+// accepts all packets.
 func (a *admissionControl) refusalFor(g storage.GroupID) func() *refuse.Refusal {
 	if a.majorityLacksDisk(a.voters(g)) {
 		r := refuse.DiskFull(diskFullRetryAfter, a.slowestGroup(g), a.votersLowOnDisk(g)...)
@@ -77,7 +80,7 @@ func (a *admissionControl) refusalFor(g storage.GroupID) func() *refuse.Refusal 
 	}
 }
 
-// votersLowOnDisk names a group's voters that are under their disks' reserves.
+// votersLowOnDisk returns the names of a raft group's voters that are below their disk reserve.
 func (a *admissionControl) votersLowOnDisk(g storage.GroupID) (names []string) {
 	for _, n := range a.voters(g) {
 		if left, known := a.headroom(n); known && left < 0 && a.nodeName != nil {
@@ -87,7 +90,7 @@ func (a *admissionControl) votersLowOnDisk(g storage.GroupID) (names []string) {
 	return names
 }
 
-// slowestGroup is the consumer group that has the most to settle in a partition.
+// slowestGroup returns the consumer group with the most unsettled packets in a partition.
 func (a *admissionControl) slowestGroup(g storage.GroupID) string {
 	for _, p := range a.partitions {
 		if p.Group() == g {
@@ -97,8 +100,9 @@ func (a *admissionControl) slowestGroup(g storage.GroupID) string {
 	return ""
 }
 
-// majorityLacksDisk says that too many voters are under their disks' reserves for the others to be a majority. A voter
-// that is not heard of writes nothing: it cannot be one of those with room.
+// majorityLacksDisk reports whether a voter is below its disk reserve and the voters with space are
+// no majority. A voter without a recent report writes nothing, so it does not count as having
+// space.
 func (a *admissionControl) majorityLacksDisk(voters []identity.NodeID) bool {
 	low, room := 0, 0
 	for _, n := range voters {
@@ -112,16 +116,15 @@ func (a *admissionControl) majorityLacksDisk(voters []identity.NodeID) bool {
 	return low > 0 && room <= len(voters)/2
 }
 
-// throttleDelay is how long packets are refused from now on, 0 if they are taken: in the
-// first part of each period, which grows with the strain.
+// throttleDelay returns how much longer packets are refused in the current throttlePeriod, or 0 if
+// they are accepted now. The refusing part of the period grows with pressure.
 func throttleDelay(pressure float64, now time.Time) time.Duration {
 	refused := time.Duration(min(pressure, maxThrottleShare) * float64(throttlePeriod))
 	into := time.Duration(now.UnixNano() % int64(throttlePeriod))
 	return max(refused-into, 0)
 }
 
-// startDiskTasks watches the disks, this node's and the others', and what is kept for
-// snapshots.
+// startDiskTasks starts the disk monitor, the spill reclaimer and admission control.
 func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
 	pressure := n.engine.Strain
 	if h.LogPressure != nil {
@@ -135,8 +138,7 @@ func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
 	n.tasks.Go(func() { n.admission.watch(ctx) })
 }
 
-// votersOf are the nodes on which a group's voters lie; this one alone while it
-// does not know better.
+// votersOf returns the nodes that hold a raft group's voters, as far as this node knows them.
 func (n *node) votersOf(g storage.GroupID) (nodes []identity.NodeID) {
 	view := n.meta.View()
 	for _, r := range n.engine.Status(g).Conf.Voters {
@@ -147,8 +149,8 @@ func (n *node) votersOf(g storage.GroupID) (nodes []identity.NodeID) {
 	return nodes
 }
 
-// headroom is how many bytes a node, this one too, may write until its disk's reserve
-// begins, as it said last.
+// headroom returns the bytes that a node, which may be this one, can write before it reaches its
+// disk reserve, according to its latest report.
 func (n *node) headroom(id identity.NodeID) (bytes int64, known bool) {
 	if id == n.stores.id.Node {
 		return n.disk.headroom(), true

@@ -25,31 +25,31 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// Buffers and windows as measured: 8 to 10 % over gRPC's own.
+// These buffer and window sizes measured 8 to 10 % faster than gRPC's defaults.
 const (
 	bufferBytes = 128 * kib
 	windowBytes = 4 * mib
-	// handshakeTimeout is how long a connection may take to say that it speaks gRPC.
+	// handshakeTimeout limits a new connection's gRPC handshake.
 	handshakeTimeout = 10 * time.Second
-	maxStreams       = 1024    // of one connection
-	maxPeerStreams   = 1 << 16 // each worker's session has one
+	maxStreams       = 1024    // per connection
+	maxPeerStreams   = 1 << 16 // each worker's session needs one
 	maxHeaderBytes   = 64 * kib
 )
 
-// apiServers is the node's two servers.
+// apiServers are the gRPC and HTTP servers for clients.
 type apiServers struct {
 	grpc        *grpc.Server
 	health      *health.Server
 	http        *http.Server
-	handler     atomic.Pointer[http.Handler] // what HTTP answers at the moment
+	handler     atomic.Pointer[http.Handler] // replaced when the node starts to serve
 	calls       *api.GRPC                    // nil until the node serves
 	logger      *slog.Logger
 	serving     sync.WaitGroup
-	failed      chan error   // a server ended by itself
-	activeCalls atomic.Int64 // calls of the API
+	failed      chan error   // receives the error of a server that stopped by itself
+	activeCalls atomic.Int64 // open streams of the API
 }
 
-// peerOptions are those of the server for the other nodes.
+// peerOptions returns the options of the gRPC server for the other nodes.
 func peerOptions(l wire.Limits, largest int) []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.ForceServerCodecV2(codec.NewServer(codec.NewPool(), l)),
@@ -62,8 +62,9 @@ func peerOptions(l wire.Limits, largest int) []grpc.ServerOption {
 	}
 }
 
-// A client whose machine is gone sends no end of its connection. The node notices within keepaliveInterval and keepaliveTimeout together:
-// sooner than a worker's lease ends by default, or its packets would be granted to it once more, and charged another attempt.
+// A client whose machine has died does not close its connection. The node notices within
+// keepaliveInterval plus keepaliveTimeout. That must be less than the default lease; otherwise the
+// dead worker's packets would be granted to it again and charged another attempt.
 const keepaliveInterval, keepaliveTimeout = 15 * time.Second, 10 * time.Second
 
 func newAPIServers(l wire.Limits, largest, window int, logger *slog.Logger) *apiServers {
@@ -84,13 +85,13 @@ func newAPIServers(l wire.Limits, largest, window int, logger *slog.Logger) *api
 	f.http = &http.Server{
 		Handler:           http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*f.handler.Load()).ServeHTTP(w, r) }),
 		ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: maxHeaderBytes,
-		ErrorLog:    slog.NewLogLogger(logger.Handler(), slog.LevelDebug), // what strangers send is no news
+		ErrorLog:    slog.NewLogLogger(logger.Handler(), slog.LevelDebug), // malformed requests deserve no warning
 		ConnContext: markProbeConn,
 	}
 	return f
 }
 
-// startHTTP begins to answer HTTP, with pages.
+// startHTTP starts the HTTP server with pages as its handler.
 func (s *apiServers) startHTTP(l net.Listener, pages http.Handler) {
 	s.handler.Store(&pages)
 	s.serving.Go(func() {
@@ -100,7 +101,7 @@ func (s *apiServers) startHTTP(l net.Listener, pages http.Handler) {
 	})
 }
 
-// startAPI begins to serve everything.
+// startAPI starts the gRPC server, and replaces the HTTP handler with pages.
 func (s *apiServers) startAPI(l net.Listener, calls *api.GRPC, pages http.Handler) {
 	s.calls = calls
 	calls.Register(s.grpc)
@@ -114,12 +115,11 @@ func (s *apiServers) startAPI(l net.Listener, calls *api.GRPC, pages http.Handle
 	})
 }
 
-// drainQuietPeriod is how long clients get to take note, once all calls are done.
+// drainQuietPeriod is how long clients get to notice the shutdown after the last call has ended.
 const drainQuietPeriod = 200 * time.Millisecond
 
-// drain ends both servers: gRPC once its calls are done, then HTTP, so that
-// /readyz says why for as long as there is something to wait for. At the end of
-// ctx what is left is cut off.
+// drain stops gRPC once its calls have ended, and HTTP after that, so that /readyz reports the
+// drain for as long as it lasts. Calls that are still running when ctx ends are aborted.
 func (s *apiServers) drain(ctx context.Context) {
 	s.health.Shutdown()
 	graceful := make(chan struct{})
@@ -127,21 +127,21 @@ func (s *apiServers) drain(ctx context.Context) {
 		s.grpc.GracefulStop()
 		close(graceful)
 	}()
-	// GracefulStop waits for every client to take note, those that are gone without
-	// a word too, and for those who only watch the node's health.
+	// Do not wait for GracefulStop alone: it waits for every client, including dead ones and those
+	// that only watch the node's health.
 	if !s.awaitQuiet(ctx, graceful) {
 		s.logger.Warn("drain took too long", slog.String("left", "running calls are aborted"))
 	}
 	s.grpc.Stop()
 	<-graceful
 	if err := s.http.Shutdown(ctx); err != nil {
-		_ = s.http.Close() // its connections are what it waited for
+		_ = s.http.Close() // drops the connections that Shutdown waited for
 	}
 	s.wait()
 }
 
-// awaitQuiet waits until all is over, or no call was running for a while; false when
-// ctx ended before.
+// awaitQuiet waits until over is closed or no call has been active for drainQuietPeriod. It returns
+// false if ctx ends first.
 func (s *apiServers) awaitQuiet(ctx context.Context, over <-chan struct{}) bool {
 	tick := time.NewTicker(drainQuietPeriod / 10)
 	defer tick.Stop()
@@ -160,10 +160,10 @@ func (s *apiServers) awaitQuiet(ctx context.Context, over <-chan struct{}) bool 
 	return true
 }
 
-// stopNow ends both servers at once.
+// stopNow stops both servers and aborts their calls.
 func (s *apiServers) stopNow() {
 	s.grpc.Stop()
-	_ = s.http.Close() // whatever it says, it is over
+	_ = s.http.Close() // the server is stopped whatever the error
 	s.wait()
 }
 
@@ -188,8 +188,8 @@ func (s *apiServers) recoverStream(srv any, stream grpc.ServerStream, info *grpc
 	return handle(srv, stream)
 }
 
-// finishCall keeps one call's defect from ending the node, and tells the log of what is
-// this node's own fault, as damage is: the caller may be a program that tells nobody.
+// finishCall is deferred by every call. It keeps a panic from ending the node, and logs internal
+// errors such as damaged data, because the calling program may not report them.
 func (s *apiServers) finishCall(method string, err *error) {
 	if r := recover(); r != nil {
 		s.logger.Error("call panicked", slog.String("method", method), slog.Any("panic", r), slog.String("stack", string(debug.Stack())))

@@ -8,15 +8,15 @@ import (
 	"path/filepath"
 )
 
-// ballastFile takes up room that nothing else gets: on a disk that is full to the
-// last byte nothing can be opened, let alone deleted. Whoever removes it can start
-// the node, which then has the hard reserve to make room with.
+// ballastFile reserves disk space for emergencies. On a completely full disk the stores cannot be
+// opened, and so cannot delete anything either. Removing the file frees the hard reserve, which is
+// enough to start the node and let it free more.
 const ballastFile = "BALLAST"
 
-// ballastFreeFactor times the reserve must be free before a ballast is made.
+// The ballast is created only while ballastFreeFactor times the reserve is free.
 const ballastFreeFactor = 3
 
-// ensureBallast makes the ballast once there is plenty of room.
+// ensureBallast creates the ballast file if it is missing and plenty of space is free.
 func (d *diskMonitor) ensureBallast(free int64) error {
 	size := d.reserve / hardReserveDivisor
 	path := filepath.Join(d.dir, ballastFile)
@@ -40,7 +40,7 @@ func (d *diskMonitor) ensureBallast(free int64) error {
 	return nil
 }
 
-// removeBallastIfFull gives the ballast back if the disk is too full to start on.
+// removeBallastIfFull removes the ballast file if the disk is too full to start on.
 func removeBallastIfFull(dir string, reserve int64, measure func(string) (int64, bool), logger *slog.Logger) {
 	free, known := measure(dir)
 	if !known || free >= reserve/hardReserveDivisor {
@@ -51,8 +51,9 @@ func removeBallastIfFull(dir string, reserve int64, measure func(string) (int64,
 	}
 }
 
-// removeBallastForQuota gives the ballast back after a start that was refused room by a disk which seems to have some: a
-// quota is used up, which the free space does not show. It returns whether there was a ballast.
+// removeBallastForQuota removes the ballast file after the stores failed to open for lack of space
+// although the disk shows free space, which means that a quota is used up. It reports whether there
+// was a ballast file.
 func (d *diskMonitor) removeBallastForQuota(refusal error) bool {
 	d.quotaReached.Store(true)
 	if os.Remove(filepath.Join(d.dir, ballastFile)) != nil {
@@ -62,7 +63,7 @@ func (d *diskMonitor) removeBallastForQuota(refusal error) bool {
 	return true
 }
 
-// writeZeros writes zeros, where space can't be had by asking for it.
+// writeZeros allocates space on file systems that cannot preallocate.
 func writeZeros(f *os.File, size int64) error {
 	zeros := make([]byte, 1<<20)
 	for size > 0 {

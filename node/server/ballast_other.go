@@ -4,5 +4,5 @@ package server
 
 import "os"
 
-// allocate takes size bytes of the disk for f.
+// allocate reserves size bytes on disk for f.
 func allocate(f *os.File, size int64) error { return writeZeros(f, size) }

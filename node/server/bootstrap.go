@@ -13,21 +13,21 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// bootstrapper knows how a node comes to its cluster: by --join, or by what it finds
-// on this machine.
+// bootstrapper chooses a node's data folder and ports, and finds its cluster: through --join, or by
+// discovering other nodes on this machine.
 type bootstrapper struct {
 	cfg      *config.Config
 	home     *discovery.Home // nil unless --join is auto
 	decision *discovery.Decision
-	claim    *discovery.Claim // nil before the ports are taken
-	// gossipPortFlexible says that gossip may have another port, should the one that was free
-	// be taken until it listens.
+	claim    *discovery.Claim // nil until the ports are open
+	// gossipPortFlexible lets gossip use another port if the chosen one is taken before gossip
+	// listens.
 	gossipPortFlexible bool
 }
 
-// newBootstrapper looks for the meeting place of this machine's nodes, if the node is
-// to look for others by itself: it does on loopback only. In a container whose file system is read-only there is no such place,
-// and nobody else to meet.
+// newBootstrapper opens the folder in which this machine's nodes find each other, if --join is auto
+// and the node uses loopback only. A container with a read-only file system has no such folder, and
+// no other nodes either.
 func newBootstrapper(cfg *config.Config, logger *slog.Logger) (*bootstrapper, error) {
 	f := &bootstrapper{cfg: cfg}
 	if cfg.Join != "auto" || !isLoopback(cfg.Gossip) || !isLoopback(cfg.Peer) {
@@ -50,8 +50,8 @@ func isLoopback(addr string) bool {
 	return err == nil && config.LoopbackHost(host)
 }
 
-// lockDataDir takes the data folder. A second node of this machine whose flags name none
-// takes the next free one.
+// lockDataDir locks the data folder. If another node on this machine has it and --data-dir was not
+// given, the next free folder is used.
 func (bs *bootstrapper) lockDataDir(fs storage.FS, dir string) (string, *storage.DirLock, error) {
 	take := func(dir string) (*storage.DirLock, error) { return storage.LockDir(fs, dir) }
 	if bs.home == nil {
@@ -61,8 +61,8 @@ func (bs *bootstrapper) lockDataDir(fs storage.FS, dir string) (string, *storage
 	return discovery.PickDataDir(dir, bs.cfg.Given("data-dir"), discovery.Exists, take)
 }
 
-// listen takes a port. Where another node of this machine has it and no flag asks for
-// it, that is the port that this node had when it last ran, or a free one.
+// listen opens a port. If another node on this machine has the port and no flag asked for it,
+// listen uses the port that this node had in its last start, or else a free one.
 func (bs *bootstrapper) listen(ctx context.Context, addr, last string, given bool, on func(addr string) (net.Listener, error)) (net.Listener, error) {
 	if bs.home == nil {
 		return on(addr)
@@ -70,7 +70,7 @@ func (bs *bootstrapper) listen(ctx context.Context, addr, last string, given boo
 	return discovery.PickPort(ctx, addr, last, given, bs.home.Serves, on)
 }
 
-// claimPorts tells nodes that start beside this one what it holds.
+// claimPorts records this node's ports for the nodes that start on this machine at the same time.
 func (bs *bootstrapper) claimPorts(addrs ...net.Addr) (err error) {
 	if bs.home == nil {
 		return nil
@@ -83,9 +83,9 @@ func (bs *bootstrapper) claimPorts(addrs ...net.Addr) (err error) {
 	return err
 }
 
-// localGossipAddresses returns where the nodes of this cluster that run on this machine gossip.
-// It is asked whenever this node is alone, so that nodes that all start again at
-// other ports find each other.
+// localGossipAddresses returns a function that lists the gossip addresses of the cluster's other
+// nodes on this machine. It is called whenever this node is alone, so that nodes find each other
+// even if all of them restart on new ports.
 func (bs *bootstrapper) localGossipAddresses(self identity.NodeID) func(context.Context) []string {
 	if bs.home == nil {
 		return nil
@@ -104,14 +104,14 @@ func (bs *bootstrapper) localGossipAddresses(self identity.NodeID) func(context.
 	}
 }
 
-// joinOrCreateCluster returns the cluster of this node. It blocks until there is one.
+// joinOrCreateCluster blocks until this node belongs to a cluster, and returns that membership.
 func (bs *bootstrapper) joinOrCreateCluster(ctx context.Context, m *member.Member) (member.Belonging, error) {
 	if bs.home == nil {
 		seeds := bs.cfg.JoinAddresses()
 		return m.Belong(ctx, seeds, len(seeds) == 0)
 	}
-	// Before there is anything to join: who is started beside this node must find
-	// it, and not make a cluster of its own.
+	// Register before a cluster exists: a node that starts at the same time must find this one
+	// instead of creating its own cluster.
 	if err := bs.home.Introduce(ctx, bs.discoveryEntry(m)); err != nil {
 		return member.Belonging{}, err
 	}
@@ -127,8 +127,8 @@ func (bs *bootstrapper) joinOrCreateCluster(ctx context.Context, m *member.Membe
 	return m.Belong(ctx, d.Gossip(), d.Choice == discovery.Bootstrap)
 }
 
-// announce lets other nodes of this machine find this one, and gives back the
-// right to be the first.
+// announce makes this node visible to the other nodes on this machine, and releases the lock on
+// creating the cluster.
 func (bs *bootstrapper) announce(m *member.Member) error {
 	if bs.home == nil {
 		return nil
@@ -137,7 +137,7 @@ func (bs *bootstrapper) announce(m *member.Member) error {
 	return errors.Join(bs.home.Write(e), bs.decision.Done(&e))
 }
 
-// discoveryEntry is this node as the others of this machine find it.
+// discoveryEntry describes this node for the other nodes on this machine.
 func (bs *bootstrapper) discoveryEntry(m *member.Member) discovery.Entry {
 	at := m.Addresses()
 	e := discovery.Entry{
@@ -150,7 +150,8 @@ func (bs *bootstrapper) discoveryEntry(m *member.Member) discovery.Entry {
 	return e
 }
 
-// close ends what a start that failed, or a node that stops, has left.
+// close releases the port claim and the lock, and removes the discovery entry, after a stop or a
+// failed start.
 func (bs *bootstrapper) close(m *member.Member) error {
 	if bs.home == nil {
 		return nil

@@ -17,26 +17,25 @@ import (
 )
 
 const (
-	// broadcastTimeout is what one node may take to bring something into the partitions
-	// that it leads, spreadPause the time between two rounds.
+	// broadcastTimeout limits one attempt of a broadcast, and broadcastRetryDelay is the pause
+	// between two attempts.
 	broadcastTimeout    = 2 * time.Second
 	broadcastRetryDelay = 50 * time.Millisecond
 )
 
-// partitionBroadcaster brings groups and fences into every partition of the cluster: each
-// node into those that it leads. Both may be brought twice without harm.
+// partitionBroadcaster applies a group change or a producer fence to every partition of the
+// cluster. Each node applies it to the partitions that it leads. All these commands are idempotent.
 type partitionBroadcaster struct {
 	member     *member.Member
 	partitions []*actors.Partition
-	// unrecoverable says that a partition can be served by nobody before this node's next
-	// start, which brings everything into it that it lacks.
+	// unrecoverable reports that no node can serve a partition before this node restarts. The
+	// restart applies all changes that the partition has missed.
 	unrecoverable func(*actors.Partition) bool
-	// deleted says that a group of that id was deleted.
+	// deleted reports whether the consumer group with this id was deleted.
 	deleted func(id uint32) bool
 }
 
-// broadcast returns once every partition has applied what q says, but those that
-// are stranded.
+// broadcast returns once every partition has applied q, except the unrecoverable ones.
 func (b *partitionBroadcaster) broadcast(ctx context.Context, q *peerv1.SpreadRequest) error {
 	done := map[uint32]bool{}
 	for {
@@ -59,7 +58,8 @@ func (b *partitionBroadcaster) broadcast(ctx context.Context, q *peerv1.SpreadRe
 	}
 }
 
-// attempt asks this node, and each other one that leads something that is not done.
+// attempt sends q to the leaders of the partitions that are not done yet, and adds the successful
+// partitions to done.
 func (b *partitionBroadcaster) attempt(ctx context.Context, q *peerv1.SpreadRequest, done map[uint32]bool) error {
 	ctx, cancel := context.WithTimeout(ctx, broadcastTimeout)
 	defer cancel()
@@ -121,8 +121,7 @@ func (b *partitionBroadcaster) applyRemote(ctx context.Context, n identity.NodeI
 	return resp.GetDone(), nil
 }
 
-// applyLocal brings it into the partitions that this node leads, and returns those that
-// have it.
+// applyLocal applies q to the partitions that this node leads, and returns those that now have it.
 func (b *partitionBroadcaster) applyLocal(ctx context.Context, q *peerv1.SpreadRequest) ([]uint32, error) {
 	has, add, err := b.commandFor(q)
 	if err != nil {
@@ -157,7 +156,8 @@ func (b *partitionBroadcaster) applyLocal(ctx context.Context, q *peerv1.SpreadR
 	return nil, errors.Join(errs...)
 }
 
-// commandFor is a request as a command, and whether a partition needs it.
+// commandFor translates q into a command (add) and a check whether a partition already has it
+// (has).
 func (b *partitionBroadcaster) commandFor(q *peerv1.SpreadRequest) (has func(*actors.Partition) bool, add func(*repository.EntryBuilder), err error) {
 	switch x := q.GetWhat().(type) {
 	case *peerv1.SpreadRequest_Fence:
@@ -170,7 +170,7 @@ func (b *partitionBroadcaster) commandFor(q *peerv1.SpreadRequest) (has func(*ac
 		if err != nil {
 			return nil, nil, err
 		}
-		gone := b.deleted(x.Group.GetId()) // who asks has not heard of it
+		gone := b.deleted(x.Group.GetId()) // the sender has not seen the deletion yet
 		return func(p *actors.Partition) bool { return gone || hasGroup(p, &c) }, func(b *repository.EntryBuilder) { b.AddSetGroup(&c) }, nil
 	case *peerv1.SpreadRequest_DroppedGroup:
 		id := repository.GroupID(x.DroppedGroup)
@@ -188,12 +188,12 @@ func hasGroup(p *actors.Partition, c *repository.GroupConfig) (known bool) {
 	return known
 }
 
-// servesGroup says whether a partition has a group that is not deleted there.
+// servesGroup reports whether a partition has a consumer group and has not dropped it.
 func servesGroup(p *actors.Partition, id repository.GroupID) bool {
 	return slices.Contains(partitionGroupIDs(p), id)
 }
 
-// partitionGroupIDs are the groups that a partition serves.
+// partitionGroupIDs returns the consumer groups that a partition serves.
 func partitionGroupIDs(p *actors.Partition) (ids []repository.GroupID) {
 	_ = p.View(func(m *repository.Machine) error { // the callback has no error
 		for _, c := range m.Groups() {

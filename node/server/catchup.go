@@ -8,11 +8,11 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// A node that starts has the cluster's state as of its last stop. Until it has applied what was decided since, it
-// cannot say that a group or a node does not exist.
+// A starting node has meta's state as of its last stop. Until it has applied the later entries, it
+// cannot know that a group or a node does not exist.
 
-// catchUpLimit is how long a start waits for the cluster's state. Partitions run without it, so the node then serves
-// all the same, and refuses what it cannot know.
+// catchUpLimit is how long a start waits for meta's current state. Partitions work without it, so
+// after this time the node serves anyway and refuses the requests that need that state.
 const catchUpLimit = 10 * time.Second
 
 var errCatchingUp = errors.New("the cluster's state has not caught up yet")
@@ -22,7 +22,8 @@ var refusalCatchingUp = &refuse.Refusal{
 	Message: "this node has just started and does not know the cluster's groups and nodes yet; send again",
 }
 
-// caughtUp says whether this node's view has the record of its own start, and with it all that was decided before.
+// caughtUp reports whether this node's view of meta contains the record of its own start, and
+// therefore all earlier entries.
 func (n *node) caughtUp() bool {
 	if n.metaCurrent.Load() {
 		return true
@@ -35,7 +36,8 @@ func (n *node) caughtUp() bool {
 	return true
 }
 
-// catchUpPending says why a start should go on waiting for the cluster's state; nil if it has it, or cannot get it.
+// catchUpPending returns an error while a start should keep waiting for meta's state. It returns
+// nil once the node has the state or cannot get it.
 func (n *node) catchUpPending(waited time.Duration) error {
 	if n.caughtUp() || waited >= catchUpLimit {
 		return nil

@@ -2,5 +2,5 @@
 
 package server
 
-// storesOutsideHeap says that the stores take their memory from Go's heap.
+// storesOutsideHeap is false: without cgo the stores allocate from Go's heap.
 const storesOutsideHeap = false

@@ -2,5 +2,5 @@
 
 package server
 
-// storesOutsideHeap says that the stores take their memory from C.
+// storesOutsideHeap is true: with cgo the stores allocate from C's heap.
 const storesOutsideHeap = true

@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// clusterView is the cluster as this node sees it.
+// clusterView implements api.Cluster: the cluster as this node sees it.
 type clusterView struct {
 	node       *node
 	partitions []*actors.Partition
@@ -26,8 +26,8 @@ type clusterView struct {
 
 const maxProducerBytes = 128
 
-// OpenProducer implements api.Cluster: the epoch is meta's, and every partition
-// refuses the older ones before anybody learns it.
+// OpenProducer implements api.Cluster. Meta assigns the epoch, and every partition fences the older
+// epochs before the call succeeds.
 func (c *clusterView) OpenProducer(ctx context.Context, producer string) (uint64, error) {
 	if producer == "" || len(producer) > maxProducerBytes || !utf8.ValidString(producer) {
 		return 0, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "producer", Message: "must be 1 to 128 bytes of UTF-8"}
@@ -42,7 +42,7 @@ func (c *clusterView) OpenProducer(ctx context.Context, producer string) (uint64
 	return epoch, c.node.broadcaster.broadcast(ctx, fenceRequest([]byte(producer), epoch))
 }
 
-// checkQuorum says why the node could not serve everything, or nil. It does not block.
+// checkQuorum returns an error if a partition has stopped or has no leader. It does not block.
 func (c *clusterView) checkQuorum() error {
 	for _, p := range c.partitions {
 		status := c.node.engine.Status(p.Group())
@@ -114,11 +114,11 @@ func (c *clusterView) setNodeState(ctx context.Context, node string, state meta.
 	return c.node.calls.SetNodeState(ctx, n.ID, state)
 }
 
-// joinWait is how long a drain waits for a node that joins.
+// joinWait is how long a drain waits for a node that is still joining.
 const joinWait = 8 * time.Second
 
-// awaitJoined waits until a node that joins is active. It says so itself once it is ready, which would end a drain
-// that had begun by then. await is meta's.
+// awaitJoined waits until a joining node is active. A node marks itself active once it is ready,
+// which would cancel a drain that began earlier. await is meta.Store.Await.
 func awaitJoined(ctx context.Context, await func(context.Context, func(*meta.View) bool), id identity.NodeID) {
 	limited, cancel := context.WithTimeout(ctx, joinWait)
 	defer cancel()
@@ -128,7 +128,8 @@ func awaitJoined(ctx context.Context, await func(context.Context, func(*meta.Vie
 	})
 }
 
-// lastNodeReason says why a node cannot go: there would be no other.
+// lastNodeReason explains why a node cannot be drained or removed if no other node would remain.
+// Otherwise it returns "".
 func lastNodeReason(v *meta.View, n identity.NodeID, state meta.NodeState) string {
 	if state == meta.NodeActive {
 		return ""

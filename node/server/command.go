@@ -10,13 +10,13 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// commandRetryDelay is the pause before a command that was refused is tried again.
+// commandRetryDelay is the pause before a failed command is retried.
 const commandRetryDelay = 20 * time.Millisecond
 
 var errVoided = errors.New("proposed in another term")
 
-// applyCommand has a partition apply what add adds. It tries until that is done or
-// ctx ends, so add must do no harm when it is applied twice.
+// applyCommand proposes the command that add builds, and waits until the partition has applied it.
+// It retries until ctx ends, so the command must be idempotent.
 func applyCommand(ctx context.Context, p *actors.Partition, add func(*repository.EntryBuilder)) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -47,7 +47,7 @@ func applyCommand(ctx context.Context, p *actors.Partition, add func(*repository
 	}
 }
 
-// applyCommandToAll gives a command to all partitions at once and waits for them all.
+// applyCommandToAll runs applyCommand on all partitions in parallel and waits for them.
 func applyCommandToAll(ctx context.Context, partitions []*actors.Partition, add func(*repository.EntryBuilder)) error {
 	errs := make(chan error, len(partitions))
 	for _, p := range partitions {

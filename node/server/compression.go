@@ -10,25 +10,28 @@ import (
 	"google.golang.org/grpc/encoding/gzip"
 )
 
-// gRPC clients may compress their messages, with gzip in all languages and with deflate in most. gRPC unpacks a message before
-// anybody else sees it, up to MaxRecvMsgSize, which a few KiB can become. So only maxDecompressions are unpacked at the same time, on all
-// connections together; what they become then counts in the intake as if it had arrived so.
+// maxDecompressions is how many messages are decompressed at a time, over all connections. gRPC
+// clients may compress messages (gzip in all languages, deflate in most), and gRPC decompresses a
+// message before any limit of ours sees it. A few KiB can expand to MaxRecvMsgSize. The
+// decompressed bytes then count against the intake budget like any others.
 const maxDecompressions = 2
 
-// gRPC wants its compressors registered in an init function, for the whole process.
+// gRPC requires compressors to be registered in an init function, for the whole process.
 func init() {
 	free := make(chan struct{}, maxDecompressions)
 	encoding.RegisterCompressor(limitedDecompressor{encoding.GetCompressor(gzip.Name), free})
 	encoding.RegisterCompressor(limitedDecompressor{deflate{}, free})
 }
 
-// limitedDecompressor is a compressor that waits for its turn before it unpacks a message.
+// limitedDecompressor wraps a compressor, and acquires a semaphore before it decompresses a
+// message.
 type limitedDecompressor struct {
 	encoding.Compressor
 	semaphore chan struct{}
 }
 
-// Decompress implements encoding.Compressor. gRPC has all of the message by then, reads what is returned at once, and closes it.
+// Decompress implements encoding.Compressor. gRPC has the whole message at this point; it reads the
+// returned reader at once and closes it.
 func (u limitedDecompressor) Decompress(r io.Reader) (io.Reader, error) {
 	u.semaphore <- struct{}{}
 	out, err := u.Compressor.Decompress(r)
@@ -44,7 +47,7 @@ type decompressingReader struct {
 	semaphore chan struct{}
 }
 
-// Close ends the turn.
+// Close releases the semaphore.
 func (u *decompressingReader) Close() error {
 	defer func() { <-u.semaphore }()
 	if c, ok := u.Reader.(io.Closer); ok {
@@ -53,7 +56,7 @@ func (u *decompressingReader) Close() error {
 	return nil
 }
 
-// deflate is what gRPC calls so: zlib's format, RFC 1950.
+// deflate is the compressor that gRPC calls "deflate": the zlib format of RFC 1950.
 type deflate struct{}
 
 func (deflate) Name() string { return "deflate" }
@@ -62,8 +65,8 @@ func (deflate) Compress(w io.Writer) (io.WriteCloser, error) { return zlib.NewWr
 
 func (deflate) Decompress(r io.Reader) (io.Reader, error) { return zlib.NewReader(r) }
 
-// uncompressedUnary and plainStream have answers sent as they are: gRPC would compress each one as its request was, which costs more
-// time than a receipt is worth.
+// uncompressedUnary and uncompressedStream turn compression of responses off. By default gRPC
+// compresses a response like its request, which costs more time than it saves on a receipt.
 func uncompressedUnary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	if err := grpc.SetSendCompressor(ctx, encoding.Identity); err != nil {
 		return nil, err

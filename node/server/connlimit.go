@@ -11,22 +11,22 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// limitListener is a port that has so many connections at most. One more is ended at once:
-// who is refused goes on at another node, or comes back; who is left to wait, as
-// netutil.LimitListener does, believes that it is connected.
+// limitListener limits the open connections of a port. It closes a connection beyond the limit at
+// once, so that the client tries another node or retries later. netutil.LimitListener would leave
+// the client waiting in the belief that it is connected.
 //
-// Some more may be let in for a moment, for those who only ask how the node is: who
-// restarts a node that does not answer them would do so because of its clients.
+// A few extra connections may be admitted briefly for health probes. Otherwise a supervisor would
+// restart the node only because it has many clients.
 type limitListener struct {
 	net.Listener
 	limit          int64
 	probeAllowance int64
 	open           atomic.Int64
 	refused        atomic.Int64
-	budget         *receiveBudget // nil: nobody counts
+	budget         *receiveBudget // nil: received bytes are not counted
 }
 
-// How many are let in for a probeLifetime, and how long that is.
+// The number of extra connections for health probes, and how long each may stay open.
 const (
 	probeConnections = 16
 	probeLifetime    = 5 * time.Second
@@ -52,7 +52,7 @@ func (l *limitListener) Accept() (net.Conn, error) {
 			l.refused.Add(1)
 		}
 		if number <= l.limit+l.probeAllowance {
-			// An error here would end the server.
+			// Do not return this error: it would stop the server.
 			if g, err := newCountedConn(tcp, l); err == nil {
 				g.budget = l.budget
 				if number > l.limit {
@@ -64,23 +64,23 @@ func (l *limitListener) Accept() (net.Conn, error) {
 			}
 		}
 		l.open.Add(-1)
-		_ = tcp.SetLinger(0) // nothing was said that could be lost, and nothing of it stays
+		_ = tcp.SetLinger(0) // reset: no data can be lost, and no socket stays behind
 		_ = tcp.Close()
 	}
 }
 
-// countedConn is a connection that counts. It is a *net.TCPConn to whoever asks for more
-// than a net.Conn.
+// countedConn is a connection that counts against its listener's limit. It embeds *net.TCPConn for
+// callers that need more than a net.Conn.
 type countedConn struct {
 	*net.TCPConn
-	lazyReader // see crowd_linux.go
+	lazyReader // see connlimit_linux.go
 	connBudget
 	listener  *limitListener
 	closeOnce sync.Once
-	expiry    time.Time // it may stay; zero: for as long as it likes
+	expiry    time.Time // latest deadline of a probe connection; zero for others
 }
 
-// limitToProbe has the connection end after a moment, whatever deadlines are set.
+// limitToProbe makes the connection expire after probeLifetime, whatever deadlines are set later.
 func (c *countedConn) limitToProbe() error {
 	c.expiry = time.Now().Add(probeLifetime)
 	return c.SetDeadline(c.expiry)
@@ -106,7 +106,7 @@ func (c *countedConn) SetWriteDeadline(t time.Time) error {
 	return c.TCPConn.SetWriteDeadline(c.capDeadline(t))
 }
 
-// markProbeConn tells HTTP's handlers who is here for a moment only.
+// markProbeConn tells the HTTP handlers that a connection was admitted for health probes only.
 func markProbeConn(ctx context.Context, conn net.Conn) context.Context {
 	if g, ok := conn.(*countedConn); ok && !g.expiry.IsZero() {
 		return api.WithCrowd(ctx)
@@ -114,10 +114,10 @@ func markProbeConn(ctx context.Context, conn net.Conn) context.Context {
 	return ctx
 }
 
-// throttleRead returns when the connection may be read from.
+// throttleRead blocks until the receive budget allows a read.
 func (c *countedConn) throttleRead() {
 	if c.mustWait() {
-		c.awaitReadable() // else it would keep others waiting, and bring nothing
+		c.awaitReadable() // an idle connection must not occupy a turn
 		c.awaitTurn()
 	}
 }

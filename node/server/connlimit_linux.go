@@ -9,14 +9,14 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// lazyReader reads from a connection without holding a buffer while there is nothing to
-// read. gRPC looks for its method, and for *net.TCPConn, which a guest is not; to
-// others it gives a read buffer for life, 128 KiB here. One goroutine at a time reads.
+// lazyReader reads from a connection without holding a buffer while no data is available. gRPC does
+// the same for a *net.TCPConn or a type with ReadOnReady. Any other connection gets a read buffer
+// for life, which is 128 KiB here. Only one goroutine may read at a time.
 type lazyReader struct {
 	raw  syscall.RawConn
-	read func(fd uintptr) bool // made once: for each read it would be garbage
+	read func(fd uintptr) bool // created once, to avoid an allocation per read
 
-	// Of the read that is going on.
+	// State of the read in progress.
 	size int
 	pool mem.BufferPool
 	buf  *[]byte
@@ -34,8 +34,8 @@ func newCountedConn(conn *net.TCPConn, of *limitListener) (*countedConn, error) 
 	return g, nil
 }
 
-// ReadOnReady waits until there is something to read, takes a buffer of size bytes
-// from pool and reads into it. The buffer is the caller's unless there is an error.
+// ReadOnReady waits for data, takes a buffer of size bytes from pool and reads into it. The caller
+// owns the buffer unless there is an error.
 func (c *countedConn) ReadOnReady(size int, pool mem.BufferPool) (*[]byte, int, error) {
 	c.throttleRead()
 	buf, n, err := c.readPooled(size, pool)
@@ -63,23 +63,24 @@ func (r *lazyReader) readPooled(size int, pool mem.BufferPool) (*[]byte, int, er
 	if buf != nil {
 		pool.Put(buf)
 	}
-	return nil, 0, err // a system call that fails has read -1 bytes, which gRPC would count
+	return nil, 0, err // a failed system call returns -1, which gRPC would count as bytes
 }
 
-// awaitReadable blocks until there is something to read, or an error to be read.
+// awaitReadable blocks until a read would return data or an error.
 func (r *lazyReader) awaitReadable() {
 	var next [1]byte
-	_ = r.raw.Read(func(fd uintptr) bool { // whoever reads next sees the same
+	_ = r.raw.Read(func(fd uintptr) bool { // the next read gets the same error
 		_, _, err := syscall.Recvfrom(int(fd), next[:], syscall.MSG_PEEK)
 		return !errors.Is(err, syscall.EAGAIN) && !errors.Is(err, syscall.EINTR)
 	})
 }
 
-// tryRead answers false while there is nothing: then it is called again.
+// tryRead returns false if no data is available; the runtime then calls it again later.
 func (r *lazyReader) tryRead(fd uintptr) bool {
 	r.buf = r.pool.Get(r.size)
 	for {
-		// Package syscall, as package net: the race detector knows of its order.
+		// Use syscall.Read, as package net does: the race detector knows the ordering that it
+		// implies.
 		if r.n, r.err = syscall.Read(int(fd), *r.buf); !errors.Is(r.err, syscall.EINTR) {
 			break
 		}

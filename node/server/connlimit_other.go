@@ -4,10 +4,10 @@ package server
 
 import "net"
 
-// lazyReader has nothing here: gRPC gives each connection a read buffer for life.
+// lazyReader does nothing on this system: gRPC gives each connection a read buffer for life.
 type lazyReader struct{}
 
-// awaitReadable does not know.
+// awaitReadable returns at once on this system.
 func (lazyReader) awaitReadable() {}
 
 func newCountedConn(conn *net.TCPConn, of *limitListener) (*countedConn, error) {

@@ -16,8 +16,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// reportTimeout is how long the others have to say what their replicas do. Who
-// does not is shown as unreachable.
+// reportTimeout is how long the other nodes have to report on their replicas. A node that misses it
+// is shown as down.
 const reportTimeout = time.Second
 
 // Describe implements api.Cluster: it asks every node.
@@ -51,7 +51,8 @@ func (c *clusterView) Describe(ctx context.Context) *waystationv1.DescribeCluste
 	return out
 }
 
-// stateOf is what a node does: its own word, unless meta or silence says more.
+// stateOf returns a node's state. The node's own report counts, unless it is missing or meta has
+// the node in another state than active.
 func (c *clusterView) stateOf(n *meta.Node, r *peerv1.ReportResponse) string {
 	switch {
 	case n.ID == c.node.stores.id.Node && n.State == meta.NodeActive:
@@ -103,7 +104,7 @@ func (c *clusterView) describeRaftGroup(id uint32, g storage.GroupID, view *meta
 	return d
 }
 
-// replicaNodeID is the id of the node that a replica lies on.
+// replicaNodeID returns the id of the node that holds a replica.
 func replicaNodeID(view *meta.View, g storage.GroupID, replica uint64) string {
 	n, ok := view.NodeOf(g, storage.ReplicaID(replica))
 	if !ok {

@@ -16,21 +16,21 @@ import (
 	"github.com/waystation/waystation/node/member"
 )
 
-// Free space is measured once a second, and more often as soon as a fast writer could use up most of the
-// reserve by then.
+// Free space is measured once a second, and more often once a fast writer could use up most of the
+// reserve within that time.
 const (
 	diskPollInterval       = time.Second
 	scarceDiskPollInterval = 100 * time.Millisecond
-	scarceReserveFactor    = 8 // so many times the reserve are left
+	scarceReserveFactor    = 8 // space is scarce below this multiple of the reserve
 )
 
-// hardReserveDivisor of the reserve is the hard reserve: with less, a follower acknowledges
-// nothing and this node leads nothing. The ballast is of the same size.
+// The hard reserve is the reserve divided by hardReserveDivisor. Below it, the node acknowledges no
+// entries and leads no raft group. The ballast file has the same size.
 const hardReserveDivisor = 4
 
-// diskMonitor knows how much may still be written where the data folder is. The other nodes
-// hear of it in heartbeats: a partition takes packets as long as a majority of its
-// voters is above the reserve. Settlements and expiry, which make room, always go on.
+// diskMonitor tracks the free space on the data folder's file system. Heartbeats carry it to the
+// other nodes: a partition accepts packets while a majority of its voters is above the reserve.
+// Settlements and expiry free space, so they are never stopped.
 type diskMonitor struct {
 	dir              string
 	reserve          int64 // bytes
@@ -38,9 +38,10 @@ type diskMonitor struct {
 	free             atomic.Int64 // bytes; -1: unknown
 	belowReserve     atomic.Bool
 	belowHardReserve atomic.Bool
-	quotaReached     atomic.Bool // less may be written than is free: there is no ballast then
+	quotaReached     atomic.Bool // a quota allows less than is free; no ballast is created
 	logger           *slog.Logger
-	// makeRoom is called every time that too little is found to be free. It does not block.
+	// makeRoom is called about once a second while free space is below the reserve. It must not
+	// block.
 	makeRoom func()
 }
 
@@ -59,11 +60,11 @@ func newDiskMonitor(dir string, reserve int64, measure func(string) (int64, bool
 	return d, nil
 }
 
-// watch measures until ctx ends.
+// watch measures the free space until ctx ends.
 func (d *diskMonitor) watch(ctx context.Context) {
 	tick := time.NewTimer(0)
 	defer tick.Stop()
-	var lastReclaim time.Time // room was, last
+	var lastReclaim time.Time
 	for {
 		select {
 		case <-tick.C:
@@ -79,7 +80,6 @@ func (d *diskMonitor) watch(ctx context.Context) {
 	}
 }
 
-// pollInterval is how often to look.
 func (d *diskMonitor) pollInterval() time.Duration {
 	if free := d.free.Load(); free >= 0 && free < scarceReserveFactor*d.reserve {
 		return scarceDiskPollInterval
@@ -116,7 +116,7 @@ func (d *diskMonitor) event(free int64) slog.Attr {
 	return event.DiskOK.Because(space)
 }
 
-// reportedHeadroom is the headroom that the other nodes hear of.
+// reportedHeadroom returns the headroom that is sent to the other nodes.
 func (d *diskMonitor) reportedHeadroom() int64 {
 	if d.full() {
 		return member.DiskFull
@@ -124,8 +124,8 @@ func (d *diskMonitor) reportedHeadroom() int64 {
 	return d.headroom()
 }
 
-// headroom is how many bytes may be written until the reserve begins, negative
-// under it.
+// headroom returns the bytes that may be written before the reserve is reached. It is negative
+// below the reserve.
 func (d *diskMonitor) headroom() int64 {
 	if free := d.free.Load(); free >= 0 {
 		return free - d.reserve
@@ -133,14 +133,15 @@ func (d *diskMonitor) headroom() int64 {
 	return 1<<63 - 1
 }
 
-// knownHeadroom is headroom, if the free space can be measured.
+// knownHeadroom returns headroom, and whether the free space can be measured.
 func (d *diskMonitor) knownHeadroom() (bytes int64, known bool) {
 	return d.headroom(), d.free.Load() >= 0
 }
 
-// spillAllowance is how many bytes may be copied to make room: a quarter of what is above the hard reserve, as
-// tables are written twice, and the log is cut only then. Under it little is left, which must not end:
-// a single packet that waits may be in the way of all that would make room.
+// spillAllowance returns how many bytes a spill may copy in order to free the log. It is a quarter
+// of the space above the hard reserve, because tables are written twice before the log can be
+// truncated. Below the hard reserve the allowance is small but never 0, because a single waiting
+// packet may block all truncation.
 func (d *diskMonitor) spillAllowance() int64 {
 	free, known := d.measure(d.dir)
 	if !known {
@@ -149,10 +150,11 @@ func (d *diskMonitor) spillAllowance() int64 {
 	return max(free-d.reserve/hardReserveDivisor, free/4) / 4
 }
 
-// full says that the hard reserve is reached.
+// full reports whether free space is below the hard reserve.
 func (d *diskMonitor) full() bool { return d.belowHardReserve.Load() }
 
-// checkSnapshotSpace says whether bytes more of a snapshot may be written.
+// checkSnapshotSpace returns an error if writing that many more bytes of a snapshot would use the
+// reserve.
 func (d *diskMonitor) checkSnapshotSpace(bytes int64) error {
 	free, known := d.measure(d.dir)
 	if known && free-bytes < d.reserve {
@@ -161,7 +163,7 @@ func (d *diskMonitor) checkSnapshotSpace(bytes int64) error {
 	return nil
 }
 
-// problem is what the disk's state is called.
+// problem describes a lack of space for the node's state, or returns "".
 func (d *diskMonitor) problem() string {
 	switch {
 	case d.belowHardReserve.Load():

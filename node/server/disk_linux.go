@@ -35,8 +35,9 @@ func writableBytes(s *syscall.Statfs_t) int64 {
 
 const (
 	maxFree = 1 << 62
-	// bytesPerInode is what one more file is counted as. The stores create a file for each 64 MiB of the
-	// log and for each table of the state, and the small tables among these hold less than a megabyte.
+	// bytesPerInode is the space that one free inode counts as. The stores create a file for each
+	// 64 MiB of the log and for each table of the state, and small tables hold less than a
+	// megabyte.
 	bytesPerInode = 1 << 20
 )
 

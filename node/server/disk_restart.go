@@ -13,20 +13,20 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// A write that fails for want of room ends a node: what its stores hold in memory and on disk may differ.
-// The data folder is as good as before, so the program starts again by itself once there is room.
+// A write that fails for lack of space stops the node, because its stores may then differ between
+// memory and disk. The data folder stays valid, so the program restarts itself once space is free.
 
 const (
-	// minRestartBytes is free before a node is started again, whatever its reserve, and lookForRoom the time between two looks.
+	// minRestartBytes must be free before a restart, however small the reserve is.
 	minRestartBytes   = 16 * mib
 	spacePollInterval = time.Second
-	// spaceLogInterval is how often a node that waits for room says so.
+	// spaceLogInterval is how often a node logs that it is waiting for space.
 	spaceLogInterval = time.Minute
-	// quotaPause is the time before a node is started again that has reached its user's quota.
+	// quotaPause is the delay before a node restarts after it has reached its user's quota.
 	quotaPause = 30 * time.Second
 )
 
-// diskFullError is why a node ended: the disk of its data folder has no room.
+// diskFullError reports that a node stopped because its data folder's disk is full.
 type diskFullError struct {
 	dir string
 	error
@@ -34,7 +34,7 @@ type diskFullError struct {
 
 func (e *diskFullError) Unwrap() error { return e.error }
 
-// wrapDiskFull marks the error of a node that wrapDiskFull for want of room.
+// wrapDiskFull wraps err in a diskFullError if its cause is a lack of space.
 func wrapDiskFull(dir string, err error) error {
 	if storage.NoSpace(err) {
 		return &diskFullError{dir, err}
@@ -42,8 +42,9 @@ func wrapDiskFull(dir string, err error) error {
 	return err
 }
 
-// AwaitDiskSpace returns true if Run ended with err because its disk was full, and there is room again by now: the node can
-// be started anew. It blocks until then, or until ctx ends.
+// AwaitDiskSpace reports whether the node should be restarted after Run returned err. If a full
+// disk caused err, it blocks until space is free and returns true. It returns false for any other
+// error, or if ctx ends first.
 func AwaitDiskSpace(ctx context.Context, err error, cfg *config.Config, logger *slog.Logger) bool {
 	var full *diskFullError
 	if !errors.As(err, &full) {
@@ -51,7 +52,7 @@ func AwaitDiskSpace(ctx context.Context, err error, cfg *config.Config, logger *
 	}
 	logger.Error("the disk is full: the node starts again once there is room", slog.String("data_dir", full.dir), slog.Any("error", err))
 	if errors.Is(err, syscall.EDQUOT) {
-		select { // free space does not show when a quota has room again
+		select { // free space does not show when a quota allows writes again
 		case <-time.After(quotaPause):
 		case <-ctx.Done():
 			return false
@@ -60,7 +61,8 @@ func AwaitDiskSpace(ctx context.Context, err error, cfg *config.Config, logger *
 	return awaitFreeBytes(ctx, full.dir, int64(cfg.Limits.DiskReserve), diskFree, logger)
 }
 
-// awaitFreeBytes waits until a node can start in dir, with what its ballast gives back; false when ctx ends before.
+// awaitFreeBytes waits until dir has enough space for a start, counting the ballast file as free.
+// It returns false if ctx ends first.
 func awaitFreeBytes(ctx context.Context, dir string, reserve int64, measure func(string) (int64, bool), logger *slog.Logger) bool {
 	need := max(reserve/hardReserveDivisor, minRestartBytes)
 	tick := time.NewTicker(spacePollInterval)

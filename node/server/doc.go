@@ -1,8 +1,17 @@
-// Package server makes a node of its parts: it opens the stores, joins engine and
-// actors, serves the API, and takes it all down again in order.
+// Package server assembles a node: it opens the stores, connects the raft engine to the actors,
+// serves the API, and shuts everything down in order. It is the only place where packages actors
+// and cluster meet; neither imports the other.
 //
-// It is the one place where actors and cluster meet: neither knows the other.
-// What each start does, in order: lock the data folder, listen, open the stores,
-// raise the boot counter, run the meta group and record the start in it, open the
-// partitions, bring settings and groups into each, and only then serve.
+// A start has these steps: lock the data folder, open the ports, open the stores, increment the
+// boot counter, run the meta group and record the start in it, open the partitions, apply settings
+// and consumer groups to each partition, and only then serve.
+//
+// Start with Run in server.go, then read openNode in node.go and drain in shutdown.go. The other
+// files each have one subject:
+//
+//   - consumer groups: groups.go and groups_*.go; broadcast.go applies them to the partitions
+//   - memory and connection limits: resources.go, connlimit.go, receive_budget.go
+//   - disk space: disk.go, admission.go, ballast.go, reclaim.go, disk_restart.go
+//   - the administrative API: cluster.go, describe.go, remove.go, workers.go
+//   - what tests may replace: hooks.go
 package server

@@ -8,16 +8,17 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// copyCounter counts the durable copies of each group, from what all nodes say at one moment. A leader alone
-// cannot say it: it counts on a node that has ended until an election timeout is over.
+// copyCounter counts each raft group's durable copies from reports that all nodes gave at one
+// moment. The leader's view alone is not enough: it counts a dead node until an election timeout
+// has passed.
 type copyCounter struct {
 	view    *meta.View
 	reports map[identity.NodeID]*peerv1.ReportResponse
 }
 
-// durableCopies counts the voters of a group that have on disk all that is acknowledged: the leader, and the
-// voters that follow it and lack nothing but what is on its way (the leader's word of what is committed
-// leaves that out). A node that starts, stops, or lacks changes of the cluster's own state counts nowhere.
+// durableCopies counts the voters of a raft group that have all acknowledged entries on disk: the
+// leader, and each follower that has everything up to the leader's commit index. A node that is
+// starting, stopping or behind on meta does not count.
 func (c *copyCounter) durableCopies(g storage.GroupID, leads *peerv1.GroupReport) (n uint32) {
 	for _, r := range leads.GetVoters() {
 		if node, ok := c.view.NodeOf(g, storage.ReplicaID(r)); ok && c.hasCommitted(node, g, r, leads) && c.serves(node) {
@@ -27,7 +28,8 @@ func (c *copyCounter) durableCopies(g storage.GroupID, leads *peerv1.GroupReport
 	return n
 }
 
-// serves says whether a node answers, neither starts nor stops, and has the cluster's own state if it votes on it.
+// serves reports whether a node answers, is neither starting nor stopping, and, if it is a voter of
+// meta, has meta's committed entries.
 func (c *copyCounter) serves(n identity.NodeID) bool {
 	r := c.reports[n]
 	if r == nil {
@@ -39,7 +41,7 @@ func (c *copyCounter) serves(n identity.NodeID) bool {
 	}
 	leads := leaderReport(c.reports, meta.MetaGroup)
 	if leads == nil {
-		return true // partitions run without
+		return true // partitions work without meta's leader
 	}
 	for _, v := range leads.GetVoters() {
 		if on, ok := c.view.NodeOf(meta.MetaGroup, storage.ReplicaID(v)); ok && on == n {
@@ -49,14 +51,15 @@ func (c *copyCounter) serves(n identity.NodeID) bool {
 	return true
 }
 
-// hasCommitted says whether a node's replica of a group hasCommitted on disk what is acknowledged, by the leader's word and its own.
+// hasCommitted reports whether a node's replica has all committed entries on disk, according to
+// both the leader's report and its own.
 func (c *copyCounter) hasCommitted(n identity.NodeID, g storage.GroupID, replica uint64, leads *peerv1.GroupReport) bool {
 	if replica == leads.GetReplica() {
 		return true
 	}
 	own := groupReport(c.reports[n], g)
 	if own == nil || own.GetError() != "" || own.GetReplica() != replica || own.GetLeader() != leads.GetReplica() || own.GetCommit() < leads.GetCommit() {
-		return false // since its start it has not heard from the leader what is committed
+		return false // it has not learned the commit index from the leader since its start
 	}
 	for _, p := range leads.GetProgress() {
 		if p.GetReplica() == replica {

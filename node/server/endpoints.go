@@ -8,10 +8,11 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// publishEndpoints tells the tools of this machine where the node is: in its data folder, and in the user's list of
-// running nodes, by which a command notices that there are several clusters.
+// publishEndpoints records the node's addresses for tools on this machine: in the data folder, and
+// in the user's list of running nodes, from which a command can tell that several clusters are
+// running.
 func (in *instance) publishEndpoints() error {
-	if in.hooks.Network == nil { // else the addresses are no real ones
+	if in.hooks.Network == nil { // a replaced network has no real addresses
 		e := &in.endpoints
 		in.updateNodeList(func(h *discovery.Home) error {
 			return h.List(discovery.Entry{
@@ -23,7 +24,7 @@ func (in *instance) publishEndpoints() error {
 	return config.WriteEndpoints(&in.endpoints)
 }
 
-// removeEndpoints ends what publishEndpoints began.
+// removeEndpoints undoes publishEndpoints.
 func (in *instance) removeEndpoints() error {
 	if in.hooks.Network == nil && in.endpoints.NodeID != "" {
 		in.updateNodeList(func(h *discovery.Home) error { return h.Unlist(in.endpoints.NodeID) })
@@ -31,7 +32,8 @@ func (in *instance) removeEndpoints() error {
 	return config.RemoveEndpoints(in.cfg.DataDir, os.Getpid())
 }
 
-// updateNodeList changes the updateNodeList of running nodes. Without a folder of its user's the node serves all the same.
+// updateNodeList changes the user's list of running nodes. A failure is only logged, because the
+// node can serve without the list.
 func (in *instance) updateNodeList(change func(*discovery.Home) error) {
 	h, err := discovery.OpenHome("")
 	if err == nil {

@@ -15,7 +15,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// eventRecorder records the eventRecorder in a node's log, and has the log call nodes by their names.
+// eventRecorder keeps the events that the node logs, and replaces node ids in the log with node
+// names.
 type eventRecorder struct {
 	journal    event.Journal
 	nameSource atomic.Pointer[identity.Names] // nil until the data folder is open
@@ -37,7 +38,7 @@ func (e *eventRecorder) names() identity.Names {
 	}
 }
 
-// latestEvents are the events that this node has recorded.
+// latestEvents returns the events that this node has recorded.
 func (n *node) latestEvents() (list []*waystationv1.Event) {
 	for _, e := range n.events.journal.Latest() {
 		list = append(list, &waystationv1.Event{
@@ -47,7 +48,8 @@ func (n *node) latestEvents() (list []*waystationv1.Event) {
 	return list
 }
 
-// sameIncidentWindow is how far apart two nodes may notice the same event of a third one.
+// sameIncidentWindow is how far apart in time two nodes may report the same event about a third
+// node.
 const sameIncidentWindow = 10 * time.Second
 
 // mergeEvents returns the latest events of each kind that the nodes report, oldest first. An incident that several

@@ -10,9 +10,9 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// raiseFeatureLevel has the cluster follow the corrected rules of Apply once the programs of all
-// its nodes know them: first the cluster's feature level, which keeps older programs
-// out from then on, then each partition that this node leads.
+// raiseFeatureLevel switches the cluster to the corrected rules of Apply once all nodes run a build
+// that knows them. It first raises the cluster's feature level, which keeps older builds out from
+// then on, and in a later call the level of each partition that this node leads.
 func (n *node) raiseFeatureLevel(ctx context.Context) error {
 	v := n.meta.View()
 	if !v.Made() {
@@ -30,9 +30,10 @@ func (n *node) raiseFeatureLevel(ctx context.Context) error {
 	return raisePartitionLevels(ctx, n.relay.Partitions(), uint64(v.Cluster.FeatureLevel))
 }
 
-// markDataFolder marks the data folder at the first start of this build, so that no build which knows only the former rules can
-// be put back: it would apply entries by these until the cluster refused it. A disk without room may refuse the markDataFolder; it is
-// tried again before the cluster follows the corrected rules.
+// markDataFolder marks the data folder at this build's first start, so that a build with only the
+// old rules of Apply refuses to open it. Such a build would apply entries by the old rules until
+// the cluster rejected it. The mark can fail on a full disk; it is retried before the partitions
+// switch to the corrected rules.
 func (n *node) markDataFolder() error {
 	if n.folderMarked {
 		return nil
@@ -42,7 +43,7 @@ func (n *node) markDataFolder() error {
 	return err
 }
 
-// allNodesSupport says whether the programs of all nodes that belong to the cluster run at a level.
+// allNodesSupport reports whether every member of the cluster runs a build that supports level.
 func allNodesSupport(v *meta.View, level uint32) bool {
 	for _, n := range v.Nodes {
 		if n.State != meta.NodeRemoved && !n.Features.Has(level) {
@@ -52,8 +53,8 @@ func allNodesSupport(v *meta.View, level uint32) bool {
 	return true
 }
 
-// raisePartitionLevels brings the level into the logs of the partitions that this node leads, all at once: one that cannot
-// apply anything at the moment keeps it from no other.
+// raisePartitionLevels writes level to the logs of the partitions that this node leads. It works in
+// parallel, so that a stalled partition does not delay the others.
 func raisePartitionLevels(ctx context.Context, partitions []*actors.Partition, level uint64) error {
 	errs, asked := make(chan error, len(partitions)), 0
 	for _, p := range partitions {

@@ -18,25 +18,25 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// groupRegistry are the cluster's consumer groupRegistry. Meta knows them all; one is active
-// here once every partition has applied it.
+// groupRegistry manages the cluster's consumer groups. Meta stores all of them. A group is active
+// on this node once every partition has applied it.
 type groupRegistry struct {
 	calls       *meta.Calls
 	store       *meta.Store
 	broadcaster *partitionBroadcaster
 	seed        *config.Seed
 	logger      *slog.Logger
-	// caughtUp says whether store has all that was decided before this node's start.
+	// caughtUp reports whether store has all entries from before this node's start.
 	caughtUp func() bool
-	// onDelete ends what goes on here for a group that was deleted, changed has it go by
+	// onDelete stops this node's deliveries for a deleted group, and onUpdate gives them a group's
 	// new settings.
 	onDelete func(repository.GroupID)
 	onUpdate func(repository.GroupConfig)
 
-	active      atomic.Pointer[map[string]repository.GroupConfig] // replaced whole, under mu
+	active      atomic.Pointer[map[string]repository.GroupConfig] // copied on write, under mu
 	mu          sync.Mutex
-	creating    map[string]chan struct{} // closed when the attempt is over
-	activeSince map[uint32]time.Time     // when this node first had the active groups, by id
+	creating    map[string]chan struct{} // by name; closed when the attempt to create the group ends
+	activeSince map[uint32]time.Time     // by id: when the group became active on this node
 }
 
 func newGroupRegistry(calls *meta.Calls, store *meta.Store, spread *partitionBroadcaster, seed *config.Seed, logger *slog.Logger) *groupRegistry {
@@ -62,7 +62,7 @@ func (g *groupRegistry) Missing(name string) *refuse.Refusal {
 	return g.notFound(name)
 }
 
-// notFound is the answer for a group that this node does not find.
+// notFound returns the refusal for a group that this node does not know.
 func (g *groupRegistry) notFound(name string) *refuse.Refusal {
 	if !g.caughtUp() {
 		return refusalCatchingUp
@@ -78,8 +78,8 @@ func namesOfGroups(v *meta.View) []string {
 	return names
 }
 
-// EnsureGroup returns the group, and makes it if there is none. Who comes while
-// it is being made waits for that.
+// EnsureGroup returns the group, and creates it if it does not exist. Concurrent calls for one name
+// wait for the first.
 func (g *groupRegistry) EnsureGroup(ctx context.Context, name string) (repository.GroupConfig, error) {
 	for {
 		if c, ok := g.Group(name); ok {
@@ -95,7 +95,7 @@ func (g *groupRegistry) EnsureGroup(ctx context.Context, name string) (repositor
 			return g.createOnDemand(ctx, name)
 		}
 		select {
-		case <-other: // made, or given up: then it is our turn
+		case <-other: // created or failed: check again
 		case <-ctx.Done():
 			return repository.GroupConfig{}, ctx.Err()
 		}
@@ -109,7 +109,7 @@ func (g *groupRegistry) createOnDemand(ctx context.Context, name string) (reposi
 		close(g.creating[name])
 		delete(g.creating, name)
 	}()
-	// The group may have been deleted, or made anew, while this node was down.
+	// The group may have been deleted or created again while this node was down.
 	if g.store.Await(ctx, func(*meta.View) bool { return g.caughtUp() }); !g.caughtUp() {
 		return repository.GroupConfig{}, refusalCatchingUp
 	}
@@ -128,8 +128,8 @@ func (g *groupRegistry) createOnDemand(ctx context.Context, name string) (reposi
 	return g.activate(ctx, record)
 }
 
-// logNewGroup says that a worker's group is about to be made: from then on it holds each packet until it has settled it, also
-// if its name is a misspelling.
+// logNewGroup logs that a worker is about to create a group. From then on every packet is retained
+// until that group settles it, even if the name is only a misspelling.
 func (g *groupRegistry) logNewGroup(name string) {
 	v := g.store.View()
 	if _, ok := v.Group(name); ok {
@@ -143,7 +143,7 @@ func (g *groupRegistry) logNewGroup(name string) {
 	g.logger.Info("a worker creates a new group", slog.String("group", name))
 }
 
-// activate brings a group into every partition, and lets it be used here.
+// activate applies a group to every partition, and then makes it available on this node.
 func (g *groupRegistry) activate(ctx context.Context, record meta.Group) (repository.GroupConfig, error) {
 	c, err := decodeGroup(record)
 	if err != nil {
@@ -159,8 +159,8 @@ func (g *groupRegistry) activate(ctx context.Context, record meta.Group) (reposi
 	return c, err
 }
 
-// markActive lets a group be used here that every partition has, and returns its newest
-// settings.
+// markActive makes a group that every partition has applied available on this node, and returns its
+// newest settings.
 func (g *groupRegistry) markActive(record meta.Group, c repository.GroupConfig) (repository.GroupConfig, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -181,8 +181,8 @@ func (g *groupRegistry) markActive(record meta.Group, c repository.GroupConfig) 
 	return c, nil
 }
 
-// decodeGroup reads meta's record: its id, name and version count, not those that
-// the settings were first written with.
+// decodeGroup decodes meta's record of a group. The record's id, name and version override those in
+// the encoded settings.
 func decodeGroup(record meta.Group) (repository.GroupConfig, error) {
 	var c repository.GroupConfig
 	if err := c.Decode(record.Settings); err != nil {
@@ -192,8 +192,7 @@ func decodeGroup(record meta.Group) (repository.GroupConfig, error) {
 	return c, nil
 }
 
-// reconcile activates the groups that meta knows and this node does not use yet, and
-// ends those that were deleted.
+// reconcile activates the groups that are new or changed in meta, and deactivates the deleted ones.
 func (g *groupRegistry) reconcile(ctx context.Context) error {
 	g.deactivateDeleted()
 	errs := []error{g.dropDeletedFromPartitions(ctx)}

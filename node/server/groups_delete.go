@@ -17,8 +17,8 @@ func (c *clusterView) DeleteGroup(ctx context.Context, name string) error {
 	return c.node.groups.remove(ctx, name)
 }
 
-// remove deletes a group, and returns once no partition serves it. Where one has no
-// leader meanwhile, it is told as soon as it has one.
+// remove deletes a group, and returns once no partition serves it. A partition without a leader
+// drops the group as soon as it has one.
 func (g *groupRegistry) remove(ctx context.Context, name string) error {
 	if err := delivery.CheckGroup(name); err != nil {
 		return err
@@ -40,7 +40,7 @@ func (g *groupRegistry) remove(ctx context.Context, name string) error {
 	return nil
 }
 
-// deactivate ends a deleted group on this node.
+// deactivate stops serving a deleted group on this node.
 func (g *groupRegistry) deactivate(id uint32, name string) {
 	g.mu.Lock()
 	if active := *g.active.Load(); uint32(active[name].ID) == id {
@@ -53,7 +53,7 @@ func (g *groupRegistry) deactivate(id uint32, name string) {
 	g.logger.Info("group is deleted", slog.String("group", name))
 }
 
-// deactivateDeleted ends the groups that are active here and were deleted at another node.
+// deactivateDeleted deactivates the groups that were deleted through another node.
 func (g *groupRegistry) deactivateDeleted() {
 	v := g.store.View()
 	for name, c := range *g.active.Load() {
@@ -63,8 +63,8 @@ func (g *groupRegistry) deactivateDeleted() {
 	}
 }
 
-// dropDeletedFromPartitions tells the partitions that this node leads which of their groups were deleted
-// while they had no leader.
+// dropDeletedFromPartitions makes the partitions that this node leads drop the groups that were
+// deleted while they had no leader.
 func (g *groupRegistry) dropDeletedFromPartitions(ctx context.Context) error {
 	v := g.store.View()
 	var errs []error

@@ -30,7 +30,7 @@ func (c *clusterView) UpdateGroup(ctx context.Context, name string, s *waystatio
 // Groups implements api.Cluster.
 func (c *clusterView) Groups() ([]*waystationv1.Group, error) { return c.node.groups.list() }
 
-// create makes a group, and returns once every partition knows it.
+// create creates a group, and returns once every partition has applied it.
 func (g *groupRegistry) create(ctx context.Context, name string, s *waystationv1.GroupSettings) (*waystationv1.Group, error) {
 	if err := delivery.CheckNewGroup(name); err != nil {
 		return nil, err
@@ -45,8 +45,7 @@ func (g *groupRegistry) create(ctx context.Context, name string, s *waystationv1
 	return g.save(ctx, name, 0, &cfg)
 }
 
-// update changes a group's settings. What somebody else changes at the same time
-// stays as that one wants it, unless it is the same setting.
+// update changes a group's settings. A concurrent change of other settings is preserved.
 func (g *groupRegistry) update(ctx context.Context, name string, s *waystationv1.GroupSettings) (*waystationv1.Group, error) {
 	if err := delivery.CheckGroup(name); err != nil {
 		return nil, err
@@ -70,7 +69,7 @@ func (g *groupRegistry) update(ctx context.Context, name string, s *waystationv1
 		if !errors.Is(err, meta.ErrGroupChanged) {
 			return out, err
 		}
-		select { // this node hears of it in a moment
+		select { // wait for the other change to reach this node's view
 		case <-time.After(commandRetryDelay):
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -102,7 +101,7 @@ func tooManyGroups(err error) *refuse.Refusal {
 	return &refuse.Refusal{Code: refuse.CodeResourceExhausted, Field: "group", Message: err.Error(), RetryAfter: time.Minute}
 }
 
-// list is the groups that meta knows, by name.
+// list returns the groups in meta, sorted by name.
 func (g *groupRegistry) list() ([]*waystationv1.Group, error) {
 	if !g.caughtUp() {
 		return nil, refusalCatchingUp
@@ -144,8 +143,8 @@ func msToProto(ms uint64) *durationpb.Duration {
 	return durationpb.New(time.Duration(ms) * time.Millisecond)
 }
 
-// requireFeatureLevel has the cluster keep nodes away that do not know what the settings ask for:
-// their partitions would stop at it.
+// requireFeatureLevel raises the cluster's feature level to the one that the settings need. This
+// keeps out nodes of older builds, whose partitions would stop at such settings.
 func (g *groupRegistry) requireFeatureLevel(ctx context.Context, c *repository.GroupConfig) error {
 	level, field := uint32(meta.FeatureFirst), ""
 	if c.Start == repository.StartTime {
@@ -178,13 +177,13 @@ func variantToProto(v *repository.Variant, s *waystationv1.GroupSettings) {
 	}
 }
 
-// stopVariant has the group's variant get nothing any more, unless somebody has changed
-// it since that run began.
+// stopVariant stops deliveries to a group's variant, unless the variant was changed since run, its
+// restart counter, was read.
 func (g *groupRegistry) stopVariant(ctx context.Context, name string, run uint64, why string) error {
 	for {
 		record, ok := g.store.View().Group(name)
 		if !ok {
-			return nil // deleted, and its variant with it
+			return nil // the group was deleted, including its variant
 		}
 		cfg, err := decodeGroup(record)
 		if err != nil || cfg.Variant.Run != run || cfg.Variant.Stopped != "" {
@@ -194,7 +193,7 @@ func (g *groupRegistry) stopVariant(ctx context.Context, name string, run uint64
 		if _, err = g.save(ctx, name, record.Version, &cfg); !errors.Is(err, meta.ErrGroupChanged) {
 			return err
 		}
-		select { // this node hears of it in a moment
+		select { // wait for the other change to reach this node's view
 		case <-time.After(commandRetryDelay):
 		case <-ctx.Done():
 			return ctx.Err()

@@ -29,7 +29,8 @@ const (
 	maxRate       = 1_000_000
 )
 
-// applyGroupSettings changes what s gives. The error names the field and what it may be.
+// applyGroupSettings copies the settings that s contains into c. An error names the field and its
+// valid values.
 func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings, creating bool) error {
 	if s == nil {
 		s = &waystationv1.GroupSettings{}
@@ -55,7 +56,8 @@ func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings
 	return x.err
 }
 
-// checkConsistency refuses settings that contradict each other, where one of them is given: groups from before keep theirs.
+// checkConsistency refuses settings that contradict each other. It checks a pair only if the update
+// sets one of the two, so existing groups keep their settings.
 func (u *settingsUpdate) checkConsistency(c *repository.GroupConfig) {
 	s := u.s
 	if (s.RateLimit != nil || s.WorkerRateMin != nil) && c.RateLimit > 0 && c.WorkerRateMin > c.RateLimit {
@@ -67,7 +69,7 @@ func (u *settingsUpdate) checkConsistency(c *repository.GroupConfig) {
 	}
 }
 
-// settingsUpdate keeps the first thing that is wrong.
+// settingsUpdate validates and applies settings, and keeps the first error.
 type settingsUpdate struct {
 	s   *waystationv1.GroupSettings
 	err error
@@ -100,7 +102,7 @@ func (u *settingsUpdate) duration(field string, v *durationpb.Duration, lower, u
 	*into = ms(v.AsDuration())
 }
 
-// optionalDuration is duration for what may be 0, which is none.
+// optionalDuration is like duration, but also accepts 0, which means no limit.
 func (u *settingsUpdate) optionalDuration(field string, v *durationpb.Duration, lower, upper time.Duration, into *uint64) {
 	if v != nil && v.GetSeconds() == 0 && v.GetNanos() == 0 {
 		*into = 0
@@ -145,7 +147,8 @@ func (u *settingsUpdate) rateLimit(c *repository.GroupConfig) {
 	}
 }
 
-// workerRate sets what each worker gets. Without a limit there is no least either.
+// workerRate sets each worker's maximum and minimum rate. Removing the maximum removes the minimum
+// too.
 func (u *settingsUpdate) workerRate(c *repository.GroupConfig) {
 	for field, v := range map[string]*uint32{"worker_rate": u.s.WorkerRate, "worker_rate_min": u.s.WorkerRateMin} {
 		if v != nil && *v > maxRate {
@@ -171,7 +174,7 @@ func (u *settingsUpdate) workerRate(c *repository.GroupConfig) {
 	}
 }
 
-// resultTTLs sets how long resultTTLs are kept. A kind whose time is 0 has that of all others.
+// resultTTLs sets how long results are kept. A TTL of 0 for a kind removes that kind's override.
 func (u *settingsUpdate) resultTTLs(c *repository.GroupConfig) {
 	u.duration("result_ttl", u.s.GetResultTtl(), minResultTTL, maxResultTTL, &c.ResultTTLMs)
 	for kind, ttl := range u.s.GetKindResultTtl() {
@@ -189,7 +192,7 @@ func (u *settingsUpdate) resultTTLs(c *repository.GroupConfig) {
 	}
 }
 
-// start sets where a group that is made begins.
+// start sets where a new group starts. It cannot be changed later.
 func (u *settingsUpdate) start(c *repository.GroupConfig, creating bool) {
 	if u.s.GetStart() == "" {
 		return
@@ -205,8 +208,8 @@ func (u *settingsUpdate) start(c *repository.GroupConfig, creating bool) {
 	}
 }
 
-// parseStart reads what startText wrote. Between two milliseconds the later one counts,
-// so that nothing from before the time is the group's.
+// parseStart is the inverse of formatStart. It rounds a time up to the millisecond, so that the
+// group gets no packet from before that time.
 func parseStart(text string) (start repository.Start, atMs int64, ok bool) {
 	for _, s := range []repository.Start{repository.StartEarliest, repository.StartLatest} {
 		if s.String() == text {
@@ -218,7 +221,7 @@ func parseStart(text string) (start repository.Start, atMs int64, ok bool) {
 	return repository.StartTime, at, err == nil && at >= 0
 }
 
-// formatStart is a group's start as the API has it.
+// formatStart returns a group's start in the API's form.
 func formatStart(c *repository.GroupConfig) string {
 	if c.Start == repository.StartTime {
 		return time.UnixMilli(c.StartMs).UTC().Format(time.RFC3339Nano)
@@ -231,8 +234,8 @@ const (
 	maxVariantMatch = 256
 )
 
-// variant sets what the group's variant gets. Whatever is changed of it starts it
-// again; another name, or other metadata, forgets what matched before.
+// variant applies the settings of the group's variant. Any change restarts a stopped variant. A new
+// name or metadata match also forgets which repositories matched before.
 func (u *settingsUpdate) variant(c *repository.GroupConfig) {
 	s, was := u.s, c.Variant
 	if s.Variant == nil && s.VariantShare == nil && s.VariantMatch == nil && s.VariantMaxFailures == nil {
@@ -240,7 +243,7 @@ func (u *settingsUpdate) variant(c *repository.GroupConfig) {
 	}
 	v := was
 	if s.Variant != nil {
-		if v.Name = s.GetVariant(); v.Name == "" { // ended
+		if v.Name = s.GetVariant(); v.Name == "" { // removes the variant
 			v = repository.Variant{Epoch: was.Epoch}
 		}
 	}
@@ -268,7 +271,7 @@ func (u *settingsUpdate) variant(c *repository.GroupConfig) {
 	c.Variant = v
 }
 
-// percentage sets a part of something, in hundredths of a percent.
+// percentage sets a value in hundredths of a percent.
 func (u *settingsUpdate) percentage(field string, v *uint32, into *uint64) {
 	switch {
 	case v == nil:

@@ -12,10 +12,12 @@ import (
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 )
 
-// unusedChecksPerLimit is how often in --unused-groups the nodes are asked which groups nobody works for.
+// unusedChecksPerLimit is how often the nodes are asked for idle groups within the time of
+// --unused-groups.
 const unusedChecksPerLimit = 10
 
-// idleGroups says for how long nobody has worked for each group here, as far as this node knows: since its start.
+// idleGroups returns how long each group has had no worker on this node, counted from this node's
+// start at the earliest.
 func (n *node) idleGroups() (list []*peerv1.IdleGroup) {
 	for id, since := range n.groups.activeSinceByID() {
 		idle := time.Since(since)
@@ -27,7 +29,7 @@ func (n *node) idleGroups() (list []*peerv1.IdleGroup) {
 	return list
 }
 
-// activeSinceByID is since when this node has activeSinceByID its groups.
+// activeSinceByID returns when each active group became active on this node.
 func (g *groupRegistry) activeSinceByID() map[uint32]time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -39,8 +41,8 @@ func (g *groupRegistry) activeSinceByID() map[uint32]time.Time {
 	return out
 }
 
-// deleteUnusedGroups deletes the groups that nobody has worked for in --unused-groups. One node does it for all: the one that
-// leads the first partition.
+// deleteUnusedGroups deletes the groups that have had no worker for --unused-groups. Only the
+// leader of the first partition does this.
 func (n *node) deleteUnusedGroups(ctx context.Context) {
 	limit := n.cfg.UnusedGroups
 	if _, leads := n.relay.Partitions()[0].Leading(); limit == 0 || !leads || time.Since(n.lastUnusedCheck) < limit/unusedChecksPerLimit {
@@ -59,8 +61,8 @@ func (n *node) deleteUnusedGroups(ctx context.Context) {
 	}
 }
 
-// unusedGroups are the groups that every node of the cluster says to have been idle for so long. A node that does not answer, or
-// does not know of such questions, may have workers for any group.
+// unusedGroups returns the groups that every node reports as idle for at least limit. A node that
+// does not answer, or whose build does not report idle groups, may have workers for any group.
 func unusedGroups(v *meta.View, responses map[identity.NodeID]*peerv1.WorkersResponse, limit time.Duration) (list []meta.Group) {
 	idle, nodes := map[uint32]int{}, 0
 	for _, n := range v.Nodes {

@@ -16,36 +16,36 @@ import (
 // Hooks replace parts of a node's environment, for tests and for packages trial and embedded. The
 // zero value replaces nothing, and the waystation binary sets none.
 type Hooks struct {
-	// ClockOffset is by how much the node's clock is ahead of the machine's.
+	// ClockOffset is added to the machine's clock.
 	ClockOffset time.Duration
-	// FeatureLevel is the feature level at which a cluster is founded, and to which it is raised without being asked; 0: the
-	// newest.
+	// FeatureLevel is the level at which a cluster is created, and to which it is raised
+	// automatically; 0: the newest.
 	FeatureLevel uint32
-	// StorageFormat is another storage format than this build's.
+	// StorageFormat, if not 0, is reported to other nodes instead of this build's storage format.
 	StorageFormat uint32
-	// HoldBytes is how much of a group's log is kept for a replica that is away.
+	// HoldBytes is how much of a raft group's log is retained for an absent replica.
 	HoldBytes int64
-	// Disk is what the stores lie on; nil: the machine's own.
+	// Disk is the stores' file system; nil: the real one.
 	Disk storage.FS
-	// Network is what the other nodes are reached through; nil: the machine's own.
+	// Network connects the node to the other nodes; nil: the real network.
 	Network *Network
-	// DiskFree is what is free where the data folder is, in bytes; nil: the truth.
+	// DiskFree replaces the measurement of free space, in bytes.
 	DiskFree func() int64
-	// LogPressure is how near a log that is kept for a snapshot is to its limit; nil: the
-	// truth.
+	// LogPressure replaces the engine's measure of how close a log that is retained for a snapshot
+	// is to its limit.
 	LogPressure func() float64
-	// ReplaceAfter is a time that no flag may set.
+	// ReplaceAfter overrides --replace-after, and may be shorter than the flag allows.
 	ReplaceAfter time.Duration
-	// OnEngineStart is told of the node's engine, once it runs.
+	// OnEngineStart is called with the raft engine once it runs.
 	OnEngineStart func(*cluster.Engine)
 	// Embedded is set for a node inside another program, and is called once the node serves: see package embedded.
 	Embedded func()
 }
 
-// targetLevel is the feature targetLevel that the node brings a cluster to.
+// targetLevel returns the feature level to which the node raises its cluster.
 func (h Hooks) targetLevel() uint32 { return cmp.Or(h.FeatureLevel, meta.Feature7) }
 
-// freeSpaceFunc is how free space is found out.
+// freeSpaceFunc returns the function that measures a folder's free space.
 func (h Hooks) freeSpaceFunc() func(string) (int64, bool) {
 	if h.DiskFree == nil {
 		return diskFree
@@ -53,7 +53,7 @@ func (h Hooks) freeSpaceFunc() func(string) (int64, bool) {
 	return func(string) (int64, bool) { return h.DiskFree(), true }
 }
 
-// wallClock is the node's clock.
+// wallClock returns the node's clock.
 func (h Hooks) wallClock() func() time.Time {
 	if h.ClockOffset == 0 {
 		return time.Now

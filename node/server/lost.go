@@ -15,20 +15,21 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// When a majority of a group's nodes has forgotten acknowledged packets (a data folder was
-// rolled back, and nobody was there who knew), the group goes on without them. A node that
-// comes back and still has them writes them into files below its data folder before its
-// replica is replaced: `dead import --same-ids` sends them again. As long as there are such
-// files, the node's state and a metric say so.
+// If a majority of a raft group has lost acknowledged packets (a data folder was rolled back while
+// no running node could detect it), the raft group continues without them. A node that returns with
+// those packets writes them to files in its data folder before its replica is replaced. `dead
+// import --same-ids` sends them again. The node's state and a metric report the files for as long
+// as they exist.
 
-// lostDir is where the files lie.
+// lostDir is the subfolder of the data folder that holds these files.
 const lostDir = "lost"
 
-// Unconfirmed is the reason of a packet whose sender may not have got a receipt, and may have sent it again. `dead import` says so.
+// Unconfirmed is the reason in the line of a lost packet whose sender may have received no receipt,
+// and so may have sent the packet again. `dead import` warns about such packets.
 const Unconfirmed = "unconfirmed"
 
-// saveLostPackets writes what this node's replica of g has and its group has forgotten, unless
-// that was done. The replica must not be deleted as long as it fails.
+// saveLostPackets writes the entries that this node's replica of g has and its raft group has lost
+// to a file, unless that was done before. The replica must not be deleted until it succeeds.
 func (n *node) saveLostPackets(g storage.GroupID) error {
 	missing, err := n.engine.Missing(g)
 	if err != nil || missing == nil {
@@ -41,7 +42,7 @@ func (n *node) saveLostPackets(g storage.GroupID) error {
 		return err
 	}
 	if len(before) > 0 {
-		return syncDir(dir) // the file is whole, but its name may not be durable yet
+		return syncDir(dir) // the file is complete, but its name may not be durable yet
 	}
 	if err := x.save(dir); err != nil {
 		return fmt.Errorf("save packets that the cluster has lost: %w", err)
@@ -69,17 +70,18 @@ func (n *node) saveLostPackets(g storage.GroupID) error {
 	return nil
 }
 
-// escapeGlob is a path in which Glob sees no pattern.
+// escapeGlob escapes the characters in path that filepath.Glob treats as a pattern.
 func escapeGlob(path string) string {
 	return strings.NewReplacer(`[`, `\[`, `*`, `\*`, `?`, `\?`).Replace(path)
 }
 
-// countLostPackets counts what lies in the files below a data folder, by their names: whoever
-// has sent the packets again removes them. unread are entries that could not be read whole.
+// countLostPackets counts the saved packets of a data folder from the files' names. The operator
+// removes a file after sending its packets again. unread counts the entries that could not be read
+// completely.
 func countLostPackets(dir string) (packets, files, unread int) {
 	all, err := os.ReadDir(filepath.Join(dir, lostDir))
 	if err != nil {
-		return 0, 0, 0 // there is no such folder, mostly
+		return 0, 0, 0 // usually the folder does not exist
 	}
 	for _, f := range all {
 		_, rest, found := strings.Cut(f.Name(), ".packets-")
@@ -95,7 +97,7 @@ func countLostPackets(dir string) (packets, files, unread int) {
 	return packets, files, unread
 }
 
-// lossProblem says that packets wait to be sent again.
+// lossProblem describes the lost packets that wait to be sent again, or returns "".
 func (n *node) lossProblem() string {
 	packets, files, unread := countLostPackets(n.cfg.DataDir)
 	if files == 0 {
@@ -108,14 +110,13 @@ func (n *node) lossProblem() string {
 	return fmt.Sprintf("the cluster lost %d acknowledged packets%s: see %s on this node", packets, also, filepath.Join(n.cfg.DataDir, lostDir))
 }
 
-// registerLostMetric registers the metric.
 func registerLostMetric(dir string, reg prometheus.Registerer) error {
 	return reg.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "waystation_lost_packets",
 		Help: "Acknowledged packets that the cluster has forgotten and this node has kept in files: send them again, and remove the files.",
 	}, func() float64 {
 		packets, files, _ := countLostPackets(dir)
-		return float64(max(packets, files)) // the cluster's own state has no packets
+		return float64(max(packets, files)) // a file of meta's commands has no packets
 	}))
 }
 

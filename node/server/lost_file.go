@@ -23,7 +23,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// lostPacketLine is one packet in such a file, as `dead export` writes it.
+// lostPacketLine is one lost packet, in the format of `dead export`.
 type lostPacketLine struct {
 	RepoID          string            `json:"repo_id"`
 	PacketID        string            `json:"packet_id"`
@@ -40,22 +40,22 @@ type lostPacketLine struct {
 	At        time.Time `json:"at"` // when it was accepted
 }
 
-// lostPacketWriter writes one group's file.
+// lostPacketWriter writes the lost entries of one raft group to a file.
 type lostPacketWriter struct {
 	log     entryReader
 	group   storage.GroupID
 	missing *cluster.Contradicted
 	cluster string
 
-	unconfirmedFromMs int64 // in ms: what was accepted from then on may have been sent again, see doubts
+	unconfirmedFromMs int64 // see unconfirmedFrom
 
 	file                   string // empty: there was nothing to write
 	packets, otherCommands int
-	unreadable             []uint64 // entries that are damaged, why the first one is
+	unreadable             []uint64 // indexes of damaged entries
 	firstReadErr           error
 }
 
-// entryReader is what is needed of a log.
+// entryReader is the part of storage.Log that lostPacketWriter needs.
 type entryReader interface {
 	Entries(g storage.GroupID, lo, hi, maxBytes uint64) ([]storage.Entry, error)
 	Salvage(g storage.GroupID, index uint64) ([]byte, error)
@@ -68,12 +68,12 @@ func (lw *lostPacketWriter) groupLabel() string {
 	return fmt.Sprintf("partition %d", lw.group-1)
 }
 
-// filePrefix is how the file's filePrefix begins.
+// filePrefix returns the start of the file's name.
 func (lw *lostPacketWriter) filePrefix() string {
 	return fmt.Sprintf("%s.entries-%d-%d", strings.ReplaceAll(lw.groupLabel(), " ", "-"), lw.missing.From, lw.missing.Last)
 }
 
-// save writes the file under another name first, so that it is whole if it is there.
+// save writes a temporary file and renames it, so that the final file is always complete.
 func (lw *lostPacketWriter) save(dir string) (err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -110,11 +110,13 @@ func (lw *lostPacketWriter) save(dir string) (err error) {
 	return syncDir(dir)
 }
 
-// maxReceiptDelay is how long before the end of a log its packets' senders certainly had their receipts.
+// maxReceiptDelay is the time after which the sender of an accepted packet is assumed to have its
+// receipt.
 const maxReceiptDelay = time.Second
 
-// unconfirmedFrom returns from when on packets may have been accepted whose senders got no receipt: those that were under way when the log ended. A sender
-// without a receipt has sent its packet again, to a cluster that did not know it.
+// unconfirmedFrom returns the log time from which packets may have been in flight when the log
+// ended. Their senders may have received no receipt and sent them again, to a cluster that could
+// not recognize the duplicates.
 func (lw *lostPacketWriter) unconfirmedFrom() int64 {
 	for at := lw.missing.Last; at >= lw.missing.From; at-- {
 		entries, err := lw.log.Entries(lw.group, at, at+1, mib)
@@ -128,8 +130,8 @@ func (lw *lostPacketWriter) unconfirmedFrom() int64 {
 	return 0
 }
 
-// write writes a line for each packet, or for each command of the cluster's own state. What
-// is damaged is left out and noted: the replica is to be replaced all the same.
+// write writes one line for each packet, or for each command of meta. It skips and records damaged
+// data, because the replica has to be replaced in any case.
 func (lw *lostPacketWriter) write(w io.Writer) error {
 	for at := lw.missing.From; at <= lw.missing.Last; {
 		entries, err := lw.log.Entries(lw.group, at, lw.missing.Last+1, mib)
@@ -137,11 +139,11 @@ func (lw *lostPacketWriter) write(w io.Writer) error {
 			entries, err = lw.log.Entries(lw.group, at, at+1, mib)
 		}
 		if errors.Is(err, storage.ErrUnavailable) {
-			return nil // a crash took the last ones, which were not synced
+			return nil // the last entries were not synced, and a crash lost them
 		}
 		if errors.Is(err, storage.ErrCorrupt) {
 			lw.markUnreadable(at, err)
-			data, _ := lw.log.Salvage(lw.group, at) // without any there is nothing to keep
+			data, _ := lw.log.Salvage(lw.group, at) // on error there is nothing to save
 			entries, err = []storage.Entry{{Index: at, Data: data}}, nil
 		}
 		if err != nil {
@@ -161,7 +163,7 @@ func (lw *lostPacketWriter) write(w io.Writer) error {
 	return nil
 }
 
-// markUnreadable keeps in mind that an entry cannot be read whole.
+// markUnreadable records that an entry cannot be read completely.
 func (lw *lostPacketWriter) markUnreadable(index uint64, err error) {
 	if n := len(lw.unreadable); n > 0 && lw.unreadable[n-1] == index {
 		return
@@ -171,7 +173,7 @@ func (lw *lostPacketWriter) markUnreadable(index uint64, err error) {
 	}
 }
 
-// formatEntry returns the lines for one formatEntry, as far as it can be read.
+// formatEntry returns the lines for the readable part of one entry.
 func (lw *lostPacketWriter) formatEntry(e *storage.Entry) ([]byte, error) {
 	if len(e.Data) == 0 || replica.IsConfChange(e) {
 		return nil, nil
@@ -206,7 +208,8 @@ func (lw *lostPacketWriter) formatEntry(e *storage.Entry) ([]byte, error) {
 	return lines.Bytes(), err
 }
 
-// packetLine gives each packet an id that is the same whenever it is sent again.
+// packetLine converts a packet to a line. A packet without an id gets a deterministic one, so that
+// importing it twice stores it once.
 func (lw *lostPacketWriter) packetLine(p *waystationv1.CodePacket, where string, at time.Time) *lostPacketLine {
 	id := p.GetPacketId()
 	if pos := p.GetPosition(); id == "" && pos != nil {

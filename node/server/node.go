@@ -28,7 +28,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// node is the parts behind the API.
+// node holds the components behind the API.
 type node struct {
 	cfg           *config.Config
 	logger        *slog.Logger
@@ -49,29 +49,29 @@ type node struct {
 	groups        *groupRegistry
 	disk          *diskMonitor
 	admission     *admissionControl
-	startedEngine atomic.Pointer[cluster.Engine] // the engine, for the stores, which came before
-	changed       chan struct{}                  // a partition is led, or meta has news
-	targetLevel   uint32                         // the feature level that the node brings the cluster to
-	folderMarked  bool                           // its state is marked for the corrected rules
-	resigned      atomic.Bool                    // it is about to stop
+	startedEngine atomic.Pointer[cluster.Engine] // for callbacks of the stores, which are opened before the engine
+	changed       chan struct{}                  // wakes reconcileLoop after a change of leadership or of meta
+	targetLevel   uint32                         // feature level to which the node raises the cluster
+	folderMarked  bool                           // see markDataFolder
+	resigned      atomic.Bool                    // the node is stopping and gives up its leaderships
 	metaCurrent   atomic.Bool                    // see caughtUp
 	stopTasks     context.CancelFunc
 
-	lastUnusedCheck time.Time // when this node last asked which groups nobody works for; tend's
+	lastUnusedCheck time.Time // used only by reconcileLoop
 	tasks           sync.WaitGroup
-	savedLostFiles  sync.Map // what setAside has written, by name
+	savedLostFiles  sync.Map // file prefixes that saveLostPackets has handled
 }
 
-// initTimeout is what one try to make the cluster may take.
+// initTimeout limits one attempt to create the cluster.
 const initTimeout = 5 * time.Second
 
-// nodeDeps are what openNode is given.
+// nodeDeps are the inputs of openNode.
 type nodeDeps struct {
-	fs        storage.FS // nil: the disk
+	fs        storage.FS // nil: the real file system
 	cfg       *config.Config
 	sizes     resourcePlan
 	bootstrap *bootstrapper
-	tls       *peerTLS // nil without
+	tls       *peerTLS // nil without --peer-cert
 	member    member.Config
 	logger    *slog.Logger
 	reg       prometheus.Registerer
@@ -79,14 +79,14 @@ type nodeDeps struct {
 	hooks     Hooks
 	events    *eventRecorder
 	ports     *ports
-	// view is the cluster for the calls of other nodes, peerHealth what they see of
-	// this node: one that drains still serves them.
+	// view and peerHealth serve the calls that other nodes forward. Unlike the clients' health,
+	// peerHealth stays ready during a drain.
 	view       func(*node) api.Cluster
 	peerHealth *api.Health
 }
 
-// openNode makes the parts and starts them; they are ready when it returns. What
-// it has opened is closed again if it fails.
+// openNode creates and starts the components, and returns once they are ready. If it fails, it
+// closes what it has opened.
 func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 	n := &node{cfg: x.cfg, logger: x.logger, events: x.events, changed: make(chan struct{}, 1), targetLevel: x.hooks.targetLevel()}
 	removeBallastIfFull(x.cfg.DataDir, int64(x.cfg.Limits.DiskReserve), x.hooks.freeSpaceFunc(), x.logger)
@@ -168,8 +168,8 @@ func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 	background, stop := context.WithCancel(context.Background())
 	n.stopTasks = stop
 	if b.Founder {
-		// Beside the rest: a founder that starts again may need the others to know
-		// that there is a cluster, and they need it.
+		// In the background: a restarting founder may need the other nodes to confirm that the
+		// cluster exists, and they need this node to be running.
 		n.tasks.Go(func() { n.createCluster(background, &b) })
 	}
 	n.tasks.Go(func() { n.reconcileLoop(background, b.Founder) })
@@ -181,11 +181,12 @@ func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 		return nil, err
 	}
 	err = n.awaitReady(ctx)
-	n.admission.update() // once more before the first packet: now the voters are known
+	n.admission.update() // before the first packet, now that the voters are known
 	return n, err
 }
 
-// startEngine runs the meta group, and through it learns what else there is.
+// startEngine starts the raft engine with the meta group, from which the node learns its other
+// replicas.
 func (n *node) startEngine(b *member.Belonging, x *nodeDeps) (err error) {
 	c := cluster.DefaultConfig()
 	c.Log, c.State, c.Clock, c.Fatal = n.stores.log, n.stores.state, n.clock.NowMs, x.fatal
@@ -223,7 +224,7 @@ func (n *node) startEngine(b *member.Belonging, x *nodeDeps) (err error) {
 	return nil
 }
 
-// createCluster makes the cluster, unless that is done, and tries until it is or ctx ends.
+// createCluster initializes meta unless the cluster already exists. It retries until ctx ends.
 func (n *node) createCluster(ctx context.Context, b *member.Belonging) {
 	init := meta.Init{
 		Cluster: b.Cluster, Name: b.Name, Partitions: b.Partitions, HashSeed: b.HashSeed, FeatureLevel: n.targetLevel, Node: n.member.Self(),
@@ -284,7 +285,7 @@ func (n *node) startActors(b *member.Belonging, x *nodeDeps) (err error) {
 	return nil
 }
 
-// startRouter has the API reach the partitions that other nodes lead.
+// startRouter creates the router, which forwards API requests to the partitions' leaders.
 func (n *node) startRouter(b *member.Belonging, x *nodeDeps) (err error) {
 	c := route.DefaultConfig()
 	c.Partitions, c.HashSeed, c.Limits = int(b.Partitions), b.HashSeed, wireLimits(&n.cfg.Limits)
@@ -295,17 +296,18 @@ func (n *node) startRouter(b *member.Belonging, x *nodeDeps) (err error) {
 	return err
 }
 
-// maxResponseBytes bounds one answer with packets, unless a single one is larger:
-// gRPC clients take 4 MiB unless told otherwise.
+// maxResponseBytes limits a response with packets, unless a single packet is larger. gRPC clients
+// accept 4 MiB by default.
 const maxResponseBytes = 3 * mib
 
-// notProposed says which of the engine's errors are a definite no.
+// notProposed reports whether an error of the engine means that the proposal will certainly not be
+// committed.
 func notProposed(err error) bool {
 	return errors.Is(err, cluster.ErrNotLeader) || errors.Is(err, cluster.ErrDropped) ||
 		errors.Is(err, cluster.ErrStopped) || errors.Is(err, cluster.ErrNoGroup)
 }
 
-// raiseClock puts log time at or above what any partition has seen.
+// raiseClock advances the log clock to the latest log time of any partition.
 func (n *node) raiseClock() error {
 	for _, p := range n.relay.Partitions() {
 		if err := p.View(func(m *repository.Machine) error { n.clock.Raise(m.LogTime()); return nil }); err != nil {
@@ -315,8 +317,8 @@ func (n *node) raiseClock() error {
 	return nil
 }
 
-// keyRanges says where the keys of each replica lie. A store asks for it from its
-// start on, when there is no engine yet.
+// keyRanges returns each replica's range of keys. The state store calls it from its start on,
+// before the engine exists.
 func (n *node) keyRanges() []storage.GroupRange {
 	if e := n.startedEngine.Load(); e != nil {
 		return e.Ranges()
@@ -324,19 +326,19 @@ func (n *node) keyRanges() []storage.GroupRange {
 	return nil
 }
 
-// reportDamage stops the replica that a reportDamage table belongs to.
+// reportDamage stops the replica that owns damaged data.
 func (n *node) reportDamage(d storage.Damage) {
 	if e := n.startedEngine.Load(); e != nil {
 		e.Damaged(d)
 	}
 }
 
-// stateMachine is the state stateMachine of a partition's group.
+// stateMachine returns the state machine of a partition's raft group.
 func (n *node) stateMachine(g storage.GroupID) cluster.StateMachine { return n.relay.Partitions()[g-1] }
 
-// transferLeaderships gives the leaderships of this node to others, all at once, as far as
-// there are any, and waits until that is done or ctx ends. From then on what
-// comes back is passed on too.
+// transferLeaderships hands all of this node's leaderships to other nodes in parallel, where a
+// successor exists, and waits until that is done or ctx ends. Leaderships that the node wins later
+// are handed over too.
 func (n *node) transferLeaderships(ctx context.Context) {
 	n.resigned.Store(true)
 	n.member.Resigned()
@@ -352,8 +354,8 @@ func (n *node) transferLeaderships(ctx context.Context) {
 	}
 }
 
-// stop takes the parts down, from the outside in. Each is given what is left of
-// ctx; the stores close last, if nothing can use them any more.
+// stop stops the components from the outside in, all within ctx. The stores are closed last, and
+// only if the engine has stopped.
 func (n *node) stop(ctx context.Context) error {
 	var errs []error
 	if n.stopTasks != nil {

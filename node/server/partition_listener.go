@@ -6,17 +6,17 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// partitionListener tells the delivery service what happens in the partitions, and the
-// node when leaderships change.
+// partitionListener passes the partitions' events to the delivery service, and wakes reconcileLoop
+// when this node starts to lead a partition.
 type partitionListener struct {
 	delivery   *delivery.Service
 	raiseClock func(logTimeMs int64)
-	changed    chan struct{} // one place
+	changed    chan struct{} // capacity 1
 }
 
 // LeaderStarted implements actors.PartitionListener.
 func (l *partitionListener) LeaderStarted(p *actors.Partition, term uint64) {
-	// What earlier leaders have seen of time must not come again.
+	// Log time must not fall behind the time that earlier leaders used.
 	_ = p.View(func(m *repository.Machine) error { l.raiseClock(m.LogTime()); return nil }) // the callback has no error
 	l.delivery.LeaderStarted(p, term)
 	select {

@@ -19,17 +19,17 @@ type ports struct {
 	grpc, http, peer net.Listener
 }
 
-// close closes what is not served; it may be served and closed already.
+// close closes the ports. Their servers may have closed them already.
 func (p *ports) close() {
 	for _, l := range []net.Listener{p.grpc, p.http, p.peer} {
 		if l != nil {
-			_ = l.Close() // nothing was accepted, or it is closed
+			_ = l.Close() // the port is unused or already closed
 		}
 	}
 }
 
-// openPorts opens the node's ports. What takes one is named where it is known. On
-// this machine a second node whose flags say nothing takes free ones.
+// openPorts opens the node's ports. If a port is in use, the error names the node that has it,
+// where known. A second node on this machine picks free ports unless its flags name some.
 func openPorts(ctx context.Context, cfg *config.Config, s resourcePlan, f *bootstrapper, n *Network) (p *ports, err error) {
 	p = &ports{}
 	defer func() {
@@ -62,8 +62,8 @@ func openPorts(ctx context.Context, cfg *config.Config, s resourcePlan, f *boots
 	return p, f.claimPorts(p.grpc.Addr(), p.http.Addr(), p.peer.Addr())
 }
 
-// pickGossipPort has gossip, which opens its port itself, take its last or a free one
-// where another node of this machine has that of the settings.
+// pickGossipPort chooses the port that gossip will open later. If another node on this machine has
+// the configured port, it takes the port of the last start or a free one.
 func pickGossipPort(ctx context.Context, cfg *config.Config, last string, f *bootstrapper) error {
 	l, err := f.listen(ctx, cfg.Gossip, last, cfg.Given("gossip"), listenGossip)
 	if err != nil {
@@ -79,10 +79,10 @@ func pickGossipPort(ctx context.Context, cfg *config.Config, last string, f *boo
 
 func listenTCP(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
 
-// gossipPortTries is for a free port that streams have and packets have not.
+// gossipPortTries limits the search for a port that is free for both TCP and UDP.
 const gossipPortTries = 10
 
-// listenGossip listens where packets can be had, too, as gossip needs both.
+// listenGossip opens a TCP port whose UDP port is also free, because gossip needs both.
 func listenGossip(addr string) (net.Listener, error) {
 	for try := 1; ; try++ {
 		l, err := listenTCP(addr)
@@ -111,7 +111,8 @@ func portError(cfg *config.Config, flag, addr string, err error) error {
 	return cfg.Wrong(flag, addr, err)
 }
 
-// portOwner names the node on addr, if its data folder is one of those nearby.
+// portOwner names the node that listens on addr, if its data folder is the current folder or
+// directly below it.
 func portOwner(addr string) string {
 	for _, e := range config.FindEndpoints(".") {
 		a := e.Addresses
@@ -122,14 +123,15 @@ func portOwner(addr string) string {
 	return ""
 }
 
-// setReceiveBudget has the connections of clients over gRPC counted in what arrives. It is to be called before they are served.
+// setReceiveBudget makes gRPC client connections count against a. It must be called before the port
+// is served.
 func (p *ports) setReceiveBudget(a *receiveBudget) {
 	if c, ok := p.grpc.(*limitListener); ok {
 		c.budget = a
 	}
 }
 
-// registerMetrics registers how many connections each port has, and how many were refused.
+// registerMetrics registers each port's open and refused connections.
 func (p *ports) registerMetrics(reg prometheus.Registerer) error {
 	var errs []error
 	for name, l := range map[string]net.Listener{"grpc": p.grpc, "http": p.http, "peer": p.peer} {

@@ -16,8 +16,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// problem is what is wrong with this node, though it serves; empty if nothing is.
-// The others see it in the node's state.
+// problem describes what is wrong with this node although it serves, or returns "". The other nodes
+// show it as this node's state.
 func (n *node) problem() string {
 	if t := n.clockProblem(); t != "" {
 		return t
@@ -64,18 +64,18 @@ func (n *node) quarantineProblem() string {
 	return text
 }
 
-// unrecoverable says that a partition is quarantined here that nobody else votes on: it
-// stays so until its owner does something.
+// unrecoverable reports whether this node's replica of a partition is quarantined and is the only
+// voter. The partition then stays down until an operator acts.
 func (n *node) unrecoverable(p *actors.Partition) bool {
 	st := n.engine.Status(p.Group())
 	if !errors.Is(st.Err, cluster.ErrQuarantined) {
-		return false // the router asks for each packet that finds no leader
+		return false // return early: the router calls this for each packet without a leader
 	}
 	at, known := n.meta.View().Placement(p.Group())
 	return known && slices.Equal(at.Voters, []storage.ReplicaID{st.Replica})
 }
 
-// unrecoverableID is stranded, for the router.
+// unrecoverableID is unrecoverable by partition id, for the router.
 func (n *node) unrecoverableID(p repository.PartitionID) bool {
 	return n.unrecoverable(n.relay.Partitions()[p])
 }
@@ -83,7 +83,8 @@ func (n *node) unrecoverableID(p repository.PartitionID) bool {
 // maxQuarantinedShown bounds how many quarantined replicas a node's state names.
 const maxQuarantinedShown = 3
 
-// logClockProblem logs what is wrong when that begins and when it ends.
+// logClockProblem logs when the node's clock goes wrong and when it recovers. It returns the value
+// of lastLogged for the next call.
 func (n *node) logClockProblem(lastLogged string) string {
 	now := n.clockProblem()
 	switch {

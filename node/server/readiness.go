@@ -13,9 +13,9 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// awaitReady waits until every partition has a leader, those that this node leads
-// have their settings, and this node has the cluster's state. Alone that takes a moment; a node of several may have to wait
-// for the others.
+// awaitReady waits until every partition has a leader, the partitions that this node leads have
+// their settings, and this node has meta's state. A single node is ready at once; in a cluster it
+// may have to wait for the other nodes.
 func (n *node) awaitReady(ctx context.Context) error {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -40,7 +40,7 @@ func (n *node) awaitReady(ctx context.Context) error {
 	}
 }
 
-// absentNodes names the cluster's other nodes that have not been heard of.
+// absentNodes names the cluster's other nodes from which no heartbeat has arrived recently.
 func (n *node) absentNodes() string {
 	var names []string
 	for _, x := range n.meta.View().Nodes {
@@ -60,7 +60,7 @@ func (n *node) notReady() error {
 	for _, p := range n.relay.Partitions() {
 		err := n.engine.Status(p.Group()).Err
 		if errors.Is(err, cluster.ErrQuarantined) {
-			quarantined = true // the others are served meanwhile
+			quarantined = true // the other partitions are served meanwhile
 			continue
 		}
 		if err != nil && !errors.Is(err, cluster.ErrNoGroup) {

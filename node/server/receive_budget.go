@@ -18,34 +18,39 @@ import (
 )
 
 const (
-	// uncountedBytes is how much a connection may bring of messages without being counted.
+	// uncountedBytes is how many bytes of incomplete messages a connection may have outside the
+	// budget.
 	uncountedBytes = 64 * kib
-	// controlFrameBytes is what HTTP/2 sends by itself. Less than that is no message: it would add up on a connection that says nothing.
+	// controlFrameBytes is the smallest read that counts as message data. Smaller reads are HTTP/2
+	// control frames, which would add up on an idle connection.
 	controlFrameBytes = 64
-	// framingBytes is more than what comes with a message beside its bytes.
+	// framingBytes is an upper bound on the overhead of one message.
 	framingBytes = kib
-	// partialStallLimit is how long a connection may stop in the midst of a large message.
+	// partialStallLimit is how long a connection may stall in the middle of a large message.
 	partialStallLimit = time.Minute
-	// maxReadDelay is how long one waits for its turn before some more of it is read. Clients take a node for dead that
-	// reads nothing for longer than their keepalive's timeout, which is 3 s with our own.
+	// maxReadDelay is how long a connection waits for its turn before one read is allowed anyway.
+	// Clients consider a node dead if it reads nothing within their keepalive timeout, which is 3 s
+	// for our client.
 	maxReadDelay = time.Second
 )
 
-// receiveBudget bounds what connections have brought of gRPC messages that are not whole yet. Nothing else knows of it: a
-// message counts in the intake once it is there, gRPC makes room for all of it as soon as it begins, and a stream's may
-// begin at any time. Beyond the limit, connections that are in the midst of a large one go on a few at a time.
+// receiveBudget limits the memory of gRPC messages that are only partly received. No other limit
+// covers them: the intake budget counts a message only once it is complete, gRPC allocates for the
+// whole message as soon as it begins, and a stream can begin one at any time.
 //
-// Turns are short, and who waits is read from a little all the same, so that they help against a crowd, and not against
-// messages that stop in their midst. So there is a most, for one connection, which may have a thousand streams, and for all:
-// whoever would go beyond it is ended, before the node is and all others with it.
+// Above softLimit, the connections that are in the middle of a large message take turns, a few at a
+// time. Turns are short and waiting connections still get an occasional read, so this helps against
+// many senders but not against messages that stall. hardLimit therefore applies both to one
+// connection, which may have a thousand streams, and to the total. A connection that exceeds it is
+// closed, before the node runs out of memory and fails all clients.
 type receiveBudget struct {
 	softLimit    int64
 	hardLimit    int64
-	maxMessage   int64 // the largest message
+	maxMessage   int64 // bytes
 	used         atomic.Int64
 	turns        *api.Turns
 	logger       *slog.Logger
-	countRefusal func(reason, message string, n int) // nil: not counted
+	countRefusal func(reason, message string, n int) // may be nil
 }
 
 var errReceiveBudget = errors.New("the connection stalled in a message, or its incomplete messages exceed the node's memory budget")
@@ -54,19 +59,20 @@ func newReceiveBudget(s resourcePlan, logger *slog.Logger) *receiveBudget {
 	return &receiveBudget{softLimit: s.partialMessageBytes(), hardLimit: s.share(2, 64*mib, 1<<40), maxMessage: int64(s.maxMessageBytes()), turns: api.NewTurns(s.concurrentReads()), logger: logger}
 }
 
-// connBudget is one connection's part of that. The zero value counts nothing.
+// connBudget is one connection's share of the receiveBudget. The zero value counts nothing.
 type connBudget struct {
 	budget *receiveBudget
-	turn   atomic.Pointer[api.Turn] // others wait for this one
+	turn   atomic.Pointer[api.Turn] // the connection's latest turn
 	calls  atomic.Int64
 
 	mu           sync.Mutex
-	partialBytes int64     // bytes of messages that are not whole, about
-	lastRead     time.Time // when some of it came
-	closed       bool      // it is ended
+	partialBytes int64     // estimated bytes of incomplete messages
+	lastRead     time.Time // when message data last arrived
+	closed       bool
 }
 
-// mustWait says whether the connection is in the midst of a large message, and has to wait for its turn.
+// mustWait reports whether the budget is exceeded and the connection, which is in the middle of a
+// large message, has no turn.
 func (c *connBudget) mustWait() bool {
 	if c.budget == nil || c.budget.used.Load() <= c.budget.softLimit || c.turn.Load().Lasts() {
 		return false
@@ -76,7 +82,7 @@ func (c *connBudget) mustWait() bool {
 	return c.partialBytes >= uncountedBytes && !c.closed
 }
 
-// awaitTurn blocks until it is the connection's turn, or some of it has to be read all the same.
+// awaitTurn blocks until the connection gets a turn, or for maxReadDelay.
 func (c *connBudget) awaitTurn() {
 	limited, cancel := context.WithTimeout(context.Background(), maxReadDelay)
 	defer cancel()
@@ -91,7 +97,7 @@ func (c *connBudget) releaseTurn() {
 	}
 }
 
-// countRead counts n bytes. It answers false when the connection is to end.
+// countRead counts n received bytes. It returns false if the connection must be closed.
 func (c *connBudget) countRead(n int) bool {
 	if c.budget == nil {
 		return true
@@ -124,14 +130,14 @@ func (c *connBudget) countRead(n int) bool {
 	return false
 }
 
-// setPartial changes what the connection has brought. The caller holds a.mu.
+// setPartial sets partialBytes and updates the total. The caller holds c.mu.
 func (c *connBudget) setPartial(part int64) {
 	c.budget.used.Add(max(part, uncountedBytes) - max(c.partialBytes, uncountedBytes))
 	c.partialBytes = part
 }
 
-// messageComplete says that a message of so many bytes is there. What came with it, or of messages that were given up, cannot be
-// told from others' bytes: so twice as much counts no more.
+// messageComplete subtracts a complete message. Its overhead and the bytes of abandoned messages
+// cannot be told apart from other messages' bytes, so twice its size is subtracted.
 func (c *connBudget) messageComplete(bytes int) {
 	c.mu.Lock()
 	c.setPartial(max(c.partialBytes-2*int64(bytes)-framingBytes, 0))
@@ -141,7 +147,8 @@ func (c *connBudget) messageComplete(bytes int) {
 	}
 }
 
-// messageAborted says that a call has ended in the midst of a message, of which nobody knows how much had come.
+// messageAborted handles a call that ended in the middle of a message. The received size is
+// unknown, so the largest message size is subtracted.
 func (c *connBudget) messageAborted() {
 	c.mu.Lock()
 	c.setPartial(max(c.partialBytes-c.budget.maxMessage, 0))
@@ -149,7 +156,7 @@ func (c *connBudget) messageAborted() {
 	c.releaseTurn()
 }
 
-// reset says that no call is left, or that the connection is ended.
+// reset clears the count when the last call has ended, or when the connection is closed (done).
 func (c *connBudget) reset(done bool) {
 	if c.budget == nil {
 		return
@@ -161,13 +168,14 @@ func (c *connBudget) reset(done bool) {
 	c.releaseTurn()
 }
 
-// budgetAddr is the address of a connection's other end, by which gRPC's reports find the connection.
+// budgetAddr is a remote address that carries the connection's budget. The address is the only way
+// from gRPC's stats callbacks to the connection.
 type budgetAddr struct {
 	net.Addr
 	conn *connBudget
 }
 
-// budgetStats implements stats.Handler: gRPC tells it when a message is whole.
+// budgetStats implements stats.Handler, through which gRPC reports complete messages.
 type budgetStats struct{}
 
 type connBudgetKey struct{}
@@ -180,10 +188,10 @@ func (budgetStats) TagConn(ctx context.Context, conn *stats.ConnTagInfo) context
 	return ctx
 }
 
-// budgetedCall is a call of such a connection.
+// budgetedCall is one call on a connection with a budget.
 type budgetedCall struct {
 	*connBudget
-	gotMessage atomic.Bool // a message of it is there
+	gotMessage atomic.Bool // at least one message is complete
 }
 
 // TagRPC implements stats.Handler.
@@ -219,7 +227,8 @@ func (budgetStats) HandleRPC(ctx context.Context, s stats.RPCStats) {
 	}
 }
 
-// abandonedByClient says that a call ended because its client did not want it any more.
+// abandonedByClient reports whether a call ended because its client canceled it or its deadline
+// passed.
 func abandonedByClient(err error) bool {
 	code := status.Code(err)
 	return code == codes.Canceled || code == codes.DeadlineExceeded

@@ -11,22 +11,23 @@ import (
 )
 
 const (
-	// minReclaimBytes is how many bytes a compaction of one partition's spill should give back.
+	// minReclaimBytes is the smallest expected gain for which a partition's spill is compacted.
 	minReclaimBytes = 1 << 20
-	// reclaimPause is for how long a partition is left alone whose compaction failed, or gave back less
-	// than it seemed: dead letters lie in the spill too, and are not counted.
+	// reclaimPause is how long a partition is skipped after a compaction failed or freed less than
+	// expected. The estimate can be too high because it does not count the dead letters in the
+	// spill.
 	reclaimPause = 10 * time.Minute
 )
 
-// spillReclaimer gives back what payloads take in the state though workers have settled them. The store
-// does so by itself as more is written after them; on a disk without room nothing may be.
+// spillReclaimer frees the space of settled payloads in the state. Pebble does that by itself as
+// more data is written, but on a full disk nothing may be written.
 type spillReclaimer struct {
 	state       *storage.State
 	partitions  []*actors.Partition
 	free        func() int64 // bytes on disk
 	logger      *slog.Logger
 	wakeup      chan struct{}
-	pausedUntil map[repository.PartitionID]time.Time // until when
+	pausedUntil map[repository.PartitionID]time.Time
 }
 
 func newSpillReclaimer(state *storage.State, partitions []*actors.Partition, free func() int64, logger *slog.Logger) *spillReclaimer {
@@ -36,17 +37,18 @@ func newSpillReclaimer(state *storage.State, partitions []*actors.Partition, fre
 	}
 }
 
-// spillUsage is what a partition's payloads take in the state, and at most still need there, in bytes.
+// spillUsage is the bytes that a partition's spill occupies, and an upper bound on the bytes that
+// are still needed.
 type spillUsage struct {
 	partition repository.PartitionID
 	used      int64
 	needed    int64
 }
 
-// reclaimable is what a compaction should give back.
+// reclaimable returns the bytes that a compaction should free.
 func (s *spillUsage) reclaimable() int64 { return s.used - s.needed }
 
-// trigger asks for a look at all partitions. It does not block.
+// trigger requests a check of all partitions. It does not block.
 func (r *spillReclaimer) trigger() {
 	select {
 	case r.wakeup <- struct{}{}:
@@ -54,7 +56,7 @@ func (r *spillReclaimer) trigger() {
 	}
 }
 
-// watch does what it is asked for until ctx ends.
+// watch runs reclaim after each trigger, until ctx ends.
 func (r *spillReclaimer) watch(ctx context.Context) {
 	for {
 		select {
@@ -68,8 +70,9 @@ func (r *spillReclaimer) watch(ctx context.Context) {
 	}
 }
 
-// reclaim compacts the spills that seem to be settled for the most part. Tables of others lie between
-// them: there must be room for a second copy of all that the state needs.
+// reclaim compacts the spills that appear to be mostly settled. A compaction also rewrites the
+// other tables that overlap them, so it runs only if there is space for a second copy of all the
+// state's live data.
 func (r *spillReclaimer) reclaim(ctx context.Context) error {
 	needed := r.state.DiskBytes()
 	var candidates []spillUsage

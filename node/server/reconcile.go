@@ -8,15 +8,14 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// reconcileInterval is how often a node looks whether a partition lacks something, should
-// no change have told.
+// reconcileInterval is how often reconcileLoop runs without being notified of a change.
 const reconcileInterval = time.Second
 
-// reconcileTimeout is how long a start may take that needs no other node.
+// reconcileTimeout limits one pass of reconcileLoop.
 const reconcileTimeout = time.Minute
 
-// reconcileLoop brings settings and groups into the partitions that this node leads, as
-// leaderships and meta's groups change.
+// reconcileLoop applies the settings, consumer groups and feature level to the partitions that this
+// node leads, whenever a leadership or meta changes.
 func (n *node) reconcileLoop(ctx context.Context, founder bool) {
 	tick := time.NewTimer(cadence.Until(time.Now(), reconcileInterval))
 	defer tick.Stop()
@@ -31,7 +30,7 @@ func (n *node) reconcileLoop(ctx context.Context, founder bool) {
 			err = n.groups.reconcile(limited)
 		}
 		if err == nil {
-			err = n.raiseFeatureLevel(limited) // last: groups are used whether all partitions can follow or not
+			err = n.raiseFeatureLevel(limited) // last, so that a stalled partition does not delay the groups
 		}
 		n.deleteUnusedGroups(limited)
 		cancel()

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/event"
 )
 
-// refusalLogInterval is the least time between two log lines about refusals of one reason.
+// refusalLogInterval is the minimum time between two log lines about refusals with the same reason.
 const refusalLogInterval = 10 * time.Second
 
 // refusalLog turns the counters of refusals into events. Code that refuses only counts: an overloaded node must not

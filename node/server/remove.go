@@ -14,26 +14,25 @@ import (
 )
 
 const (
-	// removeWait is how long a removal waits for groups that count on the node, and
-	// for meta to hear that they do not, removePoll the time between two looks.
+	// removeWait is how long a removal waits until no raft group depends on the node and meta knows
+	// that. removePoll is the time between two checks.
 	removeWait = 8 * time.Second
 	removePoll = 100 * time.Millisecond
 )
 
-// nodeRemoval takes a node out of the cluster once every group can do without it: from
-// then on nobody talks to it any more. Two nodes of three that are removed one right
-// after the other could else take meta's majority with them, before it has let go of
-// them.
+// nodeRemoval removes a node from the cluster once every raft group has a majority without it. No
+// node talks to a removed node, so without this check, removing two of three nodes in quick
+// succession could cost meta its majority before its configuration has dropped them.
 //
-// Two are asked, and both must agree, again after each wait: the groups' leaders, who
-// know who votes now and who of them is there; and meta, which decides by its records
-// in the order of its log, so that two removals at a time cannot both be right.
+// Two checks must pass, and both are repeated after each wait. The raft groups' leaders know the
+// current voters and which of them are up. Meta decides from its records in log order, so that two
+// concurrent removals cannot both succeed wrongly.
 type nodeRemoval struct {
-	// blocker says which group counts on the node now, as its leader says; empty if
-	// none.
+	// blocker describes a raft group that depends on the node according to its leader, or returns
+	// "".
 	blocker func(ctx context.Context) string
-	// commit has meta remove the node. ErrLastCopies says that its records count on it:
-	// a group has yet to report.
+	// commit removes the node in meta. ErrLastCopies means that meta's records still depend on the
+	// node, because a raft group has not reported its new configuration yet.
 	commit func(ctx context.Context) error
 	wait   time.Duration
 }
@@ -50,7 +49,7 @@ func (c *clusterView) newRemoval(n identity.NodeID) *nodeRemoval {
 	}
 }
 
-// run blocks until the node is removed, for r.wait at most; then it is refused.
+// run blocks until the node is removed. After r.wait it returns a refusal.
 func (r *nodeRemoval) run(ctx context.Context) error {
 	over := time.NewTimer(r.wait)
 	defer over.Stop()
@@ -78,8 +77,8 @@ func (r *nodeRemoval) run(ctx context.Context) error {
 	}
 }
 
-// removalBlocker says which group would be without a majority if a node were gone; empty
-// if none.
+// removalBlocker describes a raft group that has no leader, or would lose its majority without the
+// node gone. It returns "" if there is none.
 func removalBlocker(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse, gone identity.NodeID) string {
 	for g := meta.MetaGroup; g <= meta.PartitionGroup(v.Cluster.Partitions-1); g++ {
 		leads := leaderReport(reports, g)
@@ -103,7 +102,7 @@ func removalBlocker(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResp
 	return ""
 }
 
-// leaderReport is the report of a group's leader, nil while there is none.
+// leaderReport returns the report of a raft group's leader, or nil if there is no leader.
 func leaderReport(reports map[identity.NodeID]*peerv1.ReportResponse, g storage.GroupID) (leads *peerv1.GroupReport) {
 	for _, r := range reports {
 		x := groupReport(r, g)

@@ -15,50 +15,47 @@ const (
 	mib = 1 << 20
 )
 
-// resourcePlan is how a node divides the memory that it may plan with. In 256 MiB all
-// of them together, with what Go needs beside, fit; from 4 GiB on they are
-// what measuring chose.
+// resourcePlan divides a node's memory and file descriptors among its components. The lower bounds,
+// plus Go's own needs, fit into 256 MiB. From 4 GiB on, the sizes are those that measured best.
 type resourcePlan struct {
 	memory int64
-	files  int64 // for connections
+	files  int64 // file descriptors available for connections
 }
 
-// stateMemTables is how many memtables the state has, at most. They are small: what is
-// written again and again gathers in front of them, and what they hold must be applied
-// again after a crash.
+// stateMemTables is the maximum number of the state's memtables. They are small, because a write
+// buffer in front of them absorbs frequently rewritten keys, and because their content must be
+// applied again after a crash.
 const stateMemTables = 3
 
-// processOverhead is what a processOverhead takes that the garbage collector does not know of.
+// processOverhead is the memory of the process that the garbage collector does not account for.
 const processOverhead = 32 * mib
 
-// localBeatsPerBeat are how many beats of partitions that this node alone has, whose entries take
-// less time, fit into one of those with followers.
+// localBeatsPerBeat divides --linger for partitions without followers, whose entries commit faster.
 const localBeatsPerBeat = 5
 
-// localBeatsPerSoleBeat of a node that leads everything are as long as that many of ownBeats: what
-// all partitions propose at a moment costs the followers less than if it came from each of
-// three nodes.
+// localBeatsPerSoleBeat sets the linger of a node that leads all partitions, in local beats. It is
+// shorter than --linger, because simultaneous proposals from one node cost the followers less than
+// proposals from each of three nodes.
 const localBeatsPerSoleBeat = 3
 
-// heap is what is left for Go's own heap once the stores have their memory,
-// which with cgo lies outside of it.
+// heap returns the memory for Go's heap. With cgo the stores allocate outside of it, so their share
+// is subtracted.
 func (p resourcePlan) heap() int64 {
 	left := p.memory - processOverhead
 	if storesOutsideHeap {
-		// Twice, as measured: C's arenas keep holes about as large as what is used.
+		// Twice, as measured: fragmentation in C's arenas is about as large as the memory in use.
 		left -= 2 * p.storeBytes()
 	}
 	return max(left, p.memory/2)
 }
 
-// gcHeadroom is how much the heap grows at least between two rounds of the garbage
-// collector. What is live is small beside what passes through: without it a round
-// comes every second under load, and each one costs some tens of milliseconds of
-// everybody's latency.
+// gcHeadroom returns the minimum growth of the heap between two garbage collections. The live heap
+// is small compared with the allocation rate. Without headroom a loaded node collects every second,
+// and each collection adds tens of milliseconds to the latency of all requests.
 func (p resourcePlan) gcHeadroom() int64 { return p.share(64, 0, 64*mib) }
 
-// largePages is how much of the heap may lie in large pages. Where memory is scarce
-// there are none, as each takes 2 MiB for the first byte that is used of it.
+// largePages returns how much of the heap may use huge pages. A node with little memory uses none,
+// because the first byte used of a page commits 2 MiB.
 func (p resourcePlan) largePages() int64 {
 	if p.memory < 1024*mib {
 		return 0
@@ -66,16 +63,17 @@ func (p resourcePlan) largePages() int64 {
 	return p.share(4, 0, 1024*mib)
 }
 
-// prefaultBytes is how much memory a heap that grows has ahead of it, so that nobody waits for a page.
+// prefaultBytes is how much memory is faulted in ahead of a growing heap, so that requests do not
+// wait for page faults.
 const prefaultBytes = 16 * mib
 
-// storeBytes is what the state's memtables and cache take.
+// storeBytes returns the memory of the state's memtables and cache.
 func (p resourcePlan) storeBytes() int64 { return stateMemTables*p.stateMemTable() + p.stateCache() }
 
 func (p resourcePlan) stateMemTable() int64 { return p.share(128, 4*mib, 16*mib) }
 func (p resourcePlan) stateCache() int64    { return p.share(64, 4*mib, 128*mib) }
 
-// share is a part of the memory within bounds.
+// share returns the memory divided by part, clamped to between low and high.
 func (p resourcePlan) share(part, low, high int64) int64 { return min(max(p.memory/part, low), high) }
 
 func (p resourcePlan) intakeBytes(l *config.Limits) int {
@@ -103,7 +101,7 @@ func (p resourcePlan) configureEngine(c *cluster.Config, groups int) {
 }
 
 func (p resourcePlan) configureDelivery(c *delivery.Config) {
-	// A worker that does not read has two of these on their way.
+	// A worker that has stopped reading can have two such responses in flight.
 	c.TakeBytes = p.replyBytes()
 }
 
@@ -113,8 +111,9 @@ func (p resourcePlan) configureQueries(c *query.Config) {
 
 func (p resourcePlan) replyBytes() int { return int(p.share(512, 512*kib, maxResponseBytes)) }
 
-// cachedRepositories is how many repositories the partitions keep in memory together, at most, ready to be
-// used, with what is known of their lanes. recordCacheBytes are for the records of others: a million take 130 MB.
+// cachedRepositories is the maximum number of repositories, over all partitions, that are kept
+// decoded in memory with their lanes. recordCacheBytes limits the cached records of the other
+// repositories; a million take 130 MB.
 const (
 	cachedRepositories = 1 << 16
 	recordCacheBytes   = 256 * mib
@@ -126,51 +125,54 @@ func (p resourcePlan) configureRelay(c *actors.Config, l *config.Limits) {
 	c.IntakeBytes, c.MaxActors = p.intakeBytes(l), p.maxActors(l)
 	c.Beat, c.SoleBeat, c.OwnBeat = l.Linger, localBeatsPerSoleBeat*l.Linger/localBeatsPerBeat, l.Linger/localBeatsPerBeat
 	c.Machine.FilterBytes = int(p.share(16, 8*mib, 1<<40)) / c.Partitions // two bytes an id
-	// A repository that is ready takes about half a KiB.
+	// A decoded repository takes about half a KiB.
 	c.Machine.CachedRepositories = max(int(min(p.memory/64/512, cachedRepositories))/c.Partitions, 512)
 	c.Machine.ShelfBytes = int(p.share(24, 0, recordCacheBytes)) / c.Partitions
 }
 
-// What an open connection takes that says nothing, in the node: goroutines, their
-// stacks, HTTP/2's tables. Measured with ten thousand of them.
+// idleConnectionBytes is the memory of an idle connection: goroutine stacks and HTTP/2 tables. It
+// was measured with ten thousand connections.
 const idleConnectionBytes = 24 * kib
 
-// Connections: a sixteenth of the memory for those of clients that say nothing. Files
-// are as scarce: a store that can open none ends the node.
+// grpcConnections allows idle gRPC clients a sixteenth of the memory. File descriptors limit
+// connections too, because a store that cannot open a file stops the node.
 func (p resourcePlan) grpcConnections() int { return p.connections(16, 256, 12) }
 func (p resourcePlan) httpConnections() int { return p.connections(32, 256, 5) }
 func (p resourcePlan) peerConnections() int { return p.connections(256, 64, 1) }
 
-// connections are what part of the memory bears, and so many eighteenths of the files.
+// connections returns how many idle connections fit into 1/part of the memory (at least lower),
+// capped at the given eighteenths of the file descriptors.
 func (p resourcePlan) connections(part, lower, eighteenths int64) int {
 	return int(min(p.share(part*idleConnectionBytes, lower, 1<<20), p.files*eighteenths/18))
 }
 
-// storeFiles is what the stores may have open: a thousand tables, segments, and some more.
+// storeFiles is the file descriptors reserved for the stores: a thousand tables, the segments, and
+// a margin.
 const storeFiles = 1536
 
-// filesForConnections is how many of the files that a process may open are left for connections.
+// filesForConnections returns how many of the process's file descriptors connections may use.
 func filesForConnections(all int) int64 { return max(int64(all)-storeFiles, int64(all)/2) }
 
-// httpBodyBytes bounds what HTTP requests hold before the intake counts them.
+// httpBodyBytes limits the HTTP request bodies that the intake budget does not count yet.
 func (p resourcePlan) httpBodyBytes() int64 { return p.share(16, 16*mib, 1<<40) }
 
-// streamWindowBytes is how much a client may send of a call before the node has begun to read it. A connection may have
-// maxStreams of them: gRPC gives its own streamWindowBytes back at once.
+// streamWindowBytes is how much a client may send on a stream before the node starts to read it. A
+// connection can have maxStreams such windows, because gRPC replenishes the connection's own window
+// at once.
 func (p resourcePlan) streamWindowBytes() int { return int(p.share(1024, 64*kib, windowBytes)) }
 
-// concurrentReads is how many gRPC requests are read at a time, each of which may be as large as the largest message.
+// concurrentReads is how many gRPC requests are read at a time. Each may have maxMessageBytes.
 func (p resourcePlan) concurrentReads() int { return int(p.share(64*mib, 4, 1024)) }
 
-// partialMessageBytes bounds what has come of gRPC messages that are not whole; beyond it they come a few at a time.
+// partialMessageBytes is the soft limit of the receiveBudget.
 func (p resourcePlan) partialMessageBytes() int64 { return p.share(16, 16*mib, 1<<40) }
 
-// unreadResponseBytes bounds what clients have asked to see and not read yet.
+// unreadResponseBytes limits the responses that clients have requested but not read yet.
 func (p resourcePlan) unreadResponseBytes() int64 { return p.share(8, 16*mib, 1<<40) }
 
-// maxMessageBytes is the largest maxMessageBytes that gRPC reads at all. It is far above what is
-// allowed, because gRPC itself answers what is beyond with RESOURCE_EXHAUSTED, and
-// nothing can change that; what it reads is refused by its field's name.
+// maxMessageBytes is the largest message that gRPC reads. It is far above the packet limits on
+// purpose: gRPC refuses a larger message with a fixed RESOURCE_EXHAUSTED, whereas the node's own
+// refusal names the field that is too large.
 func (p resourcePlan) maxMessageBytes() int { return int(p.share(8, 24*mib, 64*mib)) }
 
 func wireLimits(l *config.Limits) wire.Limits {

@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/node/route"
 )
 
-// routingView is the cluster as the router wants to know it.
+// routingView implements route.Cluster.
 type routingView struct {
 	member *member.Member
 	self   identity.NodeID
@@ -61,5 +61,5 @@ func (r routingView) Nodes() []route.Node {
 // Changed implements route.Cluster.
 func (r routingView) Changed() <-chan struct{} { return r.member.LeadersChanged() }
 
-// Suspect implements route.Cluster: leaders are looked at all the time.
+// Suspect implements route.Cluster. It does nothing, because leaders are monitored continuously.
 func (r routingView) Suspect(repository.PartitionID, string) {}

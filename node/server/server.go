@@ -27,9 +27,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Run runs a node with cfg, which must be valid, until ctx ends and the node has
-// drained, or until it cannot go on: then the error says why, and what to do.
-// The banner goes to stdout once the node serves, everything else to logger.
+// Run runs a node with cfg, which must be valid. It returns when ctx has ended and the node has
+// drained, or when the node fails; the error then says why and what to do. The banner is written to
+// stdout once the node serves, and everything else to logger.
 func Run(ctx context.Context, cfg config.Config, stdout io.Writer, logger *slog.Logger) error {
 	return RunWithHooks(ctx, cfg, stdout, logger, Hooks{})
 }
@@ -61,26 +61,26 @@ func RunWithHooks(ctx context.Context, cfg config.Config, stdout io.Writer, logg
 	return wrapDiskFull(dir, errors.Join(r.events.names().Wrap(r.run(ctx)), lock.Close()))
 }
 
-// dataDirError says what to do about a data folder that cannot be taken, where that is not said.
+// dataDirError adds a remedy to an error from locking the data folder, unless the error has one.
 func dataDirError(err error) error {
 	var cause *os.PathError
 	if errors.As(err, &cause) && !errors.Is(err, storage.ErrLocked) && !storage.NoSpace(err) {
 		err = fmt.Errorf("%w: name a folder that this user can write to", err)
-		if errors.Is(err, os.ErrPermission) && os.Getuid() > 0 { // as a new volume is root's
+		if errors.Is(err, os.ErrPermission) && os.Getuid() > 0 { // a new volume belongs to root
 			err = fmt.Errorf("%w, or make it this user's: chown -R %d FOLDER", err, os.Getuid())
 		}
 	}
 	return err
 }
 
-// instance is one life of a node, within a data folder that is locked.
+// instance is a node from its start to its stop, while its data folder is locked.
 type instance struct {
 	cfg        config.Config
 	stdout     io.Writer
 	logger     *slog.Logger
 	registry   *prometheus.Registry
-	fatal      chan error // one place
-	abortStart func()     // ends a start that is under way
+	fatal      chan error // capacity 1: the first fatal error
+	abortStart func()     // cancels a start in progress
 	hooks      Hooks
 	events     eventRecorder
 	health     *api.Health
@@ -90,7 +90,7 @@ type instance struct {
 	view       *clusterView
 	ports      *ports
 	endpoints  config.Endpoints
-	gcBallast  [][]byte // see sizes.headroom
+	gcBallast  [][]byte // see resourcePlan.gcHeadroom
 	hugePages  *host.Pages
 }
 
@@ -123,7 +123,7 @@ func (in *instance) run(ctx context.Context) error {
 	}
 	if in.node, err = openNode(starting, parts); err != nil {
 		in.servers.stopNow()
-		if ctx.Err() != nil { // it was told to end before it could serve: no failure
+		if ctx.Err() != nil { // stopped on request during the start: not a failure
 			in.logger.Info("stopped before the start was complete", "why", err)
 			return nil
 		}
@@ -151,23 +151,23 @@ func (in *instance) run(ctx context.Context) error {
 	return in.wait(ctx)
 }
 
-// planMemory divides the memory, and tells the garbage collector its part.
+// planMemory divides the memory and sets the garbage collector's limit.
 func (in *instance) planMemory() resourcePlan {
 	plan, bound := in.cfg.Memory(os.LookupEnv)
 	s := resourcePlan{memory: int64(plan), files: filesForConnections(host.OpenFiles())}
-	if in.hooks.Embedded != nil { // the heap belongs to the program around the node
+	if in.hooks.Embedded != nil { // the heap belongs to the embedding program
 		in.hugePages = new(host.Pages)
 		return s
 	}
 	if bound {
 		debug.SetMemoryLimit(s.heap() + s.gcHeadroom())
 	}
-	in.gcBallast = host.Untouched(int(s.gcHeadroom())) // before the large pages, or it would lie in them
+	in.gcBallast = host.Untouched(int(s.gcHeadroom())) // allocate it first, so that it gets no huge pages
 	in.hugePages = host.LargePages(int(s.largePages()))
 	return s
 }
 
-// fail notes the first failure after which the node must end.
+// fail reports a fatal error, such as a failed fsync. The first one stops the node: see wait.
 func (in *instance) fail(err error) {
 	select {
 	case in.fatal <- err:
@@ -176,7 +176,7 @@ func (in *instance) fail(err error) {
 	}
 }
 
-// withFatalCause prefers the failure that was reported to the one that it led to.
+// withFatalCause prefixes err with the fatal error that caused it, if one was reported.
 func (in *instance) withFatalCause(err error) error {
 	select {
 	case cause := <-in.fatal:
@@ -186,7 +186,8 @@ func (in *instance) withFatalCause(err error) error {
 	}
 }
 
-// httpHandler is what HTTP answers; without calls, that the node is starting.
+// httpHandler returns the HTTP handler. If calls is nil, the handler answers that the node is
+// starting.
 func (in *instance) httpHandler(calls *api.Calls, s resourcePlan) http.Handler {
 	return api.NewHTTP(calls, api.HTTPConfig{
 		Listen: in.cfg.HTTP, Health: in.health, Logger: in.logger, BodyBytes: s.httpBodyBytes(),
@@ -195,7 +196,7 @@ func (in *instance) httpHandler(calls *api.Calls, s resourcePlan) http.Handler {
 	})
 }
 
-// nodeDeps are what the node is made from.
+// nodeDeps collects the inputs of openNode.
 func (in *instance) nodeDeps(open *ports, s resourcePlan) (nodeDeps, error) {
 	at, err := advertisedAddresses(&in.cfg, open)
 	if err != nil {
@@ -219,7 +220,7 @@ func (in *instance) nodeDeps(open *ports, s resourcePlan) (nodeDeps, error) {
 	return p, err
 }
 
-// recordEndpoints notes what this node says of itself.
+// recordEndpoints fills in the node's description for local tools, and its view of the cluster.
 func (in *instance) recordEndpoints() {
 	v := in.node.meta.View()
 	in.endpoints = config.Endpoints{
@@ -234,8 +235,8 @@ func (in *instance) viewOf(n *node) *clusterView {
 	return &clusterView{node: n, partitions: n.relay.Partitions(), health: in.health}
 }
 
-// peerHealth is what other nodes see: it never drains, because what this node
-// leads is served until it leads it no more.
+// peerHealth returns the health that other nodes see. It never drains, because the node serves its
+// partitions until it has handed their leadership over.
 func (in *instance) peerHealth() *api.Health {
 	h := api.NewHealth(func() error { return nil })
 	h.Ready()

@@ -11,17 +11,17 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// configurePartitions gives their settings to the partitions that this node leads and that
-// have none yet. They come from a partition that has them, else, on the node that
-// founded the cluster, from its flags: a start that broke off may have left some
-// without.
+// configurePartitions applies the cluster's settings to the partitions that this node leads and
+// that have none yet, as can happen after an interrupted start. The settings are copied from a
+// partition that has them; failing that, the node that created the cluster takes them from its
+// flags.
 func configurePartitions(ctx context.Context, partitions []*actors.Partition, founder bool, seed *config.Seed, level uint32) error {
 	settings, known := partitionSettings(seed, len(partitions), level), founder
 	var unconfigured []*actors.Partition
 	for _, p := range partitions {
 		var have repository.Config
 		if err := p.View(func(m *repository.Machine) error { have = m.Config(); return nil }); err != nil {
-			continue // its records are damaged: it is quarantined, and the others are served
+			continue // damaged and quarantined; the other partitions are still served
 		}
 		if have.Version != 0 {
 			settings, known = have, true
@@ -49,7 +49,7 @@ func partitionSettings(s *config.Seed, partitions int, level uint32) repository.
 	return c
 }
 
-// defaultGroupConfig are those of a group that its first worker makes.
+// defaultGroupConfig returns the default settings of a group that is created through this node.
 func defaultGroupConfig(s *config.Seed, name string) repository.GroupConfig {
 	c := repository.DefaultGroupConfig(name)
 	c.MaxAttempts, c.LeaseMs, c.MaxBatch = uint64(s.MaxAttempts), ms(s.Lease), uint64(s.MaxBatch)
@@ -60,8 +60,8 @@ func defaultGroupConfig(s *config.Seed, name string) repository.GroupConfig {
 
 func ms(d time.Duration) uint64 { return uint64(d.Milliseconds()) }
 
-// logIgnoredFlags logs each given flag that differs from what the cluster was made with. It returns false as long as
-// no partition on this node has the cluster's settings.
+// logIgnoredFlags logs each given flag that differs from the value that the cluster was created
+// with. It returns false while no partition on this node has the cluster's settings.
 func (n *node) logIgnoredFlags() bool {
 	partitions := n.relay.Partitions()
 	for _, p := range partitions {
@@ -85,7 +85,7 @@ func (n *node) logIfIgnored(f fixedFlag) {
 	}
 }
 
-// fixedFlag is a setting that is fixed when a cluster is made. Both values have the same type.
+// fixedFlag is a setting that is fixed when a cluster is created. Both values have the same type.
 type fixedFlag struct {
 	name           string
 	given, inForce any

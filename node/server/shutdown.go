@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/cluster/gossip"
 )
 
-// wait blocks until the node is to end, and ends it.
+// wait blocks until ctx ends or a fatal error occurs, and then stops the node.
 func (in *instance) wait(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
@@ -35,15 +35,15 @@ func (in *instance) waitEmbedded(ctx context.Context) (err error) {
 	return errors.Join(err, in.stopNode(time.Minute))
 }
 
-// drain stops the node in order: nobody is sent here any more, others lead what
-// it led, then clients are told to go on there, what is in flight is finished,
-// the stores closed. Who is told first goes on at once where it is waited for.
+// drain stops the node gracefully, in this order: stop attracting new clients, hand the leaderships
+// over, tell the clients to move, finish the calls in flight, close the stores. Because the
+// leaderships move first, a client that is told to move finds the new leader ready.
 func (in *instance) drain() error {
 	in.logger.Info("draining")
 	begin := time.Now()
 	in.health.Leave()
 	in.node.member.SetState(gossip.Draining)
-	// The last fifth is for what must not be cut off: the stores.
+	// Reserve the last fifth of the timeout for closing the stores, which must not be cut short.
 	ctx, cancel := context.WithTimeout(context.Background(), in.cfg.DrainTimeout*4/5)
 	defer cancel()
 	transferCtx, done := context.WithTimeout(ctx, in.cfg.DrainTimeout/4)
@@ -58,8 +58,8 @@ func (in *instance) drain() error {
 	return err
 }
 
-// stopAfterFailure ends a node whose disk or port failed. Its parts get a moment only: some of
-// them may hang on that very disk.
+// stopAfterFailure stops a node whose disk or port has failed. The components get little time to
+// stop, because some of them may hang on that disk.
 func (in *instance) stopAfterFailure(cause error) error {
 	in.logger.Error("the node cannot go on", slog.Any("error", cause))
 	in.health.Fail(cause)

@@ -16,33 +16,33 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// stores are the data folder's two databases and who it is.
+// stores are the data folder's log and state, and the node's identity.
 type stores struct {
 	log   *storage.Log
 	state *storage.State
 	id    identity.Identity
-	// markFormat marks the state's folder as one that follows the corrected rules of Apply. After an error it can be called again.
+	// markFormat marks the state's folder as following the corrected rules of Apply. It can be
+	// retried after an error.
 	markFormat func() error
-	// engine runs the replicas whose records may turn out to be damaged.
+	// engine is set once it runs, for quarantineIfReplaceable.
 	engine atomic.Pointer[cluster.Engine]
 }
 
-// storesConfig is where the stores are, and who is told what of them.
+// storesConfig is the stores' location and callbacks.
 type storesConfig struct {
-	fs     storage.FS // nil: the operating system's
+	fs     storage.FS // nil: the real file system
 	dir    string
 	logger *slog.Logger
 	reg    prometheus.Registerer
-	// fatal is told of the first failure after which the node must end.
+	// fatal receives the first error after which the node must stop.
 	fatal func(error)
-	// groups says where each raft group's keys lie, and damaged is told which of
-	// them a background task found damaged.
+	// groups returns each raft group's range of keys. damaged is called when a background task
+	// finds a raft group's data damaged.
 	groups  func() []storage.GroupRange
 	damaged func(storage.Damage)
 }
 
-// openStores opens what is in the data folder, which is locked, and begins a
-// life of it.
+// openStores opens the stores in the locked data folder, and increments the boot counter.
 func openStores(d storesConfig, s resourcePlan) (*stores, error) {
 	logCfg := storage.DefaultLogConfig(filepath.Join(d.dir, "log"))
 	logCfg.FS, logCfg.Logger, logCfg.Registerer, logCfg.Fatal = d.fs, d.logger, d.reg, d.fatal
@@ -67,8 +67,9 @@ func openStores(d storesConfig, s resourcePlan) (*stores, error) {
 	return st, nil
 }
 
-// quarantineIfReplaceable has a replica replaced whose payloads are damaged, if the others are
-// enough to go on with: what they have is lost here only.
+// quarantineIfReplaceable quarantines a replica with damaged payloads if the raft group can
+// continue without it and rebuild it from the other replicas. It reports whether the replica is
+// quarantined.
 func (s *stores) quarantineIfReplaceable(g storage.GroupID, err error) bool {
 	e := s.engine.Load()
 	if e == nil {
@@ -86,6 +87,6 @@ func (s *stores) quarantineIfReplaceable(g storage.GroupID, err error) bool {
 }
 
 func (s *stores) close() error {
-	// The state first: what it has not flushed comes again from the log.
+	// Close the state first: its unflushed writes can be replayed from the log.
 	return errors.Join(s.state.Close(), s.log.Close())
 }

@@ -16,26 +16,25 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// certReloadInterval is how often the certificate's files are looked at.
+// certReloadInterval is how often the certificate's files are read again.
 const certReloadInterval = 2 * time.Second
 
-// peerTLS is how the nodes talk to each other: both sides show a certificate that
-// the CA has signed, for the address under which they are reached. It is nil without
-// --peer-cert.
+// peerTLS is mutual TLS between nodes: each side presents a certificate that the CA has signed for
+// its advertised address. It is nil without --peer-cert.
 //
-// Certificates run out, and a restart for that alone would be one too many: another
-// one in the same files is shown from the next connection on. The CA is read once.
+// An expiring certificate should not need a restart, so a new certificate in the same files is used
+// from the next connection on. The CA is read only once.
 type peerTLS struct {
 	cfg     *config.Config
-	address string // this node's address for the others
+	address string // this node's advertised peer address
 	wall    func() time.Time
 	logger  *slog.Logger
 	roots   *x509.CertPool
 	current atomic.Pointer[tls.Certificate]
 }
 
-// newPeerTLS reads the files: a certificate that nobody would take is an error now,
-// and not one that the others log for hours.
+// newPeerTLS reads and verifies the files, so that a bad certificate fails the start instead of
+// filling the other nodes' logs for hours.
 func newPeerTLS(cfg *config.Config, at string, wall func() time.Time, logger *slog.Logger) (*peerTLS, error) {
 	if cfg.PeerCert == "" {
 		return nil, nil
@@ -56,7 +55,7 @@ func newPeerTLS(cfg *config.Config, at string, wall func() time.Time, logger *sl
 	return p, nil
 }
 
-// loadCertificate reads the certificate's files, and looks whether it is of use.
+// loadCertificate reads the certificate and its key, and verifies them.
 func (p *peerTLS) loadCertificate() (*tls.Certificate, error) {
 	certPEM, err := config.ReadFile(p.cfg.PeerCert)
 	if err != nil {
@@ -76,7 +75,7 @@ func (p *peerTLS) loadCertificate() (*tls.Certificate, error) {
 	return &cert, nil
 }
 
-// config is for both directions; nil without a certificate.
+// config returns the configuration for both client and server, or nil without a certificate.
 func (p *peerTLS) config() *tls.Config {
 	if p == nil {
 		return nil
@@ -86,15 +85,15 @@ func (p *peerTLS) config() *tls.Config {
 		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return p.current.Load(), nil },
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return p.current.Load(), nil },
 		ClientAuth:           tls.RequireAndVerifyClientCert, ClientCAs: p.roots, RootCAs: p.roots,
-		NextProtos: []string{"h2"}, // what gRPC insists on
-		// A session that is resumed would show the certificate that it began with.
+		NextProtos: []string{"h2"}, // gRPC requires it
+		// A resumed TLS session would keep the certificate that it began with.
 		SessionTicketsDisabled: true,
 	}
 }
 
-// watch takes another certificate from the files until ctx ends. One that is of no use
-// changes nothing, and is told of once; the two files are not written at one moment, so
-// that only what is still wrong at the second look counts.
+// watch reloads the certificate until ctx ends. An invalid certificate is ignored and logged once.
+// The two files are not replaced at the same instant, so an error is logged only if it occurs twice
+// in a row.
 func (p *peerTLS) watch(ctx context.Context) {
 	if p == nil {
 		return
@@ -125,8 +124,8 @@ func (p *peerTLS) watch(ctx context.Context) {
 	}
 }
 
-// verifyCertificate looks at a certificate as the other nodes will: when they dial at, and
-// when this node dials them.
+// verifyCertificate checks a certificate as the other nodes will: both when they dial the address
+// at, and when this node dials them.
 func verifyCertificate(cert *tls.Certificate, signers *x509.CertPool, at string, now time.Time) error {
 	leaf, intermediates := cert.Leaf, x509.NewCertPool()
 	for _, der := range cert.Certificate[1:] {

@@ -18,7 +18,7 @@ const (
 	maxWorkersPage     = 1000
 )
 
-// knownWorkers is what this node says of the workers that it knows.
+// knownWorkers returns this node's report on the workers that it knows.
 func (n *node) knownWorkers(q *peerv1.WorkersRequest) *peerv1.WorkersResponse {
 	list, more := n.delivery.Workers(delivery.WorkerQuery{
 		Group: q.GetGroup(), AfterGroup: q.GetAfterGroup(), AfterName: q.GetAfterName(), Limit: int(max(1, min(q.GetLimit(), maxWorkersPage))),

@@ -17,21 +17,21 @@ import (
 )
 
 const (
-	// missedHeartbeats make a worker unhealthy.
+	// missedHeartbeats is how many heartbeats a worker may miss before it is unhealthy.
 	missedHeartbeats = 3
-	// defaultHeartbeat is counted with for a worker that promises none, once it is
-	// neither connected nor holds anything.
+	// defaultHeartbeat is assumed for a worker that announces no heartbeat interval, once it is
+	// disconnected and holds no packets.
 	defaultHeartbeat = 10 * time.Second
 )
 
-// workerKey names a worker in the cluster.
+// workerKey identifies a worker in the cluster.
 type workerKey struct{ group, name string }
 
 func (w workerKey) compare(x workerKey) int {
 	return cmp.Or(cmp.Compare(w.group, x.group), cmp.Compare(w.name, x.name))
 }
 
-// cursor is where the page after this worker begins.
+// cursor returns the cursor of the page that begins after this worker.
 func (w workerKey) cursor() string {
 	b := append(binary.AppendUvarint(nil, uint64(len(w.group))), w.group...)
 	return base64.RawURLEncoding.EncodeToString(append(b, w.name...))
@@ -49,16 +49,16 @@ func parseWorkersCursor(s string) (w workerKey, err error) {
 	return workerKey{string(b[n : n+int(size)]), string(b[n+int(size):])}, nil
 }
 
-// workerList merges what the nodes know of the workers.
+// workerList merges the nodes' reports on workers.
 type workerList struct {
 	now          time.Time
 	byKey        map[workerKey]*mergedWorker
-	completeUpTo *workerKey // up to it every node has said all that it knows; nil: all have
+	completeUpTo *workerKey // every node's report is complete up to this key; nil: all are complete
 }
 
 type mergedWorker struct {
 	node         string
-	newest       *peerv1.KnownWorker // of the node that it is connected to, or was last
+	newest       *peerv1.KnownWorker // report of the node that the worker is or was last connected to
 	heardMs      int64
 	held         uint32
 	done, failed uint64
@@ -69,7 +69,7 @@ func newWorkerList(now time.Time) *workerList {
 	return &workerList{now: now, byKey: map[workerKey]*mergedWorker{}}
 }
 
-// add takes a node's answer.
+// add merges one node's report.
 func (l *workerList) add(node string, a *peerv1.WorkersResponse) {
 	for _, x := range a.GetWorkers() {
 		k := workerKey{x.GetGroup(), x.GetName()}
@@ -95,8 +95,8 @@ func (l *workerList) add(node string, a *peerv1.WorkersResponse) {
 	}
 }
 
-// isNewerReport says whether what x says of a worker is newer than what y does: it moved, or
-// one of the two nodes has not noticed yet that it is gone.
+// isNewerReport reports whether x is newer than y. Two nodes report the same worker if it has
+// moved, or if one of them has not noticed yet that it is gone.
 func isNewerReport(x, y *peerv1.KnownWorker) bool {
 	if x.GetConnected() != y.GetConnected() {
 		return x.GetConnected()
@@ -104,9 +104,9 @@ func isNewerReport(x, y *peerv1.KnownWorker) bool {
 	return x.GetSinceMs() < y.GetSinceMs()
 }
 
-// page is the first workers by group and name, with the cursor of the next page. One
-// of which nobody knows what it says of itself is left out: the node that it is
-// connected to did not answer, or it said good-bye.
+// page returns the first workers, sorted by group and name, and the cursor of the next page. It
+// omits a worker whose self-description no node reported: either the node that it is connected to
+// did not answer, or the worker has signed off.
 func (l *workerList) page(limit int) (list []*waystationv1.Worker, cursor string) {
 	size := 0
 	names := slices.SortedFunc(maps.Keys(l.byKey), workerKey.compare)

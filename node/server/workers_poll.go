@@ -9,7 +9,8 @@ import (
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 )
 
-// workerPollReuse is how long a census that timed out is reused, so that a frozen node does not delay every call.
+// workerPollReuse is how long the result of a poll that timed out is reused, so that a frozen node
+// does not delay every call.
 const workerPollReuse = 5 * time.Second
 
 // workerPoller asks all nodes for their workers. A partition's leader alone cannot tell an absent worker from one that
@@ -24,7 +25,7 @@ type timedOutPoll struct {
 	at      time.Time
 }
 
-// workers is delivery.Config.Workers. It blocks for reportLimit at most.
+// workers is delivery.Config.Workers. It blocks for at most reportTimeout.
 func (p *workerPoller) workers(ctx context.Context) map[string][]diagnosis.Worker {
 	if last := p.timedOut.Load(); last != nil && time.Since(last.at) < workerPollReuse {
 		return last.byGroup
