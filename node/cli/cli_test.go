@@ -81,7 +81,7 @@ func child(path string) int {
 // one, so that it is found there. It returns its endpoints.
 func startNode(t *testing.T) *config.Endpoints {
 	t.Helper()
-	alone(t)
+	isolate(t)
 	t.Chdir(t.TempDir())
 	cfg := config.Default()
 	cfg.Name, cfg.Listen, cfg.HTTP, cfg.Partitions, cfg.Limits.DiskReserve = "test", "127.0.0.1:0", "127.0.0.1:0", 4, 0
@@ -92,8 +92,8 @@ func startNode(t *testing.T) *config.Endpoints {
 	return e
 }
 
-// alone keeps a test from the nodes that others run on this machine.
-func alone(t *testing.T) {
+// isolate keeps a test from the nodes that others run on this machine.
+func isolate(t *testing.T) {
 	t.Helper()
 	home := t.TempDir()
 	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "LocalAppData"} {
@@ -128,8 +128,8 @@ func serve(t *testing.T, cfg config.Config) (e *config.Endpoints, stop func()) {
 	return nil, stop
 }
 
-// nobodys is an address on which nobody listens, and nobody else comes by.
-func nobodys(t *testing.T) string {
+// unusedAddr is an address on which nobody listens, and nobody else comes by.
+func unusedAddr(t *testing.T) string {
 	t.Helper()
 	at, err := freeport.Addr()
 	if err != nil {
@@ -398,9 +398,9 @@ func TestLooking(t *testing.T) {
 }
 
 func TestUsageAndReach(t *testing.T) {
-	alone(t)
+	isolate(t)
 	t.Chdir(t.TempDir()) // no node nearby
-	nobody := nobodys(t)
+	nobody := unusedAddr(t)
 	for name, x := range map[string]struct {
 		args []string
 		code int

@@ -36,7 +36,7 @@ func TestTunnelSendsTheProxyPassword(t *testing.T) {
 
 // An HTTP address stands for the cluster's nodes that are up, and for none while its node starts.
 func TestKnockAtAnHTTPPort(t *testing.T) {
-	up, down := startScripted(t).addr, nobodys(t)
+	up, down := startScripted(t).addr, unusedAddr(t)
 	for code, want := range map[int][]string{http.StatusOK: {up}, http.StatusServiceUnavailable: nil} {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(code)

@@ -155,7 +155,7 @@ func (olderNode) LookupPacket(_ context.Context, q *waystationv1.LookupPacketReq
 
 // TestDeadFilesOfAnOlderNode: an export goes on behind dead letters that are gone by the time they are looked up.
 func TestDeadFilesOfAnOlderNode(t *testing.T) {
-	r := cli(t, "", "dead", "export", "--group", "g", "--addr", answering(t, olderNode{}))
+	r := cli(t, "", "dead", "export", "--group", "g", "--addr", serveFake(t, olderNode{}))
 	var contents []string
 	for _, text := range r.lines() {
 		var line deadLetterLine

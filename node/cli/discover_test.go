@@ -39,9 +39,9 @@ func TestNodesOfOneCluster(t *testing.T) {
 		want []string
 	}{
 		"one cluster":           {[]localNode{{a, "id", "n", "/a"}, {b, "id", "n", "/b"}}, []string{a, b}},
-		"one that is gone":      {[]localNode{{a, "id", "n", "/a"}, {nobodys(t), "other", "n", "/b"}}, []string{a}},
+		"one that is gone":      {[]localNode{{a, "id", "n", "/a"}, {unusedAddr(t), "other", "n", "/b"}}, []string{a}},
 		"none":                  {nil, []string{usual}},
-		"none that runs":        {[]localNode{{nobodys(t), "other", "n", "/b"}}, []string{usual}},
+		"none that runs":        {[]localNode{{unusedAddr(t), "other", "n", "/b"}}, []string{usual}},
 		"two clusters":          {[]localNode{{a, "id", "n", "/a"}, {b, "other", "n", "/b"}}, nil},
 		"one of an older build": {[]localNode{{a, "id", "n", "/a"}, {b, "", "n", "/b"}}, []string{a, b}},
 	} {

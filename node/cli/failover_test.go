@@ -32,7 +32,7 @@ func persistAt(t *testing.T, n *scriptedNode, notes io.Writer) *failoverConn {
 
 // A call moves to a node that the first one named. Its success resets the note and the patience for the next outage.
 func TestPersistentMovesOn(t *testing.T) {
-	a, b, third := startScripted(t), startScripted(t), nobodys(t)
+	a, b, third := startScripted(t), startScripted(t), unusedAddr(t)
 	const cluster = `DescribeCluster nodes{addresses{grpc:%q}} nodes{addresses{grpc:%q}} nodes{}`
 	b.script(0, fmt.Sprintf(cluster, b.addr, third), "ListGroups !DEADLINE_EXCEEDED slow")
 	a.script(0, fmt.Sprintf(cluster, a.addr, b.addr), "ListGroups !UNAVAILABLE away", "ListGroups")

@@ -11,7 +11,7 @@ import (
 
 // Each mistake is a usage error: alone, beside each valid flag, and beside all of them.
 func TestValidFlagsHideNoMistake(t *testing.T) {
-	alone(t)
+	isolate(t)
 	const (
 		packet    = "--id x|--kind k|--priority high|--meta a=b|--ttl 1h|--deliver-after 1s|--output json"
 		badPacket = "--repo=|--priority urgent|--encoding rar|--meta x|--meta =x|--meta c=1 --meta c=2|- -|--output xml"

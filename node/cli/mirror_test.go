@@ -22,7 +22,7 @@ func startTarget(t *testing.T, change func(*config.Config)) (cfg config.Config, 
 	t.Helper()
 	cfg = config.Default()
 	cfg.Name, cfg.ClusterName, cfg.Partitions, cfg.Limits.DiskReserve = "target", "other", 2, 0
-	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer, cfg.Join = nobodys(t), "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "none"
+	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer, cfg.Join = unusedAddr(t), "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "none"
 	cfg.DataDir = filepath.Join(t.TempDir(), "target")
 	change(&cfg)
 	e, stop = serve(t, cfg)
@@ -147,7 +147,7 @@ func TestMirrorFailsOnRefusalsWithoutMetrics(t *testing.T) {
 
 // The route and the id that a mirror adds do not count towards the target's limits.
 func TestMirrorWithEqualLimits(t *testing.T) {
-	alone(t)
+	isolate(t)
 	shortIDs := func(c *config.Config) { c.Limits.PacketIDBytes = 20 }
 	_, source, _ := startTarget(t, shortIDs)
 	_, target, _ := startTarget(t, shortIDs)

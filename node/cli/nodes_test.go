@@ -9,11 +9,11 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// trio starts three nodes of one cluster, and returns the first one's address and
+// startThreeNodes starts three nodes of one cluster, and returns the first one's address and
 // what stops each.
-func trio(t *testing.T) (addr string, stop map[string]func()) {
+func startThreeNodes(t *testing.T) (addr string, stop map[string]func()) {
 	t.Helper()
-	alone(t)
+	isolate(t)
 	t.Chdir(t.TempDir())
 	var first *config.Endpoints
 	stop = map[string]func(){}
@@ -68,7 +68,7 @@ func (r commandResult) says(t *testing.T, code int, words ...string) {
 // TestDrainStopRemove: a node of three drains, is taken back, drains again, is
 // stopped and removed, and each command says what that means.
 func TestDrainStopRemove(t *testing.T) {
-	addr, stop := trio(t)
+	addr, stop := startThreeNodes(t)
 	do := func(args ...string) commandResult { return cli(t, "", append(args, "--addr", addr)...) }
 	copies := func(n string) func(string) bool {
 		return func(out string) bool {

@@ -14,8 +14,8 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// oneLife makes a node's data folder, on which no node runs any more.
-func oneLife(t *testing.T) (dir string) {
+// stoppedDataDir makes a node's data folder, on which no node runs any more.
+func stoppedDataDir(t *testing.T) (dir string) {
 	t.Helper()
 	cfg := config.Default()
 	cfg.Name, cfg.Listen, cfg.HTTP, cfg.Partitions, cfg.Limits.DiskReserve = "test", "127.0.0.1:0", "127.0.0.1:0", 2, 0
@@ -38,7 +38,7 @@ var _ io.Writer = writerFunc(nil)
 // TestRecover: nothing is done without --accept-loss, which is a no; what would be
 // done and what was done are said, in JSON too.
 func TestRecover(t *testing.T) {
-	dir := oneLife(t)
+	dir := stoppedDataDir(t)
 	for _, args := range [][]string{{"recover"}, {"recover", dir}, {"recover", "--data-dir", dir, "--nonsense"}} {
 		if r := cli(t, "", args...); r.code != exitUsage {
 			t.Errorf("%v: exit code %d", args, r.code)
@@ -68,8 +68,8 @@ func TestRecover(t *testing.T) {
 
 // TestRecoverForLonger: --retention is the cluster's from then on. A delivery time must lie within it, which shows it.
 func TestRecoverForLonger(t *testing.T) {
-	alone(t)
-	dir := oneLife(t)
+	isolate(t)
+	dir := stoppedDataDir(t)
 	cli(t, "", "recover", "--data-dir", dir, "--accept-loss", "--retention", "1s").says(t, exitUsage, "want 1m to 3650d")
 	if r := cli(t, "", "recover", "--data-dir", dir, "--accept-loss", "--retention", "30d"); r.code != exitOK || strings.Contains(r.err, "WARNING") {
 		t.Fatalf("recover: %+v", r)

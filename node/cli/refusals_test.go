@@ -34,7 +34,7 @@ func TestRefusalsAreSaid(t *testing.T) {
 }
 
 func TestCallNamesAFullBacklog(t *testing.T) {
-	alone(t)
+	isolate(t)
 	t.Chdir(t.TempDir())
 	cfg := config.Default()
 	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"

@@ -9,7 +9,7 @@ import (
 
 // An existing cluster keeps its own settings, so flags that a new cluster refuses must not prevent a restart.
 func TestChecksForNewClustersSpareExistingFolders(t *testing.T) {
-	alone(t)
+	isolate(t)
 	start := func(dir, more string) commandResult {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -17,7 +17,7 @@ func TestChecksForNewClustersSpareExistingFolders(t *testing.T) {
 		args := strings.Fields("--name test --join none --partitions 2 --disk-reserve 0 --listen 127.0.0.1:0 --http 127.0.0.1:0 --gossip 127.0.0.1:0 --peer 127.0.0.1:0 " + more)
 		return cliTo(ctx, banner, append(args, "--data-dir", dir)...)
 	}
-	absent, existing := filepath.Join(t.TempDir(), "new"), oneLife(t)
+	absent, existing := filepath.Join(t.TempDir(), "new"), stoppedDataDir(t)
 	start(absent, "--retention=1h --max-attempts=100 --backoff-max=1m").says(t, 2, "retain packets for longer")
 	start(existing, "--retention=1h --max-attempts=100 --backoff-max=1m").says(t, 0)
 	start(absent, "--log-level=loud").says(t, 2, "--log-level")

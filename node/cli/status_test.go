@@ -30,11 +30,11 @@ func (e *electingCluster) DescribeCluster(context.Context, *waystationv1.Describ
 
 func startElecting(t *testing.T, from int64) (addr string) {
 	t.Helper()
-	return answering(t, &electingCluster{from: from})
+	return serveFake(t, &electingCluster{from: from})
 }
 
-// answering is the address of a node that does no more than what the test made of it.
-func answering(t *testing.T, node waystationv1.WaystationServer) (addr string) {
+// serveFake is the address of a node that does no more than what the test made of it.
+func serveFake(t *testing.T, node waystationv1.WaystationServer) (addr string) {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {

@@ -93,7 +93,7 @@ func TestTailSaysWhatItMisses(t *testing.T) {
 
 // TestTailFollowsOverRestart: tail -f goes on with another node when its own one ends, though only that one was named.
 func TestTailFollowsOverRestart(t *testing.T) {
-	addr, stop := trio(t)
+	addr, stop := startThreeNodes(t)
 	awaitOut(t, func(out string) bool {
 		return strings.Contains(strings.Join(strings.Fields(out), " "), "durable copies 3")
 	}, "status", "--addr", addr)

@@ -83,7 +83,7 @@ func TestMisspeltVariable(t *testing.T) {
 		Getenv:  func(string) (string, bool) { return "", false },
 		Environ: func() []string { return []string{"WAYSTATION_ADDRESS=127.0.0.1:1", "WAYSTATION_DATADIR=x"} },
 	}
-	alone(t)
+	isolate(t)
 	t.Chdir(t.TempDir())
 	_, _ = findNodes(t.Context(), s, "") // there may be a node at the usual port
 	if want := "waystation: the variable WAYSTATION_ADDRESS has no effect: did you mean WAYSTATION_ADDR?\n"; out.String() != want {

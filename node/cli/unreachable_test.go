@@ -69,7 +69,7 @@ func TestUnansweredCallIsUnreachable(t *testing.T) {
 
 func TestEveryCommandWithoutANode(t *testing.T) {
 	t.Chdir(t.TempDir())
-	gone := nobodys(t)
+	gone := unusedAddr(t)
 	for _, line := range []string{
 		"send --repo r", "call --repo r --group g", "result r 1 --group g", "status", "repo r", "repo r --unpark", "tail r",
 		"dead list --group g", "dead redrive --group g --all", "dead discard --group g --all", "dead export --group g", "dead import -",

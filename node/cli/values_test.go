@@ -8,7 +8,7 @@ import (
 
 // Nothing is asked of a node by a command whose value means something else than its user thinks.
 func TestValuesThatMeanSomethingElse(t *testing.T) {
-	alone(t)
+	isolate(t)
 	packet := file(t, "packet", "content")
 	for _, x := range []struct{ args, want string }{
 		{"send --repo r --addr= FILE", "--addr has no value"},

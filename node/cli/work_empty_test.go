@@ -41,7 +41,7 @@ func TestWorkEndsBehindADeadLetter(t *testing.T) {
 
 // TestWorkSaysThatItCannot: without nodes that answer, that is said once.
 func TestWorkSaysThatItCannot(t *testing.T) {
-	c, err := client.Dial(t.Context(), nobodys(t))
+	c, err := client.Dial(t.Context(), unusedAddr(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -44,7 +44,7 @@ func TestFlippedBitAnywhere(t *testing.T) {
 			t.Fatal(err)
 		}
 		x.draw(rand.New(rand.NewPCG(uint64(i), 4)), files)
-		what := x.lives()
+		what := x.runTwice()
 		t.Logf("flip %d, %v: %s", i, x, what)
 		became[what]++
 		if t.Failed() {
@@ -187,8 +187,8 @@ func (x *bitFlip) do() {
 	}
 }
 
-// lives runs the node twice, and says what the bit came to.
-func (x *bitFlip) lives() string {
+// runTwice runs the node twice, and says what the bit came to.
+func (x *bitFlip) runTwice() string {
 	became := "harmless"
 	if !x.running {
 		x.do()
@@ -196,7 +196,7 @@ func (x *bitFlip) lives() string {
 	for life := range 2 {
 		n := x.launch()
 		if err := n.serves(); err != nil {
-			x.named(err)
+			x.requireNamed(err)
 			return "start refused"
 		}
 		if x.running && life == 0 {
@@ -204,7 +204,7 @@ func (x *bitFlip) lives() string {
 		}
 		damage := x.books.audit(n)
 		if err := n.ran(); err != nil {
-			x.named(err)
+			x.requireNamed(err)
 			return "node ended"
 		}
 		state := n.state("test")
@@ -221,8 +221,8 @@ func (x *bitFlip) lives() string {
 	return became
 }
 
-// named wants a node that ends to say that something is damaged.
-func (x *bitFlip) named(err error) {
+// requireNamed wants a node that ends to say that something is damaged.
+func (x *bitFlip) requireNamed(err error) {
 	if !errors.Is(err, storage.ErrCorrupt) && !errors.Is(err, storage.ErrFormat) {
 		x.t.Errorf("%v: the node does not say that it is damaged: %v", x, err)
 	}

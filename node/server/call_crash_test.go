@@ -13,8 +13,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// fell kills the process of one node, without a word to anybody.
-func (m *localMachine) fell(n *node) {
+// killNode kills the process of one node, without a word to anybody.
+func (m *localMachine) killNode(n *node) {
 	m.t.Helper()
 	for i, c := range m.runs {
 		if c.Process.Pid == n.PID {
@@ -130,7 +130,7 @@ func TestCallWhileLeadersCrash(t *testing.T) {
 		leader := nodes[0].leader(state.Partition)
 		for _, n := range nodes {
 			if n.NodeID == leader {
-				m.fell(n)
+				m.killNode(n)
 			}
 		}
 		onward("calls to be answered without " + leader)

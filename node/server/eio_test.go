@@ -40,7 +40,7 @@ func TestFailingDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		books := b.copy()
-		what := x.life(books)
+		what := x.runNode(books)
 		t.Logf("fault %d, %v: %s", i, x, what)
 		became[fmt.Sprintf("%v: %s", x.kind, what)]++
 		n := start(t, x.dir)
@@ -126,27 +126,27 @@ func (x *failingDisk) MaybeError(op errorfs.Op) error {
 	return &os.PathError{Op: "access", Path: op.Path, Err: syscall.EIO}
 }
 
-// life runs a node on the disk, with clients, and says what it came to.
-func (x *failingDisk) life(b *packetLedger) string {
+// runNode runs a node on the disk, with clients, and says what it came to.
+func (x *failingDisk) runNode(b *packetLedger) string {
 	lossy, err := faultfs.NewLossyFS(faultfs.LossyConfig{Dir: x.dir, Seed: uint64(x.n), Through: 30})
 	if err != nil {
 		x.t.Fatal(err)
 	}
 	n := launch(x.t, x.dir, server.Hooks{Disk: errorfs.Wrap(lossy, x)})
 	if err := n.serves(); err != nil {
-		x.named(err)
+		x.requireNamed(err)
 		return "start refused"
 	}
 	x.bad.Store(true)
 	x.load(n, b)
 	if x.dead.Load() {
-		x.named(n.end())
+		x.requireNamed(n.end())
 		return "node ended"
 	}
 	x.bad.Store(false)
 	damage := b.audit(n)
 	if err := n.ran(); err != nil {
-		x.named(err)
+		x.requireNamed(err)
 		return "node ended"
 	}
 	if len(damage) > 0 {
@@ -181,8 +181,8 @@ func (x *failingDisk) load(n *node, b *packetLedger) {
 	clients.Wait()
 }
 
-// named wants a node that ended to say that it was for the disk.
-func (x *failingDisk) named(err error) {
+// requireNamed wants a node that ended to say that it was for the disk.
+func (x *failingDisk) requireNamed(err error) {
 	op := x.hit.Load()
 	if op == nil || !errors.Is(err, syscall.EIO) || errors.Is(err, storage.ErrCorrupt) {
 		x.t.Errorf("%v: the node ended, and does not say that it was for the disk: %v", x, err)

@@ -48,7 +48,7 @@ func TestFlippedStateBitIsRebuilt(t *testing.T) {
 	t.Parallel()
 	const repos, each = 80, 50
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}
-	nodes := trio(t, dirs)
+	nodes := startThreeNodes(t, dirs)
 	content := func(repo, k int) string { return fmt.Sprintf("packet %d of repository %d", k, repo) }
 	for r := range repos {
 		var body []string

@@ -17,9 +17,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// spoil writes nonsense over the settings of a partition, in the state of a data
+// corruptSettings writes nonsense over the settings of a partition, in the state of a data
 // folder that no node runs on.
-func spoil(t *testing.T, dir string, partition byte) {
+func corruptSettings(t *testing.T, dir string, partition byte) {
 	t.Helper()
 	state, err := storage.OpenState(storage.DefaultStateConfig(filepath.Join(dir, "state")))
 	if err != nil {
@@ -75,7 +75,7 @@ func TestUnreadablePartitionOfOneNode(t *testing.T) {
 		n.publish(fmt.Sprintf("acme/r%d", i), "x")
 	}
 	n.stop()
-	spoil(t, dir, 0)
+	corruptSettings(t, dir, 0)
 	n = start(t, dir)
 	if got := n.state("test"); got != "quarantined: partition 0; no other copy: see recover" {
 		t.Errorf("the node is %q", got)
@@ -104,12 +104,12 @@ func TestUnreadablePartitionOfOneNode(t *testing.T) {
 func TestUnreadablePartitionIsRebuilt(t *testing.T) {
 	t.Parallel()
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}
-	nodes := trio(t, dirs)
+	nodes := startThreeNodes(t, dirs)
 	for i := range 8 {
 		nodes[0].publish(fmt.Sprintf("acme/r%d", i), "x")
 	}
 	nodes[2].stop()
-	spoil(t, dirs[2], 0)
+	corruptSettings(t, dirs[2], 0)
 	nodes[2] = start(t, dirs[2], joining(nodes[0], "third"))
 	awaitLong(t, "three whole copies", func() bool {
 		return replicated(nodes[0].describe(), 3) && len(faults(nodes[1].verify(), 3)) == 0

@@ -82,7 +82,7 @@ func TestRecoverAfterTheMajority(t *testing.T) {
 	if d := first.describe(); len(d.GetNodes()) != 1 || !replicated(d, 1) {
 		t.Errorf("after the recovery: %v", d)
 	}
-	first.goesOn(lease, held)
+	first.checkRecovered(lease, held)
 	seed := first.Addresses.Gossip
 	for _, old := range []string{m.dir, m.dir + "-2"} {
 		says(t, refusal(t, "--data-dir", old, "--join", seed, "--name", filepath.Base(old)), "removed", "--data-dir")
@@ -94,9 +94,9 @@ func TestRecoverAfterTheMajority(t *testing.T) {
 	last.agree(t, 3)
 }
 
-// goesOn holds a recovered node against what was there before: a lease of the group
+// checkRecovered holds a recovered node against what was there before: a lease of the group
 // leased, and packets that were acknowledged.
-func (n *node) goesOn(lease delivery, held map[string]int) {
+func (n *node) checkRecovered(lease delivery, held map[string]int) {
 	n.t.Helper()
 	n.workOff(held)
 	// Of a repository that nobody knows any more the lost ones may have given numbers.
@@ -124,7 +124,7 @@ func (n *node) goesOn(lease delivery, held map[string]int) {
 func TestRecoverTakesTheNewestCopies(t *testing.T) {
 	t.Parallel()
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}
-	nodes := trio(t, dirs)
+	nodes := startThreeNodes(t, dirs)
 	for i := range 8 {
 		nodes[0].publish(fmt.Sprintf("acme/r%d", i), "early")
 	}

@@ -18,10 +18,10 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// photograph copies the data folder of a node that runs, as a snapshot of a virtual
+// snapshotDataDir copies the data folder of a node that runs, as a snapshot of a virtual
 // machine's disk would have it: what says how far the rest goes is copied first, and the
 // log last, so that nothing in the copy is newer than it.
-func photograph(t *testing.T, dir string) string {
+func snapshotDataDir(t *testing.T, dir string) string {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "photo")
 	for _, part := range []string{"log/SYNCED", "state/SYNCED", "state", "log"} {
@@ -52,11 +52,11 @@ func photograph(t *testing.T, dir string) string {
 func TestRolledBackFolderIsRebuilt(t *testing.T) {
 	t.Parallel()
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}
-	nodes := trio(t, dirs)
+	nodes := startThreeNodes(t, dirs)
 	for i := range 8 {
 		nodes[0].publish(fmt.Sprintf("acme/r%d", i), "x")
 	}
-	photo := photograph(t, dirs[1])
+	photo := snapshotDataDir(t, dirs[1])
 	for i := range 32 {
 		nodes[0].publish(fmt.Sprintf("acme/r%d", i), "y")
 	}
@@ -90,12 +90,12 @@ func inFlight(n *node) *waystationv1.Receipt {
 func TestForgottenPacketsAreKept(t *testing.T) {
 	t.Parallel()
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}
-	nodes := trio(t, dirs)
+	nodes := startThreeNodes(t, dirs)
 	const repos, each = 16, 4
 	for i := range repos {
 		nodes[0].publish(fmt.Sprintf("acme/r%d", i), "before")
 	}
-	photo := photograph(t, dirs[1])
+	photo := snapshotDataDir(t, dirs[1])
 	nodes[2].stop()
 	sent := map[string]bool{}
 	for i := range repos * each {
@@ -178,10 +178,10 @@ func TestForgottenPacketsAreKept(t *testing.T) {
 func TestOriginalAfterItsCopy(t *testing.T) {
 	t.Parallel()
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}
-	nodes := trio(t, dirs)
+	nodes := startThreeNodes(t, dirs)
 	nodes[0].publish("acme/api", "x")
 	nodes[1].stop() // a copy that lacks an entry of the cluster's own state has that replica replaced, which the original cannot learn
-	photo := photograph(t, dirs[1])
+	photo := snapshotDataDir(t, dirs[1])
 	copied := start(t, photo, joining(nodes[0], "second"))
 	nodes[0].publish("acme/api", "y")
 	copied.stop()
@@ -198,9 +198,9 @@ func TestOriginalAfterItsCopy(t *testing.T) {
 func TestOriginalWhoseMetaReplicaWasReplaced(t *testing.T) {
 	t.Parallel()
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}
-	nodes := trio(t, dirs)
+	nodes := startThreeNodes(t, dirs)
 	nodes[0].publish("acme/api", "x")
-	photo := photograph(t, dirs[1])
+	photo := snapshotDataDir(t, dirs[1])
 	for i := range 3 {
 		if _, err := nodes[1].startAt(fmt.Sprintf("g%d", i), "earliest"); err != nil {
 			t.Fatal(err)
@@ -232,8 +232,8 @@ func TestOriginalWhoseMetaReplicaWasReplaced(t *testing.T) {
 func TestOriginalHasWhatWasForgotten(t *testing.T) {
 	t.Parallel()
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}
-	nodes := trio(t, dirs)
-	photo := photograph(t, dirs[1])
+	nodes := startThreeNodes(t, dirs)
+	photo := snapshotDataDir(t, dirs[1])
 	nodes[2].stop()
 	const packets = 16
 	for i := range packets {
@@ -257,7 +257,7 @@ func TestOriginalHasWhatWasForgotten(t *testing.T) {
 	awaitLong(t, "three whole copies without the packets", whole)
 	copied.stop()
 	for p := range 4 {
-		spoil(t, photo, byte(p))
+		corruptSettings(t, photo, byte(p))
 	}
 	copied = start(t, photo, joining(third, "second"))
 	awaitLong(t, "new replicas on the copy", whole)

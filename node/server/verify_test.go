@@ -41,8 +41,8 @@ func faults(r *waystationv1.VerifyClusterResponse, replicas int) (out []string) 
 	return out
 }
 
-// trio starts three nodes and waits until everything is on all of them.
-func trio(t *testing.T, dirs [3]string) (nodes [3]*node) {
+// startThreeNodes starts three nodes and waits until everything is on all of them.
+func startThreeNodes(t *testing.T, dirs [3]string) (nodes [3]*node) {
 	t.Helper()
 	nodes[0] = start(t, dirs[0])
 	nodes[1] = start(t, dirs[1], joining(nodes[0], "second"))
@@ -86,7 +86,7 @@ const marker = "the bytes that are to be found on the disk, number "
 // TestVerifyAgrees: after some work of all kinds the replicas are the same, under
 // load too.
 func TestVerifyAgrees(t *testing.T) {
-	nodes := trio(t, [3]string{dataDir(t), dataDir(t), dataDir(t)})
+	nodes := startThreeNodes(t, [3]string{dataDir(t), dataDir(t), dataDir(t)})
 	for i := range 40 {
 		nodes[i%3].publish(fmt.Sprintf("acme/r%d", i%8), fmt.Sprint(marker, i))
 	}
@@ -153,7 +153,7 @@ func flip(t *testing.T, dir string, contents map[string]int) (n int) {
 // replica is given up and made anew from the others, and nobody ever reads it.
 func TestFlippedBitIsRebuilt(t *testing.T) {
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}
-	nodes := trio(t, dirs)
+	nodes := startThreeNodes(t, dirs)
 	const packets = 12
 	want := map[string]int{}
 	for i := range packets {
