@@ -11,8 +11,7 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// TestRestoredNodeHasAName: the host's, as any node's without --name, and it serves
-// what was in the backup.
+// A node restored without --name gets the host name, and serves the backup's content.
 func TestRestoredNodeHasAName(t *testing.T) {
 	startNode(t)
 	if r := cli(t, "kept", "send", "--repo", "acme/api"); r.code != 0 {
@@ -39,7 +38,8 @@ func TestRestoredNodeHasAName(t *testing.T) {
 	}
 }
 
-// TestRestoreForLonger: --retention is the new cluster's. A delivery time must lie within it, which shows it.
+// restore --retention sets the new cluster's retention. The test observes it through the longest
+// allowed delivery delay.
 func TestRestoreForLonger(t *testing.T) {
 	startNode(t)
 	late := []string{"send", "--repo", "acme/api", "--deliver-after", "10d"}

@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// TestCall: the answer is on standard output as it is, a dead letter and a result that
-// there is not are a no.
+// call prints the result unchanged to standard output. A dead letter or a missing result is exit
+// code 1.
 func TestCall(t *testing.T) {
 	e := startNode(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -85,8 +85,8 @@ func TestCall(t *testing.T) {
 	}
 }
 
-// TestCallOfCommand: a command's output is the result of a call if the worker is told to keep it; else the call says that
-// there is none.
+// With --keep-output, a command's output is the result of a call. Without it, the call reports that
+// there is no result.
 func TestCallOfCommand(t *testing.T) {
 	startNode(t)
 	call := func(id string, flags ...string) commandResult {
@@ -110,7 +110,7 @@ func TestCallOfCommand(t *testing.T) {
 	cli(t, "", "work", "--group", "ci", "--keep-output", "--forward", "http://127.0.0.1:1").says(t, exitUsage, "requires a command")
 }
 
-// TestKeptOutputIsBounded: what is beyond the node's limit for results is left out, and that is said.
+// Output beyond the node's limit for results is truncated, with a notice.
 func TestKeptOutputIsBounded(t *testing.T) {
 	var d client.Delivery
 	var notes strings.Builder

@@ -22,11 +22,11 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// childOutput is the variable that makes the test binary a worker's command: it
-// appends what it was given to the named file.
+// childOutput is the variable that makes the test binary act as a worker's command, which appends
+// its input to the named file.
 const childOutput = "WAYSTATION_TEST_OUTPUT"
 
-// childCommand makes it the command line itself, with these arguments, a line each.
+// childCommand makes the test binary run Main, with one argument per line of the variable.
 const childCommand = "WAYSTATION_TEST_COMMAND"
 
 func TestMain(m *testing.M) {
@@ -34,13 +34,13 @@ func TestMain(m *testing.M) {
 		os.Exit(child(path))
 	}
 	if args := os.Getenv(childCommand); args != "" {
-		_ = os.Unsetenv(childCommand) // what it runs is something else
+		_ = os.Unsetenv(childCommand) // its own children must not run Main
 		os.Exit(Main(context.Background(), OSStreams(), strings.Split(args, "\n")))
 	}
 	leak.Main(m)
 }
 
-// commandInput is what a command was given.
+// commandInput is the content and environment that a command received.
 type commandInput struct {
 	Content string
 	Env     map[string]string
@@ -77,8 +77,8 @@ func child(path string) int {
 	return code
 }
 
-// startNode runs a node whose data folder lies in the current one, a temporary
-// one, so that it is found there. It returns its endpoints.
+// startNode runs a node and returns its endpoints. Its data folder is in a temporary current
+// folder, where commands find it.
 func startNode(t *testing.T) *config.Endpoints {
 	t.Helper()
 	isolate(t)
@@ -92,7 +92,7 @@ func startNode(t *testing.T) *config.Endpoints {
 	return e
 }
 
-// isolate keeps a test from the nodes that others run on this machine.
+// isolate hides the other nodes on this machine from a test.
 func isolate(t *testing.T) {
 	t.Helper()
 	home := t.TempDir()
@@ -128,7 +128,7 @@ func serve(t *testing.T, cfg config.Config) (e *config.Endpoints, stop func()) {
 	return nil, stop
 }
 
-// unusedAddr is an address on which nobody listens, and nobody else comes by.
+// unusedAddr returns an address on which nothing listens, and that no other test will take.
 func unusedAddr(t *testing.T) string {
 	t.Helper()
 	at, err := freeport.Addr()
@@ -224,7 +224,7 @@ func TestSend(t *testing.T) {
 			t.Errorf("%s: %+v", name, r)
 		}
 	}
-	// All files are looked at before the first is sent.
+	// All files are checked before the first is sent.
 	r = cli(t, "", "send", "--repo", "partly", a, "/no/such/file", b, "/nor/this")
 	if r.code != 2 || r.out != "" || strings.Count(r.err, "\n") != 2 || !strings.Contains(r.err, "/nor/this") {
 		t.Errorf("files that do not exist: %+v", r)

@@ -34,7 +34,7 @@ func TestTunnelSendsTheProxyPassword(t *testing.T) {
 	}
 }
 
-// An HTTP address stands for the cluster's nodes that are up, and for none while its node starts.
+// An HTTP address resolves to the cluster's running nodes, and to none while its node is starting.
 func TestKnockAtAnHTTPPort(t *testing.T) {
 	up, down := startScripted(t).addr, unusedAddr(t)
 	for code, want := range map[int][]string{http.StatusOK: {up}, http.StatusServiceUnavailable: nil} {
@@ -49,7 +49,7 @@ func TestKnockAtAnHTTPPort(t *testing.T) {
 	}
 }
 
-// The others get one second from the first answer on. A failure is no answer.
+// After the first success, the other probes get one second. A failure does not start that timer.
 func TestAskAllWaitsFromTheFirstAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		got := probeAll(t.Context(), 4, func(ctx context.Context, i int) []string {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestDays: durations are taken in days wherever the command line takes one.
+// Every duration on the command line accepts days.
 func TestDays(t *testing.T) {
 	startNode(t)
 	r := cli(t, "", "group", "create", "ci", "--time-to-live", "3d", "--result-ttl", "1d12h", "--kind-result-ttl", "scan=7d", "--start", "-2d")

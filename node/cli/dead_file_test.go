@@ -18,8 +18,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// TestDeadFiles: dead letters leave with all they are made of, and come back as
-// packets once, however often their file is imported.
+// An export contains all fields of the dead letters. Importing it creates each packet once, however
+// often it is imported.
 func TestDeadFiles(t *testing.T) {
 	e := startNode(t)
 	c, err := client.Dial(t.Context(), e.Addresses.GRPC)
@@ -62,7 +62,7 @@ func TestDeadFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.close()
-	// Without a client none can be looked up: the list has the packets.
+	// Without a client no lookup is possible, so the packets must come from the list.
 	listed := deadExporter{node: &failoverConn{node: n}, req: &waystationv1.ListDeadLettersRequest{Group: "ci", Packets: true}}
 	if err := listed.write(t.Context(), io.Discard); err != nil || listed.written != 2 {
 		t.Errorf("%d dead letters from the list alone, %v", listed.written, err)
@@ -120,8 +120,9 @@ func TestDeadFiles(t *testing.T) {
 	}
 }
 
-// olderNode is a node of an olderNode build: it lists dead letters without their packets, and no packet that was redriven or discarded
-// since. Of four, the second was, and the content of the fourth is no longer kept.
+// olderNode imitates an older build: it lists dead letters without their packets, and cannot look
+// up a packet that was redriven or discarded since. That is the case for the second of its four;
+// the fourth's content is no longer stored.
 type olderNode struct {
 	waystationv1.UnimplementedWaystationServer
 }
@@ -153,7 +154,7 @@ func (olderNode) LookupPacket(_ context.Context, q *waystationv1.LookupPacketReq
 	return out, nil
 }
 
-// TestDeadFilesOfAnOlderNode: an export goes on behind dead letters that are gone by the time they are looked up.
+// An export continues after dead letters that are gone by the time they are looked up.
 func TestDeadFilesOfAnOlderNode(t *testing.T) {
 	r := cli(t, "", "dead", "export", "--group", "g", "--addr", serveFake(t, olderNode{}))
 	var contents []string
@@ -172,7 +173,8 @@ func TestDeadFilesOfAnOlderNode(t *testing.T) {
 	}
 }
 
-// TestEditedDeadLetters: what an editor or a script made of an exported line is not sent as something else.
+// An exported line that an editor or a script has damaged is refused instead of being sent as a
+// different packet.
 func TestEditedDeadLetters(t *testing.T) {
 	const where = `,"cluster_id":"c","group":"g","sequence":"1"}`
 	for line, want := range map[string]string{

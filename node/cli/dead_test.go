@@ -10,8 +10,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// TestInSlices: dead letters are redriven by calls that are short enough to be repeated, at the rate that was asked for, and
-// no more than the limit.
+// Dead letters are redriven in calls that are short enough to repeat, at the requested rate and up
+// to the limit.
 func TestInSlices(t *testing.T) {
 	for name, x := range map[string]struct {
 		there, limit, rate uint32

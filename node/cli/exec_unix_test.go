@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// After a command has ended by a signal, the worker waits a second for its own.
+// After a signal has ended a command, the worker waits a second for its own signal.
 func TestCommandSignaledBeforeItsWorker(t *testing.T) {
 	for text, waits := range map[string]bool{"kill -TERM $$": true, "exit 129": true, "exit 130": true, "exit 143": true, "exit 15": false, "exit 137": false} {
 		exit, _ := errors.AsType[*exec.ExitError](exec.CommandContext(t.Context(), "sh", "-c", text).Run())

@@ -30,7 +30,8 @@ func persistAt(t *testing.T, n *scriptedNode, notes io.Writer) *failoverConn {
 	return p
 }
 
-// A call moves to a node that the first one named. Its success resets the note and the patience for the next outage.
+// A call fails over to a node that the first node named. A success resets the outage notice and its
+// timer.
 func TestPersistentMovesOn(t *testing.T) {
 	a, b, third := startScripted(t), startScripted(t), unusedAddr(t)
 	const cluster = `DescribeCluster nodes{addresses{grpc:%q}} nodes{addresses{grpc:%q}} nodes{}`
@@ -84,7 +85,7 @@ func TestPersistentGivesUp(t *testing.T) {
 	}
 }
 
-// A backup asks for a group again only when its node is away.
+// A backup repeats a raft group's export only if the node is unreachable.
 func TestExportErrors(t *testing.T) {
 	n := startScripted(t)
 	p := persistAt(t, n, io.Discard)

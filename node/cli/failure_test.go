@@ -23,7 +23,7 @@ func cliTo(ctx context.Context, out io.Writer, args ...string) commandResult {
 	return commandResult{code: code, err: errs.String()}
 }
 
-// failsWithItsOutput checks that a command that prints something reports that it could not.
+// failsWithItsOutput checks that a command fails if its output cannot be written.
 func failsWithItsOutput(t *testing.T, args ...string) {
 	t.Helper()
 	var lost written.Text

@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// FuzzDeadLines: whatever a file of dead letters holds, each line is a packet or has a
-// fault; a packet that is written as an export does it comes back the same.
+// Each line of any file yields a packet or an error, and a packet survives an export and import
+// unchanged.
 func FuzzDeadLines(f *testing.F) {
 	seed := deadLetterLine{
 		RepoID: "acme/api", PacketID: "id", Content: []byte("diff"), ContentEncoding: "gzip", Metadata: map[string]string{"k": "<v>"},

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestGroupStart: a group's start is said as it was given, by all commands that show it.
+// All commands show a group's start as it was given.
 func TestGroupStart(t *testing.T) {
 	startNode(t)
 	const at = "2026-01-02T08:00:00Z"
@@ -39,7 +39,7 @@ func TestGroupStart(t *testing.T) {
 	}
 }
 
-// TestGroupIsThere: that a group exists is an answer, and no wrong command line.
+// Creating an existing group is a failure, not a usage error.
 func TestGroupIsThere(t *testing.T) {
 	startNode(t)
 	cli(t, "", "group", "create", "ci").says(t, 0)

@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/node/mirror"
 )
 
-// startTarget runs a second cluster's node beside startNode's. It can come back where it was.
+// startTarget runs the node of a second cluster. It can be restarted at the same address.
 func startTarget(t *testing.T, change func(*config.Config)) (cfg config.Config, e *config.Endpoints, stop func()) {
 	t.Helper()
 	cfg = config.Default()
@@ -29,7 +29,7 @@ func startTarget(t *testing.T, change func(*config.Config)) (cfg config.Config, 
 	return cfg, e, stop
 }
 
-// arrived is what a repository of a cluster holds, a line a packet.
+// arrived returns a repository's packets, one per line.
 func arrived(t *testing.T, addr, repo string) []string {
 	t.Helper()
 	r := cli(t, "", "tail", repo, "--addr", addr, "--from", "1", "--output", "json")
@@ -90,26 +90,26 @@ func TestMirror(t *testing.T) {
 	if got := arrived(t, target, "acme/web"); len(got) != 1 || !strings.HasPrefix(got[0], "no id mirror/") {
 		t.Errorf("without an id: %v", got)
 	}
-	// It goes on where it was.
+	// The mirror resumes where it stopped.
 	cli(t, "later", "send", "--addr", source, "--repo", "acme/api", "--id", "later")
 	if x := mirrorStats(t, "--addr", source, "--to", target); x.Forwarded != "1" || x.Duplicates != "0" {
 		t.Errorf("again: %+v", x)
 	}
-	// Nothing comes back to where it came from.
+	// No packet is mirrored back to its origin.
 	if x := mirrorStats(t, "--addr", target, "--to", source); x.Forwarded != "0" || x.Skipped != "42" {
 		t.Errorf("the other way: %+v", x)
 	}
 	if got := arrived(t, source, "acme/api"); len(got) != 41 {
 		t.Errorf("the source has %d packets, want 41", len(got))
 	}
-	// Whatever is sent twice is there once: another group begins at the beginning.
+	// A new group starts at the beginning, and the target deduplicates the packets.
 	if x := mirrorStats(t, "--addr", source, "--to", target, "--group", "once-more"); x.Forwarded != "42" || x.Duplicates != "42" {
 		t.Errorf("from the beginning: %+v", x)
 	}
 }
 
-// TestMirrorRefused: what the target refuses for good holds its lane, and no other,
-// until somebody has looked at it.
+// A packet that the target refuses permanently blocks its own lane, and no other, until an operator
+// acts.
 func TestMirrorRefused(t *testing.T) {
 	source := startNode(t).Addresses.GRPC
 	_, e, _ := startTarget(t, func(c *config.Config) { c.Limits.ContentBytes = 10 })
@@ -161,7 +161,7 @@ func TestMirrorWithEqualLimits(t *testing.T) {
 	}
 }
 
-// TestMirrorWaits: while the target is away, nothing is lost and no attempt is spent.
+// While the target is down, no packet is lost and no attempt is counted.
 func TestMirrorWaits(t *testing.T) {
 	source := startNode(t).Addresses.GRPC
 	cfg, e, stop := startTarget(t, func(*config.Config) {})
@@ -180,7 +180,7 @@ func TestMirrorWaits(t *testing.T) {
 	for i := range 5 {
 		cli(t, fmt.Sprint(i), "send", "--addr", source, "--repo", "acme/api", "--id", fmt.Sprint(i))
 	}
-	_ = os.Remove(filepath.Join(cfg.DataDir, "endpoints.json")) // not what the one before said
+	_ = os.Remove(filepath.Join(cfg.DataDir, "endpoints.json")) // remove the previous start's addresses
 	serve(t, cfg)
 	until(t, "all packets", func() bool { return len(arrived(t, target, "acme/api")) == 6 })
 	cancel()
@@ -195,8 +195,8 @@ func TestMirrorWaits(t *testing.T) {
 	}
 }
 
-// TestMirrorToNewTarget: a mirror whose target was set up anew says that the target lacks what came before, and what waits
-// for its time.
+// A mirror to a recreated target reports that the target lacks earlier packets, and reports delayed
+// packets.
 func TestMirrorToNewTarget(t *testing.T) {
 	source := startNode(t).Addresses.GRPC
 	_, first, stop := startTarget(t, func(*config.Config) {})

@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// startThreeNodes starts three nodes of one cluster, and returns the first one's address and
-// what stops each.
+// startThreeNodes starts a cluster, and returns the first node's address and a stop function for
+// each node.
 func startThreeNodes(t *testing.T) (addr string, stop map[string]func()) {
 	t.Helper()
 	isolate(t)
@@ -52,7 +52,7 @@ func awaitOut(t *testing.T, wanted func(out string) bool, args ...string) {
 	}
 }
 
-// says checks how a command ended and what it wrote.
+// says checks a command's exit code and output.
 func (r commandResult) says(t *testing.T, code int, words ...string) {
 	t.Helper()
 	if r.code != code {
@@ -65,8 +65,8 @@ func (r commandResult) says(t *testing.T, code int, words ...string) {
 	}
 }
 
-// TestDrainStopRemove: a node of three drains, is taken back, drains again, is
-// stopped and removed, and each command says what that means.
+// One node of three is drained, undrained, drained again, stopped and removed. Each command
+// explains the consequences.
 func TestDrainStopRemove(t *testing.T) {
 	addr, stop := startThreeNodes(t)
 	do := func(args ...string) commandResult { return cli(t, "", append(args, "--addr", addr)...) }
@@ -105,8 +105,8 @@ func TestDrainStopRemove(t *testing.T) {
 	do("remove", "one").says(t, 1, "only node")
 }
 
-// TestDrainIsNotOverUnheard: a node holds nothing once every partition's leader says
-// so, and not because one of them is not heard of for the moment, as of a busy machine.
+// A drain is complete only when every partition's leader confirms it, not when a leader is briefly
+// silent, as on a busy machine.
 func TestDrainIsNotOverUnheard(t *testing.T) {
 	var out strings.Builder
 	d := drainWatcher{name: "one", out: &out}
@@ -133,7 +133,7 @@ func TestDrainIsNotOverUnheard(t *testing.T) {
 	}
 }
 
-// TestNodesShowWhatMoves: the step that each group's leader makes, and how far it is.
+// nodes shows each raft group's current move and its progress.
 func TestNodesShowWhatMoves(t *testing.T) {
 	const step = "partition 3: replica 21 on node two catches up: 12 MB of 64 MB"
 	var out strings.Builder

@@ -10,9 +10,8 @@ import (
 	"time"
 )
 
-// TestBusyMachineIsKnockedAtLonger: a node whose machine is so busy that its port
-// takes seconds to open is there. One that refuses is not, and one that says nothing
-// holds nobody up for long once another has opened.
+// A node on a busy machine is found even if its port takes seconds to accept. A node that refuses
+// is not, and a silent one causes little delay once another has accepted.
 func TestBusyMachineIsKnockedAtLonger(t *testing.T) {
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
 		takes := map[string]time.Duration{"at once": 0, "soon": probeGrace / 2, "slow": 4 * time.Second}

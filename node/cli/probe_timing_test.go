@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// hung returns the address of a node that hangs: the system takes connections for
-// it, and nobody speaks on them.
+// hung returns the address of a hung node: the kernel accepts connections, but nothing answers on
+// them.
 func hung(t *testing.T) string {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -24,7 +24,7 @@ func hung(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// TestHungNodeHoldsNobodyUp: it is named first, and the commands use the other one.
+// Commands use the second node if the first named node hangs.
 func TestHungNodeHoldsNobodyUp(t *testing.T) {
 	e, stuck := startNode(t), hung(t)
 	for _, x := range []struct {
@@ -42,7 +42,7 @@ func TestHungNodeHoldsNobodyUp(t *testing.T) {
 	}
 }
 
-// TestHungNodeNearby: of several nodes that are found, the one that answers is asked.
+// Among several local nodes, commands use the one that answers.
 func TestHungNodeNearby(t *testing.T) {
 	e, stuck := startNode(t), hung(t)
 	found, err := findNodes(t.Context(), Streams{Getenv: func(string) (string, bool) { return "", false }}, "")
@@ -59,7 +59,7 @@ func TestHungNodeNearby(t *testing.T) {
 	}
 }
 
-// TestNobodyAnswers: all that is named hangs, or is not there.
+// Every named node hangs or is absent.
 func TestNobodyAnswers(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
@@ -70,8 +70,7 @@ func TestNobodyAnswers(t *testing.T) {
 	}
 }
 
-// TestGRPCPortAskedForHTTP: it speaks first, and in another way. That is no news to
-// who only named it.
+// A gRPC port answers an HTTP probe in another protocol. The user sees no message about that.
 func TestGRPCPortAskedForHTTP(t *testing.T) {
 	e := startNode(t)
 	var said bytes.Buffer
@@ -90,7 +89,7 @@ func TestGRPCPortAskedForHTTP(t *testing.T) {
 	}
 }
 
-// TestAnswersAsJSON: every command that has --output takes it at its word.
+// Every command with --output prints JSON when asked to.
 func TestAnswersAsJSON(t *testing.T) {
 	startNode(t)
 	if r := cli(t, "x", "send", "--repo", "acme/api"); r.code != 0 {

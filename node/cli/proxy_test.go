@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// connectProxy is an HTTP proxy that answers CONNECT with status, and connects to node if that is 200. It returns its address, and
-// what it was asked for.
+// connectProxy is an HTTP proxy that answers CONNECT with status, and connects to node if that is
+// 200. It returns its address and the requests that it received.
 func connectProxy(t *testing.T, node string, status int) (addr string, asked func() []string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// stoppedDataDir makes a node's data folder, on which no node runs any more.
+// stoppedDataDir returns the data folder of a node that has run once.
 func stoppedDataDir(t *testing.T) (dir string) {
 	t.Helper()
 	cfg := config.Default()
@@ -35,8 +35,8 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 var _ io.Writer = writerFunc(nil)
 
-// TestRecover: nothing is done without --accept-loss, which is a no; what would be
-// done and what was done are said, in JSON too.
+// Without --accept-loss, recover changes nothing and fails. It prints the plan and the result, also
+// as JSON.
 func TestRecover(t *testing.T) {
 	dir := stoppedDataDir(t)
 	for _, args := range [][]string{{"recover"}, {"recover", dir}, {"recover", "--data-dir", dir, "--nonsense"}} {
@@ -66,7 +66,8 @@ func TestRecover(t *testing.T) {
 	}
 }
 
-// TestRecoverForLonger: --retention is the cluster's from then on. A delivery time must lie within it, which shows it.
+// recover --retention sets the cluster's retention. The test observes it through the longest
+// allowed delivery delay.
 func TestRecoverForLonger(t *testing.T) {
 	isolate(t)
 	dir := stoppedDataDir(t)

@@ -14,7 +14,7 @@ var update = flag.Bool("update", false, "write docs/commands.md as the commands 
 
 const referencePage = "../../docs/commands.md"
 
-// reference is docs/commands.md: what the commands' own --help says.
+// reference builds docs/commands.md from the commands' --help output.
 func reference(t *testing.T) string {
 	t.Helper()
 	var b strings.Builder
@@ -55,7 +55,7 @@ An ` + "`ADDR`" + ` is a host and a port: 127.0.0.1:7400.
 	return strings.TrimSpace(b.String()) + "\n"
 }
 
-// TestReference: the page names every command and every flag, as they are.
+// docs/commands.md matches the program.
 func TestReference(t *testing.T) {
 	want := reference(t)
 	if *update {

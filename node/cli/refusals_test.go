@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// TestRefusalsAreSaid: once for each time of more than a moment in which the relay takes nothing.
+// The notice is printed once for each lasting period of refusals.
 func TestRefusalsAreSaid(t *testing.T) {
 	var notes strings.Builder
 	r := &refusalNotifier{stderr: &notes, command: "send"}
@@ -21,9 +21,9 @@ func TestRefusalsAreSaid(t *testing.T) {
 		{0, 10 * time.Millisecond, 0},
 		{time.Second, 10 * time.Millisecond, 0}, // a change of leaders
 		{10 * time.Second, 30 * time.Second, 1}, // a full backlog
-		{40 * time.Second, 30 * time.Second, 1}, // still
-		{10 * time.Minute, time.Millisecond, 1}, // another time
-		{10*time.Minute + 3*time.Second, 0, 2},  // that lasts
+		{40 * time.Second, 30 * time.Second, 1}, // the same period
+		{10 * time.Minute, time.Millisecond, 1}, // a new period
+		{10*time.Minute + 3*time.Second, 0, 2},  // which lasts
 		{10*time.Minute + 3500*time.Millisecond, 0, 2},
 	} {
 		r.onRefused("acme/api", &client.Error{Message: "acme/api: the backlog is full", RetryAfter: x.delay}, begin.Add(x.after))

@@ -51,7 +51,8 @@ waystation_actors_next_ready_timestamp_seconds{group="g\""} 9e+09
 `
 )
 
-// --exit-when-empty ends only when the nodes show that nothing will come, or have failed to answer five times in a row.
+// --exit-when-empty exits only when the nodes report no remaining work, or have failed to answer
+// five times in a row.
 func TestRestStepByStep(t *testing.T) {
 	c, set := scriptedMetrics(t)
 	var notes strings.Builder

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// TestHeldRepository: `repo` names the dead letter that holds a repository under `block`, and `--unpark` the dead letters
-// that `park` made, which it has nothing to do with.
+// `repo` names the dead letter that blocks a repository. `--unpark` points to the dead letters of
+// the order policy park, which it does not handle.
 func TestHeldRepository(t *testing.T) {
 	e := startNode(t)
 	for _, policy := range []string{"block", "park"} {

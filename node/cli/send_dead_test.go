@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// Who sends a packet again that is a dead letter expects it to run again. It does not, so every way to send says so.
+// A user who resends a packet that is a dead letter expects it to run again. It does not, so every
+// way of sending says so.
 func TestSendAgainWhatIsDead(t *testing.T) {
 	e := startNode(t)
 	send := func(output string) commandResult {
@@ -40,7 +41,7 @@ func TestSendAgainWhatIsDead(t *testing.T) {
 	if body, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(body), `"dead_group":"ci"`) {
 		t.Errorf("over HTTP: %s, %v", body, err)
 	}
-	// Redriven it has another number, under which it fails once more.
+	// After a redrive the packet has a new sequence, and fails again.
 	cli(t, "", "dead", "redrive", "--group", "ci", "--repo", "a b", "--sequence", "1").says(t, 0, "redriven: 1")
 	if r := send("text"); strings.Contains(r.err, "dead letter") {
 		t.Errorf("while it waits again: %+v", r)

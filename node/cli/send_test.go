@@ -12,8 +12,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// TestSendSaysWhatWasTaken: a packet that is refused does not keep the receipts back of
-// those that are on their way with it.
+// A refused packet does not suppress the receipts of the packets in flight with it.
 func TestSendSaysWhatWasTaken(t *testing.T) {
 	e := startNode(t)
 	c, err := client.Dial(t.Context(), e.Addresses.GRPC)
@@ -38,13 +37,13 @@ func TestSendSaysWhatWasTaken(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "send gone: no such file") || strings.Contains(err.Error(), "canceled") {
 		t.Errorf("failure: %v", err)
 	}
-	// b was on its way, or is said not to be.
+	// b was either in flight or is reported as not sent.
 	if got := out.String(); got != "a 1\nb 1\n" && (got != "a 1\n" || !strings.Contains(err.Error(), "from b on")) {
 		t.Errorf("receipts: %q, %v", got, err)
 	}
 }
 
-// TestSendStopsAfterARefusal: what comes after a packet that was refused is not sent, or its repository's order would be lost.
+// Packets after a refused one are not sent, because that would break the repository's order.
 func TestSendStopsAfterARefusal(t *testing.T) {
 	e := startNode(t)
 	c, err := client.Dial(t.Context(), e.Addresses.GRPC)
@@ -66,7 +65,7 @@ func TestSendStopsAfterARefusal(t *testing.T) {
 			}
 		}
 	})
-	// Some are on their way before the refusal is known.
+	// Some packets are in flight before the refusal arrives.
 	if sent > maxUnacknowledged+4 || err == nil || !strings.Contains(err.Error(), "not sent after that: ") {
 		t.Errorf("%d of %d were sent: %v", sent, 4*maxUnacknowledged, err)
 	}

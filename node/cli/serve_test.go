@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// A setting that only a start shows to be wrong is named like any other: with where it
-// came from and what to do, and with the exit code of a wrong command line.
+// A setting that turns out to be wrong only at the start is reported like any other: with its
+// source, a remedy and the usage exit code.
 func TestSettingsThatAStartRefuses(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -22,7 +22,7 @@ func TestSettingsThatAStartRefuses(t *testing.T) {
 	for name, x := range map[string]struct {
 		args []string
 		env  map[string]string
-		// elsewhere is the port that no flag names: the file or a variable does.
+		// elsewhere is the port that is set by the file or a variable instead of a flag.
 		elsewhere string
 		want      []string
 	}{

@@ -50,7 +50,7 @@ func process(t *testing.T, args ...string) (*exec.Cmd, *bufio.Reader) {
 	return cmd, bufio.NewReader(out)
 }
 
-// TestNodeEndsWithSIGTERM: as a process, with its exit code.
+// A real node process exits with 0 on SIGTERM.
 func TestNodeEndsWithSIGTERM(t *testing.T) {
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
 		dir := filepath.Join(t.TempDir(), "data")
@@ -72,8 +72,8 @@ func TestNodeEndsWithSIGTERM(t *testing.T) {
 	}
 }
 
-// A worker that is told to end lets its command finish. A command that can't finish goes back to the relay, which charges
-// no attempt and has another worker run it at once.
+// A worker that is told to stop lets its command finish. If the command cannot finish, its packet
+// goes back to the relay without an attempt counted, and another worker gets it at once.
 func TestWorkerFinishesAndEnds(t *testing.T) {
 	e := startNode(t)
 	for repo, x := range map[string]struct {
@@ -227,7 +227,8 @@ func TestForwardGivesBackWhatItCannotFinish(t *testing.T) {
 	}
 }
 
-// What a command has started ends with it, also if it ignores SIGTERM: else it would go on beside the next worker.
+// A command's children are stopped with it, even if they ignore SIGTERM. Otherwise they would run
+// alongside the next worker.
 func TestInterruptedCommandLeavesNothingBehind(t *testing.T) {
 	startNode(t)
 	if err := syscall.Mkfifo("fifo", 0o600); err != nil {

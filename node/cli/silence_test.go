@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/internal/written"
 )
 
-// TestNothingHappensIsExplained: commands that do nothing, or wait, say why.
+// Commands that do nothing, or wait, say why.
 func TestNothingHappensIsExplained(t *testing.T) {
 	startNode(t)
 	for _, args := range [][]string{

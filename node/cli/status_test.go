@@ -12,8 +12,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// electingCluster describes a cluster of one partition that has a leader from the given
-// question on.
+// electingCluster describes a cluster with one partition, which has a leader from request number
+// from on.
 type electingCluster struct {
 	waystationv1.UnimplementedWaystationServer
 	from  int64
@@ -33,7 +33,7 @@ func startElecting(t *testing.T, from int64) (addr string) {
 	return serveFake(t, &electingCluster{from: from})
 }
 
-// serveFake is the address of a node that does no more than what the test made of it.
+// serveFake serves a test's own implementation of the API, and returns its address.
 func serveFake(t *testing.T, node waystationv1.WaystationServer) (addr string) {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")

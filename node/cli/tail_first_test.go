@@ -12,7 +12,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// keptPackets has the packets 1 to 8 whose bits are set, and returns two at most.
+// keptPackets stores those of the packets 1 to 8 whose bits are set, and returns at most two per
+// call.
 type keptPackets struct {
 	waystationv1.WaystationClient
 	set uint

@@ -21,7 +21,7 @@ func numbers(out string) string {
 	return strings.Join(list, " ")
 }
 
-// TestTailOverGaps: the last packets are shown that are kept, however many newer ones are done and gone.
+// tail shows the last stored packets, however many newer ones were settled and deleted.
 func TestTailOverGaps(t *testing.T) {
 	startNode(t)
 	send := func(content string, flags ...string) {
@@ -65,7 +65,7 @@ func TestTailOverGaps(t *testing.T) {
 	}
 }
 
-// TestTailSaysWhatItMisses: beside a fast worker packets are gone before tail -f asks for more.
+// tail -f reports the packets that a fast worker settles between two polls.
 func TestTailSaysWhatItMisses(t *testing.T) {
 	stored := func(head uint64, numbers ...uint64) *waystationv1.ReadPacketsResponse {
 		r := &waystationv1.ReadPacketsResponse{Head: head}
@@ -91,7 +91,7 @@ func TestTailSaysWhatItMisses(t *testing.T) {
 	}
 }
 
-// TestTailFollowsOverRestart: tail -f goes on with another node when its own one ends, though only that one was named.
+// tail -f continues on another node when its node stops, even if only that node was named.
 func TestTailFollowsOverRestart(t *testing.T) {
 	addr, stop := startThreeNodes(t)
 	awaitOut(t, func(out string) bool {

@@ -75,7 +75,7 @@ func TestMisspeltCommands(t *testing.T) {
 	}
 }
 
-// A variable that was probably meant to name the nodes is named, and nothing is refused for it.
+// A probable misspelling of WAYSTATION_ADDR causes a notice, not an error.
 func TestMisspeltVariable(t *testing.T) {
 	var out strings.Builder
 	s := Streams{

@@ -15,8 +15,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// silentNode passes for a gRPC port when it is probed, and never answers a gRPC client. The context ends as if by a
-// timeout once such a client waits.
+// silentNode looks like a gRPC port to a probe, but never answers a gRPC client. The returned
+// context times out as soon as such a client waits.
 func silentNode(t *testing.T) (ctx context.Context, addr string) {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Nothing is asked of a node by a command whose value means something else than its user thinks.
+// A command refuses a value that would not mean what its user intends, before it calls a node.
 func TestValuesThatMeanSomethingElse(t *testing.T) {
 	isolate(t)
 	packet := file(t, "packet", "content")
@@ -52,7 +52,7 @@ func TestSendSaysThatInputWasEmpty(t *testing.T) {
 	}
 }
 
-// Headers write names in lower case, other senders as they like.
+// HTTP headers give lower-case names; other senders use any case.
 func TestMetaVariablesThatDifferInCase(t *testing.T) {
 	for range 20 { // a map has another order each time
 		got := metaVariables(map[string]string{"branch": "a", "Branch": "b", "bRANCH": "c"})
@@ -62,7 +62,8 @@ func TestMetaVariablesThatDifferInCase(t *testing.T) {
 	}
 }
 
-// A script finds a webhook's headers, and a name that has to be changed does not take another's place.
+// A script can read a webhook's headers, and a name that needs replacements does not override
+// another.
 func TestMetaVariablesOfHeaders(t *testing.T) {
 	got := metaVariables(map[string]string{"header:x-github-event": "push", "a-b": "1", "a.b": "2", "a_b": "3", "x y": "4", "größe": "5", "": "6"})
 	want := map[string]string{"WAYSTATION_META_HEADER_X_GITHUB_EVENT": "push", "WAYSTATION_META_A_B": "3"}

@@ -75,7 +75,7 @@ func sendWebhook(t *testing.T, url, body string, headers map[string]string) stri
 	return string(answer)
 }
 
-// Webhooks that go through the relay pass the signature checks of their senders, and one that is sent again comes once.
+// Relayed webhooks pass their senders' signature checks, and a resent webhook is delivered once.
 func TestWebhookRoundTrip(t *testing.T) {
 	e := startNode(t)
 	key := "whsec_" + base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32)))
@@ -142,7 +142,8 @@ func TestWebhookRoundTrip(t *testing.T) {
 	if r := cli(t, "", "work", "--group", "ci", "--forward", s.URL, "--exit-when-empty"); r.code != 0 || len(seen) != len(sends) {
 		t.Errorf("%+v, seen %v", r, seen)
 	}
-	// With keys of its own the relay signs anew, so that the age of a webhook which had to wait does not matter.
+	// With its own keys the relay signs each request anew, so a delayed webhook is not refused for
+	// its age.
 	seen = map[string]bool{}
 	signedAnew := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -156,7 +157,7 @@ func TestWebhookRoundTrip(t *testing.T) {
 	}
 }
 
-// A service's rate limit costs no attempts, however often it is met.
+// A service's rate limit costs no attempts, however often it applies.
 func TestWorkRateLimited(t *testing.T) {
 	e := startNode(t)
 	if r := cli(t, "x", "send", "--repo", "a"); r.code != 0 {
@@ -180,7 +181,7 @@ func TestWorkRateLimited(t *testing.T) {
 	}
 }
 
-// A service that is gone for good ends its worker, if that is asked for, and costs no packet.
+// With --exit-when-gone, a 410 stops the worker and costs no packet.
 func TestWorkEndsWhenGone(t *testing.T) {
 	e := startNode(t)
 	if r := cli(t, "x", "send", "--repo", "a"); r.code != 0 {
@@ -203,7 +204,8 @@ func TestWorkEndsWhenGone(t *testing.T) {
 	})
 }
 
-// A wrong address costs some attempts, not the packets. The answers that say so are the operator's to choose.
+// A wrong address costs some attempts but no packets. The operator chooses which statuses are
+// retried.
 func TestWorkWrongAddress(t *testing.T) {
 	e := startNode(t)
 	const packets = 40
@@ -215,7 +217,7 @@ func TestWorkWrongAddress(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		mu.Lock()
 		defer mu.Unlock()
-		if calls++; calls > 12 { // somebody mends the service
+		if calls++; calls > 12 { // the service is repaired
 			right = true
 		}
 		if !right {

@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// TestWorkWaitsForWhatComesLater has --exit-when-empty wait for a back-off, and for a
-// packet that is not to be delivered yet, that are longer than it looks for packets.
+// --exit-when-empty waits for a back-off and for a delayed packet, even if they take longer than
+// its idle time.
 func TestWorkWaitsForWhatComesLater(t *testing.T) {
 	startNode(t)
 	cli(t, "", "group", "create", "ci", "--backoff-base", "2s", "--backoff-max", "2s", "--max-attempts", "2").says(t, 0)
@@ -27,8 +27,7 @@ func TestWorkWaitsForWhatComesLater(t *testing.T) {
 	}
 }
 
-// TestWorkEndsBehindADeadLetter: what a dead letter holds up for good is no reason to
-// wait, but is said.
+// The worker does not wait for packets that a dead letter blocks, but reports them.
 func TestWorkEndsBehindADeadLetter(t *testing.T) {
 	startNode(t)
 	cli(t, "", "group", "create", "ci", "--order-policy", "block").says(t, 0)
@@ -39,7 +38,7 @@ func TestWorkEndsBehindADeadLetter(t *testing.T) {
 	cli(t, "", "work", "--group", "ci", "--exit-when-empty", "--", exe).says(t, 1, "hold their lanes up", "2 packets left", "dead list --group ci")
 }
 
-// TestWorkSaysThatItCannot: without nodes that answer, that is said once.
+// If no node answers, the worker says so once.
 func TestWorkSaysThatItCannot(t *testing.T) {
 	c, err := client.Dial(t.Context(), unusedAddr(t))
 	if err != nil {

@@ -26,8 +26,7 @@ func get(t *testing.T, addr, path string, into any) {
 	}
 }
 
-// Packets go to a service, whose answers settle them; the delay that it asks for is
-// the lane's.
+// The service's responses settle the packets, and a delay that it requests applies to the lane.
 func TestWorkForward(t *testing.T) {
 	e := startNode(t)
 	for _, name := range []string{"good", "busy", "wrong"} {
@@ -111,7 +110,7 @@ func TestWorkForwardUsage(t *testing.T) {
 	}
 }
 
-// A service that is away costs a few attempts, not those of all packets.
+// An unreachable service costs a few attempts, not the attempts of all packets.
 func TestWorkBreaker(t *testing.T) {
 	startNode(t)
 	for _, repo := range []string{"a", "b", "c", "d", "e", "f"} {

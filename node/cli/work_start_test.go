@@ -47,7 +47,7 @@ func TestCheckCommand(t *testing.T) {
 	}
 }
 
-// A command that cannot be started is no fault of the packets: they wait for a worker that can.
+// If a command cannot be started, the packets are not charged and wait for another worker.
 func TestWorkEndsWhereNoCommandStarts(t *testing.T) {
 	startNode(t)
 	for range 3 {

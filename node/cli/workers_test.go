@@ -8,8 +8,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// TestWorkersCommand: a worker is listed with what it says of itself, counted, and gone
-// once it has said good-bye.
+// A worker is listed with its self-description and counts, and disappears once it has signed off.
 func TestWorkersCommand(t *testing.T) {
 	e := startNode(t)
 	c, err := client.Dial(t.Context(), e.Addresses.GRPC)

@@ -356,8 +356,8 @@ func TestSettingsFilesAsTheyAreWritten(t *testing.T) {
 	}
 }
 
-// An IPv6 address may name an interface. On loopback it makes no difference, so that [::1%lo] is ::1 for everybody; the other
-// nodes could not use the address of one interface.
+// An IPv6 address may name an interface. On loopback the interface is dropped, so [::1%lo] is ::1.
+// Any other such address is refused, because other nodes could not use it.
 func TestAddressesOfAnInterface(t *testing.T) {
 	c, err := Load([]string{"--listen", "[::1%lo]:1", "--http", "[::1%lo0]:2", "--gossip", "[::1%lo]:3", "--peer", "[::ffff:127.0.0.1%lo]:4", "--join", "[::1%lo]:5,[::1]:6"}, env())
 	got := append([]string{c.Listen, c.HTTP, c.Gossip, c.Peer}, c.JoinAddresses()...)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// FuzzFile: whatever a settings file holds, it is read, or each fault names the file.
+// Any settings file is either read, or each error names the file.
 func FuzzFile(f *testing.F) {
 	f.Add([]byte("http: 127.0.0.1:1\nmemory-limit: 256MiB\n"))
 	f.Add([]byte("# nothing\n"))
@@ -25,8 +25,8 @@ func FuzzFile(f *testing.F) {
 	})
 }
 
-// FuzzEndpoints: whatever an endpoints file holds, it is read, or the fault names the
-// file; what is read is written and read the same.
+// Any endpoints file is either read, or the error names the file. What was read survives writing
+// and reading again.
 func FuzzEndpoints(f *testing.F) {
 	dir := f.TempDir()
 	file := filepath.Join(dir, EndpointsFile)

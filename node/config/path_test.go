@@ -36,7 +36,7 @@ func TestHomeInPaths(t *testing.T) {
 	}
 }
 
-// What an earlier build kept in a folder with the name ~ is not left behind without a word.
+// A folder named ~ from an earlier build is reported instead of being silently abandoned.
 func TestFolderThatIsCalledHome(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)

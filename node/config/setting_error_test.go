@@ -9,8 +9,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Every wrong setting is named, with the place that it came from and what to do. FILE
-// stands for the settings file's path.
+// Every error names the setting, its source and a remedy. FILE stands for the settings file's path.
 func TestWrongSettings(t *testing.T) {
 	for name, x := range map[string]struct {
 		args string
@@ -74,7 +73,7 @@ func TestWrongSettings(t *testing.T) {
 	}
 }
 
-// All faults are told at once, whatever kind they are of.
+// Errors of all kinds are reported together.
 func TestLoadJoinsAllFaults(t *testing.T) {
 	file := write(t, "nonsense: 1\nlease: soon\nreplication: 2\n")
 	_, err := Load([]string{"--config", file, "--linger", "x"}, env("WAYSTATION_PARTITIONS", "many"))

@@ -6,13 +6,15 @@ import (
 	"testing"
 )
 
-// A variable that is almost a setting's is probably a mistake; others that begin with WAYSTATION_ are not.
+// A variable that resembles a setting's is reported; other variables that begin with WAYSTATION_
+// are not.
 func TestMisspeltVariables(t *testing.T) {
 	got := Misspelt([]string{
 		"WAYSTATION_DATADIR=/x", "WAYSTATION_RETENTON=1h", "WAYSTATION_JION=none", "WAYSTATION_DATA=/x",
 		"WAYSTATION_HTTP_ADDRESS=127.0.0.1:1", "WAYSTATION_PEER_PORT=7403", "WAYSTATION_LEASES=1m",
 		"WAYSTATION_DATA_DIR=/x", "WAYSTATION_LEASSE=", "DATA_DIR=/x", "WAYSTATION_IMAGE=x", "WAYSTATION_VERSION=1",
-		// What a command of `work` is given, and what Kubernetes makes of the names of services.
+		// The variables that `work` sets for its commands, and those that Kubernetes derives from
+		// service names.
 		"WAYSTATION_ADDR=a:1", "WAYSTATION_REPO=acme/api", "WAYSTATION_SEQUENCE=1", "WAYSTATION_PACKET_ID=x", "WAYSTATION_ATTEMPT=1",
 		"WAYSTATION_LEASE_TOKEN=1", "WAYSTATION_METADATA_JSON={}", "WAYSTATION_META_AUTHOR=x", "WAYSTATION_META_NAME=x",
 		"WAYSTATION_PORT=tcp://10.0.0.1:7400", "WAYSTATION_SERVICE_HOST=10.0.0.1", "WAYSTATION_SERVICE_PORT=7400", "WAYSTATION_PORT_7400_TCP=x",

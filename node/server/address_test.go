@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// TestAdvertised: others are never told an address of which each of them would find
-// itself; tools of this machine are told one that needs nobody else.
+// Other nodes never get an address that would lead them to themselves. Local tools get an address
+// that needs no other machine.
 func TestAdvertised(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// TestBrakedShare: the nearer to the limit, the greater the part of the time in
-// which packets are refused, with the delay until they are taken; some always are.
+// The share of time in which packets are refused grows with the pressure, but never reaches all of
+// it. A refusal's delay ends when packets are accepted again.
 func TestBrakedShare(t *testing.T) {
 	begin := time.Unix(1_700_000_000, 0)
 	last := -1
@@ -37,7 +37,7 @@ func TestBrakedShare(t *testing.T) {
 	}
 }
 
-// TestBrakesAskForVoters: packets are refused as soon as no majority of the voters has room.
+// Packets are refused as soon as no majority of the voters has disk space.
 func TestBrakesAskForVoters(t *testing.T) {
 	const room, low, silent = 1, -1, 0
 	disks, strained := [4]int64{}, 0.0
@@ -56,7 +56,7 @@ func TestBrakesAskForVoters(t *testing.T) {
 		{[4]int64{low, room, room}, 3, false}, // the leader itself
 		{[4]int64{low, room, low}, 3, true},
 		{[4]int64{room, low, silent}, 3, true},     // a node is down
-		{[4]int64{room, silent, silent}, 3, false}, // there is no majority, and not for want of room
+		{[4]int64{room, silent, silent}, 3, false}, // no majority, but not for lack of space
 		{[4]int64{low, room, room}, 1, true},
 		{[4]int64{room, room, room, low}, 3, false}, // no voter
 	} {
@@ -77,8 +77,8 @@ func TestBrakesAskForVoters(t *testing.T) {
 	}
 }
 
-// TestBallast: it is made where there is plenty of room, of real bytes, and given
-// up for a start on a full disk.
+// The ballast is created with real blocks when space is plentiful, and removed to start on a full
+// disk.
 func TestBallast(t *testing.T) {
 	dir, free := t.TempDir(), int64(1<<30)
 	measure := func(string) (int64, bool) { return free, true }

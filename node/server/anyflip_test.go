@@ -25,10 +25,10 @@ var (
 	flipFirst = flag.Int("flips.first", 0, "the first of them")
 )
 
-// TestFlippedBitAnywhere flips a bit of any file of a node's data folder, or has the disk
-// lose the sector around it, before a start or while the node runs. It is found, or of no
-// consequence: all that clients were told holds, over another restart too, but where the
-// node says that it is damaged.
+// TestFlippedBitAnywhere flips a bit in any file of a data folder, or loses the sector around it,
+// before a start or while the node runs. The damage must be detected or harmless: everything
+// acknowledged to clients still holds, also after another restart, except where the node reports
+// damage.
 func TestFlippedBitAnywhere(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)
@@ -57,8 +57,8 @@ func TestFlippedBitAnywhere(t *testing.T) {
 	t.Logf("of %d flipped bits: %v", *flipCount, became)
 }
 
-// stock fills a data folder with something of everything in it: packets in the log and
-// beside it, settled ones, leases and ids.
+// stock fills a data folder with every kind of data: packets in the log and in the spill, settled
+// packets, leases and ids.
 func stock(t *testing.T, dir string) *packetLedger {
 	t.Helper()
 	b := openBooks(12)
@@ -78,7 +78,7 @@ func stock(t *testing.T, dir string) *packetLedger {
 		}
 	}
 	for g := range storage.GroupID(n.partitions()) {
-		// What a backup refers to is copied out of the log.
+		// A backup spills the payloads that it refers to.
 		if err := n.export(t.Context(), uint32(g)+1, func(*waystationv1.ExportGroupResponse) error { return nil }); err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +151,8 @@ func (x *bitFlip) String() string {
 	return fmt.Sprintf("bit %d of byte %d of %s, %s", x.bit, x.at, x.file, when)
 }
 
-// draw picks any file every other time, and else any byte of all: most of them lie in few files.
+// draw picks a random file half of the time, and otherwise a random byte of all files, most of
+// which are in a few large ones.
 func (x *bitFlip) draw(rng *rand.Rand, files []writtenFile) {
 	f := files[rng.IntN(len(files))]
 	if rng.IntN(2) == 0 {
@@ -187,7 +188,7 @@ func (x *bitFlip) do() {
 	}
 }
 
-// runTwice runs the node twice, and says what the bit came to.
+// runTwice runs the node twice, and returns the effect of the flip.
 func (x *bitFlip) runTwice() string {
 	became := "harmless"
 	if !x.running {
@@ -221,7 +222,7 @@ func (x *bitFlip) runTwice() string {
 	return became
 }
 
-// requireNamed wants a node that ends to say that something is damaged.
+// requireNamed checks that a node that stops reports the damage.
 func (x *bitFlip) requireNamed(err error) {
 	if !errors.Is(err, storage.ErrCorrupt) && !errors.Is(err, storage.ErrFormat) {
 		x.t.Errorf("%v: the node does not say that it is damaged: %v", x, err)

@@ -9,8 +9,7 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// TestLostNodeIsReplaced: the copies of a node that is gone for too long are made
-// on another one.
+// The replicas of a node that is down for too long are rebuilt on another node.
 func TestLostNodeIsReplaced(t *testing.T) {
 	t.Parallel()
 	soon := server.Hooks{ReplaceAfter: 4 * time.Second}
@@ -34,8 +33,8 @@ func TestLostNodeIsReplaced(t *testing.T) {
 	})
 }
 
-// TestBackFromALongAbsence: a node that comes back after others have dropped what
-// it lacks gets a snapshot, and is a full copy again.
+// A node that returns after the others have truncated the entries that it lacks catches up from a
+// snapshot.
 func TestBackFromALongAbsence(t *testing.T) {
 	t.Parallel()
 	little := server.Hooks{HoldBytes: 16 << 10}

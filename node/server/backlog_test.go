@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// A group that somebody misspelt holds every packet. Who is refused for that learns which group it is.
+// A misspelt group retains every packet. The resulting refusal names that group.
 func TestFullBacklogNamesItsGroup(t *testing.T) {
 	n := start(t, dataDir(t), func(c *config.Config) { c.Seed.BacklogPackets = 3 })
 	for _, group := range []string{"reviewers", "reviwers"} {

@@ -43,9 +43,8 @@ func (n *node) backup(dir string) *backup.Manifest {
 	return m
 }
 
-// TestRestoreHasEverything: packets, ids, positions of groups and dead letters are
-// there in the new cluster, and a lease of the old one is worth nothing once
-// another was given.
+// The restored cluster has the packets, ids, cursors and dead letters. A lease of the old cluster
+// is invalid once a new one was granted.
 func TestRestoreHasEverything(t *testing.T) {
 	old := start(t, dataDir(t))
 	for i := range 12 {
@@ -109,7 +108,7 @@ func TestRestoreHasEverything(t *testing.T) {
 	next.agree(t, 1)
 }
 
-// TestRestoreRefuses: what is no whole backup makes no data folder.
+// An incomplete backup creates no data folder.
 func TestRestoreRefuses(t *testing.T) {
 	n := start(t, dataDir(t))
 	n.publish("acme/r", "content")

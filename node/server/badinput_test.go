@@ -148,7 +148,7 @@ func TestTokensOfOthers(t *testing.T) {
 	}
 }
 
-// TestGarbageOnEveryPort: noise is cut off or answered, and nobody else notices.
+// Random bytes on any port are answered or disconnected, without affecting other clients.
 func TestGarbageOnEveryPort(t *testing.T) {
 	n := start(t, dataDir(t))
 	noise := make([]byte, 64<<10)
@@ -230,8 +230,8 @@ func halfFrame(t *testing.T, addr string) net.Conn {
 	return send(t, addr, all[:len(all)-4000])
 }
 
-// TestCallCutAnywhere hangs up after each byte of a call: the packet is accepted once
-// all of it was there, and not before.
+// TestCallCutAnywhere disconnects after each byte of a call. The packet is accepted only if it
+// arrived completely.
 func TestCallCutAnywhere(t *testing.T) {
 	n := start(t, dataDir(t))
 	packet := &waystationv1.CodePacket{RepoId: "cut", Content: []byte("whole"), Metadata: map[string]string{"k": "v"}}
@@ -258,8 +258,8 @@ func TestCallCutAnywhere(t *testing.T) {
 	}
 }
 
-// TestClientThatStopsMidFrame: it is accepted nothing of, others go on, and the
-// node still drains.
+// Nothing is accepted from a client that stalls in a frame. Other clients continue, and the node
+// still drains.
 func TestClientThatStopsMidFrame(t *testing.T) {
 	n := start(t, dataDir(t), func(c *config.Config) { c.DrainTimeout = distant })
 	for range 20 {

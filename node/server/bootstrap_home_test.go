@@ -35,7 +35,7 @@ func TestNodeIsListedOnItsMachineUntilItCloses(t *testing.T) {
 	must(t, f.close(n.member))
 	equal(t, "ports after the end", served(), []bool{false, false})
 
-	for i := range byte(2) { // a start that fails gives up its right to found the cluster
+	for i := range byte(2) { // a failed start releases the lock on creating the cluster
 		f = &bootstrapper{cfg: n.cfg, home: home}
 		f.decision, err = home.Decide(n.ctx, "new", discovery.Self{Node: identity.NodeID{i + 1}})
 		must(t, err)

@@ -12,8 +12,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// In a container with a read-only file system no folder can be made in which nodes could meet: the node starts all the same,
-// unless it was told to look for others.
+// A container with a read-only file system has no folder for discovery. The node starts anyway,
+// unless --join auto was given explicitly.
 func TestNoPlaceToMeet(t *testing.T) {
 	plain := filepath.Join(t.TempDir(), "plain")
 	if err := os.WriteFile(plain, nil, 0o600); err != nil {
@@ -38,7 +38,7 @@ func TestNoPlaceToMeet(t *testing.T) {
 	}
 }
 
-// A container whose user is not root is often given a new volume that is.
+// A container that does not run as root often gets a new volume that root owns.
 func TestFolderOfAnotherUser(t *testing.T) {
 	text := dataDirError(&os.PathError{Op: "mkdir", Path: "/data", Err: os.ErrPermission}).Error()
 	if !strings.Contains(text, "name a folder that this user can write to") || strings.Contains(text, "chown -R") != (os.Getuid() > 0) {

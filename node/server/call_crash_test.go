@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// killNode kills the process of one node, without a word to anybody.
+// killNode kills one node's process without warning.
 func (m *localMachine) killNode(n *node) {
 	m.t.Helper()
 	for i, c := range m.runs {
@@ -27,7 +27,7 @@ func (m *localMachine) killNode(n *node) {
 	m.t.Fatalf("no process %d", n.PID)
 }
 
-// callClient makes one call after the other about a repository of its own.
+// callClient makes consecutive calls on its own repository.
 type callClient struct {
 	repo    string
 	answers []string
@@ -56,9 +56,8 @@ func (x *callClient) run(ctx context.Context, c *client.Client, over <-chan stru
 	}
 }
 
-// TestCallWhileLeadersCrash: nodes are killed one after the other while callers wait at
-// them. Each call gets its answer, to the packet that was accepted once, and whoever
-// asks again gets the same one, though the packet may have been worked on twice.
+// Nodes are killed in turn while calls wait on them. Each call's packet is accepted once and gets a
+// result. Repeating the call returns the same result, even if the packet was processed twice.
 func TestCallWhileLeadersCrash(t *testing.T) {
 	m := newMachine(t)
 	for range 3 {
@@ -118,7 +117,7 @@ func TestCallWhileLeadersCrash(t *testing.T) {
 	onward("calls to be answered")
 	for round := range 3 {
 		nodes = m.together()
-		for i, n := range nodes { // else clients would have to hear of the new ones in time
+		for i, n := range nodes { // otherwise clients would have to learn the new addresses in time
 			if n.Addresses.GRPC != addresses[i] {
 				t.Errorf("node %d came back at %s, was at %s", i+1, n.Addresses.GRPC, addresses[i])
 			}

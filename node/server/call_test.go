@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// TestCallOnThreeNodes: a call finds its answer through any node, goes on when the leader
-// that it waits at ends, and never runs twice, whoever makes it again.
+// A call gets its result through any node, survives the loss of the leader that it waits on, and
+// does not run twice when repeated.
 func TestCallOnThreeNodes(t *testing.T) {
 	t.Parallel()
 	first := start(t, dataDir(t))
@@ -80,8 +80,8 @@ func TestCallOnThreeNodes(t *testing.T) {
 	}
 }
 
-// TestCallThatDies: a caller hears that its packet is a dead letter, and once that is
-// redriven, the same call is answered with what its next life came to.
+// A caller learns that its packet is a dead letter. After a redrive, the same call returns the
+// redriven packet's result.
 func TestCallThatDies(t *testing.T) {
 	n := start(t, dataDir(t))
 	c, err := client.Dial(t.Context(), n.Addresses.GRPC)

@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// TestStartingNodeKnowsNoAbsence: until a node has applied the record of its own start, it answers that it does not know
-// yet, and never that there is no such group or node; from then on it says what there is.
+// Until a node has applied the record of its own start, it answers that it does not know yet, never
+// that a group or node does not exist.
 func TestStartingNodeKnowsNoAbsence(t *testing.T) {
 	store, err := meta.Open(storage.NewState(memstore.New(), slog.New(slog.DiscardHandler)))
 	if err != nil {

@@ -25,7 +25,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// elsewhere is another host than the nodes', and loopback still.
+// elsewhere is a loopback host that differs from the nodes' host.
 const elsewhere = "127.0.0.2"
 
 // hosts makes a certificate for elsewhere, and for the nodes' host too if both is set.
@@ -38,7 +38,7 @@ func hosts(both bool) func(*x509.Certificate) {
 	}
 }
 
-// fakePeer has the certificate of a machine of the cluster's, and another node's id.
+// fakePeer has a valid certificate of the cluster, and claims another node's id.
 type fakePeer struct {
 	t     *testing.T
 	tls   *tls.Config
@@ -46,7 +46,7 @@ type fakePeer struct {
 	first *node
 }
 
-// claimedIdentity is the node that it says it is.
+// claimedIdentity is the node that a fakePeer claims to be.
 type claimedIdentity struct {
 	id      identity.NodeID
 	name    string
@@ -88,7 +88,7 @@ func (x *fakePeer) peer(n *node) peerv1.PeerClient {
 	return p
 }
 
-// connects tries to be the node in raft's streams, and returns why it is not.
+// connects opens a raft stream under the claimed identity, and returns the refusal.
 func (x *fakePeer) connects(boot uint64) (why error) {
 	x.t.Helper()
 	l, err := net.Listen("tcp", elsewhere+":0")
@@ -132,7 +132,7 @@ func (x *fakePeer) connects(boot uint64) (why error) {
 	return why
 }
 
-// joins tries to be taken in as the node.
+// joins tries to join under the claimed identity.
 func (x *fakePeer) joins(boot uint64) error {
 	_, err := x.peer(x.first).Join(x.t.Context(), &peerv1.JoinRequest{ClusterName: "waystation", ClusterId: x.of.cluster[:], Node: &peerv1.Node{
 		NodeId: x.of.id[:], Name: x.of.name, Boot: boot, Life: 1, PeerAddress: elsewhere + ":7403", Format: x.of.format, FeatureMin: 1, FeatureMax: 2,
@@ -140,9 +140,8 @@ func (x *fakePeer) joins(boot uint64) error {
 	return err
 }
 
-// TestAnotherNodesIDIsRefused: a certificate of the cluster's is good for the host that
-// it names, and not for being another node; nor does a node that moved count as itself
-// unless it can show that it was where it is known to be.
+// A certificate is valid only for the host that it names, not for posing as another node. A node
+// that has moved is accepted only if its certificate also covers its known address.
 func TestAnotherNodesIDIsRefused(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t)

@@ -53,8 +53,7 @@ func replicated(d *waystationv1.DescribeClusterResponse, want int) bool {
 	return true
 }
 
-// TestThreeNodesBecomeACluster: nodes that join get copies of everything, and
-// what one has taken is on all of them.
+// Nodes that join get replicas of everything, and a packet accepted by one node is on all of them.
 func TestThreeNodesBecomeACluster(t *testing.T) {
 	first := start(t, dataDir(t))
 	for i := range 8 {
@@ -81,8 +80,8 @@ func TestThreeNodesBecomeACluster(t *testing.T) {
 	statusAnywhere(t, "far", second, third)
 }
 
-// variantAnywhere: a variant's worker gets its repositories from all nodes, whichever it
-// is connected to, and the stable worker none of them.
+// variantAnywhere checks that a variant's worker gets its repositories from all nodes, whichever it
+// is connected to, and that the stable worker gets none of them.
 func variantAnywhere(t *testing.T, canaryAt, stableAt *node) {
 	t.Helper()
 	_, err := stableAt.rpc.CreateGroup(t.Context(), &waystationv1.CreateGroupRequest{
@@ -128,8 +127,8 @@ func variantAnywhere(t *testing.T, canaryAt, stableAt *node) {
 	}
 }
 
-// workersAnywhere: a worker that is connected to one node is listed by another one, with
-// what it does wherever its repositories are led.
+// workersAnywhere checks that one node lists a worker that is connected to another, with its counts
+// from all leaders.
 func workersAnywhere(t *testing.T, at, asked *node) {
 	t.Helper()
 	c, err := client.Dial(t.Context(), at.Addresses.GRPC)
@@ -161,8 +160,8 @@ func workersAnywhere(t *testing.T, at, asked *node) {
 	}
 }
 
-// shared says whether a cluster's nodes are up, so many, each with a replica of
-// every partition, and each partition has one leader.
+// shared reports whether the given number of nodes is up, each with a replica of every partition,
+// and each partition has one leader.
 func shared(d *waystationv1.DescribeClusterResponse, cluster string, nodes int) bool {
 	leaders := 0
 	for _, n := range d.GetNodes() {
@@ -174,8 +173,8 @@ func shared(d *waystationv1.DescribeClusterResponse, cluster string, nodes int) 
 	return d.GetClusterId() == cluster && len(d.GetNodes()) == nodes && leaders == len(d.GetPartitions())
 }
 
-// anyNode works off over plain HTTP what is in so many repositories: pulled at one
-// node, settled at another, looked at on a third, wherever their leaders are.
+// anyNode processes repositories over HTTP, pulling at one node, settling at a second and reading
+// at a third, wherever the leaders are.
 func anyNode(t *testing.T, repos int, asked, pulled, settled *node) {
 	t.Helper()
 	done := map[string]bool{}
@@ -201,8 +200,8 @@ func anyNode(t *testing.T, repos int, asked, pulled, settled *node) {
 	}
 }
 
-// pins publishes with the client library, which is given the first node's address,
-// until no packet takes a hop between the nodes.
+// pins publishes with the client library, given only the first node's address, until no packet is
+// forwarded between nodes.
 func pins(t *testing.T, nodes ...*node) {
 	t.Helper()
 	c, err := client.Dial(t.Context(), nodes[0].Addresses.GRPC)
@@ -268,8 +267,7 @@ func refusalWith(t *testing.T, hooks server.Hooks, flags ...string) error {
 	return server.RunWithHooks(ctx, c, io.Discard, slog.New(slog.DiscardHandler), hooks)
 }
 
-// TestNamesOfOneMachine: a node that nobody named finds a name of its own, and
-// keeps it.
+// A node without --name picks a unique name and keeps it.
 func TestNamesOfOneMachine(t *testing.T) {
 	first := start(t, dataDir(t))
 	dir := dataDir(t)

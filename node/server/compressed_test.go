@@ -10,7 +10,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Clients of any language may have gRPC compress their messages. What a message becomes is bounded like one that arrives as it is.
+// gRPC clients may compress their messages. The limits apply to the decompressed message.
 func TestCompressedMessages(t *testing.T) {
 	n := start(t, t.TempDir())
 	for _, name := range []string{"gzip", "deflate"} {

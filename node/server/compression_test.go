@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/encoding"
 )
 
-// A few compressed messages are unpacked at the same time; one that is broken does not keep its turn.
+// Only a few messages are decompressed at a time, and a corrupt message releases the semaphore.
 func TestUnpackingTakesTurns(t *testing.T) {
 	var packed bytes.Buffer
 	w, err := encoding.GetCompressor("gzip").Compress(&packed)

@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// countingPool counts the buffers that are out.
+// countingPool counts the buffers in use.
 type countingPool struct{ out atomic.Int64 }
 
 func (p *countingPool) Get(n int) *[]byte { p.out.Add(1); b := make([]byte, n); return &b }
 func (p *countingPool) Put(*[]byte)       { p.out.Add(-1) }
 
-// TestReadOnReady: who waits for a client that says nothing holds no buffer.
+// Waiting for a silent client holds no buffer.
 func TestReadOnReady(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -15,8 +15,7 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-// TestCrowd: one connection more than may be is ended at once, and each that ends
-// makes room for another one, once.
+// A connection beyond the limit is closed at once. Each closed connection frees exactly one place.
 func TestCrowd(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -54,7 +53,7 @@ func TestCrowd(t *testing.T) {
 	refused := func() {
 		t.Helper()
 		conn, err := try()
-		if err == nil { // else it was refused before it knew that it was there
+		if err == nil { // otherwise it was reset before the dial returned
 			_, err = conn.Read(make([]byte, 1))
 		}
 		if err == nil || isTimeout(err) {
@@ -81,8 +80,8 @@ func TestCrowd(t *testing.T) {
 	}
 }
 
-// TestFullPortSaysHowTheNodeIs: who asks for the node's health is answered though the port has all the connections
-// that it may have. Anything else is refused with the reason, and who says nothing goes soon.
+// A port at its limit still answers health probes. It refuses other requests with the reason, and
+// soon closes silent connections.
 func TestFullPortSaysHowTheNodeIs(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -168,8 +167,8 @@ func TestConnectionsLeaveFilesToTheStores(t *testing.T) {
 	}
 }
 
-// TestAnswersFitIntoClients: clients take messages of 4 MiB unless told otherwise, and an
-// answer has more in it than the packets' bytes, however much memory the node has.
+// Responses, including their overhead, stay within a gRPC client's default limit of 4 MiB, however
+// much memory the node has.
 func TestAnswersFitIntoClients(t *testing.T) {
 	for _, memory := range []int64{128 * mib, 2048 * mib, 65_536 * mib} {
 		d := delivery.DefaultConfig()

@@ -17,8 +17,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// TestFailedDiskEndsTheNode: what the stores and the engine report as the end is
-// the end, with the reason, and soon.
+// A fatal error of the stores or the engine stops the node promptly, with the reason.
 func TestFailedDiskEndsTheNode(t *testing.T) {
 	cfg := config.Default()
 	cfg.Name, cfg.Listen, cfg.HTTP, cfg.Partitions = "test", "127.0.0.1:0", "127.0.0.1:0", 2
@@ -73,7 +72,7 @@ func TestSizesFitTheMemory(t *testing.T) {
 		if s.heap() < memory/2 || memory >= 230*mib && s.heap()+outside > memory {
 			t.Errorf("%d MiB: heap %d MiB and stores %d MiB", memory/mib, s.heap()/mib, outside/mib)
 		}
-		// What is counted must leave room for what is not.
+		// The budgets must leave room for unaccounted memory.
 		if held := int64(s.intakeBytes(&l)) + s.httpBodyBytes() + memory/8; held > s.heap()*2/3 && memory >= 230*mib {
 			t.Errorf("%d MiB: %d MiB of buffers in a heap of %d MiB", memory/mib, held/mib, s.heap()/mib)
 		}

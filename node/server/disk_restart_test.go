@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// TestRoomIsAwaited: a node that ended because of a full disk starts again once there is room, that of its ballast
-// included, and not before; it stops waiting when it is told to end.
+// A node that stopped on a full disk restarts once enough space is free, counting its ballast, and
+// not before. It stops waiting when its context ends.
 func TestRoomIsAwaited(t *testing.T) {
 	const reserve = 256 * mib
 	dir, logger := t.TempDir(), slog.New(slog.DiscardHandler)

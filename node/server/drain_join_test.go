@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// TestDrainOfANodeThatJoins: it is drained from then on, though it says that it is ready only after the call.
+// A drain of a joining node stays in force, although the node becomes ready only after the call.
 func TestDrainOfANodeThatJoins(t *testing.T) {
 	t.Parallel()
 	first := start(t, dataDir(t))

@@ -8,8 +8,8 @@ import (
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 )
 
-// TestDurableCopies: a copy counts if its node answers and serves, and if the leader's word and the
-// node's own say that it has all that is acknowledged.
+// A copy counts if its node answers and serves, and both the leader and the node report that it has
+// all acknowledged entries.
 func TestDurableCopies(t *testing.T) {
 	const commit = 100
 	var v meta.View

@@ -26,9 +26,9 @@ var (
 	faultFirst = flag.Int("faults.first", 0, "the first of them")
 )
 
-// TestFailingDisk has a node's disk answer EIO at any operation, once or from then on, while
-// clients publish and work. Nobody gets a receipt for what is not durable: after a restart on a
-// good disk, which lost what was not synced, all is there that clients were told.
+// TestFailingDisk makes a node's disk return EIO at a random operation, once or permanently, while
+// clients publish and work. No receipt may be given for data that is not durable: after a restart
+// on a healthy disk without the unsynced writes, everything acknowledged must be there.
 func TestFailingDisk(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)
@@ -58,7 +58,7 @@ func TestFailingDisk(t *testing.T) {
 	t.Logf("of %d disks: %v", *faultCount, became)
 }
 
-// faultKind is what a bad disk does.
+// faultKind is how a failingDisk fails.
 type faultKind int
 
 const (
@@ -84,7 +84,7 @@ type failingDisk struct {
 	bad  atomic.Bool
 	seen atomic.Int64
 	hit  atomic.Pointer[errorfs.Op] // the first that failed
-	dead atomic.Bool                // one failed after which nothing may be acknowledged
+	dead atomic.Bool                // an operation failed after which nothing may be acknowledged
 }
 
 func newBadDisk(t *testing.T, i int) *failingDisk {
@@ -126,7 +126,7 @@ func (x *failingDisk) MaybeError(op errorfs.Op) error {
 	return &os.PathError{Op: "access", Path: op.Path, Err: syscall.EIO}
 }
 
-// runNode runs a node on the disk, with clients, and says what it came to.
+// runNode runs a node with clients on the disk, and returns the outcome.
 func (x *failingDisk) runNode(b *packetLedger) string {
 	lossy, err := faultfs.NewLossyFS(faultfs.LossyConfig{Dir: x.dir, Seed: uint64(x.n), Through: 30})
 	if err != nil {
@@ -164,7 +164,7 @@ func (x *failingDisk) load(n *node, b *packetLedger) {
 	for _, repo := range b.names() {
 		clients.Go(func() {
 			for range 20 {
-				_, _ = b.read(ctx, n, repo) // it says itself what is served wrong
+				_, _ = b.read(ctx, n, repo) // read itself reports wrong content
 				if b.send(ctx, n, repo, 1) != nil && x.dead.Load() {
 					return
 				}
@@ -181,7 +181,7 @@ func (x *failingDisk) load(n *node, b *packetLedger) {
 	clients.Wait()
 }
 
-// requireNamed wants a node that ended to say that it was for the disk.
+// requireNamed checks that a node that stopped names the disk as the cause.
 func (x *failingDisk) requireNamed(err error) {
 	op := x.hit.Load()
 	if op == nil || !errors.Is(err, syscall.EIO) || errors.Is(err, storage.ErrCorrupt) {

@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// expecting is three nodes that found a cluster together, each told of all.
+// expecting configures one of three nodes that create a cluster together.
 func expecting(gossip []string, i int) func(*config.Config) {
 	return func(c *config.Config) {
 		c.Name, c.Gossip, c.BootstrapExpect = []string{"one", "two", "three"}[i], gossip[i], 3
@@ -17,13 +17,13 @@ func expecting(gossip []string, i int) func(*config.Config) {
 	}
 }
 
-// TestBootstrapExpect: three nodes that are told of each other make one cluster.
-// One that is killed before there is any comes back, and is part of it.
+// Three nodes that know each other create one cluster. A node that is killed before that rejoins
+// it.
 func TestBootstrapExpect(t *testing.T) {
 	t.Parallel()
 	gossip := []string{freePort(t), freePort(t), freePort(t)}
 	dirs := []string{dataDir(t), dataDir(t), dataDir(t)}
-	// The first life of the first node ends with a kill, while it waits.
+	// The first node is killed while it waits for the others.
 	child := exec.Command(os.Args[0])
 	child.Env = append(os.Environ(), childNode+"="+dirs[0], childNode+"_EXPECT="+gossip[0]+","+gossip[1]+","+gossip[2])
 	if err := child.Start(); err != nil {
@@ -47,7 +47,7 @@ func TestBootstrapExpect(t *testing.T) {
 			t.Errorf("node %s: cluster %s with %d nodes", n.Name, d.GetClusterId(), len(d.GetNodes()))
 		}
 	}
-	// A later start with the same flags is a member's.
+	// A later start with the same flags rejoins as a member.
 	second.stop()
 	second = start(t, dirs[1], expecting(gossip, 1))
 	second.publish("acme/api", "x")

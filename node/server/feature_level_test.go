@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// TestUpdateWhileTheStateCannotBeMarked: the first start of this build on an older cluster's folder serves all groups,
-// though the disk refuses the mark of the corrected rules, and sets the mark once the disk takes it.
+// The first start of this build on an older data folder serves all groups even if the disk refuses
+// the mark for the corrected rules, and sets the mark once the disk accepts it.
 func TestUpdateWhileTheStateCannotBeMarked(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)

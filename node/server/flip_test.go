@@ -13,8 +13,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// flipState changes one bit of the largest table of a data folder's state, far in
-// front of the cluster's own records, which come last.
+// flipState flips one bit in the largest table of a data folder's state, well before meta's
+// records, which come last.
 func flipState(t *testing.T, dir string) {
 	t.Helper()
 	tables, err := filepath.Glob(filepath.Join(dir, "state", "*.sst"))
@@ -41,9 +41,8 @@ func flipState(t *testing.T, dir string) {
 	}
 }
 
-// TestFlippedStateBitIsRebuilt: a bit flips in a table of one replica's state,
-// which holds records and not payloads. It is found, by a reader or by verify,
-// nobody is served anything wrong, and the replica is made anew.
+// A bit flips in a table of records (not payloads) in one replica's state. A reader or verify
+// detects it, no wrong data is served, and the replica is rebuilt.
 func TestFlippedStateBitIsRebuilt(t *testing.T) {
 	t.Parallel()
 	const repos, each = 80, 50

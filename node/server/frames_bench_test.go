@@ -18,10 +18,9 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// BenchmarkFrames says what it saves to send several packets in one frame: with each frame
-// waiting for its receipts, and with 4,096 packets in flight, where the node makes batches
-// of what comes whatever the frames are. An operation is a packet of 1 KiB; the CPU is
-// that of the node and of its client together.
+// BenchmarkFrames measures the gain from several packets per frame, both when each frame waits for
+// its receipts and with 4,096 packets in flight, where the node batches across frames anyway. An
+// operation is one packet of 1 KiB. The CPU time includes the client.
 func BenchmarkFrames(b *testing.B) {
 	for _, flight := range []struct {
 		name   string
@@ -33,7 +32,7 @@ func BenchmarkFrames(b *testing.B) {
 	}
 }
 
-// benchFrames has packets of many repositories in turn, each with its producer's position.
+// benchFrames generates packets for many repositories in turn, each with its producer's position.
 type benchFrames struct {
 	content  []byte
 	producer string

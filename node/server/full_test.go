@@ -29,9 +29,9 @@ func (n *node) refused(repo string) string {
 	return ""
 }
 
-// TestDiskOfAnyVoter: packets are taken by all nodes while the disk of one voter is under its
-// reserve, be it the leader's, and refused while those of two are; at the hard reserve a node
-// acknowledges and leads nothing; once it has room, all is as before.
+// All nodes accept packets while one voter, even the leader, is below its disk reserve, and refuse
+// them while two are. Below the hard reserve a node acknowledges and leads nothing. It recovers
+// once space is free.
 func TestDiskOfAnyVoter(t *testing.T) {
 	t.Parallel()
 	const reserve = 4 << 20
@@ -99,8 +99,8 @@ func TestDiskOfAnyVoter(t *testing.T) {
 	first.publish("acme/r0", "x")
 }
 
-// TestSnapshotSlowsPublishing: near the limit of what is kept for a snapshot some
-// packets are refused, with a short delay, and others are taken.
+// When the log that is retained for a snapshot nears its limit, some packets are refused with a
+// short delay, and others are accepted.
 func TestSnapshotSlowsPublishing(t *testing.T) {
 	t.Parallel()
 	n := startWith(t, dataDir(t), server.Hooks{LogPressure: func() float64 { return 1 }})
@@ -124,9 +124,9 @@ func TestSnapshotSlowsPublishing(t *testing.T) {
 	}
 }
 
-// TestFullDiskIsWorkedFree: a disk that is as large as little more than what is sent to it.
-// Packets are refused before it is full, and taken again once workers have done theirs: the
-// log gives back what it has, though it does not grow any more.
+// The disk is only slightly larger than the data sent to it. Packets are refused before it is full,
+// and accepted again once workers have settled theirs, because the log is truncated even though it
+// no longer grows.
 func TestFullDiskIsWorkedFree(t *testing.T) {
 	t.Parallel()
 	const reserve, size = 12 << 20, 40 << 20
@@ -160,7 +160,7 @@ func TestFullDiskIsWorkedFree(t *testing.T) {
 	await(t, "packets to be taken again", func() bool { return n.refused("acme/api") == "" })
 }
 
-// workAll has a worker do so many packets. What a busy node has no answer to is asked again.
+// workAll processes a number of packets, and retries the requests that a busy node refuses.
 func (n *node) workAll(packets int) {
 	n.t.Helper()
 	for packets > 0 {
@@ -177,8 +177,8 @@ func (n *node) workAll(packets int) {
 	}
 }
 
-// TestSettledSpillIsGivenBack: payloads that were copied out of the log take no room once workers have
-// settled them, where the disk has too little, though nothing is written after them.
+// On a disk that is low on space, spilled payloads are reclaimed once workers have settled them,
+// even without later writes.
 func TestSettledSpillIsGivenBack(t *testing.T) {
 	t.Parallel()
 	const packets, size, reserve = 8, 2 << 20, 64 << 20
@@ -210,8 +210,8 @@ func TestSettledSpillIsGivenBack(t *testing.T) {
 	await(t, "the copies to be gone", func() bool { return state() < size })
 }
 
-// TestBackupWithoutRoom: a backup copies what waits in the log; where the disk has no room for that it
-// says so, and the node goes on.
+// A backup has to spill the payloads in the log. Without space for that it fails with the reason,
+// and the node keeps running.
 func TestBackupWithoutRoom(t *testing.T) {
 	t.Parallel()
 	const reserve = 4 << 20

@@ -6,7 +6,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// FuzzTexts: what clients give back or make up is read or refused.
+// Any cursor or text from a client is either parsed or refused.
 func FuzzTexts(f *testing.F) {
 	f.Add(workerKey{"ci", "w1"}.cursor())
 	f.Add("2026-12-01T08:00:00.5+01:00")

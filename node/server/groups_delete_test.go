@@ -10,8 +10,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// A deleted group is gone at once, for its workers too; its name makes another one,
-// that begins anew, after a restart as well.
+// A deleted group disappears at once, for its workers too. Reusing its name creates a new group,
+// also after a restart.
 func TestGroupsAreDeleted(t *testing.T) {
 	dir := dataDir(t)
 	n := start(t, dir)

@@ -9,7 +9,8 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// idleGroups ranges over the result of known without the lock. A write to the same map would end the process.
+// idleGroups ranges over the result of activeSinceByID without the lock. A write to the same map
+// would crash the process.
 func TestKnownGroupsAreACopy(t *testing.T) {
 	store, err := meta.Open(storage.NewState(memstore.New(), noLog()))
 	must(t, err)

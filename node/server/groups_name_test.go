@@ -7,7 +7,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// The line break of a Windows file in a script's variable makes no second group, which would get all packets again.
+// A Windows line ending in a script's variable must not create a second group, which would get all
+// packets again.
 func TestNewGroupsHavePlainNames(t *testing.T) {
 	n := start(t, dataDir(t))
 	n.publish("acme/api", "one")

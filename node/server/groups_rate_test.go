@@ -9,15 +9,15 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// What each worker gets has two bounds that only make sense together.
+// A worker's minimum and maximum rate are validated together.
 func TestWorkerRateSettings(t *testing.T) {
 	const none = -1 // not given
 	for _, c := range []struct {
 		name        string
-		before      [2]uint64 // least and most
-		least, most int       // that are given
-		want        [2]uint64 // as they are shown then
-		field       string    // that is refused
+		before      [2]uint64 // minimum and maximum
+		least, most int       // the update
+		want        [2]uint64 // the settings afterwards
+		field       string    // the refused field
 	}{
 		{"the most alone", [2]uint64{}, none, 100, [2]uint64{30, 100}, ""},
 		{"less than the least by default", [2]uint64{}, none, 20, [2]uint64{20, 20}, ""},

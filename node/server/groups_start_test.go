@@ -12,14 +12,14 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// startAt makes a group that starts there, and returns what is said of its start.
+// startAt creates a group with the given start, and returns the start that the node reports.
 func (n *node) startAt(group, at string) (string, error) {
 	n.t.Helper()
 	made, err := n.rpc.CreateGroup(n.t.Context(), &waystationv1.CreateGroupRequest{Name: group, Settings: &waystationv1.GroupSettings{Start: &at}})
 	return made.GetGroup().GetSettings().GetStart(), err
 }
 
-// accepted is when a packet was.
+// accepted returns when a packet was accepted.
 func (n *node) accepted(repo string, sequence uint64) time.Time {
 	n.t.Helper()
 	p, err := n.rpc.LookupPacket(n.t.Context(), &waystationv1.LookupPacketRequest{RepoId: repo, Sequence: sequence})
@@ -29,8 +29,8 @@ func (n *node) accepted(repo string, sequence uint64) time.Time {
 	return p.GetPacket().GetAcceptedAt().AsTime()
 }
 
-// TestGroupStartsAtATime: it gets what was accepted since then, also after a restart, and
-// whatever the time's zone.
+// A group gets the packets accepted since its start time, in any time zone and also after a
+// restart.
 func TestGroupStartsAtATime(t *testing.T) {
 	dir := dataDir(t)
 	n := start(t, dir)
@@ -83,9 +83,8 @@ func TestGroupStartsAtATime(t *testing.T) {
 	}
 }
 
-// TestStartTimeWaitsForOlderNodes: a node that does not know such groups would stop at
-// one, so there is none while it belongs to the cluster, and it cannot join any more
-// once there is.
+// An older node would stop at a group with a start time. Such a group cannot be created while that
+// node is a member, and the node cannot join once the group exists.
 func TestStartTimeWaitsForOlderNodes(t *testing.T) {
 	n := startWith(t, dataDir(t), server.Hooks{FeatureLevel: meta.FeatureFirst})
 	join := olderNodes(t, n)
@@ -108,8 +107,7 @@ func TestStartTimeWaitsForOlderNodes(t *testing.T) {
 	}
 }
 
-// TestWorkerRateWaitsForOlderNodes: they would stop at such a group, too, be it made so or
-// changed.
+// Older nodes would also stop at a worker rate, whether it is set at creation or later.
 func TestWorkerRateWaitsForOlderNodes(t *testing.T) {
 	n := startWith(t, dataDir(t), server.Hooks{FeatureLevel: meta.FeatureFirst})
 	join := olderNodes(t, n)
@@ -139,7 +137,7 @@ func TestWorkerRateWaitsForOlderNodes(t *testing.T) {
 	}
 }
 
-// olderNodes has nodes of the first build join.
+// olderNodes adds nodes of the first build to the cluster.
 func olderNodes(t *testing.T, n *node) (join func(id byte, name string) error) {
 	t.Helper()
 	x := &fakePeer{t: t, first: n}
@@ -153,7 +151,7 @@ func olderNodes(t *testing.T, n *node) (join func(id byte, name string) error) {
 	}
 }
 
-// removeOlder removes the one of that name.
+// removeOlder removes the older node with that name.
 func (n *node) removeOlder() {
 	n.t.Helper()
 	if _, err := n.rpc.RemoveNode(n.t.Context(), &waystationv1.RemoveNodeRequest{Node: "older"}); err != nil {

@@ -15,7 +15,7 @@ func settings(change func(*waystationv1.GroupSettings)) *waystationv1.GroupSetti
 	return s
 }
 
-// A group is made, changed, and is as it was said after a restart.
+// A group's created and changed settings survive a restart.
 func TestGroupsAreMadeAndChanged(t *testing.T) {
 	dir := dataDir(t)
 	n := start(t, dir)
@@ -81,7 +81,7 @@ func (n *node) failOne(group string) uint64 {
 	return d.GetSequence()
 }
 
-// pullNow is what a group gives out at once.
+// pullNow returns the packets that a group delivers without waiting.
 func (n *node) pullNow(group string) []*waystationv1.Delivery {
 	n.t.Helper()
 	list, err := n.rpc.Pull(n.t.Context(), &waystationv1.PullRequest{Group: group, Max: 10})

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// With --unused-groups a misspelt group does not hold packets for ever. One that has a worker stays, also if there is
-// nothing to do.
+// With --unused-groups, a misspelt group does not retain packets forever. A group with a worker
+// stays, even if it is idle.
 func TestUnusedGroupsAreDeleted(t *testing.T) {
 	n := start(t, dataDir(t), func(c *config.Config) { c.UnusedGroups = time.Second })
 	work, err := n.rpc.Work(t.Context())

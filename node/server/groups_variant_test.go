@@ -9,8 +9,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// TestVariantSettings: each change is another run, and only another name or other
-// metadata forgets what matched.
+// Every change restarts the variant, but only a new name or metadata match forgets the earlier
+// matches.
 func TestVariantSettings(t *testing.T) {
 	type settings = waystationv1.GroupSettings
 	c := repository.DefaultGroupConfig("ci")

@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// TestDrainWaitsForAJoin: a drain begins once the node has said that it is active, and not for ever later.
+// A drain begins once a joining node is active, or after a bounded wait.
 func TestDrainWaitsForAJoin(t *testing.T) {
 	id := identity.NodeID{1}
 	for name, x := range map[string]struct{ ready, want time.Duration }{

@@ -30,7 +30,8 @@ func (n *node) awaitStatus(repo, group, want string) {
 	})
 }
 
-// statusAnywhere: a worker at one node is seen in the status and in the dead letters, whichever node leads or is asked.
+// statusAnywhere checks that a worker on one node appears in the lane status and the dead letters,
+// whichever node leads or is asked.
 func statusAnywhere(t *testing.T, group string, at, asked *node) {
 	t.Helper()
 	if status := at.http("POST", "/v1/groups", `{"name":"`+group+`","start":"latest","max_attempts":1,"lease":"1h"}`, nil); status != 200 {

@@ -15,20 +15,19 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// packetLedger are what clients were told: from then on a data folder knows it, or says that
-// it is damaged. Their methods may be called from any goroutine, a repository's from one
-// at a time.
+// packetLedger records what was acknowledged to clients. From then on a data folder must either
+// have it or report damage. It is safe for concurrent use, by one goroutine per repository.
 type packetLedger struct {
 	mu    sync.Mutex
 	repos map[string]repoLedger
 }
 
-// repoLedger is what was told of one repository. Its packets are sent one after the other
-// under the ids p1, p2 and so on, so that these are their numbers, too.
+// repoLedger is the record of one repository. Its packets are sent one at a time with the ids p1,
+// p2 and so on, which match their sequences.
 type repoLedger struct {
-	taken   int // have a receipt
-	settled int // of them, from the first on
-	tried   int // were settled at least, though perhaps nobody heard of it
+	taken   int // packets with a receipt
+	settled int // length of the prefix whose settlement was acknowledged
+	tried   int // length of the prefix whose settlement was sent
 }
 
 func openBooks(repos int) *packetLedger {
@@ -39,7 +38,7 @@ func openBooks(repos int) *packetLedger {
 	return b
 }
 
-// copy is for another life of what the data folder held then.
+// copy returns a snapshot of the ledger, for a copy of the data folder.
 func (b *packetLedger) copy() *packetLedger {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -75,8 +74,8 @@ func (b *packetLedger) note(repo string, change func(*repoLedger)) {
 	b.repos[repo] = a
 }
 
-// contentOf is the k-th packet of a repository: noise, so that no other packet's bytes
-// can stand in for it.
+// contentOf returns the k-th packet of a repository. It is random, so that no other packet's bytes
+// can pass for it.
 func contentOf(repo string, k int) string {
 	seed := [32]byte{byte(k), byte(k >> 8)}
 	copy(seed[2:], repo)
@@ -143,8 +142,8 @@ func (b *packetLedger) delivered(n *node, d *waystationv1.Delivery) {
 	b.note(repo, func(a *repoLedger) { a.tried = max(a.tried, k) })
 }
 
-// skipped wants a repository's packets from one number up to another one, of which nobody
-// hears, to be dead letters because they are damaged.
+// skipped checks that the undelivered packets in a range of sequences are dead letters because they
+// are damaged.
 func (b *packetLedger) skipped(n *node, repo string, from, to int) {
 	for k := from; k < to; k++ {
 		got, err := n.rpc.LookupPacket(n.t.Context(), &waystationv1.LookupPacketRequest{RepoId: repo, Sequence: uint64(k)})
@@ -154,9 +153,8 @@ func (b *packetLedger) skipped(n *node, repo string, from, to int) {
 	}
 }
 
-// audit holds a node against the books, goes on with them there, and works everything off.
-// It returns what calls about some repositories were answered instead, by repository: they
-// lie in a damaged partition, or lack a damaged packet.
+// audit checks a node against the ledger, publishes more and processes everything. It returns the
+// errors of the repositories that are in a damaged partition or lack a damaged packet.
 func (b *packetLedger) audit(n *node) (damage map[string]error) {
 	n.t.Helper()
 	ctx, cancel := context.WithTimeout(n.t.Context(), 5*time.Minute)
@@ -175,7 +173,7 @@ func (b *packetLedger) audit(n *node) (damage map[string]error) {
 			if damage[repo] != nil || b.account(repo).settled == b.account(repo).taken {
 				continue
 			}
-			err := b.look(ctx, n, repo) // it may have been found only now
+			err := b.look(ctx, n, repo) // the damage may have been detected only now
 			if err == nil {
 				return false
 			}
@@ -199,7 +197,7 @@ func (b *packetLedger) read(ctx context.Context, n *node, repo string) (kept []i
 	return kept, err
 }
 
-// look reads a repository, sends a packet again and another one that is new.
+// look reads a repository, resends one packet and publishes a new one.
 func (b *packetLedger) look(ctx context.Context, n *node, repo string) error {
 	a := b.account(repo)
 	kept, err := b.read(ctx, n, repo)
@@ -213,7 +211,7 @@ func (b *packetLedger) look(ctx context.Context, n *node, repo string) error {
 	}
 	b.skipped(n, repo, last+1, a.taken+1)
 	if gone := append(kept, a.tried+1)[0] - 1; gone > a.settled {
-		b.note(repo, func(a *repoLedger) { a.settled = min(gone, a.tried) }) // nobody had heard of it
+		b.note(repo, func(a *repoLedger) { a.settled = min(gone, a.tried) }) // settled, but never acknowledged
 	}
 	again, err := publish(ctx, n, repo, 1)
 	if err != nil {

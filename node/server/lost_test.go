@@ -49,9 +49,8 @@ func publishingAt(t *testing.T, index uint64, ms int64, ids ...string) storage.E
 	return storage.Entry{Index: index, Term: 6, Data: data}
 }
 
-// TestDamagedEntriesAreNamed: what the cluster has forgotten is set aside, and a part of
-// it cannot be read. The rest is kept, the file's name and the node's state say how many
-// entries are not whole, and nothing stands in the way of a new replica.
+// Part of the lost entries cannot be read. The rest is saved, the file's name and the node's state
+// count the unreadable entries, and the replica can still be replaced.
 func TestDamagedEntriesAreNamed(t *testing.T) {
 	t.Parallel()
 	disk := memstore.New()
@@ -111,9 +110,9 @@ func TestDamagedEntriesAreNamed(t *testing.T) {
 	}
 }
 
-// TestUnconfirmedPacketsAreMarked: the senders of a log's last packets may have got no receipt before the node ended, and have sent their packets again. So
-// the file says which ones that are: all that are not known to be committed, and those of the last second. Packets with ids are not in
-// doubt: the cluster knows them by these.
+// The senders of a log's last packets may have received no receipt and sent them again. The file
+// marks those packets: all that are not known to be committed, and those of the last second.
+// Packets with ids are not marked, because the cluster deduplicates them.
 func TestUnconfirmedPacketsAreMarked(t *testing.T) {
 	t.Parallel()
 	log, err := storage.NewLog(memstore.New(), slog.New(slog.DiscardHandler))

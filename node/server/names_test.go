@@ -16,8 +16,8 @@ const (
 	decomposed = "gro\u0308\u00dfe"
 )
 
-// TestNamesOnEveryWayIn: both forms of a name are one repository, whichever call names it, and a new name with a line
-// break is refused with the right one.
+// Both forms of a name are one repository in every call. A new name with a line break is refused,
+// with the correct name in the error.
 func TestNamesOnEveryWayIn(t *testing.T) {
 	t.Parallel()
 	n := start(t, dataDir(t))
@@ -77,8 +77,8 @@ func TestNamesOnEveryWayIn(t *testing.T) {
 	}
 }
 
-// TestOneOrderForBothForms: what a client sends under the two forms in turn is in that order, and a worker settles it
-// under the name that it got.
+// Packets sent alternately under the two forms keep their order, and a worker settles them under
+// the name that it received.
 func TestOneOrderForBothForms(t *testing.T) {
 	t.Parallel()
 	n := start(t, dataDir(t))

@@ -14,8 +14,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// TestDamagedMetaIsReplaced: a node whose replica of meta is damaged sees no map any
-// more. It takes the successor from the answer to its report, and goes on.
+// A node whose replica of meta is damaged no longer sees the placement map. It learns its new
+// replica from the response to its report, and continues.
 func TestDamagedMetaIsReplaced(t *testing.T) {
 	t.Parallel()
 	engines := make(chan *cluster.Engine, 1)
@@ -36,8 +36,7 @@ func TestDamagedMetaIsReplaced(t *testing.T) {
 	awaitLong(t, "a new replica of meta", func() bool { return voter() > old })
 }
 
-// TestNeededNodeIsNotRemoved: of two nodes one votes alone; without it all would be
-// gone.
+// With two nodes, one is the only voter. Removing it would lose everything, so it is refused.
 func TestNeededNodeIsNotRemoved(t *testing.T) {
 	t.Parallel()
 	first := start(t, dataDir(t))

@@ -32,15 +32,15 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// childNode is the variable that makes the test binary a node on the named data
-// folder: locks and ports are between processes.
+// childNode is the variable that makes the test binary run a node on the named data folder, for
+// tests of locks and ports between processes.
 const childNode = "WAYSTATION_TEST_NODE"
 
 func TestMain(m *testing.M) {
 	if dir := os.Getenv(childNode); dir != "" {
 		os.Exit(child(dir))
 	}
-	// These tests wait for most of their time: twice as many at once as Go would have on two cores.
+	// These tests mostly wait, so run twice as many in parallel as Go would on two cores.
 	if err := flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))); err != nil {
 		panic(err)
 	}
@@ -76,7 +76,7 @@ func testConfig(dir string) config.Config {
 	return cfg
 }
 
-// node is one life of a node in this process.
+// node is a node in this process, from one start to its stop.
 type node struct {
 	config.Endpoints
 	t      testing.TB
@@ -234,8 +234,7 @@ func (n *node) http(method, path, body string, out any, headers ...string) int {
 	return resp.StatusCode
 }
 
-// read asks for what is there. While the partition that has it is without a leader, it asks
-// again, as the error says.
+// read makes a GET request, and retries as the error advises while the partition has no leader.
 func (n *node) read(path string, out any) (status int) {
 	n.t.Helper()
 	await(n.t, "an answer to "+path, func() bool {
@@ -259,9 +258,9 @@ type receipt struct {
 	Differs   bool   `json:"content_differs"`
 }
 
-// publish sends content over HTTP, and wants a receipt. While the partition has no
-// leader, or its leader went before it answered, it sends again as the error says:
-// under the same id, one of its own if headers name none.
+// publish sends content over HTTP and requires a receipt. While the partition has no leader, or
+// loses it before the answer, it retries as the error advises, with the same id. It generates an id
+// if headers have none.
 func (n *node) publish(repo, content string, headers ...string) receipt {
 	n.t.Helper()
 	const packetID = "Waystation-Packet-Id"
@@ -283,7 +282,7 @@ func (n *node) publish(repo, content string, headers ...string) receipt {
 		return status == 200
 	})
 	if own {
-		r.Duplicate = false // of a try whose outcome was unknown
+		r.Duplicate = false // an earlier attempt had an unknown outcome
 	}
 	return r
 }
@@ -308,8 +307,8 @@ func (n *node) pull(group, body string) []delivery {
 	return out.Deliveries
 }
 
-// take pulls until it has so many packets, which may be of several partitions. more
-// is further fields of each request.
+// take pulls until it has the given number of packets, possibly from several partitions. more holds
+// additional fields for each request.
 func (n *node) take(group string, want int, more string) (got []delivery) {
 	n.t.Helper()
 	await(n.t, fmt.Sprintf("%d packets for %s", want, group), func() bool {
@@ -319,8 +318,8 @@ func (n *node) take(group string, want int, more string) (got []delivery) {
 	return got
 }
 
-// operate does something to the cluster. While the change cannot be made, or may
-// have been, for want of a leader, it is tried again, as its error says.
+// operate changes the cluster, and retries as the error advises while the lack of a leader prevents
+// the change or hides its outcome.
 func (n *node) operate(do func(context.Context) error) (err error) {
 	n.t.Helper()
 	ctx, cancel := context.WithTimeout(n.t.Context(), time.Minute)
@@ -344,8 +343,8 @@ func await(t testing.TB, what string, condition func() bool) {
 	awaitFor(t, time.Minute, what, condition)
 }
 
-// awaitFor pauses between two looks for some times as long as a look takes, within bounds:
-// most ask the nodes, which on a busy machine would do little else than answer.
+// awaitFor pauses between two checks for a bounded multiple of a check's duration. Most checks call
+// the nodes, which on a busy machine would otherwise do little else than answer.
 func awaitFor(t testing.TB, limit time.Duration, what string, condition func() bool) {
 	t.Helper()
 	for end := time.Now().Add(limit); ; {

@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// Another program may take a port between the look whether it is free and gossip, which
-// opens it itself: who asked for any port gets another one then.
+// Another program may take the gossip port between the check and gossip's own listen. A node that
+// asked for any port then gets another one.
 func TestGossipOfAnyPort(t *testing.T) {
 	at, err := freeport.Addr()
 	if err != nil {
@@ -30,8 +30,8 @@ func TestGossipOfAnyPort(t *testing.T) {
 	}
 }
 
-// Gossip needs a port for streams and for packets: one that another program has for
-// packets is taken, which shows before the node begins.
+// Gossip needs its port for both TCP and UDP. A port whose UDP side is in use is reported before
+// the node starts.
 func TestGossipNeedsBoth(t *testing.T) {
 	at, err := freeport.Addr()
 	if err != nil {
@@ -47,7 +47,7 @@ func TestGossipNeedsBoth(t *testing.T) {
 	if err := packets.Close(); err != nil {
 		t.Fatal(err)
 	}
-	for _, addr := range []string{at, "127.0.0.1:0"} { // the first was let go
+	for _, addr := range []string{at, "127.0.0.1:0"} { // the first was released
 		l, err := listenGossip(addr)
 		if err != nil {
 			t.Errorf("%s: %v", addr, err)

@@ -17,8 +17,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// corruptSettings writes nonsense over the settings of a partition, in the state of a data
-// folder that no node runs on.
+// corruptSettings overwrites a partition's settings with garbage, in the state of a stopped node.
 func corruptSettings(t *testing.T, dir string, partition byte) {
 	t.Helper()
 	state, err := storage.OpenState(storage.DefaultStateConfig(filepath.Join(dir, "state")))
@@ -70,7 +69,7 @@ func TestUnreadablePartitionOfOneNode(t *testing.T) {
 	dir := dataDir(t)
 	n := start(t, dir)
 	served := map[string]bool{}
-	const repos = 128 // of fewer, none may lie in the partition at hand: where they lie is drawn with the cluster
+	const repos = 128 // with fewer, the partition might get none: placement depends on the cluster's random seed
 	for i := range repos {
 		n.publish(fmt.Sprintf("acme/r%d", i), "x")
 	}
@@ -99,8 +98,7 @@ func TestUnreadablePartitionOfOneNode(t *testing.T) {
 	await(t, "a packet for a worker", func() bool { return len(n.pull("workers", `{"max":1,"wait_ms":500}`)) > 0 })
 }
 
-// TestUnreadablePartitionIsRebuilt: in a cluster its replica gets a successor, and
-// the node is a full copy again.
+// In a cluster, the unreadable replica is replaced, and the node has a full copy again.
 func TestUnreadablePartitionIsRebuilt(t *testing.T) {
 	t.Parallel()
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}
@@ -120,7 +118,7 @@ func TestUnreadablePartitionIsRebuilt(t *testing.T) {
 	await(t, "the node to be well again", func() bool { return nodes[0].state("third") == "up" })
 }
 
-// flipLog changes one bit of what a data folder's log has of a packet.
+// flipLog flips one bit of a packet in a data folder's log.
 func flipLog(t *testing.T, dir, content string) {
 	t.Helper()
 	flipped := false
@@ -140,9 +138,8 @@ func flipLog(t *testing.T, dir, content string) {
 	}
 }
 
-// TestDamagedLogOfOneNode: the only copy of a partition is damaged. The node says
-// so, and what its owner can do: without a backup the partition begins anew, and all
-// that the others hold is kept.
+// A partition's only copy is damaged. The node reports that with a remedy: without a backup the
+// partition restarts empty, and the other partitions keep their data.
 func TestDamagedLogOfOneNode(t *testing.T) {
 	t.Parallel()
 	dir, logger := dataDir(t), slog.New(slog.DiscardHandler)

@@ -14,8 +14,8 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// TestStartWithAUsedUpQuota: the disk has room, and its user may write nothing. The ballast is given up, as on a
-// full disk, and not made again.
+// The disk has space, but the user's quota is used up. The ballast is removed as on a full disk,
+// and not created again.
 func TestStartWithAUsedUpQuota(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)

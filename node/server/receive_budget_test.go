@@ -21,8 +21,8 @@ func testArrivals(limit int64, turns int) *receiveBudget {
 	return &receiveBudget{softLimit: limit, hardLimit: 1 << 40, maxMessage: mib, turns: api.NewTurns(turns), logger: slog.New(slog.DiscardHandler)}
 }
 
-// TestArrivalsTakeTurns: beyond the limit only so many connections go on with a message that is large, each until that is
-// whole, and others at once.
+// Above the soft limit, only a few connections at a time continue a large message, each until it is
+// complete. Other connections are not delayed.
 func TestArrivalsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := testArrivals(mib, 1)
@@ -72,7 +72,7 @@ func TestArrivalsTakeTurns(t *testing.T) {
 	})
 }
 
-// TestArrivalsTurnsAreApart: a turn lasts as long as any, though the connection had one shortly before.
+// A turn lasts its full time, even if the connection had one shortly before.
 func TestArrivalsTurnsAreApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &connBudget{budget: testArrivals(mib, 1)}
@@ -88,7 +88,7 @@ func TestArrivalsTurnsAreApart(t *testing.T) {
 	})
 }
 
-// TestArrivalsAddUp: whatever comes while messages turn whole and connections end, nothing is left in the end.
+// After any sequence of reads, complete messages and closed connections, the budget returns to 0.
 func TestArrivalsAddUp(t *testing.T) {
 	all := testArrivals(1<<40, 1)
 	var conns sync.WaitGroup
@@ -114,8 +114,8 @@ func TestArrivalsAddUp(t *testing.T) {
 	}
 }
 
-// TestArrivalsEndACrammedConnection: one that has begun more than the node has room for is ended; and a message that is whole
-// counts no more, as its stream tells the connection.
+// A connection whose incomplete messages exceed the hard limit is closed. A complete message no
+// longer counts, because its stream reports it to the connection.
 func TestArrivalsEndACrammedConnection(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -166,8 +166,8 @@ func TestArrivalsEndACrammedConnection(t *testing.T) {
 	}
 }
 
-// TestArrivalsEndWhoStops: a connection that stops in the midst of a large message is ended after a while, and one that
-// goes on without a turn once all of them have brought too much.
+// A connection that stalls in a large message is closed after a while. So is one that reads without
+// a turn while the total exceeds the hard limit.
 func TestArrivalsEndWhoStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := testArrivals(mib, 1)

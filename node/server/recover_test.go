@@ -26,9 +26,9 @@ func number(t testing.TB, s string) uint64 {
 	return n
 }
 
-// TestRecoverAfterTheMajority: two of three nodes are gone for good, by a kill
-// under load. The third goes on with all that it has, numbers and tokens grow, new
-// nodes take the places of the old ones, and these are refused if they come back.
+// Two of three nodes are killed under load and never return. The third continues with all its data,
+// sequences and tokens keep growing, new nodes replace the lost ones, and the lost ones are refused
+// if they come back.
 func TestRecoverAfterTheMajority(t *testing.T) {
 	m := newMachine(t)
 	for range 3 {
@@ -72,7 +72,7 @@ func TestRecoverAfterTheMajority(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(plan.Before, "log")); err != nil {
 		t.Errorf("the old databases: %v", err)
 	}
-	if err := os.Remove(filepath.Join(dir, config.EndpointsFile)); err != nil { // of the life that was killed
+	if err := os.Remove(filepath.Join(dir, config.EndpointsFile)); err != nil { // left by the killed process
 		t.Fatal(err)
 	}
 	first := start(t, dir)
@@ -94,12 +94,12 @@ func TestRecoverAfterTheMajority(t *testing.T) {
 	last.agree(t, 3)
 }
 
-// checkRecovered holds a recovered node against what was there before: a lease of the group
-// leased, and packets that were acknowledged.
+// checkRecovered checks a recovered node against the earlier state: a lease of the group "leased",
+// and the acknowledged packets.
 func (n *node) checkRecovered(lease delivery, held map[string]int) {
 	n.t.Helper()
 	n.workOff(held)
-	// Of a repository that nobody knows any more the lost ones may have given numbers.
+	// The lost nodes may have assigned sequences in a repository that the survivor does not know.
 	for _, repo := range append(slices.Collect(maps.Keys(held)), "acme/unknown") {
 		if r := n.publish(repo, "x"); number(n.t, r.Sequence) <= backup.Jump {
 			n.t.Errorf("%s: a new packet has number %s", repo, r.Sequence)
@@ -119,8 +119,8 @@ func (n *node) checkRecovered(lease delivery, held map[string]int) {
 	}
 }
 
-// TestRecoverTakesTheNewestCopies: of several folders each partition's copy with
-// most in it is taken, and the folder that it came from is left as it was.
+// With several folders, each partition's most advanced copy is used, and the folder that it came
+// from stays unchanged.
 func TestRecoverTakesTheNewestCopies(t *testing.T) {
 	t.Parallel()
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}

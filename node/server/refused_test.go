@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// freePort is an address that nothing listens on, and nobody else comes by.
+// freePort returns an address on which nothing listens, and that no other test will take.
 func freePort(t testing.TB) string {
 	t.Helper()
 	at, err := freeport.Addr()
@@ -40,8 +40,7 @@ func says(t *testing.T, err error, words ...string) {
 	}
 }
 
-// TestJoinIsRefused: what must not become one cluster does not, and says which
-// flag to change; the cluster goes on as it was.
+// An incompatible node is refused and names the flag to change. The cluster is unaffected.
 func TestJoinIsRefused(t *testing.T) {
 	first := start(t, dataDir(t))
 	seed := first.Addresses.Gossip
@@ -73,8 +72,7 @@ func TestJoinIsRefused(t *testing.T) {
 	first.publish("acme/api", "x")
 }
 
-// TestClustersNeverMerge: who has a cluster of its own and is told to join another
-// one ends, and harms neither.
+// A node that has its own cluster and is told to join another one stops, and harms neither.
 func TestClustersNeverMerge(t *testing.T) {
 	first, dir := start(t, dataDir(t)), dataDir(t)
 	other := start(t, dir, func(c *config.Config) { c.Name = "other" })
@@ -117,8 +115,7 @@ func (n *node) remove(name string) {
 	}
 }
 
-// TestRemovedNodeComesBack: it ends, and a start of it ends too; its name may be
-// had again by a new one.
+// A removed node stops, and stops again if it is restarted. A new node may reuse its name.
 func TestRemovedNodeComesBack(t *testing.T) {
 	first, dir := start(t, dataDir(t)), dataDir(t)
 	second := start(t, dir, joining(first, "second"))
@@ -161,8 +158,8 @@ func TestWrongClock(t *testing.T) {
 	wrong.publish("acme/api", "x")
 }
 
-// TestWrongClockOfWhoLed: the node that led everything gives it to the others once there
-// are some, and is given nothing back while its clock is off.
+// A node with a wrong clock that led everything hands its leaderships over once other nodes exist,
+// and gets none back while its clock is wrong.
 func TestWrongClockOfWhoLed(t *testing.T) {
 	t.Parallel()
 	wrong := startWith(t, dataDir(t), server.Hooks{ClockOffset: 2 * time.Hour})
@@ -185,9 +182,8 @@ func TestWrongClockOfWhoLed(t *testing.T) {
 	}
 }
 
-// TestPreviousFormatBesideTheNewOne: a node of an older build's storage format does
-// not join, and one that was a member is refused when it comes back. Both are told
-// which of the two is to be updated, and the others go on.
+// A node with an older storage format cannot join, and a former member with it is refused when it
+// returns. Both are told which side to update, and the other nodes continue.
 func TestPreviousFormatBesideTheNewOne(t *testing.T) {
 	t.Parallel()
 	newer := server.Hooks{StorageFormat: storage.StateFormat + 1}

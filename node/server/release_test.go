@@ -10,7 +10,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// A worker that pulls can give back what it will not run: another one gets it at once, and no attempt is charged.
+// A pulling worker can release a packet. Another worker gets it at once, and no attempt is counted.
 func TestReleasedPacketIsNotCharged(t *testing.T) {
 	n := start(t, dataDir(t))
 	n.publish("acme/api", "one")

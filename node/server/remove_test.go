@@ -15,8 +15,7 @@ import (
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 )
 
-// TestWhoIsCountedOn: a node is not removed as long as a group would have no
-// majority without it.
+// A node is not removed while a raft group would have no majority without it.
 func TestWhoIsCountedOn(t *testing.T) {
 	node := func(b byte) identity.NodeID { return identity.NodeID{b} }
 	var v meta.View
@@ -60,7 +59,7 @@ func TestWhoIsCountedOn(t *testing.T) {
 			t.Errorf("node %d: %q, want %q", gone, got, text)
 		}
 	}
-	want(3, reports([]byte{1}, 1, 2, 3), "") // it learns only
+	want(3, reports([]byte{1}, 1, 2, 3), "") // only a learner
 	want(3, reports([]byte{1, 2, 3}, 1, 2, 3), "")
 	want(3, reports([]byte{1, 2, 3}, 1, 2), "") // lost for good, the others have the majority
 	want(3, reports([]byte{1, 2, 3}, 1, 3), "meta counts on it: of 3 voters, 1 would be left")
@@ -68,7 +67,7 @@ func TestWhoIsCountedOn(t *testing.T) {
 	none := reports([]byte{1}, 1, 2, 3)
 	none[node(1)].Groups = none[node(1)].Groups[:1]
 	want(3, none, "partition 0 has no leader")
-	// One removed after the other, before meta has let go of the first.
+	// Two removals in a row, before meta has dropped the first node.
 	wish := meta.GroupWish{Group: meta.MetaGroup}
 	for b := range byte(3) {
 		id, _ := v.ReplicaOn(meta.MetaGroup, node(b+1))
@@ -90,12 +89,12 @@ func TestWhoIsCountedOn(t *testing.T) {
 	want(2, r, "meta counts on it: of 3 voters, 1 would be left")
 }
 
-// TestRemovalAsksBothEachTime: leaders and meta must agree at the same time. What the
-// leaders said before a wait may be over behind it, and the waits do not add up.
+// The leaders and meta must agree at the same time, because the leaders' answer may be stale after
+// a wait. The waits do not add up.
 func TestRemovalAsksBothEachTime(t *testing.T) {
 	refused := fmt.Errorf("node b: %w", meta.ErrLastCopies)
 	for name, x := range map[string]struct {
-		counted []string // what the leaders say, the last of it for ever
+		counted []string // the leaders' answers; the last one repeats
 		take    []error  // what meta says
 		tries   int
 		want    string // of the error; empty: it is removed

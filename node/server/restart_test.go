@@ -12,8 +12,7 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// localMachine is nodes that find each other by themselves, as processes of one
-// localMachine that is the test's own.
+// localMachine is a set of node processes that discover each other, isolated from other tests.
 type localMachine struct {
 	t     *testing.T
 	home  string
@@ -85,8 +84,8 @@ func (m *localMachine) together() []*node {
 	return all
 }
 
-// TestNodesOfOneMachine: three nodes that are started at the same moment, without
-// a flag, are one cluster; killed and started again, they are the same one.
+// Three nodes that start at the same moment without flags form one cluster, and form the same
+// cluster after being killed and restarted.
 func TestNodesOfOneMachine(t *testing.T) {
 	m := newMachine(t)
 	for range 3 {
@@ -112,8 +111,8 @@ func TestNodesOfOneMachine(t *testing.T) {
 	}
 }
 
-// TestAllStopped: nodes that were told whom to join are a cluster again when all
-// were stopped, at other ports too, as long as one of them is where it was.
+// Nodes that were given --join form their cluster again after all were stopped, even on new ports,
+// as long as one of them keeps its address.
 func TestAllStopped(t *testing.T) {
 	t.Parallel()
 	gossip := freePort(t)
@@ -136,7 +135,7 @@ func TestAllStopped(t *testing.T) {
 	for _, n := range nodes {
 		n.stop()
 	}
-	// One alone has no majority and waits; so they come at once.
+	// A single node has no majority and waits, so start them all at once.
 	nodes = []*node{up(0), up(1), up(2)}
 	for _, n := range nodes {
 		if got := n.ready().publish("acme/api", "y"); got.Sequence == "1" {

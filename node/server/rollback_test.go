@@ -18,9 +18,9 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// snapshotDataDir copies the data folder of a node that runs, as a snapshot of a virtual
-// machine's disk would have it: what says how far the rest goes is copied first, and the
-// log last, so that nothing in the copy is newer than it.
+// snapshotDataDir copies a running node's data folder as a snapshot of a virtual machine's disk
+// would. The files that refer to others are copied first and the log last, so that nothing in the
+// copy is newer than the log.
 func snapshotDataDir(t *testing.T, dir string) string {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "photo")
@@ -47,8 +47,8 @@ func snapshotDataDir(t *testing.T, dir string) string {
 	return to
 }
 
-// TestRolledBackFolderIsRebuilt: a node comes back with an old copy of its data folder
-// while the others are well. Its replicas are replaced, and it is a whole copy again.
+// A node returns with an old copy of its data folder while the others are healthy. Its replicas are
+// replaced.
 func TestRolledBackFolderIsRebuilt(t *testing.T) {
 	t.Parallel()
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}
@@ -84,9 +84,9 @@ func inFlight(n *node) *waystationv1.Receipt {
 	return resp.GetReceipt()
 }
 
-// TestForgottenPacketsAreKept: nobody is there who knows that a data folder is old, and
-// acknowledged packets are forgotten. The node that still has them raises an alarm, keeps
-// them in files, and is a whole copy again; its owner can send them again.
+// No running node can detect that a data folder is old, so acknowledged packets are lost. The node
+// that still has them raises an alarm, saves them to files and is rebuilt. Its operator can send
+// them again.
 func TestForgottenPacketsAreKept(t *testing.T) {
 	t.Parallel()
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}
@@ -173,14 +173,14 @@ func TestForgottenPacketsAreKept(t *testing.T) {
 	})
 }
 
-// TestOriginalAfterItsCopy: a copy of a data folder has run in the place of the original,
-// and has ended. The original is told what to do, and is a member again.
+// A copy of a data folder has run instead of the original and has stopped. The original is told
+// what to do, and becomes a member again.
 func TestOriginalAfterItsCopy(t *testing.T) {
 	t.Parallel()
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}
 	nodes := startThreeNodes(t, dirs)
 	nodes[0].publish("acme/api", "x")
-	nodes[1].stop() // a copy that lacks an entry of the cluster's own state has that replica replaced, which the original cannot learn
+	nodes[1].stop() // a running node's copy could lack an entry of meta; that replica would be replaced, which the original cannot learn
 	photo := snapshotDataDir(t, dirs[1])
 	copied := start(t, photo, joining(nodes[0], "second"))
 	nodes[0].publish("acme/api", "y")
@@ -192,9 +192,9 @@ func TestOriginalAfterItsCopy(t *testing.T) {
 	})
 }
 
-// TestOriginalWhoseMetaReplicaWasReplaced: a copy of a running node's data folder has run in the place of the original, and its replica
-// of the cluster's own state was replaced, since the copy lacked entries. The original, started again, has the replaced one: it
-// takes over the successor by itself.
+// A copy of a running node's data folder has run instead of the original, and its replica of meta
+// was replaced because it lacked entries. The restarted original still has the old replica, and
+// switches to the successor by itself.
 func TestOriginalWhoseMetaReplicaWasReplaced(t *testing.T) {
 	t.Parallel()
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}
@@ -227,8 +227,9 @@ func TestOriginalWhoseMetaReplicaWasReplaced(t *testing.T) {
 	}
 }
 
-// TestOriginalHasWhatWasForgotten: the cluster has forgotten packets, since the copy of a data folder ran in the place of the original. The copy's
-// replicas were replaced afterwards. The original still has the packets, in replicas that are members no more: it keeps them in files.
+// The cluster has lost packets because a copy of a data folder ran instead of the original, and the
+// copy's replicas were replaced later. The original still has the packets, in replicas that are no
+// longer members, and saves them to files.
 func TestOriginalHasWhatWasForgotten(t *testing.T) {
 	t.Parallel()
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}

@@ -13,9 +13,9 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// TestRollingRestart: while three nodes are stopped and started in turn, a client
-// that knows them all sees no error, each hands over what it leads before it
-// ends, is no durable copy from that moment on, and takes part again afterwards.
+// Three nodes are restarted in turn, and a client that knows all of them sees no error. Each node
+// hands its leaderships over before it stops, stops counting as a durable copy from then on, and
+// rejoins afterwards.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
 	gossip := freePort(t)

@@ -111,8 +111,7 @@ func TestBannerAndEndpoints(t *testing.T) {
 	}
 }
 
-// TestRestart: everything is there again, leases and settings included, and
-// numbers and tokens go on.
+// A restart keeps everything, including leases and settings, and sequences and tokens continue.
 func TestRestart(t *testing.T) {
 	dir := dataDir(t)
 	n := start(t, dir, func(c *config.Config) { c.Seed.MaxAttempts = 2 })
@@ -169,8 +168,7 @@ func clusterID(n *node) string {
 	return c.ID
 }
 
-// TestDrainTellsAndFinishes: streams are told, what is in flight is finished, and
-// the whole does not wait for its limit.
+// A drain notifies the streams, finishes the work in flight, and ends before its timeout.
 func TestDrainTellsAndFinishes(t *testing.T) {
 	n := start(t, dataDir(t), func(c *config.Config) { c.DrainTimeout = distant })
 	n.publish("acme/api", "x")
@@ -199,7 +197,7 @@ func TestDrainTellsAndFinishes(t *testing.T) {
 		t.Fatal(err)
 	}
 	answer, err := publish.Recv()
-	for err == nil && len(answer.GetResults()) == 0 { // it says who leads what
+	for err == nil && len(answer.GetResults()) == 0 { // skip the routes
 		answer, err = publish.Recv()
 	}
 	if err != nil || answer.GetResults()[0].GetReceipt().GetSequence() != 2 {
@@ -242,7 +240,7 @@ func TestDrainTellsAndFinishes(t *testing.T) {
 	}
 }
 
-// distant is a limit that nothing gets to but what waits for it.
+// distant is a timeout that only a test waiting for it would reach.
 const distant = 10 * time.Minute
 
 // TestDrainHasAnEnd: a worker that never settles does not hold the node up.
@@ -403,8 +401,7 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
-// TestDiskReserve: with too little disk packets are refused, and what makes room
-// goes on.
+// Below the disk reserve packets are refused, but operations that free space continue.
 func TestDiskReserve(t *testing.T) {
 	dir := dataDir(t)
 	n := start(t, dir)

@@ -11,8 +11,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// publishLoad publishes to a node, one packet after the other to a few repositories,
-// until it is stopped; what is acknowledged is counted.
+// publishLoad publishes one packet at a time to a few repositories until it is stopped, and counts
+// the receipts.
 type publishLoad struct {
 	mu   sync.Mutex
 	acks map[string]int
@@ -27,14 +27,14 @@ func (n *node) load() *publishLoad {
 		wait.Go(func() {
 			repo := fmt.Sprintf("load/%d", i)
 			for k := 0; ctx.Err() == nil; k++ {
-				// A packet id makes a resend of what was not answered no second packet.
+				// The packet id deduplicates a resend after a missing answer.
 				p := &waystationv1.CodePacket{RepoId: repo, PacketId: fmt.Sprint(k), Content: []byte("x")}
 				for ctx.Err() == nil {
 					if _, err := n.rpc.Publish(ctx, &waystationv1.PublishRequest{Packet: p}); err == nil {
 						l.mu.Lock()
 						l.acks[repo]++
 						l.mu.Unlock()
-						// No more than workOff, which settles one by one, gets done in time.
+						// Publish no more than workOff can settle one by one in time.
 						time.Sleep(20 * time.Millisecond)
 						break
 					}
@@ -51,8 +51,8 @@ func (n *node) load() *publishLoad {
 	return l
 }
 
-// workOff takes packets until each repository has given what was acknowledged, in
-// order and without a gap.
+// workOff pulls until each repository has delivered its acknowledged packets, in order and without
+// gaps.
 func (n *node) workOff(acks map[string]int) {
 	n.t.Helper()
 	got := map[string]int{}
@@ -103,8 +103,8 @@ func (n *node) retire(names ...string) {
 	}
 }
 
-// TestThreeToOneAndBack: under load two of three nodes are drained and removed,
-// which end, and two new ones join; nothing that was acknowledged is lost.
+// Under load, two of three nodes are drained and removed, which stops them, and two new nodes join.
+// No acknowledged packet is lost.
 func TestThreeToOneAndBack(t *testing.T) {
 	t.Parallel()
 	first := start(t, dataDir(t))

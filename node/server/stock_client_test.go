@@ -26,7 +26,8 @@ func (n *node) stock() waystationv1.WaystationClient {
 	return waystationv1.NewWaystationClient(conn)
 }
 
-// A packet that a client can receive only alone comes alone, and costs the packets beside it nothing.
+// A packet that fits into a response only by itself is delivered alone, and costs the packets
+// around it no attempt.
 func TestStockClientGetsLargePackets(t *testing.T) {
 	n := start(t, dataDir(t))
 	sizes := []int{1 << 10, 2500 << 10, 1 << 10, 3900 << 10, 1 << 10, 2500 << 10}
@@ -73,7 +74,7 @@ func TestStockClientGetsLargePackets(t *testing.T) {
 			got += len(m.GetDeliveries())
 		}
 	})
-	// One that is too large even so is all that the client lacks.
+	// A packet that is too large even then is the only one that the client misses.
 	n.publish("huge", strings.Repeat("x", 5<<20))
 	n.publish("next", "x")
 	failed := 0
@@ -90,7 +91,7 @@ func TestStockClientGetsLargePackets(t *testing.T) {
 	}
 }
 
-// A page of dead letters whose attempts have long errors is not larger either.
+// A page of dead letters with long errors also stays within the limit.
 func TestStockClientListsDeadLetters(t *testing.T) {
 	n := start(t, dataDir(t))
 	client := n.stock()

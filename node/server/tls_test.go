@@ -75,8 +75,8 @@ func (a *testCA) sign(name string, c *x509.Certificate) (*x509.Certificate, *ecd
 	return cert, key
 }
 
-// node makes a certificate as operations.md does, but for what change changes, and
-// returns the flags of a node that has it.
+// node issues a certificate as operations.md does, modified by change, and returns the flags of a
+// node that uses it.
 func (a *testCA) node(name string, change func(*x509.Certificate)) []string {
 	a.t.Helper()
 	c := &x509.Certificate{
@@ -99,8 +99,8 @@ func secured(flags []string) func(*config.Config) {
 	return func(c *config.Config) { c.PeerCert, c.PeerKey, c.PeerCA = flags[1], flags[3], flags[5] }
 }
 
-// TestMutualTLSBetweenNodes: nodes whose certificates one CA has signed are a
-// cluster. Who has none, or another CA's, is refused, and says what to change.
+// Nodes with certificates from one CA form a cluster. A node with no certificate or another CA's is
+// refused, and says what to change.
 func TestMutualTLSBetweenNodes(t *testing.T) {
 	t.Parallel()
 	ca, other := newAuthority(t), newAuthority(t)
@@ -114,7 +114,7 @@ func TestMutualTLSBetweenNodes(t *testing.T) {
 		}
 	}
 	plain := start(t, dataDir(t))
-	// It takes the others' certificates for good, and they don't take its own.
+	// It trusts the others' certificates, but they do not trust its own.
 	unknown := other.node("unknown", nil)
 	both := filepath.Join(t.TempDir(), "both.pem")
 	var list []byte
@@ -149,7 +149,7 @@ func TestMutualTLSBetweenNodes(t *testing.T) {
 	}
 }
 
-// TestCertificateThatNobodyWouldTake: it is found at the start, by its fault.
+// An unusable certificate fails the start, with the specific reason.
 func TestCertificateThatNobodyWouldTake(t *testing.T) {
 	ca, other := newAuthority(t), newAuthority(t)
 	for name, x := range map[string]struct {
@@ -170,8 +170,7 @@ func TestCertificateThatNobodyWouldTake(t *testing.T) {
 	}
 }
 
-// TestCertificateIsReadAgain: another one in the same files is shown without a restart,
-// and files that are of no use change nothing.
+// A new certificate in the same files is used without a restart, and invalid files change nothing.
 func TestCertificateIsReadAgain(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t)
@@ -203,7 +202,7 @@ func TestCertificateIsReadAgain(t *testing.T) {
 			change(c)
 		})
 	}
-	// It is for another host: nobody would take it.
+	// A certificate for another host is invalid.
 	renew(func(c *x509.Certificate) { c.IPAddresses = []net.IP{net.IPv4(10, 0, 0, 8)} })
 	await(t, "a word about it", func() bool { return strings.Contains(n.said.String(), "keeping the previous peer certificate") })
 	if name := shown().Subject.CommonName; name != "first" {

@@ -7,8 +7,8 @@ import (
 	"github.com/waystation/waystation/node/server"
 )
 
-// TestUnchargedWaitsForAllNodes: an attempt that is not to count does so while a node of an older build may hold the
-// partition, too; that would stop at the new command.
+// An attempt that should not count still counts while an older node may hold the partition, because
+// that node would stop at the new command.
 func TestUnchargedWaitsForAllNodes(t *testing.T) {
 	t.Parallel()
 	for level, want := range map[uint32]uint32{meta.FeatureCorrected: 2, meta.Feature6: 1} {

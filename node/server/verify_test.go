@@ -41,7 +41,7 @@ func faults(r *waystationv1.VerifyClusterResponse, replicas int) (out []string) 
 	return out
 }
 
-// startThreeNodes starts three nodes and waits until everything is on all of them.
+// startThreeNodes starts three nodes and waits until each has all replicas.
 func startThreeNodes(t *testing.T, dirs [3]string) (nodes [3]*node) {
 	t.Helper()
 	nodes[0] = start(t, dirs[0])
@@ -56,8 +56,8 @@ func awaitLong(t testing.TB, what string, condition func() bool) {
 	awaitFor(t, 90*time.Second, what, condition)
 }
 
-// agree compares the replicas until nothing is wrong with any: one may fail to keep
-// up, or have no leader to ask for a moment, but never differ.
+// agree repeats verify until it finds no problem. A replica may lag or briefly have no leader, but
+// must never differ.
 func (n *node) agree(t *testing.T, replicas int) (r *waystationv1.VerifyClusterResponse) {
 	t.Helper()
 	var wrong []string
@@ -122,8 +122,8 @@ func TestVerifyAgrees(t *testing.T) {
 	}
 }
 
-// flip changes one bit of every place in a folder's tables where one of contents
-// stands, and returns how many there were.
+// flip flips one bit wherever one of contents occurs in a folder's tables, and returns the number
+// of flips.
 func flip(t *testing.T, dir string, contents map[string]int) (n int) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
@@ -149,8 +149,8 @@ func flip(t *testing.T, dir string, contents map[string]int) (n int) {
 	return n
 }
 
-// TestFlippedBitIsRebuilt: a bit flips on one replica's disk. Verify finds it, the
-// replica is given up and made anew from the others, and nobody ever reads it.
+// A bit flips on one replica's disk. Verify finds it, the replica is rebuilt from the others, and
+// no client reads the damaged data.
 func TestFlippedBitIsRebuilt(t *testing.T) {
 	dirs := [3]string{dataDir(t), dataDir(t), dataDir(t)}
 	nodes := startThreeNodes(t, dirs)
@@ -164,7 +164,7 @@ func TestFlippedBitIsRebuilt(t *testing.T) {
 		nodes[0].publish(fmt.Sprintf("acme/r%d", i%4), content)
 	}
 	awaitLong(t, "everything on all nodes", func() bool { return len(faults(nodes[0].verify(), 3)) == 0 })
-	for range 2 { // at its start a node brings into tables what the log had
+	for range 2 { // a start flushes the log's content into tables
 		nodes[2].stop()
 		nodes[2] = start(t, dirs[2], joining(nodes[0], "third"))
 	}

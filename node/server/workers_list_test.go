@@ -13,14 +13,13 @@ func answer(more bool, list ...*peerv1.KnownWorker) *peerv1.WorkersResponse {
 	return &peerv1.WorkersResponse{Workers: list, More: more}
 }
 
-// TestRollMerges: a worker that moved is where it is now, and what the nodes did with
-// it adds up.
+// A worker that has moved is listed at its current node, with the sum of all nodes' counts.
 func TestRollMerges(t *testing.T) {
 	now := time.Unix(1000, 0)
 	r := newWorkerList(now)
 	r.add("a", answer(false,
 		&peerv1.KnownWorker{Group: "g", Name: "w", Self: &peerv1.WorkerSelf{Version: "old"}, SinceMs: 90_000, HeardMs: 60_000, Done: 5, Failed: 1},
-		&peerv1.KnownWorker{Group: "g", Name: "x", Held: 4}, // where it is connected, nobody says
+		&peerv1.KnownWorker{Group: "g", Name: "x", Held: 4}, // no node reports its connection
 	))
 	r.add("b", answer(false,
 		&peerv1.KnownWorker{Group: "g", Name: "w", Self: &peerv1.WorkerSelf{Version: "new"}, Connected: true, SinceMs: 50_000, HeardMs: 2000, Held: 3, Done: 2, Rate: 40},
@@ -58,8 +57,8 @@ func TestWorkerIsUnhealthyAfterThreeHeartbeats(t *testing.T) {
 	}
 }
 
-// TestRollPages: no page goes beyond what every node has told of, so that none is
-// listed with half of its counts, or not at all.
+// A page ends where the first node's report ends, so that no worker is omitted or listed with
+// partial counts.
 func TestRollPages(t *testing.T) {
 	known := map[string][]string{"a": {"1", "3", "5", "6"}, "b": {"2", "3", "4"}}
 	const limit = 2
