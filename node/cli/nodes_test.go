@@ -87,7 +87,7 @@ func TestDrainStopRemove(t *testing.T) {
 
 	do("drain", "three", "--undo").says(t, 0, "takes part again")
 	awaitOut(t, copies("3"), "status", "--addr", addr)
-	do("remove", "three").says(t, 1, "three runs", "drain three", "--yes", "from 3 to 1 voter")
+	do("remove", "three").says(t, 1, "three is running", "drain three", "--yes", "from 3 to 1 voter")
 	do("nodes").says(t, 0, "three")
 
 	do("drain", "three", "--wait", "0").says(t, 0, "2 nodes stay")

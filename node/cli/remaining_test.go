@@ -70,7 +70,7 @@ func TestRestStepByStep(t *testing.T) {
 		{leader: "a", times: 4},
 		{leader: "a", metrics: metricDepth + metricDemand},
 		{leader: "a", times: 4},
-		{leader: "a", times: 2, over: true, note: "cannot be seen"},
+		{leader: "a", times: 2, over: true, note: "cannot read the metrics"},
 		{leader: "a", metrics: metricDepth + metricDelayed, times: 2, note: "6 wait, some for a delivery time"},
 		{leader: "a", metrics: "#", over: true},
 	} {

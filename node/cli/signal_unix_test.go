@@ -100,7 +100,7 @@ func TestWorkerFinishesAndEnds(t *testing.T) {
 			flags:  []string{"--drain-timeout", "50ms"},
 			script: `trap 'exit 1' TERM; echo started $$; sleep 60 & wait`,
 			signal: func(worker, _ int) { _ = syscall.Kill(worker, syscall.SIGTERM) },
-			told:   []string{"has 50ms to finish", "goes back"},
+			told:   []string{"have 50ms to finish", "goes back"},
 		},
 		"systemd signals the command first": {
 			script: `echo started $$; sleep 60`,

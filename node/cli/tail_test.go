@@ -114,7 +114,7 @@ func TestTailFollowsOverRestart(t *testing.T) {
 	}
 	until(t, "the packet after the restart", func() bool { return len(ended) > 0 || strings.Contains(out.String(), "second") })
 	cancel()
-	if code := <-ended; code != exitOK || numbers(out.String()) != "1 2" || !strings.Contains(errs.String(), "as soon as a node answers") {
+	if code := <-ended; code != exitOK || numbers(out.String()) != "1 2" || !strings.Contains(errs.String(), "retrying until a node answers") {
 		t.Errorf("exit code %d, %q, %q", code, out.String(), errs.String())
 	}
 }

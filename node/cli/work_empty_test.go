@@ -35,7 +35,7 @@ func TestWorkEndsBehindADeadLetter(t *testing.T) {
 	cli(t, "behind", "send", "--repo", "acme/api").says(t, 0)
 	t.Setenv(childOutput, filepath.Join(t.TempDir(), "seen"))
 	exe, _ := os.Executable()
-	cli(t, "", "work", "--group", "ci", "--exit-when-empty", "--", exe).says(t, 1, "hold their lanes up", "2 packets left", "dead list --group ci")
+	cli(t, "", "work", "--group", "ci", "--exit-when-empty", "--", exe).says(t, 1, "are blocking dead letters", "2 packets left", "dead list --group ci")
 }
 
 // If no node answers, the worker says so once.
