@@ -43,7 +43,7 @@ var emptyWhenIdle = map[string]string{
 	"repository.stats":     "bytes",
 	"route.load":           "bytes packets",
 	"route.slots":          "open",
-	"server.groups":        "making",
+	"server.groupRegistry": "creating",
 	"storage.pebbleStages": "open",
 	"transport.Transport":  "pending",
 	"transport.fifo":       "bytes",
@@ -51,11 +51,11 @@ var emptyWhenIdle = map[string]string{
 
 // emptyWhenAlone are further fields of nodes once all clients have left.
 var emptyWhenAlone = map[string]string{
-	"actors.consumers": "asking crew hungry",
-	"actors.keeper":    "windows",
-	"actors.member":    "connected passing",
-	"route.Router":     "followers",
-	"server.front":     "active",
+	"actors.consumers":  "asking crew hungry",
+	"actors.keeper":     "windows",
+	"actors.member":     "connected passing",
+	"route.Router":      "followers",
+	"server.apiServers": "activeCalls",
 }
 
 // emptyOnOneNode are checked only where leaders do not move: a former leader keeps its leases until it leads again.
