@@ -120,7 +120,7 @@ func TestKeptOutputIsBounded(t *testing.T) {
 			t.Fatalf("write: %d, %v", n, err)
 		}
 	}
-	if f.attachTo(&d, &notes); len(d.Result()) != maxResultBytes || !strings.Contains(notes.String(), "cut") {
+	if f.attachTo(&d, &notes); len(d.Result()) != maxResultBytes || !strings.Contains(notes.String(), "truncated") {
 		t.Errorf("%d bytes, %q", len(d.Result()), notes.String())
 	}
 }

@@ -81,7 +81,7 @@ func TestWhichNodesMayLeave(t *testing.T) {
 	delete(reports, identity.NodeID{2})
 	equal(t, "a learner", removalBlocker(v, reports, identity.NodeID{4}), "")
 	v.Nodes = v.Nodes[:2]
-	for other, want := range map[meta.NodeState]string{meta.NodeJoining: "", meta.NodeActive: "", meta.NodeDraining: "all others drain", meta.NodeRemoved: "is the only node"} {
+	for other, want := range map[meta.NodeState]string{meta.NodeJoining: "", meta.NodeActive: "", meta.NodeDraining: "all other nodes are draining", meta.NodeRemoved: "is the only node"} {
 		v.Nodes[1].State = other
 		for _, to := range []meta.NodeState{meta.NodeDraining, meta.NodeRemoved} {
 			why, _, _ := strings.Cut(lastNodeReason(v, identity.NodeID{1}, to), ":")
