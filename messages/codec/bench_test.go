@@ -48,7 +48,7 @@ func BenchmarkUnmarshalFrame(b *testing.B) {
 // BenchmarkPublishStream sends frames of 64 KiB one after the other over a
 // connection in memory; both sides' work counts.
 func BenchmarkPublishStream(b *testing.B) {
-	n := &node{pool: codec.NewPool()}
+	n := &echoServer{pool: codec.NewPool()}
 	conn := start(b, n.pool, n)
 	stream, err := conn.NewStream(b.Context(), &waystationv1.Waystation_ServiceDesc.Streams[0], waystationv1.Waystation_PublishStream_FullMethodName)
 	if err != nil {

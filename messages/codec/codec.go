@@ -34,16 +34,16 @@ var _ encoding.CodecV2 = (*Codec)(nil)
 
 // Codec implements encoding.CodecV2. It is safe for concurrent use.
 type Codec struct {
-	pool     *Pool
-	limits   wire.Limits
-	remember bool // keep a decoding failure in the message, for DecodeError
+	pool        *Pool
+	limits      wire.Limits
+	deferErrors bool // keep a decoding failure in the message, for DecodeError
 }
 
 // NewServer returns a codec whose failures to decode stay in the message until
 // DecodeError is asked. Frames over the limits fail so, too. Buffers come from
 // pool, which several codecs may share.
 func NewServer(pool *Pool, limits wire.Limits) *Codec {
-	return &Codec{pool: pool, limits: limits, remember: true}
+	return &Codec{pool: pool, limits: limits, deferErrors: true}
 }
 
 // NewClient returns a codec that fails at once, as gRPC's own does.
@@ -103,9 +103,9 @@ func (c *Codec) Unmarshal(data mem.BufferSlice, v any) error {
 func (c *Codec) unmarshalProto(data mem.BufferSlice, m proto.Message) error {
 	buf := data.MaterializeToBuffer(c.pool)
 	defer buf.Free()
-	if c.remember {
+	if c.deferErrors {
 		if fault := tooManyElements(m, buf.ReadOnlyData()); fault != nil {
-			remember(m, fault)
+			storeDecodeError(m, fault)
 			return nil
 		}
 	}
@@ -113,8 +113,8 @@ func (c *Codec) unmarshalProto(data mem.BufferSlice, m proto.Message) error {
 	switch {
 	case err == nil:
 		return nil
-	case c.remember:
-		remember(m, locate(m, buf.ReadOnlyData()))
+	case c.deferErrors:
+		storeDecodeError(m, locateError(m, buf.ReadOnlyData()))
 		return nil
 	}
 	return fmt.Errorf("unmarshal %T: %w", m, err)

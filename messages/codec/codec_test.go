@@ -33,15 +33,15 @@ func checked() []grpc.ServerOption {
 	}
 }
 
-// node answers as the real one does, from the bytes of the frame alone.
-type node struct {
+// echoServer answers as the real one does, from the bytes of the frame alone.
+type echoServer struct {
 	waystationv1.UnimplementedWaystationServer
 	pool    *codec.Pool
 	calls   atomic.Int64
 	release atomic.Int64
 }
 
-func (n *node) PublishStream(stream grpc.BidiStreamingServer[waystationv1.PublishStreamRequest, waystationv1.PublishStreamResponse]) error {
+func (n *echoServer) PublishStream(stream grpc.BidiStreamingServer[waystationv1.PublishStreamRequest, waystationv1.PublishStreamResponse]) error {
 	var index uint64
 	for {
 		frame := new(codec.PublishFrame)
@@ -65,19 +65,19 @@ func (n *node) PublishStream(stream grpc.BidiStreamingServer[waystationv1.Publis
 	}
 }
 
-func (n *node) Publish(_ context.Context, r *waystationv1.PublishRequest) (*waystationv1.PublishResponse, error) {
+func (n *echoServer) Publish(_ context.Context, r *waystationv1.PublishRequest) (*waystationv1.PublishResponse, error) {
 	n.calls.Add(1)
 	return &waystationv1.PublishResponse{Receipt: &waystationv1.Receipt{
 		RepoId: r.GetPacket().GetRepoId(), PacketId: r.GetPacket().GetPacketId(), Sequence: uint64(len(r.GetPacket().GetContent())),
 	}}, nil
 }
 
-func (n *node) Settle(_ context.Context, _ *waystationv1.SettleRequest) (*waystationv1.SettleResponse, error) {
+func (n *echoServer) Settle(_ context.Context, _ *waystationv1.SettleRequest) (*waystationv1.SettleResponse, error) {
 	n.calls.Add(1)
 	return &waystationv1.SettleResponse{}, nil
 }
 
-func (n *node) Work(stream grpc.BidiStreamingServer[waystationv1.WorkRequest, waystationv1.WorkResponse]) error {
+func (n *echoServer) Work(stream grpc.BidiStreamingServer[waystationv1.WorkRequest, waystationv1.WorkResponse]) error {
 	for {
 		if _, err := stream.Recv(); err != nil {
 			if errors.Is(err, io.EOF) {
@@ -101,7 +101,7 @@ func packet(size int) *waystationv1.CodePacket {
 // connection and a poisoned pool: what is read after Free, or written into a
 // buffer that is not free, would change a CRC.
 func TestPublishFrameInPlace(t *testing.T) {
-	n := &node{pool: codec.NewPoisonedPool()}
+	n := &echoServer{pool: codec.NewPoisonedPool()}
 	conn := start(t, n.pool, n, checked()...)
 	stream, err := waystationv1.NewWaystationClient(conn).PublishStream(t.Context())
 	if err != nil {
@@ -183,7 +183,7 @@ func TestFreeGivesTheBufferBack(t *testing.T) {
 }
 
 func TestRawPassesThrough(t *testing.T) {
-	n := &node{pool: codec.NewPool()}
+	n := &echoServer{pool: codec.NewPool()}
 	conn := start(t, n.pool, n, checked()...)
 	stream, err := conn.NewStream(t.Context(), &waystationv1.Waystation_ServiceDesc.Streams[0], waystationv1.Waystation_PublishStream_FullMethodName)
 	if err != nil {
@@ -229,7 +229,7 @@ func await(t *testing.T, what string, condition func() bool) {
 }
 
 func TestProtoMessagesAsEver(t *testing.T) {
-	n := &node{pool: codec.NewPoisonedPool()}
+	n := &echoServer{pool: codec.NewPoisonedPool()}
 	conn := start(t, n.pool, n, checked()...)
 	for _, size := range []int{0, 10, 1000, 100_000, 5 << 20} {
 		got, err := waystationv1.NewWaystationClient(conn).Publish(t.Context(), &waystationv1.PublishRequest{Packet: packet(size)})
@@ -262,7 +262,7 @@ func TestUndecodableRequests(t *testing.T) {
 		{"broken position", waystationv1.Waystation_Publish_FullMethodName, field(1, field(5, "\x10")), "position: is not a valid protobuf message"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			n := &node{pool: codec.NewPool()}
+			n := &echoServer{pool: codec.NewPool()}
 			conn := start(t, n.pool, n, checked()...)
 			err := conn.Invoke(t.Context(), tc.method, &codec.Raw{Bytes: []byte(tc.request)}, &codec.Raw{})
 			checkStatus(t, err, tc.want)
@@ -302,7 +302,7 @@ func TestUndecodableStreamMessages(t *testing.T) {
 		{"frame, too many", 0, waystationv1.Waystation_PublishStream_FullMethodName, string(tooMany), "packets: has more than 1024 packets, the most in one frame: split it"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			n := &node{pool: codec.NewPool()}
+			n := &echoServer{pool: codec.NewPool()}
 			conn := start(t, n.pool, n, checked()...)
 			stream, err := conn.NewStream(t.Context(), &waystationv1.Waystation_ServiceDesc.Streams[tc.stream], tc.method)
 			if err != nil {

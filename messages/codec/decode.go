@@ -14,10 +14,10 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// reasonField is the unknown field that carries the reason in a message that did
+// decodeErrorField is the unknown field that carries the reason in a message that did
 // not decode: the last number there is, which no message of ours uses. Who sends
 // it himself gets back the error that he wrote, and nothing else.
-const reasonField = protowire.MaxValidNumber
+const decodeErrorField = protowire.MaxValidNumber
 
 // DecodeError returns why msg did not decode, a *wire.FieldError, or nil. It does
 // not know of messages over grpc.MaxRecvMsgSize: these grpc answers itself, with
@@ -26,12 +26,12 @@ const reasonField = protowire.MaxValidNumber
 func DecodeError(msg any) error {
 	switch m := msg.(type) {
 	case *PublishFrame:
-		if m.reason != nil {
-			return m.reason
+		if m.decodeErr != nil {
+			return m.decodeErr
 		}
 	case proto.Message:
 		if unknown := m.ProtoReflect().GetUnknown(); len(unknown) > 0 {
-			return recall(unknown)
+			return loadDecodeError(unknown)
 		}
 	}
 	return nil
@@ -71,16 +71,16 @@ func (s *checkedStream) RecvMsg(m any) error {
 	return nil
 }
 
-func remember(m proto.Message, reason *wire.FieldError) {
+func storeDecodeError(m proto.Message, reason *wire.FieldError) {
 	proto.Reset(m)
-	unknown := protowire.AppendTag(nil, reasonField, protowire.BytesType)
+	unknown := protowire.AppendTag(nil, decodeErrorField, protowire.BytesType)
 	unknown = protowire.AppendString(unknown, reason.Field+"\x00"+reason.Message)
 	m.ProtoReflect().SetUnknown(unknown)
 }
 
-func recall(unknown []byte) error {
+func loadDecodeError(unknown []byte) error {
 	number, kind, n := protowire.ConsumeTag(unknown)
-	if n < 0 || number != reasonField || kind != protowire.BytesType {
+	if n < 0 || number != decodeErrorField || kind != protowire.BytesType {
 		return nil
 	}
 	reason, m := protowire.ConsumeString(unknown[n:])
@@ -94,11 +94,11 @@ func recall(unknown []byte) error {
 	return &wire.FieldError{Field: strings.ToValidUTF8(field, "\uFFFD"), Message: strings.ToValidUTF8(message, "\uFFFD")}
 }
 
-// locate finds out, on the way of failure only, what protobuf's error says in
+// locateError finds out, on the way of failure only, what protobuf's error says in
 // prose: the path of the first string that is not UTF-8, or of the innermost
 // message that is broken.
-func locate(m proto.Message, data []byte) *wire.FieldError {
-	found := locateIn(m.ProtoReflect().Descriptor(), data, "")
+func locateError(m proto.Message, data []byte) *wire.FieldError {
+	found := locateErrorInMessage(m.ProtoReflect().Descriptor(), data, "")
 	if found == nil {
 		return notProtobuf("")
 	}
@@ -114,7 +114,7 @@ func notProtobuf(path string) *wire.FieldError {
 	return &wire.FieldError{Field: path, Message: "is not a valid protobuf message"}
 }
 
-func locateIn(md protoreflect.MessageDescriptor, data []byte, path string) *wire.FieldError {
+func locateErrorInMessage(md protoreflect.MessageDescriptor, data []byte, path string) *wire.FieldError {
 	seen := map[protoreflect.FieldNumber]int{}
 	for len(data) > 0 {
 		number, kind, n := protowire.ConsumeTag(data)
@@ -132,7 +132,7 @@ func locateIn(md protoreflect.MessageDescriptor, data []byte, path string) *wire
 			continue
 		}
 		value, _ = protowire.ConsumeBytes(value)
-		if found := locateField(fd, value, join(path, fd, seen[number])); found != nil {
+		if found := locateErrorInField(fd, value, fieldPath(path, fd, seen[number])); found != nil {
 			return found
 		}
 		seen[number]++
@@ -140,22 +140,22 @@ func locateIn(md protoreflect.MessageDescriptor, data []byte, path string) *wire
 	return nil
 }
 
-func locateField(fd protoreflect.FieldDescriptor, value []byte, path string) *wire.FieldError {
+func locateErrorInField(fd protoreflect.FieldDescriptor, value []byte, path string) *wire.FieldError {
 	switch {
 	case fd.Kind() == protoreflect.StringKind && !utf8.Valid(value):
 		return &wire.FieldError{Field: path, Message: "is not valid UTF-8"}
 	case fd.IsMap():
 		// The pair has no field of its own that a caller would know.
-		if found := locateIn(fd.Message(), value, path); found != nil {
+		if found := locateErrorInMessage(fd.Message(), value, path); found != nil {
 			return &wire.FieldError{Field: path, Message: found.Message}
 		}
 	case fd.Kind() == protoreflect.MessageKind:
-		return locateIn(fd.Message(), value, path)
+		return locateErrorInMessage(fd.Message(), value, path)
 	}
 	return nil
 }
 
-func join(path string, fd protoreflect.FieldDescriptor, index int) string {
+func fieldPath(path string, fd protoreflect.FieldDescriptor, index int) string {
 	name := string(fd.Name())
 	if fd.IsList() {
 		name = fmt.Sprintf("%s[%d]", name, index)

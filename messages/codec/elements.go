@@ -10,20 +10,20 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// mostElements bounds the elements of all lists and maps in one request of the public interface. An element takes two
+// maxElements bounds the elements of all lists and maps in one request of the public interface. An element takes two
 // bytes on the wire and over a hundred in memory, and the calls look at their own limits only once all are decoded.
-const mostElements = 1 << 16
+const maxElements = 1 << 16
 
-// public is the package of the messages that anybody may send.
-const public = "waystation.v1"
+// publicPackage is the package of the messages that anybody may send.
+const publicPackage = "waystation.v1"
 
 // tooManyElements names the list or the map with which a request has more than mostElements, before it is decoded.
 func tooManyElements(m proto.Message, data []byte) *wire.FieldError {
 	md := m.ProtoReflect().Descriptor()
-	if len(data) <= 2*mostElements || md.ParentFile().Package() != public {
+	if len(data) <= 2*maxElements || md.ParentFile().Package() != publicPackage {
 		return nil
 	}
-	left := mostElements
+	left := maxElements
 	return countElements(md, data, "", &left)
 }
 
@@ -50,7 +50,7 @@ func countElements(md protoreflect.MessageDescriptor, data []byte, path string, 
 		}
 		if fd.Cardinality() == protoreflect.Repeated {
 			if *left--; *left < 0 {
-				return &wire.FieldError{Field: field, Message: fmt.Sprintf("has too many elements: a request has %d at most; split it", mostElements)}
+				return &wire.FieldError{Field: field, Message: fmt.Sprintf("has too many elements: a request has %d at most; split it", maxElements)}
 			}
 		}
 		if fd.Kind() == protoreflect.MessageKind && kind == protowire.BytesType {

@@ -19,12 +19,12 @@ type PublishFrame struct {
 	// Packets alias the frame's buffer: nothing of them may be used after Free.
 	Packets []wire.Packet
 
-	reason *wire.FieldError
-	held   atomic.Pointer[held]
+	decodeErr *wire.FieldError
+	buffers   atomic.Pointer[frameBuffers]
 }
 
-// held is what goes back to the pool.
-type held struct {
+// frameBuffers is what goes back to the pool.
+type frameBuffers struct {
 	pool    *Pool
 	buf     *[]byte
 	packets *[]wire.Packet
@@ -34,7 +34,7 @@ type held struct {
 // budget should be charged with. The views count too, for many packets of a few
 // bytes are mostly views. After Free it is 0.
 func (f *PublishFrame) Bytes() int {
-	h := f.held.Load()
+	h := f.buffers.Load()
 	if h == nil {
 		return 0
 	}
@@ -44,7 +44,7 @@ func (f *PublishFrame) Bytes() int {
 // Free gives the buffer back. It may be called from any goroutine, and more than
 // once; the packets must not be used from the first call on.
 func (f *PublishFrame) Free() {
-	h := f.held.Swap(nil)
+	h := f.buffers.Swap(nil)
 	if h == nil {
 		return
 	}
@@ -57,20 +57,20 @@ func (f *PublishFrame) Free() {
 // piece that lies in one buffer shares it with its neighbours on the connection:
 // keeping that would pin up to 16 KiB for a packet of a few bytes.
 func (c *Codec) unmarshalFrame(data mem.BufferSlice, f *PublishFrame) error {
-	if f.held.Load() != nil {
+	if f.buffers.Load() != nil {
 		return errFrameInUse
 	}
-	h := &held{pool: c.pool, buf: c.pool.Get(data.Len()), packets: c.pool.getPackets()}
+	h := &frameBuffers{pool: c.pool, buf: c.pool.Get(data.Len()), packets: c.pool.getPackets()}
 	data.CopyTo(*h.buf)
 	packets, err := c.limits.WalkFrame(*h.buf, (*h.packets)[:0])
 	*h.packets = packets
-	f.held.Store(h)
-	f.Packets, f.reason = packets, nil
+	f.buffers.Store(h)
+	f.Packets, f.decodeErr = packets, nil
 	if err == nil {
 		return nil
 	}
 	f.Free()
-	if !c.remember || !errors.As(err, &f.reason) {
+	if !c.deferErrors || !errors.As(err, &f.decodeErr) {
 		return err
 	}
 	return nil

@@ -33,14 +33,14 @@ func (r *Raw) buffers() mem.BufferSlice {
 		}
 		return out
 	}
-	lease := &lease{release: r.Release}
-	lease.open.Store(1) // until all are counted
+	lease := &releaseCounter{release: r.Release}
+	lease.references.Store(1) // until all are counted
 	out := make(mem.BufferSlice, 0, 1+len(r.Parts))
 	out = append(out, lease.buffer(r.Bytes))
 	for _, part := range r.Parts {
 		out = append(out, lease.buffer(part))
 	}
-	lease.done()
+	lease.unref()
 	return out
 }
 
@@ -54,32 +54,32 @@ func (r *Raw) fill(data mem.BufferSlice) {
 	r.Parts = nil
 }
 
-// lease counts the buffers of one Raw that gRPC still holds, as their pool.
-type lease struct {
-	open    atomic.Int64
-	release func()
+// releaseCounter counts the buffers of one Raw that gRPC still holds, as their pool.
+type releaseCounter struct {
+	references atomic.Int64
+	release    func()
 }
 
 // buffer copies what mem.NewBuffer would not count because it is small.
-func (l *lease) buffer(b []byte) mem.Buffer {
+func (l *releaseCounter) buffer(b []byte) mem.Buffer {
 	if mem.IsBelowBufferPoolingThreshold(cap(b)) {
 		return mem.SliceBuffer(append([]byte(nil), b...))
 	}
-	l.open.Add(1)
+	l.references.Add(1)
 	return mem.NewBuffer(&b, l)
 }
 
-func (l *lease) done() {
-	if l.open.Add(-1) == 0 {
+func (l *releaseCounter) unref() {
+	if l.references.Add(-1) == 0 {
 		l.release()
 	}
 }
 
 // Get is never called: nothing is taken from a lease.
-func (l *lease) Get(length int) *[]byte {
+func (l *releaseCounter) Get(length int) *[]byte {
 	b := make([]byte, length)
 	return &b
 }
 
 // Put is called by the buffer once its last reference is gone.
-func (l *lease) Put(*[]byte) { l.done() }
+func (l *releaseCounter) Put(*[]byte) { l.unref() }

@@ -19,7 +19,7 @@ func TestChecksContinueAfterAnUnknownField(t *testing.T) {
 		}
 	}
 	for data, want := range map[string]string{unknown + "\x08\x01\x0a\x00\x0a\x03\x0a\x01\xff": "packets[1].repo_id", unknown: "request"} {
-		if got := locate(m, []byte(data)).Field; got != want {
+		if got := locateError(m, []byte(data)).Field; got != want {
 			t.Errorf("%q: fault in %s, want %s", data, got, want)
 		}
 	}

@@ -27,27 +27,27 @@ func Ordinary[T string | []byte](name T) bool {
 	plain := name[0] != ' ' && name[n-1] != ' '
 	i := 0
 	for ; i+8 <= n; i += 8 {
-		plain = plain && visible(uint64(name[i])|uint64(name[i+1])<<8|uint64(name[i+2])<<16|uint64(name[i+3])<<24|
+		plain = plain && allPrintableASCII(uint64(name[i])|uint64(name[i+1])<<8|uint64(name[i+2])<<16|uint64(name[i+3])<<24|
 			uint64(name[i+4])<<32|uint64(name[i+5])<<40|uint64(name[i+6])<<48|uint64(name[i+7])<<56)
 	}
 	for ; i < n; i++ {
 		plain = plain && name[i]-' ' < 0x7f-' '
 	}
-	return plain || ordinary(string(name))
+	return plain || ordinaryUnicode(string(name))
 }
 
-// visible says whether eight bytes are all of 0x20 to 0x7e.
-func visible(x uint64) bool {
+// allPrintableASCII says whether eight bytes are all of 0x20 to 0x7e.
+func allPrintableASCII(x uint64) bool {
 	const ones, highs = 0x0101010101010101, 0x8080808080808080
 	last := x ^ 0x7f*ones // has a zero byte where x has 0x7f
 	return (x|(x-' '*ones)|(last-ones)&^last)&highs == 0
 }
 
-func ordinary(name string) bool {
+func ordinaryUnicode(name string) bool {
 	if !utf8.ValidString(name) {
 		return true
 	}
-	return norm.NFC.IsNormalString(name) && fault(name) == ""
+	return norm.NFC.IsNormalString(name) && describeFault(name) == ""
 }
 
 // Canonical returns the name that a new repository gets when a sender calls it so: the same text in composed form.
@@ -57,7 +57,7 @@ func Canonical(name string) (string, error) {
 		return name, nil
 	}
 	name = norm.NFC.String(name)
-	what := fault(name)
+	what := describeFault(name)
 	if what == "" {
 		return name, nil
 	}
@@ -68,9 +68,9 @@ func Canonical(name string) (string, error) {
 	return "", fmt.Errorf("%q %s, which a new repository's name may not: %s", name, what, remedy)
 }
 
-// fault is what is wrong with a composed name, or "".
-func fault(name string) string {
-	if i := strings.IndexFunc(name, control); i >= 0 {
+// describeFault is what is wrong with a composed name, or "".
+func describeFault(name string) string {
+	if i := strings.IndexFunc(name, isControl); i >= 0 {
 		r, _ := utf8.DecodeRuneInString(name[i:])
 		return fmt.Sprintf("has the control character %U", r)
 	}
@@ -79,9 +79,9 @@ func fault(name string) string {
 	switch {
 	case name == "":
 		return ""
-	case invisible(first):
+	case isInvisible(first):
 		return "begins with a blank or an invisible character"
-	case invisible(last):
+	case isInvisible(last):
 		return "ends with a blank or an invisible character"
 	}
 	return ""
@@ -91,16 +91,16 @@ func fault(name string) string {
 // may have stood for a blank.
 func Nearest(name string) string {
 	name = strings.Map(func(r rune) rune {
-		if control(r) {
+		if isControl(r) {
 			return ' '
 		}
 		return r
 	}, name)
-	return norm.NFC.String(strings.TrimFunc(name, invisible))
+	return norm.NFC.String(strings.TrimFunc(name, isInvisible))
 }
 
-// control includes the separators of lines and paragraphs.
-func control(r rune) bool { return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' }
+// isControl includes the separators of lines and paragraphs.
+func isControl(r rune) bool { return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' }
 
-// invisible characters are blanks, control characters and those that only format: a byte order mark, a zero-width space.
-func invisible(r rune) bool { return unicode.IsSpace(r) || control(r) || unicode.Is(unicode.Cf, r) }
+// isInvisible characters are blanks, control characters and those that only format: a byte order mark, a zero-width space.
+func isInvisible(r rune) bool { return unicode.IsSpace(r) || isControl(r) || unicode.Is(unicode.Cf, r) }

@@ -64,7 +64,7 @@ func TestEachByte(t *testing.T) {
 			for c := range 0x80 {
 				name := []byte(strings.Repeat("~", length))
 				name[at] = byte(c)
-				if want := fault(string(name)) == ""; Ordinary(name) != want {
+				if want := describeFault(string(name)) == ""; Ordinary(name) != want {
 					t.Fatalf("%q: ordinary is %v", name, !want)
 				}
 			}

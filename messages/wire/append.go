@@ -67,8 +67,8 @@ func appendFixed32(b []byte, key byte, v uint32) []byte {
 const sizeFixed32 = 1 + 4
 
 // appendTime appends a Timestamp or Duration; nanos must be within ±999,999,999.
-func appendTime(b []byte, key byte, t seconds) []byte {
-	if t == (seconds{}) {
+func appendTime(b []byte, key byte, t protoTime) []byte {
+	if t == (protoTime{}) {
 		return b
 	}
 	b = appendLen(b, key, t.size())
@@ -76,23 +76,23 @@ func appendTime(b []byte, key byte, t seconds) []byte {
 	return appendUint(b, 2<<3|byte(varint), uint64(int64(t.nanos)))
 }
 
-func (t seconds) size() int {
+func (t protoTime) size() int {
 	return sizeUint(uint64(t.seconds)) + sizeUint(uint64(int64(t.nanos)))
 }
 
-func sizeTime(t seconds) int {
-	if t == (seconds{}) {
+func sizeTime(t protoTime) int {
+	if t == (protoTime{}) {
 		return 0
 	}
 	return sizeLen(t.size())
 }
 
-// timestamp splits milliseconds since the epoch as a Timestamp wants them: nanos
+// protoTimestamp splits milliseconds since the epoch as a Timestamp wants them: nanos
 // count forward, before 1970 too.
-func timestamp(ms int64) seconds {
+func protoTimestamp(ms int64) protoTime {
 	s, rest := ms/1000, ms%1000
 	if rest < 0 {
 		s, rest = s-1, rest+1000
 	}
-	return seconds{seconds: s, nanos: int32(rest) * 1e6}
+	return protoTime{seconds: s, nanos: int32(rest) * 1e6}
 }

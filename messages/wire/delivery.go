@@ -47,7 +47,7 @@ func AppendDelivery(b []byte, d *DeliveryView) []byte {
 // AppendDeliveryHead is AppendDelivery without the packet's bytes, which must
 // follow as they are: for a transport that takes them from where they lie.
 func AppendDeliveryHead(b []byte, d *DeliveryView) []byte {
-	expires, accepted := timestamp(d.LeaseExpiresMs), timestamp(d.AcceptedMs)
+	expires, accepted := protoTimestamp(d.LeaseExpiresMs), protoTimestamp(d.AcceptedMs)
 	size := sizeUint(d.Sequence) + sizeUint(uint64(d.Attempt)) + sizeUint(d.LeaseToken) +
 		sizeUint(uint64(d.LeaseMs)) + sizeTime(expires) + sizeBool(d.Redelivered) + sizeTime(accepted) + sizeUint(d.RedriveOf) + sizeBool(d.Suspect) +
 		sizeUint(d.FirstSequence) + sizeLen(sizeEmbedded(d.Packet, d.AddCRC))
@@ -74,7 +74,7 @@ func AppendStoredPacket(b []byte, s *StoredView) []byte {
 // AppendStoredPacketHead is AppendStoredPacket without the packet's bytes, which
 // must follow as they are.
 func AppendStoredPacketHead(b []byte, s *StoredView) []byte {
-	accepted := timestamp(s.AcceptedMs)
+	accepted := protoTimestamp(s.AcceptedMs)
 	size := sizeUint(s.Sequence) + sizeTime(accepted) + sizeLen(sizeEmbedded(s.Packet, s.AddCRC))
 	b = appendLen(b, 1<<3|byte(bytes), size)
 	b = appendUint(b, 2<<3|byte(varint), s.Sequence)

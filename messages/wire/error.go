@@ -17,21 +17,21 @@ type FieldError struct {
 // Error returns "field: message".
 func (e *FieldError) Error() string { return e.Field + ": " + e.Message }
 
-func refuse(field, format string, args ...any) *FieldError {
+func fieldErrorf(field, format string, args ...any) *FieldError {
 	return &FieldError{Field: field, Message: fmt.Sprintf(format, args...)}
 }
 
 func notUTF8(field string) *FieldError {
-	return refuse(field, "is not valid UTF-8")
+	return fieldErrorf(field, "is not valid UTF-8")
 }
 
-func broken(field string) *FieldError {
-	return refuse(field, "is not a valid protobuf message")
+func notProtobuf(field string) *FieldError {
+	return fieldErrorf(field, "is not a valid protobuf message")
 }
 
-// text makes s fit for a protobuf string: one bad byte in an error's message
+// validUTF8 makes s fit for a protobuf string: one bad byte in an error's message
 // would cost the reader the whole response.
-func text(s string) string {
+func validUTF8(s string) string {
 	if utf8.ValidString(s) {
 		return s
 	}

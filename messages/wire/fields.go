@@ -47,8 +47,8 @@ func AppendPacket(b []byte, f *PacketFields) []byte {
 	b = appendUint(b, 6<<3|byte(varint), uint64(f.Priority))
 	b = appendUint(b, 7<<3|byte(varint), uint64(f.Encoding))
 	b = appendBytes(b, 8<<3|byte(bytes), f.Kind)
-	b = appendTime(b, 9<<3|byte(bytes), duration(f.TimeToLive))
-	b = appendTime(b, 10<<3|byte(bytes), duration(f.DeliverAfter))
+	b = appendTime(b, 9<<3|byte(bytes), protoDuration(f.TimeToLive))
+	b = appendTime(b, 10<<3|byte(bytes), protoDuration(f.DeliverAfter))
 	b = appendTime(b, 11<<3|byte(bytes), f.created())
 	b = appendBytes(b, 12<<3|byte(bytes), f.Traceparent)
 	if f.HasCRC {
@@ -61,7 +61,7 @@ func AppendPacket(b []byte, f *PacketFields) []byte {
 func SizePacket(f *PacketFields) int {
 	size := sizeBytes(len(f.RepoID)) + sizeBytes(len(f.Content)) + sizeBytes(len(f.PacketID)) +
 		sizeUint(uint64(f.Priority)) + sizeUint(uint64(f.Encoding)) + sizeBytes(len(f.Kind)) +
-		sizeTime(duration(f.TimeToLive)) + sizeTime(duration(f.DeliverAfter)) + sizeTime(f.created()) +
+		sizeTime(protoDuration(f.TimeToLive)) + sizeTime(protoDuration(f.DeliverAfter)) + sizeTime(f.created()) +
 		sizeBytes(len(f.Traceparent))
 	for k, v := range f.Metadata {
 		size += sizeLen(sizePair(k, v))
@@ -85,11 +85,11 @@ func (f *PacketFields) sizePosition() int {
 	return sizeBytes(len(f.Producer)) + sizeUint(f.Epoch) + sizeUint(f.Sequence)
 }
 
-func (f *PacketFields) created() seconds {
+func (f *PacketFields) created() protoTime {
 	if f.CreatedAt.IsZero() {
-		return seconds{}
+		return protoTime{}
 	}
-	return seconds{seconds: f.CreatedAt.Unix(), nanos: int32(f.CreatedAt.Nanosecond())}
+	return protoTime{seconds: f.CreatedAt.Unix(), nanos: int32(f.CreatedAt.Nanosecond())}
 }
 
 func (f *PacketFields) appendMetadata(b []byte) []byte {
@@ -107,6 +107,6 @@ func (f *PacketFields) appendMetadata(b []byte) []byte {
 
 func sizePair(k, v string) int { return sizeBytes(len(k)) + sizeBytes(len(v)) }
 
-func duration(d time.Duration) seconds {
-	return seconds{seconds: int64(d / time.Second), nanos: int32(d % time.Second)}
+func protoDuration(d time.Duration) protoTime {
+	return protoTime{seconds: int64(d / time.Second), nanos: int32(d % time.Second)}
 }

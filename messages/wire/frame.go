@@ -21,17 +21,17 @@ func (l *Limits) WalkFrame(frame []byte, packets []Packet) ([]Packet, error) {
 			continue
 		}
 		if len(packets)-first >= l.FramePackets {
-			return packets[:first], refuse("packets", "has more than %d packets, the most in one frame: split it", l.FramePackets)
+			return packets[:first], fieldErrorf("packets", "has more than %d packets, the most in one frame: split it", l.FramePackets)
 		}
 		packets = grow(packets)
 		// A packet keeps why it does not parse.
 		_ = packets[len(packets)-1].parse(s.bytes)
 	}
 	switch {
-	case s.bad:
-		return packets[:first], broken("packets")
+	case s.malformed:
+		return packets[:first], notProtobuf("packets")
 	case len(packets)-first > 1 && len(frame) > l.FrameBytes:
-		return packets[:first], refuse("packets", "has %d bytes, at most %d are allowed in a frame of more than one packet: split it",
+		return packets[:first], fieldErrorf("packets", "has %d bytes, at most %d are allowed in a frame of more than one packet: split it",
 			len(frame), l.FrameBytes)
 	}
 	return packets, nil

@@ -2,17 +2,17 @@ package wire
 
 import "math"
 
-// malformed stands for a Duration or Timestamp that is none: nanoseconds out of
+// malformedTime stands for a Duration or Timestamp that is none: nanoseconds out of
 // range or against the sign of the seconds. Being negative, it is never accepted.
-const malformed = math.MinInt64
+const malformedTime = math.MinInt64
 
-// seconds is a google.protobuf.Duration or Timestamp while it is being merged.
-type seconds struct {
+// protoTime is a google.protobuf.Duration or Timestamp while it is being merged.
+type protoTime struct {
 	seconds int64
 	nanos   int32
 }
 
-func (t *seconds) merge(message []byte) (ok bool) {
+func (t *protoTime) merge(message []byte) (ok bool) {
 	s := scan(message)
 	for s.next() {
 		switch s.key {
@@ -22,15 +22,15 @@ func (t *seconds) merge(message []byte) (ok bool) {
 			t.nanos = int32(s.value)
 		}
 	}
-	return !s.bad
+	return !s.malformed
 }
 
 // durationMs rounds away from zero: half a millisecond to live is not "no time
 // to live", and a nanosecond below zero is below zero.
-func (t seconds) durationMs() int64 {
+func (t protoTime) durationMs() int64 {
 	const second = int32(1e9)
 	if t.nanos <= -second || t.nanos >= second || t.seconds > 0 && t.nanos < 0 || t.seconds < 0 && t.nanos > 0 {
-		return malformed
+		return malformedTime
 	}
 	ms := int64(t.nanos) / 1e6
 	switch rest := t.nanos % 1e6; {
@@ -43,9 +43,9 @@ func (t seconds) durationMs() int64 {
 }
 
 // timestampMs rounds towards the past, as clocks are read.
-func (t seconds) timestampMs() int64 {
+func (t protoTime) timestampMs() int64 {
 	if t.nanos < 0 || t.nanos >= 1e9 {
-		return malformed
+		return malformedTime
 	}
 	return addSeconds(t.seconds, int64(t.nanos)/1e6)
 }

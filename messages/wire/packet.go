@@ -33,9 +33,9 @@ type Packet struct {
 	Bad *FieldError
 }
 
-// moments gathers the nested times of a packet until all of it has been seen.
-type moments struct {
-	ttl, deliverAfter, created seconds
+// packetTimes gathers the nested times of a packet until all of it has been seen.
+type packetTimes struct {
+	ttl, deliverAfter, created protoTime
 }
 
 // Parse reads raw, a CodePacket, into p and keeps it. The error is a *FieldError:
@@ -49,7 +49,7 @@ func (p *Packet) Parse(raw []byte) error {
 
 func (p *Packet) parse(raw []byte) *FieldError {
 	*p = Packet{Raw: raw}
-	var m moments
+	var m packetTimes
 	s := scan(raw)
 	for s.next() {
 		var err *FieldError
@@ -70,8 +70,8 @@ func (p *Packet) parse(raw []byte) *FieldError {
 			return err
 		}
 	}
-	if s.bad {
-		p.Bad = broken("packet")
+	if s.malformed {
+		p.Bad = notProtobuf("packet")
 		return p.Bad
 	}
 	p.TTLMs = m.ttl.durationMs()
@@ -80,35 +80,35 @@ func (p *Packet) parse(raw []byte) *FieldError {
 	return nil
 }
 
-func (p *Packet) parseBytes(number uint64, v []byte, m *moments) *FieldError {
+func (p *Packet) parseBytes(number uint64, v []byte, m *packetTimes) *FieldError {
 	switch number {
 	case 1:
-		return str(&p.Repo, v, "repo_id")
+		return setString(&p.Repo, v, "repo_id")
 	case 2:
 		p.Content = v
 	case 3:
 		return p.countMetadata(v)
 	case 4:
-		return str(&p.ID, v, "packet_id")
+		return setString(&p.ID, v, "packet_id")
 	case 5:
 		return p.parsePosition(v)
 	case 8:
-		return str(&p.Kind, v, "kind")
+		return setString(&p.Kind, v, "kind")
 	case 9:
-		return nested(m.ttl.merge(v), "time_to_live")
+		return checkNested(m.ttl.merge(v), "time_to_live")
 	case 10:
-		return nested(m.deliverAfter.merge(v), "deliver_after")
+		return checkNested(m.deliverAfter.merge(v), "deliver_after")
 	case 11:
-		return nested(m.created.merge(v), "created_at")
+		return checkNested(m.created.merge(v), "created_at")
 	case 12:
-		return str(&p.Traceparent, v, "traceparent")
+		return setString(&p.Traceparent, v, "traceparent")
 	case 14:
-		return str(&p.SentAs, v, "sent_as")
+		return setString(&p.SentAs, v, "sent_as")
 	}
 	return nil
 }
 
-func str(dst *[]byte, v []byte, field string) *FieldError {
+func setString(dst *[]byte, v []byte, field string) *FieldError {
 	if !utf8.Valid(v) {
 		return notUTF8(field)
 	}
@@ -116,9 +116,9 @@ func str(dst *[]byte, v []byte, field string) *FieldError {
 	return nil
 }
 
-func nested(ok bool, field string) *FieldError {
+func checkNested(ok bool, field string) *FieldError {
 	if !ok {
-		return broken(field)
+		return notProtobuf(field)
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func (p *Packet) parsePosition(message []byte) *FieldError {
 	for s.next() {
 		switch s.key {
 		case 1<<3 | bytes:
-			if err := str(&p.Producer, s.bytes, "position.producer"); err != nil {
+			if err := setString(&p.Producer, s.bytes, "position.producer"); err != nil {
 				return err
 			}
 		case 2<<3 | varint:
@@ -138,7 +138,7 @@ func (p *Packet) parsePosition(message []byte) *FieldError {
 			p.Sequence = s.value
 		}
 	}
-	return nested(!s.bad, "position")
+	return checkNested(!s.malformed, "position")
 }
 
 func (p *Packet) countMetadata(entry []byte) *FieldError {
@@ -156,13 +156,13 @@ func parsePair(entry []byte) (k, v []byte, err *FieldError) {
 	for s.next() && err == nil {
 		switch s.key {
 		case 1<<3 | bytes:
-			err = str(&k, s.bytes, "metadata")
+			err = setString(&k, s.bytes, "metadata")
 		case 2<<3 | bytes:
-			err = str(&v, s.bytes, "metadata")
+			err = setString(&v, s.bytes, "metadata")
 		}
 	}
-	if s.bad && err == nil {
-		err = broken("metadata")
+	if s.malformed && err == nil {
+		err = notProtobuf("metadata")
 	}
 	return k, v, err
 }

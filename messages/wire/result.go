@@ -32,7 +32,7 @@ func AppendResult(b []byte, index uint64, r *ResultView) []byte {
 		errorKey   = 3<<3 | byte(bytes)
 	)
 	if r.Code != "" {
-		e := r.refusal()
+		e := r.encodableError()
 		n := e.size()
 		b = appendLen(b, resultsKey, sizeUint(index)+sizeLen(n))
 		b = appendUint(b, indexKey, index)
@@ -59,24 +59,24 @@ func (r *ResultView) appendReceipt(b []byte) []byte {
 	return appendUint(b, 7<<3|byte(varint), r.DeadSequence)
 }
 
-// refusal is an Error whose strings are fit for protobuf.
-type refusal struct {
+// encodableError is an Error whose strings are fit for protobuf.
+type encodableError struct {
 	code, field, message string
 	retryAfterMs         int64
 	expected             uint64
 	leader               string
 }
 
-func (r *ResultView) refusal() refusal {
-	return refusal{text(r.Code), text(r.Field), text(r.Message), r.RetryAfterMs, r.Expected, text(r.Leader)}
+func (r *ResultView) encodableError() encodableError {
+	return encodableError{validUTF8(r.Code), validUTF8(r.Field), validUTF8(r.Message), r.RetryAfterMs, r.Expected, validUTF8(r.Leader)}
 }
 
-func (e *refusal) size() int {
+func (e *encodableError) size() int {
 	return sizeBytes(len(e.code)) + sizeBytes(len(e.field)) + sizeBytes(len(e.message)) +
 		sizeUint(uint64(e.retryAfterMs)) + sizeUint(e.expected) + sizeBytes(len(e.leader))
 }
 
-func (e *refusal) append(b []byte) []byte {
+func (e *encodableError) append(b []byte) []byte {
 	b = appendBytes(b, 1<<3|byte(bytes), e.code)
 	b = appendBytes(b, 2<<3|byte(bytes), e.field)
 	b = appendBytes(b, 3<<3|byte(bytes), e.message)

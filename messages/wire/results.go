@@ -13,14 +13,14 @@ func WalkResults(response []byte, visit func(index uint64, r *ResultView) bool) 
 		}
 		index, ok := view.parse(s.bytes)
 		if !ok {
-			return broken("results")
+			return notProtobuf("results")
 		}
 		if !visit(index, &view) {
 			return nil
 		}
 	}
-	if s.bad {
-		return broken("results")
+	if s.malformed {
+		return notProtobuf("results")
 	}
 	return nil
 }
@@ -39,7 +39,7 @@ func (r *ResultView) parse(result []byte) (index uint64, ok bool) {
 			ok = r.parseError(s.bytes)
 		}
 	}
-	return index, ok && !s.bad
+	return index, ok && !s.malformed
 }
 
 func (r *ResultView) parseReceipt(receipt []byte) (ok bool) {
@@ -62,7 +62,7 @@ func (r *ResultView) parseReceipt(receipt []byte) (ok bool) {
 			r.DeadSequence = s.value
 		}
 	}
-	return !s.bad
+	return !s.malformed
 }
 
 func (r *ResultView) parseError(refusal []byte) (ok bool) {
@@ -83,5 +83,5 @@ func (r *ResultView) parseError(refusal []byte) (ok bool) {
 			r.Leader = string(s.bytes)
 		}
 	}
-	return !s.bad
+	return !s.malformed
 }

@@ -17,11 +17,11 @@ const (
 // another wire type has another key: it falls through the reader's switch, which
 // is how protobuf treats it, as unknown.
 type scanner struct {
-	rest  []byte
-	key   uint64 // number<<3 | wire type
-	value uint64 // of a varint or fixed32
-	bytes []byte // of a bytes field; aliases the message
-	bad   bool   // the message is not protobuf; next has returned false
+	rest      []byte
+	key       uint64 // number<<3 | wire type
+	value     uint64 // of a varint or fixed32
+	bytes     []byte // of a bytes field; aliases the message
+	malformed bool   // the message is not protobuf; next has returned false
 }
 
 func scan(message []byte) scanner { return scanner{rest: message} }
@@ -56,7 +56,7 @@ func (s *scanner) next() bool {
 }
 
 func (s *scanner) fail() bool {
-	s.bad, s.rest = true, nil
+	s.malformed, s.rest = true, nil
 	return false
 }
 

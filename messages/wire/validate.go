@@ -13,8 +13,8 @@ const maxTimestampMs = 253402300799999
 
 // Values that the enums have so far.
 const (
-	lastPriority = 2
-	lastEncoding = 2
+	maxPriority = 2
+	maxEncoding = 2
 )
 
 // ContentCRC returns the CRC-32C (Castagnoli) of content.
@@ -47,10 +47,10 @@ func (p *Packet) validate(l *Limits) *FieldError {
 		return err
 	}
 	switch {
-	case p.Priority > lastPriority:
-		return refuse("priority", "is unknown: NORMAL (0), HIGH (1) and LOW (2) are known")
-	case p.Encoding > lastEncoding:
-		return refuse("content_encoding", "is unknown: IDENTITY (0), GZIP (1) and ZSTD (2) are known")
+	case p.Priority > maxPriority:
+		return fieldErrorf("priority", "is unknown: NORMAL (0), HIGH (1) and LOW (2) are known")
+	case p.Encoding > maxEncoding:
+		return fieldErrorf("content_encoding", "is unknown: IDENTITY (0), GZIP (1) and ZSTD (2) are known")
 	}
 	return p.validateCRC()
 }
@@ -58,13 +58,13 @@ func (p *Packet) validate(l *Limits) *FieldError {
 func (p *Packet) validateLengths(l *Limits) *FieldError {
 	switch {
 	case len(p.Repo) == 0:
-		return refuse("repo_id", "is empty: 1 to %d bytes of UTF-8 name the repository", l.RepoID)
+		return fieldErrorf("repo_id", "is empty: 1 to %d bytes of UTF-8 name the repository", l.RepoID)
 	case len(p.Repo) > l.RepoID:
 		return tooLong("repo_id", len(p.Repo), l.RepoID)
 	case len(p.Content) > l.Content:
 		return tooLong("content", len(p.Content), l.Content)
 	case p.MetadataPairs > l.MetadataPairs && !p.fitsWithoutRoute(l):
-		return refuse("metadata", "has %d pairs, at most %d are allowed", p.MetadataPairs, l.MetadataPairs)
+		return fieldErrorf("metadata", "has %d pairs, at most %d are allowed", p.MetadataPairs, l.MetadataPairs)
 	case p.MetadataBytes > l.MetadataBytes && !p.fitsWithoutRoute(l):
 		return tooLong("metadata", p.MetadataBytes, l.MetadataBytes)
 	case len(p.ID) > l.PacketID && !isMirrorID(p.ID):
@@ -74,14 +74,14 @@ func (p *Packet) validateLengths(l *Limits) *FieldError {
 	case len(p.Traceparent) > maxTraceparent:
 		return tooLong("traceparent", len(p.Traceparent), maxTraceparent)
 	case len(p.Raw)-len(p.Content) > l.Overhead:
-		return refuse("packet", "has %d bytes beside its content, at most %d are allowed: look for unknown or repeated fields",
+		return fieldErrorf("packet", "has %d bytes beside its content, at most %d are allowed: look for unknown or repeated fields",
 			len(p.Raw)-len(p.Content), l.Overhead)
 	}
 	return nil
 }
 
 func tooLong(field string, has, limit int) *FieldError {
-	return refuse(field, "has %d bytes, at most %d are allowed", has, limit)
+	return fieldErrorf(field, "has %d bytes, at most %d are allowed", has, limit)
 }
 
 func (p *Packet) validatePosition(l *Limits) *FieldError {
@@ -89,13 +89,13 @@ func (p *Packet) validatePosition(l *Limits) *FieldError {
 	case !p.HasPosition:
 		return nil
 	case len(p.Producer) == 0:
-		return refuse("position.producer", "is empty: 1 to %d bytes of UTF-8 name the producer", l.Producer)
+		return fieldErrorf("position.producer", "is empty: 1 to %d bytes of UTF-8 name the producer", l.Producer)
 	case len(p.Producer) > l.Producer:
 		return tooLong("position.producer", len(p.Producer), l.Producer)
 	case p.Epoch == 0:
-		return refuse("position.epoch", "is 0: epochs count from 1")
+		return fieldErrorf("position.epoch", "is 0: epochs count from 1")
 	case p.Sequence == 0:
-		return refuse("position.sequence", "is 0: sequences count from 1 per repository and epoch")
+		return fieldErrorf("position.sequence", "is 0: sequences count from 1 per repository and epoch")
 	}
 	return nil
 }
@@ -109,24 +109,24 @@ func (p *Packet) validateTimes() *FieldError {
 	}
 	switch {
 	case p.TTLMs > 0 && p.DeliverAfterMs >= p.TTLMs:
-		return refuse("deliver_after", "is %d ms, not shorter than time_to_live of %d ms: the packet could never be delivered",
+		return fieldErrorf("deliver_after", "is %d ms, not shorter than time_to_live of %d ms: the packet could never be delivered",
 			p.DeliverAfterMs, p.TTLMs)
-	case p.CreatedAtMs == malformed:
-		return refuse("created_at", "has nanos outside 0 to 999,999,999")
+	case p.CreatedAtMs == malformedTime:
+		return fieldErrorf("created_at", "has nanos outside 0 to 999,999,999")
 	case p.CreatedAtMs < 0 || p.CreatedAtMs > maxTimestampMs:
-		return refuse("created_at", "is outside the years 1970 to 9999")
+		return fieldErrorf("created_at", "is outside the years 1970 to 9999")
 	}
 	return nil
 }
 
 func validateDuration(field string, ms int64) *FieldError {
 	switch {
-	case ms == malformed:
-		return refuse(field, "has nanos outside -999,999,999 to 999,999,999, or of another sign than its seconds")
+	case ms == malformedTime:
+		return fieldErrorf(field, "has nanos outside -999,999,999 to 999,999,999, or of another sign than its seconds")
 	case ms < 0:
-		return refuse(field, "is negative: leave it out, or give a positive time")
+		return fieldErrorf(field, "is negative: leave it out, or give a positive time")
 	case ms > MaxDurationMs:
-		return refuse(field, "is longer than ten years")
+		return fieldErrorf(field, "is longer than ten years")
 	}
 	return nil
 }
@@ -134,7 +134,7 @@ func validateDuration(field string, ms int64) *FieldError {
 func (p *Packet) validateCRC() *FieldError {
 	crc := ContentCRC(p.Content)
 	if p.HasCRC && p.CRC != crc {
-		return refuse("content_crc32c", "is 0x%08x, the content's is 0x%08x: it was damaged on its way, or the CRC is not CRC-32C; send it again",
+		return fieldErrorf("content_crc32c", "is 0x%08x, the content's is 0x%08x: it was damaged on its way, or the CRC is not CRC-32C; send it again",
 			p.CRC, crc)
 	}
 	p.CRC = crc

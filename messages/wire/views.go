@@ -4,7 +4,7 @@ package wire
 // was added only the packet knows. The error is a *FieldError.
 func (d *DeliveryView) Parse(message []byte) error {
 	*d = DeliveryView{}
-	var expires, accepted seconds
+	var expires, accepted protoTime
 	ok := true
 	s := scan(message)
 	for ok && s.next() {
@@ -33,8 +33,8 @@ func (d *DeliveryView) Parse(message []byte) error {
 			d.FirstSequence = s.value
 		}
 	}
-	if !ok || s.bad {
-		return broken("deliveries")
+	if !ok || s.malformed {
+		return notProtobuf("deliveries")
 	}
 	d.LeaseExpiresMs, d.AcceptedMs = expires.timestampMs(), accepted.timestampMs()
 	return nil
@@ -44,7 +44,7 @@ func (d *DeliveryView) Parse(message []byte) error {
 // is a *FieldError.
 func (v *StoredView) Parse(message []byte) error {
 	*v = StoredView{}
-	var accepted seconds
+	var accepted protoTime
 	ok := true
 	s := scan(message)
 	for ok && s.next() {
@@ -57,8 +57,8 @@ func (v *StoredView) Parse(message []byte) error {
 			ok = accepted.merge(s.bytes)
 		}
 	}
-	if !ok || s.bad {
-		return broken("packets")
+	if !ok || s.malformed {
+		return notProtobuf("packets")
 	}
 	v.AcceptedMs = accepted.timestampMs()
 	return nil
@@ -77,8 +77,8 @@ func WalkFirst(message []byte, visit func(element []byte) error) error {
 			return err
 		}
 	}
-	if s.bad {
-		return broken("response")
+	if s.malformed {
+		return notProtobuf("response")
 	}
 	return nil
 }
@@ -92,8 +92,8 @@ func UintField(message []byte, number uint64) (v uint64, err error) {
 			v = s.value
 		}
 	}
-	if s.bad {
-		return 0, broken("response")
+	if s.malformed {
+		return 0, notProtobuf("response")
 	}
 	return v, nil
 }
@@ -107,8 +107,8 @@ func RepoOf(packet []byte) (repo []byte, err error) {
 			repo = s.bytes
 		}
 	}
-	if s.bad {
-		return nil, broken("packet")
+	if s.malformed {
+		return nil, notProtobuf("packet")
 	}
 	return repo, nil
 }
