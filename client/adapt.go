@@ -13,87 +13,87 @@ import (
 //
 // It counts the time of a call: where packets differ much in size, or in the size of
 // their batches, it follows slowly.
-func WithAdaptiveConcurrency(least, most int) WorkOption {
-	return func(c *workConfig) { c.adaptive, c.leastConcurrency, c.concurrency = true, least, most }
+func WithAdaptiveConcurrency(minHandlers, maxHandlers int) WorkOption {
+	return func(c *workConfig) { c.adaptive, c.minConcurrency, c.concurrency = true, minHandlers, maxHandlers }
 }
 
 const (
-	// slower is how much longer handlers may take than when few of them run.
-	slower = 2
-	// measureEvery is how long a measurement of that time holds. Without new ones a
+	// maxSlowdown is how much longer handlers may take than when few of them run.
+	maxSlowdown = 2
+	// baselineInterval is how long a measurement of that time holds. Without new ones a
 	// system that became slower by itself would be starved; taken under load they would
 	// drift upwards, and the limit with them.
-	measureEvery = 5 * time.Minute
-	// leastSamples and mostSamples bound the calls that a decision is made of.
-	leastSamples, mostSamples = 5, 100
+	baselineInterval = 5 * time.Minute
+	// minSamples and maxSamples bound the calls that a decision is made of.
+	minSamples, maxSamples = 5, 100
 )
 
-// adaptive decides how many handlers may run. It has no clock: times are those of the
+// adaptiveLimiter decides how many handlers may run. It has no clock: times are those of the
 // worker's. It is under the worker's mu.
-type adaptive struct {
-	least, most int
-	limit       int
+type adaptiveLimiter struct {
+	minLimit, maxLimit int
+	limit              int
 
-	base      time.Duration // a call's when least handlers run
-	measured  time.Duration // when
-	measuring bool
-	back      int // the limit after that
+	baseline           time.Duration // a call's when least handlers run
+	baselineAt         time.Duration // when
+	measuring          bool
+	limitAfterBaseline int // the limit after that
 
-	since       time.Duration // calls that began before do not count
-	calls, bad  int
-	sum         time.Duration
-	allWereUsed bool
+	sampleStart     time.Duration // calls that began before do not count
+	calls, failures int
+	totalTime       time.Duration
+	saturated       bool
 }
 
-func newAdaptive(least, most int) *adaptive {
-	return &adaptive{least: least, most: most, limit: least, back: least, measuring: true}
+func newAdaptiveLimiter(least, most int) *adaptiveLimiter {
+	return &adaptiveLimiter{minLimit: least, maxLimit: most, limit: least, limitAfterBaseline: least, measuring: true}
 }
 
-// ended takes note of a call, and says whether the limit changed.
-func (a *adaptive) ended(begin, now time.Duration, failed bool) bool {
-	if begin < a.since {
+// record takes note of a call, and says whether the limit changed.
+func (a *adaptiveLimiter) record(begin, now time.Duration, failed bool) bool {
+	if begin < a.sampleStart {
 		return false // it ran beside more of them, or fewer
 	}
 	a.calls++
-	a.sum += now - begin
+	a.totalTime += now - begin
 	if failed {
-		a.bad++
+		a.failures++
 	}
-	if a.calls < min(max(a.limit, leastSamples), mostSamples) {
+	if a.calls < min(max(a.limit, minSamples), maxSamples) {
 		return false
 	}
 	before := a.limit
-	a.decide(now)
-	a.since, a.calls, a.bad, a.sum, a.allWereUsed = now, 0, 0, 0, false
+	a.adjust(now)
+	a.sampleStart, a.calls, a.failures, a.totalTime, a.saturated = now, 0, 0, 0, false
 	return a.limit != before
 }
 
-func (a *adaptive) decide(now time.Duration) {
-	mean := a.sum / time.Duration(a.calls)
+func (a *adaptiveLimiter) adjust(now time.Duration) {
+	mean := a.totalTime / time.Duration(a.calls)
 	switch {
 	case a.measuring:
-		a.base, a.measured, a.measuring, a.limit = max(mean, 1), now, false, a.back
-		if a.allWereUsed && a.bad == 0 && a.limit == a.least {
+		a.baseline, a.baselineAt, a.measuring, a.limit = max(mean, 1), now, false, a.limitAfterBaseline
+		if a.saturated && a.failures == 0 && a.limit == a.minLimit {
 			a.grow()
 		}
 		return
-	case 5*a.bad >= a.calls:
+	case 5*a.failures >= a.calls:
 		a.limit = a.limit * 3 / 4
-	case mean > slower*a.base:
-		ratio := float64(slower*a.base) / float64(mean)
+	case mean > maxSlowdown*a.baseline:
+		ratio := float64(maxSlowdown*a.baseline) / float64(mean)
 		a.limit = int(float64(a.limit) * max(ratio, 0.5))
-	case a.allWereUsed:
+	case a.saturated:
 		a.grow()
 	}
-	a.limit = max(a.limit, a.least)
-	if now-a.measured > measureEvery {
-		a.measuring, a.back, a.limit = true, a.limit, a.least
+	a.limit = max(a.limit, a.minLimit)
+	if now-a.baselineAt > baselineInterval {
+		a.measuring, a.limitAfterBaseline, a.limit = true, a.limit, a.minLimit
 	}
 }
 
-func (a *adaptive) grow() {
-	a.limit = min(a.limit+max(1, int(math.Sqrt(float64(a.limit)))), a.most)
+func (a *adaptiveLimiter) grow() {
+	a.limit = min(a.limit+max(1, int(math.Sqrt(float64(a.limit)))), a.maxLimit)
 }
 
-// share is the part of a credit that is for as many handlers as may run.
-func (a *adaptive) share(credit int) int { return max(1, credit*a.limit/a.most) }
+// scaleCredit is the part of a credit that is for as many handlers as may run.
+func (a *adaptiveLimiter) scaleCredit(credit int) int { return max(1, credit*a.limit/a.maxLimit) }

@@ -10,28 +10,28 @@ import (
 	"time"
 )
 
-// server is a system that does width things at a time, and lets others wait.
-type server struct {
+// saturatingService is a system that does width things at a time, and lets others wait.
+type saturatingService struct {
 	now, took time.Duration
 	width     int
 }
 
 // load runs an adaptive limit against a server for a while, all places in use.
-func (s *server) load(a *adaptive, d time.Duration) {
+func (s *saturatingService) load(a *adaptiveLimiter, d time.Duration) {
 	for end := s.now + d; s.now < end; {
 		n := a.limit
 		call := time.Duration(float64(s.took) * max(1, float64(n)/float64(s.width)))
 		s.now += call
 		for range n {
-			a.allWereUsed = true
-			a.ended(s.now-call, s.now, false)
+			a.saturated = true
+			a.record(s.now-call, s.now, false)
 		}
 	}
 }
 
 func TestAdaptiveFindsTheWidth(t *testing.T) {
-	s := &server{width: 16, took: 50 * time.Millisecond}
-	a := newAdaptive(2, 100)
+	s := &saturatingService{width: 16, took: 50 * time.Millisecond}
+	a := newAdaptiveLimiter(2, 100)
 	s.load(a, 4*time.Minute)
 	if a.limit < 16 || a.limit > 48 {
 		t.Errorf("%d at a time for a server that bears 16", a.limit)
@@ -55,20 +55,20 @@ func TestAdaptiveFindsTheWidth(t *testing.T) {
 }
 
 func TestAdaptiveGoesByFailures(t *testing.T) {
-	a := newAdaptive(1, 64)
-	a.limit, a.measuring, a.base = 64, false, time.Second
+	a := newAdaptiveLimiter(1, 64)
+	a.limit, a.measuring, a.baseline = 64, false, time.Second
 	for i := range 200 {
 		at := time.Duration(i) * time.Second
-		a.ended(at, at+time.Second, i%3 == 0)
+		a.record(at, at+time.Second, i%3 == 0)
 	}
 	if a.limit > 30 {
 		t.Errorf("%d at a time while a third fails", a.limit)
 	}
 	// What is not used does not grow.
-	a = newAdaptive(1, 64)
+	a = newAdaptiveLimiter(1, 64)
 	for i := range 200 {
 		at := time.Duration(i) * time.Second
-		a.ended(at, at+time.Second, false)
+		a.record(at, at+time.Second, false)
 	}
 	if a.limit != 1 {
 		t.Errorf("%d at a time, of which one was ever in use", a.limit)
@@ -86,7 +86,7 @@ func TestWorkAdaptiveConcurrency(t *testing.T) {
 		fill(r, 50, repos...)
 		c := dial(t, r)
 		var running, most, sum, calls atomic.Int32
-		var s seen
+		var s deliveryLog
 		err := c.Work(ctx, "ci", func(_ context.Context, d *Delivery) error {
 			n := running.Add(1)
 			defer running.Add(-1)

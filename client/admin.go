@@ -51,7 +51,7 @@ func (c *Client) LookupID(ctx context.Context, repo, packetID string) (*PacketIn
 
 func (c *Client) lookup(ctx context.Context, req *waystationv1.LookupPacketRequest) (*PacketInfo, error) {
 	var resp *waystationv1.LookupPacketResponse
-	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
+	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
 		resp, err = s.LookupPacket(ctx, req)
 		return err
 	})
@@ -78,7 +78,7 @@ func (c *Client) lookup(ctx context.Context, req *waystationv1.LookupPacketReque
 func (c *Client) ReadPackets(ctx context.Context, repo string, from uint64, limit int) ([]StoredPacket, uint64, error) {
 	req := &waystationv1.ReadPacketsRequest{RepoId: repo, From: from, Limit: clampU32(limit)}
 	var resp *waystationv1.ReadPacketsResponse
-	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
+	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
 		resp, err = s.ReadPackets(ctx, req)
 		return err
 	})
@@ -152,7 +152,7 @@ type RepositoryInfo struct {
 // Repository returns a repository's head, backlog and cursors.
 func (c *Client) Repository(ctx context.Context, repo string) (*RepositoryInfo, error) {
 	var resp *waystationv1.GetRepositoryResponse
-	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
+	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
 		resp, err = s.GetRepository(ctx, &waystationv1.GetRepositoryRequest{RepoId: repo})
 		return err
 	})
@@ -178,16 +178,16 @@ func (c *Client) Repository(ctx context.Context, repo string) (*RepositoryInfo, 
 
 // Unpark gives a repository another chance that is parked, as its actor kept failing.
 // It answers whether it was.
-func (c *Client) Unpark(ctx context.Context, repo string) (was bool, err error) {
-	err = c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
+func (c *Client) Unpark(ctx context.Context, repo string) (wasParked bool, err error) {
+	err = c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
 		resp, err := s.UnparkRepository(ctx, &waystationv1.UnparkRepositoryRequest{RepoId: repo})
-		was = resp.GetUnparked()
+		wasParked = resp.GetUnparked()
 		return err
 	})
 	if err != nil {
 		return false, fmt.Errorf("unpark repository %s: %w", repo, err)
 	}
-	return was, nil
+	return wasParked, nil
 }
 
 func storedFrom(s *waystationv1.StoredPacket) StoredPacket {

@@ -21,7 +21,7 @@ func fullPacket() *Packet {
 
 // The expected structs have no field names: a new field does not compile until it is tested here.
 func TestUnaryCallsKeepEveryField(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.describe.Store(true)
 		ctx := t.Context()
 		check := func(call func() []any, method, request, response string, want ...any) {
@@ -85,7 +85,7 @@ func TestUnaryCallsKeepEveryField(t *testing.T) {
 }
 
 func TestWorkersAreListedByPages(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		out := background(func() []any { return values(s.Workers(t.Context(), "")) })
 		s.next("a:1", 0).send(`workers{name:"x"} cursor:"next"`)
 		s.next("a:1", 0).expect(`limit:1000 cursor:"next"`).send(`workers{name:"y"}`)
@@ -94,7 +94,7 @@ func TestWorkersAreListedByPages(t *testing.T) {
 }
 
 func TestUnaryCallTriesEachNodeThreeTimes(t *testing.T) {
-	withScript(t, " a:1,, b:1", func(t *testing.T, s *scripted) {
+	withScript(t, " a:1,, b:1", func(t *testing.T, s *scriptedClient) {
 		groups := func() []any { return values(s.Groups(t.Context())) }
 		out := background(groups)
 		for i, ms := range []int64{0, 300, 300, 400, 800, 1600} {
@@ -109,14 +109,14 @@ func TestUnaryCallTriesEachNodeThreeTimes(t *testing.T) {
 }
 
 func TestWaitReadyTriesTheNextNode(t *testing.T) {
-	withScript(t, "gone:1,b:1", func(t *testing.T, s *scripted) {
+	withScript(t, "gone:1,b:1", func(t *testing.T, s *scriptedClient) {
 		ctx := within(t)
 		equal(t, "error", s.WaitReady(ctx), nil)
 	})
 }
 
 func TestCallPublishesOnceAndWaits(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		ctx := within(t)
 		out := background(func() []any { return values(s.Call(ctx, fullPacket(), "g")) })
 		for range 2 { // an answer resets the back-off
@@ -150,37 +150,37 @@ func TestCallPublishesOnceAndWaits(t *testing.T) {
 }
 
 func TestDiscoverySchedule(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.describe.Store(true)
-		s.use()
-		s.use()
+		s.startDiscovery()
+		s.startDiscovery()
 		s.next("a:1", 0).send(`nodes{addresses{grpc:"a:1"}} nodes{addresses{grpc:"b:1"}} nodes{state:"down" addresses{grpc:"c:1"}}
 			nodes{addresses{grpc:":1"}} nodes{addresses{grpc:"[::]:1"}} nodes{addresses{grpc:"d:0"}} nodes{}`)
-		l := s.links[0]
-		equal(t, "targets", l.known(), []string{"a:1", "b:1"})
+		l := s.connSets[0]
+		equal(t, "targets", l.knownTargets(), []string{"a:1", "b:1"})
 		s.next("a:1", 15*time.Second).end(codes.Unavailable)
 		for _, wait := range []int64{1000, 2000, 4000, 8000, 15_000} {
-			s.leave(l, 0, &Error{Code: CodeUnavailable, RetryAfter: 1}) // a refusal is no loss, and the link has moved on
-			s.leave(l, 0, &Error{Code: CodeResourceExhausted})
+			s.failOver(l, 0, &Error{Code: CodeUnavailable, RetryAfter: 1}) // a refusal is no loss, and the link has moved on
+			s.failOver(l, 0, &Error{Code: CodeResourceExhausted})
 			s.next("b:1", millis(wait)).send(``)
 		}
-		s.leave(l, 1, &Error{Code: CodeUnavailable})
+		s.failOver(l, 1, &Error{Code: CodeUnavailable})
 		elapse(1500 * time.Millisecond)
 		s.next("a:1", 0).send(``)
 		s.next("a:1", time.Second).end(codes.Unimplemented)
 		elapse(time.Minute)
 		s.calls.expect(t, "an older relay is asked again")
 		for i := range 100 {
-			l.learn(fmt.Sprint("n:", i))
+			l.addTarget(fmt.Sprint("n:", i))
 		}
-		equal(t, "targets", len(l.known()), 64)
+		equal(t, "targets", len(l.knownTargets()), 64)
 	})
 }
 
 func TestNamesAreResolvedOnce(t *testing.T) {
 	const sent, kept = "o\u0308", "\u00f6"
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
-		resolve := func(name string) (*record[any], *rpc) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		resolve := func(name string) (*recorder[any], *scriptedRPC) {
 			out := background(func() []any { return values(s.ResolveRepository(t.Context(), name)) })
 			return out, s.next("a:1", 0).expect(`repo_id:"` + name + `"`)
 		}

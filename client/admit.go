@@ -2,75 +2,75 @@ package client
 
 import "time"
 
-// call is one call of a handler, and what it may do.
-type call struct {
-	batch []*Delivery
-	begin time.Duration
+// handlerCall is one handlerCall of a handler, and what it may do.
+type handlerCall struct {
+	batch     []*Delivery
+	startedAt time.Duration
 	// suspect: the first packet is.
-	suspect bool
-	tell    func(error) // the breaker, what became of it; nil: it does not ask, or was told
-	// barred, if set, is why the handler is not to be called: the packet is the
+	suspect         bool
+	reportToBreaker func(error) // the breaker, what became of it; nil: it does not ask, or was told
+	// breakerErr, if set, is why the handler is not to be called: the packet is the
 	// fallback's.
-	barred error
+	breakerErr error
 	// done is how many packets are done. rescued is the handler's error at the last of them, if the fallback did it.
-	done    int
-	rescued error
+	done       int
+	primaryErr error
 }
 
 // admit lets a handler begin for up to most packets, or says 0: then none may begin
 // until unbar is called. Leases are renewed meanwhile.
-func (w *worker) admit(c *call, most int) int {
-	if w.leaving || w.running >= w.places() {
-		w.barred = true
+func (w *worker) admit(c *handlerCall, maxPackets int) int {
+	if w.releasing || w.running >= w.handlerLimit() {
+		w.handlersBlocked = true
 		return 0
 	}
-	if w.pacer != nil {
-		if most = w.pacer.allow(time.Now(), most); most == 0 {
-			w.barred = true
+	if w.rateLimiter != nil {
+		if maxPackets = w.rateLimiter.allow(time.Now(), maxPackets); maxPackets == 0 {
+			w.handlersBlocked = true
 			return 0
 		}
 	}
 	if w.breaker != nil {
-		tell, err := w.breaker.ask()
+		report, err := w.breaker.allow()
 		switch {
 		case err == nil:
-			c.tell = tell
-		case w.breaker.alone():
-			w.barred = true
+			c.reportToBreaker = report
+		case w.breaker.lacksFallback():
+			w.handlersBlocked = true
 			return 0
 		default:
-			c.barred, most = err, 1
+			c.breakerErr, maxPackets = err, 1
 		}
 	}
-	if w.pacer != nil {
-		w.pacer.use(most)
-		w.wake() // the credit is more by what runs
+	if w.rateLimiter != nil {
+		w.rateLimiter.consume(maxPackets)
+		w.wakeSender() // the credit is more by what runs
 	}
-	c.begin = w.now()
+	c.startedAt = w.now()
 	if w.adaptive != nil {
-		w.adaptive.allWereUsed = w.adaptive.allWereUsed || w.running+1 >= w.adaptive.limit
+		w.adaptive.saturated = w.adaptive.saturated || w.running+1 >= w.adaptive.limit
 	}
-	return most
+	return maxPackets
 }
 
-// gated says whether admit may say 0.
-func (w *worker) gated() bool {
-	return w.breaker != nil || w.pacer != nil || w.adaptive != nil || w.ramp.credit > 0
+// hasAdmissionLimits says whether admit may say 0.
+func (w *worker) hasAdmissionLimits() bool {
+	return w.breaker != nil || w.rateLimiter != nil || w.adaptive != nil || w.slowStart.credit > 0
 }
 
-// places is how many handlers may run.
-func (w *worker) places() int {
-	n := w.ramp.limit(w.cfg.concurrency)
+// handlerLimit is how many handlers may run.
+func (w *worker) handlerLimit() int {
+	n := w.slowStart.limit(w.cfg.concurrency)
 	if w.adaptive != nil {
 		n = min(n, w.adaptive.limit)
 	}
 	return n
 }
 
-// unbar has lanes tried again that wait for a place.
-func (w *worker) unbar() {
-	if w.barred {
-		w.barred = false
-		w.wanted.Signal()
+// unblockHandlers has lanes tried again that wait for a place.
+func (w *worker) unblockHandlers() {
+	if w.handlersBlocked {
+		w.handlersBlocked = false
+		w.handlerCond.Signal()
 	}
 }

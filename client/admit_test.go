@@ -11,7 +11,7 @@ import (
 )
 
 func TestAdaptiveDecisions(t *testing.T) {
-	a, now := newAdaptive(4, 13), time.Hour
+	a, now := newAdaptiveLimiter(4, 13), time.Hour
 	for _, x := range []struct {
 		why           string
 		calls, failed int
@@ -34,18 +34,18 @@ func TestAdaptiveDecisions(t *testing.T) {
 	} {
 		begin, before := now, a.limit
 		now += time.Duration(x.seconds) * time.Second
-		a.allWereUsed = a.allWereUsed || x.allUsed
+		a.saturated = a.saturated || x.allUsed
 		for i := range x.calls {
-			equal(t, x.why, a.ended(begin, now, i < x.failed), i == x.calls-1 && x.limit != before)
+			equal(t, x.why, a.record(begin, now, i < x.failed), i == x.calls-1 && x.limit != before)
 		}
-		a.ended(begin, now, true) // began under the old limit
-		equal(t, x.why, []int{a.limit, a.share(26), a.share(1)}, []int{x.limit, 2 * x.limit, 1})
+		a.record(begin, now, true) // began under the old limit
+		equal(t, x.why, []int{a.limit, a.scaleCredit(26), a.scaleCredit(1)}, []int{x.limit, 2 * x.limit, 1})
 	}
 }
 
 func TestDeadPacketsDoNotHoldConcurrencyBack(t *testing.T) {
 	for err, want := range map[error]int{nil: 2, Dead(nil): 2, io.EOF: 1} {
-		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 			w := s.worker(WithAdaptiveConcurrency(1, 4))
 			for i := range 9 {
 				w.send(grantOf(fmt.Sprint(i), 1))
@@ -62,8 +62,8 @@ func TestDeadPacketsDoNotHoldConcurrencyBack(t *testing.T) {
 }
 
 func TestOpenBreakerReturnsLeasesAndRests(t *testing.T) {
-	var told record[any]
-	withScript(t, "a:1,b:1", func(t *testing.T, s *scripted) {
+	var told recorder[any]
+	withScript(t, "a:1,b:1", func(t *testing.T, s *scriptedClient) {
 		w := s.worker(WithConcurrency(1), WithCircuitBreaker(CircuitBreaker{Failures: 1, Trials: 2}))
 		w.send(grantOf("x", 1), grantOf("y", 1), `returnable:true`)
 		elapse(250 * time.Millisecond)
@@ -73,7 +73,7 @@ func TestOpenBreakerReturnsLeasesAndRests(t *testing.T) {
 		w.reconnect()
 		w.says(`settlements{repo_id:"x" sequence:1 lease_token:7 outcome:RETRY error:"EOF"} drain:true`, renewalOf("x"))
 		w.send(answerOf("x", 1))
-		w.rpc = s.next("b:1", time.Minute-349*time.Millisecond)
+		w.scriptedRPC = s.next("b:1", time.Minute-349*time.Millisecond)
 		w.says()
 		equal(t, "credit", w.credit, 1)
 		w.send(grantOf("y", 1), grantOf("y", 2))
@@ -85,8 +85,8 @@ func TestOpenBreakerReturnsLeasesAndRests(t *testing.T) {
 }
 
 func TestBreakerAndFallbackIgnoreLostAndDamagedPackets(t *testing.T) {
-	var told record[any]
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	var told recorder[any]
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		w := s.worker(WithCircuitBreaker(CircuitBreaker{Failures: 1}), WithFallback(func(_ context.Context, d *Delivery) error {
 			told.add(d.RepoID, len(d.Result()))
 			return nil

@@ -15,82 +15,82 @@ import "time"
 // The last two need a relay that takes leases back; older ones do not.
 
 const (
-	// soon is the time within which the packets held ahead should begin.
-	soon = 500 * time.Millisecond
-	// waitMost is how long a repository waits for a handler before it goes back.
-	waitMost = time.Second
-	// waitLook is how often that is looked at.
-	waitLook = waitMost / 4
+	// readAheadTime is the time within which the packets held ahead should begin.
+	readAheadTime = 500 * time.Millisecond
+	// maxHandlerWait is how long a repository waits for a handler before it goes back.
+	maxHandlerWait = time.Second
+	// returnCheckInterval is how often that is looked at.
+	returnCheckInterval = maxHandlerWait / 4
 )
 
-// ahead is what a worker knows of what it holds ahead. It is under the worker's mu.
-type ahead struct {
-	ended      bool          // a handler has ended
-	each       time.Duration // how long handlers take for a packet, smoothed
-	stuck      bool          // leases went back, and no handler has ended since
-	lean       bool          // the credit follows what handlers are at
-	suspect    bool          // a suspect packet may be held
-	careful    bool          // the last packet was suspect: others that were lost with it may follow
-	suspects   int           // that handlers are at
-	returnable bool          // the relay takes leases back
-	returned   int           // leases that it has not confirmed to have back
-	look       time.Duration // when to look next what has waited for long
+// readAhead is what a worker knows of what it holds readAhead. It is under the worker's mu.
+type readAhead struct {
+	measured           bool          // a handler has ended
+	timePerPacket      time.Duration // how long handlers take for a packet, smoothed
+	stalled            bool          // leases went back, and no handler has ended since
+	creditLimited      bool          // the credit follows what handlers are at
+	holdsSuspect       bool          // a suspect packet may be held
+	afterSuspect       bool          // the last packet was suspect: others that were lost with it may follow
+	runningSuspects    int           // that handlers are at
+	canReturn          bool          // the relay takes leases back
+	unconfirmedReturns int           // leases that it has not confirmed to have back
+	nextReturnCheck    time.Duration // when to look next what has waited for long
 
-	alone *heldLane     // its suspect packet begins once nothing else waits; nil: there is none
-	since time.Duration // when that was decided
+	isolatedLane *leasedLane   // its suspect packet begins once nothing else waits; nil: there is none
+	isolatedAt   time.Duration // when that was decided
 }
 
-// took notes how long a handler took for n packets.
-func (a *ahead) took(d time.Duration, n int, suspect bool) {
-	if a.careful = suspect; suspect {
-		a.suspects--
+// record notes how long a handler record for n packets.
+func (a *readAhead) record(d time.Duration, n int, suspect bool) {
+	if a.afterSuspect = suspect; suspect {
+		a.runningSuspects--
 	}
 	d /= time.Duration(max(n, 1))
-	if !a.ended {
-		a.each = d
+	if !a.measured {
+		a.timePerPacket = d
 	}
-	a.each += (d - a.each) / 4
-	a.ended, a.stuck = true, false
+	a.timePerPacket += (d - a.timePerPacket) / 4
+	a.measured, a.stalled = true, false
 }
 
-// most is how many packets to hold ahead of so many handlers.
-func (a *ahead) most(handlers, credit int) int {
+// limit is how many packets to hold ahead of so many handlers.
+func (a *readAhead) limit(handlers, credit int) int {
 	switch {
-	case !a.ended || a.stuck:
+	case !a.measured || a.stalled:
 		return 0
-	case a.each <= 0:
+	case a.timePerPacket <= 0:
 		return credit
 	}
-	return int(min(time.Duration(handlers)*soon/a.each, time.Duration(credit)))
+	return int(min(time.Duration(handlers)*readAheadTime/a.timePerPacket, time.Duration(credit)))
 }
 
-// useful is how many packets are worth holding: those of repositories that handlers are at, one for each free handler, and
+// usefulCredit is how many packets are worth holding: those of repositories that handlers are at, one for each free handler, and
 // some ahead.
-func (w *worker) useful() int {
-	places := w.places()
-	n := w.ahead.most(places, w.cfg.credit)
-	if w.ahead.lean = n < w.cfg.credit || w.ahead.suspect || w.ahead.careful || w.ahead.alone != nil; !w.ahead.lean {
+func (w *worker) usefulCredit() int {
+	idleHandlers := w.handlerLimit()
+	n := w.readAhead.limit(idleHandlers, w.cfg.credit)
+	if w.readAhead.creditLimited = n < w.cfg.credit || w.readAhead.holdsSuspect || w.readAhead.afterSuspect || w.readAhead.isolatedLane != nil; !w.readAhead.creditLimited {
 		return n // nearly always
 	}
 	suspect := false
 	held := 0
-	for _, l := range w.book.lanes {
-		suspect = suspect || len(l.current) > 0 && l.current[0].Suspect || len(l.queue) > 0 && l.queue[0].Suspect
-		if l.current != nil {
-			places--
+	for _, l := range w.ledger.lanes {
+		suspect = suspect || len(l.running) > 0 && l.running[0].Suspect || len(l.queue) > 0 && l.queue[0].Suspect
+		if l.running != nil {
+			idleHandlers--
 			if !l.lost { // the relay counts it no longer
-				held += len(l.current) + len(l.queue)
+				held += len(l.running) + len(l.queue)
 			}
 		}
 	}
-	free := max(places, 0)
-	if w.ahead.suspect = suspect; suspect || w.ahead.careful {
+	free := max(idleHandlers, 0)
+	if w.readAhead.holdsSuspect = suspect; suspect || w.readAhead.afterSuspect {
 		n = 0
 	}
-	if w.ahead.careful {
+	if w.readAhead.afterSuspect {
 		free = min(free, 1)
 	}
-	if l := w.ahead.alone; l != nil { // what came now would go back at once, and come again
+	if l := w.readAhead.isolatedLane; l != nil { // what came now would go back at once, and come again
 		held += len(l.queue)
 		free = 0
 	}
@@ -102,88 +102,90 @@ func (w *worker) useful() int {
 
 // appendReturns writes the leases that go back, and says when to look again.
 func (w *worker) appendReturns(b []byte, now time.Duration) ([]byte, time.Duration) {
-	a := &w.ahead
+	a := &w.readAhead
 	// Even if nothing waits now: a delivery that arrives before a.look does not wake the sender.
-	if now < a.look && !w.draining { // the relay may send them again at once
-		return b, a.look - now
+	if now < a.nextReturnCheck && !w.draining { // the relay may send them again at once
+		return b, a.nextReturnCheck - now
 	}
-	if !a.returnable || w.leaving || w.runnable.n == 0 && !w.draining {
-		return b, maxTick
+	if !a.canReturn || w.releasing || w.runnable.n == 0 && !w.draining {
+		return b, maxScanInterval
 	}
-	a.look = now + waitLook
-	busy, ends := w.running >= w.places(), w.draining || w.shut() > 0
+	a.nextReturnCheck = now + returnCheckInterval
+	busy, returnAll := w.running >= w.handlerLimit(), w.draining || w.pausedFor() > 0
 	for range w.runnable.n {
 		l := w.runnable.pop()
 		if !busy {
-			l.waits = 0
-		} else if l.waits == 0 {
-			l.waits = now
+			l.waitingSince = 0
+		} else if l.waitingSince == 0 {
+			l.waitingSince = now
 		}
-		goes := ends || busy && now-l.waits >= waitMost || a.alone != nil && a.alone != l
-		if !goes || !l.untouched() {
+		mustReturn := returnAll || busy && now-l.waitingSince >= maxHandlerWait || a.isolatedLane != nil && a.isolatedLane != l
+		if !mustReturn || !l.canBeReturned() {
 			w.runnable.push(l)
 			continue
 		}
 		b = w.appendReturn(b, l)
 	}
 	if w.draining {
-		for _, l := range w.book.lanes {
-			if l.untouched() && len(l.queue) > 0 && !l.runnable {
+		for _, l := range w.ledger.lanes {
+			if l.canBeReturned() && len(l.queue) > 0 && !l.runnable {
 				b = w.appendReturn(b, l)
 			}
 		}
 	}
-	return b, waitLook
+	return b, returnCheckInterval
 }
 
-// untouched says whether no handler is at the lane, and nothing is to be settled: that has to take effect before it goes back.
-func (l *heldLane) untouched() bool { return l.current == nil && len(l.settlements) == 0 && !l.dirty }
+// canBeReturned says whether no handler is at the lane, and nothing is to be settled: that has to take effect before it goes back.
+func (l *leasedLane) canBeReturned() bool {
+	return l.running == nil && len(l.settlements) == 0 && !l.dirty
+}
 
-func (w *worker) appendReturn(b []byte, l *heldLane) []byte {
+func (w *worker) appendReturn(b []byte, l *leasedLane) []byte {
 	b = appendLeaseRef(b, 6, l.repo, l.token)
-	w.book.giveBack(l)
-	w.ahead.returned++
-	w.ahead.stuck = true
+	w.ledger.returnLease(l)
+	w.readAhead.unconfirmedReturns++
+	w.readAhead.stalled = true
 	return b
 }
 
-// calm says whether no handler is at a suspect packet, and the relay has answered everything: what was done counts as done even if
+// quiescent says whether no handler is at a suspect packet, and the relay has answered everything: what was done counts as done even if
 // the process is killed now, and only so many repositories wait.
-func (w *worker) calm(waiting int) bool {
-	return w.runnable.n == waiting && w.ahead.returned+w.ahead.suspects+w.book.open == 0
+func (w *worker) quiescent(waiting int) bool {
+	return w.runnable.n == waiting && w.readAhead.unconfirmedReturns+w.readAhead.runningSuspects+w.ledger.unanswered == 0
 }
 
-// cleared says whether l's next packet may begin. A suspect one waits until all else is calm, but not for longer than a second.
-func (w *worker) cleared(l *heldLane) bool {
-	a := &w.ahead
-	if a.alone == nil && l.queue[0].Suspect && a.returnable {
-		a.alone, a.since, a.look = l, w.now(), 0
+// passesIsolation says whether l's next packet may begin. A suspect one waits until all else is calm, but not for longer than a second.
+func (w *worker) passesIsolation(l *leasedLane) bool {
+	a := &w.readAhead
+	if a.isolatedLane == nil && l.queue[0].Suspect && a.canReturn {
+		a.isolatedLane, a.isolatedAt, a.nextReturnCheck = l, w.now(), 0
 	}
 	switch {
-	case a.alone == nil:
+	case a.isolatedLane == nil:
 		return true
-	case a.alone == l && (w.calm(0) || w.now()-a.since >= waitMost):
-		a.alone = nil
+	case a.isolatedLane == l && (w.quiescent(0) || w.now()-a.isolatedAt >= maxHandlerWait):
+		a.isolatedLane = nil
 		return true
 	}
-	w.barred = true
-	w.wake()
+	w.handlersBlocked = true
+	w.wakeSender()
 	return false
 }
 
-// attend has the suspect packet tried again once it may begin, and says when to look again.
-func (w *worker) attend(now time.Duration) time.Duration {
-	a := &w.ahead
-	if a.alone == nil {
-		return maxTick
+// checkIsolation has the suspect packet tried again once it may begin, and says when to look again.
+func (w *worker) checkIsolation(now time.Duration) time.Duration {
+	a := &w.readAhead
+	if a.isolatedLane == nil {
+		return maxScanInterval
 	}
-	left := waitMost - (now - a.since)
-	if a.alone.waiting() == 0 || !a.alone.runnable { // its lease is lost
-		a.alone = nil
+	left := maxHandlerWait - (now - a.isolatedAt)
+	if a.isolatedLane.available() == 0 || !a.isolatedLane.runnable { // its lease is lost
+		a.isolatedLane = nil
 	}
-	if a.alone == nil || left <= 0 || w.calm(1) {
-		w.unbar()
-		return maxTick
+	if a.isolatedLane == nil || left <= 0 || w.quiescent(1) {
+		w.unblockHandlers()
+		return maxScanInterval
 	}
 	return left
 }

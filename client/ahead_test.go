@@ -44,7 +44,7 @@ func TestSuspectPacketsBeginAlone(t *testing.T) {
 }
 
 func TestRepositoryThatArrivesBetweenTwoChecksGoesBackOnTime(t *testing.T) {
-	withScript(t, "a:1", func(_ *testing.T, s *scripted) {
+	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
 		w := s.worker(WithConcurrency(1))
 		w.send(grantOf("x", 1), grantOf("y", 1), `returnable:true`)
 		w.starts("x").finish(nil)

@@ -7,16 +7,16 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// atlas is who leads what, put together from what nodes said. It does not change.
-type atlas struct {
+// leaderMap is who leads what, put together from what nodes said. It does not change.
+type leaderMap struct {
 	cluster string
 	seed    uint64
-	leaders []leader          // by partition
+	leaders []partitionLeader // by partition
 	addrs   map[string]string // of nodes, as they are advertised, where that is an address
 }
 
-// leader is a partition's, "" while none is known.
-type leader struct {
+// partitionLeader is a partition's, "" while none is known.
+type partitionLeader struct {
 	node string
 	term uint64
 }
@@ -24,8 +24,8 @@ type leader struct {
 // maxPartitions is the most that a cluster may have.
 const maxPartitions = 1 << 16
 
-// valid says whether a node's word makes sense.
-func valid(r *waystationv1.Routes) bool {
+// validRoutes says whether a node's word makes sense.
+func validRoutes(r *waystationv1.Routes) bool {
 	for _, p := range r.GetPartitions() {
 		if int(p.GetLeader()) > len(r.GetNodes()) {
 			return false
@@ -38,64 +38,64 @@ func valid(r *waystationv1.Routes) bool {
 // merge returns a with a node's word in it. Of a partition's leaders that of the
 // higher term counts: a node that slept says what was true when it fell asleep.
 // It returns a itself where nothing is new.
-func (a *atlas) merge(r *waystationv1.Routes) *atlas {
-	next := &atlas{cluster: r.GetClusterId(), seed: r.GetHashSeed(), addrs: make(map[string]string)}
+func (m *leaderMap) merge(r *waystationv1.Routes) *leaderMap {
+	next := &leaderMap{cluster: r.GetClusterId(), seed: r.GetHashSeed(), addrs: make(map[string]string)}
 	for _, n := range r.GetNodes() {
-		if reachable(n.GetGrpc()) && len(next.addrs) < maxTargets {
+		if isDialable(n.GetGrpc()) && len(next.addrs) < maxTargets {
 			next.addrs[n.GetId()] = n.GetGrpc()
 		}
 	}
-	next.leaders = make([]leader, len(r.GetPartitions()))
-	fresh := a == nil || a.cluster != next.cluster || a.seed != next.seed || len(a.leaders) != len(next.leaders)
+	next.leaders = make([]partitionLeader, len(r.GetPartitions()))
+	fresh := m == nil || m.cluster != next.cluster || m.seed != next.seed || len(m.leaders) != len(next.leaders)
 	if !fresh {
-		copy(next.leaders, a.leaders)
+		copy(next.leaders, m.leaders)
 	}
-	changed := fresh || !maps.Equal(a.addrs, next.addrs)
+	changed := fresh || !maps.Equal(m.addrs, next.addrs)
 	for i, p := range r.GetPartitions() {
 		l := &next.leaders[i]
 		if p.GetLeader() == 0 || l.node != "" && p.GetTerm() <= l.term {
 			continue
 		}
-		*l = leader{node: r.GetNodes()[p.GetLeader()-1].GetId(), term: p.GetTerm()}
+		*l = partitionLeader{node: r.GetNodes()[p.GetLeader()-1].GetId(), term: p.GetTerm()}
 		changed = true
 	}
 	if !changed {
-		return a
+		return m
 	}
 	return next
 }
 
-// partition is where a lane's repository lies. The hash is kept in the lane.
-func (a *atlas) partition(l *lane) int {
-	if !l.hashed || l.seed != a.seed {
-		l.hash, l.seed, l.hashed = partition.HashString(a.seed, l.repo), a.seed, true
+// partitionOf is where a lane's repository lies. The hash is kept in the lane.
+func (m *leaderMap) partitionOf(l *publishLane) int {
+	if !l.hashed || l.hashSeed != m.seed {
+		l.partitionHash, l.hashSeed, l.hashed = partition.HashString(m.seed, l.repo), m.seed, true
 	}
-	return partition.At(l.hash, len(a.leaders))
+	return partition.At(l.partitionHash, len(m.leaders))
 }
 
-// chart takes a node's word in. A node at an address that the caller gave is
+// mergeRoutes takes a node's word in. A node at an address that the caller gave is
 // believed about which cluster this is; one that was only heard of is not. It says
 // whether the node belongs to the cluster.
-func (c *Client) chart(r *waystationv1.Routes, given bool) bool {
-	c.charting.Lock()
-	old := c.atlas.Load()
-	if old != nil && old.cluster != r.GetClusterId() && !given {
-		c.charting.Unlock()
+func (c *Client) mergeRoutes(r *waystationv1.Routes, fromSeed bool) bool {
+	c.leaderMapMu.Lock()
+	old := c.leaderMap.Load()
+	if old != nil && old.cluster != r.GetClusterId() && !fromSeed {
+		c.leaderMapMu.Unlock()
 		return false
 	}
 	next := old.merge(r)
-	c.atlas.Store(next)
-	c.charting.Unlock()
+	c.leaderMap.Store(next)
+	c.leaderMapMu.Unlock()
 	if next == old {
 		return true
 	}
 	for _, addr := range next.addrs {
-		for _, l := range c.links {
-			l.learn(addr)
+		for _, cs := range c.connSets {
+			cs.addTarget(addr)
 		}
 	}
-	for _, p := range c.shards {
-		p.remap()
+	for _, p := range c.publishers {
+		p.updateLeaderMap()
 	}
 	return true
 }

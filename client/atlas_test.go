@@ -15,7 +15,7 @@ func TestAtlasOfAnotherLayoutStartsOver(t *testing.T) {
 			Partitions: []*waystationv1.RoutePartition{{Leader: 1, Term: term}},
 		}
 	}
-	old := (*atlas)(nil).merge(routes(9))
+	old := (*leaderMap)(nil).merge(routes(9))
 	for name, x := range map[string]struct {
 		change func(*waystationv1.Routes)
 		term   uint64 // 0: the routes are invalid
@@ -34,22 +34,22 @@ func TestAtlasOfAnotherLayoutStartsOver(t *testing.T) {
 	} {
 		r := routes(1)
 		x.change(r)
-		equal(t, name, valid(r), x.term > 0)
+		equal(t, name, validRoutes(r), x.term > 0)
 		if x.term == 0 {
 			continue
 		}
 		c := &Client{}
-		c.atlas.Store(old)
-		equal(t, "believed at an advertised and at a given address", values(c.chart(r, false), c.chart(r, true)), values(r.GetClusterId() == "x", true))
-		next := c.atlas.Load()
-		equal(t, name, values(next.leaders[0], next.addrs["a"]), values(leader{"a", x.term}, x.addr))
+		c.leaderMap.Store(old)
+		equal(t, "believed at an advertised and at a given address", values(c.mergeRoutes(r, false), c.mergeRoutes(r, true)), values(r.GetClusterId() == "x", true))
+		next := c.leaderMap.Load()
+		equal(t, name, values(next.leaders[0], next.addrs["a"]), values(partitionLeader{"a", x.term}, x.addr))
 	}
 }
 
 func TestLaneIsHashedAgainUnderAnotherSeed(t *testing.T) {
-	l := &lane{repo: "r"}
+	l := &publishLane{repo: "r"}
 	for seed := range uint64(3) {
-		a := &atlas{seed: seed, leaders: make([]leader, 1000)}
-		equal(t, "partition", a.partition(l), partition.At(partition.HashString(seed, "r"), 1000))
+		a := &leaderMap{seed: seed, leaders: make([]partitionLeader, 1000)}
+		equal(t, "partition", a.partitionOf(l), partition.At(partition.HashString(seed, "r"), 1000))
 	}
 }

@@ -59,8 +59,8 @@ func AllOrNothing(h func(ctx context.Context, batch []*Delivery) error) BatchHan
 	}
 }
 
-// each makes a BatchHandler of one that gets a packet at a time.
-func each(h Handler) BatchHandler {
+// asBatchHandler makes a BatchHandler of one that gets a packet at a time.
+func asBatchHandler(h Handler) BatchHandler {
 	if h == nil {
 		return nil
 	}
@@ -75,8 +75,8 @@ func each(h Handler) BatchHandler {
 // errNothingDone is the fault of a handler that would be called for ever.
 var errNothingDone = errors.New("the batch handler did nothing, and returned no error")
 
-// check makes sense of what a handler of n packets returned.
-func check(n, done int, err error) (int, error) {
+// checkBatchResult makes sense of what a handler of n packets returned.
+func checkBatchResult(n, done int, err error) (int, error) {
 	switch {
 	case done < 0 || done > n:
 		return 0, fmt.Errorf("the batch handler returned %d of %d packets: %w", done, n, err)

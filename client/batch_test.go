@@ -27,7 +27,7 @@ func TestWorkBatch(t *testing.T) {
 	repos := []string{"a", "b", "c"}
 	fill(r, 50, repos...)
 	c := dial(t, r)
-	var s seen
+	var s deliveryLog
 	var calls atomic.Int32
 	err := c.WorkBatch(within(t), "ci", func(_ context.Context, batch []*Delivery) (int, error) {
 		calls.Add(1)
@@ -168,7 +168,7 @@ func TestWorkBatchFallback(t *testing.T) {
 
 func TestCheckBatchAnswer(t *testing.T) {
 	for _, x := range []struct{ done, want int }{{-1, 0}, {4, 0}, {0, 0}, {3, 3}, {2, 2}} {
-		done, err := check(3, x.done, nil)
+		done, err := checkBatchResult(3, x.done, nil)
 		if done != x.want || (err == nil) != (x.want > 0) {
 			t.Errorf("%d of 3 done: %d, %v", x.done, done, err)
 		}

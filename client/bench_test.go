@@ -14,13 +14,13 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// null answers every packet at once and keeps nothing.
-type null struct {
+// discardServer answers every packet at once and keeps nothing.
+type discardServer struct {
 	waystationv1.UnimplementedWaystationServer
 	frames, packets atomic.Int64
 }
 
-func (n *null) PublishStream(s grpc.BidiStreamingServer[waystationv1.PublishStreamRequest, waystationv1.PublishStreamResponse]) error {
+func (n *discardServer) PublishStream(s grpc.BidiStreamingServer[waystationv1.PublishStreamRequest, waystationv1.PublishStreamResponse]) error {
 	var index uint64
 	for {
 		var f codec.PublishFrame
@@ -42,12 +42,12 @@ func (n *null) PublishStream(s grpc.BidiStreamingServer[waystationv1.PublishStre
 	}
 }
 
-func serveNull(b *testing.B) (*null, string) {
+func serveNull(b *testing.B) (*discardServer, string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)
 	}
-	n := new(null)
+	n := new(discardServer)
 	s := grpc.NewServer(
 		grpc.ForceServerCodecV2(codec.NewServer(codec.NewPool(), wire.DefaultLimits())),
 		grpc.ReadBufferSize(128<<10), grpc.WriteBufferSize(128<<10),
@@ -120,7 +120,7 @@ func publishMany(b *testing.B, size, connections int) {
 
 // Work grants without an end: batches of eight, up to the credit, and answers
 // every settlement with yes.
-func (n *null) Work(s grpc.BidiStreamingServer[waystationv1.WorkRequest, waystationv1.WorkResponse]) error {
+func (n *discardServer) Work(s grpc.BidiStreamingServer[waystationv1.WorkRequest, waystationv1.WorkResponse]) error {
 	first, err := s.Recv()
 	if err != nil {
 		return err

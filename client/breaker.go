@@ -78,25 +78,25 @@ func (b CircuitBreaker) withDefaults() CircuitBreaker {
 // breaker is a worker's circuit breaker, under the worker's mu.
 type breaker struct {
 	CircuitBreaker
-	cb    *gobreaker.TwoStepCircuitBreaker[struct{}]
-	until time.Time // when it is open: the end of that
-	last  error     // the newest failure
-	// fallback: there is one for what is kept from the handler. missed is how often it
+	cb        *gobreaker.TwoStepCircuitBreaker[struct{}]
+	openUntil time.Time // when it is open: the end of that
+	lastErr   error     // the newest failure
+	// hasFallback: there is one for what is kept from the handler. missed is how often it
 	// has failed in a row.
-	fallback bool
-	missed   int
+	hasFallback      bool
+	fallbackFailures int
 }
 
 var (
-	// errUntried is told to the breaker of a call that says nothing of the handler.
-	errUntried = errors.New("not tried")
-	// errBarred is the handler's error with a packet that an open breaker kept from it.
-	errBarred = errors.New("circuit breaker is open")
+	// errNotTried is told to the breaker of a call that says nothing of the handler.
+	errNotTried = errors.New("not tried")
+	// errBreakerOpen is the handler's error with a packet that an open breaker kept from it.
+	errBreakerOpen = errors.New("circuit breaker is open")
 )
 
 // newBreaker returns a closed breaker that tells changed what it does.
 func newBreaker(policy CircuitBreaker, fallback bool, changed func(to BreakerState)) *breaker {
-	b := &breaker{CircuitBreaker: policy.withDefaults(), fallback: fallback}
+	b := &breaker{CircuitBreaker: policy.withDefaults(), hasFallback: fallback}
 	b.cb = gobreaker.NewTwoStepCircuitBreaker[struct{}](gobreaker.Settings{
 		MaxRequests: clampU32(b.Trials),
 		Timeout:     b.Rest,
@@ -105,13 +105,13 @@ func newBreaker(policy CircuitBreaker, fallback bool, changed func(to BreakerSta
 			if err == nil || !b.IsFailure(err) {
 				return true
 			}
-			b.last = err
+			b.lastErr = err
 			return false
 		},
-		IsExcluded: func(err error) bool { return errors.Is(err, errUntried) },
+		IsExcluded: func(err error) bool { return errors.Is(err, errNotTried) },
 		OnStateChange: func(_ string, _, to gobreaker.State) {
 			if to == gobreaker.StateOpen {
-				b.until = time.Now().Add(b.Rest + time.Millisecond) // it is over after its time, not at it
+				b.openUntil = time.Now().Add(b.Rest + time.Millisecond) // it is over after its time, not at it
 			}
 			changed(BreakerState(to))
 		},
@@ -119,77 +119,77 @@ func newBreaker(policy CircuitBreaker, fallback bool, changed func(to BreakerSta
 	return b
 }
 
-// left is how long the breaker stays open; 0: it is not.
-func (b *breaker) left() time.Duration {
+// openFor is how long the breaker stays open; 0: it is not.
+func (b *breaker) openFor() time.Duration {
 	if b.cb.State() != gobreaker.StateOpen {
 		return 0
 	}
-	return max(time.Until(b.until), time.Millisecond)
+	return max(time.Until(b.openUntil), time.Millisecond)
 }
 
-// alone says that nobody takes what is kept from the handler.
-func (b *breaker) alone() bool { return !b.fallback || b.missed >= b.Failures }
+// lacksFallback says that nobody takes what is kept from the handler.
+func (b *breaker) lacksFallback() bool { return !b.hasFallback || b.fallbackFailures >= b.Failures }
 
-// ask asks for a call of the handler, whose outcome is told to the function.
-func (b *breaker) ask() (func(error), error) {
-	tell, err := b.cb.Allow()
+// allow asks for a call of the handler, whose outcome is told to the function.
+func (b *breaker) allow() (func(error), error) {
+	report, err := b.cb.Allow()
 	if err != nil {
-		return nil, fmt.Errorf("%w, after: %s", errBarred, message(b.last)) // in words: it was another packet's
+		return nil, fmt.Errorf("%w, after: %s", errBreakerOpen, errorText(b.lastErr)) // in words: it was another packet's
 	}
-	return tell, nil
+	return report, nil
 }
 
-// breakerChanged is called with mu held.
-func (w *worker) breakerChanged(to BreakerState) {
-	err := w.breaker.last
+// onBreakerChange is called with mu held.
+func (w *worker) onBreakerChange(to BreakerState) {
+	err := w.breaker.lastErr
 	if to != BreakerOpen {
 		err = nil
 	}
 	switch to { // the fallback has another try, too
 	case BreakerHalfOpen:
-		w.breaker.missed = min(w.breaker.missed, w.breaker.Failures-1)
+		w.breaker.fallbackFailures = min(w.breaker.fallbackFailures, w.breaker.Failures-1)
 	case BreakerClosed:
-		w.breaker.missed = 0
+		w.breaker.fallbackFailures = 0
 	}
-	if to == BreakerClosed || w.breaker.alone() {
-		w.ramp = ramp{credit: 1, beside: w.book.held()}
+	if to == BreakerClosed || w.breaker.lacksFallback() {
+		w.slowStart = slowStart{credit: 1, alreadyHeld: w.ledger.heldPackets()}
 	}
-	w.wake()
+	w.wakeSender()
 	w.c.cfg.logger.Warn("circuit breaker", "group", w.cfg.group, "worker", w.cfg.id, "state", to, "error", err)
 	if f := w.c.cfg.observer.OnBreaker; f != nil {
 		f(w.cfg.group, to, err, time.Now())
 	}
 }
 
-// judge tells the breaker what the handler said, if it was asked.
-func (w *worker) judge(ctx context.Context, c *call, err error) {
-	if c.tell == nil {
+// recordHandlerResult tells the breaker what the handler said, if it was asked.
+func (w *worker) recordHandlerResult(ctx context.Context, c *handlerCall, err error) {
+	if c.reportToBreaker == nil {
 		return
 	}
 	if err != nil && ctx.Err() != nil {
-		err = errUntried // its lease was lost, or the drain is over
+		err = errNotTried // its lease was lost, or the drain is over
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	c.tell(err)
-	c.tell = nil
+	c.reportToBreaker(err)
+	c.reportToBreaker = nil
 }
 
-// judgeFallback notes what the fallback said. Once it has failed as often as the handler
+// recordFallbackResult notes what the fallback said. Once it has failed as often as the handler
 // may, the worker takes no packets while the breaker is open.
-func (w *worker) judgeFallback(ctx context.Context, err error) {
+func (w *worker) recordFallbackResult(ctx context.Context, err error) {
 	if w.breaker == nil || err != nil && ctx.Err() != nil {
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err == nil || !w.breaker.IsFailure(err) {
-		w.breaker.missed = 0
+		w.breaker.fallbackFailures = 0
 		return
 	}
-	if w.breaker.missed++; w.breaker.missed == w.breaker.Failures && w.breaker.left() > 0 {
-		w.ramp = ramp{credit: 1, beside: w.book.held()}
-		w.wake()
+	if w.breaker.fallbackFailures++; w.breaker.fallbackFailures == w.breaker.Failures && w.breaker.openFor() > 0 {
+		w.slowStart = slowStart{credit: 1, alreadyHeld: w.ledger.heldPackets()}
+		w.wakeSender()
 		w.c.cfg.logger.Warn("the fallback fails as well", "group", w.cfg.group, "worker", w.cfg.id, "error", err)
 	}
 }

@@ -15,14 +15,14 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// changes notes what a breaker does, and when.
-type changes struct {
+// breakerLog notes what a breaker does, and when.
+type breakerLog struct {
 	mu    sync.Mutex
 	begin time.Time
 	list  []string
 }
 
-func (c *changes) observer() Observer {
+func (c *breakerLog) observer() Observer {
 	c.begin = time.Now()
 	return Observer{OnBreaker: func(group string, state BreakerState, err error, at time.Time) {
 		c.mu.Lock()
@@ -31,7 +31,7 @@ func (c *changes) observer() Observer {
 	}}
 }
 
-func (c *changes) all() []string {
+func (c *breakerLog) all() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.list)
@@ -55,7 +55,7 @@ func TestCircuitBreakerSparesAttempts(t *testing.T) {
 		attempts := charged(r)
 		repos := []string{"a", "b", "c", "d", "e", "f", "g", "h"}
 		fill(r, 4, repos...)
-		var ch changes
+		var ch breakerLog
 		c := dial(t, r, WithObserver(ch.observer()))
 		back := time.Now().Add(90 * time.Second)
 		time.AfterFunc(30*time.Second, func() {
@@ -64,7 +64,7 @@ func TestCircuitBreakerSparesAttempts(t *testing.T) {
 			}
 		})
 		var failed []time.Duration
-		var s seen
+		var s deliveryLog
 		err := c.Work(ctx, "ci", func(_ context.Context, d *Delivery) error {
 			if now := time.Now(); now.Before(back) {
 				failed = append(failed, now.Sub(ch.begin).Round(time.Second))
@@ -110,10 +110,10 @@ func TestCircuitBreakerWhileAHandlerRuns(t *testing.T) {
 		attempts := charged(r)
 		fill(r, 2, "1st")
 		fill(r, 3, "a", "b", "c")
-		var ch changes
+		var ch breakerLog
 		c := dial(t, r, WithObserver(ch.observer()))
 		begun, failures := make(chan struct{}), 0
-		var s seen
+		var s deliveryLog
 		err := c.Work(ctx, "ci", func(ctx context.Context, d *Delivery) error {
 			if d.RepoID == "1st" && d.Sequence == 1 {
 				close(begun)
@@ -186,13 +186,13 @@ func TestCircuitBreakerToFallback(t *testing.T) {
 // breaker keeps from it.
 func TestOpenBreakerJudgesNoPacket(t *testing.T) {
 	b := newBreaker(CircuitBreaker{Failures: 1}, true, func(BreakerState) {})
-	slow, _ := b.ask()
-	fast, _ := b.ask()
+	slow, _ := b.allow()
+	fast, _ := b.allow()
 	fast(RetryAfter(errors.New("away"), time.Hour))
 	slow(Dead(errors.New("no such branch")))
-	_, err := b.ask()
-	if want := "circuit breaker is open, after: away"; err == nil || err.Error() != want || IsDead(err) || retryAfter(err) != 0 {
-		t.Errorf("%v, dead %v, again after %v; want %s", err, IsDead(err), retryAfter(err), want)
+	_, err := b.allow()
+	if want := "circuit breaker is open, after: away"; err == nil || err.Error() != want || IsDead(err) || retryDelayOf(err) != 0 {
+		t.Errorf("%v, dead %v, again after %v; want %s", err, IsDead(err), retryDelayOf(err), want)
 	}
 }
 
@@ -328,17 +328,17 @@ func TestCircuitBreakerCounts(t *testing.T) {
 		{lost, errors.New("canceled"), BreakerClosed},
 		{t.Context(), errors.New("away"), BreakerOpen},
 	} {
-		tell, err := b.ask()
+		tell, err := b.allow()
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.judge(x.ctx, &call{tell: tell}, x.err)
+		w.recordHandlerResult(x.ctx, &handlerCall{reportToBreaker: tell}, x.err)
 		if state != x.want {
 			t.Errorf("%d: %v after %v, want %v", i, state, x.err, x.want)
 		}
 	}
-	if _, err := b.ask(); !errors.Is(err, errBarred) || b.left() <= 0 {
-		t.Errorf("an open breaker says %v, and %v left", err, b.left())
+	if _, err := b.allow(); !errors.Is(err, errBreakerOpen) || b.openFor() <= 0 {
+		t.Errorf("an open breaker says %v, and %v left", err, b.openFor())
 	}
 	for name, policy := range map[string]CircuitBreaker{"failures": {Failures: -1}, "rest": {Rest: -1}, "trials": {Trials: -1}} {
 		if policy.validate() == nil {

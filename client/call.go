@@ -62,8 +62,8 @@ func (e *DeadError) Error() string {
 	return text
 }
 
-// waitOnce is how long one call to a node waits; longer waits are several.
-const waitOnce = 20 * time.Second
+// maxWaitPerRequest is how long one call to a node waits; longer waits are several.
+const maxWaitPerRequest = 20 * time.Second
 
 // Call publishes p and waits until a worker of the group has settled it, and returns
 // what it left: request and reply. It blocks until ctx ends, and goes on at another node,
@@ -77,26 +77,26 @@ const waitOnce = 20 * time.Second
 // A packet that is a dead letter ends it with a *DeadError. When ctx ends, the packet
 // may be published or not, and runs if it is: call again, or see Result.
 func (c *Client) Call(ctx context.Context, p *Packet, group string) (*PacketResult, error) {
-	event := c.publishing(ctx, p)
-	sent, err := c.ready(p)
+	event := c.newPublishEvent(ctx, p)
+	sent, err := c.prepare(p)
 	if err != nil {
-		c.published(event, Receipt{}, err)
+		c.reportPublished(event, Receipt{}, err)
 		return nil, fmt.Errorf("call %s: %w", p.RepoID, err)
 	}
 	req := &waystationv1.CallRequest{Packet: sent.proto(), Group: group}
 	if req.GetPacket().GetPacketId() == "" {
 		req.Packet.PacketId = randomName()
 	}
-	c.use()
+	c.startDiscovery()
 	var x *PacketResult
-	err = c.patiently(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
+	err = c.invokeUntil(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
 		if x == nil { // else it is published, and only its end is to be waited for
 			req.WaitMs = waitMs(ctx)
 			resp, err := s.Call(ctx, req)
 			if err == nil {
 				x = resultFrom(resp.GetResult())
 				x.PacketID, x.ContentDiffers = resp.GetReceipt().GetPacketId(), resp.GetReceipt().GetContentDiffers()
-				c.published(event, Receipt{Sequence: resp.GetReceipt().GetSequence(), Duplicate: resp.GetReceipt().GetDuplicate()}, nil)
+				c.reportPublished(event, Receipt{Sequence: resp.GetReceipt().GetSequence(), Duplicate: resp.GetReceipt().GetDuplicate()}, nil)
 			}
 			return err
 		}
@@ -111,7 +111,7 @@ func (c *Client) Call(ctx context.Context, p *Packet, group string) (*PacketResu
 		return err
 	}, func() bool { return x.State != ResultPending })
 	if x == nil {
-		c.published(event, Receipt{}, withoutReceipt(err))
+		c.reportPublished(event, Receipt{}, markOutcomeUnknown(err))
 	}
 	switch {
 	case err != nil:
@@ -122,9 +122,9 @@ func (c *Client) Call(ctx context.Context, p *Packet, group string) (*PacketResu
 	return x, nil
 }
 
-// withoutReceipt marks the outcome of a Call as unknown, unless the relay refused the packet.
-func withoutReceipt(err error) error {
-	if code := ErrorCode(err); code == CodeInvalidArgument || code == CodeNotFound || fatal(err) {
+// markOutcomeUnknown marks the outcome of a Call as unknown, unless the relay refused the packet.
+func markOutcomeUnknown(err error) error {
+	if code := ErrorCode(err); code == CodeInvalidArgument || code == CodeNotFound || isFatal(err) {
 		return err
 	}
 	return errors.Join(&Error{Code: CodeUnknown, Message: "no answer, the packet may have been accepted"}, err)
@@ -150,7 +150,7 @@ func (c *Client) ResultOf(ctx context.Context, repo, packet, group string) (*Pac
 
 func (c *Client) result(ctx context.Context, req *waystationv1.GetResultRequest) (*PacketResult, error) {
 	var resp *waystationv1.GetResultResponse
-	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
+	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
 		resp, err = s.GetResult(ctx, req)
 		return err
 	})
@@ -160,12 +160,12 @@ func (c *Client) result(ctx context.Context, req *waystationv1.GetResultRequest)
 	return resultFrom(resp.GetResult()), nil
 }
 
-// patiently makes a call until over says so, ctx ends, or it fails for good.
-func (c *Client) patiently(ctx context.Context, do func(context.Context, waystationv1.WaystationClient) error, over func() bool) error {
+// invokeUntil makes a call until over says so, ctx ends, or it fails for good.
+func (c *Client) invokeUntil(ctx context.Context, do func(context.Context, waystationv1.WaystationClient) error, finished func() bool) error {
 	for failures := 0; ; {
-		err := c.call(ctx, do)
+		err := c.invoke(ctx, do)
 		if err == nil {
-			if over() {
+			if finished() {
 				return nil
 			}
 			failures = 0
@@ -179,15 +179,15 @@ func (c *Client) patiently(ctx context.Context, do func(context.Context, waystat
 			return err
 		}
 		failures++
-		if err := pause(ctx, c.cfg.retry.wait(failures, e.RetryAfter)); err != nil {
-			return afterFailure(err, e)
+		if err := sleep(ctx, c.cfg.retry.delay(failures, e.RetryAfter)); err != nil {
+			return withLastFailure(err, e)
 		}
 	}
 }
 
 // waitMs is how long a node may wait for a result, within ctx.
 func waitMs(ctx context.Context) uint32 {
-	wait := waitOnce
+	wait := maxWaitPerRequest
 	if at, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(at)*9/10) // so that the node's answer comes in time
 	}

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// unreachable adds the address to an error of gRPC's transport, which often lacks it. Other errors stay as they are.
-func unreachable(addr string, err error) error {
+// explainUnreachable adds the address to an error of gRPC's transport, which often lacks it. Other errors stay as they are.
+func explainUnreachable(addr string, err error) error {
 	e, ok := errors.AsType[*Error](err)
-	if !ok || e.Code != CodeUnavailable || !transportFailure(e.Message) {
+	if !ok || e.Code != CodeUnavailable || !isTransportFailure(e.Message) {
 		return err
 	}
 	out := *e
@@ -20,14 +20,14 @@ func unreachable(addr string, err error) error {
 	return &out
 }
 
-// transportFailure recognises gRPC's own messages, which have the same code as a node's refusals.
-func transportFailure(message string) bool {
+// isTransportFailure recognises gRPC's own messages, which have the same code as a node's refusals.
+func isTransportFailure(message string) bool {
 	return strings.HasPrefix(message, "connection error") || strings.HasPrefix(message, "write tcp") || strings.Contains(message, "server preface")
 }
 
-// afterFailure adds the failure of the last try to the error of a context. It adds only the text: the code would say that
+// withLastFailure adds the failure of the last try to the error of a context. It adds only the text: the code would say that
 // nothing was done, which may not hold for all tries.
-func afterFailure(err, last error) error {
+func withLastFailure(err, last error) error {
 	if last == nil {
 		return err
 	}
@@ -39,20 +39,20 @@ type retriedError struct{ err, last error }
 func (e *retriedError) Error() string { return fmt.Sprintf("%v; last failure: %v", e.err, e.last) }
 func (e *retriedError) Unwrap() error { return e.err }
 
-// disconnected says why the publisher has no stream, or returns "" if it has one. The caller holds p.mu.
-func (p *publisher) disconnected() string {
+// disconnectCause says why the publisher has no stream, or returns "" if it has one. The caller holds p.mu.
+func (p *publisher) disconnectCause() string {
 	switch {
-	case p.anyUp() != nil:
+	case p.firstUsableStream() != nil:
 		return ""
-	case p.failure != nil:
-		return p.failure.Error()
+	case p.lastStreamErr != nil:
+		return p.lastStreamErr.Error()
 	}
-	return "no connection to " + strings.Join(p.link.given, ",") + " yet"
+	return "no connection to " + strings.Join(p.conns.seeds, ",") + " yet"
 }
 
 // delayCause says why packets have no receipts.
 func (c *Client) delayCause() string {
-	for _, p := range c.shards {
+	for _, p := range c.publishers {
 		if cause := p.delayCause(); cause != "" {
 			return cause
 		}
@@ -63,10 +63,10 @@ func (c *Client) delayCause() string {
 func (p *publisher) delayCause() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.open == 0 {
+	if p.pending == 0 {
 		return ""
 	}
-	if cause := p.disconnected(); cause != "" || p.refusedLane == nil {
+	if cause := p.disconnectCause(); cause != "" || p.refusedLane == nil {
 		return cause
 	}
 	return fmt.Sprintf("the last refusal was for %q: %v", p.refusedLane.repo, p.lastRefusal)
@@ -80,28 +80,28 @@ func (c *Client) windowError(err error) error {
 	packets, bytes := c.window.used()
 	return fmt.Errorf("%w: %w: %w", err, ErrWindowFull, &Error{Code: CodeResourceExhausted, Message: fmt.Sprintf(
 		"not sent, because %d packets of %d bytes wait for receipts (WithWindow is %d, WithWindowBytes %d): %s",
-		packets, bytes, c.cfg.window, c.cfg.windowBytes, c.delayCause())})
+		packets, bytes, c.cfg.windowPackets, c.cfg.windowBytes, c.delayCause())})
 }
 
-// warnEvery is how often a lasting outage is logged as a warning.
-const warnEvery = 30 * time.Second
+// outageWarnInterval is how often a lasting outage is logged as a warning.
+const outageWarnInterval = 30 * time.Second
 
-// outage chooses the log level for streams that end. One end is routine, as when a node restarts.
-type outage struct{ warned time.Time }
+// outageLog chooses the log level for streams that end. One end is routine, as when a node restarts.
+type outageLog struct{ warnedAt time.Time }
 
-func (o *outage) level(failures int) slog.Level {
-	if failures < 2 || time.Since(o.warned) < warnEvery {
+func (o *outageLog) level(failures int) slog.Level {
+	if failures < 2 || time.Since(o.warnedAt) < outageWarnInterval {
 		return slog.LevelInfo
 	}
-	o.warned = time.Now()
+	o.warnedAt = time.Now()
 	return slog.LevelWarn
 }
 
-// neverServed is the error of a Work call that ends after failures, without any node having answered it.
-func (w *worker) neverServed(last error) error {
+// neverServedError is the error of a Work call that ends after failures, without any node having answered it.
+func (w *worker) neverServedError(last error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.served || last == nil || w.ctx.Err() == nil {
+	if w.everServed || last == nil || w.ctx.Err() == nil {
 		return nil
 	}
 	return fmt.Errorf("%w before any node served this worker: %w", context.Cause(w.ctx), last)

@@ -13,15 +13,15 @@ import (
 	"google.golang.org/grpc/codes"
 )
 
-// warnings records the log from level Warn on.
-type warnings struct{ record[string] }
+// warningLog records the log from level Warn on.
+type warningLog struct{ recorder[string] }
 
-func (w *warnings) Write(b []byte) (int, error) {
+func (w *warningLog) Write(b []byte) (int, error) {
 	w.add(string(b))
 	return len(b), nil
 }
 
-func (w *warnings) option() Option {
+func (w *warningLog) option() Option {
 	return WithLogger(slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn})))
 }
 
@@ -50,7 +50,7 @@ func timesOut(t *testing.T, d time.Duration, call func(context.Context) []any) e
 func succeed(context.Context, *Delivery) error { return nil }
 
 func TestErrorsNameTheUnreachableAddress(t *testing.T) {
-	withScript(t, "gone:1", func(t *testing.T, s *scripted) {
+	withScript(t, "gone:1", func(t *testing.T, s *scriptedClient) {
 		p := &Packet{RepoID: "r"}
 		for _, call := range []func(context.Context) []any{
 			func(ctx context.Context) []any { return values(s.Publish(ctx, p)) },
@@ -79,7 +79,7 @@ func TestErrorNamesAnHTTPPort(t *testing.T) {
 }
 
 func TestFullWindowNamesItsCause(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		publish := func(ctx context.Context) []any { return values(s.Publish(ctx, &Packet{RepoID: "other"})) }
 		s.publish("busy")
 		err := timesOut(t, time.Second, publish)
@@ -91,14 +91,14 @@ func TestFullWindowNamesItsCause(t *testing.T) {
 }
 
 func TestLastingOutageIsAWarning(t *testing.T) {
-	var log warnings
-	withScript(t, "gone:1", func(t *testing.T, s *scripted) {
+	var log warningLog
+	withScript(t, "gone:1", func(t *testing.T, s *scriptedClient) {
 		s.publish("r")
 		timesOut(t, 45*time.Second, func(ctx context.Context) []any { return values(s.Work(ctx, "g", succeed)) })
 		text := strings.Join(log.take(), "")
 		equal(t, "warnings", values(strings.Count(text, "work stream"), strings.Count(text, "publish stream")), values(2, 2))
 	}, log.option())
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		w := s.worker()
 		w.reconnect()
 		log.expect(t, "warnings after one reconnect")
@@ -110,7 +110,7 @@ func TestLastingOutageIsAWarning(t *testing.T) {
 }
 
 func TestNilHandlerTakesNoPackets(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		ctx := within(t)
 		for _, err := range []error{s.Work(ctx, "g", nil), s.WorkBatch(ctx, "g", nil), s.WorkBatch(ctx, "g", AllOrNothing(nil))} {
 			mentions(t, err.Error(), "handler is nil")
@@ -120,16 +120,16 @@ func TestNilHandlerTakesNoPackets(t *testing.T) {
 }
 
 func TestDurationsWithoutAUnitAreLogged(t *testing.T) {
-	var log warnings
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	var log warningLog
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.worker(WithDrainTimeout(30), WithExitWhenEmpty(30), WithCircuitBreaker(CircuitBreaker{Rest: 30}))
 		mentions(t, strings.Join(log.take(), ""), "GiveUpAfter", "WithDrainTimeout", "WithExitWhenEmpty", "CircuitBreaker.Rest")
 	}, log.option(), WithRetry(RetryPolicy{GiveUpAfter: 30}))
 }
 
 func TestErrorWithAWholeBatchDoneIsLogged(t *testing.T) {
-	var log warnings
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	var log warningLog
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		go s.WorkBatch(t.Context(), "g", func(_ context.Context, batch []*Delivery) (int, error) { return len(batch), errors.New("commit") })
 		s.next("a:1", 0).send(grantOf("r", 1), grantOf("r", 2))
 		mentions(t, strings.Join(log.take(), ""), "AllOrNothing", "from=1 to=2")

@@ -15,29 +15,29 @@ import (
 
 // Client is a connection to a relay. It is safe for use from several goroutines.
 type Client struct {
-	cfg   config
-	links []*link
-	pool  *codec.Pool
-	turn  atomic.Uint32 // the next link for a call or a Work
-	used  atomic.Bool
-	lost  chan struct{} // a node is; for discover
+	cfg         config
+	connSets    []*connSet
+	pool        *codec.Pool
+	nextConnSet atomic.Uint32 // the next link for a call or a Work
+	discovering atomic.Bool
+	nodeLost    chan struct{} // a node is; for discover
 
 	// ctx ends with Close; every goroutine and stream of the client hangs on it.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
-	producer string
-	epochs   epochs
-	names    names
-	window   *window
-	shards   []*publisher
-	charting sync.Mutex // guards the change of atlas
-	atlas    atomic.Pointer[atlas]
+	producer    string
+	epochs      epochSource
+	repoNames   repoNameCache
+	window      *publishWindow
+	publishers  []*publisher
+	leaderMapMu sync.Mutex // guards the change of atlas
+	leaderMap   atomic.Pointer[leaderMap]
 
-	mu      sync.Mutex // guards closed and the beginning of Work calls
-	closed  bool
-	workers sync.WaitGroup
-	items   sync.Pool // of *item
+	mu         sync.Mutex // guards closed and the beginning of Work calls
+	closed     bool
+	workers    sync.WaitGroup
+	packetPool sync.Pool // of *item
 }
 
 // Dial prepares a client for the relay whose nodes are at targets, given as
@@ -57,11 +57,11 @@ func Dial(ctx context.Context, targets string, opts ...Option) (*Client, error) 
 	}
 	cfg.warnOfUnits()
 	pool := codec.NewPool()
-	links, err := newLinks(targets, &cfg, pool)
+	connSets, err := newConnSets(targets, &cfg, pool)
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", targets, err)
 	}
-	c := newClient(cfg, links, pool)
+	c := newClient(cfg, connSets, pool)
 	if cfg.producer != "" {
 		if err := c.openProducer(ctx); err != nil {
 			_ = c.Close()
@@ -71,27 +71,27 @@ func Dial(ctx context.Context, targets string, opts ...Option) (*Client, error) 
 	return c, nil
 }
 
-func newClient(cfg config, links []*link, pool *codec.Pool) *Client {
-	c := &Client{cfg: cfg, links: links, pool: pool, producer: cfg.producer, window: newWindow(cfg.window, cfg.windowBytes)}
+func newClient(cfg config, connSets []*connSet, pool *codec.Pool) *Client {
+	c := &Client{cfg: cfg, connSets: connSets, pool: pool, producer: cfg.producer, window: newPublishWindow(cfg.windowPackets, cfg.windowBytes)}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
-	c.lost = make(chan struct{}, 1)
-	c.items.New = func() any { return new(item) }
+	c.nodeLost = make(chan struct{}, 1)
+	c.packetPool.New = func() any { return new(pendingPacket) }
 	c.epochs.newest.Store(1)
-	if c.producer == "" && cfg.position {
+	if c.producer == "" && cfg.usePositions {
 		c.producer = randomName()
 	}
 	// A publisher has a connection to each node that it needs: about as many as
 	// there are targets.
-	wanted := (len(links) + len(links[0].given) - 1) / len(links[0].given)
-	for i := range min(wanted, publishers(runtime.GOMAXPROCS(0))) {
-		c.shards = append(c.shards, newPublisher(c, links[i], i))
+	wanted := (len(connSets) + len(connSets[0].seeds) - 1) / len(connSets[0].seeds)
+	for i := range min(wanted, maxPublishers(runtime.GOMAXPROCS(0))) {
+		c.publishers = append(c.publishers, newPublisher(c, connSets[i], i))
 	}
 	return c
 }
 
-// publishers is how many connections may publish on so many cores. A second one on two
+// maxPublishers is how many connections may publish on so many cores. A second one on two
 // cores has both ends woken more often, for fewer packets each time, and is no faster.
-func publishers(cores int) int { return max(1, cores/2) }
+func maxPublishers(cores int) int { return max(1, cores/2) }
 
 // randomName returns 128 random bits: nobody else has them, so that what is
 // sent under them needs no epoch from the cluster.
@@ -116,29 +116,29 @@ func (c *Client) Close() error {
 	c.mu.Unlock()
 	c.cancel(ErrClosed)
 	c.window.close()
-	for _, p := range c.shards {
+	for _, p := range c.publishers {
 		p.close()
 	}
-	c.epochs.wait()
+	c.epochs.stop()
 	c.workers.Wait()
-	for _, l := range c.links {
-		l.close()
+	for _, cs := range c.connSets {
+		cs.close()
 	}
 	return nil
 }
 
 // WaitReady blocks until one of the targets is connected, or ctx ends.
 func (c *Client) WaitReady(ctx context.Context) error {
-	return c.links[0].waitReady(ctx, c.cfg.retry)
+	return c.connSets[0].waitReady(ctx, c.cfg.retry)
 }
 
-// call makes one unary call, trying other targets where nothing was done or
+// invoke makes one unary invoke, trying other targets where nothing was done or
 // doing it again does no harm, until ctx ends or three tries a target failed.
-func (c *Client) call(ctx context.Context, do func(context.Context, waystationv1.WaystationClient) error) error {
-	l := c.links[int(c.turn.Add(1))%len(c.links)]
+func (c *Client) invoke(ctx context.Context, do func(context.Context, waystationv1.WaystationClient) error) error {
+	cs := c.connSets[int(c.nextConnSet.Add(1))%len(c.connSets)]
 	var last error
 	for try := 1; ; try++ {
-		conn, target, err := l.conn()
+		conn, target, err := cs.conn()
 		if err != nil {
 			return err
 		}
@@ -147,20 +147,20 @@ func (c *Client) call(ctx context.Context, do func(context.Context, waystationv1
 			return nil
 		}
 		if ctx.Err() != nil {
-			return afterFailure(err, last)
+			return withLastFailure(err, last)
 		}
-		err = unreachable(l.address(target), err)
+		err = explainUnreachable(cs.address(target), err)
 		last = err
 		if c.ctx.Err() != nil {
 			return ErrClosed
 		}
 		var e *Error
-		if !asError(err, &e) || !e.Retriable() || try >= 3*len(l.known()) {
+		if !asError(err, &e) || !e.Retriable() || try >= 3*len(cs.knownTargets()) {
 			return err
 		}
-		c.leave(l, target, err)
-		if err := pause(ctx, c.cfg.retry.wait(try, e.RetryAfter)); err != nil {
-			return afterFailure(err, last)
+		c.failOver(cs, target, err)
+		if err := sleep(ctx, c.cfg.retry.delay(try, e.RetryAfter)); err != nil {
+			return withLastFailure(err, last)
 		}
 	}
 }

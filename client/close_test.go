@@ -15,10 +15,10 @@ func TestWorkWaitsForHandlersHoweverItEnds(t *testing.T) {
 		code  codes.Code // OK: the client is closed
 		cause error
 	}{{codes.OK, ErrClosed}, {codes.NotFound, ErrLeaseLost}, {codes.PermissionDenied, ErrDrainTimeout}} {
-		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
-			var started record[context.Context]
+			var started recorder[context.Context]
 			release := make(chan struct{})
 			out := background(func() []any {
 				return values(s.Work(ctx, "g", func(ctx context.Context, _ *Delivery) error {
@@ -29,7 +29,7 @@ func TestWorkWaitsForHandlersHoweverItEnds(t *testing.T) {
 			})
 			r := s.next("a:1", 0)
 			r.send(grantOf("r", 1), grantOf("r", 2))
-			handler, closed := started.one(t), new(record[any])
+			handler, closed := started.one(t), new(recorder[any])
 			if x.code == codes.PermissionDenied {
 				stop()
 				elapse(time.Second)
@@ -52,7 +52,7 @@ func TestWorkWaitsForHandlersHoweverItEnds(t *testing.T) {
 
 func TestCloseWaitsForCallbacksAndEndsConnections(t *testing.T) {
 	for _, answered := range []bool{false, true} {
-		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 			release, p := make(chan struct{}), &Packet{RepoID: "r"}
 			equal(t, "publish", s.PublishAsync(t.Context(), p, func(Receipt, error) { <-release }), nil)
 			if r := s.next("a:1", 0); answered {
@@ -63,20 +63,20 @@ func TestCloseWaitsForCallbacksAndEndsConnections(t *testing.T) {
 			closed.expect(t, "Close returned before the callback")
 			close(release)
 			closed.expect(t, "Close", nil)
-			equal(t, "connection", s.links[0].conns["a:1"].GetState(), connectivity.Shutdown)
-			equal(t, "a packet that had room before Close", s.shards[0].push(new(item), 0), ErrClosed)
+			equal(t, "connection", s.connSets[0].conns["a:1"].GetState(), connectivity.Shutdown)
+			equal(t, "a packet that had room before Close", s.publishers[0].push(new(pendingPacket), 0), ErrClosed)
 		})
 	}
 }
 
 func TestCloseEndsTheRequestForAnEpoch(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
-		s.askEpoch()
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		s.fetchEpoch()
 		for _, ms := range []int64{0, 100, 200} {
 			s.next("a:1", millis(ms)).end(codes.PermissionDenied)
 		}
 		release := make(chan struct{})
-		s.epochs.askers.Go(func() { <-release })
+		s.epochs.fetchers.Go(func() { <-release })
 		closed := background(func() []any { return values(s.Close()) })
 		closed.expect(t, "Close returned before the request")
 		close(release)
@@ -86,7 +86,7 @@ func TestCloseEndsTheRequestForAnEpoch(t *testing.T) {
 
 // A connection that stayed open would keep the bubble from ending.
 func TestDialWithoutAnEpochLeavesNothingOpen(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		out := background(func() []any { return values(Dial(t.Context(), "a:1", WithDialer(s.cfg.dialer), WithProducer("p"))) })
 		s.next("a:1", 0).expect(`producer:"p"`).end(codes.PermissionDenied)
 		equal(t, "code", ErrorCode(lastError(out)), CodePermissionDenied)
@@ -94,7 +94,7 @@ func TestDialWithoutAnEpochLeavesNothingOpen(t *testing.T) {
 }
 
 func TestCanceledWaiterKeepsNoRoom(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		for range 50 { // the cancellation races with the release
 			equal(t, "room", s.window.acquire(within(t), 5), nil)
 			ctx, cancel := context.WithCancel(t.Context())

@@ -60,7 +60,7 @@ type ClusterEvent struct {
 // Cluster returns the relay's nodes and partitions.
 func (c *Client) Cluster(ctx context.Context) (*ClusterInfo, error) {
 	var resp *waystationv1.DescribeClusterResponse
-	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
+	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
 		resp, err = s.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
 		return err
 	})

@@ -16,53 +16,53 @@ func (p *publisher) complete(done []completion) {
 	var bytes int64
 	for i := range done {
 		packets++
-		bytes += done[i].it.cost
+		bytes += done[i].packet.cost
 	}
 	// The room first: a callback may make use of it.
 	p.c.window.release(packets, bytes)
 	for i := range done {
 		if next := i + 8; next < len(done) {
-			prefetch.Func(&done[next].it.done)
+			prefetch.Func(&done[next].packet.callback)
 		}
-		if d := &done[i]; d.it.done != nil {
-			d.it.done(d.receipt, d.err)
+		if d := &done[i]; d.packet.callback != nil {
+			d.packet.callback(d.receipt, d.err)
 		}
 	}
 	p.mu.Lock()
 	for i := range done {
-		if f := done[i].it.flock; f != nil {
-			p.leave(f)
+		if f := done[i].packet.flushGroup; f != nil {
+			p.leaveFlushGroup(f)
 		}
 	}
 	p.mu.Unlock()
 	for i := range done {
-		if it := done[i].it; it.pooled {
-			it.reset()
-			p.c.items.Put(it)
+		if pkt := done[i].packet; pkt.pooled {
+			pkt.reset()
+			p.c.packetPool.Put(pkt)
 		}
 	}
 }
 
-func (p *publisher) leave(f *flock) {
-	if f.n--; f.n > 0 || !f.sealed {
+func (p *publisher) leaveFlushGroup(f *flushGroup) {
+	if f.pending--; f.pending > 0 || !f.sealed {
 		return
 	}
 	close(f.done)
-	p.sealed = slices.DeleteFunc(p.sealed, func(o *flock) bool { return o == f })
+	p.sealedFlushGroups = slices.DeleteFunc(p.sealedFlushGroups, func(o *flushGroup) bool { return o == f })
 }
 
-// flocks seals what was handed over so far and returns a channel for each set of
+// sealFlushGroup seals what was handed over so far and returns a channel for each set of
 // packets that is not finished.
-func (p *publisher) flocks() []chan struct{} {
+func (p *publisher) sealFlushGroup() []chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.flock.n > 0 {
-		p.flock.sealed, p.flock.done = true, make(chan struct{})
-		p.sealed = append(p.sealed, p.flock)
-		p.flock = &flock{}
+	if p.flushGroup.pending > 0 {
+		p.flushGroup.sealed, p.flushGroup.done = true, make(chan struct{})
+		p.sealedFlushGroups = append(p.sealedFlushGroups, p.flushGroup)
+		p.flushGroup = &flushGroup{}
 	}
 	var open []chan struct{}
-	for _, f := range p.sealed {
+	for _, f := range p.sealedFlushGroups {
 		open = append(open, f.done)
 	}
 	return open
@@ -72,34 +72,34 @@ func (p *publisher) flocks() []chan struct{} {
 // known of the outcome, or that it ended at the same moment. A packet that may
 // have been accepted stays until that is known, with a copy of what belongs to
 // the caller: its error never is the refusal of an earlier try.
-func (p *publisher) abandon(it *item) (known error, ended bool) {
-	p.encode.Lock()
+func (p *publisher) abandon(pkt *pendingPacket) (known error, ended bool) {
+	p.encodeMu.Lock()
 	p.mu.Lock()
-	if it.over {
+	if pkt.finished {
 		p.mu.Unlock()
-		p.encode.Unlock()
+		p.encodeMu.Unlock()
 		return nil, true
 	}
-	it.done = nil
+	pkt.callback = nil
 	var done []completion
-	if it.lane.Withdraw(it.key) {
-		known = it.outcome(false)
-		done = append(done, p.finish(it, Receipt{}, nil))
-		done = p.advance(it.lane, done)
+	if pkt.lane.Withdraw(pkt.key) {
+		known = pkt.unansweredError(false)
+		done = append(done, p.finish(pkt, Receipt{}, nil))
+		done = p.advance(pkt.lane, done)
 	} else {
-		known = it.outcome(true)
-		it.keep()
-		p.leave(it.flock) // Flush does not wait for it either
-		it.flock = nil
+		known = pkt.unansweredError(true)
+		pkt.cloneCallerData()
+		p.leaveFlushGroup(pkt.flushGroup) // Flush does not wait for it either
+		pkt.flushGroup = nil
 	}
 	p.mu.Unlock()
-	p.encode.Unlock()
+	p.encodeMu.Unlock()
 	p.complete(done)
 	return known, false
 }
 
 // giveUp ends the packets that have waited for too long.
-func (p *publisher) giveUp(old func(*item) bool) {
+func (p *publisher) giveUp(old func(*pendingPacket) bool) {
 	p.mu.Lock()
 	var done []completion
 	for l := range p.lanes.All() {

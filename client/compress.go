@@ -17,15 +17,15 @@ import (
 // In the goroutine that publishes, Go source costs 5 to 6 µs a KiB on one core and shrinks to 46 % in contents of 4 KiB, to
 // 33 % in those of 256 KiB (BenchmarkCompression). The relay compares the content of two packets with the same id as it was sent, so that one
 // that was compressed and one that was not show as Receipt.ContentDiffers.
-func WithCompression(atLeast int) Option { return func(c *config) { c.compress = atLeast } }
+func WithCompression(minBytes int) Option { return func(c *config) { c.compressFrom = minBytes } }
 
 // compressor is shared by all clients of the process, as it has some MiB.
 var compressor = sync.OnceValues(func() (*zstd.Encoder, error) {
 	return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithLowerEncoderMem(true))
 })
 
-// ready returns the packet as it is to be sent, or what is wrong with it.
-func (c *Client) ready(p *Packet) (*Packet, error) {
+// prepare returns the packet as it is to be sent, or what is wrong with it.
+func (c *Client) prepare(p *Packet) (*Packet, error) {
 	p, err := c.compressed(p)
 	if err != nil {
 		return nil, err
@@ -35,7 +35,7 @@ func (c *Client) ready(p *Packet) (*Packet, error) {
 
 // compressed returns the packet itself, or a copy with its content compressed.
 func (c *Client) compressed(p *Packet) (*Packet, error) {
-	if c.cfg.compress == 0 || len(p.Content) < c.cfg.compress || p.ContentEncoding != EncodingIdentity {
+	if c.cfg.compressFrom == 0 || len(p.Content) < c.cfg.compressFrom || p.ContentEncoding != EncodingIdentity {
 		return p, nil
 	}
 	enc, err := compressor()

@@ -101,7 +101,7 @@ func BenchmarkCompression(b *testing.B) {
 		}
 		source = append(source, text...)
 	}
-	c := &Client{cfg: config{compress: 1}}
+	c := &Client{cfg: config{compressFrom: 1}}
 	for _, size := range []int{4 << 10, 16 << 10, 256 << 10} {
 		b.Run(fmt.Sprintf("KiB=%d", size>>10), func(b *testing.B) {
 			b.SetBytes(int64(size))

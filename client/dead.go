@@ -63,10 +63,10 @@ type DeadLetterQuery struct {
 func (c *Client) DeadLetters(ctx context.Context, q DeadLetterQuery) ([]DeadLetter, string, error) {
 	req := &waystationv1.ListDeadLettersRequest{
 		Group: q.Group, RepoId: q.RepoID, Reason: q.Reason, Limit: clampU32(q.Limit), Cursor: q.Cursor,
-		Since: stampOf(q.Since), Until: stampOf(q.Until),
+		Since: timestampOf(q.Since), Until: timestampOf(q.Until),
 	}
 	var resp *waystationv1.ListDeadLettersResponse
-	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
+	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
 		resp, err = s.ListDeadLetters(ctx, req)
 		return err
 	})
@@ -101,10 +101,10 @@ func (c *Client) DeadLetters(ctx context.Context, q DeadLetterQuery) ([]DeadLett
 func (c *Client) RedriveDeadLetters(ctx context.Context, q DeadLetterQuery, perSecond int) (redriven uint64, cursor string, err error) {
 	req := &waystationv1.RedriveDeadLettersRequest{
 		Group: q.Group, RepoId: q.RepoID, Sequence: q.Sequence, Reason: q.Reason, Limit: clampU32(q.Limit), Cursor: q.Cursor,
-		Since: stampOf(q.Since), Until: stampOf(q.Until), Rate: clampU32(perSecond),
+		Since: timestampOf(q.Since), Until: timestampOf(q.Until), Rate: clampU32(perSecond),
 	}
 	var resp *waystationv1.RedriveDeadLettersResponse
-	err = c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
+	err = c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
 		resp, err = s.RedriveDeadLetters(ctx, req)
 		return err
 	})
@@ -122,10 +122,10 @@ func (c *Client) RedriveDeadLetters(ctx context.Context, q DeadLetterQuery, perS
 func (c *Client) DiscardDeadLetters(ctx context.Context, q DeadLetterQuery) (discarded uint64, cursor string, err error) {
 	req := &waystationv1.DiscardDeadLettersRequest{
 		Group: q.Group, RepoId: q.RepoID, Sequence: q.Sequence, Reason: q.Reason, Limit: clampU32(q.Limit), Cursor: q.Cursor,
-		Since: stampOf(q.Since), Until: stampOf(q.Until),
+		Since: timestampOf(q.Since), Until: timestampOf(q.Until),
 	}
 	var resp *waystationv1.DiscardDeadLettersResponse
-	err = c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
+	err = c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
 		resp, err = s.DiscardDeadLetters(ctx, req)
 		return err
 	})
@@ -152,9 +152,9 @@ func oneDeadLetter(verb string, q DeadLetterQuery, do func(DeadLetterQuery) (uin
 	var refusal error
 	switch {
 	case q.RepoID == "":
-		refusal = invalid("repo_id", "is empty")
+		refusal = invalidArgument("repo_id", "is empty")
 	case q.Sequence == 0:
-		refusal = invalid("sequence", "is 0, but packets are numbered from 1")
+		refusal = invalidArgument("sequence", "is 0, but packets are numbered from 1")
 	default:
 		if n, _, err := do(q); err != nil || n > 0 {
 			return err
@@ -164,7 +164,7 @@ func oneDeadLetter(verb string, q DeadLetterQuery, do func(DeadLetterQuery) (uin
 	return fmt.Errorf("%s dead letter %d of %q in group %q: %w", verb, q.Sequence, q.RepoID, q.Group, refusal)
 }
 
-func stampOf(t time.Time) *timestamppb.Timestamp {
+func timestampOf(t time.Time) *timestamppb.Timestamp {
 	if t.IsZero() {
 		return nil
 	}

@@ -108,8 +108,8 @@ func RetryAfter(err error, delay time.Duration) error {
 	return &retryError{err: err, after: delay}
 }
 
-// retryAfter is the delay that err asks for: the outermost one, as it is sent.
-func retryAfter(err error) time.Duration {
+// retryDelayOf is the delay that err asks for: the outermost one, as it is sent.
+func retryDelayOf(err error) time.Duration {
 	var r *retryError
 	if !errors.As(err, &r) {
 		return 0

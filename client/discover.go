@@ -14,19 +14,19 @@ import (
 )
 
 const (
-	// discoverEvery is how often a client that is used asks which nodes there are.
-	discoverEvery = 15 * time.Second
-	// discoverSoon is how long it waits for that after a question without an answer, and
+	// discoveryInterval is how often a client that is used asks which nodes there are.
+	discoveryInterval = 15 * time.Second
+	// discoveryRetryDelay is how long it waits for that after a question without an answer, and
 	// once a node is lost: another one may take its place, at another address.
-	discoverSoon = time.Second
+	discoveryRetryDelay = time.Second
 	// maxTargets bounds the addresses that a client knows.
 	maxTargets = 64
 )
 
-// use begins to look for the cluster's other nodes when the client is first used:
+// startDiscovery begins to look for the cluster's other nodes when the client is first used:
 // whoever was given one address goes on at another when that node is gone.
-func (c *Client) use() {
-	if c.used.Swap(true) {
+func (c *Client) startDiscovery() {
+	if c.discovering.Swap(true) {
 		return
 	}
 	c.mu.Lock()
@@ -39,56 +39,56 @@ func (c *Client) use() {
 // discover learns the nodes' addresses until the client is closed: soon after a node is
 // lost, and from then on less and less often.
 func (c *Client) discover() {
-	wait := discoverEvery
+	wait := discoveryInterval
 	for {
-		switch err := c.ask(); {
+		switch err := c.fetchNodes(); {
 		case status.Code(err) == codes.Unimplemented:
 			return
 		case err != nil:
-			wait = discoverSoon
+			wait = discoveryRetryDelay
 		}
-		if !c.rest(&wait) {
+		if !c.waitForDiscovery(&wait) {
 			return
 		}
 	}
 }
 
-// rest waits until discover's next question, and sets how long it is to the one behind it.
+// waitForDiscovery waits until discover's next question, and sets how long it is to the one behind it.
 // It says false once the client is closed.
-func (c *Client) rest(wait *time.Duration) bool {
+func (c *Client) waitForDiscovery(wait *time.Duration) bool {
 	t := time.NewTimer(*wait)
 	defer t.Stop()
 	select {
 	case <-t.C:
-		*wait = min(2**wait, discoverEvery)
+		*wait = min(2**wait, discoveryInterval)
 		return true
-	case <-c.lost:
-		*wait = discoverSoon
-		return pause(c.ctx, discoverSoon/2+rand.N(discoverSoon)) == nil // not all clients at once
+	case <-c.nodeLost:
+		*wait = discoveryRetryDelay
+		return sleep(c.ctx, discoveryRetryDelay/2+rand.N(discoveryRetryDelay)) == nil // not all clients at once
 	case <-c.ctx.Done():
 		return false
 	}
 }
 
-// leave has a link go on at its next target, after an error. If it says that the node is
+// failOver has a link go on at its next target, after an error. If it says that the node is
 // lost, the client looks for others.
-func (c *Client) leave(l *link, target int, err error) {
-	l.failed(target)
+func (c *Client) failOver(cs *connSet, target int, err error) {
+	cs.markFailed(target)
 	var e *Error
 	if !asError(err, &e) || e.Code != CodeUnavailable || e.RetryAfter > 0 {
 		return // a node that refuses says when to come again
 	}
-	c.use()
+	c.startDiscovery()
 	select {
-	case c.lost <- struct{}{}:
+	case c.nodeLost <- struct{}{}:
 	default:
 	}
 }
 
-// ask has one node say which others there are.
-func (c *Client) ask() error {
-	l := c.links[int(c.turn.Add(1))%len(c.links)]
-	conn, target, err := l.conn()
+// fetchNodes has one node say which others there are.
+func (c *Client) fetchNodes() error {
+	cs := c.connSets[int(c.nextConnSet.Add(1))%len(c.connSets)]
+	conn, target, err := cs.conn()
 	if err != nil {
 		return err
 	}
@@ -97,25 +97,25 @@ func (c *Client) ask() error {
 	a, err := waystationv1.NewWaystationClient(conn).DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
 	if err != nil {
 		if status.Code(err) != codes.Unimplemented {
-			l.failed(target)
+			cs.markFailed(target)
 		}
 		return err
 	}
 	for _, n := range a.GetNodes() {
 		addr := n.GetAddresses().GetGrpc()
-		if !reachable(addr) || n.GetState() == "down" {
+		if !isDialable(addr) || n.GetState() == "down" {
 			continue
 		}
-		for _, l := range c.links {
-			l.learn(addr)
+		for _, cs := range c.connSets {
+			cs.addTarget(addr)
 		}
 	}
 	return nil
 }
 
-// reachable says whether an address names a host: one that only says which port a
+// isDialable says whether an address names a host: one that only says which port a
 // node listens on is no use to others.
-func reachable(addr string) bool {
+func isDialable(addr string) bool {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || host == "" || port == "" || port == "0" {
 		return false
@@ -124,26 +124,26 @@ func reachable(addr string) bool {
 	return ip == nil || !ip.IsUnspecified()
 }
 
-// learn adds a target behind those that are known.
-func (l *link) learn(addr string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.closed || len(l.targets) >= maxTargets || slices.Contains(l.targets, addr) {
+// addTarget adds a target behind those that are known.
+func (cs *connSet) addTarget(addr string) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if cs.closed || len(cs.targets) >= maxTargets || slices.Contains(cs.targets, addr) {
 		return
 	}
-	l.targets = append(l.targets, addr)
+	cs.targets = append(cs.targets, addr)
 }
 
-// known returns the targets.
-func (l *link) known() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Clone(l.targets)
+// knownTargets returns the targets.
+func (cs *connSet) knownTargets() []string {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return slices.Clone(cs.targets)
 }
 
-// several says whether there is another target to go on at.
-func (l *link) several() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return len(l.targets) > 1
+// hasAlternatives says whether there is another target to go on at.
+func (cs *connSet) hasAlternatives() bool {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return len(cs.targets) > 1
 }

@@ -24,7 +24,7 @@ func (c *config) warnOfUnits() {
 
 func (c *workConfig) warnOfUnits(logger *slog.Logger) {
 	warnOfUnit(logger, "WithDrainTimeout", c.drainTimeout)
-	warnOfUnit(logger, "WithExitWhenEmpty", c.idle)
+	warnOfUnit(logger, "WithExitWhenEmpty", c.exitAfterIdle)
 	if c.breaker != nil {
 		warnOfUnit(logger, "CircuitBreaker.Rest", c.breaker.Rest)
 	}

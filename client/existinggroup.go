@@ -10,24 +10,24 @@ import (
 
 // WithExistingGroup makes Work fail with the code NOT_FOUND if its group does not exist. Without it, a mistyped name
 // creates a group, for which the relay then keeps every packet.
-func WithExistingGroup() WorkOption { return func(c *workConfig) { c.existing = true } }
+func WithExistingGroup() WorkOption { return func(c *workConfig) { c.existingGroup = true } }
 
 const (
-	// groupLag is how long a node may take to learn of a group that was just created at another node.
-	groupLag = 250 * time.Millisecond
-	// groupCheckLimit bounds checkGroup.
-	groupCheckLimit = 5 * time.Second
+	// groupPropagationDelay is how long a node may take to learn of a group that was just created at another node.
+	groupPropagationDelay = 250 * time.Millisecond
+	// groupCheckTimeout bounds checkGroup.
+	groupCheckTimeout = 5 * time.Second
 )
 
 // checkGroup looks for the group before a stream is opened, because older nodes ignore WorkOpen.existing_group.
 func (w *worker) checkGroup(ctx context.Context, s waystationv1.WaystationClient) error {
-	if !w.cfg.existing {
+	if !w.cfg.existingGroup {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, groupCheckLimit)
+	ctx, cancel := context.WithTimeout(ctx, groupCheckTimeout)
 	defer cancel()
-	for _, wait := range []time.Duration{0, groupLag} {
-		if err := pause(ctx, wait); err != nil {
+	for _, wait := range []time.Duration{0, groupPropagationDelay} {
+		if err := sleep(ctx, wait); err != nil {
 			return err
 		}
 		resp, err := s.ListGroups(ctx, &waystationv1.ListGroupsRequest{})
@@ -38,5 +38,5 @@ func (w *worker) checkGroup(ctx context.Context, s waystationv1.WaystationClient
 			return nil
 		}
 	}
-	return noGroup(w.cfg.group)
+	return groupNotFoundError(w.cfg.group)
 }

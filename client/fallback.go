@@ -19,7 +19,7 @@ type fallbackResult struct {
 // text, in base64 where it is neither, and absent where it is empty, or where the
 // object would be larger than the 1 MiB that is kept.
 func FallbackResult(primary error, result []byte) []byte {
-	r := fallbackResult{FallbackUsed: true, PrimaryError: message(primary)}
+	r := fallbackResult{FallbackUsed: true, PrimaryError: errorText(primary)}
 	switch {
 	case len(result) == 0:
 	case json.Valid(result):

@@ -6,15 +6,15 @@ import (
 	"github.com/waystation/waystation/messages/codec"
 )
 
-// frame is what one gathering gives: tries in the order of their ordinals.
-type frame struct {
-	tries []order.Try[*item]
-	bytes int // at most
-	raw   *codec.Raw
+// publishFrame is what one gathering gives: tries in the order of their ordinals.
+type publishFrame struct {
+	tries    []order.Try[*pendingPacket]
+	maxBytes int // at most
+	raw      *codec.Raw
 }
 
 // gather fills f from the lanes in turn.
-func (s *pipe) gather(f *frame) {
+func (s *nodeStream) gather(f *publishFrame) {
 	p := s.p
 	maxPackets := p.c.cfg.framePackets
 	if p.isolate {
@@ -29,40 +29,40 @@ func (s *pipe) gather(f *frame) {
 		if l == nil {
 			break
 		}
-		l.listed = false
+		l.inReadyList = false
 		prefetch.Object(s.ready.head)
 		full := s.gatherLane(f, l, maxPackets, overhead)
-		p.list(l)
+		p.markReady(l)
 		if full {
 			break
 		}
 	}
-	s.fresh = 0
+	s.newPackets = 0
 }
 
 // inFlight is how many tries have no answer.
 func (p *publisher) inFlight() (n int) {
-	for _, s := range p.pipes {
-		n += s.slots.Len()
+	for _, s := range p.streams {
+		n += s.inFlight.Len()
 	}
 	return n
 }
 
 // gatherLane takes from one lane, and says whether the frame is full.
-func (s *pipe) gatherLane(f *frame, l *lane, maxPackets, overhead int) (full bool) {
+func (s *nodeStream) gatherLane(f *publishFrame, l *publishLane, maxPackets, overhead int) (full bool) {
 	for len(f.tries) < maxPackets {
-		it, ok := l.Peek()
+		pkt, ok := l.Peek()
 		if !ok {
 			return false
 		}
-		size := it.size + overhead
-		if len(f.tries) > 0 && f.bytes+size > s.p.c.cfg.frameBytes {
+		size := pkt.size + overhead
+		if len(f.tries) > 0 && f.maxBytes+size > s.p.c.cfg.frameBytes {
 			return true
 		}
 		t := l.Take()
-		s.slots.Put(slot{lane: l, item: t.Payload, key: t.Key, round: l.round})
+		s.inFlight.Put(sentTry{lane: l, packet: t.Payload, key: t.Key, generation: l.generation})
 		f.tries = append(f.tries, t)
-		f.bytes += size
+		f.maxBytes += size
 	}
 	return true
 }

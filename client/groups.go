@@ -30,7 +30,7 @@ func groupFrom(g *waystationv1.Group) *GroupInfo {
 // ListGroups returns the consumer groups with their settings, by name.
 func (c *Client) ListGroups(ctx context.Context) ([]GroupInfo, error) {
 	var resp *waystationv1.ListGroupsResponse
-	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
+	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
 		resp, err = s.ListGroups(ctx, &waystationv1.ListGroupsRequest{})
 		return err
 	})
@@ -68,10 +68,10 @@ func (c *Client) Group(ctx context.Context, name string) (*GroupInfo, error) {
 			return &groups[i], nil
 		}
 	}
-	return nil, noGroup(name)
+	return nil, groupNotFoundError(name)
 }
 
-func noGroup(name string) error {
+func groupNotFoundError(name string) error {
 	return &Error{Code: CodeNotFound, Field: "group", Message: fmt.Sprintf("there is no group %q: check the name with `group list`, or create the group first", name)}
 }
 
@@ -79,7 +79,7 @@ func noGroup(name string) error {
 // the error is ErrGroupExists. That may also be the error when the answer to this call's first try was lost.
 func (c *Client) CreateGroup(ctx context.Context, name string, settings GroupSettings) (*GroupInfo, error) {
 	var resp *waystationv1.CreateGroupResponse
-	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
+	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
 		resp, err = s.CreateGroup(ctx, &waystationv1.CreateGroupRequest{Name: name, Settings: settings.proto()})
 		return err
 	})
@@ -97,7 +97,7 @@ func (c *Client) CreateGroup(ctx context.Context, name string, settings GroupSet
 // the error has the code NOT_FOUND.
 func (c *Client) UpdateGroup(ctx context.Context, name string, settings GroupSettings) (*GroupInfo, error) {
 	var resp *waystationv1.UpdateGroupResponse
-	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
+	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
 		resp, err = s.UpdateGroup(ctx, &waystationv1.UpdateGroupRequest{Name: name, Settings: settings.proto()})
 		return err
 	})
@@ -110,7 +110,7 @@ func (c *Client) UpdateGroup(ctx context.Context, name string, settings GroupSet
 // DeleteGroup deletes a group, its dead letters and results, and the packets that only it had still to settle. Its Work
 // calls end with the code NOT_FOUND, which is also this call's code if there is no such group.
 func (c *Client) DeleteGroup(ctx context.Context, name string) error {
-	err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
+	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
 		_, err := s.DeleteGroup(ctx, &waystationv1.DeleteGroupRequest{Name: name})
 		return err
 	})

@@ -17,7 +17,7 @@ func TestGroupSettingsKeepEveryField(t *testing.T) {
 		map[string]time.Duration{"k": 9 * time.Second},
 		new("d"), new(10), new("e"), new(11),
 	}
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		out := background(func() []any { return values(s.CreateGroup(t.Context(), "g", settings)) })
 		s.next("a:1", 0).expect(`name:"g" settings{`+text+`}`).send(`group{name:"g" version:2 settings{`, text, `variant_stopped:"why"}}`)
 		out.expect(t, "group", &GroupInfo{"g", 2, settings, "why"}, nil)
@@ -28,7 +28,7 @@ func TestGroupSettingsKeepEveryField(t *testing.T) {
 
 func TestExistingGroupIsCheckedForOlderNodes(t *testing.T) {
 	for _, name := range []string{"g", "G"} {
-		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 			out := background(func() []any { return values(s.Work(t.Context(), "g", succeed, WithExistingGroup())) })
 			s.next("a:1", 0).send(``)
 			s.next("a:1", 250*time.Millisecond).send(`groups{name:"` + name + `"}`)

@@ -20,7 +20,7 @@ var ErrPacketTimeout = errors.New("packet timed out")
 // wait for it, and Observer.OnAbandoned is told of it. It must not use the delivery's
 // memory for anything but reading. 0, the default: no limit. Work refuses other values below 1 ms.
 func WithPacketTimeout(d time.Duration) WorkOption {
-	return func(c *workConfig) { c.timeout = d }
+	return func(c *workConfig) { c.packetTimeout = d }
 }
 
 // WithFallback has h work off what the handler cannot: each packet for which that
@@ -42,76 +42,76 @@ func WithFallbackFor(is func(err error) bool) WorkOption {
 
 func notDead(err error) bool { return !IsDead(err) }
 
-// leastGrace is the least time that a handler has to return in once its context ended.
-const leastGrace = 100 * time.Millisecond
+// minGracePeriod is the least time that a handler has to return in once its context ended.
+const minGracePeriod = 100 * time.Millisecond
 
-// guarded calls the handler, and the fallback, where there is one, for the packet that
+// callWithFallback calls the handler, and the fallback, where there is one, for the packet that
 // it fails at.
-func (w *worker) guarded(ctx context.Context, c *call, batch []*Delivery) (done int, err error) {
-	if err = c.barred; err == nil {
-		done, err = w.bounded(ctx, w.h, batch)
-		w.judge(ctx, c, err)
+func (w *worker) callWithFallback(ctx context.Context, c *handlerCall, batch []*Delivery) (done int, err error) {
+	if err = c.breakerErr; err == nil {
+		done, err = w.callWithTimeout(ctx, w.handler, batch)
+		w.recordHandlerResult(ctx, c, err)
 	}
-	if err == nil || w.cfg.fallback == nil || ctx.Err() != nil || w.interrupted(ctx, err) || c.barred == nil && !w.cfg.fallbackFor(err) {
+	if err == nil || w.cfg.fallback == nil || ctx.Err() != nil || w.interrupted(ctx, err) || c.breakerErr == nil && !w.cfg.fallbackFor(err) {
 		return done, err
 	}
 	d := batch[done]
 	d.result = nil
-	_, second := w.bounded(ctx, each(w.cfg.fallback), batch[done:done+1])
-	w.judgeFallback(ctx, second)
+	_, second := w.callWithTimeout(ctx, asBatchHandler(w.cfg.fallback), batch[done:done+1])
+	w.recordFallbackResult(ctx, second)
 	if second != nil {
-		return done, &fallbackError{first: err, second: second}
+		return done, &fallbackError{primary: err, fallback: second}
 	}
-	d.result, c.rescued = FallbackResult(err, d.result), err
+	d.result, c.primaryErr = FallbackResult(err, d.result), err
 	return done + 1, nil
 }
 
 // fallbackError is the handler's error, with the fallback's said after it: only the
 // former decides what becomes of the packet.
-type fallbackError struct{ first, second error }
+type fallbackError struct{ primary, fallback error }
 
 func (e *fallbackError) Error() string {
-	return fmt.Sprintf("%s; fallback: %s", cut(e.first.Error(), maxError/2), e.second)
+	return fmt.Sprintf("%s; fallback: %s", truncateUTF8(e.primary.Error(), maxError/2), e.fallback)
 }
-func (e *fallbackError) Unwrap() error { return e.first }
+func (e *fallbackError) Unwrap() error { return e.primary }
 
-// answer is what a handler returned.
-type answer struct {
+// handlerResult is what a handler returned.
+type handlerResult struct {
 	done int
 	err  error
 }
 
-// bounded calls a handler for as long as it may take.
-func (w *worker) bounded(ctx context.Context, h BatchHandler, batch []*Delivery) (done int, err error) {
-	if w.cfg.timeout == 0 {
-		return w.contained(ctx, h, batch)
+// callWithTimeout calls a handler for as long as it may take.
+func (w *worker) callWithTimeout(ctx context.Context, h BatchHandler, batch []*Delivery) (done int, err error) {
+	if w.cfg.packetTimeout == 0 {
+		return w.callWithRecover(ctx, h, batch)
 	}
-	late := fmt.Errorf("%w: %v", ErrPacketTimeout, w.cfg.timeout)
-	ctx, cancel := context.WithTimeoutCause(ctx, w.cfg.timeout, late)
+	timeoutErr := fmt.Errorf("%w: %v", ErrPacketTimeout, w.cfg.packetTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, w.cfg.packetTimeout, timeoutErr)
 	defer cancel()
 	// Copies: a handler that is left behind must not set the results of a later call.
-	own := copies(batch)
-	returned := make(chan answer, 1)
+	copies := copyDeliveries(batch)
+	returned := make(chan handlerResult, 1)
 	go func() {
-		a := answer{err: errGoexit}
+		a := handlerResult{err: errGoexit}
 		defer func() { returned <- a }()
-		a.done, a.err = w.contained(ctx, h, own)
+		a.done, a.err = w.callWithRecover(ctx, h, copies)
 	}()
-	hard := time.NewTimer(w.cfg.timeout + max(w.cfg.timeout/10, leastGrace))
-	defer hard.Stop()
-	finish := func(a answer) (int, error) {
+	abandonTimer := time.NewTimer(w.cfg.packetTimeout + max(w.cfg.packetTimeout/10, minGracePeriod))
+	defer abandonTimer.Stop()
+	finish := func(a handlerResult) (int, error) {
 		for i, d := range batch {
-			d.result = own[i].result
+			d.result = copies[i].result
 		}
 		if a.err != nil && errors.Is(context.Cause(ctx), ErrPacketTimeout) {
-			a.err = fmt.Errorf("%w: %w", late, a.err)
+			a.err = fmt.Errorf("%w: %w", timeoutErr, a.err)
 		}
 		return a.done, a.err
 	}
 	select {
 	case a := <-returned:
 		return finish(a)
-	case <-hard.C:
+	case <-abandonTimer.C:
 	}
 	select {
 	case a := <-returned: // at the same time: on a busy machine both are there
@@ -119,15 +119,15 @@ func (w *worker) bounded(ctx context.Context, h BatchHandler, batch []*Delivery)
 	default:
 	}
 	d := batch[0]
-	w.c.cfg.logger.Error("handler does not return", "group", w.cfg.group, "repo", d.RepoID, "sequence", d.Sequence, "timeout", w.cfg.timeout)
+	w.c.cfg.logger.Error("handler does not return", "group", w.cfg.group, "repo", d.RepoID, "sequence", d.Sequence, "timeout", w.cfg.packetTimeout)
 	if f := w.c.cfg.observer.OnAbandoned; f != nil {
 		f(d, time.Now())
 	}
-	return 0, late
+	return 0, timeoutErr
 }
 
-// copies returns deliveries of their own, without results.
-func copies(batch []*Delivery) []*Delivery {
+// copyDeliveries returns deliveries of their own, without results.
+func copyDeliveries(batch []*Delivery) []*Delivery {
 	all, out := make([]Delivery, len(batch)), make([]*Delivery, len(batch))
 	for i, d := range batch {
 		all[i], out[i] = *d, &all[i]
@@ -138,9 +138,9 @@ func copies(batch []*Delivery) []*Delivery {
 
 var errPanic = errors.New("panic")
 
-// contained calls a handler, and makes sense of what it returns; a panic becomes an
+// callWithRecover calls a handler, and makes sense of what it returns; a panic becomes an
 // error with its stack.
-func (w *worker) contained(ctx context.Context, h BatchHandler, batch []*Delivery) (done int, err error) {
+func (w *worker) callWithRecover(ctx context.Context, h BatchHandler, batch []*Delivery) (done int, err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			stack := debug.Stack()
@@ -154,5 +154,5 @@ func (w *worker) contained(ctx context.Context, h BatchHandler, batch []*Deliver
 		w.c.cfg.logger.Warn("batch handler returned an error with all packets done: only the last one fails; use AllOrNothing for a transaction",
 			"group", w.cfg.group, "repo", batch[0].RepoID, "from", batch[0].Sequence, "to", batch[done-1].Sequence)
 	}
-	return check(len(batch), done, err)
+	return checkBatchResult(len(batch), done, err)
 }

@@ -54,11 +54,11 @@ func TestWorkPacketTimeout(t *testing.T) {
 func TestPacketTimeoutReturned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		left := false
-		w := &worker{cfg: workConfig{timeout: time.Minute}, c: &Client{cfg: config{
+		w := &worker{cfg: workConfig{packetTimeout: time.Minute}, c: &Client{cfg: config{
 			logger: slog.New(slog.DiscardHandler), observer: Observer{OnAbandoned: func(*Delivery, time.Time) { left = true }},
 		}}}
 		start := time.Now()
-		_, err := w.bounded(t.Context(), each(func(ctx context.Context, _ *Delivery) error {
+		_, err := w.callWithTimeout(t.Context(), asBatchHandler(func(ctx context.Context, _ *Delivery) error {
 			<-ctx.Done()
 			return errors.New("loading the index")
 		}), []*Delivery{{}})
@@ -67,7 +67,7 @@ func TestPacketTimeoutReturned(t *testing.T) {
 		}
 		release := make(chan struct{})
 		start = time.Now()
-		_, err = w.bounded(t.Context(), each(func(context.Context, *Delivery) error { <-release; return nil }), []*Delivery{{}})
+		_, err = w.callWithTimeout(t.Context(), asBatchHandler(func(context.Context, *Delivery) error { <-release; return nil }), []*Delivery{{}})
 		close(release)
 		if !errors.Is(err, ErrPacketTimeout) || !left || time.Since(start) != 66*time.Second {
 			t.Errorf("%v after %v, left behind: %v", err, time.Since(start), left)
@@ -215,11 +215,11 @@ func TestWorkSlowStart(t *testing.T) {
 }
 
 func TestRamp(t *testing.T) {
-	r := ramp{credit: 1}
+	r := slowStart{credit: 1}
 	var got []int
 	for range 9 {
 		got = append(got, r.limit(8))
-		r.success(8)
+		r.recordSuccess(8)
 	}
 	want := []int{1, 2, 2, 4, 4, 4, 4, 8, 8}
 	for i := range want {

@@ -14,22 +14,22 @@ import (
 )
 
 func TestOversizedResultEndsItsBatch(t *testing.T) {
-	var got []outcome
-	for _, s := range settlements(nil, []*Delivery{{result: make([]byte, 1<<20)}, {result: make([]byte, 1<<20+1)}, {}, {}}, 3, io.EOF) {
+	var got []settlementOutcome
+	for _, s := range appendBatchSettlements(nil, []*Delivery{{result: make([]byte, 1<<20)}, {result: make([]byte, 1<<20+1)}, {}, {}}, 3, io.EOF) {
 		got = append(got, s.outcome)
 	}
-	equal(t, "outcomes", got, []outcome{outcomeDone, outcomeDead})
+	equal(t, "outcomes", got, []settlementOutcome{outcomeDone, outcomeDead})
 }
 
 func TestWrappedErrorsDecideTheSettlement(t *testing.T) {
 	for err, want := range map[error]settlement{
 		RetryAfter(Uncharged(io.EOF), -1):                       {outcome: outcomeRetry, message: "EOF", uncharged: true},
-		RetryAfter(RetryAfter(nil, 1), 2):                       {outcome: outcomeRetry, message: "to be tried again", after: 2},
+		RetryAfter(RetryAfter(nil, 1), 2):                       {outcome: outcomeRetry, message: "to be tried again", retryAfter: 2},
 		Uncharged(nil):                                          {outcome: outcomeRetry, message: "to be tried again", uncharged: true},
 		Uncharged(RetryAfter(Dead(nil), 1)):                     {outcome: outcomeDead, message: "rejected by the worker"},
 		&fallbackError{errors.New(letters(5000)), Dead(io.EOF)}: {outcome: outcomeRetry, message: letters(2048) + "; fallback: EOF"},
 	} {
-		equal(t, "settlement", settle(&Delivery{result: []byte("x")}, err), want)
+		equal(t, "settlement", newSettlement(&Delivery{result: []byte("x")}, err), want)
 	}
 }
 
@@ -49,7 +49,7 @@ func TestWhichErrorsAreInterruptions(t *testing.T) {
 }
 
 func TestLostLeaseIsRegainedOnANewStream(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		w := s.worker()
 		w.send(grantOf("r", 1), grantOf("r", 2))
 		elapse(time.Minute)
@@ -72,7 +72,7 @@ func TestLostLeaseIsRegainedOnANewStream(t *testing.T) {
 }
 
 func TestRenewalCountsOnItsOwnStream(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		w := s.worker()
 		w.send(grantOf("r", 1))
 		elapse(50 * time.Second)
@@ -85,7 +85,7 @@ func TestRenewalCountsOnItsOwnStream(t *testing.T) {
 }
 
 func TestUnconfirmedReturnsEndWithTheirStream(t *testing.T) {
-	withScript(t, "a:1", func(_ *testing.T, s *scripted) {
+	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
 		w := s.worker(WithConcurrency(1))
 		w.send(grantOf("x", 1, `suspect:true`), grantOf("other", 1), `returnable:true`)
 		w.says(returnOf("other"))
@@ -95,17 +95,17 @@ func TestUnconfirmedReturnsEndWithTheirStream(t *testing.T) {
 }
 
 func TestEndedGrantsAreBounded(t *testing.T) {
-	b := newBook()
+	b := newLeaseLedger()
 	for i := range 1<<16 + 1 {
-		b.giveBack(b.lane(fmt.Append(nil, i)))
+		b.returnLease(b.laneFor(fmt.Append(nil, i)))
 	}
-	equal(t, "lanes, and ended grants", []int{len(b.lanes), len(b.over)}, []int{0, 1})
+	equal(t, "lanes, and ended grants", []int{len(b.lanes), len(b.endedGrants)}, []int{0, 1})
 }
 
 // A batch stops before a damaged packet, and the packets that it leaves do not count for WithMaxPackets.
 func TestShortenedBatchMakesRoomForOthers(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
-		var batches record[any]
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		var batches recorder[any]
 		proceed := make(chan struct{})
 		go s.WorkBatch(t.Context(), "g", func(_ context.Context, batch []*Delivery) (int, error) {
 			batches.add(batch[0].RepoID, len(batch))
@@ -122,8 +122,8 @@ func TestShortenedBatchMakesRoomForOthers(t *testing.T) {
 }
 
 func TestHandlerThatEndsItsGoroutineIsReplaced(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
-		var repos record[string]
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		var repos recorder[string]
 		go s.Work(t.Context(), "g", func(_ context.Context, d *Delivery) error {
 			repos.add(d.RepoID)
 			runtime.Goexit()
@@ -137,7 +137,7 @@ func TestHandlerThatEndsItsGoroutineIsReplaced(t *testing.T) {
 }
 
 func TestSuspectPacketWithALostLeaseBlocksNothing(t *testing.T) {
-	withScript(t, "a:1", func(_ *testing.T, s *scripted) {
+	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
 		w := s.worker()
 		w.send(grantOf("x", 1), grantOf("x", 2, `suspect:true`), `returnable:true`)
 		w.starts("x").finish(nil)

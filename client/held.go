@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The book is what a worker holds: grants, their deliveries, and settlements
+// The leaseLedger is what a worker holds: grants, their deliveries, and settlements
 // that have no answer yet. It has no goroutine, no clock and no IO; times are
 // durations on a monotonic clock that the caller reads. What keeps order and
 // leases right in a worker is decided here:
@@ -21,147 +21,147 @@ import (
 //     as far as the delivery's age is known. A delivery that was on its way for a third
 //     of the lease does not run until the lease is renewed: another worker may have the
 //     repository by then.
-type book struct {
-	lanes map[string]*heldLane
-	free  []*heldLane
-	open  int // settlements without an answer
-	tick  time.Duration
-	ends  time.Duration // no lease that is held ends before; 0: none is held
-	dirty []*heldLane   // with settlements that are not sent
-	// over has the newest grant of repositories that failed or was lost in this
+type leaseLedger struct {
+	lanes          map[string]*leasedLane
+	free           []*leasedLane
+	unanswered     int // settlements without an answer
+	scanInterval   time.Duration
+	earliestExpiry time.Duration // no lease that is held ends before; 0: none is held
+	dirty          []*leasedLane // with settlements that are not sent
+	// endedGrants has the newest grant of repositories that failed or was lost in this
 	// session, though nothing of it is held any more: what else comes of it must
 	// not run, for what stands before it did not get done.
-	over map[string]uint64
-	// unsure: a lease is to be renewed before its packets run.
-	unsure bool
+	endedGrants map[string]uint64
+	// renewalNeeded: a lease is to be renewed before its packets run.
+	renewalNeeded bool
 }
 
-// heldLane is what the worker holds of one repository.
-type heldLane struct {
-	repo    string
-	token   uint64 // of the newest grant
-	queue   []*Delivery
-	current []*Delivery // in the handler; they lie before the queue
-	broken  bool        // the grant had a failure
-	lost    bool        // the grant's lease can no longer be held
-	regain  bool        // lost in a session before: it may come again
-	unsure  bool        // the lease may have ended before its delivery arrived: nothing runs until it is renewed
+// leasedLane is what the worker holds of one repository.
+type leasedLane struct {
+	repo          string
+	token         uint64 // of the newest grant
+	queue         []*Delivery
+	running       []*Delivery // in the handler; they lie before the queue
+	failed        bool        // the grant had a failure
+	lost          bool        // the grant's lease can no longer be held
+	mayRegain     bool        // lost in a session before: it may come again
+	awaitsRenewal bool        // the lease may have ended before its delivery arrived: nothing runs until it is renewed
 
-	length  time.Duration   // of a lease
-	until   time.Duration   // when the lease may have ended
-	renewAt time.Duration   // when to send the next renewal
-	asked   []time.Duration // when the renewals without an answer were sent
+	leaseDuration time.Duration   // of a lease
+	expiresAt     time.Duration   // when the lease may have ended
+	renewAt       time.Duration   // when to send the next renewal
+	renewalsSent  []time.Duration // when the renewals without an answer were sent
 
-	settlements []settlement // without an answer, in the order of their ends
-	again       time.Duration
-	dirty       bool
-	runnable    bool
-	waits       time.Duration // since when it has waited for a handler while all were in use; 0: not
-	next        *heldLane
+	settlements  []settlement // without an answer, in the order of their ends
+	resendAt     time.Duration
+	dirty        bool
+	runnable     bool
+	waitingSince time.Duration // since when it has waited for a handler while all were in use; 0: not
+	next         *leasedLane
 
 	ctx    context.Context // of the newest grant's handlers; nil before the first
 	cancel context.CancelCauseFunc
 }
 
-type outcome uint8
+type settlementOutcome uint8
 
 // The values are those of the wire.
 const (
-	outcomeDone  outcome = 1
-	outcomeRetry outcome = 2
-	outcomeDead  outcome = 3
+	outcomeDone  settlementOutcome = 1
+	outcomeRetry settlementOutcome = 2
+	outcomeDead  settlementOutcome = 3
 )
 
 type settlement struct {
 	sequence, token uint64
-	outcome         outcome
+	outcome         settlementOutcome
 	message         string
 	result          []byte
-	after           time.Duration // with a retry: no attempt before
+	retryAfter      time.Duration // with a retry: no attempt before
 	uncharged       bool          // with a retry: the attempt does not count
 	sent            bool
 	event           *WorkEvent // to report with the answer; nil: none
 }
 
 const (
-	minTick = 5 * time.Millisecond
-	maxTick = 2 * time.Second
+	minScanInterval = 5 * time.Millisecond
+	maxScanInterval = 2 * time.Second
 )
 
-// maxOver bounds what is remembered of grants that are over.
-const maxOver = 1 << 16
+// maxEndedGrants bounds what is remembered of grants that are over.
+const maxEndedGrants = 1 << 16
 
-func newBook() *book {
-	return &book{lanes: make(map[string]*heldLane), over: make(map[string]uint64), tick: maxTick}
+func newLeaseLedger() *leaseLedger {
+	return &leaseLedger{lanes: make(map[string]*leasedLane), endedGrants: make(map[string]uint64), scanInterval: maxScanInterval}
 }
 
-// lane returns the lane of a repository, a new one if need be.
-func (b *book) lane(repo []byte) *heldLane {
-	if l := b.lanes[string(repo)]; l != nil {
+// laneFor returns the laneFor of a repository, a new one if need be.
+func (ld *leaseLedger) laneFor(repo []byte) *leasedLane {
+	if l := ld.lanes[string(repo)]; l != nil {
 		return l
 	}
-	l := &heldLane{}
-	if n := len(b.free); n > 0 {
-		l, b.free = b.free[n-1], b.free[:n-1]
+	l := &leasedLane{}
+	if n := len(ld.free); n > 0 {
+		l, ld.free = ld.free[n-1], ld.free[:n-1]
 	}
 	l.repo = string(repo)
-	b.lanes[l.repo] = l
+	ld.lanes[l.repo] = l
 	return l
 }
 
 // deliver takes a delivery of the lane's repository, and says whether it is one
 // to be worked off.
-func (b *book) deliver(now time.Duration, l *heldLane, d *Delivery) bool {
-	if d.LeaseToken < l.token || d.LeaseToken <= b.over[l.repo] {
-		b.drop(l)
+func (ld *leaseLedger) deliver(now time.Duration, l *leasedLane, d *Delivery) bool {
+	if d.LeaseToken < l.token || d.LeaseToken <= ld.endedGrants[l.repo] {
+		ld.dropIfUnused(l)
 		return false // of a grant that is over
 	}
-	if d.LeaseToken > l.token || l.regain {
-		b.begin(now, l, d)
+	if d.LeaseToken > l.token || l.mayRegain {
+		ld.beginGrant(now, l, d)
 	}
-	if l.broken || l.lost || l.knows(d.Sequence) {
-		b.drop(l)
+	if l.failed || l.lost || l.contains(d.Sequence) {
+		ld.dropIfUnused(l)
 		return false
 	}
 	l.queue = append(l.queue, d)
 	return true
 }
 
-// begin starts a grant, or starts one again that was thought to be lost.
-func (b *book) begin(now time.Duration, l *heldLane, d *Delivery) {
+// beginGrant starts a grant, or starts one again that was thought to be lost.
+func (ld *leaseLedger) beginGrant(now time.Duration, l *leasedLane, d *Delivery) {
 	if d.LeaseToken > l.token {
 		if l.token > 0 {
-			b.lose(l) // the relay has ended the one before
+			ld.loseLease(l) // the relay has ended the one before
 		}
-		l.token, l.broken = d.LeaseToken, false
+		l.token, l.failed = d.LeaseToken, false
 	}
 	l.ctx, l.cancel = nil, nil // the old one has ended
-	l.lost, l.regain = false, false
-	l.length = max(d.lease, 3*minTick)
-	b.tick = min(b.tick, max(l.length/6, minTick))
+	l.lost, l.mayRegain = false, false
+	l.leaseDuration = max(d.lease, 3*minScanInterval)
+	ld.scanInterval = min(ld.scanInterval, max(l.leaseDuration/6, minScanInterval))
 	granted := now - d.age
-	if l.unsure = d.age >= l.length/3; l.unsure {
-		granted, b.unsure = now, true
+	if l.awaitsRenewal = d.age >= l.leaseDuration/3; l.awaitsRenewal {
+		granted, ld.renewalNeeded = now, true
 	}
-	l.until, l.asked = granted+l.length, nil
-	b.endsBy(l.until)
-	l.renewAt = granted + l.length/3
-	if d.Redelivered || l.unsure {
+	l.expiresAt, l.renewalsSent = granted+l.leaseDuration, nil
+	ld.noteExpiry(l.expiresAt)
+	l.renewAt = granted + l.leaseDuration/3
+	if d.Redelivered || l.awaitsRenewal {
 		l.renewAt = now // it began we do not know when
 	}
 }
 
-// held is how many deliveries there are, with those in handlers.
-func (b *book) held() (n int) {
-	for _, l := range b.lanes {
-		n += len(l.current) + len(l.queue)
+// heldPackets is how many deliveries there are, with those in handlers.
+func (ld *leaseLedger) heldPackets() (n int) {
+	for _, l := range ld.lanes {
+		n += len(l.running) + len(l.queue)
 	}
 	return n
 }
 
-// knows says whether a delivery of the newest grant is here already.
-func (l *heldLane) knows(sequence uint64) bool {
-	for _, d := range l.current {
+// contains says whether a delivery of the newest grant is here already.
+func (l *leasedLane) contains(sequence uint64) bool {
+	for _, d := range l.running {
 		if d.Sequence == sequence && d.LeaseToken == l.token {
 			return true
 		}
@@ -179,18 +179,18 @@ func (l *heldLane) knows(sequence uint64) bool {
 	return false
 }
 
-// lose ends a lane's grant: what waits is dropped, a handler told.
-func (b *book) lose(l *heldLane) {
-	l.queue, l.lost, l.regain = nil, true, false
-	b.close(l)
+// loseLease ends a lane's grant: what waits is dropped, a handler told.
+func (ld *leaseLedger) loseLease(l *leasedLane) {
+	l.queue, l.lost, l.mayRegain = nil, true, false
+	ld.markGrantEnded(l)
 	if l.cancel != nil {
 		l.cancel(ErrLeaseLost)
 	}
 }
 
-// waiting is how many deliveries a handler may have: none while one runs, or while the lease may have ended.
-func (l *heldLane) waiting() int {
-	if l.current != nil || l.unsure {
+// available is how many deliveries a handler may have: none while one runs, or while the lease may have ended.
+func (l *leasedLane) available() int {
+	if l.running != nil || l.awaitsRenewal {
 		return 0
 	}
 	return len(l.queue)
@@ -198,82 +198,82 @@ func (l *heldLane) waiting() int {
 
 // take gives the next deliveries to a handler, up to n, if none runs. They are the
 // lane's until it is finished with them.
-func (l *heldLane) take(n int) []*Delivery {
-	if n = min(n, l.waiting()); n == 0 {
+func (l *leasedLane) take(n int) []*Delivery {
+	if n = min(n, l.available()); n == 0 {
 		return nil
 	}
-	l.current = l.queue[:n:n]
+	l.running = l.queue[:n:n]
 	if l.queue = l.queue[n:]; len(l.queue) == 0 {
 		l.queue = nil
 	}
-	return l.current
+	return l.running
 }
 
 // finish ends the deliveries in the handler with a settlement each, from the first on,
 // and returns how many are to be sent. Those that have none are next again, unless a
 // failure is before them.
-func (b *book) finish(l *heldLane, list ...settlement) (open int) {
-	batch := l.current
-	l.current = nil
+func (ld *leaseLedger) finish(l *leasedLane, list ...settlement) (open int) {
+	batch := l.running
+	l.running = nil
 	for i := range list {
-		if b.end(l, batch[i], list[i]) {
+		if ld.finishDelivery(l, batch[i], list[i]) {
 			open++
 		}
 	}
 	left := batch[len(list):]
-	if len(left) > 0 && left[0].LeaseToken == l.token && !l.lost && !l.broken {
+	if len(left) > 0 && left[0].LeaseToken == l.token && !l.lost && !l.failed {
 		l.queue = append(left, l.queue...)
 	}
 	clear(batch[:len(list)])
 	return open
 }
 
-// stale says whether a delivery's grant is over.
-func (l *heldLane) stale(d *Delivery) bool { return d.LeaseToken != l.token || l.lost }
+// isStale says whether a delivery's grant is over.
+func (l *leasedLane) isStale(d *Delivery) bool { return d.LeaseToken != l.token || l.lost }
 
-// end ends a delivery, and says whether it is to be settled.
-func (b *book) end(l *heldLane, d *Delivery, s settlement) bool {
+// finishDelivery ends a delivery, and says whether it is to be settled.
+func (ld *leaseLedger) finishDelivery(l *leasedLane, d *Delivery, s settlement) bool {
 	s.sequence, s.token = d.Sequence, d.LeaseToken
-	stale := l.stale(d)
+	stale := l.isStale(d)
 	if s.outcome != outcomeDone && !stale {
-		l.broken, l.queue = true, nil
-		b.close(l)
+		l.failed, l.queue = true, nil
+		ld.markGrantEnded(l)
 	}
 	if stale && s.outcome != outcomeDone {
-		b.drop(l)
+		ld.dropIfUnused(l)
 		return false // the relay takes it back by itself
 	}
 	// A done is worth a try even so: if the lease did live on, no second run.
 	l.settlements = append(l.settlements, s)
-	b.open++
-	b.mark(l)
+	ld.unanswered++
+	ld.markDirty(l)
 	return true
 }
 
-// giveBack forgets a grant that goes back to the relay. No handler is at it, and nothing of it is to be settled.
-func (b *book) giveBack(l *heldLane) {
+// returnLease forgets a grant that goes back to the relay. No handler is at it, and nothing of it is to be settled.
+func (ld *leaseLedger) returnLease(l *leasedLane) {
 	l.queue = nil
-	b.close(l)
-	b.drop(l)
+	ld.markGrantEnded(l)
+	ld.dropIfUnused(l)
 }
 
-// close remembers that the lane's newest grant is over.
-func (b *book) close(l *heldLane) {
-	if len(b.over) >= maxOver {
-		clear(b.over) // better than to grow: tokens still fence
+// markGrantEnded remembers that the lane's newest grant is over.
+func (ld *leaseLedger) markGrantEnded(l *leasedLane) {
+	if len(ld.endedGrants) >= maxEndedGrants {
+		clear(ld.endedGrants) // better than to grow: tokens still fence
 	}
-	b.over[l.repo] = l.token
+	ld.endedGrants[l.repo] = l.token
 }
 
-func (b *book) mark(l *heldLane) {
+func (ld *leaseLedger) markDirty(l *leasedLane) {
 	if !l.dirty {
 		l.dirty = true
-		b.dirty = append(b.dirty, l)
+		ld.dirty = append(ld.dirty, l)
 	}
 }
 
-// settled takes the answer to a settlement, and returns its token and, if the answer is final, its event.
-func (b *book) settled(now time.Duration, l *heldLane, sequence uint64, err *Error) (token uint64, event *WorkEvent, ended bool) {
+// onSettlementResult takes the answer to a settlement, and returns its token and, if the answer is final, its event.
+func (ld *leaseLedger) onSettlementResult(now time.Duration, l *leasedLane, sequence uint64, err *Error) (token uint64, event *WorkEvent, ended bool) {
 	at := slices.IndexFunc(l.settlements, func(s settlement) bool { return s.sequence == sequence && s.sent })
 	if at < 0 {
 		return 0, nil, false
@@ -282,100 +282,100 @@ func (b *book) settled(now time.Duration, l *heldLane, sequence uint64, err *Err
 	token, event = s.token, s.event
 	if err != nil && err.Retriable() {
 		s.sent = false
-		l.again = max(l.again, now+max(err.RetryAfter, minTick))
-		b.mark(l)
+		l.resendAt = max(l.resendAt, now+max(err.RetryAfter, minScanInterval))
+		ld.markDirty(l)
 		return token, nil, false
 	}
 	if err != nil && token == l.token {
-		b.lose(l)
+		ld.loseLease(l)
 	}
 	l.settlements = slices.Delete(l.settlements, at, at+1)
-	b.open--
-	b.drop(l)
+	ld.unanswered--
+	ld.dropIfUnused(l)
 	return token, event, true
 }
 
-// renewed takes the answer to a renewal, and returns when that was sent, if it prolonged the lease.
-func (b *book) renewed(l *heldLane, token uint64, err *Error) (sent time.Duration, ok bool) {
-	if token != l.token || len(l.asked) == 0 {
+// onRenewalResult takes the answer to a renewal, and returns when that was sent, if it prolonged the lease.
+func (ld *leaseLedger) onRenewalResult(l *leasedLane, token uint64, err *Error) (sent time.Duration, ok bool) {
+	if token != l.token || len(l.renewalsSent) == 0 {
 		return 0, false
 	}
-	sent = l.asked[0]
-	l.asked = l.asked[1:]
+	sent = l.renewalsSent[0]
+	l.renewalsSent = l.renewalsSent[1:]
 	switch {
 	case err == nil:
-		l.until, l.unsure = max(l.until, sent+l.length), false
+		l.expiresAt, l.awaitsRenewal = max(l.expiresAt, sent+l.leaseDuration), false
 		return sent, true
 	case !err.Retriable():
-		b.lose(l)
-		b.drop(l)
+		ld.loseLease(l)
+		ld.dropIfUnused(l)
 	default:
 		l.renewAt = sent // at the next look: packets may wait for it, and the connection may not last until the next turn
 	}
 	return 0, false
 }
 
-// renewals visits the lanes whose lease is to be renewed now.
-func (b *book) renewals(now time.Duration, visit func(l *heldLane)) {
-	for _, l := range b.lanes {
-		if l.lost || now < l.renewAt || l.broken && len(l.settlements) == 0 {
+// forEachDueRenewal visits the lanes whose lease is to be renewed now.
+func (ld *leaseLedger) forEachDueRenewal(now time.Duration, visit func(l *leasedLane)) {
+	for _, l := range ld.lanes {
+		if l.lost || now < l.renewAt || l.failed && len(l.settlements) == 0 {
 			continue
 		}
-		l.asked = append(l.asked, now)
-		l.renewAt = now + l.length/3
+		l.renewalsSent = append(l.renewalsSent, now)
+		l.renewAt = now + l.leaseDuration/3
 		visit(l)
 	}
 }
 
 // expire ends the leases that can no longer be held.
-func (b *book) expire(now time.Duration) {
-	b.ends = 0
-	for _, l := range b.lanes {
+func (ld *leaseLedger) expire(now time.Duration) {
+	ld.earliestExpiry = 0
+	for _, l := range ld.lanes {
 		switch {
 		case l.lost:
-		case now >= l.until:
-			b.lose(l)
-			b.drop(l)
+		case now >= l.expiresAt:
+			ld.loseLease(l)
+			ld.dropIfUnused(l)
 		default:
-			b.endsBy(l.until)
+			ld.noteExpiry(l.expiresAt)
 		}
 	}
 }
 
-// endsBy notes when a lease may end.
-func (b *book) endsBy(until time.Duration) {
-	if b.ends == 0 || until < b.ends {
-		b.ends = until
+// noteExpiry notes when a lease may end.
+func (ld *leaseLedger) noteExpiry(until time.Duration) {
+	if ld.earliestExpiry == 0 || until < ld.earliestExpiry {
+		ld.earliestExpiry = until
 	}
 }
 
-// reconnected has everything sent again that has no answer.
-func (b *book) reconnected(now time.Duration) {
-	clear(b.over) // what is open comes again, and as a whole
-	for _, l := range b.lanes {
-		l.regain = l.lost
-		l.asked, l.renewAt, l.again = nil, now, 0
+// onReconnect has everything sent again that has no answer.
+func (ld *leaseLedger) onReconnect(now time.Duration) {
+	clear(ld.endedGrants) // what is open comes again, and as a whole
+	for _, l := range ld.lanes {
+		l.mayRegain = l.lost
+		l.renewalsSent, l.renewAt, l.resendAt = nil, now, 0
 		for i := range l.settlements {
 			l.settlements[i].sent = false
-			b.mark(l)
+			ld.markDirty(l)
 		}
 	}
 }
 
-// drop forgets a lane of which nothing is left.
-func (b *book) drop(l *heldLane) {
-	if b.lanes[l.repo] != l {
+// dropIfUnused forgets a lane of which nothing is left.
+func (ld *leaseLedger) dropIfUnused(l *leasedLane) {
+	if ld.lanes[l.repo] != l {
 		return // forgotten before
 	}
-	if len(l.queue) > 0 || l.current != nil || len(l.settlements) > 0 || l.dirty || l.runnable {
+	if len(l.queue) > 0 || l.running != nil || len(l.settlements) > 0 || l.dirty || l.runnable {
 		return
 	}
 	if l.cancel != nil {
 		l.cancel(nil)
 	}
-	delete(b.lanes, l.repo)
-	*l = heldLane{settlements: l.settlements[:0]}
-	if len(b.free) < 1024 {
-		b.free = append(b.free, l)
+	delete(ld.lanes, l.repo)
+	*l = leasedLane{settlements: l.settlements[:0]}
+	if len(ld.free) < 1024 {
+		ld.free = append(ld.free, l)
 	}
 }

@@ -11,50 +11,50 @@ import (
 
 const modelLease = 300 * time.Millisecond
 
-// leaseWorld is a book, a relay with one repository, and a stream between them
+// leaseModel is a book, a relay with one repository, and a stream between them
 // that keeps its order until it breaks.
-type leaseWorld struct {
+type leaseModel struct {
 	t    *rapid.T
 	now  time.Duration
-	book *book
+	book *leaseLedger
 
 	// The relay.
 	settledTo uint64 // everything up to here is done
 	token     uint64
 	grant     []uint64 // what is left of the open grant
 	until     time.Duration
-	last      up // the settlement that was applied last
+	last      workerMessage // the settlement that was applied last
 
-	uplink   []up
-	downlink []down
+	uplink   []workerMessage
+	downlink []relayMessage
 
 	began   map[string]bool // token/sequence
 	done    map[uint64]bool // handled to the end at least once
 	running []*Delivery
 }
 
-type up struct {
+type workerMessage struct {
 	sequence, token uint64
-	outcome         outcome // 0: a renewal
+	outcome         settlementOutcome // 0: a renewal
 	at              time.Duration
 }
 
-type down struct {
+type relayMessage struct {
 	delivery *Delivery
 	granted  time.Duration // or renewed
-	answer   *up
+	answer   *workerMessage
 	err      *Error
 }
 
 const modelRepo = "repo"
 
-func (w *leaseWorld) expire() {
+func (w *leaseModel) expire() {
 	if w.token > 0 && len(w.grant) > 0 && w.now >= w.until {
 		w.grant = nil
 	}
 }
 
-func (w *leaseWorld) doGrant(n int) {
+func (w *leaseModel) doGrant(n int) {
 	w.expire()
 	if len(w.grant) > 0 {
 		return
@@ -68,16 +68,16 @@ func (w *leaseWorld) doGrant(n int) {
 }
 
 // hand sends the open grant.
-func (w *leaseWorld) hand(again bool) {
+func (w *leaseModel) hand(again bool) {
 	for _, s := range w.grant {
-		w.downlink = append(w.downlink, down{granted: w.until - modelLease, delivery: &Delivery{
+		w.downlink = append(w.downlink, relayMessage{granted: w.until - modelLease, delivery: &Delivery{
 			RepoID: modelRepo, Sequence: s, LeaseToken: w.token, Redelivered: again, lease: modelLease,
 		}})
 	}
 }
 
 // relayTakes has the relay take the oldest request; unknown answers so.
-func (w *leaseWorld) relayTakes(unknown bool) bool {
+func (w *leaseModel) relayTakes(unknown bool) bool {
 	if len(w.uplink) == 0 {
 		return false
 	}
@@ -88,14 +88,14 @@ func (w *leaseWorld) relayTakes(unknown bool) bool {
 	if unknown && u.outcome != 0 {
 		err = &Error{Code: CodeUnknown}
 	}
-	w.downlink = append(w.downlink, down{answer: &u, err: err})
+	w.downlink = append(w.downlink, relayMessage{answer: &u, err: err})
 	return true
 }
 
-func (w *leaseWorld) decide(u up) *Error {
+func (w *leaseModel) decide(u workerMessage) *Error {
 	stale := &Error{Code: CodeStaleLease}
 	switch {
-	case u.outcome == outcomeDone && u.sequence <= w.settledTo, u.outcome != 0 && w.last == (up{sequence: u.sequence, token: u.token, outcome: u.outcome}):
+	case u.outcome == outcomeDone && u.sequence <= w.settledTo, u.outcome != 0 && w.last == (workerMessage{sequence: u.sequence, token: u.token, outcome: u.outcome}):
 		return nil // the same settlement twice is fine
 	case u.token != w.token || len(w.grant) == 0:
 		return stale
@@ -105,7 +105,7 @@ func (w *leaseWorld) decide(u up) *Error {
 	case u.sequence != w.grant[0]:
 		w.t.Fatalf("packet %d is settled, the head is %d: settled out of order, or past a failure", u.sequence, w.grant[0])
 	}
-	w.last = up{sequence: u.sequence, token: u.token, outcome: u.outcome}
+	w.last = workerMessage{sequence: u.sequence, token: u.token, outcome: u.outcome}
 	if u.outcome == outcomeRetry {
 		w.grant = nil
 		return nil
@@ -115,7 +115,7 @@ func (w *leaseWorld) decide(u up) *Error {
 	return nil
 }
 
-func (w *leaseWorld) workerTakes() bool {
+func (w *leaseModel) workerTakes() bool {
 	if len(w.downlink) == 0 {
 		return false
 	}
@@ -125,21 +125,21 @@ func (w *leaseWorld) workerTakes() bool {
 	switch {
 	case d.delivery != nil:
 		d.delivery.age = w.now - d.granted
-		w.book.deliver(w.now, w.book.lane([]byte(modelRepo)), d.delivery)
+		w.book.deliver(w.now, w.book.laneFor([]byte(modelRepo)), d.delivery)
 	case d.answer.outcome == 0:
 		if l := w.book.lanes[modelRepo]; l != nil {
-			_, _ = w.book.renewed(l, d.answer.token, d.err)
+			_, _ = w.book.onRenewalResult(l, d.answer.token, d.err)
 		}
 	default:
 		if l := w.book.lanes[modelRepo]; l != nil {
-			w.book.settled(w.now, l, d.answer.sequence, d.err)
+			w.book.onSettlementResult(w.now, l, d.answer.sequence, d.err)
 		}
 	}
 	return true
 }
 
 // begin gives up to n packets to a handler.
-func (w *leaseWorld) begin(n int) bool {
+func (w *leaseModel) begin(n int) bool {
 	l := w.book.lanes[modelRepo]
 	if l == nil {
 		return false
@@ -173,7 +173,7 @@ func (w *leaseWorld) begin(n int) bool {
 func key(d *Delivery) string { return fmt.Sprintf("%d/%d", d.LeaseToken, d.Sequence) }
 
 // end ends the handler: up to n packets are done, the next one ends with o.
-func (w *leaseWorld) end(n int, o outcome) bool {
+func (w *leaseModel) end(n int, o settlementOutcome) bool {
 	if w.running == nil {
 		return false
 	}
@@ -195,13 +195,13 @@ func (w *leaseWorld) end(n int, o outcome) bool {
 }
 
 // send sends what the worker's sender would.
-func (w *leaseWorld) send() bool {
+func (w *leaseModel) send() bool {
 	w.book.expire(w.now)
 	dirty := w.book.dirty
 	w.book.dirty = nil
 	sent := false
 	for _, l := range dirty {
-		if w.now < l.again {
+		if w.now < l.resendAt {
 			w.book.dirty = append(w.book.dirty, l)
 			continue
 		}
@@ -210,26 +210,26 @@ func (w *leaseWorld) send() bool {
 			s := &l.settlements[i]
 			if !s.sent {
 				s.sent, sent = true, true
-				w.uplink = append(w.uplink, up{sequence: s.sequence, token: s.token, outcome: s.outcome})
+				w.uplink = append(w.uplink, workerMessage{sequence: s.sequence, token: s.token, outcome: s.outcome})
 			}
 		}
-		w.book.drop(l)
+		w.book.dropIfUnused(l)
 	}
-	w.book.renewals(w.now, func(l *heldLane) {
+	w.book.forEachDueRenewal(w.now, func(l *leasedLane) {
 		sent = true
-		w.uplink = append(w.uplink, up{token: l.token, at: w.now})
+		w.uplink = append(w.uplink, workerMessage{token: l.token, at: w.now})
 	})
 	return sent
 }
 
-func (w *leaseWorld) cut() {
+func (w *leaseModel) cut() {
 	w.uplink, w.downlink = nil, nil
-	w.book.reconnected(w.now)
+	w.book.onReconnect(w.now)
 	w.expire()
 	w.hand(true)
 }
 
-func (w *leaseWorld) check() {
+func (w *leaseModel) check() {
 	l := w.book.lanes[modelRepo]
 	if l == nil {
 		return
@@ -238,8 +238,8 @@ func (w *leaseWorld) check() {
 	for _, l := range w.book.lanes {
 		open += len(l.settlements)
 	}
-	if open != w.book.open {
-		w.t.Fatalf("%d settlements are open, the book counts %d", open, w.book.open)
+	if open != w.book.unanswered {
+		w.t.Fatalf("%d settlements are open, the book counts %d", open, w.book.unanswered)
 	}
 }
 
@@ -247,7 +247,7 @@ func (w *leaseWorld) check() {
 // leases back and answers UNKNOWN, over a stream that breaks.
 func TestBookKeepsOrderAndLeases(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := &leaseWorld{t: t, book: newBook(), began: make(map[string]bool), done: make(map[uint64]bool)}
+		w := &leaseModel{t: t, book: newLeaseLedger(), began: make(map[string]bool), done: make(map[uint64]bool)}
 		for range rapid.IntRange(1, 300).Draw(t, "actions") {
 			switch rapid.IntRange(0, 13).Draw(t, "action") {
 			case 0, 1:
@@ -257,7 +257,7 @@ func TestBookKeepsOrderAndLeases(t *testing.T) {
 			case 5, 6:
 				w.begin(rapid.IntRange(1, 3).Draw(t, "most"))
 			case 7, 8:
-				w.end(rapid.IntRange(0, 2).Draw(t, "done"), rapid.SampledFrom([]outcome{outcomeDone, outcomeDone, outcomeDone, outcomeRetry}).Draw(t, "outcome"))
+				w.end(rapid.IntRange(0, 2).Draw(t, "done"), rapid.SampledFrom([]settlementOutcome{outcomeDone, outcomeDone, outcomeDone, outcomeRetry}).Draw(t, "outcome"))
 			case 9, 10:
 				w.send()
 			case 11:
@@ -283,32 +283,32 @@ func TestBookKeepsOrderAndLeases(t *testing.T) {
 				break
 			}
 		}
-		if w.book.open != 0 || len(w.book.dirty) != 0 {
-			t.Fatalf("%d settlements are open, %d lanes dirty, and no lane is held", w.book.open, len(w.book.dirty))
+		if w.book.unanswered != 0 || len(w.book.dirty) != 0 {
+			t.Fatalf("%d settlements are open, %d lanes dirty, and no lane is held", w.book.unanswered, len(w.book.dirty))
 		}
 	})
 }
 
 func TestLeaseCountsFromSendingTheRenewal(t *testing.T) {
-	b := newBook()
-	l := b.lane([]byte(modelRepo))
+	b := newLeaseLedger()
+	l := b.laneFor([]byte(modelRepo))
 	b.deliver(0, l, &Delivery{Sequence: 1, LeaseToken: 7, lease: modelLease})
 	sent := modelLease / 3
-	b.renewals(sent, func(*heldLane) {})
-	b.renewals(2*sent, func(*heldLane) {}) // a second one, as the first has no answer
-	b.renewed(l, 7, nil)
-	if l.until != sent+modelLease {
-		t.Errorf("the lease lasts until %v, want %v: from the first renewal's sending", l.until, sent+modelLease)
+	b.forEachDueRenewal(sent, func(*leasedLane) {})
+	b.forEachDueRenewal(2*sent, func(*leasedLane) {}) // a second one, as the first has no answer
+	b.onRenewalResult(l, 7, nil)
+	if l.expiresAt != sent+modelLease {
+		t.Errorf("the lease lasts until %v, want %v: from the first renewal's sending", l.expiresAt, sent+modelLease)
 	}
-	b.renewed(l, 7, nil)
-	if want := 2*sent + modelLease; l.until != want {
-		t.Errorf("the lease lasts until %v, want %v", l.until, want)
+	b.onRenewalResult(l, 7, nil)
+	if want := 2*sent + modelLease; l.expiresAt != want {
+		t.Errorf("the lease lasts until %v, want %v", l.expiresAt, want)
 	}
-	b.expire(l.until - 1)
+	b.expire(l.expiresAt - 1)
 	if l.lost {
 		t.Error("the lease was lost before its end")
 	}
-	b.expire(l.until)
+	b.expire(l.expiresAt)
 	if len(b.lanes) != 0 {
 		t.Error("the lease outlived its end")
 	}
@@ -327,17 +327,17 @@ func TestLateDeliveryWaitsForItsRenewal(t *testing.T) {
 		{"over", &Error{Code: CodeStaleLease}, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			b, asked := newBook(), 0
-			l := b.lane([]byte(modelRepo))
+			b, asked := newLeaseLedger(), 0
+			l := b.laneFor([]byte(modelRepo))
 			if b.deliver(0, l, late); l.take(1) != nil {
 				t.Fatal("it runs, though its lease may be over")
 			}
-			b.renewals(0, func(*heldLane) { asked++ })
-			if _, _ = b.renewed(l, 7, tc.err); l.waiting() != tc.waiting || asked != 1 {
-				t.Errorf("%d packets may run, want %d; %d renewals", l.waiting(), tc.waiting, asked)
+			b.forEachDueRenewal(0, func(*leasedLane) { asked++ })
+			if _, _ = b.onRenewalResult(l, 7, tc.err); l.available() != tc.waiting || asked != 1 {
+				t.Errorf("%d packets may run, want %d; %d renewals", l.available(), tc.waiting, asked)
 			}
 			if tc.err != nil && tc.err.Retriable() {
-				if b.renewals(1, func(*heldLane) { asked++ }); asked != 2 {
+				if b.forEachDueRenewal(1, func(*leasedLane) { asked++ }); asked != 2 {
 					t.Error("no other renewal is sent")
 				}
 			}
@@ -347,23 +347,23 @@ func TestLateDeliveryWaitsForItsRenewal(t *testing.T) {
 
 // What arrives of a grant after its failure was settled must not run: the packet that failed is before it.
 func TestNothingRunsBehindAFailure(t *testing.T) {
-	b := newBook()
-	l := b.lane([]byte(modelRepo))
+	b := newLeaseLedger()
+	l := b.laneFor([]byte(modelRepo))
 	b.deliver(0, l, &Delivery{Sequence: 1, LeaseToken: 7, lease: modelLease})
 	l.take(1)
 	b.finish(l, settlement{outcome: outcomeRetry})
 	l.settlements[0].sent, l.dirty = true, false // as a session does
-	if b.settled(0, l, 1, nil); len(b.lanes) != 0 {
+	if b.onSettlementResult(0, l, 1, nil); len(b.lanes) != 0 {
 		t.Fatal("the lane is kept, though nothing of it is held")
 	}
-	if b.deliver(0, b.lane([]byte(modelRepo)), &Delivery{Sequence: 2, LeaseToken: 7, lease: modelLease}) {
+	if b.deliver(0, b.laneFor([]byte(modelRepo)), &Delivery{Sequence: 2, LeaseToken: 7, lease: modelLease}) {
 		t.Error("the next packet of the grant runs")
 	}
 }
 
 func TestGrantOfTheSameRepositoryWaitsForTheHandler(t *testing.T) {
-	b := newBook()
-	l := b.lane([]byte(modelRepo))
+	b := newLeaseLedger()
+	l := b.laneFor([]byte(modelRepo))
 	b.deliver(0, l, &Delivery{Sequence: 1, LeaseToken: 7, lease: modelLease})
 	l.take(1)
 	b.deliver(1, l, &Delivery{Sequence: 1, LeaseToken: 9, lease: modelLease})

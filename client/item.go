@@ -12,27 +12,27 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// item is one packet from PublishAsync to its callback.
-type item struct {
-	fields wire.PacketFields
-	size   int // bytes in a frame, without the position
-	cost   int64
-	since  time.Time // when it was handed over; zero without GiveUpAfter
-	done   func(Receipt, error)
-	pooled bool
-	batch  *sentBatch // nil: it was sent alone
+// pendingPacket is one packet from PublishAsync to its callback.
+type pendingPacket struct {
+	fields     wire.PacketFields
+	size       int // bytes in a frame, without the position
+	cost       int64
+	enqueuedAt time.Time // when it was handed over; zero without GiveUpAfter
+	callback   func(Receipt, error)
+	pooled     bool
+	batch      *packetBatch // nil: it was sent alone
 
 	// Guarded by the publisher's mutex.
-	lane  *lane
-	key   uint64
-	flock *flock
-	last  *Error // the last refusal, for who gives up
-	over  bool   // ended: the callback is called, or soon will be
+	lane        *publishLane
+	key         uint64
+	flushGroup  *flushGroup
+	lastRefusal *Error // the last refusal, for who gives up
+	finished    bool   // ended: the callback is called, or soon will be
 }
 
-// fill takes a packet over. It keeps Content and Metadata.
-func (it *item) fill(p *Packet, producer string) {
-	it.fields = wire.PacketFields{
+// setPacket takes a packet over. It keeps Content and Metadata.
+func (pkt *pendingPacket) setPacket(p *Packet, producer string) {
+	pkt.fields = wire.PacketFields{
 		RepoID: p.RepoID, Content: p.Content, Metadata: p.Metadata, PacketID: p.PacketID,
 		Priority: uint8(p.Priority), Encoding: uint8(p.ContentEncoding), Kind: p.Kind,
 		TimeToLive:   p.TimeToLive.Truncate(time.Millisecond),
@@ -40,8 +40,8 @@ func (it *item) fill(p *Packet, producer string) {
 		CreatedAt:    p.CreatedAt, Traceparent: p.Traceparent,
 		HasCRC: true, CRC: crc32.Checksum(p.Content, castagnoli),
 	}
-	it.size = wire.SizePacket(&it.fields) + elementOverhead
-	it.fields.Producer = producer
+	pkt.size = wire.SizePacket(&pkt.fields) + elementOverhead
+	pkt.fields.Producer = producer
 }
 
 const (
@@ -51,44 +51,44 @@ const (
 	positionOverhead = 2 + 3 + 11 + 11
 )
 
-// keep copies what belongs to the caller, who takes it back.
-func (it *item) keep() {
-	it.fields.Content = slices.Clone(it.fields.Content)
-	it.fields.Metadata = maps.Clone(it.fields.Metadata)
+// cloneCallerData copies what belongs to the caller, who takes it back.
+func (pkt *pendingPacket) cloneCallerData() {
+	pkt.fields.Content = slices.Clone(pkt.fields.Content)
+	pkt.fields.Metadata = maps.Clone(pkt.fields.Metadata)
 }
 
-// outcome is the error of an item that ended without an answer of its own. The caller holds the publisher's mutex.
-func (it *item) outcome(maybe bool) error {
-	if it.last != nil && !maybe {
-		return it.last
+// unansweredError is the error of an item that ended without an answer of its own. The caller holds the publisher's mutex.
+func (pkt *pendingPacket) unansweredError(maybeAccepted bool) error {
+	if pkt.lastRefusal != nil && !maybeAccepted {
+		return pkt.lastRefusal
 	}
 	var last string
-	if cause := it.lane.home.disconnected(); cause != "" {
+	if cause := pkt.lane.publisher.disconnectCause(); cause != "" {
 		last = ": " + strings.TrimPrefix(cause, CodeUnavailable+": ")
-	} else if it.last != nil {
-		last = ": " + it.last.Error()
-	} else if p := it.lane.home; p.refusedLane == it.lane {
+	} else if pkt.lastRefusal != nil {
+		last = ": " + pkt.lastRefusal.Error()
+	} else if p := pkt.lane.publisher; p.refusedLane == pkt.lane {
 		last = ": an earlier packet was refused: " + p.lastRefusal.Error()
 	}
-	if maybe {
+	if maybeAccepted {
 		return &Error{Code: CodeUnknown, Message: "no answer, the packet may have been accepted" + last}
 	}
 	return &Error{Code: CodeUnavailable, Message: "not sent" + last}
 }
 
 // reset makes an item fit for the pool.
-func (it *item) reset() { *it = item{} }
+func (pkt *pendingPacket) reset() { *pkt = pendingPacket{} }
 
-// flock is a set of packets that a Flush waits for.
-type flock struct {
-	n      int
-	sealed bool
-	done   chan struct{} // made by the Flush that seals it
+// flushGroup is a set of packets that a Flush waits for.
+type flushGroup struct {
+	pending int
+	sealed  bool
+	done    chan struct{} // made by the Flush that seals it
 }
 
 // completion is an ended packet whose callback is to be called without the lock.
 type completion struct {
-	it      *item
+	packet  *pendingPacket
 	receipt Receipt
 	err     error
 }

@@ -3,21 +3,21 @@ package client
 import "time"
 
 const (
-	// secondTry is how long one address alone is tried while nothing else is
+	// parallelDialDelay is how long one address alone is tried while nothing else is
 	// connected.
-	secondTry = 300 * time.Millisecond
-	// astrayAfter is after how many refusals in a row, each for want of a leader,
+	parallelDialDelay = 300 * time.Millisecond
+	// staleRoutesThreshold is after how many refusals in a row, each for want of a leader,
 	// another node is asked for its word.
-	astrayAfter = 3
+	staleRoutesThreshold = 3
 )
 
-// run keeps the publisher's waits and pipes until the client is closed.
-func (p *publisher) run() {
+// supervise keeps the publisher's waits and pipes until the client is closed.
+func (p *publisher) supervise() {
 	defer close(p.stopped)
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for p.c.ctx.Err() == nil {
-		timer.Reset(p.tend(time.Now()))
+		timer.Reset(p.runDueTasks(time.Now()))
 		select {
 		case <-p.wakeup:
 		case <-timer.C:
@@ -27,39 +27,39 @@ func (p *publisher) run() {
 	p.mu.Lock()
 	p.closed = true
 	p.mu.Unlock()
-	p.streams.Wait()
-	p.endAll()
+	p.goroutines.Wait()
+	p.stopAll()
 }
 
-// wake has the keeper look again.
-func (p *publisher) wake() {
+// wakeSupervisor has the keeper look again.
+func (p *publisher) wakeSupervisor() {
 	select {
 	case p.wakeup <- struct{}{}:
 	default:
 	}
 }
 
-// tend does what is due, and returns how long nothing else is.
-func (p *publisher) tend(now time.Time) time.Duration {
+// runDueTasks does what is due, and returns how long nothing else is.
+func (p *publisher) runDueTasks(now time.Time) time.Duration {
 	next := time.Hour
 	sooner := func(d time.Duration) {
 		if d > 0 {
 			next = min(next, d)
 		}
 	}
-	p.giveUpOld()
+	p.giveUpExpired()
 	if g := p.c.cfg.retry.GiveUpAfter; g > 0 {
 		sooner(max(g/4, time.Millisecond))
 	}
-	wait, done := p.overdue(now)
+	wait, done := p.forceOverdueSwitches(now)
 	sooner(wait)
 	p.mu.Lock()
-	wait, done = p.resume(now, done)
+	wait, done = p.resumeDelayed(now, done)
 	sooner(wait)
-	sooner(p.survey(now))
-	for _, s := range p.pipes {
-		if s.idle && s.ready.head != nil {
-			s.wake()
+	sooner(p.openStreams(now))
+	for _, s := range p.streams {
+		if s.senderIdle && s.ready.head != nil {
+			s.wakeSender()
 		}
 	}
 	p.mu.Unlock()
@@ -67,14 +67,14 @@ func (p *publisher) tend(now time.Time) time.Duration {
 	return next
 }
 
-// survey opens the streams that are wanted and may be tried now, and returns when
+// openStreams opens the streams that are wanted and may be tried now, and returns when
 // the next one may; 0 for not before something happens.
-func (p *publisher) survey(now time.Time) (next time.Duration) {
-	try := func(s *pipe) {
+func (p *publisher) openStreams(now time.Time) (next time.Duration) {
+	try := func(s *nodeStream) {
 		if s == nil || s.running {
 			return
 		}
-		if d := s.rest.Sub(now); d > 0 {
+		if d := s.retryAt.Sub(now); d > 0 {
 			if next == 0 || d < next {
 				next = d
 			}
@@ -82,23 +82,23 @@ func (p *publisher) survey(now time.Time) (next time.Duration) {
 		}
 		s.start(now)
 	}
-	for _, s := range p.pipes {
+	for _, s := range p.streams {
 		if s.ready.head != nil {
 			try(s)
 		}
 	}
-	p.seekLeaders(try)
-	if p.open == 0 {
+	p.connectLeaders(try)
+	if p.pending == 0 {
 		return next
 	}
-	if p.anyUp() == nil {
+	if p.firstUsableStream() == nil {
 		newest := time.Time{}
-		for _, s := range p.pipes {
-			if s.running && s.begun.After(newest) {
-				newest = s.begun
+		for _, s := range p.streams {
+			if s.running && s.startedAt.After(newest) {
+				newest = s.startedAt
 			}
 		}
-		if d := newest.Add(secondTry).Sub(now); d > 0 {
+		if d := newest.Add(parallelDialDelay).Sub(now); d > 0 {
 			if next == 0 || d < next {
 				next = d
 			}
@@ -106,61 +106,61 @@ func (p *publisher) survey(now time.Time) (next time.Duration) {
 			try(p.nextTarget(now))
 		}
 	}
-	if p.astray {
-		p.astray = false
-		if s := p.nextTarget(now); s != nil && now.After(s.rest) {
+	if p.routesStale {
+		p.routesStale = false
+		if s := p.nextTarget(now); s != nil && now.After(s.retryAt) {
 			try(s)
 		}
 	}
 	return next
 }
 
-// seekLeaders tries to reach the leaders to which there is no stream: where they
+// connectLeaders tries to reach the leaders to which there is no stream: where they
 // are said to be, and if they are not to be met there, at the addresses that the
 // caller gave: behind a NAT only those lead anywhere. As long as there is nothing
 // to send, each is tried once.
-func (p *publisher) seekLeaders(tryNow func(*pipe)) {
-	if p.atlas == nil {
+func (p *publisher) connectLeaders(tryNow func(*nodeStream)) {
+	if p.leaderMap == nil {
 		return
 	}
-	try := func(s *pipe) {
-		if p.open > 0 || s.begun.IsZero() {
+	try := func(s *nodeStream) {
+		if p.pending > 0 || s.startedAt.IsZero() {
 			tryNow(s)
 		}
 	}
-	elsewhere := false
-	for _, l := range p.atlas.leaders {
-		if l.node == "" || p.nodes[l.node] != nil {
+	trySeeds := false
+	for _, l := range p.leaderMap.leaders {
+		if l.node == "" || p.streamsByNode[l.node] != nil {
 			continue
 		}
-		addr := p.atlas.addrs[l.node]
+		addr := p.leaderMap.addrs[l.node]
 		if addr == "" {
-			elsewhere = true
+			trySeeds = true
 			continue
 		}
-		s := p.pipeTo(addr)
-		elsewhere = elsewhere || s.failures > 0
+		s := p.streamTo(addr)
+		trySeeds = trySeeds || s.failures > 0
 		try(s)
 	}
-	if !elsewhere {
+	if !trySeeds {
 		return
 	}
-	for _, addr := range p.link.known() {
-		if p.link.named(addr) {
-			try(p.pipeTo(addr))
+	for _, addr := range p.conns.knownTargets() {
+		if p.conns.isSeed(addr) {
+			try(p.streamTo(addr))
 		}
 	}
 }
 
-// resume ends the waits that are over, and returns how long the next one lasts.
-func (p *publisher) resume(now time.Time, done []completion) (time.Duration, []completion) {
+// resumeDelayed ends the waits that are over, and returns how long the next one lasts.
+func (p *publisher) resumeDelayed(now time.Time, done []completion) (time.Duration, []completion) {
 	for l := p.delayed.first(); l != nil; l = p.delayed.first() {
-		if d := l.at.Sub(now); d > 0 {
+		if d := l.resumeAt.Sub(now); d > 0 {
 			return d, done
 		}
 		p.delayed.pop()
-		if l.begin {
-			l.begin = false
+		if l.needsEpoch {
+			l.needsEpoch = false
 			l.SetEpoch(l.Epoch() + 1)
 		} else {
 			l.Resume()
@@ -170,11 +170,11 @@ func (p *publisher) resume(now time.Time, done []completion) (time.Duration, []c
 	return 0, done
 }
 
-func (p *publisher) giveUpOld() {
+func (p *publisher) giveUpExpired() {
 	g := p.c.cfg.retry.GiveUpAfter
 	if g == 0 {
 		return
 	}
 	now := time.Now()
-	p.giveUp(func(it *item) bool { return now.Sub(it.since) > g })
+	p.giveUp(func(pkt *pendingPacket) bool { return now.Sub(pkt.enqueuedAt) > g })
 }

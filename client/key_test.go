@@ -4,7 +4,7 @@ import "testing"
 
 func TestKeyIsTheFirstNumber(t *testing.T) {
 	for fields, want := range map[string]string{``: "r#9", `redrive_of:5`: "r#5", `redrive_of:5 first_sequence:2`: "r#2"} {
-		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 			w := s.worker()
 			w.send(grantOf("r", 9, fields))
 			d := w.starts("r")

@@ -33,13 +33,13 @@ const (
 // check returns an *Error with INVALID_ARGUMENT, or nil.
 func (p *Packet) check() error {
 	if len(p.RepoID) == 0 {
-		return invalid("repo_id", "is empty")
+		return invalidArgument("repo_id", "is empty")
 	}
 	if err := checkText("repo_id", p.RepoID, maxRepoID); err != nil {
 		return err
 	}
 	if len(p.Content) > maxContent {
-		return invalid("content", fmt.Sprintf("%d bytes, at most %d", len(p.Content), maxContent))
+		return invalidArgument("content", fmt.Sprintf("%d bytes, at most %d", len(p.Content), maxContent))
 	}
 	if p.Metadata != nil {
 		if err := checkMetadata(p.Metadata); err != nil {
@@ -67,27 +67,27 @@ func (p *Packet) checkTexts() error {
 func (p *Packet) checkScalars() error {
 	switch {
 	case p.Priority > PriorityLow:
-		return invalid("priority", fmt.Sprintf("%d is none of normal, high, low", p.Priority))
+		return invalidArgument("priority", fmt.Sprintf("%d is none of normal, high, low", p.Priority))
 	case p.ContentEncoding > EncodingZstd:
-		return invalid("content_encoding", fmt.Sprintf("%d is none of identity, gzip, zstd", p.ContentEncoding))
+		return invalidArgument("content_encoding", fmt.Sprintf("%d is none of identity, gzip, zstd", p.ContentEncoding))
 	case p.TimeToLive < 0:
-		return invalid("time_to_live", "is negative")
+		return invalidArgument("time_to_live", "is negative")
 	case lacksUnit(p.TimeToLive):
-		return invalid("time_to_live", fmt.Sprintf("%v is below 1ms; %s", p.TimeToLive, unitHint))
+		return invalidArgument("time_to_live", fmt.Sprintf("%v is below 1ms; %s", p.TimeToLive, unitHint))
 	case p.DeliverAfter < 0:
-		return invalid("deliver_after", "is negative")
+		return invalidArgument("deliver_after", "is negative")
 	case p.TimeToLive > 0 && p.DeliverAfter >= p.TimeToLive.Truncate(time.Millisecond):
-		return invalid("deliver_after", "must be shorter than time_to_live")
+		return invalidArgument("deliver_after", "must be shorter than time_to_live")
 	}
 	return nil
 }
 
 func checkText(field, s string, limit int) error {
 	if len(s) > limit {
-		return invalid(field, fmt.Sprintf("%d bytes, at most %d", len(s), limit))
+		return invalidArgument(field, fmt.Sprintf("%d bytes, at most %d", len(s), limit))
 	}
 	if !utf8.ValidString(s) {
-		return invalid(field, "is not UTF-8")
+		return invalidArgument(field, "is not UTF-8")
 	}
 	return nil
 }
@@ -98,20 +98,20 @@ func checkMetadata(m map[string]string) error {
 		pairs, total = pairs-1, -len(wire.RouteKey)-len(route)
 	}
 	if pairs > maxMetadataPairs {
-		return invalid("metadata", fmt.Sprintf("%d pairs, at most %d", pairs, maxMetadataPairs))
+		return invalidArgument("metadata", fmt.Sprintf("%d pairs, at most %d", pairs, maxMetadataPairs))
 	}
 	for k, v := range m {
 		total += len(k) + len(v)
 		if !utf8.ValidString(k) || !utf8.ValidString(v) {
-			return invalid("metadata", "is not UTF-8")
+			return invalidArgument("metadata", "is not UTF-8")
 		}
 	}
 	if total > maxMetadataBytes {
-		return invalid("metadata", fmt.Sprintf("%d bytes, at most %d", total, maxMetadataBytes))
+		return invalidArgument("metadata", fmt.Sprintf("%d bytes, at most %d", total, maxMetadataBytes))
 	}
 	return nil
 }
 
-func invalid(field, message string) error {
+func invalidArgument(field, message string) error {
 	return &Error{Code: CodeInvalidArgument, Field: field, Message: message}
 }

@@ -70,7 +70,7 @@ func TestOptionLimits(t *testing.T) {
 		{WithMaxFrame(1, 4<<20), WithMaxFrame(1, 4<<20+1)},
 		{WithCompression(0), WithCompression(-1)},
 		{WithProducer(letters(128)), WithProducer(letters(129))},
-		{WithoutPosition(), func(c *config) { c.producer, c.position = "p", false }},
+		{WithoutPosition(), func(c *config) { c.producer, c.usePositions = "p", false }},
 		{WithLogger(slog.New(slog.DiscardHandler)), WithLogger(nil)},
 		{WithTransportCredentials(credentials.NewTLS(nil)), WithTransportCredentials(nil)},
 		{WithRetry(RetryPolicy{1, 1, 0, 0}), WithRetry(RetryPolicy{-1, 1, 0, 0})},
@@ -131,7 +131,7 @@ func TestWorkDefaults(t *testing.T) {
 	}{{false, 0, 0, 32, 4}, {false, 1, 0, 1, 1}, {false, 999, 0, 999, 32}, {true, 0, 0, 512, 32}, {true, 0, 3, 48, 3}, {true, 5, 0, 5, 32}} {
 		c := defaultWorkConfig("g")
 		c.batches, c.credit, c.maxBatch, c.name = x.batches, x.credit, x.batch, strings.Repeat("ö", 64)
-		c.settle()
+		c.applyDefaults()
 		equal(t, fmt.Sprint(x), []int{c.credit, c.maxBatch, len(c.id)}, []int{x.wantCredit, x.wantBatch, 127})
 	}
 }

@@ -19,22 +19,22 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// link is a set of connections, one to each target: calls and workers use one
+// connSet is a set of connections, one to each target: calls and workers use one
 // target at a time, and the next one after a failure; publishers use those that
-// they want. Each link has TCP connections of its own, because all streams of one
+// they want. Each connSet has TCP connections of its own, because all streams of one
 // TCP connection share its lock and its writer.
-type link struct {
-	given []string // by the caller
+type connSet struct {
+	seeds []string // by the caller
 	opts  []grpc.DialOption
 
 	mu      sync.Mutex
 	targets []string // given, and behind them those that nodes told of
-	at      int      // index of the target in use
+	current int      // index of the target in use
 	conns   map[string]*grpc.ClientConn
 	closed  bool
 }
 
-func newLinks(list string, cfg *config, pool *codec.Pool) ([]*link, error) {
+func newConnSets(list string, cfg *config, pool *codec.Pool) ([]*connSet, error) {
 	var targets []string
 	for t := range strings.SplitSeq(list, ",") {
 		t = strings.TrimSpace(t)
@@ -53,14 +53,14 @@ func newLinks(list string, cfg *config, pool *codec.Pool) ([]*link, error) {
 	if n == 0 {
 		n = len(targets)
 	}
-	links := make([]*link, n)
-	for i := range links {
-		links[i] = &link{
-			given: targets, targets: slices.Clone(targets), at: i % len(targets),
+	connSets := make([]*connSet, n)
+	for i := range connSets {
+		connSets[i] = &connSet{
+			seeds: targets, targets: slices.Clone(targets), current: i % len(targets),
 			conns: make(map[string]*grpc.ClientConn), opts: dialOptions(cfg, pool),
 		}
 	}
-	return links, nil
+	return connSets, nil
 }
 
 // dialOptions: buffers of 128 KiB and windows of 4 MiB were worth 8 to 10 % of
@@ -85,8 +85,8 @@ func dialOptions(cfg *config, pool *codec.Pool) []grpc.DialOption {
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}),
 		grpc.WithDefaultCallOptions(
 			grpc.ForceCodecV2(codec.NewClient(pool)),
-			grpc.MaxCallRecvMsgSize(maxMessage),
-			grpc.MaxCallSendMsgSize(maxMessage),
+			grpc.MaxCallRecvMsgSize(maxMessageBytes),
+			grpc.MaxCallSendMsgSize(maxMessageBytes),
 		),
 	}
 	if cfg.dialer != nil {
@@ -95,75 +95,75 @@ func dialOptions(cfg *config, pool *codec.Pool) []grpc.DialOption {
 	return opts
 }
 
-// maxMessage lets any frame or delivery through that the relay may send: its
+// maxMessageBytes lets any frame or delivery through that the relay may send: its
 // own limits are the ones that count.
-const maxMessage = 64 << 20
+const maxMessageBytes = 64 << 20
 
 // conn returns the connection in use and the index of its target.
-func (l *link) conn() (*grpc.ClientConn, int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	c, err := l.connect(l.targets[l.at])
-	return c, l.at, err
+func (cs *connSet) conn() (*grpc.ClientConn, int, error) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	c, err := cs.connect(cs.targets[cs.current])
+	return c, cs.current, err
 }
 
 // connTo returns the connection to an address.
-func (l *link) connTo(addr string) (*grpc.ClientConn, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.connect(addr)
+func (cs *connSet) connTo(addr string) (*grpc.ClientConn, error) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return cs.connect(addr)
 }
 
 // connect makes a connection if need be; the caller holds l.mu.
-func (l *link) connect(addr string) (*grpc.ClientConn, error) {
-	if l.closed {
+func (cs *connSet) connect(addr string) (*grpc.ClientConn, error) {
+	if cs.closed {
 		return nil, ErrClosed
 	}
-	if c := l.conns[addr]; c != nil {
+	if c := cs.conns[addr]; c != nil {
 		return c, nil
 	}
 	// passthrough: the name is resolved at each connect, in the dialer. It is a URL, in which fe80::1%eth0 has to be escaped.
-	c, err := grpc.NewClient("passthrough:///"+strings.ReplaceAll(addr, "%", "%25"), l.opts...)
+	c, err := grpc.NewClient("passthrough:///"+strings.ReplaceAll(addr, "%", "%25"), cs.opts...)
 	if err != nil {
 		return nil, fmt.Errorf("connect %s: %w", addr, err)
 	}
-	l.conns[addr] = c
+	cs.conns[addr] = c
 	return c, nil
 }
 
 // address returns the target with an index.
-func (l *link) address(target int) string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.targets[target]
+func (cs *connSet) address(target int) string {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return cs.targets[target]
 }
 
-// named says whether the caller gave an address.
-func (l *link) named(addr string) bool { return slices.Contains(l.given, addr) }
+// isSeed says whether the caller gave an address.
+func (cs *connSet) isSeed(addr string) bool { return slices.Contains(cs.seeds, addr) }
 
-// failed moves on to the next target, unless another user of the link did.
-func (l *link) failed(target int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.at == target {
-		l.at = (l.at + 1) % len(l.targets)
+// markFailed moves on to the next target, unless another user of the link did.
+func (cs *connSet) markFailed(target int) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if cs.current == target {
+		cs.current = (cs.current + 1) % len(cs.targets)
 	}
 }
 
-func (l *link) close() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.closed = true
-	for _, c := range l.conns {
+func (cs *connSet) close() {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	cs.closed = true
+	for _, c := range cs.conns {
 		_ = c.Close() // only says that it was closed before
 	}
 }
 
 // waitReady blocks until the link is connected to one of its targets.
-func (l *link) waitReady(ctx context.Context, retry RetryPolicy) error {
+func (cs *connSet) waitReady(ctx context.Context, retry RetryPolicy) error {
 	var last error
 	for try := 1; ; try++ {
-		conn, target, err := l.conn()
+		conn, target, err := cs.conn()
 		if err != nil {
 			return err
 		}
@@ -176,15 +176,15 @@ func (l *link) waitReady(ctx context.Context, retry RetryPolicy) error {
 			}
 			conn.Connect()
 			if !conn.WaitForStateChange(ctx, state) {
-				return fmt.Errorf("connect %s: %w", strings.Join(l.known(), ","), afterFailure(context.Cause(ctx), last))
+				return fmt.Errorf("connect %s: %w", strings.Join(cs.knownTargets(), ","), withLastFailure(context.Cause(ctx), last))
 			}
 		}
 		if err := connectError(ctx, conn); err != nil && ctx.Err() == nil {
-			last = unreachable(l.address(target), err)
+			last = explainUnreachable(cs.address(target), err)
 		}
-		l.failed(target)
-		if err := pause(ctx, retry.wait(try, 0)); err != nil {
-			return fmt.Errorf("connect %s: %w", strings.Join(l.known(), ","), afterFailure(err, last))
+		cs.markFailed(target)
+		if err := sleep(ctx, retry.delay(try, 0)); err != nil {
+			return fmt.Errorf("connect %s: %w", strings.Join(cs.knownTargets(), ","), withLastFailure(err, last))
 		}
 	}
 }
@@ -197,8 +197,8 @@ func connectError(ctx context.Context, conn *grpc.ClientConn) error {
 	return fromStatus(ctx, err)
 }
 
-// pause waits for d, or returns the cause of ctx's end.
-func pause(ctx context.Context, d time.Duration) error {
+// sleep waits for d, or returns the cause of ctx's end.
+func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

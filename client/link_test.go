@@ -9,7 +9,7 @@ import (
 )
 
 func TestWaitReadyEndsDuringADial(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		equal(t, "with its context", errors.Is(s.WaitReady(ctx), context.DeadlineExceeded), true)

@@ -2,10 +2,10 @@ package client
 
 import "container/heap"
 
-// laneList is a list of lanes, linked through themselves.
-type laneList struct{ head, tail *lane }
+// readyList is a list of lanes, linked through themselves.
+type readyList struct{ head, tail *publishLane }
 
-func (q *laneList) push(l *lane) {
+func (q *readyList) push(l *publishLane) {
 	l.next, l.prev = nil, q.tail
 	if q.tail == nil {
 		q.head = l
@@ -15,7 +15,7 @@ func (q *laneList) push(l *lane) {
 	q.tail = l
 }
 
-func (q *laneList) pop() *lane {
+func (q *readyList) pop() *publishLane {
 	l := q.head
 	if l != nil {
 		q.remove(l)
@@ -24,7 +24,7 @@ func (q *laneList) pop() *lane {
 }
 
 // remove takes a lane out that is in the list.
-func (q *laneList) remove(l *lane) {
+func (q *readyList) remove(l *publishLane) {
 	if l.prev == nil {
 		q.head = l.next
 	} else {
@@ -40,42 +40,42 @@ func (q *laneList) remove(l *lane) {
 
 // delayQueue holds the lanes that wait, the one whose wait ends first in front.
 type delayQueue struct {
-	lanes   delayHeap
-	jumbled bool // waits have become shorter
+	lanes     delayHeap
+	unordered bool // waits have become shorter
 }
 
 // push adds a lane, and says whether it is in front.
-func (q *delayQueue) push(l *lane) (front bool) {
-	if !l.timed {
-		l.timed = true
+func (q *delayQueue) push(l *publishLane) (front bool) {
+	if !l.delayed {
+		l.delayed = true
 		heap.Push(&q.lanes, l)
 	}
 	return q.lanes[0] == l
 }
 
 // first is the lane whose wait ends first, nil if none waits.
-func (q *delayQueue) first() *lane {
+func (q *delayQueue) first() *publishLane {
 	if len(q.lanes) == 0 {
 		return nil
 	}
-	if q.jumbled {
+	if q.unordered {
 		heap.Init(&q.lanes)
-		q.jumbled = false
+		q.unordered = false
 	}
 	return q.lanes[0]
 }
 
 // pop removes first.
 func (q *delayQueue) pop() {
-	heap.Pop(&q.lanes).(*lane).timed = false
+	heap.Pop(&q.lanes).(*publishLane).delayed = false
 }
 
-type delayHeap []*lane
+type delayHeap []*publishLane
 
 func (h delayHeap) Len() int           { return len(h) }
-func (h delayHeap) Less(i, j int) bool { return h[i].at.Before(h[j].at) }
+func (h delayHeap) Less(i, j int) bool { return h[i].resumeAt.Before(h[j].resumeAt) }
 func (h delayHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *delayHeap) Push(l any)        { *h = append(*h, l.(*lane)) }
+func (h *delayHeap) Push(l any)        { *h = append(*h, l.(*publishLane)) }
 
 func (h *delayHeap) Pop() any {
 	old := *h

@@ -7,9 +7,9 @@ import (
 )
 
 func TestLaneListAgainstASlice(t *testing.T) {
-	random, lanes := rand.New(rand.NewPCG(1, 2)), make([]lane, 5)
-	var list laneList
-	var model []*lane
+	random, lanes := rand.New(rand.NewPCG(1, 2)), make([]publishLane, 5)
+	var list readyList
+	var model []*publishLane
 	for step := range 1000 {
 		l := &lanes[random.IntN(len(lanes))]
 		if i := slices.Index(model, l); i >= 0 {

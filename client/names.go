@@ -9,20 +9,20 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// names remembers which repository is meant by a name that a new one could not have: mostly one that is not in composed
+// repoNameCache remembers which repository is meant by a name that a new one could not have: mostly one that is not in composed
 // form. Packets are numbered by repository, so that all spellings of one must be known to be the same before the first
 // of them is sent. An answer holds for the client's life: another one later would let packets overtake each other.
-type names struct {
-	mu    sync.Mutex
-	known map[string]string
+type repoNameCache struct {
+	mu       sync.Mutex
+	resolved map[string]string
 }
 
-// mostNames bounds what is remembered. Names beyond it are asked for each time.
-const mostNames = 1 << 16
+// maxCachedNames bounds what is remembered. Names beyond it are asked for each time.
+const maxCachedNames = 1 << 16
 
-// named returns p with the name of its repository, and done so that its receipt has the name that p had. It blocks for
+// resolveName returns p with the name of its repository, and done so that its receipt has the name that p had. It blocks for
 // a call to the relay when a name that is not ordinary comes for the first time, until ctx ends.
-func (c *Client) named(ctx context.Context, p *Packet, done func(Receipt, error)) (*Packet, func(Receipt, error), error) {
+func (c *Client) resolveName(ctx context.Context, p *Packet, done func(Receipt, error)) (*Packet, func(Receipt, error), error) {
 	if reponame.Ordinary(p.RepoID) {
 		return p, done, nil
 	}
@@ -50,14 +50,14 @@ func (c *Client) ResolveRepository(ctx context.Context, repo string) (string, er
 	if reponame.Ordinary(repo) {
 		return repo, nil
 	}
-	c.names.mu.Lock()
-	name, ok := c.names.known[repo]
-	c.names.mu.Unlock()
+	c.repoNames.mu.Lock()
+	name, ok := c.repoNames.resolved[repo]
+	c.repoNames.mu.Unlock()
 	if ok {
 		return name, nil
 	}
 	name = repo
-	err := c.patiently(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
+	err := c.invokeUntil(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
 		resp, err := s.ResolveRepository(ctx, &waystationv1.ResolveRepositoryRequest{RepoId: repo})
 		if err == nil {
 			name = resp.GetRepoId()
@@ -67,22 +67,22 @@ func (c *Client) ResolveRepository(ctx context.Context, repo string) (string, er
 	if err != nil && ErrorCode(err) != CodeUnimplemented { // an older relay keeps each spelling apart
 		return "", err
 	}
-	c.names.mu.Lock()
-	defer c.names.mu.Unlock()
-	if first, ok := c.names.known[repo]; ok {
+	c.repoNames.mu.Lock()
+	defer c.repoNames.mu.Unlock()
+	if first, ok := c.repoNames.resolved[repo]; ok {
 		return first, nil
 	}
-	if c.names.known == nil {
-		c.names.known = map[string]string{}
+	if c.repoNames.resolved == nil {
+		c.repoNames.resolved = map[string]string{}
 	}
-	if len(c.names.known) < mostNames {
-		c.names.known[repo] = name
+	if len(c.repoNames.resolved) < maxCachedNames {
+		c.repoNames.resolved[repo] = name
 	}
 	return name, nil
 }
 
-// sameRepository returns an error unless two names stand for one repository.
-func (c *Client) sameRepository(ctx context.Context, a, b string) error {
+// checkSameRepository returns an error unless two names stand for one repository.
+func (c *Client) checkSameRepository(ctx context.Context, a, b string) error {
 	if a == b {
 		return nil
 	}

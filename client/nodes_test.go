@@ -57,9 +57,9 @@ func TestClientGoesOnAtANodeThatItWasNotTold(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{"a:1", "b:1"}
-	for deadline := time.Now().Add(30 * time.Second); !slices.Equal(c.links[0].known(), want); {
+	for deadline := time.Now().Add(30 * time.Second); !slices.Equal(c.connSets[0].knownTargets(), want); {
 		if time.Now().After(deadline) {
-			t.Fatalf("the client knows %v, want %v", c.links[0].known(), want)
+			t.Fatalf("the client knows %v, want %v", c.connSets[0].knownTargets(), want)
 		}
 		<-time.After(time.Millisecond)
 	}
@@ -97,7 +97,7 @@ func TestCallOutlivesAllNodesThatItBeganWith(t *testing.T) {
 		call()
 		b.Stop()
 		second.Store("b:2")
-		for range 2 * len(c.links) {
+		for range 2 * len(c.connSets) {
 			call()
 		}
 		time.Sleep(5 * time.Second) // the bubble's clock
@@ -123,7 +123,7 @@ func TestClientLeavesANodeThatSaysNothing(t *testing.T) {
 	t.Cleanup(func() { close(stop) })
 	b := relay(t, nil)
 	c := dialNodes(t, "a:1,b:1", map[string]*fakerelay.Relay{"a:1": a, "b:1": b}, func(c *config) {
-		c.connections, c.answerSoon = 1, 100*time.Millisecond
+		c.connections, c.failoverTimeout = 1, 100*time.Millisecond
 	})
 	if _, err := c.Publish(within(t), &Packet{RepoID: "r", Content: []byte("1")}); err != nil {
 		t.Fatal(err)

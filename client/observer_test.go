@@ -48,10 +48,10 @@ func TestAttemptsAreReportedAndLogged(t *testing.T) {
 		{Dead(io.EOF), ``, WorkDead, nil, []string{failed, dead}},
 		{Dead(io.EOF), `error{code:"STALE_LEASE"}`, WorkUnsettled, &Error{Code: CodeStaleLease}, []string{failed, "settlement refused"}},
 	} {
-		var events record[WorkEvent]
-		var log warnings
+		var events recorder[WorkEvent]
+		var log warningLog
 		for _, hook := range []func(WorkEvent){nil, func(e WorkEvent) { events.add(e) }} {
-			withScript(t, "a:1", func(t *testing.T, s *scripted) {
+			withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 				w := s.worker(WithWorkerName("n"))
 				w.send(grantOf("r", 1))
 				h, start := w.starts("r"), time.Now()
@@ -78,19 +78,23 @@ func TestUnusualAttemptsAreReportedOnce(t *testing.T) {
 	answer := func(w *scriptedWorker) { w.send(answerOf("r", 1)) }
 	for _, x := range []struct {
 		opts    []WorkOption
-		run     func(*scriptedWorker, *handling)
+		run     func(*scriptedWorker, *runningHandler)
 		outcome WorkOutcome
 		cause   error
 	}{
-		{nil, func(w *scriptedWorker, h *handling) { w.stop(); h.finish(context.Canceled) }, WorkInterrupted, context.Canceled},
-		{nil, func(_ *scriptedWorker, h *handling) { elapse(time.Minute); h.finish(io.EOF) }, WorkUnsettled, ErrLeaseLost},
-		{nil, func(_ *scriptedWorker, h *handling) { h.finish(nil) }, WorkUnsettled, errUnanswered},
-		{nil, func(w *scriptedWorker, h *handling) { h.SetResult(make([]byte, 1<<20+1)); h.finish(nil); answer(w) }, WorkDead, ErrResultTooLarge},
-		{[]WorkOption{WithFallback(succeed)}, func(w *scriptedWorker, h *handling) { h.finish(io.EOF); answer(w) }, WorkDone, io.EOF},
-		{[]WorkOption{WithPacketTimeout(time.Second)}, func(w *scriptedWorker, _ *handling) { elapse(2 * time.Second); answer(w) }, WorkRetry, ErrPacketTimeout},
+		{nil, func(w *scriptedWorker, h *runningHandler) { w.stop(); h.finish(context.Canceled) }, WorkInterrupted, context.Canceled},
+		{nil, func(_ *scriptedWorker, h *runningHandler) { elapse(time.Minute); h.finish(io.EOF) }, WorkUnsettled, ErrLeaseLost},
+		{nil, func(_ *scriptedWorker, h *runningHandler) { h.finish(nil) }, WorkUnsettled, errUnanswered},
+		{nil, func(w *scriptedWorker, h *runningHandler) {
+			h.SetResult(make([]byte, 1<<20+1))
+			h.finish(nil)
+			answer(w)
+		}, WorkDead, ErrResultTooLarge},
+		{[]WorkOption{WithFallback(succeed)}, func(w *scriptedWorker, h *runningHandler) { h.finish(io.EOF); answer(w) }, WorkDone, io.EOF},
+		{[]WorkOption{WithPacketTimeout(time.Second)}, func(w *scriptedWorker, _ *runningHandler) { elapse(2 * time.Second); answer(w) }, WorkRetry, ErrPacketTimeout},
 	} {
-		var events record[WorkEvent]
-		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		var events recorder[WorkEvent]
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 			w := s.worker(x.opts...)
 			w.send(grantOf("r", 1))
 			x.run(w, w.starts("r"))
@@ -102,8 +106,8 @@ func TestUnusualAttemptsAreReportedOnce(t *testing.T) {
 }
 
 func TestEachPublishedPacketIsReportedOnce(t *testing.T) {
-	var events record[PublishEvent]
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	var events recorder[PublishEvent]
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		expect := func(want string) {
 			t.Helper()
 			var got []string

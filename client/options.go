@@ -16,58 +16,58 @@ import (
 type Option func(*config)
 
 type config struct {
-	connections  int // 0: one for each target
-	window       int // packets
-	windowBytes  int64
-	linger       time.Duration
-	framePackets int
-	compress     int // contents of so many bytes; 0: none
-	frameBytes   int
-	answerSoon   time.Duration // see there
-	maxDrain     time.Duration // see there
-	producer     string
-	position     bool
-	retry        RetryPolicy
-	logger       *slog.Logger
-	observer     Observer
-	credentials  credentials.TransportCredentials
-	dialer       func(context.Context, string) (net.Conn, error)
+	connections     int // 0: one for each target
+	windowPackets   int // packets
+	windowBytes     int64
+	linger          time.Duration
+	framePackets    int
+	compressFrom    int // contents of so many bytes; 0: none
+	frameBytes      int
+	failoverTimeout time.Duration // see there
+	switchTimeout   time.Duration // see there
+	producer        string
+	usePositions    bool
+	retry           RetryPolicy
+	logger          *slog.Logger
+	observer        Observer
+	credentials     credentials.TransportCredentials
+	dialer          func(context.Context, string) (net.Conn, error)
 }
 
 func defaultConfig() config {
 	return config{
-		window:       4096,
-		windowBytes:  64 << 20,
-		framePackets: 256,
-		frameBytes:   512 << 10,
-		answerSoon:   answerSoon,
-		maxDrain:     maxDrain,
-		position:     true,
-		retry:        DefaultRetryPolicy(),
-		logger:       slog.New(slog.DiscardHandler),
-		credentials:  insecure.NewCredentials(),
+		windowPackets:   4096,
+		windowBytes:     64 << 20,
+		framePackets:    256,
+		frameBytes:      512 << 10,
+		failoverTimeout: failoverTimeout,
+		switchTimeout:   switchTimeout,
+		usePositions:    true,
+		retry:           DefaultRetryPolicy(),
+		logger:          slog.New(slog.DiscardHandler),
+		credentials:     insecure.NewCredentials(),
 	}
 }
 
 // validate joins all faults and changes nothing.
 func (c *config) validate() error {
 	var errs []error
-	fault := func(bad bool, format string, args ...any) {
+	failIf := func(bad bool, format string, args ...any) {
 		if bad {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	fault(c.connections < 0 || c.connections > 1024, "connections: %d is not between 0 and 1024", c.connections)
-	fault(c.window < 1, "window: %d packets, must be at least 1", c.window)
-	fault(c.windowBytes < 1, "window: %d bytes, must be at least 1", c.windowBytes)
-	fault(c.linger < 0 || c.linger > time.Second, "linger: %v is not between 0 and 1s", c.linger)
-	fault(c.framePackets < 1 || c.framePackets > 1024, "frame: %d packets is not between 1 and 1024", c.framePackets)
-	fault(c.frameBytes < 1 || c.frameBytes > maxFrameBytes, "frame: %d bytes is not between 1 and %d", c.frameBytes, maxFrameBytes)
-	fault(c.compress < 0, "compression: from %d bytes on, must be at least 1, or 0 for none", c.compress)
-	fault(len(c.producer) > maxProducer, "producer: %d bytes, at most %d", len(c.producer), maxProducer)
-	fault(c.producer != "" && !c.position, "producer: a name is of no use without positions")
-	fault(c.logger == nil, "logger: nil")
-	fault(c.credentials == nil, "transport credentials: nil")
+	failIf(c.connections < 0 || c.connections > 1024, "connections: %d is not between 0 and 1024", c.connections)
+	failIf(c.windowPackets < 1, "window: %d packets, must be at least 1", c.windowPackets)
+	failIf(c.windowBytes < 1, "window: %d bytes, must be at least 1", c.windowBytes)
+	failIf(c.linger < 0 || c.linger > time.Second, "linger: %v is not between 0 and 1s", c.linger)
+	failIf(c.framePackets < 1 || c.framePackets > 1024, "frame: %d packets is not between 1 and 1024", c.framePackets)
+	failIf(c.frameBytes < 1 || c.frameBytes > maxFrameBytes, "frame: %d bytes is not between 1 and %d", c.frameBytes, maxFrameBytes)
+	failIf(c.compressFrom < 0, "compression: from %d bytes on, must be at least 1, or 0 for none", c.compressFrom)
+	failIf(len(c.producer) > maxProducer, "producer: %d bytes, at most %d", len(c.producer), maxProducer)
+	failIf(c.producer != "" && !c.usePositions, "producer: a name is of no use without positions")
+	failIf(c.logger == nil, "logger: nil")
+	failIf(c.credentials == nil, "transport credentials: nil")
 	errs = append(errs, c.retry.validate())
 	return errors.Join(errs...)
 }
@@ -82,7 +82,7 @@ func WithConnections(n int) Option { return func(c *config) { c.connections = n 
 
 // WithWindow sets how many packets may wait for their receipts at once, over
 // all repositories (4,096). PublishAsync blocks while the window is full.
-func WithWindow(packets int) Option { return func(c *config) { c.window = packets } }
+func WithWindow(packets int) Option { return func(c *config) { c.windowPackets = packets } }
 
 // WithWindowBytes bounds the content of the packets that wait for their
 // receipts, in bytes (64 MiB). One packet is let through in any case.
@@ -111,7 +111,7 @@ func WithProducer(name string) Option { return func(c *config) { c.producer = na
 // only between a receipt and the next send. A packet without an id whose outcome
 // is unknown is not sent again, as that would make a second packet: it ends with
 // the code UNKNOWN.
-func WithoutPosition() Option { return func(c *config) { c.position = false } }
+func WithoutPosition() Option { return func(c *config) { c.usePositions = false } }
 
 // WithRetry sets how refusals and lost connections are retried.
 func WithRetry(p RetryPolicy) Option { return func(c *config) { c.retry = p.withDefaults() } }

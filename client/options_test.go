@@ -9,7 +9,7 @@ import (
 )
 
 func TestBadFieldIsRefusedAmongGoodOnes(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		for field, spoil := range map[string]func(*Packet){
 			"repo_id":          func(p *Packet) { p.RepoID = "" },
 			"metadata":         func(p *Packet) { p.Metadata = pairs(65) },
@@ -35,7 +35,7 @@ func TestBadFieldIsRefusedAmongGoodOnes(t *testing.T) {
 }
 
 func TestWindowBytesBlockPublishing(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		for i := range 3 {
 			err := s.PublishAsync(within(t), &Packet{RepoID: "r", Content: make([]byte, 4000)}, nil)
 			equal(t, "blocked", errors.Is(err, context.DeadlineExceeded), i == 2)
@@ -44,7 +44,7 @@ func TestWindowBytesBlockPublishing(t *testing.T) {
 }
 
 func TestClientWithTLSDoesNotSpeakPlainText(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		equal(t, "code", ErrorCode(s.DrainNode(within(t), "n")), CodeUnavailable)
 		s.calls.expect(t, "calls in plain text")
 	}, WithTransportCredentials(credentials.NewTLS(nil)))
@@ -52,7 +52,7 @@ func TestClientWithTLSDoesNotSpeakPlainText(t *testing.T) {
 
 func TestCallsAreSpreadOverConnections(t *testing.T) {
 	for n, want := range map[int]map[string]int{0: {"a:1": 3, "b:1": 3}, 1: {"a:1": 6}, 3: {"a:1": 4, "b:1": 2}} {
-		withScript(t, " a:1,, b:1", func(t *testing.T, s *scripted) {
+		withScript(t, " a:1,, b:1", func(t *testing.T, s *scriptedClient) {
 			got := map[string]int{}
 			for range 6 {
 				go s.DrainNode(t.Context(), "n")

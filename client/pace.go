@@ -13,15 +13,15 @@ import (
 // The worker asks the relay for no more than what it begins with in about a second, so
 // that others of the group get the rest.
 func WithRateLimit(perSecond float64, burst int) WorkOption {
-	return func(c *workConfig) { c.pace = &pace{perSecond, burst} }
+	return func(c *workConfig) { c.rateLimit = &rateLimit{perSecond, burst} }
 }
 
-type pace struct {
+type rateLimit struct {
 	perSecond float64
 	burst     int
 }
 
-func (p *pace) validate() error {
+func (p *rateLimit) validate() error {
 	switch {
 	case p == nil:
 	case !(p.perSecond > 0) || math.IsInf(p.perSecond, 1):
@@ -32,46 +32,46 @@ func (p *pace) validate() error {
 	return nil
 }
 
-// pacer is a worker's rate limit, under the worker's mu. Tokens are paid for before the
+// rateLimiter is a worker's rate limit, under the worker's mu. Tokens are paid for before the
 // packets are there that need them: so a batch gets as many as it waited for, whoever
 // else begins meanwhile.
-type pacer struct {
-	limiter *rate.Limiter
-	paid    int       // tokens that may be used from ready on
-	ready   time.Time // of the newest ones
-	alarm   *time.Timer
+type rateLimiter struct {
+	limiter  *rate.Limiter
+	reserved int       // tokens that may be used from ready on
+	readyAt  time.Time // of the newest ones
+	timer    *time.Timer
 }
 
-func newPacer(c *pace, wake func()) *pacer {
-	p := &pacer{limiter: rate.NewLimiter(rate.Limit(c.perSecond), c.burst), alarm: time.AfterFunc(time.Hour, wake)}
-	p.alarm.Stop()
-	return p
+func newRateLimiter(c *rateLimit, wake func()) *rateLimiter {
+	r := &rateLimiter{limiter: rate.NewLimiter(rate.Limit(c.perSecond), c.burst), timer: time.AfterFunc(time.Hour, wake)}
+	r.timer.Stop()
+	return r
 }
 
 // allow says how many packets may begin now, at most most. For 0 it sets the alarm.
-func (p *pacer) allow(now time.Time, most int) int {
-	if p.paid == 0 {
-		n := min(most, p.limiter.Burst())
-		p.paid, p.ready = n, now.Add(p.limiter.ReserveN(now, n).DelayFrom(now))
+func (r *rateLimiter) allow(now time.Time, maxPackets int) int {
+	if r.reserved == 0 {
+		n := min(maxPackets, r.limiter.Burst())
+		r.reserved, r.readyAt = n, now.Add(r.limiter.ReserveN(now, n).DelayFrom(now))
 	}
-	if wait := p.ready.Sub(now); wait > 0 {
-		p.alarm.Reset(wait)
+	if wait := r.readyAt.Sub(now); wait > 0 {
+		r.timer.Reset(wait)
 		return 0
 	}
-	return min(most, p.paid)
+	return min(maxPackets, r.reserved)
 }
 
-// use takes what allow allowed.
-func (p *pacer) use(n int) { p.paid -= n }
+// consume takes what allow allowed.
+func (r *rateLimiter) consume(n int) { r.reserved -= n }
 
-// soon is how many packets are worth being held beside those in handlers.
-func (p *pacer) soon() int {
-	return int(min(math.Ceil(float64(p.limiter.Limit())), math.MaxInt32))
+// packetsPerSecond is how many packets are worth being held beside those in handlers.
+func (r *rateLimiter) packetsPerSecond() int {
+	return int(min(math.Ceil(float64(r.limiter.Limit())), math.MaxInt32))
 }
 
-// paced is called when tokens are ready.
-func (w *worker) paced() {
+// onTokensReady is called when tokens are ready.
+func (w *worker) onTokensReady() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.unbar()
+	w.unblockHandlers()
 }

@@ -12,67 +12,67 @@ import (
 // stays held.
 
 var (
-	// errRested ends a session when all that was held went back.
-	errRested = errors.New("circuit breaker is open")
-	// errAnew ends a session that was told to drain when there is no more need to.
-	errAnew = errors.New("circuit breaker is not open any more")
+	// errBreakerDrained ends a session when all that was held went back.
+	errBreakerDrained = errors.New("circuit breaker is open")
+	// errDrainCanceled ends a session that was told to drain when there is no more need to.
+	errDrainCanceled = errors.New("circuit breaker is not open any more")
 )
 
-// shut is for how long the worker wants no packets; 0: it does want some.
-func (w *worker) shut() time.Duration {
-	if w.breaker == nil || !w.breaker.alone() {
+// pausedFor is for how long the worker wants no packets; 0: it does want some.
+func (w *worker) pausedFor() time.Duration {
+	if w.breaker == nil || !w.breaker.lacksFallback() {
 		return 0
 	}
-	return w.breaker.left()
+	return w.breaker.openFor()
 }
 
-// idling: nothing runs, and everything is answered.
-func (w *worker) idling() bool { return w.running == 0 && w.book.open == 0 }
+// allSettled: nothing runs, and everything is answered.
+func (w *worker) allSettled() bool { return w.running == 0 && w.ledger.unanswered == 0 }
 
-// parting says why a stream on which nothing is left to be said is to end; nil: it is
+// closeReason says why a stream on which nothing is left to be said is to end; nil: it is
 // not. told: the relay sends no more packets on it.
-func (w *worker) parting(told bool) error {
+func (w *worker) closeReason(drainSent bool) error {
 	switch {
-	case w.over() || w.late():
+	case w.drained() || w.settleTimedOut():
 		return errDrained
-	case !told || w.draining:
+	case !drainSent || w.draining:
 		return nil
-	case w.idling():
-		w.leaving = true // nothing may begin of what goes back
-		return errRested
-	case w.shut() == 0:
-		return errAnew
+	case w.allSettled():
+		w.releasing = true // nothing may begin of what goes back
+		return errBreakerDrained
+	case w.pausedFor() == 0:
+		return errDrainCanceled
 	}
 	return nil
 }
 
-// gaveBack forgets what the relay has again.
-func (w *worker) gaveBack() {
+// forgetReleased forgets what the relay has again.
+func (w *worker) forgetReleased() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.leaving = false
+	w.releasing = false
 	for w.runnable.n > 0 {
 		w.runnable.pop()
 	}
-	for _, l := range w.book.lanes {
+	for _, l := range w.ledger.lanes {
 		l.queue = nil
-		w.book.drop(l)
+		w.ledger.dropIfUnused(l)
 	}
 }
 
-// pause waits, without a stream, while the breaker is open and there is nothing to
+// waitWhilePaused waits, without a stream, while the breaker is open and there is nothing to
 // be said. It says whether there is something to come back for.
-func (w *worker) pause() bool {
+func (w *worker) waitWhilePaused() bool {
 	for {
 		w.mu.Lock()
-		left, idling, over := w.shut(), w.idling(), w.over()
+		left, settled, drained := w.pausedFor(), w.allSettled(), w.drained()
 		w.mu.Unlock()
 		switch {
-		case left == 0 || !idling:
+		case left == 0 || !settled:
 			return true
-		case over || w.c.ctx.Err() != nil:
+		case drained || w.c.ctx.Err() != nil:
 			return false
 		}
-		w.rest(left)
+		w.waitToReconnect(left)
 	}
 }

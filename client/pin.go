@@ -14,122 +14,122 @@ import (
 // longer than maxDrain, as a node that was stopped, or cut off, never gives them.
 // Then the positions tell what was accepted from what was not.
 
-// maxDrain is far above what a living node takes to answer, or to refuse what it
+// switchTimeout is far above what a living node takes to answer, or to refuse what it
 // can no longer accept.
-const maxDrain = 150 * time.Millisecond
+const switchTimeout = 150 * time.Millisecond
 
-// remap takes a new atlas in.
-func (p *publisher) remap() {
+// updateLeaderMap takes a new atlas in.
+func (p *publisher) updateLeaderMap() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	next := p.c.atlas.Load()
-	if p.atlas == next {
+	next := p.c.leaderMap.Load()
+	if p.leaderMap == next {
 		return
 	}
-	old := p.atlas
-	p.atlas = next
-	p.remapped()
-	p.hurry(old)
-	p.wake()
+	old := p.leaderMap
+	p.leaderMap = next
+	p.refreshRouting()
+	p.expediteOnLeaderChange(old)
+	p.wakeSupervisor()
 }
 
-// remapped finds out again which pipe leads to which node, and then where the
+// refreshRouting finds out again which pipe leads to which node, and then where the
 // lanes belong.
-func (p *publisher) remapped() {
-	p.renode()
-	p.replace()
+func (p *publisher) refreshRouting() {
+	p.indexStreams()
+	p.routeAll()
 }
 
-func (p *publisher) renode() {
-	clear(p.nodes)
-	for _, addr := range slices.Sorted(maps.Keys(p.pipes)) {
-		if s := p.pipes[addr]; s.up && s.node != "" && p.atlas != nil && s.cluster == p.atlas.cluster && p.nodes[s.node] == nil {
-			p.nodes[s.node] = s
+func (p *publisher) indexStreams() {
+	clear(p.streamsByNode)
+	for _, addr := range slices.Sorted(maps.Keys(p.streams)) {
+		if s := p.streams[addr]; s.up && s.node != "" && p.leaderMap != nil && s.cluster == p.leaderMap.cluster && p.streamsByNode[s.node] == nil {
+			p.streamsByNode[s.node] = s
 		}
 	}
-	p.lacking = p.atlas != nil && slices.ContainsFunc(p.atlas.leaders, func(l leader) bool { return l.node != "" && p.nodes[l.node] == nil })
+	p.missesLeader = p.leaderMap != nil && slices.ContainsFunc(p.leaderMap.leaders, func(l partitionLeader) bool { return l.node != "" && p.streamsByNode[l.node] == nil })
 }
 
-// replace looks for every lane where it belongs: now for those that have
+// routeAll looks for every lane where it belongs: now for those that have
 // something to do, when they do for the others.
-func (p *publisher) replace() {
-	p.version++
+func (p *publisher) routeAll() {
+	p.routingVersion++
 	for l := range p.lanes.All() {
 		if !l.Idle() {
-			p.place(l)
+			p.route(l)
 		}
 	}
 }
 
-// place pins a lane where it belongs, or begins to drain it first.
-func (p *publisher) place(l *lane) {
-	l.version = p.version
-	want := p.want(l)
+// route pins a lane where it belongs, or begins to drain it first.
+func (p *publisher) route(l *publishLane) {
+	l.routingVersion = p.routingVersion
+	want := p.preferredStream(l)
 	switch {
-	case want == l.pipe:
-		l.moving = false
-		p.list(l)
-		if l.listed {
-			want.nudge()
+	case want == l.stream:
+		l.switching = false
+		p.markReady(l)
+		if l.inReadyList {
+			want.requestSend()
 		}
-	case l.Open() == 0:
+	case l.InFlight() == 0:
 		p.pin(l, want)
-	case !l.moving:
-		l.moving = true
-		l.moveBy = time.Now().Add(p.c.cfg.maxDrain)
-		p.unlist(l)
-		if p.c.cfg.position { // else a resend could be a second packet
-			p.moving = append(p.moving, l)
-			p.wake()
+	case !l.switching:
+		l.switching = true
+		l.switchDeadline = time.Now().Add(p.c.cfg.switchTimeout)
+		p.unmarkReady(l)
+		if p.c.cfg.usePositions { // else a resend could be a second packet
+			p.switching = append(p.switching, l)
+			p.wakeSupervisor()
 		}
 	}
 }
 
 // pin gives a lane that has nothing in flight to a pipe.
-func (p *publisher) pin(l *lane, s *pipe) {
-	p.unlist(l)
-	l.pipe, l.moving = s, false
-	if l.timed && s.usable() {
-		p.soon(l)
+func (p *publisher) pin(l *publishLane, s *nodeStream) {
+	p.unmarkReady(l)
+	l.stream, l.switching = s, false
+	if l.delayed && s.usable() {
+		p.expedite(l)
 	}
-	p.list(l)
-	if l.listed {
-		s.nudge()
+	p.markReady(l)
+	if l.inReadyList {
+		s.requestSend()
 	}
 }
 
-// want is the pipe that a lane belongs to.
-func (p *publisher) want(l *lane) *pipe {
-	if a := p.atlas; a != nil {
-		if s := p.nodes[a.leaders[a.partition(l)].node]; s != nil {
+// preferredStream is the pipe that a lane belongs to.
+func (p *publisher) preferredStream(l *publishLane) *nodeStream {
+	if m := p.leaderMap; m != nil {
+		if s := p.streamsByNode[m.leaders[m.partitionOf(l)].node]; s != nil {
 			return s
 		}
 	}
 	// Nobody knows better than where it is: that node forwards.
-	if l.pipe != nil && l.pipe.usable() {
-		return l.pipe
+	if l.stream != nil && l.stream.usable() {
+		return l.stream
 	}
-	return p.entrance(time.Now())
+	return p.chooseEntryStream(time.Now())
 }
 
-// entrance is the pipe for what has no better one.
-func (p *publisher) entrance(now time.Time) *pipe {
-	if p.entry != nil && p.entry.usable() {
-		return p.entry
+// chooseEntryStream is the pipe for what has no better one.
+func (p *publisher) chooseEntryStream(now time.Time) *nodeStream {
+	if p.entryStream != nil && p.entryStream.usable() {
+		return p.entryStream
 	}
-	if s := p.anyUp(); s != nil {
-		p.entry = s
+	if s := p.firstUsableStream(); s != nil {
+		p.entryStream = s
 		return s
 	}
-	if p.entry == nil || !p.entry.running {
-		p.entry = p.nextTarget(now)
+	if p.entryStream == nil || !p.entryStream.running {
+		p.entryStream = p.nextTarget(now)
 	}
-	return p.entry
+	return p.entryStream
 }
 
-func (p *publisher) anyUp() *pipe {
-	var best *pipe
-	for _, s := range p.pipes {
+func (p *publisher) firstUsableStream() *nodeStream {
+	var best *nodeStream
+	for _, s := range p.streams {
 		if s.usable() && (best == nil || s.addr < best.addr) {
 			best = s
 		}
@@ -139,89 +139,89 @@ func (p *publisher) anyUp() *pipe {
 
 // nextTarget is the pipe to try next: that which may be tried first, of several
 // the one behind the last.
-func (p *publisher) nextTarget(now time.Time) *pipe {
-	targets := p.link.known()
-	var best *pipe
+func (p *publisher) nextTarget(now time.Time) *nodeStream {
+	targets := p.conns.knownTargets()
+	var best *nodeStream
 	for i := range targets {
-		at := (p.turn + i) % len(targets)
-		s := p.pipeTo(targets[at])
+		at := (p.nextTargetIndex + i) % len(targets)
+		s := p.streamTo(targets[at])
 		if s.running {
 			continue
 		}
-		if best == nil || s.rest.Before(best.rest) && best.rest.After(now) {
+		if best == nil || s.retryAt.Before(best.retryAt) && best.retryAt.After(now) {
 			best = s
 		}
 	}
 	switch {
 	case best != nil:
-	case p.entry != nil: // all are being tried
-		return p.entry
+	case p.entryStream != nil: // all are being tried
+		return p.entryStream
 	default:
-		best = p.pipeTo(targets[p.turn%len(targets)])
+		best = p.streamTo(targets[p.nextTargetIndex%len(targets)])
 	}
-	p.turn = (slices.Index(targets, best.addr) + 1) % len(targets)
+	p.nextTargetIndex = (slices.Index(targets, best.addr) + 1) % len(targets)
 	return best
 }
 
-// overdue gives the lanes up to their new pipes whose answers did not come, and
+// forceOverdueSwitches gives the lanes up to their new pipes whose answers did not come, and
 // returns how long the next one has; 0 when there is none.
-func (p *publisher) overdue(now time.Time) (wait time.Duration, done []completion) {
+func (p *publisher) forceOverdueSwitches(now time.Time) (wait time.Duration, done []completion) {
 	p.mu.Lock()
-	none := len(p.moving) == 0
+	none := len(p.switching) == 0
 	p.mu.Unlock()
 	if none {
 		return 0, nil
 	}
-	p.encode.Lock() // nothing is on its way into a frame
-	defer p.encode.Unlock()
+	p.encodeMu.Lock() // nothing is on its way into a frame
+	defer p.encodeMu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for len(p.moving) > 0 {
-		l := p.moving[0]
-		if l.moving {
-			if d := l.moveBy.Sub(now); d > 0 {
+	for len(p.switching) > 0 {
+		l := p.switching[0]
+		if l.switching {
+			if d := l.switchDeadline.Sub(now); d > 0 {
 				return d, done
 			}
-			done = p.desert(l, done)
+			done = p.forceSwitch(l, done)
 		}
-		p.moving[0] = nil
-		p.moving = p.moving[1:]
+		p.switching[0] = nil
+		p.switching = p.switching[1:]
 	}
-	p.moving = nil
+	p.switching = nil
 	return 0, done
 }
 
-// desert has a lane wait no longer for the answers to what it sent. They may come
+// forceSwitch has a lane wait no longer for the answers to what it sent. They may come
 // still, and then say nothing new: the resend's count.
-func (p *publisher) desert(l *lane, done []completion) []completion {
-	l.round++
+func (p *publisher) forceSwitch(l *publishLane, done []completion) []completion {
+	l.generation++
 	l.Lost()
 	return p.advance(l, done) // places it
 }
 
-// hurry ends the waits of lanes whose partition has another leader than in old:
+// expediteOnLeaderChange ends the waits of lanes whose partition has another leader than in old:
 // what they were refused for may be over.
-func (p *publisher) hurry(old *atlas) {
-	if old == nil || old.seed != p.atlas.seed || len(old.leaders) != len(p.atlas.leaders) {
+func (p *publisher) expediteOnLeaderChange(old *leaderMap) {
+	if old == nil || old.seed != p.leaderMap.seed || len(old.leaders) != len(p.leaderMap.leaders) {
 		return
 	}
 	for _, l := range p.delayed.lanes {
-		if at := p.atlas.partition(l); old.leaders[at] != p.atlas.leaders[at] {
-			p.soon(l)
+		if at := p.leaderMap.partitionOf(l); old.leaders[at] != p.leaderMap.leaders[at] {
+			p.expedite(l)
 		}
 	}
 }
 
-// soon ends a lane's wait for a leader, a little later than now, as all that waits
+// expedite ends a lane's wait for a leader, a little later than now, as all that waits
 // for the leader does the same.
-func (p *publisher) soon(l *lane) {
-	at := time.Now().Add(rand.N(maxHurry))
-	if l.begin || l.busy || !at.Before(l.at) {
+func (p *publisher) expedite(l *publishLane) {
+	at := time.Now().Add(rand.N(maxRetryJitter))
+	if l.needsEpoch || l.overloaded || !at.Before(l.resumeAt) {
 		return
 	}
-	l.at = at
-	p.delayed.jumbled = true
-	p.wake()
+	l.resumeAt = at
+	p.delayed.unordered = true
+	p.wakeSupervisor()
 }
 
-const maxHurry = 10 * time.Millisecond
+const maxRetryJitter = 10 * time.Millisecond

@@ -29,10 +29,10 @@ func TestFormerLeaderEndsWithoutAnAnswer(t *testing.T) {
 		}
 		return nil
 	}
-	c := dialCluster(t, "a:1,b:1,c:1", r, nil, func(c *config) { c.answerSoon, c.maxDrain = time.Hour, time.Millisecond })
+	c := dialCluster(t, "a:1,b:1,c:1", r, nil, func(c *config) { c.failoverTimeout, c.switchTimeout = time.Hour, time.Millisecond })
 	publishEach(t, c, manyRepos, 1)
 	pinned(t, c, "node-0", "node-1", "node-2")
-	p := c.shards[0]
+	p := c.publishers[0]
 	onTheWay := func(want int, addrs ...string) {
 		t.Helper()
 		await(t, func() bool {
@@ -40,7 +40,7 @@ func TestFormerLeaderEndsWithoutAnAnswer(t *testing.T) {
 			defer p.mu.Unlock()
 			n := 0
 			for _, addr := range addrs {
-				n += p.pipes[addr].slots.Len()
+				n += p.streams[addr].inFlight.Len()
 			}
 			return n == want
 		})
@@ -66,7 +66,7 @@ func TestFormerLeaderEndsWithoutAnAnswer(t *testing.T) {
 	await(t, func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		return !p.pipes["a:1"].up
+		return !p.streams["a:1"].up
 	})
 	goOn()
 	publishEach(t, c, manyRepos, 3) // behind whatever would be sent again

@@ -59,12 +59,12 @@ func dialCluster(t *testing.T, targets string, r *fakerelay.Cluster, more map[st
 // pinned waits until the client has a stream to each of the nodes.
 func pinned(t *testing.T, c *Client, nodes ...string) {
 	t.Helper()
-	p := c.shards[0]
+	p := c.publishers[0]
 	await(t, func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		for _, n := range nodes {
-			if p.nodes[n] == nil {
+			if p.streamsByNode[n] == nil {
 				return false
 			}
 		}
@@ -121,11 +121,11 @@ func TestRepositoriesArePinnedToTheirLeaders(t *testing.T) {
 		r.Lead(p, (p+1)%3)
 	}
 	r.TellAll()
-	p := c.shards[0]
+	p := c.publishers[0]
 	await(t, func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		return p.atlas.leaders[0] == leader{"node-1", 2} && p.atlas.leaders[5] == leader{"node-0", 2}
+		return p.leaderMap.leaders[0] == partitionLeader{"node-1", 2} && p.leaderMap.leaders[5] == partitionLeader{"node-0", 2}
 	})
 	publishEach(t, c, manyRepos, 3)
 	if _, forwarded := r.Counts(); forwarded != before {
@@ -139,7 +139,7 @@ func TestRepositoriesArePinnedToTheirLeaders(t *testing.T) {
 func TestOrderAndOnceUnderLeaderChanges(t *testing.T) {
 	r := cluster(t)
 	c := dialCluster(t, "b:1,c:1", r, nil, func(c *config) {
-		c.window, c.framePackets, c.maxDrain = 1024, 32, 5*time.Millisecond
+		c.windowPackets, c.framePackets, c.switchTimeout = 1024, 32, 5*time.Millisecond
 	})
 	stop := make(chan struct{})
 	var changing sync.WaitGroup
@@ -193,7 +193,7 @@ func TestLaneIsDrainedBeforeItSwitches(t *testing.T) {
 			t.Error("the new leader got a packet while one was in flight to the former")
 		}
 	}
-	c := dialCluster(t, "b:1,a:1,c:1", r, nil, func(c *config) { c.maxDrain, c.answerSoon = time.Hour, time.Hour })
+	c := dialCluster(t, "b:1,a:1,c:1", r, nil, func(c *config) { c.switchTimeout, c.failoverTimeout = time.Hour, time.Hour })
 	other := 0
 	for fakerelay.PartitionOf(fmt.Sprint("other-", other)) != 1 {
 		other++
@@ -211,15 +211,15 @@ func TestLaneIsDrainedBeforeItSwitches(t *testing.T) {
 	<-arrived
 	r.Lead(0, 1)
 	r.TellAll()
-	p := c.shards[0]
+	p := c.publishers[0]
 	await(t, func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		l := p.lane(hashtable.HashString(repo), repo)
-		if l.pipe.addr != "a:1" {
+		l := p.findLane(hashtable.HashString(repo), repo)
+		if l.stream.addr != "a:1" {
 			t.Fatal("it switched with a packet in flight")
 		}
-		return l.moving
+		return l.switching
 	})
 	send(2)
 	send(3)
@@ -238,7 +238,7 @@ func TestLaneIsDrainedBeforeItSwitches(t *testing.T) {
 // no second packet.
 func TestSilentLeaderIsDeserted(t *testing.T) {
 	r := cluster(t)
-	c := dialCluster(t, "a:1,b:1,c:1", r, nil, func(c *config) { c.answerSoon = time.Hour })
+	c := dialCluster(t, "a:1,b:1,c:1", r, nil, func(c *config) { c.failoverTimeout = time.Hour })
 	publishEach(t, c, manyRepos, 1)
 	pinned(t, c, "node-0", "node-1", "node-2")
 	r.Nodes[0].Freeze()
@@ -257,11 +257,11 @@ func TestSilentLeaderIsDeserted(t *testing.T) {
 	r.Nodes[0].Thaw() // it still believes that it leads
 	publishEach(t, c, manyRepos, 3)
 	stored(t, r, manyRepos, 3)
-	p := c.shards[0]
+	p := c.publishers[0]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for i, l := range p.atlas.leaders {
-		if want := (leader{fmt.Sprint("node-", 1+i%2), 2}); l != want {
+	for i, l := range p.leaderMap.leaders {
+		if want := (partitionLeader{fmt.Sprint("node-", 1+i%2), 2}); l != want {
 			t.Errorf("partition %d: the client believes in %v, want %v", i, l, want)
 		}
 	}
@@ -367,12 +367,12 @@ func TestStrangersGetNothing(t *testing.T) {
 		}
 	})
 	publishEach(t, c, manyRepos, 1)
-	p := c.shards[0]
+	p := c.publishers[0]
 	await(t, func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		s := p.pipes["b:1"]
-		return s != nil && !s.running && time.Until(s.rest) > strangerRest/2
+		s := p.streams["b:1"]
+		return s != nil && !s.running && time.Until(s.retryAt) > foreignClusterBackoff/2
 	})
 	loaded(t, c, manyRepos, 0)
 	publishEach(t, c, manyRepos, 2)
@@ -408,17 +408,17 @@ func TestAtlasMergesByTerm(t *testing.T) {
 		}
 		return r
 	}
-	var a *atlas
+	var a *leaderMap
 	for i, step := range []struct {
 		told *waystationv1.Routes
-		want []leader
+		want []partitionLeader
 		same bool
 	}{
-		{told: routes("c", 0, 0, 2, 5), want: []leader{{}, {"y", 5}}},
-		{told: routes("c", 1, 3, 1, 4), want: []leader{{"x", 3}, {"y", 5}}}, // an older term
-		{told: routes("c", 0, 9, 0, 9), want: []leader{{"x", 3}, {"y", 5}}, same: true},
-		{told: routes("c", 2, 3, 1, 6), want: []leader{{"x", 3}, {"x", 6}}},
-		{told: routes("d", 2, 1, 0, 0), want: []leader{{"y", 1}, {}}}, // another cluster
+		{told: routes("c", 0, 0, 2, 5), want: []partitionLeader{{}, {"y", 5}}},
+		{told: routes("c", 1, 3, 1, 4), want: []partitionLeader{{"x", 3}, {"y", 5}}}, // an older term
+		{told: routes("c", 0, 9, 0, 9), want: []partitionLeader{{"x", 3}, {"y", 5}}, same: true},
+		{told: routes("c", 2, 3, 1, 6), want: []partitionLeader{{"x", 3}, {"x", 6}}},
+		{told: routes("d", 2, 1, 0, 0), want: []partitionLeader{{"y", 1}, {}}}, // another cluster
 	} {
 		next := a.merge(step.told)
 		if !slices.Equal(next.leaders, step.want) || (next == a) != step.same {
@@ -432,7 +432,7 @@ func TestAtlasMergesByTerm(t *testing.T) {
 	for name, bad := range map[string]*waystationv1.Routes{
 		"no cluster": routes("", 1, 1), "no partitions": routes("c"), "a leader beyond the nodes": routes("c", 4, 1),
 	} {
-		if valid(bad) {
+		if validRoutes(bad) {
 			t.Errorf("%s: taken", name)
 		}
 	}

@@ -10,26 +10,26 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// epochs holds the newest epoch of a stable producer name. A random name needs
+// epochSource holds the newest epoch of a stable producer name. A random name needs
 // none from the cluster: nobody else has it, so each lane counts its own on.
-type epochs struct {
+type epochSource struct {
 	newest atomic.Uint64
 
-	mu      sync.Mutex
-	asking  bool
-	askers  sync.WaitGroup
-	stopped bool
+	mu       sync.Mutex
+	fetching bool
+	fetchers sync.WaitGroup
+	stopped  bool
 }
 
-// epochWait is a lane that waits for an epoch, and the step that asked for it.
-type epochWait struct {
-	lane *lane
+// epochWaiter is a lane that waits for an epoch, and the step that asked for it.
+type epochWaiter struct {
+	lane *publishLane
 	step order.Step
 }
 
 // openProducer asks the cluster for the next epoch of the client's name.
 func (c *Client) openProducer(ctx context.Context) error {
-	return c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
+	return c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
 		resp, err := s.OpenProducer(ctx, &waystationv1.OpenProducerRequest{Producer: c.producer})
 		if err != nil {
 			return err
@@ -48,19 +48,19 @@ func fencedError(producer string) error {
 
 // nextEpoch gives a lane an epoch above its own, or sees to it that it gets one,
 // and says whether it has it.
-func (p *publisher) nextEpoch(l *lane, st order.Step) bool {
+func (p *publisher) nextEpoch(l *publishLane, st order.Step) bool {
 	if p.c.cfg.producer == "" {
 		if st.Failures > 3 {
 			// Epochs that change nothing: a server that never accepts the first
 			// number must not be asked as fast as it answers.
-			l.begin = true
-			p.delay(l, p.c.cfg.retry.wait(st.Failures, millis(st.DelayMs)))
+			l.needsEpoch = true
+			p.delay(l, p.c.cfg.retry.delay(st.Failures, millis(st.DelayMs)))
 			return false
 		}
 		l.SetEpoch(l.Epoch() + 1)
 		return true
 	}
-	underway := p.c.epochs.underway() // before newest is read: the epoch may arrive in between
+	underway := p.c.epochs.isFetching() // before newest is read: the epoch may arrive in between
 	if newest := p.c.epochs.newest.Load(); newest > l.Epoch() {
 		l.SetEpoch(newest)
 		return true
@@ -70,62 +70,62 @@ func (p *publisher) nextEpoch(l *lane, st order.Step) bool {
 		l.Stop()
 		return false
 	}
-	p.waiting = append(p.waiting, epochWait{l, st})
-	p.c.askEpoch()
+	p.epochWaiters = append(p.epochWaiters, epochWaiter{l, st})
+	p.c.fetchEpoch()
 	return false
 }
 
-// askEpoch has the next epoch of a stable name fetched, once at a time.
-func (c *Client) askEpoch() {
+// fetchEpoch has the next epoch of a stable name fetched, once at a time.
+func (c *Client) fetchEpoch() {
 	e := &c.epochs
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.asking || e.stopped {
+	if e.fetching || e.stopped {
 		return
 	}
-	e.asking = true
-	e.askers.Go(func() {
+	e.fetching = true
+	e.fetchers.Go(func() {
 		for try := 1; c.openProducer(c.ctx) != nil; try++ {
-			if pause(c.ctx, c.cfg.retry.wait(try, 0)) != nil {
+			if sleep(c.ctx, c.cfg.retry.delay(try, 0)) != nil {
 				return
 			}
 		}
 		e.mu.Lock()
-		e.asking = false
+		e.fetching = false
 		e.mu.Unlock()
-		for _, p := range c.shards {
-			p.epochCame()
+		for _, p := range c.publishers {
+			p.onEpoch()
 		}
 	})
 }
 
-// underway says that an epoch was asked for and is not known yet.
-func (e *epochs) underway() bool {
+// isFetching says that an epoch was asked for and is not known yet.
+func (e *epochSource) isFetching() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.asking
+	return e.fetching
 }
 
-// wait ends the asking; the client's context has ended before.
-func (e *epochs) wait() {
+// stop ends the asking; the client's context has ended before.
+func (e *epochSource) stop() {
 	e.mu.Lock()
 	e.stopped = true
 	e.mu.Unlock()
-	e.askers.Wait()
+	e.fetchers.Wait()
 }
 
-// epochCame lets the lanes go on that wait for an epoch. A lane may already have used the new epoch, which is visible
+// onEpoch lets the lanes go on that wait for an epoch. A lane may already have used the new epoch, which is visible
 // before this call: it then asks for another one.
-func (p *publisher) epochCame() {
+func (p *publisher) onEpoch() {
 	p.mu.Lock()
-	waiting := p.waiting
-	p.waiting = nil
+	waiting := p.epochWaiters
+	p.epochWaiters = nil
 	var done []completion
 	for _, w := range waiting {
 		p.nextEpoch(w.lane, w.step)
 		done = p.advance(w.lane, done)
 	}
-	p.nudgeAll()
+	p.requestSendAll()
 	p.mu.Unlock()
 	p.complete(done)
 }

@@ -59,13 +59,13 @@ func TestProducerIsNotFencedByItsOwnNextEpoch(t *testing.T) {
 
 // A lane can take a new epoch and need the next one before its publisher is notified of the first.
 func TestLateNoticeOfAnEpochStrandsNoLane(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.cfg.producer, s.producer = "p", "p"
 		s.publish("r", "r")
 		r := s.next("a:1", 0).packets("r 1.1", "r 1.2")
 		r.send(refusalFor(0, CodeInvalidArgument, 0), refusalFor(1, CodeGap, 0))
 		ask := s.next("a:1", 0)
-		s.shards[0].epochCame()
+		s.publishers[0].onEpoch()
 		ask.send(`epoch:2`)
 		r.packets("r 2.1")
 	})

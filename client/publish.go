@@ -16,9 +16,9 @@ import (
 // relay has said whether it is; a packet that is known not to be accepted gives
 // it back at once. Content and Metadata belong to the caller again in any case.
 func (c *Client) Publish(ctx context.Context, p *Packet) (Receipt, error) {
-	event := c.publishing(ctx, p)
+	event := c.newPublishEvent(ctx, p)
 	receipt, err := c.publish(ctx, p)
-	c.published(event, receipt, err)
+	c.reportPublished(event, receipt, err)
 	if err != nil {
 		return Receipt{}, fmt.Errorf("publish to %q: %w", p.RepoID, err)
 	}
@@ -33,8 +33,8 @@ type publishResult struct {
 
 func (c *Client) publish(ctx context.Context, p *Packet) (Receipt, error) {
 	result := make(chan publishResult, 1)
-	it := new(item)
-	err := c.hand(ctx, it, p, func(r Receipt, err error) { result <- publishResult{r, err} })
+	pkt := new(pendingPacket)
+	err := c.enqueue(ctx, pkt, p, func(r Receipt, err error) { result <- publishResult{r, err} })
 	if err != nil {
 		return Receipt{}, err
 	}
@@ -42,7 +42,7 @@ func (c *Client) publish(ctx context.Context, p *Packet) (Receipt, error) {
 	select {
 	case o = <-result:
 	case <-ctx.Done():
-		known, ended := it.lane.home.abandon(it)
+		known, ended := pkt.lane.publisher.abandon(pkt)
 		if ended {
 			o = <-result
 			break
@@ -62,42 +62,42 @@ func (c *Client) publish(ctx context.Context, p *Packet) (Receipt, error) {
 // p itself may be reused at once; its Content and Metadata must not be changed
 // until done is called.
 func (c *Client) PublishAsync(ctx context.Context, p *Packet, done func(Receipt, error)) error {
-	it := c.items.Get().(*item)
-	it.pooled = true
-	event := c.publishing(ctx, p)
+	pkt := c.packetPool.Get().(*pendingPacket)
+	pkt.pooled = true
+	event := c.newPublishEvent(ctx, p)
 	if event != nil {
-		done = c.reporting(event, done)
+		done = c.withReport(event, done)
 	}
-	if err := c.hand(ctx, it, p, done); err != nil {
-		it.reset()
-		c.items.Put(it)
-		c.published(event, Receipt{}, err)
+	if err := c.enqueue(ctx, pkt, p, done); err != nil {
+		pkt.reset()
+		c.packetPool.Put(pkt)
+		c.reportPublished(event, Receipt{}, err)
 		return fmt.Errorf("publish to %q: %w", p.RepoID, err)
 	}
 	return nil
 }
 
-// hand gives a packet to the publisher of its repository.
-func (c *Client) hand(ctx context.Context, it *item, p *Packet, done func(Receipt, error)) error {
-	p, err := c.ready(p)
+// enqueue gives a packet to the publisher of its repository.
+func (c *Client) enqueue(ctx context.Context, pkt *pendingPacket, p *Packet, done func(Receipt, error)) error {
+	p, err := c.prepare(p)
 	if err != nil {
 		return err
 	}
-	if p, done, err = c.named(ctx, p, done); err != nil {
+	if p, done, err = c.resolveName(ctx, p, done); err != nil {
 		return err
 	}
-	it.fill(p, c.producer)
-	it.done = done
-	it.cost = c.window.cost(it.size)
+	pkt.setPacket(p, c.producer)
+	pkt.callback = done
+	pkt.cost = c.window.cost(pkt.size)
 	if c.cfg.retry.GiveUpAfter > 0 {
-		it.since = time.Now()
+		pkt.enqueuedAt = time.Now()
 	}
-	if err := c.window.acquire(ctx, it.cost); err != nil {
+	if err := c.window.acquire(ctx, pkt.cost); err != nil {
 		return c.windowError(err)
 	}
 	hash := hashtable.HashString(p.RepoID)
-	if err := c.shards[hash%uint64(len(c.shards))].push(it, hash); err != nil {
-		c.window.release(1, it.cost)
+	if err := c.publishers[hash%uint64(len(c.publishers))].push(pkt, hash); err != nil {
+		c.window.release(1, pkt.cost)
 		return err
 	}
 	return nil
@@ -107,8 +107,8 @@ func (c *Client) hand(ctx context.Context, it *item, p *Packet, done func(Receip
 // error and its callback has returned, or until ctx ends. It does not wait for packets whose Publish or
 // PublishBatch has already returned an error.
 func (c *Client) Flush(ctx context.Context) error {
-	for _, p := range c.shards {
-		for _, done := range p.flocks() {
+	for _, p := range c.publishers {
+		for _, done := range p.sealFlushGroup() {
 			select {
 			case <-done:
 			case <-ctx.Done():

@@ -40,7 +40,7 @@ func TestPublishContextEndsBetweenTries(t *testing.T) {
 	ctx, cancel := context.WithCancel(within(t))
 	published := publishFull(ctx, c)
 	await(t, func() bool {
-		p := c.shards[0]
+		p := c.publishers[0]
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return p.delayed.first() != nil
@@ -95,8 +95,8 @@ func TestPublishContextEndsBeforeTheFirstTry(t *testing.T) {
 	}))
 	ctx, cancel := context.WithCancel(within(t))
 	published := publishFull(ctx, c)
-	p := c.shards[0]
-	await(t, func() bool { p.mu.Lock(); defer p.mu.Unlock(); return p.open > 0 })
+	p := c.publishers[0]
+	await(t, func() bool { p.mu.Lock(); defer p.mu.Unlock(); return p.pending > 0 })
 	cancel()
 	if err := <-published; !errors.Is(err, context.Canceled) || ErrorCode(err) != CodeUnavailable {
 		t.Errorf("publish returned %v, want the context's end and that it was not sent", err)
@@ -107,7 +107,7 @@ func TestPublishContextEndsBeforeTheFirstTry(t *testing.T) {
 }
 
 func TestFlushDoesNotWaitForAbandonedPackets(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		flush := func() []any { return values(s.Flush(t.Context())) }
 		ctx, cancel := context.WithCancel(t.Context())
 		background(func() []any { return values(s.Publish(ctx, &Packet{RepoID: "x"})) })

@@ -126,8 +126,8 @@ func TestPublishOverSeveralConnections(t *testing.T) {
 	const repos = 80 // by chance one connection in 10^9 runs has none of them
 	r := relay(t, nil)
 	c := dial(t, r, WithConnections(4))
-	if len(c.shards) != 4 {
-		t.Fatalf("%d connections publish", len(c.shards))
+	if len(c.publishers) != 4 {
+		t.Fatalf("%d connections publish", len(c.publishers))
 	}
 	for packet, err := range load(t, c, repos, 20) {
 		if err != nil {
@@ -139,7 +139,7 @@ func TestPublishOverSeveralConnections(t *testing.T) {
 			t.Errorf("repo-%d: stored %v", k, got)
 		}
 	}
-	for i, s := range c.shards {
+	for i, s := range c.publishers {
 		if s.lanes.Len() == 0 {
 			t.Errorf("connection %d: no repository", i)
 		}

@@ -40,15 +40,15 @@ func TestPublishReturnsReceipt(t *testing.T) {
 // Connections beyond half of the cores would only have both ends woken more often.
 func TestNoMoreConnectionsPublishThanPays(t *testing.T) {
 	for cores, want := range map[int]int{1: 1, 2: 1, 3: 1, 4: 2, 16: 8} {
-		if n := publishers(cores); n != want {
+		if n := maxPublishers(cores); n != want {
 			t.Errorf("%d cores: %d connections publish, want %d", cores, n, want)
 		}
 	}
 	r := relay(t, nil)
-	for asked, want := range map[int]int{1: 1, 1000: publishers(runtime.GOMAXPROCS(0))} {
+	for asked, want := range map[int]int{1: 1, 1000: maxPublishers(runtime.GOMAXPROCS(0))} {
 		c := dial(t, r, WithConnections(asked))
-		if len(c.shards) != want {
-			t.Errorf("%d connections: %d publish, want %d", asked, len(c.shards), want)
+		if len(c.publishers) != want {
+			t.Errorf("%d connections: %d publish, want %d", asked, len(c.publishers), want)
 		}
 	}
 }
@@ -317,11 +317,11 @@ func TestForgottenLanesGoOnUnderAHigherEpoch(t *testing.T) {
 	}
 	send("1")
 	send("2")
-	p := c.shards[0]
+	p := c.publishers[0]
 	p.mu.Lock()
-	p.evict() // used since the last one
+	p.evictIdleLanes() // used since the last one
 	kept := p.lanes.Len()
-	p.evict()
+	p.evictIdleLanes()
 	left := p.lanes.Len()
 	p.mu.Unlock()
 	if kept != 1 || left != 0 {
@@ -365,13 +365,13 @@ func TestFailover(t *testing.T) {
 func TestSmallFrameIsNotHeldForEver(t *testing.T) {
 	r := relay(t, nil)
 	c := dial(t, r)
-	p := c.shards[0]
+	p := c.publishers[0]
 	if _, err := c.Publish(within(t), &Packet{RepoID: "a"}); err != nil {
 		t.Fatal(err)
 	}
 	p.mu.Lock()
-	for _, s := range p.pipes {
-		s.ahead = maxAhead // as if frames were sent that nobody answers
+	for _, s := range p.streams {
+		s.unansweredFrames = maxUnansweredFrames // as if frames were sent that nobody answers
 	}
 	p.mu.Unlock()
 	if _, err := c.Publish(within(t), &Packet{RepoID: "a"}); err != nil {

@@ -6,14 +6,14 @@ import (
 	"fmt"
 )
 
-// sentBatch is the packets of one PublishBatch, under the publisher's mutex.
-type sentBatch struct {
-	items  []item
-	broken bool // one was not accepted: none behind it may be
+// packetBatch is the packets of one PublishBatch, under the publisher's mutex.
+type packetBatch struct {
+	packets []pendingPacket
+	failed  bool // one was not accepted: none behind it may be
 }
 
-// errBehind is for packets that stand behind one that was not accepted.
-var errBehind = errors.New("a packet before it was not accepted")
+// errEarlierPacketFailed is for packets that stand behind one that was not accepted.
+var errEarlierPacketFailed = errors.New("a packet before it was not accepted")
 
 // PublishBatch sends packets of one repository, all on their way at once, and blocks
 // until they have their receipts. It returns those of the first packets, up to the one
@@ -26,12 +26,12 @@ var errBehind = errors.New("a packet before it was not accepted")
 func (c *Client) PublishBatch(ctx context.Context, packets []*Packet) ([]Receipt, error) {
 	events := make([]*PublishEvent, len(packets))
 	for i, p := range packets {
-		events[i] = c.publishing(ctx, p)
+		events[i] = c.newPublishEvent(ctx, p)
 	}
 	receipts := make([]Receipt, 0, len(packets))
 	var err error
 	for i, o := range c.publishBatch(ctx, packets) {
-		c.published(events[i], o.receipt, o.err)
+		c.reportPublished(events[i], o.receipt, o.err)
 		switch {
 		case err != nil:
 		case o.err != nil:
@@ -45,11 +45,11 @@ func (c *Client) PublishBatch(ctx context.Context, packets []*Packet) ([]Receipt
 
 // publishBatch returns what is known of each packet once all have receipts, one has failed, or ctx has ended.
 func (c *Client) publishBatch(ctx context.Context, packets []*Packet) []publishResult {
-	b := &sentBatch{items: make([]item, len(packets))}
-	pending, unsent := c.handBatch(ctx, b, packets)
+	b := &packetBatch{packets: make([]pendingPacket, len(packets))}
+	pending, unsent := c.enqueueBatch(ctx, b, packets)
 	out := make([]publishResult, len(packets))
 	for i := len(pending); i < len(out); i++ {
-		out[i].err, unsent = unsent, errBehind
+		out[i].err, unsent = unsent, errEarlierPacketFailed
 	}
 	answered := 0
 	for waiting := true; waiting && answered < len(pending); {
@@ -62,8 +62,8 @@ func (c *Client) publishBatch(ctx context.Context, packets []*Packet) []publishR
 		}
 	}
 	for i := len(pending) - 1; i >= answered; i-- { // the last first: none may overtake
-		it := &b.items[i]
-		if known, ended := it.lane.home.abandon(it); ended {
+		pkt := &b.packets[i]
+		if known, ended := pkt.lane.publisher.abandon(pkt); ended {
 			out[i] = <-pending[i]
 		} else {
 			out[i].err = errors.Join(context.Cause(ctx), known)
@@ -72,16 +72,16 @@ func (c *Client) publishBatch(ctx context.Context, packets []*Packet) []publishR
 	return out
 }
 
-// handBatch hands packets over until one fails, and returns the channels of their results.
-func (c *Client) handBatch(ctx context.Context, b *sentBatch, packets []*Packet) ([]chan publishResult, error) {
+// enqueueBatch hands packets over until one fails, and returns the channels of their results.
+func (c *Client) enqueueBatch(ctx context.Context, b *packetBatch, packets []*Packet) ([]chan publishResult, error) {
 	pending := make([]chan publishResult, 0, len(packets))
 	for i, p := range packets {
-		if err := c.sameRepository(ctx, p.RepoID, packets[0].RepoID); err != nil {
+		if err := c.checkSameRepository(ctx, p.RepoID, packets[0].RepoID); err != nil {
 			return pending, err
 		}
 		result := make(chan publishResult, 1)
-		b.items[i].batch = b
-		if err := c.hand(ctx, &b.items[i], p, func(r Receipt, err error) { result <- publishResult{r, err} }); err != nil {
+		b.packets[i].batch = b
+		if err := c.enqueue(ctx, &b.packets[i], p, func(r Receipt, err error) { result <- publishResult{r, err} }); err != nil {
 			return pending, err
 		}
 		pending = append(pending, result)
@@ -89,19 +89,19 @@ func (c *Client) handBatch(ctx context.Context, b *sentBatch, packets []*Packet)
 	return pending, nil
 }
 
-// behind ends what stands behind a packet of a batch that was not accepted. What has
-// a try open ends with its answer, which cannot be a receipt: its position is behind
+// failRestOfBatch ends what stands failRestOfBatch a packet of a batch that was not accepted. What has
+// a try open ends with its answer, which cannot be a receipt: its position is failRestOfBatch
 // one that is never taken.
-func (p *publisher) behind(it *item, done []completion) []completion {
-	b := it.batch
+func (p *publisher) failRestOfBatch(pkt *pendingPacket, done []completion) []completion {
+	b := pkt.batch
 	if b == nil {
 		return done
 	}
-	b.broken = true
-	for i := range b.items {
-		next := &b.items[i]
-		if next.lane != nil && next.key > it.key && !next.over && next.lane.Withdraw(next.key) {
-			done = append(done, p.finish(next, Receipt{}, errBehind))
+	b.failed = true
+	for i := range b.packets {
+		next := &b.packets[i]
+		if next.lane != nil && next.key > pkt.key && !next.finished && next.lane.Withdraw(next.key) {
+			done = append(done, p.finish(next, Receipt{}, errEarlierPacketFailed))
 		}
 	}
 	return done

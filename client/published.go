@@ -38,8 +38,8 @@ type PublishEvent struct {
 	Duration time.Duration
 }
 
-// publishing begins a packet's event. It returns nil if nobody observes publishing.
-func (c *Client) publishing(ctx context.Context, p *Packet) *PublishEvent {
+// newPublishEvent begins a packet's event. It returns nil if nobody observes newPublishEvent.
+func (c *Client) newPublishEvent(ctx context.Context, p *Packet) *PublishEvent {
 	if c.cfg.observer.OnPublished == nil {
 		return nil
 	}
@@ -49,8 +49,8 @@ func (c *Client) publishing(ctx context.Context, p *Packet) *PublishEvent {
 	}
 }
 
-// published completes and reports an event, which may be nil.
-func (c *Client) published(e *PublishEvent, r Receipt, err error) {
+// reportPublished completes and reports an event, which may be nil.
+func (c *Client) reportPublished(e *PublishEvent, r Receipt, err error) {
 	if e == nil {
 		return
 	}
@@ -68,10 +68,10 @@ func (c *Client) published(e *PublishEvent, r Receipt, err error) {
 	c.cfg.observer.OnPublished(*e)
 }
 
-// reporting returns a callback that reports e and then calls done, which may be nil.
-func (c *Client) reporting(e *PublishEvent, done func(Receipt, error)) func(Receipt, error) {
+// withReport returns a callback that reports e and then calls done, which may be nil.
+func (c *Client) withReport(e *PublishEvent, done func(Receipt, error)) func(Receipt, error) {
 	return func(r Receipt, err error) {
-		c.published(e, r, err)
+		c.reportPublished(e, r, err)
 		if done != nil {
 			done(r, err)
 		}

@@ -10,29 +10,29 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// lane is a repository's lane and its place in the publisher's lists.
-type lane struct {
-	order.Lane[*item]
-	home  *publisher
-	repo  string
-	place uint64 // hashtable's hash of repo
-	used  bool   // since the last eviction
+// publishLane is a repository's publishLane and its place in the publisher's lists.
+type publishLane struct {
+	order.Lane[*pendingPacket]
+	publisher *publisher
+	repo      string
+	tableHash uint64 // hashtable's hash of repo
+	used      bool   // since the last eviction
 
-	pipe    *pipe  // where it is pinned
-	version uint64 // of the publisher's pipes, when it was placed
-	moving  bool   // it belongs to another pipe, and waits for answers first
-	moveBy  time.Time
-	round   uint32 // counts how often it did not get them
-	hash    uint64 // of repo, under seed
-	seed    uint64
-	hashed  bool
+	stream         *nodeStream // where it is pinned
+	routingVersion uint64      // of the publisher's pipes, when it was placed
+	switching      bool        // it belongs to another pipe, and waits for answers first
+	switchDeadline time.Time
+	generation     uint32 // counts how often it did not get them
+	partitionHash  uint64 // of repo, under seed
+	hashSeed       uint64
+	hashed         bool
 
-	listed     bool // in its pipe's ready
-	next, prev *lane
-	at         time.Time // when a wait ends
-	timed      bool      // in delayed
-	begin      bool      // the wait ends with the next epoch
-	busy       bool      // refused for load since the last receipt
+	inReadyList bool // in its pipe's ready
+	next, prev  *publishLane
+	resumeAt    time.Time // when a wait ends
+	delayed     bool      // in delayed
+	needsEpoch  bool      // the wait ends with the next epoch
+	overloaded  bool      // refused for load since the last receipt
 }
 
 // publisher sends what belongs to some of the repositories. Its keeper looks after
@@ -40,107 +40,107 @@ type lane struct {
 // that they and the callers share is under mu, which is taken once for each frame
 // and for each batch of results.
 type publisher struct {
-	c    *Client
-	link *link
+	c     *Client
+	conns *connSet
 
-	mu      sync.Mutex
-	lanes   hashtable.Large[lane]
-	delayed delayQueue
-	moving  []*lane // in the order of their moveBy; some have moved since
-	open    int     // packets that have not ended
-	base    uint64
-	flock   *flock
-	sealed  []*flock    // and unfinished
-	waiting []epochWait // for an epoch from the cluster
-	closed  bool
-	isolate bool // one packet at a time: a stream ended with INVALID_ARGUMENT
+	mu                sync.Mutex
+	lanes             hashtable.Large[publishLane]
+	delayed           delayQueue
+	switching         []*publishLane // in the order of their moveBy; some have moved since
+	pending           int            // packets that have not ended
+	firstEpoch        uint64
+	flushGroup        *flushGroup
+	sealedFlushGroups []*flushGroup // and unfinished
+	epochWaiters      []epochWaiter // for an epoch from the cluster
+	closed            bool
+	isolate           bool // one packet at a time: a stream ended with INVALID_ARGUMENT
 
 	// For error messages.
-	failure     error  // why the last stream ended
-	refusedLane *lane  // refused last, and without a receipt since; nil: none
-	lastRefusal *Error // of refusedLane
+	lastStreamErr error        // why the last stream ended
+	refusedLane   *publishLane // refused last, and without a receipt since; nil: none
+	lastRefusal   *Error       // of refusedLane
 
-	atlas   *atlas
-	pipes   map[string]*pipe // by address
-	nodes   map[string]*pipe // that are up, by the node at the other end
-	lacking bool             // there is no pipe to one of the leaders
-	astray  bool             // leaders are not where they are thought to be
-	entry   *pipe            // for what has no better one
-	turn    int              // the target to try next
-	version uint64           // counts what may have lanes belong elsewhere
+	leaderMap       *leaderMap
+	streams         map[string]*nodeStream // by address
+	streamsByNode   map[string]*nodeStream // that are up, by the node at the other end
+	missesLeader    bool                   // there is no pipe to one of the leaders
+	routesStale     bool                   // leaders are not where they are thought to be
+	entryStream     *nodeStream            // for what has no better one
+	nextTargetIndex int                    // the target to try next
+	routingVersion  uint64                 // counts what may have lanes belong elsewhere
 
-	// encode is held, shared, while items are gathered and encoded, so that abandon
+	// encodeMu is held, shared, while items are gathered and encoded, so that abandon
 	// does not take a content away meanwhile, and desert an item that would be
 	// encoded for two streams at once. Locked before mu.
-	encode sync.RWMutex
+	encodeMu sync.RWMutex
 
-	wakeup  chan struct{} // the keeper's
-	stopped chan struct{}
-	streams sync.WaitGroup
-	begun   bool
+	wakeup     chan struct{} // the keeper's
+	stopped    chan struct{}
+	goroutines sync.WaitGroup
+	started    bool
 }
 
-func newPublisher(c *Client, l *link, turn int) *publisher {
+func newPublisher(c *Client, cs *connSet, turn int) *publisher {
 	return &publisher{
-		c: c, link: l, base: 1, turn: turn % len(l.given),
-		pipes: make(map[string]*pipe), nodes: make(map[string]*pipe),
-		flock: &flock{}, wakeup: make(chan struct{}, 1), stopped: make(chan struct{}),
+		c: c, conns: cs, firstEpoch: 1, nextTargetIndex: turn % len(cs.seeds),
+		streams: make(map[string]*nodeStream), streamsByNode: make(map[string]*nodeStream),
+		flushGroup: &flushGroup{}, wakeup: make(chan struct{}, 1), stopped: make(chan struct{}),
 	}
 }
 
 // push takes a packet over, whose room in the window is taken. hash is hashtable's of its repository.
-func (p *publisher) push(it *item, hash uint64) error {
+func (p *publisher) push(pkt *pendingPacket, hash uint64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return ErrClosed
 	}
-	if it.batch != nil && it.batch.broken {
-		return errBehind
+	if pkt.batch != nil && pkt.batch.failed {
+		return errEarlierPacketFailed
 	}
-	l := p.lane(hash, it.fields.RepoID)
+	l := p.findLane(hash, pkt.fields.RepoID)
 	if l == nil {
-		l = p.newLane(hash, it.fields.RepoID)
+		l = p.newLane(hash, pkt.fields.RepoID)
 	}
 	if l.Stopped() {
 		return fencedError(p.c.producer)
 	}
-	if l.pipe == nil || l.version != p.version {
-		p.place(l)
+	if l.stream == nil || l.routingVersion != p.routingVersion {
+		p.route(l)
 	}
-	it.lane, it.flock = l, p.flock
-	p.flock.n++
+	pkt.lane, pkt.flushGroup = l, p.flushGroup
+	p.flushGroup.pending++
 	l.used = true
-	it.key = l.Push(it, it.fields.PacketID != "")
-	if p.open++; p.open == 1 && p.lacking {
-		p.wake()
+	pkt.key = l.Push(pkt, pkt.fields.PacketID != "")
+	if p.pending++; p.pending == 1 && p.missesLeader {
+		p.wakeSupervisor()
 	}
-	if !p.begun {
-		p.begun = true
-		go p.run()
+	if !p.started {
+		p.started = true
+		go p.supervise()
 	}
-	s := l.pipe
-	s.fresh++
-	p.list(l)
-	if !s.running || s.idle && (s.ahead < maxAhead || s.fresh >= minFrame) {
-		s.nudge()
+	s := l.stream
+	s.newPackets++
+	p.markReady(l)
+	if !s.running || s.senderIdle && (s.unansweredFrames < maxUnansweredFrames || s.newPackets >= smallFramePackets) {
+		s.requestSend()
 	}
 	return nil
 }
 
-func (p *publisher) lane(hash uint64, repo string) *lane {
-	return p.lanes.Find(hash, func(l *lane) bool { return l.repo == repo })
+func (p *publisher) findLane(hash uint64, repo string) *publishLane {
+	return p.lanes.Find(hash, func(l *publishLane) bool { return l.repo == repo })
 }
 
-func (p *publisher) newLane(hash uint64, repo string) *lane {
+func (p *publisher) newLane(hash uint64, repo string) *publishLane {
 	if p.lanes.Len() >= maxLanes {
-		p.evict()
+		p.evictIdleLanes()
 	}
-	epoch := p.base
+	epoch := p.firstEpoch
 	if p.c.cfg.producer != "" {
 		epoch = p.c.epochs.newest.Load()
 	}
-	l := &lane{Lane: *order.NewLane[*item](p.c.cfg.position, epoch), home: p, repo: repo, place: hash}
+	l := &publishLane{Lane: *order.NewLane[*pendingPacket](p.c.cfg.usePositions, epoch), publisher: p, repo: repo, tableHash: hash}
 	p.lanes.Put(hash, l)
 	return l
 }
@@ -148,57 +148,57 @@ func (p *publisher) newLane(hash uint64, repo string) *lane {
 // maxLanes bounds the lanes that are remembered only for their next number.
 const maxLanes = 1 << 16
 
-// evict forgets the lanes that had nothing to do since the last eviction. Their
+// evictIdleLanes forgets the lanes that had nothing to do since the last eviction. Their
 // repositories, should they come again, begin under a higher epoch. The epochs
 // of a stable name are the cluster's to give, so there nothing is forgotten.
-func (p *publisher) evict() {
+func (p *publisher) evictIdleLanes() {
 	if p.c.cfg.producer != "" {
 		return
 	}
 	for l := range p.lanes.All() {
-		if !l.used && l.Idle() && !l.listed && !l.timed {
-			p.base = max(p.base, l.Epoch()+1)
-			p.lanes.Delete(l.place, l)
+		if !l.used && l.Idle() && !l.inReadyList && !l.delayed {
+			p.firstEpoch = max(p.firstEpoch, l.Epoch()+1)
+			p.lanes.Delete(l.tableHash, l)
 		}
 		l.used = false
 	}
 }
 
-// list puts a lane that has something to send into its pipe's ready.
-func (p *publisher) list(l *lane) {
-	if l.listed || l.moving || l.pipe == nil {
+// markReady puts a lane that has something to send into its pipe's ready.
+func (p *publisher) markReady(l *publishLane) {
+	if l.inReadyList || l.switching || l.stream == nil {
 		return
 	}
 	if _, ok := l.Peek(); ok {
-		l.listed = true
-		l.pipe.ready.push(l)
+		l.inReadyList = true
+		l.stream.ready.push(l)
 	}
 }
 
-// unlist takes it out again.
-func (p *publisher) unlist(l *lane) {
-	if l.listed {
-		l.listed = false
-		l.pipe.ready.remove(l)
+// unmarkReady takes it out again.
+func (p *publisher) unmarkReady(l *publishLane) {
+	if l.inReadyList {
+		l.inReadyList = false
+		l.stream.ready.remove(l)
 	}
 }
 
-// answers takes a batch of results and appends what ended to done.
-func (s *pipe) answers(results []result, done []completion) []completion {
+// handleResults takes a batch of results and appends what ended to done.
+func (s *nodeStream) handleResults(results []streamResult, done []completion) []completion {
 	p := s.p
 	p.mu.Lock()
-	s.ahead = 0
+	s.unansweredFrames = 0
 	for i := range results {
-		s.expect(results, i)
-		done = s.answer(&results[i], done)
+		s.prefetch(results, i)
+		done = s.handleResult(&results[i], done)
 	}
 	if p.isolate {
-		p.nudgeAll()
-	} else if s.idle && s.ready.head != nil {
-		s.wake()
+		p.requestSendAll()
+	} else if s.senderIdle && s.ready.head != nil {
+		s.wakeSender()
 	}
-	refused := s.refused
-	s.refused = nil
+	refused := s.refusals
+	s.refusals = nil
 	p.mu.Unlock()
 	for _, r := range refused {
 		p.c.cfg.observer.OnRefused(r.repo, r.err, time.Now())
@@ -206,130 +206,130 @@ func (s *pipe) answers(results []result, done []completion) []completion {
 	return done
 }
 
-// expect has fetched from memory what the answers behind results[at] are about.
-func (s *pipe) expect(results []result, at int) {
+// prefetch has fetched from memory what the answers behind results[at] are about.
+func (s *nodeStream) prefetch(results []streamResult, at int) {
 	if next := at + 8; next < len(results) {
-		if t := s.slots.Peek(results[next].index); t != nil {
+		if t := s.inFlight.Peek(results[next].index); t != nil {
 			prefetch.Object(t.lane)
-			prefetch.Object(t.item)
+			prefetch.Object(t.packet)
 		}
 	}
 	if next := at + 4; next < len(results) {
-		if t := s.slots.Peek(results[next].index); t != nil && t.lane != nil {
-			t.lane.Expect(t.key)
+		if t := s.inFlight.Peek(results[next].index); t != nil && t.lane != nil {
+			t.lane.Prefetch(t.key)
 		}
 	}
 }
 
-// refusal is one that OnRefused is to be told of.
-type refusal struct {
+// repoRefusal is one that OnRefused is to be told of.
+type repoRefusal struct {
 	repo string
 	err  *Error
 }
 
 // noteRefusal has the observer told once the lock is given back.
-func (s *pipe) noteRefusal(repo string, err *Error) {
+func (s *nodeStream) noteRefusal(repo string, err *Error) {
 	if s.p.c.cfg.observer.OnRefused != nil && (err.Code == CodeResourceExhausted || err.Code == CodeUnavailable) {
-		s.refused = append(s.refused, refusal{repo, err})
+		s.refusals = append(s.refusals, repoRefusal{repo, err})
 	}
 }
 
-func (s *pipe) answer(r *result, done []completion) []completion {
-	t, ok := s.slots.Take(r.index)
-	if !ok || t.round != t.lane.round {
+func (s *nodeStream) handleResult(r *streamResult, done []completion) []completion {
+	t, ok := s.inFlight.Take(r.index)
+	if !ok || t.generation != t.lane.generation {
 		return done // answered before, or given up: the first answer counts
 	}
 	l, p := t.lane, s.p
-	it, over := l.Answer(t.key, r.verdict())
+	pkt, ended := l.Answer(t.key, r.laneAnswer())
 	switch {
-	case it == nil:
-	case over && r.err == nil:
-		l.busy = false
+	case pkt == nil:
+	case ended && r.err == nil:
+		l.overloaded = false
 		if p.refusedLane == l {
 			p.refusedLane = nil
 		}
-		done = append(done, p.finish(it, r.receipt(l.repo, it.fields.PacketID), nil))
-	case over:
-		done = append(done, p.finish(it, Receipt{}, r.err))
-		done = p.behind(it, done)
+		done = append(done, p.finish(pkt, r.receipt(l.repo, pkt.fields.PacketID), nil))
+	case ended:
+		done = append(done, p.finish(pkt, Receipt{}, r.err))
+		done = p.failRestOfBatch(pkt, done)
 	default:
-		it.last = r.err
+		pkt.lastRefusal = r.err
 		if r.err.Code == CodeResourceExhausted || r.err.Code == CodeUnavailable {
 			p.refusedLane, p.lastRefusal = l, r.err
 		}
 		s.noteRefusal(l.repo, r.err)
-		l.busy = l.busy || r.err.Code == CodeResourceExhausted
+		l.overloaded = l.overloaded || r.err.Code == CodeResourceExhausted
 	}
 	return p.advance(l, done)
 }
 
 // finish marks an item as ended. Its callback is called without the lock.
-func (p *publisher) finish(it *item, r Receipt, err error) completion {
-	it.over = true
-	p.open--
-	return completion{it: it, receipt: r, err: err}
+func (p *publisher) finish(pkt *pendingPacket, r Receipt, err error) completion {
+	pkt.finished = true
+	p.pending--
+	return completion{packet: pkt, receipt: r, err: err}
 }
 
 // advance does what a lane asks for after an input.
-func (p *publisher) advance(l *lane, done []completion) []completion {
+func (p *publisher) advance(l *publishLane, done []completion) []completion {
 	for again := true; again; {
 		again = false
 		switch st := l.Step(); st.Kind {
 		case order.StepWait:
-			if st.Failures >= astrayAfter && !l.busy {
-				p.astray = true
-				p.wake()
+			if st.Failures >= staleRoutesThreshold && !l.overloaded {
+				p.routesStale = true
+				p.wakeSupervisor()
 			}
-			p.delay(l, p.waitOf(l, st))
+			p.delay(l, p.retryDelay(l, st))
 		case order.StepEpoch:
 			again = p.nextEpoch(l, st)
 		}
 	}
 	before := len(done)
-	if done = p.ended(l, done); len(done) > before {
+	if done = p.collectEnded(l, done); len(done) > before {
 		return p.advance(l, done) // what stood behind them may be withdrawn
 	}
-	if l.moving && l.Open() == 0 {
-		p.place(l)
+	if l.switching && l.InFlight() == 0 {
+		p.route(l)
 		return done
 	}
-	p.list(l)
-	if l.listed && !l.pipe.running {
-		p.wake()
+	p.markReady(l)
+	if l.inReadyList && !l.stream.running {
+		p.wakeSupervisor()
 	}
 	return done
 }
 
-// ended appends what ended without an answer of its own.
-func (p *publisher) ended(l *lane, done []completion) []completion {
+// collectEnded appends what collectEnded without an answer of its own.
+func (p *publisher) collectEnded(l *publishLane, done []completion) []completion {
 	for _, e := range l.Ended() {
-		err := e.Payload.outcome(e.Maybe)
+		err := e.Payload.unansweredError(e.MaybeAccepted)
 		switch {
 		case p.closed:
 			err = errors.Join(ErrClosed, err)
-		case l.Stopped() && !e.Maybe:
+		case l.Stopped() && !e.MaybeAccepted:
 			err = fencedError(p.c.producer)
 		}
 		done = append(done, p.finish(e.Payload, Receipt{}, err))
-		done = p.behind(e.Payload, done)
+		done = p.failRestOfBatch(e.Payload, done)
 	}
 	return done
 }
 
-// waitOf is how long a lane waits. For want of a leader that is no longer than
+// retryDelay is how long a lane waits. For want of a leader that is no longer than
 // between two tries to reach a node: there is another one within about a second.
-func (p *publisher) waitOf(l *lane, st order.Step) time.Duration {
+func (p *publisher) retryDelay(l *publishLane, st order.Step) time.Duration {
 	retry := p.c.cfg.retry
-	if !l.busy {
-		retry.Max = min(retry.Max, maxReconnect)
+	if !l.overloaded {
+		retry.Max = min(retry.Max, maxReconnectDelay)
 		retry.Min = min(retry.Min, retry.Max)
 	}
-	return retry.wait(st.Failures, millis(st.DelayMs))
+	return retry.delay(st.Failures, millis(st.DelayMs))
 }
 
-func (p *publisher) delay(l *lane, d time.Duration) {
-	l.at = time.Now().Add(d)
+func (p *publisher) delay(l *publishLane, d time.Duration) {
+	l.resumeAt = time.Now().Add(d)
 	if p.delayed.push(l) {
-		p.wake() // the keeper sleeps for longer than that
+		p.wakeSupervisor() // the keeper sleeps for longer than that
 	}
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // publish hands over a packet for each repository. Its outcome is the repository and the error's code, if any.
-func (s *scripted) publish(repos ...string) {
+func (s *scriptedClient) publish(repos ...string) {
 	s.t.Helper()
 	for _, repo := range repos {
 		equal(s.t, "publish", s.PublishAsync(s.t.Context(), &Packet{RepoID: repo}, func(_ Receipt, err error) {
@@ -28,7 +28,7 @@ func (s *scripted) publish(repos ...string) {
 }
 
 // packets expects packets, each as "repository epoch.sequence".
-func (r *rpc) packets(want ...string) *rpc {
+func (r *scriptedRPC) packets(want ...string) *scriptedRPC {
 	r.t.Helper()
 	var got []string
 	for _, p := range r.received().(*waystationv1.PublishStreamRequest).GetPackets() {
@@ -39,7 +39,7 @@ func (r *rpc) packets(want ...string) *rpc {
 }
 
 // packetsAfter expects packets after exactly so many milliseconds.
-func (r *rpc) packetsAfter(ms int64, want ...string) {
+func (r *scriptedRPC) packetsAfter(ms int64, want ...string) {
 	r.t.Helper()
 	elapse(millis(ms) - 1)
 	r.packets()
@@ -59,8 +59,8 @@ func routesOf(cluster, node string, leader, term int) string {
 }
 
 func TestBackOffOfRefusedPackets(t *testing.T) {
-	var told record[string]
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	var told recorder[string]
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.publish("r")
 		r, index := s.next("a:1", 0), 0
 		for n, x := range []struct {
@@ -89,7 +89,7 @@ func TestBackOffOfRefusedPackets(t *testing.T) {
 }
 
 func TestShorterWaitEndsFirst(t *testing.T) {
-	withScript(t, "a:1", func(_ *testing.T, s *scripted) {
+	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
 		s.publish("x", "y", "z")
 		r := s.next("a:1", 0).packets("x 1.1", "y 1.1", "z 1.1")
 		for i, ms := range []int{900, 300, 600} {
@@ -102,7 +102,7 @@ func TestShorterWaitEndsFirst(t *testing.T) {
 }
 
 func TestPublishStreamBackOff(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.publish("r", "r")
 		for _, ms := range []int64{0, 100, 200, 400} {
 			s.next("a:1", millis(ms)).packets("r 1.1", "r 1.2").end(codes.Unavailable)
@@ -121,7 +121,7 @@ func TestPublishStreamBackOff(t *testing.T) {
 func TestSilentPublishStreamEnds(t *testing.T) {
 	for targets, limit := range map[string]time.Duration{"a:1": 30 * time.Second, "a:1,b:1": 2 * time.Second} {
 		for _, answers := range []bool{false, true} {
-			withScript(t, targets, func(t *testing.T, s *scripted) {
+			withScript(t, targets, func(t *testing.T, s *scriptedClient) {
 				s.publish("r")
 				r := s.next("a:1", 0)
 				r.send(receiptFor(0))
@@ -142,7 +142,7 @@ func TestSilentPublishStreamEnds(t *testing.T) {
 }
 
 func TestSmallFramesWaitForAnAnswer(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.publish("r", "r", "r", "r", "r")
 		r := s.next("a:1", 0).packets("r 1.1", "r 1.2", "r 1.3", "r 1.4")
 		s.publish(slices.Repeat([]string{"r"}, 62)...)
@@ -157,7 +157,7 @@ func TestSmallFramesWaitForAnAnswer(t *testing.T) {
 
 func TestFramesAreBounded(t *testing.T) {
 	for _, x := range []struct{ packets, bytes, frames int }{{3, 1 << 20, 2}, {2, 1 << 20, 3}, {9, 1000, 3}, {9, 1, 6}} {
-		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 			s.publish(slices.Repeat([]string{strings.Repeat("x", 400), strings.Repeat("y", 400)}, 3)...)
 			s.next("a:1", 0).end(codes.Unavailable) // all are ready at once for the next stream
 			elapse(time.Second)
@@ -167,7 +167,7 @@ func TestFramesAreBounded(t *testing.T) {
 }
 
 func TestIsolationEndsWithTheBadPacket(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.publish("r", "r", "r", "r")
 		s.next("a:1", 0).end(codes.InvalidArgument)
 		r := s.next("a:1", 100*time.Millisecond).packets("r 1.1")
@@ -180,7 +180,7 @@ func TestIsolationEndsWithTheBadPacket(t *testing.T) {
 }
 
 func TestNewLeaderEndsOnlyWaitsForALeader(t *testing.T) {
-	withScript(t, "a:1", func(_ *testing.T, s *scripted) {
+	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
 		s.publish("busy", "away")
 		a := s.next("a:1", 0).packets("busy 1.1", "away 1.1")
 		a.send(routesOf("x", "a", 1, 1), refusalFor(0, CodeResourceExhausted, 500), refusalFor(1, CodeUnavailable, 900))
@@ -198,7 +198,7 @@ func TestNewLeaderEndsOnlyWaitsForALeader(t *testing.T) {
 }
 
 // leaderMoves has a packet of r open at node a when b becomes the leader.
-func (s *scripted) leaderMoves() (a, b *rpc) {
+func (s *scriptedClient) leaderMoves() (a, b *scriptedRPC) {
 	s.publish("r")
 	a = s.next("a:1", 0)
 	a.received()
@@ -210,7 +210,7 @@ func (s *scripted) leaderMoves() (a, b *rpc) {
 }
 
 func TestLaneMovesToItsLeader(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) { // the former leader is too late
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) { // the former leader is too late
 		a, b := s.leaderMoves()
 		b.packetsAfter(150, "r 1.1", "r 1.2")
 		a.send(refusalFor(0, CodeInvalidArgument, 0))
@@ -220,17 +220,17 @@ func TestLaneMovesToItsLeader(t *testing.T) {
 		a.packets("r 1.3").end(codes.PermissionDenied) // another node is left
 		b.packets("r 1.3")
 	})
-	withScript(t, "a:1", func(_ *testing.T, s *scripted) { // it answers in time
+	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) { // it answers in time
 		a, b := s.leaderMoves()
 		a.send(receiptFor(0))
 		b.packets("r 1.2").packetsAfter(1000)
 	})
-	withScript(t, "a:1", func(_ *testing.T, s *scripted) { // it leads again
+	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) { // it leads again
 		a, _ := s.leaderMoves()
 		a.send(routesOf("x", "a", 1, 2))
 		a.packets("r 1.2").packetsAfter(1000)
 	})
-	withScript(t, "a:1", func(t *testing.T, s *scripted) { // a resend could be a second packet
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) { // a resend could be a second packet
 		a, b := s.leaderMoves()
 		b.packetsAfter(1000)
 		a.send(receiptFor(0))
@@ -240,7 +240,7 @@ func TestLaneMovesToItsLeader(t *testing.T) {
 }
 
 func TestRestOfAnAdvertisedAddress(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.publish("r")
 		a := s.next("a:1", 0)
 		a.send(receiptFor(0), routesOf("x", "a", 2, 1))
@@ -261,7 +261,7 @@ func TestRestOfAnAdvertisedAddress(t *testing.T) {
 
 func TestAnotherNodeIsAskedAfterThreeRefusals(t *testing.T) {
 	for code, asked := range map[string]int{CodeUnavailable: 1, CodeResourceExhausted: 0} {
-		withScript(t, "a:1,b:1,c:1", func(t *testing.T, s *scripted) {
+		withScript(t, "a:1,b:1,c:1", func(t *testing.T, s *scriptedClient) {
 			s.publish("r")
 			a := s.next("a:1", 0)
 			for i, want := range []int{0, 0, asked} {
@@ -274,7 +274,7 @@ func TestAnotherNodeIsAskedAfterThreeRefusals(t *testing.T) {
 }
 
 func TestSecondAddressIsTriedWhileTheFirstHangs(t *testing.T) {
-	withScript(t, "c:1,b:1", func(_ *testing.T, s *scripted) {
+	withScript(t, "c:1,b:1", func(_ *testing.T, s *scriptedClient) {
 		s.publish("r")
 		s.next("b:1", 300*time.Millisecond).packets("r 1.1")
 	}, func(c *config) {
@@ -290,7 +290,7 @@ func TestSecondAddressIsTriedWhileTheFirstHangs(t *testing.T) {
 }
 
 func TestFruitlessEpochsSlowDown(t *testing.T) {
-	withScript(t, "a:1", func(_ *testing.T, s *scripted) {
+	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
 		s.publish("r")
 		r := s.next("a:1", 0)
 		for i := range 4 {
@@ -303,7 +303,7 @@ func TestFruitlessEpochsSlowDown(t *testing.T) {
 }
 
 func TestLanesShareOneRequestForAnEpoch(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.cfg.producer, s.producer = "p", "p"
 		s.publish("x", "y", "z")
 		r := s.next("a:1", 0).packets("x 1.1", "y 1.1", "z 1.1")
@@ -314,15 +314,15 @@ func TestLanesShareOneRequestForAnEpoch(t *testing.T) {
 		s.publish("new")
 		r.packets("z 5.1", "new 5.1").send(refusalFor(3, CodeInvalidArgument, 0))
 		s.next("a:1", 0).send(`epoch:6`)
-		p := s.shards[0]
-		p.evict()
-		p.evict()
-		equal(t, "lanes that wait, and lanes kept", values(len(p.waiting), p.lanes.Len()), values(0, 4))
+		p := s.publishers[0]
+		p.evictIdleLanes()
+		p.evictIdleLanes()
+		equal(t, "lanes that wait, and lanes kept", values(len(p.epochWaiters), p.lanes.Len()), values(0, 4))
 	})
 }
 
 func TestFlushWaitsForEarlierPacketsOnly(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		flush := func() []any { return values(s.Flush(t.Context())) }
 		s.publish("x")
 		first := background(flush)
@@ -339,7 +339,7 @@ func TestFlushWaitsForEarlierPacketsOnly(t *testing.T) {
 }
 
 func TestFencedPacketTakesNoRoom(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.cfg.producer = "p"
 		s.publish("r")
 		s.next("a:1", 0).send(refusalFor(0, CodeFenced, 0))
@@ -349,22 +349,22 @@ func TestFencedPacketTakesNoRoom(t *testing.T) {
 }
 
 func TestEvictionKeepsLanesInUse(t *testing.T) {
-	withScript(t, "a:1", func(_ *testing.T, s *scripted) {
+	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
 		s.publish("idle", "used", "open")
 		r := s.next("a:1", 0)
 		r.send(receiptFor(0), receiptFor(1))
-		s.shards[0].evict()
+		s.publishers[0].evictIdleLanes()
 		s.publish("used")
 		r.send(receiptFor(3))
 		r.received()
-		s.shards[0].evict()
+		s.publishers[0].evictIdleLanes()
 		s.publish("idle", "used", "open")
 		r.packets("idle 2.1", "used 1.3", "open 1.2")
 	})
 }
 
 func TestAbandonedPacketIsResentAsItWas(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		ctx, cancel := context.WithCancel(t.Context())
 		p := fullPacket()
 		out := background(func() []any { return values(s.Publish(ctx, p)) })

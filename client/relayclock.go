@@ -23,5 +23,5 @@ func (c *relayClock) age(now time.Time, d *Delivery) time.Duration {
 	return apart - c.behind
 }
 
-// read notes that the relay read its clock after a renewal was sent.
-func (c *relayClock) read(sent, clock time.Time) { c.behind = sent.Sub(clock) }
+// calibrate notes that the relay calibrate its clock after a renewal was sent.
+func (c *relayClock) calibrate(sent, clock time.Time) { c.behind = sent.Sub(clock) }

@@ -22,7 +22,7 @@ func TestRelayClock(t *testing.T) {
 				t.Errorf("the first delivery seems to be %v old, want %v", first, want)
 			}
 			if first > 0 { // so its lease is renewed
-				c.read(at, at.Add(-behind))
+				c.calibrate(at, at.Add(-behind))
 			}
 			for _, want := range []time.Duration{0, 20 * time.Second, time.Minute, 0} {
 				if at = at.Add(time.Hour); c.age(at, granted(at.Add(-behind-want))) != want {

@@ -10,17 +10,17 @@ import (
 	"github.com/waystation/waystation/client/internal/order"
 )
 
-// result is one element of a PublishStreamResponse, read in place: packetID
+// streamResult is one element of a PublishStreamResponse, read in place: packetID
 // aliases the response.
-type result struct {
-	index        uint64
-	sequence     uint64
-	packetID     []byte
-	duplicate    bool
-	differs      bool
-	deadGroup    string
-	deadSequence uint64
-	err          *Error // nil for a receipt
+type streamResult struct {
+	index          uint64
+	sequence       uint64
+	packetID       []byte
+	duplicate      bool
+	contentDiffers bool
+	deadGroup      string
+	deadSequence   uint64
+	err            *Error // nil for a receipt
 }
 
 var errBroken = errors.New("broken protobuf")
@@ -57,7 +57,7 @@ func fields(message []byte, visit func(number protowire.Number, v uint64, b []by
 
 // parseResults appends the results of a PublishStreamResponse to dst. routes are
 // those that it has, nil for none; they alias response.
-func parseResults(dst []result, response []byte) (_ []result, routes []byte, _ error) {
+func parseResults(dst []streamResult, response []byte) (_ []streamResult, routes []byte, _ error) {
 	for len(response) > 0 {
 		number, kind, n := protowire.ConsumeTag(response)
 		if n < 0 {
@@ -83,7 +83,7 @@ func parseResults(dst []result, response []byte) (_ []result, routes []byte, _ e
 			return dst, nil, fmt.Errorf("parse results: %w", errBroken)
 		}
 		response = response[n:]
-		dst = append(dst, result{})
+		dst = append(dst, streamResult{})
 		if err := dst[len(dst)-1].parse(b); err != nil {
 			return dst, nil, fmt.Errorf("parse results: %w", err)
 		}
@@ -91,7 +91,7 @@ func parseResults(dst []result, response []byte) (_ []result, routes []byte, _ e
 	return dst, routes, nil
 }
 
-func (r *result) parse(message []byte) error {
+func (r *streamResult) parse(message []byte) error {
 	return fields(message, func(number protowire.Number, v uint64, b []byte) (err error) {
 		switch number {
 		case 1:
@@ -105,7 +105,7 @@ func (r *result) parse(message []byte) error {
 	})
 }
 
-func (r *result) parseReceipt(message []byte) error {
+func (r *streamResult) parseReceipt(message []byte) error {
 	return fields(message, func(number protowire.Number, v uint64, b []byte) error {
 		switch number {
 		case 2:
@@ -115,7 +115,7 @@ func (r *result) parseReceipt(message []byte) error {
 		case 4:
 			r.duplicate = v != 0
 		case 5:
-			r.differs = v != 0
+			r.contentDiffers = v != 0
 		case 6:
 			r.deadGroup = string(b)
 		case 7:
@@ -165,12 +165,12 @@ func codeString(b []byte) string {
 }
 
 // receipt returns the result as a receipt of a packet that was sent with id.
-func (r *result) receipt(repo, id string) Receipt {
+func (r *streamResult) receipt(repo, id string) Receipt {
 	if string(r.packetID) != id { // no copy where the server only says it again
 		id = string(r.packetID)
 	}
 	return Receipt{
-		RepoID: repo, PacketID: id, Sequence: r.sequence, Duplicate: r.duplicate, ContentDiffers: r.differs,
+		RepoID: repo, PacketID: id, Sequence: r.sequence, Duplicate: r.duplicate, ContentDiffers: r.contentDiffers,
 		DeadGroup: r.deadGroup, DeadSequence: r.deadSequence,
 	}
 }
@@ -183,8 +183,8 @@ func errorOf(e *Error) error {
 	return e
 }
 
-// verdict translates a result for the lane.
-func (r *result) verdict() order.Answer {
+// laneAnswer translates a result for the lane.
+func (r *streamResult) laneAnswer() order.Answer {
 	if r.err == nil {
 		return order.Answer{Verdict: order.Accepted}
 	}
@@ -193,7 +193,7 @@ func (r *result) verdict() order.Answer {
 	case CodeResourceExhausted:
 		a.Verdict = order.Busy
 	case CodeUnavailable:
-		a.Verdict = order.Away
+		a.Verdict = order.Unavailable
 	case CodeGap:
 		a.Verdict = order.Gap
 	case CodeUnknownProducer:

@@ -16,7 +16,7 @@ func TestResponsesSkipUnknownFieldsAndRefuseTruncation(t *testing.T) {
 	nest := func(field byte, body string) string { return string([]byte{field<<3 | 2, byte(len(body))}) + body }
 	whole := unknown + nest(1, unknown+"\x08\x05"+nest(2, unknown+"\x18\x07")) + nest(2, unknown)
 	list, routes, err := parseResults(nil, []byte(whole))
-	equal(t, "parsed", values(list, string(routes), err), values([]result{{index: 5, sequence: 7}}, unknown, nil))
+	equal(t, "parsed", values(list, string(routes), err), values([]streamResult{{index: 5, sequence: 7}}, unknown, nil))
 	for n := range len(whole) {
 		_, _, err := parseResults(nil, []byte(whole[:n]))
 		equal(t, fmt.Sprint("valid up to ", n), err == nil, proto.Unmarshal([]byte(whole[:n]), &waystationv1.PublishStreamResponse{}) == nil)
@@ -37,11 +37,11 @@ func TestResponsesSkipUnknownFieldsAndRefuseTruncation(t *testing.T) {
 func TestBrokenResponseEndsItsStream(t *testing.T) {
 	broken := &emptypb.Empty{}
 	broken.ProtoReflect().SetUnknown([]byte("\x12\x01\xff"))
-	for _, open := range []func(*scripted) *rpc{
-		func(s *scripted) *rpc { return s.worker().rpc },
-		func(s *scripted) *rpc { s.publish("r"); return s.next("a:1", 0) },
+	for _, open := range []func(*scriptedClient) *scriptedRPC{
+		func(s *scriptedClient) *scriptedRPC { return s.worker().scriptedRPC },
+		func(s *scriptedClient) *scriptedRPC { s.publish("r"); return s.next("a:1", 0) },
 	} {
-		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 			r := open(s)
 			equal(t, "send", r.stream.SendMsg(broken), nil)
 			equal(t, "ended", r.over(), true)
@@ -51,12 +51,12 @@ func TestBrokenResponseEndsItsStream(t *testing.T) {
 }
 
 func TestInvalidRoutesAreIgnored(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.publish("r")
 		r := s.next("a:1", 0)
 		for _, routes := range []string{routesOf("", "a", 2, 1), routesOf("x", "", 2, 1), routesOf("x", "a", 3, 1), `routes{cluster_id:"x" node_id:"a"}`} {
 			r.send(routes)
-			equal(t, routes, values(r.over(), s.atlas.Load() == nil), values(false, true))
+			equal(t, routes, values(r.over(), s.leaderMap.Load() == nil), values(false, true))
 		}
 	})
 }

@@ -56,8 +56,8 @@ func (p RetryPolicy) validate() error {
 	return nil
 }
 
-// wait returns the wait before try number failures+1; atLeast is the server's.
-func (p RetryPolicy) wait(failures int, atLeast time.Duration) time.Duration {
+// delay returns the delay before try number failures+1; atLeast is the server's.
+func (p RetryPolicy) delay(failures int, atLeast time.Duration) time.Duration {
 	d := p.Max
 	if shift := max(failures-1, 0); shift < 30 && p.Min <= p.Max>>shift {
 		d = p.Min << shift
@@ -72,18 +72,18 @@ func (p RetryPolicy) wait(failures int, atLeast time.Duration) time.Duration {
 	return d
 }
 
-// maxReconnect is the longest wait between two tries to reach a node that does
+// maxReconnectDelay is the longest wait between two tries to reach a node that does
 // not say itself when to come back: a restart takes less than a second, and all
 // that waits in the client waits for it.
-const maxReconnect = 400 * time.Millisecond
+const maxReconnectDelay = 400 * time.Millisecond
 
-// reconnect returns the wait after a stream ended with err.
-func (p RetryPolicy) reconnect(failures int, err error) time.Duration {
+// reconnectDelay returns the wait after a stream ended with err.
+func (p RetryPolicy) reconnectDelay(failures int, err error) time.Duration {
 	var e *Error
 	if errors.As(err, &e) && e.RetryAfter > 0 {
-		return p.wait(failures, e.RetryAfter)
+		return p.delay(failures, e.RetryAfter)
 	}
-	p.Max = min(p.Max, maxReconnect)
+	p.Max = min(p.Max, maxReconnectDelay)
 	p.Min = min(p.Min, p.Max)
-	return p.wait(failures, 0)
+	return p.delay(failures, 0)
 }

@@ -9,7 +9,7 @@ import (
 func TestLongWaitsDoNotOverflow(t *testing.T) {
 	p := RetryPolicy{Min: time.Minute, Max: time.Hour}
 	for failures := 7; failures < 100; failures++ {
-		equal(t, fmt.Sprint("wait ", failures), p.wait(failures, 0), time.Hour)
+		equal(t, fmt.Sprint("wait ", failures), p.delay(failures, 0), time.Hour)
 	}
 }
 
@@ -21,6 +21,6 @@ func TestRetryPolicyFillsInDefaults(t *testing.T) {
 		{Max: ms, Jitter: 1}:       {ms, ms, 1, 0},
 		{Min: ms, Max: ms}:         {ms, ms, 0, 0},
 	} {
-		withScript(t, "a:1", func(t *testing.T, s *scripted) { equal(t, "policy", s.cfg.retry, want) }, WithRetry(given))
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) { equal(t, "policy", s.cfg.retry, want) }, WithRetry(given))
 	}
 }

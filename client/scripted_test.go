@@ -26,32 +26,32 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-// scripted is a client in a synctest bubble whose nodes, a:1, b:1 and c:1, answer only what a test has them answer.
+// scriptedClient is a client in a synctest bubble whose nodes, a:1, b:1 and c:1, answer only what a test has them answer.
 // Messages are written in the protobuf text format.
-type scripted struct {
+type scriptedClient struct {
 	*Client
 	t        *testing.T
-	calls    record[*rpc]
-	describe atomic.Bool    // DescribeCluster is implemented
-	outcomes record[string] // of published packets
+	calls    recorder[*scriptedRPC]
+	describe atomic.Bool      // DescribeCluster is implemented
+	outcomes recorder[string] // of published packets
 }
 
-// rpc is a call or stream at a node.
-type rpc struct {
+// scriptedRPC is a call or stream at a node.
+type scriptedRPC struct {
 	t        *testing.T
 	addr     string
 	method   protoreflect.MethodDescriptor
 	stream   grpc.ServerStream
-	requests record[proto.Message]
+	requests recorder[proto.Message]
 	closed   atomic.Bool // by the client, in order
 	status   chan error
 }
 
 // withScript runs a test with a client whose retries wait 100 ms, 200 ms, and so on, without jitter.
-func withScript(t *testing.T, targets string, test func(*testing.T, *scripted), opts ...Option) {
+func withScript(t *testing.T, targets string, test func(*testing.T, *scriptedClient), opts ...Option) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		s, ports := &scripted{t: t}, map[string]*bufconn.Listener{}
+		s, ports := &scriptedClient{t: t}, map[string]*bufconn.Listener{}
 		for _, addr := range []string{"a:1", "b:1", "c:1"} {
 			server := grpc.NewServer(grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second}),
 				grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error { return s.serve(addr, stream) }))
@@ -74,19 +74,19 @@ func withScript(t *testing.T, targets string, test func(*testing.T, *scripted), 
 		test(t, s)
 		s.Close()
 		synctest.Wait()
-		w, p := s.window, s.shards[0]
+		w, p := s.window, s.publishers[0]
 		equal(t, "window packets, window bytes, open packets and flushes after Close",
-			[]int{w.packets - w.free.packets, int(w.bytes - w.free.bytes), p.open, p.flock.n, len(p.sealed)}, make([]int, 5))
+			[]int{w.maxPackets - w.free.packets, int(w.maxBytes - w.free.bytes), p.pending, p.flushGroup.pending, len(p.sealedFlushGroups)}, make([]int, 5))
 	})
 }
 
-func (s *scripted) serve(addr string, stream grpc.ServerStream) error {
+func (s *scriptedClient) serve(addr string, stream grpc.ServerStream) error {
 	name, _ := grpc.MethodFromServerStream(stream)
 	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(strings.ReplaceAll(name[1:], "/", ".")))
 	if err != nil || d.Name() == "DescribeCluster" && !s.describe.Load() {
 		return status.Error(codes.Unimplemented, name)
 	}
-	r := &rpc{t: s.t, addr: addr, method: d.(protoreflect.MethodDescriptor), stream: stream, status: make(chan error, 1)}
+	r := &scriptedRPC{t: s.t, addr: addr, method: d.(protoreflect.MethodDescriptor), stream: stream, status: make(chan error, 1)}
 	s.calls.add(r)
 	go func() {
 		for {
@@ -106,7 +106,7 @@ func (s *scripted) serve(addr string, stream grpc.ServerStream) error {
 }
 
 // next returns the only new call, which must arrive at addr exactly after the delay.
-func (s *scripted) next(addr string, delay time.Duration) *rpc {
+func (s *scriptedClient) next(addr string, delay time.Duration) *scriptedRPC {
 	s.t.Helper()
 	if delay > 0 {
 		elapse(delay - 1)
@@ -118,7 +118,7 @@ func (s *scripted) next(addr string, delay time.Duration) *rpc {
 	return r
 }
 
-func (r *rpc) parse(d protoreflect.MessageDescriptor, text string) proto.Message {
+func (r *scriptedRPC) parse(d protoreflect.MessageDescriptor, text string) proto.Message {
 	kind, _ := protoregistry.GlobalTypes.FindMessageByName(d.FullName())
 	m := kind.New().Interface()
 	if err := prototext.Unmarshal([]byte(text), m); err != nil {
@@ -128,7 +128,7 @@ func (r *rpc) parse(d protoreflect.MessageDescriptor, text string) proto.Message
 }
 
 // received merges the requests that arrived since it was last called.
-func (r *rpc) received() proto.Message {
+func (r *scriptedRPC) received() proto.Message {
 	all := r.parse(r.method.Input(), "")
 	for _, m := range r.requests.take() {
 		proto.Merge(all, m)
@@ -136,13 +136,13 @@ func (r *rpc) received() proto.Message {
 	return all
 }
 
-func (r *rpc) expect(text string) *rpc {
+func (r *scriptedRPC) expect(text string) *scriptedRPC {
 	r.t.Helper()
 	r.compare(r.received(), text)
 	return r
 }
 
-func (r *rpc) compare(got proto.Message, text string) {
+func (r *scriptedRPC) compare(got proto.Message, text string) {
 	r.t.Helper()
 	if !proto.Equal(got, r.parse(r.method.Input(), text)) {
 		r.t.Errorf("%s:\n got %v\nwant %s", r.method.Name(), got, text)
@@ -150,7 +150,7 @@ func (r *rpc) compare(got proto.Message, text string) {
 }
 
 // send sends a response, which ends a unary call.
-func (r *rpc) send(text ...string) {
+func (r *scriptedRPC) send(text ...string) {
 	r.t.Helper()
 	equal(r.t, "send", r.stream.SendMsg(r.parse(r.method.Output(), strings.Join(text, " "))), nil)
 	if !r.method.IsStreamingServer() {
@@ -159,19 +159,19 @@ func (r *rpc) send(text ...string) {
 	synctest.Wait()
 }
 
-func (r *rpc) end(code codes.Code) {
+func (r *scriptedRPC) end(code codes.Code) {
 	r.status <- status.Error(code, "m")
 	synctest.Wait()
 }
 
 // refuse ends the call as unavailable, with a delay.
-func (r *rpc) refuse(delay time.Duration) {
+func (r *scriptedRPC) refuse(delay time.Duration) {
 	st, _ := status.New(codes.Unavailable, "m").WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(delay)})
 	r.status <- st.Err()
 	synctest.Wait()
 }
 
-func (r *rpc) over() bool {
+func (r *scriptedRPC) over() bool {
 	synctest.Wait()
 	return r.stream.Context().Err() != nil
 }
@@ -179,14 +179,14 @@ func (r *rpc) over() bool {
 func values(v ...any) []any { return v }
 
 // background runs a call that blocks, and records what it returns.
-func background(call func() []any) *record[any] {
-	out := new(record[any])
+func background(call func() []any) *recorder[any] {
+	out := new(recorder[any])
 	go func() { out.add(call()...) }()
 	synctest.Wait()
 	return out
 }
 
-func lastError(out *record[any]) (err error) {
+func lastError(out *recorder[any]) (err error) {
 	for _, v := range out.take() {
 		err, _ = v.(error)
 	}
@@ -208,20 +208,20 @@ func elapse(d time.Duration) {
 	synctest.Wait()
 }
 
-// record collects what other goroutines of a bubble report.
-type record[T any] struct {
+// recorder collects what other goroutines of a bubble report.
+type recorder[T any] struct {
 	mu   sync.Mutex
 	list []T
 }
 
-func (r *record[T]) add(v ...T) {
+func (r *recorder[T]) add(v ...T) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.list = append(r.list, v...)
 }
 
 // take waits until the bubble is idle, and returns what was added since the last call.
-func (r *record[T]) take() (list []T) {
+func (r *recorder[T]) take() (list []T) {
 	synctest.Wait()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -229,12 +229,12 @@ func (r *record[T]) take() (list []T) {
 	return list
 }
 
-func (r *record[T]) expect(t *testing.T, what string, want ...T) {
+func (r *recorder[T]) expect(t *testing.T, what string, want ...T) {
 	t.Helper()
 	equal(t, what, r.take(), want)
 }
 
-func (r *record[T]) one(t *testing.T) T {
+func (r *recorder[T]) one(t *testing.T) T {
 	t.Helper()
 	list := r.take()
 	if len(list) != 1 {

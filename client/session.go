@@ -17,40 +17,40 @@ import (
 )
 
 const (
-	// A small frame is held back while maxAhead frames have no answer: their
+	// A small frame is held back while maxUnansweredFrames frames have no answer: their
 	// answers come in a moment and bring packets with them. Without that, a sender
 	// that is quicker than its callers makes a frame of each packet, which costs
 	// three times as much on both sides.
-	maxAhead = 4
-	minFrame = 64
-	// maxHold ends that, as the frames ahead may all wait for one partition, which
+	maxUnansweredFrames = 4
+	smallFramePackets   = 64
+	// maxCoalesceDelay ends that, as the frames ahead may all wait for one partition, which
 	// is no business of the other repositories.
-	maxHold = 2 * time.Millisecond
+	maxCoalesceDelay = 2 * time.Millisecond
 	// answerTimeout ends a stream on which something was sent and nothing is
 	// answered, neither accepted nor refused. Above any wait for a leader.
 	answerTimeout = 30 * time.Second
-	// answerSoon is the same where there is another node to go on at: one that
+	// failoverTimeout is the same where there is another node to go on at: one that
 	// lives refuses what it cannot take at once, and one that lost its majority or
 	// its leader says so within about a second.
-	answerSoon = 2 * time.Second
+	failoverTimeout = 2 * time.Second
 )
 
 var (
-	errSilent   = errors.New("no answer for too long")
-	errStranger = errors.New("the address is that of another cluster's node")
+	errStreamSilent   = errors.New("no answer for too long")
+	errForeignCluster = errors.New("the address is that of another cluster's node")
 )
 
 // run serves one stream from its beginning to its end.
-func (s *pipe) run() {
-	answered, err := s.stream()
-	s.ended(answered, unreachable(s.addr, err))
+func (s *nodeStream) run() {
+	answered, err := s.serve()
+	s.onEnded(answered, explainUnreachable(s.addr, err))
 }
 
-// stream opens a stream and sends on it until it breaks. It says whether any
+// serve opens a serve and sends on it until it breaks. It says whether any
 // answer came.
-func (s *pipe) stream() (answered bool, err error) {
+func (s *nodeStream) serve() (answered bool, err error) {
 	c := s.p.c
-	conn, err := s.p.link.connTo(s.addr)
+	conn, err := s.p.conns.connTo(s.addr)
 	if err != nil {
 		return false, err
 	}
@@ -60,53 +60,53 @@ func (s *pipe) stream() (answered bool, err error) {
 	if err != nil {
 		return false, fromStatus(ctx, err)
 	}
-	s.opened()
-	c.use()
-	watch := s.watch(cancel)
-	defer watch.Stop()
-	var received error
+	s.onOpened()
+	c.startDiscovery()
+	watchdog := s.startWatchdog(cancel)
+	defer watchdog.Stop()
+	var recvErr error
 	broken := make(chan struct{})
 	go func() {
 		defer close(broken)
-		answered, received = s.receive(stream, watch)
-		cancel(received) // where the stream itself did not end
+		answered, recvErr = s.receive(stream, watchdog)
+		cancel(recvErr) // where the stream itself did not end
 	}()
 	s.send(stream, broken)
 	<-broken
-	if errors.Is(context.Cause(ctx), errSilent) {
-		received = errSilent
+	if errors.Is(context.Cause(ctx), errStreamSilent) {
+		recvErr = errStreamSilent
 	}
-	if errors.Is(received, errStranger) {
-		return answered, received
+	if errors.Is(recvErr, errForeignCluster) {
+		return answered, recvErr
 	}
-	return answered, fromStatus(c.ctx, received)
+	return answered, fromStatus(c.ctx, recvErr)
 }
 
 // send sends what gathers, until the stream breaks or the client is closed.
-func (s *pipe) send(stream grpc.ClientStream, broken <-chan struct{}) {
+func (s *nodeStream) send(stream grpc.ClientStream, broken <-chan struct{}) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
-	var f frame
+	var f publishFrame
 	var sent uint64
-	for s.await(&f, timer, broken) {
+	for s.nextFrame(&f, timer, broken) {
 		sent += uint64(len(f.tries))
 		s.sent.Store(sent)
 		if stream.SendMsg(f.raw) != nil {
 			return // it ended the stream, and only the receiver learns why
 		}
 		clear(f.tries)
-		f.tries, f.bytes, f.raw = f.tries[:0], 0, nil
+		f.tries, f.maxBytes, f.raw = f.tries[:0], 0, nil
 	}
 }
 
 // encodeFrame writes a frame into a buffer that goes back to the pool when gRPC
 // has sent it. The caller holds p.encode.
-func (p *publisher) encodeFrame(f *frame) *codec.Raw {
-	buf := p.c.pool.Get(f.bytes)
+func (p *publisher) encodeFrame(f *publishFrame) *codec.Raw {
+	buf := p.c.pool.Get(f.maxBytes)
 	b := (*buf)[:0]
 	for i := range f.tries {
 		t := &f.tries[i]
-		f.expect(i)
+		f.prefetch(i)
 		fields := &t.Payload.fields
 		fields.Epoch, fields.Sequence = t.Epoch, t.Sequence
 		b = wire.AppendFramePacket(b, fields)
@@ -115,8 +115,8 @@ func (p *publisher) encodeFrame(f *frame) *codec.Raw {
 	return &codec.Raw{Bytes: b, Release: func() { p.c.pool.Put(buf) }}
 }
 
-// expect has the packets behind the one at i fetched from memory: first what is known of them, then their contents.
-func (f *frame) expect(i int) {
+// prefetch has the packets behind the one at i fetched from memory: first what is known of them, then their contents.
+func (f *publishFrame) prefetch(i int) {
 	if next := i + 4; next < len(f.tries) {
 		prefetch.Object(f.tries[next].Payload)
 	}
@@ -126,16 +126,16 @@ func (f *frame) expect(i int) {
 }
 
 // receive takes answers until the stream ends.
-func (s *pipe) receive(stream grpc.ClientStream, watch *time.Timer) (answered bool, err error) {
+func (s *nodeStream) receive(stream grpc.ClientStream, watchdog *time.Timer) (answered bool, err error) {
 	var raw codec.Raw
-	var results []result
+	var results []streamResult
 	var routes []byte
 	var done []completion
 	for {
 		if err := stream.RecvMsg(&raw); err != nil {
 			return answered, err
 		}
-		watch.Reset(s.patience())
+		watchdog.Reset(s.silenceLimit())
 		if results, routes, err = parseResults(results[:0], raw.Bytes); err != nil {
 			return answered, err
 		}
@@ -147,84 +147,84 @@ func (s *pipe) receive(stream grpc.ClientStream, watch *time.Timer) (answered bo
 			}
 		}
 		if len(results) > 0 {
-			done = s.answers(results, done[:0])
+			done = s.handleResults(results, done[:0])
 			s.p.complete(done)
 			clear(done)
 		}
 		if routes != nil {
-			if err := s.told(routes); err != nil {
+			if err := s.handleRoutes(routes); err != nil {
 				return answered, err
 			}
 		}
 	}
 }
 
-// told takes in who leads what, as the node at the other end knows.
-func (s *pipe) told(routes []byte) error {
+// handleRoutes takes in who leads what, as the node at the other end knows.
+func (s *nodeStream) handleRoutes(routes []byte) error {
 	var r waystationv1.Routes
 	if err := proto.Unmarshal(routes, &r); err != nil {
 		return fmt.Errorf("parse routes: %w", err)
 	}
-	if !valid(&r) {
+	if !validRoutes(&r) {
 		return nil // it forwards all the same
 	}
-	if !s.p.c.chart(&r, s.given) {
-		return errStranger
+	if !s.p.c.mergeRoutes(&r, s.isSeed) {
+		return errForeignCluster
 	}
-	s.identified(r.GetClusterId(), r.GetNodeId())
+	s.onIdentified(r.GetClusterId(), r.GetNodeId())
 	return nil
 }
 
-// watch ends a stream on which nothing is answered any more.
-func (s *pipe) watch(cancel context.CancelCauseFunc) *time.Timer {
+// startWatchdog ends a stream on which nothing is answered any more.
+func (s *nodeStream) startWatchdog(cancel context.CancelCauseFunc) *time.Timer {
 	var t *time.Timer
 	t = time.AfterFunc(time.Hour, func() {
 		s.p.mu.Lock()
-		silent := s.slots.Len() > 0
-		limit := s.patience()
-		left := limit - time.Since(s.asked)
+		silent := s.inFlight.Len() > 0
+		limit := s.silenceLimit()
+		left := limit - time.Since(s.waitingSince)
 		s.p.mu.Unlock()
 		switch {
 		case silent && left <= 0:
-			cancel(errSilent)
+			cancel(errStreamSilent)
 		case silent:
 			t.Reset(left)
 		default:
 			t.Reset(limit)
 		}
 	})
-	t.Reset(s.patience())
+	t.Reset(s.silenceLimit())
 	return t
 }
 
-// patience is how long a stream may be silent.
-func (s *pipe) patience() time.Duration {
-	if s.p.link.several() {
-		return s.p.c.cfg.answerSoon
+// silenceLimit is how long a stream may be silent.
+func (s *nodeStream) silenceLimit() time.Duration {
+	if s.p.conns.hasAlternatives() {
+		return s.p.c.cfg.failoverTimeout
 	}
 	return answerTimeout
 }
 
-// await blocks until there is something to send, which it gathers into f. It
+// nextFrame blocks until there is something to send, which it gathers into f. It
 // returns false once the stream broke or the client is closed.
-func (s *pipe) await(f *frame, timer *time.Timer, broken <-chan struct{}) bool {
+func (s *nodeStream) nextFrame(f *publishFrame, timer *time.Timer, broken <-chan struct{}) bool {
 	for waited := false; ; {
-		wait, lingers, has := s.look(f, waited)
-		if has {
+		wait, lingers, gathered := s.tryBuildFrame(f, waited)
+		if gathered {
 			return true
 		}
 		wakeup := s.wakeup
 		if lingers {
 			wakeup = nil // what comes meanwhile is what it waits for
 		}
-		var over <-chan time.Time
+		var timeout <-chan time.Time
 		if wait > 0 {
 			timer.Reset(wait)
-			over = timer.C
+			timeout = timer.C
 		}
 		select {
 		case <-wakeup:
-		case <-over:
+		case <-timeout:
 			waited = true
 		case <-broken:
 			return false
@@ -234,80 +234,80 @@ func (s *pipe) await(f *frame, timer *time.Timer, broken <-chan struct{}) bool {
 	}
 }
 
-// look gathers and encodes if there is anything.
-func (s *pipe) look(f *frame, waited bool) (wait time.Duration, lingers, has bool) {
-	s.p.encode.RLock()
-	defer s.p.encode.RUnlock()
-	if wait, lingers, has = s.fill(f, waited); has {
+// tryBuildFrame gathers and encodes if there is anything.
+func (s *nodeStream) tryBuildFrame(f *publishFrame, waited bool) (wait time.Duration, lingers, gathered bool) {
+	s.p.encodeMu.RLock()
+	defer s.p.encodeMu.RUnlock()
+	if wait, lingers, gathered = s.tryGather(f, waited); gathered {
 		f.raw = s.p.encodeFrame(f)
 	}
-	return wait, lingers, has
+	return wait, lingers, gathered
 }
 
-// fill gathers if there is anything, and a small frame only if it waited. Otherwise
+// tryGather gathers if there is anything, and a small frame only if it waited. Otherwise
 // it says how long to sleep at most, 0 for without an end, and whether that is the
 // linger.
-func (s *pipe) fill(f *frame, waited bool) (wait time.Duration, lingers, has bool) {
+func (s *nodeStream) tryGather(f *publishFrame, waited bool) (wait time.Duration, lingers, gathered bool) {
 	cfg := &s.p.c.cfg
 	s.p.mu.Lock()
 	defer s.p.mu.Unlock()
 	switch {
 	case s.ready.head == nil, !s.usable():
-	case !waited && cfg.linger > 0 && s.fresh < cfg.framePackets:
+	case !waited && cfg.linger > 0 && s.newPackets < cfg.framePackets:
 		wait, lingers = cfg.linger, true
-	case !waited && s.ahead >= maxAhead && s.fresh < minFrame:
-		wait = maxHold
+	case !waited && s.unansweredFrames >= maxUnansweredFrames && s.newPackets < smallFramePackets:
+		wait = maxCoalesceDelay
 	default:
-		if s.slots.Len() == 0 {
-			s.asked = time.Now()
+		if s.inFlight.Len() == 0 {
+			s.waitingSince = time.Now()
 		}
 		s.gather(f)
-		if has = len(f.tries) > 0; has {
-			s.ahead++
+		if gathered = len(f.tries) > 0; gathered {
+			s.unansweredFrames++
 		}
 	}
-	s.idle = !has
-	return wait, lingers, has
+	s.senderIdle = !gathered
+	return wait, lingers, gathered
 }
 
-// blame: the relay ended the stream because of something in it. Sent alone, the
+// isolateInvalid: the relay ended the stream because of something in it. Sent alone, the
 // packet that it does not bear shows itself and ends with the relay's error.
-func (p *publisher) blame(s *pipe, err error, done []completion) []completion {
+func (p *publisher) isolateInvalid(s *nodeStream, err error, done []completion) []completion {
 	if !p.isolate {
-		p.isolate = s.slots.Len() > 0
+		p.isolate = s.inFlight.Len() > 0
 		return done
 	}
-	var at *slot
-	s.slots.Each(func(t slot) { at = &t })
+	var at *sentTry
+	s.inFlight.Each(func(t sentTry) { at = &t })
 	if at == nil {
 		return done
 	}
 	p.isolate = false
-	if it, over := at.lane.Answer(at.key, order.Answer{Verdict: order.Refused}); over {
-		done = append(done, p.finish(it, Receipt{}, err))
-		done = p.behind(it, done)
+	if pkt, ended := at.lane.Answer(at.key, order.Answer{Verdict: order.Refused}); ended {
+		done = append(done, p.finish(pkt, Receipt{}, err))
+		done = p.failRestOfBatch(pkt, done)
 		done = p.advance(at.lane, done)
 	}
 	return done
 }
 
-// refuseAll ends everything that waits with an error that another try cannot mend.
-func (p *publisher) refuseAll(err error) {
+// failAll ends everything that waits with an error that another try cannot mend.
+func (p *publisher) failAll(err error) {
 	var e *Error
 	_ = errors.As(err, &e)
-	p.giveUp(func(it *item) bool {
-		it.last = e
+	p.giveUp(func(pkt *pendingPacket) bool {
+		pkt.lastRefusal = e
 		return true
 	})
 }
 
-// endAll ends everything, as the client is closed.
-func (p *publisher) endAll() {
+// stopAll ends everything, as the client is closed.
+func (p *publisher) stopAll() {
 	p.mu.Lock()
 	var done []completion
 	for l := range p.lanes.All() {
 		l.Stop()
-		done = p.ended(l, done)
+		done = p.collectEnded(l, done)
 	}
 	p.mu.Unlock()
 	p.complete(done)
@@ -317,7 +317,7 @@ func (p *publisher) endAll() {
 func (p *publisher) close() {
 	p.mu.Lock()
 	p.closed = true
-	begun := p.begun
+	begun := p.started
 	p.mu.Unlock()
 	if begun {
 		<-p.stopped

@@ -27,12 +27,12 @@ func fromStatus(ctx context.Context, err error) error {
 	st := status.Convert(err)
 	e := &Error{Code: codeOf(st.Code()), Message: st.Message()}
 	for _, d := range st.Details() {
-		e.detail(d)
+		e.applyDetail(d)
 	}
 	return e
 }
 
-func (e *Error) detail(d any) {
+func (e *Error) applyDetail(d any) {
 	switch d := d.(type) {
 	case *errdetails.RetryInfo:
 		e.RetryAfter = d.GetRetryDelay().AsDuration()
@@ -46,7 +46,7 @@ func (e *Error) detail(d any) {
 			e.Code = d.GetReason()
 		}
 	case *waystationv1.Error:
-		*e = *fromProto(d)
+		*e = *errorFromProto(d)
 	}
 }
 
@@ -74,8 +74,8 @@ func codeOf(c codes.Code) string {
 	return CodeInternal
 }
 
-// fatal says whether a stream that ended with err is not worth opening again.
-func fatal(err error) bool {
+// isFatal says whether a stream that ended with err is not worth opening again.
+func isFatal(err error) bool {
 	switch ErrorCode(err) {
 	case CodeUnauthenticated, CodePermissionDenied, CodeUnimplemented:
 		return true
@@ -83,7 +83,7 @@ func fatal(err error) bool {
 	return false
 }
 
-func fromProto(e *waystationv1.Error) *Error {
+func errorFromProto(e *waystationv1.Error) *Error {
 	if e == nil {
 		return nil
 	}

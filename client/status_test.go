@@ -23,7 +23,7 @@ func TestStatusCodes(t *testing.T) {
 		CodeInvalidArgument:   {[]codes.Code{codes.InvalidArgument, codes.OutOfRange}, false, false, order.Refused},
 		CodeNotFound:          {[]codes.Code{codes.NotFound}, false, false, order.Refused},
 		CodeResourceExhausted: {[]codes.Code{codes.ResourceExhausted}, true, false, order.Busy},
-		CodeUnavailable:       {[]codes.Code{codes.Unavailable, codes.Canceled}, true, false, order.Away},
+		CodeUnavailable:       {[]codes.Code{codes.Unavailable, codes.Canceled}, true, false, order.Unavailable},
 		CodeUnknown:           {[]codes.Code{codes.Unknown, codes.DeadlineExceeded, codes.Aborted}, true, false, order.Unknown},
 		CodeStaleLease:        {[]codes.Code{codes.FailedPrecondition}, false, false, order.Unknown},
 		CodeUnauthenticated:   {[]codes.Code{codes.Unauthenticated}, false, true, order.Refused},
@@ -38,7 +38,7 @@ func TestStatusCodes(t *testing.T) {
 			equal[error](t, c.String(), fromStatus(t.Context(), status.Error(c, "m")), &Error{Code: code, Message: "m"})
 		}
 		e := &Error{Code: codeString([]byte(code)), Expected: 3, RetryAfter: time.Second}
-		equal(t, code, values(e.Error(), e.Retriable(), fatal(e), (&result{err: e}).verdict(), fromStatus(t.Context(), e)),
+		equal(t, code, values(e.Error(), e.Retriable(), isFatal(e), (&streamResult{err: e}).laneAnswer(), fromStatus(t.Context(), e)),
 			values(code, x.retriable, x.fatal, order.Answer{Verdict: x.verdict, Expected: 3, DelayMs: 1000}, e))
 	}
 }

@@ -29,32 +29,32 @@ func (w *worker) warmUp(ctx context.Context) error {
 	return nil
 }
 
-// ramp is how far a slow start has come. The zero value sets no limit.
-type ramp struct {
-	credit int // 0: no limit, or none any more
-	done   int // with this credit
-	beside int // packets that were held before, and do not count
+// slowStart is how far a slow start has come. The zero value sets no limit.
+type slowStart struct {
+	credit      int // 0: no limit, or none any more
+	done        int // with this credit
+	alreadyHeld int // packets that were held before, and do not count
 }
 
 // limit is the credit, at most full.
-func (r *ramp) limit(full int) int {
-	if r.credit == 0 {
+func (s *slowStart) limit(full int) int {
+	if s.credit == 0 {
 		return full
 	}
-	return min(r.credit+r.beside, full)
+	return min(s.credit+s.alreadyHeld, full)
 }
 
-// success takes note of a packet that is done, and says whether the credit grew.
-func (r *ramp) success(full int) bool {
-	if r.credit == 0 {
+// recordSuccess takes note of a packet that is done, and says whether the credit grew.
+func (s *slowStart) recordSuccess(full int) bool {
+	if s.credit == 0 {
 		return false
 	}
-	if r.done++; r.done < r.credit {
+	if s.done++; s.done < s.credit {
 		return false
 	}
-	r.credit, r.done = 2*r.credit, 0
-	if r.credit >= full {
-		r.credit = 0
+	s.credit, s.done = 2*s.credit, 0
+	if s.credit >= full {
+		s.credit = 0
 	}
 	return true
 }

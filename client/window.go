@@ -6,17 +6,17 @@ import (
 	"sync"
 )
 
-// window bounds what waits for its receipt, by packets and by bytes. Who comes
+// publishWindow bounds what waits for its receipt, by packets and by bytes. Who comes
 // first is served first, so that a large packet is not overtaken for ever.
-type window struct {
-	mu      sync.Mutex
-	packets int
-	bytes   int64
-	free    struct {
+type publishWindow struct {
+	mu         sync.Mutex
+	maxPackets int
+	maxBytes   int64
+	free       struct {
 		packets int
 		bytes   int64
 	}
-	waiting list.List // of *windowWaiter
+	waiters list.List // of *windowWaiter
 	closed  bool
 }
 
@@ -25,30 +25,30 @@ type windowWaiter struct {
 	ready chan struct{}
 }
 
-func newWindow(packets int, bytes int64) *window {
-	w := &window{packets: packets, bytes: bytes}
+func newPublishWindow(packets int, bytes int64) *publishWindow {
+	w := &publishWindow{maxPackets: packets, maxBytes: bytes}
 	w.free.packets, w.free.bytes = packets, bytes
 	return w
 }
 
 // cost is what a packet of n bytes takes: a single one fits in any case.
-func (w *window) cost(n int) int64 { return min(int64(n), w.bytes) }
+func (w *publishWindow) cost(n int) int64 { return min(int64(n), w.maxBytes) }
 
 // used is the room that is taken.
-func (w *window) used() (packets int, bytes int64) {
+func (w *publishWindow) used() (packets int, bytes int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.packets - w.free.packets, w.bytes - w.free.bytes
+	return w.maxPackets - w.free.packets, w.maxBytes - w.free.bytes
 }
 
 // acquire takes room for one packet, and blocks until there is some.
-func (w *window) acquire(ctx context.Context, bytes int64) error {
+func (w *publishWindow) acquire(ctx context.Context, bytes int64) error {
 	w.mu.Lock()
 	if w.closed {
 		w.mu.Unlock()
 		return ErrClosed
 	}
-	if w.waiting.Len() == 0 && w.take(bytes) {
+	if w.waiters.Len() == 0 && w.tryAcquire(bytes) {
 		w.mu.Unlock()
 		return nil
 	}
@@ -57,17 +57,17 @@ func (w *window) acquire(ctx context.Context, bytes int64) error {
 		return context.Cause(ctx)
 	}
 	wait := &windowWaiter{bytes: bytes, ready: make(chan struct{})}
-	place := w.waiting.PushBack(wait)
+	element := w.waiters.PushBack(wait)
 	w.mu.Unlock()
 	select {
 	case <-wait.ready:
 		return w.closedErr()
 	case <-ctx.Done():
-		return w.leave(ctx, wait, place)
+		return w.cancelWait(ctx, wait, element)
 	}
 }
 
-func (w *window) closedErr() error {
+func (w *publishWindow) closedErr() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed {
@@ -76,21 +76,21 @@ func (w *window) closedErr() error {
 	return nil
 }
 
-// leave gives a place in the queue up, and room too that came at the same moment.
-func (w *window) leave(ctx context.Context, wait *windowWaiter, place *list.Element) error {
+// cancelWait gives a place in the queue up, and room too that came at the same moment.
+func (w *publishWindow) cancelWait(ctx context.Context, wait *windowWaiter, element *list.Element) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	select {
 	case <-wait.ready:
-		w.put(1, wait.bytes)
+		w.releaseLocked(1, wait.bytes)
 	default:
-		w.waiting.Remove(place)
-		w.serve() // it may have stood before smaller ones
+		w.waiters.Remove(element)
+		w.admitWaiters() // it may have stood before smaller ones
 	}
 	return context.Cause(ctx)
 }
 
-func (w *window) take(bytes int64) bool {
+func (w *publishWindow) tryAcquire(bytes int64) bool {
 	if w.free.packets == 0 || w.free.bytes < bytes {
 		return false
 	}
@@ -100,36 +100,36 @@ func (w *window) take(bytes int64) bool {
 }
 
 // release gives the room of packets back.
-func (w *window) release(packets int, bytes int64) {
+func (w *publishWindow) release(packets int, bytes int64) {
 	if packets == 0 {
 		return
 	}
 	w.mu.Lock()
-	w.put(packets, bytes)
+	w.releaseLocked(packets, bytes)
 	w.mu.Unlock()
 }
 
-func (w *window) put(packets int, bytes int64) {
+func (w *publishWindow) releaseLocked(packets int, bytes int64) {
 	w.free.packets += packets
 	w.free.bytes += bytes
-	w.serve()
+	w.admitWaiters()
 }
 
-func (w *window) serve() {
-	for e := w.waiting.Front(); e != nil; e = w.waiting.Front() {
+func (w *publishWindow) admitWaiters() {
+	for e := w.waiters.Front(); e != nil; e = w.waiters.Front() {
 		wait := e.Value.(*windowWaiter)
-		if !w.closed && !w.take(wait.bytes) {
+		if !w.closed && !w.tryAcquire(wait.bytes) {
 			return
 		}
-		w.waiting.Remove(e)
+		w.waiters.Remove(e)
 		close(wait.ready)
 	}
 }
 
 // close lets all go that wait, with ErrClosed.
-func (w *window) close() {
+func (w *publishWindow) close() {
 	w.mu.Lock()
 	w.closed = true
-	w.serve()
+	w.admitWaiters()
 	w.mu.Unlock()
 }

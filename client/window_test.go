@@ -13,7 +13,7 @@ import (
 )
 
 func TestWindowServesInOrder(t *testing.T) {
-	w := newWindow(2, 100)
+	w := newPublishWindow(2, 100)
 	ctx := within(t)
 	if err := w.acquire(ctx, 60); err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func TestWindowServesInOrder(t *testing.T) {
 	waiting := func(n int) bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		return w.waiting.Len() == n
+		return w.waiters.Len() == n
 	}
 	go wait("large", 100)
 	await(t, func() bool { return waiting(1) })
@@ -48,7 +48,7 @@ func TestWindowServesInOrder(t *testing.T) {
 // A packet that is given up while it waits for room makes way for smaller ones behind it.
 func TestWindowServesThoseBehindOneThatLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWindow(3, 100)
+		w := newPublishWindow(3, 100)
 		if err := w.acquire(t.Context(), 60); err != nil {
 			t.Fatal(err)
 		}
@@ -76,7 +76,7 @@ func TestWindowServesThoseBehindOneThatLeaves(t *testing.T) {
 }
 
 func TestWindowLetsGo(t *testing.T) {
-	w := newWindow(1, 1)
+	w := newPublishWindow(1, 1)
 	if got := w.cost(1 << 20); got != 1 {
 		t.Errorf("a packet larger than the window costs %d, want all of it", got)
 	}
@@ -86,13 +86,13 @@ func TestWindowLetsGo(t *testing.T) {
 	ctx, cancel := context.WithCancel(within(t))
 	left := make(chan error, 2)
 	go func() { left <- w.acquire(ctx, 1) }()
-	await(t, func() bool { w.mu.Lock(); defer w.mu.Unlock(); return w.waiting.Len() == 1 })
+	await(t, func() bool { w.mu.Lock(); defer w.mu.Unlock(); return w.waiters.Len() == 1 })
 	cancel()
 	if err := <-left; !errors.Is(err, context.Canceled) {
 		t.Errorf("acquire returned %v, want %v", err, context.Canceled)
 	}
 	go func() { left <- w.acquire(within(t), 1) }()
-	await(t, func() bool { w.mu.Lock(); defer w.mu.Unlock(); return w.waiting.Len() == 1 })
+	await(t, func() bool { w.mu.Lock(); defer w.mu.Unlock(); return w.waiters.Len() == 1 })
 	w.close()
 	if err := <-left; !errors.Is(err, ErrClosed) {
 		t.Errorf("acquire returned %v, want %v", err, ErrClosed)
@@ -112,14 +112,14 @@ func TestRetryWaits(t *testing.T) {
 	p := RetryPolicy{Min: 10 * time.Millisecond, Max: time.Second, Jitter: 0.5}
 	for range 1000 {
 		for failures, around := range map[int]time.Duration{1: 10 * time.Millisecond, 4: 80 * time.Millisecond} {
-			if d := p.wait(failures, 0); d < around/2 || d > around*3/2 {
+			if d := p.delay(failures, 0); d < around/2 || d > around*3/2 {
 				t.Fatalf("wait %d lasts %v, want %v ± half", failures, d, around)
 			}
 		}
-		if d := p.wait(1000, 0); d < p.Max/2 || d > p.Max {
+		if d := p.delay(1000, 0); d < p.Max/2 || d > p.Max {
 			t.Fatalf("a late wait lasts %v, want up to %v", d, p.Max)
 		}
-		if d := p.wait(1, 5*time.Second); d < 5*time.Second || d > 8*time.Second {
+		if d := p.delay(1, 5*time.Second); d < 5*time.Second || d > 8*time.Second {
 			t.Fatalf("a wait lasts %v, the server asks for 5s", d)
 		}
 	}
@@ -164,12 +164,12 @@ func TestWaitReadyEndsWithItsContext(t *testing.T) {
 }
 
 func TestSettlementMessagesFitTheWire(t *testing.T) {
-	s := settle(&Delivery{}, errors.New(strings.Repeat("ä", maxError)+"\xff"))
+	s := newSettlement(&Delivery{}, errors.New(strings.Repeat("ä", maxError)+"\xff"))
 	if len(s.message) > maxError || !utf8.ValidString(s.message) {
 		t.Errorf("a message of %d bytes, valid UTF-8: %v", len(s.message), utf8.ValidString(s.message))
 	}
 	big := &Delivery{result: make([]byte, maxResult+1)}
-	if s := settle(big, nil); s.outcome != outcomeDead || len(s.result) > 0 {
+	if s := newSettlement(big, nil); s.outcome != outcomeDead || len(s.result) > 0 {
 		t.Errorf("a result that is too large settles as %d", s.outcome)
 	}
 }

@@ -20,7 +20,7 @@ import (
 // is closed (ErrClosed), or if settlements had no answer at the end of a drain. If ctx ends after
 // failed tries and no node has ever answered, as with a wrong address, the error wraps both ctx's and the last failure.
 func (c *Client) Work(ctx context.Context, group string, h Handler, opts ...WorkOption) error {
-	return c.work(ctx, group, each(h), opts)
+	return c.work(ctx, group, asBatchHandler(h), opts)
 }
 
 func (c *Client) work(ctx context.Context, group string, h BatchHandler, opts []WorkOption) error {
@@ -31,7 +31,7 @@ func (c *Client) work(ctx context.Context, group string, h BatchHandler, opts []
 	if err := cfg.validate(); err != nil {
 		return fmt.Errorf("work %s: %w", group, err)
 	}
-	cfg.settle()
+	cfg.applyDefaults()
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
@@ -59,132 +59,132 @@ func (c *Client) work(ctx context.Context, group string, h BatchHandler, opts []
 // stream, and up to concurrency goroutines run handlers; what they share is
 // under mu.
 type worker struct {
-	c    *Client
-	cfg  workConfig
-	h    BatchHandler
-	link *link
-	ctx  context.Context // Work's own: begin no handler after its end
-	base context.Context // of all handlers
-	end  context.CancelCauseFunc
-	zero time.Time // of the book's clock
+	c              *Client
+	cfg            workConfig
+	handler        BatchHandler
+	conns          *connSet
+	ctx            context.Context // Work's own: begin no handler after its end
+	handlerCtx     context.Context // of all handlers
+	cancelHandlers context.CancelCauseFunc
+	startedAt      time.Time // of the book's clock
 
-	mu       sync.Mutex
-	book     *book
-	clock    relayClock
-	runnable heldList
-	wanted   *sync.Cond // a lane is runnable, or handlers must end
-	handlers sync.WaitGroup
-	threads  int // goroutines for handlers
-	running  int // of them in a handler
-	begun    int // packets given to handlers, over all
-	ended    int
-	barred   bool      // no handler may begin until unbar
-	breaker  *breaker  // nil: none
-	pacer    *pacer    // nil: none
-	adaptive *adaptive // nil: concurrency is what it is
-	leaving  bool      // the relay takes back what is held
-	draining bool
-	stopped  bool
-	timeout  *time.Timer   // of the drain
-	quiet    time.Duration // when the drain had only answers to wait for; 0: not yet
-	ready    bool
-	served   bool // a node has answered, on any stream
-	ramp     ramp
-	active   time.Duration // when there was last something to do
+	mu              sync.Mutex
+	ledger          *leaseLedger
+	clock           relayClock
+	runnable        runQueue
+	handlerCond     *sync.Cond // a lane is runnable, or handlers must end
+	handlers        sync.WaitGroup
+	goroutines      int // goroutines for handlers
+	running         int // of them in a handler
+	packetsStarted  int // packets given to handlers, over all
+	packetsEnded    int
+	handlersBlocked bool             // no handler may begin until unbar
+	breaker         *breaker         // nil: none
+	rateLimiter     *rateLimiter     // nil: none
+	adaptive        *adaptiveLimiter // nil: concurrency is what it is
+	releasing       bool             // the relay takes back what is held
+	draining        bool
+	stopped         bool
+	drainTimer      *time.Timer   // of the drain
+	drainIdleSince  time.Duration // when the drain had only answers to wait for; 0: not yet
+	ready           bool
+	everServed      bool // a node has answered, on any stream
+	slowStart       slowStart
+	lastActive      time.Duration // when there was last something to do
 
-	scan    time.Duration // when to look at the leases again
-	lapse   *time.Timer   // calls expire when a lease may have ended
-	lapseAt time.Duration // when that is; 0: it is not set
-	ahead   ahead
-	pending int           // settlements to be sent
-	frames  int           // messages with settlements since the last answer
-	held    time.Duration // since when settlements are held back; 0: not
-	idle    bool          // the sender sleeps
-	said    time.Duration // when something was sent last
-	spare   []*heldLane   // memory for the book's list
-	wakeup  chan struct{}
+	nextScan          time.Duration // when to look at the leases again
+	expiryTimer       *time.Timer   // calls expire when a lease may have ended
+	expiryTimerAt     time.Duration // when that is; 0: it is not set
+	readAhead         readAhead
+	unsentSettlements int           // settlements to be sent
+	unansweredFrames  int           // messages with settlements since the last answer
+	coalescingSince   time.Duration // since when settlements are held back; 0: not
+	senderIdle        bool          // the sender sleeps
+	lastSent          time.Duration // when something was sent last
+	spareDirty        []*leasedLane // memory for the book's list
+	wakeup            chan struct{}
 }
 
 func newWorker(ctx context.Context, c *Client, cfg workConfig, h BatchHandler) *worker {
 	w := &worker{
-		c: c, cfg: cfg, h: h, ctx: ctx, book: newBook(), zero: time.Now(),
-		link: c.links[int(c.turn.Add(1))%len(c.links)], wakeup: make(chan struct{}, 1),
+		c: c, cfg: cfg, handler: h, ctx: ctx, ledger: newLeaseLedger(), startedAt: time.Now(),
+		conns: c.connSets[int(c.nextConnSet.Add(1))%len(c.connSets)], wakeup: make(chan struct{}, 1),
 	}
-	w.wanted = sync.NewCond(&w.mu)
-	w.lapse = time.AfterFunc(time.Hour, w.expire)
-	w.lapse.Stop()
+	w.handlerCond = sync.NewCond(&w.mu)
+	w.expiryTimer = time.AfterFunc(time.Hour, w.expireLeases)
+	w.expiryTimer.Stop()
 	if cfg.slowStart {
-		w.ramp.credit = 1
+		w.slowStart.credit = 1
 	}
 	if cfg.breaker != nil {
-		w.breaker = newBreaker(*cfg.breaker, cfg.fallback != nil, w.breakerChanged)
+		w.breaker = newBreaker(*cfg.breaker, cfg.fallback != nil, w.onBreakerChange)
 	}
-	if cfg.pace != nil {
-		w.pacer = newPacer(cfg.pace, w.paced)
+	if cfg.rateLimit != nil {
+		w.rateLimiter = newRateLimiter(cfg.rateLimit, w.onTokensReady)
 	}
 	if cfg.adaptive {
-		w.adaptive = newAdaptive(cfg.leastConcurrency, cfg.concurrency)
+		w.adaptive = newAdaptiveLimiter(cfg.minConcurrency, cfg.concurrency)
 	}
-	w.base, w.end = context.WithCancelCause(context.WithoutCancel(ctx))
+	w.handlerCtx, w.cancelHandlers = context.WithCancelCause(context.WithoutCancel(ctx))
 	return w
 }
 
-func (w *worker) now() time.Duration { return time.Since(w.zero) }
+func (w *worker) now() time.Duration { return time.Since(w.startedAt) }
 
 // errDrained ends a session when nothing is left to do.
 var errDrained = errors.New("drained")
 
 // run holds sessions one after the other until the work is over.
 func (w *worker) run(ctx context.Context) error {
-	defer w.end(nil)
+	defer w.cancelHandlers(nil)
 	defer context.AfterFunc(ctx, w.drain)()
-	defer context.AfterFunc(w.c.ctx, func() { w.end(ErrClosed) })()
+	defer context.AfterFunc(w.c.ctx, func() { w.cancelHandlers(ErrClosed) })()
 	var err, last error
-	var down outage
+	var outage outageLog
 	for failures := 1; ; failures++ {
-		if !w.pause() {
-			_, err = w.verdict(false, nil)
+		if !w.waitWhilePaused() {
+			_, err = w.shouldExit(false, nil)
 			break
 		}
 		var ready bool
-		ready, err = w.session()
+		ready, err = w.runStream()
 		if ready {
 			failures = 1
 		}
-		if done, verdict := w.verdict(ready, err); done {
-			if ErrorCode(verdict) == CodeNotFound {
-				w.end(ErrLeaseLost) // the leases went with the group
+		if done, exitErr := w.shouldExit(ready, err); done {
+			if ErrorCode(exitErr) == CodeNotFound {
+				w.cancelHandlers(ErrLeaseLost) // the leases went with the group
 			}
-			err = verdict
+			err = exitErr
 			break
 		}
-		if errors.Is(err, errRested) || errors.Is(err, errAnew) {
+		if errors.Is(err, errBreakerDrained) || errors.Is(err, errDrainCanceled) {
 			continue
 		}
 		last = err
-		w.c.cfg.logger.Log(ctx, down.level(failures), "work stream ended", "group", w.cfg.group, "worker", w.cfg.id, "error", err, "failures", failures)
-		w.rest(w.c.cfg.retry.reconnect(failures, err))
+		w.c.cfg.logger.Log(ctx, outage.level(failures), "work stream ended", "group", w.cfg.group, "worker", w.cfg.id, "error", err, "failures", failures)
+		w.waitToReconnect(w.c.cfg.retry.reconnectDelay(failures, err))
 	}
 	w.stop()
 	w.reportUnanswered()
 	if err == nil {
-		return w.neverServed(last)
+		return w.neverServedError(last)
 	}
 	return err
 }
 
-// verdict says whether a session's end is the end of the work.
-func (w *worker) verdict(ready bool, err error) (done bool, _ error) {
+// shouldExit says whether a session's end is the end of the work.
+func (w *worker) shouldExit(ready bool, err error) (done bool, _ error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
-	case w.over():
+	case w.drained():
 		return true, nil
-	case errors.Is(err, errDrained), w.late():
-		return true, fmt.Errorf("drain: %d settlements without an answer", w.book.open)
+	case errors.Is(err, errDrained), w.settleTimedOut():
+		return true, fmt.Errorf("drain: %d settlements without an answer", w.ledger.unanswered)
 	case w.c.ctx.Err() != nil:
 		return true, ErrClosed
-	case fatal(err), ErrorCode(err) == CodeNotFound, // its group was deleted
+	case isFatal(err), ErrorCode(err) == CodeNotFound, // its group was deleted
 		!ready && ErrorCode(err) == CodeInvalidArgument:
 		return true, err
 	}
@@ -195,32 +195,32 @@ func (w *worker) verdict(ready bool, err error) (done bool, _ error) {
 // once the last handler has ended.
 const settleTimeout = 5 * time.Second
 
-// late says whether it has.
-func (w *worker) late() bool {
+// settleTimedOut says whether it has.
+func (w *worker) settleTimedOut() bool {
 	if !w.draining || w.running > 0 {
 		return false
 	}
-	if w.quiet == 0 {
-		w.quiet = w.now()
+	if w.drainIdleSince == 0 {
+		w.drainIdleSince = w.now()
 	}
-	return w.now()-w.quiet > settleTimeout
+	return w.now()-w.drainIdleSince > settleTimeout
 }
 
-// over: drained, and nothing is left to be told to the relay.
-func (w *worker) over() bool { return w.draining && w.running == 0 && w.book.open == 0 }
+// drained: drained, and nothing is left to be told to the relay.
+func (w *worker) drained() bool { return w.draining && w.running == 0 && w.ledger.unanswered == 0 }
 
-// rest waits between two sessions, for less long when there is nothing to come
+// waitToReconnect waits between two sessions, for less long when there is nothing to come
 // back for.
-func (w *worker) rest(d time.Duration) {
+func (w *worker) waitToReconnect(d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	for {
 		w.mu.Lock()
-		over := w.over() || w.late()
-		w.book.expire(w.now())
-		w.idle = true
+		drained := w.drained() || w.settleTimedOut()
+		w.ledger.expire(w.now())
+		w.senderIdle = true
 		w.mu.Unlock()
-		if over {
+		if drained {
 			return
 		}
 		select {
@@ -233,23 +233,23 @@ func (w *worker) rest(d time.Duration) {
 	}
 }
 
-// watch has expire called when the first lease may have ended. The session also looks at the leases, but a stream
+// armExpiryTimer has expire called when the first lease may have ended. The session also looks at the leases, but a stream
 // or a dial may block it for longer than a lease. The caller holds w.mu.
-func (w *worker) watch(now time.Duration) {
-	if ends := w.book.ends; ends != 0 && (w.lapseAt == 0 || ends < w.lapseAt) {
-		w.lapseAt = ends
-		w.lapse.Reset(ends - now)
+func (w *worker) armExpiryTimer(now time.Duration) {
+	if ends := w.ledger.earliestExpiry; ends != 0 && (w.expiryTimerAt == 0 || ends < w.expiryTimerAt) {
+		w.expiryTimerAt = ends
+		w.expiryTimer.Reset(ends - now)
 	}
 }
 
-// expire ends the leases whose time is over, and their handlers' contexts.
-func (w *worker) expire() {
+// expireLeases ends the leases whose time is over, and their handlers' contexts.
+func (w *worker) expireLeases() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.now()
-	w.lapseAt = 0
-	w.book.expire(now)
-	w.watch(now)
+	w.expiryTimerAt = 0
+	w.ledger.expire(now)
+	w.armExpiryTimer(now)
 }
 
 // drain ends the beginning of handlers. It may be called more than once.
@@ -264,29 +264,29 @@ func (w *worker) startDrain() {
 		return
 	}
 	w.draining = true
-	w.timeout = time.AfterFunc(w.cfg.drainTimeout, func() { w.end(ErrDrainTimeout) })
-	w.wake()
+	w.drainTimer = time.AfterFunc(w.cfg.drainTimeout, func() { w.cancelHandlers(ErrDrainTimeout) })
+	w.wakeSender()
 }
 
 // stop waits for all handlers.
 func (w *worker) stop() {
 	w.mu.Lock()
 	w.draining, w.stopped = true, true
-	if w.timeout != nil {
-		defer w.timeout.Stop() // not before the handlers ended
+	if w.drainTimer != nil {
+		defer w.drainTimer.Stop() // not before the handlers ended
 	}
-	if w.pacer != nil {
-		w.pacer.alarm.Stop()
+	if w.rateLimiter != nil {
+		w.rateLimiter.timer.Stop()
 	}
-	w.wanted.Broadcast()
+	w.handlerCond.Broadcast()
 	w.mu.Unlock()
-	defer w.lapse.Stop()
+	defer w.expiryTimer.Stop()
 	w.handlers.Wait()
 }
 
-func (w *worker) wake() {
-	if w.idle {
-		w.idle = false
+func (w *worker) wakeSender() {
+	if w.senderIdle {
+		w.senderIdle = false
 		select {
 		case w.wakeup <- struct{}{}:
 		default:

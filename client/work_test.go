@@ -28,12 +28,12 @@ func fill(r *fakerelay.Relay, n int, repos ...string) {
 }
 
 // book keeps what handlers saw.
-type seen struct {
+type deliveryLog struct {
 	mu    sync.Mutex
 	order map[string][]uint64
 }
 
-func (s *seen) add(d *Delivery) {
+func (s *deliveryLog) add(d *Delivery) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.order == nil {
@@ -42,7 +42,7 @@ func (s *seen) add(d *Delivery) {
 	s.order[d.RepoID] = append(s.order[d.RepoID], d.Sequence)
 }
 
-func (s *seen) of(repo string) []uint64 {
+func (s *deliveryLog) of(repo string) []uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.order[repo])
@@ -61,7 +61,7 @@ func TestWorkInOrder(t *testing.T) {
 	repos := []string{"a", "b", "c", "d/e"}
 	fill(r, 100, repos...)
 	c := dial(t, r)
-	var s seen
+	var s deliveryLog
 	var running, most atomic.Int32
 	err := c.Work(within(t), "ci", func(_ context.Context, d *Delivery) error {
 		most.Store(max(most.Load(), running.Add(1)))
@@ -93,7 +93,7 @@ func TestWorkExitsWhenEmpty(t *testing.T) {
 	r := relay(t, nil)
 	fill(r, 1, "a")
 	c := dial(t, r)
-	var s seen
+	var s deliveryLog
 	for ctx := within(t); len(s.of("a")) == 0; {
 		err := c.Work(ctx, "ci", func(_ context.Context, d *Delivery) error {
 			s.add(d)
@@ -126,7 +126,7 @@ func TestWorkOutcomes(t *testing.T) {
 	r := relay(t, nil)
 	fill(r, 6, "a")
 	c := dial(t, r)
-	var s seen
+	var s deliveryLog
 	tries := map[uint64]int{}
 	err := c.Work(within(t), "ci", func(_ context.Context, d *Delivery) error {
 		s.add(d)
@@ -178,7 +178,7 @@ func TestWorkDrainsWhenContextEnds(t *testing.T) {
 	var begun sync.WaitGroup
 	begun.Add(2)
 	release := make(chan struct{})
-	var s seen
+	var s deliveryLog
 	worked := make(chan error, 1)
 	go func() {
 		worked <- c.Work(ctx, "ci", func(ctx context.Context, d *Delivery) error {
@@ -347,7 +347,7 @@ func TestWorkSurvivesLostStreams(t *testing.T) {
 	repos := []string{"a", "b", "c", "d", "e"}
 	fill(r, 200, repos...)
 	c := dial(t, r)
-	var s seen
+	var s deliveryLog
 	var calls atomic.Int32
 	err := c.Work(within(t), "ci", func(_ context.Context, d *Delivery) error {
 		s.add(d)

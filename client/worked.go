@@ -44,20 +44,20 @@ type WorkEvent struct {
 
 var errUnanswered = errors.New("the relay did not answer the settlement before Work ended")
 
-// describe logs the failures of a call, and attaches an event to each settlement that failed or is observed.
-func (w *worker) describe(c *call, list []settlement, err error) {
+// attachEvents logs the failures of a call, and attaches an event to each settlement that failed or is observed.
+func (w *worker) attachEvents(c *handlerCall, list []settlement, err error) {
 	observed := w.c.cfg.observer.OnWorked != nil
 	last := len(list) - 1
-	if last < 0 || !observed && list[last].outcome == outcomeDone && c.rescued == nil {
+	if last < 0 || !observed && list[last].outcome == outcomeDone && c.primaryErr == nil {
 		return
 	}
-	took := w.now() - c.begin
+	took := w.now() - c.startedAt
 	for i := range list {
 		s, d := &list[i], c.batch[i]
-		s.event = w.event(c, d, took)
+		s.event = w.newWorkEvent(c, d, took)
 		switch {
 		case s.outcome == outcomeDone && i == last && err == nil:
-			s.event.Err = c.rescued
+			s.event.Err = c.primaryErr
 		case s.outcome == outcomeDone:
 		case i < c.done:
 			s.event.Outcome, s.event.Err = WorkDead, checkResult(d)
@@ -67,16 +67,16 @@ func (w *worker) describe(c *call, list []settlement, err error) {
 			s.event.Outcome, s.event.Err = WorkRetry, err
 		}
 		if e := s.event; e.Err != nil && !errors.Is(e.Err, errPanic) { // a panic is already logged
-			w.c.cfg.logger.Warn("handler failed", append(e.attributes(), "fallback_used", e.Outcome == WorkDone)...)
+			w.c.cfg.logger.Warn("handler failed", append(e.logAttrs(), "fallback_used", e.Outcome == WorkDone)...)
 		}
 	}
 }
 
-func (w *worker) event(c *call, d *Delivery, took time.Duration) *WorkEvent {
-	return &WorkEvent{Group: w.cfg.group, Worker: w.cfg.listedName(), Delivery: d, Outcome: WorkDone, Start: w.zero.Add(c.begin), Duration: took}
+func (w *worker) newWorkEvent(c *handlerCall, d *Delivery, took time.Duration) *WorkEvent {
+	return &WorkEvent{Group: w.cfg.group, Worker: w.cfg.listedName(), Delivery: d, Outcome: WorkDone, Start: w.startedAt.Add(c.startedAt), Duration: took}
 }
 
-func (e *WorkEvent) attributes() []any {
+func (e *WorkEvent) logAttrs() []any {
 	d := e.Delivery
 	return []any{
 		"group", e.Group, "worker", e.Worker, "repo", d.RepoID, "sequence", d.Sequence, "packet_id", d.PacketID,
@@ -84,8 +84,8 @@ func (e *WorkEvent) attributes() []any {
 	}
 }
 
-// answered completes an event with the relay's answer to its settlement.
-func (e *WorkEvent) answered(dead bool, err error) *WorkEvent {
+// withAnswer completes an event with the relay's answer to its settlement.
+func (e *WorkEvent) withAnswer(dead bool, err error) *WorkEvent {
 	switch {
 	case err != nil:
 		e.Outcome, e.SettleErr = WorkUnsettled, err
@@ -98,23 +98,23 @@ func (e *WorkEvent) answered(dead bool, err error) *WorkEvent {
 // report passes a complete event to the log and the observer. The caller does not hold w.mu.
 func (w *worker) report(e *WorkEvent) {
 	if e.Outcome == WorkDead {
-		w.c.cfg.logger.Error("packet became a dead letter", e.attributes()...)
+		w.c.cfg.logger.Error("packet became a dead letter", e.logAttrs()...)
 	}
 	if f := w.c.cfg.observer.OnWorked; f != nil {
 		f(*e)
 	}
 }
 
-// conclude appends the settlements of a call that ended with err to dst. An interrupted packet gets none: it is given back.
-func (w *worker) conclude(ctx context.Context, dst []settlement, c *call, err error) []settlement {
+// settleCall appends the settlements of a call that ended with err to dst. An interrupted packet gets none: it is given back.
+func (w *worker) settleCall(ctx context.Context, dst []settlement, c *handlerCall, err error) []settlement {
 	if w.interrupted(ctx, err) {
-		e := w.event(c, c.batch[c.done], w.now()-c.begin)
+		e := w.newWorkEvent(c, c.batch[c.done], w.now()-c.startedAt)
 		e.Outcome, e.Err = WorkInterrupted, err
 		w.report(e)
 		err = nil
 	}
-	dst = settlements(dst, c.batch, c.done, err)
-	w.describe(c, dst, err)
+	dst = appendBatchSettlements(dst, c.batch, c.done, err)
+	w.attachEvents(c, dst, err)
 	return dst
 }
 
@@ -122,7 +122,7 @@ func (w *worker) conclude(ctx context.Context, dst []settlement, c *call, err er
 func (w *worker) reportUnanswered() {
 	var events []*WorkEvent
 	w.mu.Lock()
-	for _, l := range w.book.lanes {
+	for _, l := range w.ledger.lanes {
 		for i := range l.settlements {
 			if e := l.settlements[i].event; e != nil {
 				events = append(events, e)
@@ -131,6 +131,6 @@ func (w *worker) reportUnanswered() {
 	}
 	w.mu.Unlock()
 	for _, e := range events {
-		w.report(e.answered(false, errUnanswered))
+		w.report(e.withAnswer(false, errUnanswered))
 	}
 }

@@ -38,7 +38,7 @@ func (c *Client) Workers(ctx context.Context, group string) (workers []WorkerInf
 	req := &waystationv1.ListWorkersRequest{Group: group, Limit: 1000}
 	for {
 		var resp *waystationv1.ListWorkersResponse
-		err := c.call(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
+		err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
 			resp, err = s.ListWorkers(ctx, req)
 			return err
 		})

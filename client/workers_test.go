@@ -15,14 +15,14 @@ import (
 // what it promised, and not more often.
 func TestHeartbeat(t *testing.T) {
 	cfg := defaultWorkConfig("ci")
-	cfg.settle()
+	cfg.applyDefaults()
 	w := newWorker(t.Context(), dial(t, relay(t, nil)), cfg, func(_ context.Context, ds []*Delivery) (int, error) { return len(ds), nil })
 	credit, told := w.credit(), false
 	var spoke []time.Duration
 	for idle := time.Duration(0); idle <= time.Minute; idle += time.Second {
-		w.zero = time.Now().Add(-idle)
-		request, wait, _ := w.compose(&credit, &told)
-		if wait > maxTick {
+		w.startedAt = time.Now().Add(-idle)
+		request, wait, _ := w.buildRequest(&credit, &told)
+		if wait > maxScanInterval {
 			t.Fatalf("sleeps for %v", wait)
 		}
 		if len(request) == 0 {
@@ -33,7 +33,7 @@ func TestHeartbeat(t *testing.T) {
 		if err := proto.Unmarshal(request, &q); err != nil || q.GetCredit() != credit {
 			t.Errorf("after %v: %v, %v", idle, &q, err)
 		}
-		if again, _, _ := w.compose(&credit, &told); !bytes.Equal(again, nil) {
+		if again, _, _ := w.buildRequest(&credit, &told); !bytes.Equal(again, nil) {
 			t.Errorf("after %v: twice", idle)
 		}
 	}

@@ -13,33 +13,33 @@ import (
 type WorkOption func(*workConfig)
 
 type workConfig struct {
-	group            string
-	name             string // given by the caller; others may have it, too
-	id               string // this worker's own
-	concurrency      int
-	credit           int
-	maxBatch         int
-	lease            time.Duration
-	maxPackets       int
-	idle             time.Duration
-	exitEmpty        bool
-	exitIf           func(since time.Time) bool
-	drainTimeout     time.Duration
-	version          string
-	weight           uint32
-	metadata         map[string]string
-	variant          string
-	warmUp           func(context.Context) error
-	timeout          time.Duration
-	fallback         Handler
-	fallbackFor      func(error) bool
-	slowStart        bool
-	existing         bool // the group must exist
-	breaker          *CircuitBreaker
-	pace             *pace
-	adaptive         bool
-	leastConcurrency int  // with adaptive
-	batches          bool // the handler takes several packets at once
+	group          string
+	name           string // given by the caller; others may have it, too
+	id             string // this worker's own
+	concurrency    int
+	credit         int
+	maxBatch       int
+	lease          time.Duration
+	maxPackets     int
+	exitAfterIdle  time.Duration
+	exitWhenEmpty  bool
+	exitIf         func(since time.Time) bool
+	drainTimeout   time.Duration
+	version        string
+	weight         uint32
+	metadata       map[string]string
+	variant        string
+	warmUp         func(context.Context) error
+	packetTimeout  time.Duration
+	fallback       Handler
+	fallbackFor    func(error) bool
+	slowStart      bool
+	existingGroup  bool // the group must exist
+	breaker        *CircuitBreaker
+	rateLimit      *rateLimit
+	adaptive       bool
+	minConcurrency int  // with adaptive
+	batches        bool // the handler takes several packets at once
 }
 
 func defaultWorkConfig(group string) workConfig {
@@ -49,8 +49,8 @@ func defaultWorkConfig(group string) workConfig {
 // defaultBatch is the relay's own default.
 const defaultBatch = 32
 
-// settle fills in what follows from other settings.
-func (c *workConfig) settle() {
+// applyDefaults fills in what follows from other settings.
+func (c *workConfig) applyDefaults() {
 	if c.batches && c.maxBatch == 0 {
 		c.maxBatch = defaultBatch
 	}
@@ -77,35 +77,35 @@ func workerID(name string) string {
 		return id
 	}
 	id = "-" + id[:16]
-	return cut(name, maxWorkerName-len(id)) + id
+	return truncateUTF8(name, maxWorkerName-len(id)) + id
 }
 
 // validate joins all faults and changes nothing.
 func (c *workConfig) validate() error {
 	var errs []error
-	fault := func(bad bool, format string, args ...any) {
+	failIf := func(bad bool, format string, args ...any) {
 		if bad {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	fault(c.group == "", "group: is empty")
-	fault(len(c.name) > maxWorkerName, "worker name: %d bytes, at most %d", len(c.name), maxWorkerName)
-	fault(c.concurrency < 1, "concurrency: %d, must be at least 1", c.concurrency)
-	fault(c.credit < 0, "credit: %d is negative", c.credit)
-	fault(c.maxBatch < 0, "max batch: %d is negative", c.maxBatch)
-	fault(c.lease != 0 && (c.lease < time.Second || c.lease > 12*time.Hour), "lease: %v is not between 1s and 12h", c.lease)
-	fault(c.maxPackets < 0, "max packets: %d is negative", c.maxPackets)
-	fault(c.idle < 0, "exit when empty: %v is negative", c.idle)
-	fault(len(c.version) > maxWorkerVersion, "worker version: %d bytes, at most %d", len(c.version), maxWorkerVersion)
-	fault(len(c.variant) > maxVariant || !utf8.ValidString(c.variant), "variant: %q, at most %d bytes of UTF-8", c.variant, maxVariant)
-	fault(c.fallbackFor == nil, "fallback for: is nil")
-	fault(c.timeout < 0, "packet timeout: %v is negative", c.timeout)
-	fault(lacksUnit(c.timeout), "packet timeout: %v is below 1ms; %s", c.timeout, unitHint)
+	failIf(c.group == "", "group: is empty")
+	failIf(len(c.name) > maxWorkerName, "worker name: %d bytes, at most %d", len(c.name), maxWorkerName)
+	failIf(c.concurrency < 1, "concurrency: %d, must be at least 1", c.concurrency)
+	failIf(c.credit < 0, "credit: %d is negative", c.credit)
+	failIf(c.maxBatch < 0, "max batch: %d is negative", c.maxBatch)
+	failIf(c.lease != 0 && (c.lease < time.Second || c.lease > 12*time.Hour), "lease: %v is not between 1s and 12h", c.lease)
+	failIf(c.maxPackets < 0, "max packets: %d is negative", c.maxPackets)
+	failIf(c.exitAfterIdle < 0, "exit when empty: %v is negative", c.exitAfterIdle)
+	failIf(len(c.version) > maxWorkerVersion, "worker version: %d bytes, at most %d", len(c.version), maxWorkerVersion)
+	failIf(len(c.variant) > maxVariant || !utf8.ValidString(c.variant), "variant: %q, at most %d bytes of UTF-8", c.variant, maxVariant)
+	failIf(c.fallbackFor == nil, "fallback for: is nil")
+	failIf(c.packetTimeout < 0, "packet timeout: %v is negative", c.packetTimeout)
+	failIf(lacksUnit(c.packetTimeout), "packet timeout: %v is below 1ms; %s", c.packetTimeout, unitHint)
 	errs = append(errs, checkWorkerMetadata(c.metadata))
-	errs = append(errs, c.breaker.validate(), c.pace.validate())
-	fault(c.adaptive && (c.leastConcurrency < 1 || c.leastConcurrency > c.concurrency),
-		"adaptive concurrency: from %d to %d, want at least 1, and the least first", c.leastConcurrency, c.concurrency)
-	fault(c.drainTimeout < 0, "drain timeout: %v is negative", c.drainTimeout)
+	errs = append(errs, c.breaker.validate(), c.rateLimit.validate())
+	failIf(c.adaptive && (c.minConcurrency < 1 || c.minConcurrency > c.concurrency),
+		"adaptive concurrency: from %d to %d, want at least 1, and the least first", c.minConcurrency, c.concurrency)
+	failIf(c.drainTimeout < 0, "drain timeout: %v is negative", c.drainTimeout)
 	return errors.Join(errs...)
 }
 
@@ -139,7 +139,7 @@ func WithMaxPackets(n int) WorkOption { return func(c *workConfig) { c.maxPacket
 // The worker does not see packets that wait for a back-off, for their DeliverAfter, or for the lease of a worker that died.
 // To leave none behind, idle must be longer than the lease plus the longest back-off, and than any delay; or use WithExitIf.
 func WithExitWhenEmpty(idle time.Duration) WorkOption {
-	return func(c *workConfig) { c.exitEmpty, c.idle = true, idle }
+	return func(c *workConfig) { c.exitWhenEmpty, c.exitAfterIdle = true, idle }
 }
 
 // WithExitIf has WithExitWhenEmpty ask f first, as there may be packets that come

@@ -13,21 +13,21 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// maxRequest bounds one WorkRequest, in bytes, but for a single settlement.
-const maxRequest = 1 << 20
+// maxRequestBytes bounds one WorkRequest, in bytes, but for a single settlement.
+const maxRequestBytes = 1 << 20
 
-// session opens a stream and works on it until it breaks, or until parting has a
+// runStream opens a stream and works on it until it breaks, or until parting has a
 // reason, which it returns. It says whether the relay was ready.
-func (w *worker) session() (ready bool, err error) {
-	conn, target, err := w.link.conn()
+func (w *worker) runStream() (ready bool, err error) {
+	conn, target, err := w.conns.conn()
 	if err != nil {
 		return false, err
 	}
-	w.c.use()
+	w.c.startDiscovery()
 	defer func() {
-		if !errors.Is(err, errDrained) && !errors.Is(err, errRested) && !errors.Is(err, errAnew) {
-			w.c.leave(w.link, target, err)
-			err = unreachable(w.link.address(target), err)
+		if !errors.Is(err, errDrained) && !errors.Is(err, errBreakerDrained) && !errors.Is(err, errDrainCanceled) {
+			w.c.failOver(w.conns, target, err)
+			err = explainUnreachable(w.conns.address(target), err)
 		}
 	}()
 	ctx, cancel := context.WithCancelCause(w.c.ctx)
@@ -40,29 +40,29 @@ func (w *worker) session() (ready bool, err error) {
 	if err != nil {
 		return false, fromStatus(ctx, err)
 	}
-	credit, drain := w.opened()
+	credit, drain := w.onStreamOpened()
 	_ = s.Send(&waystationv1.WorkRequest{Drain: drain, Open: &waystationv1.WorkOpen{
 		Group: w.cfg.group, Worker: w.cfg.id, Name: w.cfg.name, LeaseMs: clampU32(int(w.cfg.lease.Milliseconds())),
 		MaxBatch: clampU32(w.cfg.maxBatch), Credit: credit,
-		Version: w.cfg.version, Weight: w.cfg.weight, Metadata: w.cfg.metadata, HeartbeatMs: clampU32(int(heartbeat.Milliseconds())),
-		Variant: w.cfg.variant, LargeMessages: true, ExistingGroup: w.cfg.existing,
+		Version: w.cfg.version, Weight: w.cfg.weight, Metadata: w.cfg.metadata, HeartbeatMs: clampU32(int(heartbeatInterval.Milliseconds())),
+		Variant: w.cfg.variant, LargeMessages: true, ExistingGroup: w.cfg.existingGroup,
 	}}) // if that fails, the receiver learns why
-	var received error
+	var recvErr error
 	broken := make(chan struct{})
 	go func() {
 		defer close(broken)
-		received = w.receive(s, cancel)
+		recvErr = w.receive(s, cancel)
 	}()
 	reason := w.send(s, credit, drain, broken)
 	if reason != nil {
-		if !errors.Is(reason, errAnew) {
-			w.bye(s, broken)
+		if !errors.Is(reason, errDrainCanceled) {
+			w.closeGracefully(s, broken)
 		}
 		cancel(nil)
 	}
 	<-broken
-	if errors.Is(reason, errRested) {
-		w.gaveBack()
+	if errors.Is(reason, errBreakerDrained) {
+		w.forgetReleased()
 	}
 	w.mu.Lock()
 	ready = w.ready
@@ -70,40 +70,40 @@ func (w *worker) session() (ready bool, err error) {
 	if reason != nil {
 		return ready, reason
 	}
-	return ready, fromStatus(w.c.ctx, received)
+	return ready, fromStatus(w.c.ctx, recvErr)
 }
 
-// opened begins a session in the book. It returns its credit, and whether the relay
+// onStreamOpened begins a session in the book. It returns its credit, and whether the relay
 // is not to send anything but what is held.
-func (w *worker) opened() (credit uint32, drain bool) {
+func (w *worker) onStreamOpened() (credit uint32, drain bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.book.reconnected(w.now())
-	w.pending = w.book.open
-	w.ready, w.frames, w.scan = false, 0, 0
-	w.ahead.returnable, w.ahead.returned = false, 0 // what it did not get is delivered again
-	w.unbar()
-	return w.credit(), w.shut() > 0
+	w.ledger.onReconnect(w.now())
+	w.unsentSettlements = w.ledger.unanswered
+	w.ready, w.unansweredFrames, w.nextScan = false, 0, 0
+	w.readAhead.canReturn, w.readAhead.unconfirmedReturns = false, 0 // what it did not get is delivered again
+	w.unblockHandlers()
+	return w.credit(), w.pausedFor() > 0
 }
 
 // credit is how many packets the worker wants to hold: no more than it may begin.
 func (w *worker) credit() uint32 {
-	n := w.ramp.limit(w.useful())
+	n := w.slowStart.limit(w.usefulCredit())
 	if w.adaptive != nil {
-		n = min(n, w.adaptive.share(w.cfg.credit))
+		n = min(n, w.adaptive.scaleCredit(w.cfg.credit))
 	}
-	if w.pacer != nil {
-		n = min(n, w.begun-w.ended+w.pacer.soon())
+	if w.rateLimiter != nil {
+		n = min(n, w.packetsStarted-w.packetsEnded+w.rateLimiter.packetsPerSecond())
 	}
 	if w.cfg.maxPackets > 0 {
-		n = min(n, max(1, w.cfg.maxPackets-w.ended))
+		n = min(n, max(1, w.cfg.maxPackets-w.packetsEnded))
 	}
 	return clampU32(n)
 }
 
-// bye ends a stream in order, so that the relay takes back at once what was not
+// closeGracefully ends a stream in order, so that the relay takes back at once what was not
 // begun. It does not wait for long.
-func (w *worker) bye(s grpc.ClientStream, broken <-chan struct{}) {
+func (w *worker) closeGracefully(s grpc.ClientStream, broken <-chan struct{}) {
 	if s.CloseSend() != nil {
 		return
 	}
@@ -118,11 +118,11 @@ func (w *worker) bye(s grpc.ClientStream, broken <-chan struct{}) {
 
 // send sends settlements, renewals, credit and the wish to drain, until the
 // stream breaks or, with a reason, is to end. told: the relay knows the latter.
-func (w *worker) send(s grpc.ClientStream, credit uint32, told bool, broken <-chan struct{}) (reason error) {
+func (w *worker) send(s grpc.ClientStream, credit uint32, drainSent bool, broken <-chan struct{}) (reason error) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
-		request, wait, reason := w.compose(&credit, &told)
+		request, wait, reason := w.buildRequest(&credit, &drainSent)
 		if len(request) > 0 {
 			// The first write after a break fails; the receiver learns why.
 			if s.SendMsg(&codec.Raw{Bytes: request}) != nil {
@@ -146,87 +146,87 @@ func (w *worker) send(s grpc.ClientStream, credit uint32, told bool, broken <-ch
 	}
 }
 
-// compose writes what there is to say, and says how long to sleep, or why to part, if
+// buildRequest writes what there is to say, and says how long to sleep, or why to part, if
 // that is nothing. New memory each time: gRPC may hold the bytes when SendMsg returned.
-func (w *worker) compose(credit *uint32, told *bool) (b []byte, wait time.Duration, reason error) {
+func (w *worker) buildRequest(credit *uint32, drainSent *bool) (b []byte, wait time.Duration, reason error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.now()
-	if w.cfg.exitEmpty && !*told && w.empty() && now-w.active >= w.cfg.idle && (w.cfg.exitIf == nil || w.cfg.exitIf(w.zero.Add(w.active))) {
+	if w.cfg.exitWhenEmpty && !*drainSent && w.hasNoWork() && now-w.lastActive >= w.cfg.exitAfterIdle && (w.cfg.exitIf == nil || w.cfg.exitIf(w.startedAt.Add(w.lastActive))) {
 		w.startDrain()
 	}
-	again := maxTick
+	resendIn := maxScanInterval
 	switch {
-	case w.pending == 0:
-	case w.frames < maxAhead || w.pending >= minFrame || w.draining || w.held > 0 && now-w.held >= maxHold:
-		w.held = 0
-		b, again = w.appendSettlements(b, now)
+	case w.unsentSettlements == 0:
+	case w.unansweredFrames < maxUnansweredFrames || w.unsentSettlements >= smallFramePackets || w.draining || w.coalescingSince > 0 && now-w.coalescingSince >= maxCoalesceDelay:
+		w.coalescingSince = 0
+		b, resendIn = w.appendSettlements(b, now)
 		if len(b) > 0 {
-			w.frames++
+			w.unansweredFrames++
 		}
-	case w.held == 0:
-		w.held, again = now, maxHold
+	case w.coalescingSince == 0:
+		w.coalescingSince, resendIn = now, maxCoalesceDelay
 	default:
-		again = maxHold
+		resendIn = maxCoalesceDelay
 	}
-	if now >= w.scan {
-		w.scan = now + w.book.tick
-		w.book.expire(now)
-		w.book.renewals(now, func(l *heldLane) { b = appendLeaseRef(b, 3, l.repo, l.token) })
+	if now >= w.nextScan {
+		w.nextScan = now + w.ledger.scanInterval
+		w.ledger.expire(now)
+		w.ledger.forEachDueRenewal(now, func(l *leasedLane) { b = appendLeaseRef(b, 3, l.repo, l.token) })
 	}
-	b, look := w.appendReturns(b, now)
-	look = min(look, w.attend(now))
-	b = w.appendWishes(b, credit, told, now)
+	b, nextCheck := w.appendReturns(b, now)
+	nextCheck = min(nextCheck, w.checkIsolation(now))
+	b = w.appendCreditAndDrain(b, credit, drainSent, now)
 	if len(b) == 0 {
-		reason = w.parting(*told)
-		w.idle = true
+		reason = w.closeReason(*drainSent)
+		w.senderIdle = true
 	}
-	wait = min(w.scan-now, again, look)
-	if left := w.shut(); left > 0 {
+	wait = min(w.nextScan-now, resendIn, nextCheck)
+	if left := w.pausedFor(); left > 0 {
 		wait = min(wait, left)
 	}
-	if w.cfg.exitEmpty {
-		wait = min(wait, max(w.cfg.idle/4, time.Millisecond))
+	if w.cfg.exitWhenEmpty {
+		wait = min(wait, max(w.cfg.exitAfterIdle/4, time.Millisecond))
 	}
 	return b, max(wait, time.Millisecond), reason
 }
 
-// heartbeat is how often the relay hears of a worker at the least: one that misses
+// heartbeatInterval is how often the relay hears of a worker at the least: one that misses
 // three is shown as unhealthy.
-const heartbeat = 10 * time.Second
+const heartbeatInterval = 10 * time.Second
 
-// appendWishes writes a new credit, and the wish to drain. Where there was nothing to
+// appendCreditAndDrain writes a new credit, and the wish to drain. Where there was nothing to
 // say for long, the credit is said again: that is the heartbeat.
-func (w *worker) appendWishes(b []byte, credit *uint32, told *bool, now time.Duration) []byte {
+func (w *worker) appendCreditAndDrain(b []byte, credit *uint32, drainSent *bool, now time.Duration) []byte {
 	if len(b) > 0 {
-		w.said = now
+		w.lastSent = now
 	}
-	if c := w.credit(); c != *credit || now-w.said >= heartbeat-maxTick {
-		w.said = now
+	if c := w.credit(); c != *credit || now-w.lastSent >= heartbeatInterval-maxScanInterval {
+		w.lastSent = now
 		*credit = c
 		b = protowire.AppendVarint(append(b, 4<<3|byte(protowire.VarintType)), uint64(c))
 	}
-	if (w.draining || w.shut() > 0) && !*told {
-		*told = true
+	if (w.draining || w.pausedFor() > 0) && !*drainSent {
+		*drainSent = true
 		b = append(b, 5<<3|byte(protowire.VarintType), 1)
 	}
 	return b
 }
 
-// empty: there is nothing to do and has not been since active.
-func (w *worker) empty() bool { return w.ready && len(w.book.lanes) == 0 && w.running == 0 }
+// hasNoWork: there is nothing to do and has not been since active.
+func (w *worker) hasNoWork() bool { return w.ready && len(w.ledger.lanes) == 0 && w.running == 0 }
 
 // appendSettlements writes what is to be settled, up to maxRequest, and says when
 // something that must wait can be sent.
 func (w *worker) appendSettlements(b []byte, now time.Duration) ([]byte, time.Duration) {
-	dirty := w.book.dirty
-	w.book.dirty = w.spare[:0]
-	again := maxTick
+	dirty := w.ledger.dirty
+	w.ledger.dirty = w.spareDirty[:0]
+	resendIn := maxScanInterval
 	for i, l := range dirty {
 		dirty[i] = nil
-		if len(b) >= maxRequest || now < l.again {
-			again = min(again, max(l.again-now, 0))
-			w.book.dirty = append(w.book.dirty, l)
+		if len(b) >= maxRequestBytes || now < l.resendAt {
+			resendIn = min(resendIn, max(l.resendAt-now, 0))
+			w.ledger.dirty = append(w.ledger.dirty, l)
 			continue
 		}
 		l.dirty = false
@@ -235,18 +235,18 @@ func (w *worker) appendSettlements(b []byte, now time.Duration) ([]byte, time.Du
 			if st.sent {
 				continue
 			}
-			if len(b) >= maxRequest {
-				w.book.mark(l)
+			if len(b) >= maxRequestBytes {
+				w.ledger.markDirty(l)
 				break
 			}
 			b = appendSettlement(b, l.repo, st)
 			st.sent = true
-			w.pending--
+			w.unsentSettlements--
 		}
-		w.book.drop(l)
+		w.ledger.dropIfUnused(l)
 	}
-	w.spare = dirty[:0]
-	return b, again
+	w.spareDirty = dirty[:0]
+	return b, resendIn
 }
 
 // receive takes responses until the stream ends.
@@ -264,11 +264,11 @@ func (w *worker) receive(s grpc.ClientStream, cancel context.CancelCauseFunc) er
 			cancel(err)
 			return err
 		}
-		w.take(&resp)
+		w.handleResponse(&resp)
 		if len(resp.deliveries) > 0 {
 			raw.Bytes = nil // the deliveries' now
 		}
-		if resp.draining && w.link.several() {
+		if resp.draining && w.conns.hasAlternatives() {
 			// Not an end in order: the grants stay ours, under the same name
 			// on another node.
 			return &Error{Code: CodeUnavailable, Message: "the node is draining"}
@@ -276,42 +276,42 @@ func (w *worker) receive(s grpc.ClientStream, cancel context.CancelCauseFunc) er
 	}
 }
 
-// answered is what the observer is told of a settlement.
-type answered struct {
+// settledNotice is what the observer is told of a settlement.
+type settledNotice struct {
 	repo            string
 	sequence, token uint64
 	err             error
 }
 
-// take puts a response into the book, in the order: answers, then deliveries.
-func (w *worker) take(resp *workResponse) {
-	var told []answered
+// handleResponse puts a response into the book, in the order: answers, then deliveries.
+func (w *worker) handleResponse(resp *workResponse) {
+	var notices []settledNotice
 	var events []*WorkEvent
 	observed := w.c.cfg.observer.OnSettled != nil
 	w.mu.Lock()
-	clock := time.Now()
-	now := clock.Sub(w.zero)
-	tick := w.book.tick
-	w.ready, w.served = w.ready || resp.ready, true
+	wallClock := time.Now()
+	now := wallClock.Sub(w.startedAt)
+	scanInterval := w.ledger.scanInterval
+	w.ready, w.everServed = w.ready || resp.ready, true
 	if resp.ready || len(resp.deliveries) > 0 {
-		w.active = now
+		w.lastActive = now
 	}
 	for i := range resp.settlements {
 		a := &resp.settlements[i]
-		l := w.book.lanes[string(a.repo)]
+		l := w.ledger.lanes[string(a.repo)]
 		if l == nil {
 			continue
 		}
 		repo := l.repo // before the lane is forgotten
-		token, event, ended := w.book.settled(now, l, a.sequence, a.err)
+		token, event, ended := w.ledger.onSettlementResult(now, l, a.sequence, a.err)
 		if event != nil {
-			events = append(events, event.answered(a.dead, errorOf(a.err)))
+			events = append(events, event.withAnswer(a.dead, errorOf(a.err)))
 		}
 		switch {
 		case ended && observed:
-			told = append(told, answered{repo, a.sequence, token, errorOf(a.err)})
+			notices = append(notices, settledNotice{repo, a.sequence, token, errorOf(a.err)})
 		case !ended && token != 0:
-			w.pending++
+			w.unsentSettlements++
 		}
 		if ended && a.err != nil {
 			w.c.cfg.logger.Warn("settlement refused", "group", w.cfg.group, "repo", repo, "sequence", a.sequence, "error", a.err)
@@ -319,50 +319,50 @@ func (w *worker) take(resp *workResponse) {
 	}
 	for i := range resp.renewals {
 		a := &resp.renewals[i]
-		l := w.book.lanes[string(a.repo)]
+		l := w.ledger.lanes[string(a.repo)]
 		if l == nil {
 			continue
 		}
-		if sent, ok := w.book.renewed(l, a.token, a.err); ok {
+		if sent, ok := w.ledger.onRenewalResult(l, a.token, a.err); ok {
 			if !a.expires.IsZero() {
-				w.clock.read(clock.Add(sent-now), a.expires.Add(-l.length))
+				w.clock.calibrate(wallClock.Add(sent-now), a.expires.Add(-l.leaseDuration))
 			}
-			w.enable(l)
+			w.schedule(l)
 		}
 	}
 	for i := range resp.deliveries {
 		d := &resp.deliveries[i]
-		l := w.book.lane(d.repo)
+		l := w.ledger.laneFor(d.repo)
 		d.RepoID = l.repo
-		d.age = w.clock.age(clock, &d.Delivery)
-		w.ahead.returnable = w.ahead.returnable || resp.returnable
+		d.age = w.clock.age(wallClock, &d.Delivery)
+		w.readAhead.canReturn = w.readAhead.canReturn || resp.returnable
 		if d.Suspect {
-			w.ahead.suspect, w.ahead.careful = true, true
+			w.readAhead.holdsSuspect, w.readAhead.afterSuspect = true, true
 		}
-		if w.book.deliver(now, l, &d.Delivery) {
-			w.enable(l)
+		if w.ledger.deliver(now, l, &d.Delivery) {
+			w.schedule(l)
 		}
 	}
-	w.watch(now)
+	w.armExpiryTimer(now)
 	if len(resp.settlements) > 0 {
-		w.frames = 0
+		w.unansweredFrames = 0
 	}
-	if w.book.tick < tick {
-		w.scan = min(w.scan, now+w.book.tick)
+	if w.ledger.scanInterval < scanInterval {
+		w.nextScan = min(w.nextScan, now+w.ledger.scanInterval)
 	}
-	if w.book.unsure {
-		w.scan = now
+	if w.ledger.renewalNeeded {
+		w.nextScan = now
 	}
-	w.ahead.returned = max(w.ahead.returned-resp.returned, 0)
-	if w.pending > 0 || w.draining || w.book.tick < tick || w.book.unsure || w.ahead.alone != nil || w.runnable.n > 0 && now >= w.ahead.look {
-		w.wake()
+	w.readAhead.unconfirmedReturns = max(w.readAhead.unconfirmedReturns-resp.returned, 0)
+	if w.unsentSettlements > 0 || w.draining || w.ledger.scanInterval < scanInterval || w.ledger.renewalNeeded || w.readAhead.isolatedLane != nil || w.runnable.n > 0 && now >= w.readAhead.nextReturnCheck {
+		w.wakeSender()
 	}
-	w.book.unsure = false
+	w.ledger.renewalNeeded = false
 	w.mu.Unlock()
 	for _, e := range events {
 		w.report(e)
 	}
-	for _, a := range told {
+	for _, a := range notices {
 		w.c.cfg.observer.OnSettled(a.repo, a.sequence, a.token, a.err, time.Now())
 	}
 }

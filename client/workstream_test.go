@@ -18,31 +18,31 @@ import (
 
 // scriptedWorker is a Work call whose handlers return when a test says so.
 type scriptedWorker struct {
-	*rpc    // its stream
-	s       *scripted
-	stop    context.CancelFunc
-	result  *record[any]
-	started record[*handling]
-	credit  uint32 // that the relay last heard
+	*scriptedRPC // its stream
+	s            *scriptedClient
+	stop         context.CancelFunc
+	result       *recorder[any]
+	started      recorder[*runningHandler]
+	credit       uint32 // that the relay last heard
 }
 
-type handling struct {
+type runningHandler struct {
 	*Delivery
 	ctx    context.Context
 	result chan error
 }
 
-func (h *handling) finish(err error) {
+func (h *runningHandler) finish(err error) {
 	h.result <- err
 	synctest.Wait()
 }
 
-func (s *scripted) worker(opts ...WorkOption) *scriptedWorker {
+func (s *scriptedClient) worker(opts ...WorkOption) *scriptedWorker {
 	ctx, stop := context.WithCancel(s.t.Context())
 	w := &scriptedWorker{s: s, stop: stop}
 	w.result = background(func() []any {
 		return values(s.Work(ctx, "g", func(ctx context.Context, d *Delivery) error {
-			h := &handling{d, ctx, make(chan error, 1)}
+			h := &runningHandler{d, ctx, make(chan error, 1)}
 			w.started.add(h)
 			select {
 			case err := <-h.result:
@@ -52,7 +52,7 @@ func (s *scripted) worker(opts ...WorkOption) *scriptedWorker {
 			}
 		}, opts...))
 	})
-	w.rpc = s.next("a:1", 0)
+	w.scriptedRPC = s.next("a:1", 0)
 	elapse(time.Millisecond)
 	return w
 }
@@ -67,7 +67,7 @@ func (w *scriptedWorker) says(text ...string) {
 }
 
 // starts expects that exactly one handler has started.
-func (w *scriptedWorker) starts(repo string) *handling {
+func (w *scriptedWorker) starts(repo string) *runningHandler {
 	w.t.Helper()
 	h := w.started.one(w.t)
 	equal(w.t, "handler's repository", h.RepoID, repo)
@@ -79,7 +79,7 @@ func (w *scriptedWorker) reconnect() {
 	w.send(`ready:true`)
 	w.end(codes.Unavailable)
 	elapse(100 * time.Millisecond)
-	w.rpc = w.s.calls.one(w.t)
+	w.scriptedRPC = w.s.calls.one(w.t)
 }
 
 func grantOf(repo string, sequence int, more ...string) string {
@@ -98,8 +98,8 @@ func renewalOf(repo string) string { return fmt.Sprintf(`renewals{repo_id:%q lea
 func returnOf(repo string) string  { return fmt.Sprintf(`returns{repo_id:%q lease_token:7}`, repo) }
 
 func TestWorkMessagesKeepEveryField(t *testing.T) {
-	var told record[any]
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	var told recorder[any]
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		p := fullPacket()
 		metadata := WithWorkerMetadata(p.Metadata)
 		clear(p.Metadata)
@@ -130,7 +130,7 @@ func TestWorkMessagesKeepEveryField(t *testing.T) {
 }
 
 func TestWorkStreamBackOff(t *testing.T) {
-	withScript(t, "a:1,b:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1,b:1", func(t *testing.T, s *scriptedClient) {
 		w := s.worker()
 		w.end(codes.OK)
 		s.next("b:1", 100*time.Millisecond).end(codes.Unavailable)
@@ -143,7 +143,7 @@ func TestWorkStreamBackOff(t *testing.T) {
 		s.next("b:1", 100*time.Millisecond).end(codes.InvalidArgument)
 		equal(t, "code", ErrorCode(lastError(w.result)), CodeInvalidArgument)
 	})
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		w := s.worker()
 		w.send(`draining:true`)
 		equal(t, "left the only node", w.over(), false)
@@ -155,7 +155,7 @@ func TestWorkStreamBackOff(t *testing.T) {
 }
 
 func TestRefusedSettlementWaitsForItsDelay(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		w := s.worker()
 		w.send(grantOf("r", 1), grantOf("r", 2), grantOf("r", 3))
 		w.starts("r").finish(nil)
@@ -179,7 +179,7 @@ func TestRefusedSettlementWaitsForItsDelay(t *testing.T) {
 }
 
 func TestSettlementsAreGathered(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		w, sequence := s.worker(), 0
 		finish := func(n, sent int) {
 			t.Helper()
@@ -206,7 +206,7 @@ func TestSettlementsAreGathered(t *testing.T) {
 }
 
 func TestLargeResultsAreSplit(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		w := s.worker()
 		for i, repo := range []string{"x", "x", "y"} {
 			w.send(grantOf(repo, i+1))
@@ -225,7 +225,7 @@ func TestLargeResultsAreSplit(t *testing.T) {
 
 func TestDrainWaitsForAnswers(t *testing.T) {
 	for _, answered := range []bool{true, false} {
-		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 			w := s.worker()
 			w.send(grantOf("r", 1), grantOf("r", 2), `returnable:true`)
 			w.stop()
@@ -250,7 +250,7 @@ func TestDrainWaitsForAnswers(t *testing.T) {
 }
 
 func TestLeasesEndOnTimeWithoutAStream(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		w := s.worker()
 		w.send(grantOf("long", 1))
 		long := w.starts("long")
@@ -265,7 +265,7 @@ func TestLeasesEndOnTimeWithoutAStream(t *testing.T) {
 		w.send(`renewals{repo_id:"r" lease_token:6 error{code:"STALE_LEASE"}}`, renewalOf("r"))
 		w.says()
 		w.refuse(time.Hour)
-		for i, h := range []*handling{short, long} {
+		for i, h := range []*runningHandler{short, long} {
 			elapse(millis([]int64{1000, 58_200}[i]) - 1)
 			equal(t, "ended early", h.ctx.Err(), nil)
 			elapse(1)
@@ -275,7 +275,7 @@ func TestLeasesEndOnTimeWithoutAStream(t *testing.T) {
 }
 
 func TestRenewalCorrectsTheRelaysClock(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		w := s.worker()
 		behind := fmt.Sprintf(`lease_expires_at{seconds:%d}`, time.Now().Unix()-3600)
 		w.send(grantOf("x", 1, behind))
@@ -290,7 +290,7 @@ func TestRenewalCorrectsTheRelaysClock(t *testing.T) {
 
 func TestWaitingRepositoryGoesBack(t *testing.T) {
 	for _, returnable := range []bool{true, false} {
-		withScript(t, "a:1", func(t *testing.T, s *scripted) {
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 			w := s.worker(WithConcurrency(1), WithCredit(100))
 			w.send(grantOf("x", 1), grantOf("x", 2), grantOf("x", 3), `returnable:true`)
 			w.says()
@@ -322,7 +322,7 @@ func TestWaitingRepositoryGoesBack(t *testing.T) {
 }
 
 func TestSuspectPacketWaitsForTheRelay(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		w := s.worker(WithConcurrency(3))
 		w.send(grantOf("x", 1, `suspect:true`), grantOf("other", 1), `returnable:true`)
 		w.says(returnOf("other"))
@@ -350,7 +350,7 @@ func TestSuspectPacketWaitsForTheRelay(t *testing.T) {
 }
 
 func TestLongLaneYields(t *testing.T) {
-	withScript(t, "a:1", func(_ *testing.T, s *scripted) {
+	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
 		w := s.worker(WithConcurrency(1))
 		for i := range 33 {
 			w.send(grantOf("long", i+1), grantOf("short", 1))
@@ -364,7 +364,7 @@ func TestLongLaneYields(t *testing.T) {
 }
 
 func TestIdleTimeCountsFromTheLastWork(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scripted) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		w := s.worker(WithExitWhenEmpty(time.Second), WithMaxPackets(3))
 		elapse(5 * time.Second)
 		w.send(`ready:true`)

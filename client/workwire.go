@@ -13,7 +13,7 @@ import (
 // workResponse is a WorkResponse, read in place: what is in it aliases the
 // response. It may be used again; only the deliveries are new each time.
 type workResponse struct {
-	deliveries  []received
+	deliveries  []parsedDelivery
 	settlements []settlementResult
 	renewals    []renewResult
 	ready       bool
@@ -22,8 +22,8 @@ type workResponse struct {
 	returned    int // leases
 }
 
-// received is a delivery whose repository has no string yet.
-type received struct {
+// parsedDelivery is a delivery whose repository has no string yet.
+type parsedDelivery struct {
 	Delivery
 	repo []byte
 }
@@ -55,7 +55,7 @@ func (r *workResponse) parse(message []byte) error {
 	*r = workResponse{settlements: r.settlements[:0], renewals: r.renewals[:0]}
 	if deliveries > 0 {
 		// One array for all of them, new each time: handlers may keep theirs.
-		r.deliveries = make([]received, 0, deliveries)
+		r.deliveries = make([]parsedDelivery, 0, deliveries)
 	}
 	if err := fields(message, r.field); err != nil {
 		return fmt.Errorf("parse deliveries: %w", err)
@@ -66,7 +66,7 @@ func (r *workResponse) parse(message []byte) error {
 func (r *workResponse) field(n protowire.Number, v uint64, b []byte) error {
 	switch n {
 	case 1:
-		r.deliveries = append(r.deliveries, received{})
+		r.deliveries = append(r.deliveries, parsedDelivery{})
 		return r.deliveries[len(r.deliveries)-1].parse(b)
 	case 2:
 		r.settlements = append(r.settlements, settlementResult{})
@@ -118,7 +118,7 @@ func (r *renewResult) parse(message []byte) error {
 	})
 }
 
-func (d *received) parse(message []byte) error {
+func (d *parsedDelivery) parse(message []byte) error {
 	var packet []byte
 	err := fields(message, func(n protowire.Number, v uint64, b []byte) (err error) {
 		switch n {
@@ -154,7 +154,7 @@ func (d *received) parse(message []byte) error {
 	return d.parsePacket(packet)
 }
 
-func (d *received) parsePacket(raw []byte) error {
+func (d *parsedDelivery) parsePacket(raw []byte) error {
 	var p wire.Packet
 	if err := p.Parse(raw); err != nil {
 		return err
@@ -210,7 +210,7 @@ func appendSettlement(b []byte, repo string, s *settlement) []byte {
 	if len(s.result) > 0 {
 		size += sizeText(len(s.result))
 	}
-	after := uint64(s.after.Milliseconds())
+	after := uint64(s.retryAfter.Milliseconds())
 	if after > 0 {
 		size += 1 + protowire.SizeVarint(after)
 	}

@@ -33,12 +33,12 @@ type Cluster struct {
 
 	mu      sync.Mutex
 	id      string
-	leaders []lead        // what is so
+	leaders []leadership  // what is so
 	changed chan struct{} // closed when somebody knows something else
 }
 
-// lead is who leads a partition, -1 for nobody, and since when.
-type lead struct {
+// leadership is who leads a partition, -1 for nobody, and since when.
+type leadership struct {
 	node int
 	term uint64
 }
@@ -54,7 +54,7 @@ type Node struct {
 	// OnFrame is called before a frame is taken, with the repositories in it.
 	OnFrame func(repos []string)
 
-	at       int
+	index    int
 	cluster  *Cluster
 	listener *bufconn.Listener
 	server   *grpc.Server
@@ -62,8 +62,8 @@ type Node struct {
 
 	// Guarded by the cluster's mutex.
 	gone              bool
-	view              []lead        // what it believes
-	still             chan struct{} // closed when it goes on; nil while it does
+	view              []leadership  // what it believes
+	frozen            chan struct{} // closed when it goes on; nil while it does
 	direct, forwarded int
 }
 
@@ -72,10 +72,10 @@ type Node struct {
 func StartCluster(id string, n int) *Cluster {
 	c := &Cluster{Relay: Start(), id: id, changed: make(chan struct{})}
 	for i := range Partitions {
-		c.leaders = append(c.leaders, lead{i % n, 1})
+		c.leaders = append(c.leaders, leadership{i % n, 1})
 	}
 	for i := range n {
-		d := &Node{Addr: string(rune('a'+i)) + ":1", at: i, cluster: c, listener: bufconn.Listen(1 << 20), view: slices.Clone(c.leaders)}
+		d := &Node{Addr: string(rune('a'+i)) + ":1", index: i, cluster: c, listener: bufconn.Listen(1 << 20), view: slices.Clone(c.leaders)}
 		d.server = grpc.NewServer(
 			grpc.ForceServerCodecV2(codec.NewServer(c.pool, wire.DefaultLimits())),
 			grpc.MaxRecvMsgSize(64<<20), grpc.WaitForHandlers(true),
@@ -104,11 +104,11 @@ func PartitionOf(repo string) int { return partition.At(partition.HashString(See
 func (c *Cluster) Lead(p, node int, tell ...int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.leaders[p] = lead{node, c.leaders[p].term + 1}
+	c.leaders[p] = leadership{node, c.leaders[p].term + 1}
 	for _, i := range tell {
 		c.Nodes[i].view[p] = c.leaders[p]
 	}
-	c.told()
+	c.notifyChange()
 }
 
 // TellAll has every node know who leads.
@@ -118,11 +118,11 @@ func (c *Cluster) TellAll() {
 	for _, d := range c.Nodes {
 		copy(d.view, c.leaders)
 	}
-	c.told()
+	c.notifyChange()
 }
 
-// told wakes all streams; under mu.
-func (c *Cluster) told() {
+// notifyChange wakes all streams; under mu.
+func (c *Cluster) notifyChange() {
 	close(c.changed)
 	c.changed = make(chan struct{})
 }
@@ -158,8 +158,8 @@ func (d *Node) Kill() {
 func (d *Node) Freeze() {
 	d.cluster.mu.Lock()
 	defer d.cluster.mu.Unlock()
-	if d.still == nil {
-		d.still = make(chan struct{})
+	if d.frozen == nil {
+		d.frozen = make(chan struct{})
 	}
 }
 
@@ -167,17 +167,17 @@ func (d *Node) Freeze() {
 func (d *Node) Thaw() {
 	d.cluster.mu.Lock()
 	defer d.cluster.mu.Unlock()
-	if d.still != nil {
-		close(d.still)
-		d.still = nil
+	if d.frozen != nil {
+		close(d.frozen)
+		d.frozen = nil
 	}
 }
 
-// thawed blocks while the node is frozen.
-func (d *Node) thawed(ctx context.Context) error {
+// waitUntilThawed blocks while the node is frozen.
+func (d *Node) waitUntilThawed(ctx context.Context) error {
 	for {
 		d.cluster.mu.Lock()
-		still := d.still
+		still := d.frozen
 		d.cluster.mu.Unlock()
 		if still == nil {
 			return nil
@@ -195,9 +195,9 @@ func (d *Node) routes() (*codec.Raw, <-chan struct{}) {
 	c := d.cluster
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r := &waystationv1.Routes{ClusterId: c.id, NodeId: fmt.Sprint("node-", d.at), HashSeed: Seed}
+	r := &waystationv1.Routes{ClusterId: c.id, NodeId: fmt.Sprint("node-", d.index), HashSeed: Seed}
 	for _, n := range c.Nodes {
-		r.Nodes = append(r.Nodes, &waystationv1.RouteNode{Id: fmt.Sprint("node-", n.at), Grpc: n.Addr})
+		r.Nodes = append(r.Nodes, &waystationv1.RouteNode{Id: fmt.Sprint("node-", n.index), Grpc: n.Addr})
 	}
 	for _, l := range d.view {
 		r.Partitions = append(r.Partitions, &waystationv1.RoutePartition{Leader: uint32(l.node + 1), Term: l.term})
@@ -211,7 +211,7 @@ func (d *Node) routes() (*codec.Raw, <-chan struct{}) {
 
 // PublishStream takes frames, answers each, and says who leads.
 func (d *Node) PublishStream(s grpc.BidiStreamingServer[waystationv1.PublishStreamRequest, waystationv1.PublishStreamResponse]) error {
-	frames, failed := received(s.Context(), func() (*codec.PublishFrame, error) {
+	frames, failed := receiveAsync(s.Context(), func() (*codec.PublishFrame, error) {
 		f := new(codec.PublishFrame)
 		return f, s.RecvMsg(f)
 	})
@@ -219,7 +219,7 @@ func (d *Node) PublishStream(s grpc.BidiStreamingServer[waystationv1.PublishStre
 	var changed <-chan struct{}
 	tell := !d.Old
 	for {
-		if err := d.thawed(s.Context()); err != nil {
+		if err := d.waitUntilThawed(s.Context()); err != nil {
 			return err
 		}
 		if tell {
@@ -234,7 +234,7 @@ func (d *Node) PublishStream(s grpc.BidiStreamingServer[waystationv1.PublishStre
 		case <-changed:
 			tell = true
 		case f := <-frames:
-			if err := d.frame(s, f, &index); err != nil {
+			if err := d.handleFrame(s, f, &index); err != nil {
 				return err
 			}
 		case err := <-failed:
@@ -246,7 +246,7 @@ func (d *Node) PublishStream(s grpc.BidiStreamingServer[waystationv1.PublishStre
 	}
 }
 
-func (d *Node) frame(s grpc.ServerStream, f *codec.PublishFrame, index *uint64) error {
+func (d *Node) handleFrame(s grpc.ServerStream, f *codec.PublishFrame, index *uint64) error {
 	defer f.Free()
 	if d.OnFrame != nil {
 		var repos []string
@@ -255,38 +255,38 @@ func (d *Node) frame(s grpc.ServerStream, f *codec.PublishFrame, index *uint64) 
 		}
 		d.OnFrame(repos)
 	}
-	if err := d.thawed(s.Context()); err != nil {
+	if err := d.waitUntilThawed(s.Context()); err != nil {
 		return err
 	}
 	var answer []byte
 	for i := range f.Packets {
-		result, err := d.take(&f.Packets[i])
+		result, err := d.acceptOrForward(&f.Packets[i])
 		if err != nil {
 			return err
 		}
 		answer = wire.AppendResult(answer, *index, &result)
 		*index++
 	}
-	if err := d.thawed(s.Context()); err != nil {
+	if err := d.waitUntilThawed(s.Context()); err != nil {
 		return err
 	}
 	return s.SendMsg(&codec.Raw{Bytes: answer})
 }
 
-// take accepts a packet if the node leads its partition, or passes it on, one hop,
+// acceptOrForward accepts a packet if the node leads its partition, or passes it on, one hop,
 // to the one that it believes to.
-func (d *Node) take(p *wire.Packet) (wire.ResultView, error) {
+func (d *Node) acceptOrForward(p *wire.Packet) (wire.ResultView, error) {
 	c := d.cluster
 	c.mu.Lock()
 	at := PartitionOf(string(p.Repo))
 	leads, believes := c.leaders[at].node, d.view[at].node
 	switch {
-	case leads < 0 || leads != believes || leads != d.at && c.Nodes[leads].gone:
+	case leads < 0 || leads != believes || leads != d.index && c.Nodes[leads].gone:
 		c.mu.Unlock()
 		v := refusal("UNAVAILABLE", "", "not the leader")
 		v.RetryAfterMs = 5
 		return v, nil
-	case leads == d.at:
+	case leads == d.index:
 		d.direct++
 	default:
 		d.forwarded++

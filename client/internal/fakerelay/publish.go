@@ -15,8 +15,8 @@ import (
 
 type recordKey struct{ producer, repo string }
 
-// record is what the relay knows of a producer in a repository.
-type record struct {
+// producerRecord is what the relay knows of a producer in a repository.
+type producerRecord struct {
 	epoch, last uint64
 	sequences   map[uint64]uint64 // the producer's numbers to the repository's
 }
@@ -28,16 +28,16 @@ func (r *Relay) PublishStream(s grpc.BidiStreamingServer[waystationv1.PublishStr
 			return err
 		}
 	}
-	frames, failed := received(s.Context(), func() (*codec.PublishFrame, error) {
+	frames, failed := receiveAsync(s.Context(), func() (*codec.PublishFrame, error) {
 		f := new(codec.PublishFrame)
 		return f, s.RecvMsg(f)
 	})
-	cut := r.cutting()
+	cut := r.cutSignal()
 	var index uint64
 	for {
 		select {
 		case f := <-frames:
-			if err := r.frame(s, f, &index); err != nil {
+			if err := r.handleFrame(s, f, &index); err != nil {
 				return err
 			}
 		case err := <-failed:
@@ -51,7 +51,7 @@ func (r *Relay) PublishStream(s grpc.BidiStreamingServer[waystationv1.PublishStr
 	}
 }
 
-func (r *Relay) frame(s grpc.ServerStream, f *codec.PublishFrame, index *uint64) error {
+func (r *Relay) handleFrame(s grpc.ServerStream, f *codec.PublishFrame, index *uint64) error {
 	defer f.Free()
 	r.mu.Lock()
 	r.frames++
@@ -90,7 +90,7 @@ func (r *Relay) accept(p *wire.Packet) (wire.ResultView, error) {
 	unknown := false
 	if r.OnPacket != nil {
 		v := r.OnPacket(p)
-		if err := r.failed(); err != nil {
+		if err := r.takeFailure(); err != nil {
 			return wire.ResultView{}, err
 		}
 		if v != nil && v.Code != "ACCEPT_UNKNOWN" {
@@ -110,7 +110,7 @@ func (r *Relay) accept(p *wire.Packet) (wire.ResultView, error) {
 // decide is PROTOCOL 2.3 in a page.
 func (r *Relay) decide(p *wire.Packet) wire.ResultView {
 	if !p.HasPosition {
-		return r.byID(p)
+		return r.storeOrDeduplicate(p)
 	}
 	key := recordKey{string(p.Producer), string(p.Repo)}
 	rec := r.records[key]
@@ -123,7 +123,7 @@ func (r *Relay) decide(p *wire.Packet) wire.ResultView {
 			v.Expected = 1
 			return v
 		}
-		rec = &record{epoch: p.Epoch, sequences: make(map[uint64]uint64)}
+		rec = &producerRecord{epoch: p.Epoch, sequences: make(map[uint64]uint64)}
 		r.records[key] = rec
 	case p.Epoch < rec.epoch:
 		return refusal("FENCED", "position.epoch", "an older epoch")
@@ -136,13 +136,13 @@ func (r *Relay) decide(p *wire.Packet) wire.ResultView {
 	if p.Sequence <= rec.last {
 		return wire.ResultView{Repo: p.Repo, ID: p.ID, Sequence: rec.sequences[p.Sequence], Duplicate: true}
 	}
-	v := r.byID(p)
+	v := r.storeOrDeduplicate(p)
 	rec.last = p.Sequence
 	rec.sequences[p.Sequence] = v.Sequence
 	return v
 }
 
-func (r *Relay) byID(p *wire.Packet) wire.ResultView {
+func (r *Relay) storeOrDeduplicate(p *wire.Packet) wire.ResultView {
 	v := wire.ResultView{Repo: p.Repo, ID: p.ID}
 	if rp := r.repos[string(p.Repo)]; rp != nil && len(p.ID) > 0 {
 		if first := rp.ids[string(p.ID)]; first != nil {

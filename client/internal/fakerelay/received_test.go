@@ -11,7 +11,7 @@ import (
 func TestReceivedEndsWithAFrameInHand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		_, failed := received(ctx, func() (int, error) { return 1, nil })
+		_, failed := receiveAsync(ctx, func() (int, error) { return 1, nil })
 		synctest.Wait()
 		cancel()
 		if err := <-failed; !errors.Is(err, context.Canceled) {

@@ -72,7 +72,7 @@ type Relay struct {
 	mu       sync.Mutex
 	repos    map[string]*repo
 	epochs   map[string]uint64
-	records  map[recordKey]*record
+	records  map[recordKey]*producerRecord
 	sessions map[string]*session // by group/worker
 	lanes    map[string]*lane    // by group/repo
 	token    uint64
@@ -98,7 +98,7 @@ type repo struct {
 func Start() *Relay {
 	r := &Relay{
 		Lease: 30 * time.Second, MaxBatch: 32,
-		repos: make(map[string]*repo), epochs: make(map[string]uint64), records: make(map[recordKey]*record),
+		repos: make(map[string]*repo), epochs: make(map[string]uint64), records: make(map[recordKey]*producerRecord),
 		sessions: make(map[string]*session), lanes: make(map[string]*lane),
 		cut: make(chan struct{}), changed: make(chan struct{}), token: 100,
 		listener: bufconn.Listen(1 << 20), pool: codec.NewPoisonedPool(),
@@ -147,7 +147,7 @@ func (r *Relay) Fail(err error) {
 	r.fail = err
 }
 
-func (r *Relay) failed() error {
+func (r *Relay) takeFailure() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	err := r.fail
@@ -155,7 +155,7 @@ func (r *Relay) failed() error {
 	return err
 }
 
-func (r *Relay) cutting() <-chan struct{} {
+func (r *Relay) cutSignal() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.cut
@@ -246,12 +246,12 @@ func (r *Relay) store(name, id, producer string, raw []byte) *Stored {
 	if id != "" {
 		rp.ids[id] = s
 	}
-	r.signal()
+	r.notifyChange()
 	return s
 }
 
-// signal wakes all sessions; under mu.
-func (r *Relay) signal() {
+// notifyChange wakes all sessions; under mu.
+func (r *Relay) notifyChange() {
 	close(r.changed)
 	r.changed = make(chan struct{})
 }

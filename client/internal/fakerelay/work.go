@@ -22,10 +22,10 @@ type lane struct {
 	charged  uint64 // the packet of the grant that was charged an attempt
 	holder   *session
 	until    time.Time
-	last     settled
+	last     settlementKey
 }
 
-type settled struct {
+type settlementKey struct {
 	sequence, token uint64
 	outcome         waystationv1.Outcome
 }
@@ -48,19 +48,19 @@ func (r *Relay) Work(s grpc.BidiStreamingServer[waystationv1.WorkRequest, waysta
 			return err
 		}
 	}
-	cut := r.cutting()
+	cut := r.cutSignal()
 	first, err := s.Recv()
 	if err != nil {
 		return err
 	}
-	se, again := r.open(first.GetOpen())
+	se, again := r.openSession(first.GetOpen())
 	if err := s.Send(&waystationv1.WorkResponse{Ready: true, Deliveries: again}); err != nil {
 		return err
 	}
-	requests, failed := received(s.Context(), s.Recv)
+	requests, failed := receiveAsync(s.Context(), s.Recv)
 	requested := first
 	for {
-		resp, next, changed := r.turn(se, requested)
+		resp, next, changed := r.handleRequest(se, requested)
 		if resp != nil {
 			if err := s.Send(resp); err != nil {
 				return err
@@ -87,8 +87,8 @@ func (r *Relay) Work(s grpc.BidiStreamingServer[waystationv1.WorkRequest, waysta
 	}
 }
 
-// open finds the session of a name, and what it held.
-func (r *Relay) open(o *waystationv1.WorkOpen) (*session, []*waystationv1.Delivery) {
+// openSession finds the session of a name, and what it held.
+func (r *Relay) openSession(o *waystationv1.WorkOpen) (*session, []*waystationv1.Delivery) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.opened = o
@@ -132,14 +132,14 @@ func (r *Relay) release(se *session) {
 			if len(l.grant) > 0 && l.grant[0] == l.charged {
 				l.attempts[l.charged]--
 			}
-			r.end(l)
+			r.endLease(l)
 		}
 	}
-	r.signal()
+	r.notifyChange()
 }
 
-// turn takes a request and grants what can be granted.
-func (r *Relay) turn(se *session, req *waystationv1.WorkRequest) (*waystationv1.WorkResponse, time.Duration, <-chan struct{}) {
+// handleRequest takes a request and grants what can be granted.
+func (r *Relay) handleRequest(se *session, req *waystationv1.WorkRequest) (*waystationv1.WorkResponse, time.Duration, <-chan struct{}) {
 	resp := &waystationv1.WorkResponse{}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -161,7 +161,7 @@ func (r *Relay) turn(se *session, req *waystationv1.WorkRequest) (*waystationv1.
 		resp.Returned++
 		if l := r.lanes[laneKey(se.group, ref.GetRepoId())]; l != nil && l.token == ref.GetLeaseToken() {
 			l.attempts[l.charged]--
-			r.end(l)
+			r.endLease(l)
 		}
 	}
 	next := r.expire()
@@ -186,12 +186,12 @@ func (r *Relay) expire() time.Duration {
 			next = min(next, left)
 			continue
 		}
-		r.end(l)
+		r.endLease(l)
 	}
 	return next
 }
 
-func (r *Relay) end(l *lane) {
+func (r *Relay) endLease(l *lane) {
 	if l.holder != nil {
 		l.holder.held -= len(l.grant)
 	}
@@ -256,7 +256,7 @@ func (r *Relay) settle(se *session, st *waystationv1.Settlement) *waystationv1.E
 	if l == nil {
 		return &waystationv1.Error{Code: "STALE_LEASE", Message: "no such lane"}
 	}
-	if st.GetOutcome() == waystationv1.Outcome_DONE && l.settled[st.GetSequence()] || l.last == (settled{st.GetSequence(), st.GetLeaseToken(), st.GetOutcome()}) {
+	if st.GetOutcome() == waystationv1.Outcome_DONE && l.settled[st.GetSequence()] || l.last == (settlementKey{st.GetSequence(), st.GetLeaseToken(), st.GetOutcome()}) {
 		return nil // the same settlement twice is fine
 	}
 	if l.token != st.GetLeaseToken() || time.Now().After(l.until) {
@@ -266,7 +266,7 @@ func (r *Relay) settle(se *session, st *waystationv1.Settlement) *waystationv1.E
 		return &waystationv1.Error{Code: "INVALID_ARGUMENT", Field: "sequence", Message: "out of order"}
 	}
 	r.settled = append(r.settled, st)
-	l.last = settled{st.GetSequence(), st.GetLeaseToken(), st.GetOutcome()}
+	l.last = settlementKey{st.GetSequence(), st.GetLeaseToken(), st.GetOutcome()}
 	if st.GetOutcome() == waystationv1.Outcome_RETRY {
 		if st.GetSequence() != l.charged {
 			l.attempts[st.GetSequence()]++ // it was not the head when it was granted
@@ -274,14 +274,14 @@ func (r *Relay) settle(se *session, st *waystationv1.Settlement) *waystationv1.E
 		if st.GetUncharged() {
 			l.attempts[st.GetSequence()]--
 		}
-		r.end(l) // the rest goes back uncharged
+		r.endLease(l) // the rest goes back uncharged
 		return nil
 	}
 	l.settled[st.GetSequence()] = true
 	l.grant = l.grant[1:]
 	se.held--
 	if len(l.grant) == 0 || st.GetOutcome() == waystationv1.Outcome_DEAD {
-		r.end(l)
+		r.endLease(l)
 	}
 	return nil
 }

@@ -11,8 +11,8 @@ const (
 	Refused
 	// Busy: this try was refused for load; a later one may be accepted.
 	Busy
-	// Away: nobody was there to take this try; a later one may be accepted.
-	Away
+	// Unavailable: nobody was there to take this try; a later one may be accepted.
+	Unavailable
 	// Unknown: this try may have been accepted.
 	Unknown
 	// Gap: a number before this one was not accepted, so this one was not.
@@ -36,11 +36,11 @@ type Answer struct {
 // ended with it. Otherwise it will be sent again, unless it was withdrawn: then
 // Ended has it once it was not accepted.
 func (l *Lane[T]) Answer(key uint64, a Answer) (payload T, ended bool) {
-	e := l.q.find(key)
-	if e == nil || e.state != open {
+	e := l.packets.find(key)
+	if e == nil || e.state != inFlight {
 		return payload, false
 	}
-	l.open--
+	l.inFlight--
 	e.state = queued
 	l.delayMs = max(l.delayMs, a.DelayMs)
 	payload = e.payload
@@ -49,105 +49,105 @@ func (l *Lane[T]) Answer(key uint64, a Answer) (payload T, ended bool) {
 		l.accept(e)
 		return payload, true
 	case Refused:
-		l.end(e)
-		l.pop()
+		l.reject(e)
+		l.dropEnded()
 		return payload, true
 	case Unknown:
-		e.maybe = true
+		e.maybeAccepted = true
 		l.refused = true
 		if !e.resendable {
-			l.end(e)
-			l.pop()
+			l.reject(e)
+			l.dropEnded()
 			return payload, true
 		}
 	case Busy:
-		l.slow()
+		l.halveLimit()
 		l.refused = true
-	case Away:
+	case Unavailable:
 		l.refused = true
 	case Gap:
-		l.gap(e, a.Expected)
+		l.handleGap(e, a.Expected)
 	case UnknownProducer:
-		e.maybe = false
+		e.maybeAccepted = false
 		// While the first number has no receipt, there is no record because it was
 		// refused: it is sent again. Later the record is lost, and only another
 		// epoch can go on.
-		if l.q.at(l.q.head).seq <= 1 {
+		if l.packets.at(l.packets.head).seq <= 1 {
 			l.refused = true
 		} else {
-			l.hole = true
+			l.needsEpoch = true
 		}
 	case Fenced:
-		l.fenced, l.hole = true, true
+		l.fenced, l.needsEpoch = true, true
 	}
-	l.resolve()
-	if e.unwanted && !e.maybe {
-		l.done = append(l.done, Ended[T]{Payload: payload})
-		l.end(e)
-		l.pop()
+	l.startResolving()
+	if e.withdrawn && !e.maybeAccepted {
+		l.endedPackets = append(l.endedPackets, Ended[T]{Payload: payload})
+		l.reject(e)
+		l.dropEnded()
 	}
 	return payload, false
 }
 
-func (l *Lane[T]) accept(e *entry[T]) {
+func (l *Lane[T]) accept(e *queuedPacket[T]) {
 	l.accepted = true
-	if l.credit++; l.credit >= l.limit && l.limit < MaxOpen {
+	if l.receipts++; l.receipts >= l.limit && l.limit < MaxInFlight {
 		// Half of it in each round trip: a lane that was cut to the least is back
 		// within a dozen.
-		l.limit = min(MaxOpen, l.limit+l.limit/2)
-		l.credit = 0
+		l.limit = min(MaxInFlight, l.limit+l.limit/2)
+		l.receipts = 0
 	}
-	l.finish(e)
-	l.pop()
+	l.markEnded(e)
+	l.dropEnded()
 }
 
-// slow halves the limit, once a round: the refusals of one round have one cause.
-func (l *Lane[T]) slow() {
-	if !l.cut {
-		l.cut = true
-		l.limit = max(minLimit, min(l.limit, l.peak)/2)
-		l.credit = 0
+// halveLimit halves the limit, once a round: the refusals of one round have one cause.
+func (l *Lane[T]) halveLimit() {
+	if !l.limitHalved {
+		l.limitHalved = true
+		l.limit = max(minInFlightLimit, min(l.limit, l.peak)/2)
+		l.receipts = 0
 	}
 }
 
-// gap: what the server expects lies before this number, so it was not accepted.
+// handleGap: what the server expects lies before this number, so it was not accepted.
 // If it expects one that we have the receipt of, it lost what it knew (a restore),
 // and the numbers must begin anew.
-func (l *Lane[T]) gap(e *entry[T], expected uint64) {
+func (l *Lane[T]) handleGap(e *queuedPacket[T], expected uint64) {
 	if expected <= e.seq {
-		e.maybe = false
+		e.maybeAccepted = false
 	}
-	if oldest := l.q.at(l.q.head).seq; oldest != 0 && expected < oldest {
-		l.hole = true
+	if oldest := l.packets.at(l.packets.head).seq; oldest != 0 && expected < oldest {
+		l.needsEpoch = true
 	}
 }
 
 // Lost ends all open tries: their outcome is unknown.
 func (l *Lane[T]) Lost() {
-	if l.open == 0 {
+	if l.inFlight == 0 {
 		return
 	}
-	for key := l.q.head; key < l.q.tail; key++ {
-		e := l.q.at(key)
-		if e.state != open {
+	for key := l.packets.head; key < l.packets.tail; key++ {
+		e := l.packets.at(key)
+		if e.state != inFlight {
 			continue
 		}
-		e.state, e.maybe = queued, true
+		e.state, e.maybeAccepted = queued, true
 		if !e.resendable {
-			l.done = append(l.done, Ended[T]{Payload: e.payload, Maybe: true})
-			l.end(e)
+			l.endedPackets = append(l.endedPackets, Ended[T]{Payload: e.payload, MaybeAccepted: true})
+			l.reject(e)
 		}
 	}
-	l.open, l.lost = 0, true
-	l.pop()
-	l.resolve()
+	l.inFlight, l.lost = 0, true
+	l.dropEnded()
+	l.startResolving()
 }
 
 // GiveUp ends the queued packets for which old says so. It looks at them in
 // order, up to the first that is not old.
 func (l *Lane[T]) GiveUp(old func(T) bool) {
-	for key := l.q.head; key < l.q.tail; key++ {
-		e := l.q.at(key)
+	for key := l.packets.head; key < l.packets.tail; key++ {
+		e := l.packets.at(key)
 		if e.state == ended {
 			continue
 		}
@@ -155,29 +155,29 @@ func (l *Lane[T]) GiveUp(old func(T) bool) {
 			break
 		}
 		if e.state == queued {
-			l.done = append(l.done, Ended[T]{Payload: e.payload, Maybe: e.maybe})
-			l.end(e)
+			l.endedPackets = append(l.endedPackets, Ended[T]{Payload: e.payload, MaybeAccepted: e.maybeAccepted})
+			l.reject(e)
 		}
 	}
-	l.pop()
+	l.dropEnded()
 }
 
 // Stop ends everything, for good: open and queued packets are handed out by
 // Ended, and nothing is sent any more.
 func (l *Lane[T]) Stop() {
-	for key := l.q.head; key < l.q.tail; key++ {
-		if e := l.q.at(key); e.state != ended {
-			l.done = append(l.done, Ended[T]{Payload: e.payload, Maybe: e.maybe || e.state == open})
-			l.finish(e)
+	for key := l.packets.head; key < l.packets.tail; key++ {
+		if e := l.packets.at(key); e.state != ended {
+			l.endedPackets = append(l.endedPackets, Ended[T]{Payload: e.payload, MaybeAccepted: e.maybeAccepted || e.state == inFlight})
+			l.markEnded(e)
 		}
 	}
-	l.open, l.mode = 0, stopped
-	l.pop()
+	l.inFlight, l.mode = 0, stopped
+	l.dropEnded()
 }
 
 // Ended hands the packets out that ended without an answer of their own, once.
 func (l *Lane[T]) Ended() []Ended[T] {
-	d := l.done
-	l.done = nil
+	d := l.endedPackets
+	l.endedPackets = nil
 	return d
 }

@@ -2,46 +2,46 @@ package order
 
 import "github.com/waystation/waystation/internal/prefetch"
 
-// MaxOpen is how many numbers of one producer and repository may be open at
+// MaxInFlight is how many numbers of one producer and repository may be open at
 // once: the server remembers as many, so that every resend finds its receipt.
-const MaxOpen = 1024
+const MaxInFlight = 1024
 
-// minLimit keeps a lane that was refused for load from creeping.
-const minLimit = 16
+// minInFlightLimit keeps a lane that was refused for load from creeping.
+const minInFlightLimit = 16
 
-type mode uint8
+type laneMode uint8
 
 const (
-	flowing mode = iota
+	flowing laneMode = iota
 	resolving
 	waiting
 	probing
 	stopped
 )
 
-type state uint8
+type packetState uint8
 
 const (
-	queued state = iota // to be sent, or to be sent again
-	open                // sent, not answered
-	ended               // accepted, refused or withdrawn: only its place is left
+	queued   packetState = iota // to be sent, or to be sent again
+	inFlight                    // sent, not answered
+	ended                       // accepted, refused or withdrawn: only its place is left
 )
 
-type entry[T any] struct {
-	payload    T
-	seq        uint64 // 0: never sent in this epoch
-	state      state
-	maybe      bool // an earlier try may have been accepted
-	resendable bool
-	unwanted   bool // nobody waits for it: it ends as soon as it is known not to be accepted
+type queuedPacket[T any] struct {
+	payload       T
+	seq           uint64 // 0: never sent in this epoch
+	state         packetState
+	maybeAccepted bool // an earlier try may have been accepted
+	resendable    bool
+	withdrawn     bool // nobody waits for it: it ends as soon as it is known not to be accepted
 }
 
 // Lane is what one producer has to send to one repository, in order. The zero
 // value is not ready: see NewLane. It is not safe for concurrent use.
 type Lane[T any] struct {
 	positioned bool
-	mode       mode
-	hole       bool // a number will never be accepted: the next epoch is needed
+	mode       laneMode
+	needsEpoch bool // a number will never be accepted: the next epoch is needed
 	fenced     bool
 	refused    bool // something in this round was refused for load, or is unknown
 	lost       bool // this round ended with the connection
@@ -49,57 +49,57 @@ type Lane[T any] struct {
 	epoch uint64
 	next  uint64 // the next number to give
 
-	q      queue[entry[T]]
-	cursor uint64 // key of the next entry to look at for sending
-	open   int
+	packets  ring[queuedPacket[T]]
+	cursor   uint64 // key of the next entry to look at for sending
+	inFlight int
 
-	limit    int // of open tries: halved by a refusal for load, grown by receipts
-	peak     int // the most that were open in this round
-	credit   int // receipts since limit last grew
-	cut      bool
-	failures int // rounds in a row without a receipt
-	accepted bool
-	delayMs  int64 // the longest that the server asked for in this round
-	done     []Ended[T]
+	limit        int // of open tries: halved by a refusal for load, grown by receipts
+	peak         int // the most that were open in this round
+	receipts     int // receipts since limit last grew
+	limitHalved  bool
+	failures     int // rounds in a row without a receipt
+	accepted     bool
+	delayMs      int64 // the longest that the server asked for in this round
+	endedPackets []Ended[T]
 }
 
 // Ended is a packet that ended without an answer of its own.
 type Ended[T any] struct {
 	Payload T
-	// Maybe: it may have been accepted.
-	Maybe bool
+	// MaybeAccepted: it may have been accepted.
+	MaybeAccepted bool
 }
 
 // NewLane returns an empty lane that numbers from 1 under epoch. Without
 // positions it numbers nothing, and order is best effort.
 func NewLane[T any](positioned bool, epoch uint64) *Lane[T] {
-	return &Lane[T]{positioned: positioned, epoch: epoch, next: 1, limit: MaxOpen}
+	return &Lane[T]{positioned: positioned, epoch: epoch, next: 1, limit: MaxInFlight}
 }
 
 // Epoch returns the epoch that numbers are given under.
 func (l *Lane[T]) Epoch() uint64 { return l.epoch }
 
-// Open returns the number of tries without an answer.
-func (l *Lane[T]) Open() int { return l.open }
+// InFlight returns the number of tries without an answer.
+func (l *Lane[T]) InFlight() int { return l.inFlight }
 
 // Stopped says that Stop was called.
 func (l *Lane[T]) Stopped() bool { return l.mode == stopped }
 
 // Idle says that nothing is queued or open, and that the lane may be forgotten
 // if its epoch is never used again.
-func (l *Lane[T]) Idle() bool { return l.q.len() == 0 && l.mode == flowing }
+func (l *Lane[T]) Idle() bool { return l.packets.len() == 0 && l.mode == flowing }
 
 // Push adds a packet behind the others and returns its key, which is its name
 // until it ended. resendable says whether it may be sent again after a try whose
 // outcome is unknown; with positions it always may.
 func (l *Lane[T]) Push(payload T, resendable bool) (key uint64) {
-	return l.q.push(entry[T]{payload: payload, resendable: resendable || l.positioned})
+	return l.packets.push(queuedPacket[T]{payload: payload, resendable: resendable || l.positioned})
 }
 
-// Expect has the place of a packet that will soon be answered fetched from memory.
-func (l *Lane[T]) Expect(key uint64) {
-	if len(l.q.buf) > 0 {
-		prefetch.Object(l.q.at(key))
+// Prefetch has the place of a packet that will soon be answered fetched from memory.
+func (l *Lane[T]) Prefetch(key uint64) {
+	if len(l.packets.buf) > 0 {
+		prefetch.Object(l.packets.at(key))
 	}
 }
 
@@ -112,17 +112,17 @@ func (l *Lane[T]) Peek() (payload T, ok bool) {
 	return e.payload, true
 }
 
-func (l *Lane[T]) peek() *entry[T] {
-	if l.mode != flowing && l.mode != probing || l.open >= l.limit {
+func (l *Lane[T]) peek() *queuedPacket[T] {
+	if l.mode != flowing && l.mode != probing || l.inFlight >= l.limit {
 		return nil
 	}
-	l.cursor = max(l.cursor, l.q.head)
-	for ; l.cursor < l.q.tail; l.cursor++ {
-		e := l.q.at(l.cursor)
-		if e.state != queued || l.mode == probing && !e.maybe {
+	l.cursor = max(l.cursor, l.packets.head)
+	for ; l.cursor < l.packets.tail; l.cursor++ {
+		e := l.packets.at(l.cursor)
+		if e.state != queued || l.mode == probing && !e.maybeAccepted {
 			continue
 		}
-		if e.seq == 0 && l.span() >= MaxOpen {
+		if e.seq == 0 && l.numberSpan() >= MaxInFlight {
 			return nil
 		}
 		return e
@@ -130,12 +130,12 @@ func (l *Lane[T]) peek() *entry[T] {
 	return nil
 }
 
-// span is how many numbers there are from the oldest that is not accepted.
-func (l *Lane[T]) span() uint64 {
-	if l.q.len() == 0 {
+// numberSpan is how many numbers there are from the oldest that is not accepted.
+func (l *Lane[T]) numberSpan() uint64 {
+	if l.packets.len() == 0 {
 		return 0
 	}
-	if seq := l.q.at(l.q.head).seq; seq != 0 {
+	if seq := l.packets.at(l.packets.head).seq; seq != 0 {
 		return l.next - seq
 	}
 	return 0
@@ -155,9 +155,9 @@ func (l *Lane[T]) Take() Try[T] {
 		e.seq = l.next
 		l.next++
 	}
-	e.state = open
-	l.open++
-	l.peak = max(l.peak, l.open)
+	e.state = inFlight
+	l.inFlight++
+	l.peak = max(l.peak, l.inFlight)
 	t := Try[T]{Payload: e.payload, Key: l.cursor}
 	if l.positioned {
 		t.Epoch, t.Sequence = l.epoch, e.seq
@@ -172,42 +172,42 @@ func (l *Lane[T]) Take() Try[T] {
 // through Ended. To send it again would be for nobody, and with a server that
 // refuses it each time it would never end.
 func (l *Lane[T]) Withdraw(key uint64) bool {
-	e := l.q.find(key)
+	e := l.packets.find(key)
 	if e == nil || e.state == ended {
 		return false
 	}
-	if e.state == open || e.maybe {
-		e.unwanted = true
+	if e.state == inFlight || e.maybeAccepted {
+		e.withdrawn = true
 		return false
 	}
-	l.end(e)
-	l.pop()
+	l.reject(e)
+	l.dropEnded()
 	return true
 }
 
-// end ends an entry that was not accepted.
-func (l *Lane[T]) end(e *entry[T]) {
+// reject ends an entry that was not accepted.
+func (l *Lane[T]) reject(e *queuedPacket[T]) {
 	if e.seq != 0 {
-		l.hole = true
-		l.resolve()
+		l.needsEpoch = true
+		l.startResolving()
 	}
-	l.finish(e)
+	l.markEnded(e)
 }
 
-func (l *Lane[T]) finish(e *entry[T]) {
+func (l *Lane[T]) markEnded(e *queuedPacket[T]) {
 	var none T
 	e.state, e.payload = ended, none
 }
 
-func (l *Lane[T]) resolve() {
+func (l *Lane[T]) startResolving() {
 	if l.mode == flowing || l.mode == probing {
 		l.mode = resolving
 	}
 }
 
-// pop gives the places of ended entries at the head back.
-func (l *Lane[T]) pop() {
-	for l.q.len() > 0 && l.q.at(l.q.head).state == ended {
-		l.q.pop()
+// dropEnded gives the places of ended entries at the head back.
+func (l *Lane[T]) dropEnded() {
+	for l.packets.len() > 0 && l.packets.at(l.packets.head).state == ended {
+		l.packets.pop()
 	}
 }

@@ -28,7 +28,7 @@ func TestScripts(t *testing.T) {
 			continue // what rapid keeps
 		}
 		t.Run(f.Name(), func(t *testing.T) {
-			s := &script{lane: NewLane[int](true, 1)}
+			s := &laneScript{lane: NewLane[int](true, 1)}
 			datadriven.RunTest(t, "testdata/"+f.Name(), func(t *testing.T, d *datadriven.TestData) string {
 				return s.run(t, d)
 			})
@@ -36,14 +36,14 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-type script struct {
+type laneScript struct {
 	lane   *Lane[int]
 	pushed int
 	keys   []uint64
 	out    strings.Builder
 }
 
-func (s *script) run(t *testing.T, d *datadriven.TestData) string {
+func (s *laneScript) run(t *testing.T, d *datadriven.TestData) string {
 	s.out.Reset()
 	switch d.Cmd {
 	case "push":
@@ -80,7 +80,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	return s.out.String()
 }
 
-func (s *script) send() {
+func (s *laneScript) send() {
 	var tries []string
 	for {
 		if _, ok := s.lane.Peek(); !ok {
@@ -98,10 +98,10 @@ func (s *script) send() {
 	fmt.Fprintf(&s.out, "%s\n", strings.Join(tries, " "))
 }
 
-func (s *script) answer(t *testing.T, packet int, text string) {
+func (s *laneScript) answer(t *testing.T, packet int, text string) {
 	name, arg, _ := strings.Cut(text, ":")
 	verdicts := map[string]Verdict{
-		"accepted": Accepted, "refused": Refused, "busy": Busy, "away": Away, "unknown": Unknown, "gap": Gap,
+		"accepted": Accepted, "refused": Refused, "busy": Busy, "away": Unavailable, "unknown": Unknown, "gap": Gap,
 		"unknown-producer": UnknownProducer, "fenced": Fenced,
 	}
 	v, ok := verdicts[name]
@@ -120,10 +120,10 @@ func (s *script) answer(t *testing.T, packet int, text string) {
 	}
 }
 
-func (s *script) step() {
+func (s *laneScript) step() {
 	st := s.lane.Step()
 	for _, e := range s.lane.Ended() {
-		fmt.Fprintf(&s.out, "%d ended unanswered, maybe accepted: %v\n", e.Payload, e.Maybe)
+		fmt.Fprintf(&s.out, "%d ended unanswered, maybe accepted: %v\n", e.Payload, e.MaybeAccepted)
 	}
 	switch st.Kind {
 	case StepNone:
@@ -157,8 +157,8 @@ func TestLimitFollowsRefusals(t *testing.T) {
 		l.Push(i, true)
 	}
 	open := sendAll()
-	if len(open) != MaxOpen {
-		t.Fatalf("%d open, want %d", len(open), MaxOpen)
+	if len(open) != MaxInFlight {
+		t.Fatalf("%d open, want %d", len(open), MaxInFlight)
 	}
 	for _, k := range open { // all of one round: one cause, one cut
 		l.Answer(k, Answer{Verdict: Busy})
@@ -167,8 +167,8 @@ func TestLimitFollowsRefusals(t *testing.T) {
 		t.Fatalf("step %+v, want a wait", st)
 	}
 	l.Resume()
-	if open = sendAll(); len(open) != MaxOpen/2 {
-		t.Fatalf("%d open after a refusal, want %d", len(open), MaxOpen/2)
+	if open = sendAll(); len(open) != MaxInFlight/2 {
+		t.Fatalf("%d open after a refusal, want %d", len(open), MaxInFlight/2)
 	}
 	for range 10 {
 		for _, k := range open {
@@ -177,11 +177,11 @@ func TestLimitFollowsRefusals(t *testing.T) {
 		l.Push(0, true)
 		open = sendAll()
 	}
-	for range MaxOpen {
+	for range MaxInFlight {
 		l.Push(0, true)
 	}
-	if sendAll(); l.Open() <= MaxOpen/2 {
-		t.Errorf("the limit did not grow back: %d open", l.Open())
+	if sendAll(); l.InFlight() <= MaxInFlight/2 {
+		t.Errorf("the limit did not grow back: %d open", l.InFlight())
 	}
 }
 

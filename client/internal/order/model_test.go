@@ -7,15 +7,15 @@ import (
 	"pgregory.net/rapid"
 )
 
-// server is PROTOCOL 2.3 for one producer and repository.
-type server struct {
+// modelServer is PROTOCOL 2.3 for one producer and repository.
+type modelServer struct {
 	known       bool
 	epoch, last uint64
 	byNumber    map[[2]uint64]int // what each position was accepted for
 	accepted    []int             // payloads in the order of their numbers
 }
 
-func (s *server) accept(t Try[int]) Answer {
+func (s *modelServer) accept(t Try[int]) Answer {
 	switch {
 	case !s.known && t.Sequence > 1:
 		return Answer{Verdict: UnknownProducer}
@@ -38,14 +38,14 @@ func (s *server) accept(t Try[int]) Answer {
 	return Answer{Verdict: Accepted}
 }
 
-// world is a lane, a server, and a connection between them that keeps its order.
-type world struct {
+// laneModel is a lane, a server, and a connection between them that keeps its order.
+type laneModel struct {
 	t       *rapid.T
 	lane    *Lane[int]
-	server  *server
+	server  *modelServer
 	wire    []Try[int] // sent, not yet at the server
 	ghosts  []Try[int] // of connections before: they may still arrive
-	answers []answered
+	answers []answeredTry
 	pushed  int
 	keys    map[int]uint64
 	bad     map[int]bool // payloads that are refused for good
@@ -54,52 +54,52 @@ type world struct {
 	faults  bool
 }
 
-type answered struct {
+type answeredTry struct {
 	try Try[int]
 	Answer
 }
 
-func newWorld(t *rapid.T) *world {
-	return &world{
-		t: t, lane: NewLane[int](true, 1), server: &server{byNumber: make(map[[2]uint64]int)},
+func newWorld(t *rapid.T) *laneModel {
+	return &laneModel{
+		t: t, lane: NewLane[int](true, 1), server: &modelServer{byNumber: make(map[[2]uint64]int)},
 		keys: make(map[int]uint64), bad: make(map[int]bool), ended: make(map[int]string), faults: true,
 	}
 }
 
-func (w *world) push(bad bool) {
+func (w *laneModel) push(bad bool) {
 	w.pushed++
 	w.bad[w.pushed] = bad
 	w.keys[w.pushed] = w.lane.Push(w.pushed, true)
 }
 
-func (w *world) send() bool {
+func (w *laneModel) send() bool {
 	if _, ok := w.lane.Peek(); !ok {
 		return false
 	}
 	try := w.lane.Take()
-	if w.lane.Open() > MaxOpen {
-		w.t.Fatalf("%d tries are open", w.lane.Open())
+	if w.lane.InFlight() > MaxInFlight {
+		w.t.Fatalf("%d tries are open", w.lane.InFlight())
 	}
 	w.wire = append(w.wire, try)
 	return true
 }
 
 // arrive has the server take the oldest try, with a fault if fault says so.
-func (w *world) arrive(fault Verdict) bool {
+func (w *laneModel) arrive(fault Verdict) bool {
 	if len(w.wire) == 0 {
 		return false
 	}
 	try := w.wire[0]
 	w.wire = w.wire[1:]
-	w.answers = append(w.answers, answered{try, w.serve(try, fault)})
+	w.answers = append(w.answers, answeredTry{try, w.serve(try, fault)})
 	return true
 }
 
-func (w *world) serve(try Try[int], fault Verdict) Answer {
+func (w *laneModel) serve(try Try[int], fault Verdict) Answer {
 	switch {
 	case w.bad[try.Payload]:
 		return Answer{Verdict: Refused}
-	case fault == Busy, fault == Away:
+	case fault == Busy, fault == Unavailable:
 		return Answer{Verdict: fault, DelayMs: 1}
 	case fault == Unknown:
 		w.server.accept(try)
@@ -108,7 +108,7 @@ func (w *world) serve(try Try[int], fault Verdict) Answer {
 	return w.server.accept(try)
 }
 
-func (w *world) answer() bool {
+func (w *laneModel) answer() bool {
 	if len(w.answers) == 0 {
 		return false
 	}
@@ -128,7 +128,7 @@ func (w *world) answer() bool {
 	return true
 }
 
-func (w *world) end(payload int, how string) {
+func (w *laneModel) end(payload int, how string) {
 	if before, ok := w.ended[payload]; ok {
 		w.t.Fatalf("packet %d ended twice: %s and %s", payload, before, how)
 	}
@@ -136,7 +136,7 @@ func (w *world) end(payload int, how string) {
 }
 
 // step asks the lane what to do; waits are ended by another action.
-func (w *world) step() {
+func (w *laneModel) step() {
 	if st := w.lane.Step(); st.Kind != StepNone {
 		if w.wait.Kind != StepNone {
 			w.t.Fatalf("a second wait %+v during %+v", st, w.wait)
@@ -145,14 +145,14 @@ func (w *world) step() {
 	}
 	for _, e := range w.lane.Ended() {
 		how := "dropped"
-		if e.Maybe {
+		if e.MaybeAccepted {
 			how = "unknown"
 		}
 		w.end(e.Payload, how)
 	}
 }
 
-func (w *world) resume() bool {
+func (w *laneModel) resume() bool {
 	switch w.wait.Kind {
 	case StepWait:
 		w.wait = Step{}
@@ -171,7 +171,7 @@ func (w *world) resume() bool {
 }
 
 // lose breaks the connection: of what is on the wire, some arrives all the same.
-func (w *world) lose(arriving int, ghosts bool) {
+func (w *laneModel) lose(arriving int, ghosts bool) {
 	for _, try := range w.wire[:min(arriving, len(w.wire))] {
 		w.serve(try, Accepted)
 	}
@@ -185,7 +185,7 @@ func (w *world) lose(arriving int, ghosts bool) {
 }
 
 // haunt has a try of a connection before arrive late.
-func (w *world) haunt() {
+func (w *laneModel) haunt() {
 	if len(w.ghosts) > 0 {
 		w.serve(w.ghosts[0], Accepted)
 		w.ghosts = w.ghosts[1:]
@@ -193,18 +193,18 @@ func (w *world) haunt() {
 }
 
 // settle lets everything go well until nothing is left to do.
-func (w *world) settle() {
+func (w *laneModel) settle() {
 	for n := 0; w.send() || w.arrive(Accepted) || w.answer() || w.resume(); n++ {
 		if n > 100_000 {
 			w.t.Fatal("it does not come to an end")
 		}
 	}
-	if !w.lane.Idle() || w.lane.Open() != 0 {
-		w.t.Fatalf("the lane is not idle: open %d, mode %d, %d queued", w.lane.Open(), w.lane.mode, w.lane.q.len())
+	if !w.lane.Idle() || w.lane.InFlight() != 0 {
+		w.t.Fatalf("the lane is not idle: open %d, mode %d, %d queued", w.lane.InFlight(), w.lane.mode, w.lane.packets.len())
 	}
 }
 
-func (w *world) check() {
+func (w *laneModel) check() {
 	if !slices.IsSorted(w.server.accepted) {
 		w.t.Fatalf("accepted out of the order sent: %v", w.server.accepted)
 	}
@@ -241,7 +241,7 @@ func TestOrderAndOnceUnderLossAndRefusal(t *testing.T) {
 			case 3, 4, 5:
 				w.send()
 			case 6, 7:
-				w.arrive(rapid.SampledFrom([]Verdict{Accepted, Accepted, Accepted, Busy, Away, Unknown}).Draw(t, "fault"))
+				w.arrive(rapid.SampledFrom([]Verdict{Accepted, Accepted, Accepted, Busy, Unavailable, Unknown}).Draw(t, "fault"))
 			case 8, 9:
 				w.answer()
 			case 10:
@@ -267,7 +267,7 @@ func TestOrderAndOnceUnderLateDuplicates(t *testing.T) {
 			case 3, 4, 5:
 				w.send()
 			case 6, 7:
-				w.arrive(rapid.SampledFrom([]Verdict{Accepted, Accepted, Busy, Away, Unknown}).Draw(t, "fault"))
+				w.arrive(rapid.SampledFrom([]Verdict{Accepted, Accepted, Busy, Unavailable, Unknown}).Draw(t, "fault"))
 			case 8, 9:
 				w.answer()
 			case 10:
@@ -296,7 +296,7 @@ func TestOrderAndOnceWhenCallersGiveUp(t *testing.T) {
 			case 3, 4, 5:
 				w.send()
 			case 6, 7:
-				w.arrive(rapid.SampledFrom([]Verdict{Accepted, Accepted, Busy, Away, Unknown}).Draw(t, "fault"))
+				w.arrive(rapid.SampledFrom([]Verdict{Accepted, Accepted, Busy, Unavailable, Unknown}).Draw(t, "fault"))
 			case 8, 9:
 				w.answer()
 			case 10:

@@ -10,7 +10,7 @@ const maxRing = 1 << 16
 type Slots[T any] struct {
 	ring       []slot[T]
 	head, tail uint64
-	late       map[uint64]T
+	overflow   map[uint64]T
 	n          int
 }
 
@@ -25,7 +25,7 @@ func (s *Slots[T]) Len() int { return s.n }
 // Put remembers v under the next ordinal.
 func (s *Slots[T]) Put(v T) (ordinal uint64) {
 	if int(s.tail-s.head) == len(s.ring) {
-		s.room()
+		s.makeRoom()
 	}
 	ordinal = s.tail
 	s.tail++
@@ -46,8 +46,8 @@ func (s *Slots[T]) Peek(ordinal uint64) *T {
 // Take returns what was sent under ordinal, once.
 func (s *Slots[T]) Take(ordinal uint64) (v T, ok bool) {
 	if ordinal < s.head {
-		if v, ok = s.late[ordinal]; ok {
-			delete(s.late, ordinal)
+		if v, ok = s.overflow[ordinal]; ok {
+			delete(s.overflow, ordinal)
 			s.n--
 		}
 		return v, ok
@@ -69,7 +69,7 @@ func (s *Slots[T]) Take(ordinal uint64) (v T, ok bool) {
 
 // Each visits what has no answer, in no order.
 func (s *Slots[T]) Each(visit func(T)) {
-	for _, v := range s.late {
+	for _, v := range s.overflow {
 		visit(v)
 	}
 	for o := s.head; o < s.tail; o++ {
@@ -82,7 +82,7 @@ func (s *Slots[T]) Each(visit func(T)) {
 // Reset begins a new stream.
 func (s *Slots[T]) Reset() { *s = Slots[T]{} }
 
-func (s *Slots[T]) room() {
+func (s *Slots[T]) makeRoom() {
 	if len(s.ring) < maxRing {
 		ring := make([]slot[T], max(256, 2*len(s.ring)))
 		for o := s.head; o < s.tail; o++ {
@@ -91,12 +91,12 @@ func (s *Slots[T]) room() {
 		s.ring = ring
 		return
 	}
-	if s.late == nil {
-		s.late = make(map[uint64]T)
+	if s.overflow == nil {
+		s.overflow = make(map[uint64]T)
 	}
 	p := &s.ring[s.head&uint64(len(s.ring)-1)]
 	if p.set {
-		s.late[s.head] = p.v
+		s.overflow[s.head] = p.v
 	}
 	*p = slot[T]{}
 	s.head++

@@ -27,10 +27,10 @@ type Step struct {
 
 // Step ends a round once all its tries are answered, and says what comes next.
 func (l *Lane[T]) Step() Step {
-	if l.mode == probing && l.open == 0 && l.peek() == nil {
+	if l.mode == probing && l.inFlight == 0 && l.peek() == nil {
 		l.mode = resolving // every probe was accepted
 	}
-	if l.mode != resolving || l.open > 0 {
+	if l.mode != resolving || l.inFlight > 0 {
 		return Step{}
 	}
 	if l.accepted {
@@ -43,22 +43,22 @@ func (l *Lane[T]) Step() Step {
 	// Whoever reconnects waits by itself; and a gap alone, the first time, has
 	// nothing to wait for.
 	atOnce := !l.refused && (l.accepted || l.lost || l.failures == 1)
-	l.accepted, l.refused, l.lost, l.cut, l.delayMs, l.peak = false, false, false, false, 0, 0
+	l.accepted, l.refused, l.lost, l.limitHalved, l.delayMs, l.peak = false, false, false, false, 0, 0
 	if l.fenced {
-		l.endMaybe()
+		l.endMaybeAccepted()
 	}
-	if l.q.len() == 0 && !l.hole {
+	if l.packets.len() == 0 && !l.needsEpoch {
 		l.failures = 0
-		l.goBack()
+		l.rewind()
 		return Step{}
 	}
-	if l.hole && l.positioned && !l.anyMaybe() {
+	if l.needsEpoch && l.positioned && !l.anyMaybeAccepted() {
 		l.mode = waiting
 		s.Kind = StepEpoch
 		return s
 	}
 	if atOnce && s.DelayMs == 0 {
-		l.goBack()
+		l.rewind()
 		return Step{}
 	}
 	l.mode = waiting
@@ -71,24 +71,24 @@ func (l *Lane[T]) Resume() {
 	if l.mode != waiting {
 		return
 	}
-	if l.hole && l.positioned && !l.anyMaybe() {
+	if l.needsEpoch && l.positioned && !l.anyMaybeAccepted() {
 		// A packet that was withdrawn or given up meanwhile left a hole.
 		l.mode = resolving
 		return
 	}
-	l.goBack()
+	l.rewind()
 }
 
-// goBack sends again from the oldest packet that is not accepted; with a hole
+// rewind sends again from the oldest packet that is not accepted; with a hole
 // only what may have been accepted.
-func (l *Lane[T]) goBack() {
-	l.cursor = l.q.head
+func (l *Lane[T]) rewind() {
+	l.cursor = l.packets.head
 	l.mode = flowing
-	if l.hole && l.positioned {
+	if l.needsEpoch && l.positioned {
 		l.mode = probing
 		return
 	}
-	l.hole = false
+	l.needsEpoch = false
 }
 
 // SetEpoch ends the wait of a StepEpoch: what is left is numbered from 1. An
@@ -98,30 +98,30 @@ func (l *Lane[T]) SetEpoch(epoch uint64) {
 		return
 	}
 	l.epoch, l.next = epoch, 1
-	l.hole, l.fenced = false, false
-	for key := l.q.head; key < l.q.tail; key++ {
-		l.q.at(key).seq = 0
+	l.needsEpoch, l.fenced = false, false
+	for key := l.packets.head; key < l.packets.tail; key++ {
+		l.packets.at(key).seq = 0
 	}
-	l.goBack()
+	l.rewind()
 }
 
-func (l *Lane[T]) anyMaybe() bool {
-	for key := l.q.head; key < l.q.tail; key++ {
-		if e := l.q.at(key); e.state == queued && e.maybe {
+func (l *Lane[T]) anyMaybeAccepted() bool {
+	for key := l.packets.head; key < l.packets.tail; key++ {
+		if e := l.packets.at(key); e.state == queued && e.maybeAccepted {
 			return true
 		}
 	}
 	return false
 }
 
-// endMaybe: under a higher epoch nobody can say any more whether a packet was
+// endMaybeAccepted: under a higher epoch nobody can say any more whether a packet was
 // accepted under the old one. To send it again could make it two.
-func (l *Lane[T]) endMaybe() {
-	for key := l.q.head; key < l.q.tail; key++ {
-		if e := l.q.at(key); e.state == queued && e.maybe {
-			l.done = append(l.done, Ended[T]{Payload: e.payload, Maybe: true})
-			l.finish(e)
+func (l *Lane[T]) endMaybeAccepted() {
+	for key := l.packets.head; key < l.packets.tail; key++ {
+		if e := l.packets.at(key); e.state == queued && e.maybeAccepted {
+			l.endedPackets = append(l.endedPackets, Ended[T]{Payload: e.payload, MaybeAccepted: true})
+			l.markEnded(e)
 		}
 	}
-	l.pop()
+	l.dropEnded()
 }

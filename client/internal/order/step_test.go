@@ -17,12 +17,12 @@ func TestEachRoundStartsAfresh(t *testing.T) {
 	for i := range 3 {
 		l.Push(i, true)
 	}
-	away, gap := Answer{Verdict: Away}, Answer{Verdict: Gap, Expected: 2}
+	away, gap := Answer{Verdict: Unavailable}, Answer{Verdict: Gap, Expected: 2}
 	for i, x := range []struct {
 		answers []Answer // the other tries are lost
 		want    Step
 	}{
-		{[]Answer{{Verdict: Busy, DelayMs: 9}, {Verdict: Away, DelayMs: 5}, away}, Step{StepWait, 1, 9, false}},
+		{[]Answer{{Verdict: Busy, DelayMs: 9}, {Verdict: Unavailable, DelayMs: 5}, away}, Step{StepWait, 1, 9, false}},
 		{nil, Step{}},
 		{[]Answer{away, away, away}, Step{StepWait, 2, 0, false}},
 		{[]Answer{{Verdict: Accepted}, gap, gap}, Step{}},
@@ -57,7 +57,7 @@ func TestLimitHalvesAndGrowsByRounds(t *testing.T) {
 	for i, x := range []struct {
 		push, open int
 		verdict    Verdict
-	}{{200, 200, Away}, {0, 200, Accepted}, {1, 1, Away}, {99, 100, Busy}, {0, 50, Busy}, {0, 25, Busy}, {0, 16, Accepted}, {0, 24, Accepted}, {0, 36, Busy}, {0, 18, Busy}} {
+	}{{200, 200, Unavailable}, {0, 200, Accepted}, {1, 1, Unavailable}, {99, 100, Busy}, {0, 50, Busy}, {0, 25, Busy}, {0, 16, Accepted}, {0, 24, Accepted}, {0, 36, Busy}, {0, 18, Busy}} {
 		for range x.push {
 			l.Push(0, true)
 		}
