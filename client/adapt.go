@@ -5,41 +5,42 @@ import (
 	"time"
 )
 
-// WithAdaptiveConcurrency has between least and most handlers run at the same time, as
-// many as the system behind them bears: one more and then more as long as they are all
-// in use, fewer once handlers take more than twice as long as when few of them run, or
-// fail. It takes the place of WithConcurrency, and begins with least. Every five minutes
-// it measures anew how long handlers take, with least of them.
+// WithAdaptiveConcurrency varies the number of concurrent handlers between minHandlers and
+// maxHandlers, to match the capacity of the service that they call. It replaces [WithConcurrency].
 //
-// It counts the time of a call: where packets differ much in size, or in the size of
-// their batches, it follows slowly.
+// The limit starts at minHandlers and grows while all handlers are busy. It shrinks when handlers
+// fail, or take more than twice their baseline time. Every five minutes the worker briefly returns
+// to minHandlers to measure the baseline again.
+//
+// Time is measured per handler call, so the limit adapts slowly if packets or batches vary much in
+// size.
 func WithAdaptiveConcurrency(minHandlers, maxHandlers int) WorkOption {
 	return func(c *workConfig) { c.adaptive, c.minConcurrency, c.concurrency = true, minHandlers, maxHandlers }
 }
 
 const (
-	// maxSlowdown is how much longer handlers may take than when few of them run.
+	// maxSlowdown is the factor by which calls may exceed the baseline before the limit shrinks.
 	maxSlowdown = 2
-	// baselineInterval is how long a measurement of that time holds. Without new ones a
-	// system that became slower by itself would be starved; taken under load they would
-	// drift upwards, and the limit with them.
+	// baselineInterval is how long a baseline is valid. Without new measurements, a service that
+	// became slower for other reasons would be starved. The baseline is measured at minLimit,
+	// because under load it would drift upwards and take the limit with it.
 	baselineInterval = 5 * time.Minute
-	// minSamples and maxSamples bound the calls that a decision is made of.
+	// minSamples and maxSamples bound the number of calls behind one adjustment.
 	minSamples, maxSamples = 5, 100
 )
 
-// adaptiveLimiter decides how many handlers may run. It has no clock: times are those of the
-// worker's. It is under the worker's mu.
+// adaptiveLimiter decides how many handlers may run. It has no clock: times come from worker.now.
+// It is guarded by worker.mu.
 type adaptiveLimiter struct {
 	minLimit, maxLimit int
 	limit              int
 
-	baseline           time.Duration // a call's when least handlers run
-	baselineAt         time.Duration // when
+	baseline           time.Duration // mean duration of a call at minLimit
+	baselineAt         time.Duration // when baseline was measured
 	measuring          bool
-	limitAfterBaseline int // the limit after that
+	limitAfterBaseline int // the limit to restore when measuring ends
 
-	sampleStart     time.Duration // calls that began before do not count
+	sampleStart     time.Duration // calls that started earlier are ignored
 	calls, failures int
 	totalTime       time.Duration
 	saturated       bool
@@ -49,10 +50,10 @@ func newAdaptiveLimiter(least, most int) *adaptiveLimiter {
 	return &adaptiveLimiter{minLimit: least, maxLimit: most, limit: least, limitAfterBaseline: least, measuring: true}
 }
 
-// record takes note of a call, and says whether the limit changed.
+// record adds a finished call to the sample, and reports whether the limit changed.
 func (a *adaptiveLimiter) record(begin, now time.Duration, failed bool) bool {
 	if begin < a.sampleStart {
-		return false // it ran beside more of them, or fewer
+		return false // it ran under another limit
 	}
 	a.calls++
 	a.totalTime += now - begin
@@ -95,5 +96,5 @@ func (a *adaptiveLimiter) grow() {
 	a.limit = min(a.limit+max(1, int(math.Sqrt(float64(a.limit)))), a.maxLimit)
 }
 
-// scaleCredit is the part of a credit that is for as many handlers as may run.
+// scaleCredit reduces the full credit in proportion to the current limit.
 func (a *adaptiveLimiter) scaleCredit(credit int) int { return max(1, credit*a.limit/a.maxLimit) }

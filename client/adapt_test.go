@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// saturatingService is a system that does width things at a time, and lets others wait.
+// saturatingService handles width requests at a time and queues the others.
 type saturatingService struct {
 	now, took time.Duration
 	width     int
 }
 
-// load runs an adaptive limit against a server for a while, all places in use.
+// load drives an adaptive limiter against the service for d, with all handlers busy.
 func (s *saturatingService) load(a *adaptiveLimiter, d time.Duration) {
 	for end := s.now + d; s.now < end; {
 		n := a.limit
@@ -36,7 +36,7 @@ func TestAdaptiveFindsTheWidth(t *testing.T) {
 	if a.limit < 16 || a.limit > 48 {
 		t.Errorf("%d at a time for a server that bears 16", a.limit)
 	}
-	s.width = 4 // half of it is gone
+	s.width = 4 // the service loses half its capacity
 	s.load(a, time.Minute)
 	if a.limit < 4 || a.limit > 12 {
 		t.Errorf("%d at a time when it bears 4", a.limit)
@@ -46,7 +46,7 @@ func TestAdaptiveFindsTheWidth(t *testing.T) {
 	if a.limit != 100 {
 		t.Errorf("%d at a time when it bears any number", a.limit)
 	}
-	// It does not drift: hours later it is where it was.
+	// The limit does not drift: hours later it is unchanged.
 	s.width, s.took = 16, 50*time.Millisecond
 	s.load(a, 5*time.Hour+time.Minute)
 	if a.limit < 16 || a.limit > 48 {
@@ -64,7 +64,7 @@ func TestAdaptiveGoesByFailures(t *testing.T) {
 	if a.limit > 30 {
 		t.Errorf("%d at a time while a third fails", a.limit)
 	}
-	// What is not used does not grow.
+	// An unused limit does not grow.
 	a = newAdaptiveLimiter(1, 64)
 	for i := range 200 {
 		at := time.Duration(i) * time.Second
@@ -75,7 +75,7 @@ func TestAdaptiveGoesByFailures(t *testing.T) {
 	}
 }
 
-// The worker keeps to the limit and its bounds, and to the order.
+// The worker respects the limit and its bounds, and keeps the order.
 func TestWorkAdaptiveConcurrency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx := bubble(t)

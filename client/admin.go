@@ -10,19 +10,19 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// StoredPacket is a packet as the relay keeps it.
+// StoredPacket is a packet as the relay stores it.
 type StoredPacket struct {
 	Packet
-	// Sequence is the packet's number in its repository.
+	// Sequence is the packet's number within its repository, from 1.
 	Sequence uint64
-	// AcceptedAt is the relay's log time.
+	// AcceptedAt is when the relay accepted the packet, by the cluster's clock.
 	AcceptedAt time.Time
 }
 
-// PacketState is a packet's state in one group.
+// PacketState is a packet's state in one consumer group.
 type PacketState struct {
 	Group string
-	// State is one of waiting, leased, done, dead.
+	// State is "waiting", "leased", "done" or "dead".
 	State     string
 	Attempts  uint32
 	Reason    string
@@ -30,21 +30,21 @@ type PacketState struct {
 	Result    []byte
 }
 
-// PacketInfo is the answer of Lookup.
+// PacketInfo is the result of [Client.Lookup].
 type PacketInfo struct {
-	// Packet is nil when the number is known and the content no longer kept.
+	// Packet is nil if the sequence is known but the packet is no longer stored.
 	Packet   *StoredPacket
 	Sequence uint64
 	Groups   []PacketState
 }
 
-// Lookup returns one packet of repo and its state in each group, by its number.
-// Without such a packet the error has the code NOT_FOUND.
+// Lookup returns the packet of repo with the given sequence, and its state in each group. If there
+// is no such packet, the error has the code [CodeNotFound].
 func (c *Client) Lookup(ctx context.Context, repo string, sequence uint64) (*PacketInfo, error) {
 	return c.lookup(ctx, &waystationv1.LookupPacketRequest{RepoId: repo, Sequence: sequence})
 }
 
-// LookupID is Lookup by packet id.
+// LookupID is like [Client.Lookup], but finds the packet by its id.
 func (c *Client) LookupID(ctx context.Context, repo, packetID string) (*PacketInfo, error) {
 	return c.lookup(ctx, &waystationv1.LookupPacketRequest{RepoId: repo, PacketId: packetID})
 }
@@ -72,9 +72,10 @@ func (c *Client) lookup(ctx context.Context, req *waystationv1.LookupPacketReque
 	return info, nil
 }
 
-// ReadPackets returns up to limit retained packets of repo in order, without a
-// lease, from a sequence number on (0: the earliest retained), and the number of
-// the newest packet. limit is at most 1,000; 0: 100.
+// ReadPackets returns up to limit stored packets of repo in order, and the sequence of the newest
+// packet. It starts at the sequence from; 0 means the earliest stored packet. limit is at most
+// 1,000; 0 means 100. Reading takes no lease and settles nothing. [Client.AllPackets] iterates over
+// all pages.
 func (c *Client) ReadPackets(ctx context.Context, repo string, from uint64, limit int) ([]StoredPacket, uint64, error) {
 	req := &waystationv1.ReadPacketsRequest{RepoId: repo, From: from, Limit: clampU32(limit)}
 	var resp *waystationv1.ReadPacketsResponse
@@ -92,41 +93,46 @@ func (c *Client) ReadPackets(ctx context.Context, repo string, from uint64, limi
 	return packets, resp.GetHead(), nil
 }
 
-// GroupCursor is where a group stands in a repository.
+// GroupCursor is a consumer group's progress in one repository.
 type GroupCursor struct {
 	Group string
-	// High, Normal and Low are the last settled sequence numbers by priority.
+	// High, Normal and Low are the last settled sequence of each priority.
 	High, Normal, Low uint64
-	// LeasedUntil is zero when nobody holds the lease.
+	// LeasedUntil is when the current lease expires; zero if there is none.
 	LeasedUntil time.Time
-	// Attempts of the head packet.
+	// Attempts counts the attempts at the next packet.
 	Attempts   uint32
 	LeaseToken uint64
-	// ReadyAt is when the lane may run next, when it is backing off or delayed.
+	// ReadyAt is when the next packet can be delivered, if it is backing off or delayed.
 	ReadyAt time.Time
 	Waiting uint64
-	// BlockedBy is the number of the dead letter that holds the repository, where the group's order policy is block; 0: none.
+	// BlockedBy is the sequence of the dead letter that blocks the repository under the order
+	// policy "block"; 0 if there is none.
 	BlockedBy uint64
-	// Worker has the lease, and gets at most Rate packets a second (0: no limit).
+	// Worker holds the lease. It gets at most Rate packets per second; 0 means no limit.
 	Worker string
 	Rate   float64
-	// Status says why the packets move or wait. Older nodes leave it and the fields below empty.
+	// Status explains why the packets are moving or waiting. Older nodes leave it and the fields
+	// below empty.
 	Status LaneStatus
 	// DeadLetters counts the group's dead letters of this repository.
 	DeadLetters uint64
-	// WaitingCapped and DeadLettersCapped: counting stopped at a limit, and there are more.
+	// WaitingCapped and DeadLettersCapped report that counting stopped at a limit, so the true
+	// number is higher.
 	WaitingCapped, DeadLettersCapped bool
-	// LastError is the last failure of the packet that is next, or that holds the repository.
+	// LastError is the latest failure of the next packet, or of the packet that blocks the
+	// repository.
 	LastError string
 }
 
-// LaneStatus says why a group's packets of a repository move or wait.
+// LaneStatus explains why one group's packets of a repository are moving or waiting.
 type LaneStatus struct {
-	// Reason is a stable word for programs; docs/troubleshooting.md lists them. Text is for people.
+	// Reason is a stable identifier for programs; docs/troubleshooting.md lists the values. Text is
+	// the explanation for people.
 	Reason, Text string
-	// Since and Until are zero where they are not known.
+	// Since and Until bound the time for which the status holds. They are zero if unknown.
 	Since, Until time.Time
-	// Remedy is the command that helps; empty if none is needed.
+	// Remedy is a command that resolves the problem; empty if none is needed.
 	Remedy string
 }
 
@@ -134,22 +140,23 @@ func laneStatusFrom(s *waystationv1.LaneStatus) LaneStatus {
 	return LaneStatus{Reason: s.GetReason(), Text: s.GetText(), Since: timeFrom(s.GetSince()), Until: timeFrom(s.GetUntil()), Remedy: s.GetRemedy()}
 }
 
-// RepositoryInfo is the answer of Repository.
+// RepositoryInfo is the result of [Client.Repository].
 type RepositoryInfo struct {
 	RepoID string
-	// Head is the newest sequence number.
+	// Head is the sequence of the newest packet.
 	Head uint64
-	// Backlog counts retained packets, BacklogBytes their content.
+	// Backlog is the number of stored packets, and BacklogBytes the size of their content.
 	Backlog, BacklogBytes uint64
 	Groups                []GroupCursor
 	Partition             uint32
-	// Parked: the repository's actor kept failing and is stopped for now. Dead letters with the reason parked are something else.
+	// Parked reports that the repository's actor kept failing and is stopped; see [Client.Unpark].
+	// It is unrelated to the dead-letter reason "parked".
 	Parked bool
-	// Full: packets are refused until workers have caught up.
+	// Full reports that new packets are refused until workers have caught up.
 	Full bool
 }
 
-// Repository returns a repository's head, backlog and cursors.
+// Repository returns a repository's newest sequence, its backlog and each group's progress.
 func (c *Client) Repository(ctx context.Context, repo string) (*RepositoryInfo, error) {
 	var resp *waystationv1.GetRepositoryResponse
 	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
@@ -176,8 +183,8 @@ func (c *Client) Repository(ctx context.Context, repo string) (*RepositoryInfo, 
 	return info, nil
 }
 
-// Unpark gives a repository another chance that is parked, as its actor kept failing.
-// It answers whether it was.
+// Unpark restarts a repository that was parked because its actor kept failing. It reports whether
+// the repository was parked.
 func (c *Client) Unpark(ctx context.Context, repo string) (wasParked bool, err error) {
 	err = c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
 		resp, err := s.UnparkRepository(ctx, &waystationv1.UnparkRepositoryRequest{RepoId: repo})

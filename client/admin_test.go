@@ -160,7 +160,7 @@ func TestDiscoverySchedule(t *testing.T) {
 		equal(t, "targets", l.knownTargets(), []string{"a:1", "b:1"})
 		s.next("a:1", 15*time.Second).end(codes.Unavailable)
 		for _, wait := range []int64{1000, 2000, 4000, 8000, 15_000} {
-			s.failOver(l, 0, &Error{Code: CodeUnavailable, RetryAfter: 1}) // a refusal is no loss, and the link has moved on
+			s.failOver(l, 0, &Error{Code: CodeUnavailable, RetryAfter: 1}) // a refusal is not a node failure, and the set has already moved on
 			s.failOver(l, 0, &Error{Code: CodeResourceExhausted})
 			s.next("b:1", millis(wait)).send(``)
 		}

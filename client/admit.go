@@ -2,23 +2,24 @@ package client
 
 import "time"
 
-// handlerCall is one handlerCall of a handler, and what it may do.
+// handlerCall is the state of one call of a handler.
 type handlerCall struct {
 	batch     []*Delivery
 	startedAt time.Duration
-	// suspect: the first packet is.
+	// suspect is Delivery.Suspect of the first packet.
 	suspect         bool
-	reportToBreaker func(error) // the breaker, what became of it; nil: it does not ask, or was told
-	// breakerErr, if set, is why the handler is not to be called: the packet is the
-	// fallback's.
+	reportToBreaker func(error) // nil without a breaker, and once the result is reported
+	// breakerErr is set if the open breaker rejected the call. The packet then goes straight to the
+	// fallback.
 	breakerErr error
-	// done is how many packets are done. rescued is the handler's error at the last of them, if the fallback did it.
+	// done counts the packets that are done. If the fallback handled the last of them, primaryErr
+	// is the handler's error.
 	done       int
 	primaryErr error
 }
 
-// admit lets a handler begin for up to most packets, or says 0: then none may begin
-// until unbar is called. Leases are renewed meanwhile.
+// admit returns how many packets, up to most, a handler may start with now. After 0, no handler
+// starts until unblockHandlers is called. Leases are still renewed meanwhile.
 func (w *worker) admit(c *handlerCall, maxPackets int) int {
 	if w.releasing || w.running >= w.handlerLimit() {
 		w.handlersBlocked = true
@@ -44,7 +45,7 @@ func (w *worker) admit(c *handlerCall, maxPackets int) int {
 	}
 	if w.rateLimiter != nil {
 		w.rateLimiter.consume(maxPackets)
-		w.wakeSender() // the credit is more by what runs
+		w.wakeSender() // running packets raise the credit
 	}
 	c.startedAt = w.now()
 	if w.adaptive != nil {
@@ -53,12 +54,12 @@ func (w *worker) admit(c *handlerCall, maxPackets int) int {
 	return maxPackets
 }
 
-// hasAdmissionLimits says whether admit may say 0.
+// hasAdmissionLimits reports whether any option that makes admit return 0 is in effect.
 func (w *worker) hasAdmissionLimits() bool {
 	return w.breaker != nil || w.rateLimiter != nil || w.adaptive != nil || w.slowStart.credit > 0
 }
 
-// handlerLimit is how many handlers may run.
+// handlerLimit returns how many handlers may run at once.
 func (w *worker) handlerLimit() int {
 	n := w.slowStart.limit(w.cfg.concurrency)
 	if w.adaptive != nil {
@@ -67,7 +68,7 @@ func (w *worker) handlerLimit() int {
 	return n
 }
 
-// unblockHandlers has lanes tried again that wait for a place.
+// unblockHandlers lets the waiting lanes try admit again.
 func (w *worker) unblockHandlers() {
 	if w.handlersBlocked {
 		w.handlersBlocked = false

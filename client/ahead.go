@@ -2,45 +2,49 @@ package client
 
 import "time"
 
-// A worker holds packets ahead of its handlers, so that these need not wait for the network. While they wait here no other
-// worker can have them, and if the process is killed they are charged an attempt, as nobody knows what had begun. So:
+// A worker reads packets ahead, so that its handlers do not wait for the network. This has a cost.
+// No other worker can get a packet that waits here. And if the process is killed, each packet is
+// charged an attempt, because the relay cannot know which ones had started. Three rules limit the
+// cost:
 //
-//   - it holds no more than what begins soon, as long as handlers have taken for packets lately, and none ahead before the
-//     first handler has ended;
-//   - repositories that have waited for a while for a handler go back to the relay, uncharged: another worker may be free. So
-//     do all that wait when the worker is to end, or takes a rest;
-//   - packets that may have killed their workers begin one at a time, while nothing else waits here. Else those that were
-//     lost together would come again together, and the harmless ones among them end as dead letters with the other.
+//  - The worker holds only as many packets as it can start within readAheadTime, judging by
+//    recent handler times. It reads nothing ahead until the first handler has returned.
+//  - A lease that has waited maxHandlerWait for a handler is returned to the relay, uncharged,
+//    because another worker may be free. All waiting leases are returned when the worker drains
+//    or its circuit breaker opens.
+//  - A suspect packet, which may have killed its previous workers, starts only when nothing else
+//    waits here. Otherwise packets that were lost together would be redelivered together, and
+//    the harmless ones would become dead letters along with the harmful one.
 //
-// The last two need a relay that takes leases back; older ones do not.
+// The last two rules need a relay that accepts returned leases. Older nodes do not.
 
 const (
-	// readAheadTime is the time within which the packets held ahead should begin.
+	// readAheadTime is the time within which packets that were read ahead should start.
 	readAheadTime = 500 * time.Millisecond
-	// maxHandlerWait is how long a repository waits for a handler before it goes back.
+	// maxHandlerWait is how long a lease waits for a handler before it is returned.
 	maxHandlerWait = time.Second
-	// returnCheckInterval is how often that is looked at.
+	// returnCheckInterval is how often the waiting leases are checked.
 	returnCheckInterval = maxHandlerWait / 4
 )
 
-// readAhead is what a worker knows of what it holds readAhead. It is under the worker's mu.
+// readAhead is the state behind the rules above. It is guarded by worker.mu.
 type readAhead struct {
-	measured           bool          // a handler has ended
-	timePerPacket      time.Duration // how long handlers take for a packet, smoothed
-	stalled            bool          // leases went back, and no handler has ended since
-	creditLimited      bool          // the credit follows what handlers are at
-	holdsSuspect       bool          // a suspect packet may be held
-	afterSuspect       bool          // the last packet was suspect: others that were lost with it may follow
-	runningSuspects    int           // that handlers are at
-	canReturn          bool          // the relay takes leases back
-	unconfirmedReturns int           // leases that it has not confirmed to have back
-	nextReturnCheck    time.Duration // when to look next what has waited for long
+	measured           bool          // at least one handler has returned
+	timePerPacket      time.Duration // moving average of the handler time
+	stalled            bool          // leases were returned, and no handler has finished since
+	creditLimited      bool          // the credit depends on the lanes that are running
+	holdsSuspect       bool          // the worker may hold a suspect packet
+	afterSuspect       bool          // the last packet was suspect; others that were lost with it may follow
+	runningSuspects    int           // suspect packets in handlers
+	canReturn          bool          // the relay accepts returned leases
+	unconfirmedReturns int           // returned leases that the relay has not confirmed yet
+	nextReturnCheck    time.Duration // when to look for leases to return
 
-	isolatedLane *leasedLane   // its suspect packet begins once nothing else waits; nil: there is none
-	isolatedAt   time.Duration // when that was decided
+	isolatedLane *leasedLane   // its suspect packet starts once nothing else waits; nil if none
+	isolatedAt   time.Duration // when isolatedLane was set
 }
 
-// record notes how long a handler record for n packets.
+// record notes that a handler took d for n packets.
 func (a *readAhead) record(d time.Duration, n int, suspect bool) {
 	if a.afterSuspect = suspect; suspect {
 		a.runningSuspects--
@@ -53,7 +57,7 @@ func (a *readAhead) record(d time.Duration, n int, suspect bool) {
 	a.measured, a.stalled = true, false
 }
 
-// limit is how many packets to hold ahead of so many handlers.
+// limit returns how many packets to read ahead for the given number of handlers.
 func (a *readAhead) limit(handlers, credit int) int {
 	switch {
 	case !a.measured || a.stalled:
@@ -64,13 +68,13 @@ func (a *readAhead) limit(handlers, credit int) int {
 	return int(min(time.Duration(handlers)*readAheadTime/a.timePerPacket, time.Duration(credit)))
 }
 
-// usefulCredit is how many packets are worth holding: those of repositories that handlers are at, one for each free handler, and
-// some ahead.
+// usefulCredit returns how many packets are worth holding: the packets of the running lanes, one
+// call's worth for each free handler, and the read-ahead.
 func (w *worker) usefulCredit() int {
 	idleHandlers := w.handlerLimit()
 	n := w.readAhead.limit(idleHandlers, w.cfg.credit)
 	if w.readAhead.creditLimited = n < w.cfg.credit || w.readAhead.holdsSuspect || w.readAhead.afterSuspect || w.readAhead.isolatedLane != nil; !w.readAhead.creditLimited {
-		return n // nearly always
+		return n // the common case
 	}
 	suspect := false
 	held := 0
@@ -78,7 +82,7 @@ func (w *worker) usefulCredit() int {
 		suspect = suspect || len(l.running) > 0 && l.running[0].Suspect || len(l.queue) > 0 && l.queue[0].Suspect
 		if l.running != nil {
 			idleHandlers--
-			if !l.lost { // the relay counts it no longer
+			if !l.lost { // a lost lease no longer uses credit at the relay
 				held += len(l.running) + len(l.queue)
 			}
 		}
@@ -90,7 +94,7 @@ func (w *worker) usefulCredit() int {
 	if w.readAhead.afterSuspect {
 		free = min(free, 1)
 	}
-	if l := w.readAhead.isolatedLane; l != nil { // what came now would go back at once, and come again
+	if l := w.readAhead.isolatedLane; l != nil { // new deliveries would be returned at once, and then delivered again
 		held += len(l.queue)
 		free = 0
 	}
@@ -100,11 +104,12 @@ func (w *worker) usefulCredit() int {
 	return min(held+free+n, w.cfg.credit)
 }
 
-// appendReturns writes the leases that go back, and says when to look again.
+// appendReturns encodes the leases to return into b, and returns the time until the next check.
 func (w *worker) appendReturns(b []byte, now time.Duration) ([]byte, time.Duration) {
 	a := &w.readAhead
-	// Even if nothing waits now: a delivery that arrives before a.look does not wake the sender.
-	if now < a.nextReturnCheck && !w.draining { // the relay may send them again at once
+	// Wake up for the next check even if nothing waits now: a delivery that arrives before then
+	// does not wake the sender.
+	if now < a.nextReturnCheck && !w.draining { // rate-limited, because the relay may redeliver returned leases at once
 		return b, a.nextReturnCheck - now
 	}
 	if !a.canReturn || w.releasing || w.runnable.n == 0 && !w.draining {
@@ -136,7 +141,8 @@ func (w *worker) appendReturns(b []byte, now time.Duration) ([]byte, time.Durati
 	return b, returnCheckInterval
 }
 
-// canBeReturned says whether no handler is at the lane, and nothing is to be settled: that has to take effect before it goes back.
+// canBeReturned reports whether the lane has no running handler and no pending settlement.
+// Settlements must take effect before the lease is returned.
 func (l *leasedLane) canBeReturned() bool {
 	return l.running == nil && len(l.settlements) == 0 && !l.dirty
 }
@@ -149,13 +155,15 @@ func (w *worker) appendReturn(b []byte, l *leasedLane) []byte {
 	return b
 }
 
-// quiescent says whether no handler is at a suspect packet, and the relay has answered everything: what was done counts as done even if
-// the process is killed now, and only so many repositories wait.
+// quiescent reports whether exactly the given number of lanes wait, no suspect packet is running,
+// and the relay has answered all settlements and returns. Finished work then stays finished even if
+// the process is killed.
 func (w *worker) quiescent(waiting int) bool {
 	return w.runnable.n == waiting && w.readAhead.unconfirmedReturns+w.readAhead.runningSuspects+w.ledger.unanswered == 0
 }
 
-// passesIsolation says whether l's next packet may begin. A suspect one waits until all else is calm, but not for longer than a second.
+// passesIsolation reports whether l's next packet may start. A suspect packet waits until the
+// worker is quiescent, but at most maxHandlerWait. No other packet starts during that wait.
 func (w *worker) passesIsolation(l *leasedLane) bool {
 	a := &w.readAhead
 	if a.isolatedLane == nil && l.queue[0].Suspect && a.canReturn {
@@ -173,14 +181,15 @@ func (w *worker) passesIsolation(l *leasedLane) bool {
 	return false
 }
 
-// checkIsolation has the suspect packet tried again once it may begin, and says when to look again.
+// checkIsolation unblocks the handlers once the isolated packet may start. It returns the time
+// until the next check.
 func (w *worker) checkIsolation(now time.Duration) time.Duration {
 	a := &w.readAhead
 	if a.isolatedLane == nil {
 		return maxScanInterval
 	}
 	left := maxHandlerWait - (now - a.isolatedAt)
-	if a.isolatedLane.available() == 0 || !a.isolatedLane.runnable { // its lease is lost
+	if a.isolatedLane.available() == 0 || !a.isolatedLane.runnable { // its lease was lost
 		a.isolatedLane = nil
 	}
 	if a.isolatedLane == nil || left <= 0 || w.quiescent(1) {

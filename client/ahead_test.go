@@ -10,8 +10,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Packets that may have killed their workers begin one at a time while nothing else waits in the worker: the harmless ones among them
-// are then done before the next one begins. Those that take long run side by side all the same.
+// Suspect packets start one at a time, while nothing else waits in the worker, so a harmless one is
+// done before the next one starts. Slow ones still run concurrently.
 func TestSuspectPacketsBeginAlone(t *testing.T) {
 	for _, x := range []struct {
 		takes, most time.Duration

@@ -7,24 +7,25 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// leaderMap is who leads what, put together from what nodes said. It does not change.
+// leaderMap records the leader of each partition, merged from the Routes messages of all nodes. It
+// is immutable.
 type leaderMap struct {
 	cluster string
 	seed    uint64
-	leaders []partitionLeader // by partition
-	addrs   map[string]string // of nodes, as they are advertised, where that is an address
+	leaders []partitionLeader // indexed by partition
+	addrs   map[string]string // advertised addresses by node id; only dialable ones
 }
 
-// partitionLeader is a partition's, "" while none is known.
+// partitionLeader is a node and the term in which it leads. node is "" while no leader is known.
 type partitionLeader struct {
 	node string
 	term uint64
 }
 
-// maxPartitions is the most that a cluster may have.
+// maxPartitions bounds the partition count that the client accepts from a node.
 const maxPartitions = 1 << 16
 
-// validRoutes says whether a node's word makes sense.
+// validRoutes reports whether a Routes message is complete and consistent.
 func validRoutes(r *waystationv1.Routes) bool {
 	for _, p := range r.GetPartitions() {
 		if int(p.GetLeader()) > len(r.GetNodes()) {
@@ -35,9 +36,8 @@ func validRoutes(r *waystationv1.Routes) bool {
 	return r.GetClusterId() != "" && r.GetNodeId() != "" && n > 0 && n <= maxPartitions
 }
 
-// merge returns a with a node's word in it. Of a partition's leaders that of the
-// higher term counts: a node that slept says what was true when it fell asleep.
-// It returns a itself where nothing is new.
+// merge returns a map that includes r, or a itself if r has nothing new. For each partition the
+// leader with the higher term wins, because a node that was paused reports stale leaders.
 func (m *leaderMap) merge(r *waystationv1.Routes) *leaderMap {
 	next := &leaderMap{cluster: r.GetClusterId(), seed: r.GetHashSeed(), addrs: make(map[string]string)}
 	for _, n := range r.GetNodes() {
@@ -65,7 +65,7 @@ func (m *leaderMap) merge(r *waystationv1.Routes) *leaderMap {
 	return next
 }
 
-// partitionOf is where a lane's repository lies. The hash is kept in the lane.
+// partitionOf returns the partition of l's repository. It caches the hash in l.
 func (m *leaderMap) partitionOf(l *publishLane) int {
 	if !l.hashed || l.hashSeed != m.seed {
 		l.partitionHash, l.hashSeed, l.hashed = partition.HashString(m.seed, l.repo), m.seed, true
@@ -73,9 +73,9 @@ func (m *leaderMap) partitionOf(l *publishLane) int {
 	return partition.At(l.partitionHash, len(m.leaders))
 }
 
-// mergeRoutes takes a node's word in. A node at an address that the caller gave is
-// believed about which cluster this is; one that was only heard of is not. It says
-// whether the node belongs to the cluster.
+// mergeRoutes merges a node's routes into the client's leader map, and reports whether the node
+// belongs to the cluster. A node at a seed address (given is true) is trusted to define which
+// cluster that is. A discovered node is not.
 func (c *Client) mergeRoutes(r *waystationv1.Routes, fromSeed bool) bool {
 	c.leaderMapMu.Lock()
 	old := c.leaderMap.Load()

@@ -7,21 +7,27 @@ import (
 	"slices"
 )
 
-// BatchHandler works off consecutive packets of one repository, in their order. It
-// returns how many of them are done, from the first on, and what was wrong with the
-// next one, which is settled as a Handler's error says. What comes after that one goes
-// back to the relay, not charged an attempt. Without an error the packets that it did
-// not do come again in its next call, but at least one must be done.
+// BatchHandler processes consecutive packets of one repository, in order. It returns the number of
+// packets that are done, counted from the start of the batch. The handler may keep or change the
+// slice.
 //
-// An error that comes with all packets done is that of the last one, and the others are done. So
-// "return len(batch), tx.Commit()" loses packets when the commit fails: use AllOrNothing for a transaction.
-// Panics and hangs are the first packet's. The slice is the handler's.
+// With an error, the packet batch[done] has failed and is settled as for a [Handler]. The packets
+// after it return to the relay and are not charged an attempt. A panic or a hang counts as a
+// failure of the first packet.
+//
+// Without an error, done must be at least 1. The remaining packets are passed to the next call.
+//
+// An error together with done == len(batch) fails only the last packet. Therefore "return
+// len(batch), tx.Commit()" loses packets when the commit fails. Use [AllOrNothing] for a
+// transaction.
 type BatchHandler func(ctx context.Context, batch []*Delivery) (done int, err error)
 
-// WorkBatch is Work with a handler that takes several packets of a repository at once:
-// as many as have come under one lease, which WithMaxBatch bounds. WithPacketTimeout
-// is for the whole batch, WithMaxPackets counts packets. WithFallback's handler gets
-// the packet that failed; the ones after it then come again in the next call.
+// WorkBatch is like [Client.Work], but passes several packets of one repository to each handler
+// call. A batch holds the packets that have arrived under one lease, at most [WithMaxBatch].
+//
+// [WithPacketTimeout] applies to the whole batch, and [WithMaxPackets] counts packets. The handler
+// of [WithFallback] gets only the packet that failed. If it succeeds, the packets after that one
+// are passed to the next call.
 func (c *Client) WorkBatch(ctx context.Context, group string, h BatchHandler, opts ...WorkOption) error {
 	var own BatchHandler
 	if h != nil {
@@ -30,12 +36,14 @@ func (c *Client) WorkBatch(ctx context.Context, group string, h BatchHandler, op
 	return c.work(ctx, group, own, append(opts[:len(opts):len(opts)], func(c *workConfig) { c.batches = true }))
 }
 
-// AllOrNothing makes a BatchHandler of a function that does either all packets of a batch or none, as a transaction does.
-// If h returns nil, all are done. After an error none is: the first packet is charged the attempt and is tried again alone,
-// and the others go back to the relay.
+// AllOrNothing returns a [BatchHandler] for a function that processes either all packets of a batch
+// or none, as a transaction does.
 //
-// Dead does not say which packet is at fault. So h is called again with the first half of the batch, and so on: only a
-// packet that h rejects alone becomes a dead letter.
+// If h returns nil, all packets are done. If it returns an error, none is: the first packet is
+// charged an attempt and retried alone, and the others return to the relay.
+//
+// An error from [Dead] does not identify the packet at fault, so h is called again with the first
+// half of the batch, and so on. A packet becomes a dead letter only if h rejects it alone.
 func AllOrNothing(h func(ctx context.Context, batch []*Delivery) error) BatchHandler {
 	if h == nil {
 		return nil
@@ -59,7 +67,7 @@ func AllOrNothing(h func(ctx context.Context, batch []*Delivery) error) BatchHan
 	}
 }
 
-// asBatchHandler makes a BatchHandler of one that gets a packet at a time.
+// asBatchHandler adapts h to a BatchHandler that handles the first packet of each batch.
 func asBatchHandler(h Handler) BatchHandler {
 	if h == nil {
 		return nil
@@ -72,10 +80,11 @@ func asBatchHandler(h Handler) BatchHandler {
 	}
 }
 
-// errNothingDone is the fault of a handler that would be called for ever.
+// errNothingDone fails a call that made no progress. It would otherwise be repeated forever.
 var errNothingDone = errors.New("the batch handler did nothing, and returned no error")
 
-// checkBatchResult makes sense of what a handler of n packets returned.
+// checkBatchResult validates what a handler returned for n packets. After it, an error always
+// refers to the packet at index done.
 func checkBatchResult(n, done int, err error) (int, error) {
 	switch {
 	case done < 0 || done > n:

@@ -14,7 +14,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// sequences are a batch's.
+// sequences returns the sequences of a batch.
 func sequences(batch []*Delivery) (s []uint64) {
 	for _, d := range batch {
 		s = append(s, d.Sequence)
@@ -41,7 +41,7 @@ func TestWorkBatch(t *testing.T) {
 			s.add(d)
 			d.SetResult(fmt.Append(nil, d.Sequence))
 		}
-		clear(batch) // it is the handler's
+		clear(batch) // the handler may change the slice
 		return len(batch), nil
 	}, WithMaxBatch(10), WithCredit(30), WithMaxPackets(150))
 	if err != nil {
@@ -62,8 +62,8 @@ func TestWorkBatch(t *testing.T) {
 	}
 }
 
-// Of an answer a prefix is done, at most one packet fails, and the rest comes again
-// without an attempt of its own.
+// After a call, a prefix of the batch is done and at most one packet fails. The rest is delivered
+// again without being charged an attempt.
 func TestWorkBatchAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx := bubble(t)
@@ -76,11 +76,11 @@ func TestWorkBatchAnswers(t *testing.T) {
 			err  error
 		}{
 			{upTo(8), 3, errors.New("busy")},
-			{[]uint64{4}, 1, nil}, // after a failure the relay gives one alone
+			{[]uint64{4}, 1, nil}, // after a failure the relay delivers one packet alone
 			{[]uint64{5, 6, 7, 8}, 1, nil},
 			{[]uint64{6, 7, 8}, 0, Dead(errors.New("no such branch"))},
 			{[]uint64{7, 8}, 2, errors.New("could not commit")}, // no error is lost
-			{[]uint64{8}, 0, nil},                               // would be for ever
+			{[]uint64{8}, 0, nil},                               // no progress counts as a failure
 			{[]uint64{8}, 1, nil},
 		}
 		call := 0
@@ -114,7 +114,7 @@ func TestWorkBatchAnswers(t *testing.T) {
 	})
 }
 
-// A batch that hangs is left behind as a whole; its first packet is charged.
+// A batch that hangs is abandoned as a whole, and its first packet is charged.
 func TestWorkBatchTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx := bubble(t)
@@ -140,7 +140,7 @@ func TestWorkBatchTimeout(t *testing.T) {
 	})
 }
 
-// The fallback gets the packet that failed; the rest is the handler's again.
+// The fallback gets the packet that failed, and the handler gets the rest.
 func TestWorkBatchFallback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx := bubble(t)

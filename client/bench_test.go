@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// discardServer answers every packet at once and keeps nothing.
+// discardServer answers every packet at once and stores nothing.
 type discardServer struct {
 	waystationv1.UnimplementedWaystationServer
 	frames, packets atomic.Int64
@@ -66,8 +66,8 @@ func serveNull(b *testing.B) (*discardServer, string) {
 	return n, l.Addr().String()
 }
 
-// BenchmarkPublishAsync is the whole publishing path over TCP on loopback, the
-// null server's part included.
+// BenchmarkPublishAsync measures the whole publishing path over loopback TCP, including
+// discardServer.
 func BenchmarkPublishAsync(b *testing.B) {
 	for _, size := range []int{100, 1024} {
 		for _, connections := range []int{1, 8} {
@@ -118,8 +118,7 @@ func publishMany(b *testing.B, size, connections int) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "packets/s")
 }
 
-// Work grants without an end: batches of eight, up to the credit, and answers
-// every settlement with yes.
+// Work grants batches of eight without end, up to the credit, and accepts every settlement.
 func (n *discardServer) Work(s grpc.BidiStreamingServer[waystationv1.WorkRequest, waystationv1.WorkResponse]) error {
 	first, err := s.Recv()
 	if err != nil {
@@ -127,7 +126,7 @@ func (n *discardServer) Work(s grpc.BidiStreamingServer[waystationv1.WorkRequest
 	}
 	packet := wire.AppendPacket(nil, &wire.PacketFields{RepoID: "x", Content: make([]byte, 1024)})
 	var token uint64
-	open := make(map[string]int) // what is left of a repository's grant
+	open := make(map[string]int) // unsettled packets of each repository's grant
 	credit := max(8, int(first.GetOpen().GetCredit()))
 	free := credit
 	ready := true
@@ -177,8 +176,8 @@ func (n *discardServer) Work(s grpc.BidiStreamingServer[waystationv1.WorkRequest
 	}
 }
 
-// BenchmarkWork is the path from a delivery to its answered settlement, the null
-// server's part with standard protobuf included.
+// BenchmarkWork measures the path from a delivery to its answered settlement, including
+// discardServer and its generated protobuf code.
 func BenchmarkWork(b *testing.B) {
 	n, addr := serveNull(b)
 	c, err := Dial(context.Background(), addr)

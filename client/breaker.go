@@ -9,45 +9,48 @@ import (
 	"github.com/sony/gobreaker/v2"
 )
 
-// CircuitBreaker says when a worker leaves a handler in peace that fails packet
-// after packet, as the system behind it is likely to be away. Fields that are zero
-// have their defaults.
+// CircuitBreaker configures [WithCircuitBreaker]. A zero field selects its default.
 type CircuitBreaker struct {
-	// Failures in a row open the breaker (5), whatever the repositories.
+	// Failures is the number of consecutive failures, across all repositories, that opens the
+	// breaker. The default is 5.
 	Failures int
-	// Rest is how long it stays open (60 s). Then it is half-open.
+	// Rest is how long the breaker stays open before it becomes half-open. The default is 60 s.
 	Rest time.Duration
-	// Trials is how many packets must be done for a half-open breaker to close (1);
-	// the first one that fails opens it again.
+	// Trials is the number of packets that must succeed to close a half-open breaker. One failure
+	// opens it again. The default is 1.
 	Trials int
-	// IsFailure says which errors of the handler, and of a fallback, count; others count as
-	// a success. By default those do that are not Dead, which say something of their packet.
+	// IsFailure reports whether an error of the handler or the fallback counts as a failure. Other
+	// errors count as successes. By default all errors count except those from [Dead], which blame
+	// the packet and not the service.
 	IsFailure func(err error) bool
 }
 
-// WithCircuitBreaker spares a system that is away, and the packets their attempts.
-// While the breaker is open the worker asks for no packets, and once the handlers
-// that run have ended it gives back what it holds, none of it charged an attempt. Then
-// it takes one packet, and when that is done begins again as WithSlowStart says.
+// WithCircuitBreaker pauses the worker when its handler keeps failing. This takes load off a
+// service that is down, and keeps packets from using up their attempts.
 //
-// With WithFallback the worker goes on instead: what the open breaker keeps from the
-// handler is the fallback's, until that has failed as often in a row: then it has another
-// try each time that the breaker is half-open. The trials stay the handler's.
+// While the breaker is open, the worker requests no packets. Once its running handlers have
+// returned, it returns the packets that it holds, and none is charged an attempt. After the rest
+// period it takes one packet. If that succeeds, it ramps up as with [WithSlowStart].
 //
-// The handler's own errors count, not those of the fallback, and not those that follow
-// a lost lease or the end of a drain. Observer.OnBreaker is told of each change.
+// With [WithFallback] the worker continues instead, and passes packets straight to the fallback
+// while the breaker is open. If the fallback also fails b.Failures times in a row, the worker
+// pauses, and the fallback gets one more try each time the breaker is half-open. Trial packets
+// always go to the handler.
+//
+// Only the handler's errors open the breaker. Errors after a lost lease or a drain timeout are
+// ignored. Observer.OnBreaker reports each change of state.
 func WithCircuitBreaker(b CircuitBreaker) WorkOption {
 	return func(c *workConfig) { c.breaker = &b }
 }
 
-// BreakerState is what a circuit breaker lets through.
+// BreakerState is the state of a circuit breaker.
 type BreakerState int
 
 // The states of a circuit breaker.
 const (
-	BreakerClosed   BreakerState = iota // everything
-	BreakerHalfOpen                     // a trial
-	BreakerOpen                         // nothing
+	BreakerClosed   BreakerState = iota // all packets reach the handler
+	BreakerHalfOpen                     // only trial packets reach the handler
+	BreakerOpen                         // no packet reaches the handler
 )
 
 func (s BreakerState) String() string { return gobreaker.State(s).String() }
@@ -75,26 +78,25 @@ func (b CircuitBreaker) withDefaults() CircuitBreaker {
 	return b
 }
 
-// breaker is a worker's circuit breaker, under the worker's mu.
+// breaker is a worker's circuit breaker. It is guarded by worker.mu.
 type breaker struct {
 	CircuitBreaker
 	cb        *gobreaker.TwoStepCircuitBreaker[struct{}]
-	openUntil time.Time // when it is open: the end of that
-	lastErr   error     // the newest failure
-	// hasFallback: there is one for what is kept from the handler. missed is how often it
-	// has failed in a row.
+	openUntil time.Time // valid while the breaker is open
+	lastErr   error     // the latest failure
+	// hasFallback is set with WithFallback. fallbackFailures counts its consecutive failures.
 	hasFallback      bool
 	fallbackFailures int
 }
 
 var (
-	// errNotTried is told to the breaker of a call that says nothing of the handler.
+	// errNotTried reports a call that must count neither as a success nor as a failure.
 	errNotTried = errors.New("not tried")
-	// errBreakerOpen is the handler's error with a packet that an open breaker kept from it.
+	// errBreakerOpen stands in for the handler's error when the open breaker rejects a call.
 	errBreakerOpen = errors.New("circuit breaker is open")
 )
 
-// newBreaker returns a closed breaker that tells changed what it does.
+// newBreaker returns a closed breaker that calls changed after each change of state.
 func newBreaker(policy CircuitBreaker, fallback bool, changed func(to BreakerState)) *breaker {
 	b := &breaker{CircuitBreaker: policy.withDefaults(), hasFallback: fallback}
 	b.cb = gobreaker.NewTwoStepCircuitBreaker[struct{}](gobreaker.Settings{
@@ -111,7 +113,7 @@ func newBreaker(policy CircuitBreaker, fallback bool, changed func(to BreakerSta
 		IsExcluded: func(err error) bool { return errors.Is(err, errNotTried) },
 		OnStateChange: func(_ string, _, to gobreaker.State) {
 			if to == gobreaker.StateOpen {
-				b.openUntil = time.Now().Add(b.Rest + time.Millisecond) // it is over after its time, not at it
+				b.openUntil = time.Now().Add(b.Rest + time.Millisecond) // gobreaker is half-open after Rest, not at it
 			}
 			changed(BreakerState(to))
 		},
@@ -119,7 +121,7 @@ func newBreaker(policy CircuitBreaker, fallback bool, changed func(to BreakerSta
 	return b
 }
 
-// openFor is how long the breaker stays open; 0: it is not.
+// openFor returns how much longer the breaker stays open, or 0 if it is not open.
 func (b *breaker) openFor() time.Duration {
 	if b.cb.State() != gobreaker.StateOpen {
 		return 0
@@ -127,25 +129,26 @@ func (b *breaker) openFor() time.Duration {
 	return max(time.Until(b.openUntil), time.Millisecond)
 }
 
-// lacksFallback says that nobody takes what is kept from the handler.
+// lacksFallback reports whether there is no fallback, or the fallback keeps failing too.
 func (b *breaker) lacksFallback() bool { return !b.hasFallback || b.fallbackFailures >= b.Failures }
 
-// allow asks for a call of the handler, whose outcome is told to the function.
+// allow asks for permission to call the handler. The caller passes the call's result to the
+// returned function.
 func (b *breaker) allow() (func(error), error) {
 	report, err := b.cb.Allow()
 	if err != nil {
-		return nil, fmt.Errorf("%w, after: %s", errBreakerOpen, errorText(b.lastErr)) // in words: it was another packet's
+		return nil, fmt.Errorf("%w, after: %s", errBreakerOpen, errorText(b.lastErr)) // not wrapped: the error belongs to another packet
 	}
 	return report, nil
 }
 
-// onBreakerChange is called with mu held.
+// onBreakerChange is called with w.mu held.
 func (w *worker) onBreakerChange(to BreakerState) {
 	err := w.breaker.lastErr
 	if to != BreakerOpen {
 		err = nil
 	}
-	switch to { // the fallback has another try, too
+	switch to { // give the fallback another try as well
 	case BreakerHalfOpen:
 		w.breaker.fallbackFailures = min(w.breaker.fallbackFailures, w.breaker.Failures-1)
 	case BreakerClosed:
@@ -161,13 +164,13 @@ func (w *worker) onBreakerChange(to BreakerState) {
 	}
 }
 
-// recordHandlerResult tells the breaker what the handler said, if it was asked.
+// recordHandlerResult reports the handler's result to the breaker, at most once per call.
 func (w *worker) recordHandlerResult(ctx context.Context, c *handlerCall, err error) {
 	if c.reportToBreaker == nil {
 		return
 	}
 	if err != nil && ctx.Err() != nil {
-		err = errNotTried // its lease was lost, or the drain is over
+		err = errNotTried // the lease was lost, or the drain timed out
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -175,8 +178,8 @@ func (w *worker) recordHandlerResult(ctx context.Context, c *handlerCall, err er
 	c.reportToBreaker = nil
 }
 
-// recordFallbackResult notes what the fallback said. Once it has failed as often as the handler
-// may, the worker takes no packets while the breaker is open.
+// recordFallbackResult counts the fallback's consecutive failures. Once they reach
+// CircuitBreaker.Failures, the worker takes no packets while the breaker is open.
 func (w *worker) recordFallbackResult(ctx context.Context, err error) {
 	if w.breaker == nil || err != nil && ctx.Err() != nil {
 		return

@@ -15,7 +15,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// breakerLog notes what a breaker does, and when.
+// breakerLog records a breaker's changes of state and their times.
 type breakerLog struct {
 	mu    sync.Mutex
 	begin time.Time
@@ -37,7 +37,7 @@ func (c *breakerLog) all() []string {
 	return slices.Clone(c.list)
 }
 
-// charged notes the attempts that each packet was delivered with at most.
+// charged records the highest attempt with which each packet was delivered.
 func charged(r *fakerelay.Relay) map[string]uint32 {
 	most := make(map[string]uint32)
 	r.OnDelivery = func(d *waystationv1.Delivery) {
@@ -47,8 +47,8 @@ func charged(r *fakerelay.Relay) map[string]uint32 {
 	return most
 }
 
-// While the system behind is away a few packets spend an attempt, and no others; once
-// it is back all is worked off.
+// While the service is down, only a few packets are charged an attempt. Once it is back, all
+// packets are processed.
 func TestCircuitBreakerSparesAttempts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx := bubble(t)
@@ -101,8 +101,8 @@ func TestCircuitBreakerSparesAttempts(t *testing.T) {
 	})
 }
 
-// A handler that runs on while the breaker is open keeps its lease, and what waits is
-// neither lost nor charged; the trial comes in time all the same.
+// A handler that is still running while the breaker is open keeps its lease. Waiting packets are
+// neither lost nor charged, and the trial still starts on time.
 func TestCircuitBreakerWhileAHandlerRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx := bubble(t)
@@ -182,8 +182,7 @@ func TestCircuitBreakerToFallback(t *testing.T) {
 	})
 }
 
-// What the handler said of another packet, whenever it did, is not said of those that the
-// breaker keeps from it.
+// The handler's error for one packet is never applied to the packets that the open breaker rejects.
 func TestOpenBreakerJudgesNoPacket(t *testing.T) {
 	b := newBreaker(CircuitBreaker{Failures: 1}, true, func(BreakerState) {})
 	slow, _ := b.allow()
@@ -196,8 +195,8 @@ func TestOpenBreakerJudgesNoPacket(t *testing.T) {
 	}
 }
 
-// While the fallback is away as well, the worker rests as if there were none, and tries
-// both with one packet at a time.
+// While the fallback is down too, the worker pauses as if it had none, and tries both with one
+// packet at a time.
 func TestCircuitBreakerWithoutAnybody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx := bubble(t)
@@ -240,7 +239,8 @@ func TestCircuitBreakerWithoutAnybody(t *testing.T) {
 	})
 }
 
-// A fallback that fails now and then, and not as often in a row as the breaker bears, works on while the handler is away.
+// A fallback whose consecutive failures stay below the threshold keeps working while the handler's
+// service is down.
 func TestFallbackThatFailsNowAndThen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx := bubble(t)
@@ -263,8 +263,8 @@ func TestFallbackThatFailsNowAndThen(t *testing.T) {
 	})
 }
 
-// A fallback that was away is tried again after each rest, also where the handler's own
-// errors are none of its business.
+// A failed fallback is tried again after each rest period, even if WithFallbackFor excludes the
+// handler's errors.
 func TestFallbackComesBackWhileBreakerIsOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx := bubble(t)
@@ -291,7 +291,7 @@ func TestFallbackComesBackWhileBreakerIsOpen(t *testing.T) {
 	})
 }
 
-// A worker that rests ends at once when it is told to.
+// A paused worker exits at once when its context ends.
 func TestCircuitBreakerDrains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx := bubble(t)
@@ -323,7 +323,7 @@ func TestCircuitBreakerCounts(t *testing.T) {
 		want BreakerState
 	}{
 		{t.Context(), errors.New("away"), BreakerClosed},
-		{t.Context(), Dead(errors.New("no such branch")), BreakerClosed}, // the system has answered
+		{t.Context(), Dead(errors.New("no such branch")), BreakerClosed}, // the service has answered
 		{t.Context(), errors.New("away"), BreakerClosed},
 		{lost, errors.New("canceled"), BreakerClosed},
 		{t.Context(), errors.New("away"), BreakerOpen},

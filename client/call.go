@@ -13,47 +13,50 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// ResultState is what became of a packet in a group.
+// ResultState is the state of a packet in a consumer group.
 type ResultState string
 
-// The states.
+// The values of [ResultState].
 const (
-	// ResultPending: it is not settled yet.
+	// ResultPending means that the packet is not settled yet.
 	ResultPending ResultState = "pending"
-	// ResultDone: a worker settled it as done.
+	// ResultDone means that a worker settled the packet as done.
 	ResultDone ResultState = "done"
-	// ResultDead: it is a dead letter.
+	// ResultDead means that the packet is a dead letter.
 	ResultDead ResultState = "dead"
 )
 
-// PacketResult is what became of a packet in a group.
+// PacketResult is the state of a packet in a consumer group, and the worker's result if there is
+// one.
 type PacketResult struct {
 	RepoID string
-	// Sequence is the packet's number: of one that was redriven, the newest.
+	// Sequence is the packet's number. After a redrive it is the newest number.
 	Sequence uint64
-	// PacketID is the packet's; Result leaves it empty.
+	// PacketID is the packet's id. Only [Client.Call] sets it.
 	PacketID string
 	Group    string
 	State    ResultState
-	// Value is what the worker left, where Kept says so: it may be empty.
+	// Value is what the worker passed to [Delivery.SetResult]. It is valid if Kept is true, and may
+	// be empty.
 	Value []byte
-	// ContentDiffers: Call's packet was not accepted, since its id was used before for another content. The result is that
-	// content's.
+	// ContentDiffers reports that the packet given to Call was not stored, because its id had
+	// already been used for different content. The result belongs to that earlier packet.
 	ContentDiffers bool
-	// Kept: the relay has a result. Else the worker left none, or its time is over.
+	// Kept reports whether the relay has a result. It is false if the worker set none, or if the
+	// result has expired.
 	Kept bool
-	// ExpiresAt is until when the result is kept, on the relay's clock.
+	// ExpiresAt is when the result expires, by the cluster's clock.
 	ExpiresAt time.Time
-	// Reason, Attempts and LastError say why a packet is dead.
+	// Reason, Attempts and LastError explain a dead letter, as in [DeadLetter].
 	Reason    string
 	Attempts  uint32
 	LastError string
 }
 
-// DeadError is what Call ends with when the packet becomes a dead letter.
+// DeadError is the error of [Client.Call] when the packet becomes a dead letter.
 type DeadError struct{ PacketResult }
 
-// Error says why the packet is dead.
+// Error names the packet and explains why it is a dead letter.
 func (e *DeadError) Error() string {
 	text := fmt.Sprintf("packet %d of %s is a dead letter of %s: %s", e.Sequence, e.RepoID, e.Group, e.Reason)
 	if e.LastError != "" {
@@ -62,20 +65,22 @@ func (e *DeadError) Error() string {
 	return text
 }
 
-// maxWaitPerRequest is how long one call to a node waits; longer waits are several.
+// maxWaitPerRequest is how long one request waits at a node. A longer wait takes several requests.
 const maxWaitPerRequest = 20 * time.Second
 
-// Call publishes p and waits until a worker of the group has settled it, and returns
-// what it left: request and reply. It blocks until ctx ends, and goes on at another node,
-// or another leader, where one is lost.
+// Call publishes p, waits until a worker of the group has settled it, and returns the worker's
+// result. It blocks until then or until ctx ends, and continues at another node or leader if one
+// fails. If the packet becomes a dead letter, the error wraps a [*DeadError].
 //
-// It may be called again under the same packet id, by anybody: then the packet does not
-// run again, and the answer is the one that is kept, for the group's result_ttl. Without
-// a PacketID it is given one, which only this call knows. Call sends no position: with
-// other packets of the repository, sent by Publish at the same time, it has no order.
+// Any process may repeat a call with the same PacketID. The packet then does not run again, and
+// Call returns the stored result, which is kept for the group's ResultTTL. If p has no PacketID,
+// Call uses a random one.
 //
-// A packet that is a dead letter ends it with a *DeadError. When ctx ends, the packet
-// may be published or not, and runs if it is: call again, or see Result.
+// If ctx ends first, the packet may or may not have been published, and it still runs if it was.
+// Repeat the call with the same PacketID, or use [Client.ResultID].
+//
+// Call sends no producer position, so its packet is not ordered with packets that [Client.Publish]
+// has in flight for the same repository.
 func (c *Client) Call(ctx context.Context, p *Packet, group string) (*PacketResult, error) {
 	event := c.newPublishEvent(ctx, p)
 	sent, err := c.prepare(p)
@@ -90,7 +95,7 @@ func (c *Client) Call(ctx context.Context, p *Packet, group string) (*PacketResu
 	c.startDiscovery()
 	var x *PacketResult
 	err = c.invokeUntil(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
-		if x == nil { // else it is published, and only its end is to be waited for
+		if x == nil { // not published yet; later rounds only wait for the result
 			req.WaitMs = waitMs(ctx)
 			resp, err := s.Call(ctx, req)
 			if err == nil {
@@ -122,7 +127,8 @@ func (c *Client) Call(ctx context.Context, p *Packet, group string) (*PacketResu
 	return x, nil
 }
 
-// markOutcomeUnknown marks the outcome of a Call as unknown, unless the relay refused the packet.
+// markOutcomeUnknown adds CodeUnknown to the error of a Call, unless the relay definitely refused
+// the packet.
 func markOutcomeUnknown(err error) error {
 	if code := ErrorCode(err); code == CodeInvalidArgument || code == CodeNotFound || isFatal(err) {
 		return err
@@ -130,20 +136,22 @@ func markOutcomeUnknown(err error) error {
 	return errors.Join(&Error{Code: CodeUnknown, Message: "no answer, the packet may have been accepted"}, err)
 }
 
-// Result returns what a worker of the group left with the packet of this number. A
-// packet that is not settled yet, and one that is dead, are answers, not errors. The
-// error has the code NOT_FOUND if there is no such packet, or nothing is kept of it.
+// Result returns the state in group of the packet with the given sequence, and the result that a
+// worker set. It does not wait. A pending or dead packet is reported in PacketResult.State and is
+// not an error. The error has the code [CodeNotFound] if there is no such packet, or nothing is
+// stored about it any more.
 func (c *Client) Result(ctx context.Context, repo string, sequence uint64, group string) (*PacketResult, error) {
 	return c.result(ctx, &waystationv1.GetResultRequest{RepoId: repo, Sequence: sequence, Group: group})
 }
 
-// ResultID is Result by packet id.
+// ResultID is like [Client.Result], but finds the packet by its id.
 func (c *Client) ResultID(ctx context.Context, repo, packetID, group string) (*PacketResult, error) {
 	return c.result(ctx, &waystationv1.GetResultRequest{RepoId: repo, PacketId: packetID, Group: group})
 }
 
-// ResultOf is Result by what somebody typed: a packet's id or, where no packet of this id is known, its number. A number
-// whose packet was itself sent under a number as its id may be either, and is refused as INVALID_ARGUMENT.
+// ResultOf is like [Client.Result] for user input: packet is tried first as a packet id and then as
+// a sequence. A sequence is refused with [CodeInvalidArgument] if its packet was published with a
+// number as its id, because the input is then ambiguous.
 func (c *Client) ResultOf(ctx context.Context, repo, packet, group string) (*PacketResult, error) {
 	return c.result(ctx, &waystationv1.GetResultRequest{RepoId: repo, PacketId: packet, OrSequence: true, Group: group})
 }
@@ -160,7 +168,8 @@ func (c *Client) result(ctx context.Context, req *waystationv1.GetResultRequest)
 	return resultFrom(resp.GetResult()), nil
 }
 
-// invokeUntil makes a call until over says so, ctx ends, or it fails for good.
+// invokeUntil repeats a call until it succeeds and over returns true, ctx ends, or the error is not
+// retriable.
 func (c *Client) invokeUntil(ctx context.Context, do func(context.Context, waystationv1.WaystationClient) error, finished func() bool) error {
 	for failures := 0; ; {
 		err := c.invoke(ctx, do)
@@ -185,11 +194,11 @@ func (c *Client) invokeUntil(ctx context.Context, do func(context.Context, wayst
 	}
 }
 
-// waitMs is how long a node may wait for a result, within ctx.
+// waitMs returns how long a node may wait for a result, given ctx's deadline.
 func waitMs(ctx context.Context) uint32 {
 	wait := maxWaitPerRequest
 	if at, ok := ctx.Deadline(); ok {
-		wait = min(wait, time.Until(at)*9/10) // so that the node's answer comes in time
+		wait = min(wait, time.Until(at)*9/10) // leave time for the answer to arrive
 	}
 	return uint32(max(wait.Milliseconds(), 1))
 }
@@ -205,7 +214,7 @@ func resultFrom(x *waystationv1.PacketResult) *PacketResult {
 	return out
 }
 
-// proto is the packet as a message, without a position.
+// proto converts the packet to its protobuf message, without a position.
 func (p *Packet) proto() *waystationv1.CodePacket {
 	crc := crc32.Checksum(p.Content, castagnoli)
 	out := &waystationv1.CodePacket{

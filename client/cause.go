@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// explainUnreachable adds the address to an error of gRPC's transport, which often lacks it. Other errors stay as they are.
+// explainUnreachable adds the address and a remedy to an error of gRPC's transport. It returns
+// other errors unchanged.
 func explainUnreachable(addr string, err error) error {
 	e, ok := errors.AsType[*Error](err)
 	if !ok || e.Code != CodeUnavailable || !isTransportFailure(e.Message) {
@@ -20,13 +21,14 @@ func explainUnreachable(addr string, err error) error {
 	return &out
 }
 
-// isTransportFailure recognises gRPC's own messages, which have the same code as a node's refusals.
+// isTransportFailure recognises gRPC's own errors by their text, because they have the same code as
+// a node's refusals.
 func isTransportFailure(message string) bool {
 	return strings.HasPrefix(message, "connection error") || strings.HasPrefix(message, "write tcp") || strings.Contains(message, "server preface")
 }
 
-// withLastFailure adds the failure of the last try to the error of a context. It adds only the text: the code would say that
-// nothing was done, which may not hold for all tries.
+// withLastFailure adds the text of the last failed try to a context's error. It does not wrap that
+// failure: its code could claim that nothing was done, which may be false for an earlier try.
 func withLastFailure(err, last error) error {
 	if last == nil {
 		return err
@@ -39,7 +41,8 @@ type retriedError struct{ err, last error }
 func (e *retriedError) Error() string { return fmt.Sprintf("%v; last failure: %v", e.err, e.last) }
 func (e *retriedError) Unwrap() error { return e.err }
 
-// disconnectCause says why the publisher has no stream, or returns "" if it has one. The caller holds p.mu.
+// disconnectCause explains why the publisher has no stream, or returns "" if it has one. The caller
+// holds p.mu.
 func (p *publisher) disconnectCause() string {
 	switch {
 	case p.firstUsableStream() != nil:
@@ -50,7 +53,7 @@ func (p *publisher) disconnectCause() string {
 	return "no connection to " + strings.Join(p.conns.seeds, ",") + " yet"
 }
 
-// delayCause says why packets have no receipts.
+// delayCause explains why packets are still waiting for receipts.
 func (c *Client) delayCause() string {
 	for _, p := range c.publishers {
 		if cause := p.delayCause(); cause != "" {
@@ -72,7 +75,7 @@ func (p *publisher) delayCause() string {
 	return fmt.Sprintf("the last refusal was for %q: %v", p.refusedLane.repo, p.lastRefusal)
 }
 
-// windowError explains why a packet got no room in the window.
+// windowError explains why a packet did not fit into the publish window.
 func (c *Client) windowError(err error) error {
 	if errors.Is(err, ErrClosed) {
 		return err
@@ -86,7 +89,8 @@ func (c *Client) windowError(err error) error {
 // outageWarnInterval is how often a lasting outage is logged as a warning.
 const outageWarnInterval = 30 * time.Second
 
-// outageLog chooses the log level for streams that end. One end is routine, as when a node restarts.
+// outageLog chooses the log level for a stream that ended. A single failure is routine, for example
+// when a node restarts.
 type outageLog struct{ warnedAt time.Time }
 
 func (o *outageLog) level(failures int) slog.Level {
@@ -97,7 +101,8 @@ func (o *outageLog) level(failures int) slog.Level {
 	return slog.LevelWarn
 }
 
-// neverServedError is the error of a Work call that ends after failures, without any node having answered it.
+// neverServedError returns an error if Work's context ended after failed tries and no node ever
+// answered. Otherwise it returns nil.
 func (w *worker) neverServedError(last error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -13,16 +13,17 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Client is a connection to a relay. It is safe for use from several goroutines.
+// Client is a connection to a relay. Create one with [Dial] and release it with [Client.Close]. It
+// is safe for concurrent use.
 type Client struct {
 	cfg         config
 	connSets    []*connSet
 	pool        *codec.Pool
-	nextConnSet atomic.Uint32 // the next link for a call or a Work
+	nextConnSet atomic.Uint32 // round-robin counter for unary calls and workers
 	discovering atomic.Bool
-	nodeLost    chan struct{} // a node is; for discover
+	nodeLost    chan struct{} // signals discover that a node failed
 
-	// ctx ends with Close; every goroutine and stream of the client hangs on it.
+	// ctx ends with Close, and with it every goroutine and stream of the client.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
@@ -31,22 +32,24 @@ type Client struct {
 	repoNames   repoNameCache
 	window      *publishWindow
 	publishers  []*publisher
-	leaderMapMu sync.Mutex // guards the change of atlas
+	leaderMapMu sync.Mutex // serialises updates of leaderMap
 	leaderMap   atomic.Pointer[leaderMap]
 
-	mu         sync.Mutex // guards closed and the beginning of Work calls
+	mu         sync.Mutex // guards closed, and workers.Add
 	closed     bool
 	workers    sync.WaitGroup
-	packetPool sync.Pool // of *item
+	packetPool sync.Pool // of *pendingPacket
 }
 
-// Dial prepares a client for the relay whose nodes are at targets, given as
-// "host:port,host:port": one will do, the others are asked for, but who names
-// several need not hope that the first one is there. Connections are made when they are needed, so that
-// Dial does not block and a relay that is away is no error of it; WaitReady
-// says whether one can be reached. With WithProducer it asks the cluster for an
-// epoch, and does block until it has it, ctx ends, or three tries at each target have failed. ctx has no part in what
-// comes after Dial.
+// Dial returns a client for the relay at targets, a comma-separated list of "host:port" addresses.
+// One address is enough, because the client discovers the other nodes. With several, the client can
+// start while one of them is down.
+//
+// Dial does not block, and does not fail if the relay is down: connections are opened on demand.
+// Use [Client.WaitReady] to wait for one. The exception is [WithProducer]: Dial then blocks until
+// it has an epoch from the cluster, ctx ends, or three tries per target have failed.
+//
+// ctx applies only to Dial itself, not to the returned client.
 func Dial(ctx context.Context, targets string, opts ...Option) (*Client, error) {
 	cfg := defaultConfig()
 	for _, o := range opts {
@@ -80,8 +83,8 @@ func newClient(cfg config, connSets []*connSet, pool *codec.Pool) *Client {
 	if c.producer == "" && cfg.usePositions {
 		c.producer = randomName()
 	}
-	// A publisher has a connection to each node that it needs: about as many as
-	// there are targets.
+	// Each publisher opens one connection per node, so about len(targets) of the requested
+	// connections make one publisher.
 	wanted := (len(connSets) + len(connSets[0].seeds) - 1) / len(connSets[0].seeds)
 	for i := range min(wanted, maxPublishers(runtime.GOMAXPROCS(0))) {
 		c.publishers = append(c.publishers, newPublisher(c, connSets[i], i))
@@ -89,23 +92,25 @@ func newClient(cfg config, connSets []*connSet, pool *codec.Pool) *Client {
 	return c
 }
 
-// maxPublishers is how many connections may publish on so many cores. A second one on two
-// cores has both ends woken more often, for fewer packets each time, and is no faster.
+// maxPublishers returns how many publishers are useful on the given number of cores. On two cores a
+// second publisher is no faster: both ends wake more often, for fewer packets each time.
 func maxPublishers(cores int) int { return max(1, cores/2) }
 
-// randomName returns 128 random bits: nobody else has them, so that what is
-// sent under them needs no epoch from the cluster.
+// randomName returns 128 random bits in hex. Such a producer name is unique, so it needs no epoch
+// from the cluster.
 func randomName() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails
 	return hex.EncodeToString(b[:])
 }
 
-// Close ends the client. It does not wait for receipts: call Flush first. What
-// has no receipt yet ends with ErrClosed, and with the code UNKNOWN as well
-// where it may have been accepted. Work calls end; Close waits for their
-// handlers and for all callbacks, so it must be called from neither. A second
-// call does nothing.
+// Close stops the client and closes its connections. Later calls of Close do nothing.
+//
+// Close does not wait for receipts: call [Client.Flush] first. Packets without a receipt fail with
+// [ErrClosed], and also with the code [CodeUnknown] if they may have been accepted.
+//
+// Running [Client.Work] calls end. Close waits for their handlers and for all publish callbacks, so
+// do not call it from either.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	if c.closed {
@@ -127,13 +132,13 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// WaitReady blocks until one of the targets is connected, or ctx ends.
+// WaitReady blocks until the client is connected to one of its targets, or ctx ends.
 func (c *Client) WaitReady(ctx context.Context) error {
 	return c.connSets[0].waitReady(ctx, c.cfg.retry)
 }
 
-// invoke makes one unary invoke, trying other targets where nothing was done or
-// doing it again does no harm, until ctx ends or three tries a target failed.
+// invoke makes one unary call. After a retriable error it tries the next target, until ctx ends or
+// three tries per target have failed.
 func (c *Client) invoke(ctx context.Context, do func(context.Context, waystationv1.WaystationClient) error) error {
 	cs := c.connSets[int(c.nextConnSet.Add(1))%len(c.connSets)]
 	var last error

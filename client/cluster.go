@@ -8,52 +8,53 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// NodeInfo is one node of a cluster.
+// NodeInfo describes one node of a cluster.
 type NodeInfo struct {
 	ID   string
 	Name string
-	// State is one of starting, up, draining, down.
+	// State is "starting", "up", "draining" or "down".
 	State string
-	// GRPC, HTTP, Gossip and Peer are addresses; empty where a port is closed.
+	// GRPC, HTTP, Gossip and Peer are the node's addresses; empty if the port is closed.
 	GRPC, HTTP, Gossip, Peer string
 	Version                  string
 	Zone                     string
 	Leaders, Replicas        uint32
 }
 
-// PartitionInfo is one partition of a cluster.
+// PartitionInfo describes one partition of a cluster.
 type PartitionInfo struct {
 	ID uint32
 	// Leader, Voters and Learners are node ids.
 	Leader           string
 	Voters, Learners []string
-	// Applied is the newest log index whose effects are in the leader's state.
+	// Applied is the index of the last log entry that the leader has applied.
 	Applied uint64
-	// DurableCopies counts the voters that hold what is acknowledged.
+	// DurableCopies counts the voters that store all acknowledged packets.
 	DurableCopies uint32
 }
 
-// ClusterInfo is the answer of Cluster.
+// ClusterInfo is the result of [Client.Cluster].
 type ClusterInfo struct {
 	ClusterID  string
 	Name       string
 	Nodes      []NodeInfo
 	Partitions []PartitionInfo
-	// HashSeed decides where a repository lies, see the proto.
+	// HashSeed is the seed of the hash that maps repositories to partitions. See
+	// DescribeClusterResponse in waystation.proto.
 	HashSeed uint64
 	// Events are the latest incidents that the nodes report, oldest first.
 	Events []ClusterEvent
 }
 
-// ClusterEvent is an incident that an operator should know of.
+// ClusterEvent is an incident that an operator should know about.
 type ClusterEvent struct {
 	At time.Time
-	// Name is a stable word for programs; docs/monitoring.md lists them.
+	// Name is a stable identifier for programs; docs/monitoring.md lists the values.
 	Name string
 	// Node is the name of the affected node.
 	Node  string
 	Cause string
-	// Count is how often it happened in a row; At is the last time.
+	// Count is how many times in a row the event occurred. At is the last occurrence.
 	Count uint32
 }
 

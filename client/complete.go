@@ -6,8 +6,8 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// complete gives the room of ended packets back and calls their callbacks,
-// without a lock.
+// complete releases the window space of finished packets and runs their callbacks. The caller must
+// not hold p.mu.
 func (p *publisher) complete(done []completion) {
 	if len(done) == 0 {
 		return
@@ -18,7 +18,7 @@ func (p *publisher) complete(done []completion) {
 		packets++
 		bytes += done[i].packet.cost
 	}
-	// The room first: a callback may make use of it.
+	// Release first, because a callback may publish again.
 	p.c.window.release(packets, bytes)
 	for i := range done {
 		if next := i + 8; next < len(done) {
@@ -51,8 +51,8 @@ func (p *publisher) leaveFlushGroup(f *flushGroup) {
 	p.sealedFlushGroups = slices.DeleteFunc(p.sealedFlushGroups, func(o *flushGroup) bool { return o == f })
 }
 
-// sealFlushGroup seals what was handed over so far and returns a channel for each set of
-// packets that is not finished.
+// sealFlushGroup seals the current flush group and starts a new one. It returns the done channels
+// of all groups that are not finished.
 func (p *publisher) sealFlushGroup() []chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -68,10 +68,12 @@ func (p *publisher) sealFlushGroup() []chan struct{} {
 	return open
 }
 
-// abandon is called when nobody waits for a packet any more. It returns what is
-// known of the outcome, or that it ended at the same moment. A packet that may
-// have been accepted stays until that is known, with a copy of what belongs to
-// the caller: its error never is the refusal of an earlier try.
+// abandon is called when the caller stops waiting for a packet. It returns what is known about the
+// outcome, or ended == true if the packet finished in the meantime.
+//
+// A packet that may have been accepted stays queued until its outcome is known, with its own copy
+// of the caller's content and metadata. Its error is always CodeUnknown, never the refusal of an
+// earlier try.
 func (p *publisher) abandon(pkt *pendingPacket) (known error, ended bool) {
 	p.encodeMu.Lock()
 	p.mu.Lock()
@@ -89,7 +91,7 @@ func (p *publisher) abandon(pkt *pendingPacket) (known error, ended bool) {
 	} else {
 		known = pkt.unansweredError(true)
 		pkt.cloneCallerData()
-		p.leaveFlushGroup(pkt.flushGroup) // Flush does not wait for it either
+		p.leaveFlushGroup(pkt.flushGroup) // Flush does not wait for abandoned packets
 		pkt.flushGroup = nil
 	}
 	p.mu.Unlock()
@@ -98,7 +100,7 @@ func (p *publisher) abandon(pkt *pendingPacket) (known error, ended bool) {
 	return known, false
 }
 
-// giveUp ends the packets that have waited for too long.
+// giveUp fails the queued packets for which old returns true.
 func (p *publisher) giveUp(old func(*pendingPacket) bool) {
 	p.mu.Lock()
 	var done []completion

@@ -10,21 +10,23 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// WithCompression has the content of packets that have at least so many bytes compressed with zstd, where that makes it
-// shorter by an eighth or more. The limit of 8 MiB is for what is sent. Packets with a ContentEncoding of their own stay as
-// they are. Workers get the content as it was sent: see Decode.
+// WithCompression compresses contents of at least minBytes with zstd, if that saves an eighth or
+// more. Packets that already have a ContentEncoding are sent unchanged. The content limit of 8 MiB
+// applies after compression. Workers receive the compressed content and call [Delivery.Decoded].
 //
-// In the goroutine that publishes, Go source costs 5 to 6 µs a KiB on one core and shrinks to 46 % in contents of 4 KiB, to
-// 33 % in those of 256 KiB (BenchmarkCompression). The relay compares the content of two packets with the same id as it was sent, so that one
-// that was compressed and one that was not show as Receipt.ContentDiffers.
+// Compression runs in the publishing goroutine. For Go source it takes 5 to 6 µs per KiB on one
+// core, and shrinks 4 KiB to 46 % and 256 KiB to 33 % (BenchmarkCompression).
+//
+// The relay compares duplicates by the bytes that were sent. A compressed and an uncompressed copy
+// with the same packet id therefore set Receipt.ContentDiffers.
 func WithCompression(minBytes int) Option { return func(c *config) { c.compressFrom = minBytes } }
 
-// compressor is shared by all clients of the process, as it has some MiB.
+// compressor is shared by all clients of the process, because it takes several MiB.
 var compressor = sync.OnceValues(func() (*zstd.Encoder, error) {
 	return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithLowerEncoderMem(true))
 })
 
-// prepare returns the packet as it is to be sent, or what is wrong with it.
+// prepare compresses and validates a packet.
 func (c *Client) prepare(p *Packet) (*Packet, error) {
 	p, err := c.compressed(p)
 	if err != nil {
@@ -33,7 +35,7 @@ func (c *Client) prepare(p *Packet) (*Packet, error) {
 	return p, p.check()
 }
 
-// compressed returns the packet itself, or a copy with its content compressed.
+// compressed returns p, or a copy of p with compressed content.
 func (c *Client) compressed(p *Packet) (*Packet, error) {
 	if c.cfg.compressFrom == 0 || len(p.Content) < c.cfg.compressFrom || p.ContentEncoding != EncodingIdentity {
 		return p, nil
@@ -51,15 +53,16 @@ func (c *Client) compressed(p *Packet) (*Packet, error) {
 	return &out, nil
 }
 
-// maxDecoded bounds what a content may have once it is decoded: eight times what it may have before. A few KiB of zeros
-// could otherwise take all of a worker's memory.
+// maxDecoded limits the size of decoded content. Without a limit, a few KiB of compressed zeros
+// could exhaust a worker's memory.
 const maxDecoded = 8 * maxContent
 
 var decompressor = sync.OnceValues(func() (*zstd.Decoder, error) {
 	return zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxDecoded), zstd.WithDecoderConcurrency(0))
 })
 
-// Decode returns a content as it was before it was encoded, 64 MiB at most; one that was not encoded is returned itself.
+// Decode decompresses content. It fails if the result would exceed 64 MiB. With [EncodingIdentity]
+// it returns content itself, not a copy.
 func Decode(content []byte, encoding ContentEncoding) (decoded []byte, err error) {
 	switch encoding {
 	case EncodingIdentity:
@@ -92,5 +95,5 @@ func gunzip(content []byte) ([]byte, error) {
 	return decoded, err
 }
 
-// Decoded returns the content as it was before it was encoded: see Decode.
+// Decoded returns the decompressed content. See [Decode].
 func (d *Delivery) Decoded() ([]byte, error) { return Decode(d.Content, d.ContentEncoding) }

@@ -12,7 +12,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// What is long and can be made shorter is sent as zstd, and a worker gets back what was given; all else is sent as it is.
+// Long, compressible content is sent as zstd, and a worker decodes the original. Other content is
+// sent unchanged.
 func TestCompression(t *testing.T) {
 	r := relay(t, nil)
 	c := dial(t, r, WithCompression(1000))
@@ -27,7 +28,7 @@ func TestCompression(t *testing.T) {
 		"short":     {Packet{Content: text[:999]}, EncodingIdentity},
 		"random":    {Packet{Content: random}, EncodingIdentity},
 		"encoded":   {Packet{Content: text, ContentEncoding: EncodingGzip}, EncodingGzip},
-		"too large": {Packet{Content: make([]byte, 9<<20)}, EncodingZstd}, // not once it is compressed
+		"too large": {Packet{Content: make([]byte, 9<<20)}, EncodingZstd}, // within the limit once it is compressed
 	} {
 		x.p.RepoID = name
 		given := x.p
@@ -43,7 +44,7 @@ func TestCompression(t *testing.T) {
 			t.Errorf("%s: sent as %v, in %d bytes of %d", name, encoding, len(got.GetContent()), len(given.Content))
 		}
 		if x.want == EncodingGzip {
-			continue // it only says so
+			continue // the content is only labelled as encoded
 		}
 		d := Delivery{Content: got.GetContent(), ContentEncoding: encoding}
 		if content, err := d.Decoded(); err != nil || !bytes.Equal(content, given.Content) {
@@ -52,7 +53,8 @@ func TestCompression(t *testing.T) {
 	}
 }
 
-// Who decodes gets what was encoded, or an error: also of a little that would be more than memory bears.
+// Decode returns the original content or an error, also for small input that would expand beyond
+// the limit.
 func TestDecode(t *testing.T) {
 	zipped := func(n int) []byte {
 		var b bytes.Buffer
@@ -87,7 +89,7 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-// BenchmarkCompression is what a content of Go source costs who publishes it, and what is left of it.
+// BenchmarkCompression measures the publisher's time and the compression ratio for Go source.
 func BenchmarkCompression(b *testing.B) {
 	files, err := filepath.Glob("../*/*.go")
 	if err != nil {

@@ -11,55 +11,58 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// DeadLetter is a packet that a group did not get done.
+// DeadLetter is a packet that a consumer group gave up on.
 type DeadLetter struct {
 	RepoID   string
 	PacketID string
 	Sequence uint64
-	// Reason is one of attempts, expired, rejected, retention, poison, parked.
+	// Reason is "attempts", "expired", "rejected", "retention", "poison" or "parked".
 	Reason    string
 	Attempts  uint32
 	LastError string
 	At        time.Time
-	// Failures are the last attempts, oldest first: at most 10.
+	// Failures are the last 10 failed attempts at most, oldest first.
 	Failures []Failure
-	// RedriveOf is the dead letter that it was before it was redriven; 0: none.
+	// RedriveOf is the sequence of the dead letter that this packet was redriven from; 0 if it was
+	// not redriven.
 	RedriveOf uint64
-	// FirstSequence is the number under which the packet was published.
+	// FirstSequence is the sequence under which the packet was published.
 	FirstSequence uint64
-	// Worker and WorkerVersion name the worker of the last attempt; empty if there was none, or the node is older.
+	// Worker and WorkerVersion identify the worker of the last attempt. They are empty if there was
+	// no attempt, and with older nodes.
 	Worker, WorkerVersion string
 }
 
-// Failure is one attempt that failed.
+// Failure is one failed attempt at a packet.
 type Failure struct {
 	At    time.Time
 	Error string
-	// Silent: the lease ran out, and no worker said anything.
+	// Silent reports that the lease expired without a settlement.
 	Silent bool
-	// Worker and WorkerVersion name the worker that had the packet.
+	// Worker and WorkerVersion identify the worker that made the attempt.
 	Worker, WorkerVersion string
 }
 
-// DeadLetterQuery names dead letters. Only Group is required. An empty field matches everything: a query with only
-// Group names all of the group's dead letters.
+// DeadLetterQuery selects dead letters. Only Group is required. An empty field matches everything,
+// so a query with only Group selects all of the group's dead letters.
 type DeadLetterQuery struct {
 	Group  string
 	RepoID string
-	// Sequence names one of RepoID; 0: all. DeadLetters does not look at it.
+	// Sequence selects one dead letter of RepoID; 0 selects all. [Client.DeadLetters] ignores it.
 	Sequence uint64
 	Reason   string
-	// Since and Until bound when they were dead; zero: whenever.
+	// Since and Until bound the time at which the packets became dead letters. A zero time sets no
+	// bound.
 	Since, Until time.Time
-	// Limit is how many of them are listed, at most 1,000 (0: 100), or how many
-	// RedriveDeadLetters and DiscardDeadLetters look at (0: all).
+	// Limit is the page size when listing: at most 1,000, and 0 means 100. When redriving or
+	// discarding, it is the number of dead letters to examine, and 0 means all.
 	Limit int
-	// Cursor is what the call before returned.
+	// Cursor continues a previous call, which returned it.
 	Cursor string
 }
 
-// DeadLetters returns one page of a group's dead letters, oldest sequence first,
-// and the next page's cursor, which is empty at the end.
+// DeadLetters returns one page of dead letters, lowest sequence first, and the cursor of the next
+// page. The cursor is empty after the last page. [Client.AllDeadLetters] iterates over all pages.
 func (c *Client) DeadLetters(ctx context.Context, q DeadLetterQuery) ([]DeadLetter, string, error) {
 	req := &waystationv1.ListDeadLettersRequest{
 		Group: q.Group, RepoId: q.RepoID, Reason: q.Reason, Limit: clampU32(q.Limit), Cursor: q.Cursor,
@@ -90,14 +93,17 @@ func (c *Client) DeadLetters(ctx context.Context, q DeadLetterQuery) ([]DeadLett
 	return dead, resp.GetCursor(), nil
 }
 
-// RedriveDeadLetters gives the dead letters that q names another life, in their
-// order, at the ends of their lanes, and not more than perSecond of them a second
-// (0: as fast as it goes). It blocks until all are done, or as many as q.Limit, and
-// returns how many were, and the cursor to go on with where there are more. After an
-// error it is not known how many were; the same call again does the rest.
+// RedriveDeadLetters queues the dead letters that q selects again, in order, after the other
+// packets of their repositories. A dead letter that blocks its repository keeps its place. At most
+// perSecond are redriven per second; 0 means no limit.
 //
-// With only q.Group it redrives all of the group's dead letters, and with q.Sequence 0 all of the repository's.
-// RedriveDeadLetter redrives exactly one.
+// It blocks until all dead letters, or q.Limit of them, are processed. It returns the number
+// redriven, and a cursor if more remain. After an error the number is unknown; repeat the call to
+// redrive the rest.
+//
+// With only q.Group set, it redrives all of the group's dead letters. With q.RepoID but no
+// q.Sequence, it redrives all of that repository's. [Client.RedriveDeadLetter] redrives exactly
+// one.
 func (c *Client) RedriveDeadLetters(ctx context.Context, q DeadLetterQuery, perSecond int) (redriven uint64, cursor string, err error) {
 	req := &waystationv1.RedriveDeadLettersRequest{
 		Group: q.Group, RepoId: q.RepoID, Sequence: q.Sequence, Reason: q.Reason, Limit: clampU32(q.Limit), Cursor: q.Cursor,
@@ -114,11 +120,12 @@ func (c *Client) RedriveDeadLetters(ctx context.Context, q DeadLetterQuery, perS
 	return resp.GetRedriven(), resp.GetCursor(), nil
 }
 
-// DiscardDeadLetters deletes the dead letters that q names; a lane that one of them
-// holds goes on. What it returns is as with RedriveDeadLetters.
+// DiscardDeadLetters deletes the dead letters that q selects. A repository that one of them blocks
+// continues. The return values are those of [Client.RedriveDeadLetters].
 //
-// With only q.Group it deletes ALL of the group's dead letters, as `dead discard --all` does, and with q.Sequence 0 all of
-// the repository's. That cannot be undone. DiscardDeadLetter deletes exactly one.
+// With only q.Group set, it deletes ALL of the group's dead letters, like `dead discard --all`.
+// With q.RepoID but no q.Sequence, it deletes all of that repository's. This cannot be undone.
+// [Client.DiscardDeadLetter] deletes exactly one.
 func (c *Client) DiscardDeadLetters(ctx context.Context, q DeadLetterQuery) (discarded uint64, cursor string, err error) {
 	req := &waystationv1.DiscardDeadLettersRequest{
 		Group: q.Group, RepoId: q.RepoID, Sequence: q.Sequence, Reason: q.Reason, Limit: clampU32(q.Limit), Cursor: q.Cursor,
@@ -135,14 +142,15 @@ func (c *Client) DiscardDeadLetters(ctx context.Context, q DeadLetterQuery) (dis
 	return resp.GetDiscarded(), resp.GetCursor(), nil
 }
 
-// RedriveDeadLetter redrives one dead letter. An empty repo or a sequence of 0 is INVALID_ARGUMENT. The code is NOT_FOUND
-// if there is no such dead letter, which may also mean that the answer to this call's first try was lost.
+// RedriveDeadLetter redrives one dead letter. An empty repo or a sequence of 0 fails with
+// [CodeInvalidArgument]. The code is [CodeNotFound] if there is no such dead letter. That can also
+// happen when the call succeeded, its answer was lost, and the client retried it.
 func (c *Client) RedriveDeadLetter(ctx context.Context, group, repo string, sequence uint64) error {
 	return oneDeadLetter("redrive", DeadLetterQuery{Group: group, RepoID: repo, Sequence: sequence},
 		func(q DeadLetterQuery) (uint64, string, error) { return c.RedriveDeadLetters(ctx, q, 0) })
 }
 
-// DiscardDeadLetter deletes one dead letter. Its errors are those of RedriveDeadLetter.
+// DiscardDeadLetter deletes one dead letter. Its errors are those of [Client.RedriveDeadLetter].
 func (c *Client) DiscardDeadLetter(ctx context.Context, group, repo string, sequence uint64) error {
 	return oneDeadLetter("discard", DeadLetterQuery{Group: group, RepoID: repo, Sequence: sequence},
 		func(q DeadLetterQuery) (uint64, string, error) { return c.DiscardDeadLetters(ctx, q) })

@@ -6,67 +6,76 @@ import (
 	"time"
 )
 
-// Delivery is one packet under a lease of its repository, as a Handler gets it.
-// It may be kept after the handler returned; Content and the other deliveries of
-// its batch then share memory, so that keeping one keeps all.
+// Delivery is one packet handed to a [Handler] under a lease.
+//
+// The handler may keep a Delivery after it returns. Deliveries that arrived together share memory,
+// so keeping one, or its Content, keeps all of them in memory.
 type Delivery struct {
 	RepoID   string
 	PacketID string
-	// Sequence is the packet's number in its repository.
+	// Sequence is the packet's number within its repository, from 1.
 	Sequence uint64
 	Priority Priority
-	// Attempt counts from 1.
+	// Attempt is the number of this attempt, from 1.
 	Attempt uint32
-	// LeaseToken fences: within a repository and group it grows with each grant.
+	// LeaseToken is a fencing token: it grows with each new lease on a repository within a group.
 	LeaseToken      uint64
-	Content         []byte // as it was sent: see Decoded
+	Content         []byte // as sent, possibly compressed; see Decoded
 	ContentEncoding ContentEncoding
 	Metadata        map[string]string
 	Kind            string
 	Traceparent     string
-	// CreatedAt is the sender's clock, AcceptedAt the relay's log time.
+	// CreatedAt was set by the sender. AcceptedAt is when the relay accepted the packet, by the
+	// cluster's clock.
 	CreatedAt  time.Time
 	AcceptedAt time.Time
-	// ExpiresAt is when its own time to live ends, in log time; zero: it has none.
+	// ExpiresAt is when the packet's own time to live ends, by the cluster's clock; zero if it has
+	// none.
 	ExpiresAt time.Time
-	// LeaseExpiresAt is the relay's clock at the grant; renewals are not shown
-	// here. The handler's context is what to go by.
+	// LeaseExpiresAt is the lease's expiry when it was granted, by the relay's clock. Renewals do
+	// not update it. Use the handler's context to detect a lost lease.
 	LeaseExpiresAt time.Time
-	// Redelivered: the same grant, handed to the same worker once more after a
-	// lost connection.
+	// Redelivered reports that the relay sent the packet to this worker again, under the same
+	// lease, after a lost connection.
 	Redelivered bool
-	// RedriveOf is the dead letter that it was before it was redriven; 0: none.
+	// RedriveOf is the sequence of the dead letter that this packet was redriven from; 0 if it was
+	// not redriven.
 	RedriveOf uint64
-	// Suspect: each attempt before ended without a word of its worker, which the packet may have killed.
+	// Suspect reports that every earlier attempt ended without a settlement, so the packet may have
+	// crashed its workers.
 	Suspect bool
-	// FirstSequence is the number under which the packet was published. A redrive may change Sequence, but not
-	// FirstSequence: see Key.
+	// FirstSequence is the sequence under which the packet was published. A redrive may change
+	// Sequence, but never FirstSequence. See [Delivery.Key].
 	FirstSequence uint64
 
 	result []byte
 	crc    uint32
 	hasCRC bool
 	lease  time.Duration
-	age    time.Duration // how long ago it was granted when it arrived
+	age    time.Duration // time from the grant to the delivery's arrival
 }
 
-// SetResult gives a result, at most 1 MiB, that is kept with the packet when the
-// handler returns nil. The slice must not be changed afterwards. It is not safe
-// for use from several goroutines. A larger result makes the packet a dead letter at once (ErrResultTooLarge).
+// SetResult sets the result that the relay stores with the packet if the handler returns nil.
+// [Client.Call] and [Client.Result] return it. A result above 1 MiB makes the packet a dead letter
+// at once, with [ErrResultTooLarge].
+//
+// The slice must not be changed afterwards. SetResult is not safe for concurrent use.
 func (d *Delivery) SetResult(result []byte) { d.result = result }
 
-// Result returns what SetResult was last given, for handlers that call handlers.
+// Result returns the value last passed to [Delivery.SetResult]. It is for handlers that wrap other
+// handlers.
 func (d *Delivery) Result() []byte { return d.result }
 
-// Handler works one packet off. nil settles it as done, Dead(err) as dead;
-// anything else, and a panic, has it tried again after the group's back-off.
-// The context ends when the lease can no longer be held (cause ErrLeaseLost) and
-// when a drain times out (ErrDrainTimeout); it does not end with Work's own
-// context, so that what has begun can be finished.
+// Handler processes one packet. Returning nil settles the packet as done. An error from [Dead]
+// makes it a dead letter. Any other error, or a panic, has it retried after the group's back-off.
 //
-// A packet whose handler is interrupted because Work is to end is given back, and not
-// charged an attempt: after a drain that timed out any error but Dead does that, and once
-// Work's own context has ended an error that wraps context.Canceled.
+// ctx ends when the lease is lost (cause [ErrLeaseLost]) and when a drain times out (cause
+// [ErrDrainTimeout]). It does not end with the context of [Client.Work], so that a running handler
+// can finish.
+//
+// If a handler is interrupted because Work is ending, its packet returns to the relay and is not
+// charged an attempt. A handler counts as interrupted if it returns any error but Dead after the
+// drain timed out, or an error that wraps [context.Canceled] after Work's context ended.
 type Handler func(ctx context.Context, d *Delivery) error
 
 type deadError struct{ err error }
@@ -74,8 +83,8 @@ type deadError struct{ err error }
 func (e *deadError) Error() string { return e.err.Error() }
 func (e *deadError) Unwrap() error { return e.err }
 
-// Dead marks an error as final: a handler that returns it has its packet moved
-// to the dead letters at once, whatever attempts are left. Dead(nil) is an error too.
+// Dead marks an error as permanent. If a handler returns it, the packet becomes a dead letter at
+// once, even if it has attempts left. Dead(nil) also returns an error.
 func Dead(err error) error {
 	if err == nil {
 		err = errors.New("rejected by the worker")
@@ -83,7 +92,7 @@ func Dead(err error) error {
 	return &deadError{err: err}
 }
 
-// IsDead says whether err is, or wraps, what Dead returns.
+// IsDead reports whether err is or wraps an error from [Dead].
 func IsDead(err error) bool {
 	var d *deadError
 	return errors.As(err, &d)
@@ -97,10 +106,9 @@ type retryError struct {
 func (e *retryError) Error() string { return e.err.Error() }
 func (e *retryError) Unwrap() error { return e.err }
 
-// RetryAfter asks that a packet whose handler returns the error is not tried again
-// before the delay is over: the group's back-off, where that is longer, still
-// counts. The delay is cut to 24 h; one that is not positive asks for nothing. It has no
-// effect on an error that is Dead.
+// RetryAfter wraps a handler's error so that the packet is retried no sooner than after delay. The
+// group's back-off still applies if it is longer. The delay is capped at 24 h, and ignored unless
+// it is positive. RetryAfter has no effect on an error from [Dead].
 func RetryAfter(err error, delay time.Duration) error {
 	if err == nil {
 		err = errors.New("to be tried again")
@@ -108,7 +116,7 @@ func RetryAfter(err error, delay time.Duration) error {
 	return &retryError{err: err, after: delay}
 }
 
-// retryDelayOf is the delay that err asks for: the outermost one, as it is sent.
+// retryDelayOf returns the delay of the outermost RetryAfter in err, clamped to the valid range.
 func retryDelayOf(err error) time.Duration {
 	var r *retryError
 	if !errors.As(err, &r) {
@@ -121,10 +129,13 @@ type unchargedError struct{ error }
 
 func (e *unchargedError) Unwrap() error { return e.error }
 
-// Uncharged asks that the attempt at a packet does not count whose handler returns the error, as the packet was not at
-// fault: the system behind the handler had no room for it, for instance. The packet is tried again after the group's back-off,
-// or later with RetryAfter, however often that happens. The attempt counts all the same until all nodes run a version that
-// knows this. Uncharged has no effect on an error that is Dead.
+// Uncharged wraps a handler's error so that the attempt does not count against the group's limit.
+// Use it when the packet is not at fault, for example when the service that the handler calls is
+// overloaded. The packet is retried after the group's back-off, or later with [RetryAfter], any
+// number of times.
+//
+// The attempt still counts until all nodes run a version that supports this. Uncharged has no
+// effect on an error from [Dead].
 func Uncharged(err error) error {
 	if err == nil {
 		err = errors.New("to be tried again")

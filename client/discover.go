@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	// discoveryInterval is how often a client that is used asks which nodes there are.
+	// discoveryInterval is how often a client in use fetches the list of nodes.
 	discoveryInterval = 15 * time.Second
-	// discoveryRetryDelay is how long it waits for that after a question without an answer, and
-	// once a node is lost: another one may take its place, at another address.
+	// discoveryRetryDelay is the interval after a failed fetch, and after a node failed: its
+	// replacement may have another address.
 	discoveryRetryDelay = time.Second
-	// maxTargets bounds the addresses that a client knows.
+	// maxTargets limits the number of addresses that a client remembers.
 	maxTargets = 64
 )
 
-// startDiscovery begins to look for the cluster's other nodes when the client is first used:
-// whoever was given one address goes on at another when that node is gone.
+// startDiscovery starts discover when the client is first used. A client that was given one address
+// can then fail over to other nodes.
 func (c *Client) startDiscovery() {
 	if c.discovering.Swap(true) {
 		return
@@ -36,8 +36,8 @@ func (c *Client) startDiscovery() {
 	}
 }
 
-// discover learns the nodes' addresses until the client is closed: soon after a node is
-// lost, and from then on less and less often.
+// discover fetches the nodes' addresses until the client is closed. After a node fails it fetches
+// soon, and then at growing intervals.
 func (c *Client) discover() {
 	wait := discoveryInterval
 	for {
@@ -53,8 +53,8 @@ func (c *Client) discover() {
 	}
 }
 
-// waitForDiscovery waits until discover's next question, and sets how long it is to the one behind it.
-// It says false once the client is closed.
+// waitForDiscovery sleeps until the next fetch is due, and updates wait for the following one. It
+// returns false once the client is closed.
 func (c *Client) waitForDiscovery(wait *time.Duration) bool {
 	t := time.NewTimer(*wait)
 	defer t.Stop()
@@ -64,19 +64,19 @@ func (c *Client) waitForDiscovery(wait *time.Duration) bool {
 		return true
 	case <-c.nodeLost:
 		*wait = discoveryRetryDelay
-		return sleep(c.ctx, discoveryRetryDelay/2+rand.N(discoveryRetryDelay)) == nil // not all clients at once
+		return sleep(c.ctx, discoveryRetryDelay/2+rand.N(discoveryRetryDelay)) == nil // jitter spreads the clients' requests
 	case <-c.ctx.Done():
 		return false
 	}
 }
 
-// failOver has a link go on at its next target, after an error. If it says that the node is
-// lost, the client looks for others.
+// failOver moves a connection set to its next target after an error. If the error indicates a
+// failed node, it also triggers discovery.
 func (c *Client) failOver(cs *connSet, target int, err error) {
 	cs.markFailed(target)
 	var e *Error
 	if !asError(err, &e) || e.Code != CodeUnavailable || e.RetryAfter > 0 {
-		return // a node that refuses says when to come again
+		return // the node is alive: its refusals carry a delay
 	}
 	c.startDiscovery()
 	select {
@@ -85,7 +85,7 @@ func (c *Client) failOver(cs *connSet, target int, err error) {
 	}
 }
 
-// fetchNodes has one node say which others there are.
+// fetchNodes asks one node for the cluster's nodes and adds their addresses to the targets.
 func (c *Client) fetchNodes() error {
 	cs := c.connSets[int(c.nextConnSet.Add(1))%len(c.connSets)]
 	conn, target, err := cs.conn()
@@ -113,8 +113,8 @@ func (c *Client) fetchNodes() error {
 	return nil
 }
 
-// isDialable says whether an address names a host: one that only says which port a
-// node listens on is no use to others.
+// isDialable reports whether addr has a specific host and port. A listen address such as ":7400" is
+// useless to a client.
 func isDialable(addr string) bool {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || host == "" || port == "" || port == "0" {
@@ -124,7 +124,7 @@ func isDialable(addr string) bool {
 	return ip == nil || !ip.IsUnspecified()
 }
 
-// addTarget adds a target behind those that are known.
+// addTarget appends addr to the targets, unless it is already known.
 func (cs *connSet) addTarget(addr string) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -134,14 +134,14 @@ func (cs *connSet) addTarget(addr string) {
 	cs.targets = append(cs.targets, addr)
 }
 
-// knownTargets returns the targets.
+// knownTargets returns a copy of the targets.
 func (cs *connSet) knownTargets() []string {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	return slices.Clone(cs.targets)
 }
 
-// hasAlternatives says whether there is another target to go on at.
+// hasAlternatives reports whether there is another target to fail over to.
 func (cs *connSet) hasAlternatives() bool {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()

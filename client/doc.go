@@ -1,66 +1,114 @@
-// Package client is the Go library of Waystation: it sends code packets to a
-// relay and works them off.
+// Package client is the Go library for Waystation, a replicated relay that delivers packets in
+// order per repository.
 //
-// # Sending
+// A [Packet] is one message. Its repository is its ordering key, like a message group in SQS or a
+// key in Kafka. A consumer group is a named set of workers that together process every packet.
+// docs/glossary.md defines the other terms.
 //
-// A packet belongs to a repository, and a repository is an ordered lane of its
-// own. Publish sends one packet and waits for its receipt; PublishAsync keeps
-// many in flight. Either way every packet carries a producer position (see
-// PROTOCOL 2.3), so that what one client sends to one repository gets its
-// numbers in the order of the calls, each packet once: across pipelining,
-// retries, lost connections and a restarted node. Calls made at the same time
-// from several goroutines have no order among themselves.
+//	c, err := client.Dial(ctx, "node1:7400,node2:7400,node3:7400")
+//	if err != nil {
+//		return err
+//	}
+//	defer c.Close()
 //
-// PublishBatch sends packets of one repository so that nothing is accepted behind one
-// that is refused.
+//	_, err = c.Publish(ctx, &client.Packet{RepoID: "acme/api", Content: patch})
+//	if err != nil {
+//		return err
+//	}
 //
-// A receipt means that the packet is synced to disk on a majority of the
-// replicas. Until then the client keeps the packet and resends it.
+//	// Work blocks until ctx ends.
+//	return c.Work(ctx, "indexer", func(ctx context.Context, d *client.Delivery) error {
+//		return index(ctx, d.RepoID, d.Content)
+//	})
 //
-// # Which node
+// A [Client] is safe for concurrent use. Create one and share it.
 //
-// Any node takes everything. Nodes tell who leads what on the stream that packets
-// go over, and the client keeps a stream to each leader and sends a repository's
-// packets there: a hop less, and nobody to wait for when another node goes away.
-// When a repository's leader changes, the client waits for the answers to what is
-// on its way before it sends on elsewhere, but for no longer than 150 ms. A node
-// is used only once it has said that it belongs to the cluster. Where leaders
-// cannot be reached, or nodes are too old to tell, packets go to a node that can
-// be, and it passes them on.
+// # Publishing
 //
-// Give Dial the addresses of several nodes: one will do, but it may be the one
-// that is away just then. Behind a NAT give all of them, as those that nodes know
-// of themselves are of no use there.
+// There are four ways to publish:
+//
+//   - [Client.Publish] sends one packet and waits for its receipt.
+//   - [Client.PublishAsync] keeps many packets in flight, and [Client.Flush] waits for them. This
+//     is the fastest way.
+//   - [Client.PublishBatch] sends packets of one repository. If one is refused, no later packet of
+//     the batch is accepted.
+//   - [Client.Call] publishes a packet and waits for a worker's result.
+//
+// A [Receipt] means that the packet is synced to disk on a majority of its partition's replicas.
+// Until then the client keeps the packet, and resends it after a refusal for load or a lost
+// connection. [WithWindow] limits how many packets may wait, and [WithRetry] sets the delays.
+//
+// Except with Call, the client numbers the packets that it sends to each repository. The relay
+// therefore stores them in the order of the calls, and each only once, in spite of pipelining,
+// retries, lost connections and node restarts. Concurrent calls from several goroutines have no
+// defined order. To also deduplicate across restarts of your program, or between programs, set
+// Packet.PacketID.
 //
 // # Working
 //
-// Work calls a Handler for each packet of a consumer group. Packets of one
-// repository come one after another in order, different repositories at the
-// same time. A handler that returns nil settles its packet as done, Dead(err)
-// moves it to the dead letters, any other error or a panic has it tried again
-// after a back-off. Leases are renewed while handlers run; when a lease can no
-// longer be held, the handler's context ends with the cause ErrLeaseLost.
+// [Client.Work] calls a [Handler] for each packet of a consumer group. Packets of one repository
+// are handled one at a time and in order. Different repositories are handled concurrently. The
+// handler's return value settles the packet:
 //
-// WorkBatch does the same with a BatchHandler, which gets several packets of one
-// repository at once. AllOrNothing makes one for a transaction.
+//   - nil: the packet is done.
+//   - An error from [Dead]: the packet becomes a dead letter at once.
+//   - Any other error, or a panic: the packet is retried after a back-off, until the group's
+//     attempts are used up. See also [RetryAfter] and [Uncharged].
 //
-// WithPacketTimeout and WithFallback protect a worker from what it calls;
-// WithCircuitBreaker, WithRateLimit and WithAdaptiveConcurrency protect that from the
-// worker. Packets that wait in a worker, for whatever reason, keep their leases.
+// [Client.WorkBatch] passes several packets of one repository to each call of a [BatchHandler]. Use
+// [AllOrNothing] if the handler commits them in one transaction.
 //
-// A handler may run twice for one packet (its settlement may be lost with the
-// connection or the process). Delivery.Key recognises the packet, also after a
-// redrive. What a handler writes to other systems should also carry
-// Delivery.LeaseToken, which grows with each grant of a repository: a paused
-// worker that outlived its lease is then refused there.
+// A worker holds a lease on each repository that it works on. The client renews the leases of
+// running and waiting packets. If a lease is lost, the handler's context ends with the cause
+// [ErrLeaseLost].
+//
+// [WithPacketTimeout] and [WithFallback] protect the worker from a service that its handler calls.
+// [WithCircuitBreaker], [WithRateLimit], [WithAdaptiveConcurrency] and [WithSlowStart] protect that
+// service from the worker.
+//
+// # Delivery is at least once
+//
+// A handler may run twice for one packet, because a settlement can be lost with the connection or
+// the process. To make an effect happen exactly once, store [Delivery.Key] in the same transaction
+// as the effect.
+//
+// A paused worker can also outlive its lease. To fence it, send Delivery.LeaseToken with each write
+// to another system, and have that system refuse tokens below the highest one it has seen for the
+// repository.
 //
 // # Errors
 //
-// What the relay refuses is an *Error with a code; errors.As finds it. What the
-// caller's context ends is an error that wraps the context's.
+// A refusal by the relay is an [*Error]. Use [ErrorCode] or [errors.As] to read its code. If the
+// caller's context ends first, the error wraps the context's cause. The code [CodeUnknown] means
+// that the request may have taken effect.
+//
+// # Choosing nodes
+//
+// Every node accepts every request. Give [Dial] several addresses, so that the client can start
+// while one node is down. The client discovers the other nodes by itself. Behind a NAT, list all
+// nodes, because the addresses that they advertise are not reachable.
+//
+// The client sends each packet directly to the leader of its partition. That saves a hop, and the
+// failure of another node does not delay the packet. When the leader changes, the client waits up
+// to 150 ms for outstanding answers and then switches. It uses a discovered node only after that
+// node has identified itself as a member of the cluster. If a leader is unreachable, or the nodes
+// are too old to report leaders, any reachable node forwards the packets.
+//
+// # Inspection and administration
+//
+//   - Packets and results: [Client.Lookup], [Client.AllPackets], [Client.Result].
+//   - Why a repository is not making progress: [Client.Repository].
+//   - Dead letters: [Client.AllDeadLetters], [Client.RedriveDeadLetters],
+//     [Client.DiscardDeadLetters].
+//   - Consumer groups: [Client.CreateGroup], [Client.UpdateGroup], [Client.Workers].
+//   - Nodes: [Client.Cluster], [Client.DrainNode], [Client.RemoveNode].
 //
 // # Logs, metrics and tests
 //
-// The client is silent without WithLogger. WithObserver adds hooks for metrics and
-// traces. Package clienttest runs a relay inside a test.
+// The client logs nothing without [WithLogger]. [WithObserver] adds hooks for metrics and traces.
+// Package [github.com/waystation/waystation/client/clienttest] runs a relay inside a test.
+//
+// # Reading the source
+//
+// publisher.go explains the publishing pipeline from end to end. For workers, start with worker.go.
 package client

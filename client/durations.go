@@ -7,10 +7,10 @@ import (
 
 const unitHint = "a duration without a unit counts nanoseconds: write 30*time.Second, not 30"
 
-// lacksUnit says whether d is so short that its unit was probably forgotten.
+// lacksUnit reports whether d is so short that its unit was probably forgotten.
 func lacksUnit(d time.Duration) bool { return d > 0 && d < time.Millisecond }
 
-// warnOfUnit is for settings where such a duration is valid, and means "at once".
+// warnOfUnit only warns, because for these settings a tiny duration is valid and means "at once".
 func warnOfUnit(logger *slog.Logger, setting string, d time.Duration) {
 	if lacksUnit(d) {
 		logger.Warn("duration is below a millisecond", "setting", setting, "value", d, "hint", unitHint)

@@ -6,71 +6,77 @@ import (
 	"time"
 )
 
-// Codes of an Error.
+// The values of Error.Code.
 const (
-	// CodeInvalidArgument: the packet can never be accepted; Field says why.
+	// CodeInvalidArgument means that the request can never be accepted. Error.Field names the field
+	// at fault.
 	CodeInvalidArgument = "INVALID_ARGUMENT"
-	// CodeNotFound: what was asked for does not exist, or no longer.
+	// CodeNotFound means that the requested object does not exist, or no longer exists.
 	CodeNotFound = "NOT_FOUND"
-	// CodeResourceExhausted: refused for load; try again after RetryAfter.
+	// CodeResourceExhausted means that the request was refused because of load. Retry after
+	// Error.RetryAfter.
 	CodeResourceExhausted = "RESOURCE_EXHAUSTED"
-	// CodeUnavailable: nothing was done; try again.
+	// CodeUnavailable means that the request had no effect. Retry it.
 	CodeUnavailable = "UNAVAILABLE"
-	// CodeUnknown: the outcome is not known. A resend under the same id or
-	// position is safe.
+	// CodeUnknown means that the request may or may not have taken effect. Resending a packet with
+	// the same id or position is safe.
 	CodeUnknown = "UNKNOWN"
-	// CodeGap: a position was skipped. The client handles it by itself.
+	// CodeGap means that a producer position was skipped. The client handles this itself.
 	CodeGap = "GAP"
-	// CodeFenced: another process opened the same producer name.
+	// CodeFenced means that another process opened the same producer name. See [WithProducer].
 	CodeFenced = "FENCED"
-	// CodeUnknownProducer: the relay no longer knows the producer. The client
-	// handles it by itself.
+	// CodeUnknownProducer means that the relay has no record of the producer. The client handles
+	// this itself.
 	CodeUnknownProducer = "UNKNOWN_PRODUCER"
-	// CodeStaleLease: a settlement or renewal came after its lease was lost.
+	// CodeStaleLease means that a settlement or renewal arrived after its lease was lost.
 	CodeStaleLease = "STALE_LEASE"
-	// CodeUnauthenticated and CodePermissionDenied: credentials are missing or not enough.
+	// CodeUnauthenticated and CodePermissionDenied mean that credentials are missing or
+	// insufficient.
 	CodeUnauthenticated  = "UNAUTHENTICATED"
 	CodePermissionDenied = "PERMISSION_DENIED"
-	// CodeUnimplemented: the node is older than this call.
+	// CodeUnimplemented means that the node is too old for this call.
 	CodeUnimplemented = "UNIMPLEMENTED"
-	// CodeInternal: a defect of the relay.
+	// CodeInternal means that there is a bug in the relay.
 	CodeInternal = "INTERNAL"
 )
 
 var (
 	// ErrClosed is returned by every call on a closed client.
 	ErrClosed = errors.New("client is closed")
-	// ErrWindowFull is part of the error when the caller's context ended while a packet waited for room in the window
-	// (WithWindow). The packet was not sent, and the code is RESOURCE_EXHAUSTED.
+	// ErrWindowFull is wrapped by the error of a publish call whose context ended while the packet
+	// waited for space in the publish window (see [WithWindow]). The packet was not sent, and the
+	// code is [CodeResourceExhausted].
 	ErrWindowFull = errors.New("the window is full")
-	// ErrLeaseLost is the cause of a handler's context once its lease can no
-	// longer be held: another worker may have the packet.
+	// ErrLeaseLost is the cause of a handler's context when its lease is lost. Another worker may
+	// already have the packet.
 	ErrLeaseLost = errors.New("lease lost")
-	// ErrDrainTimeout is the cause of a handler's context when Work was told to
-	// end and the handler did not return in time. The packet is given back, and not
-	// charged an attempt.
+	// ErrDrainTimeout is the cause of a handler's context when Work is ending and the handler did
+	// not return within [WithDrainTimeout]. The packet returns to the relay and is not charged an
+	// attempt.
 	ErrDrainTimeout = errors.New("drain timed out")
-	// ErrContentCorrupt is what a delivery is sent back with when its content
-	// does not match its checksum; its handler was not called.
+	// ErrContentCorrupt is the error of an attempt whose content does not match its checksum. The
+	// handler is not called.
 	ErrContentCorrupt = errors.New("content does not match its crc32c")
-	// ErrResultTooLarge is why a packet becomes a dead letter when its handler sets a result above 1 MiB.
+	// ErrResultTooLarge is the error of a packet that became a dead letter because its handler set
+	// a result above 1 MiB.
 	ErrResultTooLarge = errors.New("the result is too large")
 )
 
-// Error is a refusal by the relay.
+// Error is a refusal by the relay. The client also uses it for packets that fail its own checks,
+// and for nodes that it cannot reach.
 type Error struct {
 	// Code is one of the Code constants.
 	Code string
-	// Field of the packet or request that is at fault, if any.
+	// Field names the field of the packet or request that is at fault, if any.
 	Field string
-	// Message says what is wrong and, where it can, what to do.
+	// Message describes the problem and, where possible, the remedy.
 	Message string
-	// RetryAfter is how long to wait before another try; 0: not said.
+	// RetryAfter is how long to wait before a retry; 0 if the relay gave no delay.
 	RetryAfter time.Duration
-	// Expected is the position's sequence that a GAP asks for.
+	// Expected is the position's sequence that the relay expects, with [CodeGap].
 	Expected uint64
-	// Leader is the address of the node that would have been the one to ask, where
-	// the one that refuses knows. The client goes there by itself.
+	// Leader is the address of the partition's leader, if the refusing node knows it. The client
+	// switches to the leader by itself.
 	Leader string
 }
 
@@ -87,7 +93,7 @@ func (e *Error) Error() string {
 	return e.Code
 }
 
-// Retriable says whether the same request may succeed later.
+// Retriable reports whether the same request may succeed later.
 func (e *Error) Retriable() bool {
 	switch e.Code {
 	case CodeResourceExhausted, CodeUnavailable, CodeUnknown, CodeGap, CodeUnknownProducer:
@@ -96,7 +102,7 @@ func (e *Error) Retriable() bool {
 	return false
 }
 
-// ErrorCode returns the code of the *Error in err's chain, or "".
+// ErrorCode returns the code of the first [*Error] in err's chain, or "" if there is none.
 func ErrorCode(err error) string {
 	var e *Error
 	if errors.As(err, &e) {

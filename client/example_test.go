@@ -12,11 +12,11 @@ import (
 	"github.com/waystation/waystation/client/clienttest"
 )
 
-// The examples talk to a relay in memory, so that they run as tests. A program
-// dials a node, such as "127.0.0.1:7400".
+// The examples use an in-memory relay, so that they run as tests. A real program dials a node, such
+// as "127.0.0.1:7400".
 
 func Example() {
-	relay, err := clienttest.Start() // stands for: go run ./node
+	relay, err := clienttest.Start() // instead of a real node
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func ExampleClient_Publish() {
 
 	packet := &client.Packet{
 		RepoID:   "acme/api",
-		PacketID: "push-4711", // deduplicated, whoever sends it
+		PacketID: "push-4711", // deduplicates across all senders
 		Content:  []byte("…"),
 		Metadata: map[string]string{"branch": "main"},
 		Priority: client.PriorityHigh,
@@ -100,7 +100,7 @@ func ExampleClient_PublishAsync() {
 	}
 	defer c.Close()
 
-	// Thousands are in flight at once, and still get their numbers in this order.
+	// Thousands of packets can be in flight, and they are still stored in this order.
 	for i := 1; i <= 3; i++ {
 		packet := &client.Packet{RepoID: "acme/api", Content: fmt.Appendf(nil, "change %d", i)}
 		err := c.PublishAsync(ctx, packet, func(r client.Receipt, err error) {
@@ -114,7 +114,7 @@ func ExampleClient_PublishAsync() {
 			log.Fatal(err)
 		}
 	}
-	if err := c.Flush(ctx); err != nil { // all have their receipts
+	if err := c.Flush(ctx); err != nil { // wait for all receipts
 		log.Fatal(err)
 	}
 	// Output:
@@ -141,14 +141,14 @@ func ExampleClient_Work() {
 		}
 	}
 
-	// A program lets ctx end with a signal (signal.NotifyContext): Work drains.
+	// A real program ends ctx on a signal (signal.NotifyContext), and Work then drains.
 	err = c.Work(ctx, "indexer", func(ctx context.Context, d *client.Delivery) error {
 		if string(d.Content) == "not a diff" {
-			return client.Dead(errors.New("not a diff")) // no use to try again
+			return client.Dead(errors.New("not a diff")) // a retry would not help
 		}
-		// ctx ends when the lease is lost; another worker has the packet then.
+		// ctx ends if the lease is lost, because another worker may then have the packet.
 		if err := index(ctx, d.Content, d.LeaseToken); err != nil {
-			return err // tried again after a back-off
+			return err // retried after a back-off
 		}
 		d.SetResult([]byte("1 file"))
 		return nil
@@ -168,9 +168,8 @@ func ExampleClient_Work() {
 	// 2 dead: not a diff
 }
 
-// A worker that needs a while to load says so before it takes packets, begins with
-// few of them, gives none more than a minute, and has a simpler way when its own
-// does not do.
+// This worker loads a model before it takes packets, starts slowly, limits each packet to a minute,
+// and falls back to a simpler method when its handler fails.
 func ExampleWithFallback() {
 	relay, err := clienttest.Start()
 	if err != nil {
@@ -215,8 +214,8 @@ func ExampleWithFallback() {
 	// 1 done: {"fallback_used":true,"primary_error":"out of memory","result":"looks fine"}
 }
 
-// A model server that is away: after two failures in a row the worker takes no packets
-// for a while, then tries one.
+// The model server is down. After two consecutive failures the worker pauses, and then tries one
+// packet.
 func ExampleWithCircuitBreaker() {
 	relay, err := clienttest.Start()
 	if err != nil {
@@ -254,8 +253,8 @@ func ExampleWithCircuitBreaker() {
 	// the breaker is closed
 }
 
-// A worker for a service that takes 50 requests a second, and at a time as many as it
-// answers quickly.
+// This worker calls a service that allows 50 requests per second. It runs as many handlers at once
+// as the service can answer quickly.
 func ExampleWithAdaptiveConcurrency() {
 	relay, err := clienttest.Start()
 	if err != nil {
@@ -283,7 +282,7 @@ func ExampleWithAdaptiveConcurrency() {
 	// Output: reviewing acme/api 1
 }
 
-// A handler that writes all packets of a repository that wait in one transaction.
+// This handler writes all waiting packets of a repository in one transaction.
 func ExampleClient_WorkBatch() {
 	relay, err := clienttest.Start()
 	if err != nil {
@@ -310,7 +309,7 @@ func ExampleClient_WorkBatch() {
 		tx := slices.Clone(table) // begin
 		for _, d := range batch {
 			if string(d.Content) == "not a diff" {
-				return client.Dead(errors.New("not a diff")) // roll back: the others are tried again without it
+				return client.Dead(errors.New("not a diff")) // roll back; the other packets are retried without it
 			}
 			if !slices.Contains(tx, d.Key()) { // a packet may be delivered twice
 				tx = append(tx, d.Key())
@@ -334,12 +333,12 @@ func ExampleClient_WorkBatch() {
 	// dead: acme/api#3 not a diff
 }
 
-// index stands for the work. What it writes elsewhere carries the token, so that
-// a worker that was paused for too long is refused there.
+// index stands for the real work. It sends the lease token with its writes, so that the other
+// system can refuse a worker that was paused for too long.
 func index(context.Context, []byte, uint64) error { return nil }
 
-// A call is a packet, and what a worker of a group leaves with it. The same packet id
-// again, from anywhere, gets the same answer.
+// Call publishes a packet and returns a worker's result. Repeating the call with the same packet
+// id, from any process, returns the same result.
 func ExampleClient_Call() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -8,18 +8,19 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// WithExistingGroup makes Work fail with the code NOT_FOUND if its group does not exist. Without it, a mistyped name
-// creates a group, for which the relay then keeps every packet.
+// WithExistingGroup makes [Client.Work] fail with [CodeNotFound] if its group does not exist.
+// Without it, a mistyped name creates a new group, for which the relay then keeps every packet.
 func WithExistingGroup() WorkOption { return func(c *workConfig) { c.existingGroup = true } }
 
 const (
-	// groupPropagationDelay is how long a node may take to learn of a group that was just created at another node.
+	// groupPropagationDelay is how long a node may take to learn of a group that another node just
+	// created.
 	groupPropagationDelay = 250 * time.Millisecond
-	// groupCheckTimeout bounds checkGroup.
-	groupCheckTimeout = 5 * time.Second
+	groupCheckTimeout     = 5 * time.Second
 )
 
-// checkGroup looks for the group before a stream is opened, because older nodes ignore WorkOpen.existing_group.
+// checkGroup verifies that the group exists before a stream is opened, because older nodes ignore
+// WorkOpen.existing_group.
 func (w *worker) checkGroup(ctx context.Context, s waystationv1.WaystationClient) error {
 	if !w.cfg.existingGroup {
 		return nil

@@ -6,18 +6,21 @@ import (
 	"unicode/utf8"
 )
 
-// fallbackResult is what is kept with a packet that a fallback worked off.
+// fallbackResult is the JSON object that FallbackResult returns.
 type fallbackResult struct {
 	FallbackUsed bool   `json:"fallback_used"`
 	PrimaryError string `json:"primary_error"`
 	Result       any    `json:"result,omitempty"`
 }
 
-// FallbackResult is the result to keep with a packet that something else worked off
-// than what was to: a JSON object of fallback_used, which is true, primary_error, and
-// result: the given one as it is where it is JSON, as a string where it is other
-// text, in base64 where it is neither, and absent where it is empty, or where the
-// object would be larger than the 1 MiB that is kept.
+// FallbackResult builds the result that is stored when a fallback handled a packet (see
+// [WithFallback]). It is a JSON object:
+//
+//	{"fallback_used": true, "primary_error": "...", "result": ...}
+//
+// The given result is embedded unchanged if it is JSON, as a string if it is other UTF-8 text, and
+// in base64 otherwise. It is omitted if it is empty, or if the object would exceed the limit of 1
+// MiB.
 func FallbackResult(primary error, result []byte) []byte {
 	r := fallbackResult{FallbackUsed: true, PrimaryError: errorText(primary)}
 	switch {
@@ -40,9 +43,9 @@ func FallbackResult(primary error, result []byte) []byte {
 func (r *fallbackResult) encode() []byte {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false) // it is no web page, and may become six times as large
+	e.SetEscapeHTML(false) // escaping could make the result six times as large
 	if err := e.Encode(r); err != nil {
-		panic(err) // there is nothing in it that could fail
+		panic(err) // cannot happen: every field is encodable
 	}
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 }

@@ -6,14 +6,15 @@ import (
 	"github.com/waystation/waystation/messages/codec"
 )
 
-// publishFrame is what one gathering gives: tries in the order of their ordinals.
+// publishFrame is one PublishStreamRequest under construction. Its tries are in the order of their
+// stream indexes.
 type publishFrame struct {
 	tries    []order.Try[*pendingPacket]
-	maxBytes int // at most
+	maxBytes int // upper bound of the encoded size
 	raw      *codec.Raw
 }
 
-// gather fills f from the lanes in turn.
+// gather fills f from the ready lanes, round-robin. The caller holds p.mu.
 func (s *nodeStream) gather(f *publishFrame) {
 	p := s.p
 	maxPackets := p.c.cfg.framePackets
@@ -40,7 +41,7 @@ func (s *nodeStream) gather(f *publishFrame) {
 	s.newPackets = 0
 }
 
-// inFlight is how many tries have no answer.
+// inFlight counts the unanswered tries on all streams.
 func (p *publisher) inFlight() (n int) {
 	for _, s := range p.streams {
 		n += s.inFlight.Len()
@@ -48,7 +49,7 @@ func (p *publisher) inFlight() (n int) {
 	return n
 }
 
-// gatherLane takes from one lane, and says whether the frame is full.
+// gatherLane adds the packets of one lane to f, and reports whether f is full.
 func (s *nodeStream) gatherLane(f *publishFrame, l *publishLane, maxPackets, overhead int) (full bool) {
 	for len(f.tries) < maxPackets {
 		pkt, ok := l.Peek()

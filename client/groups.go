@@ -9,16 +9,17 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// ErrGroupExists is the error of CreateGroup when the name is taken.
+// ErrGroupExists is wrapped by the error of [Client.CreateGroup] if the name is taken.
 var ErrGroupExists = errors.New("the group exists")
 
-// GroupInfo is a consumer group.
+// GroupInfo describes a consumer group.
 type GroupInfo struct {
 	Name string
-	// Version counts the changes of its settings, from 1.
+	// Version starts at 1 and grows with each change of the settings.
 	Version  uint32
 	Settings GroupSettings
-	// VariantStopped says why the variant was stopped; empty if it was not. Changing a setting of the variant starts it again.
+	// VariantStopped is the reason why the variant was stopped; empty if it was not. Changing one
+	// of the variant's settings restarts it.
 	VariantStopped string
 }
 
@@ -27,7 +28,7 @@ func groupFrom(g *waystationv1.Group) *GroupInfo {
 	return &GroupInfo{Name: g.GetName(), Version: g.GetVersion(), Settings: settingsFrom(s), VariantStopped: s.GetVariantStopped()}
 }
 
-// ListGroups returns the consumer groups with their settings, by name.
+// ListGroups returns all consumer groups with their settings, sorted by name.
 func (c *Client) ListGroups(ctx context.Context) ([]GroupInfo, error) {
 	var resp *waystationv1.ListGroupsResponse
 	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
@@ -57,7 +58,7 @@ func (c *Client) Groups(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-// Group returns one consumer group, or an error with the code NOT_FOUND.
+// Group returns one consumer group, or an error with the code [CodeNotFound].
 func (c *Client) Group(ctx context.Context, name string) (*GroupInfo, error) {
 	groups, err := c.ListGroups(ctx)
 	if err != nil {
@@ -75,15 +76,17 @@ func groupNotFoundError(name string) error {
 	return &Error{Code: CodeNotFound, Field: "group", Message: fmt.Sprintf("there is no group %q: check the name with `group list`, or create the group first", name)}
 }
 
-// CreateGroup makes a consumer group; nil settings get the cluster's defaults. If the name is taken, nothing changes and
-// the error is ErrGroupExists. That may also be the error when the answer to this call's first try was lost.
+// CreateGroup creates a consumer group. Settings that are nil get the cluster's defaults.
+//
+// If the name is taken, nothing changes and the error wraps [ErrGroupExists]. That can also happen
+// when the call succeeded, its answer was lost, and the client retried it.
 func (c *Client) CreateGroup(ctx context.Context, name string, settings GroupSettings) (*GroupInfo, error) {
 	var resp *waystationv1.CreateGroupResponse
 	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
 		resp, err = s.CreateGroup(ctx, &waystationv1.CreateGroupRequest{Name: name, Settings: settings.proto()})
 		return err
 	})
-	// Nodes have no code for a taken name.
+	// Nodes have no error code for a taken name, so match the text.
 	if e, ok := errors.AsType[*Error](err); ok && e.Field == "group" && strings.Contains(e.Message, "there is one of this name") {
 		err = fmt.Errorf("%w: %w", ErrGroupExists, err)
 	}
@@ -93,8 +96,8 @@ func (c *Client) CreateGroup(ctx context.Context, name string, settings GroupSet
 	return groupFrom(resp.GetGroup()), nil
 }
 
-// UpdateGroup changes the settings that are not nil, and blocks until every partition applies them. Without such a group
-// the error has the code NOT_FOUND.
+// UpdateGroup changes the settings that are not nil, and blocks until every partition has applied
+// them. If there is no such group, the error has the code [CodeNotFound].
 func (c *Client) UpdateGroup(ctx context.Context, name string, settings GroupSettings) (*GroupInfo, error) {
 	var resp *waystationv1.UpdateGroupResponse
 	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
@@ -107,8 +110,9 @@ func (c *Client) UpdateGroup(ctx context.Context, name string, settings GroupSet
 	return groupFrom(resp.GetGroup()), nil
 }
 
-// DeleteGroup deletes a group, its dead letters and results, and the packets that only it had still to settle. Its Work
-// calls end with the code NOT_FOUND, which is also this call's code if there is no such group.
+// DeleteGroup deletes a group, its dead letters and results, and the packets that no other group
+// still needs. The group's [Client.Work] calls end with [CodeNotFound]. If there is no such group,
+// DeleteGroup fails with the same code.
 func (c *Client) DeleteGroup(ctx context.Context, name string) error {
 	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
 		_, err := s.DeleteGroup(ctx, &waystationv1.DeleteGroupRequest{Name: name})

@@ -9,41 +9,49 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// GroupSettings are the settings of a consumer group. A nil field means the cluster's default in CreateGroup, and no
-// change in UpdateGroup:
+// GroupSettings are the settings of a consumer group. A nil field selects the cluster's default in
+// [Client.CreateGroup], and leaves the setting unchanged in [Client.UpdateGroup]:
 //
 //	client.GroupSettings{MaxAttempts: new(3), OrderPolicy: new("block"), Lease: new(time.Minute)}
 type GroupSettings struct {
-	// Start is where the group begins: "earliest", "latest", or a time in RFC 3339. It cannot be changed.
+	// Start selects the group's first packets: "earliest", "latest", or a time in RFC 3339. It
+	// cannot be changed later.
 	Start *string
-	// MaxAttempts is after how many failures a packet is a dead letter: 1 to 1,000.
+	// MaxAttempts is the number of failures after which a packet becomes a dead letter: 1 to 1,000.
 	MaxAttempts *int
-	// BackoffBase is the delay after the first failure. It doubles with each further one, up to BackoffMax: 1 ms to 24 h.
+	// BackoffBase is the delay after the first failure. The delay doubles with each further
+	// failure, up to BackoffMax. Both are 1 ms to 24 h.
 	BackoffBase, BackoffMax *time.Duration
 	// Lease is how long a worker may hold a repository without a renewal: 1 s to 1 h.
 	Lease *time.Duration
 	// MaxBatch is how many packets of one repository a worker gets at once: 1 to 1,024.
 	MaxBatch *int
-	// OrderPolicy is what a dead letter does to its repository: "skip", "block" or "park".
+	// OrderPolicy is the effect of a dead letter on the later packets of its repository: "skip",
+	// "block" or "park".
 	OrderPolicy *string
-	// TimeToLive applies to packets without one of their own: 1 s to 365 days; 0: none.
+	// TimeToLive applies to packets that have none of their own: 1 s to 365 days, or 0 for none.
 	TimeToLive *time.Duration
 	// Strategy chooses among waiting workers: "least-loaded", "round-robin", "random", "weighted" or "sticky".
 	Strategy *string
-	// RateLimit is packets a second for all workers together, and WorkerRate for each one; 0: no limit. A slow or failing
-	// worker gets fewer than WorkerRate, but at least WorkerRateMin.
+	// RateLimit limits the packets per second of all workers together, and WorkerRate those of each
+	// worker; 0 means no limit. A slow or failing worker gets less than WorkerRate, but at least
+	// WorkerRateMin.
 	RateLimit, WorkerRate, WorkerRateMin *int
 	// ResultTTL is how long results are kept: 1 s to 7 days.
 	ResultTTL *time.Duration
-	// KindResultTTL replaces ResultTTL for packets of these kinds. 0 removes a kind; kinds that are not named stay.
+	// KindResultTTL overrides ResultTTL for packets of the given kinds. A value of 0 removes the
+	// override. Kinds that are not in the map stay unchanged.
 	KindResultTTL map[string]time.Duration
-	// Variant names the workers (WithVariant) that get a part of the repositories; empty: none.
+	// Variant names the workers (see [WithVariant]) that get a share of the repositories; empty for
+	// none.
 	Variant *string
-	// VariantShare is that part, in hundredths of a percent: 500 is 5 %.
+	// VariantShare is that share, in hundredths of a percent: 500 is 5 %.
 	VariantShare *int
-	// VariantMatch, as "name=value", sends a repository to the variant from its first packet with that metadata on.
+	// VariantMatch has the form "name=value". A repository moves to the variant with its first
+	// packet that has this metadata.
 	VariantMatch *string
-	// VariantMaxFailures is the share of failures that stops the variant, in hundredths of a percent; 0: never.
+	// VariantMaxFailures is the failure rate that stops the variant, in hundredths of a percent; 0
+	// means never.
 	VariantMaxFailures *int
 }
 
@@ -82,7 +90,7 @@ func numberOf(n *int) *uint32 {
 	switch {
 	case n == nil:
 		return nil
-	case *n < 0: // the node refuses this and names the range; 0 would remove a limit
+	case *n < 0: // clamping to 0 would remove a limit; the node refuses this value and names the range
 		return new(uint32(math.MaxUint32))
 	}
 	return new(clampU32(*n))

@@ -8,45 +8,47 @@ import (
 	"time"
 )
 
-// ErrPacketTimeout is the cause of a handler's context when the packet took longer
-// than WithPacketTimeout lets it.
+// ErrPacketTimeout is the cause of a handler's context when the handler exceeds
+// [WithPacketTimeout].
 var ErrPacketTimeout = errors.New("packet timed out")
 
-// WithPacketTimeout ends a handler that takes longer than d for one packet: its
-// context ends with the cause ErrPacketTimeout, and once it did not return within
-// a tenth of d, or 100 ms where that is longer, the worker goes on without it. The
-// packet is tried again after the group's back-off. What a handler does after that
-// has no effect on the packet; its goroutine goes on until it returns, Work does not
-// wait for it, and Observer.OnAbandoned is told of it. It must not use the delivery's
-// memory for anything but reading. 0, the default: no limit. Work refuses other values below 1 ms.
+// WithPacketTimeout limits each handler call to d. The default is 0, for no limit. Other values
+// below 1 ms make Work fail.
+//
+// After d, the handler's context ends with the cause [ErrPacketTimeout]. If the handler does not
+// return within a grace period (a tenth of d, at least 100 ms), the worker abandons it and calls
+// Observer.OnAbandoned. The packet is retried after the group's back-off.
+//
+// An abandoned handler keeps running until it returns, but no longer affects the packet, and Work
+// does not wait for it. It must not modify the delivery's content or metadata.
 func WithPacketTimeout(d time.Duration) WorkOption {
 	return func(c *workConfig) { c.packetTimeout = d }
 }
 
-// WithFallback has h work off what the handler cannot: each packet for which that
-// returned an error that is not Dead, panicked or timed out. If h returns nil, the
-// packet is done, and its result is what FallbackResult makes of the handler's error
-// and h's result. If it does not, the packet is settled as the handler's error says,
-// with h's added. h has WithPacketTimeout for itself once more, and is not called when
-// the lease is lost.
+// WithFallback calls h for each packet whose handler panicked, timed out, or returned an error that
+// is not from [Dead]. It is not called if the lease is lost. h gets a new [WithPacketTimeout]
+// period.
+//
+// If h returns nil, the packet is done, and its result is the [FallbackResult] of the handler's
+// error and h's result. Otherwise the handler's error settles the packet, with h's error appended
+// to its text.
 func WithFallback(h Handler) WorkOption {
 	return func(c *workConfig) { c.fallback = h }
 }
 
-// WithFallbackFor says for which errors of the handler WithFallback's is called; by
-// default for those that are not Dead. What an open circuit breaker keeps from the
-// handler is the fallback's in any case.
+// WithFallbackFor selects the handler errors for which [WithFallback] applies. The default is every
+// error that is not from [Dead]. Packets that an open circuit breaker rejects always go to the
+// fallback.
 func WithFallbackFor(is func(err error) bool) WorkOption {
 	return func(c *workConfig) { c.fallbackFor = is }
 }
 
 func notDead(err error) bool { return !IsDead(err) }
 
-// minGracePeriod is the least time that a handler has to return in once its context ended.
+// minGracePeriod is the shortest time that a handler gets to return after its timeout.
 const minGracePeriod = 100 * time.Millisecond
 
-// callWithFallback calls the handler, and the fallback, where there is one, for the packet that
-// it fails at.
+// callWithFallback calls the handler, and then the fallback, if any, for the packet that failed.
 func (w *worker) callWithFallback(ctx context.Context, c *handlerCall, batch []*Delivery) (done int, err error) {
 	if err = c.breakerErr; err == nil {
 		done, err = w.callWithTimeout(ctx, w.handler, batch)
@@ -66,8 +68,8 @@ func (w *worker) callWithFallback(ctx context.Context, c *handlerCall, batch []*
 	return done + 1, nil
 }
 
-// fallbackError is the handler's error, with the fallback's said after it: only the
-// former decides what becomes of the packet.
+// fallbackError combines the errors of the handler and the fallback. It unwraps only to the
+// handler's, which decides the settlement.
 type fallbackError struct{ primary, fallback error }
 
 func (e *fallbackError) Error() string {
@@ -75,13 +77,12 @@ func (e *fallbackError) Error() string {
 }
 func (e *fallbackError) Unwrap() error { return e.primary }
 
-// handlerResult is what a handler returned.
 type handlerResult struct {
 	done int
 	err  error
 }
 
-// callWithTimeout calls a handler for as long as it may take.
+// callWithTimeout calls h, and abandons it if it outlasts the packet timeout and the grace period.
 func (w *worker) callWithTimeout(ctx context.Context, h BatchHandler, batch []*Delivery) (done int, err error) {
 	if w.cfg.packetTimeout == 0 {
 		return w.callWithRecover(ctx, h, batch)
@@ -89,7 +90,7 @@ func (w *worker) callWithTimeout(ctx context.Context, h BatchHandler, batch []*D
 	timeoutErr := fmt.Errorf("%w: %v", ErrPacketTimeout, w.cfg.packetTimeout)
 	ctx, cancel := context.WithTimeoutCause(ctx, w.cfg.packetTimeout, timeoutErr)
 	defer cancel()
-	// Copies: a handler that is left behind must not set the results of a later call.
+	// h gets copies, so that an abandoned handler cannot overwrite the result of a later call.
 	copies := copyDeliveries(batch)
 	returned := make(chan handlerResult, 1)
 	go func() {
@@ -114,7 +115,7 @@ func (w *worker) callWithTimeout(ctx context.Context, h BatchHandler, batch []*D
 	case <-abandonTimer.C:
 	}
 	select {
-	case a := <-returned: // at the same time: on a busy machine both are there
+	case a := <-returned: // on a busy machine both channels may be ready; prefer the result
 		return finish(a)
 	default:
 	}
@@ -126,7 +127,7 @@ func (w *worker) callWithTimeout(ctx context.Context, h BatchHandler, batch []*D
 	return 0, timeoutErr
 }
 
-// copyDeliveries returns deliveries of their own, without results.
+// copyDeliveries returns shallow copies without results.
 func copyDeliveries(batch []*Delivery) []*Delivery {
 	all, out := make([]Delivery, len(batch)), make([]*Delivery, len(batch))
 	for i, d := range batch {
@@ -138,8 +139,8 @@ func copyDeliveries(batch []*Delivery) []*Delivery {
 
 var errPanic = errors.New("panic")
 
-// callWithRecover calls a handler, and makes sense of what it returns; a panic becomes an
-// error with its stack.
+// callWithRecover calls h and validates its return values. A panic becomes an error that includes
+// the stack.
 func (w *worker) callWithRecover(ctx context.Context, h BatchHandler, batch []*Delivery) (done int, err error) {
 	defer func() {
 		if v := recover(); v != nil {

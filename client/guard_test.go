@@ -16,8 +16,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// A handler that hangs is left behind: its packet is tried again, the worker goes on,
-// and is told of it.
+// A handler that hangs is abandoned: its packet is retried, the worker continues, and the observer
+// is notified.
 func TestWorkPacketTimeout(t *testing.T) {
 	r := relay(t, nil)
 	fill(r, 2, "a")
@@ -50,7 +50,7 @@ func TestWorkPacketTimeout(t *testing.T) {
 	}
 }
 
-// A handler that goes by its context is not left behind, and says what it was at.
+// A handler that respects its context is not abandoned, and its own error is kept.
 func TestPacketTimeoutReturned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		left := false
@@ -125,8 +125,7 @@ func TestWorkFallback(t *testing.T) {
 	}
 }
 
-// Only what the worker is told to give to the fallback goes there, until the handler is
-// spared everything.
+// Only the errors that WithFallbackFor selects reach the fallback, until the breaker opens.
 func TestWorkFallbackFor(t *testing.T) {
 	r := relay(t, nil)
 	fill(r, 4, "a")
@@ -229,7 +228,7 @@ func TestRamp(t *testing.T) {
 	}
 }
 
-// What a worker says of itself is in its first message.
+// A worker describes itself in its first message.
 func TestWorkerSaysWhoItIs(t *testing.T) {
 	r := relay(t, nil)
 	fill(r, 1, "a")

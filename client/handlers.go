@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-// runQueue is a list of lanes, linked through themselves.
+// runQueue is an intrusive FIFO list of the lanes that wait for a handler.
 type runQueue struct {
 	head, tail *leasedLane
 	n          int
@@ -37,7 +37,7 @@ func (q *runQueue) pop() *leasedLane {
 	return l
 }
 
-// schedule has a handler run for a lane that has something and runs nothing.
+// schedule queues l for a handler if it has packets that can start.
 func (w *worker) schedule(l *leasedLane) {
 	if l.runnable || l.available() == 0 || !w.mayStart() {
 		return
@@ -50,8 +50,8 @@ func (w *worker) schedule(l *leasedLane) {
 	w.handlerCond.Signal()
 }
 
-// scheduleOthers does so for lanes that came when enough had begun for WithMaxPackets, and
-// now has not.
+// scheduleOthers schedules every lane but l. It is needed when a batch leaves packets unprocessed:
+// lanes that WithMaxPackets held back may then start after all.
 func (w *worker) scheduleOthers(l *leasedLane) {
 	if w.cfg.maxPackets == 0 {
 		return
@@ -68,13 +68,13 @@ func (w *worker) startHandlerLoop() {
 	w.handlers.Go(w.handlerLoop)
 }
 
-// handlerLoop runs handlers, of one lane at a time.
+// handlerLoop is a handler goroutine. It runs one lane at a time until the worker stops.
 func (w *worker) handlerLoop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	defer func() {
 		w.goroutines--
-		if w.runnable.n > 0 && !w.stopped { // the handler ended the goroutine
+		if w.runnable.n > 0 && !w.stopped { // a handler called runtime.Goexit: replace the goroutine
 			w.startHandlerLoop()
 		}
 	}()
@@ -93,10 +93,11 @@ func (w *worker) handlerLoop() {
 	}
 }
 
-// maxCallsPerTurn is how many packets of one lane run before another lane has its turn.
+// maxCallsPerTurn is how many handler calls one lane gets before the next lane runs.
 const maxCallsPerTurn = 32
 
-// runLane runs the handlers of one runLane's packets, under mu but for the handlers.
+// runLane calls the handler for l's packets. The caller holds w.mu, which is released during each
+// call.
 func (w *worker) runLane(l *leasedLane) {
 	for range maxCallsPerTurn {
 		n := l.available()
@@ -122,32 +123,33 @@ func (w *worker) runLane(l *leasedLane) {
 		w.packetsStarted += n
 		w.running++
 		if w.readAhead.creditLimited {
-			w.wakeSender() // the credit is more by what is behind the packet
+			w.wakeSender() // the lane's queued packets now count towards the credit
 		}
 		if (w.hasAdmissionLimits() || w.readAhead.holdsSuspect) && w.runnable.n > 0 {
-			w.handlerCond.Signal() // unbar wakes one; so does this one the next
+			w.handlerCond.Signal() // unblockHandlers wakes one goroutine, and each wakes the next
 		}
 		w.runHandler(l.ctx, l, &c)
 	}
 }
 
-// mayStart asks ctx itself: the drain that its end sets off comes a moment later.
+// mayStart reports whether new handler calls are allowed. It checks w.ctx too, because draining is
+// set only a moment after w.ctx ends.
 func (w *worker) mayStart() bool {
 	return !w.draining && w.ctx.Err() == nil && (w.cfg.maxPackets == 0 || w.packetsStarted < w.cfg.maxPackets)
 }
 
-// runHandler calls the handler without mu, and records what came of it. It does so
-// too when the handler ends its goroutine, as runtime.Goexit does.
+// runHandler releases w.mu, calls the handler, and records the settlements under w.mu again. The
+// recording is deferred, so that it also runs after runtime.Goexit.
 func (w *worker) runHandler(ctx context.Context, l *leasedLane, c *handlerCall) {
 	w.mu.Unlock()
 	err := errGoexit
 	defer func() {
-		w.recordHandlerResult(ctx, c, err) // if nobody did: the handler ended its goroutine
+		w.recordHandlerResult(ctx, c, err) // still unreported after runtime.Goexit
 		var one [1]settlement
 		list := w.settleCall(ctx, one[:0], c, err)
 		n, good := len(list), err == nil && list[len(list)-1].outcome == outcomeDone
 		w.mu.Lock()
-		if n > 0 && list[n-1].outcome != outcomeDone && l.isStale(c.batch[n-1]) { // it will not be sent
+		if n > 0 && list[n-1].outcome != outcomeDone && l.isStale(c.batch[n-1]) { // this settlement will not be sent
 			e := list[n-1].event
 			list[n-1].event = nil
 			w.mu.Unlock()
@@ -162,7 +164,7 @@ func (w *worker) runHandler(ctx context.Context, l *leasedLane, c *handlerCall) 
 			w.scheduleOthers(l)
 		}
 		if w.adaptive != nil && c.breakerErr == nil && w.adaptive.record(c.startedAt, w.now(), !good && !IsDead(err) && ctx.Err() == nil) {
-			w.wakeSender() // with another credit
+			w.wakeSender() // the credit changed
 		}
 		w.unblockHandlers()
 		if w.cfg.maxPackets > 0 && w.packetsEnded >= w.cfg.maxPackets {
@@ -180,8 +182,8 @@ func (w *worker) runHandler(ctx context.Context, l *leasedLane, c *handlerCall) 
 
 var errGoexit = errors.New("handler ended its goroutine")
 
-// verifyAndCall runs the handler, up to the first packet whose content is damaged. Its results
-// are a BatchHandler's.
+// verifyAndCall checks the contents' CRCs and calls the handler with the packets before the first
+// corrupt one. It returns what a BatchHandler returns.
 func (w *worker) verifyAndCall(ctx context.Context, c *handlerCall) (done int, err error) {
 	batch := c.batch
 	for i, d := range batch {
@@ -200,8 +202,8 @@ func (w *worker) verifyAndCall(ctx context.Context, c *handlerCall) (done int, e
 	return w.callWithFallback(ctx, c, batch)
 }
 
-// appendBatchSettlements appends to dst those of a batch of which done packets were done, and of
-// the next one if it was not, as err says.
+// appendBatchSettlements appends the settlements of the first done packets and, if err is not nil,
+// of the packet that failed.
 func appendBatchSettlements(dst []settlement, batch []*Delivery, done int, err error) []settlement {
 	for _, d := range batch[:done] {
 		s := newSettlement(d, nil)
@@ -215,7 +217,7 @@ func appendBatchSettlements(dst []settlement, batch []*Delivery, done int, err e
 	return dst
 }
 
-// newSettlement makes a settlement of what a handler returned.
+// newSettlement converts a handler's error to a settlement.
 func newSettlement(d *Delivery, err error) settlement {
 	if err == nil {
 		err = checkResult(d)
@@ -237,12 +239,12 @@ func checkResult(d *Delivery) error {
 	return Dead(fmt.Errorf("%w: %d bytes, at most %d: store it elsewhere, and set a reference as the result", ErrResultTooLarge, len(d.result), maxResult))
 }
 
-// errorText makes an error's text fit for a settlement.
+// errorText returns err's text as valid UTF-8 of at most maxError bytes.
 func errorText(err error) string {
 	return truncateUTF8(strings.ToValidUTF8(err.Error(), "\uFFFD"), maxError)
 }
 
-// truncateUTF8 cuts a text to n bytes, between two characters.
+// truncateUTF8 shortens s to at most n bytes without splitting a character.
 func truncateUTF8(s string, n int) string {
 	if len(s) <= n {
 		return s

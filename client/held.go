@@ -6,66 +6,68 @@ import (
 	"time"
 )
 
-// The leaseLedger is what a worker holds: grants, their deliveries, and settlements
-// that have no answer yet. It has no goroutine, no clock and no IO; times are
-// durations on a monotonic clock that the caller reads. What keeps order and
-// leases right in a worker is decided here:
+// leaseLedger tracks what a worker holds: leases, their deliveries, and unanswered settlements. The
+// entry node and the partition leader track the same leases; the documentation of package
+// actors/delivery explains why each keeps its own ledger.
 //
-//   - deliveries of one repository run one at a time, in the order granted;
-//   - a failure ends its grant: the rest is dropped unsettled, and comes back
-//     uncharged in another grant (PROTOCOL 3.3);
-//   - a grant that comes again after a lost connection (same token) adds only
-//     what is not known of it, so that nothing runs twice under one lease;
-//   - a lease counts from the sending of the renewal that prolonged it, so that it
-//     ends here before it can end at the relay. Its first length counts from the grant,
-//     as far as the delivery's age is known. A delivery that was on its way for a third
-//     of the lease does not run until the lease is renewed: another worker may have the
-//     repository by then.
+// The ledger has no goroutine, clock or IO. Times are durations on the caller's monotonic clock. It
+// enforces the worker's rules for order and leases (see "Leases and settlement" in
+// docs/replication.md):
+//
+//   - Deliveries of one repository run one at a time, in the order of their grant.
+//   - A failure ends its grant. The remaining deliveries are dropped without a settlement, and
+//     the relay grants them again, uncharged.
+//   - When a grant is redelivered after a lost connection (with the same token), only unknown
+//     deliveries are added, so nothing runs twice under one lease.
+//   - A renewed lease counts from the time the renewal was sent, so it expires here before it can
+//     expire at the relay. A new lease counts from its grant, using the delivery's estimated age.
+//   - A delivery that was in transit for a third of its lease does not run until the lease is
+//     renewed, because another worker may have the repository by then.
 type leaseLedger struct {
 	lanes          map[string]*leasedLane
 	free           []*leasedLane
-	unanswered     int // settlements without an answer
+	unanswered     int // settlements that the relay has not answered
 	scanInterval   time.Duration
-	earliestExpiry time.Duration // no lease that is held ends before; 0: none is held
-	dirty          []*leasedLane // with settlements that are not sent
-	// endedGrants has the newest grant of repositories that failed or was lost in this
-	// session, though nothing of it is held any more: what else comes of it must
-	// not run, for what stands before it did not get done.
+	earliestExpiry time.Duration // no lease expires earlier; 0 if none is held
+	dirty          []*leasedLane // lanes with unsent settlements
+	// endedGrants has, per repository, the token of the newest grant that failed, was lost or was
+	// returned on this stream. It outlives the lane. Late deliveries of such a grant must not run,
+	// because an earlier packet was not done.
 	endedGrants map[string]uint64
-	// renewalNeeded: a lease is to be renewed before its packets run.
+	// renewalNeeded is set when a lane starts to await a renewal. The worker clears it.
 	renewalNeeded bool
 }
 
-// leasedLane is what the worker holds of one repository.
+// leasedLane is the worker's state for one repository.
 type leasedLane struct {
 	repo          string
-	token         uint64 // of the newest grant
+	token         uint64 // lease token of the newest grant
 	queue         []*Delivery
-	running       []*Delivery // in the handler; they lie before the queue
-	failed        bool        // the grant had a failure
-	lost          bool        // the grant's lease can no longer be held
-	mayRegain     bool        // lost in a session before: it may come again
-	awaitsRenewal bool        // the lease may have ended before its delivery arrived: nothing runs until it is renewed
+	running       []*Delivery // in the handler; they precede queue
+	failed        bool        // a packet of the grant failed
+	lost          bool        // the lease expired or was revoked
+	mayRegain     bool        // lost on an earlier stream, so the relay may redeliver the grant
+	awaitsRenewal bool        // the lease may have expired in transit: nothing runs until it is renewed
 
-	leaseDuration time.Duration   // of a lease
-	expiresAt     time.Duration   // when the lease may have ended
+	leaseDuration time.Duration
+	expiresAt     time.Duration   // the earliest time at which the relay may expire the lease
 	renewAt       time.Duration   // when to send the next renewal
-	renewalsSent  []time.Duration // when the renewals without an answer were sent
+	renewalsSent  []time.Duration // send times of the unanswered renewals
 
-	settlements  []settlement // without an answer, in the order of their ends
+	settlements  []settlement // unanswered, in the order in which the packets finished
 	resendAt     time.Duration
 	dirty        bool
 	runnable     bool
-	waitingSince time.Duration // since when it has waited for a handler while all were in use; 0: not
+	waitingSince time.Duration // when it began to wait with all handlers busy; 0 if it is not waiting
 	next         *leasedLane
 
-	ctx    context.Context // of the newest grant's handlers; nil before the first
+	ctx    context.Context // for the handlers of the newest grant; nil until the first one starts
 	cancel context.CancelCauseFunc
 }
 
 type settlementOutcome uint8
 
-// The values are those of the wire.
+// The values match the protobuf enum Outcome.
 const (
 	outcomeDone  settlementOutcome = 1
 	outcomeRetry settlementOutcome = 2
@@ -77,10 +79,10 @@ type settlement struct {
 	outcome         settlementOutcome
 	message         string
 	result          []byte
-	retryAfter      time.Duration // with a retry: no attempt before
-	uncharged       bool          // with a retry: the attempt does not count
+	retryAfter      time.Duration // with outcomeRetry: the minimum delay
+	uncharged       bool          // with outcomeRetry: the attempt does not count
 	sent            bool
-	event           *WorkEvent // to report with the answer; nil: none
+	event           *WorkEvent // reported when the answer arrives; may be nil
 }
 
 const (
@@ -88,14 +90,14 @@ const (
 	maxScanInterval = 2 * time.Second
 )
 
-// maxEndedGrants bounds what is remembered of grants that are over.
+// maxEndedGrants limits the size of leaseLedger.endedGrants.
 const maxEndedGrants = 1 << 16
 
 func newLeaseLedger() *leaseLedger {
 	return &leaseLedger{lanes: make(map[string]*leasedLane), endedGrants: make(map[string]uint64), scanInterval: maxScanInterval}
 }
 
-// laneFor returns the laneFor of a repository, a new one if need be.
+// laneFor returns the lane of a repository, and creates it if necessary.
 func (ld *leaseLedger) laneFor(repo []byte) *leasedLane {
 	if l := ld.lanes[string(repo)]; l != nil {
 		return l
@@ -109,12 +111,12 @@ func (ld *leaseLedger) laneFor(repo []byte) *leasedLane {
 	return l
 }
 
-// deliver takes a delivery of the lane's repository, and says whether it is one
-// to be worked off.
+// deliver queues d in its lane l, unless d is stale or already known. It reports whether d was
+// queued.
 func (ld *leaseLedger) deliver(now time.Duration, l *leasedLane, d *Delivery) bool {
 	if d.LeaseToken < l.token || d.LeaseToken <= ld.endedGrants[l.repo] {
 		ld.dropIfUnused(l)
-		return false // of a grant that is over
+		return false // its grant has ended
 	}
 	if d.LeaseToken > l.token || l.mayRegain {
 		ld.beginGrant(now, l, d)
@@ -127,15 +129,15 @@ func (ld *leaseLedger) deliver(now time.Duration, l *leasedLane, d *Delivery) bo
 	return true
 }
 
-// beginGrant starts a grant, or starts one again that was thought to be lost.
+// beginGrant starts tracking a new grant, or resumes one that was considered lost.
 func (ld *leaseLedger) beginGrant(now time.Duration, l *leasedLane, d *Delivery) {
 	if d.LeaseToken > l.token {
 		if l.token > 0 {
-			ld.loseLease(l) // the relay has ended the one before
+			ld.loseLease(l) // the relay has ended the previous grant
 		}
 		l.token, l.failed = d.LeaseToken, false
 	}
-	l.ctx, l.cancel = nil, nil // the old one has ended
+	l.ctx, l.cancel = nil, nil // the previous context is already canceled
 	l.lost, l.mayRegain = false, false
 	l.leaseDuration = max(d.lease, 3*minScanInterval)
 	ld.scanInterval = min(ld.scanInterval, max(l.leaseDuration/6, minScanInterval))
@@ -147,11 +149,11 @@ func (ld *leaseLedger) beginGrant(now time.Duration, l *leasedLane, d *Delivery)
 	ld.noteExpiry(l.expiresAt)
 	l.renewAt = granted + l.leaseDuration/3
 	if d.Redelivered || l.awaitsRenewal {
-		l.renewAt = now // it began we do not know when
+		l.renewAt = now // the remaining lease time is unknown
 	}
 }
 
-// heldPackets is how many deliveries there are, with those in handlers.
+// heldPackets counts the queued and running deliveries.
 func (ld *leaseLedger) heldPackets() (n int) {
 	for _, l := range ld.lanes {
 		n += len(l.running) + len(l.queue)
@@ -159,7 +161,8 @@ func (ld *leaseLedger) heldPackets() (n int) {
 	return n
 }
 
-// contains says whether a delivery of the newest grant is here already.
+// contains reports whether the newest grant's delivery with this sequence is queued, running or
+// being settled.
 func (l *leasedLane) contains(sequence uint64) bool {
 	for _, d := range l.running {
 		if d.Sequence == sequence && d.LeaseToken == l.token {
@@ -179,7 +182,7 @@ func (l *leasedLane) contains(sequence uint64) bool {
 	return false
 }
 
-// loseLease ends a lane's grant: what waits is dropped, a handler told.
+// loseLease ends l's grant: it drops the queued deliveries and cancels the running handler.
 func (ld *leaseLedger) loseLease(l *leasedLane) {
 	l.queue, l.lost, l.mayRegain = nil, true, false
 	ld.markGrantEnded(l)
@@ -188,7 +191,8 @@ func (ld *leaseLedger) loseLease(l *leasedLane) {
 	}
 }
 
-// available is how many deliveries a handler may have: none while one runs, or while the lease may have ended.
+// available returns how many deliveries a handler can take: none while a handler runs or the lane
+// awaits a renewal.
 func (l *leasedLane) available() int {
 	if l.running != nil || l.awaitsRenewal {
 		return 0
@@ -196,8 +200,8 @@ func (l *leasedLane) available() int {
 	return len(l.queue)
 }
 
-// take gives the next deliveries to a handler, up to n, if none runs. They are the
-// lane's until it is finished with them.
+// take moves up to n available deliveries to running and returns them. The slice belongs to the
+// lane until finish is called.
 func (l *leasedLane) take(n int) []*Delivery {
 	if n = min(n, l.available()); n == 0 {
 		return nil
@@ -209,9 +213,9 @@ func (l *leasedLane) take(n int) []*Delivery {
 	return l.running
 }
 
-// finish ends the deliveries in the handler with a settlement each, from the first on,
-// and returns how many are to be sent. Those that have none are next again, unless a
-// failure is before them.
+// finish ends a handler call. list has one settlement for each of the first running deliveries. The
+// other deliveries are queued again, unless the grant has failed or ended. finish returns the
+// number of settlements to send.
 func (ld *leaseLedger) finish(l *leasedLane, list ...settlement) (open int) {
 	batch := l.running
 	l.running = nil
@@ -228,10 +232,10 @@ func (ld *leaseLedger) finish(l *leasedLane, list ...settlement) (open int) {
 	return open
 }
 
-// isStale says whether a delivery's grant is over.
+// isStale reports whether d's lease was lost or replaced.
 func (l *leasedLane) isStale(d *Delivery) bool { return d.LeaseToken != l.token || l.lost }
 
-// finishDelivery ends a delivery, and says whether it is to be settled.
+// finishDelivery records the settlement of d, and reports whether it must be sent.
 func (ld *leaseLedger) finishDelivery(l *leasedLane, d *Delivery, s settlement) bool {
 	s.sequence, s.token = d.Sequence, d.LeaseToken
 	stale := l.isStale(d)
@@ -241,26 +245,27 @@ func (ld *leaseLedger) finishDelivery(l *leasedLane, d *Delivery, s settlement) 
 	}
 	if stale && s.outcome != outcomeDone {
 		ld.dropIfUnused(l)
-		return false // the relay takes it back by itself
+		return false // the relay reclaims the packet by itself
 	}
-	// A done is worth a try even so: if the lease did live on, no second run.
+	// Send "done" even for a stale delivery. If the lease is in fact still valid, that avoids a
+	// second run.
 	l.settlements = append(l.settlements, s)
 	ld.unanswered++
 	ld.markDirty(l)
 	return true
 }
 
-// returnLease forgets a grant that goes back to the relay. No handler is at it, and nothing of it is to be settled.
+// returnLease forgets a grant that is being returned to the relay. l.canBeReturned must hold.
 func (ld *leaseLedger) returnLease(l *leasedLane) {
 	l.queue = nil
 	ld.markGrantEnded(l)
 	ld.dropIfUnused(l)
 }
 
-// markGrantEnded remembers that the lane's newest grant is over.
+// markGrantEnded records that l's newest grant has ended.
 func (ld *leaseLedger) markGrantEnded(l *leasedLane) {
 	if len(ld.endedGrants) >= maxEndedGrants {
-		clear(ld.endedGrants) // better than to grow: tokens still fence
+		clear(ld.endedGrants) // bound the memory; the relay still refuses stale tokens
 	}
 	ld.endedGrants[l.repo] = l.token
 }
@@ -272,7 +277,9 @@ func (ld *leaseLedger) markDirty(l *leasedLane) {
 	}
 }
 
-// onSettlementResult takes the answer to a settlement, and returns its token and, if the answer is final, its event.
+// onSettlementResult processes the relay's answer to a settlement. It returns the settlement's
+// token and, if the answer is final, its event. After a retriable error the settlement is sent
+// again.
 func (ld *leaseLedger) onSettlementResult(now time.Duration, l *leasedLane, sequence uint64, err *Error) (token uint64, event *WorkEvent, ended bool) {
 	at := slices.IndexFunc(l.settlements, func(s settlement) bool { return s.sequence == sequence && s.sent })
 	if at < 0 {
@@ -295,7 +302,8 @@ func (ld *leaseLedger) onSettlementResult(now time.Duration, l *leasedLane, sequ
 	return token, event, true
 }
 
-// onRenewalResult takes the answer to a renewal, and returns when that was sent, if it prolonged the lease.
+// onRenewalResult processes the relay's answer to a renewal. If the lease was extended, it returns
+// the time at which the renewal was sent.
 func (ld *leaseLedger) onRenewalResult(l *leasedLane, token uint64, err *Error) (sent time.Duration, ok bool) {
 	if token != l.token || len(l.renewalsSent) == 0 {
 		return 0, false
@@ -310,12 +318,13 @@ func (ld *leaseLedger) onRenewalResult(l *leasedLane, token uint64, err *Error) 
 		ld.loseLease(l)
 		ld.dropIfUnused(l)
 	default:
-		l.renewAt = sent // at the next look: packets may wait for it, and the connection may not last until the next turn
+		l.renewAt = sent // retry at the next scan: packets may be waiting, and the connection may not last another interval
 	}
 	return 0, false
 }
 
-// forEachDueRenewal visits the lanes whose lease is to be renewed now.
+// forEachDueRenewal calls visit for each lane whose renewal is due, and records the renewal as
+// sent.
 func (ld *leaseLedger) forEachDueRenewal(now time.Duration, visit func(l *leasedLane)) {
 	for _, l := range ld.lanes {
 		if l.lost || now < l.renewAt || l.failed && len(l.settlements) == 0 {
@@ -327,7 +336,7 @@ func (ld *leaseLedger) forEachDueRenewal(now time.Duration, visit func(l *leased
 	}
 }
 
-// expire ends the leases that can no longer be held.
+// expire ends the leases that may have expired at the relay.
 func (ld *leaseLedger) expire(now time.Duration) {
 	ld.earliestExpiry = 0
 	for _, l := range ld.lanes {
@@ -342,16 +351,16 @@ func (ld *leaseLedger) expire(now time.Duration) {
 	}
 }
 
-// noteExpiry notes when a lease may end.
+// noteExpiry lowers earliestExpiry to until.
 func (ld *leaseLedger) noteExpiry(until time.Duration) {
 	if ld.earliestExpiry == 0 || until < ld.earliestExpiry {
 		ld.earliestExpiry = until
 	}
 }
 
-// onReconnect has everything sent again that has no answer.
+// onReconnect marks all unanswered settlements for resending, and makes all renewals due.
 func (ld *leaseLedger) onReconnect(now time.Duration) {
-	clear(ld.endedGrants) // what is open comes again, and as a whole
+	clear(ld.endedGrants) // the relay redelivers each open grant completely
 	for _, l := range ld.lanes {
 		l.mayRegain = l.lost
 		l.renewalsSent, l.renewAt, l.resendAt = nil, now, 0
@@ -362,10 +371,10 @@ func (ld *leaseLedger) onReconnect(now time.Duration) {
 	}
 }
 
-// dropIfUnused forgets a lane of which nothing is left.
+// dropIfUnused removes and recycles l if it has no deliveries and no settlements.
 func (ld *leaseLedger) dropIfUnused(l *leasedLane) {
 	if ld.lanes[l.repo] != l {
-		return // forgotten before
+		return // already removed
 	}
 	if len(l.queue) > 0 || l.running != nil || len(l.settlements) > 0 || l.dirty || l.runnable {
 		return

@@ -11,8 +11,8 @@ import (
 
 const modelLease = 300 * time.Millisecond
 
-// leaseModel is a book, a relay with one repository, and a stream between them
-// that keeps its order until it breaks.
+// leaseModel is a ledger, a relay with one repository, and an ordered stream between them that may
+// break.
 type leaseModel struct {
 	t    *rapid.T
 	now  time.Duration
@@ -21,7 +21,7 @@ type leaseModel struct {
 	// The relay.
 	settledTo uint64 // everything up to here is done
 	token     uint64
-	grant     []uint64 // what is left of the open grant
+	grant     []uint64 // unsettled packets of the open grant
 	until     time.Duration
 	last      workerMessage // the settlement that was applied last
 
@@ -76,7 +76,7 @@ func (w *leaseModel) hand(again bool) {
 	}
 }
 
-// relayTakes has the relay take the oldest request; unknown answers so.
+// relayTakes makes the relay process the oldest request. If unknown is set, it answers UNKNOWN.
 func (w *leaseModel) relayTakes(unknown bool) bool {
 	if len(w.uplink) == 0 {
 		return false
@@ -185,7 +185,7 @@ func (w *leaseModel) end(n int, o settlementOutcome) bool {
 		if i < n || i == n && o == outcomeDone {
 			w.done[d.Sequence] = true
 		} else {
-			delete(w.began, key(d)) // it may come once more under the same grant
+			delete(w.began, key(d)) // it may run again under the same grant
 		}
 	}
 	if w.book.finish(w.book.lanes[modelRepo], list...) == len(list) && o != outcomeDone {
@@ -243,8 +243,8 @@ func (w *leaseModel) check() {
 	}
 }
 
-// TestBookKeepsOrderAndLeases drives a book against a relay that grants, takes
-// leases back and answers UNKNOWN, over a stream that breaks.
+// TestBookKeepsOrderAndLeases drives a ledger against a relay that grants leases, revokes them and
+// answers UNKNOWN, over a stream that breaks.
 func TestBookKeepsOrderAndLeases(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := &leaseModel{t: t, book: newLeaseLedger(), began: make(map[string]bool), done: make(map[uint64]bool)}
@@ -270,7 +270,7 @@ func TestBookKeepsOrderAndLeases(t *testing.T) {
 			}
 			w.check()
 		}
-		// Once nothing goes wrong any more, everything held is settled.
+		// Once the faults stop, every held packet is settled.
 		for n := 0; ; n++ {
 			if n > 10_000 {
 				t.Fatal("it does not come to an end")
@@ -314,7 +314,7 @@ func TestLeaseCountsFromSendingTheRenewal(t *testing.T) {
 	}
 }
 
-// A delivery that was on its way for long does not run before the relay has prolonged its lease.
+// A delivery that was in transit for long does not run until its lease is renewed.
 func TestLateDeliveryWaitsForItsRenewal(t *testing.T) {
 	late := &Delivery{Sequence: 1, LeaseToken: 7, lease: modelLease, age: modelLease / 3}
 	for _, tc := range []struct {
@@ -345,14 +345,15 @@ func TestLateDeliveryWaitsForItsRenewal(t *testing.T) {
 	}
 }
 
-// What arrives of a grant after its failure was settled must not run: the packet that failed is before it.
+// Deliveries that arrive after a failure in their grant was settled must not run, because they
+// follow the failed packet.
 func TestNothingRunsBehindAFailure(t *testing.T) {
 	b := newLeaseLedger()
 	l := b.laneFor([]byte(modelRepo))
 	b.deliver(0, l, &Delivery{Sequence: 1, LeaseToken: 7, lease: modelLease})
 	l.take(1)
 	b.finish(l, settlement{outcome: outcomeRetry})
-	l.settlements[0].sent, l.dirty = true, false // as a session does
+	l.settlements[0].sent, l.dirty = true, false // as the sender does
 	if b.onSettlementResult(0, l, 1, nil); len(b.lanes) != 0 {
 		t.Fatal("the lane is kept, though nothing of it is held")
 	}

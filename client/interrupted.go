@@ -8,8 +8,9 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// interrupted says whether a handler returned err because Work was told to end, and not because of its packet. Such a
-// packet is not settled: the relay takes it back, without an attempt charged, when the drained stream ends.
+// interrupted reports whether a handler returned err because Work is ending, and not because of its
+// packet. Such a packet is not settled. The relay reclaims it, uncharged, when the drained stream
+// closes.
 func (w *worker) interrupted(ctx context.Context, err error) bool {
 	if err == nil {
 		return false
@@ -17,7 +18,7 @@ func (w *worker) interrupted(ctx context.Context, err error) bool {
 	if cause := context.Cause(ctx); errors.Is(cause, ErrDrainTimeout) || errors.Is(cause, ErrClosed) {
 		return !IsDead(err) || canceled(err)
 	}
-	// Handlers often use the context that Work was given, which ends before their own.
+	// Handlers often use the context that was passed to Work, which ends before their own.
 	return w.ctx.Err() != nil && canceled(err)
 }
 

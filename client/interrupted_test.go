@@ -18,7 +18,7 @@ import (
 // A deploy that interrupts a handler is not the packet's failure.
 func TestInterruptedHandlerIsNotCharged(t *testing.T) {
 	broken := errors.New("does not compile")
-	var outer context.Context // what Work was given, as handlers use it that are closures
+	var outer context.Context // Work's context, which handlers often capture
 	for name, c := range map[string]struct {
 		handler Handler
 		timeout time.Duration
@@ -63,7 +63,7 @@ func TestInterruptedHandlerIsNotCharged(t *testing.T) {
 			if c.want != 0 {
 				return
 			}
-			// The relay has it again at once, and it was charged nothing.
+			// The relay has the packet back at once, with no attempt charged.
 			err = cl.Work(within(t), "ci", func(_ context.Context, d *Delivery) error {
 				if d.Sequence != 1 || d.Attempt != 1 {
 					t.Errorf("delivered next: #%d, attempt %d", d.Sequence, d.Attempt)
@@ -77,7 +77,7 @@ func TestInterruptedHandlerIsNotCharged(t *testing.T) {
 	}
 }
 
-// A call that is canceled while Work goes on is a failure as any other.
+// A cancellation error while Work is still running is an ordinary failure.
 func TestCanceledCallIsCharged(t *testing.T) {
 	r := relay(t, nil)
 	fill(r, 1, "a")
@@ -87,7 +87,7 @@ func TestCanceledCallIsCharged(t *testing.T) {
 	}
 }
 
-// The leases of a deleted group are gone: its handlers end at once, not with the time of their leases.
+// Deleting a group cancels its handlers at once, without waiting for their leases to expire.
 func TestDeletedGroupEndsItsHandlers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx := bubble(t)

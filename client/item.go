@@ -12,25 +12,25 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// pendingPacket is one packet from PublishAsync to its callback.
+// pendingPacket is one packet from the publish call until its callback has run.
 type pendingPacket struct {
 	fields     wire.PacketFields
-	size       int // bytes in a frame, without the position
+	size       int // encoded size in a frame, without the position
 	cost       int64
-	enqueuedAt time.Time // when it was handed over; zero without GiveUpAfter
+	enqueuedAt time.Time // set only with RetryPolicy.GiveUpAfter
 	callback   func(Receipt, error)
 	pooled     bool
-	batch      *packetBatch // nil: it was sent alone
+	batch      *packetBatch // nil unless it was sent by PublishBatch
 
-	// Guarded by the publisher's mutex.
+	// Guarded by publisher.mu.
 	lane        *publishLane
 	key         uint64
 	flushGroup  *flushGroup
-	lastRefusal *Error // the last refusal, for who gives up
-	finished    bool   // ended: the callback is called, or soon will be
+	lastRefusal *Error // for the error message if the packet is given up
+	finished    bool   // the callback has run or is about to
 }
 
-// setPacket takes a packet over. It keeps Content and Metadata.
+// setPacket copies p's fields. Content and Metadata still alias the caller's memory.
 func (pkt *pendingPacket) setPacket(p *Packet, producer string) {
 	pkt.fields = wire.PacketFields{
 		RepoID: p.RepoID, Content: p.Content, Metadata: p.Metadata, PacketID: p.PacketID,
@@ -45,19 +45,20 @@ func (pkt *pendingPacket) setPacket(p *Packet, producer string) {
 }
 
 const (
-	// elementOverhead is the key and length of a packet in a frame.
+	// elementOverhead is the size of a packet's field key and length in a frame.
 	elementOverhead = 1 + 4
-	// positionOverhead is the most that a position takes, but for the producer's name.
+	// positionOverhead is the maximum size of a position, without the producer's name.
 	positionOverhead = 2 + 3 + 11 + 11
 )
 
-// cloneCallerData copies what belongs to the caller, who takes it back.
+// cloneCallerData copies Content and Metadata, so that the caller may reuse them.
 func (pkt *pendingPacket) cloneCallerData() {
 	pkt.fields.Content = slices.Clone(pkt.fields.Content)
 	pkt.fields.Metadata = maps.Clone(pkt.fields.Metadata)
 }
 
-// unansweredError is the error of an item that ended without an answer of its own. The caller holds the publisher's mutex.
+// unansweredError returns the error of a packet that ended without a final answer. maybe is true if
+// the packet may have been accepted. The caller holds publisher.mu.
 func (pkt *pendingPacket) unansweredError(maybeAccepted bool) error {
 	if pkt.lastRefusal != nil && !maybeAccepted {
 		return pkt.lastRefusal
@@ -76,17 +77,17 @@ func (pkt *pendingPacket) unansweredError(maybeAccepted bool) error {
 	return &Error{Code: CodeUnavailable, Message: "not sent" + last}
 }
 
-// reset makes an item fit for the pool.
+// reset clears the packet before it returns to the pool.
 func (pkt *pendingPacket) reset() { *pkt = pendingPacket{} }
 
-// flushGroup is a set of packets that a Flush waits for.
+// flushGroup counts the unfinished packets that were published between two Flush calls.
 type flushGroup struct {
 	pending int
 	sealed  bool
-	done    chan struct{} // made by the Flush that seals it
+	done    chan struct{} // created when Flush seals the group; closed when pending reaches 0
 }
 
-// completion is an ended packet whose callback is to be called without the lock.
+// completion is a finished packet whose callback runs after publisher.mu is released.
 type completion struct {
 	packet  *pendingPacket
 	receipt Receipt

@@ -5,9 +5,11 @@ import (
 	"iter"
 )
 
-// AllDeadLetters iterates over the dead letters that q names, and fetches pages of q.Limit as it needs them. An error is
-// the last element. The loop may redrive or discard dead letters; a redriven packet that fails again may then appear
-// again, unless q.Until is set.
+// AllDeadLetters iterates over the dead letters that q selects, and fetches pages of q.Limit on
+// demand. An error ends the iteration.
+//
+// The loop body may redrive or discard dead letters. A redriven packet that fails again may then
+// appear a second time, unless q.Until is set.
 func (c *Client) AllDeadLetters(ctx context.Context, q DeadLetterQuery) iter.Seq2[DeadLetter, error] {
 	return func(yield func(DeadLetter, error) bool) {
 		for rest := q; ; {
@@ -28,8 +30,9 @@ func (c *Client) AllDeadLetters(ctx context.Context, q DeadLetterQuery) iter.Seq
 	}
 }
 
-// AllPackets iterates over the retained packets of repo, from a sequence number (0: the earliest) up to the packet that
-// was the newest when the loop began. It fetches pages as it needs them. An error is the last element.
+// AllPackets iterates over the stored packets of repo, and fetches pages on demand. It starts at
+// the sequence from (0 means the earliest) and ends with the packet that was the newest when the
+// iteration began. An error ends the iteration.
 func (c *Client) AllPackets(ctx context.Context, repo string, from uint64) iter.Seq2[StoredPacket, error] {
 	return func(yield func(StoredPacket, error) bool) {
 		page, head, err := c.ReadPackets(ctx, repo, from, 0)

@@ -3,15 +3,16 @@ package client
 import "time"
 
 const (
-	// parallelDialDelay is how long one address alone is tried while nothing else is
-	// connected.
+	// parallelDialDelay is how long one address is tried alone, while no stream is up, before the
+	// next address is tried too.
 	parallelDialDelay = 300 * time.Millisecond
-	// staleRoutesThreshold is after how many refusals in a row, each for want of a leader,
-	// another node is asked for its word.
+	// staleRoutesThreshold is the number of consecutive failed rounds, not caused by load, after
+	// which another node is asked for its routes.
 	staleRoutesThreshold = 3
 )
 
-// supervise keeps the publisher's waits and pipes until the client is closed.
+// supervise is the publisher's supervisor goroutine. It opens streams and runs timers until the
+// client is closed, and then fails the remaining packets.
 func (p *publisher) supervise() {
 	defer close(p.stopped)
 	timer := time.NewTimer(time.Hour)
@@ -31,7 +32,6 @@ func (p *publisher) supervise() {
 	p.stopAll()
 }
 
-// wakeSupervisor has the keeper look again.
 func (p *publisher) wakeSupervisor() {
 	select {
 	case p.wakeup <- struct{}{}:
@@ -39,7 +39,7 @@ func (p *publisher) wakeSupervisor() {
 	}
 }
 
-// runDueTasks does what is due, and returns how long nothing else is.
+// runDueTasks runs the timed tasks that are due, and returns the time until the next one.
 func (p *publisher) runDueTasks(now time.Time) time.Duration {
 	next := time.Hour
 	sooner := func(d time.Duration) {
@@ -67,8 +67,8 @@ func (p *publisher) runDueTasks(now time.Time) time.Duration {
 	return next
 }
 
-// openStreams opens the streams that are wanted and may be tried now, and returns when
-// the next one may; 0 for not before something happens.
+// openStreams opens the streams that are needed and not backing off. It returns the time until
+// another one may be opened, or 0 if none is waiting.
 func (p *publisher) openStreams(now time.Time) (next time.Duration) {
 	try := func(s *nodeStream) {
 		if s == nil || s.running {
@@ -115,10 +115,9 @@ func (p *publisher) openStreams(now time.Time) (next time.Duration) {
 	return next
 }
 
-// connectLeaders tries to reach the leaders to which there is no stream: where they
-// are said to be, and if they are not to be met there, at the addresses that the
-// caller gave: behind a NAT only those lead anywhere. As long as there is nothing
-// to send, each is tried once.
+// connectLeaders opens streams to the leaders that have none, at their advertised addresses. If
+// that fails it also tries the seed addresses, because behind a NAT only those are reachable. While
+// no packet is pending, each address is tried only once.
 func (p *publisher) connectLeaders(tryNow func(*nodeStream)) {
 	if p.leaderMap == nil {
 		return
@@ -152,7 +151,8 @@ func (p *publisher) connectLeaders(tryNow func(*nodeStream)) {
 	}
 }
 
-// resumeDelayed ends the waits that are over, and returns how long the next one lasts.
+// resumeDelayed resumes the lanes whose delay has passed. It returns the time until the next delay
+// ends, or 0 if there is none.
 func (p *publisher) resumeDelayed(now time.Time, done []completion) (time.Duration, []completion) {
 	for l := p.delayed.first(); l != nil; l = p.delayed.first() {
 		if d := l.resumeAt.Sub(now); d > 0 {

@@ -5,16 +5,20 @@ import (
 	"strconv"
 )
 
-// Key identifies the packet within its cluster, as "repository#first sequence". It is the same in all attempts,
-// redrives and groups. For an exactly-once effect, store it under a unique constraint in the transaction that has the
-// effect. Storing only the highest number loses packets: priorities and redrives deliver lower numbers after higher ones.
+// Key identifies the packet within its cluster, in the form "repository#first sequence". It is the
+// same for all attempts, redrives and groups.
 //
-// While the cluster has nodes of versions without FirstSequence, the key survives only the first redrive.
+// For an exactly-once effect, store the key under a unique constraint in the transaction that has
+// the effect. Do not store only the highest sequence: priorities and redrives deliver lower
+// sequences after higher ones, and those packets would be skipped.
+//
+// While the cluster has nodes that are too old to send FirstSequence, the key survives only the
+// first redrive.
 func (d *Delivery) Key() string {
 	return packetKey(d.RepoID, cmp.Or(d.FirstSequence, d.RedriveOf, d.Sequence))
 }
 
-// Key is the Key of the packet's deliveries.
+// Key returns the same key as [Delivery.Key] does for the packet's deliveries.
 func (d DeadLetter) Key() string {
 	return packetKey(d.RepoID, cmp.Or(d.FirstSequence, d.RedriveOf, d.Sequence))
 }

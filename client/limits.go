@@ -8,9 +8,8 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// The limits of API.md that no setting of a node changes. A packet beyond them
-// is refused here already: refused by the server, it would cost the packets
-// behind it a round and an epoch.
+// The limits of the API that no node setting changes. The client checks them before it sends: a
+// refusal by the relay would cost the following packets a round trip and a new epoch.
 const (
 	maxRepoID        = 512
 	maxContent       = 8 << 20
@@ -30,7 +29,7 @@ const (
 	maxRetryAfter    = 24 * time.Hour
 )
 
-// check returns an *Error with INVALID_ARGUMENT, or nil.
+// check returns an *Error with CodeInvalidArgument if p exceeds a limit or has an invalid value.
 func (p *Packet) check() error {
 	if len(p.RepoID) == 0 {
 		return invalidArgument("repo_id", "is empty")
@@ -94,7 +93,7 @@ func checkText(field, s string, limit int) error {
 
 func checkMetadata(m map[string]string) error {
 	pairs, total := len(m), 0
-	if route, ok := m[wire.RouteKey]; ok && wire.IsRoute(wire.RouteKey, route) { // it does not count
+	if route, ok := m[wire.RouteKey]; ok && wire.IsRoute(wire.RouteKey, route) { // a mirror's route is exempt from the limits
 		pairs, total = pairs-1, -len(wire.RouteKey)-len(route)
 	}
 	if pairs > maxMetadataPairs {

@@ -19,17 +19,18 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// connSet is a set of connections, one to each target: calls and workers use one
-// target at a time, and the next one after a failure; publishers use those that
-// they want. Each connSet has TCP connections of its own, because all streams of one
-// TCP connection share its lock and its writer.
+// connSet holds at most one gRPC connection per target. Unary calls and workers use the current
+// target and move to the next one after a failure. A publisher uses any of the connections.
+//
+// Sets share no connections, because all streams of one TCP connection contend for its lock and its
+// writer.
 type connSet struct {
-	seeds []string // by the caller
+	seeds []string // the addresses that were passed to Dial
 	opts  []grpc.DialOption
 
 	mu      sync.Mutex
-	targets []string // given, and behind them those that nodes told of
-	current int      // index of the target in use
+	targets []string // seeds, followed by discovered addresses
+	current int      // index into targets
 	conns   map[string]*grpc.ClientConn
 	closed  bool
 }
@@ -63,9 +64,9 @@ func newConnSets(list string, cfg *config, pool *codec.Pool) ([]*connSet, error)
 	return connSets, nil
 }
 
-// dialOptions: buffers of 128 KiB and windows of 4 MiB were worth 8 to 10 % of
-// the publishing path. gRPC's own back-off, of up to 2 min, would hide a node
-// that is back; ours stands above it.
+// dialOptions returns the options of every connection. Buffers of 128 KiB and flow-control windows
+// of 4 MiB make publishing 8 to 10 % faster. gRPC's default back-off, up to 2 min, would hide a
+// restarted node, so it is shortened and RetryPolicy paces the retries instead.
 func dialOptions(cfg *config, pool *codec.Pool) []grpc.DialOption {
 	const buffer, window = 128 << 10, 4 << 20
 	opts := []grpc.DialOption{
@@ -80,8 +81,8 @@ func dialOptions(cfg *config, pool *codec.Pool) []grpc.DialOption {
 			Backoff:           backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 500 * time.Millisecond},
 			MinConnectTimeout: 2 * time.Second,
 		}),
-		// A node that is cut off sends no reset; the system gives up on what it does
-		// not acknowledge after the timeout.
+		// A node behind a network partition sends no TCP reset. The keepalive timeout closes the
+		// connection when sent data stays unacknowledged.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}),
 		grpc.WithDefaultCallOptions(
 			grpc.ForceCodecV2(codec.NewClient(pool)),
@@ -95,11 +96,10 @@ func dialOptions(cfg *config, pool *codec.Pool) []grpc.DialOption {
 	return opts
 }
 
-// maxMessageBytes lets any frame or delivery through that the relay may send: its
-// own limits are the ones that count.
+// maxMessageBytes is above any frame or delivery, so that only the relay's limits apply.
 const maxMessageBytes = 64 << 20
 
-// conn returns the connection in use and the index of its target.
+// conn returns the connection to the current target, and that target's index.
 func (cs *connSet) conn() (*grpc.ClientConn, int, error) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -114,7 +114,7 @@ func (cs *connSet) connTo(addr string) (*grpc.ClientConn, error) {
 	return cs.connect(addr)
 }
 
-// connect makes a connection if need be; the caller holds l.mu.
+// connect returns the connection to addr, and creates it if necessary. The caller holds mu.
 func (cs *connSet) connect(addr string) (*grpc.ClientConn, error) {
 	if cs.closed {
 		return nil, ErrClosed
@@ -122,7 +122,8 @@ func (cs *connSet) connect(addr string) (*grpc.ClientConn, error) {
 	if c := cs.conns[addr]; c != nil {
 		return c, nil
 	}
-	// passthrough: the name is resolved at each connect, in the dialer. It is a URL, in which fe80::1%eth0 has to be escaped.
+	// With passthrough, the dialer resolves the name on each connect. The target is a URL, so the %
+	// in fe80::1%eth0 must be escaped.
 	c, err := grpc.NewClient("passthrough:///"+strings.ReplaceAll(addr, "%", "%25"), cs.opts...)
 	if err != nil {
 		return nil, fmt.Errorf("connect %s: %w", addr, err)
@@ -131,17 +132,17 @@ func (cs *connSet) connect(addr string) (*grpc.ClientConn, error) {
 	return c, nil
 }
 
-// address returns the target with an index.
+// address returns the address of the target with the given index.
 func (cs *connSet) address(target int) string {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	return cs.targets[target]
 }
 
-// isSeed says whether the caller gave an address.
+// isSeed reports whether addr was passed to Dial.
 func (cs *connSet) isSeed(addr string) bool { return slices.Contains(cs.seeds, addr) }
 
-// markFailed moves on to the next target, unless another user of the link did.
+// markFailed moves on to the next target, unless another user of the set already has.
 func (cs *connSet) markFailed(target int) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -155,11 +156,11 @@ func (cs *connSet) close() {
 	defer cs.mu.Unlock()
 	cs.closed = true
 	for _, c := range cs.conns {
-		_ = c.Close() // only says that it was closed before
+		_ = c.Close() // fails only if it is already closed
 	}
 }
 
-// waitReady blocks until the link is connected to one of its targets.
+// waitReady blocks until one of the targets is connected, or ctx ends.
 func (cs *connSet) waitReady(ctx context.Context, retry RetryPolicy) error {
 	var last error
 	for try := 1; ; try++ {
@@ -191,13 +192,13 @@ func (cs *connSet) waitReady(ctx context.Context, retry RetryPolicy) error {
 
 // connectError returns why a connection has failed. gRPC reveals that only as the error of a call.
 func connectError(ctx context.Context, conn *grpc.ClientConn) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Second) // it fails at once, unless the connection has just recovered
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // the call fails at once, unless the connection has just recovered
 	defer cancel()
 	_, err := waystationv1.NewWaystationClient(conn).DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
 	return fromStatus(ctx, err)
 }
 
-// sleep waits for d, or returns the cause of ctx's end.
+// sleep waits for d. If ctx ends first, it returns the cause.
 func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -2,7 +2,7 @@ package client
 
 import "container/heap"
 
-// readyList is a list of lanes, linked through themselves.
+// readyList is an intrusive FIFO list of the lanes that have packets to send.
 type readyList struct{ head, tail *publishLane }
 
 func (q *readyList) push(l *publishLane) {
@@ -23,7 +23,7 @@ func (q *readyList) pop() *publishLane {
 	return l
 }
 
-// remove takes a lane out that is in the list.
+// remove unlinks l, which must be in the list.
 func (q *readyList) remove(l *publishLane) {
 	if l.prev == nil {
 		q.head = l.next
@@ -38,13 +38,13 @@ func (q *readyList) remove(l *publishLane) {
 	l.next, l.prev = nil, nil
 }
 
-// delayQueue holds the lanes that wait, the one whose wait ends first in front.
+// delayQueue holds the lanes that are backing off, ordered by resumeAt.
 type delayQueue struct {
 	lanes     delayHeap
-	unordered bool // waits have become shorter
+	unordered bool // a resumeAt was lowered, so the heap must be rebuilt
 }
 
-// push adds a lane, and says whether it is in front.
+// push adds l, and reports whether it is now the first lane.
 func (q *delayQueue) push(l *publishLane) (front bool) {
 	if !l.delayed {
 		l.delayed = true
@@ -53,7 +53,7 @@ func (q *delayQueue) push(l *publishLane) (front bool) {
 	return q.lanes[0] == l
 }
 
-// first is the lane whose wait ends first, nil if none waits.
+// first returns the lane that resumes first, or nil.
 func (q *delayQueue) first() *publishLane {
 	if len(q.lanes) == 0 {
 		return nil
@@ -65,7 +65,7 @@ func (q *delayQueue) first() *publishLane {
 	return q.lanes[0]
 }
 
-// pop removes first.
+// pop removes the lane that first returned.
 func (q *delayQueue) pop() {
 	heap.Pop(&q.lanes).(*publishLane).delayed = false
 }

@@ -31,8 +31,7 @@ func relay(t testing.TB, set func(*fakerelay.Relay)) *fakerelay.Relay {
 	return r
 }
 
-// bubble is a relay in a bubble of synctest, and a context that ends a test that would
-// hang for ever there, where time costs nothing.
+// bubble returns a relay for a synctest bubble, and a context whose deadline ends a hanging test.
 func bubble(t *testing.T) (*fakerelay.Relay, context.Context) {
 	ctx, cancel := context.WithTimeout(context.Background(), 24*time.Hour)
 	t.Cleanup(cancel)
@@ -53,7 +52,7 @@ func dial(t testing.TB, r *fakerelay.Relay, opts ...Option) *Client {
 	return c
 }
 
-// refused is the gRPC status of one of our codes.
+// refused returns the gRPC status for an error code.
 func refused(code string) error {
 	c := map[string]codes.Code{
 		CodeInvalidArgument: codes.InvalidArgument, CodeUnauthenticated: codes.Unauthenticated, CodeUnavailable: codes.Unavailable,

@@ -9,19 +9,21 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// repoNameCache remembers which repository is meant by a name that a new one could not have: mostly one that is not in composed
-// form. Packets are numbered by repository, so that all spellings of one must be known to be the same before the first
-// of them is sent. An answer holds for the client's life: another one later would let packets overtake each other.
+// repoNameCache maps unusual spellings of repository names, mostly those not in Unicode NFC, to the
+// names that the relay uses. Positions are counted per repository, so all spellings must resolve to
+// one name before the first packet is sent. A mapping never changes during the client's life,
+// because a change would let packets overtake each other.
 type repoNameCache struct {
 	mu       sync.Mutex
 	resolved map[string]string
 }
 
-// maxCachedNames bounds what is remembered. Names beyond it are asked for each time.
+// maxCachedNames limits the cache. Further names are resolved on each use.
 const maxCachedNames = 1 << 16
 
-// resolveName returns p with the name of its repository, and done so that its receipt has the name that p had. It blocks for
-// a call to the relay when a name that is not ordinary comes for the first time, until ctx ends.
+// resolveName returns p under its resolved repository name, and a callback that restores the
+// caller's spelling in the receipt. The first use of an unusual name blocks for a call to the
+// relay.
 func (c *Client) resolveName(ctx context.Context, p *Packet, done func(Receipt, error)) (*Packet, func(Receipt, error), error) {
 	if reponame.Ordinary(p.RepoID) {
 		return p, done, nil
@@ -43,9 +45,12 @@ func (c *Client) resolveName(ctx context.Context, p *Packet, done func(Receipt, 
 	}, nil
 }
 
-// ResolveRepository returns the name under which the relay keeps the repository that is called repo: the same one, but
-// for a new repository whose name is not in composed form (Unicode NFC). The error has the code INVALID_ARGUMENT if no
-// repository can have the name. It blocks for a call at the first time, until ctx ends, and not at all for most names.
+// ResolveRepository returns the name under which the relay stores the repository repo. That is repo
+// itself, unless the repository is new and its name is not in composed form (Unicode NFC). The
+// error has the code [CodeInvalidArgument] if no repository can have the name.
+//
+// Most names resolve without a call. For the others, the first use blocks until the relay answers
+// or ctx ends.
 func (c *Client) ResolveRepository(ctx context.Context, repo string) (string, error) {
 	if reponame.Ordinary(repo) {
 		return repo, nil
@@ -64,7 +69,7 @@ func (c *Client) ResolveRepository(ctx context.Context, repo string) (string, er
 		}
 		return err
 	}, func() bool { return true })
-	if err != nil && ErrorCode(err) != CodeUnimplemented { // an older relay keeps each spelling apart
+	if err != nil && ErrorCode(err) != CodeUnimplemented { // older nodes treat each spelling as its own repository
 		return "", err
 	}
 	c.repoNames.mu.Lock()
@@ -81,7 +86,7 @@ func (c *Client) ResolveRepository(ctx context.Context, repo string) (string, er
 	return name, nil
 }
 
-// checkSameRepository returns an error unless two names stand for one repository.
+// checkSameRepository returns an error unless a and b resolve to the same repository.
 func (c *Client) checkSameRepository(ctx context.Context, a, b string) error {
 	if a == b {
 		return nil

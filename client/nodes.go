@@ -7,8 +7,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// DrainNode has a node, given by name or id, hand its replicas and leaderships to
-// the others. It returns once that is decided; Cluster shows how far it is.
+// DrainNode moves the replicas and leaderships of a node, given by name or id, to the other nodes.
+// It returns once the cluster has recorded the request. [Client.Cluster] shows the progress.
 func (c *Client) DrainNode(ctx context.Context, node string) error {
 	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
 		_, err := s.DrainNode(ctx, &waystationv1.DrainNodeRequest{Node: node})
@@ -20,8 +20,8 @@ func (c *Client) DrainNode(ctx context.Context, node string) error {
 	return nil
 }
 
-// RemoveNode ends the membership of a node, given by name or id, for good. Drain
-// it first, if it runs.
+// RemoveNode permanently removes a node, given by name or id, from the cluster. If the node is
+// running, call [Client.DrainNode] first.
 func (c *Client) RemoveNode(ctx context.Context, node string) error {
 	err := c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
 		_, err := s.RemoveNode(ctx, &waystationv1.RemoveNodeRequest{Node: node})

@@ -72,8 +72,7 @@ func TestClientGoesOnAtANodeThatItWasNotTold(t *testing.T) {
 	}
 }
 
-// TestCallOutlivesAllNodesThatItBeganWith: nodes that come back at other addresses are
-// known before the last one of the old ones is gone.
+// The client discovers nodes that return at new addresses before the last original node is gone.
 func TestCallOutlivesAllNodesThatItBeganWith(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var second atomic.Value

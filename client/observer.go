@@ -2,33 +2,35 @@ package client
 
 import "time"
 
-// Observer has hooks that see what happens as it happens. Each may be nil. They
-// are called from the client's goroutines, several at the same time, and must
-// not block.
+// Observer holds hooks for metrics and traces; see [WithObserver]. Any hook may be nil. Hooks are
+// called concurrently from the client's goroutines and must not block.
 type Observer struct {
 	// OnPublished is called once for each packet given to Publish, PublishAsync, PublishBatch or Call, before the
 	// caller gets the receipt or error.
 	OnPublished func(PublishEvent)
-	// OnWorked is called once for each attempt at a packet, when the outcome is known: usually when the relay has
-	// answered the settlement, and always before Work returns. Packets of a batch behind the one that failed had no attempt.
+	// OnWorked is called once for each attempt at a packet, when its outcome is known. That is
+	// usually when the relay answers the settlement, and always before Work returns. It is not
+	// called for the packets of a batch that follow a failed one.
 	OnWorked func(WorkEvent)
-	// OnDelivery is called before a delivery's handler.
+	// OnDelivery is called before a delivery is passed to the handler.
 	OnDelivery func(d *Delivery, at time.Time)
-	// OnSettled is called once the relay has answered a settlement; err is nil
-	// when it was accepted, even if it reports a failure. OnWorked has the handler's error.
+	// OnSettled is called when the relay has answered a settlement. err is nil if the relay
+	// accepted the settlement, even one that reports a failure. Use OnWorked for the handler's
+	// error.
 	OnSettled func(repo string, sequence, token uint64, err error, at time.Time)
-	// OnBreaker is called when a worker's circuit breaker changed; err is the handler's
-	// error that opened it.
+	// OnBreaker is called when a worker's circuit breaker changes its state. When it opens, err is
+	// the handler's last error.
 	OnBreaker func(group string, state BreakerState, err error, at time.Time)
-	// OnRefused is called when the relay refused a published packet for now: for load, or
-	// for want of a leader. The client sends it again, no sooner than err.RetryAfter says.
+	// OnRefused is called when the relay temporarily refuses a packet, because of load or a missing
+	// leader. The client resends the packet, no sooner than after err.RetryAfter.
 	OnRefused func(repo string, err *Error, at time.Time)
-	// OnAbandoned is called when a handler did not return although its packet timed
-	// out (WithPacketTimeout): the worker went on, its goroutine is left behind.
+	// OnAbandoned is called when a handler did not return after its timeout (see
+	// [WithPacketTimeout]). The worker continues, and the handler's goroutine keeps running.
 	OnAbandoned func(d *Delivery, at time.Time)
 }
 
-// WithObserver adds hooks. It may be given several times: all observers are called, in the order of the options.
+// WithObserver adds hooks. It may be given several times; the observers are then called in the
+// order of the options.
 func WithObserver(o Observer) Option {
 	return func(c *config) {
 		all := &c.observer
@@ -42,7 +44,8 @@ func WithObserver(o Observer) Option {
 	}
 }
 
-// chain returns the hook that is set, or both if both are. A hook that nobody set stays nil, and costs nothing.
+// chain returns both if f and g are set, and otherwise whichever is set. An unset hook stays nil
+// and costs nothing.
 func chain[F any](f, g F, hasF, hasG bool, both F) F {
 	switch {
 	case !hasF:

@@ -12,19 +12,19 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// Option sets something about a Client.
+// Option configures a [Client]. Pass options to [Dial].
 type Option func(*config)
 
 type config struct {
-	connections     int // 0: one for each target
-	windowPackets   int // packets
+	connections     int // 0 means one per target
+	windowPackets   int
 	windowBytes     int64
 	linger          time.Duration
 	framePackets    int
-	compressFrom    int // contents of so many bytes; 0: none
+	compressFrom    int // minimum content size in bytes; 0 disables compression
 	frameBytes      int
-	failoverTimeout time.Duration // see there
-	switchTimeout   time.Duration // see there
+	failoverTimeout time.Duration // the constant of the same name; tests change it
+	switchTimeout   time.Duration // likewise
 	producer        string
 	usePositions    bool
 	retry           RetryPolicy
@@ -49,7 +49,7 @@ func defaultConfig() config {
 	}
 }
 
-// validate joins all faults and changes nothing.
+// validate returns all configuration errors, joined.
 func (c *config) validate() error {
 	var errs []error
 	failIf := func(bad bool, format string, args ...any) {
@@ -72,61 +72,63 @@ func (c *config) validate() error {
 	return errors.Join(errs...)
 }
 
-// WithConnections sets how many connections there are, spread over the targets
-// in turn; by default one for each target. There are as many to each node that is
-// published to, and a repository is pinned to one of them. More than one helps
-// only above some 100,000 packets a second, and no more publish than half as many as
-// this process may use cores (GOMAXPROCS): the others would only have both ends woken
-// more often, for fewer packets each time.
+// WithConnections sets the number of connections, which are spread over the targets. The default is
+// one per target. Publishing opens the same number of connections to each leader, and keeps each
+// repository on one of them.
+//
+// More than one connection per node helps only above about 100,000 packets per second. Publishing
+// uses at most GOMAXPROCS/2 per node, because more would only wake both ends more often, for fewer
+// packets each time.
 func WithConnections(n int) Option { return func(c *config) { c.connections = n } }
 
-// WithWindow sets how many packets may wait for their receipts at once, over
-// all repositories (4,096). PublishAsync blocks while the window is full.
+// WithWindow sets the size of the publish window: how many packets, over all repositories, may wait
+// for their receipts. Publishing blocks while the window is full. The default is 4,096.
 func WithWindow(packets int) Option { return func(c *config) { c.windowPackets = packets } }
 
-// WithWindowBytes bounds the content of the packets that wait for their
-// receipts, in bytes (64 MiB). One packet is let through in any case.
+// WithWindowBytes limits the total size of the packets that wait for their receipts. A larger
+// packet is admitted when the window is empty. The default is 64 MiB.
 func WithWindowBytes(n int64) Option { return func(c *config) { c.windowBytes = n } }
 
-// WithLinger has a frame that is not full wait that long for more packets (0).
-// It is seldom worth it: what gathers while one frame is sent is the next frame
-// anyway.
+// WithLinger makes a frame that is not full wait d for more packets, at most 1 s. The default is 0.
+// It rarely helps, because packets that are published while one frame is being sent already share
+// the next frame.
 func WithLinger(d time.Duration) Option { return func(c *config) { c.linger = d } }
 
-// WithMaxFrame bounds a frame (256 packets, 512 KiB). A packet that is larger
-// than that has a frame of its own.
+// WithMaxFrame limits how many packets and bytes are sent in one gRPC message. A larger packet is
+// sent alone. The defaults are 256 packets and 512 KiB; the maximum is 1,024 and 4 MiB.
 func WithMaxFrame(packets, bytes int) Option {
 	return func(c *config) { c.framePackets, c.frameBytes = packets, bytes }
 }
 
-// WithProducer sends under a stable producer name, 1 to 128 bytes, in place of
-// a random one. Dial then asks the cluster for the name's next epoch; any other
-// process that still sends under the name is refused as FENCED from then on.
+// WithProducer publishes under a stable producer name of 1 to 128 bytes, instead of a random one.
+// [Dial] then gets the name's next epoch from the cluster. From then on, any other process that
+// publishes under the name is refused with [CodeFenced].
 //
-// It does not deduplicate across restarts: each Dial begins a new epoch, so a packet that a restarted program sends again
-// is a new packet. Set Packet.PacketID for that.
+// This does not deduplicate across restarts. Each Dial starts a new epoch, so a packet that a
+// restarted program sends again is a new packet. Set Packet.PacketID for that.
 func WithProducer(name string) Option { return func(c *config) { c.producer = name } }
 
-// WithoutPosition sends packets without a producer position. Order then holds
-// only between a receipt and the next send. A packet without an id whose outcome
-// is unknown is not sent again, as that would make a second packet: it ends with
-// the code UNKNOWN.
+// WithoutPosition publishes packets without a producer position. Order is then guaranteed only if
+// you wait for each receipt before you send the next packet. A packet without a PacketID is not
+// resent if its outcome is unknown, because that could store it twice. It fails with [CodeUnknown]
+// instead.
 func WithoutPosition() Option { return func(c *config) { c.usePositions = false } }
 
-// WithRetry sets how refusals and lost connections are retried.
+// WithRetry sets how refusals and lost connections are retried. The default is
+// [DefaultRetryPolicy].
 func WithRetry(p RetryPolicy) Option { return func(c *config) { c.retry = p.withDefaults() } }
 
-// WithLogger sets the logger; nothing is logged by default. Failed handlers and unreachable nodes are warnings;
-// dead letters, panics and handlers that do not return are errors.
+// WithLogger sets the logger. By default nothing is logged. Failed handlers and unreachable nodes
+// are logged as warnings; dead letters, panics and abandoned handlers as errors.
 func WithLogger(l *slog.Logger) Option { return func(c *config) { c.logger = l } }
 
-// WithTransportCredentials sets TLS; by default connections are in plain text,
-// as nodes on loopback expect.
+// WithTransportCredentials sets the credentials for TLS. By default connections are not encrypted,
+// which is what nodes on loopback expect.
 func WithTransportCredentials(creds credentials.TransportCredentials) Option {
 	return func(c *config) { c.credentials = creds }
 }
 
-// WithDialer replaces how a target is connected to, e.g. for a Unix socket.
+// WithDialer replaces the function that connects to a target, for example to use a Unix socket.
 func WithDialer(dial func(ctx context.Context, target string) (net.Conn, error)) Option {
 	return func(c *config) { c.dialer = dial }
 }

@@ -8,10 +8,9 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// WithRateLimit has handlers begin with no more than perSecond packets a second, over
-// all of the worker's repositories, and with no more than burst at a moment (at least 1).
-// The worker asks the relay for no more than what it begins with in about a second, so
-// that others of the group get the rest.
+// WithRateLimit limits the worker to perSecond packets per second over all repositories, with
+// bursts of up to burst packets (at least 1). The worker requests only about one second's worth of
+// packets, so the group's other workers get the rest.
 func WithRateLimit(perSecond float64, burst int) WorkOption {
 	return func(c *workConfig) { c.rateLimit = &rateLimit{perSecond, burst} }
 }
@@ -32,13 +31,13 @@ func (p *rateLimit) validate() error {
 	return nil
 }
 
-// rateLimiter is a worker's rate limit, under the worker's mu. Tokens are paid for before the
-// packets are there that need them: so a batch gets as many as it waited for, whoever
-// else begins meanwhile.
+// rateLimiter is a worker's token bucket. It is guarded by worker.mu. Tokens are reserved before
+// they are used, so that a batch gets all the tokens it waited for, even if other lanes become
+// runnable meanwhile.
 type rateLimiter struct {
 	limiter  *rate.Limiter
-	reserved int       // tokens that may be used from ready on
-	readyAt  time.Time // of the newest ones
+	reserved int // tokens that may be used from readyAt on
+	readyAt  time.Time
 	timer    *time.Timer
 }
 
@@ -48,7 +47,8 @@ func newRateLimiter(c *rateLimit, wake func()) *rateLimiter {
 	return r
 }
 
-// allow says how many packets may begin now, at most most. For 0 it sets the alarm.
+// allow returns how many packets, up to most, may start now. If it returns 0, it has armed the
+// timer.
 func (r *rateLimiter) allow(now time.Time, maxPackets int) int {
 	if r.reserved == 0 {
 		n := min(maxPackets, r.limiter.Burst())
@@ -61,15 +61,16 @@ func (r *rateLimiter) allow(now time.Time, maxPackets int) int {
 	return min(maxPackets, r.reserved)
 }
 
-// consume takes what allow allowed.
+// consume uses n of the tokens that allow granted.
 func (r *rateLimiter) consume(n int) { r.reserved -= n }
 
-// packetsPerSecond is how many packets are worth being held beside those in handlers.
+// packetsPerSecond returns the rate, rounded up. That many packets are worth holding beyond the
+// running ones.
 func (r *rateLimiter) packetsPerSecond() int {
 	return int(min(math.Ceil(float64(r.limiter.Limit())), math.MaxInt32))
 }
 
-// onTokensReady is called when tokens are ready.
+// onTokensReady is called by the rate limiter's timer.
 func (w *worker) onTokensReady() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -39,7 +39,7 @@ func TestRateLimit(t *testing.T) {
 		if !slices.Equal(at, want) {
 			t.Errorf("handlers began at %v, want %v", at, want)
 		}
-		// What waits for its turn, for longer than a lease, keeps it.
+		// A packet that waits for tokens longer than a lease keeps its lease.
 		for key, n := range attempts {
 			if n != 1 {
 				t.Errorf("%s: %d attempts", key, n)
@@ -48,7 +48,7 @@ func TestRateLimit(t *testing.T) {
 	})
 }
 
-// A limited worker leaves to others what it cannot begin with soon.
+// A rate-limited worker leaves the packets that it cannot start soon to other workers.
 func TestRateLimitHoldsCreditBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx := bubble(t)
@@ -65,7 +65,8 @@ func TestRateLimitHoldsCreditBack(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Of 2 a second that take 2 s each, 4 run at a time; 2 more are for the next second.
+		// At 2 packets per second and 2 s each, 4 run at a time; 2 more are held for the next
+		// second.
 		if most > 7 {
 			t.Errorf("%d packets were held at a time", most)
 		}

@@ -4,34 +4,34 @@ import (
 	"time"
 )
 
-// Priority of a packet within its repository. Each overtakes only the lower
-// ones; none breaks the order within itself.
+// Priority is a packet's priority within its repository. A packet overtakes waiting packets of
+// lower priority. Packets of the same priority stay in order.
 type Priority uint8
 
-// The values are those of the wire.
+// The priorities. The values match the protobuf enum.
 const (
 	PriorityNormal Priority = 0
 	PriorityHigh   Priority = 1
 	PriorityLow    Priority = 2
 )
 
-// String returns normal, high or low.
+// String returns "normal", "high" or "low".
 func (p Priority) String() string {
 	return nameOf([]string{"normal", "high", "low"}, int(p))
 }
 
-// ContentEncoding says how a packet's content is compressed. The relay never decodes
-// it; see WithCompression and Decode.
+// ContentEncoding is the compression of a packet's content. The relay never decompresses content.
+// See [WithCompression] and [Decode].
 type ContentEncoding uint8
 
-// The values are those of the wire.
+// The content encodings. The values match the protobuf enum.
 const (
 	EncodingIdentity ContentEncoding = 0
 	EncodingGzip     ContentEncoding = 1
 	EncodingZstd     ContentEncoding = 2
 )
 
-// String returns identity, gzip or zstd.
+// String returns "identity", "gzip" or "zstd".
 func (e ContentEncoding) String() string {
 	return nameOf([]string{"identity", "gzip", "zstd"}, int(e))
 }
@@ -43,49 +43,55 @@ func nameOf(names []string, i int) string {
 	return "unknown"
 }
 
-// Packet is one change of one repository, as a sender makes it. Only RepoID is
-// required.
+// Packet is one message to publish. Only RepoID is required.
 type Packet struct {
-	// RepoID is the ordering key: 1 to 512 bytes of UTF-8. See ResolveRepository for names that are not in composed form.
+	// RepoID names the repository, which is the ordering key: 1 to 512 bytes of UTF-8. See
+	// [Client.ResolveRepository] for names that are not in composed form.
 	RepoID string
-	// Content is opaque: at most 8 MiB.
+	// Content is the message body, at most 8 MiB. The relay does not interpret it.
 	Content []byte
-	// Metadata has at most 64 pairs and 16 KiB.
+	// Metadata is delivered with the content: at most 64 pairs and 16 KiB.
 	Metadata map[string]string
-	// PacketID, at most 256 bytes of UTF-8, is deduplicated within the relay's
-	// window, also between different senders and processes. Without it the
-	// packet is deduplicated by this client's own position only.
+	// PacketID deduplicates the packet: at most 256 bytes of UTF-8. Within the relay's dedup
+	// window, a second packet with the same id and repository is not stored, whichever process
+	// sends it. Without an id, only this client's own resends are deduplicated.
 	PacketID string
-	// Priority within the repository.
+	// Priority lets the packet overtake others of its repository. The default is normal.
 	Priority Priority
-	// ContentEncoding of Content.
+	// ContentEncoding declares that Content is already compressed.
 	ContentEncoding ContentEncoding
-	// Kind is a bounded type for metrics and routing: at most 64 bytes.
+	// Kind is the packet's type, for metrics and routing: at most 64 bytes. Use a small set of
+	// values.
 	Kind string
-	// TimeToLive after acceptance; 0: none. Milliseconds count.
+	// TimeToLive is how long after acceptance the packet expires and becomes a dead letter; 0 means
+	// that it has no limit of its own. It is truncated to milliseconds.
 	TimeToLive time.Duration
-	// DeliverAfter acceptance; must be shorter than TimeToLive, where that is set.
+	// DeliverAfter delays delivery by this long after acceptance. It must be shorter than
+	// TimeToLive, if that is set.
 	DeliverAfter time.Duration
-	// CreatedAt is the sender's clock; kept, not interpreted. The zero time is not sent.
+	// CreatedAt is the sender's timestamp. The relay stores it and does not interpret it. The zero
+	// time is not sent.
 	CreatedAt time.Time
-	// Traceparent as in W3C Trace Context; at most 128 bytes.
+	// Traceparent is a W3C Trace Context header value, at most 128 bytes.
 	Traceparent string
 }
 
-// Receipt says that a packet is durable, and its number.
+// Receipt confirms that a packet is durably stored.
 type Receipt struct {
 	RepoID   string
 	PacketID string
-	// Sequence is the packet's number in its repository, from 1.
+	// Sequence is the packet's number within its repository, from 1.
 	Sequence uint64
-	// Duplicate: this id or position had been accepted before; Sequence is the
-	// first one's. A resend that the client made by itself may set it too.
+	// Duplicate reports that a packet with this id or position was already stored. Sequence then
+	// refers to that packet. The client's own resends can also set it.
 	Duplicate bool
-	// ContentDiffers: a duplicate by id whose content is another than the first one's.
+	// ContentDiffers reports that the packet is a duplicate by id, but its content differs from the
+	// stored packet's.
 	ContentDiffers bool
-	// DeadGroup: the packet that was accepted before is a dead letter of this group, as
-	// number DeadSequence. It is delivered again only once it is redriven (RedriveDeadLetters).
-	// Other groups may have given it up, too; Lookup has the state in each one.
+	// DeadGroup is set if the already stored packet is a dead letter of that group, under the
+	// sequence DeadSequence. It is not delivered again until it is redriven (see
+	// [Client.RedriveDeadLetter]). It may be dead in other groups too; [Client.Lookup] returns its
+	// state in each.
 	DeadGroup    string
 	DeadSequence uint64
 }

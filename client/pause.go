@@ -5,20 +5,22 @@ import (
 	"time"
 )
 
-// An open breaker ends the worker's stream, as a credit of 0 cannot be said: in order,
-// after a drain, which makes the relay take back what was not begun and charge nothing.
-// Handlers that run on have their leases renewed until then. When the breaker's time is
-// over before theirs is, another stream is opened under the same name, and what is held
-// stays held.
+// An open circuit breaker pauses the worker by closing its stream, because the protocol cannot
+// express a credit of 0. The worker drains the stream first, so that the relay reclaims the
+// unstarted packets without charging an attempt. Until then, the leases of running handlers are
+// renewed.
+//
+// If the breaker's rest ends before those handlers return, the worker opens a new stream under the
+// same id and keeps its leases.
 
 var (
-	// errBreakerDrained ends a session when all that was held went back.
+	// errBreakerDrained closes a stream that was drained because the breaker is open.
 	errBreakerDrained = errors.New("circuit breaker is open")
-	// errDrainCanceled ends a session that was told to drain when there is no more need to.
+	// errDrainCanceled closes a draining stream when the worker wants packets again.
 	errDrainCanceled = errors.New("circuit breaker is not open any more")
 )
 
-// pausedFor is for how long the worker wants no packets; 0: it does want some.
+// pausedFor returns how much longer the worker wants no packets, or 0 if it is not paused.
 func (w *worker) pausedFor() time.Duration {
 	if w.breaker == nil || !w.breaker.lacksFallback() {
 		return 0
@@ -26,11 +28,11 @@ func (w *worker) pausedFor() time.Duration {
 	return w.breaker.openFor()
 }
 
-// allSettled: nothing runs, and everything is answered.
+// allSettled reports whether no handler is running and all settlements are answered.
 func (w *worker) allSettled() bool { return w.running == 0 && w.ledger.unanswered == 0 }
 
-// closeReason says why a stream on which nothing is left to be said is to end; nil: it is
-// not. told: the relay sends no more packets on it.
+// closeReason returns why the stream should be closed, or nil to keep it open. It is called when
+// there is nothing to send. drainSent is true once the relay was asked to stop delivering.
 func (w *worker) closeReason(drainSent bool) error {
 	switch {
 	case w.drained() || w.settleTimedOut():
@@ -38,7 +40,7 @@ func (w *worker) closeReason(drainSent bool) error {
 	case !drainSent || w.draining:
 		return nil
 	case w.allSettled():
-		w.releasing = true // nothing may begin of what goes back
+		w.releasing = true // the queued packets return to the relay, so none may start
 		return errBreakerDrained
 	case w.pausedFor() == 0:
 		return errDrainCanceled
@@ -46,7 +48,7 @@ func (w *worker) closeReason(drainSent bool) error {
 	return nil
 }
 
-// forgetReleased forgets what the relay has again.
+// forgetReleased drops the queued packets that the relay reclaimed when the stream closed.
 func (w *worker) forgetReleased() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -60,8 +62,8 @@ func (w *worker) forgetReleased() {
 	}
 }
 
-// waitWhilePaused waits, without a stream, while the breaker is open and there is nothing to
-// be said. It says whether there is something to come back for.
+// waitWhilePaused waits, without a stream, while the breaker is open and nothing needs settling. It
+// returns false if the worker should exit instead of reconnecting.
 func (w *worker) waitWhilePaused() bool {
 	for {
 		w.mu.Lock()

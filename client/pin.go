@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-// Every lane is pinned to one pipe: the one to its partition's leader, where that
-// is known and there is a stream to it, else the one to the entry, which is any
-// node that takes packets for all. A lane changes its pipe only with nothing in
-// flight: it waits for the answers to what it sent on the old one, but for no
-// longer than maxDrain, as a node that was stopped, or cut off, never gives them.
-// Then the positions tell what was accepted from what was not.
+// Each lane is pinned to one stream. That is the stream to its partition's leader if there is one,
+// and otherwise the stream to an entry node, which forwards packets.
+//
+// A lane switches streams only when it has nothing in flight, so that its packets cannot overtake
+// each other. It waits for the old stream's answers for at most switchTimeout, because a stopped or
+// disconnected node never answers. After that it resends, and the positions let the relay recognise
+// the packets that it already accepted.
 
-// switchTimeout is far above what a living node takes to answer, or to refuse what it
-// can no longer accept.
+// switchTimeout is far longer than a healthy node takes to accept or refuse a packet.
 const switchTimeout = 150 * time.Millisecond
 
-// updateLeaderMap takes a new atlas in.
+// updateLeaderMap adopts the client's current leader map and reroutes the lanes.
 func (p *publisher) updateLeaderMap() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -33,8 +33,7 @@ func (p *publisher) updateLeaderMap() {
 	p.wakeSupervisor()
 }
 
-// refreshRouting finds out again which pipe leads to which node, and then where the
-// lanes belong.
+// refreshRouting recomputes the stream of each node, and then of each lane.
 func (p *publisher) refreshRouting() {
 	p.indexStreams()
 	p.routeAll()
@@ -50,8 +49,8 @@ func (p *publisher) indexStreams() {
 	p.missesLeader = p.leaderMap != nil && slices.ContainsFunc(p.leaderMap.leaders, func(l partitionLeader) bool { return l.node != "" && p.streamsByNode[l.node] == nil })
 }
 
-// routeAll looks for every lane where it belongs: now for those that have
-// something to do, when they do for the others.
+// routeAll reroutes the active lanes now. Idle lanes are rerouted with their next packet, because
+// their routingVersion is then outdated.
 func (p *publisher) routeAll() {
 	p.routingVersion++
 	for l := range p.lanes.All() {
@@ -61,7 +60,8 @@ func (p *publisher) routeAll() {
 	}
 }
 
-// route pins a lane where it belongs, or begins to drain it first.
+// route pins l to its preferred stream. If l has tries in flight on another stream, it starts a
+// switch instead.
 func (p *publisher) route(l *publishLane) {
 	l.routingVersion = p.routingVersion
 	want := p.preferredStream(l)
@@ -78,14 +78,14 @@ func (p *publisher) route(l *publishLane) {
 		l.switching = true
 		l.switchDeadline = time.Now().Add(p.c.cfg.switchTimeout)
 		p.unmarkReady(l)
-		if p.c.cfg.usePositions { // else a resend could be a second packet
+		if p.c.cfg.usePositions { // without positions, a forced resend could store a packet twice
 			p.switching = append(p.switching, l)
 			p.wakeSupervisor()
 		}
 	}
 }
 
-// pin gives a lane that has nothing in flight to a pipe.
+// pin assigns l, which has nothing in flight, to s.
 func (p *publisher) pin(l *publishLane, s *nodeStream) {
 	p.unmarkReady(l)
 	l.stream, l.switching = s, false
@@ -98,21 +98,21 @@ func (p *publisher) pin(l *publishLane, s *nodeStream) {
 	}
 }
 
-// preferredStream is the pipe that a lane belongs to.
+// preferredStream returns the stream that l should use.
 func (p *publisher) preferredStream(l *publishLane) *nodeStream {
 	if m := p.leaderMap; m != nil {
 		if s := p.streamsByNode[m.leaders[m.partitionOf(l)].node]; s != nil {
 			return s
 		}
 	}
-	// Nobody knows better than where it is: that node forwards.
+	// There is no stream to the leader. Stay on the current one, whose node forwards.
 	if l.stream != nil && l.stream.usable() {
 		return l.stream
 	}
 	return p.chooseEntryStream(time.Now())
 }
 
-// chooseEntryStream is the pipe for what has no better one.
+// chooseEntryStream returns the stream for lanes that have no stream to their leader.
 func (p *publisher) chooseEntryStream(now time.Time) *nodeStream {
 	if p.entryStream != nil && p.entryStream.usable() {
 		return p.entryStream
@@ -137,8 +137,8 @@ func (p *publisher) firstUsableStream() *nodeStream {
 	return best
 }
 
-// nextTarget is the pipe to try next: that which may be tried first, of several
-// the one behind the last.
+// nextTarget returns the stream to open next: the one whose back-off ends first. Among those that
+// are ready, it chooses round-robin.
 func (p *publisher) nextTarget(now time.Time) *nodeStream {
 	targets := p.conns.knownTargets()
 	var best *nodeStream
@@ -154,7 +154,7 @@ func (p *publisher) nextTarget(now time.Time) *nodeStream {
 	}
 	switch {
 	case best != nil:
-	case p.entryStream != nil: // all are being tried
+	case p.entryStream != nil: // all targets are already being tried
 		return p.entryStream
 	default:
 		best = p.streamTo(targets[p.nextTargetIndex%len(targets)])
@@ -163,8 +163,8 @@ func (p *publisher) nextTarget(now time.Time) *nodeStream {
 	return best
 }
 
-// forceOverdueSwitches gives the lanes up to their new pipes whose answers did not come, and
-// returns how long the next one has; 0 when there is none.
+// forceOverdueSwitches completes the switches whose deadline has passed. It returns the time until
+// the next deadline, or 0 if there is none.
 func (p *publisher) forceOverdueSwitches(now time.Time) (wait time.Duration, done []completion) {
 	p.mu.Lock()
 	none := len(p.switching) == 0
@@ -172,7 +172,7 @@ func (p *publisher) forceOverdueSwitches(now time.Time) (wait time.Duration, don
 	if none {
 		return 0, nil
 	}
-	p.encodeMu.Lock() // nothing is on its way into a frame
+	p.encodeMu.Lock() // wait until no frame is being encoded
 	defer p.encodeMu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -191,16 +191,16 @@ func (p *publisher) forceOverdueSwitches(now time.Time) (wait time.Duration, don
 	return 0, done
 }
 
-// forceSwitch has a lane wait no longer for the answers to what it sent. They may come
-// still, and then say nothing new: the resend's count.
+// forceSwitch stops waiting for the answers on l's old stream. If they still arrive, they are
+// ignored: the answers to the resent packets count.
 func (p *publisher) forceSwitch(l *publishLane, done []completion) []completion {
 	l.generation++
 	l.Lost()
-	return p.advance(l, done) // places it
+	return p.advance(l, done) // routes l
 }
 
-// expediteOnLeaderChange ends the waits of lanes whose partition has another leader than in old:
-// what they were refused for may be over.
+// expediteOnLeaderChange shortens the delay of lanes whose leader differs from the one in old,
+// because the new leader may accept their packets.
 func (p *publisher) expediteOnLeaderChange(old *leaderMap) {
 	if old == nil || old.seed != p.leaderMap.seed || len(old.leaders) != len(p.leaderMap.leaders) {
 		return
@@ -212,8 +212,8 @@ func (p *publisher) expediteOnLeaderChange(old *leaderMap) {
 	}
 }
 
-// expedite ends a lane's wait for a leader, a little later than now, as all that waits
-// for the leader does the same.
+// expedite ends l's wait for a leader after a short random delay, so that the waiting lanes do not
+// all resend at once. Delays caused by load or by an epoch change stay as they are.
 func (p *publisher) expedite(l *publishLane) {
 	at := time.Now().Add(rand.N(maxRetryJitter))
 	if l.needsEpoch || l.overloaded || !at.Before(l.resumeAt) {

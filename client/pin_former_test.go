@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// TestFormerLeaderEndsWithoutAnAnswer: packets that a leader never answered are on their way to the next one when the stream
-// to the former ends. That says nothing of them: no node gets them again.
+// Packets that a former leader never answered are in flight to the new leader when the old stream
+// ends. The end of that stream must not cause a resend.
 func TestFormerLeaderEndsWithoutAnAnswer(t *testing.T) {
 	r := cluster(t)
 	var mu sync.Mutex
@@ -69,7 +69,7 @@ func TestFormerLeaderEndsWithoutAnAnswer(t *testing.T) {
 		return !p.streams["a:1"].up
 	})
 	goOn()
-	publishEach(t, c, manyRepos, 3) // behind whatever would be sent again
+	publishEach(t, c, manyRepos, 3) // queued after any resend
 	mu.Lock()
 	defer mu.Unlock()
 	for content, n := range tries {

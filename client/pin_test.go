@@ -24,8 +24,8 @@ func cluster(t *testing.T) *fakerelay.Cluster {
 	return c
 }
 
-// dialCluster dials a client that reaches the nodes where they say that they are,
-// and those of more under other addresses.
+// dialCluster dials a client that reaches the nodes at their advertised addresses, and the nodes in
+// more at additional addresses.
 func dialCluster(t *testing.T, targets string, r *fakerelay.Cluster, more map[string]*fakerelay.Node, change func(*config)) *Client {
 	t.Helper()
 	c, err := Dial(within(t), targets, func(c *config) {
@@ -72,7 +72,7 @@ func pinned(t *testing.T, c *Client, nodes ...string) {
 	})
 }
 
-// stored fails unless each repository has what load sent, in order and once.
+// stored checks that each repository has the packets that load sent, in order and once.
 func stored(t *testing.T, r *fakerelay.Cluster, repos, n int) {
 	t.Helper()
 	for k := range repos {
@@ -83,7 +83,7 @@ func stored(t *testing.T, r *fakerelay.Cluster, repos, n int) {
 	}
 }
 
-// loaded is load without an error.
+// loaded calls load and fails the test on any error.
 func loaded(t *testing.T, c *Client, repos, n int) {
 	t.Helper()
 	for packet, err := range load(t, c, repos, n) {
@@ -108,7 +108,7 @@ const manyRepos = 20 // over all partitions
 
 func TestRepositoriesArePinnedToTheirLeaders(t *testing.T) {
 	r := cluster(t)
-	c := dialCluster(t, "a:1", r, nil, nil) // the others are heard of
+	c := dialCluster(t, "a:1", r, nil, nil) // the other nodes are discovered
 	publishEach(t, c, manyRepos, 1)
 	pinned(t, c, "node-0", "node-1", "node-2")
 	_, before := r.Counts()
@@ -116,7 +116,7 @@ func TestRepositoriesArePinnedToTheirLeaders(t *testing.T) {
 	if direct, forwarded := r.Counts(); forwarded != before || direct+forwarded != 2*manyRepos {
 		t.Errorf("%d packets came to their leaders, %d not, %d of these before the client knew", direct, forwarded, before)
 	}
-	// A change that every node knows: nobody has to pass anything on.
+	// All nodes know of this change, so no packet is forwarded.
 	for p := range fakerelay.Partitions {
 		r.Lead(p, (p+1)%3)
 	}
@@ -134,8 +134,7 @@ func TestRepositoriesArePinnedToTheirLeaders(t *testing.T) {
 	stored(t, r, manyRepos, 3)
 }
 
-// TestOrderAndOnceUnderLeaderChanges: leaders change all the time, the nodes learn
-// of it one by one, and one of them stands still now and then.
+// Leaders change constantly, the nodes learn of it one by one, and one node freezes now and then.
 func TestOrderAndOnceUnderLeaderChanges(t *testing.T) {
 	r := cluster(t)
 	c := dialCluster(t, "b:1,c:1", r, nil, func(c *config) {
@@ -198,7 +197,7 @@ func TestLaneIsDrainedBeforeItSwitches(t *testing.T) {
 	for fakerelay.PartitionOf(fmt.Sprint("other-", other)) != 1 {
 		other++
 	}
-	if _, err := c.Publish(within(t), &Packet{RepoID: fmt.Sprint("other-", other)}); err != nil { // so that it knows all
+	if _, err := c.Publish(within(t), &Packet{RepoID: fmt.Sprint("other-", other)}); err != nil { // so that the client has the routes
 		t.Fatal(err)
 	}
 	pinned(t, c, "node-0", "node-1")
@@ -233,9 +232,8 @@ func TestLaneIsDrainedBeforeItSwitches(t *testing.T) {
 	}
 }
 
-// TestSilentLeaderIsDeserted: a leader that stands still with packets in its hands
-// holds nobody up once there is another one, and what it does when it wakes makes
-// no second packet.
+// A leader that freezes with packets in flight delays nothing once there is a new leader. When it
+// resumes, it creates no duplicates.
 func TestSilentLeaderIsDeserted(t *testing.T) {
 	r := cluster(t)
 	c := dialCluster(t, "a:1,b:1,c:1", r, nil, func(c *config) { c.failoverTimeout = time.Hour })
@@ -284,7 +282,7 @@ func TestClientGoesOnWithoutANode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r.Nodes[0].Kill() // the only one that the caller named
+	r.Nodes[0].Kill() // the only seed
 	for p := range fakerelay.Partitions {
 		r.Lead(p, 1+p%2, 1, 2)
 	}
@@ -318,8 +316,7 @@ func TestUnreachableLeadersAreServedThroughAnother(t *testing.T) {
 	}
 }
 
-// TestLeadersAreFoundBehindANAT: what nodes say of their addresses is of no use,
-// and those that the caller gave lead to them all the same.
+// The nodes' advertised addresses are unreachable, but the seed addresses lead to them.
 func TestLeadersAreFoundBehindANAT(t *testing.T) {
 	r := cluster(t)
 	outside := map[string]*fakerelay.Node{}
@@ -349,8 +346,7 @@ func TestLeadersAreFoundBehindANAT(t *testing.T) {
 	stored(t, r, manyRepos, 2)
 }
 
-// TestStrangersGetNothing: the address that a node gives leads to another cluster's
-// node from here, as 127.0.0.1 does through a tunnel.
+// An advertised address leads to a node of another cluster, as 127.0.0.1 can through a tunnel.
 func TestStrangersGetNothing(t *testing.T) {
 	r := cluster(t)
 	stranger := fakerelay.StartCluster("another", 1)

@@ -9,43 +9,43 @@ import (
 	"github.com/waystation/waystation/client/internal/order"
 )
 
-// sentTry is what a try's ordinal in the stream stands for.
+// sentTry identifies the try that was sent under one index of a stream.
 type sentTry struct {
 	lane       *publishLane
 	packet     *pendingPacket
 	key        uint64
-	generation uint32 // of the lane, when it was sent
+	generation uint32 // the lane's generation when the try was sent
 }
 
-// nodeStream is a publisher's way to one address: one stream at a time, opened when
-// there is something to send or a leader is thought to be there. What it has
-// without a comment of its own is guarded by the publisher's mutex.
+// nodeStream is a publisher's connection to one address. It runs one PublishStream at a time, which
+// is opened when there are packets to send or a leader is expected at the address. Its mutable
+// fields, except sent and wakeup, are guarded by publisher.mu.
 type nodeStream struct {
 	p      *publisher
 	addr   string
-	isSeed bool // the caller named the address, nobody else
+	isSeed bool // the address was passed to Dial
 
-	running   bool      // there is a goroutine
-	startedAt time.Time // when it began
-	up        bool      // and a stream
-	retryAt   time.Time // begin no other one before
-	failures  int       // streams in a row that brought nothing
+	running   bool      // the stream's goroutine is running
+	startedAt time.Time // when that goroutine started
+	up        bool      // the gRPC stream is open
+	retryAt   time.Time // do not reopen before this time
+	failures  int       // consecutive streams that ended without an answer
 	outage    outageLog
-	// cluster and node are what the other end says that it is: "" when it did not
-	// yet, or is too old to. known says that it once did.
+	// cluster and node are the ids that the other end reported. They are "" until it has, and
+	// always with older nodes. everIdentified stays set after the stream ends.
 	cluster, node  string
 	everIdentified bool
 
-	ready            readyList // lanes that have something to send
+	ready            readyList // lanes with packets to send
 	inFlight         order.Slots[sentTry]
-	newPackets       int       // packets pushed since the last gathering
-	unansweredFrames int       // frames sent since the last answer came
-	waitingSince     time.Time // when the first of the tries without an answer was sent
-	senderIdle       bool      // the sender sleeps
+	newPackets       int       // packets pushed since the last gather
+	unansweredFrames int       // frames sent since the last answer
+	waitingSince     time.Time // when inFlight last became non-empty
+	senderIdle       bool      // the sender goroutine is asleep
 
-	refusals []repoRefusal // of the answers at hand
+	refusals []repoRefusal // collected for Observer.OnRefused by handleResults
 
-	sent   atomic.Uint64 // ordinals that were given to the stream
+	sent   atomic.Uint64 // number of tries written to the stream
 	wakeup chan struct{}
 }
 
@@ -58,7 +58,7 @@ func (p *publisher) streamTo(addr string) *nodeStream {
 	return s
 }
 
-// start opens a stream, unless there is one.
+// start opens the stream, unless it is already running.
 func (s *nodeStream) start(now time.Time) {
 	if s.running || s.p.closed || s.p.c.ctx.Err() != nil {
 		return
@@ -67,14 +67,14 @@ func (s *nodeStream) start(now time.Time) {
 	s.p.goroutines.Go(s.run)
 }
 
-// usable says whether packets may go there: what is not known to be of the cluster
-// could be anybody's.
+// usable reports whether packets may be sent on s. A discovered address could belong to another
+// cluster, so its node must identify itself first.
 func (s *nodeStream) usable() bool {
 	m := s.p.leaderMap
 	return s.up && (m == nil || s.cluster == m.cluster || s.cluster == "" && s.isSeed)
 }
 
-// requestSend has something done about what is ready.
+// requestSend wakes the sender, or the supervisor if the stream must be opened first.
 func (s *nodeStream) requestSend() {
 	switch {
 	case !s.running:
@@ -84,7 +84,7 @@ func (s *nodeStream) requestSend() {
 	}
 }
 
-// requestSendAll has all look who have something ready.
+// requestSendAll calls requestSend for each stream that has ready lanes.
 func (p *publisher) requestSendAll() {
 	for _, s := range p.streams {
 		if s.ready.head != nil {
@@ -93,7 +93,6 @@ func (p *publisher) requestSendAll() {
 	}
 }
 
-// wakeSender has the sender look again.
 func (s *nodeStream) wakeSender() {
 	s.senderIdle = false
 	select {
@@ -102,7 +101,7 @@ func (s *nodeStream) wakeSender() {
 	}
 }
 
-// onOpened notes that there is a stream.
+// onOpened marks the stream as up and reroutes the lanes.
 func (s *nodeStream) onOpened() {
 	s.p.mu.Lock()
 	defer s.p.mu.Unlock()
@@ -112,7 +111,7 @@ func (s *nodeStream) onOpened() {
 	s.p.routeAll()
 }
 
-// onIdentified notes who is at the other end.
+// onIdentified records the node at the other end and reroutes the lanes.
 func (s *nodeStream) onIdentified(cluster, node string) {
 	s.p.mu.Lock()
 	defer s.p.mu.Unlock()
@@ -120,23 +119,22 @@ func (s *nodeStream) onIdentified(cluster, node string) {
 	s.p.refreshRouting()
 }
 
-// foreignClusterBackoff is how long an address rests behind which there was another
-// cluster's node.
+// foreignClusterBackoff is the wait before retrying an address that belongs to another cluster.
 const foreignClusterBackoff = 30 * time.Second
 
-// minUnreachableBackoff is how long an address rests at first, and at most, that a node
-// is said to have and that nobody was met at.
+// The first and the longest wait before retrying an advertised address at which no node has ever
+// answered.
 const (
 	minUnreachableBackoff = time.Second
 	maxUnreachableBackoff = 30 * time.Second
 )
 
-// onEnded takes the end of a stream in: what has no answer may be accepted or not.
-// A stream that was refused as a whole accepted nothing.
+// onEnded handles the end of a stream. The outcome of its unanswered tries is unknown, unless the
+// node refused the whole stream, in which case none was accepted.
 func (s *nodeStream) onEnded(answered bool, err error) {
 	p := s.p
 	if p.c.ctx.Err() != nil {
-		return // all ends, and knows why
+		return // the client is closing, and stopAll fails the packets
 	}
 	p.mu.Lock()
 	if answered {
@@ -167,7 +165,7 @@ func (s *nodeStream) onEnded(answered bool, err error) {
 	}
 }
 
-// failInFlight ends the tries that have no answer. refused says that none was taken.
+// failInFlight ends the unanswered tries. refused is true if none of them can have been accepted.
 func (s *nodeStream) failInFlight(refused bool, done []completion) []completion {
 	seen := make(map[*publishLane]bool)
 	s.inFlight.Each(func(t sentTry) {
@@ -187,7 +185,7 @@ func (s *nodeStream) failInFlight(refused bool, done []completion) []completion 
 	return done
 }
 
-// reconnectDelay is how long the address rests.
+// reconnectDelay returns how long to wait before reopening the stream.
 func (s *nodeStream) reconnectDelay(err error) time.Duration {
 	retry := s.p.c.cfg.retry
 	switch {

@@ -10,8 +10,9 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// epochSource holds the newest epoch of a stable producer name. A random name needs
-// none from the cluster: nobody else has it, so each lane counts its own on.
+// epochSource holds the newest epoch of a stable producer name, and fetches new ones from the
+// cluster. A random name does not use it: no other process has that name, so each lane increments
+// its own epoch.
 type epochSource struct {
 	newest atomic.Uint64
 
@@ -21,13 +22,13 @@ type epochSource struct {
 	stopped  bool
 }
 
-// epochWaiter is a lane that waits for an epoch, and the step that asked for it.
+// epochWaiter is a lane that waits for a new epoch, and the step that requested it.
 type epochWaiter struct {
 	lane *publishLane
 	step order.Step
 }
 
-// openProducer asks the cluster for the next epoch of the client's name.
+// openProducer gets the next epoch of the client's producer name from the cluster.
 func (c *Client) openProducer(ctx context.Context) error {
 	return c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
 		resp, err := s.OpenProducer(ctx, &waystationv1.OpenProducerRequest{Producer: c.producer})
@@ -46,13 +47,13 @@ func fencedError(producer string) error {
 	}
 }
 
-// nextEpoch gives a lane an epoch above its own, or sees to it that it gets one,
-// and says whether it has it.
+// nextEpoch moves l to a higher epoch, and reports whether it could do so at once. Otherwise l
+// waits for a delay or for the cluster, or is stopped because it was fenced.
 func (p *publisher) nextEpoch(l *publishLane, st order.Step) bool {
 	if p.c.cfg.producer == "" {
 		if st.Failures > 3 {
-			// Epochs that change nothing: a server that never accepts the first
-			// number must not be asked as fast as it answers.
+			// New epochs are not helping. Back off, so that a node that always refuses the first
+			// position is not retried in a tight loop.
 			l.needsEpoch = true
 			p.delay(l, p.c.cfg.retry.delay(st.Failures, millis(st.DelayMs)))
 			return false
@@ -60,12 +61,12 @@ func (p *publisher) nextEpoch(l *publishLane, st order.Step) bool {
 		l.SetEpoch(l.Epoch() + 1)
 		return true
 	}
-	underway := p.c.epochs.isFetching() // before newest is read: the epoch may arrive in between
+	underway := p.c.epochs.isFetching() // read before newest, because the epoch may arrive in between
 	if newest := p.c.epochs.newest.Load(); newest > l.Epoch() {
 		l.SetEpoch(newest)
 		return true
 	}
-	// What fences may be an epoch that this very client is asking for.
+	// If a fetch is underway, the fencing epoch may be this client's own.
 	if st.Fenced && !underway {
 		l.Stop()
 		return false
@@ -75,7 +76,7 @@ func (p *publisher) nextEpoch(l *publishLane, st order.Step) bool {
 	return false
 }
 
-// fetchEpoch has the next epoch of a stable name fetched, once at a time.
+// fetchEpoch starts fetching the next epoch, unless a fetch is already running.
 func (c *Client) fetchEpoch() {
 	e := &c.epochs
 	e.mu.Lock()
@@ -99,14 +100,14 @@ func (c *Client) fetchEpoch() {
 	})
 }
 
-// isFetching says that an epoch was asked for and is not known yet.
+// isFetching reports whether an epoch was requested and has not arrived yet.
 func (e *epochSource) isFetching() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.fetching
 }
 
-// stop ends the asking; the client's context has ended before.
+// stop prevents new fetches and waits for the running one. The client's context must have ended.
 func (e *epochSource) stop() {
 	e.mu.Lock()
 	e.stopped = true
@@ -114,8 +115,8 @@ func (e *epochSource) stop() {
 	e.fetchers.Wait()
 }
 
-// onEpoch lets the lanes go on that wait for an epoch. A lane may already have used the new epoch, which is visible
-// before this call: it then asks for another one.
+// onEpoch resumes the lanes that wait for an epoch. The new epoch is visible before this call, so a
+// lane may have used it already. That lane requests another one.
 func (p *publisher) onEpoch() {
 	p.mu.Lock()
 	waiting := p.epochWaiters

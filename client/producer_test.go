@@ -8,14 +8,14 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// TestProducerIsNotFencedByItsOwnNextEpoch: a client with a stable name asks for its next epoch, as a packet was refused for
-// good. The cluster has given the epoch, and so fences the former one, before the client knows it: what is refused
-// meanwhile goes on under the new epoch.
+// A client with a stable name requests a new epoch after a permanent refusal. The cluster issues
+// it, and so fences the old epoch, before the client learns of it. Packets that are fenced in
+// between must continue under the new epoch.
 func TestProducerIsNotFencedByItsOwnNextEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx := bubble(t)
 		asked, answer := make(chan struct{}), make(chan struct{})
-		given := false // the second epoch: the dial gets the first
+		given := false // the second epoch; Dial gets the first
 		r.OnPacket = func(p *wire.Packet) *wire.ResultView {
 			switch {
 			case strings.HasSuffix(string(p.Content), "/refused"):

@@ -9,12 +9,13 @@ import (
 	"github.com/waystation/waystation/internal/hashtable"
 )
 
-// Publish sends p and blocks until it has its receipt. It retries until ctx ends.
-// Then the outcome is unknown, unless the error says UNAVAILABLE or
-// RESOURCE_EXHAUSTED as well: the packet may be accepted, now or later, because
-// those behind it need its number. It keeps its room in the window until the
-// relay has said whether it is; a packet that is known not to be accepted gives
-// it back at once. Content and Metadata belong to the caller again in any case.
+// Publish sends p and blocks until its receipt arrives. It retries temporary failures until ctx
+// ends. The caller may reuse p, its Content and its Metadata as soon as Publish returns.
+//
+// If ctx ends first, [ErrorCode] tells the outcome. With [CodeUnavailable] or
+// [CodeResourceExhausted] the packet was not accepted. Otherwise it may be accepted, now or later:
+// the client keeps a copy and continues to resend it, because the following packets depend on its
+// position. The copy occupies the publish window until its outcome is known.
 func (c *Client) Publish(ctx context.Context, p *Packet) (Receipt, error) {
 	event := c.newPublishEvent(ctx, p)
 	receipt, err := c.publish(ctx, p)
@@ -25,7 +26,7 @@ func (c *Client) Publish(ctx context.Context, p *Packet) (Receipt, error) {
 	return receipt, nil
 }
 
-// publishResult is what a packet's callback was given.
+// publishResult holds the arguments of a packet's callback.
 type publishResult struct {
 	receipt Receipt
 	err     error
@@ -52,15 +53,18 @@ func (c *Client) publish(ctx context.Context, p *Packet) (Receipt, error) {
 	return o.receipt, o.err
 }
 
-// PublishAsync hands p over and returns; it blocks while the window is full,
-// and while it asks which repository a name stands for that is not in composed form (Unicode NFC), once for each,
-// until ctx ends. If it returns nil, done is called exactly once, with the
-// receipt or an error, from one of the client's goroutines: it must not block,
-// and must call neither PublishAsync without room in the window nor Flush nor
-// Close. If it returns an error, done is not called. done may be nil.
+// PublishAsync queues p for sending and returns without waiting for the receipt. It blocks, until
+// ctx ends, in two cases: while the publish window is full (see [WithWindow]), and on the first use
+// of a name that needs a call to [Client.ResolveRepository].
 //
-// p itself may be reused at once; its Content and Metadata must not be changed
-// until done is called.
+// If PublishAsync returns nil, done is called exactly once with the receipt or an error. If it
+// returns an error, done is not called. done may be nil.
+//
+// done runs on one of the client's goroutines and must not block. In particular it must not call
+// Flush or Close, or PublishAsync while the window is full.
+//
+// The caller may reuse p itself at once, but must not change its Content or Metadata until done is
+// called.
 func (c *Client) PublishAsync(ctx context.Context, p *Packet, done func(Receipt, error)) error {
 	pkt := c.packetPool.Get().(*pendingPacket)
 	pkt.pooled = true
@@ -77,7 +81,8 @@ func (c *Client) PublishAsync(ctx context.Context, p *Packet, done func(Receipt,
 	return nil
 }
 
-// enqueue gives a packet to the publisher of its repository.
+// enqueue prepares a packet, acquires window space for it, and pushes it to its repository's
+// publisher.
 func (c *Client) enqueue(ctx context.Context, pkt *pendingPacket, p *Packet, done func(Receipt, error)) error {
 	p, err := c.prepare(p)
 	if err != nil {
@@ -103,9 +108,10 @@ func (c *Client) enqueue(ctx context.Context, pkt *pendingPacket, p *Packet, don
 	return nil
 }
 
-// Flush blocks until every packet that was handed over before has its receipt or
-// error and its callback has returned, or until ctx ends. It does not wait for packets whose Publish or
-// PublishBatch has already returned an error.
+// Flush blocks until every packet that was published before the call has finished and its callback
+// has returned, or until ctx ends. It does not report the packets' errors; their callbacks do. It
+// does not wait for packets whose [Client.Publish] or [Client.PublishBatch] has already returned an
+// error.
 func (c *Client) Flush(ctx context.Context) error {
 	for _, p := range c.publishers {
 		for _, done := range p.sealFlushGroup() {

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// fullRelay refuses what goes to the repository "full", each time after gate.
+// fullRelay refuses packets for the repository "full", and calls gate before each refusal.
 func fullRelay(t *testing.T, gate func()) *fakerelay.Relay {
 	return relay(t, func(r *fakerelay.Relay) {
 		r.OnPacket = func(p *wire.Packet) *wire.ResultView {
@@ -49,7 +49,7 @@ func TestPublishContextEndsBetweenTries(t *testing.T) {
 	if err := <-published; !errors.Is(err, context.Canceled) || ErrorCode(err) != CodeResourceExhausted {
 		t.Errorf("publish returned %v, want the context's end and the last refusal", err)
 	}
-	// The packet was withdrawn: the window's only place is free again.
+	// The packet was withdrawn, so the window has space again.
 	if _, err := c.Publish(within(t), &Packet{RepoID: "free"}); err != nil {
 		t.Error(err)
 	}
@@ -58,9 +58,8 @@ func TestPublishContextEndsBetweenTries(t *testing.T) {
 	}
 }
 
-// TestPublishContextEndsDuringATry: nobody waits any more when the refusal comes.
-// A packet that is tried again all the same holds its place in the window for as
-// long as the repository is full.
+// The caller has stopped waiting when the refusal arrives. If the packet were resent, it would
+// occupy the window for as long as the repository is full.
 func TestPublishContextEndsDuringATry(t *testing.T) {
 	arrived, refuse := make(chan struct{}), make(chan struct{})
 	tries := 0

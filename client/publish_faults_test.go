@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// load publishes n packets to each of some repositories and returns what became
-// of them, by content.
+// load publishes n packets to each of the given number of repositories, and returns their errors by
+// content.
 func load(t *testing.T, c *Client, repos, n int) map[string]error {
 	t.Helper()
 	var mu sync.Mutex
@@ -48,7 +48,7 @@ func load(t *testing.T, c *Client, repos, n int) map[string]error {
 	return outcomes
 }
 
-// contents returns what a repository stored, without its name.
+// contents returns a repository's stored contents, without the repository's name.
 func contents(r *fakerelay.Relay, repo string) []string {
 	var s []string
 	for _, p := range r.Packets(repo) {
@@ -123,7 +123,7 @@ func pick(rng *rand.Rand, oneIn int, v *wire.ResultView) *wire.ResultView {
 // With more cores several connections publish, each its repositories in order.
 func TestPublishOverSeveralConnections(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(8))
-	const repos = 80 // by chance one connection in 10^9 runs has none of them
+	const repos = 80 // the chance that a connection gets none is 1 in 10^9
 	r := relay(t, nil)
 	c := dial(t, r, WithConnections(4))
 	if len(c.publishers) != 4 {
@@ -202,7 +202,7 @@ func TestPublishStableProducerIsFenced(t *testing.T) {
 	if err := send(second, "2"); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // the second time from what the client knows
+	for range 2 { // the second time, the client fails the packet by itself
 		if err := send(first, "x"); ErrorCode(err) != CodeFenced {
 			t.Errorf("the first one sent on: %v, want %s", err, CodeFenced)
 		}

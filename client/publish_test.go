@@ -37,7 +37,7 @@ func TestPublishReturnsReceipt(t *testing.T) {
 	}
 }
 
-// Connections beyond half of the cores would only have both ends woken more often.
+// More publishers than half the cores would only wake both ends more often.
 func TestNoMoreConnectionsPublishThanPays(t *testing.T) {
 	for cores, want := range map[int]int{1: 1, 2: 1, 3: 1, 4: 2, 16: 8} {
 		if n := maxPublishers(cores); n != want {
@@ -287,7 +287,7 @@ func TestPublishWithoutPosition(t *testing.T) {
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	// Whether one frame or two: what was lost with the first has no id.
+	// Whether one frame was sent or two, the packet that was lost with the first has no id.
 	if ErrorCode(outcomes[""]) != CodeUnknown || outcomes["id"] != nil {
 		t.Errorf("outcomes %v, want %s without an id and a receipt with one", outcomes, CodeUnknown)
 	}
@@ -349,7 +349,7 @@ func TestFailover(t *testing.T) {
 	if err := c.WaitReady(within(t)); err != nil {
 		t.Fatal(err)
 	}
-	for k := range 10 { // over both links
+	for k := range 10 { // over both connection sets
 		if _, err := c.Publish(within(t), &Packet{RepoID: fmt.Sprint(k)}); err != nil {
 			t.Fatal(err)
 		}
@@ -371,7 +371,7 @@ func TestSmallFrameIsNotHeldForEver(t *testing.T) {
 	}
 	p.mu.Lock()
 	for _, s := range p.streams {
-		s.unansweredFrames = maxUnansweredFrames // as if frames were sent that nobody answers
+		s.unansweredFrames = maxUnansweredFrames // simulate unanswered frames
 	}
 	p.mu.Unlock()
 	if _, err := c.Publish(within(t), &Packet{RepoID: "a"}); err != nil {

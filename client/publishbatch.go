@@ -6,23 +6,24 @@ import (
 	"fmt"
 )
 
-// packetBatch is the packets of one PublishBatch, under the publisher's mutex.
+// packetBatch holds the packets of one PublishBatch call. It is guarded by publisher.mu.
 type packetBatch struct {
 	packets []pendingPacket
-	failed  bool // one was not accepted: none behind it may be
+	failed  bool // a packet was not accepted, so no later one may be
 }
 
-// errEarlierPacketFailed is for packets that stand behind one that was not accepted.
+// errEarlierPacketFailed is the error of the packets that follow a failed one in a batch.
 var errEarlierPacketFailed = errors.New("a packet before it was not accepted")
 
-// PublishBatch sends packets of one repository, all on their way at once, and blocks
-// until they have their receipts. It returns those of the first packets, up to the one
-// that the error is of: no packet behind that is accepted, so that whoever mends it, or
-// leaves it out, goes on there in order. Without positions (WithoutPosition) that does
-// not hold.
+// PublishBatch sends packets of one repository, pipelined, and blocks until all have their
+// receipts. The caller may reuse the packets as soon as it returns.
 //
-// It retries until ctx ends. Then some of the packets without a receipt may have been
-// accepted, as with Publish. The packets belong to the caller again in any case.
+// If a packet is refused, PublishBatch returns the receipts of the packets before it, and the error
+// belongs to packets[len(receipts)]. No later packet is accepted, so the caller can fix or skip
+// that packet and continue in order. With [WithoutPosition], later packets may be accepted.
+//
+// It retries temporary failures until ctx ends. Packets without a receipt may then have been
+// accepted, as with [Client.Publish].
 func (c *Client) PublishBatch(ctx context.Context, packets []*Packet) ([]Receipt, error) {
 	events := make([]*PublishEvent, len(packets))
 	for i, p := range packets {
@@ -43,7 +44,8 @@ func (c *Client) PublishBatch(ctx context.Context, packets []*Packet) ([]Receipt
 	return receipts, err
 }
 
-// publishBatch returns what is known of each packet once all have receipts, one has failed, or ctx has ended.
+// publishBatch returns each packet's outcome once all have receipts, one has failed, or ctx has
+// ended.
 func (c *Client) publishBatch(ctx context.Context, packets []*Packet) []publishResult {
 	b := &packetBatch{packets: make([]pendingPacket, len(packets))}
 	pending, unsent := c.enqueueBatch(ctx, b, packets)
@@ -61,7 +63,7 @@ func (c *Client) publishBatch(ctx context.Context, packets []*Packet) []publishR
 			waiting = false
 		}
 	}
-	for i := len(pending) - 1; i >= answered; i-- { // the last first: none may overtake
+	for i := len(pending) - 1; i >= answered; i-- { // in reverse, so that no packet is sent after its predecessor was withdrawn
 		pkt := &b.packets[i]
 		if known, ended := pkt.lane.publisher.abandon(pkt); ended {
 			out[i] = <-pending[i]
@@ -72,7 +74,7 @@ func (c *Client) publishBatch(ctx context.Context, packets []*Packet) []publishR
 	return out
 }
 
-// enqueueBatch hands packets over until one fails, and returns the channels of their results.
+// enqueueBatch enqueues packets until one fails, and returns the result channels of those enqueued.
 func (c *Client) enqueueBatch(ctx context.Context, b *packetBatch, packets []*Packet) ([]chan publishResult, error) {
 	pending := make([]chan publishResult, 0, len(packets))
 	for i, p := range packets {
@@ -89,9 +91,9 @@ func (c *Client) enqueueBatch(ctx context.Context, b *packetBatch, packets []*Pa
 	return pending, nil
 }
 
-// failRestOfBatch ends what stands failRestOfBatch a packet of a batch that was not accepted. What has
-// a try open ends with its answer, which cannot be a receipt: its position is failRestOfBatch
-// one that is never taken.
+// failRestOfBatch fails the packets that follow a failed packet in its batch. A packet that is in
+// flight ends when its answer arrives. That answer cannot be a receipt, because its position
+// follows one that is never accepted.
 func (p *publisher) failRestOfBatch(pkt *pendingPacket, done []completion) []completion {
 	b := pkt.batch
 	if b == nil {

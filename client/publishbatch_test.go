@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// batchOf has the packets of a repository from number from to to.
+// batchOf returns packets of one repository, numbered from from to to.
 func batchOf(repo string, from, to int) (batch []*Packet) {
 	for i := from; i <= to; i++ {
 		batch = append(batch, &Packet{RepoID: repo, Content: fmt.Append(nil, i)})
@@ -22,8 +22,8 @@ func batchOf(repo string, from, to int) (batch []*Packet) {
 	return batch
 }
 
-// Whatever happens on the way, what is accepted is what has a receipt: nothing behind
-// a packet that was refused for good.
+// Under any fault, exactly the packets with receipts are accepted, and none after a permanently
+// refused packet.
 func TestPublishBatchStopsAtARefusal(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	r := relay(t, func(r *fakerelay.Relay) {
@@ -77,7 +77,8 @@ func TestPublishBatchStopsAtARefusal(t *testing.T) {
 	}
 }
 
-// A batch that is longer than the window is handed over piece by piece. Once one packet was refused, no other piece follows.
+// A batch that is larger than the window is enqueued in parts. After a refusal, no further part is
+// sent.
 func TestPublishBatchBeyondTheWindow(t *testing.T) {
 	for _, bad := range []int{1, 20, 60} {
 		r := relay(t, func(r *fakerelay.Relay) {

@@ -5,40 +5,40 @@ import (
 	"time"
 )
 
-// PublishOutcome is how the publishing of a packet ended.
+// PublishOutcome is the final outcome of publishing a packet.
 type PublishOutcome string
 
-// The outcomes of publishing.
+// The values of [PublishOutcome].
 const (
-	// PublishAccepted: the packet is stored.
+	// PublishAccepted means that the packet is stored.
 	PublishAccepted PublishOutcome = "accepted"
-	// PublishDuplicate: the packet was already stored; see Receipt.Duplicate.
+	// PublishDuplicate means that the packet was already stored. See Receipt.Duplicate.
 	PublishDuplicate PublishOutcome = "duplicate"
-	// PublishFailed: the packet is not stored.
+	// PublishFailed means that the packet is not stored.
 	PublishFailed PublishOutcome = "failed"
-	// PublishUnknown: the packet may be stored.
+	// PublishUnknown means that the packet may or may not be stored.
 	PublishUnknown PublishOutcome = "unknown"
 )
 
 // PublishEvent describes the publishing of one packet, for Observer.OnPublished.
 type PublishEvent struct {
-	// Context is the caller's, for its trace span and other values. It may have ended.
+	// Context is the caller's context, for its trace span and other values. It may have ended.
 	Context context.Context
-	// RepoID, PacketID, Kind and Traceparent are the packet's.
+	// RepoID, PacketID, Kind and Traceparent are copied from the packet.
 	RepoID, PacketID, Kind, Traceparent string
 	// Bytes is the size of the content before the client compresses it.
 	Bytes   int
 	Outcome PublishOutcome
-	// Sequence is the packet's number; 0 with an error.
+	// Sequence is the packet's number within its repository; 0 after an error.
 	Sequence uint64
 	Err      error
-	// Start and Duration include the wait for room in the window and all retries. With Call, the receipt arrives
-	// together with the result or after 20 s.
+	// Start and Duration include the wait for space in the publish window and all retries. With
+	// Call, the receipt arrives together with the result, or after 20 s.
 	Start    time.Time
 	Duration time.Duration
 }
 
-// newPublishEvent begins a packet's event. It returns nil if nobody observes newPublishEvent.
+// newPublishEvent starts a packet's event. It returns nil if OnPublished is not set.
 func (c *Client) newPublishEvent(ctx context.Context, p *Packet) *PublishEvent {
 	if c.cfg.observer.OnPublished == nil {
 		return nil
@@ -49,7 +49,7 @@ func (c *Client) newPublishEvent(ctx context.Context, p *Packet) *PublishEvent {
 	}
 }
 
-// reportPublished completes and reports an event, which may be nil.
+// reportPublished completes e and passes it to OnPublished. e may be nil.
 func (c *Client) reportPublished(e *PublishEvent, r Receipt, err error) {
 	if e == nil {
 		return

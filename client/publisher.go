@@ -10,35 +10,33 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// publishLane is a repository's publishLane and its place in the publisher's lists.
+// publishLane is the publisher's state for one repository: its packets in order, and the stream
+// that they are sent on.
 type publishLane struct {
 	order.Lane[*pendingPacket]
 	publisher *publisher
 	repo      string
-	tableHash uint64 // hashtable's hash of repo
-	used      bool   // since the last eviction
+	tableHash uint64 // hash of repo in publisher.lanes
+	used      bool   // a packet was pushed since the last eviction
 
-	stream         *nodeStream // where it is pinned
-	routingVersion uint64      // of the publisher's pipes, when it was placed
-	switching      bool        // it belongs to another pipe, and waits for answers first
+	stream         *nodeStream // the stream that the lane is pinned to
+	routingVersion uint64      // publisher.routingVersion when the lane was last routed
+	switching      bool        // it waits for answers before it moves to another stream
 	switchDeadline time.Time
-	generation     uint32 // counts how often it did not get them
-	partitionHash  uint64 // of repo, under seed
+	generation     uint32 // incremented by forceSwitch, to ignore late answers
+	partitionHash  uint64 // cached hash of repo under hashSeed
 	hashSeed       uint64
 	hashed         bool
 
-	inReadyList bool // in its pipe's ready
+	inReadyList bool // it is in stream.ready
 	next, prev  *publishLane
-	resumeAt    time.Time // when a wait ends
-	delayed     bool      // in delayed
-	needsEpoch  bool      // the wait ends with the next epoch
-	overloaded  bool      // refused for load since the last receipt
+	resumeAt    time.Time // when the delay ends
+	delayed     bool      // it is in publisher.delayed
+	needsEpoch  bool      // the lane starts a new epoch when the delay ends
+	overloaded  bool      // refused because of load since the last receipt
 }
 
-// publisher sends what belongs to some of the repositories. Its keeper looks after
-// waits and pipes; of each pipe one goroutine sends and one receives. Everything
-// that they and the callers share is under mu, which is taken once for each frame
-// and for each batch of results.
+// publisher sends the packets of a share of the repositories. See the top of this file.
 type publisher struct {
 	c     *Client
 	conns *connSet
@@ -46,35 +44,35 @@ type publisher struct {
 	mu                sync.Mutex
 	lanes             hashtable.Large[publishLane]
 	delayed           delayQueue
-	switching         []*publishLane // in the order of their moveBy; some have moved since
-	pending           int            // packets that have not ended
+	switching         []*publishLane // ordered by switchDeadline; may include lanes that have already switched
+	pending           int            // packets that have not finished
 	firstEpoch        uint64
 	flushGroup        *flushGroup
-	sealedFlushGroups []*flushGroup // and unfinished
-	epochWaiters      []epochWaiter // for an epoch from the cluster
+	sealedFlushGroups []*flushGroup // sealed and not yet finished
+	epochWaiters      []epochWaiter
 	closed            bool
-	isolate           bool // one packet at a time: a stream ended with INVALID_ARGUMENT
+	isolate           bool // send one packet at a time; see isolateInvalid
 
 	// For error messages.
 	lastStreamErr error        // why the last stream ended
-	refusedLane   *publishLane // refused last, and without a receipt since; nil: none
-	lastRefusal   *Error       // of refusedLane
+	refusedLane   *publishLane // the lane that was refused last, until its next receipt; may be nil
+	lastRefusal   *Error       // the refusal of refusedLane
 
 	leaderMap       *leaderMap
 	streams         map[string]*nodeStream // by address
-	streamsByNode   map[string]*nodeStream // that are up, by the node at the other end
-	missesLeader    bool                   // there is no pipe to one of the leaders
-	routesStale     bool                   // leaders are not where they are thought to be
-	entryStream     *nodeStream            // for what has no better one
-	nextTargetIndex int                    // the target to try next
-	routingVersion  uint64                 // counts what may have lanes belong elsewhere
+	streamsByNode   map[string]*nodeStream // the open streams, by node id
+	missesLeader    bool                   // at least one leader has no stream
+	routesStale     bool                   // the leader map seems outdated
+	entryStream     *nodeStream            // for lanes that have no stream to their leader
+	nextTargetIndex int                    // round-robin position of nextTarget
+	routingVersion  uint64                 // incremented whenever lanes may need another stream
 
-	// encodeMu is held, shared, while items are gathered and encoded, so that abandon
-	// does not take a content away meanwhile, and desert an item that would be
-	// encoded for two streams at once. Locked before mu.
+	// encodeMu is read-locked while packets are gathered and encoded. abandon write-locks it, so
+	// that the caller cannot reclaim content that is being encoded. So does forceOverdueSwitches,
+	// so that no packet is encoded for two streams at once. It is locked before mu.
 	encodeMu sync.RWMutex
 
-	wakeup     chan struct{} // the keeper's
+	wakeup     chan struct{} // wakes the supervisor
 	stopped    chan struct{}
 	goroutines sync.WaitGroup
 	started    bool
@@ -88,7 +86,8 @@ func newPublisher(c *Client, cs *connSet, turn int) *publisher {
 	}
 }
 
-// push takes a packet over, whose room in the window is taken. hash is hashtable's of its repository.
+// push appends a packet, which already has its window space, to its lane. hash is
+// hashtable.HashString of the repository.
 func (p *publisher) push(pkt *pendingPacket, hash uint64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -145,12 +144,13 @@ func (p *publisher) newLane(hash uint64, repo string) *publishLane {
 	return l
 }
 
-// maxLanes bounds the lanes that are remembered only for their next number.
+// maxLanes is the number of lanes from which idle ones are evicted. An idle lane is kept only for
+// its next position.
 const maxLanes = 1 << 16
 
-// evictIdleLanes forgets the lanes that had nothing to do since the last eviction. Their
-// repositories, should they come again, begin under a higher epoch. The epochs
-// of a stable name are the cluster's to give, so there nothing is forgotten.
+// evictIdleLanes removes the lanes that were unused since the last eviction. If their repositories
+// are used again, they start under a higher epoch. Nothing is evicted with a stable producer name,
+// because only the cluster can issue its epochs.
 func (p *publisher) evictIdleLanes() {
 	if p.c.cfg.producer != "" {
 		return
@@ -164,7 +164,7 @@ func (p *publisher) evictIdleLanes() {
 	}
 }
 
-// markReady puts a lane that has something to send into its pipe's ready.
+// markReady adds l to its stream's ready list if it has a packet to send.
 func (p *publisher) markReady(l *publishLane) {
 	if l.inReadyList || l.switching || l.stream == nil {
 		return
@@ -175,7 +175,7 @@ func (p *publisher) markReady(l *publishLane) {
 	}
 }
 
-// unmarkReady takes it out again.
+// unmarkReady removes l from its stream's ready list.
 func (p *publisher) unmarkReady(l *publishLane) {
 	if l.inReadyList {
 		l.inReadyList = false
@@ -183,7 +183,7 @@ func (p *publisher) unmarkReady(l *publishLane) {
 	}
 }
 
-// handleResults takes a batch of results and appends what ended to done.
+// handleResults processes the results of one response, and appends the finished packets to done.
 func (s *nodeStream) handleResults(results []streamResult, done []completion) []completion {
 	p := s.p
 	p.mu.Lock()
@@ -206,7 +206,7 @@ func (s *nodeStream) handleResults(results []streamResult, done []completion) []
 	return done
 }
 
-// prefetch has fetched from memory what the answers behind results[at] are about.
+// prefetch loads the lanes and packets of upcoming results into the CPU cache.
 func (s *nodeStream) prefetch(results []streamResult, at int) {
 	if next := at + 8; next < len(results) {
 		if t := s.inFlight.Peek(results[next].index); t != nil {
@@ -221,13 +221,13 @@ func (s *nodeStream) prefetch(results []streamResult, at int) {
 	}
 }
 
-// repoRefusal is one that OnRefused is to be told of.
+// repoRefusal holds the arguments of one Observer.OnRefused call.
 type repoRefusal struct {
 	repo string
 	err  *Error
 }
 
-// noteRefusal has the observer told once the lock is given back.
+// noteRefusal queues a call of OnRefused, which runs after p.mu is released.
 func (s *nodeStream) noteRefusal(repo string, err *Error) {
 	if s.p.c.cfg.observer.OnRefused != nil && (err.Code == CodeResourceExhausted || err.Code == CodeUnavailable) {
 		s.refusals = append(s.refusals, repoRefusal{repo, err})
@@ -237,7 +237,7 @@ func (s *nodeStream) noteRefusal(repo string, err *Error) {
 func (s *nodeStream) handleResult(r *streamResult, done []completion) []completion {
 	t, ok := s.inFlight.Take(r.index)
 	if !ok || t.generation != t.lane.generation {
-		return done // answered before, or given up: the first answer counts
+		return done // already answered, or the lane has left this stream
 	}
 	l, p := t.lane, s.p
 	pkt, ended := l.Answer(t.key, r.laneAnswer())
@@ -263,14 +263,16 @@ func (s *nodeStream) handleResult(r *streamResult, done []completion) []completi
 	return p.advance(l, done)
 }
 
-// finish marks an item as ended. Its callback is called without the lock.
+// finish marks a packet as finished. The caller passes the completion to complete after releasing
+// p.mu.
 func (p *publisher) finish(pkt *pendingPacket, r Receipt, err error) completion {
 	pkt.finished = true
 	p.pending--
 	return completion{packet: pkt, receipt: r, err: err}
 }
 
-// advance does what a lane asks for after an input.
+// advance carries out the steps that l requests. It must be called after each answer, loss or
+// withdrawal.
 func (p *publisher) advance(l *publishLane, done []completion) []completion {
 	for again := true; again; {
 		again = false
@@ -287,7 +289,7 @@ func (p *publisher) advance(l *publishLane, done []completion) []completion {
 	}
 	before := len(done)
 	if done = p.collectEnded(l, done); len(done) > before {
-		return p.advance(l, done) // what stood behind them may be withdrawn
+		return p.advance(l, done) // failing a batch may have withdrawn more packets
 	}
 	if l.switching && l.InFlight() == 0 {
 		p.route(l)
@@ -300,7 +302,7 @@ func (p *publisher) advance(l *publishLane, done []completion) []completion {
 	return done
 }
 
-// collectEnded appends what collectEnded without an answer of its own.
+// collectEnded appends the packets that ended without a final answer to done.
 func (p *publisher) collectEnded(l *publishLane, done []completion) []completion {
 	for _, e := range l.Ended() {
 		err := e.Payload.unansweredError(e.MaybeAccepted)
@@ -316,8 +318,8 @@ func (p *publisher) collectEnded(l *publishLane, done []completion) []completion
 	return done
 }
 
-// retryDelay is how long a lane waits. For want of a leader that is no longer than
-// between two tries to reach a node: there is another one within about a second.
+// retryDelay returns how long l backs off. Unless the cause is load, the delay is capped at
+// maxReconnectDelay, because a new leader is elected within about a second.
 func (p *publisher) retryDelay(l *publishLane, st order.Step) time.Duration {
 	retry := p.c.cfg.retry
 	if !l.overloaded {
@@ -330,6 +332,6 @@ func (p *publisher) retryDelay(l *publishLane, st order.Step) time.Duration {
 func (p *publisher) delay(l *publishLane, d time.Duration) {
 	l.resumeAt = time.Now().Add(d)
 	if p.delayed.push(l) {
-		p.wakeSupervisor() // the keeper sleeps for longer than that
+		p.wakeSupervisor() // the supervisor's timer is set for later
 	}
 }

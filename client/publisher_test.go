@@ -16,7 +16,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// publish hands over a packet for each repository. Its outcome is the repository and the error's code, if any.
+// publish sends one packet to each repository. Its outcome is recorded as the repository and the
+// error's code, if any.
 func (s *scriptedClient) publish(repos ...string) {
 	s.t.Helper()
 	for _, repo := range repos {
@@ -53,7 +54,7 @@ func refusalFor(index int, code string, ms int) string {
 	return fmt.Sprintf(`results{index:%d error{code:%q retry_after_ms:%d}}`, index, code, ms)
 }
 
-// routesOf is what a node says of a cluster with one partition. Leader 1 is a, and 2 is b.
+// routesOf returns a node's Routes for a cluster with one partition. Leader 1 is a, and 2 is b.
 func routesOf(cluster, node string, leader, term int) string {
 	return fmt.Sprintf(`routes{cluster_id:%q node_id:%q nodes{id:"a" grpc:"a:1"} nodes{id:"b" grpc:"b:1"} partitions{leader:%d term:%d}}`, cluster, node, leader, term)
 }
@@ -197,7 +198,7 @@ func TestNewLeaderEndsOnlyWaitsForALeader(t *testing.T) {
 	})
 }
 
-// leaderMoves has a packet of r open at node a when b becomes the leader.
+// leaderMoves makes b the leader while a packet of r is in flight to a.
 func (s *scriptedClient) leaderMoves() (a, b *scriptedRPC) {
 	s.publish("r")
 	a = s.next("a:1", 0)

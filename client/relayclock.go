@@ -2,18 +2,19 @@ package client
 
 import "time"
 
-// relayClock estimates how long a delivery was on its way, so that a lease which may have ended by then is renewed
-// before anything runs under it. A delivery says when it was granted, by the relay's clock. That clock may differ from
-// this machine's, and the difference is estimated: the two are taken to agree until a message shows otherwise.
+// relayClock estimates how long a delivery was in transit, so that a lease that may have expired
+// meanwhile is renewed before its packets run. A delivery carries its grant time by the relay's
+// clock, which may differ from the local one. The offset is assumed to be 0 until a message shows
+// otherwise.
 //
-// An estimate that is too small has a worker renew a lease without need. One that is too large hides that a delivery
-// was late, so each answer to a renewal replaces the estimate with one that can't be too large: the relay read its
-// clock after the renewal was sent.
+// If the estimated offset is too small, the worker renews a lease needlessly. If it is too large, a
+// late delivery goes unnoticed. So each renewal result replaces the estimate with one that cannot
+// be too large: the relay read its clock after the renewal was sent.
 type relayClock struct {
-	behind time.Duration // how far the relay's clock is behind this machine's
+	behind time.Duration // how far the relay's clock is behind the local one
 }
 
-// age is how long ago a delivery was granted that arrives now.
+// age returns the time since the grant of a delivery that arrives at now.
 func (c *relayClock) age(now time.Time, d *Delivery) time.Duration {
 	if d.LeaseExpiresAt.IsZero() {
 		return 0
@@ -23,5 +24,6 @@ func (c *relayClock) age(now time.Time, d *Delivery) time.Duration {
 	return apart - c.behind
 }
 
-// calibrate notes that the relay calibrate its clock after a renewal was sent.
+// calibrate updates the offset from a renewal: its local send time and the relay's clock when it
+// was handled.
 func (c *relayClock) calibrate(sent, clock time.Time) { c.behind = sent.Sub(clock) }

@@ -18,7 +18,7 @@ func TestRelayClock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var c relayClock
 			first := c.age(at, granted(at.Add(-behind)))
-			if want := max(behind, 0); first != want { // the clocks are taken to agree, or the relay's to be behind
+			if want := max(behind, 0); first != want { // at first the clocks are assumed to agree, unless the relay's is ahead
 				t.Errorf("the first delivery seems to be %v old, want %v", first, want)
 			}
 			if first > 0 { // so its lease is renewed

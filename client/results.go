@@ -147,7 +147,7 @@ func parseError(message []byte) (*Error, error) {
 	return e, err
 }
 
-// codeString spares the copy for the codes that come in thousands under load.
+// codeString avoids an allocation for the codes that arrive in thousands under load.
 func codeString(b []byte) string {
 	switch string(b) {
 	case CodeResourceExhausted:
@@ -175,7 +175,7 @@ func (r *streamResult) receipt(repo, id string) Receipt {
 	}
 }
 
-// errorOf avoids an error that is a nil *Error.
+// errorOf converts e to an error, and a nil *Error to a nil error.
 func errorOf(e *Error) error {
 	if e == nil {
 		return nil
@@ -183,7 +183,7 @@ func errorOf(e *Error) error {
 	return e
 }
 
-// laneAnswer translates a result for the lane.
+// laneAnswer translates a result for order.Lane.
 func (r *streamResult) laneAnswer() order.Answer {
 	if r.err == nil {
 		return order.Answer{Verdict: order.Accepted}
@@ -203,8 +203,8 @@ func (r *streamResult) laneAnswer() order.Answer {
 	case CodeInvalidArgument, CodeNotFound, CodePermissionDenied, CodeUnauthenticated, CodeUnimplemented:
 		a.Verdict = order.Refused
 	default:
-		// UNKNOWN, INTERNAL, and whatever a newer server may say: a resend under
-		// the same position is safe in any case.
+		// UNKNOWN, INTERNAL, or a code of a newer node. Resending under the same position is always
+		// safe.
 		a.Verdict = order.Unknown
 	}
 	return a

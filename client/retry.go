@@ -8,26 +8,26 @@ import (
 	"time"
 )
 
-// RetryPolicy says how long to wait before another try. The n-th wait is drawn
-// from Min·2ⁿ ± Jitter, at most Max; a delay that the server asks for is never
-// undercut.
+// RetryPolicy sets the delays between retries; see [WithRetry]. The delay starts at Min and doubles
+// with each consecutive failure, up to Max. If the relay asks for a longer delay, the client waits
+// at least that long.
 //
-// A Min or Max of 0 gets its default. So does a Jitter of 0, unless both Min and Max are set.
+// A Min or Max of 0 selects its default. So does a Jitter of 0, unless both Min and Max are set.
 type RetryPolicy struct {
-	// Min is the first wait (10 ms).
+	// Min is the first delay. The default is 10 ms.
 	Min time.Duration
-	// Max is the longest wait (2 s), unless the server asks for more.
+	// Max is the longest delay, unless the relay asks for more. The default is 2 s.
 	Max time.Duration
-	// Jitter is the share by which waits differ at random, 0 to 1 (0.3). Without
-	// it, clients that were refused together come back together.
+	// Jitter is the fraction, 0 to 1, by which delays vary at random. It keeps clients that were
+	// refused together from retrying together. The default is 0.3.
 	Jitter float64
-	// GiveUpAfter ends a packet that has no receipt that long after it was
-	// handed over, with the last refusal, or the code UNKNOWN if it may have been
-	// accepted (0: never, only Close does).
+	// GiveUpAfter fails a packet that has no receipt this long after it was published. The error is
+	// the last refusal, or has the code [CodeUnknown] if the packet may have been accepted. With
+	// the default of 0, the client retries until it is closed.
 	GiveUpAfter time.Duration
 }
 
-// DefaultRetryPolicy returns the values given at RetryPolicy's fields.
+// DefaultRetryPolicy returns the policy that applies without [WithRetry].
 func DefaultRetryPolicy() RetryPolicy {
 	return RetryPolicy{Min: 10 * time.Millisecond, Max: 2 * time.Second, Jitter: 0.3}
 }
@@ -56,7 +56,8 @@ func (p RetryPolicy) validate() error {
 	return nil
 }
 
-// delay returns the delay before try number failures+1; atLeast is the server's.
+// delay returns the wait after the given number of consecutive failures. atLeast is the delay that
+// the relay asked for.
 func (p RetryPolicy) delay(failures int, atLeast time.Duration) time.Duration {
 	d := p.Max
 	if shift := max(failures-1, 0); shift < 30 && p.Min <= p.Max>>shift {
@@ -65,16 +66,14 @@ func (p RetryPolicy) delay(failures int, atLeast time.Duration) time.Duration {
 	r := rand.Float64()
 	d = min(d+time.Duration(float64(d)*p.Jitter*(2*r-1)), p.Max)
 	if d < atLeast {
-		// Above it, not around it: the server's delay is the earliest time that
-		// makes sense.
+		// Add jitter upwards only: a retry before the relay's delay would be refused again.
 		d = atLeast + time.Duration(float64(atLeast)*p.Jitter*r)
 	}
 	return d
 }
 
-// maxReconnectDelay is the longest wait between two tries to reach a node that does
-// not say itself when to come back: a restart takes less than a second, and all
-// that waits in the client waits for it.
+// maxReconnectDelay caps the wait between two tries to reach a node, unless the node asked for a
+// delay. A restart takes less than a second, and everything in the client waits for the reconnect.
 const maxReconnectDelay = 400 * time.Millisecond
 
 // reconnectDelay returns the wait after a stream ended with err.

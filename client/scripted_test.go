@@ -26,8 +26,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-// scriptedClient is a client in a synctest bubble whose nodes, a:1, b:1 and c:1, answer only what a test has them answer.
-// Messages are written in the protobuf text format.
+// scriptedClient is a client in a synctest bubble. Its nodes, a:1, b:1 and c:1, send only the
+// responses that the test provides. Messages are written in the protobuf text format.
 type scriptedClient struct {
 	*Client
 	t        *testing.T
@@ -43,7 +43,7 @@ type scriptedRPC struct {
 	method   protoreflect.MethodDescriptor
 	stream   grpc.ServerStream
 	requests recorder[proto.Message]
-	closed   atomic.Bool // by the client, in order
+	closed   atomic.Bool // the client closed the stream gracefully
 	status   chan error
 }
 
@@ -208,7 +208,7 @@ func elapse(d time.Duration) {
 	synctest.Wait()
 }
 
-// recorder collects what other goroutines of a bubble report.
+// recorder collects values from other goroutines of a bubble.
 type recorder[T any] struct {
 	mu   sync.Mutex
 	list []T

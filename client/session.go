@@ -17,21 +17,21 @@ import (
 )
 
 const (
-	// A small frame is held back while maxUnansweredFrames frames have no answer: their
-	// answers come in a moment and bring packets with them. Without that, a sender
-	// that is quicker than its callers makes a frame of each packet, which costs
-	// three times as much on both sides.
+	// While maxUnansweredFrames frames are unanswered, a frame of fewer than smallFramePackets is
+	// held back. The answers arrive soon, and callers respond to them with more packets. Without
+	// this, a sender that is faster than its callers sends one frame per packet, which costs both
+	// sides three times as much.
 	maxUnansweredFrames = 4
 	smallFramePackets   = 64
-	// maxCoalesceDelay ends that, as the frames ahead may all wait for one partition, which
-	// is no business of the other repositories.
+	// maxCoalesceDelay limits that wait. The unanswered frames may all be waiting for one slow
+	// partition, which must not delay other repositories.
 	maxCoalesceDelay = 2 * time.Millisecond
-	// answerTimeout ends a stream on which something was sent and nothing is
-	// answered, neither accepted nor refused. Above any wait for a leader.
+	// answerTimeout closes a stream that has tries in flight and receives nothing. It is longer
+	// than any wait for a leader.
 	answerTimeout = 30 * time.Second
-	// failoverTimeout is the same where there is another node to go on at: one that
-	// lives refuses what it cannot take at once, and one that lost its majority or
-	// its leader says so within about a second.
+	// failoverTimeout replaces answerTimeout if there is another node to fail over to. A healthy
+	// node refuses at once what it cannot accept, and a node that has lost its majority or its
+	// leader reports that within about a second.
 	failoverTimeout = 2 * time.Second
 )
 
@@ -40,14 +40,13 @@ var (
 	errForeignCluster = errors.New("the address is that of another cluster's node")
 )
 
-// run serves one stream from its beginning to its end.
+// run is the sender goroutine. It lives as long as one gRPC stream.
 func (s *nodeStream) run() {
 	answered, err := s.serve()
 	s.onEnded(answered, explainUnreachable(s.addr, err))
 }
 
-// serve opens a serve and sends on it until it breaks. It says whether any
-// answer came.
+// serve opens a stream and sends on it until it breaks. It reports whether any result arrived.
 func (s *nodeStream) serve() (answered bool, err error) {
 	c := s.p.c
 	conn, err := s.p.conns.connTo(s.addr)
@@ -69,7 +68,7 @@ func (s *nodeStream) serve() (answered bool, err error) {
 	go func() {
 		defer close(broken)
 		answered, recvErr = s.receive(stream, watchdog)
-		cancel(recvErr) // where the stream itself did not end
+		cancel(recvErr) // close the stream if the receiver stopped for its own reasons
 	}()
 	s.send(stream, broken)
 	<-broken
@@ -82,7 +81,7 @@ func (s *nodeStream) serve() (answered bool, err error) {
 	return answered, fromStatus(c.ctx, recvErr)
 }
 
-// send sends what gathers, until the stream breaks or the client is closed.
+// send sends frames until the stream breaks or the client is closed.
 func (s *nodeStream) send(stream grpc.ClientStream, broken <-chan struct{}) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -92,15 +91,15 @@ func (s *nodeStream) send(stream grpc.ClientStream, broken <-chan struct{}) {
 		sent += uint64(len(f.tries))
 		s.sent.Store(sent)
 		if stream.SendMsg(f.raw) != nil {
-			return // it ended the stream, and only the receiver learns why
+			return // the stream has ended; only the receiver gets the reason
 		}
 		clear(f.tries)
 		f.tries, f.maxBytes, f.raw = f.tries[:0], 0, nil
 	}
 }
 
-// encodeFrame writes a frame into a buffer that goes back to the pool when gRPC
-// has sent it. The caller holds p.encode.
+// encodeFrame encodes f into a pooled buffer, which gRPC releases after sending. The caller holds
+// p.encodeMu.
 func (p *publisher) encodeFrame(f *publishFrame) *codec.Raw {
 	buf := p.c.pool.Get(f.maxBytes)
 	b := (*buf)[:0]
@@ -115,7 +114,8 @@ func (p *publisher) encodeFrame(f *publishFrame) *codec.Raw {
 	return &codec.Raw{Bytes: b, Release: func() { p.c.pool.Put(buf) }}
 }
 
-// prefetch has the packets behind the one at i fetched from memory: first what is known of them, then their contents.
+// prefetch loads the packets after index i into the CPU cache: first their structs, then their
+// contents.
 func (f *publishFrame) prefetch(i int) {
 	if next := i + 4; next < len(f.tries) {
 		prefetch.Object(f.tries[next].Payload)
@@ -125,7 +125,7 @@ func (f *publishFrame) prefetch(i int) {
 	}
 }
 
-// receive takes answers until the stream ends.
+// receive processes responses until the stream ends.
 func (s *nodeStream) receive(stream grpc.ClientStream, watchdog *time.Timer) (answered bool, err error) {
 	var raw codec.Raw
 	var results []streamResult
@@ -159,14 +159,14 @@ func (s *nodeStream) receive(stream grpc.ClientStream, watchdog *time.Timer) (an
 	}
 }
 
-// handleRoutes takes in who leads what, as the node at the other end knows.
+// handleRoutes processes a Routes message from the node at the other end.
 func (s *nodeStream) handleRoutes(routes []byte) error {
 	var r waystationv1.Routes
 	if err := proto.Unmarshal(routes, &r); err != nil {
 		return fmt.Errorf("parse routes: %w", err)
 	}
 	if !validRoutes(&r) {
-		return nil // it forwards all the same
+		return nil // the node can still forward packets
 	}
 	if !s.p.c.mergeRoutes(&r, s.isSeed) {
 		return errForeignCluster
@@ -175,7 +175,7 @@ func (s *nodeStream) handleRoutes(routes []byte) error {
 	return nil
 }
 
-// startWatchdog ends a stream on which nothing is answered any more.
+// startWatchdog returns a timer that cancels the stream if tries stay unanswered for silenceLimit.
 func (s *nodeStream) startWatchdog(cancel context.CancelCauseFunc) *time.Timer {
 	var t *time.Timer
 	t = time.AfterFunc(time.Hour, func() {
@@ -197,7 +197,7 @@ func (s *nodeStream) startWatchdog(cancel context.CancelCauseFunc) *time.Timer {
 	return t
 }
 
-// silenceLimit is how long a stream may be silent.
+// silenceLimit returns how long the stream may go without an answer.
 func (s *nodeStream) silenceLimit() time.Duration {
 	if s.p.conns.hasAlternatives() {
 		return s.p.c.cfg.failoverTimeout
@@ -205,8 +205,8 @@ func (s *nodeStream) silenceLimit() time.Duration {
 	return answerTimeout
 }
 
-// nextFrame blocks until there is something to send, which it gathers into f. It
-// returns false once the stream broke or the client is closed.
+// nextFrame blocks until f holds an encoded frame. It returns false once the stream is broken or
+// the client is closed.
 func (s *nodeStream) nextFrame(f *publishFrame, timer *time.Timer, broken <-chan struct{}) bool {
 	for waited := false; ; {
 		wait, lingers, gathered := s.tryBuildFrame(f, waited)
@@ -215,7 +215,7 @@ func (s *nodeStream) nextFrame(f *publishFrame, timer *time.Timer, broken <-chan
 		}
 		wakeup := s.wakeup
 		if lingers {
-			wakeup = nil // what comes meanwhile is what it waits for
+			wakeup = nil // new packets must not cut the linger short
 		}
 		var timeout <-chan time.Time
 		if wait > 0 {
@@ -234,7 +234,7 @@ func (s *nodeStream) nextFrame(f *publishFrame, timer *time.Timer, broken <-chan
 	}
 }
 
-// tryBuildFrame gathers and encodes if there is anything.
+// tryBuildFrame calls tryGather and encodes the frame, if there is one.
 func (s *nodeStream) tryBuildFrame(f *publishFrame, waited bool) (wait time.Duration, lingers, gathered bool) {
 	s.p.encodeMu.RLock()
 	defer s.p.encodeMu.RUnlock()
@@ -244,9 +244,9 @@ func (s *nodeStream) tryBuildFrame(f *publishFrame, waited bool) (wait time.Dura
 	return wait, lingers, gathered
 }
 
-// tryGather gathers if there is anything, and a small frame only if it waited. Otherwise
-// it says how long to sleep at most, 0 for without an end, and whether that is the
-// linger.
+// tryGather gathers ready packets into f. It holds a small frame back unless the sender has already
+// waited. Without a frame, wait is the longest time to sleep (0 means until woken), and lingers
+// reports whether that wait is WithLinger's.
 func (s *nodeStream) tryGather(f *publishFrame, waited bool) (wait time.Duration, lingers, gathered bool) {
 	cfg := &s.p.c.cfg
 	s.p.mu.Lock()
@@ -270,8 +270,9 @@ func (s *nodeStream) tryGather(f *publishFrame, waited bool) (wait time.Duration
 	return wait, lingers, gathered
 }
 
-// isolateInvalid: the relay ended the stream because of something in it. Sent alone, the
-// packet that it does not bear shows itself and ends with the relay's error.
+// isolateInvalid handles a stream that the relay closed with INVALID_ARGUMENT, which does not
+// identify the packet at fault. The first call switches to sending one packet at a time. At the
+// second call the packet in flight is the invalid one, and it fails with the relay's error.
 func (p *publisher) isolateInvalid(s *nodeStream, err error, done []completion) []completion {
 	if !p.isolate {
 		p.isolate = s.inFlight.Len() > 0
@@ -291,7 +292,7 @@ func (p *publisher) isolateInvalid(s *nodeStream, err error, done []completion) 
 	return done
 }
 
-// failAll ends everything that waits with an error that another try cannot mend.
+// failAll fails all queued packets with an error that no retry can fix.
 func (p *publisher) failAll(err error) {
 	var e *Error
 	_ = errors.As(err, &e)
@@ -301,7 +302,7 @@ func (p *publisher) failAll(err error) {
 	})
 }
 
-// stopAll ends everything, as the client is closed.
+// stopAll fails all packets when the client is closed.
 func (p *publisher) stopAll() {
 	p.mu.Lock()
 	var done []completion
@@ -313,7 +314,7 @@ func (p *publisher) stopAll() {
 	p.complete(done)
 }
 
-// close waits for the end of the sender; the client's context has ended before.
+// close waits for the supervisor to exit. The client's context must have ended.
 func (p *publisher) close() {
 	p.mu.Lock()
 	p.closed = true

@@ -11,8 +11,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// fromStatus makes an *Error of a gRPC status. What the caller's own context
-// ended stays the context's error. This is the only place that maps them.
+// fromStatus converts a gRPC status to an *Error. If ctx has ended, it returns the context's cause
+// instead. No other code in the package maps statuses.
 func fromStatus(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -41,7 +41,7 @@ func (e *Error) applyDetail(d any) {
 			e.Field = v[0].GetField()
 		}
 	case *errdetails.ErrorInfo:
-		// The relay's own codes, where gRPC has none: STALE_LEASE, FENCED.
+		// The relay's own codes, for which gRPC has no equivalent: STALE_LEASE, FENCED.
 		if d.GetReason() != "" {
 			e.Code = d.GetReason()
 		}
@@ -74,7 +74,7 @@ func codeOf(c codes.Code) string {
 	return CodeInternal
 }
 
-// isFatal says whether a stream that ended with err is not worth opening again.
+// isFatal reports whether reopening a stream that ended with err would fail in the same way.
 func isFatal(err error) bool {
 	switch ErrorCode(err) {
 	case CodeUnauthenticated, CodePermissionDenied, CodeUnimplemented:

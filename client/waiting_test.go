@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// waits are the reasons for which packets that a worker holds wait in it.
+// waits returns the options that make packets wait inside a worker.
 func waits() map[string][]WorkOption {
 	return map[string][]WorkOption{
 		"concurrency":          {WithConcurrency(1)},
@@ -64,8 +64,8 @@ func TestWaitingPacketsKeepTheirLeases(t *testing.T) {
 	}
 }
 
-// A worker that is told to end does not wait for what its packets wait for: they are
-// another's at once, with all their attempts.
+// A draining worker does not wait until its queued packets may start. Another worker gets them at
+// once, with no attempt charged.
 func TestDrainWhilePacketsWait(t *testing.T) {
 	for name, opts := range waits() {
 		t.Run(name, func(t *testing.T) {

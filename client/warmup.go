@@ -5,18 +5,16 @@ import (
 	"fmt"
 )
 
-// WithWarmUp has f called before the worker asks for its first packet, with Work's
-// own context: what takes long to load times no packet out. Work waits for it, and
-// returns its error, if it has one. It is called once a Work call, not for each
-// stream.
+// WithWarmUp calls f before the worker requests its first packet, so that slow initialisation does
+// not make packets time out. f is called once per [Client.Work] call, with Work's context. If f
+// returns an error, Work returns it.
 func WithWarmUp(f func(ctx context.Context) error) WorkOption {
 	return func(c *workConfig) { c.warmUp = f }
 }
 
-// WithSlowStart has the worker begin with a credit of 1 packet and double it each
-// time as many were done as the credit is, until the credit is the full one: a
-// service that is cold, or broken, gets a few packets, not all at once. What fails
-// does not count. By default a worker begins with its full credit.
+// WithSlowStart starts the worker with a credit of 1 packet, so that a cold or broken service does
+// not get the full load at once. The credit doubles each time that many packets have succeeded,
+// until it reaches [WithCredit]. By default a worker starts with its full credit.
 func WithSlowStart() WorkOption { return func(c *workConfig) { c.slowStart = true } }
 
 func (w *worker) warmUp(ctx context.Context) error {
@@ -29,14 +27,14 @@ func (w *worker) warmUp(ctx context.Context) error {
 	return nil
 }
 
-// slowStart is how far a slow start has come. The zero value sets no limit.
+// slowStart is the progress of a slow start. The zero value sets no limit.
 type slowStart struct {
-	credit      int // 0: no limit, or none any more
-	done        int // with this credit
-	alreadyHeld int // packets that were held before, and do not count
+	credit      int // 0 means no limit
+	done        int // successes at the current credit
+	alreadyHeld int // packets held when the slow start began; they do not count against credit
 }
 
-// limit is the credit, at most full.
+// limit returns the current credit, at most full.
 func (s *slowStart) limit(full int) int {
 	if s.credit == 0 {
 		return full
@@ -44,7 +42,7 @@ func (s *slowStart) limit(full int) int {
 	return min(s.credit+s.alreadyHeld, full)
 }
 
-// recordSuccess takes note of a packet that is done, and says whether the credit grew.
+// recordSuccess counts a success, and reports whether the credit grew.
 func (s *slowStart) recordSuccess(full int) bool {
 	if s.credit == 0 {
 		return false

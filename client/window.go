@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// publishWindow bounds what waits for its receipt, by packets and by bytes. Who comes
-// first is served first, so that a large packet is not overtaken for ever.
+// publishWindow limits the number and total size of the packets that wait for receipts. Waiters are
+// admitted in FIFO order, so that small packets cannot starve a large one.
 type publishWindow struct {
 	mu         sync.Mutex
 	maxPackets int
@@ -31,17 +31,18 @@ func newPublishWindow(packets int, bytes int64) *publishWindow {
 	return w
 }
 
-// cost is what a packet of n bytes takes: a single one fits in any case.
+// cost returns the window space that a packet of n bytes takes. It is capped, so that any packet
+// fits into an empty window.
 func (w *publishWindow) cost(n int) int64 { return min(int64(n), w.maxBytes) }
 
-// used is the room that is taken.
+// used returns the occupied space.
 func (w *publishWindow) used() (packets int, bytes int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.maxPackets - w.free.packets, w.maxBytes - w.free.bytes
 }
 
-// acquire takes room for one packet, and blocks until there is some.
+// acquire blocks until there is space for one packet, and takes it.
 func (w *publishWindow) acquire(ctx context.Context, bytes int64) error {
 	w.mu.Lock()
 	if w.closed {
@@ -76,7 +77,7 @@ func (w *publishWindow) closedErr() error {
 	return nil
 }
 
-// cancelWait gives a place in the queue up, and room too that came at the same moment.
+// cancelWait removes a waiter. If the waiter was admitted in the meantime, its space is released.
 func (w *publishWindow) cancelWait(ctx context.Context, wait *windowWaiter, element *list.Element) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -85,7 +86,7 @@ func (w *publishWindow) cancelWait(ctx context.Context, wait *windowWaiter, elem
 		w.releaseLocked(1, wait.bytes)
 	default:
 		w.waiters.Remove(element)
-		w.admitWaiters() // it may have stood before smaller ones
+		w.admitWaiters() // smaller packets behind it may fit now
 	}
 	return context.Cause(ctx)
 }
@@ -99,7 +100,7 @@ func (w *publishWindow) tryAcquire(bytes int64) bool {
 	return true
 }
 
-// release gives the room of packets back.
+// release frees the space of finished packets.
 func (w *publishWindow) release(packets int, bytes int64) {
 	if packets == 0 {
 		return
@@ -126,7 +127,7 @@ func (w *publishWindow) admitWaiters() {
 	}
 }
 
-// close lets all go that wait, with ErrClosed.
+// close fails all current and future waiters with ErrClosed.
 func (w *publishWindow) close() {
 	w.mu.Lock()
 	w.closed = true

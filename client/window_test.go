@@ -45,7 +45,7 @@ func TestWindowServesInOrder(t *testing.T) {
 	}
 }
 
-// A packet that is given up while it waits for room makes way for smaller ones behind it.
+// When a waiting packet is canceled, smaller ones behind it are admitted.
 func TestWindowServesThoseBehindOneThatLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newPublishWindow(3, 100)

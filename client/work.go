@@ -8,17 +8,23 @@ import (
 	"time"
 )
 
-// Work calls h for the packets of group, which is created if it does not exist (but see WithExistingGroup),
-// until ctx ends. It then drains: no handler begins any more, those that run are
-// waited for, and their settlements are answered; what was delivered and not
-// begun goes back to the relay. After that, and at the end that WithMaxPackets or
-// WithExitWhenEmpty ask for, Work returns nil.
+// Work calls h for each packet of a consumer group, and blocks until ctx ends. It creates the group
+// if necessary, unless [WithExistingGroup] is given. Packets of one repository are handled one at a
+// time and in order; different repositories run concurrently (see [WithConcurrency]).
 //
-// Each Work call has one stream, on one of the client's connections; calls are
-// spread over them. A lost stream is opened again while handlers run on; Work
-// returns an error only if the relay refuses the worker for good, if the client
-// is closed (ErrClosed), or if settlements had no answer at the end of a drain. If ctx ends after
-// failed tries and no node has ever answered, as with a wrong address, the error wraps both ctx's and the last failure.
+// When ctx ends, Work drains: it starts no more handlers, waits for the running ones (see
+// [WithDrainTimeout]) and for the answers to their settlements, and returns unstarted packets to
+// the relay. It then returns nil. [WithMaxPackets] and [WithExitWhenEmpty] end it in the same way.
+//
+// Each Work call uses one stream, and calls are spread over the client's connections. A broken
+// stream is reopened while the handlers keep running. Apart from invalid options and a failed
+// [WithWarmUp], Work returns an error only if:
+//
+//   - the relay refuses the worker permanently, or the group is deleted;
+//   - the client is closed ([ErrClosed]);
+//   - settlements are still unanswered at the end of the drain;
+//   - ctx ends after failed tries and no node has ever answered, as with a wrong address. The
+//     error then wraps both the context's cause and the last failure.
 func (c *Client) Work(ctx context.Context, group string, h Handler, opts ...WorkOption) error {
 	return c.work(ctx, group, asBatchHandler(h), opts)
 }
@@ -55,53 +61,60 @@ func (c *Client) work(ctx context.Context, group string, h BatchHandler, opts []
 	return nil
 }
 
-// worker is one Work call. One goroutine sends, one receives while there is a
-// stream, and up to concurrency goroutines run handlers; what they share is
-// under mu.
+// worker is the state of one Work call. It has three kinds of goroutines:
+//
+//   - Work's own goroutine opens one stream after another (run). On each it sends settlements,
+//     renewals and credit (send, in workstream.go).
+//   - One receiver per stream records deliveries and answers in the ledger (receive).
+//   - Up to cfg.concurrency goroutines take lanes from runnable and call the handler (handlerLoop,
+//     in handlers.go).
+//
+// mu guards their shared state, and is released while a handler runs. The ledger (ledger.go)
+// enforces order and lease expiry. Times of type time.Duration count from startedAt.
 type worker struct {
 	c              *Client
 	cfg            workConfig
 	handler        BatchHandler
 	conns          *connSet
-	ctx            context.Context // Work's own: begin no handler after its end
-	handlerCtx     context.Context // of all handlers
+	ctx            context.Context // Work's context; no handler starts after it ends
+	handlerCtx     context.Context // parent of all handlers' contexts
 	cancelHandlers context.CancelCauseFunc
-	startedAt      time.Time // of the book's clock
+	startedAt      time.Time
 
 	mu              sync.Mutex
 	ledger          *leaseLedger
 	clock           relayClock
 	runnable        runQueue
-	handlerCond     *sync.Cond // a lane is runnable, or handlers must end
+	handlerCond     *sync.Cond // signalled when a lane is runnable or the worker stops
 	handlers        sync.WaitGroup
-	goroutines      int // goroutines for handlers
-	running         int // of them in a handler
-	packetsStarted  int // packets given to handlers, over all
+	goroutines      int // handler goroutines
+	running         int // goroutines that are inside a handler
+	packetsStarted  int // packets passed to handlers so far
 	packetsEnded    int
-	handlersBlocked bool             // no handler may begin until unbar
-	breaker         *breaker         // nil: none
-	rateLimiter     *rateLimiter     // nil: none
-	adaptive        *adaptiveLimiter // nil: concurrency is what it is
-	releasing       bool             // the relay takes back what is held
+	handlersBlocked bool             // no handler may start until unblockHandlers
+	breaker         *breaker         // nil without WithCircuitBreaker
+	rateLimiter     *rateLimiter     // nil without WithRateLimit
+	adaptive        *adaptiveLimiter // nil without WithAdaptiveConcurrency
+	releasing       bool             // the stream is closing, and the relay reclaims the queued packets
 	draining        bool
 	stopped         bool
-	drainTimer      *time.Timer   // of the drain
-	drainIdleSince  time.Duration // when the drain had only answers to wait for; 0: not yet
+	drainTimer      *time.Timer   // enforces WithDrainTimeout
+	drainIdleSince  time.Duration // since when the drain has waited only for answers; 0 if not yet
 	ready           bool
-	everServed      bool // a node has answered, on any stream
+	everServed      bool // a node has answered on some stream
 	slowStart       slowStart
-	lastActive      time.Duration // when there was last something to do
+	lastActive      time.Duration // when the worker last had work
 
-	nextScan          time.Duration // when to look at the leases again
-	expiryTimer       *time.Timer   // calls expire when a lease may have ended
-	expiryTimerAt     time.Duration // when that is; 0: it is not set
+	nextScan          time.Duration // when to check the leases for renewal and expiry
+	expiryTimer       *time.Timer   // calls expireLeases
+	expiryTimerAt     time.Duration // when expiryTimer fires; 0 if it is not armed
 	readAhead         readAhead
-	unsentSettlements int           // settlements to be sent
-	unansweredFrames  int           // messages with settlements since the last answer
-	coalescingSince   time.Duration // since when settlements are held back; 0: not
-	senderIdle        bool          // the sender sleeps
-	lastSent          time.Duration // when something was sent last
-	spareDirty        []*leasedLane // memory for the book's list
+	unsentSettlements int
+	unansweredFrames  int           // requests with settlements sent since the last answer
+	coalescingSince   time.Duration // since when settlements are held back; 0 if they are not
+	senderIdle        bool          // the sender goroutine is asleep
+	lastSent          time.Duration // for the heartbeat
+	spareDirty        []*leasedLane // spare buffer, swapped with ledger.dirty
 	wakeup            chan struct{}
 }
 
@@ -131,10 +144,10 @@ func newWorker(ctx context.Context, c *Client, cfg workConfig, h BatchHandler) *
 
 func (w *worker) now() time.Duration { return time.Since(w.startedAt) }
 
-// errDrained ends a session when nothing is left to do.
+// errDrained closes the stream when the drain is complete or has timed out.
 var errDrained = errors.New("drained")
 
-// run holds sessions one after the other until the work is over.
+// run opens one stream after another until the worker must exit.
 func (w *worker) run(ctx context.Context) error {
 	defer w.cancelHandlers(nil)
 	defer context.AfterFunc(ctx, w.drain)()
@@ -153,7 +166,7 @@ func (w *worker) run(ctx context.Context) error {
 		}
 		if done, exitErr := w.shouldExit(ready, err); done {
 			if ErrorCode(exitErr) == CodeNotFound {
-				w.cancelHandlers(ErrLeaseLost) // the leases went with the group
+				w.cancelHandlers(ErrLeaseLost) // the leases were deleted with the group
 			}
 			err = exitErr
 			break
@@ -173,7 +186,7 @@ func (w *worker) run(ctx context.Context) error {
 	return err
 }
 
-// shouldExit says whether a session's end is the end of the work.
+// shouldExit reports whether Work must return after a stream ended with err, and with which error.
 func (w *worker) shouldExit(ready bool, err error) (done bool, _ error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -184,18 +197,19 @@ func (w *worker) shouldExit(ready bool, err error) (done bool, _ error) {
 		return true, fmt.Errorf("drain: %d settlements without an answer", w.ledger.unanswered)
 	case w.c.ctx.Err() != nil:
 		return true, ErrClosed
-	case isFatal(err), ErrorCode(err) == CodeNotFound, // its group was deleted
+	case isFatal(err), ErrorCode(err) == CodeNotFound, // the group was deleted
 		!ready && ErrorCode(err) == CodeInvalidArgument:
 		return true, err
 	}
 	return false, nil
 }
 
-// settleTimeout bounds how long a drain waits for the answers to settlements
-// once the last handler has ended.
+// settleTimeout is how long a drain waits for the answers to settlements after the last handler has
+// returned.
 const settleTimeout = 5 * time.Second
 
-// settleTimedOut says whether it has.
+// settleTimedOut reports whether settleTimeout has passed. Its first call after the last handler
+// has returned starts that period.
 func (w *worker) settleTimedOut() bool {
 	if !w.draining || w.running > 0 {
 		return false
@@ -206,11 +220,11 @@ func (w *worker) settleTimedOut() bool {
 	return w.now()-w.drainIdleSince > settleTimeout
 }
 
-// drained: drained, and nothing is left to be told to the relay.
+// drained reports whether the drain is complete: no handler runs and all settlements are answered.
 func (w *worker) drained() bool { return w.draining && w.running == 0 && w.ledger.unanswered == 0 }
 
-// waitToReconnect waits between two sessions, for less long when there is nothing to come
-// back for.
+// waitToReconnect sleeps for d between two streams. It returns early if the drain ends or the
+// client is closed.
 func (w *worker) waitToReconnect(d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -233,8 +247,8 @@ func (w *worker) waitToReconnect(d time.Duration) {
 	}
 }
 
-// armExpiryTimer has expire called when the first lease may have ended. The session also looks at the leases, but a stream
-// or a dial may block it for longer than a lease. The caller holds w.mu.
+// armExpiryTimer schedules expireLeases for the earliest lease expiry. The sender also checks the
+// leases, but a stream or a dial can block it for longer than a lease. The caller holds w.mu.
 func (w *worker) armExpiryTimer(now time.Duration) {
 	if ends := w.ledger.earliestExpiry; ends != 0 && (w.expiryTimerAt == 0 || ends < w.expiryTimerAt) {
 		w.expiryTimerAt = ends
@@ -242,7 +256,7 @@ func (w *worker) armExpiryTimer(now time.Duration) {
 	}
 }
 
-// expireLeases ends the leases whose time is over, and their handlers' contexts.
+// expireLeases ends the expired leases and cancels their handlers' contexts.
 func (w *worker) expireLeases() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -252,7 +266,7 @@ func (w *worker) expireLeases() {
 	w.armExpiryTimer(now)
 }
 
-// drain ends the beginning of handlers. It may be called more than once.
+// drain stops new handlers from starting. It may be called more than once.
 func (w *worker) drain() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -268,12 +282,12 @@ func (w *worker) startDrain() {
 	w.wakeSender()
 }
 
-// stop waits for all handlers.
+// stop ends the handler goroutines and waits for them.
 func (w *worker) stop() {
 	w.mu.Lock()
 	w.draining, w.stopped = true, true
 	if w.drainTimer != nil {
-		defer w.drainTimer.Stop() // not before the handlers ended
+		defer w.drainTimer.Stop() // the timeout must stay armed until the handlers have returned
 	}
 	if w.rateLimiter != nil {
 		w.rateLimiter.timer.Stop()

@@ -27,7 +27,7 @@ func fill(r *fakerelay.Relay, n int, repos ...string) {
 	}
 }
 
-// book keeps what handlers saw.
+// deliveryLog records the sequences that handlers received.
 type deliveryLog struct {
 	mu    sync.Mutex
 	order map[string][]uint64
@@ -88,7 +88,7 @@ func TestWorkInOrder(t *testing.T) {
 	}
 }
 
-// How soon a delivery comes is the machine's business: a worker may leave before.
+// Delivery time depends on the machine, so a worker may exit before a delivery arrives.
 func TestWorkExitsWhenEmpty(t *testing.T) {
 	r := relay(t, nil)
 	fill(r, 1, "a")
@@ -108,7 +108,7 @@ func TestWorkExitsWhenEmpty(t *testing.T) {
 	}
 }
 
-// TestWorkAsksBeforeItExits: it goes on for as long as WithExitIf says so.
+// Work continues as long as the function of WithExitIf returns false.
 func TestWorkAsksBeforeItExits(t *testing.T) {
 	c := dial(t, relay(t, nil))
 	asked, begin := 0, time.Now()
@@ -148,7 +148,7 @@ func TestWorkOutcomes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A failure ends its batch: what follows it is not run before it passed.
+	// A failure ends its batch: later packets do not run until the failed one has succeeded.
 	if got, want := s.of("a"), []uint64{1, 2, 2, 3, 4, 4, 5, 5, 6}; !slices.Equal(got, want) {
 		t.Errorf("handled %v, want %v", got, want)
 	}
@@ -202,7 +202,7 @@ func TestWorkDrainsWhenContextEnds(t *testing.T) {
 	if n := len(r.Settled()); n != 2 {
 		t.Errorf("%d settlements, want those of the 2 that ran", n)
 	}
-	// What was delivered and not begun is free for another worker at once.
+	// Packets that were delivered but not started are available to another worker at once.
 	err := c.Work(within(t), "ci", func(_ context.Context, d *Delivery) error {
 		s.add(d)
 		return nil
@@ -254,7 +254,7 @@ func TestWorkMaxPackets(t *testing.T) {
 	}
 }
 
-// In a bubble, as the next one: a machine that stands still for a moment loses leases.
+// This test and the next run in a bubble, because a stalled machine would lose leases.
 func TestWorkRenewsWhileHandlerRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx := bubble(t)
@@ -312,8 +312,8 @@ func TestWorkLeaseLost(t *testing.T) {
 	}
 }
 
-// Others get the packet once the lease is over, so its handler must not believe in the lease for a moment longer, also
-// while the client hangs in a dial.
+// Other workers get the packet once the lease expires, so the handler's context must end by then,
+// even while the client is blocked in a dial.
 func TestHandlerEndsWithItsLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx := bubble(t)
@@ -360,7 +360,7 @@ func TestWorkSurvivesLostStreams(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, repo := range repos {
-		// Nothing twice: what is known of a grant is not handled again.
+		// No packet runs twice: known deliveries of a redelivered grant are skipped.
 		if got := s.of(repo); !slices.Equal(got, upTo(200)) {
 			t.Errorf("%s: handled %v", repo, got)
 		}

@@ -6,45 +6,49 @@ import (
 	"time"
 )
 
-// WorkOutcome is how one attempt at a packet ended.
+// WorkOutcome is the outcome of one attempt at a packet.
 type WorkOutcome string
 
-// The outcomes of an attempt.
+// The values of [WorkOutcome].
 const (
-	// WorkDone: the relay stored that the packet is done.
+	// WorkDone means that the relay has recorded the packet as done.
 	WorkDone WorkOutcome = "done"
-	// WorkRetry: the attempt failed, and the packet is delivered again after a back-off.
+	// WorkRetry means that the attempt failed, and the packet is delivered again after a back-off.
 	WorkRetry WorkOutcome = "retry"
-	// WorkDead: the packet is now a dead letter, because the handler returned Dead or the last attempt failed.
-	// Older nodes do not report the second case, which is then WorkRetry.
+	// WorkDead means that the packet is now a dead letter, because the handler returned [Dead] or
+	// the last attempt failed. Older nodes do not report the second case, which then appears as
+	// WorkRetry.
 	WorkDead WorkOutcome = "dead"
-	// WorkInterrupted: the handler was interrupted because Work is ending. The packet goes back to the relay.
+	// WorkInterrupted means that the handler was interrupted because Work is ending. The packet
+	// returns to the relay.
 	WorkInterrupted WorkOutcome = "interrupted"
-	// WorkUnsettled: the lease was lost, or the relay refused the settlement or did not answer before Work ended.
-	// The packet may be delivered again.
+	// WorkUnsettled means that the lease was lost, or that the relay refused the settlement or did
+	// not answer it before Work ended. The packet may be delivered again.
 	WorkUnsettled WorkOutcome = "unsettled"
 )
 
 // WorkEvent describes one attempt at a packet, for Observer.OnWorked.
 type WorkEvent struct {
-	// Group and Worker are the names that Workers lists.
+	// Group and Worker are the names that [Client.Workers] lists.
 	Group, Worker string
-	// Delivery has the packet's names, its attempt and its Traceparent. Hooks must not change it.
+	// Delivery is the packet of this attempt. Hooks must not change it.
 	Delivery *Delivery
 	Outcome  WorkOutcome
-	// Err is the handler's error, panic or timeout (ErrPacketTimeout). With WorkDone it is nil, unless the fallback
-	// did the packet.
+	// Err is the handler's error, panic or timeout ([ErrPacketTimeout]). With WorkDone it is nil,
+	// unless the fallback handled the packet.
 	Err error
 	// SettleErr is the cause of WorkUnsettled.
 	SettleErr error
-	// Start and Duration are those of the handler's call, including the fallback. The packets of a batch share them.
+	// Start and Duration time the handler call, including the fallback. All packets of a batch have
+	// the same values.
 	Start    time.Time
 	Duration time.Duration
 }
 
 var errUnanswered = errors.New("the relay did not answer the settlement before Work ended")
 
-// attachEvents logs the failures of a call, and attaches an event to each settlement that failed or is observed.
+// attachEvents logs the failures of a call and attaches a WorkEvent to its settlements. It does
+// nothing if the call succeeded and OnWorked is not set.
 func (w *worker) attachEvents(c *handlerCall, list []settlement, err error) {
 	observed := w.c.cfg.observer.OnWorked != nil
 	last := len(list) - 1
@@ -84,7 +88,7 @@ func (e *WorkEvent) logAttrs() []any {
 	}
 }
 
-// withAnswer completes an event with the relay's answer to its settlement.
+// withAnswer completes e with the relay's answer to its settlement, and returns e.
 func (e *WorkEvent) withAnswer(dead bool, err error) *WorkEvent {
 	switch {
 	case err != nil:
@@ -95,7 +99,7 @@ func (e *WorkEvent) withAnswer(dead bool, err error) *WorkEvent {
 	return e
 }
 
-// report passes a complete event to the log and the observer. The caller does not hold w.mu.
+// report passes a complete event to the log and the observer. The caller must not hold w.mu.
 func (w *worker) report(e *WorkEvent) {
 	if e.Outcome == WorkDead {
 		w.c.cfg.logger.Error("packet became a dead letter", e.logAttrs()...)
@@ -105,7 +109,8 @@ func (w *worker) report(e *WorkEvent) {
 	}
 }
 
-// settleCall appends the settlements of a call that ended with err to dst. An interrupted packet gets none: it is given back.
+// settleCall appends the settlements of a call that ended with err to dst. An interrupted packet
+// gets no settlement, because it returns to the relay.
 func (w *worker) settleCall(ctx context.Context, dst []settlement, c *handlerCall, err error) []settlement {
 	if w.interrupted(ctx, err) {
 		e := w.newWorkEvent(c, c.batch[c.done], w.now()-c.startedAt)
@@ -118,7 +123,8 @@ func (w *worker) settleCall(ctx context.Context, dst []settlement, c *handlerCal
 	return dst
 }
 
-// reportUnanswered reports the settlements that are still open. The stream and all handlers have ended.
+// reportUnanswered reports the settlements that were never answered. It is called after the stream
+// and all handlers have ended.
 func (w *worker) reportUnanswered() {
 	var events []*WorkEvent
 	w.mu.Lock()

@@ -8,32 +8,31 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// WorkerInfo is a worker of a group, or one that was there until lately.
+// WorkerInfo describes a worker that is connected, or was until recently.
 type WorkerInfo struct {
 	Group, Name string
-	// ID tells workers with the same name apart.
+	// ID distinguishes workers with the same name.
 	ID string
-	// Version, Weight, Variant and Metadata are what it says of itself.
+	// Version, Weight, Variant and Metadata are reported by the worker itself.
 	Version  string
 	Weight   uint32
 	Variant  string
 	Metadata map[string]string
-	// Node is the name of the node that it is connected to, since Since.
+	// Node is the name of the node that the worker is connected to. Since is when it connected.
 	Node             string
 	Since, LastHeard time.Time
-	// Healthy: it missed fewer than three heartbeats.
+	// Healthy reports that the worker has missed fewer than three heartbeats.
 	Healthy bool
-	// Held packets are under its leases.
+	// Held is the number of packets under the worker's leases.
 	Held uint32
-	// Done and Failed count its settlements.
+	// Done and Failed count the worker's settlements.
 	Done, Failed uint64
-	// Rate is how many packets a second it may get now; 0: any number.
+	// Rate is the worker's current limit in packets per second; 0 means no limit.
 	Rate float64
 }
 
-// Workers returns the workers of a group, of all groups if it is empty, by group and
-// name, and the names of nodes that did not answer: the workers that are connected to
-// those are missing.
+// Workers returns the workers of a group, or of all groups if group is empty, sorted by group and
+// name. unanswered names the nodes that did not answer. Their workers are missing from the list.
 func (c *Client) Workers(ctx context.Context, group string) (workers []WorkerInfo, unanswered []string, err error) {
 	req := &waystationv1.ListWorkersRequest{Group: group, Limit: 1000}
 	for {

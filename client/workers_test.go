@@ -11,8 +11,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// TestHeartbeat: a worker that has nothing to say says its credit again, in time for
-// what it promised, and not more often.
+// An idle worker repeats its credit within the heartbeat interval that it announced, and not more
+// often.
 func TestHeartbeat(t *testing.T) {
 	cfg := defaultWorkConfig("ci")
 	cfg.applyDefaults()

@@ -6,33 +6,32 @@ import (
 	"unicode/utf8"
 )
 
-// WithWorkerVersion says which version of its program the worker is, for who looks
-// at the workers: at most 128 bytes (empty).
+// WithWorkerVersion sets the program version that is shown in worker listings and dead letters: at
+// most 128 bytes.
 func WithWorkerVersion(version string) WorkOption {
 	return func(c *workConfig) { c.version = version }
 }
 
-// WithWorkerWeight sets the worker's share of a group's packets relative to others
-// of the group. 0, the default, is 1.
+// WithWorkerWeight sets the worker's share of packets relative to the group's other workers. The
+// default, 0, counts as 1.
 func WithWorkerWeight(weight uint32) WorkOption {
 	return func(c *workConfig) { c.weight = weight }
 }
 
-// WithWorkerMetadata says what else there is to know of the worker, such as the
-// machine or the model that it has loaded: at most 16 pairs and 4 KiB. The map is
-// copied.
+// WithWorkerMetadata describes the worker in listings, for example its machine or the model that it
+// has loaded: at most 16 pairs and 4 KiB. The map is copied.
 func WithWorkerMetadata(metadata map[string]string) WorkOption {
 	metadata = maps.Clone(metadata)
 	return func(c *workConfig) { c.metadata = metadata }
 }
 
-// maxVariant bounds a variant's name, in bytes.
+// maxVariant limits a variant's name, in bytes.
 const maxVariant = 64
 
-// WithVariant has the worker work for a variant of its group, a canary: it gets the
-// repositories that the group sends there, and no others. At most 64 bytes; by default
-// the worker is a stable one, which gets the rest, and all where no worker of the
-// variant is there.
+// WithVariant assigns the worker to a variant of its group, such as a canary. The name has at most
+// 64 bytes. The worker gets only the repositories that the group routes to this variant; see
+// [GroupSettings]. Workers without a variant get the other repositories, and all of them while no
+// worker of the variant is connected.
 func WithVariant(name string) WorkOption { return func(c *workConfig) { c.variant = name } }
 
 func checkWorkerMetadata(metadata map[string]string) error {

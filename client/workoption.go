@@ -9,13 +9,13 @@ import (
 	"unicode/utf8"
 )
 
-// WorkOption sets something about one Work call.
+// WorkOption configures one call of [Client.Work] or [Client.WorkBatch].
 type WorkOption func(*workConfig)
 
 type workConfig struct {
 	group          string
-	name           string // given by the caller; others may have it, too
-	id             string // this worker's own
+	name           string // from WithWorkerName; not unique
+	id             string // unique; see workerID
 	concurrency    int
 	credit         int
 	maxBatch       int
@@ -34,28 +34,28 @@ type workConfig struct {
 	fallback       Handler
 	fallbackFor    func(error) bool
 	slowStart      bool
-	existingGroup  bool // the group must exist
+	existingGroup  bool
 	breaker        *CircuitBreaker
 	rateLimit      *rateLimit
 	adaptive       bool
-	minConcurrency int  // with adaptive
-	batches        bool // the handler takes several packets at once
+	minConcurrency int  // with adaptive, concurrency is the maximum
+	batches        bool // set by WorkBatch
 }
 
 func defaultWorkConfig(group string) workConfig {
 	return workConfig{group: group, concurrency: 8, drainTimeout: 25 * time.Second, fallbackFor: notDead}
 }
 
-// defaultBatch is the relay's own default.
+// defaultBatch equals the relay's default batch size.
 const defaultBatch = 32
 
-// applyDefaults fills in what follows from other settings.
+// applyDefaults fills in the settings whose defaults depend on other settings.
 func (c *workConfig) applyDefaults() {
 	if c.batches && c.maxBatch == 0 {
 		c.maxBatch = defaultBatch
 	}
 	if c.batches && c.credit == 0 {
-		c.credit = 2 * c.concurrency * c.maxBatch // as much waits as is worked on
+		c.credit = 2 * c.concurrency * c.maxBatch // one batch running and one waiting per handler
 	}
 	if c.credit == 0 {
 		c.credit = 4 * c.concurrency
@@ -69,8 +69,8 @@ func (c *workConfig) applyDefaults() {
 // listedName is the name under which the relay lists the worker.
 func (c *workConfig) listedName() string { return cmp.Or(c.name, c.id) }
 
-// workerID makes what the relay knows a worker by: its leases are its own, whoever else has its name. A process that is
-// started again is another worker.
+// workerID returns a new unique id, by which the relay identifies the worker's leases. Workers with
+// the same name, and a restarted process, therefore never share leases.
 func workerID(name string) string {
 	id := randomName()
 	if name == "" {
@@ -80,7 +80,7 @@ func workerID(name string) string {
 	return truncateUTF8(name, maxWorkerName-len(id)) + id
 }
 
-// validate joins all faults and changes nothing.
+// validate returns all configuration errors, joined.
 func (c *workConfig) validate() error {
 	var errs []error
 	failIf := func(bad bool, format string, args ...any) {
@@ -109,51 +109,54 @@ func (c *workConfig) validate() error {
 	return errors.Join(errs...)
 }
 
-// WithConcurrency sets how many handlers run at the same time, each for another
-// repository (8).
+// WithConcurrency sets how many handlers run at once, each for a different repository. The default
+// is 8.
 func WithConcurrency(n int) WorkOption { return func(c *workConfig) { c.concurrency = n } }
 
-// WithCredit sets how many packets the worker holds at once, those included that
-// wait for a handler (4 × concurrency; with WorkBatch 2 × concurrency × max batch).
+// WithCredit sets how many packets the worker holds at most, running or waiting for a handler. The
+// default is 4 × concurrency, and with [Client.WorkBatch] 2 × concurrency × max batch.
 func WithCredit(packets int) WorkOption { return func(c *workConfig) { c.credit = packets } }
 
-// WithMaxBatch bounds how many packets of one repository come under one lease. By
-// default it is credit / concurrency, at most 32, so that one long backlog does
-// not take the credit that other repositories' handlers wait for; with WorkBatch 32.
+// WithMaxBatch limits how many packets of one repository are delivered under one lease. With
+// [Client.WorkBatch] the default is 32. With [Client.Work] it is credit / concurrency, at most 32,
+// so that one long backlog cannot use up the credit while other handlers are idle.
 func WithMaxBatch(packets int) WorkOption { return func(c *workConfig) { c.maxBatch = packets } }
 
-// WithLease sets how long a lease lasts without a renewal, 1 s to 12 h; by
-// default the group's setting. Leases are renewed while handlers run, so it says
-// how soon another worker takes over from one that died.
+// WithLease sets how long a lease lasts without a renewal: 1 s to 12 h. The default is the group's
+// setting. The client renews leases while handlers run, so this does not limit a handler's time. It
+// determines how soon another worker takes over after a crash.
 func WithLease(d time.Duration) WorkOption { return func(c *workConfig) { c.lease = d } }
 
-// WithWorkerName names the worker for whoever lists the workers; by default it has a
-// random name. Any number of workers may have the same name: each has leases of its own.
+// WithWorkerName sets the name that is shown in worker listings. The default is a random name.
+// Several workers may have the same name; each still has its own leases.
 func WithWorkerName(name string) WorkOption { return func(c *workConfig) { c.name = name } }
 
-// WithMaxPackets ends Work after that many calls of the handler (0: no end).
+// WithMaxPackets ends Work after n packets have been handled. Each attempt counts. The default is
+// 0, for no limit.
 func WithMaxPackets(n int) WorkOption { return func(c *workConfig) { c.maxPackets = n } }
 
-// WithExitWhenEmpty ends Work once there has been nothing to do for idle.
+// WithExitWhenEmpty ends Work once the worker has had no packets for idle.
 //
-// The worker does not see packets that wait for a back-off, for their DeliverAfter, or for the lease of a worker that died.
-// To leave none behind, idle must be longer than the lease plus the longest back-off, and than any delay; or use WithExitIf.
+// The worker cannot see packets that wait for a back-off, for their DeliverAfter, or for the lease
+// of a crashed worker to expire. To leave none behind, use [WithExitIf], or make idle longer than
+// any DeliverAfter and than the lease plus the longest back-off.
 func WithExitWhenEmpty(idle time.Duration) WorkOption {
 	return func(c *workConfig) { c.exitWhenEmpty, c.exitAfterIdle = true, idle }
 }
 
-// WithExitIf has WithExitWhenEmpty ask f first, as there may be packets that come
-// later, after a back-off. There has been nothing to do since the time that f is given;
-// while it returns false, Work goes on and asks it again. It must not block.
+// WithExitIf adds a condition to [WithExitWhenEmpty], for example that no packet is backing off. f
+// gets the time since which the worker has been idle. While f returns false, Work continues and
+// calls it again later. f must not block.
 func WithExitIf(f func(since time.Time) bool) WorkOption {
 	return func(c *workConfig) { c.exitIf = f }
 }
 
-// WithDrainTimeout sets how long running handlers may take after Work was told
-// to end (25 s). Then their contexts end with the cause ErrDrainTimeout, and once they
-// have returned the relay has their packets back, without an attempt charged. The
-// process must be left some seconds more for that: Kubernetes kills it after 30 s by
-// default, and a killed worker's packets are charged.
+// WithDrainTimeout sets how long running handlers may continue once Work is ending. The default is
+// 25 s. After that their contexts end with the cause [ErrDrainTimeout]. When they return, their
+// packets go back to the relay and are not charged an attempt.
+//
+// Leave the process a few more seconds for that, because the packets of a killed worker are
+// charged. Kubernetes kills a process after 30 s by default.
 func WithDrainTimeout(d time.Duration) WorkOption {
 	return func(c *workConfig) { c.drainTimeout = d }
 }

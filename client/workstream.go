@@ -13,11 +13,11 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// maxRequestBytes bounds one WorkRequest, in bytes, but for a single settlement.
+// maxRequestBytes is the size at which a WorkRequest is full. Its last settlement may exceed it.
 const maxRequestBytes = 1 << 20
 
-// runStream opens a stream and works on it until it breaks, or until parting has a
-// reason, which it returns. It says whether the relay was ready.
+// runStream opens a Work stream and serves it until it breaks or closeReason returns an error. It
+// reports whether the relay sent "ready" on it.
 func (w *worker) runStream() (ready bool, err error) {
 	conn, target, err := w.conns.conn()
 	if err != nil {
@@ -46,7 +46,7 @@ func (w *worker) runStream() (ready bool, err error) {
 		MaxBatch: clampU32(w.cfg.maxBatch), Credit: credit,
 		Version: w.cfg.version, Weight: w.cfg.weight, Metadata: w.cfg.metadata, HeartbeatMs: clampU32(int(heartbeatInterval.Milliseconds())),
 		Variant: w.cfg.variant, LargeMessages: true, ExistingGroup: w.cfg.existingGroup,
-	}}) // if that fails, the receiver learns why
+	}}) // if Send fails, the receiver gets the reason
 	var recvErr error
 	broken := make(chan struct{})
 	go func() {
@@ -73,20 +73,20 @@ func (w *worker) runStream() (ready bool, err error) {
 	return ready, fromStatus(w.c.ctx, recvErr)
 }
 
-// onStreamOpened begins a session in the book. It returns its credit, and whether the relay
-// is not to send anything but what is held.
+// onStreamOpened resets the per-stream state. It returns the initial credit, and whether the relay
+// should only redeliver the leases that the worker already holds.
 func (w *worker) onStreamOpened() (credit uint32, drain bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.ledger.onReconnect(w.now())
 	w.unsentSettlements = w.ledger.unanswered
 	w.ready, w.unansweredFrames, w.nextScan = false, 0, 0
-	w.readAhead.canReturn, w.readAhead.unconfirmedReturns = false, 0 // what it did not get is delivered again
+	w.readAhead.canReturn, w.readAhead.unconfirmedReturns = false, 0 // the relay redelivers returns that it did not receive
 	w.unblockHandlers()
 	return w.credit(), w.pausedFor() > 0
 }
 
-// credit is how many packets the worker wants to hold: no more than it may begin.
+// credit returns how many packets the worker wants to hold, given all limits.
 func (w *worker) credit() uint32 {
 	n := w.slowStart.limit(w.usefulCredit())
 	if w.adaptive != nil {
@@ -101,8 +101,8 @@ func (w *worker) credit() uint32 {
 	return clampU32(n)
 }
 
-// closeGracefully ends a stream in order, so that the relay takes back at once what was not
-// begun. It does not wait for long.
+// closeGracefully half-closes the stream, so that the relay reclaims the unstarted packets at once.
+// It waits at most a second for the relay to end the stream.
 func (w *worker) closeGracefully(s grpc.ClientStream, broken <-chan struct{}) {
 	if s.CloseSend() != nil {
 		return
@@ -116,15 +116,16 @@ func (w *worker) closeGracefully(s grpc.ClientStream, broken <-chan struct{}) {
 	}
 }
 
-// send sends settlements, renewals, credit and the wish to drain, until the
-// stream breaks or, with a reason, is to end. told: the relay knows the latter.
+// send sends settlements, renewals, returns, credit and the drain request. It returns nil when the
+// stream breaks, or the reason why it should be closed. drainSent is true if the drain was already
+// requested.
 func (w *worker) send(s grpc.ClientStream, credit uint32, drainSent bool, broken <-chan struct{}) (reason error) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
 		request, wait, reason := w.buildRequest(&credit, &drainSent)
 		if len(request) > 0 {
-			// The first write after a break fails; the receiver learns why.
+			// After a break, SendMsg fails and the receiver gets the reason.
 			if s.SendMsg(&codec.Raw{Bytes: request}) != nil {
 				<-broken
 				return nil
@@ -146,8 +147,9 @@ func (w *worker) send(s grpc.ClientStream, credit uint32, drainSent bool, broken
 	}
 }
 
-// buildRequest writes what there is to say, and says how long to sleep, or why to part, if
-// that is nothing. New memory each time: gRPC may hold the bytes when SendMsg returned.
+// buildRequest encodes the next WorkRequest. If there is nothing to send, it returns how long to
+// sleep, or a reason to close the stream. Each request gets new memory, because gRPC may still read
+// it after SendMsg returns.
 func (w *worker) buildRequest(credit *uint32, drainSent *bool) (b []byte, wait time.Duration, reason error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -191,12 +193,12 @@ func (w *worker) buildRequest(credit *uint32, drainSent *bool) (b []byte, wait t
 	return b, max(wait, time.Millisecond), reason
 }
 
-// heartbeatInterval is how often the relay hears of a worker at the least: one that misses
-// three is shown as unhealthy.
+// heartbeatInterval is the longest time between two requests. The relay lists a worker as unhealthy
+// after three missed heartbeats.
 const heartbeatInterval = 10 * time.Second
 
-// appendCreditAndDrain writes a new credit, and the wish to drain. Where there was nothing to
-// say for long, the credit is said again: that is the heartbeat.
+// appendCreditAndDrain encodes a changed credit and the drain request. If nothing was sent for a
+// while, it repeats the credit as a heartbeat.
 func (w *worker) appendCreditAndDrain(b []byte, credit *uint32, drainSent *bool, now time.Duration) []byte {
 	if len(b) > 0 {
 		w.lastSent = now
@@ -213,11 +215,11 @@ func (w *worker) appendCreditAndDrain(b []byte, credit *uint32, drainSent *bool,
 	return b
 }
 
-// hasNoWork: there is nothing to do and has not been since active.
+// hasNoWork reports whether the relay is ready and the worker holds no packets.
 func (w *worker) hasNoWork() bool { return w.ready && len(w.ledger.lanes) == 0 && w.running == 0 }
 
-// appendSettlements writes what is to be settled, up to maxRequest, and says when
-// something that must wait can be sent.
+// appendSettlements encodes unsent settlements, up to maxRequestBytes. It also returns the time
+// until the remaining ones can be sent.
 func (w *worker) appendSettlements(b []byte, now time.Duration) ([]byte, time.Duration) {
 	dirty := w.ledger.dirty
 	w.ledger.dirty = w.spareDirty[:0]
@@ -249,7 +251,7 @@ func (w *worker) appendSettlements(b []byte, now time.Duration) ([]byte, time.Du
 	return b, resendIn
 }
 
-// receive takes responses until the stream ends.
+// receive processes responses until the stream ends.
 func (w *worker) receive(s grpc.ClientStream, cancel context.CancelCauseFunc) error {
 	var raw codec.Raw
 	var resp workResponse
@@ -266,24 +268,25 @@ func (w *worker) receive(s grpc.ClientStream, cancel context.CancelCauseFunc) er
 		}
 		w.handleResponse(&resp)
 		if len(resp.deliveries) > 0 {
-			raw.Bytes = nil // the deliveries' now
+			raw.Bytes = nil // the deliveries now own the buffer
 		}
 		if resp.draining && w.conns.hasAlternatives() {
-			// Not an end in order: the grants stay ours, under the same name
-			// on another node.
+			// Do not close gracefully: the worker keeps its leases and reconnects to another node
+			// under the same id.
 			return &Error{Code: CodeUnavailable, Message: "the node is draining"}
 		}
 	}
 }
 
-// settledNotice is what the observer is told of a settlement.
+// settledNotice holds the arguments of one Observer.OnSettled call.
 type settledNotice struct {
 	repo            string
 	sequence, token uint64
 	err             error
 }
 
-// handleResponse puts a response into the book, in the order: answers, then deliveries.
+// handleResponse records a response in the ledger: first settlement and renewal results, then
+// deliveries.
 func (w *worker) handleResponse(resp *workResponse) {
 	var notices []settledNotice
 	var events []*WorkEvent
@@ -302,7 +305,7 @@ func (w *worker) handleResponse(resp *workResponse) {
 		if l == nil {
 			continue
 		}
-		repo := l.repo // before the lane is forgotten
+		repo := l.repo // read first: onSettlementResult may recycle the lane
 		token, event, ended := w.ledger.onSettlementResult(now, l, a.sequence, a.err)
 		if event != nil {
 			events = append(events, event.withAnswer(a.dead, errorOf(a.err)))

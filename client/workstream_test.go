@@ -23,7 +23,7 @@ type scriptedWorker struct {
 	stop         context.CancelFunc
 	result       *recorder[any]
 	started      recorder[*runningHandler]
-	credit       uint32 // that the relay last heard
+	credit       uint32 // the last credit that the relay received
 }
 
 type runningHandler struct {
@@ -57,7 +57,7 @@ func (s *scriptedClient) worker(opts ...WorkOption) *scriptedWorker {
 	return w
 }
 
-// says expects what the worker sent, apart from its opening and its credit.
+// says checks what the worker sent, apart from its open message and its credit.
 func (w *scriptedWorker) says(text ...string) {
 	w.t.Helper()
 	q := w.received().(*waystationv1.WorkRequest)

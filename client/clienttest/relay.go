@@ -1,14 +1,21 @@
-// Package clienttest runs a relay inside a test, for programs that use the client package.
+// Package clienttest runs a relay inside a test, for programs that use package [client].
 //
-// The relay is a real node with its data in memory, so order, deduplication, leases, retries, dead letters, redrives,
-// groups and results are those of a cluster. One default differs: the back-off after a first failure is 10 ms instead
-// of 1 s. Client.CreateGroup and Client.UpdateGroup set another one.
+//	func TestIndexer(t *testing.T) {
+//		c := clienttest.New(t).Client(t)
+//		// Publish and work with c as with a cluster.
+//	}
 //
-// Each relay is separate from all others and from the nodes on the machine, so tests may run in parallel. A relay opens
-// no port unless WithLoopback is given, and has no HTTP API. It also runs in a bubble of testing/synctest, where delays
-// and leases pass without waiting.
+// The relay is a real node with its data in memory. Order, deduplication, leases, retries, dead
+// letters, redrives, groups and results behave as in a cluster. One default differs: the first
+// back-off is 10 ms instead of 1 s. Use [client.Client.CreateGroup] or [client.Client.UpdateGroup]
+// to change it.
 //
-// Importing this package links the node into the test binary, and registers gzip and deflate with gRPC.
+// Relays are isolated from each other and from other nodes on the machine, so tests may run in
+// parallel. A relay has no HTTP API, and opens no port unless [WithLoopback] is given. It also runs
+// in a [testing/synctest] bubble, where delays and leases take no real time.
+//
+// Importing this package links the node into the test binary, and registers gzip and deflate with
+// gRPC.
 package clienttest
 
 import (
@@ -41,13 +48,13 @@ func WithLoopback() Option { return func(o *options) { o.loopback = true } }
 // WithLogger sets the node's logger; nothing is logged by default.
 func WithLogger(l *slog.Logger) Option { return func(o *options) { o.logger = l } }
 
-// Relay is a running relay. It is safe for use from several goroutines.
+// Relay is a running relay. It is safe for concurrent use.
 type Relay struct {
 	addr  string
 	dial  func(context.Context) (net.Conn, error)
 	stop  context.CancelFunc
 	ended chan struct{}
-	err   error // of the node, once ended is closed
+	err   error // the node's exit error; valid once ended is closed
 }
 
 // New starts an empty relay, which is closed when the test ends.
@@ -65,7 +72,8 @@ func New(tb testing.TB, opts ...Option) *Relay {
 	return r
 }
 
-// Start is New for examples and TestMain. It blocks until the relay serves. The caller must call Close.
+// Start is like [New], for examples and TestMain. It blocks until the relay is ready. The caller
+// must call [Relay.Close].
 func Start(opts ...Option) (*Relay, error) {
 	o := options{seed: config.Default().Seed}
 	o.seed.BackoffBase = 10 * time.Millisecond
@@ -98,7 +106,7 @@ func Start(opts ...Option) (*Relay, error) {
 func listen(loopback bool) (net.Listener, func(context.Context) (net.Conn, error), error) {
 	const addr = "127.0.0.1:0"
 	if !loopback {
-		l := embedded.NewListener(netip.MustParseAddrPort(addr)) // port 0: a client without DialOption reaches nobody
+		l := embedded.NewListener(netip.MustParseAddrPort(addr)) // port 0, so that a client without DialOption cannot reach a real node
 		return l, l.DialContext, nil
 	}
 	l, err := net.Listen("tcp", addr)
@@ -114,20 +122,21 @@ func (r *Relay) Client(tb testing.TB, opts ...client.Option) *client.Client {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	tb.Cleanup(func() { _ = c.Close() }) // it has no error to return
+	tb.Cleanup(func() { _ = c.Close() }) // Close always returns nil
 	return c
 }
 
-// Addr is the target for client.Dial. Without WithLoopback it works only together with DialOption.
+// Addr returns the target for [client.Dial]. Without [WithLoopback] it works only together with
+// [Relay.DialOption].
 func (r *Relay) Addr() string { return r.addr }
 
-// DialOption connects a client to this relay, whatever targets client.Dial is given.
+// DialOption connects a client to this relay, regardless of the targets passed to [client.Dial].
 func (r *Relay) DialOption() client.Option {
 	return client.WithDialer(func(ctx context.Context, _ string) (net.Conn, error) { return r.dial(ctx) })
 }
 
-// Close stops the relay and drops its data. Clients that are still open see an outage. It blocks until the node has
-// ended, and may be called again.
+// Close stops the relay, drops its data, and blocks until the node has exited. Clients that are
+// still open see an outage. Close may be called more than once.
 func (r *Relay) Close() error {
 	r.stop()
 	<-r.ended

@@ -31,7 +31,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// withRelay runs a test in a bubble, with so many packets in the repository "r".
+// withRelay runs a test in a bubble, with the given number of packets in the repository "r".
 func withRelay(t *testing.T, packets int, test func(context.Context, *testing.T, *client.Client), opts ...client.Option) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.New(t).Client(t, opts...)

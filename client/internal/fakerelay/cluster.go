@@ -19,39 +19,39 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Partitions and Seed are those of every Cluster.
+// Partitions and Seed are the partition count and hash seed of every Cluster.
 const (
 	Partitions = 6
 	Seed       = 7
 )
 
-// Cluster is nodes over the one state of a Relay: each takes the packets of the
-// partitions that it leads, and passes on those that another leads.
+// Cluster is a set of nodes that share one Relay's state. Each node accepts the packets of the
+// partitions that it leads, and forwards the others.
 type Cluster struct {
 	*Relay
 	Nodes []*Node
 
 	mu      sync.Mutex
 	id      string
-	leaders []leadership  // what is so
-	changed chan struct{} // closed when somebody knows something else
+	leaders []leadership  // the true leaders, by partition
+	changed chan struct{} // closed when a node's view changes
 }
 
-// leadership is who leads a partition, -1 for nobody, and since when.
+// leadership is a partition's leader, -1 for none, and its term.
 type leadership struct {
 	node int
 	term uint64
 }
 
-// Node is one of a Cluster's.
+// Node is one node of a Cluster.
 type Node struct {
 	waystationv1.UnimplementedWaystationServer
 
-	// Addr is where the node says that it is.
+	// Addr is the address that the node advertises.
 	Addr string
-	// Old nodes say nothing of who leads.
+	// Old makes the node send no routes, like an older version.
 	Old bool
-	// OnFrame is called before a frame is taken, with the repositories in it.
+	// OnFrame is called with the repositories of a frame before the frame is processed.
 	OnFrame func(repos []string)
 
 	index    int
@@ -62,8 +62,8 @@ type Node struct {
 
 	// Guarded by the cluster's mutex.
 	gone              bool
-	view              []leadership  // what it believes
-	frozen            chan struct{} // closed when it goes on; nil while it does
+	view              []leadership  // the leaders as this node knows them
+	frozen            chan struct{} // closed by Thaw; nil unless the node is frozen
 	direct, forwarded int
 }
 
@@ -87,7 +87,7 @@ func StartCluster(id string, n int) *Cluster {
 	return c
 }
 
-// Stop ends all nodes and waits for their goroutines.
+// Stop stops all nodes and waits for their goroutines.
 func (c *Cluster) Stop() {
 	for _, d := range c.Nodes {
 		d.Thaw()
@@ -96,11 +96,11 @@ func (c *Cluster) Stop() {
 	c.Relay.Stop()
 }
 
-// PartitionOf is where a repository lies.
+// PartitionOf returns a repository's partition.
 func PartitionOf(repo string) int { return partition.At(partition.HashString(Seed, repo), Partitions) }
 
-// Lead has a node lead a partition from now on, in the next term; -1: nobody. Those
-// of tell know it at once.
+// Lead makes node the leader of partition p in the next term; -1 means no leader. Only the nodes in
+// tell learn of it.
 func (c *Cluster) Lead(p, node int, tell ...int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -111,7 +111,7 @@ func (c *Cluster) Lead(p, node int, tell ...int) {
 	c.notifyChange()
 }
 
-// TellAll has every node know who leads.
+// TellAll updates every node's view of the leaders.
 func (c *Cluster) TellAll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -121,14 +121,13 @@ func (c *Cluster) TellAll() {
 	c.notifyChange()
 }
 
-// notifyChange wakes all streams; under mu.
+// notifyChange wakes all streams. The caller holds c.mu.
 func (c *Cluster) notifyChange() {
 	close(c.changed)
 	c.changed = make(chan struct{})
 }
 
-// Counts are the packets that came to the leader itself, and those that another
-// node passed on.
+// Counts returns how many packets reached their leader directly, and how many were forwarded.
 func (c *Cluster) Counts() (direct, forwarded int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -144,7 +143,7 @@ func (d *Node) Dial(ctx context.Context, _ string) (net.Conn, error) {
 	return d.listener.DialContext(ctx)
 }
 
-// Kill ends the node.
+// Kill stops the node.
 func (d *Node) Kill() {
 	d.cluster.mu.Lock()
 	d.gone = true
@@ -154,7 +153,7 @@ func (d *Node) Kill() {
 	_ = d.listener.Close()
 }
 
-// Freeze has the node take and say nothing until it thaws.
+// Freeze makes the node stop reading and answering until Thaw is called.
 func (d *Node) Freeze() {
 	d.cluster.mu.Lock()
 	defer d.cluster.mu.Unlock()
@@ -163,7 +162,7 @@ func (d *Node) Freeze() {
 	}
 }
 
-// Thaw has it go on.
+// Thaw resumes a frozen node.
 func (d *Node) Thaw() {
 	d.cluster.mu.Lock()
 	defer d.cluster.mu.Unlock()
@@ -190,7 +189,7 @@ func (d *Node) waitUntilThawed(ctx context.Context) error {
 	}
 }
 
-// routes is what the node says of who leads.
+// routes returns the node's Routes message, and a channel that is closed when it may have changed.
 func (d *Node) routes() (*codec.Raw, <-chan struct{}) {
 	c := d.cluster
 	c.mu.Lock()
@@ -204,12 +203,12 @@ func (d *Node) routes() (*codec.Raw, <-chan struct{}) {
 	}
 	b, err := proto.Marshal(&waystationv1.PublishStreamResponse{Routes: r})
 	if err != nil {
-		panic(err) // it has nothing that could fail
+		panic(err) // cannot happen: the message is valid
 	}
 	return &codec.Raw{Bytes: b}, c.changed
 }
 
-// PublishStream takes frames, answers each, and says who leads.
+// PublishStream answers each frame, and sends the node's routes whenever they change.
 func (d *Node) PublishStream(s grpc.BidiStreamingServer[waystationv1.PublishStreamRequest, waystationv1.PublishStreamResponse]) error {
 	frames, failed := receiveAsync(s.Context(), func() (*codec.PublishFrame, error) {
 		f := new(codec.PublishFrame)
@@ -273,8 +272,8 @@ func (d *Node) handleFrame(s grpc.ServerStream, f *codec.PublishFrame, index *ui
 	return s.SendMsg(&codec.Raw{Bytes: answer})
 }
 
-// acceptOrForward accepts a packet if the node leads its partition, or passes it on, one hop,
-// to the one that it believes to.
+// acceptOrForward accepts a packet if this node leads its partition or knows the live leader.
+// Otherwise it refuses the packet.
 func (d *Node) acceptOrForward(p *wire.Packet) (wire.ResultView, error) {
 	c := d.cluster
 	c.mu.Lock()

@@ -15,13 +15,13 @@ import (
 
 type recordKey struct{ producer, repo string }
 
-// producerRecord is what the relay knows of a producer in a repository.
+// producerRecord is the relay's state for one producer in one repository.
 type producerRecord struct {
 	epoch, last uint64
-	sequences   map[uint64]uint64 // the producer's numbers to the repository's
+	sequences   map[uint64]uint64 // maps positions to the repository's sequences
 }
 
-// PublishStream takes frames and answers each of them.
+// PublishStream answers each frame that it receives.
 func (r *Relay) PublishStream(s grpc.BidiStreamingServer[waystationv1.PublishStreamRequest, waystationv1.PublishStreamResponse]) error {
 	if r.OnOpen != nil {
 		if err := r.OnOpen("PublishStream"); err != nil {
@@ -107,7 +107,7 @@ func (r *Relay) accept(p *wire.Packet) (wire.ResultView, error) {
 	return v, nil
 }
 
-// decide is PROTOCOL 2.3 in a page.
+// decide applies the rules of "Order and deduplication" in docs/replication.md.
 func (r *Relay) decide(p *wire.Packet) wire.ResultView {
 	if !p.HasPosition {
 		return r.storeOrDeduplicate(p)

@@ -2,8 +2,8 @@ package fakerelay
 
 import "context"
 
-// receiveAsync reads a stream in a goroutine of its own, which ends with the stream or
-// its context: what messages, and at the end why no more does.
+// receiveAsync calls read in a new goroutine until read fails or ctx ends. It returns a channel of
+// the messages and a channel for the final error.
 func receiveAsync[T any](ctx context.Context, read func() (T, error)) (messages <-chan T, failed <-chan error) {
 	all, end := make(chan T), make(chan error, 1)
 	go func() {
@@ -16,7 +16,7 @@ func receiveAsync[T any](ctx context.Context, read func() (T, error)) (messages 
 			select {
 			case all <- x:
 			case <-ctx.Done():
-				end <- ctx.Err() // who was busy with the one before waits for either
+				end <- ctx.Err() // the reader waits on the two channels, not on ctx
 				return
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 )
 
-// A stream that ends while a frame waits to be taken has ended for its reader, too.
+// If a stream ends while a frame waits to be read, the reader still gets the error.
 func TestReceivedEndsWithAFrameInHand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())

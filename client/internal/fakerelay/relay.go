@@ -1,7 +1,7 @@
-// Package fakerelay is a relay in memory for the client's tests and examples: it
-// numbers, deduplicates, grants and settles as PROTOCOL 2 and 3 say, in one
-// process, and misbehaves on request. It keeps nothing on disk and knows no
-// partition; it is no measure for a node.
+// Package fakerelay is an in-memory relay for the client's tests. It numbers, deduplicates, grants
+// and settles by the rules of docs/replication.md, and has hooks to inject faults. It stores
+// nothing on disk, and is not a reference for a node's behaviour. Start with relay.go; cluster.go
+// adds nodes and partition leaders.
 package fakerelay
 
 import (
@@ -32,7 +32,7 @@ type Stored struct {
 	Raw      []byte // the CodePacket as it was sent
 }
 
-// Packet unmarshals what was stored.
+// Packet decodes the stored packet.
 func (s *Stored) Packet() *waystationv1.CodePacket {
 	p := new(waystationv1.CodePacket)
 	if err := proto.Unmarshal(s.Raw, p); err != nil {
@@ -41,19 +41,19 @@ func (s *Stored) Packet() *waystationv1.CodePacket {
 	return p
 }
 
-// Relay is the fake. Set its hooks before the first call.
+// Relay is the fake relay. Set its hooks before the first call.
 type Relay struct {
 	waystationv1.UnimplementedWaystationServer
 
-	// OnPacket may refuse a packet: a result with a Code is what is answered.
-	// "ACCEPT_UNKNOWN" accepts it, and answers UNKNOWN.
+	// OnPacket may refuse a packet by returning a result with a Code. With the code
+	// "ACCEPT_UNKNOWN", the packet is stored but answered with UNKNOWN.
 	OnPacket func(p *wire.Packet) *wire.ResultView
-	// OnFrame may end the stream with an error before a frame is taken, OnAnswer
-	// after it was taken and before it is answered.
+	// OnFrame and OnAnswer may end the stream with an error: OnFrame before a frame is processed,
+	// OnAnswer after that but before the answer is sent.
 	OnFrame, OnAnswer func(frame int) error
-	// OnDescribe, if set, says what nodes there are.
+	// OnDescribe, if set, answers DescribeCluster.
 	OnDescribe func() *waystationv1.DescribeClusterResponse
-	// OnProducer is called when a name has its next epoch, before that is answered.
+	// OnProducer is called after OpenProducer has raised the epoch, and before it answers.
 	OnProducer func()
 	// OnOpen may refuse a stream.
 	OnOpen func(method string) error
@@ -61,11 +61,12 @@ type Relay struct {
 	OnSettle func(s *waystationv1.Settlement) *waystationv1.Error
 	// OnRenew may refuse a renewal.
 	OnRenew func(l *waystationv1.LeaseRef) *waystationv1.Error
-	// OnDelivery may change a delivery on its way.
+	// OnDelivery may change a delivery before it is sent.
 	OnDelivery func(d *waystationv1.Delivery)
-	// Returnable: it takes leases back.
+	// Returnable makes the relay announce that it accepts returned leases.
 	Returnable bool
-	// Lease is a lease's length, 30 s by default; MaxBatch a grant's, 32.
+	// Lease is the duration of a lease, 30 s by default. MaxBatch limits the packets of a grant, 32
+	// by default.
 	Lease    time.Duration
 	MaxBatch int
 
@@ -76,7 +77,7 @@ type Relay struct {
 	sessions map[string]*session // by group/worker
 	lanes    map[string]*lane    // by group/repo
 	token    uint64
-	fail     error         // ends the stream of the frame at hand
+	fail     error         // set by Fail
 	cut      chan struct{} // closed to end all streams
 	changed  chan struct{} // closed when there may be something to grant
 	listener *bufconn.Listener
@@ -119,12 +120,12 @@ func (r *Relay) Stop() {
 	_ = r.listener.Close()
 }
 
-// Dial connects to the relay, whatever the target.
+// Dial connects to the relay, regardless of the target.
 func (r *Relay) Dial(ctx context.Context, _ string) (net.Conn, error) {
 	return r.listener.DialContext(ctx)
 }
 
-// Opened is what the last worker said of itself.
+// Opened returns the WorkOpen message of the latest worker.
 func (r *Relay) Opened() *waystationv1.WorkOpen {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -139,8 +140,8 @@ func (r *Relay) Cut() {
 	r.cut = make(chan struct{})
 }
 
-// Fail has the frame at hand end its stream with err, without an answer and
-// without a trace of the packets that follow; for OnPacket.
+// Fail is called from OnPacket. It ends the current frame's stream with err. The frame is not
+// answered, and its remaining packets are dropped.
 func (r *Relay) Fail(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -163,7 +164,7 @@ func (r *Relay) cutSignal() <-chan struct{} {
 
 var errCut = status.Error(codes.Unavailable, "cut")
 
-// Forget drops the producer records, as seven idle days do.
+// Forget drops the producer records, as a node does after seven idle days.
 func (r *Relay) Forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -194,7 +195,7 @@ func (r *Relay) Counts() (frames, renewals int) {
 	return r.frames, r.renewals
 }
 
-// OpenProducer gives a name its next epoch.
+// OpenProducer returns the next epoch of a producer name.
 func (r *Relay) OpenProducer(_ context.Context, req *waystationv1.OpenProducerRequest) (*waystationv1.OpenProducerResponse, error) {
 	r.mu.Lock()
 	r.epochs[req.GetProducer()]++
@@ -206,7 +207,7 @@ func (r *Relay) OpenProducer(_ context.Context, req *waystationv1.OpenProducerRe
 	return &waystationv1.OpenProducerResponse{Producer: req.GetProducer(), Epoch: epoch}, nil
 }
 
-// DescribeCluster implements the call, where OnDescribe does.
+// DescribeCluster returns the result of OnDescribe, or UNIMPLEMENTED without it.
 func (r *Relay) DescribeCluster(context.Context, *waystationv1.DescribeClusterRequest) (*waystationv1.DescribeClusterResponse, error) {
 	if r.OnDescribe == nil {
 		return nil, status.Error(codes.Unimplemented, "on request")
@@ -214,7 +215,7 @@ func (r *Relay) DescribeCluster(context.Context, *waystationv1.DescribeClusterRe
 	return r.OnDescribe(), nil
 }
 
-// Call stores a packet past all checks, and answers as if a worker had done it.
+// Call stores a packet without any checks, and answers as if a worker had settled it as done.
 func (r *Relay) Call(_ context.Context, req *waystationv1.CallRequest) (*waystationv1.CallResponse, error) {
 	p := req.GetPacket()
 	n := r.Add(p)
@@ -224,7 +225,7 @@ func (r *Relay) Call(_ context.Context, req *waystationv1.CallRequest) (*waystat
 	}, nil
 }
 
-// Add stores a packet past all checks.
+// Add stores a packet without any checks, and returns its sequence.
 func (r *Relay) Add(p *waystationv1.CodePacket) uint64 {
 	raw, err := proto.Marshal(p)
 	if err != nil {
@@ -250,7 +251,7 @@ func (r *Relay) store(name, id, producer string, raw []byte) *Stored {
 	return s
 }
 
-// notifyChange wakes all sessions; under mu.
+// notifyChange wakes all sessions. The caller holds r.mu.
 func (r *Relay) notifyChange() {
 	close(r.changed)
 	r.changed = make(chan struct{})
@@ -258,7 +259,7 @@ func (r *Relay) notifyChange() {
 
 var errNoRepo = errors.New("no such repository")
 
-// LookupPacket looks a packet up by its number or id.
+// LookupPacket finds a packet by its sequence or id.
 func (r *Relay) LookupPacket(_ context.Context, req *waystationv1.LookupPacketRequest) (*waystationv1.LookupPacketResponse, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

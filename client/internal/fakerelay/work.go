@@ -13,11 +13,11 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// lane is what a group has still to do in a repository.
+// lane is one group's state in one repository.
 type lane struct {
 	settled  map[uint64]bool // done or dead
 	attempts map[uint64]uint32
-	token    uint64 // of the open grant; 0: none
+	token    uint64 // of the current grant; 0 if there is none
 	grant    []uint64
 	charged  uint64 // the packet of the grant that was charged an attempt
 	holder   *session
@@ -30,7 +30,7 @@ type settlementKey struct {
 	outcome         waystationv1.Outcome
 }
 
-// session is a worker by its name; it outlives its streams.
+// session is the state of one worker id. It outlives the worker's streams.
 type session struct {
 	group    string
 	credit   int
@@ -41,7 +41,7 @@ type session struct {
 
 func laneKey(group, repo string) string { return group + "\x00" + repo }
 
-// Work grants and takes settlements.
+// Work grants leases and processes settlements.
 func (r *Relay) Work(s grpc.BidiStreamingServer[waystationv1.WorkRequest, waystationv1.WorkResponse]) error {
 	if r.OnOpen != nil {
 		if err := r.OnOpen("Work"); err != nil {
@@ -87,7 +87,8 @@ func (r *Relay) Work(s grpc.BidiStreamingServer[waystationv1.WorkRequest, waysta
 	}
 }
 
-// openSession finds the session of a name, and what it held.
+// openSession finds or creates the worker's session, and returns the deliveries that it still
+// holds.
 func (r *Relay) openSession(o *waystationv1.WorkOpen) (*session, []*waystationv1.Delivery) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -113,7 +114,7 @@ func (r *Relay) openSession(o *waystationv1.WorkOpen) (*session, []*waystationv1
 	return se, again
 }
 
-// Held is how many packets are under a lease.
+// Held returns the number of leased packets.
 func (r *Relay) Held() (n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -123,7 +124,7 @@ func (r *Relay) Held() (n int) {
 	return n
 }
 
-// release gives back what a session holds that ended in order, not charged an attempt.
+// release reclaims, uncharged, the packets of a session whose stream was closed gracefully.
 func (r *Relay) release(se *session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -138,7 +139,7 @@ func (r *Relay) release(se *session) {
 	r.notifyChange()
 }
 
-// handleRequest takes a request and grants what can be granted.
+// handleRequest processes req, which may be nil, and grants what it can.
 func (r *Relay) handleRequest(se *session, req *waystationv1.WorkRequest) (*waystationv1.WorkResponse, time.Duration, <-chan struct{}) {
 	resp := &waystationv1.WorkResponse{}
 	r.mu.Lock()
@@ -175,7 +176,7 @@ func (r *Relay) handleRequest(se *session, req *waystationv1.WorkRequest) (*ways
 	return resp, next, r.changed
 }
 
-// expire takes leases back that ended, and returns when the next one does.
+// expire ends the expired leases, and returns the time until the next expiry.
 func (r *Relay) expire() time.Duration {
 	next := time.Hour
 	for _, l := range r.lanes {
@@ -257,7 +258,7 @@ func (r *Relay) settle(se *session, st *waystationv1.Settlement) *waystationv1.E
 		return &waystationv1.Error{Code: "STALE_LEASE", Message: "no such lane"}
 	}
 	if st.GetOutcome() == waystationv1.Outcome_DONE && l.settled[st.GetSequence()] || l.last == (settlementKey{st.GetSequence(), st.GetLeaseToken(), st.GetOutcome()}) {
-		return nil // the same settlement twice is fine
+		return nil // a repeated settlement is accepted
 	}
 	if l.token != st.GetLeaseToken() || time.Now().After(l.until) {
 		return &waystationv1.Error{Code: "STALE_LEASE", Field: "lease_token", Message: "not the lease's token"}
@@ -274,7 +275,7 @@ func (r *Relay) settle(se *session, st *waystationv1.Settlement) *waystationv1.E
 		if st.GetUncharged() {
 			l.attempts[st.GetSequence()]--
 		}
-		r.endLease(l) // the rest goes back uncharged
+		r.endLease(l) // the rest of the grant is released uncharged
 		return nil
 	}
 	l.settled[st.GetSequence()] = true

@@ -1,40 +1,40 @@
 package order
 
-// Verdict is what an answer says about one try.
+// Verdict classifies the relay's answer to one try.
 type Verdict uint8
 
 // The verdicts.
 const (
-	// Accepted: the packet has its receipt.
+	// Accepted means that the packet has its receipt.
 	Accepted Verdict = iota
-	// Refused for good: the packet can never be accepted.
+	// Refused means that the packet can never be accepted.
 	Refused
-	// Busy: this try was refused for load; a later one may be accepted.
+	// Busy means that this try was refused because of load. A later one may be accepted.
 	Busy
-	// Unavailable: nobody was there to take this try; a later one may be accepted.
+	// Unavailable means that no leader received this try. A later one may be accepted.
 	Unavailable
-	// Unknown: this try may have been accepted.
+	// Unknown means that this try may have been accepted.
 	Unknown
-	// Gap: a number before this one was not accepted, so this one was not.
+	// Gap means that this try was refused because an earlier number was not accepted.
 	Gap
-	// UnknownProducer: the server has no record of the producer.
+	// UnknownProducer means that the server has no record of the producer.
 	UnknownProducer
-	// Fenced: the server has a record under a higher epoch.
+	// Fenced means that the server knows a higher epoch of the producer.
 	Fenced
 )
 
-// Answer is what came back for a try.
+// Answer is the relay's answer to one try.
 type Answer struct {
 	Verdict Verdict
-	// Expected is the number that a Gap asks for.
+	// Expected is the number that the server expects next, with Gap.
 	Expected uint64
 	// DelayMs is how long the server asks to wait before the next try.
 	DelayMs int64
 }
 
-// Answer takes the answer to the open try of key, and says whether the packet
-// ended with it. Otherwise it will be sent again, unless it was withdrawn: then
-// Ended has it once it was not accepted.
+// Answer processes the answer to the try in flight for key, and reports whether the packet ended
+// with it. Otherwise the packet is sent again. A withdrawn packet is not: Ended returns it once it
+// is known not to be accepted.
 func (l *Lane[T]) Answer(key uint64, a Answer) (payload T, ended bool) {
 	e := l.packets.find(key)
 	if e == nil || e.state != inFlight {
@@ -69,9 +69,8 @@ func (l *Lane[T]) Answer(key uint64, a Answer) (payload T, ended bool) {
 		l.handleGap(e, a.Expected)
 	case UnknownProducer:
 		e.maybeAccepted = false
-		// While the first number has no receipt, there is no record because it was
-		// refused: it is sent again. Later the record is lost, and only another
-		// epoch can go on.
+		// Until number 1 is accepted, the server has no record yet, and a resend creates it. After
+		// that, the server has lost the record, and only a new epoch helps.
 		if l.packets.at(l.packets.head).seq <= 1 {
 			l.refused = true
 		} else {
@@ -92,8 +91,7 @@ func (l *Lane[T]) Answer(key uint64, a Answer) (payload T, ended bool) {
 func (l *Lane[T]) accept(e *queuedPacket[T]) {
 	l.accepted = true
 	if l.receipts++; l.receipts >= l.limit && l.limit < MaxInFlight {
-		// Half of it in each round trip: a lane that was cut to the least is back
-		// within a dozen.
+		// Grow by half per round trip, so that the limit recovers from its minimum within a dozen.
 		l.limit = min(MaxInFlight, l.limit+l.limit/2)
 		l.receipts = 0
 	}
@@ -101,7 +99,8 @@ func (l *Lane[T]) accept(e *queuedPacket[T]) {
 	l.dropEnded()
 }
 
-// halveLimit halves the limit, once a round: the refusals of one round have one cause.
+// halveLimit halves the in-flight limit at most once per round, because the refusals of one round
+// have the same cause.
 func (l *Lane[T]) halveLimit() {
 	if !l.limitHalved {
 		l.limitHalved = true
@@ -110,9 +109,9 @@ func (l *Lane[T]) halveLimit() {
 	}
 }
 
-// handleGap: what the server expects lies before this number, so it was not accepted.
-// If it expects one that we have the receipt of, it lost what it knew (a restore),
-// and the numbers must begin anew.
+// handleGap processes a Gap. If the server expects this number or a lower one, the packet was not
+// accepted. If it expects a number that already has a receipt, it has lost state, for example in a
+// restore, and numbering must restart under a new epoch.
 func (l *Lane[T]) handleGap(e *queuedPacket[T], expected uint64) {
 	if expected <= e.seq {
 		e.maybeAccepted = false
@@ -122,7 +121,7 @@ func (l *Lane[T]) handleGap(e *queuedPacket[T], expected uint64) {
 	}
 }
 
-// Lost ends all open tries: their outcome is unknown.
+// Lost ends all tries in flight with an unknown outcome.
 func (l *Lane[T]) Lost() {
 	if l.inFlight == 0 {
 		return
@@ -143,8 +142,8 @@ func (l *Lane[T]) Lost() {
 	l.startResolving()
 }
 
-// GiveUp ends the queued packets for which old says so. It looks at them in
-// order, up to the first that is not old.
+// GiveUp ends the queued packets for which old returns true. It checks packets in order, and stops
+// at the first one that is not old.
 func (l *Lane[T]) GiveUp(old func(T) bool) {
 	for key := l.packets.head; key < l.packets.tail; key++ {
 		e := l.packets.at(key)
@@ -162,8 +161,8 @@ func (l *Lane[T]) GiveUp(old func(T) bool) {
 	l.dropEnded()
 }
 
-// Stop ends everything, for good: open and queued packets are handed out by
-// Ended, and nothing is sent any more.
+// Stop ends the lane permanently. Ended then returns all queued and in-flight packets, and nothing
+// more is sent.
 func (l *Lane[T]) Stop() {
 	for key := l.packets.head; key < l.packets.tail; key++ {
 		if e := l.packets.at(key); e.state != ended {
@@ -175,7 +174,7 @@ func (l *Lane[T]) Stop() {
 	l.dropEnded()
 }
 
-// Ended hands the packets out that ended without an answer of their own, once.
+// Ended returns the packets that ended without a final answer since the last call.
 func (l *Lane[T]) Ended() []Ended[T] {
 	d := l.endedPackets
 	l.endedPackets = nil

@@ -1,37 +1,38 @@
-// Package order decides, for one repository at a time, what a producer sends
-// next: which packet, under which position, and what an answer or the loss of a
-// connection means for it. It has no goroutine, no clock and no IO.
+// Package order decides, for one repository, which packet a producer sends next and under which
+// position, and what an answer or a lost connection means for the packets. It has no goroutine,
+// clock or IO. Start with lane.go.
+//
+// A try is one transmission of a packet. A round lasts until the lane has resolved a failure.
 //
 // # States of a Lane
 //
-//	flowing   packets are sent as they come, up to a limit
-//	resolving something was not accepted: nothing more is sent until every open
-//	          try has its answer or is lost
-//	waiting   the caller was told to wait (StepWait) or to get an epoch
-//	          (StepEpoch), and says so by Resume or SetEpoch
-//	probing   only packets whose outcome is not known are sent, to learn it
+//	flowing    packets are sent as they are pushed, up to the in-flight limit
+//	resolving  a try was not accepted: nothing is sent until every try in flight
+//	           is answered or lost
+//	waiting    Step asked the caller to wait (StepWait) or to get an epoch
+//	           (StepEpoch); Resume or SetEpoch ends the state
+//	probing    only packets with an unknown outcome are sent, to learn it
+//	stopped    Stop was called
 //
 // # Inputs and outputs
 //
-// Push adds a packet. Peek and Take give the next one to send. Each Take is
-// answered once: by Answer, or by Lost for all that is open. After every input
-// the caller asks Step until it returns StepNone, and does what it says.
-// Packets that end without an answer of their own are handed out by Ended.
+// Push adds a packet. Peek and Take return the next packet to send. Each Take gets exactly one
+// result: from Answer, or from Lost, which covers all tries in flight. After each input the caller
+// calls Step and carries out the result, until it is StepNone. Ended returns the packets that ended
+// without a final answer.
 //
-// # Why stop and resolve
+// # Why a lane stops and resolves
 //
-// The server accepts a producer's numbers in their order only (PROTOCOL 2.3), so
-// one refusal refuses all that follows it. Going back while answers are still
-// to come would have two tries of one packet open at once, and an answer that
-// could belong to either. Waiting for the open ones costs at most one round trip
-// in a case that waits for a back-off anyway.
+// The server accepts a producer's numbers only in order (see "Order and deduplication" in
+// docs/replication.md), so one refusal causes all later tries to be refused. Resending before all
+// answers have arrived would put two tries of one packet in flight, and an answer could belong to
+// either. Waiting costs at most one round trip, in a case that needs a back-off anyway.
 //
 // # Positions
 //
-// A packet gets its number when it is first sent, so that one withdrawn before
-// leaves no gap. A number is used for one packet only. When a packet that has a
-// number ends without being accepted, the numbers behind it can never be
-// accepted either: what remains goes on from 1 under the next epoch. Before
-// that, every remaining packet whose outcome is not known is asked for under its
-// old number (probing), because it may have been accepted there.
+// A packet gets its number when it is first sent, so a packet that is withdrawn earlier leaves no
+// gap. A number is never reused for another packet. If a numbered packet ends without being
+// accepted, no later number can be accepted either. The remaining packets are then renumbered from
+// 1 under the next epoch. Before that, each remaining packet with an unknown outcome is resent
+// under its old number (probing), because it may have been accepted under that number.
 package order

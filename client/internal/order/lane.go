@@ -2,11 +2,11 @@ package order
 
 import "github.com/waystation/waystation/internal/prefetch"
 
-// MaxInFlight is how many numbers of one producer and repository may be open at
-// once: the server remembers as many, so that every resend finds its receipt.
+// MaxInFlight is how many numbers of one producer and repository may be in flight. The server
+// remembers as many, so every resend finds its receipt.
 const MaxInFlight = 1024
 
-// minInFlightLimit keeps a lane that was refused for load from creeping.
+// minInFlightLimit is the floor of a lane's in-flight limit under load.
 const minInFlightLimit = 16
 
 type laneMode uint8
@@ -22,88 +22,87 @@ const (
 type packetState uint8
 
 const (
-	queued   packetState = iota // to be sent, or to be sent again
-	inFlight                    // sent, not answered
-	ended                       // accepted, refused or withdrawn: only its place is left
+	queued   packetState = iota // waiting to be sent or resent
+	inFlight                    // sent and not answered
+	ended                       // accepted, refused or withdrawn; not yet removed from the ring
 )
 
 type queuedPacket[T any] struct {
 	payload       T
-	seq           uint64 // 0: never sent in this epoch
+	seq           uint64 // 0 until it is first sent in this epoch
 	state         packetState
 	maybeAccepted bool // an earlier try may have been accepted
 	resendable    bool
-	withdrawn     bool // nobody waits for it: it ends as soon as it is known not to be accepted
+	withdrawn     bool // it ends as soon as it is known not to be accepted
 }
 
-// Lane is what one producer has to send to one repository, in order. The zero
-// value is not ready: see NewLane. It is not safe for concurrent use.
+// Lane is the ordered queue of one producer's packets for one repository. Create it with NewLane.
+// It is not safe for concurrent use.
 type Lane[T any] struct {
 	positioned bool
 	mode       laneMode
-	needsEpoch bool // a number will never be accepted: the next epoch is needed
+	needsEpoch bool // a number will never be accepted, so later ones cannot be either
 	fenced     bool
-	refused    bool // something in this round was refused for load, or is unknown
-	lost       bool // this round ended with the connection
+	refused    bool // a try of this round was refused temporarily, or its outcome is unknown
+	lost       bool // this round ended with a lost connection
 
 	epoch uint64
-	next  uint64 // the next number to give
+	next  uint64 // the next number to assign
 
 	packets  ring[queuedPacket[T]]
-	cursor   uint64 // key of the next entry to look at for sending
+	cursor   uint64 // key of the next packet to consider for sending
 	inFlight int
 
-	limit        int // of open tries: halved by a refusal for load, grown by receipts
-	peak         int // the most that were open in this round
-	receipts     int // receipts since limit last grew
+	limit        int // of tries in flight; halved by Busy, raised by receipts
+	peak         int // the most tries in flight during this round
+	receipts     int // since limit last changed
 	limitHalved  bool
-	failures     int // rounds in a row without a receipt
+	failures     int // consecutive rounds without a receipt
 	accepted     bool
-	delayMs      int64 // the longest that the server asked for in this round
+	delayMs      int64 // the longest delay that the server asked for in this round
 	endedPackets []Ended[T]
 }
 
-// Ended is a packet that ended without an answer of its own.
+// Ended is a packet that ended without a final answer.
 type Ended[T any] struct {
 	Payload T
-	// MaybeAccepted: it may have been accepted.
+	// MaybeAccepted reports that a try of the packet may have been accepted.
 	MaybeAccepted bool
 }
 
-// NewLane returns an empty lane that numbers from 1 under epoch. Without
-// positions it numbers nothing, and order is best effort.
+// NewLane returns an empty lane that numbers packets from 1 under epoch. If positioned is false, it
+// assigns no numbers, and order is best effort.
 func NewLane[T any](positioned bool, epoch uint64) *Lane[T] {
 	return &Lane[T]{positioned: positioned, epoch: epoch, next: 1, limit: MaxInFlight}
 }
 
-// Epoch returns the epoch that numbers are given under.
+// Epoch returns the current epoch.
 func (l *Lane[T]) Epoch() uint64 { return l.epoch }
 
-// InFlight returns the number of tries without an answer.
+// InFlight returns the number of unanswered tries.
 func (l *Lane[T]) InFlight() int { return l.inFlight }
 
-// Stopped says that Stop was called.
+// Stopped reports whether Stop was called.
 func (l *Lane[T]) Stopped() bool { return l.mode == stopped }
 
-// Idle says that nothing is queued or open, and that the lane may be forgotten
-// if its epoch is never used again.
+// Idle reports whether nothing is queued or in flight. An idle lane may be discarded if its epoch
+// is never used again.
 func (l *Lane[T]) Idle() bool { return l.packets.len() == 0 && l.mode == flowing }
 
-// Push adds a packet behind the others and returns its key, which is its name
-// until it ended. resendable says whether it may be sent again after a try whose
-// outcome is unknown; with positions it always may.
+// Push appends a packet and returns its key, which identifies it until it ends. resendable allows a
+// resend after a try with an unknown outcome. With positions, a resend is always allowed.
 func (l *Lane[T]) Push(payload T, resendable bool) (key uint64) {
 	return l.packets.push(queuedPacket[T]{payload: payload, resendable: resendable || l.positioned})
 }
 
-// Prefetch has the place of a packet that will soon be answered fetched from memory.
+// Prefetch loads the state of a packet that is about to be answered into the CPU cache.
 func (l *Lane[T]) Prefetch(key uint64) {
 	if len(l.packets.buf) > 0 {
 		prefetch.Object(l.packets.at(key))
 	}
 }
 
-// Peek returns the packet that Take would take.
+// Peek returns the packet that Take would return.
 func (l *Lane[T]) Peek() (payload T, ok bool) {
 	e := l.peek()
 	if e == nil {
@@ -130,7 +129,8 @@ func (l *Lane[T]) peek() *queuedPacket[T] {
 	return nil
 }
 
-// numberSpan is how many numbers there are from the oldest that is not accepted.
+// numberSpan returns how many numbers were assigned, counting from the oldest one that is not
+// accepted.
 func (l *Lane[T]) numberSpan() uint64 {
 	if l.packets.len() == 0 {
 		return 0
@@ -141,14 +141,14 @@ func (l *Lane[T]) numberSpan() uint64 {
 	return 0
 }
 
-// Try is one sending of a packet.
+// Try is one transmission of a packet.
 type Try[T any] struct {
 	Payload         T
 	Key             uint64
 	Epoch, Sequence uint64 // 0 without positions
 }
 
-// Take takes the next packet to send, after Peek said that there is one.
+// Take marks the next packet as in flight and returns it. Peek must have returned true.
 func (l *Lane[T]) Take() Try[T] {
 	e := l.peek()
 	if e.seq == 0 && l.positioned {
@@ -166,11 +166,10 @@ func (l *Lane[T]) Take() Try[T] {
 	return t
 }
 
-// Withdraw takes a packet back that nobody waits for any more, and says whether
-// it could: not while a try of it is open or may have been accepted. Then it ends
-// with the first answer that says that no try was: without an answer of its own,
-// through Ended. To send it again would be for nobody, and with a server that
-// refuses it each time it would never end.
+// Withdraw removes a packet that the caller no longer waits for, and reports whether it could. It
+// cannot while the packet is in flight or may have been accepted. Such a packet is returned by
+// Ended as soon as an answer shows that no try was accepted. It is not resent after that: nobody
+// needs it, and a server that keeps refusing it would keep it alive forever.
 func (l *Lane[T]) Withdraw(key uint64) bool {
 	e := l.packets.find(key)
 	if e == nil || e.state == ended {
@@ -185,7 +184,7 @@ func (l *Lane[T]) Withdraw(key uint64) bool {
 	return true
 }
 
-// reject ends an entry that was not accepted.
+// reject ends a packet that was not accepted.
 func (l *Lane[T]) reject(e *queuedPacket[T]) {
 	if e.seq != 0 {
 		l.needsEpoch = true
@@ -205,7 +204,7 @@ func (l *Lane[T]) startResolving() {
 	}
 }
 
-// dropEnded gives the places of ended entries at the head back.
+// dropEnded removes ended packets from the head of the ring.
 func (l *Lane[T]) dropEnded() {
 	for l.packets.len() > 0 && l.packets.at(l.packets.head).state == ended {
 		l.packets.pop()

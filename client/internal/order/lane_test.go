@@ -25,7 +25,7 @@ func TestScripts(t *testing.T) {
 	}
 	for _, f := range files {
 		if f.IsDir() {
-			continue // what rapid keeps
+			continue // rapid's failure files
 		}
 		t.Run(f.Name(), func(t *testing.T) {
 			s := &laneScript{lane: NewLane[int](true, 1)}
@@ -160,7 +160,7 @@ func TestLimitFollowsRefusals(t *testing.T) {
 	if len(open) != MaxInFlight {
 		t.Fatalf("%d open, want %d", len(open), MaxInFlight)
 	}
-	for _, k := range open { // all of one round: one cause, one cut
+	for _, k := range open { // all in one round, so the limit is halved once
 		l.Answer(k, Answer{Verdict: Busy})
 	}
 	if st := l.Step(); st.Kind != StepWait {

@@ -7,11 +7,12 @@ import (
 	"pgregory.net/rapid"
 )
 
-// modelServer is PROTOCOL 2.3 for one producer and repository.
+// modelServer implements "Order and deduplication" of docs/replication.md for one producer and
+// repository.
 type modelServer struct {
 	known       bool
 	epoch, last uint64
-	byNumber    map[[2]uint64]int // what each position was accepted for
+	byNumber    map[[2]uint64]int // the payload accepted under each position
 	accepted    []int             // payloads in the order of their numbers
 }
 
@@ -38,17 +39,17 @@ func (s *modelServer) accept(t Try[int]) Answer {
 	return Answer{Verdict: Accepted}
 }
 
-// laneModel is a lane, a server, and a connection between them that keeps its order.
+// laneModel is a lane, a server, and an ordered connection between them.
 type laneModel struct {
 	t       *rapid.T
 	lane    *Lane[int]
 	server  *modelServer
 	wire    []Try[int] // sent, not yet at the server
-	ghosts  []Try[int] // of connections before: they may still arrive
+	ghosts  []Try[int] // tries of earlier connections that may still arrive
 	answers []answeredTry
 	pushed  int
 	keys    map[int]uint64
-	bad     map[int]bool // payloads that are refused for good
+	bad     map[int]bool // payloads that are refused permanently
 	ended   map[int]string
 	wait    Step
 	faults  bool
@@ -84,7 +85,7 @@ func (w *laneModel) send() bool {
 	return true
 }
 
-// arrive has the server take the oldest try, with a fault if fault says so.
+// arrive delivers the oldest try to the server, and injects the given fault.
 func (w *laneModel) arrive(fault Verdict) bool {
 	if len(w.wire) == 0 {
 		return false
@@ -170,7 +171,7 @@ func (w *laneModel) resume() bool {
 	return true
 }
 
-// lose breaks the connection: of what is on the wire, some arrives all the same.
+// lose breaks the connection. Some tries on the wire still arrive.
 func (w *laneModel) lose(arriving int, ghosts bool) {
 	for _, try := range w.wire[:min(arriving, len(w.wire))] {
 		w.serve(try, Accepted)
@@ -184,7 +185,7 @@ func (w *laneModel) lose(arriving int, ghosts bool) {
 	w.step()
 }
 
-// haunt has a try of a connection before arrive late.
+// haunt delivers a late try of an earlier connection.
 func (w *laneModel) haunt() {
 	if len(w.ghosts) > 0 {
 		w.serve(w.ghosts[0], Accepted)
@@ -192,7 +193,7 @@ func (w *laneModel) haunt() {
 	}
 }
 
-// settle lets everything go well until nothing is left to do.
+// settle runs without faults until nothing is left to do.
 func (w *laneModel) settle() {
 	for n := 0; w.send() || w.arrive(Accepted) || w.answer() || w.resume(); n++ {
 		if n > 100_000 {
@@ -229,8 +230,7 @@ func (w *laneModel) check() {
 	}
 }
 
-// TestOrderAndOnceUnderLossAndRefusal: refusals for load and for good, unknown
-// outcomes, lost connections.
+// The faults are temporary and permanent refusals, unknown outcomes and lost connections.
 func TestOrderAndOnceUnderLossAndRefusal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
@@ -255,8 +255,7 @@ func TestOrderAndOnceUnderLossAndRefusal(t *testing.T) {
 	})
 }
 
-// TestOrderAndOnceUnderLateDuplicates: what a lost connection carried arrives
-// after it was sent again.
+// The tries of a lost connection arrive after their packets were resent.
 func TestOrderAndOnceUnderLateDuplicates(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
@@ -283,8 +282,8 @@ func TestOrderAndOnceUnderLateDuplicates(t *testing.T) {
 	})
 }
 
-// TestOrderAndOnceWhenCallersGiveUp: packets are withdrawn and given up, and the
-// server forgets the producer while nothing is open.
+// Packets are withdrawn and given up, and the server forgets the producer while nothing is in
+// flight.
 func TestOrderAndOnceWhenCallersGiveUp(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)

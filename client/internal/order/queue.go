@@ -1,18 +1,18 @@
 package order
 
-// ring is a ring of entries that are named by keys, which only grow.
+// ring is a growable FIFO ring buffer. Each element has a key, and keys only increase.
 type ring[E any] struct {
 	buf        []E
-	head, tail uint64 // keys: head is the oldest, tail the next to be given
+	head, tail uint64 // key of the oldest element, and the next key to assign
 }
 
-const maxIdleCapacity = 16 // an empty lane keeps no more than that
+const maxIdleCapacity = 16 // an empty ring frees a larger buffer
 
 func (q *ring[E]) len() int { return int(q.tail - q.head) }
 
 func (q *ring[E]) at(key uint64) *E { return &q.buf[key&uint64(len(q.buf)-1)] }
 
-// find is at, or nil for a key that is not there.
+// find is like at, but returns nil for a key that is not in the ring.
 func (q *ring[E]) find(key uint64) *E {
 	if key < q.head || key >= q.tail {
 		return nil

@@ -1,12 +1,12 @@
 package order
 
-// maxRing bounds the ring of Slots; what is older lies in a map.
+// maxRing limits the ring of Slots. Older values move to the overflow map.
 const maxRing = 1 << 16
 
-// Slots remembers what was sent under which ordinal of a stream, until it is
-// answered. Answers come in any order between repositories: a ring serves those
-// that come soon, and one packet whose answer is very late does not make it grow.
-// The zero value is ready. It is not safe for concurrent use.
+// Slots maps the ordinals of a stream to the values that were sent under them, until they are
+// answered. Answers of different repositories arrive in any order. Recent ordinals are kept in a
+// ring and very late ones in a map, so that one late answer does not make the ring grow without
+// bound. The zero value is ready to use. It is not safe for concurrent use.
 type Slots[T any] struct {
 	ring       []slot[T]
 	head, tail uint64
@@ -19,10 +19,10 @@ type slot[T any] struct {
 	set bool
 }
 
-// Len returns the number of ordinals without an answer.
+// Len returns the number of unanswered ordinals.
 func (s *Slots[T]) Len() int { return s.n }
 
-// Put remembers v under the next ordinal.
+// Put stores v under the next ordinal.
 func (s *Slots[T]) Put(v T) (ordinal uint64) {
 	if int(s.tail-s.head) == len(s.ring) {
 		s.makeRoom()
@@ -34,8 +34,8 @@ func (s *Slots[T]) Put(v T) (ordinal uint64) {
 	return ordinal
 }
 
-// Peek shows what was sent under ordinal: nil if that is long ago, the zero T if it was taken. It is valid until
-// the next Put or Take.
+// Peek returns a pointer to the value of ordinal, valid until the next Put or Take. It returns nil
+// if ordinal is not in the ring, and points to the zero T if the value was taken.
 func (s *Slots[T]) Peek(ordinal uint64) *T {
 	if ordinal < s.head || ordinal >= s.tail {
 		return nil
@@ -43,7 +43,7 @@ func (s *Slots[T]) Peek(ordinal uint64) *T {
 	return &s.ring[ordinal&uint64(len(s.ring)-1)].v
 }
 
-// Take returns what was sent under ordinal, once.
+// Take removes and returns the value of ordinal.
 func (s *Slots[T]) Take(ordinal uint64) (v T, ok bool) {
 	if ordinal < s.head {
 		if v, ok = s.overflow[ordinal]; ok {
@@ -67,7 +67,7 @@ func (s *Slots[T]) Take(ordinal uint64) (v T, ok bool) {
 	return v, ok
 }
 
-// Each visits what has no answer, in no order.
+// Each calls visit for each unanswered value, in no particular order.
 func (s *Slots[T]) Each(visit func(T)) {
 	for _, v := range s.overflow {
 		visit(v)
@@ -79,7 +79,7 @@ func (s *Slots[T]) Each(visit func(T)) {
 	}
 }
 
-// Reset begins a new stream.
+// Reset removes all values and restarts the ordinals at 0, for a new stream.
 func (s *Slots[T]) Reset() { *s = Slots[T]{} }
 
 func (s *Slots[T]) makeRoom() {

@@ -3,29 +3,30 @@ package order
 // StepKind is what the caller must do next for a lane.
 type StepKind uint8
 
-// The steps.
+// The kinds of steps.
 const (
-	// StepNone: nothing but to send what Peek gives.
+	// StepNone requires nothing. Continue to send what Peek returns.
 	StepNone StepKind = iota
-	// StepWait: wait at least DelayMs, longer with Failures, then Resume.
+	// StepWait asks the caller to wait at least DelayMs, longer with more Failures, and then to
+	// call Resume.
 	StepWait
-	// StepEpoch: get an epoch above Epoch(), then SetEpoch.
+	// StepEpoch asks the caller to get an epoch above Epoch(), and then to call SetEpoch.
 	StepEpoch
 )
 
 // Step is what the caller must do next.
 type Step struct {
 	Kind StepKind
-	// Failures counts the rounds in a row without a receipt, from 1.
+	// Failures counts the consecutive rounds without a receipt, from 1.
 	Failures int
 	// DelayMs is the longest delay that the server asked for.
 	DelayMs int64
-	// Fenced: the server knows a higher epoch than ours. If that is not one that
-	// this process was given, another one sends under the same name: Stop.
+	// Fenced reports that the server knows a higher epoch. Unless that epoch belongs to this
+	// process, another process uses the same producer name, and the caller must call Stop.
 	Fenced bool
 }
 
-// Step ends a round once all its tries are answered, and says what comes next.
+// Step ends the round once all its tries are answered, and returns what the caller must do next.
 func (l *Lane[T]) Step() Step {
 	if l.mode == probing && l.inFlight == 0 && l.peek() == nil {
 		l.mode = resolving // every probe was accepted
@@ -40,8 +41,8 @@ func (l *Lane[T]) Step() Step {
 		l.failures++
 	}
 	s := Step{DelayMs: l.delayMs, Fenced: l.fenced, Failures: l.failures}
-	// Whoever reconnects waits by itself; and a gap alone, the first time, has
-	// nothing to wait for.
+	// No delay is needed after a lost connection, because reconnecting has its own back-off. Nor is
+	// one needed for a first round that failed only with gaps.
 	atOnce := !l.refused && (l.accepted || l.lost || l.failures == 1)
 	l.accepted, l.refused, l.lost, l.limitHalved, l.delayMs, l.peak = false, false, false, false, 0, 0
 	if l.fenced {
@@ -72,15 +73,15 @@ func (l *Lane[T]) Resume() {
 		return
 	}
 	if l.needsEpoch && l.positioned && !l.anyMaybeAccepted() {
-		// A packet that was withdrawn or given up meanwhile left a hole.
+		// A packet was withdrawn or given up during the wait, and left a gap.
 		l.mode = resolving
 		return
 	}
 	l.rewind()
 }
 
-// rewind sends again from the oldest packet that is not accepted; with a hole
-// only what may have been accepted.
+// rewind restarts sending at the oldest packet that is not accepted. If a new epoch is needed, it
+// resends only the packets that may have been accepted.
 func (l *Lane[T]) rewind() {
 	l.cursor = l.packets.head
 	l.mode = flowing
@@ -91,8 +92,8 @@ func (l *Lane[T]) rewind() {
 	l.needsEpoch = false
 }
 
-// SetEpoch ends the wait of a StepEpoch: what is left is numbered from 1. An
-// epoch that is not above the last one is ignored.
+// SetEpoch ends the wait of a StepEpoch, and renumbers the remaining packets from 1. It ignores an
+// epoch that is not above the current one.
 func (l *Lane[T]) SetEpoch(epoch uint64) {
 	if l.mode != waiting || epoch <= l.epoch {
 		return
@@ -114,8 +115,8 @@ func (l *Lane[T]) anyMaybeAccepted() bool {
 	return false
 }
 
-// endMaybeAccepted: under a higher epoch nobody can say any more whether a packet was
-// accepted under the old one. To send it again could make it two.
+// endMaybeAccepted ends the packets with an unknown outcome after the lane was fenced. The server
+// no longer answers for the old epoch, and a resend under a new one could store them twice.
 func (l *Lane[T]) endMaybeAccepted() {
 	for key := l.packets.head; key < l.packets.tail; key++ {
 		if e := l.packets.at(key); e.state == queued && e.maybeAccepted {

@@ -18,7 +18,8 @@ func is[T any](T) {}
 
 func isComparable[T comparable]() {}
 
-// holds has a duplicate key, which does not compile, if a constant condition is false.
+// holds asserts a constant condition: if it is false, the map literal has a duplicate key and does
+// not compile.
 type holds map[bool]int
 
 // The API of commit 0b6c216.
@@ -294,7 +295,7 @@ func _() {
 	is[float64](client.WorkerInfo{}.Rate)
 }
 
-// What commit f0c08ab has in addition.
+// The additions of commit f0c08ab.
 func _() {
 	is[func(context.Context) ([]string, error)](new(client.Client).Groups)
 	is[func(context.Context, string, string, string) (*client.PacketResult, error)](new(client.Client).ResultOf)

@@ -1,5 +1,5 @@
-// Command released is a program written against the client of commit 0b6c216. It must go on compiling and printing the
-// same: if a change of the client breaks it, mend the client.
+// Command released is a program written against the client of commit 0b6c216. It must keep
+// compiling and printing the same output. If a change to the client breaks it, fix the client.
 package main
 
 import (
