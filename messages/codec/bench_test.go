@@ -45,8 +45,8 @@ func BenchmarkUnmarshalFrame(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/benchPackets, "ns/packet")
 }
 
-// BenchmarkPublishStream sends frames of 64 KiB one after the other over a
-// connection in memory; both sides' work counts.
+// BenchmarkPublishStream sends frames of 64 KiB over an in-memory connection, and measures both
+// sides.
 func BenchmarkPublishStream(b *testing.B) {
 	n := &echoServer{pool: codec.NewPool()}
 	conn := start(b, n.pool, n)

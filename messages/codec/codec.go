@@ -1,20 +1,19 @@
-// Package codec is the gRPC codec of server and client: the hot messages pass as
-// bytes, everything else as protobuf.
+// Package codec is the gRPC codec of the server and the client. It passes the frequent messages
+// through as bytes, and encodes all others with protobuf. Start with codec.go.
 //
-//   - Into *PublishFrame a server reads a frame of packets without copying them
-//     out of it; the frame's buffer comes from a pool and goes back with Free.
-//   - *Raw sends and receives the bytes of any message as they are.
+//   - A server receives a frame of packets into a *PublishFrame. The packets are views of one
+//     pooled buffer, which Free recycles.
+//   - A *Raw sends or receives the encoded bytes of any message.
 //   - Any other value must be a proto.Message.
 //
-// grpc-go answers a request that does not decode with INTERNAL, before any
-// handler runs. The promise here is INVALID_ARGUMENT with the field's name, for
-// invalid UTF-8 above all. So a server's codec does not fail: it leaves the
-// message empty but for the reason, and DecodeError finds it there. A server that
-// uses NewServer must use UnaryInterceptor and StreamInterceptor, or call
-// DecodeError itself; else it takes such a request for an empty one.
+// grpc-go answers a request that does not decode with INTERNAL, before any handler runs. Waystation
+// promises INVALID_ARGUMENT with the field's name, above all for invalid UTF-8. So the server's
+// codec does not fail. It clears the message and stores the error in it. A server that uses
+// NewServer must call DecodeError on each request, or it will mistake a malformed request for an
+// empty one.
 //
-// The codec is passed in with grpc.ForceServerCodecV2 and grpc.ForceCodecV2. It
-// calls itself "proto", as what it speaks is just that.
+// Install the codec with grpc.ForceServerCodecV2 or grpc.ForceCodecV2. Its name is "proto", because
+// the wire format is plain protobuf.
 package codec
 
 import (
@@ -36,17 +35,16 @@ var _ encoding.CodecV2 = (*Codec)(nil)
 type Codec struct {
 	pool        *Pool
 	limits      wire.Limits
-	deferErrors bool // keep a decoding failure in the message, for DecodeError
+	deferErrors bool // store decoding errors in the message, for DecodeError
 }
 
-// NewServer returns a codec whose failures to decode stay in the message until
-// DecodeError is asked. Frames over the limits fail so, too. Buffers come from
-// pool, which several codecs may share.
+// NewServer returns a codec that stores decoding errors in the message, for DecodeError. Frames
+// that exceed limits are reported in the same way. Several codecs may share one pool.
 func NewServer(pool *Pool, limits wire.Limits) *Codec {
 	return &Codec{pool: pool, limits: limits, deferErrors: true}
 }
 
-// NewClient returns a codec that fails at once, as gRPC's own does.
+// NewClient returns a codec that returns decoding errors directly, as gRPC's own codec does.
 func NewClient(pool *Pool) *Codec {
 	return &Codec{pool: pool, limits: wire.DefaultLimits()}
 }
@@ -66,7 +64,7 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 }
 
 func (c *Codec) marshalProto(m proto.Message) (mem.BufferSlice, error) {
-	// The size is cached in m for the marshalling right after it.
+	// proto.Size caches the size in m, and Marshal reuses it.
 	size := proto.Size(m)
 	opts := proto.MarshalOptions{UseCachedSize: true}
 	if mem.IsBelowBufferPoolingThreshold(size) {

@@ -33,7 +33,7 @@ func checked() []grpc.ServerOption {
 	}
 }
 
-// echoServer answers as the real one does, from the bytes of the frame alone.
+// echoServer answers like a real node, using only the bytes of the frame.
 type echoServer struct {
 	waystationv1.UnimplementedWaystationServer
 	pool    *codec.Pool
@@ -319,7 +319,7 @@ func TestUndecodableStreamMessages(t *testing.T) {
 	}
 }
 
-// TestOneBadPacketOfAFrame: the others of its frame are good as ever.
+// A malformed packet does not affect the other packets of its frame.
 func TestOneBadPacketOfAFrame(t *testing.T) {
 	c := codec.NewServer(codec.NewPool(), wire.DefaultLimits())
 	data := wire.AppendFramePacket(nil, &wire.PacketFields{RepoID: "a"})
@@ -373,8 +373,7 @@ func TestDecodeErrorOfGoodMessages(t *testing.T) {
 	}
 }
 
-// TestFrameAsUnaryRequest: a PublishRequest has the bytes of a frame of one packet,
-// so that a server may take it in place too.
+// A PublishRequest is encoded like a frame of one packet, so a server can receive it in place too.
 func TestFrameAsUnaryRequest(t *testing.T) {
 	c := codec.NewServer(codec.NewPoisonedPool(), wire.DefaultLimits())
 	data, err := proto.Marshal(&waystationv1.PublishRequest{Packet: packet(2000)})

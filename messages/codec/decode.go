@@ -14,15 +14,16 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// decodeErrorField is the unknown field that carries the reason in a message that did
-// not decode: the last number there is, which no message of ours uses. Who sends
-// it himself gets back the error that he wrote, and nothing else.
+// decodeErrorField is the unknown field that stores the error in a message that did not decode. It
+// is the highest valid field number, which no Waystation message uses. A client that sends this
+// field only gets its own text back as an error.
 const decodeErrorField = protowire.MaxValidNumber
 
-// DecodeError returns why msg did not decode, a *wire.FieldError, or nil. It does
-// not know of messages over grpc.MaxRecvMsgSize: these grpc answers itself, with
-// RESOURCE_EXHAUSTED and before any interceptor. A server whose promise is
-// INVALID_ARGUMENT sets that option well above wire.Limits.MessageBytes.
+// DecodeError returns the *wire.FieldError that explains why msg did not decode, or nil.
+//
+// It does not cover messages above grpc.MaxRecvMsgSize, which gRPC itself refuses with
+// RESOURCE_EXHAUSTED before any interceptor runs. To answer oversized packets with
+// INVALID_ARGUMENT, set that option well above wire.Limits.MessageBytes.
 func DecodeError(msg any) error {
 	switch m := msg.(type) {
 	case *PublishFrame:
@@ -94,15 +95,15 @@ func loadDecodeError(unknown []byte) error {
 	return &wire.FieldError{Field: strings.ToValidUTF8(field, "\uFFFD"), Message: strings.ToValidUTF8(message, "\uFFFD")}
 }
 
-// locateError finds out, on the way of failure only, what protobuf's error says in
-// prose: the path of the first string that is not UTF-8, or of the innermost
-// message that is broken.
+// locateError finds the field that made proto.Unmarshal fail, whose own error has only text. That
+// is the first string that is not UTF-8, or the innermost malformed message. It runs only after a
+// failure.
 func locateError(m proto.Message, data []byte) *wire.FieldError {
 	found := locateErrorInMessage(m.ProtoReflect().Descriptor(), data, "")
 	if found == nil {
 		return notProtobuf("")
 	}
-	// A packet's fields have one name, whichever call it came with: wire's.
+	// Name a packet's fields as package wire does, whichever request contained the packet.
 	found.Field = strings.TrimPrefix(found.Field, "packet.")
 	return found
 }
@@ -145,7 +146,7 @@ func locateErrorInField(fd protoreflect.FieldDescriptor, value []byte, path stri
 	case fd.Kind() == protoreflect.StringKind && !utf8.Valid(value):
 		return &wire.FieldError{Field: path, Message: "is not valid UTF-8"}
 	case fd.IsMap():
-		// The pair has no field of its own that a caller would know.
+		// Report the map itself: callers do not know the fields of a map entry.
 		if found := locateErrorInMessage(fd.Message(), value, path); found != nil {
 			return &wire.FieldError{Field: path, Message: found.Message}
 		}

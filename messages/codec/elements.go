@@ -10,14 +10,16 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// maxElements bounds the elements of all lists and maps in one request of the public interface. An element takes two
-// bytes on the wire and over a hundred in memory, and the calls look at their own limits only once all are decoded.
+// maxElements limits the total number of list and map elements in one request of the public API. An
+// element takes two bytes on the wire but over a hundred in memory, and the handlers check their
+// own limits only after decoding.
 const maxElements = 1 << 16
 
-// publicPackage is the package of the messages that anybody may send.
+// publicPackage is the protobuf package of the messages that any client may send.
 const publicPackage = "waystation.v1"
 
-// tooManyElements names the list or the map with which a request has more than mostElements, before it is decoded.
+// tooManyElements checks an encoded request against maxElements. The error names the list or map
+// that exceeds the limit.
 func tooManyElements(m proto.Message, data []byte) *wire.FieldError {
 	md := m.ProtoReflect().Descriptor()
 	if len(data) <= 2*maxElements || md.ParentFile().Package() != publicPackage {
@@ -27,7 +29,8 @@ func tooManyElements(m proto.Message, data []byte) *wire.FieldError {
 	return countElements(md, data, "", &left)
 }
 
-// countElements takes a message's elements off left. What is not valid is left to the decoder.
+// countElements subtracts a message's elements from left. It leaves malformed input for the decoder
+// to report.
 func countElements(md protoreflect.MessageDescriptor, data []byte, path string, left *int) *wire.FieldError {
 	for len(data) > 0 {
 		number, kind, n := protowire.ConsumeTag(data)

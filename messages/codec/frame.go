@@ -12,27 +12,26 @@ import (
 
 var errFrameInUse = errors.New("unmarshal frame: the last one was not freed")
 
-// PublishFrame is one PublishStreamRequest, for ServerStream.RecvMsg. Use a new
-// one for each frame: it changes hands with its packets. A PublishRequest has the
-// same bytes as a frame of one packet, and can be received as one.
+// PublishFrame receives one PublishStreamRequest in ServerStream.RecvMsg. Use a new one for each
+// frame, because it is passed on together with its packets. A PublishRequest is encoded like a
+// frame of one packet, and can be received in the same way.
 type PublishFrame struct {
-	// Packets alias the frame's buffer: nothing of them may be used after Free.
+	// Packets alias the frame's buffer. They must not be used after Free.
 	Packets []wire.Packet
 
 	decodeErr *wire.FieldError
 	buffers   atomic.Pointer[frameBuffers]
 }
 
-// frameBuffers is what goes back to the pool.
+// frameBuffers is the pooled memory of a frame.
 type frameBuffers struct {
 	pool    *Pool
 	buf     *[]byte
 	packets *[]wire.Packet
 }
 
-// Bytes returns the memory that the frame takes until Free, in bytes: what a
-// budget should be charged with. The views count too, for many packets of a few
-// bytes are mostly views. After Free it is 0.
+// Bytes returns how much memory the frame holds, for charging to a budget. It includes the packet
+// views, which dominate when packets are small. After Free it returns 0.
 func (f *PublishFrame) Bytes() int {
 	h := f.buffers.Load()
 	if h == nil {
@@ -41,8 +40,8 @@ func (f *PublishFrame) Bytes() int {
 	return cap(*h.buf) + len(*h.packets)*int(unsafe.Sizeof(wire.Packet{}))
 }
 
-// Free gives the buffer back. It may be called from any goroutine, and more than
-// once; the packets must not be used from the first call on.
+// Free returns the frame's memory to the pool. It may be called from any goroutine, and more than
+// once. The packets must not be used after the first call.
 func (f *PublishFrame) Free() {
 	h := f.buffers.Swap(nil)
 	if h == nil {
@@ -53,9 +52,9 @@ func (f *PublishFrame) Free() {
 	h.pool.Put(h.buf)
 }
 
-// unmarshalFrame always copies. gRPC delivers a frame in pieces of 16 KiB, and a
-// piece that lies in one buffer shares it with its neighbours on the connection:
-// keeping that would pin up to 16 KiB for a packet of a few bytes.
+// unmarshalFrame copies the frame into one buffer. gRPC delivers a frame in pieces of 16 KiB, and
+// even a frame in one piece shares its buffer with other messages. Keeping that buffer would pin up
+// to 16 KiB for a packet of a few bytes.
 func (c *Codec) unmarshalFrame(data mem.BufferSlice, f *PublishFrame) error {
 	if f.buffers.Load() != nil {
 		return errFrameInUse

@@ -12,8 +12,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// FuzzUnmarshal: a server's codec never fails on a message, and what protobuf
-// refuses is found by DecodeError with a field's name.
+// A server's codec never fails on a message. If protobuf refuses it, DecodeError names a field.
 func FuzzUnmarshal(f *testing.F) {
 	f.Add([]byte("\x0a\x06\x0a\x04caf\xe9"))
 	f.Add([]byte("\x0a\x03\x0a\x01g\x12\x04\x2a\x02\xff\xff"))

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// Classes run from 1 KiB to 4 MiB, four to each doubling: a buffer is at most
-	// a quarter larger than what it holds. gRPC's own pool has nothing between
-	// 32 KiB and 1 MiB, where most frames are, and clears what it hands out. Larger
-	// ones are single packets, rare, and too much memory to keep idle.
+	// Size classes run from 1 KiB to 4 MiB, four per doubling, so a buffer is at most a quarter
+	// larger than needed. gRPC's own pool has no class between 32 KiB and 1 MiB, where most frames
+	// are, and it zeroes its buffers. Buffers above 4 MiB hold single packets; they are rare, and
+	// too large to keep idle.
 	minClassBits = 10
 	maxClassBits = 22
 	stepBits     = 2
@@ -22,8 +22,8 @@ const (
 
 var _ mem.BufferPool = (*Pool)(nil)
 
-// Pool keeps buffers of frames and messages for reuse. It is safe for concurrent
-// use; what lies in it idle is given up to the garbage collector.
+// Pool recycles the buffers of frames and messages. It is safe for concurrent use. The garbage
+// collector frees idle buffers.
 type Pool struct {
 	poison  bool
 	buffers [classes]sync.Pool // of *[]byte, by capacity
@@ -33,8 +33,8 @@ type Pool struct {
 // NewPool returns an empty pool.
 func NewPool() *Pool { return &Pool{} }
 
-// NewPoisonedPool returns a pool for tests: a buffer is overwritten when it comes
-// back, so that who still reads it sees garbage at once.
+// NewPoisonedPool returns a pool for tests. It overwrites each returned buffer, so that a use after
+// free shows at once.
 func NewPoisonedPool() *Pool { return &Pool{poison: true} }
 
 // Get returns a buffer of the given length. Its bytes are arbitrary.
@@ -52,7 +52,7 @@ func (p *Pool) Get(length int) *[]byte {
 	return &b
 }
 
-// Put takes back a buffer from Get; nobody may use it afterwards.
+// Put recycles a buffer from Get. The buffer must not be used afterwards.
 func (p *Pool) Put(b *[]byte) {
 	full := (*b)[:cap(*b)]
 	if p.poison {
@@ -66,8 +66,8 @@ func (p *Pool) Put(b *[]byte) {
 	}
 }
 
-// classOf returns the smallest class that holds n bytes, and its size; from
-// classes on, n is too large for any.
+// classOf returns the smallest class that holds n bytes, and its size. If n is too large for every
+// class, class is at least classes.
 func classOf(n int) (class, size int) {
 	if n <= 1<<minClassBits {
 		return 0, 1 << minClassBits
@@ -79,7 +79,7 @@ func classOf(n int) (class, size int) {
 	return (e-minClassBits)<<stepBits + (size-1<<e)/step, size
 }
 
-// maxIdlePackets bounds the views that an idle slice may hold.
+// maxIdlePackets is the largest capacity of a packet slice that is recycled.
 const maxIdlePackets = 1024
 
 func (p *Pool) getPackets() *[]wire.Packet {
@@ -93,7 +93,7 @@ func (p *Pool) putPackets(s *[]wire.Packet) {
 	if cap(*s) > maxIdlePackets {
 		return
 	}
-	clear(*s) // or they would keep the frame's buffer alive
+	clear(*s) // stale views would keep the frame's buffer alive
 	*s = (*s)[:0]
 	p.packets.Put(s)
 }

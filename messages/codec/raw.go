@@ -6,21 +6,21 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// Raw is a message as bytes, for SendMsg, RecvMsg and Invoke.
+// Raw is an encoded message, for SendMsg, RecvMsg and Invoke.
 //
-// Sending: the message is Bytes followed by Parts, none of them copied. gRPC may
-// read them after SendMsg has returned: they must never change again, or not
-// until Release has been called.
+// When sending, the message is Bytes followed by Parts, and neither is copied. gRPC may read them
+// after SendMsg has returned, so they must not change until Release is called, or ever if Release
+// is nil.
 //
-// Receiving: Bytes is set, in its own memory when its capacity is enough, else
-// in new memory. Set it to nil before to keep what was received last.
+// When receiving, the message is copied into Bytes, whose memory is reused if it is large enough.
+// To keep the previous message, set Bytes to nil first.
 type Raw struct {
 	// Bytes is the message, or its beginning.
 	Bytes []byte
-	// Parts follow Bytes: for packets that are sent from where they lie.
+	// Parts follow Bytes. They let a sender transmit packets without copying them.
 	Parts [][]byte
-	// Release, when set, is called once, when gRPC has let go of the bytes, from
-	// any goroutine. A connection that breaks may never call it: count nothing by it.
+	// Release, if set, is called once from any goroutine when gRPC no longer needs the bytes. If
+	// the connection breaks it may never be called, so do not use it for accounting.
 	Release func()
 }
 
@@ -34,7 +34,7 @@ func (r *Raw) buffers() mem.BufferSlice {
 		return out
 	}
 	lease := &releaseCounter{release: r.Release}
-	lease.references.Store(1) // until all are counted
+	lease.references.Store(1) // hold one reference until all buffers are counted
 	out := make(mem.BufferSlice, 0, 1+len(r.Parts))
 	out = append(out, lease.buffer(r.Bytes))
 	for _, part := range r.Parts {
@@ -54,13 +54,15 @@ func (r *Raw) fill(data mem.BufferSlice) {
 	r.Parts = nil
 }
 
-// releaseCounter counts the buffers of one Raw that gRPC still holds, as their pool.
+// releaseCounter counts the buffers of one Raw that gRPC still holds. It implements mem.BufferPool
+// only to learn when they are freed.
 type releaseCounter struct {
 	references atomic.Int64
 	release    func()
 }
 
-// buffer copies what mem.NewBuffer would not count because it is small.
+// buffer wraps b in a counted buffer. It copies small slices, because mem.NewBuffer never returns
+// those to a pool.
 func (l *releaseCounter) buffer(b []byte) mem.Buffer {
 	if mem.IsBelowBufferPoolingThreshold(cap(b)) {
 		return mem.SliceBuffer(append([]byte(nil), b...))
@@ -75,11 +77,11 @@ func (l *releaseCounter) unref() {
 	}
 }
 
-// Get is never called: nothing is taken from a lease.
+// Get implements mem.BufferPool. It is never called.
 func (l *releaseCounter) Get(length int) *[]byte {
 	b := make([]byte, length)
 	return &b
 }
 
-// Put is called by the buffer once its last reference is gone.
+// Put is called when a buffer's last reference is freed.
 func (l *releaseCounter) Put(*[]byte) { l.unref() }

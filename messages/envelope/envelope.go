@@ -1,18 +1,18 @@
-// Package envelope is the header in front of every entry of every raft group.
+// Package envelope encodes the header that starts every entry of every raft group.
 //
-// Layout, all integers big endian, Size bytes:
+// The header has Size bytes. All integers are big endian.
 //
 //	offset  size  field
 //	     0     1  version: Version1
-//	     1     1  kind: the owner of the body decides
+//	     1     1  kind, defined by the package that owns the body
 //	     2     8  term in which the entry was proposed
 //	    10     8  proposal, unique within the term and the proposing replica
 //	    18     8  log time, milliseconds since the Unix epoch, signed
 //	    26        body
 //
-// It has a fixed size so that the engine can fill it in after the body has been
-// built behind it, without a copy. Term and proposal are what a waiter is keyed
-// by; Apply voids an entry whose term is not the one it was committed in.
+// The size is fixed so that the engine can fill in the header after the body has been built behind
+// it, without a copy. Term and proposal identify the caller that waits for the entry. Apply ignores
+// an entry that was committed in another term than it was proposed in.
 package envelope
 
 import (
@@ -21,17 +21,17 @@ import (
 	"fmt"
 )
 
-// Size is the number of bytes that an Envelope takes.
+// Size is the length of an encoded Envelope in bytes.
 const Size = 26
 
-// Version1 is the only version so far. A replica that meets another one stops;
-// it never skips an entry.
+// Version1 is the only version so far. A replica that reads another version stops; it never skips
+// an entry.
 const Version1 = 1
 
 var (
-	// ErrShort says that an entry has fewer than Size bytes.
+	// ErrShort means that an entry has fewer than Size bytes.
 	ErrShort = errors.New("entry shorter than its envelope")
-	// ErrVersion says that an entry was written by a newer Waystation, or is damaged.
+	// ErrVersion means that an entry was written by a newer Waystation, or is damaged.
 	ErrVersion = errors.New("unknown envelope version")
 )
 
@@ -39,7 +39,7 @@ var (
 type Envelope struct {
 	// Version is Version1.
 	Version uint8
-	// Kind says what the body is; its values belong to the body's owner.
+	// Kind is the type of the body. The package that owns the body defines the values.
 	Kind uint8
 	// Term is the raft term in which the entry was proposed.
 	Term uint64

@@ -1,5 +1,5 @@
-// Package httpmeta says under which names a packet's metadata travels in HTTP headers, and under which names the
-// headers of a webhook are kept in its metadata.
+// Package httpmeta maps a packet's metadata names to HTTP header names and back, and defines the
+// metadata names under which a webhook's request is stored.
 package httpmeta
 
 import (
@@ -9,14 +9,15 @@ import (
 )
 
 const (
-	// Header begins the metadata name of a webhook's own header, which follows in lower case: "header:x-github-event".
+	// Header is the prefix of the metadata names for a webhook's headers. The header's name follows
+	// in lower case: "header:x-github-event".
 	Header = "header:"
-	// Query is the metadata name of a webhook's URL parameters, as they were sent.
+	// Query is the metadata name for a webhook's unparsed URL query.
 	Query = "url:query"
 )
 
-// Encode returns a metadata name as the end of a header's name. Bytes that such a name may not have, and the percent
-// sign, are percent-encoded.
+// Encode converts a metadata name to the suffix of a header name. It percent-encodes the percent
+// sign and all bytes that are not allowed in a header name.
 func Encode(name string) string {
 	const hex = "0123456789ABCDEF"
 	var b strings.Builder
@@ -30,8 +31,8 @@ func Encode(name string) string {
 	return b.String()
 }
 
-// Decode is the inverse of Encode, but for the case of ASCII letters: header names have none, and the result is lower
-// case. A name that is not percent-encoded UTF-8 stays as it is.
+// Decode reverses Encode, except that ASCII letters become lower case, because header names are
+// case-insensitive. A name that is not percent-encoded UTF-8 is only converted to lower case.
 func Decode(header string) string {
 	header = strings.ToLower(header)
 	name, err := url.PathUnescape(header)
@@ -41,7 +42,7 @@ func Decode(header string) string {
 	return name
 }
 
-// tokenByte says whether a header's name may have the byte (RFC 9110, 5.6.2).
+// tokenByte reports whether c is allowed in a header name (RFC 9110, 5.6.2).
 func tokenByte(c byte) bool {
 	return c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c != 0 && strings.IndexByte("!#$%&'*+-.^_`|~", c) >= 0
 }

@@ -1,5 +1,5 @@
-// Package partition says which partition a repository lies in. Nodes and clients
-// must agree on it, so both ask here; it is part of the storage format.
+// Package partition maps repositories to partitions. Nodes and clients must agree on the mapping,
+// and it is part of the storage format, so it must never change.
 package partition
 
 import (
@@ -8,7 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Hash is xxHash64 of a repository's id with the cluster's seed.
+// Hash returns the xxHash64 of a repository's name with the cluster's seed.
 func Hash(seed uint64, repo []byte) uint64 {
 	var d xxhash.Digest
 	d.ResetWithSeed(seed)
@@ -24,8 +24,8 @@ func HashString(seed uint64, repo string) uint64 {
 	return d.Sum64()
 }
 
-// At is the range of n equal ones that a hash falls into: from 0, below n. n must
-// be positive.
+// At divides the hash space into n equal ranges, and returns the index of the range that contains
+// hash. n must be positive.
 func At(hash uint64, n int) int {
 	high, _ := bits.Mul64(hash, uint64(n))
 	return int(high)

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// Where a repository lies is part of the storage format, and clients of any age
-// know it: it may never change. The nodes' side is held to the same values in
-// package actors.
+// The mapping of repositories to partitions is part of the storage format, and clients of all
+// versions rely on it. It must never change. Package actors tests the nodes against the same
+// values.
 func TestWhereRepositoriesLieIsFixed(t *testing.T) {
 	// With the seeds 0 and 42.
 	for repo, want := range map[string]string{"acme/api": "2 6", "r": "4 13", "日本/コード": "8 13"} {

@@ -1,4 +1,4 @@
-// Package plaintext reads text as the editors and shells of all systems write it.
+// Package plaintext normalises the encodings in which editors and shells write text files.
 package plaintext
 
 import (
@@ -7,8 +7,9 @@ import (
 	"unicode/utf16"
 )
 
-// UTF8 returns a text in UTF-8 and without the byte-order mark with which Windows tools begin a file: Notepad writes one, and >
-// in PowerShell 5 writes UTF-16. Other texts are returned as they are, valid or not.
+// UTF8 removes a byte order mark from text, and converts UTF-16 with such a mark to UTF-8. Notepad
+// writes the mark, and the > operator of PowerShell 5 writes UTF-16. Other input is returned
+// unchanged, even if it is not valid UTF-8.
 func UTF8(text []byte) []byte {
 	var order binary.ByteOrder
 	switch {

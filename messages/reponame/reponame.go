@@ -1,11 +1,12 @@
-// Package reponame is the rule for the names of repositories.
+// Package reponame defines which repository names are valid.
 //
-// A name is 1 to 512 bytes of UTF-8. A new repository's name is in composed form (Unicode NFC): a sender may use any
-// spelling that means the same text. It neither begins nor ends with a blank or another invisible character, and has
-// no control characters. A repository that was made before the rule keeps the name that it has.
+// A name is 1 to 512 bytes of UTF-8. A new repository's name is stored in composed form (Unicode
+// NFC), and a sender may use any equivalent spelling. The name must not contain control characters,
+// or begin or end with a space or another invisible character. Repositories that were created
+// before this rule keep their names.
 //
-// Packages of Unicode data differ between versions of Go, for characters that are new in Unicode. So the replicated
-// core must not ask here: the leader does, and writes its answer into the command.
+// Go versions differ in their Unicode tables for new characters, so Apply must not call this
+// package. The leader calls it, and writes the result into the command.
 package reponame
 
 import (
@@ -17,8 +18,9 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// Ordinary says whether a new repository may have the name as it is. That costs little for ASCII. It does not judge
-// the length and the encoding, which is done where packets are validated: names with such a fault are ordinary here.
+// Ordinary reports whether a new repository may have the name unchanged. It is fast for ASCII. It
+// does not check length or encoding, which packet validation does: it returns true for names that
+// are invalid only in these ways.
 func Ordinary[T string | []byte](name T) bool {
 	n := len(name)
 	if n == 0 {
@@ -36,7 +38,7 @@ func Ordinary[T string | []byte](name T) bool {
 	return plain || ordinaryUnicode(string(name))
 }
 
-// allPrintableASCII says whether eight bytes are all of 0x20 to 0x7e.
+// allPrintableASCII reports whether all eight bytes of x are between 0x20 and 0x7e.
 func allPrintableASCII(x uint64) bool {
 	const ones, highs = 0x0101010101010101, 0x8080808080808080
 	last := x ^ 0x7f*ones // has a zero byte where x has 0x7f
@@ -50,8 +52,8 @@ func ordinaryUnicode(name string) bool {
 	return norm.NFC.IsNormalString(name) && describeFault(name) == ""
 }
 
-// Canonical returns the name that a new repository gets when a sender calls it so: the same text in composed form.
-// The error says what is wrong with the name, and which one to use instead.
+// Canonical returns the composed form of name, under which a new repository is stored. If the name
+// is not allowed, the error explains why and suggests a replacement.
 func Canonical(name string) (string, error) {
 	if !utf8.ValidString(name) {
 		return name, nil
@@ -68,7 +70,7 @@ func Canonical(name string) (string, error) {
 	return "", fmt.Errorf("%q %s, which a new repository's name may not: %s", name, what, remedy)
 }
 
-// describeFault is what is wrong with a composed name, or "".
+// describeFault returns what is wrong with a composed name, or "".
 func describeFault(name string) string {
 	if i := strings.IndexFunc(name, isControl); i >= 0 {
 		r, _ := utf8.DecodeRuneInString(name[i:])
@@ -87,8 +89,8 @@ func describeFault(name string) string {
 	return ""
 }
 
-// Nearest returns a name without the faults that Canonical finds; "" if nothing is left. Control characters between others
-// may have stood for a blank.
+// Nearest returns the closest name that Canonical accepts, or "" if no character remains. It
+// replaces inner control characters with spaces.
 func Nearest(name string) string {
 	name = strings.Map(func(r rune) rune {
 		if isControl(r) {
@@ -99,8 +101,9 @@ func Nearest(name string) string {
 	return norm.NFC.String(strings.TrimFunc(name, isInvisible))
 }
 
-// isControl includes the separators of lines and paragraphs.
+// isControl also matches the line and paragraph separators.
 func isControl(r rune) bool { return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' }
 
-// isInvisible characters are blanks, control characters and those that only format: a byte order mark, a zero-width space.
+// isInvisible matches spaces, control characters, and format characters such as the byte order mark
+// and the zero-width space.
 func isInvisible(r rune) bool { return unicode.IsSpace(r) || isControl(r) || unicode.Is(unicode.Cf, r) }

@@ -57,7 +57,7 @@ func TestCanonical(t *testing.T) {
 	}
 }
 
-// TestEachByte holds the look at eight bytes at once against the one at each character.
+// TestEachByte compares the eight-byte fast path with the check of single characters.
 func TestEachByte(t *testing.T) {
 	for length := 1; length <= 19; length++ {
 		for at := range length {
@@ -72,7 +72,7 @@ func TestEachByte(t *testing.T) {
 	}
 }
 
-// BenchmarkOrdinary is what each packet's name costs.
+// BenchmarkOrdinary measures the check that runs for each packet.
 func BenchmarkOrdinary(b *testing.B) {
 	for _, name := range []string{"acme/web-frontend", composed, decomposed} {
 		b.Run(name, func(b *testing.B) {
@@ -84,7 +84,7 @@ func BenchmarkOrdinary(b *testing.B) {
 	}
 }
 
-// TestOrdinaryIsCheap: each packet's name is looked at.
+// Ordinary runs for every packet, so it must be cheap.
 func TestOrdinaryIsCheap(t *testing.T) {
 	name := []byte("acme/web-frontend")
 	if n := testing.AllocsPerRun(100, func() {

@@ -1,4 +1,4 @@
-// Package shell quotes names for the commands that messages suggest.
+// Package shell quotes names for the shell commands that error messages suggest.
 package shell
 
 import (
@@ -9,7 +9,8 @@ import (
 
 const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_./:@%+=,-"
 
-// Word returns s as one word of a POSIX shell. The result has no control characters: these are escaped in $'…'.
+// Word quotes s as one word for a POSIX shell. Control characters are escaped with $'…', so the
+// result contains none.
 func Word(s string) string {
 	if s != "" && strings.Trim(s, safe) == "" {
 		return s

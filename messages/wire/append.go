@@ -2,9 +2,9 @@ package wire
 
 import "google.golang.org/protobuf/encoding/protowire"
 
-// Each append function has a size function beside it: a nested message needs its
-// length in front, and moving its bytes afterwards would cost more than counting.
-// Keys are given whole, as number<<3|type; all have one byte (numbers up to 15).
+// Each append function has a matching size function. A nested message starts with its length, and
+// computing that first is cheaper than moving the bytes afterwards. A key is number<<3|type and
+// must fit in one byte, so field numbers go up to 15.
 
 func appendUint(b []byte, key byte, v uint64) []byte {
 	if v == 0 {
@@ -34,7 +34,7 @@ func sizeBool(v bool) int {
 	return 2
 }
 
-// appendBytes leaves an empty field out.
+// appendBytes omits an empty field.
 func appendBytes[T string | []byte](b []byte, key byte, v T) []byte {
 	if len(v) == 0 {
 		return b
@@ -50,7 +50,7 @@ func sizeBytes(n int) int {
 	return sizeLen(n)
 }
 
-// appendLen begins a field of n bytes, empty ones too.
+// appendLen appends the key and length of a field of n bytes, even if n is 0.
 func appendLen(b []byte, key byte, n int) []byte {
 	return protowire.AppendVarint(append(b, key), uint64(n))
 }
@@ -87,8 +87,8 @@ func sizeTime(t protoTime) int {
 	return sizeLen(t.size())
 }
 
-// protoTimestamp splits milliseconds since the epoch as a Timestamp wants them: nanos
-// count forward, before 1970 too.
+// protoTimestamp converts Unix milliseconds to a Timestamp. Its nanos are never negative, even
+// before 1970.
 func protoTimestamp(ms int64) protoTime {
 	s, rest := ms/1000, ms%1000
 	if rest < 0 {

@@ -179,8 +179,8 @@ func TestParseReadsWhatProtobufWrites(t *testing.T) {
 	}
 }
 
-// TestParseMergesAsProtobufDoes relies on that two messages written one after
-// the other are their merger: the last scalar wins, nested messages mix.
+// In protobuf, concatenating two messages merges them: the last scalar wins, and nested messages
+// are merged.
 func TestParseMergesAsProtobufDoes(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for range 2000 {
@@ -212,7 +212,7 @@ func TestProtobufReadsWhatAppendPacketWrites(t *testing.T) {
 	for range 2000 {
 		want := randomPacket(r)
 		want.Priority, want.ContentEncoding = waystationv1.Priority(r.IntN(3)), waystationv1.ContentEncoding(r.IntN(3))
-		want.SentAs = "" // that is for relays to write
+		want.SentAs = "" // only the relay sets it
 		fields := wire.PacketFields{
 			RepoID: want.RepoId, Content: want.Content, Metadata: want.Metadata, PacketID: want.PacketId,
 			Producer: want.Position.GetProducer(), Epoch: want.Position.GetEpoch(), Sequence: want.Position.GetSequence(),
@@ -250,7 +250,7 @@ func TestProtobufReadsWhatAppendPacketWrites(t *testing.T) {
 	}
 }
 
-// A renamed packet says the same as before but for its names, unknown and repeated fields included.
+// Renamed changes only the names. All other fields stay, including unknown and repeated ones.
 func TestRenamedKeepsTheRest(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
 	for range 2000 {

@@ -1,6 +1,6 @@
 package wire
 
-// DeliveryView is one Delivery around a packet's own bytes.
+// DeliveryView is a Delivery whose packet stays encoded.
 type DeliveryView struct {
 	// Packet is the CodePacket as it was sent.
 	Packet []byte
@@ -8,44 +8,43 @@ type DeliveryView struct {
 	Sequence, LeaseToken uint64
 	// Attempt counts from 1; LeaseMs is milliseconds.
 	Attempt, LeaseMs uint32
-	// LeaseExpiresMs and AcceptedMs are milliseconds since the Unix epoch; 0: left out.
+	// LeaseExpiresMs and AcceptedMs are milliseconds since the Unix epoch; omitted if 0.
 	LeaseExpiresMs, AcceptedMs int64
 	// Redelivered is as in Delivery.
 	Redelivered bool
-	// RedriveOf and FirstSequence are as in Delivery; 0: left out.
+	// RedriveOf and FirstSequence are as in Delivery; omitted if 0.
 	RedriveOf, FirstSequence uint64
 	// Suspect is as in Delivery.
 	Suspect bool
-	// AddCRC writes CRC as the packet's content_crc32c, for a sender who gave
-	// none; one that the packet carries itself wins over it.
+	// AddCRC writes CRC as the packet's content_crc32c, for packets that were sent without one. The
+	// packet's own checksum takes precedence.
 	AddCRC bool
-	// CRC is the content's, when AddCRC is set.
+	// CRC is the content's checksum, if AddCRC is set.
 	CRC uint32
 }
 
-// StoredView is one StoredPacket around a packet's own bytes.
+// StoredView is a StoredPacket whose packet stays encoded.
 type StoredView struct {
 	// Packet is the CodePacket as it was sent.
 	Packet []byte
 	// Sequence is the packet's number in its repository.
 	Sequence uint64
-	// AcceptedMs is milliseconds since the Unix epoch; 0: left out.
+	// AcceptedMs is milliseconds since the Unix epoch; omitted if 0.
 	AcceptedMs int64
 	// AddCRC and CRC are as in DeliveryView.
 	AddCRC bool
-	// CRC is the content's, when AddCRC is set.
+	// CRC is the content's checksum, if AddCRC is set.
 	CRC uint32
 }
 
-// AppendDelivery appends d to b as field 1, which is an element of deliveries in
-// WorkResponse and in PullResponse. Any number of them, and the message's other
-// fields, may follow one another in any order.
+// AppendDelivery appends d to b as field 1, which is deliveries in both WorkResponse and
+// PullResponse. Deliveries and the message's other fields may be appended in any order.
 func AppendDelivery(b []byte, d *DeliveryView) []byte {
 	return append(AppendDeliveryHead(b, d), d.Packet...)
 }
 
-// AppendDeliveryHead is AppendDelivery without the packet's bytes, which must
-// follow as they are: for a transport that takes them from where they lie.
+// AppendDeliveryHead is AppendDelivery without the packet's bytes. The caller must send d.Packet
+// directly after it, which avoids a copy.
 func AppendDeliveryHead(b []byte, d *DeliveryView) []byte {
 	expires, accepted := protoTimestamp(d.LeaseExpiresMs), protoTimestamp(d.AcceptedMs)
 	size := sizeUint(d.Sequence) + sizeUint(uint64(d.Attempt)) + sizeUint(d.LeaseToken) +
@@ -65,14 +64,14 @@ func AppendDeliveryHead(b []byte, d *DeliveryView) []byte {
 	return appendPacketHead(b, d.Packet, d.AddCRC, d.CRC)
 }
 
-// AppendStoredPacket appends s to b as field 1, which is an element of packets
-// in ReadPacketsResponse and is packet in LookupPacketResponse.
+// AppendStoredPacket appends s to b as field 1, which is packets in ReadPacketsResponse and packet
+// in LookupPacketResponse.
 func AppendStoredPacket(b []byte, s *StoredView) []byte {
 	return append(AppendStoredPacketHead(b, s), s.Packet...)
 }
 
-// AppendStoredPacketHead is AppendStoredPacket without the packet's bytes, which
-// must follow as they are.
+// AppendStoredPacketHead is AppendStoredPacket without the packet's bytes. The caller must send
+// s.Packet directly after it.
 func AppendStoredPacketHead(b []byte, s *StoredView) []byte {
 	accepted := protoTimestamp(s.AcceptedMs)
 	size := sizeUint(s.Sequence) + sizeTime(accepted) + sizeLen(sizeEmbedded(s.Packet, s.AddCRC))
@@ -89,9 +88,9 @@ func sizeEmbedded(packet []byte, addCRC bool) int {
 	return len(packet)
 }
 
-// appendPacketHead begins field 1 of Delivery and StoredPacket. An added CRC
-// stands before the packet: the packet's own comes later and so wins, and the
-// packet stays the last and may be left where it lies.
+// appendPacketHead starts field 1 of a Delivery or StoredPacket. An added CRC is written before the
+// packet's bytes. The packet's own CRC then overrides it, and the packet stays last and need not be
+// copied.
 func appendPacketHead(b, packet []byte, addCRC bool, crc uint32) []byte {
 	b = appendLen(b, 1<<3|byte(bytes), sizeEmbedded(packet, addCRC))
 	if addCRC {

@@ -1,19 +1,17 @@
-// Package wire walks and writes the hot protobuf messages of waystation.v1 in
-// place, without an allocation per packet.
+// Package wire decodes and encodes the frequent protobuf messages of waystation.v1 in place,
+// without an allocation per packet. Start with packet.go. limits.go and validate.go decide which
+// packets are accepted.
 //
-// The generated code copies every content and every string of a frame. Here a
-// Packet is a view: its slices alias the bytes that it was parsed from, and are
-// valid as long as these are. Nothing in this package keeps a slice beyond the
-// view that it returns, and nothing changes the bytes it is given.
+// Generated code copies every content and string of a frame. Here a Packet is a view: its slices
+// alias the bytes that it was parsed from, and are valid as long as those are. The package never
+// modifies its input, and keeps no reference to it outside the views that it returns.
 //
-// Parse accepts and refuses what google.golang.org/protobuf accepts and refuses,
-// and reads the same values from it: the last one of a repeated singular field
-// wins, a repeated nested message is merged, unknown fields and known ones of
-// another wire type are skipped, strings must be UTF-8. What the bytes mean is
-// judged apart from that, by Validate.
+// Packet.Parse accepts the same inputs as google.golang.org/protobuf, and reads the same values:
+// the last occurrence of a singular field wins, repeated occurrences of a nested message are
+// merged, unknown fields and fields of an unexpected wire type are skipped, and strings must be
+// UTF-8. Packet.Validate checks the values separately.
 //
-// The Append functions give bytes that generated code reads. They append to the
-// slice that they are given, as append does, and keep nothing. A packet is the
-// last field of what embeds it, so that a sender may leave it where it lies and
-// write only the head in front of it.
+// The Append functions produce bytes that generated code can read. Like the built-in append, they
+// return the extended slice. An embedded packet is always written last, so a sender can write only
+// the head and transmit the packet without copying it.
 package wire

@@ -6,11 +6,11 @@ import (
 	"unicode/utf8"
 )
 
-// FieldError refuses one field of what a caller sent. It becomes INVALID_ARGUMENT.
+// FieldError reports an invalid field of a request. The API returns it as INVALID_ARGUMENT.
 type FieldError struct {
-	// Field is the protobuf name, with dots inside nested messages.
+	// Field is the protobuf field name. Nested fields are joined with dots.
 	Field string
-	// Message says what is wrong and what would be right.
+	// Message describes the problem and the valid values.
 	Message string
 }
 
@@ -29,8 +29,8 @@ func notProtobuf(field string) *FieldError {
 	return fieldErrorf(field, "is not a valid protobuf message")
 }
 
-// validUTF8 makes s fit for a protobuf string: one bad byte in an error's message
-// would cost the reader the whole response.
+// validUTF8 replaces invalid bytes in s. One invalid byte in an error's message would make the
+// whole response undecodable.
 func validUTF8(s string) string {
 	if utf8.ValidString(s) {
 		return s

@@ -6,23 +6,22 @@ import (
 	"time"
 )
 
-// PacketFields are a CodePacket's fields, for those who make one: the client and
-// the HTTP interface. Strings must be UTF-8; AppendPacket does not look.
+// PacketFields are the fields of a CodePacket to encode. The client and the HTTP API use it.
+// Strings must be UTF-8; AppendPacket does not check them.
 type PacketFields struct {
 	RepoID   string
 	Content  []byte
 	Metadata map[string]string
 	PacketID string
-	// Producer, Epoch and Sequence are the position; it is left out when Producer
-	// is empty.
+	// Producer, Epoch and Sequence are the position, which is omitted if Producer is empty.
 	Producer        string
 	Epoch, Sequence uint64
-	// Priority and Encoding are the values of the enums.
+	// Priority and Encoding are the values of the protobuf enums.
 	Priority, Encoding uint8
 	Kind               string
-	// TimeToLive and DeliverAfter are left out when 0.
+	// TimeToLive and DeliverAfter are omitted if 0.
 	TimeToLive, DeliverAfter time.Duration
-	// CreatedAt is left out when zero.
+	// CreatedAt is omitted if zero.
 	CreatedAt   time.Time
 	Traceparent string
 	// HasCRC writes CRC as content_crc32c.
@@ -31,8 +30,7 @@ type PacketFields struct {
 	CRC uint32
 }
 
-// AppendPacket appends the bytes of a CodePacket to b. The same fields always
-// give the same bytes.
+// AppendPacket appends an encoded CodePacket to b. The encoding is deterministic.
 func AppendPacket(b []byte, f *PacketFields) []byte {
 	b = appendBytes(b, 1<<3|byte(bytes), f.RepoID)
 	b = appendBytes(b, 2<<3|byte(bytes), f.Content)
@@ -75,8 +73,8 @@ func SizePacket(f *PacketFields) int {
 	return size
 }
 
-// AppendFramePacket appends f to b as an element of PublishStreamRequest.packets;
-// alone it is a PublishRequest too.
+// AppendFramePacket appends f to b as an element of PublishStreamRequest.packets. A single element
+// is also a valid PublishRequest.
 func AppendFramePacket(b []byte, f *PacketFields) []byte {
 	return AppendPacket(appendLen(b, 1<<3|byte(bytes), SizePacket(f)), f)
 }

@@ -8,11 +8,11 @@ func WalkFrame(frame []byte, packets []Packet) ([]Packet, error) {
 	return l.WalkFrame(frame, packets)
 }
 
-// WalkFrame parses frame, a PublishStreamRequest, and appends a view of each
-// packet to packets: they alias frame. A packet that does not parse has Bad set
-// and refuses no other one. The error is a *FieldError on the frame as a whole:
-// not protobuf, too many packets, or too many bytes for more than one packet;
-// packets is then returned as it was given.
+// WalkFrame parses frame, a PublishStreamRequest, and appends a view of each packet to packets. The
+// views alias frame. A packet that does not parse has Bad set, and does not affect the others.
+//
+// The error is a *FieldError about the whole frame: it is not protobuf, has too many packets, or
+// has several packets and too many bytes. packets is then returned unchanged.
 func (l *Limits) WalkFrame(frame []byte, packets []Packet) ([]Packet, error) {
 	first := len(packets)
 	s := scan(frame)
@@ -24,7 +24,7 @@ func (l *Limits) WalkFrame(frame []byte, packets []Packet) ([]Packet, error) {
 			return packets[:first], fieldErrorf("packets", "has more than %d packets, the most in one frame: split it", l.FramePackets)
 		}
 		packets = grow(packets)
-		// A packet keeps why it does not parse.
+		// parse also stores its error in Packet.Bad.
 		_ = packets[len(packets)-1].parse(s.bytes)
 	}
 	switch {
@@ -37,7 +37,7 @@ func (l *Limits) WalkFrame(frame []byte, packets []Packet) ([]Packet, error) {
 	return packets, nil
 }
 
-// grow adds one element without clearing it: parse does.
+// grow adds one element without zeroing it, because parse does that.
 func grow(packets []Packet) []Packet {
 	n := len(packets)
 	if n == cap(packets) {

@@ -19,8 +19,7 @@ func fullPacket() []byte {
 	})
 }
 
-// FuzzParse: what protobuf accepts is accepted and read the same, what it refuses
-// is refused.
+// Parse accepts the same inputs as protobuf, and reads the same values.
 func FuzzParse(f *testing.F) {
 	f.Add(fullPacket())
 	f.Add([]byte("\x0a\x04caf\xe9"))
@@ -78,8 +77,8 @@ func FuzzWalkFrame(f *testing.F) {
 	})
 }
 
-// FuzzWalkResults: a response comes from a server that is trusted to write UTF-8,
-// so only broken protobuf is refused; what protobuf reads is read the same.
+// The server is trusted to write UTF-8, so only malformed protobuf is refused. Other input is read
+// as protobuf reads it.
 func FuzzWalkResults(f *testing.F) {
 	data := wire.AppendResult(nil, 3, &wire.ResultView{Repo: []byte("r"), ID: []byte("i"), Sequence: 9, Duplicate: true})
 	f.Add(wire.AppendResult(data, 4, &wire.ResultView{Code: "GAP", Field: "position", Message: "m", Expected: 7}))
@@ -112,7 +111,7 @@ func checkResult(t *testing.T, index uint64, got *wire.ResultView, want *waystat
 	}
 }
 
-// FuzzViews: a delivery and a stored packet, as nodes tell each other of them.
+// FuzzViews parses deliveries and stored packets, which nodes exchange.
 func FuzzViews(f *testing.F) {
 	f.Add(wire.AppendDelivery(nil, &wire.DeliveryView{Packet: fullPacket(), Sequence: 7, LeaseToken: 9, Attempt: 2, LeaseMs: 3, LeaseExpiresMs: 4, AcceptedMs: 5, RedriveOf: 6}))
 	f.Add(wire.AppendStoredPacket(nil, &wire.StoredView{Packet: fullPacket(), Sequence: 7, AcceptedMs: 5}))

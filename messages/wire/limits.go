@@ -5,14 +5,14 @@ import (
 	"fmt"
 )
 
-// Limits bound what is accepted; all but the counts are bytes.
+// Limits are the size limits for packets and frames. Sizes are in bytes.
 type Limits struct {
 	// Content, RepoID, PacketID, Producer and Kind bound one packet's fields.
 	Content, RepoID, PacketID, Producer, Kind int
 	// MetadataPairs is a count; MetadataBytes sums keys and values.
 	MetadataPairs, MetadataBytes int
-	// Overhead bounds what a packet has beside its content, unknown fields and
-	// overwritten ones included: they are kept with it.
+	// Overhead limits a packet's size without its content. It includes unknown and overwritten
+	// fields, because they are stored with the packet.
 	Overhead int
 	// FrameBytes and FramePackets bound a frame of more than one packet.
 	FrameBytes, FramePackets int
@@ -21,7 +21,8 @@ type Limits struct {
 // maxTraceparent is fixed: a W3C trace parent has 55 bytes.
 const maxTraceparent = 128
 
-// DefaultLimits returns the limits of the public interface.
+// DefaultLimits returns the limits of the public API, such as 8 MiB of content per packet.
+// Packet.Validate and Limits.WalkFrame enforce them.
 func DefaultLimits() Limits {
 	return Limits{
 		Content:       8 << 20,
@@ -37,7 +38,7 @@ func DefaultLimits() Limits {
 	}
 }
 
-// Validate returns all limits that are not positive, joined.
+// Validate returns an error for each limit that is not positive, joined.
 func (l *Limits) Validate() error {
 	var faults []error
 	for _, limit := range []struct {
@@ -62,10 +63,9 @@ func (l *Limits) Validate() error {
 	return errors.Join(faults...)
 }
 
-// MessageBytes is the size of the largest message that can hold what the limits
-// allow: a full frame, or one packet of the largest content. What a transport
-// accepts should be somewhat above it, so that a little too much is refused by
-// its field's name and not by the transport.
+// MessageBytes returns the size of the largest valid message: a full frame, or one packet of
+// maximum size. Set the transport's limit somewhat higher, so that a slightly oversized packet gets
+// an error that names its field.
 func (l *Limits) MessageBytes() int {
 	const lengths = 16
 	return max(l.FrameBytes, l.Content+l.Overhead+lengths)

@@ -1,18 +1,19 @@
 package wire
 
-// What a mirror adds to a packet does not count towards the limits. Otherwise a cluster would refuse packets that
-// another cluster with the same limits has accepted.
+// The fields that a mirror adds to a packet are exempt from the limits. Otherwise a cluster could
+// refuse a packet that another cluster with the same limits has accepted.
 const (
-	// RouteKey is the metadata key under which mirrors list the clusters that a packet came through.
+	// RouteKey is the metadata key under which mirrors list the clusters that a packet has passed.
 	RouteKey = "waystation-route"
-	// MirrorIDPrefix begins the id that a mirror gives to a packet that has none.
+	// MirrorIDPrefix starts the id that a mirror assigns to a packet without one.
 	MirrorIDPrefix = "mirror/"
 
-	maxRoute    = 1 << 10 // bytes: 31 clusters
+	maxRoute    = 1 << 10 // bytes; enough for 31 clusters
 	maxMirrorID = 80      // bytes
 )
 
-// IsRoute reports whether a metadata pair is a mirror's route, which the limits of metadata do not count.
+// IsRoute reports whether a metadata pair is a mirror's route, which is exempt from the metadata
+// limits.
 func IsRoute[T string | []byte](key, value T) bool {
 	return string(key) == RouteKey && len(value) <= maxRoute
 }

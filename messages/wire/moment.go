@@ -2,11 +2,11 @@ package wire
 
 import "math"
 
-// malformedTime stands for a Duration or Timestamp that is none: nanoseconds out of
-// range or against the sign of the seconds. Being negative, it is never accepted.
+// malformedTime marks an invalid Duration or Timestamp: its nanos are out of range, or their sign
+// differs from that of the seconds. It is negative, so validation always refuses it.
 const malformedTime = math.MinInt64
 
-// protoTime is a google.protobuf.Duration or Timestamp while it is being merged.
+// protoTime is a google.protobuf.Duration or Timestamp.
 type protoTime struct {
 	seconds int64
 	nanos   int32
@@ -25,8 +25,8 @@ func (t *protoTime) merge(message []byte) (ok bool) {
 	return !s.malformed
 }
 
-// durationMs rounds away from zero: half a millisecond to live is not "no time
-// to live", and a nanosecond below zero is below zero.
+// durationMs rounds away from zero, so that a tiny time to live does not become "none", and a tiny
+// negative duration stays negative.
 func (t protoTime) durationMs() int64 {
 	const second = int32(1e9)
 	if t.nanos <= -second || t.nanos >= second || t.seconds > 0 && t.nanos < 0 || t.seconds < 0 && t.nanos > 0 {
@@ -42,7 +42,7 @@ func (t protoTime) durationMs() int64 {
 	return addSeconds(t.seconds, ms)
 }
 
-// timestampMs rounds towards the past, as clocks are read.
+// timestampMs rounds down.
 func (t protoTime) timestampMs() int64 {
 	if t.nanos < 0 || t.nanos >= 1e9 {
 		return malformedTime
@@ -50,7 +50,7 @@ func (t protoTime) timestampMs() int64 {
 	return addSeconds(t.seconds, int64(t.nanos)/1e6)
 }
 
-// addSeconds saturates, and leaves malformed to the malformed.
+// addSeconds returns s*1000 + ms. It saturates on overflow, and never returns malformedTime.
 func addSeconds(s, ms int64) int64 {
 	const most = math.MaxInt64/1000 - 1
 	switch {

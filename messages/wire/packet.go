@@ -2,44 +2,45 @@ package wire
 
 import "unicode/utf8"
 
-// Packet is a view on the bytes of one CodePacket. Its slices alias them: they
-// must not be changed, and are valid as long as the buffer is. The zero value is
-// ready for Parse, and may be used again and again.
+// Packet is a view of one encoded CodePacket. Its slices alias the encoded bytes, must not be
+// changed, and are valid as long as the buffer is. A Packet may be reused for any number of Parse
+// calls.
 type Packet struct {
 	// Raw is the whole CodePacket, as it was sent.
 	Raw []byte
 	// Repo is repo_id, ID packet_id, Producer position.producer.
 	Repo, Content, ID, Producer, Kind, Traceparent []byte
-	// SentAs is sent_as: how the sender spelled Repo, if the relay gave the packet another name.
+	// SentAs is the sender's spelling of Repo, if the relay stored the packet under another name.
 	SentAs []byte
 	// Epoch and Sequence are the position, with Producer.
 	Epoch, Sequence uint64
-	// HasPosition and HasCRC say whether the sender gave them.
+	// HasPosition and HasCRC report whether the sender set these fields.
 	HasPosition, HasCRC bool
-	// Priority and Encoding are the values of the enums; 255 stands for any
-	// value that does not fit.
+	// Priority and Encoding are the values of the protobuf enums; 255 for any value that does not
+	// fit.
 	Priority, Encoding uint8
-	// CRC is content_crc32c as sent; Validate sets it in any case.
+	// CRC is content_crc32c as sent. Validate sets it if the sender did not.
 	CRC uint32
 	// TTLMs and DeliverAfterMs are milliseconds, rounded away from zero; 0: not set.
 	TTLMs, DeliverAfterMs int64
 	// CreatedAtMs is milliseconds since the Unix epoch; 0: not set.
 	CreatedAtMs int64
-	// MetadataPairs counts the pairs as sent, those of one key too;
-	// MetadataBytes sums their keys and values.
+	// MetadataPairs counts the pairs as sent, including repeated keys. MetadataBytes is the total
+	// size of their keys and values.
 	MetadataPairs, MetadataBytes int
-	// Bad is why this packet of a frame does not parse; Validate returns it. The
-	// other fields are then incomplete.
+	// Bad is the error if the packet did not parse. The other fields are then incomplete, and
+	// Validate returns Bad.
 	Bad *FieldError
 }
 
-// packetTimes gathers the nested times of a packet until all of it has been seen.
+// packetTimes accumulates a packet's time fields, each of which may be split over several
+// occurrences.
 type packetTimes struct {
 	ttl, deliverAfter, created protoTime
 }
 
-// Parse reads raw, a CodePacket, into p and keeps it. The error is a *FieldError:
-// not protobuf, or a string that is not UTF-8. Lengths and values are not judged.
+// Parse decodes raw, a CodePacket, into p, which then aliases raw. The error is a *FieldError for
+// invalid protobuf or invalid UTF-8. Lengths and values are checked by Validate.
 func (p *Packet) Parse(raw []byte) error {
 	if err := p.parse(raw); err != nil {
 		return err
@@ -167,8 +168,8 @@ func parsePair(entry []byte) (k, v []byte, err *FieldError) {
 	return k, v, err
 }
 
-// EachMetadata calls visit with each pair in the order sent, until it returns
-// false. The slices alias Raw. A key may come more than once: its last value counts.
+// EachMetadata calls visit with each pair in the order sent, until it returns false. The slices
+// alias Raw. If a key occurs more than once, its last value is the valid one.
 func (p *Packet) EachMetadata(visit func(k, v []byte) bool) {
 	if p.MetadataPairs == 0 {
 		return

@@ -2,8 +2,8 @@ package wire
 
 import "google.golang.org/protobuf/encoding/protowire"
 
-// Renamed returns the bytes of packet, a CodePacket, with another repo_id and sent_as; without sent_as if that is
-// empty. They are new memory. packet must be one that parses.
+// Renamed returns a copy of packet, an encoded CodePacket, with repo_id and sent_as replaced. An
+// empty sentAs omits that field. packet must be valid protobuf.
 func Renamed(packet []byte, repo, sentAs string) []byte {
 	out := make([]byte, 0, len(packet)+sizeBytes(len(repo))+sizeBytes(len(sentAs)))
 	out = appendBytes(out, 1<<3|byte(bytes), repo)

@@ -1,9 +1,8 @@
 package wire
 
-// ResultView is one packet's PublishResult: a receipt when Code is empty, else
-// an error.
+// ResultView is one packet's PublishResult: a receipt if Code is empty, and otherwise an error.
 type ResultView struct {
-	// Repo and ID are the packet's own; both must be UTF-8.
+	// Repo and ID are the packet's repo_id and packet_id. Both must be UTF-8.
 	Repo, ID []byte
 	// Sequence is the packet's number in its repository.
 	Sequence uint64
@@ -16,14 +15,14 @@ type ResultView struct {
 	Code, Field, Message string
 	// RetryAfterMs is milliseconds.
 	RetryAfterMs int64
-	// Expected is the position that a GAP asks for.
+	// Expected is the position's sequence that the relay expects, with GAP.
 	Expected uint64
-	// Leader is an address.
+	// Leader is the gRPC address of the partition's leader, if known.
 	Leader string
 }
 
-// AppendResult appends one element of PublishStreamResponse.results to b. Any
-// number of them, one after the other, is a PublishStreamResponse.
+// AppendResult appends one element of PublishStreamResponse.results to b. Any sequence of them is a
+// valid PublishStreamResponse.
 func AppendResult(b []byte, index uint64, r *ResultView) []byte {
 	const (
 		resultsKey = 1<<3 | byte(bytes)
@@ -59,7 +58,7 @@ func (r *ResultView) appendReceipt(b []byte) []byte {
 	return appendUint(b, 7<<3|byte(varint), r.DeadSequence)
 }
 
-// encodableError is an Error whose strings are fit for protobuf.
+// encodableError is an Error whose strings are valid UTF-8.
 type encodableError struct {
 	code, field, message string
 	retryAfterMs         int64

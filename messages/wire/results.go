@@ -1,9 +1,9 @@
 package wire
 
-// WalkResults reads response, a PublishStreamResponse, and calls visit with each
-// result, until it returns false. The view and its slices are valid during the
-// call; strings, which only refusals have, are copies. The error is a *FieldError
-// when the response is not protobuf; what was visited before stands.
+// WalkResults parses response, a PublishStreamResponse, and calls visit with each result until it
+// returns false. The view is valid only during the call. Its slices alias response, and its strings
+// are copies. If response is not protobuf, the error is a *FieldError, and earlier results have
+// already been visited.
 func WalkResults(response []byte, visit func(index uint64, r *ResultView) bool) error {
 	var view ResultView
 	s := scan(response)

@@ -13,20 +13,20 @@ const (
 	bytes   = uint64(protowire.BytesType)
 )
 
-// scanner steps through the fields of one message. A field of a known number and
-// another wire type has another key: it falls through the reader's switch, which
-// is how protobuf treats it, as unknown.
+// scanner iterates over the fields of one message. Callers switch on key, which includes the wire
+// type. A known field number with an unexpected wire type therefore matches no case and is skipped,
+// as protobuf does.
 type scanner struct {
 	rest      []byte
 	key       uint64 // number<<3 | wire type
 	value     uint64 // of a varint or fixed32
 	bytes     []byte // of a bytes field; aliases the message
-	malformed bool   // the message is not protobuf; next has returned false
+	malformed bool   // set when next stopped at invalid protobuf
 }
 
 func scan(message []byte) scanner { return scanner{rest: message} }
 
-// next moves to the next field; false at the end or when the message is broken.
+// next advances to the next field. It returns false at the end, or if the message is malformed.
 func (s *scanner) next() bool {
 	if len(s.rest) == 0 {
 		return false
@@ -60,8 +60,8 @@ func (s *scanner) fail() bool {
 	return false
 }
 
-// enum narrows an enum's value. Protobuf enums are open, and no enum here comes
-// near 255: it stands for every value that cannot be one.
+// enum returns the current value as a uint8. Protobuf enums are open, so any value can arrive.
+// Those that do not fit become 255, which no enum here defines.
 func (s *scanner) enum() uint8 {
 	if v := int32(s.value); v >= 0 && v < math.MaxUint8 {
 		return uint8(v)

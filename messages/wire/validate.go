@@ -7,11 +7,11 @@ import (
 // MaxDurationMs is the longest time to live or delay: ten years of 365 days.
 const MaxDurationMs = 10 * 365 * 24 * 3600 * 1000
 
-// maxTimestampMs is the last millisecond of the year 9999, where the JSON form
-// of a Timestamp ends.
+// maxTimestampMs is the last millisecond of the year 9999, the latest Timestamp that JSON can
+// represent.
 const maxTimestampMs = 253402300799999
 
-// Values that the enums have so far.
+// The highest defined values of the enums.
 const (
 	maxPriority = 2
 	maxEncoding = 2
@@ -19,13 +19,13 @@ const (
 
 // ContentCRC returns the CRC-32C (Castagnoli) of content.
 func ContentCRC(content []byte) uint32 {
-	// MakeTable returns the package's own table for this polynomial: no cost.
+	// MakeTable returns a cached table for this polynomial.
 	return crc32.Checksum(content, crc32.MakeTable(crc32.Castagnoli))
 }
 
-// Validate judges a parsed packet. The error is a *FieldError, the first one in
-// the order of the fields' numbers, or Bad. After nil, CRC is the content's,
-// whether it was sent or not: it is computed here and need not be again.
+// Validate checks a parsed packet against l. It returns Bad, or a *FieldError for the first invalid
+// field. On success it sets CRC to the content's checksum, even if the sender gave none, so callers
+// need not compute it again.
 func (p *Packet) Validate(l *Limits) error {
 	if err := p.validate(l); err != nil {
 		return err

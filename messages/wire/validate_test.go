@@ -136,7 +136,7 @@ func checkValidate(t *testing.T, p *wire.Packet, want string) {
 	}
 }
 
-// TestOverhead: what is kept with a packet is bounded, known or not.
+// Everything that is stored with a packet is limited, including unknown fields.
 func TestOverhead(t *testing.T) {
 	raw, err := proto.Marshal(good())
 	if err != nil {

@@ -1,7 +1,7 @@
 package wire
 
-// Parse reads message, a Delivery, into d. Packet aliases message; of a CRC that
-// was added only the packet knows. The error is a *FieldError.
+// Parse decodes message, a Delivery, into d. Packet aliases message. An added CRC is part of
+// Packet, so AddCRC and CRC stay unset. The error is a *FieldError.
 func (d *DeliveryView) Parse(message []byte) error {
 	*d = DeliveryView{}
 	var expires, accepted protoTime
@@ -40,8 +40,8 @@ func (d *DeliveryView) Parse(message []byte) error {
 	return nil
 }
 
-// Parse reads message, a StoredPacket, into v. Packet aliases message. The error
-// is a *FieldError.
+// Parse decodes message, a StoredPacket, into v. Packet aliases message. The error is a
+// *FieldError.
 func (v *StoredView) Parse(message []byte) error {
 	*v = StoredView{}
 	var accepted protoTime
@@ -64,9 +64,9 @@ func (v *StoredView) Parse(message []byte) error {
 	return nil
 }
 
-// WalkFirst calls visit with each element of field 1 of message: a response's
-// deliveries, or stored packets. It returns visit's first error, or a *FieldError
-// when message is not protobuf.
+// WalkFirst calls visit with each element of field 1 of message, which holds a response's
+// deliveries or stored packets. It returns visit's first error, or a *FieldError if message is not
+// protobuf.
 func WalkFirst(message []byte, visit func(element []byte) error) error {
 	s := scan(message)
 	for s.next() {
@@ -83,8 +83,8 @@ func WalkFirst(message []byte, visit func(element []byte) error) error {
 	return nil
 }
 
-// UintField returns the last value of a varint field of message; 0 if it is not
-// there. The error is a *FieldError.
+// UintField returns the last value of a varint field of message, or 0 if it is absent. The error is
+// a *FieldError.
 func UintField(message []byte, number uint64) (v uint64, err error) {
 	s := scan(message)
 	for s.next() {
@@ -98,8 +98,8 @@ func UintField(message []byte, number uint64) (v uint64, err error) {
 	return v, nil
 }
 
-// RepoOf returns a packet's repo_id without reading the rest of it. It aliases
-// packet. The error is a *FieldError.
+// RepoOf returns a packet's repo_id without decoding its other fields. The result aliases packet.
+// The error is a *FieldError.
 func RepoOf(packet []byte) (repo []byte, err error) {
 	s := scan(packet)
 	for s.next() {
