@@ -24,13 +24,19 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-func invalid(err error) error { return status.Error(codes.InvalidArgument, err.Error()) }
-
-func checked() []grpc.ServerOption {
-	return []grpc.ServerOption{
-		grpc.UnaryInterceptor(codec.UnaryInterceptor(invalid)),
-		grpc.StreamInterceptor(codec.StreamInterceptor(invalid)),
+// checkDecoded refuses a request that did not decode, as a node does.
+func checkDecoded(request any) error {
+	if err := codec.DecodeError(request); err != nil {
+		return status.Error(codes.InvalidArgument, err.Error())
 	}
+	return nil
+}
+
+func receive(stream grpc.ServerStream, request any) error {
+	if err := stream.RecvMsg(request); err != nil {
+		return err
+	}
+	return checkDecoded(request)
 }
 
 // echoServer answers like a real node, using only the bytes of the frame.
@@ -45,7 +51,7 @@ func (n *echoServer) PublishStream(stream grpc.BidiStreamingServer[waystationv1.
 	var index uint64
 	for {
 		frame := new(codec.PublishFrame)
-		if err := stream.RecvMsg(frame); err != nil {
+		if err := receive(stream, frame); err != nil {
 			if errors.Is(err, io.EOF) {
 				return nil
 			}
@@ -66,20 +72,26 @@ func (n *echoServer) PublishStream(stream grpc.BidiStreamingServer[waystationv1.
 }
 
 func (n *echoServer) Publish(_ context.Context, r *waystationv1.PublishRequest) (*waystationv1.PublishResponse, error) {
+	if err := checkDecoded(r); err != nil {
+		return nil, err
+	}
 	n.calls.Add(1)
 	return &waystationv1.PublishResponse{Receipt: &waystationv1.Receipt{
 		RepoId: r.GetPacket().GetRepoId(), PacketId: r.GetPacket().GetPacketId(), Sequence: uint64(len(r.GetPacket().GetContent())),
 	}}, nil
 }
 
-func (n *echoServer) Settle(_ context.Context, _ *waystationv1.SettleRequest) (*waystationv1.SettleResponse, error) {
+func (n *echoServer) Settle(_ context.Context, r *waystationv1.SettleRequest) (*waystationv1.SettleResponse, error) {
+	if err := checkDecoded(r); err != nil {
+		return nil, err
+	}
 	n.calls.Add(1)
 	return &waystationv1.SettleResponse{}, nil
 }
 
 func (n *echoServer) Work(stream grpc.BidiStreamingServer[waystationv1.WorkRequest, waystationv1.WorkResponse]) error {
 	for {
-		if _, err := stream.Recv(); err != nil {
+		if err := receive(stream, new(waystationv1.WorkRequest)); err != nil {
 			if errors.Is(err, io.EOF) {
 				return nil
 			}
@@ -102,7 +114,7 @@ func packet(size int) *waystationv1.CodePacket {
 // buffer that is not free, would change a CRC.
 func TestPublishFrameInPlace(t *testing.T) {
 	n := &echoServer{pool: codec.NewPoisonedPool()}
-	conn := start(t, n.pool, n, checked()...)
+	conn := start(t, n.pool, n)
 	stream, err := waystationv1.NewWaystationClient(conn).PublishStream(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -184,7 +196,7 @@ func TestFreeGivesTheBufferBack(t *testing.T) {
 
 func TestRawPassesThrough(t *testing.T) {
 	n := &echoServer{pool: codec.NewPool()}
-	conn := start(t, n.pool, n, checked()...)
+	conn := start(t, n.pool, n)
 	stream, err := conn.NewStream(t.Context(), &waystationv1.Waystation_ServiceDesc.Streams[0], waystationv1.Waystation_PublishStream_FullMethodName)
 	if err != nil {
 		t.Fatal(err)
@@ -230,7 +242,7 @@ func await(t *testing.T, what string, condition func() bool) {
 
 func TestProtoMessagesAsEver(t *testing.T) {
 	n := &echoServer{pool: codec.NewPoisonedPool()}
-	conn := start(t, n.pool, n, checked()...)
+	conn := start(t, n.pool, n)
 	for _, size := range []int{0, 10, 1000, 100_000, 5 << 20} {
 		got, err := waystationv1.NewWaystationClient(conn).Publish(t.Context(), &waystationv1.PublishRequest{Packet: packet(size)})
 		if err != nil {
@@ -244,8 +256,7 @@ func TestProtoMessagesAsEver(t *testing.T) {
 
 const notUTF8 = "caf\xe9"
 
-// TestUndecodableRequests: INVALID_ARGUMENT with the field's name, and no handler
-// ever sees the request.
+// A request that does not decode is refused with INVALID_ARGUMENT and the field's name.
 func TestUndecodableRequests(t *testing.T) {
 	field := func(number byte, value string) string { return string([]byte{number<<3 | 2, byte(len(value))}) + value }
 	settlement := func(fields string) string { return field(2, fields) }
@@ -263,7 +274,7 @@ func TestUndecodableRequests(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			n := &echoServer{pool: codec.NewPool()}
-			conn := start(t, n.pool, n, checked()...)
+			conn := start(t, n.pool, n)
 			err := conn.Invoke(t.Context(), tc.method, &codec.Raw{Bytes: []byte(tc.request)}, &codec.Raw{})
 			checkStatus(t, err, tc.want)
 			if n.calls.Load() != 0 {
@@ -303,7 +314,7 @@ func TestUndecodableStreamMessages(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			n := &echoServer{pool: codec.NewPool()}
-			conn := start(t, n.pool, n, checked()...)
+			conn := start(t, n.pool, n)
 			stream, err := conn.NewStream(t.Context(), &waystationv1.Waystation_ServiceDesc.Streams[tc.stream], tc.method)
 			if err != nil {
 				t.Fatal(err)

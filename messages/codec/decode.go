@@ -1,12 +1,10 @@
 package codec
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"unicode/utf8"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -34,40 +32,6 @@ func DecodeError(msg any) error {
 		if unknown := m.ProtoReflect().GetUnknown(); len(unknown) > 0 {
 			return loadDecodeError(unknown)
 		}
-	}
-	return nil
-}
-
-// UnaryInterceptor refuses what did not decode. status maps a *wire.FieldError to
-// a gRPC status.
-func UnaryInterceptor(status func(error) error) grpc.UnaryServerInterceptor {
-	return func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-		if err := DecodeError(req); err != nil {
-			return nil, status(err)
-		}
-		return handle(ctx, req)
-	}
-}
-
-// StreamInterceptor lets RecvMsg fail on what did not decode, with what status
-// makes of the *wire.FieldError.
-func StreamInterceptor(status func(error) error) grpc.StreamServerInterceptor {
-	return func(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-		return handle(srv, &checkedStream{ServerStream: stream, status: status})
-	}
-}
-
-type checkedStream struct {
-	grpc.ServerStream
-	status func(error) error
-}
-
-func (s *checkedStream) RecvMsg(m any) error {
-	if err := s.ServerStream.RecvMsg(m); err != nil {
-		return err
-	}
-	if err := DecodeError(m); err != nil {
-		return s.status(err)
 	}
 	return nil
 }
