@@ -1,6 +1,10 @@
 package client
 
-import "time"
+import (
+	"time"
+
+	"github.com/waystation/waystation/messages/wire"
+)
 
 // A worker reads packets ahead, so that its handlers do not wait for the network. This has a cost.
 // No other worker can get a packet that waits here. And if the process is killed, each packet is
@@ -148,7 +152,7 @@ func (l *leasedLane) canBeReturned() bool {
 }
 
 func (w *worker) appendReturn(b []byte, l *leasedLane) []byte {
-	b = appendLeaseRef(b, 6, l.repo, l.token)
+	b = wire.AppendReturn(b, l.repo, l.token)
 	w.ledger.returnLease(l)
 	w.readAhead.unconfirmedReturns++
 	w.readAhead.stalled = true

@@ -34,6 +34,11 @@ func TestResponsesSkipUnknownFieldsAndRefuseTruncation(t *testing.T) {
 	}
 }
 
+func TestErrorWithoutCodeIsNoReceipt(t *testing.T) {
+	results, _, err := parseResults(nil, []byte("\x0a\x02\x1a\x00"))
+	equal(t, "parsed", values(results, err), values([]streamResult{{err: &Error{}}}, nil))
+}
+
 func TestBrokenResponseEndsItsStream(t *testing.T) {
 	broken := &emptypb.Empty{}
 	broken.ProtoReflect().SetUnknown([]byte("\x12\x01\xff"))

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/messages/wire"
 )
 
 // fromStatus converts a gRPC status to an *Error. If ctx has ended, it returns the context's cause
@@ -91,4 +92,19 @@ func errorFromProto(e *waystationv1.Error) *Error {
 		Code: e.GetCode(), Field: e.GetField(), Message: e.GetMessage(),
 		RetryAfter: millis(e.GetRetryAfterMs()), Expected: e.GetExpectedSequence(), Leader: e.GetLeader(),
 	}
+}
+
+func errorFromView(e *wire.ErrorView) *Error {
+	if e == nil {
+		return nil
+	}
+	return &Error{Code: e.Code, Field: e.Field, Message: e.Message, RetryAfter: millis(e.RetryAfterMs), Expected: e.Expected, Leader: e.Leader}
+}
+
+// errorOf converts e to an error, and a nil *Error to a nil error.
+func errorOf(e *Error) error {
+	if e == nil {
+		return nil
+	}
+	return e
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/waystation/waystation/client/internal/order"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/messages/wire"
 )
 
 func TestStatusCodes(t *testing.T) {
@@ -37,7 +38,9 @@ func TestStatusCodes(t *testing.T) {
 		for _, c := range x.from {
 			equal[error](t, c.String(), fromStatus(t.Context(), status.Error(c, "m")), &Error{Code: code, Message: "m"})
 		}
-		e := &Error{Code: codeString([]byte(code)), Expected: 3, RetryAfter: time.Second}
+		results, _, err := parseResults(nil, wire.AppendResult(nil, 0, &wire.ResultView{Code: code, Expected: 3, RetryAfterMs: 1000}))
+		equal(t, "parsed", values(len(results), err), values(1, nil))
+		e := results[0].err
 		equal(t, code, values(e.Error(), e.Retriable(), isFatal(e), (&streamResult{err: e}).laneAnswer(), fromStatus(t.Context(), e)),
 			values(code, x.retriable, x.fatal, order.Answer{Verdict: x.verdict, Expected: 3, DelayMs: 1000}, e))
 	}

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/waystation/waystation/messages/codec"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/messages/wire"
 )
 
 // maxRequestBytes is the size at which a WorkRequest is full. Its last settlement may exceed it.
@@ -174,7 +174,7 @@ func (w *worker) buildRequest(credit *uint32, drainSent *bool) (b []byte, wait t
 	if now >= w.nextScan {
 		w.nextScan = now + w.ledger.scanInterval
 		w.ledger.expire(now)
-		w.ledger.forEachDueRenewal(now, func(l *leasedLane) { b = appendLeaseRef(b, 3, l.repo, l.token) })
+		w.ledger.forEachDueRenewal(now, func(l *leasedLane) { b = wire.AppendRenewal(b, l.repo, l.token) })
 	}
 	b, nextCheck := w.appendReturns(b, now)
 	nextCheck = min(nextCheck, w.checkIsolation(now))
@@ -206,11 +206,11 @@ func (w *worker) appendCreditAndDrain(b []byte, credit *uint32, drainSent *bool,
 	if c := w.credit(); c != *credit || now-w.lastSent >= heartbeatInterval-maxScanInterval {
 		w.lastSent = now
 		*credit = c
-		b = protowire.AppendVarint(append(b, 4<<3|byte(protowire.VarintType)), uint64(c))
+		b = wire.AppendCredit(b, c)
 	}
 	if (w.draining || w.pausedFor() > 0) && !*drainSent {
 		*drainSent = true
-		b = append(b, 5<<3|byte(protowire.VarintType), 1)
+		b = wire.AppendDrain(b)
 	}
 	return b
 }
@@ -241,7 +241,10 @@ func (w *worker) appendSettlements(b []byte, now time.Duration) ([]byte, time.Du
 				w.ledger.markDirty(l)
 				break
 			}
-			b = appendSettlement(b, l.repo, st)
+			b = wire.AppendSettlement(b, &wire.SettlementFields{
+				RepoID: l.repo, Sequence: st.sequence, LeaseToken: st.token, Outcome: uint8(st.outcome), Error: st.message,
+				Result: st.result, RetryAfterMs: uint32(st.retryAfter.Milliseconds()), Uncharged: st.uncharged,
+			})
 			st.sent = true
 			w.unsentSettlements--
 		}
@@ -267,10 +270,10 @@ func (w *worker) receive(s grpc.ClientStream, cancel context.CancelCauseFunc) er
 			return err
 		}
 		w.handleResponse(&resp)
-		if len(resp.deliveries) > 0 {
+		if len(resp.parsed) > 0 {
 			raw.Bytes = nil // the deliveries now own the buffer
 		}
-		if resp.draining && w.conns.hasAlternatives() {
+		if resp.Draining && w.conns.hasAlternatives() {
 			// Do not close gracefully: the worker keeps its leases and reconnects to another node
 			// under the same id.
 			return &Error{Code: CodeUnavailable, Message: "the node is draining"}
@@ -295,50 +298,51 @@ func (w *worker) handleResponse(resp *workResponse) {
 	wallClock := time.Now()
 	now := wallClock.Sub(w.startedAt)
 	scanInterval := w.ledger.scanInterval
-	w.ready, w.everServed = w.ready || resp.ready, true
-	if resp.ready || len(resp.deliveries) > 0 {
+	w.ready, w.everServed = w.ready || resp.Ready, true
+	if resp.Ready || len(resp.parsed) > 0 {
 		w.lastActive = now
 	}
-	for i := range resp.settlements {
-		a := &resp.settlements[i]
-		l := w.ledger.lanes[string(a.repo)]
+	for i := range resp.Settlements {
+		a := &resp.Settlements[i]
+		l := w.ledger.lanes[string(a.Repo)]
 		if l == nil {
 			continue
 		}
 		repo := l.repo // read first: onSettlementResult may recycle the lane
-		token, event, ended := w.ledger.onSettlementResult(now, l, a.sequence, a.err)
+		refusal := errorFromView(a.Error)
+		token, event, ended := w.ledger.onSettlementResult(now, l, a.Sequence, refusal)
 		if event != nil {
-			events = append(events, event.withAnswer(a.dead, errorOf(a.err)))
+			events = append(events, event.withAnswer(a.Dead, errorOf(refusal)))
 		}
 		switch {
 		case ended && observed:
-			notices = append(notices, settledNotice{repo, a.sequence, token, errorOf(a.err)})
+			notices = append(notices, settledNotice{repo, a.Sequence, token, errorOf(refusal)})
 		case !ended && token != 0:
 			w.unsentSettlements++
 		}
-		if ended && a.err != nil {
-			w.c.cfg.logger.Warn("settlement refused", "group", w.cfg.group, "repo", repo, "sequence", a.sequence, "error", a.err)
+		if ended && refusal != nil {
+			w.c.cfg.logger.Warn("settlement refused", "group", w.cfg.group, "repo", repo, "sequence", a.Sequence, "error", refusal)
 		}
 	}
-	for i := range resp.renewals {
-		a := &resp.renewals[i]
-		l := w.ledger.lanes[string(a.repo)]
+	for i := range resp.Renewals {
+		a := &resp.Renewals[i]
+		l := w.ledger.lanes[string(a.Repo)]
 		if l == nil {
 			continue
 		}
-		if sent, ok := w.ledger.onRenewalResult(l, a.token, a.err); ok {
-			if !a.expires.IsZero() {
-				w.clock.calibrate(wallClock.Add(sent-now), a.expires.Add(-l.leaseDuration))
+		if sent, ok := w.ledger.onRenewalResult(l, a.LeaseToken, errorFromView(a.Error)); ok {
+			if !a.LeaseExpiresAt.IsZero() {
+				w.clock.calibrate(wallClock.Add(sent-now), a.LeaseExpiresAt.Add(-l.leaseDuration))
 			}
 			w.schedule(l)
 		}
 	}
-	for i := range resp.deliveries {
-		d := &resp.deliveries[i]
+	for i := range resp.parsed {
+		d := &resp.parsed[i]
 		l := w.ledger.laneFor(d.repo)
 		d.RepoID = l.repo
 		d.age = w.clock.age(wallClock, &d.Delivery)
-		w.readAhead.canReturn = w.readAhead.canReturn || resp.returnable
+		w.readAhead.canReturn = w.readAhead.canReturn || resp.Returnable
 		if d.Suspect {
 			w.readAhead.holdsSuspect, w.readAhead.afterSuspect = true, true
 		}
@@ -347,7 +351,7 @@ func (w *worker) handleResponse(resp *workResponse) {
 		}
 	}
 	w.armExpiryTimer(now)
-	if len(resp.settlements) > 0 {
+	if len(resp.Settlements) > 0 {
 		w.unansweredFrames = 0
 	}
 	if w.ledger.scanInterval < scanInterval {
@@ -356,7 +360,7 @@ func (w *worker) handleResponse(resp *workResponse) {
 	if w.ledger.renewalNeeded {
 		w.nextScan = now
 	}
-	w.readAhead.unconfirmedReturns = max(w.readAhead.unconfirmedReturns-resp.returned, 0)
+	w.readAhead.unconfirmedReturns = max(w.readAhead.unconfirmedReturns-int(resp.Returned), 0)
 	if w.unsentSettlements > 0 || w.draining || w.ledger.scanInterval < scanInterval || w.ledger.renewalNeeded || w.readAhead.isolatedLane != nil || w.runnable.n > 0 && now >= w.readAhead.nextReturnCheck {
 		w.wakeSender()
 	}

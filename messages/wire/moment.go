@@ -1,6 +1,9 @@
 package wire
 
-import "math"
+import (
+	"math"
+	"time"
+)
 
 // malformedTime marks an invalid Duration or Timestamp: its nanos are out of range, or their sign
 // differs from that of the seconds. It is negative, so validation always refuses it.
@@ -48,6 +51,14 @@ func (t protoTime) timestampMs() int64 {
 		return malformedTime
 	}
 	return addSeconds(t.seconds, int64(t.nanos)/1e6)
+}
+
+// time converts a Timestamp to UTC. An absent Timestamp becomes the zero time.
+func (t protoTime) time() time.Time {
+	if t == (protoTime{}) {
+		return time.Time{}
+	}
+	return time.Unix(t.seconds, int64(t.nanos)).UTC()
 }
 
 // addSeconds returns s*1000 + ms. It saturates on overflow, and never returns malformedTime.

@@ -58,28 +58,7 @@ func (r *ResultView) appendReceipt(b []byte) []byte {
 	return appendUint(b, 7<<3|byte(varint), r.DeadSequence)
 }
 
-// encodableError is an Error whose strings are valid UTF-8.
-type encodableError struct {
-	code, field, message string
-	retryAfterMs         int64
-	expected             uint64
-	leader               string
-}
-
-func (r *ResultView) encodableError() encodableError {
-	return encodableError{validUTF8(r.Code), validUTF8(r.Field), validUTF8(r.Message), r.RetryAfterMs, r.Expected, validUTF8(r.Leader)}
-}
-
-func (e *encodableError) size() int {
-	return sizeBytes(len(e.code)) + sizeBytes(len(e.field)) + sizeBytes(len(e.message)) +
-		sizeUint(uint64(e.retryAfterMs)) + sizeUint(e.expected) + sizeBytes(len(e.leader))
-}
-
-func (e *encodableError) append(b []byte) []byte {
-	b = appendBytes(b, 1<<3|byte(bytes), e.code)
-	b = appendBytes(b, 2<<3|byte(bytes), e.field)
-	b = appendBytes(b, 3<<3|byte(bytes), e.message)
-	b = appendUint(b, 4<<3|byte(varint), uint64(e.retryAfterMs))
-	b = appendUint(b, 5<<3|byte(varint), e.expected)
-	return appendBytes(b, 6<<3|byte(bytes), e.leader)
+// encodableError returns r's error with strings that are valid UTF-8.
+func (r *ResultView) encodableError() ErrorView {
+	return ErrorView{validUTF8(r.Code), validUTF8(r.Field), validUTF8(r.Message), r.RetryAfterMs, r.Expected, validUTF8(r.Leader)}
 }

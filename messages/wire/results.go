@@ -1,45 +1,63 @@
 package wire
 
-// WalkResults parses response, a PublishStreamResponse, and calls visit with each result until it
-// returns false. The view is valid only during the call. Its slices alias response, and its strings
-// are copies. If response is not protobuf, the error is a *FieldError, and earlier results have
-// already been visited.
-func WalkResults(response []byte, visit func(index uint64, r *ResultView) bool) error {
-	var view ResultView
-	s := scan(response)
-	for s.next() {
-		if s.key != 1<<3|bytes {
-			continue
-		}
-		index, ok := view.parse(s.bytes)
-		if !ok {
-			return notProtobuf("results")
-		}
-		if !visit(index, &view) {
-			return nil
+// ResultScanner iterates over the results of a PublishStreamResponse. It allocates only for the
+// strings of refusals and dead letters.
+type ResultScanner struct {
+	// Index and Result describe the current result. The slices of Result alias the response.
+	Index  uint64
+	Result ResultView
+	// Refused reports that the current result has an error, even one without a code.
+	Refused bool
+	// Routes is the encoded Routes message, or nil. It aliases the response, and is final once Next
+	// has returned false.
+	Routes []byte
+
+	fields scanner
+}
+
+// ScanResults returns a scanner for response, a PublishStreamResponse.
+func ScanResults(response []byte) ResultScanner { return ResultScanner{fields: scan(response)} }
+
+// Next advances to the next result. It returns false at the end, or if the response is malformed.
+func (r *ResultScanner) Next() bool {
+	for r.fields.next() {
+		switch r.fields.key {
+		case 1<<3 | bytes:
+			return r.parse(r.fields.bytes) || r.fields.fail()
+		case 2<<3 | bytes:
+			r.Routes = r.fields.bytes
 		}
 	}
-	if s.malformed {
+	return false
+}
+
+// Err returns a *FieldError if Next stopped at invalid protobuf.
+func (r *ResultScanner) Err() error {
+	if r.fields.malformed {
 		return notProtobuf("results")
 	}
 	return nil
 }
 
-func (r *ResultView) parse(result []byte) (index uint64, ok bool) {
-	*r = ResultView{}
+func (r *ResultScanner) parse(result []byte) (ok bool) {
+	r.Index, r.Result, r.Refused = 0, ResultView{}, false
+	var e ErrorView
 	s := scan(result)
 	ok = true
 	for ok && s.next() {
 		switch s.key {
 		case 1<<3 | varint:
-			index = s.value
+			r.Index = s.value
 		case 2<<3 | bytes:
-			ok = r.parseReceipt(s.bytes)
+			ok = r.Result.parseReceipt(s.bytes)
 		case 3<<3 | bytes:
-			ok = r.parseError(s.bytes)
+			ok, r.Refused = e.merge(s.bytes), true
+			v := &r.Result
+			v.Code, v.Field, v.Message = e.Code, e.Field, e.Message
+			v.RetryAfterMs, v.Expected, v.Leader = e.RetryAfterMs, e.Expected, e.Leader
 		}
 	}
-	return index, ok && !s.malformed
+	return ok && !s.malformed
 }
 
 func (r *ResultView) parseReceipt(receipt []byte) (ok bool) {
@@ -65,23 +83,15 @@ func (r *ResultView) parseReceipt(receipt []byte) (ok bool) {
 	return !s.malformed
 }
 
-func (r *ResultView) parseError(refusal []byte) (ok bool) {
-	s := scan(refusal)
-	for s.next() {
-		switch s.key {
-		case 1<<3 | bytes:
-			r.Code = string(s.bytes)
-		case 2<<3 | bytes:
-			r.Field = string(s.bytes)
-		case 3<<3 | bytes:
-			r.Message = string(s.bytes)
-		case 4<<3 | varint:
-			r.RetryAfterMs = int64(s.value)
-		case 5<<3 | varint:
-			r.Expected = s.value
-		case 6<<3 | bytes:
-			r.Leader = string(s.bytes)
+// WalkResults calls visit with each result of response, a PublishStreamResponse, until it returns
+// false. The view is valid only during the call. If response is not protobuf, the error is a
+// *FieldError, and earlier results have already been visited.
+func WalkResults(response []byte, visit func(index uint64, r *ResultView) bool) error {
+	r := ScanResults(response)
+	for r.Next() {
+		if !visit(r.Index, &r.Result) {
+			return nil
 		}
 	}
-	return !s.malformed
+	return r.Err()
 }

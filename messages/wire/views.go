@@ -1,10 +1,23 @@
 package wire
 
+import "time"
+
 // Parse decodes message, a Delivery, into d. Packet aliases message. An added CRC is part of
 // Packet, so AddCRC and CRC stay unset. The error is a *FieldError.
 func (d *DeliveryView) Parse(message []byte) error {
+	_, _, err := d.parse(message)
+	return err
+}
+
+// ParseWithTimes is like Parse, and also returns lease_expires_at and accepted_at at full
+// precision. An absent time is zero.
+func (d *DeliveryView) ParseWithTimes(message []byte) (leaseExpiresAt, acceptedAt time.Time, err error) {
+	expires, accepted, err := d.parse(message)
+	return expires.time(), accepted.time(), err
+}
+
+func (d *DeliveryView) parse(message []byte) (expires, accepted protoTime, err error) {
 	*d = DeliveryView{}
-	var expires, accepted protoTime
 	ok := true
 	s := scan(message)
 	for ok && s.next() {
@@ -34,10 +47,10 @@ func (d *DeliveryView) Parse(message []byte) error {
 		}
 	}
 	if !ok || s.malformed {
-		return notProtobuf("deliveries")
+		return expires, accepted, notProtobuf("deliveries")
 	}
 	d.LeaseExpiresMs, d.AcceptedMs = expires.timestampMs(), accepted.timestampMs()
-	return nil
+	return expires, accepted, nil
 }
 
 // Parse decodes message, a StoredPacket, into v. Packet aliases message. The error is a

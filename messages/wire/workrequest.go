@@ -1,0 +1,57 @@
+package wire
+
+import "google.golang.org/protobuf/encoding/protowire"
+
+// The functions of this file each append one field of a WorkRequest. Any sequence of such fields is
+// a valid request.
+
+// SettlementFields are the fields of a Settlement to encode. Strings must be UTF-8.
+type SettlementFields struct {
+	RepoID               string
+	Sequence, LeaseToken uint64
+	// Outcome is the value of the protobuf enum.
+	Outcome      uint8
+	Error        string
+	Result       []byte
+	RetryAfterMs uint32
+	Uncharged    bool
+}
+
+// AppendSettlement appends an element of WorkRequest.settlements to b.
+func AppendSettlement(b []byte, f *SettlementFields) []byte {
+	size := sizeBytes(len(f.RepoID)) + sizeUint(f.Sequence) + sizeUint(f.LeaseToken) + sizeUint(uint64(f.Outcome)) +
+		sizeBytes(len(f.Error)) + sizeBytes(len(f.Result)) + sizeUint(uint64(f.RetryAfterMs)) + sizeBool(f.Uncharged)
+	b = appendLen(b, 2<<3|byte(bytes), size)
+	b = appendBytes(b, 1<<3|byte(bytes), f.RepoID)
+	b = appendUint(b, 2<<3|byte(varint), f.Sequence)
+	b = appendUint(b, 3<<3|byte(varint), f.LeaseToken)
+	b = appendUint(b, 4<<3|byte(varint), uint64(f.Outcome))
+	b = appendBytes(b, 5<<3|byte(bytes), f.Error)
+	b = appendBytes(b, 6<<3|byte(bytes), f.Result)
+	b = appendUint(b, 7<<3|byte(varint), uint64(f.RetryAfterMs))
+	return appendBool(b, 8<<3|byte(varint), f.Uncharged)
+}
+
+// AppendRenewal appends an element of WorkRequest.renewals to b.
+func AppendRenewal(b []byte, repo string, token uint64) []byte {
+	return appendLeaseRef(b, 3<<3|byte(bytes), repo, token)
+}
+
+// AppendReturn appends an element of WorkRequest.returns to b.
+func AppendReturn(b []byte, repo string, token uint64) []byte {
+	return appendLeaseRef(b, 6<<3|byte(bytes), repo, token)
+}
+
+func appendLeaseRef(b []byte, key byte, repo string, token uint64) []byte {
+	b = appendLen(b, key, sizeBytes(len(repo))+sizeUint(token))
+	b = appendBytes(b, 1<<3|byte(bytes), repo)
+	return appendUint(b, 2<<3|byte(varint), token)
+}
+
+// AppendCredit appends WorkRequest.credit to b. It also writes 0, so the request is never empty.
+func AppendCredit(b []byte, credit uint32) []byte {
+	return protowire.AppendVarint(append(b, 4<<3|byte(varint)), uint64(credit))
+}
+
+// AppendDrain appends WorkRequest.drain to b.
+func AppendDrain(b []byte) []byte { return appendBool(b, 5<<3|byte(varint), true) }
