@@ -168,32 +168,6 @@ func (c *Client) result(ctx context.Context, req *waystationv1.GetResultRequest)
 	return resultFrom(resp.GetResult()), nil
 }
 
-// invokeUntil repeats a call until it succeeds and over returns true, ctx ends, or the error is not
-// retriable.
-func (c *Client) invokeUntil(ctx context.Context, do func(context.Context, waystationv1.WaystationClient) error, finished func() bool) error {
-	for failures := 0; ; {
-		err := c.invoke(ctx, do)
-		if err == nil {
-			if finished() {
-				return nil
-			}
-			failures = 0
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			continue
-		}
-		var e *Error
-		if ctx.Err() != nil || !errors.As(err, &e) || !e.Retriable() {
-			return err
-		}
-		failures++
-		if err := sleep(ctx, c.cfg.retry.delay(failures, e.RetryAfter)); err != nil {
-			return withLastFailure(err, e)
-		}
-	}
-}
-
 // waitMs returns how long a node may wait for a result, given ctx's deadline.
 func waitMs(ctx context.Context) uint32 {
 	wait := maxWaitPerRequest

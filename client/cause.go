@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -39,6 +38,7 @@ func withLastFailure(err, last error) error {
 type retriedError struct{ err, last error }
 
 func (e *retriedError) Error() string { return fmt.Sprintf("%v; last failure: %v", e.err, e.last) }
+
 func (e *retriedError) Unwrap() error { return e.err }
 
 // disconnectCause explains why the publisher has no stream, or returns "" if it has one. The caller
@@ -99,15 +99,4 @@ func (o *outageLog) level(failures int) slog.Level {
 	}
 	o.warnedAt = time.Now()
 	return slog.LevelWarn
-}
-
-// neverServedError returns an error if Work's context ended after failed tries and no node ever
-// answered. Otherwise it returns nil.
-func (w *worker) neverServedError(last error) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.everServed || last == nil || w.ctx.Err() == nil {
-		return nil
-	}
-	return fmt.Errorf("%w before any node served this worker: %w", context.Cause(w.ctx), last)
 }

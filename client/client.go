@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"runtime"
 	"sync"
@@ -166,6 +167,32 @@ func (c *Client) invoke(ctx context.Context, do func(context.Context, waystation
 		c.failOver(cs, target, err)
 		if err := sleep(ctx, c.cfg.retry.delay(try, e.RetryAfter)); err != nil {
 			return withLastFailure(err, last)
+		}
+	}
+}
+
+// invokeUntil repeats a call until it succeeds and over returns true, ctx ends, or the error is not
+// retriable.
+func (c *Client) invokeUntil(ctx context.Context, do func(context.Context, waystationv1.WaystationClient) error, finished func() bool) error {
+	for failures := 0; ; {
+		err := c.invoke(ctx, do)
+		if err == nil {
+			if finished() {
+				return nil
+			}
+			failures = 0
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			continue
+		}
+		var e *Error
+		if ctx.Err() != nil || !errors.As(err, &e) || !e.Retriable() {
+			return err
+		}
+		failures++
+		if err := sleep(ctx, c.cfg.retry.delay(failures, e.RetryAfter)); err != nil {
+			return withLastFailure(err, e)
 		}
 	}
 }

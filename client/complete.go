@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/waystation/waystation/internal/prefetch"
@@ -109,6 +110,28 @@ func (p *publisher) giveUp(old func(*pendingPacket) bool) {
 			l.GiveUp(old)
 			done = p.advance(l, done)
 		}
+	}
+	p.mu.Unlock()
+	p.complete(done)
+}
+
+// failAll fails all queued packets with an error that no retry can fix.
+func (p *publisher) failAll(err error) {
+	var e *Error
+	_ = errors.As(err, &e)
+	p.giveUp(func(pkt *pendingPacket) bool {
+		pkt.lastRefusal = e
+		return true
+	})
+}
+
+// stopAll fails all packets when the client is closed.
+func (p *publisher) stopAll() {
+	p.mu.Lock()
+	var done []completion
+	for l := range p.lanes.All() {
+		l.Stop()
+		done = p.collectEnded(l, done)
 	}
 	p.mu.Unlock()
 	p.complete(done)

@@ -151,6 +151,30 @@ func (cs *connSet) markFailed(target int) {
 	}
 }
 
+// addTarget appends addr to the targets, unless it is already known.
+func (cs *connSet) addTarget(addr string) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if cs.closed || len(cs.targets) >= maxTargets || slices.Contains(cs.targets, addr) {
+		return
+	}
+	cs.targets = append(cs.targets, addr)
+}
+
+// knownTargets returns a copy of the targets.
+func (cs *connSet) knownTargets() []string {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return slices.Clone(cs.targets)
+}
+
+// hasAlternatives reports whether there is another target to fail over to.
+func (cs *connSet) hasAlternatives() bool {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return len(cs.targets) > 1
+}
+
 func (cs *connSet) close() {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -196,16 +220,4 @@ func connectError(ctx context.Context, conn *grpc.ClientConn) error {
 	defer cancel()
 	_, err := waystationv1.NewWaystationClient(conn).DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
 	return fromStatus(ctx, err)
-}
-
-// sleep waits for d. If ctx ends first, it returns the cause.
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"math/rand/v2"
 	"net"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -122,28 +121,4 @@ func isDialable(addr string) bool {
 	}
 	ip := net.ParseIP(host)
 	return ip == nil || !ip.IsUnspecified()
-}
-
-// addTarget appends addr to the targets, unless it is already known.
-func (cs *connSet) addTarget(addr string) {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	if cs.closed || len(cs.targets) >= maxTargets || slices.Contains(cs.targets, addr) {
-		return
-	}
-	cs.targets = append(cs.targets, addr)
-}
-
-// knownTargets returns a copy of the targets.
-func (cs *connSet) knownTargets() []string {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	return slices.Clone(cs.targets)
-}
-
-// hasAlternatives reports whether there is another target to fail over to.
-func (cs *connSet) hasAlternatives() bool {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	return len(cs.targets) > 1
 }

@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"strings"
 	"time"
-	"unicode/utf8"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // runQueue is an intrusive FIFO list of the lanes that wait for a handler.
@@ -202,55 +203,20 @@ func (w *worker) verifyAndCall(ctx context.Context, c *handlerCall) (done int, e
 	return w.callWithFallback(ctx, c, batch)
 }
 
-// appendBatchSettlements appends the settlements of the first done packets and, if err is not nil,
-// of the packet that failed.
-func appendBatchSettlements(dst []settlement, batch []*Delivery, done int, err error) []settlement {
-	for _, d := range batch[:done] {
-		s := newSettlement(d, nil)
-		if dst = append(dst, s); s.outcome != outcomeDone {
-			return dst
-		}
-	}
-	if err != nil {
-		dst = append(dst, newSettlement(batch[done], err))
-	}
-	return dst
-}
-
-// newSettlement converts a handler's error to a settlement.
-func newSettlement(d *Delivery, err error) settlement {
+// interrupted reports whether a handler returned err because Work is ending, and not because of its
+// packet. Such a packet is not settled. The relay reclaims it, uncharged, when the drained stream
+// closes.
+func (w *worker) interrupted(ctx context.Context, err error) bool {
 	if err == nil {
-		err = checkResult(d)
+		return false
 	}
-	switch {
-	case err == nil:
-		return settlement{outcome: outcomeDone, result: d.result}
-	case IsDead(err):
-		return settlement{outcome: outcomeDead, message: errorText(err)}
+	if cause := context.Cause(ctx); errors.Is(cause, ErrDrainTimeout) || errors.Is(cause, ErrClosed) {
+		return !IsDead(err) || canceled(err)
 	}
-	return settlement{outcome: outcomeRetry, message: errorText(err), retryAfter: retryDelayOf(err), uncharged: isUncharged(err)}
+	// Handlers often use the context that was passed to Work, which ends before their own.
+	return w.ctx.Err() != nil && canceled(err)
 }
 
-// checkResult rejects a packet whose result is too large. Another attempt would repeat the work and fail again.
-func checkResult(d *Delivery) error {
-	if len(d.result) <= maxResult {
-		return nil
-	}
-	return Dead(fmt.Errorf("%w: %d bytes, at most %d: store it elsewhere, and set a reference as the result", ErrResultTooLarge, len(d.result), maxResult))
-}
-
-// errorText returns err's text as valid UTF-8 of at most maxError bytes.
-func errorText(err error) string {
-	return truncateUTF8(strings.ToValidUTF8(err.Error(), "\uFFFD"), maxError)
-}
-
-// truncateUTF8 shortens s to at most n bytes without splitting a character.
-func truncateUTF8(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	for n > 0 && !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n]
+func canceled(err error) bool {
+	return errors.Is(err, context.Canceled) || status.Code(err) == codes.Canceled
 }

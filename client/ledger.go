@@ -65,25 +65,57 @@ type leasedLane struct {
 	cancel context.CancelCauseFunc
 }
 
-type settlementOutcome uint8
-
-// The values match the protobuf enum Outcome.
-const (
-	outcomeDone  settlementOutcome = 1
-	outcomeRetry settlementOutcome = 2
-	outcomeDead  settlementOutcome = 3
-)
-
-type settlement struct {
-	sequence, token uint64
-	outcome         settlementOutcome
-	message         string
-	result          []byte
-	retryAfter      time.Duration // with outcomeRetry: the minimum delay
-	uncharged       bool          // with outcomeRetry: the attempt does not count
-	sent            bool
-	event           *WorkEvent // reported when the answer arrives; may be nil
+// canBeReturned reports whether the lane has no running handler and no pending settlement.
+// Settlements must take effect before the lease is returned.
+func (l *leasedLane) canBeReturned() bool {
+	return l.running == nil && len(l.settlements) == 0 && !l.dirty
 }
+
+// contains reports whether the newest grant's delivery with this sequence is queued, running or
+// being settled.
+func (l *leasedLane) contains(sequence uint64) bool {
+	for _, d := range l.running {
+		if d.Sequence == sequence && d.LeaseToken == l.token {
+			return true
+		}
+	}
+	for _, d := range l.queue {
+		if d.Sequence == sequence {
+			return true
+		}
+	}
+	for i := range l.settlements {
+		if s := &l.settlements[i]; s.sequence == sequence && s.token == l.token {
+			return true
+		}
+	}
+	return false
+}
+
+// available returns how many deliveries a handler can take: none while a handler runs or the lane
+// awaits a renewal.
+func (l *leasedLane) available() int {
+	if l.running != nil || l.awaitsRenewal {
+		return 0
+	}
+	return len(l.queue)
+}
+
+// take moves up to n available deliveries to running and returns them. The slice belongs to the
+// lane until finish is called.
+func (l *leasedLane) take(n int) []*Delivery {
+	if n = min(n, l.available()); n == 0 {
+		return nil
+	}
+	l.running = l.queue[:n:n]
+	if l.queue = l.queue[n:]; len(l.queue) == 0 {
+		l.queue = nil
+	}
+	return l.running
+}
+
+// isStale reports whether d's lease was lost or replaced.
+func (l *leasedLane) isStale(d *Delivery) bool { return d.LeaseToken != l.token || l.lost }
 
 const (
 	minScanInterval = 5 * time.Millisecond
@@ -161,27 +193,6 @@ func (ld *leaseLedger) heldPackets() (n int) {
 	return n
 }
 
-// contains reports whether the newest grant's delivery with this sequence is queued, running or
-// being settled.
-func (l *leasedLane) contains(sequence uint64) bool {
-	for _, d := range l.running {
-		if d.Sequence == sequence && d.LeaseToken == l.token {
-			return true
-		}
-	}
-	for _, d := range l.queue {
-		if d.Sequence == sequence {
-			return true
-		}
-	}
-	for i := range l.settlements {
-		if s := &l.settlements[i]; s.sequence == sequence && s.token == l.token {
-			return true
-		}
-	}
-	return false
-}
-
 // loseLease ends l's grant: it drops the queued deliveries and cancels the running handler.
 func (ld *leaseLedger) loseLease(l *leasedLane) {
 	l.queue, l.lost, l.mayRegain = nil, true, false
@@ -189,28 +200,6 @@ func (ld *leaseLedger) loseLease(l *leasedLane) {
 	if l.cancel != nil {
 		l.cancel(ErrLeaseLost)
 	}
-}
-
-// available returns how many deliveries a handler can take: none while a handler runs or the lane
-// awaits a renewal.
-func (l *leasedLane) available() int {
-	if l.running != nil || l.awaitsRenewal {
-		return 0
-	}
-	return len(l.queue)
-}
-
-// take moves up to n available deliveries to running and returns them. The slice belongs to the
-// lane until finish is called.
-func (l *leasedLane) take(n int) []*Delivery {
-	if n = min(n, l.available()); n == 0 {
-		return nil
-	}
-	l.running = l.queue[:n:n]
-	if l.queue = l.queue[n:]; len(l.queue) == 0 {
-		l.queue = nil
-	}
-	return l.running
 }
 
 // finish ends a handler call. list has one settlement for each of the first running deliveries. The
@@ -231,9 +220,6 @@ func (ld *leaseLedger) finish(l *leasedLane, list ...settlement) (open int) {
 	clear(batch[:len(list)])
 	return open
 }
-
-// isStale reports whether d's lease was lost or replaced.
-func (l *leasedLane) isStale(d *Delivery) bool { return d.LeaseToken != l.token || l.lost }
 
 // finishDelivery records the settlement of d, and reports whether it must be sent.
 func (ld *leaseLedger) finishDelivery(l *leasedLane, d *Delivery, s settlement) bool {

@@ -197,3 +197,33 @@ func (s *nodeStream) reconnectDelay(err error) time.Duration {
 	}
 	return retry.reconnectDelay(s.failures, err)
 }
+
+// isolateInvalid handles a stream that the relay closed with INVALID_ARGUMENT, which does not
+// identify the packet at fault. The first call switches to sending one packet at a time. At the
+// second call the packet in flight is the invalid one, and it fails with the relay's error.
+func (p *publisher) isolateInvalid(s *nodeStream, err error, done []completion) []completion {
+	if !p.isolate {
+		p.isolate = s.inFlight.Len() > 0
+		return done
+	}
+	var at *sentTry
+	s.inFlight.Each(func(t sentTry) { at = &t })
+	if at == nil {
+		return done
+	}
+	p.isolate = false
+	if pkt, ended := at.lane.Answer(at.key, order.Answer{Verdict: order.Refused}); ended {
+		done = append(done, p.finish(pkt, Receipt{}, err))
+		done = p.failRestOfBatch(pkt, done)
+		done = p.advance(at.lane, done)
+	}
+	return done
+}
+
+// inFlight counts the unanswered tries on all streams.
+func (p *publisher) inFlight() (n int) {
+	for _, s := range p.streams {
+		n += s.inFlight.Len()
+	}
+	return n
+}

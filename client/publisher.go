@@ -7,7 +7,6 @@ import (
 
 	"github.com/waystation/waystation/client/internal/order"
 	"github.com/waystation/waystation/internal/hashtable"
-	"github.com/waystation/waystation/internal/prefetch"
 )
 
 // publishLane is the publisher's state for one repository: its packets in order, and the stream
@@ -183,86 +182,6 @@ func (p *publisher) unmarkReady(l *publishLane) {
 	}
 }
 
-// handleResults processes the results of one response, and appends the finished packets to done.
-func (s *nodeStream) handleResults(results []streamResult, done []completion) []completion {
-	p := s.p
-	p.mu.Lock()
-	s.unansweredFrames = 0
-	for i := range results {
-		s.prefetch(results, i)
-		done = s.handleResult(&results[i], done)
-	}
-	if p.isolate {
-		p.requestSendAll()
-	} else if s.senderIdle && s.ready.head != nil {
-		s.wakeSender()
-	}
-	refused := s.refusals
-	s.refusals = nil
-	p.mu.Unlock()
-	for _, r := range refused {
-		p.c.cfg.observer.OnRefused(r.repo, r.err, time.Now())
-	}
-	return done
-}
-
-// prefetch loads the lanes and packets of upcoming results into the CPU cache.
-func (s *nodeStream) prefetch(results []streamResult, at int) {
-	if next := at + 8; next < len(results) {
-		if t := s.inFlight.Peek(results[next].index); t != nil {
-			prefetch.Object(t.lane)
-			prefetch.Object(t.packet)
-		}
-	}
-	if next := at + 4; next < len(results) {
-		if t := s.inFlight.Peek(results[next].index); t != nil && t.lane != nil {
-			t.lane.Prefetch(t.key)
-		}
-	}
-}
-
-// repoRefusal holds the arguments of one Observer.OnRefused call.
-type repoRefusal struct {
-	repo string
-	err  *Error
-}
-
-// noteRefusal queues a call of OnRefused, which runs after p.mu is released.
-func (s *nodeStream) noteRefusal(repo string, err *Error) {
-	if s.p.c.cfg.observer.OnRefused != nil && (err.Code == CodeResourceExhausted || err.Code == CodeUnavailable) {
-		s.refusals = append(s.refusals, repoRefusal{repo, err})
-	}
-}
-
-func (s *nodeStream) handleResult(r *streamResult, done []completion) []completion {
-	t, ok := s.inFlight.Take(r.index)
-	if !ok || t.generation != t.lane.generation {
-		return done // already answered, or the lane has left this stream
-	}
-	l, p := t.lane, s.p
-	pkt, ended := l.Answer(t.key, r.laneAnswer())
-	switch {
-	case pkt == nil:
-	case ended && r.err == nil:
-		l.overloaded = false
-		if p.refusedLane == l {
-			p.refusedLane = nil
-		}
-		done = append(done, p.finish(pkt, r.receipt(l.repo, pkt.fields.PacketID), nil))
-	case ended:
-		done = append(done, p.finish(pkt, Receipt{}, r.err))
-		done = p.failRestOfBatch(pkt, done)
-	default:
-		pkt.lastRefusal = r.err
-		if r.err.Code == CodeResourceExhausted || r.err.Code == CodeUnavailable {
-			p.refusedLane, p.lastRefusal = l, r.err
-		}
-		s.noteRefusal(l.repo, r.err)
-		l.overloaded = l.overloaded || r.err.Code == CodeResourceExhausted
-	}
-	return p.advance(l, done)
-}
-
 // finish marks a packet as finished. The caller passes the completion to complete after releasing
 // p.mu.
 func (p *publisher) finish(pkt *pendingPacket, r Receipt, err error) completion {
@@ -333,5 +252,16 @@ func (p *publisher) delay(l *publishLane, d time.Duration) {
 	l.resumeAt = time.Now().Add(d)
 	if p.delayed.push(l) {
 		p.wakeSupervisor() // the supervisor's timer is set for later
+	}
+}
+
+// close waits for the supervisor to exit. The client's context must have ended.
+func (p *publisher) close() {
+	p.mu.Lock()
+	p.closed = true
+	begun := p.started
+	p.mu.Unlock()
+	if begun {
+		<-p.stopped
 	}
 }

@@ -145,12 +145,6 @@ func (w *worker) appendReturns(b []byte, now time.Duration) ([]byte, time.Durati
 	return b, returnCheckInterval
 }
 
-// canBeReturned reports whether the lane has no running handler and no pending settlement.
-// Settlements must take effect before the lease is returned.
-func (l *leasedLane) canBeReturned() bool {
-	return l.running == nil && len(l.settlements) == 0 && !l.dirty
-}
-
 func (w *worker) appendReturn(b []byte, l *leasedLane) []byte {
 	b = wire.AppendReturn(b, l.repo, l.token)
 	w.ledger.returnLease(l)

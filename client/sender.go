@@ -3,11 +3,9 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/client/internal/order"
 	"github.com/waystation/waystation/internal/prefetch"
@@ -39,6 +37,14 @@ var (
 	errStreamSilent   = errors.New("no answer for too long")
 	errForeignCluster = errors.New("the address is that of another cluster's node")
 )
+
+// publishFrame is one PublishStreamRequest under construction. Its tries are in the order of their
+// stream indexes.
+type publishFrame struct {
+	tries    []order.Try[*pendingPacket]
+	maxBytes int // upper bound of the encoded size
+	raw      *codec.Raw
+}
 
 // run is the sender goroutine. It lives as long as one gRPC stream.
 func (s *nodeStream) run() {
@@ -96,113 +102,6 @@ func (s *nodeStream) send(stream grpc.ClientStream, broken <-chan struct{}) {
 		clear(f.tries)
 		f.tries, f.maxBytes, f.raw = f.tries[:0], 0, nil
 	}
-}
-
-// encodeFrame encodes f into a pooled buffer, which gRPC releases after sending. The caller holds
-// p.encodeMu.
-func (p *publisher) encodeFrame(f *publishFrame) *codec.Raw {
-	buf := p.c.pool.Get(f.maxBytes)
-	b := (*buf)[:0]
-	for i := range f.tries {
-		t := &f.tries[i]
-		f.prefetch(i)
-		fields := &t.Payload.fields
-		fields.Epoch, fields.Sequence = t.Epoch, t.Sequence
-		b = wire.AppendFramePacket(b, fields)
-	}
-	*buf = b
-	return &codec.Raw{Bytes: b, Release: func() { p.c.pool.Put(buf) }}
-}
-
-// prefetch loads the packets after index i into the CPU cache: first their structs, then their
-// contents.
-func (f *publishFrame) prefetch(i int) {
-	if next := i + 4; next < len(f.tries) {
-		prefetch.Object(f.tries[next].Payload)
-	}
-	if next := i + 2; next < len(f.tries) {
-		prefetch.Slice(f.tries[next].Payload.fields.Content)
-	}
-}
-
-// receive processes responses until the stream ends.
-func (s *nodeStream) receive(stream grpc.ClientStream, watchdog *time.Timer) (answered bool, err error) {
-	var raw codec.Raw
-	var results []streamResult
-	var routes []byte
-	var done []completion
-	for {
-		if err := stream.RecvMsg(&raw); err != nil {
-			return answered, err
-		}
-		watchdog.Reset(s.silenceLimit())
-		if results, routes, err = parseResults(results[:0], raw.Bytes); err != nil {
-			return answered, err
-		}
-		answered = answered || len(results) > 0
-		sent := s.sent.Load()
-		for i := range results {
-			if results[i].index >= sent {
-				return answered, fmt.Errorf("answer to packet %d of the stream, of %d sent", results[i].index, sent)
-			}
-		}
-		if len(results) > 0 {
-			done = s.handleResults(results, done[:0])
-			s.p.complete(done)
-			clear(done)
-		}
-		if routes != nil {
-			if err := s.handleRoutes(routes); err != nil {
-				return answered, err
-			}
-		}
-	}
-}
-
-// handleRoutes processes a Routes message from the node at the other end.
-func (s *nodeStream) handleRoutes(routes []byte) error {
-	var r waystationv1.Routes
-	if err := proto.Unmarshal(routes, &r); err != nil {
-		return fmt.Errorf("parse routes: %w", err)
-	}
-	if !validRoutes(&r) {
-		return nil // the node can still forward packets
-	}
-	if !s.p.c.mergeRoutes(&r, s.isSeed) {
-		return errForeignCluster
-	}
-	s.onIdentified(r.GetClusterId(), r.GetNodeId())
-	return nil
-}
-
-// startWatchdog returns a timer that cancels the stream if tries stay unanswered for silenceLimit.
-func (s *nodeStream) startWatchdog(cancel context.CancelCauseFunc) *time.Timer {
-	var t *time.Timer
-	t = time.AfterFunc(time.Hour, func() {
-		s.p.mu.Lock()
-		silent := s.inFlight.Len() > 0
-		limit := s.silenceLimit()
-		left := limit - time.Since(s.waitingSince)
-		s.p.mu.Unlock()
-		switch {
-		case silent && left <= 0:
-			cancel(errStreamSilent)
-		case silent:
-			t.Reset(left)
-		default:
-			t.Reset(limit)
-		}
-	})
-	t.Reset(s.silenceLimit())
-	return t
-}
-
-// silenceLimit returns how long the stream may go without an answer.
-func (s *nodeStream) silenceLimit() time.Duration {
-	if s.p.conns.hasAlternatives() {
-		return s.p.c.cfg.failoverTimeout
-	}
-	return answerTimeout
 }
 
 // nextFrame blocks until f holds an encoded frame. It returns false once the stream is broken or
@@ -270,57 +169,75 @@ func (s *nodeStream) tryGather(f *publishFrame, waited bool) (wait time.Duration
 	return wait, lingers, gathered
 }
 
-// isolateInvalid handles a stream that the relay closed with INVALID_ARGUMENT, which does not
-// identify the packet at fault. The first call switches to sending one packet at a time. At the
-// second call the packet in flight is the invalid one, and it fails with the relay's error.
-func (p *publisher) isolateInvalid(s *nodeStream, err error, done []completion) []completion {
-	if !p.isolate {
-		p.isolate = s.inFlight.Len() > 0
-		return done
+// gather fills f from the ready lanes, round-robin. The caller holds p.mu.
+func (s *nodeStream) gather(f *publishFrame) {
+	p := s.p
+	maxPackets := p.c.cfg.framePackets
+	if p.isolate {
+		if p.inFlight() > 0 {
+			return
+		}
+		maxPackets = 1
 	}
-	var at *sentTry
-	s.inFlight.Each(func(t sentTry) { at = &t })
-	if at == nil {
-		return done
+	overhead := positionOverhead + len(p.c.producer)
+	for len(f.tries) < maxPackets {
+		l := s.ready.pop()
+		if l == nil {
+			break
+		}
+		l.inReadyList = false
+		prefetch.Object(s.ready.head)
+		full := s.gatherLane(f, l, maxPackets, overhead)
+		p.markReady(l)
+		if full {
+			break
+		}
 	}
-	p.isolate = false
-	if pkt, ended := at.lane.Answer(at.key, order.Answer{Verdict: order.Refused}); ended {
-		done = append(done, p.finish(pkt, Receipt{}, err))
-		done = p.failRestOfBatch(pkt, done)
-		done = p.advance(at.lane, done)
-	}
-	return done
+	s.newPackets = 0
 }
 
-// failAll fails all queued packets with an error that no retry can fix.
-func (p *publisher) failAll(err error) {
-	var e *Error
-	_ = errors.As(err, &e)
-	p.giveUp(func(pkt *pendingPacket) bool {
-		pkt.lastRefusal = e
-		return true
-	})
-}
-
-// stopAll fails all packets when the client is closed.
-func (p *publisher) stopAll() {
-	p.mu.Lock()
-	var done []completion
-	for l := range p.lanes.All() {
-		l.Stop()
-		done = p.collectEnded(l, done)
+// gatherLane adds the packets of one lane to f, and reports whether f is full.
+func (s *nodeStream) gatherLane(f *publishFrame, l *publishLane, maxPackets, overhead int) (full bool) {
+	for len(f.tries) < maxPackets {
+		pkt, ok := l.Peek()
+		if !ok {
+			return false
+		}
+		size := pkt.size + overhead
+		if len(f.tries) > 0 && f.maxBytes+size > s.p.c.cfg.frameBytes {
+			return true
+		}
+		t := l.Take()
+		s.inFlight.Put(sentTry{lane: l, packet: t.Payload, key: t.Key, generation: l.generation})
+		f.tries = append(f.tries, t)
+		f.maxBytes += size
 	}
-	p.mu.Unlock()
-	p.complete(done)
+	return true
 }
 
-// close waits for the supervisor to exit. The client's context must have ended.
-func (p *publisher) close() {
-	p.mu.Lock()
-	p.closed = true
-	begun := p.started
-	p.mu.Unlock()
-	if begun {
-		<-p.stopped
+// encodeFrame encodes f into a pooled buffer, which gRPC releases after sending. The caller holds
+// p.encodeMu.
+func (p *publisher) encodeFrame(f *publishFrame) *codec.Raw {
+	buf := p.c.pool.Get(f.maxBytes)
+	b := (*buf)[:0]
+	for i := range f.tries {
+		t := &f.tries[i]
+		f.prefetch(i)
+		fields := &t.Payload.fields
+		fields.Epoch, fields.Sequence = t.Epoch, t.Sequence
+		b = wire.AppendFramePacket(b, fields)
+	}
+	*buf = b
+	return &codec.Raw{Bytes: b, Release: func() { p.c.pool.Put(buf) }}
+}
+
+// prefetch loads the packets after index i into the CPU cache: first their structs, then their
+// contents.
+func (f *publishFrame) prefetch(i int) {
+	if next := i + 4; next < len(f.tries) {
+		prefetch.Object(f.tries[next].Payload)
+	}
+	if next := i + 2; next < len(f.tries) {
+		prefetch.Slice(f.tries[next].Payload.fields.Content)
 	}
 }

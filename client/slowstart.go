@@ -1,31 +1,9 @@
 package client
 
-import (
-	"context"
-	"fmt"
-)
-
-// WithWarmUp calls f before the worker requests its first packet, so that slow initialisation does
-// not make packets time out. f is called once per [Client.Work] call, with Work's context. If f
-// returns an error, Work returns it.
-func WithWarmUp(f func(ctx context.Context) error) WorkOption {
-	return func(c *workConfig) { c.warmUp = f }
-}
-
 // WithSlowStart starts the worker with a credit of 1 packet, so that a cold or broken service does
 // not get the full load at once. The credit doubles each time that many packets have succeeded,
 // until it reaches [WithCredit]. By default a worker starts with its full credit.
 func WithSlowStart() WorkOption { return func(c *workConfig) { c.slowStart = true } }
-
-func (w *worker) warmUp(ctx context.Context) error {
-	if w.cfg.warmUp == nil {
-		return nil
-	}
-	if err := w.cfg.warmUp(ctx); err != nil {
-		return fmt.Errorf("warm up: %w", err)
-	}
-	return nil
-}
 
 // slowStart is the progress of a slow start. The zero value sets no limit.
 type slowStart struct {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"math"
 	"time"
@@ -13,3 +14,15 @@ func millis(ms int64) time.Duration {
 func clampU32(n int) uint32 { return uint32(min(max(n, 0), math.MaxUint32)) }
 
 func asError(err error, e **Error) bool { return errors.As(err, e) }
+
+// sleep waits for d. If ctx ends first, it returns the cause.
+func sleep(ctx context.Context, d time.Duration) error {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

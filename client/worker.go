@@ -144,6 +144,16 @@ func newWorker(ctx context.Context, c *Client, cfg workConfig, h BatchHandler) *
 
 func (w *worker) now() time.Duration { return time.Since(w.startedAt) }
 
+func (w *worker) warmUp(ctx context.Context) error {
+	if w.cfg.warmUp == nil {
+		return nil
+	}
+	if err := w.cfg.warmUp(ctx); err != nil {
+		return fmt.Errorf("warm up: %w", err)
+	}
+	return nil
+}
+
 // errDrained closes the stream when the drain is complete or has timed out.
 var errDrained = errors.New("drained")
 
@@ -202,6 +212,17 @@ func (w *worker) shouldExit(ready bool, err error) (done bool, _ error) {
 		return true, err
 	}
 	return false, nil
+}
+
+// neverServedError returns an error if Work's context ended after failed tries and no node ever
+// answered. Otherwise it returns nil.
+func (w *worker) neverServedError(last error) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.everServed || last == nil || w.ctx.Err() == nil {
+		return nil
+	}
+	return fmt.Errorf("%w before any node served this worker: %w", context.Cause(w.ctx), last)
 }
 
 // settleTimeout is how long a drain waits for the answers to settlements after the last handler has

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"errors"
 	"time"
 )
@@ -107,20 +106,6 @@ func (w *worker) report(e *WorkEvent) {
 	if f := w.c.cfg.observer.OnWorked; f != nil {
 		f(*e)
 	}
-}
-
-// settleCall appends the settlements of a call that ended with err to dst. An interrupted packet
-// gets no settlement, because it returns to the relay.
-func (w *worker) settleCall(ctx context.Context, dst []settlement, c *handlerCall, err error) []settlement {
-	if w.interrupted(ctx, err) {
-		e := w.newWorkEvent(c, c.batch[c.done], w.now()-c.startedAt)
-		e.Outcome, e.Err = WorkInterrupted, err
-		w.report(e)
-		err = nil
-	}
-	dst = appendBatchSettlements(dst, c.batch, c.done, err)
-	w.attachEvents(c, dst, err)
-	return dst
 }
 
 // reportUnanswered reports the settlements that were never answered. It is called after the stream

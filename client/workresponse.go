@@ -2,9 +2,15 @@ package client
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"io"
 	"time"
 
+	"google.golang.org/grpc"
+
+	"github.com/waystation/waystation/messages/codec"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -79,4 +85,124 @@ func (d *parsedDelivery) parsePacket(raw []byte) error {
 		})
 	}
 	return nil
+}
+
+// receive processes responses until the stream ends.
+func (w *worker) receive(s grpc.ClientStream, cancel context.CancelCauseFunc) error {
+	var raw codec.Raw
+	var resp workResponse
+	for {
+		if err := s.RecvMsg(&raw); err != nil {
+			if errors.Is(err, io.EOF) {
+				return &Error{Code: CodeUnavailable, Message: "the node ended the stream"}
+			}
+			return err
+		}
+		if err := resp.parse(raw.Bytes); err != nil {
+			cancel(err)
+			return err
+		}
+		w.handleResponse(&resp)
+		if len(resp.parsed) > 0 {
+			raw.Bytes = nil // the deliveries now own the buffer
+		}
+		if resp.Draining && w.conns.hasAlternatives() {
+			// Do not close gracefully: the worker keeps its leases and reconnects to another node
+			// under the same id.
+			return &Error{Code: CodeUnavailable, Message: "the node is draining"}
+		}
+	}
+}
+
+// settledNotice holds the arguments of one Observer.OnSettled call.
+type settledNotice struct {
+	repo            string
+	sequence, token uint64
+	err             error
+}
+
+// handleResponse records a response in the ledger: first settlement and renewal results, then
+// deliveries.
+func (w *worker) handleResponse(resp *workResponse) {
+	var notices []settledNotice
+	var events []*WorkEvent
+	observed := w.c.cfg.observer.OnSettled != nil
+	w.mu.Lock()
+	wallClock := time.Now()
+	now := wallClock.Sub(w.startedAt)
+	scanInterval := w.ledger.scanInterval
+	w.ready, w.everServed = w.ready || resp.Ready, true
+	if resp.Ready || len(resp.parsed) > 0 {
+		w.lastActive = now
+	}
+	for i := range resp.Settlements {
+		a := &resp.Settlements[i]
+		l := w.ledger.lanes[string(a.Repo)]
+		if l == nil {
+			continue
+		}
+		repo := l.repo // read first: onSettlementResult may recycle the lane
+		refusal := errorFromView(a.Error)
+		token, event, ended := w.ledger.onSettlementResult(now, l, a.Sequence, refusal)
+		if event != nil {
+			events = append(events, event.withAnswer(a.Dead, errorOf(refusal)))
+		}
+		switch {
+		case ended && observed:
+			notices = append(notices, settledNotice{repo, a.Sequence, token, errorOf(refusal)})
+		case !ended && token != 0:
+			w.unsentSettlements++
+		}
+		if ended && refusal != nil {
+			w.c.cfg.logger.Warn("settlement refused", "group", w.cfg.group, "repo", repo, "sequence", a.Sequence, "error", refusal)
+		}
+	}
+	for i := range resp.Renewals {
+		a := &resp.Renewals[i]
+		l := w.ledger.lanes[string(a.Repo)]
+		if l == nil {
+			continue
+		}
+		if sent, ok := w.ledger.onRenewalResult(l, a.LeaseToken, errorFromView(a.Error)); ok {
+			if !a.LeaseExpiresAt.IsZero() {
+				w.clock.calibrate(wallClock.Add(sent-now), a.LeaseExpiresAt.Add(-l.leaseDuration))
+			}
+			w.schedule(l)
+		}
+	}
+	for i := range resp.parsed {
+		d := &resp.parsed[i]
+		l := w.ledger.laneFor(d.repo)
+		d.RepoID = l.repo
+		d.age = w.clock.age(wallClock, &d.Delivery)
+		w.readAhead.canReturn = w.readAhead.canReturn || resp.Returnable
+		if d.Suspect {
+			w.readAhead.holdsSuspect, w.readAhead.afterSuspect = true, true
+		}
+		if w.ledger.deliver(now, l, &d.Delivery) {
+			w.schedule(l)
+		}
+	}
+	w.armExpiryTimer(now)
+	if len(resp.Settlements) > 0 {
+		w.unansweredFrames = 0
+	}
+	if w.ledger.scanInterval < scanInterval {
+		w.nextScan = min(w.nextScan, now+w.ledger.scanInterval)
+	}
+	if w.ledger.renewalNeeded {
+		w.nextScan = now
+	}
+	w.readAhead.unconfirmedReturns = max(w.readAhead.unconfirmedReturns-int(resp.Returned), 0)
+	if w.unsentSettlements > 0 || w.draining || w.ledger.scanInterval < scanInterval || w.ledger.renewalNeeded || w.readAhead.isolatedLane != nil || w.runnable.n > 0 && now >= w.readAhead.nextReturnCheck {
+		w.wakeSender()
+	}
+	w.ledger.renewalNeeded = false
+	w.mu.Unlock()
+	for _, e := range events {
+		w.report(e)
+	}
+	for _, a := range notices {
+		w.c.cfg.observer.OnSettled(a.repo, a.sequence, a.token, a.err, time.Now())
+	}
 }

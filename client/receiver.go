@@ -1,0 +1,174 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/waystation/waystation/internal/prefetch"
+	"github.com/waystation/waystation/messages/codec"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+// receive processes responses until the stream ends.
+func (s *nodeStream) receive(stream grpc.ClientStream, watchdog *time.Timer) (answered bool, err error) {
+	var raw codec.Raw
+	var results []streamResult
+	var routes []byte
+	var done []completion
+	for {
+		if err := stream.RecvMsg(&raw); err != nil {
+			return answered, err
+		}
+		watchdog.Reset(s.silenceLimit())
+		if results, routes, err = parseResults(results[:0], raw.Bytes); err != nil {
+			return answered, err
+		}
+		answered = answered || len(results) > 0
+		sent := s.sent.Load()
+		for i := range results {
+			if results[i].index >= sent {
+				return answered, fmt.Errorf("answer to packet %d of the stream, of %d sent", results[i].index, sent)
+			}
+		}
+		if len(results) > 0 {
+			done = s.handleResults(results, done[:0])
+			s.p.complete(done)
+			clear(done)
+		}
+		if routes != nil {
+			if err := s.handleRoutes(routes); err != nil {
+				return answered, err
+			}
+		}
+	}
+}
+
+// handleResults processes the results of one response, and appends the finished packets to done.
+func (s *nodeStream) handleResults(results []streamResult, done []completion) []completion {
+	p := s.p
+	p.mu.Lock()
+	s.unansweredFrames = 0
+	for i := range results {
+		s.prefetch(results, i)
+		done = s.handleResult(&results[i], done)
+	}
+	if p.isolate {
+		p.requestSendAll()
+	} else if s.senderIdle && s.ready.head != nil {
+		s.wakeSender()
+	}
+	refused := s.refusals
+	s.refusals = nil
+	p.mu.Unlock()
+	for _, r := range refused {
+		p.c.cfg.observer.OnRefused(r.repo, r.err, time.Now())
+	}
+	return done
+}
+
+// prefetch loads the lanes and packets of upcoming results into the CPU cache.
+func (s *nodeStream) prefetch(results []streamResult, at int) {
+	if next := at + 8; next < len(results) {
+		if t := s.inFlight.Peek(results[next].index); t != nil {
+			prefetch.Object(t.lane)
+			prefetch.Object(t.packet)
+		}
+	}
+	if next := at + 4; next < len(results) {
+		if t := s.inFlight.Peek(results[next].index); t != nil && t.lane != nil {
+			t.lane.Prefetch(t.key)
+		}
+	}
+}
+
+func (s *nodeStream) handleResult(r *streamResult, done []completion) []completion {
+	t, ok := s.inFlight.Take(r.index)
+	if !ok || t.generation != t.lane.generation {
+		return done // already answered, or the lane has left this stream
+	}
+	l, p := t.lane, s.p
+	pkt, ended := l.Answer(t.key, r.laneAnswer())
+	switch {
+	case pkt == nil:
+	case ended && r.err == nil:
+		l.overloaded = false
+		if p.refusedLane == l {
+			p.refusedLane = nil
+		}
+		done = append(done, p.finish(pkt, r.receipt(l.repo, pkt.fields.PacketID), nil))
+	case ended:
+		done = append(done, p.finish(pkt, Receipt{}, r.err))
+		done = p.failRestOfBatch(pkt, done)
+	default:
+		pkt.lastRefusal = r.err
+		if r.err.Code == CodeResourceExhausted || r.err.Code == CodeUnavailable {
+			p.refusedLane, p.lastRefusal = l, r.err
+		}
+		s.noteRefusal(l.repo, r.err)
+		l.overloaded = l.overloaded || r.err.Code == CodeResourceExhausted
+	}
+	return p.advance(l, done)
+}
+
+// repoRefusal holds the arguments of one Observer.OnRefused call.
+type repoRefusal struct {
+	repo string
+	err  *Error
+}
+
+// noteRefusal queues a call of OnRefused, which runs after p.mu is released.
+func (s *nodeStream) noteRefusal(repo string, err *Error) {
+	if s.p.c.cfg.observer.OnRefused != nil && (err.Code == CodeResourceExhausted || err.Code == CodeUnavailable) {
+		s.refusals = append(s.refusals, repoRefusal{repo, err})
+	}
+}
+
+// handleRoutes processes a Routes message from the node at the other end.
+func (s *nodeStream) handleRoutes(routes []byte) error {
+	var r waystationv1.Routes
+	if err := proto.Unmarshal(routes, &r); err != nil {
+		return fmt.Errorf("parse routes: %w", err)
+	}
+	if !validRoutes(&r) {
+		return nil // the node can still forward packets
+	}
+	if !s.p.c.mergeRoutes(&r, s.isSeed) {
+		return errForeignCluster
+	}
+	s.onIdentified(r.GetClusterId(), r.GetNodeId())
+	return nil
+}
+
+// startWatchdog returns a timer that cancels the stream if tries stay unanswered for silenceLimit.
+func (s *nodeStream) startWatchdog(cancel context.CancelCauseFunc) *time.Timer {
+	var t *time.Timer
+	t = time.AfterFunc(time.Hour, func() {
+		s.p.mu.Lock()
+		silent := s.inFlight.Len() > 0
+		limit := s.silenceLimit()
+		left := limit - time.Since(s.waitingSince)
+		s.p.mu.Unlock()
+		switch {
+		case silent && left <= 0:
+			cancel(errStreamSilent)
+		case silent:
+			t.Reset(left)
+		default:
+			t.Reset(limit)
+		}
+	})
+	t.Reset(s.silenceLimit())
+	return t
+}
+
+// silenceLimit returns how long the stream may go without an answer.
+func (s *nodeStream) silenceLimit() time.Duration {
+	if s.p.conns.hasAlternatives() {
+		return s.p.c.cfg.failoverTimeout
+	}
+	return answerTimeout
+}

@@ -1,0 +1,96 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+type settlementOutcome uint8
+
+// The values match the protobuf enum Outcome.
+const (
+	outcomeDone  settlementOutcome = 1
+	outcomeRetry settlementOutcome = 2
+	outcomeDead  settlementOutcome = 3
+)
+
+type settlement struct {
+	sequence, token uint64
+	outcome         settlementOutcome
+	message         string
+	result          []byte
+	retryAfter      time.Duration // with outcomeRetry: the minimum delay
+	uncharged       bool          // with outcomeRetry: the attempt does not count
+	sent            bool
+	event           *WorkEvent // reported when the answer arrives; may be nil
+}
+
+// settleCall appends the settlements of a call that ended with err to dst. An interrupted packet
+// gets no settlement, because it returns to the relay.
+func (w *worker) settleCall(ctx context.Context, dst []settlement, c *handlerCall, err error) []settlement {
+	if w.interrupted(ctx, err) {
+		e := w.newWorkEvent(c, c.batch[c.done], w.now()-c.startedAt)
+		e.Outcome, e.Err = WorkInterrupted, err
+		w.report(e)
+		err = nil
+	}
+	dst = appendBatchSettlements(dst, c.batch, c.done, err)
+	w.attachEvents(c, dst, err)
+	return dst
+}
+
+// appendBatchSettlements appends the settlements of the first done packets and, if err is not nil,
+// of the packet that failed.
+func appendBatchSettlements(dst []settlement, batch []*Delivery, done int, err error) []settlement {
+	for _, d := range batch[:done] {
+		s := newSettlement(d, nil)
+		if dst = append(dst, s); s.outcome != outcomeDone {
+			return dst
+		}
+	}
+	if err != nil {
+		dst = append(dst, newSettlement(batch[done], err))
+	}
+	return dst
+}
+
+// newSettlement converts a handler's error to a settlement.
+func newSettlement(d *Delivery, err error) settlement {
+	if err == nil {
+		err = checkResult(d)
+	}
+	switch {
+	case err == nil:
+		return settlement{outcome: outcomeDone, result: d.result}
+	case IsDead(err):
+		return settlement{outcome: outcomeDead, message: errorText(err)}
+	}
+	return settlement{outcome: outcomeRetry, message: errorText(err), retryAfter: retryDelayOf(err), uncharged: isUncharged(err)}
+}
+
+// checkResult rejects a packet whose result is too large. Another attempt would repeat the work and fail again.
+func checkResult(d *Delivery) error {
+	if len(d.result) <= maxResult {
+		return nil
+	}
+	return Dead(fmt.Errorf("%w: %d bytes, at most %d: store it elsewhere, and set a reference as the result", ErrResultTooLarge, len(d.result), maxResult))
+}
+
+// errorText returns err's text as valid UTF-8 of at most maxError bytes.
+func errorText(err error) string {
+	return truncateUTF8(strings.ToValidUTF8(err.Error(), "\uFFFD"), maxError)
+}
+
+// truncateUTF8 shortens s to at most n bytes without splitting a character.
+func truncateUTF8(s string, n int) string {
+	if len(s) <= n {
+		return s
+	}
+	for n > 0 && !utf8.RuneStart(s[n]) {
+		n--
+	}
+	return s[:n]
+}
