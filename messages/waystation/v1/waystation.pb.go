@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: waystation/v1/waystation.proto
 
-// Package waystation.v1 is the public interface of a Waystation node: how code
-// packets are sent, delivered to workers and looked at.
+// Package waystation.v1 is the public API of a Waystation node: publishing packets, delivering them
+// to workers, and administration. docs/glossary.md defines the terms.
 
 package waystationv1
 
@@ -26,8 +26,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Priority of a packet within its repository. Each overtakes only the lower
-// ones; none breaks the order within itself.
+// Priority is a packet's priority within its repository. A packet overtakes waiting packets of
+// lower priority. Packets of the same priority stay in order.
 type Priority int32
 
 const (
@@ -77,7 +77,7 @@ func (Priority) EnumDescriptor() ([]byte, []int) {
 	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{0}
 }
 
-// ContentEncoding says how the content is compressed. The relay never decodes it.
+// ContentEncoding is the compression of a packet's content. The relay never decompresses content.
 type ContentEncoding int32
 
 const (
@@ -127,7 +127,7 @@ func (ContentEncoding) EnumDescriptor() ([]byte, []int) {
 	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{1}
 }
 
-// Outcome of a delivery, as the worker sees it.
+// Outcome is a worker's report on a delivery.
 type Outcome int32
 
 const (
@@ -135,8 +135,8 @@ const (
 	Outcome_DONE                Outcome = 1
 	Outcome_RETRY               Outcome = 2
 	Outcome_DEAD                Outcome = 3
-	// RELEASE gives the packet back, and all behind it under the same lease: another
-	// worker gets them at once. No attempt is charged.
+	// RELEASE returns this packet and all later ones of the same lease. Another worker can get them
+	// at once, and no attempt is charged.
 	Outcome_RELEASE Outcome = 4
 )
 
@@ -185,14 +185,17 @@ func (Outcome) EnumDescriptor() ([]byte, []int) {
 	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{2}
 }
 
-// Position is a packet's place in what one producer sends to one repository.
+// Position numbers the packets that one producer sends to one repository. The relay uses it to keep
+// them in order and to recognise resends.
 type Position struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Producer is 1 to 128 bytes of UTF-8, random per process unless it was opened.
+	// Producer is 1 to 128 bytes of UTF-8: a random name per process, or a stable name that was
+	// passed to OpenProducer.
 	Producer string `protobuf:"bytes,1,opt,name=producer,proto3" json:"producer,omitempty"`
-	// Epoch rises with each OpenProducer or restart of numbering; from 1.
+	// Epoch starts at 1. It grows with each OpenProducer call, and whenever the producer restarts its
+	// numbering.
 	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Sequence is contiguous from 1 per repository and epoch.
+	// Sequence counts from 1 without gaps, per repository and epoch.
 	Sequence      uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -249,34 +252,38 @@ func (x *Position) GetSequence() uint64 {
 	return 0
 }
 
-// CodePacket is what tools send: one change of one repository.
+// CodePacket is one message. Only repo_id is required.
 type CodePacket struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// RepoID is the ordering key: 1 to 512 bytes of UTF-8.
+	// RepoID names the repository, which is the ordering key: 1 to 512 bytes of UTF-8.
 	RepoId string `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
-	// Content is opaque to the relay: at most 8 MiB.
+	// Content is the message body, at most 8 MiB. The relay does not interpret it.
 	Content []byte `protobuf:"bytes,2,opt,name=content,proto3" json:"content,omitempty"`
 	// Metadata has at most 64 pairs and 16 KiB.
 	Metadata map[string]string `protobuf:"bytes,3,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// PacketID, at most 256 bytes of UTF-8, is deduplicated within the dedup window.
+	// PacketID has at most 256 bytes of UTF-8. Within the dedup window, a second packet with the same
+	// id and repository is not stored.
 	PacketId        string          `protobuf:"bytes,4,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	Position        *Position       `protobuf:"bytes,5,opt,name=position,proto3" json:"position,omitempty"`
 	Priority        Priority        `protobuf:"varint,6,opt,name=priority,proto3,enum=waystation.v1.Priority" json:"priority,omitempty"`
 	ContentEncoding ContentEncoding `protobuf:"varint,7,opt,name=content_encoding,json=contentEncoding,proto3,enum=waystation.v1.ContentEncoding" json:"content_encoding,omitempty"`
-	// Kind is a bounded type for metrics and routing: at most 64 bytes.
+	// Kind is the packet's type, for metrics and routing: at most 64 bytes. Use a small set of
+	// values.
 	Kind string `protobuf:"bytes,8,opt,name=kind,proto3" json:"kind,omitempty"`
-	// TimeToLive after acceptance; a packet that outlives it is dead with the reason `expired`.
+	// TimeToLive counts from acceptance. After it, the packet becomes a dead letter with the reason
+	// `expired`.
 	TimeToLive *durationpb.Duration `protobuf:"bytes,9,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
-	// DeliverAfter acceptance; must be shorter than time_to_live.
+	// DeliverAfter delays delivery, counted from acceptance. It must be shorter than time_to_live.
 	DeliverAfter *durationpb.Duration `protobuf:"bytes,10,opt,name=deliver_after,json=deliverAfter,proto3" json:"deliver_after,omitempty"`
-	// CreatedAt is the sender's clock; kept, not interpreted.
+	// CreatedAt is the sender's timestamp. The relay stores it and does not interpret it.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// Traceparent as in W3C Trace Context; at most 128 bytes.
+	// Traceparent is a W3C Trace Context header value, at most 128 bytes.
 	Traceparent string `protobuf:"bytes,12,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
-	// ContentCRC32C (Castagnoli) of content, checked from here to the worker's hands.
+	// ContentCRC32C is the CRC-32C (Castagnoli) of content. The relay verifies it, and passes it on
+	// so that the worker can verify it too.
 	ContentCrc32C *uint32 `protobuf:"fixed32,13,opt,name=content_crc32c,json=contentCrc32c,proto3,oneof" json:"content_crc32c,omitempty"`
-	// SentAs is set by the relay, where the sender named the repository by another spelling
-	// than repo_id. What a sender writes here is ignored.
+	// SentAs is the sender's spelling of the repository's name, if that differs from repo_id. The
+	// relay sets it, and ignores a value from the sender.
 	SentAs        string `protobuf:"bytes,14,opt,name=sent_as,json=sentAs,proto3" json:"sent_as,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -410,19 +417,21 @@ func (x *CodePacket) GetSentAs() string {
 	return ""
 }
 
-// Receipt says that a packet is durable, and its number.
+// Receipt confirms that a packet is durably stored, and gives its sequence within the repository.
 type Receipt struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	RepoId   string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	PacketId string                 `protobuf:"bytes,2,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	Sequence uint64                 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// Duplicate: this id or position was accepted before; sequence is the first one's.
+	// Duplicate is true if a packet with this id or position was already stored. sequence then refers
+	// to that packet.
 	Duplicate bool `protobuf:"varint,4,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
-	// ContentDiffers: a duplicate by id whose content is another.
+	// ContentDiffers is true if the packet is a duplicate by id, but its content differs from the
+	// stored packet's.
 	ContentDiffers bool `protobuf:"varint,5,opt,name=content_differs,json=contentDiffers,proto3" json:"content_differs,omitempty"`
-	// DeadGroup: the first packet of this id is a dead letter of this group, under the
-	// number dead_sequence. It is not delivered again until it is redriven. Other groups
-	// may have given it up, too: LookupPacket has the state in each one.
+	// DeadGroup is set if the already stored packet is a dead letter of that group, under the
+	// sequence dead_sequence. It is not delivered again until it is redriven. It may be dead in other
+	// groups too; LookupPacket returns its state in each.
 	DeadGroup     string `protobuf:"bytes,6,opt,name=dead_group,json=deadGroup,proto3" json:"dead_group,omitempty"`
 	DeadSequence  uint64 `protobuf:"varint,7,opt,name=dead_sequence,json=deadSequence,proto3" json:"dead_sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -508,20 +517,29 @@ func (x *Receipt) GetDeadSequence() uint64 {
 	return 0
 }
 
-// Error is one packet's or settlement's refusal.
+// Error is the refusal of one packet, settlement or renewal.
 type Error struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Code is one of INVALID_ARGUMENT, NOT_FOUND, RESOURCE_EXHAUSTED, UNAVAILABLE,
-	// UNKNOWN (outcome unknown: safe to resend under the same id or position),
-	// GAP, FENCED, UNKNOWN_PRODUCER, STALE_LEASE, INTERNAL.
+	// Code is one of:
+	//
+	//	INVALID_ARGUMENT    the request can never be accepted; see field
+	//	NOT_FOUND           the object does not exist
+	//	RESOURCE_EXHAUSTED  refused because of load; retry after retry_after_ms
+	//	UNAVAILABLE         the request had no effect; retry it
+	//	UNKNOWN             the outcome is unknown; resending with the same id or position is safe
+	//	GAP                 a position was skipped; see expected_sequence
+	//	FENCED              the producer has a higher epoch
+	//	UNKNOWN_PRODUCER    the relay has no record of the producer
+	//	STALE_LEASE         the lease was lost
+	//	INTERNAL            a bug in the relay
 	Code         string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	Field        string `protobuf:"bytes,2,opt,name=field,proto3" json:"field,omitempty"`
 	Message      string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
 	RetryAfterMs int64  `protobuf:"varint,4,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
-	// ExpectedSequence is the position that a GAP asks for.
+	// ExpectedSequence is the position's sequence that the relay expects, with GAP.
 	ExpectedSequence uint64 `protobuf:"varint,5,opt,name=expected_sequence,json=expectedSequence,proto3" json:"expected_sequence,omitempty"`
-	// Leader is the public gRPC address of the node that leads the packet's
-	// partition, where the one that refuses knows it and it is another one.
+	// Leader is the public gRPC address of the partition's leader, if that is another node and the
+	// refusing node knows it.
 	Leader        string `protobuf:"bytes,6,opt,name=leader,proto3" json:"leader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -687,7 +705,8 @@ func (x *PublishResponse) GetReceipt() *Receipt {
 	return nil
 }
 
-// PublishStreamRequest is a frame: at most 4 MiB and 1,024 packets, or one packet.
+// PublishStreamRequest is a frame: at most 1,024 packets and 4 MiB, or a single packet of any valid
+// size.
 type PublishStreamRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Packets       []*CodePacket          `protobuf:"bytes,1,rep,name=packets,proto3" json:"packets,omitempty"`
@@ -735,9 +754,8 @@ func (x *PublishStreamRequest) GetPackets() []*CodePacket {
 type PublishStreamResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Results []*PublishResult       `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
-	// Routes comes before the first result of a stream, and again whenever it
-	// changes, so that a sender with a stale guess learns of it where its receipts
-	// come. Nodes that forward nothing leave it out.
+	// Routes is sent before a stream's first result, and again whenever it changes. Nodes that do not
+	// forward packets omit it.
 	Routes        *Routes `protobuf:"bytes,2,opt,name=routes,proto3" json:"routes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -787,17 +805,17 @@ func (x *PublishStreamResponse) GetRoutes() *Routes {
 	return nil
 }
 
-// Routes says who leads the partitions, as far as the node at the other end of
-// the stream knows. It may take packets of all of them.
+// Routes lists the partitions' leaders, as far as the sending node knows them. A client can use it
+// to publish directly to the leaders, but the node accepts packets for all partitions.
 type Routes struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// NodeID is the node at the other end.
+	// NodeID is the id of the sending node.
 	NodeId string `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// HashSeed is that of DescribeClusterResponse.
+	// HashSeed is as in DescribeClusterResponse.
 	HashSeed uint64       `protobuf:"fixed64,3,opt,name=hash_seed,json=hashSeed,proto3" json:"hash_seed,omitempty"`
 	Nodes    []*RouteNode `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// Partitions in the order of their ids, all of them.
+	// Partitions lists all partitions, ordered by id.
 	Partitions    []*RoutePartition `protobuf:"bytes,5,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -871,7 +889,7 @@ func (x *Routes) GetPartitions() []*RoutePartition {
 type RouteNode struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// GRPC is the node's public address, as it is advertised.
+	// GRPC is the node's advertised public address.
 	Grpc          string `protobuf:"bytes,2,opt,name=grpc,proto3" json:"grpc,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -923,9 +941,9 @@ func (x *RouteNode) GetGrpc() string {
 
 type RoutePartition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Leader is the leading node's place in nodes, from 1; 0 while none is known.
+	// Leader is the leader's index in nodes, counted from 1; 0 if no leader is known.
 	Leader uint32 `protobuf:"varint,1,opt,name=leader,proto3" json:"leader,omitempty"`
-	// Term in which it leads: of two nodes' words, that of the higher one is newer.
+	// Term is the leader's raft term. If two nodes disagree, the higher term is newer.
 	Term          uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -977,7 +995,7 @@ func (x *RoutePartition) GetTerm() uint64 {
 
 type PublishResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Index of the packet in the stream, from 0, over all frames.
+	// Index identifies the packet. It counts the stream's packets from 0, across all frames.
 	Index         uint64   `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	Receipt       *Receipt `protobuf:"bytes,2,opt,name=receipt,proto3" json:"receipt,omitempty"`
 	Error         *Error   `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
@@ -1036,20 +1054,20 @@ func (x *PublishResult) GetError() *Error {
 	return nil
 }
 
-// WorkRequest: the first one must have open; any may have settlements, renewals,
-// credit. One with nothing in it is a heartbeat.
+// WorkRequest is a message from a worker. The first one must set open. Any request may carry
+// settlements, renewals and credit. An empty request is a heartbeat.
 type WorkRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Open        *WorkOpen              `protobuf:"bytes,1,opt,name=open,proto3" json:"open,omitempty"`
 	Settlements []*Settlement          `protobuf:"bytes,2,rep,name=settlements,proto3" json:"settlements,omitempty"`
 	Renewals    []*LeaseRef            `protobuf:"bytes,3,rep,name=renewals,proto3" json:"renewals,omitempty"`
-	// Credit, when not 0, replaces the number of packets the worker will hold at once.
+	// Credit, unless 0, sets how many packets the worker may hold at once.
 	Credit uint32 `protobuf:"varint,4,opt,name=credit,proto3" json:"credit,omitempty"`
-	// Drain: no new deliveries from now on; settlements go on.
+	// Drain stops new deliveries. Settlements are still accepted.
 	Drain bool `protobuf:"varint,5,opt,name=drain,proto3" json:"drain,omitempty"`
-	// Returns are leases of which the worker has begun nothing, and will not: their packets
-	// go to other workers at once, and are not charged an attempt. Only for leases without
-	// settlements on their way, and for nodes that say returnable.
+	// Returns gives back leases whose packets the worker has not started and will not start. Other
+	// workers can get the packets at once, and no attempt is charged. Return only leases without
+	// pending settlements, and only if WorkResponse.returnable is set.
 	Returns       []*LeaseRef `protobuf:"bytes,6,rep,name=returns,proto3" json:"returns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1130,36 +1148,36 @@ func (x *WorkRequest) GetReturns() []*LeaseRef {
 type WorkOpen struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Worker identifies the process, at most 128 bytes: whoever opens a stream under it again
-	// gets the open leases again, uncharged. So a process makes it anew at each start, with a
-	// random part, and keeps it when its connection breaks. Empty: made by the node.
+	// Worker identifies the process: at most 128 bytes. A new stream with the same value gets the
+	// open leases redelivered, uncharged. So generate a value with a random part at each process
+	// start, and reuse it when reconnecting. If it is empty, the node generates one.
 	Worker string `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
-	// LeaseMs, 1,000 to 43,200,000; 0: the group's.
+	// LeaseMs is the lease duration: 1,000 to 43,200,000; 0 selects the group's setting.
 	LeaseMs uint32 `protobuf:"varint,3,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
-	// MaxBatch packets of one repository in one grant; 0: the group's.
+	// MaxBatch limits the packets of one repository under one lease; 0 selects the group's setting.
 	MaxBatch uint32 `protobuf:"varint,4,opt,name=max_batch,json=maxBatch,proto3" json:"max_batch,omitempty"`
 	Credit   uint32 `protobuf:"varint,5,opt,name=credit,proto3" json:"credit,omitempty"`
-	// Version of the worker's program, for who looks at the workers: at most 128 bytes.
+	// Version is the version of the worker's program, for listings: at most 128 bytes.
 	Version string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
-	// Weight is the worker's share where several wait for work; 0: 1.
+	// Weight is the worker's relative share when several workers wait; 0 counts as 1.
 	Weight uint32 `protobuf:"varint,7,opt,name=weight,proto3" json:"weight,omitempty"`
-	// Metadata is what else the worker says of itself: at most 16 pairs, 4 KiB.
+	// Metadata describes the worker in listings: at most 16 pairs and 4 KiB.
 	Metadata map[string]string `protobuf:"bytes,8,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// HeartbeatMs, 1,000 to 600,000: the worker says something at least so often, be it
-	// an empty request, and is unhealthy once it missed three. 0: it is healthy for as
-	// long as its stream lives.
+	// HeartbeatMs is the longest time between two of the worker's requests: 1,000 to 600,000. The
+	// worker is listed as unhealthy after three missed heartbeats. With 0, it is healthy as long as
+	// its stream is open.
 	HeartbeatMs uint32 `protobuf:"varint,30,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
-	// Variant: the worker gets what its group sends to this variant, and nothing else;
-	// at most 64 bytes. Empty: the worker is a stable one.
+	// Variant assigns the worker to a variant of its group: at most 64 bytes. The worker then gets
+	// only the repositories that the group routes to that variant. Empty for a regular worker.
 	Variant string `protobuf:"bytes,31,opt,name=variant,proto3" json:"variant,omitempty"`
-	// Name is what the worker is listed as, at most 128 bytes. Any number of workers may
-	// have the same. Empty: worker.
+	// Name is shown in listings: at most 128 bytes. Several workers may have the same name. The
+	// default is the value of worker.
 	Name string `protobuf:"bytes,32,opt,name=name,proto3" json:"name,omitempty"`
-	// LargeMessages says that the client receives messages of 16 MiB. Without it, the first
+	// LargeMessages declares that the client can receive messages of 16 MiB. Without it, the first
 	// packet above 4 MiB waits until the worker has settled its other packets.
 	LargeMessages bool `protobuf:"varint,33,opt,name=large_messages,json=largeMessages,proto3" json:"large_messages,omitempty"`
-	// ExistingGroup: if there is no such group, the stream ends with NOT_FOUND and none is made.
-	// Older nodes ignore this field.
+	// ExistingGroup ends the stream with NOT_FOUND if the group does not exist, instead of creating
+	// it. Older nodes ignore this field.
 	ExistingGroup bool `protobuf:"varint,34,opt,name=existing_group,json=existingGroup,proto3" json:"existing_group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1291,16 +1309,16 @@ type WorkResponse struct {
 	Deliveries  []*Delivery            `protobuf:"bytes,1,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
 	Settlements []*SettlementResult    `protobuf:"bytes,2,rep,name=settlements,proto3" json:"settlements,omitempty"`
 	Renewals    []*RenewResult         `protobuf:"bytes,3,rep,name=renewals,proto3" json:"renewals,omitempty"`
-	// Ready is set once: the group is active everywhere, and every partition has
-	// said what it has for it. Deliveries may come before.
+	// Ready is sent once, when the group is active on all partitions and each has reported whether it
+	// has packets. Deliveries may arrive earlier.
 	Ready bool `protobuf:"varint,4,opt,name=ready,proto3" json:"ready,omitempty"`
-	// Draining: the node goes away; open another stream elsewhere.
+	// Draining means that the node is shutting down. Open a stream to another node.
 	Draining bool `protobuf:"varint,5,opt,name=draining,proto3" json:"draining,omitempty"`
-	// Returnable: the cluster understands WorkRequest.returns. It is in each response
+	// Returnable means that the cluster supports WorkRequest.returns. It is sent with each response
 	// that has deliveries.
 	Returnable bool `protobuf:"varint,6,opt,name=returnable,proto3" json:"returnable,omitempty"`
-	// Returned counts the leases of WorkRequest.returns that the node has taken back since
-	// the last response.
+	// Returned counts the leases from WorkRequest.returns that the node has taken back since its last
+	// response.
 	Returned      uint32 `protobuf:"varint,7,opt,name=returned,proto3" json:"returned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1385,28 +1403,29 @@ func (x *WorkResponse) GetReturned() uint32 {
 	return 0
 }
 
-// Delivery is one packet under a lease of its repository.
+// Delivery is one packet handed to a worker under a lease on its repository.
 type Delivery struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Packet   *CodePacket            `protobuf:"bytes,1,opt,name=packet,proto3" json:"packet,omitempty"`
 	Sequence uint64                 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// Attempt counts from 1.
 	Attempt uint32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// LeaseToken fences: within a repository and group it grows with each grant.
+	// LeaseToken is a fencing token: it grows with each new lease on a repository within a group.
 	LeaseToken     uint64                 `protobuf:"varint,4,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
 	LeaseMs        uint32                 `protobuf:"varint,5,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	LeaseExpiresAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=lease_expires_at,json=leaseExpiresAt,proto3" json:"lease_expires_at,omitempty"`
-	// Redelivered: an open grant handed again to the same worker.
+	// Redelivered is true if the packet is sent again to the same worker, under the same lease.
 	Redelivered bool `protobuf:"varint,7,opt,name=redelivered,proto3" json:"redelivered,omitempty"`
-	// AcceptedAt is the log time of acceptance.
+	// AcceptedAt is when the relay accepted the packet, by the cluster's clock.
 	AcceptedAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=accepted_at,json=acceptedAt,proto3" json:"accepted_at,omitempty"`
-	// RedriveOf is the dead letter that it was before it was redriven; 0: none.
+	// RedriveOf is the sequence of the dead letter that this packet was redriven from; 0 if it was
+	// not redriven.
 	RedriveOf uint64 `protobuf:"varint,9,opt,name=redrive_of,json=redriveOf,proto3" json:"redrive_of,omitempty"`
-	// Suspect: each attempt before ended without a word of its worker, which the packet may
-	// have killed. Begin nothing else at the same moment.
+	// Suspect is true if every earlier attempt ended without a settlement, so the packet may have
+	// crashed its workers. Do not start other packets at the same moment.
 	Suspect bool `protobuf:"varint,10,opt,name=suspect,proto3" json:"suspect,omitempty"`
-	// FirstSequence is the number under which a redriven packet was published. It stays the
-	// same through all redrives. 0: that number is redrive_of or, without one, sequence.
+	// FirstSequence is the sequence under which a redriven packet was published. It is the same after
+	// every redrive. If it is 0, use redrive_of, and if that is 0 too, use sequence.
 	FirstSequence uint64 `protobuf:"varint,11,opt,name=first_sequence,json=firstSequence,proto3" json:"first_sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1525,15 +1544,15 @@ type Settlement struct {
 	Sequence   uint64                 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	LeaseToken uint64                 `protobuf:"varint,3,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
 	Outcome    Outcome                `protobuf:"varint,4,opt,name=outcome,proto3,enum=waystation.v1.Outcome" json:"outcome,omitempty"`
-	// Error is kept with a retry or a dead letter: at most 4 KiB.
+	// Error is the failure's text, with RETRY or DEAD: at most 4 KiB.
 	Error string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
-	// Result is kept with done: at most 1 MiB, for the group's result_ttl.
+	// Result is stored with DONE for the group's result_ttl: at most 1 MiB.
 	Result []byte `protobuf:"bytes,6,opt,name=result,proto3" json:"result,omitempty"`
-	// RetryAfterMs goes with retry: not before that long, and never sooner than the
-	// group's back-off; at most 86,400,000 (a day). 0: the back-off alone.
+	// RetryAfterMs is the minimum delay with RETRY: at most 86,400,000 (one day). The group's
+	// back-off applies if it is longer.
 	RetryAfterMs uint32 `protobuf:"varint,7,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
-	// Uncharged goes with retry: the attempt does not count, as the packet was not at fault. Until all
-	// nodes of the cluster know this field, it counts.
+	// Uncharged, with RETRY, keeps the attempt from counting, because the packet was not at fault.
+	// The attempt still counts until all nodes support this field.
 	Uncharged     bool `protobuf:"varint,8,opt,name=uncharged,proto3" json:"uncharged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1630,7 +1649,7 @@ type SettlementResult struct {
 	RepoId   string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	Sequence uint64                 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	Error    *Error                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
-	// Dead: this settlement made the packet a dead letter.
+	// Dead is true if this settlement made the packet a dead letter.
 	Dead          bool `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1817,9 +1836,9 @@ func (x *RenewResult) GetError() *Error {
 type PullRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Max packets: 1 to 1,024; 0: 32.
+	// Max is the most packets to return: 1 to 1,024; 0 means 32.
 	Max uint32 `protobuf:"varint,2,opt,name=max,proto3" json:"max,omitempty"`
-	// WaitMs for a first packet: at most 60,000.
+	// WaitMs is how long to wait for the first packet: at most 60,000.
 	WaitMs  uint32 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	LeaseMs uint32 `protobuf:"varint,4,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	Worker  string `protobuf:"bytes,5,opt,name=worker,proto3" json:"worker,omitempty"`
@@ -2139,13 +2158,13 @@ func (x *RenewResponse) GetResults() []*RenewResult {
 
 type CallRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Packet; without a packet_id and a position the node gives it an id, which the
-	// receipt says.
+	// Packet is the packet to publish. If it has neither packet_id nor position, the node assigns an
+	// id and returns it in the receipt.
 	Packet *CodePacket `protobuf:"bytes,1,opt,name=packet,proto3" json:"packet,omitempty"`
-	// Group whose worker answers. It must be there, or be made within five seconds.
+	// Group is the group whose result to wait for. It must exist, or be created within five seconds.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	// WaitMs for the answer: at most 60,000; 0: 30,000. Then the state is pending: call
-	// again under the same id, or get the result.
+	// WaitMs is how long to wait for the result: at most 60,000; 0 means 30,000. After that the state
+	// is pending. Repeat the call with the same id, or use GetResult.
 	WaitMs        uint32 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2258,17 +2277,16 @@ type GetResultRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	RepoId string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	Group  string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	// Sequence names the packet, or packet_id where that is 0.
+	// Sequence selects the packet. If it is 0, packet_id does.
 	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	PacketId string `protobuf:"bytes,4,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
-	// WaitMs for the result, at most 60,000; 0: the answer comes at once.
+	// WaitMs is how long to wait for the result: at most 60,000; 0 means no wait.
 	WaitMs uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	// Empty has a packet that is done, and of which nothing is kept, answered as done
-	// without a result, and not as NOT_FOUND. Call asks so.
+	// Empty reports a packet that is done, but about which nothing is stored, as done without a
+	// result instead of NOT_FOUND. Set it when continuing a Call.
 	Empty bool `protobuf:"varint,6,opt,name=empty,proto3" json:"empty,omitempty"`
-	// OrSequence: packet_id is what somebody typed, and may be the packet's sequence. As an
-	// id it counts first. A sequence whose packet was itself sent under a number as its id
-	// is ambiguous, and refused.
+	// OrSequence is for user input: packet_id is tried first as an id and then as a sequence. A
+	// sequence is refused as ambiguous if its packet was published with a number as its id.
 	OrSequence    bool `protobuf:"varint,7,opt,name=or_sequence,json=orSequence,proto3" json:"or_sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2397,20 +2415,21 @@ func (x *GetResultResponse) GetResult() *PacketResult {
 	return nil
 }
 
-// PacketResult is what became of a packet in a group.
+// PacketResult is a packet's state in a group, and the worker's result if there is one.
 type PacketResult struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	RepoId string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
-	// Sequence: of a packet that was redriven, the one that it has now.
+	// Sequence is the packet's number. After a redrive it is the newest number.
 	Sequence uint64 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	Group    string `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
 	// State is one of pending, done, dead.
 	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
-	// Result, when done: absent if the worker left none, or it is not kept any more.
+	// Result is the worker's result, if state is done. It is absent if the worker set none, or if it
+	// has expired.
 	Result []byte `protobuf:"bytes,5,opt,name=result,proto3,oneof" json:"result,omitempty"`
-	// ExpiresAt, of a result: log time, from which on it is not found.
+	// ExpiresAt is when the result expires, by the cluster's clock.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	// Reason, attempts and last_error, when dead: as in DeadLetter.
+	// Reason, attempts and last_error are as in DeadLetter, if state is dead.
 	Reason        string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	Attempts      uint32 `protobuf:"varint,8,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	LastError     string `protobuf:"bytes,9,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
@@ -2514,10 +2533,10 @@ func (x *PacketResult) GetLastError() string {
 type LookupPacketRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	RepoId string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
-	// Sequence names the packet, or packet_id where that is 0.
+	// Sequence selects the packet. If it is 0, packet_id does.
 	Sequence uint64 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	PacketId string `protobuf:"bytes,3,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
-	// OrSequence: as in GetResultRequest.
+	// OrSequence is as in GetResultRequest.
 	OrSequence    bool `protobuf:"varint,4,opt,name=or_sequence,json=orSequence,proto3" json:"or_sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2583,7 +2602,7 @@ func (x *LookupPacketRequest) GetOrSequence() bool {
 
 type LookupPacketResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Packet is absent when the number is known and the content no longer kept.
+	// Packet is absent if the sequence is known but the packet is no longer stored.
 	Packet        *StoredPacket  `protobuf:"bytes,1,opt,name=packet,proto3" json:"packet,omitempty"`
 	Sequence      uint64         `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	Groups        []*PacketState `protobuf:"bytes,3,rep,name=groups,proto3" json:"groups,omitempty"`
@@ -2791,9 +2810,9 @@ func (x *PacketState) GetResult() []byte {
 type ReadPacketsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	RepoId string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
-	// From sequence; 0: the earliest retained.
+	// From is the first sequence to return; 0 means the earliest stored packet.
 	From uint64 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
-	// Limit: at most 1,000; 0: 100.
+	// Limit is the page size: at most 1,000; 0 means 100.
 	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2853,7 +2872,7 @@ func (x *ReadPacketsRequest) GetLimit() uint32 {
 type ReadPacketsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Packets []*StoredPacket        `protobuf:"bytes,1,rep,name=packets,proto3" json:"packets,omitempty"`
-	// Head is the repository's newest sequence number.
+	// Head is the sequence of the repository's newest packet.
 	Head          uint64 `protobuf:"varint,2,opt,name=head,proto3" json:"head,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3047,14 +3066,14 @@ type GetRepositoryResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	RepoId string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	Head   uint64                 `protobuf:"varint,2,opt,name=head,proto3" json:"head,omitempty"`
-	// Backlog counts retained packets.
+	// Backlog is the number of stored packets.
 	Backlog      uint64         `protobuf:"varint,3,opt,name=backlog,proto3" json:"backlog,omitempty"`
 	BacklogBytes uint64         `protobuf:"varint,4,opt,name=backlog_bytes,json=backlogBytes,proto3" json:"backlog_bytes,omitempty"`
 	Groups       []*GroupCursor `protobuf:"bytes,5,rep,name=groups,proto3" json:"groups,omitempty"`
 	Partition    uint32         `protobuf:"varint,6,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Parked: the repository's actor kept failing and is stopped for now.
+	// Parked is true if the repository's actor kept failing and is stopped. See UnparkRepository.
 	Parked bool `protobuf:"varint,7,opt,name=parked,proto3" json:"parked,omitempty"`
-	// Full: packets are refused until workers have caught up.
+	// Full is true if new packets are refused until workers have caught up.
 	Full          bool `protobuf:"varint,8,opt,name=full,proto3" json:"full,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3280,7 +3299,7 @@ func (x *UnparkRepositoryRequest) GetRepoId() string {
 
 type UnparkRepositoryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unparked: it was parked, and is not any more.
+	// Unparked is true if the repository was parked before this call.
 	Unparked      bool `protobuf:"varint,1,opt,name=unparked,proto3" json:"unparked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3323,33 +3342,34 @@ func (x *UnparkRepositoryResponse) GetUnparked() bool {
 	return false
 }
 
-// GroupCursor is where a group stands in a repository.
+// GroupCursor is a group's progress in one repository.
 type GroupCursor struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Group       string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Cursors     *Cursors               `protobuf:"bytes,2,opt,name=cursors,proto3" json:"cursors,omitempty"`
 	LeasedUntil *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=leased_until,json=leasedUntil,proto3" json:"leased_until,omitempty"`
-	// Attempts of the head packet.
+	// Attempts counts the attempts at the next packet.
 	Attempts   uint32 `protobuf:"varint,4,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	LeaseToken uint64 `protobuf:"varint,5,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
-	// Ready is when the lane may run next, when it is backing off or delayed.
+	// ReadyAt is when the next packet can be delivered, if it is backing off or delayed.
 	ReadyAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=ready_at,json=readyAt,proto3" json:"ready_at,omitempty"`
 	Waiting uint64                 `protobuf:"varint,7,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// Worker has the lease.
+	// Worker is the holder of the lease.
 	Worker string `protobuf:"bytes,8,opt,name=worker,proto3" json:"worker,omitempty"`
-	// Rate is how many packets a second that worker gets at most; 0: as many as it
-	// takes.
+	// Rate is that worker's limit in packets per second; 0 means no limit.
 	Rate float64 `protobuf:"fixed64,9,opt,name=rate,proto3" json:"rate,omitempty"`
-	// Blocked by is the number of the dead letter that holds the repository for a
-	// group whose order policy is block; 0: none.
+	// BlockedBy is the sequence of the dead letter that blocks the repository under the order policy
+	// block; 0 if there is none.
 	BlockedBy uint64      `protobuf:"varint,10,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
 	Status    *LaneStatus `protobuf:"bytes,11,opt,name=status,proto3" json:"status,omitempty"`
 	// DeadLetters counts the group's dead letters of this repository.
 	DeadLetters uint64 `protobuf:"varint,12,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
-	// WaitingCapped and DeadLettersCapped: counting stopped at a limit, and there are more.
+	// WaitingCapped and DeadLettersCapped are true if counting stopped at a limit, so the real number
+	// is higher.
 	WaitingCapped     bool `protobuf:"varint,13,opt,name=waiting_capped,json=waitingCapped,proto3" json:"waiting_capped,omitempty"`
 	DeadLettersCapped bool `protobuf:"varint,14,opt,name=dead_letters_capped,json=deadLettersCapped,proto3" json:"dead_letters_capped,omitempty"`
-	// LastError is the last failure of the packet that is next, or that holds the repository.
+	// LastError is the latest failure of the next packet, or of the packet that blocks the
+	// repository.
 	LastError     string `protobuf:"bytes,15,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3490,17 +3510,17 @@ func (x *GroupCursor) GetLastError() string {
 	return ""
 }
 
-// LaneStatus says why a group's packets of a repository move or do not.
+// LaneStatus explains why one group's packets of a repository are moving or waiting.
 type LaneStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Reason is a stable word for programs; docs/troubleshooting.md lists them.
+	// Reason is a stable identifier for programs; docs/troubleshooting.md lists the values.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Text says it for people.
+	// Text is the explanation for people.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// Since when it is so, and until when; absent where that is not known.
+	// Since and until bound the time for which the status holds. They are absent if unknown.
 	Since *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
 	Until *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=until,proto3" json:"until,omitempty"`
-	// Remedy is the command that helps; empty if none is needed.
+	// Remedy is a command that resolves the problem; empty if none is needed.
 	Remedy        string `protobuf:"bytes,5,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3571,7 +3591,7 @@ func (x *LaneStatus) GetRemedy() string {
 	return ""
 }
 
-// Cursors are the last settled sequence numbers by priority.
+// Cursors are the last settled sequence of each priority.
 type Cursors struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	High          uint64                 `protobuf:"varint,1,opt,name=high,proto3" json:"high,omitempty"`
@@ -3637,13 +3657,15 @@ type ListDeadLettersRequest struct {
 	Group  string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	RepoId string                 `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	Reason string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Limit: at most 1,000; 0: 100.
+	// Limit is the page size: at most 1,000; 0 means 100.
 	Limit  uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	Cursor string `protobuf:"bytes,5,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Since and Until: only those that were dead from and by then; none: whenever.
+	// Since and until bound the time at which the packets became dead letters. An absent value sets
+	// no bound.
 	Since *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=since,proto3" json:"since,omitempty"`
 	Until *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=until,proto3" json:"until,omitempty"`
-	// Packets: with the packets themselves. A page then ends early when these are large.
+	// Packets includes the packets themselves. A page may then be shorter than limit, if they are
+	// large.
 	Packets       bool `protobuf:"varint,8,opt,name=packets,proto3" json:"packets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3738,7 +3760,7 @@ func (x *ListDeadLettersRequest) GetPackets() bool {
 type ListDeadLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Dead  []*DeadLetter          `protobuf:"bytes,1,rep,name=dead,proto3" json:"dead,omitempty"`
-	// Cursor of the next page; empty at the end.
+	// Cursor selects the next page. It is empty after the last page.
 	Cursor        string `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3798,15 +3820,15 @@ type DeadLetter struct {
 	LastError string                 `protobuf:"bytes,5,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	At        *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=at,proto3" json:"at,omitempty"`
 	PacketId  string                 `protobuf:"bytes,7,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
-	// Failures are the last attempts, oldest first: at most 10.
+	// Failures are the last 10 failed attempts at most, oldest first.
 	Failures []*Failure `protobuf:"bytes,8,rep,name=failures,proto3" json:"failures,omitempty"`
-	// RedriveOf is the dead letter that it was before it was redriven; 0: none.
+	// RedriveOf is as in Delivery.
 	RedriveOf uint64 `protobuf:"varint,9,opt,name=redrive_of,json=redriveOf,proto3" json:"redrive_of,omitempty"`
-	// Packet is there if it was asked for and is still kept. Nodes of older builds leave it out.
+	// Packet is set if it was requested and is still stored. Older nodes omit it.
 	Packet *CodePacket `protobuf:"bytes,10,opt,name=packet,proto3" json:"packet,omitempty"`
 	// FirstSequence is as in Delivery.
 	FirstSequence uint64 `protobuf:"varint,11,opt,name=first_sequence,json=firstSequence,proto3" json:"first_sequence,omitempty"`
-	// Worker and WorkerVersion name the worker of the last attempt; empty if there was none.
+	// Worker and worker_version identify the worker of the last attempt; empty if there was none.
 	Worker        string `protobuf:"bytes,12,opt,name=worker,proto3" json:"worker,omitempty"`
 	WorkerVersion string `protobuf:"bytes,13,opt,name=worker_version,json=workerVersion,proto3" json:"worker_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3934,14 +3956,14 @@ func (x *DeadLetter) GetWorkerVersion() string {
 	return ""
 }
 
-// Failure is one attempt that failed.
+// Failure is one failed attempt at a packet.
 type Failure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	At    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
 	Error string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
-	// Silent: the lease ran out, and no worker said anything.
+	// Silent is true if the lease expired without a settlement.
 	Silent bool `protobuf:"varint,3,opt,name=silent,proto3" json:"silent,omitempty"`
-	// Worker and WorkerVersion name the worker that had the packet.
+	// Worker and worker_version identify the worker that made the attempt.
 	Worker        string `protobuf:"bytes,4,opt,name=worker,proto3" json:"worker,omitempty"`
 	WorkerVersion string `protobuf:"bytes,5,opt,name=worker_version,json=workerVersion,proto3" json:"worker_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4016,21 +4038,21 @@ func (x *Failure) GetWorkerVersion() string {
 type RedriveDeadLettersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// RepoId: only this repository's; empty: all.
+	// RepoId selects one repository; empty selects all.
 	RepoId string `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
-	// Sequence: only this one, of repo_id; 0: all.
+	// Sequence selects one dead letter of repo_id; 0 selects all.
 	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// Reason: only those of this reason; empty: of any.
+	// Reason selects dead letters with this reason; empty selects all.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Rate: at most so many a second; 0: as fast as it goes.
+	// Rate limits the redrives per second; 0 means no limit.
 	Rate uint32 `protobuf:"varint,5,opt,name=rate,proto3" json:"rate,omitempty"`
-	// Limit: look at so many dead letters at most; 0: at all.
+	// Limit is the most dead letters to examine; 0 means all.
 	Limit uint32 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Cursor of the answer before; empty: from the first.
+	// Cursor continues a previous call; empty starts at the beginning.
 	Cursor string `protobuf:"bytes,7,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Until: only those that were dead by then; none: by the time of the call.
+	// Until selects packets that were dead by this time. The default is the time of the call.
 	Until *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=until,proto3" json:"until,omitempty"`
-	// Since: only those that were dead from then on.
+	// Since selects packets that became dead at or after this time.
 	Since         *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=since,proto3" json:"since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4132,9 +4154,9 @@ func (x *RedriveDeadLettersRequest) GetSince() *timestamppb.Timestamp {
 type RedriveDeadLettersResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Redriven uint64                 `protobuf:"varint,1,opt,name=redriven,proto3" json:"redriven,omitempty"`
-	// Cursor goes on where limit ended it; empty at the end.
+	// Cursor is set if limit ended the call early. Pass it to the next call.
 	Cursor string `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Looked: at so many dead letters.
+	// Looked is the number of dead letters that were examined.
 	Looked        uint64 `protobuf:"varint,3,opt,name=looked,proto3" json:"looked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4191,7 +4213,7 @@ func (x *RedriveDeadLettersResponse) GetLooked() uint64 {
 	return 0
 }
 
-// DiscardDeadLettersRequest names dead letters as RedriveDeadLettersRequest does.
+// DiscardDeadLettersRequest selects dead letters in the same way as RedriveDeadLettersRequest.
 type DiscardDeadLettersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -4352,59 +4374,62 @@ func (x *DiscardDeadLettersResponse) GetLooked() uint64 {
 	return 0
 }
 
-// GroupSettings are a consumer group's. What is not given is the cluster's default
-// when a group is made, and stays as it is when one is changed.
+// GroupSettings are the settings of a consumer group. An absent field selects the cluster's default
+// in CreateGroup, and leaves the setting unchanged in UpdateGroup.
 type GroupSettings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Start: where the group begins in what is retained: earliest, latest, or with what
-	// was accepted at a time (RFC 3339) or later. It cannot be changed.
+	// Start selects the group's first packets among those stored: earliest, latest, or those accepted
+	// at or after a time (RFC 3339). It cannot be changed later.
 	Start *string `protobuf:"bytes,1,opt,name=start,proto3,oneof" json:"start,omitempty"`
-	// MaxAttempts: a packet that failed so often is a dead letter; 1 to 1,000.
+	// MaxAttempts is the number of failures after which a packet becomes a dead letter: 1 to 1,000.
 	MaxAttempts *uint32 `protobuf:"varint,2,opt,name=max_attempts,json=maxAttempts,proto3,oneof" json:"max_attempts,omitempty"`
-	// BackoffBase: the delay after the first failure, doubled by each further one.
+	// BackoffBase is the delay after the first failure. The delay doubles with each further failure,
+	// up to backoff_max.
 	BackoffBase *durationpb.Duration `protobuf:"bytes,3,opt,name=backoff_base,json=backoffBase,proto3" json:"backoff_base,omitempty"`
 	BackoffMax  *durationpb.Duration `protobuf:"bytes,4,opt,name=backoff_max,json=backoffMax,proto3" json:"backoff_max,omitempty"`
-	// Lease: how long a worker may hold a repository without renewing it; 1 s to 1 h.
+	// Lease is how long a worker may hold a repository without a renewal: 1 s to 1 h.
 	Lease *durationpb.Duration `protobuf:"bytes,5,opt,name=lease,proto3" json:"lease,omitempty"`
-	// MaxBatch: packets of one repository that a worker gets at once; 1 to 1,024.
+	// MaxBatch is how many packets of one repository a worker gets at once: 1 to 1,024.
 	MaxBatch *uint32 `protobuf:"varint,6,opt,name=max_batch,json=maxBatch,proto3,oneof" json:"max_batch,omitempty"`
-	// OrderPolicy: what becomes of a lane after a dead letter: skip, block or park.
+	// OrderPolicy is the effect of a dead letter on the later packets of its repository: skip, block
+	// or park.
 	OrderPolicy *string `protobuf:"bytes,7,opt,name=order_policy,json=orderPolicy,proto3,oneof" json:"order_policy,omitempty"`
-	// TimeToLive of packets that have none of their own, from when they may be delivered;
-	// 1 s to 365 days; 0: none. What is older becomes a dead letter of this group.
+	// TimeToLive applies to packets that have none of their own: 1 s to 365 days, or 0 for none. It
+	// counts from when a packet may first be delivered. Expired packets become dead letters of this
+	// group.
 	TimeToLive *durationpb.Duration `protobuf:"bytes,8,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
-	// Strategy says which of several workers that wait gets a repository's packets:
-	// least-loaded (the default), round-robin, random, weighted or sticky.
+	// Strategy chooses which waiting worker gets a repository's packets: least-loaded (the default),
+	// round-robin, random, weighted or sticky.
 	Strategy *string `protobuf:"bytes,9,opt,name=strategy,proto3,oneof" json:"strategy,omitempty"`
-	// RateLimit: packets a second that all workers of the group get together, over the whole
-	// cluster; up to 1,000,000; 0: none.
+	// RateLimit limits the packets per second of all the group's workers together, across the
+	// cluster: up to 1,000,000; 0 means no limit.
 	RateLimit *uint32 `protobuf:"varint,10,opt,name=rate_limit,json=rateLimit,proto3,oneof" json:"rate_limit,omitempty"`
-	// WorkerRate: packets a second that each worker gets at the most, up to 1,000,000; 0:
-	// any number. One whose packets take longer then, or fail, gets fewer.
+	// WorkerRate limits the packets per second of each worker: up to 1,000,000; 0 means no limit.
+	// With a limit, a worker that slows down or fails gets fewer packets.
 	WorkerRate *uint32 `protobuf:"varint,15,opt,name=worker_rate,json=workerRate,proto3,oneof" json:"worker_rate,omitempty"`
-	// WorkerRateMin: what it gets all the same, at most worker_rate; 0: 30, or worker_rate
-	// where that is less.
+	// WorkerRateMin is the lowest rate that such a worker is reduced to: at most worker_rate. 0 means
+	// 30, or worker_rate if that is lower.
 	WorkerRateMin *uint32 `protobuf:"varint,16,opt,name=worker_rate_min,json=workerRateMin,proto3,oneof" json:"worker_rate_min,omitempty"`
-	// ResultTtl: how long what workers leave with a packet is kept, from when it is
-	// settled; 1 s to 7 days.
+	// ResultTtl is how long results are kept after the settlement: 1 s to 7 days.
 	ResultTtl *durationpb.Duration `protobuf:"bytes,20,opt,name=result_ttl,json=resultTtl,proto3" json:"result_ttl,omitempty"`
-	// KindResultTtl: for packets of these kinds, at most 64; 0 ends it. Kinds that are
-	// not named stay as they are.
+	// KindResultTtl overrides result_ttl for up to 64 kinds of packets. A duration of 0 removes the
+	// override. Kinds that are not in the map stay unchanged.
 	KindResultTtl map[string]*durationpb.Duration `protobuf:"bytes,21,rep,name=kind_result_ttl,json=kindResultTtl,proto3" json:"kind_result_ttl,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Variant names the workers that get a part of the group's repositories: at most 64
-	// bytes; empty ends it. While none of them is connected the others get it all.
+	// Variant names the workers that get a share of the group's repositories: at most 64 bytes. An
+	// empty string removes the variant. While none of its workers is connected, the other workers get
+	// all repositories.
 	Variant *string `protobuf:"bytes,30,opt,name=variant,proto3,oneof" json:"variant,omitempty"`
-	// VariantShare of the repositories, by their names, so that raising it adds some and
-	// takes none away: in hundredths of a percent, up to 10,000.
+	// VariantShare is that share, in hundredths of a percent, up to 10,000. Repositories are chosen
+	// by name, so raising the share only adds repositories.
 	VariantShare *uint32 `protobuf:"varint,31,opt,name=variant_share,json=variantShare,proto3,oneof" json:"variant_share,omitempty"`
-	// VariantMatch is metadata as name=value: a repository goes to the variant from the
-	// first packet on that has it. Empty: no such packets.
+	// VariantMatch has the form name=value. A repository moves to the variant with its first packet
+	// that has this metadata. Empty matches nothing.
 	VariantMatch *string `protobuf:"bytes,32,opt,name=variant_match,json=variantMatch,proto3,oneof" json:"variant_match,omitempty"`
-	// VariantMaxFailures: the variant is stopped when more of the last settlements that
-	// a node saw failed: in hundredths of a percent, up to 10,000; 0: never.
+	// VariantMaxFailures stops the variant when a larger share of its recent settlements at one node
+	// are failures. It is in hundredths of a percent, up to 10,000; 0 means never.
 	VariantMaxFailures *uint32 `protobuf:"varint,33,opt,name=variant_max_failures,json=variantMaxFailures,proto3,oneof" json:"variant_max_failures,omitempty"`
-	// VariantStopped says why the variant was stopped; empty if it was not. It cannot be
-	// set: changing any of the variant's settings starts it again.
+	// VariantStopped is the reason why the variant was stopped; empty if it was not. It is read-only.
+	// Changing one of the variant's settings restarts the variant.
 	VariantStopped string `protobuf:"bytes,34,opt,name=variant_stopped,json=variantStopped,proto3" json:"variant_stopped,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -4576,7 +4601,7 @@ func (x *GroupSettings) GetVariantStopped() string {
 type Group struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Version counts the changes of its settings, from 1.
+	// Version starts at 1 and grows with each change of the settings.
 	Version       uint32         `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	Settings      *GroupSettings `protobuf:"bytes,3,opt,name=settings,proto3" json:"settings,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -5028,13 +5053,13 @@ type DescribeClusterResponse struct {
 	Name       string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Nodes      []*Node                `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	Partitions []*Partition           `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// Operations are the last changes of the cluster itself, oldest first.
+	// Operations are the latest changes to the cluster itself, oldest first.
 	Operations []*Operation `protobuf:"bytes,5,rep,name=operations,proto3" json:"operations,omitempty"`
-	// Moving says what the meta group is about to change.
+	// Moving describes the pending change of the meta group's replicas.
 	Moving string `protobuf:"bytes,6,opt,name=moving,proto3" json:"moving,omitempty"`
-	// HashSeed decides, with the number of partitions, where a repository lies: of
-	// as many equal ranges of 64 bits as there are partitions, in the order of their
-	// ids, the one that xxHash64 of its id with this seed falls into.
+	// HashSeed determines each repository's partition. Divide the 64-bit hash space into one equal
+	// range per partition, in the order of their ids. A repository belongs to the range that contains
+	// the xxHash64 of its repo_id with this seed.
 	HashSeed uint64 `protobuf:"fixed64,7,opt,name=hash_seed,json=hashSeed,proto3" json:"hash_seed,omitempty"`
 	// Events are the latest incidents that the nodes report, oldest first.
 	Events        []*Event `protobuf:"bytes,8,rep,name=events,proto3" json:"events,omitempty"`
@@ -5128,17 +5153,17 @@ func (x *DescribeClusterResponse) GetEvents() []*Event {
 	return nil
 }
 
-// Event is an incident that an operator should know of.
+// Event is an incident that an operator should know about.
 type Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	At    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
-	// Name is a stable word for programs; docs/monitoring.md lists them.
+	// Name is a stable identifier for programs; docs/monitoring.md lists the values.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Node is the name of the node that it happened to.
+	// Node is the name of the affected node.
 	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
-	// Cause says what happened and why.
+	// Cause describes what happened and why.
 	Cause string `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`
-	// Count is how often it happened in a row; at is the last time.
+	// Count is how many times in a row the event occurred. at is the last occurrence.
 	Count         uint32 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5209,7 +5234,7 @@ func (x *Event) GetCount() uint32 {
 	return 0
 }
 
-// Operation is one change of the cluster's members or of its map.
+// Operation is one change of the cluster's members or of its placement map.
 type Operation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	At            *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
@@ -5266,7 +5291,7 @@ type DrainNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Node is a node's name or id.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Undo makes the node an ordinary one again.
+	// Undo cancels an earlier drain.
 	Undo          bool `protobuf:"varint,2,opt,name=undo,proto3" json:"undo,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5610,12 +5635,12 @@ type Partition struct {
 	Voters   []string `protobuf:"bytes,3,rep,name=voters,proto3" json:"voters,omitempty"`
 	Learners []string `protobuf:"bytes,4,rep,name=learners,proto3" json:"learners,omitempty"`
 	Applied  uint64   `protobuf:"varint,5,opt,name=applied,proto3" json:"applied,omitempty"`
-	// DurableCopies: voters that hold what is acknowledged.
+	// DurableCopies counts the voters that store all acknowledged packets.
 	DurableCopies uint32 `protobuf:"varint,6,opt,name=durable_copies,json=durableCopies,proto3" json:"durable_copies,omitempty"`
-	// Moving says what its leader is about to change, and what it waits for.
+	// Moving describes the pending change of the partition's replicas, and what it is waiting for.
 	Moving string `protobuf:"bytes,7,opt,name=moving,proto3" json:"moving,omitempty"`
-	// BusyMs is the longest time that one command took on any replica within the last minute, or takes now: everything
-	// else of the partition waited that long.
+	// BusyMs is the longest time that one command took on any replica within the last minute,
+	// including a command that is still running. The partition did nothing else during that time.
 	BusyMs        uint32 `protobuf:"varint,8,opt,name=busy_ms,json=busyMs,proto3" json:"busy_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5709,7 +5734,7 @@ func (x *Partition) GetBusyMs() uint32 {
 
 type VerifyClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// LimitMs is how long it may take; 0 is ten minutes, more than an hour is one.
+	// LimitMs is the time limit. 0 means ten minutes, and it is capped at one hour.
 	LimitMs       uint32 `protobuf:"varint,1,opt,name=limit_ms,json=limitMs,proto3" json:"limit_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5754,7 +5779,7 @@ func (x *VerifyClusterRequest) GetLimitMs() uint32 {
 
 type VerifyClusterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Groups in their order: that of the cluster's own state comes first.
+	// Groups lists the raft groups in order, starting with the meta group.
 	Groups        []*VerifiedGroup `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5797,17 +5822,16 @@ func (x *VerifyClusterResponse) GetGroups() []*VerifiedGroup {
 	return nil
 }
 
-// VerifiedGroup is what came of the replicas of one partition, or of the
-// cluster's own state.
+// VerifiedGroup is the result for one raft group: a partition or the meta group.
 type VerifiedGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Meta says that it is the cluster's own state and no partition.
+	// Meta is true for the meta group, which stores the cluster's own state.
 	Meta      bool   `protobuf:"varint,1,opt,name=meta,proto3" json:"meta,omitempty"`
 	Partition uint32 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Index is where the replicas were compared.
+	// Index is the log index at which the replicas were compared.
 	Index    uint64             `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	Replicas []*VerifiedReplica `protobuf:"bytes,4,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	// Error says why they could not be compared.
+	// Error explains why the replicas could not be compared.
 	Error         string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5884,14 +5908,14 @@ type VerifiedReplica struct {
 	Node    string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	NodeId  string `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Replica uint64 `protobuf:"varint,3,opt,name=replica,proto3" json:"replica,omitempty"`
-	// Checksum of the records, CRC-64; payloads are checked each by its own.
+	// Checksum is the CRC-64 of the records. Each payload is verified against its own checksum.
 	Checksum uint64 `protobuf:"varint,4,opt,name=checksum,proto3" json:"checksum,omitempty"`
 	Records  uint64 `protobuf:"varint,5,opt,name=records,proto3" json:"records,omitempty"`
 	Bytes    uint64 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Payloads uint64 `protobuf:"varint,7,opt,name=payloads,proto3" json:"payloads,omitempty"`
-	// Differs: most of the others agree on something else.
+	// Differs is true if most other replicas agree on another result.
 	Differs bool `protobuf:"varint,8,opt,name=differs,proto3" json:"differs,omitempty"`
-	// Error says why the replica could not be read; damaged that it is to be rebuilt.
+	// Error explains why the replica could not be read. damaged is true if it must be rebuilt.
 	Error         string `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"`
 	Damaged       bool   `protobuf:"varint,10,opt,name=damaged,proto3" json:"damaged,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6000,7 +6024,7 @@ func (x *VerifiedReplica) GetDamaged() bool {
 
 type ExportGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Group is 0 for the cluster's own state, and a partition's number and one.
+	// Group is the raft group: 0 for the meta group, or a partition's id plus 1.
 	Group         uint32 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6046,7 +6070,7 @@ func (x *ExportGroupRequest) GetGroup() uint32 {
 type ExportGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Head  *GroupHead             `protobuf:"bytes,1,opt,name=head,proto3" json:"head,omitempty"`
-	// Data is the next part of the range stream.
+	// Data is the next chunk of the exported key range.
 	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6096,7 +6120,7 @@ func (x *ExportGroupResponse) GetData() []byte {
 	return nil
 }
 
-// GroupHead says what a group's export is of.
+// GroupHead describes an exported raft group.
 type GroupHead struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ClusterId has 16 bytes.
@@ -6105,13 +6129,13 @@ type GroupHead struct {
 	Partitions  uint32 `protobuf:"varint,3,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	HashSeed    uint64 `protobuf:"varint,4,opt,name=hash_seed,json=hashSeed,proto3" json:"hash_seed,omitempty"`
 	Group       uint32 `protobuf:"varint,5,opt,name=group,proto3" json:"group,omitempty"`
-	// Index and term of the last entry whose effects are in it.
+	// Index and term identify the last entry that the export includes.
 	Index uint64 `protobuf:"varint,6,opt,name=index,proto3" json:"index,omitempty"`
 	Term  uint64 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
-	// Conf is the group's replicas, as stored in it.
+	// Conf is the group's encoded replica configuration.
 	Conf      []byte `protobuf:"bytes,8,opt,name=conf,proto3" json:"conf,omitempty"`
 	LogTimeMs int64  `protobuf:"varint,9,opt,name=log_time_ms,json=logTimeMs,proto3" json:"log_time_ms,omitempty"`
-	// Format is that of the state's records.
+	// Format is the storage format version of the state's records.
 	Format        uint32 `protobuf:"varint,10,opt,name=format,proto3" json:"format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6219,11 +6243,11 @@ func (x *GroupHead) GetFormat() uint32 {
 
 type ListWorkersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Group: only its workers; empty: those of all groups.
+	// Group selects one group's workers; empty selects all groups.
 	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Limit: at most 1,000; 0: 100.
+	// Limit is the page size: at most 1,000; 0 means 100.
 	Limit uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Cursor of the answer before; empty: from the first.
+	// Cursor continues a previous call; empty starts at the beginning.
 	Cursor        string `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6282,12 +6306,12 @@ func (x *ListWorkersRequest) GetCursor() string {
 
 type ListWorkersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Workers by group and name.
+	// Workers are sorted by group and name.
 	Workers []*Worker `protobuf:"bytes,1,rep,name=workers,proto3" json:"workers,omitempty"`
-	// Cursor of the next page; empty at the end.
+	// Cursor selects the next page. It is empty after the last page.
 	Cursor string `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Unanswered are the names of nodes that did not answer: workers that are connected
-	// to them are missing, and what the others did there is not counted.
+	// Unanswered names the nodes that did not answer. Their workers are missing, and other workers'
+	// counts exclude the work done on these nodes.
 	Unanswered    []string `protobuf:"bytes,3,rep,name=unanswered,proto3" json:"unanswered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6344,33 +6368,33 @@ func (x *ListWorkersResponse) GetUnanswered() []string {
 	return nil
 }
 
-// Worker is who works for a group, or did until lately.
+// Worker is a worker that is connected, or was until recently.
 type Worker struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Version, weight, variant and metadata are what it says of itself.
+	// Version, weight, variant and metadata are reported by the worker itself.
 	Version  string            `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
 	Weight   uint32            `protobuf:"varint,4,opt,name=weight,proto3" json:"weight,omitempty"`
 	Variant  string            `protobuf:"bytes,5,opt,name=variant,proto3" json:"variant,omitempty"`
 	Metadata map[string]string `protobuf:"bytes,6,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Node is the name of the one that it is connected to, or was last.
+	// Node is the name of the node that the worker is, or was last, connected to.
 	Node string `protobuf:"bytes,7,opt,name=node,proto3" json:"node,omitempty"`
-	// Since when it is connected there.
+	// Since is when the worker connected to that node.
 	Since     *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=since,proto3" json:"since,omitempty"`
 	LastHeard *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=last_heard,json=lastHeard,proto3" json:"last_heard,omitempty"`
-	// Healthy: it is connected, or was a moment ago, and missed fewer than three
-	// heartbeats.
+	// Healthy is true if the worker is connected, or was a moment ago, and has missed fewer than
+	// three heartbeats.
 	Healthy bool `protobuf:"varint,10,opt,name=healthy,proto3" json:"healthy,omitempty"`
-	// Held packets are under its leases.
+	// Held is the number of packets under the worker's leases.
 	Held uint32 `protobuf:"varint,11,opt,name=held,proto3" json:"held,omitempty"`
-	// Done and failed count its settlements, and as failed the leases that it let run
-	// out, by nodes that remember it.
+	// Done and failed count the worker's settlements, on the nodes that still remember the worker.
+	// Expired leases count as failed.
 	Done   uint64 `protobuf:"varint,12,opt,name=done,proto3" json:"done,omitempty"`
 	Failed uint64 `protobuf:"varint,13,opt,name=failed,proto3" json:"failed,omitempty"`
-	// Rate is how many packets a second it may get now; 0: any number.
+	// Rate is the worker's current limit in packets per second; 0 means no limit.
 	Rate float64 `protobuf:"fixed64,14,opt,name=rate,proto3" json:"rate,omitempty"`
-	// Id is WorkOpen.worker: it tells workers with the same name apart.
+	// Id is WorkOpen.worker. It distinguishes workers with the same name.
 	Id            string `protobuf:"bytes,15,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,8 +4,8 @@
 // - protoc             (unknown)
 // source: waystation/v1/waystation.proto
 
-// Package waystation.v1 is the public interface of a Waystation node: how code
-// packets are sent, delivered to workers and looked at.
+// Package waystation.v1 is the public API of a Waystation node: publishing packets, delivering them
+// to workers, and administration. docs/glossary.md defines the terms.
 
 package waystationv1
 
@@ -55,80 +55,81 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Waystation relays code packets: durable, in order per repository, once.
+// Waystation stores packets durably, deduplicates them, and delivers them in order per repository.
+// Any node accepts any call.
 //
-// Errors are gRPC statuses. A status that names a field carries a
-// google.rpc.BadRequest, one that may be retried a google.rpc.RetryInfo.
+// Errors are gRPC statuses. A status about one field carries a google.rpc.BadRequest. A status that
+// may be retried carries a google.rpc.RetryInfo.
 type WaystationClient interface {
-	// Publish accepts one packet. The receipt means: fsynced on a majority.
+	// Publish stores one packet. A receipt means that the packet is fsynced on a majority of its
+	// partition's replicas.
 	Publish(ctx context.Context, in *PublishRequest, opts ...grpc.CallOption) (*PublishResponse, error)
-	// PublishStream accepts frames of packets and answers each packet once,
-	// in batches, in any order between repositories.
+	// PublishStream stores frames of packets. Each packet gets exactly one result. Results arrive in
+	// batches, and those of different repositories arrive in any order.
 	PublishStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PublishStreamRequest, PublishStreamResponse], error)
-	// Work hands packets to a worker of a group, up to its credit, and takes
+	// Work delivers a group's packets to one worker, up to the worker's credit, and receives its
 	// settlements and renewals.
 	Work(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[WorkRequest, WorkResponse], error)
-	// Pull is one round of Work for clients without streams.
+	// Pull leases packets in a single call, for clients that cannot use the Work stream.
 	Pull(ctx context.Context, in *PullRequest, opts ...grpc.CallOption) (*PullResponse, error)
-	// Settle ends deliveries as done, to be retried, or dead.
+	// Settle reports the outcome of deliveries.
 	Settle(ctx context.Context, in *SettleRequest, opts ...grpc.CallOption) (*SettleResponse, error)
-	// Renew prolongs leases by their full length from now.
+	// Renew extends leases to their full duration, counted from now.
 	Renew(ctx context.Context, in *RenewRequest, opts ...grpc.CallOption) (*RenewResponse, error)
-	// Call publishes one packet and waits for what a worker of a group leaves with it.
-	// The same packet id again, or position, gets the same answer and never runs twice.
+	// Call publishes one packet and waits for the result from a worker of a group. Repeating it with
+	// the same packet id or position returns the same result, and does not run the packet again.
 	Call(ctx context.Context, in *CallRequest, opts ...grpc.CallOption) (*CallResponse, error)
-	// GetResult returns what a worker of a group left with a packet, for as long as it
-	// is kept. NOT_FOUND: no such packet, or nothing is kept of it.
+	// GetResult returns a packet's state in a group, and the worker's result while it is retained.
+	// NOT_FOUND means that there is no such packet, or nothing is stored about it any more.
 	GetResult(ctx context.Context, in *GetResultRequest, opts ...grpc.CallOption) (*GetResultResponse, error)
 	// LookupPacket returns one packet and its state in each group.
 	LookupPacket(ctx context.Context, in *LookupPacketRequest, opts ...grpc.CallOption) (*LookupPacketResponse, error)
-	// ReadPackets returns a repository's retained packets in order, without a lease.
+	// ReadPackets returns a repository's stored packets in order. It takes no lease.
 	ReadPackets(ctx context.Context, in *ReadPacketsRequest, opts ...grpc.CallOption) (*ReadPacketsResponse, error)
-	// OpenProducer gives a stable producer name its next epoch; older epochs are
-	// refused as FENCED from then on.
+	// OpenProducer returns the next epoch of a stable producer name. Packets of older epochs are then
+	// refused with FENCED.
 	OpenProducer(ctx context.Context, in *OpenProducerRequest, opts ...grpc.CallOption) (*OpenProducerResponse, error)
-	// GetRepository returns a repository's head, backlog and cursors.
+	// GetRepository returns a repository's newest sequence, its backlog and each group's progress.
 	GetRepository(ctx context.Context, in *GetRepositoryRequest, opts ...grpc.CallOption) (*GetRepositoryResponse, error)
-	// ResolveRepository returns the name under which a repository is kept that a sender
-	// calls so. Whoever numbers packets by position asks first: positions count apart for
-	// each spelling. INVALID_ARGUMENT: no repository can have such a name.
+	// ResolveRepository returns the name under which the relay stores a repository. A sender that
+	// uses positions should resolve names first, because positions are counted separately for each
+	// spelling. INVALID_ARGUMENT means that no repository can have the name.
 	ResolveRepository(ctx context.Context, in *ResolveRepositoryRequest, opts ...grpc.CallOption) (*ResolveRepositoryResponse, error)
-	// UnparkRepository gives a repository another chance whose actor kept failing and was stopped.
+	// UnparkRepository restarts a repository that was parked because its actor kept failing.
 	UnparkRepository(ctx context.Context, in *UnparkRepositoryRequest, opts ...grpc.CallOption) (*UnparkRepositoryResponse, error)
-	// ListDeadLetters returns a group's dead letters, oldest sequence first.
+	// ListDeadLetters returns a group's dead letters, lowest sequence first.
 	ListDeadLetters(ctx context.Context, in *ListDeadLettersRequest, opts ...grpc.CallOption) (*ListDeadLettersResponse, error)
-	// RedriveDeadLetters gives dead letters another life, in order: where one holds its
-	// lane under its old number, else at the lane's end under a new one. It does not
-	// return before all that were named are, or limit of them.
+	// RedriveDeadLetters queues dead letters again, in order. A dead letter that blocks its
+	// repository keeps its sequence. Any other gets a new sequence after the repository's last
+	// packet. The call returns when all selected dead letters, or limit of them, are processed.
 	RedriveDeadLetters(ctx context.Context, in *RedriveDeadLettersRequest, opts ...grpc.CallOption) (*RedriveDeadLettersResponse, error)
-	// DiscardDeadLetters ends dead letters for good, and lets lanes that they hold go on.
+	// DiscardDeadLetters deletes dead letters permanently. Repositories that they block continue.
 	DiscardDeadLetters(ctx context.Context, in *DiscardDeadLettersRequest, opts ...grpc.CallOption) (*DiscardDeadLettersResponse, error)
-	// CreateGroup makes a consumer group. It costs the same over millions of lanes.
+	// CreateGroup creates a consumer group. Its cost does not depend on the number of repositories.
 	CreateGroup(ctx context.Context, in *CreateGroupRequest, opts ...grpc.CallOption) (*CreateGroupResponse, error)
-	// UpdateGroup changes a group's settings, those that are given. It returns once
-	// every partition goes by them.
+	// UpdateGroup changes the settings that are present in the request. It returns once every
+	// partition has applied them.
 	UpdateGroup(ctx context.Context, in *UpdateGroupRequest, opts ...grpc.CallOption) (*UpdateGroupResponse, error)
-	// DeleteGroup ends a group, its lanes, dead letters and results, and the packets
-	// that only it had still to settle. It returns once no partition serves it; what it
-	// left is removed afterwards. The name may be used again, for another group.
+	// DeleteGroup deletes a group, its dead letters and results, and the packets that no other group
+	// still needs. It returns once no partition serves the group; the data is removed in the
+	// background. The name may be reused for a new group.
 	DeleteGroup(ctx context.Context, in *DeleteGroupRequest, opts ...grpc.CallOption) (*DeleteGroupResponse, error)
-	// ListGroups returns the groups by name.
+	// ListGroups returns all groups, sorted by name.
 	ListGroups(ctx context.Context, in *ListGroupsRequest, opts ...grpc.CallOption) (*ListGroupsResponse, error)
-	// ListWorkers returns the workers of one group, or of all, whichever nodes they are
-	// connected to.
+	// ListWorkers returns the workers of one group or of all groups, from all nodes.
 	ListWorkers(ctx context.Context, in *ListWorkersRequest, opts ...grpc.CallOption) (*ListWorkersResponse, error)
-	// DescribeCluster returns nodes and partitions.
+	// DescribeCluster returns the cluster's nodes and partitions.
 	DescribeCluster(ctx context.Context, in *DescribeClusterRequest, opts ...grpc.CallOption) (*DescribeClusterResponse, error)
-	// DrainNode has a node give its replicas and leaderships to others, or takes
-	// that back. It returns once that is decided, not once it is done.
+	// DrainNode moves a node's replicas and leaderships to other nodes, or cancels that. It returns
+	// once the request is recorded, before the move is complete.
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (*DrainNodeResponse, error)
-	// RemoveNode ends a node's membership for good.
+	// RemoveNode permanently removes a node from the cluster.
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (*RemoveNodeResponse, error)
-	// VerifyCluster compares the replicas of everything, each group at one applied
-	// index, and has each replica read the payloads that it refers to.
+	// VerifyCluster compares the replicas of each raft group at one applied index, and makes each
+	// replica read back all its payloads.
 	VerifyCluster(ctx context.Context, in *VerifyClusterRequest, opts ...grpc.CallOption) (*VerifyClusterResponse, error)
-	// ExportGroup streams one group's state with its payloads, for a backup. The
-	// first response has head alone.
+	// ExportGroup streams the state and payloads of one raft group, for a backup. The first response
+	// contains only head.
 	ExportGroup(ctx context.Context, in *ExportGroupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportGroupResponse], error)
 }
 
@@ -429,80 +430,81 @@ type Waystation_ExportGroupClient = grpc.ServerStreamingClient[ExportGroupRespon
 // All implementations must embed UnimplementedWaystationServer
 // for forward compatibility.
 //
-// Waystation relays code packets: durable, in order per repository, once.
+// Waystation stores packets durably, deduplicates them, and delivers them in order per repository.
+// Any node accepts any call.
 //
-// Errors are gRPC statuses. A status that names a field carries a
-// google.rpc.BadRequest, one that may be retried a google.rpc.RetryInfo.
+// Errors are gRPC statuses. A status about one field carries a google.rpc.BadRequest. A status that
+// may be retried carries a google.rpc.RetryInfo.
 type WaystationServer interface {
-	// Publish accepts one packet. The receipt means: fsynced on a majority.
+	// Publish stores one packet. A receipt means that the packet is fsynced on a majority of its
+	// partition's replicas.
 	Publish(context.Context, *PublishRequest) (*PublishResponse, error)
-	// PublishStream accepts frames of packets and answers each packet once,
-	// in batches, in any order between repositories.
+	// PublishStream stores frames of packets. Each packet gets exactly one result. Results arrive in
+	// batches, and those of different repositories arrive in any order.
 	PublishStream(grpc.BidiStreamingServer[PublishStreamRequest, PublishStreamResponse]) error
-	// Work hands packets to a worker of a group, up to its credit, and takes
+	// Work delivers a group's packets to one worker, up to the worker's credit, and receives its
 	// settlements and renewals.
 	Work(grpc.BidiStreamingServer[WorkRequest, WorkResponse]) error
-	// Pull is one round of Work for clients without streams.
+	// Pull leases packets in a single call, for clients that cannot use the Work stream.
 	Pull(context.Context, *PullRequest) (*PullResponse, error)
-	// Settle ends deliveries as done, to be retried, or dead.
+	// Settle reports the outcome of deliveries.
 	Settle(context.Context, *SettleRequest) (*SettleResponse, error)
-	// Renew prolongs leases by their full length from now.
+	// Renew extends leases to their full duration, counted from now.
 	Renew(context.Context, *RenewRequest) (*RenewResponse, error)
-	// Call publishes one packet and waits for what a worker of a group leaves with it.
-	// The same packet id again, or position, gets the same answer and never runs twice.
+	// Call publishes one packet and waits for the result from a worker of a group. Repeating it with
+	// the same packet id or position returns the same result, and does not run the packet again.
 	Call(context.Context, *CallRequest) (*CallResponse, error)
-	// GetResult returns what a worker of a group left with a packet, for as long as it
-	// is kept. NOT_FOUND: no such packet, or nothing is kept of it.
+	// GetResult returns a packet's state in a group, and the worker's result while it is retained.
+	// NOT_FOUND means that there is no such packet, or nothing is stored about it any more.
 	GetResult(context.Context, *GetResultRequest) (*GetResultResponse, error)
 	// LookupPacket returns one packet and its state in each group.
 	LookupPacket(context.Context, *LookupPacketRequest) (*LookupPacketResponse, error)
-	// ReadPackets returns a repository's retained packets in order, without a lease.
+	// ReadPackets returns a repository's stored packets in order. It takes no lease.
 	ReadPackets(context.Context, *ReadPacketsRequest) (*ReadPacketsResponse, error)
-	// OpenProducer gives a stable producer name its next epoch; older epochs are
-	// refused as FENCED from then on.
+	// OpenProducer returns the next epoch of a stable producer name. Packets of older epochs are then
+	// refused with FENCED.
 	OpenProducer(context.Context, *OpenProducerRequest) (*OpenProducerResponse, error)
-	// GetRepository returns a repository's head, backlog and cursors.
+	// GetRepository returns a repository's newest sequence, its backlog and each group's progress.
 	GetRepository(context.Context, *GetRepositoryRequest) (*GetRepositoryResponse, error)
-	// ResolveRepository returns the name under which a repository is kept that a sender
-	// calls so. Whoever numbers packets by position asks first: positions count apart for
-	// each spelling. INVALID_ARGUMENT: no repository can have such a name.
+	// ResolveRepository returns the name under which the relay stores a repository. A sender that
+	// uses positions should resolve names first, because positions are counted separately for each
+	// spelling. INVALID_ARGUMENT means that no repository can have the name.
 	ResolveRepository(context.Context, *ResolveRepositoryRequest) (*ResolveRepositoryResponse, error)
-	// UnparkRepository gives a repository another chance whose actor kept failing and was stopped.
+	// UnparkRepository restarts a repository that was parked because its actor kept failing.
 	UnparkRepository(context.Context, *UnparkRepositoryRequest) (*UnparkRepositoryResponse, error)
-	// ListDeadLetters returns a group's dead letters, oldest sequence first.
+	// ListDeadLetters returns a group's dead letters, lowest sequence first.
 	ListDeadLetters(context.Context, *ListDeadLettersRequest) (*ListDeadLettersResponse, error)
-	// RedriveDeadLetters gives dead letters another life, in order: where one holds its
-	// lane under its old number, else at the lane's end under a new one. It does not
-	// return before all that were named are, or limit of them.
+	// RedriveDeadLetters queues dead letters again, in order. A dead letter that blocks its
+	// repository keeps its sequence. Any other gets a new sequence after the repository's last
+	// packet. The call returns when all selected dead letters, or limit of them, are processed.
 	RedriveDeadLetters(context.Context, *RedriveDeadLettersRequest) (*RedriveDeadLettersResponse, error)
-	// DiscardDeadLetters ends dead letters for good, and lets lanes that they hold go on.
+	// DiscardDeadLetters deletes dead letters permanently. Repositories that they block continue.
 	DiscardDeadLetters(context.Context, *DiscardDeadLettersRequest) (*DiscardDeadLettersResponse, error)
-	// CreateGroup makes a consumer group. It costs the same over millions of lanes.
+	// CreateGroup creates a consumer group. Its cost does not depend on the number of repositories.
 	CreateGroup(context.Context, *CreateGroupRequest) (*CreateGroupResponse, error)
-	// UpdateGroup changes a group's settings, those that are given. It returns once
-	// every partition goes by them.
+	// UpdateGroup changes the settings that are present in the request. It returns once every
+	// partition has applied them.
 	UpdateGroup(context.Context, *UpdateGroupRequest) (*UpdateGroupResponse, error)
-	// DeleteGroup ends a group, its lanes, dead letters and results, and the packets
-	// that only it had still to settle. It returns once no partition serves it; what it
-	// left is removed afterwards. The name may be used again, for another group.
+	// DeleteGroup deletes a group, its dead letters and results, and the packets that no other group
+	// still needs. It returns once no partition serves the group; the data is removed in the
+	// background. The name may be reused for a new group.
 	DeleteGroup(context.Context, *DeleteGroupRequest) (*DeleteGroupResponse, error)
-	// ListGroups returns the groups by name.
+	// ListGroups returns all groups, sorted by name.
 	ListGroups(context.Context, *ListGroupsRequest) (*ListGroupsResponse, error)
-	// ListWorkers returns the workers of one group, or of all, whichever nodes they are
-	// connected to.
+	// ListWorkers returns the workers of one group or of all groups, from all nodes.
 	ListWorkers(context.Context, *ListWorkersRequest) (*ListWorkersResponse, error)
-	// DescribeCluster returns nodes and partitions.
+	// DescribeCluster returns the cluster's nodes and partitions.
 	DescribeCluster(context.Context, *DescribeClusterRequest) (*DescribeClusterResponse, error)
-	// DrainNode has a node give its replicas and leaderships to others, or takes
-	// that back. It returns once that is decided, not once it is done.
+	// DrainNode moves a node's replicas and leaderships to other nodes, or cancels that. It returns
+	// once the request is recorded, before the move is complete.
 	DrainNode(context.Context, *DrainNodeRequest) (*DrainNodeResponse, error)
-	// RemoveNode ends a node's membership for good.
+	// RemoveNode permanently removes a node from the cluster.
 	RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error)
-	// VerifyCluster compares the replicas of everything, each group at one applied
-	// index, and has each replica read the payloads that it refers to.
+	// VerifyCluster compares the replicas of each raft group at one applied index, and makes each
+	// replica read back all its payloads.
 	VerifyCluster(context.Context, *VerifyClusterRequest) (*VerifyClusterResponse, error)
-	// ExportGroup streams one group's state with its payloads, for a backup. The
-	// first response has head alone.
+	// ExportGroup streams the state and payloads of one raft group, for a backup. The first response
+	// contains only head.
 	ExportGroup(*ExportGroupRequest, grpc.ServerStreamingServer[ExportGroupResponse]) error
 	mustEmbedUnimplementedWaystationServer()
 }

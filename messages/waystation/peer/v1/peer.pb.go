@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: waystation/peer/v1/peer.proto
 
-// Package waystation.peer.v1 is what the nodes of one cluster say to each other
-// besides raft's own messages. It is served on the peer port only.
+// Package waystation.peer.v1 has the calls between the nodes of one cluster, apart from raft's own
+// messages. It is served only on the peer port.
 
 package peerv1
 
@@ -25,7 +25,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// PromiseRequest is a message of --bootstrap-expect, as package expect lays it out.
+// PromiseRequest is one message of the --bootstrap-expect protocol, encoded by package expect.
 type PromiseRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Message       []byte                 `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
@@ -70,7 +70,7 @@ func (x *PromiseRequest) GetMessage() []byte {
 	return nil
 }
 
-// PromiseResponse is what is to be said to the caller in return.
+// PromiseResponse holds the replies for the caller.
 type PromiseResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Messages      [][]byte               `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
@@ -153,7 +153,7 @@ func (*InfoRequest) Descriptor() ([]byte, []int) {
 
 type InfoResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// NodeId and cluster_id are 16 bytes; cluster_id is empty while there is none.
+	// NodeId and cluster_id have 16 bytes. cluster_id is empty until the node belongs to a cluster.
 	NodeId        []byte `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	ClusterId     []byte `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	ClusterName   string `protobuf:"bytes,3,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
@@ -244,7 +244,7 @@ func (x *InfoResponse) GetPartitions() uint32 {
 	return 0
 }
 
-// Node is what a node says of itself.
+// Node is a node's description of itself.
 type Node struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        []byte                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -258,7 +258,7 @@ type Node struct {
 	Zone          string                 `protobuf:"bytes,9,opt,name=zone,proto3" json:"zone,omitempty"`
 	Version       string                 `protobuf:"bytes,10,opt,name=version,proto3" json:"version,omitempty"`
 	Format        uint32                 `protobuf:"varint,11,opt,name=format,proto3" json:"format,omitempty"`
-	// The feature levels that its program can run at.
+	// The range of feature levels that the node's binary supports.
 	FeatureMin    uint32 `protobuf:"varint,12,opt,name=feature_min,json=featureMin,proto3" json:"feature_min,omitempty"`
 	FeatureMax    uint32 `protobuf:"varint,13,opt,name=feature_max,json=featureMax,proto3" json:"feature_max,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -389,7 +389,7 @@ func (x *Node) GetFeatureMax() uint32 {
 type JoinRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  *Node                  `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// ClusterName is the one that the joiner was told; it must be the cluster's.
+	// ClusterName is the name that the joining node is configured with. It must match the cluster's.
 	ClusterName string `protobuf:"bytes,2,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
 	// ClusterId is empty for a new data folder.
 	ClusterId     []byte `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -454,9 +454,9 @@ type JoinResponse struct {
 	ClusterName string                 `protobuf:"bytes,2,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
 	Partitions  uint32                 `protobuf:"varint,3,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	HashSeed    uint64                 `protobuf:"varint,4,opt,name=hash_seed,json=hashSeed,proto3" json:"hash_seed,omitempty"`
-	// MetaReplica is the joiner's replica of the meta group.
+	// MetaReplica is the id of the joining node's replica in the meta group.
 	MetaReplica uint64 `protobuf:"varint,5,opt,name=meta_replica,json=metaReplica,proto3" json:"meta_replica,omitempty"`
-	// Members are the nodes that it may hear from.
+	// Members are the nodes that may contact the joining node.
 	Members       []*Node `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -536,7 +536,7 @@ func (x *JoinResponse) GetMembers() []*Node {
 
 type ProposeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Kind and body are a command of the meta group as it stands in its log.
+	// Kind and body are a command of the meta group, encoded as in its log.
 	Kind          uint32 `protobuf:"varint,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Body          []byte `protobuf:"bytes,2,opt,name=body,proto3" json:"body,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -639,7 +639,7 @@ type SpreadRequest struct {
 	//	*SpreadRequest_Group
 	//	*SpreadRequest_DroppedGroup
 	What isSpreadRequest_What `protobuf_oneof:"what"`
-	// Partitions that are already done need not be named again in the answer.
+	// Done lists the partitions that are already updated. The response need not repeat them.
 	Done          []uint32 `protobuf:"varint,3,rep,packed,name=done,proto3" json:"done,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -792,7 +792,7 @@ func (x *Fence) GetEpoch() uint64 {
 	return 0
 }
 
-// Group is a consumer group as meta has it.
+// Group is a consumer group as the meta group stores it.
 type Group struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint32                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -907,9 +907,9 @@ func (x *SpreadResponse) GetDone() []uint32 {
 
 type ReportRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Terms asks for GroupReport.terms.
+	// Terms requests GroupReport.terms.
 	Terms bool `protobuf:"varint,1,opt,name=terms,proto3" json:"terms,omitempty"`
-	// Events asks for ReportResponse.events.
+	// Events requests ReportResponse.events.
 	Events        bool `protobuf:"varint,2,opt,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1036,16 +1036,17 @@ type GroupReport struct {
 	Term    uint64                 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
 	Commit  uint64                 `protobuf:"varint,5,opt,name=commit,proto3" json:"commit,omitempty"`
 	Applied uint64                 `protobuf:"varint,6,opt,name=applied,proto3" json:"applied,omitempty"`
-	// Error says why the replica does not run.
+	// Error explains why the replica is not running.
 	Error    string   `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
 	Voters   []uint64 `protobuf:"varint,8,rep,packed,name=voters,proto3" json:"voters,omitempty"`
 	Learners []uint64 `protobuf:"varint,9,rep,packed,name=learners,proto3" json:"learners,omitempty"`
-	// Moves is what the leader is about to change, in words.
+	// Moves describes the leader's pending configuration change, for people.
 	Moves    string             `protobuf:"bytes,10,opt,name=moves,proto3" json:"moves,omitempty"`
 	Progress []*ReplicaProgress `protobuf:"bytes,11,rep,name=progress,proto3" json:"progress,omitempty"`
 	// BusyMs is the longest time that one entry took to apply within the last minute.
 	BusyMs uint32 `protobuf:"varint,12,opt,name=busy_ms,json=busyMs,proto3" json:"busy_ms,omitempty"`
-	// Terms are those of the committed entries up to terms_to, as cluster/replica lays them out; empty unless asked for.
+	// Terms holds the terms of the committed entries up to terms_to, encoded by cluster/replica. It
+	// is empty unless requested.
 	Terms         []byte `protobuf:"bytes,13,opt,name=terms,proto3" json:"terms,omitempty"`
 	TermsTo       uint64 `protobuf:"varint,14,opt,name=terms_to,json=termsTo,proto3" json:"terms_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1180,7 +1181,7 @@ func (x *GroupReport) GetTermsTo() uint64 {
 	return 0
 }
 
-// ReplicaProgress is how far a leader knows a replica to be.
+// ReplicaProgress is the leader's view of one replica's progress.
 type ReplicaProgress struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Replica       uint64                 `protobuf:"varint,1,opt,name=replica,proto3" json:"replica,omitempty"`
@@ -1293,12 +1294,13 @@ func (x *SpellingRequest) GetRepoId() string {
 	return ""
 }
 
-// SpellingResponse: neither is set where there is no such repository, and may be one.
+// SpellingResponse has neither field set if the repository does not exist but could still be
+// created.
 type SpellingResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Taken: there is such a repository.
+	// Taken is true if the repository exists.
 	Taken bool `protobuf:"varint,1,opt,name=taken,proto3" json:"taken,omitempty"`
-	// Closed: there is none, and none will be.
+	// Closed is true if the repository does not exist and can no longer be created.
 	Closed        bool `protobuf:"varint,2,opt,name=closed,proto3" json:"closed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1348,21 +1350,22 @@ func (x *SpellingResponse) GetClosed() bool {
 	return false
 }
 
-// DeliverRequest: the first one has open alone.
+// DeliverRequest is a message from the entry node. The first one contains only open.
 type DeliverRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Open  *DeliverOpen           `protobuf:"bytes,1,opt,name=open,proto3" json:"open,omitempty"`
-	// Ask for as many packets more. What is not there is returned.
+	// Ask requests this many more packets. The part that cannot be filled is reported in
+	// DeliverResponse.returned.
 	Ask uint32 `protobuf:"varint,2,opt,name=ask,proto3" json:"ask,omitempty"`
-	// Decline what is ready: the worker has no credit left.
+	// Decline rejects the packets that are ready, because the worker has no credit left.
 	Decline     bool                 `protobuf:"varint,3,opt,name=decline,proto3" json:"decline,omitempty"`
 	Settlements []*DeliverSettlement `protobuf:"bytes,4,rep,name=settlements,proto3" json:"settlements,omitempty"`
 	Renewals    []*DeliverRenewal    `protobuf:"bytes,5,rep,name=renewals,proto3" json:"renewals,omitempty"`
-	// Drain: no more deliveries; settlements go on.
+	// Drain stops new deliveries. Settlements are still accepted.
 	Drain bool `protobuf:"varint,6,opt,name=drain,proto3" json:"drain,omitempty"`
-	// Release everything that is not settled: the worker will not run it.
+	// Release gives back all unsettled packets, because the worker will not run them.
 	Release bool `protobuf:"varint,7,opt,name=release,proto3" json:"release,omitempty"`
-	// Returns are as in waystation.v1.WorkRequest. From feature level 6 on.
+	// Returns are as in waystation.v1.WorkRequest. They need feature level 6.
 	Returns       []*v1.LeaseRef `protobuf:"bytes,8,rep,name=returns,proto3" json:"returns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1457,11 +1460,11 @@ func (x *DeliverRequest) GetReturns() []*v1.LeaseRef {
 type DeliverOpen struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Worker is the session's name on every node.
+	// Worker identifies the session, and is the same on every node.
 	Worker   string `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
 	LeaseMs  uint32 `protobuf:"varint,3,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	MaxBatch uint32 `protobuf:"varint,4,opt,name=max_batch,json=maxBatch,proto3" json:"max_batch,omitempty"`
-	// Anonymous: nobody comes back under this name.
+	// Anonymous is true if no worker will reconnect under this id.
 	Anonymous bool `protobuf:"varint,5,opt,name=anonymous,proto3" json:"anonymous,omitempty"`
 	// Weight is as in waystation.v1.WorkOpen.
 	Weight uint32 `protobuf:"varint,7,opt,name=weight,proto3" json:"weight,omitempty"`
@@ -1568,7 +1571,7 @@ func (x *DeliverOpen) GetVersion() string {
 	return ""
 }
 
-// DeliverSettlement has a number by which it is answered.
+// DeliverSettlement is a settlement with an id that its DeliverOutcome repeats.
 type DeliverSettlement struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1621,7 +1624,7 @@ func (x *DeliverSettlement) GetSettlement() *v1.Settlement {
 	return nil
 }
 
-// DeliverRenewal has a number by which it is answered.
+// DeliverRenewal is a renewal with an id that its DeliverOutcome repeats.
 type DeliverRenewal struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1676,13 +1679,14 @@ func (x *DeliverRenewal) GetLease() *v1.LeaseRef {
 
 type DeliverResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Deliveries are waystation.v1.Delivery, as they stand in a WorkResponse.
+	// Deliveries are encoded waystation.v1.Delivery messages.
 	Deliveries [][]byte `protobuf:"bytes,1,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
-	// Opened is in the first response.
+	// Opened is set in the first response.
 	Opened *DeliverOpened `protobuf:"bytes,2,opt,name=opened,proto3" json:"opened,omitempty"`
-	// Returned is how much of what was asked for is given back.
+	// Returned is the number of requested packets that will not be delivered.
 	Returned uint32 `protobuf:"varint,3,opt,name=returned,proto3" json:"returned,omitempty"`
-	// Ready: there are packets, and nothing was asked for. Said once until the next ask.
+	// Ready is true if packets are available but none were requested. It is sent once until the next
+	// ask.
 	Ready         bool              `protobuf:"varint,4,opt,name=ready,proto3" json:"ready,omitempty"`
 	Settlements   []*DeliverOutcome `protobuf:"bytes,5,rep,name=settlements,proto3" json:"settlements,omitempty"`
 	Renewals      []*DeliverOutcome `protobuf:"bytes,6,rep,name=renewals,proto3" json:"renewals,omitempty"`
@@ -1764,7 +1768,7 @@ func (x *DeliverResponse) GetRenewals() []*DeliverOutcome {
 
 type DeliverOpened struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Redelivered packets come first, and were not asked for.
+	// Redelivered is the number of packets that are sent first, without being requested.
 	Redelivered   uint32 `protobuf:"varint,1,opt,name=redelivered,proto3" json:"redelivered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1811,7 +1815,7 @@ type DeliverOutcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Error *v1.Error              `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
-	// ExpiresMs is when a renewed lease ends: Unix milliseconds.
+	// ExpiresMs is when the renewed lease expires, in Unix milliseconds.
 	ExpiresMs int64 `protobuf:"varint,3,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
 	// Dead is as in waystation.v1.SettlementResult.
 	Dead          bool `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`
@@ -1931,14 +1935,15 @@ func (x *VerifyRequest) GetIndex() uint64 {
 
 type VerifyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Passed: the replica is past that entry already; index is where it is.
+	// Passed is true if the replica is already beyond the requested entry. index is then its applied
+	// index.
 	Passed   bool   `protobuf:"varint,1,opt,name=passed,proto3" json:"passed,omitempty"`
 	Index    uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	Checksum uint64 `protobuf:"varint,3,opt,name=checksum,proto3" json:"checksum,omitempty"`
 	Records  uint64 `protobuf:"varint,4,opt,name=records,proto3" json:"records,omitempty"`
 	Bytes    uint64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Payloads uint64 `protobuf:"varint,6,opt,name=payloads,proto3" json:"payloads,omitempty"`
-	// Error says why there is no sum, damaged that the replica is to be rebuilt.
+	// Error explains why there is no checksum. damaged is true if the replica must be rebuilt.
 	Error         string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
 	Damaged       bool   `protobuf:"varint,8,opt,name=damaged,proto3" json:"damaged,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2223,16 +2228,16 @@ func (x *ExportResponse) GetData() []byte {
 	return nil
 }
 
-// WorkersRequest asks for workers by group and name.
+// WorkersRequest requests a page of workers, sorted by group and name.
 type WorkersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Group: only its workers; empty: those of all groups.
+	// Group selects one group's workers; empty selects all groups.
 	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Only those after this one.
+	// The page starts after this group and name.
 	AfterGroup string `protobuf:"bytes,2,opt,name=after_group,json=afterGroup,proto3" json:"after_group,omitempty"`
 	AfterName  string `protobuf:"bytes,3,opt,name=after_name,json=afterName,proto3" json:"after_name,omitempty"`
 	Limit      uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Idle asks for the groups' idle times, too.
+	// Idle also requests the groups' idle times.
 	Idle          bool `protobuf:"varint,5,opt,name=idle,proto3" json:"idle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2306,9 +2311,9 @@ func (x *WorkersRequest) GetIdle() bool {
 type WorkersResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Workers []*KnownWorker         `protobuf:"bytes,1,rep,name=workers,proto3" json:"workers,omitempty"`
-	// More: there are others after the last one.
+	// More is true if there is another page.
 	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
-	// Idle has all groups that the node knows, if they were asked for.
+	// Idle lists all groups that the node knows, if requested.
 	Idle          []*IdleGroup `protobuf:"bytes,3,rep,name=idle,proto3" json:"idle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2365,8 +2370,8 @@ func (x *WorkersResponse) GetIdle() []*IdleGroup {
 	return nil
 }
 
-// IdleGroup says for how long nobody has worked for a group at this node, which counts
-// from the node's start.
+// IdleGroup is how long a group has had no worker at this node, counted at most from the node's
+// start.
 type IdleGroup struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint32                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2419,13 +2424,12 @@ func (x *IdleGroup) GetIdleMs() int64 {
 	return 0
 }
 
-// KnownWorker is a worker as one node knows it. Times are ages, so that the nodes'
-// clocks need not agree.
+// KnownWorker is one node's view of a worker. Times are ages, so the nodes' clocks need not agree.
 type KnownWorker struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Self is there if it is connected to this node, or was last.
+	// Self is set if the worker is, or was last, connected to this node.
 	Self      *WorkerSelf `protobuf:"bytes,3,opt,name=self,proto3" json:"self,omitempty"`
 	Connected bool        `protobuf:"varint,4,opt,name=connected,proto3" json:"connected,omitempty"`
 	SinceMs   int64       `protobuf:"varint,5,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
@@ -2433,8 +2437,8 @@ type KnownWorker struct {
 	Held      uint32      `protobuf:"varint,7,opt,name=held,proto3" json:"held,omitempty"`
 	Done      uint64      `protobuf:"varint,8,opt,name=done,proto3" json:"done,omitempty"`
 	Failed    uint64      `protobuf:"varint,9,opt,name=failed,proto3" json:"failed,omitempty"`
-	// Rate is how many packets a second it may get of the partitions that this node leads;
-	// 0: any number.
+	// Rate is the worker's limit in packets per second for the partitions that this node leads; 0
+	// means no limit.
 	Rate          float64 `protobuf:"fixed64,10,opt,name=rate,proto3" json:"rate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2540,7 +2544,7 @@ func (x *KnownWorker) GetRate() float64 {
 	return 0
 }
 
-// WorkerSelf is what a worker says of itself.
+// WorkerSelf is a worker's description of itself.
 type WorkerSelf struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Version     string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`

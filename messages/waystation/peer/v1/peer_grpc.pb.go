@@ -4,8 +4,8 @@
 // - protoc             (unknown)
 // source: waystation/peer/v1/peer.proto
 
-// Package waystation.peer.v1 is what the nodes of one cluster say to each other
-// besides raft's own messages. It is served on the peer port only.
+// Package waystation.peer.v1 has the calls between the nodes of one cluster, apart from raft's own
+// messages. It is served only on the peer port.
 
 package peerv1
 
@@ -35,24 +35,25 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Peer is one node as the others see it.
+// Peer has the calls for membership and cluster-wide state.
 type PeerClient interface {
-	// Info says who answers. It needs no membership: a node asks it before it joins.
+	// Info identifies the callee. The caller need not be a member: a node calls it before it joins.
 	Info(ctx context.Context, in *InfoRequest, opts ...grpc.CallOption) (*InfoResponse, error)
-	// Promise carries what nodes say to each other that found a cluster together. It
-	// needs no membership either.
+	// Promise carries the messages of nodes that bootstrap a cluster together. The caller need not be
+	// a member.
 	Promise(ctx context.Context, in *PromiseRequest, opts ...grpc.CallOption) (*PromiseResponse, error)
-	// Join makes the caller a member. Any member takes it and has meta decide.
+	// Join adds the caller to the cluster. Any member accepts the call and passes it to the meta
+	// group.
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error)
-	// Propose has the leader of the meta group apply one command. Who does not lead
-	// answers UNAVAILABLE.
+	// Propose applies one command in the meta group. A node that is not its leader answers
+	// UNAVAILABLE.
 	Propose(ctx context.Context, in *ProposeRequest, opts ...grpc.CallOption) (*ProposeResponse, error)
-	// Spread brings a group or a fence into every partition that the callee leads,
-	// and says which these are.
+	// Spread applies a consumer group or a fence to every partition that the callee leads, and
+	// returns those partitions.
 	Spread(ctx context.Context, in *SpreadRequest, opts ...grpc.CallOption) (*SpreadResponse, error)
-	// Report says what the callee's replicas do.
+	// Report returns the status of the callee's replicas.
 	Report(ctx context.Context, in *ReportRequest, opts ...grpc.CallOption) (*ReportResponse, error)
-	// Workers says which workers the callee knows.
+	// Workers returns the workers that the callee knows.
 	Workers(ctx context.Context, in *WorkersRequest, opts ...grpc.CallOption) (*WorkersResponse, error)
 }
 
@@ -138,24 +139,25 @@ func (c *peerClient) Workers(ctx context.Context, in *WorkersRequest, opts ...gr
 // All implementations must embed UnimplementedPeerServer
 // for forward compatibility.
 //
-// Peer is one node as the others see it.
+// Peer has the calls for membership and cluster-wide state.
 type PeerServer interface {
-	// Info says who answers. It needs no membership: a node asks it before it joins.
+	// Info identifies the callee. The caller need not be a member: a node calls it before it joins.
 	Info(context.Context, *InfoRequest) (*InfoResponse, error)
-	// Promise carries what nodes say to each other that found a cluster together. It
-	// needs no membership either.
+	// Promise carries the messages of nodes that bootstrap a cluster together. The caller need not be
+	// a member.
 	Promise(context.Context, *PromiseRequest) (*PromiseResponse, error)
-	// Join makes the caller a member. Any member takes it and has meta decide.
+	// Join adds the caller to the cluster. Any member accepts the call and passes it to the meta
+	// group.
 	Join(context.Context, *JoinRequest) (*JoinResponse, error)
-	// Propose has the leader of the meta group apply one command. Who does not lead
-	// answers UNAVAILABLE.
+	// Propose applies one command in the meta group. A node that is not its leader answers
+	// UNAVAILABLE.
 	Propose(context.Context, *ProposeRequest) (*ProposeResponse, error)
-	// Spread brings a group or a fence into every partition that the callee leads,
-	// and says which these are.
+	// Spread applies a consumer group or a fence to every partition that the callee leads, and
+	// returns those partitions.
 	Spread(context.Context, *SpreadRequest) (*SpreadResponse, error)
-	// Report says what the callee's replicas do.
+	// Report returns the status of the callee's replicas.
 	Report(context.Context, *ReportRequest) (*ReportResponse, error)
-	// Workers says which workers the callee knows.
+	// Workers returns the workers that the callee knows.
 	Workers(context.Context, *WorkersRequest) (*WorkersResponse, error)
 	mustEmbedUnimplementedPeerServer()
 }
@@ -384,14 +386,14 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Lanes hands out packets of the partitions that the callee leads. It is a service
-// of its own beside Peer: its streams are many, and carry packets.
+// Lanes delivers the packets of the partitions that the callee leads. It is separate from Peer
+// because it has many streams, and they carry packets.
 type LanesClient interface {
-	// Deliver is one worker's session at the callee, for the node that the worker is
-	// connected to. It holds no credit: the caller asks for packets.
+	// Deliver is one worker's session at the callee, opened by the worker's entry node. The session
+	// has no credit of its own: the caller requests packets explicitly.
 	Deliver(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[DeliverRequest, DeliverResponse], error)
-	// Spelling says whether a repository has a name that a new one may not have. The
-	// callee leads its partition.
+	// Spelling reports whether a repository exists under a name that is not allowed for new
+	// repositories. The callee must lead that name's partition.
 	Spelling(ctx context.Context, in *SpellingRequest, opts ...grpc.CallOption) (*SpellingResponse, error)
 }
 
@@ -430,14 +432,14 @@ func (c *lanesClient) Spelling(ctx context.Context, in *SpellingRequest, opts ..
 // All implementations must embed UnimplementedLanesServer
 // for forward compatibility.
 //
-// Lanes hands out packets of the partitions that the callee leads. It is a service
-// of its own beside Peer: its streams are many, and carry packets.
+// Lanes delivers the packets of the partitions that the callee leads. It is separate from Peer
+// because it has many streams, and they carry packets.
 type LanesServer interface {
-	// Deliver is one worker's session at the callee, for the node that the worker is
-	// connected to. It holds no credit: the caller asks for packets.
+	// Deliver is one worker's session at the callee, opened by the worker's entry node. The session
+	// has no credit of its own: the caller requests packets explicitly.
 	Deliver(grpc.BidiStreamingServer[DeliverRequest, DeliverResponse]) error
-	// Spelling says whether a repository has a name that a new one may not have. The
-	// callee leads its partition.
+	// Spelling reports whether a repository exists under a name that is not allowed for new
+	// repositories. The callee must lead that name's partition.
 	Spelling(context.Context, *SpellingRequest) (*SpellingResponse, error)
 	mustEmbedUnimplementedLanesServer()
 }
@@ -534,15 +536,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Copies looks at the callee's replicas as a whole.
+// Copies verifies and exports the callee's replicas.
 type CopiesClient interface {
-	// Verify sums a replica right after one entry is applied. The first response,
-	// with nothing in it, says that it waits for that; the second is the result.
+	// Verify computes a replica's checksum right after it has applied the entry at index. The first
+	// response is empty and confirms that the callee is waiting for that entry. The second has the
+	// result.
 	Verify(ctx context.Context, in *VerifyRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[VerifyResponse], error)
-	// Advance returns once the group, which the callee leads, has applied an entry.
-	// Where nothing else comes, entries without effect are proposed.
+	// Advance returns once a raft group that the callee leads has applied the entry at index. If the
+	// group is idle, the callee proposes empty entries.
 	Advance(ctx context.Context, in *AdvanceRequest, opts ...grpc.CallOption) (*AdvanceResponse, error)
-	// Export streams a group that the callee leads, with its payloads.
+	// Export streams the state and payloads of a raft group that the callee leads.
 	Export(ctx context.Context, in *ExportRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportResponse], error)
 }
 
@@ -606,15 +609,16 @@ type Copies_ExportClient = grpc.ServerStreamingClient[ExportResponse]
 // All implementations must embed UnimplementedCopiesServer
 // for forward compatibility.
 //
-// Copies looks at the callee's replicas as a whole.
+// Copies verifies and exports the callee's replicas.
 type CopiesServer interface {
-	// Verify sums a replica right after one entry is applied. The first response,
-	// with nothing in it, says that it waits for that; the second is the result.
+	// Verify computes a replica's checksum right after it has applied the entry at index. The first
+	// response is empty and confirms that the callee is waiting for that entry. The second has the
+	// result.
 	Verify(*VerifyRequest, grpc.ServerStreamingServer[VerifyResponse]) error
-	// Advance returns once the group, which the callee leads, has applied an entry.
-	// Where nothing else comes, entries without effect are proposed.
+	// Advance returns once a raft group that the callee leads has applied the entry at index. If the
+	// group is idle, the callee proposes empty entries.
 	Advance(context.Context, *AdvanceRequest) (*AdvanceResponse, error)
-	// Export streams a group that the callee leads, with its payloads.
+	// Export streams the state and payloads of a raft group that the callee leads.
 	Export(*ExportRequest, grpc.ServerStreamingServer[ExportResponse]) error
 	mustEmbedUnimplementedCopiesServer()
 }
