@@ -57,7 +57,7 @@ func (s BreakerState) String() string { return gobreaker.State(s).String() }
 
 func (b *CircuitBreaker) validate() error {
 	if b != nil && (b.Failures < 0 || b.Trials < 0 || b.Rest < 0) {
-		return fmt.Errorf("circuit breaker: %d failures, %v of rest and %d trials: none may be negative", b.Failures, b.Rest, b.Trials)
+		return fmt.Errorf("circuit breaker: Failures is %d, Rest %v and Trials %d: none may be negative", b.Failures, b.Rest, b.Trials)
 	}
 	return nil
 }
@@ -193,6 +193,6 @@ func (w *worker) recordFallbackResult(ctx context.Context, err error) {
 	if w.breaker.fallbackFailures++; w.breaker.fallbackFailures == w.breaker.Failures && w.breaker.openFor() > 0 {
 		w.slowStart = slowStart{credit: 1, alreadyHeld: w.ledger.heldPackets()}
 		w.wakeSender()
-		w.c.cfg.logger.Warn("the fallback fails as well", "group", w.cfg.group, "worker", w.cfg.id, "error", err)
+		w.c.cfg.logger.Warn("the fallback is failing too", "group", w.cfg.group, "worker", w.cfg.id, "error", err)
 	}
 }

@@ -17,7 +17,7 @@ var (
 	// errBreakerDrained closes a stream that was drained because the breaker is open.
 	errBreakerDrained = errors.New("circuit breaker is open")
 	// errDrainCanceled closes a draining stream when the worker wants packets again.
-	errDrainCanceled = errors.New("circuit breaker is not open any more")
+	errDrainCanceled = errors.New("circuit breaker is no longer open")
 )
 
 // pausedFor returns how much longer the worker wants no packets, or 0 if it is not paused.

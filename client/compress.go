@@ -75,7 +75,7 @@ func Decode(content []byte, encoding ContentEncoding) (decoded []byte, err error
 			decoded, err = dec.DecodeAll(content, nil)
 		}
 	default:
-		err = fmt.Errorf("encoding %d is none of identity, gzip, zstd", encoding)
+		err = fmt.Errorf("unknown encoding %d: identity, gzip and zstd are supported", encoding)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("decode content: %w", err)

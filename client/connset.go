@@ -48,7 +48,7 @@ func newConnSets(list string, cfg *config, pool *codec.Pool) ([]*connSet, error)
 		targets = append(targets, t)
 	}
 	if len(targets) == 0 {
-		return nil, errors.New("no target: want host:port")
+		return nil, errors.New("no target: give at least one address as host:port")
 	}
 	n := cfg.connections
 	if n == 0 {

@@ -66,9 +66,9 @@ func (p *Packet) checkTexts() error {
 func (p *Packet) checkScalars() error {
 	switch {
 	case p.Priority > PriorityLow:
-		return invalidArgument("priority", fmt.Sprintf("%d is none of normal, high, low", p.Priority))
+		return invalidArgument("priority", fmt.Sprintf("%d is not a priority: use normal, high or low", p.Priority))
 	case p.ContentEncoding > EncodingZstd:
-		return invalidArgument("content_encoding", fmt.Sprintf("%d is none of identity, gzip, zstd", p.ContentEncoding))
+		return invalidArgument("content_encoding", fmt.Sprintf("%d is not an encoding: use identity, gzip or zstd", p.ContentEncoding))
 	case p.TimeToLive < 0:
 		return invalidArgument("time_to_live", "is negative")
 	case lacksUnit(p.TimeToLive):

@@ -43,7 +43,7 @@ func (c *Client) openProducer(ctx context.Context) error {
 func fencedError(producer string) error {
 	return &Error{
 		Code: CodeFenced, Field: "position.producer",
-		Message: fmt.Sprintf("another process opened the producer name %q: only one may send under it", producer),
+		Message: fmt.Sprintf("another process opened the producer name %q: give each process its own name", producer),
 	}
 }
 

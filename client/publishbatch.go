@@ -13,7 +13,7 @@ type packetBatch struct {
 }
 
 // errEarlierPacketFailed is the error of the packets that follow a failed one in a batch.
-var errEarlierPacketFailed = errors.New("a packet before it was not accepted")
+var errEarlierPacketFailed = errors.New("an earlier packet of the batch was not accepted")
 
 // PublishBatch sends packets of one repository, pipelined, and blocks until all have their
 // receipts. The caller may reuse the packets as soon as it returns.

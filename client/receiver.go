@@ -31,7 +31,7 @@ func (s *nodeStream) receive(stream grpc.ClientStream, watchdog *time.Timer) (an
 		sent := s.sent.Load()
 		for i := range results {
 			if results[i].index >= sent {
-				return answered, fmt.Errorf("answer to packet %d of the stream, of %d sent", results[i].index, sent)
+				return answered, fmt.Errorf("the node answered packet %d of the stream, but only %d were sent", results[i].index, sent)
 			}
 		}
 		if len(results) > 0 {

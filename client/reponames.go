@@ -97,7 +97,7 @@ func (c *Client) checkSameRepository(ctx context.Context, a, b string) error {
 	}
 	y, err := c.ResolveRepository(ctx, b)
 	if err == nil && x != y {
-		err = &Error{Code: CodeInvalidArgument, Field: "repo_id", Message: fmt.Sprintf("%q in a batch of another repository", a)}
+		err = &Error{Code: CodeInvalidArgument, Field: "repo_id", Message: fmt.Sprintf("%q differs from the repository of the batch's first packet: send one batch per repository", a)}
 	}
 	return err
 }

@@ -45,13 +45,13 @@ func (p RetryPolicy) withDefaults() RetryPolicy {
 
 func (p RetryPolicy) validate() error {
 	if p.Min <= 0 || p.Max < p.Min {
-		return fmt.Errorf("retry: waits from %v to %v: want 0 < min <= max", p.Min, p.Max)
+		return fmt.Errorf("retry: Min is %v and Max is %v: Min must be positive and at most Max", p.Min, p.Max)
 	}
 	if p.Jitter < 0 || p.Jitter > 1 {
 		return fmt.Errorf("retry: jitter %v is not between 0 and 1", p.Jitter)
 	}
 	if p.GiveUpAfter < 0 {
-		return errors.New("retry: give up after a negative time")
+		return errors.New("retry: GiveUpAfter is negative: use 0 to never give up")
 	}
 	return nil
 }

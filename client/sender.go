@@ -34,8 +34,8 @@ const (
 )
 
 var (
-	errStreamSilent   = errors.New("no answer for too long")
-	errForeignCluster = errors.New("the address is that of another cluster's node")
+	errStreamSilent   = errors.New("the node did not answer in time")
+	errForeignCluster = errors.New("the address belongs to a node of another cluster")
 )
 
 // publishFrame is one PublishStreamRequest under construction. Its tries are in the order of their

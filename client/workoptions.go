@@ -105,7 +105,7 @@ func (c *workConfig) validate() error {
 	errs = append(errs, checkWorkerMetadata(c.metadata))
 	errs = append(errs, c.breaker.validate(), c.rateLimit.validate())
 	failIf(c.adaptive && (c.minConcurrency < 1 || c.minConcurrency > c.concurrency),
-		"adaptive concurrency: from %d to %d, want at least 1, and the least first", c.minConcurrency, c.concurrency)
+		"adaptive concurrency: minimum %d, maximum %d: the minimum must be between 1 and the maximum", c.minConcurrency, c.concurrency)
 	failIf(c.drainTimeout < 0, "drain timeout: %v is negative", c.drainTimeout)
 	return errors.Join(errs...)
 }
@@ -202,7 +202,7 @@ func checkWorkerMetadata(metadata map[string]string) error {
 	for k, v := range metadata {
 		size += len(k) + len(v)
 		if k == "" || !utf8.ValidString(k) || !utf8.ValidString(v) {
-			return fmt.Errorf("worker metadata: %q is empty, or it or its value is not UTF-8", k)
+			return fmt.Errorf("worker metadata: key %q: keys must not be empty, and keys and values must be UTF-8", k)
 		}
 	}
 	if len(metadata) > maxWorkerPairs || size > maxWorkerBytes {

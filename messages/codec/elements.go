@@ -53,7 +53,7 @@ func countElements(md protoreflect.MessageDescriptor, data []byte, path string, 
 		}
 		if fd.Cardinality() == protoreflect.Repeated {
 			if *left--; *left < 0 {
-				return &wire.FieldError{Field: field, Message: fmt.Sprintf("has too many elements: a request has %d at most; split it", maxElements)}
+				return &wire.FieldError{Field: field, Message: fmt.Sprintf("has too many elements: at most %d are allowed in one request: split it", maxElements)}
 			}
 		}
 		if fd.Kind() == protoreflect.MessageKind && kind == protowire.BytesType {

@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-var errFrameInUse = errors.New("unmarshal frame: the last one was not freed")
+var errFrameInUse = errors.New("unmarshal frame: the previous frame was not freed")
 
 // PublishFrame receives one PublishStreamRequest in ServerStream.RecvMsg. Use a new one for each
 // frame, because it is passed on together with its packets. A PublishRequest is encoded like a

@@ -122,7 +122,7 @@ func (p *Packet) validateTimes() *FieldError {
 func validateDuration(field string, ms int64) *FieldError {
 	switch {
 	case ms == malformedTime:
-		return fieldErrorf(field, "has nanos outside -999,999,999 to 999,999,999, or of another sign than its seconds")
+		return fieldErrorf(field, "has nanos outside -999,999,999 to 999,999,999, or with a different sign than its seconds")
 	case ms < 0:
 		return fieldErrorf(field, "is negative: leave it out, or give a positive time")
 	case ms > MaxDurationMs:
