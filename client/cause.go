@@ -32,14 +32,14 @@ func withLastFailure(err, last error) error {
 	if last == nil {
 		return err
 	}
-	return &retriedError{err, last}
+	return &lastFailureError{err, last}
 }
 
-type retriedError struct{ err, last error }
+type lastFailureError struct{ err, last error }
 
-func (e *retriedError) Error() string { return fmt.Sprintf("%v; last failure: %v", e.err, e.last) }
+func (e *lastFailureError) Error() string { return fmt.Sprintf("%v; last failure: %v", e.err, e.last) }
 
-func (e *retriedError) Unwrap() error { return e.err }
+func (e *lastFailureError) Unwrap() error { return e.err }
 
 // disconnectCause explains why the publisher has no stream, or returns "" if it has one. The caller
 // holds p.mu.

@@ -98,13 +98,13 @@ func IsDead(err error) bool {
 	return errors.As(err, &d)
 }
 
-type retryError struct {
+type retryAfterError struct {
 	err   error
 	after time.Duration
 }
 
-func (e *retryError) Error() string { return e.err.Error() }
-func (e *retryError) Unwrap() error { return e.err }
+func (e *retryAfterError) Error() string { return e.err.Error() }
+func (e *retryAfterError) Unwrap() error { return e.err }
 
 // RetryAfter wraps a handler's error so that the packet is retried no sooner than after delay. The
 // group's back-off still applies if it is longer. The delay is capped at 24 h, and ignored unless
@@ -113,12 +113,12 @@ func RetryAfter(err error, delay time.Duration) error {
 	if err == nil {
 		err = errors.New("to be tried again")
 	}
-	return &retryError{err: err, after: delay}
+	return &retryAfterError{err: err, after: delay}
 }
 
 // retryDelayOf returns the delay of the outermost RetryAfter in err, clamped to the valid range.
 func retryDelayOf(err error) time.Duration {
-	var r *retryError
+	var r *retryAfterError
 	if !errors.As(err, &r) {
 		return 0
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-type recordKey struct{ producer, repo string }
+type producerKey struct{ producer, repo string }
 
 // producerRecord is the relay's state for one producer in one repository.
 type producerRecord struct {
@@ -112,7 +112,7 @@ func (r *Relay) decide(p *wire.Packet) wire.ResultView {
 	if !p.HasPosition {
 		return r.storeOrDeduplicate(p)
 	}
-	key := recordKey{string(p.Producer), string(p.Repo)}
+	key := producerKey{string(p.Producer), string(p.Repo)}
 	rec := r.records[key]
 	switch {
 	case rec == nil && p.Sequence > 1:

@@ -73,7 +73,7 @@ type Relay struct {
 	mu       sync.Mutex
 	repos    map[string]*repo
 	epochs   map[string]uint64
-	records  map[recordKey]*producerRecord
+	records  map[producerKey]*producerRecord
 	sessions map[string]*session // by group/worker
 	lanes    map[string]*lane    // by group/repo
 	token    uint64
@@ -99,7 +99,7 @@ type repo struct {
 func Start() *Relay {
 	r := &Relay{
 		Lease: 30 * time.Second, MaxBatch: 32,
-		repos: make(map[string]*repo), epochs: make(map[string]uint64), records: make(map[recordKey]*producerRecord),
+		repos: make(map[string]*repo), epochs: make(map[string]uint64), records: make(map[producerKey]*producerRecord),
 		sessions: make(map[string]*session), lanes: make(map[string]*lane),
 		cut: make(chan struct{}), changed: make(chan struct{}), token: 100,
 		listener: bufconn.Listen(1 << 20), pool: codec.NewPoisonedPool(),
