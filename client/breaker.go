@@ -53,6 +53,7 @@ const (
 	BreakerOpen                         // no packet reaches the handler
 )
 
+// String returns "closed", "half-open" or "open".
 func (s BreakerState) String() string { return gobreaker.State(s).String() }
 
 func (b *CircuitBreaker) validate() error {

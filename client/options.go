@@ -73,8 +73,8 @@ func (c *config) validate() error {
 }
 
 // WithConnections sets the number of connections, which are spread over the targets. The default is
-// one per target. Publishing opens the same number of connections to each leader, and keeps each
-// repository on one of them.
+// one per target. Publishing opens as many connections to each leader as there are per target, and
+// keeps each repository on one of them.
 //
 // More than one connection per node helps only above about 100,000 packets per second. Publishing
 // uses at most GOMAXPROCS/2 per node, because more would only wake both ends more often, for fewer

@@ -33,8 +33,8 @@ type Answer struct {
 }
 
 // Answer processes the answer to the try in flight for key, and reports whether the packet ended
-// with it. Otherwise the packet is sent again. A withdrawn packet is not: Ended returns it once it
-// is known not to be accepted.
+// with it. Otherwise the packet is sent again, unless it was withdrawn and is now known not to be
+// accepted. Ended then returns it.
 func (l *Lane[T]) Answer(key uint64, a Answer) (payload T, ended bool) {
 	e := l.packets.find(key)
 	if e == nil || e.state != inFlight {
