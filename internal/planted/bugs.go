@@ -215,13 +215,13 @@ var bugs = []bug{
 	},
 	{
 		name: "a client switches streams with packets in flight", promise: "P2",
-		file: "client/pin.go",
-		old:  "case l.Open() == 0:\n\t\tp.pin(l, want)", new: "case true:\n\t\tp.pin(l, want)",
+		file: "client/routing.go",
+		old:  "case l.InFlight() == 0:\n\t\tp.pin(l, want)", new: "case true:\n\t\tp.pin(l, want)",
 		pkg: "client", test: "TestLaneIsDrainedBeforeItSwitches",
 	},
 	{
 		name: "a client believes an older term", promise: "P1",
-		file: "client/atlas.go",
+		file: "client/leadermap.go",
 		old:  "p.GetTerm() <= l.term", new: "p.GetTerm() == l.term",
 		pkg: "client", test: "TestAtlasMergesByTerm",
 	},
