@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// The limits of the API that no node setting changes. The client checks them before it sends: a
+// The limits of the API, which no node setting raises. The client checks them before it sends: a
 // refusal by the relay would cost the following packets a round trip and a new epoch.
 const (
 	maxRepoID        = 512
