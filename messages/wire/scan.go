@@ -31,14 +31,23 @@ func (s *scanner) next() bool {
 	if len(s.rest) == 0 {
 		return false
 	}
-	key, n := protowire.ConsumeVarint(s.rest)
+	// Nearly all keys and most lengths have one byte. Those are read without a call.
+	key, n := uint64(s.rest[0]), 1
+	if key >= 0x80 {
+		key, n = protowire.ConsumeVarint(s.rest)
+	}
 	if n < 0 || key>>3 < uint64(protowire.MinValidNumber) || key>>3 > uint64(protowire.MaxValidNumber) {
 		return s.fail()
 	}
 	s.key, s.rest = key, s.rest[n:]
 	switch key & 7 {
 	case bytes:
-		s.bytes, n = protowire.ConsumeBytes(s.rest)
+		if r := s.rest; len(r) > 0 && r[0] < 0x80 && int(r[0]) < len(r) {
+			n = 1 + int(r[0])
+			s.bytes = r[1:n]
+		} else {
+			s.bytes, n = protowire.ConsumeBytes(r)
+		}
 	case varint:
 		s.value, n = protowire.ConsumeVarint(s.rest)
 	case fixed32:
