@@ -2,105 +2,105 @@ package sim
 
 import "github.com/waystation/waystation/storage"
 
-// request is something that a client wants of its group's leader.
-type request struct {
-	serve  func(d *leader)
+// clientRequest is something that a client wants of its group's leader.
+type clientRequest struct {
+	serve  func(d *partitionLeader)
 	refuse func() // the node does not lead
 }
 
-// stream is one connection of a client. Once broken, what is under way may still
+// clientStream is one connection of a client. Once broken, what is under way may still
 // arrive, and is not answered.
-type stream struct {
-	node int
-	out  []request
-	in   []func()
-	dead bool
+type clientStream struct {
+	node     int
+	requests []clientRequest
+	replies  []func()
+	broken   bool
 }
 
-// answer lets take be called at the client, if the answer still finds it.
-func (s *stream) answer(take func()) {
-	if !s.dead {
-		s.in = append(s.in, take)
+// queueReply lets take be called at the client, if the queueReply still finds it.
+func (s *clientStream) queueReply(take func()) {
+	if !s.broken {
+		s.replies = append(s.replies, take)
 	}
 }
 
 // client talks to the nodes about one group.
 type client struct {
-	w       *world
-	name    string
-	group   storage.GroupID
-	stream  *stream
-	zombies []*stream
-	quiet   bool   // the faults are over: nothing new, and no mischief
-	broken  func() // told when the stream broke
+	w              *world
+	name           string
+	group          storage.GroupID
+	stream         *clientStream
+	brokenStreams  []*clientStream
+	healing        bool   // the faults are over: nothing new, and no mischief
+	onStreamBroken func() // told when the stream broke
 }
 
-const maxOut = 8
+const maxQueuedRequests = 8
 
-func (c *client) ask(r request) { c.stream.out = append(c.stream.out, r) }
+func (c *client) queueRequest(r clientRequest) { c.stream.requests = append(c.stream.requests, r) }
 
 func (c *client) reconnect(node int) {
-	c.stream.dead, c.stream.in = true, nil
-	if len(c.stream.out) > 0 && !c.quiet {
-		c.zombies = append(c.zombies, c.stream)
+	c.stream.broken, c.stream.replies = true, nil
+	if len(c.stream.requests) > 0 && !c.healing {
+		c.brokenStreams = append(c.brokenStreams, c.stream)
 	}
-	if len(c.zombies) > 3 {
-		c.zombies = append([]*stream(nil), c.zombies[1:]...)
+	if len(c.brokenStreams) > 3 {
+		c.brokenStreams = append([]*clientStream(nil), c.brokenStreams[1:]...)
 	}
-	c.stream = &stream{node: node}
-	c.broken()
+	c.stream = &clientStream{node: node}
+	c.onStreamBroken()
 }
 
-// arrive lets the oldest request of a stream arrive at its node: 0 is the current
+// deliverRequest lets the oldest request of a stream deliverRequest at its node: 0 is the current
 // stream, others are broken ones.
-func (c *client) arrive(which int) bool {
+func (c *client) deliverRequest(which int) bool {
 	s := c.stream
 	if which > 0 {
-		if which > len(c.zombies) {
+		if which > len(c.brokenStreams) {
 			return false
 		}
-		s = c.zombies[which-1]
+		s = c.brokenStreams[which-1]
 	}
-	if len(s.out) == 0 {
+	if len(s.requests) == 0 {
 		return false
 	}
-	r := s.out[0]
-	s.out = s.out[1:]
+	r := s.requests[0]
+	s.requests = s.requests[1:]
 	n := c.w.node(s.node)
 	switch {
-	case n == nil || n.life == nil:
+	case n == nil || n.proc == nil:
 		if s == c.stream {
-			c.reconnect(1 + s.node%c.w.set.Nodes)
+			c.reconnect(1 + s.node%c.w.settings.Nodes)
 		} else {
-			s.out = nil
+			s.requests = nil
 		}
-	case n.life.group(c.group) == nil || n.life.group(c.group).leader == nil:
-		s.answer(r.refuse)
+	case n.proc.group(c.group) == nil || n.proc.group(c.group).leader == nil:
+		s.queueReply(r.refuse)
 	default:
-		r.serve(n.life.group(c.group).leader)
+		r.serve(n.proc.group(c.group).leader)
 	}
 	return true
 }
 
-// hear takes the oldest answer.
-func (c *client) hear() bool {
-	if len(c.stream.in) == 0 {
+// deliverReply takes the oldest answer.
+func (c *client) deliverReply() bool {
+	if len(c.stream.replies) == 0 {
 		return false
 	}
-	take := c.stream.in[0]
-	c.stream.in = c.stream.in[1:]
+	take := c.stream.replies[0]
+	c.stream.replies = c.stream.replies[1:]
 	take()
 	return true
 }
 
-// find goes to the leader, as its hints would take it.
-func (c *client) find() {
-	for i := 1; i <= c.w.set.Nodes; i++ {
+// findLeader goes to the leader, as its hints would take it.
+func (c *client) findLeader() {
+	for i := 1; i <= c.w.settings.Nodes; i++ {
 		g := c.w.group(i, int(c.group))
 		if g == nil || g.leader == nil || c.stream.node == i {
 			continue
 		}
-		if old := c.w.group(c.stream.node, int(c.group)); old == nil || old.leader == nil || old.leads < g.leads {
+		if old := c.w.group(c.stream.node, int(c.group)); old == nil || old.leader == nil || old.leaderTerm < g.leaderTerm {
 			c.reconnect(i)
 		}
 	}
@@ -114,10 +114,10 @@ func (w *world) clientStep(o op) bool {
 	c := w.clients[o.a]
 	switch o.kind {
 	case opRequest:
-		return c.arrive(o.b)
+		return c.deliverRequest(o.b)
 	case opReply:
-		return c.hear()
-	case opBreak:
+		return c.deliverReply()
+	case opBreakStream:
 		c.reconnect(o.b)
 		return true
 	}

@@ -4,33 +4,33 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// deadOrder is an operator's order about one dead letter.
-type deadOrder struct {
+// deadLetterCommand is an operator's order about one dead letter.
+type deadLetterCommand struct {
 	action repository.DeadAction
 	filter repository.DeadFilter
 	limit  int // dead letters to look at, where the filter names none
 }
 
-// deadTruth is what the oracle knows of a dead letter.
-type deadTruth struct {
+// deadLetterModel is what the oracle knows of a dead letter.
+type deadLetterModel struct {
 	reason repository.Reason
 	atMs   int64
 }
 
-// endDead orders something about a dead letter that n picks; held: about one that
+// queueDeadLetterCommand orders something about a dead letter that n picks; held: about one that
 // holds its lane.
-func (d *leader) endDead(n uint64, held bool) bool {
+func (d *partitionLeader) queueDeadLetterCommand(n uint64, held bool) bool {
 	w, r := d.g.w, newRand(n)
-	if w.set.Unruly != 0 && !held && r.IntN(2) == 0 {
-		return d.endSome(n, r)
+	if w.settings.Unruly != 0 && !held && r.IntN(2) == 0 {
+		return d.queueFilterCommand(n, r)
 	}
-	id := repository.GroupID(1 + r.IntN(int(w.newest)))
-	o := &deadOrder{action: repository.DeadRedrive, filter: repository.DeadFilter{Group: id, Tag: n}}
+	id := repository.GroupID(1 + r.IntN(int(w.newestGroup)))
+	o := &deadLetterCommand{action: repository.DeadRedrive, filter: repository.DeadFilter{Group: id, Tag: n}}
 	if r.IntN(3) == 0 {
 		o.action = repository.DeadDiscard
 	}
 	if held {
-		if !d.held(&o.filter) {
+		if !d.findBlockedLane(&o.filter) {
 			return false
 		}
 	} else {
@@ -42,13 +42,13 @@ func (d *leader) endDead(n uint64, held bool) bool {
 		x := list[r.IntN(len(list))]
 		o.filter.Repo, o.filter.Seq = []byte(x.Repo), x.Seq
 	}
-	w.note("%d: order %d about %s %d of group %d", d.g.life.id, o.action, o.filter.Repo, o.filter.Seq, o.filter.Group)
-	d.orders = append(d.orders, d.deadOrder(o, 1, func(*repository.DeadOutcome) {}))
+	w.trace("%d: order %d about %s %d of group %d", d.g.proc.id, o.action, o.filter.Repo, o.filter.Seq, o.filter.Group)
+	d.commands = append(d.commands, d.wrapDeadLetterCommand(o, 1, func(*repository.DeadOutcome) {}))
 	return true
 }
 
-func (d *leader) deadOrder(o *deadOrder, limit int, done func(out *repository.DeadOutcome)) order {
-	return order{
+func (d *partitionLeader) wrapDeadLetterCommand(o *deadLetterCommand, limit int, done func(out *repository.DeadOutcome)) leaderCommand {
+	return leaderCommand{
 		dead: o,
 		add:  func(b *repository.EntryBuilder) { b.AddDead(o.action, &o.filter, uint32(limit)) },
 		done: func(res *repository.Results, _ bool) {
@@ -65,9 +65,9 @@ func (d *leader) deadOrder(o *deadOrder, limit int, done func(out *repository.De
 	}
 }
 
-// held finds a lane that a dead letter holds.
-func (d *leader) held(f *repository.DeadFilter) bool {
-	for id := repository.GroupID(1); id <= d.g.w.newest; id++ {
+// findBlockedLane finds a lane that a dead letter holds.
+func (d *partitionLeader) findBlockedLane(f *repository.DeadFilter) bool {
+	for id := repository.GroupID(1); id <= d.g.w.newestGroup; id++ {
 		for _, repo := range d.g.w.repos(int(d.g.id)) {
 			info, err := d.g.part.machine.Lane(id, []byte(repo))
 			if err == nil && info.Blocked != 0 {
@@ -79,8 +79,8 @@ func (d *leader) held(f *repository.DeadFilter) bool {
 	return false
 }
 
-// died follows what a packet that failed for good does to its lane: P7.
-func (t *truth) died(g repository.GroupID, repo string, l *laneTruth, seq repository.Seq, x deadTruth) {
+// recordDeadLetter follows what a packet that failed for good does to its lane: P7.
+func (t *groupModel) recordDeadLetter(g repository.GroupID, repo string, l *laneModel, seq repository.Seq, x deadLetterModel) {
 	l.dead[seq] = x
 	switch t.consumers[g].OrderPolicy {
 	case repository.OrderBlock:
@@ -92,8 +92,8 @@ func (t *truth) died(g repository.GroupID, repo string, l *laneTruth, seq reposi
 	l.ended[seq] = true
 }
 
-// mayGrant checks that the lane's policy lets it be delivered.
-func (t *truth) mayGrant(w *world, g repository.GroupID, repo string, l *laneTruth) {
+// checkPolicyAllowsGrant checks that the lane's policy lets it be delivered.
+func (t *groupModel) checkPolicyAllowsGrant(w *world, g repository.GroupID, repo string, l *laneModel) {
 	if l.blocked != 0 {
 		w.violate("lane %s of group %d: granted, and held by the dead packet %d", repo, g, l.blocked)
 	}
@@ -105,8 +105,8 @@ func (t *truth) mayGrant(w *world, g repository.GroupID, repo string, l *laneTru
 	l.parkTo = 0
 }
 
-// ready checks that packets which were to wait have.
-func (t *truth) ready(w *world, repo string, seqs []repository.Seq) {
+// checkDelays checks that packets which were to wait have.
+func (t *groupModel) checkDelays(w *world, repo string, seqs []repository.Seq) {
 	r := t.repos[repo]
 	for _, seq := range seqs {
 		if p := r.bySeq[seq]; !r.redriven[seq] && t.timeMs < r.atMs[seq]+int64(p.delay) {
@@ -115,9 +115,9 @@ func (t *truth) ready(w *world, repo string, seqs []repository.Seq) {
 	}
 }
 
-// endedDead checks what became of an order about a dead letter. A redriven packet
+// checkDeadLetterCommand checks what became of an order about a dead letter. A redriven packet
 // that does not hold its lane gets the next number, for its group alone.
-func (t *truth) endedDead(w *world, x *deadOrder, out *repository.DeadOutcome) {
+func (t *groupModel) checkDeadLetterCommand(w *world, x *deadLetterCommand, out *repository.DeadOutcome) {
 	f, repo := &x.filter, string(x.filter.Repo)
 	if _, known := t.consumers[f.Group]; !known {
 		if out.Code != repository.UnknownGroup {
@@ -126,7 +126,7 @@ func (t *truth) endedDead(w *world, x *deadOrder, out *repository.DeadOutcome) {
 		return
 	}
 	if f.Seq == 0 {
-		t.endedSome(w, x, out)
+		t.checkFilterCommand(w, x, out)
 		return
 	}
 	switch _, is := t.lane(f.Group, repo).dead[f.Seq]; {
@@ -137,12 +137,12 @@ func (t *truth) endedDead(w *world, x *deadOrder, out *repository.DeadOutcome) {
 	case !is:
 		return
 	}
-	t.endOne(w, x.action, f.Group, repo, f.Seq)
+	t.removeDeadLetter(w, x.action, f.Group, repo, f.Seq)
 }
 
-func (t *truth) endOne(w *world, action repository.DeadAction, g repository.GroupID, repo string, seq repository.Seq) {
+func (t *groupModel) removeDeadLetter(w *world, action repository.DeadAction, g repository.GroupID, repo string, seq repository.Seq) {
 	l, r := t.lane(g, repo), t.repos[repo]
-	w.note("dead %s %d of %d: %d", repo, seq, g, action)
+	w.trace("dead %s %d of %d: %d", repo, seq, g, action)
 	delete(l.dead, seq)
 	held := l.blocked == seq
 	if held {
@@ -156,7 +156,7 @@ func (t *truth) endOne(w *world, action repository.DeadAction, g repository.Grou
 		p := *r.bySeq[seq]
 		p.ttl = 0
 		r.bySeq[r.head], r.atMs[r.head], r.redriven[r.head] = &p, t.timeMs, true
-		for id := repository.GroupID(1); id <= w.newest; id++ {
+		for id := repository.GroupID(1); id <= w.newestGroup; id++ {
 			t.lane(id, repo).ended[r.head] = id != g
 		}
 	}

@@ -9,13 +9,13 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// endSome orders something about the dead letters that a filter names, page by page,
+// queueFilterCommand orders something about the dead letters that a filter names, page by page,
 // as an operator's command does.
-func (d *leader) endSome(n uint64, r *rand.Rand) bool {
+func (d *partitionLeader) queueFilterCommand(n uint64, r *rand.Rand) bool {
 	w, names := d.g.w, d.g.w.repos(int(d.g.id))
-	o := &deadOrder{
+	o := &deadLetterCommand{
 		action: repository.DeadAction(1 + r.IntN(2)), limit: 1 + r.IntN(4),
-		filter: repository.DeadFilter{Group: repository.GroupID(1 + r.IntN(int(w.newest))), Tag: n},
+		filter: repository.DeadFilter{Group: repository.GroupID(1 + r.IntN(int(w.newestGroup))), Tag: n},
 	}
 	if r.IntN(2) == 0 {
 		o.filter.Repo = []byte(names[r.IntN(len(names))])
@@ -30,29 +30,29 @@ func (d *leader) endSome(n uint64, r *rand.Rand) bool {
 	if r.IntN(4) == 0 {
 		o.filter.UntilMs = now - r.Int64N(5000)
 	}
-	d.endPage(o)
+	d.queueFilterPage(o)
 	return true
 }
 
-func (d *leader) endPage(o *deadOrder) {
-	d.wide = append(d.wide, d.deadOrder(o, o.limit, func(out *repository.DeadOutcome) {
+func (d *partitionLeader) queueFilterPage(o *deadLetterCommand) {
+	d.filterCommands = append(d.filterCommands, d.wrapDeadLetterCommand(o, o.limit, func(out *repository.DeadOutcome) {
 		if out.Next != nil && d.g.leader == d {
 			next := *o
 			next.filter.After = bytes.Clone(out.Next)
-			d.endPage(&next)
+			d.queueFilterPage(&next)
 		}
 	}))
 }
 
-// endedSome checks which dead letters an order found: the next ones behind its
+// checkFilterCommand checks which dead letters an order found: the next ones behind its
 // cursor, by repository and number, and of those the ones that its filter names.
-func (t *truth) endedSome(w *world, x *deadOrder, out *repository.DeadOutcome) {
+func (t *groupModel) checkFilterCommand(w *world, x *deadLetterCommand, out *repository.DeadOutcome) {
 	f := &x.filter
 	type letter struct {
 		repo string
 		seq  repository.Seq
 		key  []byte
-		deadTruth
+		deadLetterModel
 	}
 	var all []letter
 	for key, l := range t.lanes {
@@ -77,7 +77,7 @@ func (t *truth) endedSome(w *world, x *deadOrder, out *repository.DeadOutcome) {
 		named := (f.Reason == 0 || a.reason == f.Reason) && a.atMs >= f.SinceMs && (f.UntilMs == 0 || a.atMs <= f.UntilMs)
 		if named {
 			found++
-			t.endOne(w, x.action, f.Group, a.repo, a.seq)
+			t.removeDeadLetter(w, x.action, f.Group, a.repo, a.seq)
 		}
 	}
 	if out.Code != repository.OK || out.Looked != len(all) || out.Count != found || !bytes.Equal(out.Next, next) {

@@ -10,48 +10,48 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// laneTruth is what was committed of a consumer group's lane.
-type laneTruth struct {
-	ended  map[repository.Seq]bool
-	acked  map[repository.Seq]bool // done, and its worker knows
-	token  repository.Token        // of the live lease, or 0
-	newest repository.Token
-	items  []repository.Seq
-	former map[repository.Token]formerLease
-	dead   map[repository.Seq]deadTruth
+// laneModel is what was committed of a consumer group's lane.
+type laneModel struct {
+	ended       map[repository.Seq]bool
+	acked       map[repository.Seq]bool // done, and its worker knows
+	token       repository.Token        // of the live lease, or 0
+	newestToken repository.Token
+	items       []repository.Seq
+	endedLeases map[repository.Token]endedLease
+	dead        map[repository.Seq]deadLetterModel
 	// blocked is the dead packet that holds the lane, or 0; what waits up to parkTo
 	// is parked.
 	blocked, parkTo repository.Seq
 }
 
-// formerLease is how a lease ended.
-type formerLease struct {
+// endedLease is how a lease ended.
+type endedLease struct {
 	through, failed repository.Seq
 	kind            repository.SettleKind
 }
 
-func (t *truth) lane(g repository.GroupID, repo string) *laneTruth {
+func (t *groupModel) lane(g repository.GroupID, repo string) *laneModel {
 	k := laneKey{g, repo}
 	l := t.lanes[k]
 	if l == nil {
-		l = &laneTruth{ended: map[repository.Seq]bool{}, former: map[repository.Token]formerLease{}, dead: map[repository.Seq]deadTruth{}, acked: map[repository.Seq]bool{}}
+		l = &laneModel{ended: map[repository.Seq]bool{}, endedLeases: map[repository.Token]endedLease{}, dead: map[repository.Seq]deadLetterModel{}, acked: map[repository.Seq]bool{}}
 		t.lanes[k] = l
 	}
 	return l
 }
 
-func (t *truth) makeGroups(w *world, m *repository.Machine, all []repository.GroupConfig, start repository.Start, g int) {
+func (t *groupModel) recordNewGroups(w *world, m *repository.Machine, all []repository.GroupConfig, start repository.Start, g int) {
 	for i := range all {
 		if all[i].Start == start {
-			t.grouped(w, m, &all[i], g)
+			t.recordNewGroup(w, m, &all[i], g)
 		}
 	}
 }
 
-// grouped notes that a consumer group was made. It gets what is retained, and that
+// recordNewGroup notes that a consumer group was made. It gets what is retained, and that
 // is all that another one has still to settle; of what none ever asked for, the
 // machine says whether it is still there.
-func (t *truth) grouped(w *world, m *repository.Machine, c *repository.GroupConfig, g int) {
+func (t *groupModel) recordNewGroup(w *world, m *repository.Machine, c *repository.GroupConfig, g int) {
 	if _, ok := t.consumers[c.ID]; ok {
 		return
 	}
@@ -67,21 +67,21 @@ func (t *truth) grouped(w *world, m *repository.Machine, c *repository.GroupConf
 			kept[it.Seq] = true
 		}
 		for seq := repository.Seq(1); seq <= r.head; seq++ {
-			if t.wanted(repo, seq) && !kept[seq] && !r.redriven[seq] {
+			if t.isUnsettled(repo, seq) && !kept[seq] && !r.redriven[seq] {
 				w.violate("packet %d of %s is gone, and not settled", seq, repo)
 			}
 			l.ended[seq] = c.Start == repository.StartLatest || !kept[seq] || r.atMs[seq] < c.StartMs
-			if x, is := t.dead(partitionOf(storage.GroupID(g)), c.ID, repo, seq); is { // it expired in the same entry
+			if x, is := t.lookupDeadLetter(partitionOf(storage.GroupID(g)), c.ID, repo, seq); is { // it expired in the same entry
 				l.dead[seq] = x
 			}
 		}
 	}
 	t.consumers[c.ID] = *c
-	w.note("group %d made", c.ID)
+	w.trace("group %d made", c.ID)
 }
 
-// early ends a packet that was accepted now in the groups that start later.
-func (t *truth) early(repo string, seq repository.Seq) {
+// skipForLaterGroups ends a packet that was accepted now in the groups that start later.
+func (t *groupModel) skipForLaterGroups(repo string, seq repository.Seq) {
 	for id := range t.consumers {
 		if c := t.consumers[id]; c.StartMs > t.timeMs {
 			t.lane(id, repo).ended[seq] = true
@@ -89,8 +89,8 @@ func (t *truth) early(repo string, seq repository.Seq) {
 	}
 }
 
-// wanted says whether some group has still to settle the packet.
-func (t *truth) wanted(repo string, seq repository.Seq) bool {
+// isUnsettled says whether some group has still to settle the packet.
+func (t *groupModel) isUnsettled(repo string, seq repository.Seq) bool {
 	for id := range t.consumers {
 		if !t.lane(id, repo).ended[seq] {
 			return true
@@ -99,8 +99,8 @@ func (t *truth) wanted(repo string, seq repository.Seq) bool {
 	return false
 }
 
-// next lists the packets of a priority that the lane has still to deliver, in order.
-func (t *truth) next(repo string, l *laneTruth, rank repository.Rank) (list []repository.Seq) {
+// undelivered lists the packets of a priority that the lane has still to deliver, in order.
+func (t *groupModel) undelivered(repo string, l *laneModel, rank repository.Rank) (list []repository.Seq) {
 	r := t.repos[repo]
 	for seq := repository.Seq(1); seq <= r.head; seq++ {
 		if r.bySeq[seq].rank == rank && !l.ended[seq] {
@@ -110,28 +110,28 @@ func (t *truth) next(repo string, l *laneTruth, rank repository.Rank) (list []re
 	return list
 }
 
-// dead looks whether a packet is a dead letter of the group.
-func (t *truth) dead(part repository.PartitionID, g repository.GroupID, repo string, seq repository.Seq) (x deadTruth, is bool) {
+// lookupDeadLetter looks whether a packet is a lookupDeadLetter letter of the group.
+func (t *groupModel) lookupDeadLetter(part repository.PartitionID, g repository.GroupID, repo string, seq repository.Seq) (x deadLetterModel, is bool) {
 	k := []byte{byte(part >> 8), byte(part), 0x0a}
 	k = binary.BigEndian.AppendUint32(k, uint32(g))
 	k = append(append(k, repo...), 0, 1)
 	v, is := t.kv[string(binary.BigEndian.AppendUint64(k, uint64(seq)))]
 	if is {
-		x = deadTruth{repository.Reason(v[1]), t.timeMs}
+		x = deadLetterModel{repository.Reason(v[1]), t.timeMs}
 	}
 	return x, is
 }
 
-// expired finds the packets that became dead letters because their time had passed,
+// checkExpired finds the packets that became dead letters because their time had passed,
 // and checks that it had.
-func (t *truth) expired(w *world, part repository.PartitionID) {
-	retention := int64(w.set.RetentionMs)
+func (t *groupModel) checkExpired(w *world, part repository.PartitionID) {
+	retention := int64(w.settings.RetentionMs)
 	if retention == 0 {
 		retention = int64(repository.DefaultConfig().RetentionMs)
 	}
 	for _, repo := range w.repos(int(part) + 1) {
 		r := t.repos[repo]
-		for id := repository.GroupID(1); id <= w.newest; id++ {
+		for id := repository.GroupID(1); id <= w.newestGroup; id++ {
 			if _, made := t.consumers[id]; !made {
 				continue
 			}
@@ -140,7 +140,7 @@ func (t *truth) expired(w *world, part repository.PartitionID) {
 				if l.ended[seq] || seq == l.blocked {
 					continue
 				}
-				x, is := t.dead(part, id, repo, seq)
+				x, is := t.lookupDeadLetter(part, id, repo, seq)
 				if !is {
 					continue
 				}
@@ -157,14 +157,14 @@ func (t *truth) expired(w *world, part repository.PartitionID) {
 					w.violate("packet %d of %s ended under the live token %d", seq, repo, l.token)
 				}
 				l.ended[seq] = true
-				w.note("packet %d of %s expired for %d", seq, repo, id)
+				w.trace("packet %d of %s expired for %d", seq, repo, id)
 			}
 		}
 	}
 }
 
-// granted checks a grant: P2 and P4.
-func (t *truth) granted(w *world, index uint64, c *repository.Grant, r *repository.GrantResult) {
+// checkGrant checks a grant: P2 and P4.
+func (t *groupModel) checkGrant(w *world, index uint64, c *repository.Grant, r *repository.GrantResult) {
 	if r.Code != repository.OK {
 		return
 	}
@@ -174,12 +174,12 @@ func (t *truth) granted(w *world, index uint64, c *repository.Grant, r *reposito
 	for i := range r.Items {
 		seqs[i] = r.Items[i].Seq
 	}
-	want := t.next(repo, l, r.Rank)
-	t.mayGrant(w, c.Group, repo, l)
-	t.ready(w, repo, seqs)
+	want := t.undelivered(repo, l, r.Rank)
+	t.checkPolicyAllowsGrant(w, c.Group, repo, l)
+	t.checkDelays(w, repo, seqs)
 	switch {
-	case uint64(r.Token) != index || r.Token <= l.newest:
-		w.violate("lane %s of group %d: token %d at entry %d, after token %d", repo, c.Group, r.Token, index, l.newest)
+	case uint64(r.Token) != index || r.Token <= l.newestToken:
+		w.violate("lane %s of group %d: token %d at entry %d, after token %d", repo, c.Group, r.Token, index, l.newestToken)
 	case l.token != 0:
 		w.violate("lane %s of group %d: granted as %d, while lease %d is live", repo, c.Group, r.Token, l.token)
 	case len(seqs) == 0 || len(seqs) > len(want) || !slices.Equal(seqs, want[:len(seqs)]):
@@ -187,28 +187,28 @@ func (t *truth) granted(w *world, index uint64, c *repository.Grant, r *reposito
 	case r.Attempt == 0 || uint64(r.Attempt) > t.consumers[c.Group].MaxAttempts:
 		w.violate("lane %s of group %d: attempt %d of %d", repo, c.Group, r.Attempt, t.consumers[c.Group].MaxAttempts)
 	}
-	w.note("%s of %d granted %v as %d", repo, c.Group, seqs, r.Token)
-	w.exclusive(c.Group, repo, r.Token)
-	l.token, l.newest, l.items = r.Token, r.Token, seqs
+	w.trace("%s of %d granted %v as %d", repo, c.Group, seqs, r.Token)
+	w.checkExclusive(c.Group, repo, r.Token)
+	l.token, l.newestToken, l.items = r.Token, r.Token, seqs
 }
 
-// exclusive checks that no worker counts on another lease of the lane.
-func (w *world) exclusive(g repository.GroupID, repo string, token repository.Token) {
+// checkExclusive checks that no worker counts on another lease of the lane.
+func (w *world) checkExclusive(g repository.GroupID, repo string, token repository.Token) {
 	for _, x := range w.workers {
 		for _, h := range x.held {
-			if h.group == g && h.repo == repo && h.token != token && h.until > w.now && !h.over {
-				w.violate("lane %s of group %d: lease %d is taken from %s, which counts on it for %v more", repo, g, h.token, x.name, h.until-w.now)
+			if h.group == g && h.repo == repo && h.token != token && h.validUntil > w.now && !h.ended {
+				w.violate("lane %s of group %d: lease %d is taken from %s, which counts on it for %v more", repo, g, h.token, x.name, h.validUntil-w.now)
 			}
 		}
 	}
 }
 
-// settled checks a settlement: P4. A group that the same entry has dropped may have lost its dead letters by now.
-func (t *truth) settled(w *world, part repository.PartitionID, s *repository.Settle, out *repository.SettleOutcome, dropped bool) {
+// checkSettlement checks a settlement: P4. A group that the same entry has dropped may have lost its dead letters by now.
+func (t *groupModel) checkSettlement(w *world, part repository.PartitionID, s *repository.Settle, out *repository.SettleOutcome, dropped bool) {
 	repo := string(s.Repo)
 	l := t.lane(s.Group, repo)
 	if l.token == 0 || s.Token != l.token {
-		f, known := l.former[s.Token]
+		f, known := l.endedLeases[s.Token]
 		switch {
 		case out.Code == repository.Stale || out.Code == repository.UnknownGroup:
 		case out.Code != repository.OK || !known:
@@ -224,9 +224,9 @@ func (t *truth) settled(w *world, part repository.PartitionID, s *repository.Set
 		}
 		return
 	}
-	w.note("%s of %d settled %+v: %+v", repo, s.Group, *s, *out)
+	w.trace("%s of %d settled %+v: %+v", repo, s.Group, *s, *out)
 	// To say again what lies below the lease changes nothing.
-	f := formerLease{kind: s.Kind, failed: s.Failed, through: l.items[0] - 1}
+	f := endedLease{kind: s.Kind, failed: s.Failed, through: l.items[0] - 1}
 	left := l.items[:0:0]
 	for _, seq := range l.items {
 		if seq <= s.Through {
@@ -242,11 +242,11 @@ func (t *truth) settled(w *world, part repository.PartitionID, s *repository.Set
 		if len(left) == 0 {
 			w.violate("lane %s of group %d: settlement %+v made a dead letter of nothing", repo, s.Group, *s)
 		}
-		x, is := t.dead(part, s.Group, repo, left[0])
+		x, is := t.lookupDeadLetter(part, s.Group, repo, left[0])
 		if rejected := s.Kind == repository.SettleDead; !is && !dropped || is && rejected != (x.reason == repository.ReasonRejected) {
 			w.violate("lane %s of group %d: settlement %+v made a dead letter, and there is %v", repo, s.Group, *s, x)
 		}
-		t.died(s.Group, repo, l, left[0], x)
+		t.recordDeadLetter(s.Group, repo, l, left[0], x)
 	}
 	if ends := len(left) == 0 || s.Kind != repository.SettleDone; ends != out.Ended {
 		w.violate("lane %s of group %d: settlement %+v left %v, ended is %v", repo, s.Group, *s, left, out.Ended)
@@ -256,19 +256,19 @@ func (t *truth) settled(w *world, part repository.PartitionID, s *repository.Set
 	}
 	w.progress++
 	if s.Kind == repository.SettleExpire {
-		w.exclusive(s.Group, repo, 0)
+		w.checkExclusive(s.Group, repo, 0)
 	}
 	for _, x := range w.workers {
 		for _, h := range x.held { // one that was delivered again, perhaps, behind the settlement
-			h.over = h.over || h.group == s.Group && h.repo == repo && h.token == l.token
+			h.ended = h.ended || h.group == s.Group && h.repo == repo && h.token == l.token
 		}
 	}
-	l.former[l.token] = f
+	l.endedLeases[l.token] = f
 	l.token, l.items = 0, nil
 }
 
-// done notes that a worker heard that its packet is settled.
-func (o *oracle) done(h *hold, seq repository.Seq) {
+// checkSettlementAck notes that a worker heard that its packet is settled.
+func (o *oracle) checkSettlementAck(h *heldLease, seq repository.Seq) {
 	if h.lane == nil {
 		return // what it settled, if anything, is another lease
 	}
@@ -278,8 +278,8 @@ func (o *oracle) done(h *hold, seq repository.Seq) {
 	h.lane.acked[seq] = true
 }
 
-// begins checks packets that are about to be handed out.
-func (o *oracle) begins(h *hold) {
+// checkDelivery checks packets that are about to be handed out.
+func (o *oracle) checkDelivery(h *heldLease) {
 	for _, seq := range h.items {
 		if h.lane.acked[seq] {
 			o.w.violate("lane %s of group %d: packet %d is delivered under token %d, after its settlement was acknowledged", h.repo, h.group, seq, h.token)
@@ -287,11 +287,11 @@ func (o *oracle) begins(h *hold) {
 	}
 }
 
-// unsettled names a packet that some group has still to settle, or returns "".
-func (t *truth) unsettled(w *world, g int) (repo string, seq repository.Seq) {
+// firstUnsettled names a packet that some group has still to settle, or returns "".
+func (t *groupModel) firstUnsettled(w *world, g int) (repo string, seq repository.Seq) {
 	for _, repo := range w.repos(g) {
 		for seq := repository.Seq(1); seq <= t.repos[repo].head; seq++ {
-			if t.wanted(repo, seq) {
+			if t.isUnsettled(repo, seq) {
 				return repo, seq
 			}
 		}
@@ -299,14 +299,14 @@ func (t *truth) unsettled(w *world, g int) (repo string, seq repository.Seq) {
 	return "", 0
 }
 
-// payload checks the bytes of a packet that is delivered.
-func (o *oracle) payload(g *group, repo string, seq repository.Seq, ref repository.Ref) {
+// checkPayload checks the bytes of a packet that is delivered.
+func (o *oracle) checkPayload(g *raftGroup, repo string, seq repository.Seq, ref repository.Ref) {
 	data, err := g.part.payload(g, ref)
 	if err != nil && (o.w.flip == nil || !errors.Is(err, storage.ErrCorrupt)) {
-		o.w.violate("node %d: read %s %d: %v", g.life.id, repo, seq, err)
+		o.w.violate("node %d: read %s %d: %v", g.proc.id, repo, seq, err)
 	}
 	o.w.must(err)
 	if p := o.groups[g.id].repos[repo].bySeq[seq]; p == nil || !bytes.Equal(p.content, data) {
-		o.w.violate("node %d: %s %d is %q, not %s", g.life.id, repo, seq, data, p)
+		o.w.violate("node %d: %s %d is %q, not %s", g.proc.id, repo, seq, data, p)
 	}
 }

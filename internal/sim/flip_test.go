@@ -12,34 +12,34 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// flip is a record of a partition's log or state on one node of which a bit flipped
+// bitFlip is a record of a partition's log or state on one node of which a bit flipped
 // on the disk: every read of it is an error, and who meets it quarantines the
 // replica. The cluster has one at a time.
-type flip struct {
-	node  int
-	ident identity.NodeID
-	group storage.GroupID
-	store func(*node) *memstore.Store
-	key   []byte
-	met   bool
+type bitFlip struct {
+	node     int
+	ident    identity.NodeID
+	group    storage.GroupID
+	store    func(*node) *memstore.Store
+	key      []byte
+	detected bool
 }
 
-// damage is a read that met the flipped bit. It travels as a panic.
-type damage struct{ error }
+// corruptRead is a read that met the flipped bit. It travels as a panic.
+type corruptRead struct{ error }
 
 // flipBit flips a bit on a node's disk, if its group can do without the replica.
 func (n *node) flipBit(g storage.GroupID, seed uint64) bool {
 	w := n.w
-	w.lookAtFlip()
-	m := n.disk[g]
-	if g == meta.MetaGroup || w.flip != nil || w.drains() ||
-		!n.member || n.over || m == nil || !w.oracle.groups[g].conf.Votes(m.id) || n.damaged[g] || !n.spare(g) {
+	w.clearOverwrittenFlip()
+	m := n.logModels[g]
+	if g == meta.MetaGroup || w.flip != nil || w.anyDraining() ||
+		!n.member || n.removed || m == nil || !w.oracle.groups[g].conf.Votes(m.id) || n.damaged[g] || !n.isExpendable(g) {
 		return false
 	}
-	if x := w.group(n.id, int(g)); n.life != nil && (x == nil || x.install != nil || x.incoming != nil) {
+	if x := w.group(n.id, int(g)); n.proc != nil && (x == nil || x.install != nil || x.incoming != nil) {
 		return false
 	}
-	f := &flip{node: n.id, ident: n.ident, group: g, store: func(n *node) *memstore.Store { return n.state }}
+	f := &bitFlip{node: n.id, ident: n.ident, group: g, store: func(n *node) *memstore.Store { return n.state }}
 	lower, upper := repository.KeyRange(partitionOf(g))
 	if seed%2 == 0 {
 		const entries = 0x03
@@ -54,7 +54,7 @@ func (n *node) flipBit(g storage.GroupID, seed uint64) bool {
 	f.key = keys[seed/2%uint64(len(keys))]
 	f.store(n).Damage(f.key)
 	n.damaged[g], w.flip = true, f
-	w.note("a bit of %d.%d flips: %x", n.id, g, f.key)
+	w.trace("a bit of %d.%d flips: %x", n.id, g, f.key)
 	return true
 }
 
@@ -68,31 +68,31 @@ func keysOf(w *world, s *memstore.Store, lower, upper []byte) (keys [][]byte) {
 	return keys
 }
 
-// lookAtFlip forgets a flip that was overwritten before anybody met it.
-func (w *world) lookAtFlip() {
-	if f := w.flip; f != nil && !f.met && !f.store(w.nodes[f.node]).Damaged(f.key) {
-		w.flipGone()
+// clearOverwrittenFlip forgets a flip that was overwritten before anybody met it.
+func (w *world) clearOverwrittenFlip() {
+	if f := w.flip; f != nil && !f.detected && !f.store(w.nodes[f.node]).Damaged(f.key) {
+		w.clearFlip()
 	}
 }
 
-// flipGone says that the flipped record is no more.
-func (w *world) flipGone() {
+// clearFlip says that the flipped record is no more.
+func (w *world) clearFlip() {
 	n := w.nodes[w.flip.node]
-	n.older = nil // it may be in there
+	n.olderLogs = nil // it may be in there
 	n.damaged[w.flip.group] = false
 	w.flip = nil
 }
 
-// hits says whether err is the flipped bit, in a replica of that node's.
-func (f *flip) hits(n *node, g storage.GroupID, err error) bool {
+// caused says whether err is the flipped bit, in a replica of that node's.
+func (f *bitFlip) caused(n *node, g storage.GroupID, err error) bool {
 	return f != nil && errors.Is(err, storage.ErrCorrupt) && f.node == n.id && f.group == g
 }
 
-// met says whether a panic comes of the flipped bit: of a read here, or of one of
+// isFlipPanic says whether a panic comes of the flipped bit: of a read here, or of one of
 // raft's, which panics with the text alone.
-func (w *world) met(v any) bool {
+func (w *world) isFlipPanic(v any) bool {
 	switch v.(type) {
-	case damage:
+	case corruptRead:
 		return true
 	case violation:
 		return false
@@ -108,33 +108,33 @@ func (w *world) met(v any) bool {
 func (w *world) quarantine() {
 	f := w.flip
 	n := w.nodes[f.node]
-	if n.life == nil || n.ident != f.ident {
+	if n.proc == nil || n.ident != f.ident {
 		w.violate("the bit of %d.%d that flipped was met, and the node does not run", f.node, f.group)
 	}
-	if g := n.life.group(f.group); g != nil {
-		n.life.close(g)
+	if g := n.proc.group(f.group); g != nil {
+		n.proc.close(g)
 	}
-	n.life.giveUp(f.group, n.disk[f.group].id)
-	f.met = true
-	w.flips++
+	n.proc.markQuarantined(f.group, n.logModels[f.group].id)
+	f.detected = true
+	w.detectedFlips++
 	for _, c := range w.clients {
 		if c.group == f.group && c.stream.node == n.id {
-			c.reconnect(1 + n.id%w.set.Nodes) // refused
+			c.reconnect(1 + n.id%w.settings.Nodes) // refused
 		}
 	}
 }
 
-// giveUp keeps a replica from running, over restarts too.
-func (l *life) giveUp(g storage.GroupID, id storage.ReplicaID) {
-	l.w.note("%d.%d is quarantined", l.id, g)
-	l.w.oracle.forget(l.node, g)
-	l.broken[g], l.given[g] = id, id
+// markQuarantined keeps a replica from running, over restarts too.
+func (l *process) markQuarantined(g storage.GroupID, id storage.ReplicaID) {
+	l.w.trace("%d.%d is quarantined", l.id, g)
+	l.w.oracle.rememberDurable(l.node, g)
+	l.quarantined[g], l.everQuarantined[g] = id, id
 }
 
-// whole panics if a record of the group's is damaged that the oracle will want to
+// probeForDamage panics if a record of the group's is damaged that the oracle will want to
 // read: before it has noted anything.
-func (o *oracle) whole(g *group, m *repository.Machine) {
-	if f := o.w.flip; f == nil || f.node != g.life.id || f.group != g.id {
+func (o *oracle) probeForDamage(g *raftGroup, m *repository.Machine) {
+	if f := o.w.flip; f == nil || f.node != g.proc.id || f.group != g.id {
 		return
 	}
 	for _, repo := range o.w.repos(int(g.id)) {
@@ -143,20 +143,20 @@ func (o *oracle) whole(g *group, m *repository.Machine) {
 	}
 }
 
-// forget keeps in mind what was durable on a majority, before a replica goes that
+// rememberDurable keeps in mind what was durable on a majority, before a replica goes that
 // counted: that it was is enough.
-func (o *oracle) forget(n *node, g storage.GroupID) {
-	m, t := n.disk[g], o.groups[g]
+func (o *oracle) rememberDurable(n *node, g storage.GroupID) {
+	m, t := n.logModels[g], o.groups[g]
 	if m == nil {
 		return
 	}
-	t.heldTo = max(t.heldTo, m.synced.truncated)
+	t.onceDurableTo = max(t.onceDurableTo, m.synced.truncated)
 	for i, term := range m.synced.list {
 		index := m.synced.truncated + uint64(i) + 1
 		if o.onMajority(g, index, term) {
-			t.held[[2]uint64{index, term}] = true
+			t.onceDurable[[2]uint64{index, term}] = true
 		}
 	}
 }
 
-var errMet = fmt.Errorf("a flipped bit was met: %w", storage.ErrCorrupt)
+var errFlipDetected = fmt.Errorf("a flipped bit was met: %w", storage.ErrCorrupt)

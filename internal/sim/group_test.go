@@ -11,112 +11,112 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// group is a replica that runs, and what the engine has around it.
-type group struct {
-	life    *life
+// raftGroup is a replica that runs, and what the engine has around it.
+type raftGroup struct {
+	proc    *process
 	w       *world
 	id      storage.GroupID
 	replica storage.ReplicaID
 	core    *replica.Replica
-	sm      machine
-	part    *partition // sm, or nil
-	meta    *registry  // sm, or nil
+	sm      stateMachine
+	part    *partitionMachine // sm, or nil
+	meta    *metaMachine      // sm, or nil
 	cache   *entrycache.Cache
 
-	applied   uint64
-	at        storage.Position // what is applied, with its term
-	conf      replica.Conf     // as the apply loop has it
-	install   *install
-	incoming  *parcel // all of it is staged
-	accepted  bool    // raft took it
-	leads     uint64  // the term in which it leads, or 0
-	leader    *leader
-	registrar uint64 // the term in which it leads meta and has applied its first entry
-	proposals uint64
-	waiters   map[waitKey]*waiting
-	cut       *cut
-	ticking
+	applied        uint64
+	appliedAt      storage.Position // what is applied, with its term
+	conf           replica.Conf     // as the apply loop has it
+	install        *snapshotInstall
+	incoming       *snapshotTransfer // all of it is staged
+	accepted       bool              // raft took it
+	leaderTerm     uint64            // the term in which it leads, or 0
+	leader         *partitionLeader
+	metaLeaderTerm uint64 // the term in which it leads meta and has applied its first entry
+	proposals      uint64
+	waiters        map[proposalKey]*proposalWaiter
+	truncation     *logTruncation
+	tickState
 }
 
-// waiting is who wants to know what became of a proposal.
-type waiting struct {
-	key     waitKey
+// proposalWaiter is who wants to know what became of a proposal.
+type proposalWaiter struct {
+	key     proposalKey
 	decided func(index, term uint64, res any)
 	unknown func()
 }
 
-type waitKey struct{ term, proposal uint64 }
+type proposalKey struct{ term, proposal uint64 }
 
-// cut is a truncation in the making.
-type cut struct {
+// logTruncation is a truncation in the making.
+type logTruncation struct {
 	upTo    uint64
 	floor   uint64 // what lies below is not kept for anybody
 	spilled bool
 }
 
-type logItem struct {
-	group    *group
+type logWrite struct {
+	group    *raftGroup
 	job      *replica.AppendJob
 	truncate storage.Position
 }
 
-type applyItem struct {
-	group *group
+type pendingApply struct {
+	group *raftGroup
 	job   *replica.ApplyJob
 	done  int
 }
 
 // drain takes all that the core wants done.
-func (g *group) drain() {
-	l := g.life
+func (g *raftGroup) drain() {
+	l := g.proc
 	for {
 		jobs, ok := g.core.Ready()
 		if !ok {
-			g.calmed()
+			g.updateCalm()
 			return
 		}
 		if jobs.Change != nil {
-			g.changed(*jobs.Change)
+			g.onLeaderChange(*jobs.Change)
 		}
 		if jobs.Append != nil && jobs.Append.Install != nil {
 			g.accepted = true
 		}
 		for _, m := range jobs.Snapshots {
-			l.wanted = append(l.wanted, wanted{g, g.leads, m})
+			l.snapshotRequests = append(l.snapshotRequests, snapshotRequest{g, g.leaderTerm, m})
 		}
 		if jobs.Append != nil {
-			l.writes = append(l.writes, logItem{group: g, job: jobs.Append})
+			l.writes = append(l.writes, logWrite{group: g, job: jobs.Append})
 		}
 		if jobs.Apply != nil {
-			l.applies = append(l.applies, applyItem{group: g, job: jobs.Apply})
+			l.applies = append(l.applies, pendingApply{group: g, job: jobs.Apply})
 		}
 		l.send(g.id, jobs.Send)
 		for _, r := range jobs.Reads {
 			if g.leader != nil {
-				g.leader.confirmed(r.ID)
+				g.leader.onQuorumConfirmed(r.ID)
 			}
 		}
 	}
 }
 
-// changed answers what an ended leadership leaves behind.
-func (g *group) changed(c replica.Change) {
+// onLeaderChange answers what an ended leadership leaves behind.
+func (g *raftGroup) onLeaderChange(c replica.Change) {
 	leads := uint64(0)
 	if c.Leads {
 		leads = c.Term
-		g.life.led[g.id]++
-		g.w.oracle.leads(g, c.Term)
+		g.proc.timesLed[g.id]++
+		g.w.oracle.checkSingleLeader(g, c.Term)
 	}
-	g.w.note("%d.%d term %d leader %d", g.life.id, g.id, c.Term, c.Leader)
-	if old := g.leads; old != leads && g.leader != nil {
+	g.w.trace("%d.%d term %d leader %d", g.proc.id, g.id, c.Term, c.Leader)
+	if old := g.leaderTerm; old != leads && g.leader != nil {
 		g.leader.stop()
 		g.leader = nil
 	}
-	if g.registrar != leads {
-		g.registrar = 0
+	if g.metaLeaderTerm != leads {
+		g.metaLeaderTerm = 0
 	}
-	g.leads = leads
-	for _, x := range g.waiting() {
+	g.leaderTerm = leads
+	for _, x := range g.sortedWaiters() {
 		if k := x.key; k.term != c.Term || leads == 0 {
 			delete(g.waiters, k)
 			x.unknown()
@@ -124,8 +124,8 @@ func (g *group) changed(c replica.Change) {
 	}
 }
 
-// waiting lists the waiters in the order of their proposals.
-func (g *group) waiting() (list []*waiting) {
+// sortedWaiters lists the waiters in the order of their proposals.
+func (g *raftGroup) sortedWaiters() (list []*proposalWaiter) {
 	for p := uint64(1); p <= g.proposals && len(list) < len(g.waiters); p++ {
 		for k, e := range g.waiters {
 			if k.proposal == p {
@@ -137,26 +137,26 @@ func (g *group) waiting() (list []*waiting) {
 }
 
 // propose hands an entry to raft; e is nil for a command of meta's.
-func (g *group) propose(x *waiting, data []byte, e *entry) error {
+func (g *raftGroup) propose(x *proposalWaiter, data []byte, e *proposedEntry) error {
 	g.proposals++
 	x.key.proposal = g.proposals
 	env := envelope.Envelope{Version: envelope.Version1, Kind: data[1], Term: x.key.term, Proposal: g.proposals, TimeMs: g.w.logNow(g)}
 	env.Put(data)
-	g.wake()
+	g.catchUpTicks()
 	if err := g.core.Propose(x.key.term, data); err != nil {
 		return err
 	}
-	g.w.oracle.proposed(data, e)
+	g.w.oracle.recordProposal(data, e)
 	g.waiters[x.key] = x
 	return nil
 }
 
 // proposeConf has raft change the configuration.
-func (g *group) proposeConf(x *waiting, cc *pb.ConfChangeV2) error {
+func (g *raftGroup) proposeConf(x *proposalWaiter, cc *pb.ConfChangeV2) error {
 	g.proposals++
 	x.key.proposal = g.proposals
 	cc.Context = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, x.key.term), x.key.proposal)
-	g.wake()
+	g.catchUpTicks()
 	if err := g.core.ProposeConf(x.key.term, cc); err != nil {
 		return err
 	}
@@ -164,13 +164,13 @@ func (g *group) proposeConf(x *waiting, cc *pb.ConfChangeV2) error {
 	return nil
 }
 
-func (l *life) step(o op) bool {
+func (l *process) step(o op) bool {
 	switch o.kind {
 	case opTick:
-		l.tick(int(min(max(o.n, 1), maxLump)))
+		l.tick(int(min(max(o.n, 1), maxTickBurst)))
 		return true
-	case opGone:
-		return o.b > 0 && o.b < len(l.w.nodes) && l.gone(o.b)
+	case opPeerExited:
+		return o.b > 0 && o.b < len(l.w.nodes) && l.peerExited(o.b)
 	case opWrite:
 		return l.write(max(int(o.n), 1))
 	case opSync:
@@ -183,12 +183,12 @@ func (l *life) step(o op) bool {
 	case opCrash:
 		l.crash(o.n)
 		return true
-	case opPhoto:
-		return l.photo()
-	case opKeep:
-		return l.keep(o.n)
-	case opDraw:
-		return l.draw()
+	case opSnapshot:
+		return l.takeSnapshot()
+	case opReconcile:
+		return l.reconcile(o.n)
+	case opPlace:
+		return l.planPlacement()
 	case opCall:
 		return l.tryCall(o.b)
 	}
@@ -198,19 +198,19 @@ func (l *life) step(o op) bool {
 	}
 	switch o.kind {
 	case opPropose:
-		return g.leader != nil && g.leader.fill()
-	case opDead:
-		return g.leader != nil && g.leader.endDead(o.n, o.c != 0)
-	case opEndGroup:
-		return g.leader != nil && g.leader.endGroup(o.n)
-	case opChores:
-		return g.leader != nil && g.leader.chores(uint32(o.n))
+		return g.leader != nil && g.leader.proposeNext()
+	case opDeadLetter:
+		return g.leader != nil && g.leader.queueDeadLetterCommand(o.n, o.c != 0)
+	case opDeleteGroup:
+		return g.leader != nil && g.leader.deleteGroup(o.n)
+	case opMaintain:
+		return g.leader != nil && g.leader.maintain(uint32(o.n))
 	case opSpill:
 		return g.spill(max(int(o.n), 1))
 	case opTruncate:
 		return g.truncate(o.n, o.c != 0)
 	case opRead:
-		return g.install == nil && g.part != nil && g.w.oracle.read(g, o.n)
+		return g.install == nil && g.part != nil && g.w.oracle.checkRandomPayload(g, o.n)
 	case opVerify:
 		if g.install != nil {
 			return false // its state is being replaced
@@ -220,7 +220,7 @@ func (l *life) step(o op) bool {
 	case opTransfer:
 		for _, id := range g.core.Conf().Voters {
 			if g.w.machineWith(id) == o.c {
-				g.wake()
+				g.catchUpTicks()
 				_ = g.core.TransferLeader(id)
 				g.drain()
 				return true
@@ -236,12 +236,12 @@ func (l *life) step(o op) bool {
 
 // write puts what waits into one batch, as the engine's log writer does. It is
 // synced by an event of its own, if it must be.
-func (l *life) write(most int) bool {
+func (l *process) write(most int) bool {
 	if l.written > 0 || len(l.writes) == 0 {
 		return false
 	}
 	batch := l.logs.NewBatch()
-	touched := map[*group]bool{}
+	touched := map[*raftGroup]bool{}
 	sync, some, n := false, false, 0
 	for ; n < min(most, len(l.writes)); n++ {
 		it := &l.writes[n]
@@ -250,11 +250,11 @@ func (l *life) write(most int) bool {
 				break // what came before goes first
 			}
 			if g.install == nil {
-				g.install = &install{job: it.job, parcel: g.incoming}
+				g.install = &snapshotInstall{job: it.job, transfer: g.incoming}
 			} else {
-				g.install.waiting = append(g.install.waiting, *it)
+				g.install.deferredWrites = append(g.install.deferredWrites, *it)
 			}
-			l.writes = append([]logItem(nil), l.writes[1:]...)
+			l.writes = append([]logWrite(nil), l.writes[1:]...)
 			batch.Discard()
 			return true
 		}
@@ -282,45 +282,45 @@ func (l *life) write(most int) bool {
 	if some {
 		l.w.must(batch.Commit(false))
 		for i := range l.writes[:n] {
-			l.w.oracle.wrote(l.node, &l.writes[i])
+			l.w.oracle.recordWrite(l.node, &l.writes[i])
 		}
 	} else {
 		batch.Discard()
 	}
 	l.written = n
 	if !sync {
-		l.report()
+		l.reportWrites()
 	}
 	return true
 }
 
-func (l *life) sync() bool {
+func (l *process) sync() bool {
 	if l.written == 0 {
 		return false
 	}
 	l.w.must(l.log.Flush())
-	l.synced()
-	l.report()
+	l.markSynced()
+	l.reportWrites()
 	return true
 }
 
-// synced notes that all that was written is durable.
-func (l *life) synced() {
-	for _, m := range l.disk {
+// markSynced notes that all that was written is durable.
+func (l *process) markSynced() {
+	for _, m := range l.logModels {
 		if m != nil {
-			m.promised = m.hard
-			m.synced = terms{m.written.truncated, append([]uint64(nil), m.written.list...)}
+			m.syncedHardState = m.writtenHardState
+			m.synced = logTerms{m.written.truncated, append([]uint64(nil), m.written.list...)}
 		}
 	}
 }
 
-// report tells the cores what is on disk.
-func (l *life) report() {
-	done := append([]logItem(nil), l.writes[:l.written]...)
-	l.writes, l.written = append([]logItem(nil), l.writes[l.written:]...), 0
+// reportWrites tells the cores what is on disk.
+func (l *process) reportWrites() {
+	done := append([]logWrite(nil), l.writes[:l.written]...)
+	l.writes, l.written = append([]logWrite(nil), l.writes[l.written:]...), 0
 	for _, it := range done {
 		if it.job != nil {
-			it.group.wake()
+			it.group.catchUpTicks()
 			it.group.core.Appended(it.job)
 			it.group.drain()
 		}
@@ -328,7 +328,7 @@ func (l *life) report() {
 }
 
 // apply is a turn of the apply loop.
-func (l *life) apply(most int) bool {
+func (l *process) apply(most int) bool {
 	if len(l.applies) == 0 {
 		return false
 	}
@@ -337,8 +337,8 @@ func (l *life) apply(most int) bool {
 		g, job := it.group, it.job
 		g.applyOne(job.Entries[it.done])
 		if it.done++; it.done == len(job.Entries) {
-			l.applies = append([]applyItem(nil), l.applies[1:]...)
-			g.wake()
+			l.applies = append([]pendingApply(nil), l.applies[1:]...)
+			g.catchUpTicks()
 			g.core.Applied(job)
 			g.drain()
 		}
@@ -346,21 +346,21 @@ func (l *life) apply(most int) bool {
 	return true
 }
 
-func (g *group) applyOne(e storage.Entry) {
+func (g *raftGroup) applyOne(e storage.Entry) {
 	if replica.IsConfChange(&e) {
 		g.applyConf(e)
 		return
 	}
 	res := g.sm.apply(g, e)
-	g.applied, g.at = e.Index, storage.Position{Index: e.Index, Term: e.Term}
+	g.applied, g.appliedAt = e.Index, storage.Position{Index: e.Index, Term: e.Term}
 	if len(e.Data) == 0 {
 		switch {
-		case g.leads != e.Term:
+		case g.leaderTerm != e.Term:
 		case g.part != nil && (g.leader == nil || g.leader.term != e.Term): // not one in the midst of the term
 			g.leader = newLeader(g, e.Term)
 		case g.part != nil:
 		default:
-			g.registrar = e.Term
+			g.metaLeaderTerm = e.Term
 		}
 		return
 	}
@@ -369,21 +369,21 @@ func (g *group) applyOne(e storage.Entry) {
 	if env.Term != e.Term {
 		return
 	}
-	k := waitKey{env.Term, env.Proposal}
+	k := proposalKey{env.Term, env.Proposal}
 	if x := g.waiters[k]; x != nil {
 		delete(g.waiters, k)
 		x.decided(e.Index, e.Term, res)
 	}
 }
 
-func (g *group) applyConf(e storage.Entry) {
+func (g *raftGroup) applyConf(e storage.Entry) {
 	cc, err := replica.ConfChange(&e)
 	g.w.must(err)
 	next, refused := g.conf.Next(cc)
 	g.sm.applyConf(g, e, next)
-	g.applied, g.at, g.conf = e.Index, storage.Position{Index: e.Index, Term: e.Term}, next
+	g.applied, g.appliedAt, g.conf = e.Index, storage.Position{Index: e.Index, Term: e.Term}, next
 	if c := cc.GetContext(); len(c) == 16 {
-		k := waitKey{binary.BigEndian.Uint64(c), binary.BigEndian.Uint64(c[8:])}
+		k := proposalKey{binary.BigEndian.Uint64(c), binary.BigEndian.Uint64(c[8:])}
 		if x := g.waiters[k]; x != nil && k.term == e.Term {
 			delete(g.waiters, k)
 			x.decided(e.Index, e.Term, refused)
@@ -392,33 +392,33 @@ func (g *group) applyConf(e storage.Entry) {
 }
 
 // truncate begins to cut the log off.
-func (g *group) truncate(percent uint64, harsh bool) bool {
+func (g *raftGroup) truncate(percent uint64, harsh bool) bool {
 	s := g.core.Status()
-	if g.cut != nil || g.install != nil || g.applied < s.First {
+	if g.truncation != nil || g.install != nil || g.applied < s.First {
 		return false
 	}
-	g.cut = &cut{upTo: s.First + (g.applied-s.First)*min(percent, 100)/100}
+	g.truncation = &logTruncation{upTo: s.First + (g.applied-s.First)*min(percent, 100)/100}
 	if harsh {
-		g.cut.floor = g.cut.upTo
+		g.truncation.floor = g.truncation.upTo
 	}
 	return true
 }
 
 // spill copies what the cut would lose, a slice at a time.
-func (g *group) spill(most int) bool {
-	if g.cut == nil || g.cut.spilled || g.install != nil {
+func (g *raftGroup) spill(most int) bool {
+	if g.truncation == nil || g.truncation.spilled || g.install != nil {
 		return false
 	}
-	g.cut.spilled = g.sm.spill(g, g.cut.upTo, most)
+	g.truncation.spilled = g.sm.spill(g, g.truncation.upTo, most)
 	return true
 }
 
 // entryData returns the bytes of an applied entry, from the cache or the log.
-func (g *group) entryData(index uint64) ([]byte, error) {
+func (g *raftGroup) entryData(index uint64) ([]byte, error) {
 	if data, ok := g.cache.Data(index); ok {
 		return data, nil
 	}
-	ents, err := g.life.logs.Entries(g.id, index, index+1, 0)
+	ents, err := g.proc.logs.Entries(g.id, index, index+1, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -426,24 +426,24 @@ func (g *group) entryData(index uint64) ([]byte, error) {
 }
 
 // flush makes the state durable, and truncates what was spilled.
-func (l *life) flush() {
+func (l *process) flush() {
 	l.w.must(l.states.Flush())
 	r, release := l.states.Durable()
 	defer release()
 	for _, g := range l.groups {
-		if g.cut == nil || !g.cut.spilled || g.install != nil {
+		if g.truncation == nil || !g.truncation.spilled || g.install != nil {
 			continue
 		}
-		if !g.sm.durable(r, g.cut.upTo) {
-			g.w.violate("node %d: the flushed state of group %d is not durable at %d", l.id, g.id, g.cut.upTo)
+		if !g.sm.durable(r, g.truncation.upTo) {
+			g.w.violate("node %d: the flushed state of group %d is not durable at %d", l.id, g.id, g.truncation.upTo)
 		}
-		g.wake()
-		job, ok, err := g.core.Truncate(g.cut.upTo, g.cut.floor)
+		g.catchUpTicks()
+		job, ok, err := g.core.Truncate(g.truncation.upTo, g.truncation.floor)
 		l.w.must(err)
 		if ok {
-			l.writes = append(l.writes, logItem{group: g, truncate: job.To})
+			l.writes = append(l.writes, logWrite{group: g, truncate: job.To})
 		}
-		g.cut = nil
+		g.truncation = nil
 		g.drain()
 	}
 }

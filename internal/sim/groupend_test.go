@@ -7,54 +7,54 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// endGroup has a consumer group deleted, whose workers work for another one from then
+// deleteGroup has a consumer group deleted, whose workers work for another one from then
 // on. That it is deleted is the cluster's knowledge; this leader is the first that
 // tells its partition.
-func (d *leader) endGroup(n uint64) bool {
+func (d *partitionLeader) deleteGroup(n uint64) bool {
 	w := d.g.w
-	id := repository.GroupID(1 + n%uint64(w.newest))
-	if w.deleted[id] != 0 {
+	id := repository.GroupID(1 + n%uint64(w.newestGroup))
+	if w.deletedGroups[id] != 0 {
 		return false
 	}
-	w.newest++
-	w.deleted[id] = w.newest
-	d.endDeleted()
+	w.newestGroup++
+	w.deletedGroups[id] = w.newestGroup
+	d.dropDeletedGroups()
 	return true
 }
 
-// endDeleted has the partition drop the groups that it serves and that are deleted.
-func (d *leader) endDeleted() {
+// dropDeletedGroups has the partition drop the groups that it serves and that are deleted.
+func (d *partitionLeader) dropDeletedGroups() {
 	for _, c := range d.g.part.machine.Groups() {
 		id := c.ID
-		if d.g.w.deleted[id] == 0 || d.making[id] {
+		if d.g.w.deletedGroups[id] == 0 || d.groupBusy[id] {
 			continue
 		}
-		d.making[id] = true
-		d.orders = append(d.orders, order{
-			drop: id,
-			add:  func(b *repository.EntryBuilder) { b.AddDropGroup(id) },
-			done: func(*repository.Results, bool) { d.making[id] = false },
+		d.groupBusy[id] = true
+		d.commands = append(d.commands, leaderCommand{
+			dropGroup: id,
+			add:       func(b *repository.EntryBuilder) { b.AddDropGroup(id) },
+			done:      func(*repository.Results, bool) { d.groupBusy[id] = false },
 		})
 	}
 }
 
-// dropped forgets a deleted group. Should the partition be told of it again by
+// recordDroppedGroup forgets a deleted group. Should the partition be told of it again by
 // somebody who has not heard, it is a new one.
-func (t *truth) dropped(w *world, id repository.GroupID) {
+func (t *groupModel) recordDroppedGroup(w *world, id repository.GroupID) {
 	for key, l := range t.lanes {
 		if key.group != id {
 			continue
 		}
 		for _, x := range w.workers {
 			for _, h := range x.held {
-				h.over = h.over || h.lane == l
+				h.ended = h.ended || h.lane == l
 			}
 		}
 		delete(t.lanes, key)
 	}
 	delete(t.consumers, id)
 	w.progress++
-	w.note("group %d dropped", id)
+	w.trace("group %d dropped", id)
 }
 
 // groupOf is the consumer group that a key of the partition's state belongs to, or 0.
@@ -76,11 +76,11 @@ func groupOf(key string) repository.GroupID {
 	return repository.GroupID(binary.BigEndian.Uint32([]byte(key[at:])))
 }
 
-// leftOver says what deleted groups still have in a partition's state, or "".
-func (t *truth) leftOver(w *world, g int) string {
+// leftoverKeys says what deleted groups still have in a partition's state, or "".
+func (t *groupModel) leftoverKeys(w *world, g int) string {
 	n, first := 0, ""
 	for key := range t.kv {
-		if w.deleted[groupOf(key)] == 0 {
+		if w.deletedGroups[groupOf(key)] == 0 {
 			continue
 		}
 		if n++; first == "" || key < first {

@@ -16,24 +16,24 @@ func (w *world) heal() error {
 	}
 	// Log time waits for clocks that were set back: as long as they are behind.
 	for _, n := range w.nodes[1:] {
-		n.wall = w.ahead
+		n.clockOffset = w.maxClockOffset
 	}
-	for i := range w.cut {
-		w.cut[i] = false
+	for i := range w.linkDown {
+		w.linkDown[i] = false
 	}
 	for i := 1; i < len(w.nodes); i++ {
-		if w.nodes[i].life == nil {
+		if w.nodes[i].proc == nil {
 			if err := do(op{kind: opStart, a: i}); err != nil {
 				return err
 			}
 		}
 	}
 	for _, c := range w.clients {
-		c.quiet, c.zombies = true, nil
+		c.healing, c.brokenStreams = true, nil
 	}
 	for i, x := range w.workers {
-		if x.gone {
-			if err := do(op{kind: opDie, a: len(w.producers) + i, n: uint64(i)}); err != nil {
+		if x.dead {
+			if err := do(op{kind: opKillWorker, a: len(w.producers) + i, n: uint64(i)}); err != nil {
 				return err
 			}
 		}
@@ -42,8 +42,8 @@ func (w *world) heal() error {
 		if err := w.finish(do); err != nil {
 			return err
 		}
-		met := w.flips
-		if err := w.verifyAll(do); err != nil || met == w.flips {
+		met := w.detectedFlips
+		if err := w.verifyAll(do); err != nil || met == w.detectedFlips {
 			return err
 		}
 	}
@@ -52,10 +52,10 @@ func (w *world) heal() error {
 // finish lets everything get done.
 func (w *world) finish(do func(op) error) error {
 	for round, last, at := 0, 0, 0; ; round++ {
-		if err := w.round(round, do); err != nil {
+		if err := w.healRound(round, do); err != nil {
 			return err
 		}
-		why := w.undone()
+		why := w.unfinishedWork()
 		if why == "" {
 			return nil
 		}
@@ -71,7 +71,7 @@ func (w *world) finish(do func(op) error) error {
 // verifyAll reads all that there is: what of it is damaged is found now.
 func (w *world) verifyAll(do func(op) error) error {
 	for i := 1; i < len(w.nodes); i++ {
-		for g := 0; g <= w.set.Groups; g++ {
+		for g := 0; g <= w.settings.Groups; g++ {
 			if w.group(i, g) == nil {
 				continue
 			}
@@ -95,19 +95,19 @@ func (w *world) boot() error {
 		return err
 	}
 	for round := 0; ; round++ {
-		for i := 2; i <= w.set.Members && w.oracle.view.Made(); i++ {
+		for i := 2; i <= w.settings.Members && w.oracle.view.Made(); i++ {
 			if !w.nodes[i].member {
 				if err := do(op{kind: opJoin, a: i, b: 1, n: 1}); err != nil {
 					return err
 				}
 			}
 		}
-		if err := w.turn(do); err != nil {
+		if err := w.tickAll(do); err != nil {
 			return err
 		}
-		why := w.settled()
-		if n := len(w.oracle.view.NodesIn(meta.NodeActive)); n < w.set.Members {
-			why = fmt.Sprintf("%d nodes of %d are active", n, w.set.Members)
+		why := w.unplacedGroup()
+		if n := len(w.oracle.view.NodesIn(meta.NodeActive)); n < w.settings.Members {
+			why = fmt.Sprintf("%d nodes of %d are active", n, w.settings.Members)
 		}
 		if why == "" {
 			return nil
@@ -118,10 +118,10 @@ func (w *world) boot() error {
 	}
 }
 
-// settled says which group is not as the map wants it, or "".
-func (w *world) settled() string {
-	for g := storage.GroupID(0); int(g) <= w.set.Groups; g++ {
-		if why := w.reached(g); why != "" {
+// unplacedGroup says which group is not as the map wants it, or "".
+func (w *world) unplacedGroup() string {
+	for g := storage.GroupID(0); int(g) <= w.settings.Groups; g++ {
+		if why := w.confMismatch(g); why != "" {
 			return why
 		}
 		if p, _ := w.oracle.view.Placement(g); p.Moving() {
@@ -131,15 +131,15 @@ func (w *world) settled() string {
 	return ""
 }
 
-// turn lets a tick pass, and all that follows from it.
-func (w *world) turn(do func(op) error) error {
+// tickAll lets a tick pass, and all that follows from it.
+func (w *world) tickAll(do func(op) error) error {
 	for i := 1; i < len(w.nodes); i++ {
 		if err := do(op{kind: opTick, a: i}); err != nil {
 			return err
 		}
-		for g := 0; g <= w.set.Groups; g++ {
-			for _, o := range []op{{kind: opMove, n: 100}, {kind: opChores, n: 100}, {kind: opDead, c: 1, n: uint64(w.steps)}} {
-				if o.a, o.b = i, g; w.set.Policies == 0 && o.kind == opDead {
+		for g := 0; g <= w.settings.Groups; g++ {
+			for _, o := range []op{{kind: opMove, n: 100}, {kind: opMaintain, n: 100}, {kind: opDeadLetter, c: 1, n: uint64(w.steps)}} {
+				if o.a, o.b = i, g; w.settings.Policies == 0 && o.kind == opDeadLetter {
 					continue
 				}
 				if err := do(o); err != nil {
@@ -147,7 +147,7 @@ func (w *world) turn(do func(op) error) error {
 				}
 			}
 		}
-		for _, k := range []kind{opKeep, opDraw} {
+		for _, k := range []opKind{opReconcile, opPlace} {
 			if err := do(op{kind: k, a: i, n: 5}); err != nil {
 				return err
 			}
@@ -160,40 +160,40 @@ func (w *world) turn(do func(op) error) error {
 func (w *world) finishJoins(round int, do func(op) error) error {
 	for i := 1; i < len(w.nodes); i++ {
 		n := w.nodes[i]
-		if _, known := w.oracle.view.Node(n.ident); !known || n.member || n.over {
+		if _, known := w.oracle.view.Node(n.ident); !known || n.member || n.removed {
 			continue
 		}
-		if err := do(op{kind: opJoin, a: i, b: 1 + round%w.set.Nodes, n: 1}); err != nil {
+		if err := do(op{kind: opJoin, a: i, b: 1 + round%w.settings.Nodes, n: 1}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// undrain has an operator take every drain back.
-func (w *world) undrain() {
+// cancelDrains has an operator take every drain back.
+func (w *world) cancelDrains() {
 	for _, n := range w.oracle.view.NodesIn(meta.NodeDraining) {
 		for _, m := range w.nodes[1:] {
-			if m.life != nil {
-				m.life.ask("admin", &meta.SetNodeState{Node: n.ID, State: meta.NodeActive}, func(meta.Result, error) {})
+			if m.proc != nil {
+				m.proc.startCall("admin", &meta.SetNodeState{Node: n.ID, State: meta.NodeActive}, func(meta.Result, error) {})
 				break
 			}
 		}
 	}
 }
 
-// round is a turn of everything, without faults.
-func (w *world) round(round int, do func(op) error) error {
+// healRound is a turn of everything, without faults.
+func (w *world) healRound(round int, do func(op) error) error {
 	if err := w.finishJoins(round, do); err != nil {
 		return err
 	}
-	w.undrain()
-	if err := w.turn(do); err != nil {
+	w.cancelDrains()
+	if err := w.tickAll(do); err != nil {
 		return err
 	}
 	for i, p := range w.producers {
-		p.find()
-		if len(p.stream.out) == 0 {
+		p.findLeader()
+		if len(p.stream.requests) == 0 {
 			for n := range 3 {
 				if err := do(op{kind: opSend, a: i, n: uint64(round*3 + n)}); err != nil {
 					return err
@@ -202,8 +202,8 @@ func (w *world) round(round int, do func(op) error) error {
 		}
 	}
 	for i, x := range w.workers {
-		x.find()
-		for _, k := range []kind{opPull, opSettle, opSettle, opRenew} {
+		x.findLeader()
+		for _, k := range []opKind{opPull, opSettle, opSettle, opRenew} {
 			if err := do(op{kind: k, a: len(w.producers) + i, n: uint64(round)}); err != nil {
 				return err
 			}
@@ -215,29 +215,29 @@ func (w *world) round(round int, do func(op) error) error {
 // drainAll does all that can be done.
 func (w *world) drainAll(do func(op) error) error {
 	for {
-		before := w.quiet()
-		for _, o := range w.work() {
+		before := w.fingerprint()
+		for _, o := range w.pendingOps() {
 			if err := do(o); err != nil {
 				return err
 			}
 		}
-		if w.quiet() == before && len(w.work()) == 0 {
+		if w.fingerprint() == before && len(w.pendingOps()) == 0 {
 			return nil
 		}
 	}
 }
 
-func (w *world) quiet() int { return int(w.hash) }
+func (w *world) fingerprint() int { return int(w.hash) }
 
-// work lists what can be done now.
-func (w *world) work() (ops []op) {
+// pendingOps lists what can be done now.
+func (w *world) pendingOps() (ops []op) {
 	for i := 1; i < len(w.nodes); i++ {
 		for j := 1; j < len(w.nodes); j++ {
-			if n := len(w.links[w.link(i, j)]); n > 0 {
+			if n := len(w.links[w.linkIndex(i, j)]); n > 0 {
 				ops = append(ops, op{kind: opDeliver, a: i, b: j, n: uint64(n)})
 			}
 		}
-		l := w.nodes[i].life
+		l := w.nodes[i].proc
 		if l == nil {
 			continue
 		}
@@ -250,68 +250,68 @@ func (w *world) work() (ops []op) {
 		if len(l.applies) > 0 {
 			ops = append(ops, op{kind: opApply, a: i, n: 100})
 		}
-		if len(l.wanted) > 0 {
-			ops = append(ops, op{kind: opPhoto, a: i})
+		if len(l.snapshotRequests) > 0 {
+			ops = append(ops, op{kind: opSnapshot, a: i})
 		}
-		if c := l.idle(); c >= 0 {
+		if c := l.nextIdleCall(); c >= 0 {
 			ops = append(ops, op{kind: opCall, a: i, b: c})
 		}
 		for _, g := range l.groups {
 			if g.install != nil {
 				ops = append(ops, op{kind: opInstall, a: i, b: int(g.id)})
 			}
-			if g.leader != nil && g.leader.wants() {
+			if g.leader != nil && g.leader.canPropose() {
 				ops = append(ops, op{kind: opPropose, a: i, b: int(g.id)})
 			}
 		}
 	}
-	for range w.parcels {
-		ops = append(ops, op{kind: opCarry})
+	for range w.snapshots {
+		ops = append(ops, op{kind: opDeliverSnapshot})
 	}
-	for range w.mails {
-		ops = append(ops, op{kind: opMail})
+	for range w.callMessages {
+		ops = append(ops, op{kind: opDeliverCall})
 	}
 	for i, c := range w.clients {
-		for range c.stream.out {
+		for range c.stream.requests {
 			ops = append(ops, op{kind: opRequest, a: i})
 		}
-		for range c.stream.in {
+		for range c.stream.replies {
 			ops = append(ops, op{kind: opReply, a: i})
 		}
 	}
 	return ops
 }
 
-// undone says what is still to be done, or "".
-func (w *world) undone() string {
+// unfinishedWork says what is still to be done, or "".
+func (w *world) unfinishedWork() string {
 	for _, p := range w.producers {
 		if p.busy() {
-			return p.waits()
+			return p.describePending()
 		}
 	}
-	for g := 1; g <= w.set.Groups; g++ {
-		if repo, seq := w.oracle.groups[storage.GroupID(g)].unsettled(w, g); repo != "" {
+	for g := 1; g <= w.settings.Groups; g++ {
+		if repo, seq := w.oracle.groups[storage.GroupID(g)].firstUnsettled(w, g); repo != "" {
 			return fmt.Sprintf("packet %d of %s is not settled", seq, repo)
 		}
 	}
-	if why := w.settled(); why != "" {
+	if why := w.unplacedGroup(); why != "" {
 		return why
 	}
-	for g := 1; g <= w.set.Groups && len(w.deleted) > 0; g++ {
-		if why := w.oracle.groups[storage.GroupID(g)].leftOver(w, g); why != "" {
+	for g := 1; g <= w.settings.Groups && len(w.deletedGroups) > 0; g++ {
+		if why := w.oracle.groups[storage.GroupID(g)].leftoverKeys(w, g); why != "" {
 			return why
 		}
 	}
-	for g := 0; g <= w.set.Groups; g++ {
-		if why := w.behind(g); why != "" {
+	for g := 0; g <= w.settings.Groups; g++ {
+		if why := w.laggingReplica(g); why != "" {
 			return why
 		}
 	}
 	return ""
 }
 
-// behind says which replica of a group lacks something, or "".
-func (w *world) behind(g int) string {
+// laggingReplica says which replica of a group lacks something, or "".
+func (w *world) laggingReplica(g int) string {
 	leads := false
 	t := w.oracle.groups[storage.GroupID(g)]
 	last := t.first + uint64(len(t.applied)) - 1
@@ -321,7 +321,7 @@ func (w *world) behind(g int) string {
 		if x == nil || x.replica != r.ID {
 			return fmt.Sprintf("replica %d of group %d does not run on node %d", r.ID, g, i)
 		}
-		leads = leads || x.leads != 0
+		leads = leads || x.leaderTerm != 0
 		if s := x.core.Status(); x.applied != last || s.Last != last {
 			return fmt.Sprintf("group %d is applied to %d of %d on node %d", g, x.applied, last, i)
 		}

@@ -8,97 +8,97 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// leader is what a partition has on the node that leads it, in one term.
-type leader struct {
-	g        *group
-	term     uint64
-	repos    map[string]*resident
-	batcher  intake.Batcher[queued]
-	inFlight *entry
-	settles  []settleOrder
-	grants   []grantOrder
-	orders   []order
-	wide     []order                  // about dead letters by filter: each has an entry of its own
-	groups   []repository.GroupConfig // among the orders
-	configed bool
-	busy     bool // with chores
-	keeper
+// partitionLeader is what a partition has on the node that leads it, in one term.
+type partitionLeader struct {
+	g              *raftGroup
+	term           uint64
+	repos          map[string]*repoActor
+	batcher        intake.Batcher[queuedPacket]
+	inFlight       *proposedEntry
+	settles        []settleCommand
+	grants         []grantCommand
+	commands       []leaderCommand
+	filterCommands []leaderCommand          // about dead letters by filter: each has an entry of its own
+	groups         []repository.GroupConfig // among the orders
+	configured     bool
+	maintaining    bool // with chores
+	leaseTable
 }
 
-// resident is a repository's actor: its filter.
-type resident struct {
-	g      *group
+// repoActor is a repository's actor: its filter.
+type repoActor struct {
+	g      *raftGroup
 	repo   string
-	filter *intake.Filter[waiter]
-	flow   intake.Flow[queued]
+	filter *intake.Filter[packetWaiter]
+	flow   intake.Flow[queuedPacket]
 }
 
-// waiter is who wants to know what became of a packet.
-type waiter struct {
-	p    *sent
-	take func(reply)
+// packetWaiter is who wants to know what became of a packet.
+type packetWaiter struct {
+	p       *sentPacket
+	onReply func(publishReply)
 }
 
-type queued struct {
-	waiter
-	r  *resident
-	fl *intake.Flight[waiter]
+type queuedPacket struct {
+	packetWaiter
+	actor  *repoActor
+	flight *intake.Flight[packetWaiter]
 }
 
-// order is a command beside packets.
-type order struct {
-	dead *deadOrder         // or nil
-	drop repository.GroupID // or 0
-	add  func(b *repository.EntryBuilder)
-	done func(res *repository.Results, ok bool)
+// leaderCommand is a command beside packets.
+type leaderCommand struct {
+	dead      *deadLetterCommand // or nil
+	dropGroup repository.GroupID // or 0
+	add       func(b *repository.EntryBuilder)
+	done      func(res *repository.Results, ok bool)
 }
 
-// entry is one entry on its way.
-type entry struct {
-	leader  *leader
-	term    uint64
-	packets []queued
-	settles []settleOrder
-	grants  []grantOrder
-	orders  []order
-	groups  []repository.GroupConfig
+// proposedEntry is one proposedEntry on its way.
+type proposedEntry struct {
+	leader   *partitionLeader
+	term     uint64
+	packets  []queuedPacket
+	settles  []settleCommand
+	grants   []grantCommand
+	commands []leaderCommand
+	groups   []repository.GroupConfig
 }
 
-func newLeader(g *group, term uint64) *leader {
-	d := &leader{g: g, term: term, repos: map[string]*resident{}}
+func newLeader(g *raftGroup, term uint64) *partitionLeader {
+	d := &partitionLeader{g: g, term: term, repos: map[string]*repoActor{}}
 	// Another leader's clock may have been ahead: what the state has seen is past.
-	g.life.clock.Raise(g.part.machine.LogTime() * int64(time.Millisecond))
-	d.load()
+	g.proc.clock.Raise(g.part.machine.LogTime() * int64(time.Millisecond))
+	d.loadLeases()
 	return d
 }
 
-func (d *leader) resident(repo string) *resident {
+func (d *partitionLeader) actorFor(repo string) *repoActor {
 	r := d.repos[repo]
 	if r == nil {
-		r = &resident{g: d.g, repo: repo, filter: intake.NewFilter[waiter](d.g.w.set.Window, false)}
+		r = &repoActor{g: d.g, repo: repo, filter: intake.NewFilter[packetWaiter](d.g.w.settings.Window, false)}
 		d.repos[repo] = r
 	}
 	return r
 }
 
 // Position implements intake.State.
-func (r *resident) Position(producer []byte) (epoch, last uint64, known bool, err error) {
+func (r *repoActor) Position(producer []byte) (epoch, last uint64, known bool, err error) {
 	return r.g.part.machine.Position([]byte(r.repo), producer)
 }
 
 // Receipt implements intake.State.
-func (r *resident) Receipt(producer []byte, epoch, sequence uint64) (repository.Seq, repository.Code, error) {
+func (r *repoActor) Receipt(producer []byte, epoch, sequence uint64) (repository.Seq, repository.Code, error) {
 	return r.g.part.machine.Receipt([]byte(r.repo), producer, epoch, sequence)
 }
 
 // FindID implements intake.State.
-func (r *resident) FindID(id []byte) (repository.Seq, uint32, bool, error) {
+func (r *repoActor) FindID(id []byte) (repository.Seq, uint32, bool, error) {
 	return r.g.part.machine.FindID([]byte(r.repo), id, 0)
 }
 
 // offer takes a frame: packets of one repository.
-func (d *leader) offer(packets []*sent, take func(reply)) {
-	r := d.resident(packets[0].repo)
+func (d *partitionLeader) offer(packets []*sentPacket, take func(publishReply)) {
+	r := d.actorFor(packets[0].repo)
 	for _, p := range packets {
 		view := intake.Packet{ID: p.id, ContentCRC: p.crc}
 		if p.position > 0 {
@@ -107,60 +107,60 @@ func (d *leader) offer(packets []*sent, take func(reply)) {
 		}
 		v, err := r.filter.Offer(&view, r)
 		d.g.w.must(err)
-		d.g.w.note("node %d judges %s: %d %+v", d.g.life.id, p, v.Action, v.Result)
-		w := waiter{p, take}
+		d.g.w.trace("node %d judges %s: %d %+v", d.g.proc.id, p, v.Action, v.Result)
+		w := packetWaiter{p, take}
 		switch v.Action {
 		case intake.Propose:
-			d.batcher.Push(&r.flow, queued{w, r, v.Flight}, len(p.content))
+			d.batcher.Push(&r.flow, queuedPacket{w, r, v.Flight}, len(p.content))
 		case intake.Attach:
 			r.filter.Attach(v.Flight, p.crc, w)
 		case intake.Answer:
-			take(reply{p: p, result: v.Result})
+			take(publishReply{p: p, result: v.Result})
 		case intake.Busy:
-			take(reply{p: p, failure: busy})
+			take(publishReply{p: p, failure: leaderBusy})
 		}
 	}
 }
 
-// wants says whether there is something to propose, and none under way.
-func (d *leader) wants() bool {
-	return d.inFlight == nil && (!d.configed || d.batcher.Packets()+len(d.settles)+len(d.grants)+len(d.orders)+len(d.wide) > 0)
+// canPropose says whether there is something to propose, and none under way.
+func (d *partitionLeader) canPropose() bool {
+	return d.inFlight == nil && (!d.configured || d.batcher.Packets()+len(d.settles)+len(d.grants)+len(d.commands)+len(d.filterCommands) > 0)
 }
 
-// fill makes an entry of what waits, and proposes it, if none is in flight.
-func (d *leader) fill() bool {
-	if !d.wants() {
+// proposeNext makes an entry of what waits, and proposes it, if none is in flight.
+func (d *partitionLeader) proposeNext() bool {
+	if !d.canPropose() {
 		return false
 	}
-	e := &entry{leader: d, term: d.term}
-	if len(d.wide) > 0 && d.configed {
-		return d.fillWide(e)
+	e := &proposedEntry{leader: d, term: d.term}
+	if len(d.filterCommands) > 0 && d.configured {
+		return d.proposeFilterCommand(e)
 	}
 	var b repository.EntryBuilder
 	b.Reset(nil)
-	if !d.configed {
-		d.configed = true
+	if !d.configured {
+		d.configured = true
 		c := repository.DefaultConfig()
-		c.DedupWindowMs = uint64(d.g.w.set.WindowMs)
-		if ms := d.g.w.set.RetentionMs; ms > 0 {
+		c.DedupWindowMs = uint64(d.g.w.settings.WindowMs)
+		if ms := d.g.w.settings.RetentionMs; ms > 0 {
 			c.RetentionMs = uint64(ms)
 		}
 		b.AddConfigure(&c)
 	}
-	e.settles, e.grants, e.orders, e.groups = d.settles, d.grants, d.orders, d.groups
-	d.settles, d.grants, d.orders, d.groups = nil, nil, nil, nil
+	e.settles, e.grants, e.commands, e.groups = d.settles, d.grants, d.commands, d.groups
+	d.settles, d.grants, d.commands, d.groups = nil, nil, nil, nil
 	for i := range e.settles {
 		b.AddSettle(&e.settles[i].cmd)
 	}
 	for i := range e.grants {
 		b.AddGrant(&e.grants[i].cmd)
 	}
-	for _, o := range e.orders {
+	for _, o := range e.commands {
 		o.add(&b)
 	}
 	b.BeginPublish()
-	d.batcher.Fill(1<<16, d.g.w.set.Entry, func(_ *intake.Flow[queued], items []intake.Item[queued]) {
-		b.BeginRepo([]byte(items[0].Value.r.repo))
+	d.batcher.Fill(1<<16, d.g.w.settings.Entry, func(_ *intake.Flow[queuedPacket], items []intake.Item[queuedPacket]) {
+		b.BeginRepo([]byte(items[0].Value.actor.repo))
 		for _, it := range items {
 			it.Value.p.add(&b)
 			e.packets = append(e.packets, it.Value)
@@ -172,19 +172,19 @@ func (d *leader) fill() bool {
 	return true
 }
 
-// fillWide proposes an order that finds its dead letters itself: what it finds must
+// proposeFilterCommand proposes an order that finds its dead letters itself: what it finds must
 // not depend on its place in an entry.
-func (d *leader) fillWide(e *entry) bool {
+func (d *partitionLeader) proposeFilterCommand(e *proposedEntry) bool {
 	var b repository.EntryBuilder
 	b.Reset(nil)
-	e.orders, d.wide = []order{d.wide[0]}, append([]order(nil), d.wide[1:]...)
-	e.orders[0].add(&b)
+	e.commands, d.filterCommands = []leaderCommand{d.filterCommands[0]}, append([]leaderCommand(nil), d.filterCommands[1:]...)
+	e.commands[0].add(&b)
 	d.propose(e, &b)
 	return true
 }
 
-func (d *leader) propose(e *entry, b *repository.EntryBuilder) {
-	x := &waiting{key: waitKey{term: d.term}, unknown: e.unknown, decided: func(index, term uint64, res any) {
+func (d *partitionLeader) propose(e *proposedEntry, b *repository.EntryBuilder) {
+	x := &proposalWaiter{key: proposalKey{term: d.term}, unknown: e.unknown, decided: func(index, term uint64, res any) {
 		e.decided(index, term, res.(*repository.Results))
 	}}
 	if err := d.g.propose(x, b.Bytes(), e); err != nil {
@@ -195,10 +195,10 @@ func (d *leader) propose(e *entry, b *repository.EntryBuilder) {
 	d.g.drain()
 }
 
-// chores proposes what the state asks for: to expire, to sweep, to forget.
-func (d *leader) chores(limit uint32) bool {
-	d.endDeleted()
-	if d.busy {
+// maintain proposes what the state asks for: to expire, to sweep, to forget.
+func (d *partitionLeader) maintain(limit uint32) bool {
+	d.dropDeletedGroups()
+	if d.maintaining {
 		return false
 	}
 	due, err := d.g.part.machine.Due(d.g.w.logNow(d.g))
@@ -206,8 +206,8 @@ func (d *leader) chores(limit uint32) bool {
 	if !due.Any() {
 		return false
 	}
-	d.busy = true
-	d.orders = append(d.orders, order{
+	d.maintaining = true
+	d.commands = append(d.commands, leaderCommand{
 		add: func(b *repository.EntryBuilder) {
 			if due.Park {
 				b.AddPark(limit)
@@ -226,7 +226,7 @@ func (d *leader) chores(limit uint32) bool {
 			}
 		},
 		done: func(res *repository.Results, _ bool) {
-			d.busy = false
+			d.maintaining = false
 			if res != nil && res.Worked > 0 {
 				d.g.w.progress++
 			}
@@ -237,111 +237,111 @@ func (d *leader) chores(limit uint32) bool {
 
 // stop ends the leadership: what waits is refused; what is in flight is answered
 // by its entry.
-func (d *leader) stop() {
-	d.batcher.DrainAll(func(items []intake.Item[queued]) {
+func (d *partitionLeader) stop() {
+	d.batcher.DrainAll(func(items []intake.Item[queuedPacket]) {
 		for _, it := range items {
-			it.Value.take(reply{p: it.Value.p, failure: notLeader})
+			it.Value.onReply(publishReply{p: it.Value.p, failure: notLeader})
 		}
 	})
 	for _, name := range d.g.w.repos(int(d.g.id)) {
 		if r := d.repos[name]; r != nil {
-			r.filter.Abandon(func(w waiter) { w.take(reply{p: w.p, failure: unknown}) })
+			r.filter.Abandon(func(w packetWaiter) { w.onReply(publishReply{p: w.p, failure: outcomeUnknown}) })
 		}
 	}
 	d.eachLease((*openLease).suspend)
-	(&entry{leader: d, settles: d.settles, grants: d.grants, orders: append(d.orders, d.wide...)}).refuse()
-	d.settles, d.grants, d.orders, d.groups, d.wide = nil, nil, nil, nil, nil
+	(&proposedEntry{leader: d, settles: d.settles, grants: d.grants, commands: append(d.commands, d.filterCommands...)}).refuse()
+	d.settles, d.grants, d.commands, d.groups, d.filterCommands = nil, nil, nil, nil, nil
 }
 
 // refuse answers commands whose outcome nobody here will know.
-func (e *entry) refuse() {
+func (e *proposedEntry) refuse() {
 	for _, s := range e.settles {
 		s.done(nil)
 	}
 	for _, g := range e.grants {
 		g.done(nil)
 	}
-	for _, o := range e.orders {
+	for _, o := range e.commands {
 		o.done(nil, false)
 	}
 }
 
-// over says that the leadership which proposed the entry ended.
-func (e *entry) over() bool { return e.leader.g.leader != e.leader }
+// leadershipEnded says that the leadership which proposed the entry ended.
+func (e *proposedEntry) leadershipEnded() bool { return e.leader.g.leader != e.leader }
 
-func (e *entry) unknown() { e.fail(intake.Unknown) }
+func (e *proposedEntry) unknown() { e.fail(intake.Unknown) }
 
 // fail answers what Apply did not decide, or nobody here can know.
-func (e *entry) fail(f intake.Failure) {
-	code := unknown
+func (e *proposedEntry) fail(f intake.Failure) {
+	code := outcomeUnknown
 	if f == intake.NotProposed {
 		code = notLeader
 	}
 	for i := range e.packets {
 		q := &e.packets[i]
-		q.take(reply{p: q.p, failure: code})
+		q.onReply(publishReply{p: q.p, failure: code})
 		e.resolve(q, intake.Outcome{Failure: f})
 	}
 	e.refuse()
 	e.end()
 }
 
-func (e *entry) end() {
+func (e *proposedEntry) end() {
 	if e.leader.inFlight == e {
 		e.leader.inFlight = nil
 	}
 }
 
 // decided answers with what Apply made of the entry.
-func (e *entry) decided(index, term uint64, res *repository.Results) {
+func (e *proposedEntry) decided(index, term uint64, res *repository.Results) {
 	if res.Void {
 		e.fail(intake.NotProposed)
 		return
 	}
 	w := e.leader.g.w
-	w.oracle.durable(e.leader.g, index, term)
+	w.oracle.checkDurable(e.leader.g, index, term)
 	for i := range e.packets {
 		q := &e.packets[i]
 		r := res.Publish[i]
-		q.take(reply{p: q.p, result: r})
+		q.onReply(publishReply{p: q.p, result: r})
 		e.resolve(q, intake.Outcome{Result: r})
 	}
 	for i := range e.settles {
 		s := &e.settles[i]
-		if !e.over() {
-			e.leader.settled(&s.cmd, &res.Settles[i])
+		if !e.leadershipEnded() {
+			e.leader.onSettled(&s.cmd, &res.Settles[i])
 		}
 		s.done(&res.Settles[i])
 	}
 	for i := range e.grants {
 		e.grants[i].done(&res.Grants[i])
 	}
-	for _, o := range e.orders {
+	for _, o := range e.commands {
 		o.done(res, true)
 	}
 	e.end()
 }
 
-func (e *entry) resolve(q *queued, o intake.Outcome) {
-	if q.fl == nil || e.over() {
+func (e *proposedEntry) resolve(q *queuedPacket, o intake.Outcome) {
+	if q.flight == nil || e.leadershipEnded() {
 		return
 	}
-	q.fl.Outcome = o
-	q.r.filter.Resolve(q.fl, func(w waiter, o intake.Outcome) {
+	q.flight.Outcome = o
+	q.actor.filter.Resolve(q.flight, func(w packetWaiter, o intake.Outcome) {
 		switch o.Failure {
 		case intake.Decided:
-			w.take(reply{p: w.p, result: o.Result})
+			w.onReply(publishReply{p: w.p, result: o.Result})
 		case intake.NotProposed:
-			w.take(reply{p: w.p, failure: notLeader})
+			w.onReply(publishReply{p: w.p, failure: notLeader})
 		default:
-			w.take(reply{p: w.p, failure: unknown})
+			w.onReply(publishReply{p: w.p, failure: outcomeUnknown})
 		}
 	})
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func (p *sent) add(b *repository.EntryBuilder) {
+func (p *sentPacket) add(b *repository.EntryBuilder) {
 	item := repository.PublishItem{
 		Raw: p.content, RawCRC: p.crc, ContentCRC: p.crc, Rank: p.rank, ID: p.id, TTLMs: p.ttl, DeliverAfterMs: p.delay,
 	}

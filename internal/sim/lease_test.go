@@ -7,16 +7,16 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// keeper looks after a partition's leases for one term: the part of the leader
+// leaseTable looks after a partition's leases for one term: the part of the leader
 // that workers talk to.
-type keeper struct {
-	leases   map[laneKey]*openLease
-	due      lease.Deadlines[*openLease]
-	pending  map[laneKey]bool // a grant is under way
-	renewals []renewal
-	round    []renewal // wait for the quorum
-	rounds   uint64
-	making   map[repository.GroupID]bool
+type leaseTable struct {
+	leases    map[laneKey]*openLease
+	deadlines lease.Deadlines[*openLease]
+	granting  map[laneKey]bool // a grant is under way
+	renewals  []renewal
+	round     []renewal // wait for the quorum
+	rounds    uint64
+	groupBusy map[repository.GroupID]bool
 }
 
 type laneKey struct {
@@ -30,34 +30,34 @@ type openLease struct {
 	session  string
 	deadline lease.Deadline[*openLease]
 	expiring bool
-	batch    lease.Batch[ticket] // used where workers settle packet by packet
+	batch    lease.Batch[settleCallback] // used where workers settle packet by packet
 }
 
 type renewal struct {
-	key   laneKey
-	token repository.Token
-	again bool // not one: a worker that came back waits for what it held
-	done  func(ok bool)
+	key           laneKey
+	token         repository.Token
+	forRedelivery bool // not one: a worker that came back waits for what it held
+	done          func(ok bool)
 }
 
-type settleOrder struct {
+type settleCommand struct {
 	cmd  repository.Settle
 	done func(out *repository.SettleOutcome) // nil: unknown
 }
 
-type grantOrder struct {
+type grantCommand struct {
 	cmd  repository.Grant
 	done func(res *repository.GrantResult) // nil: unknown
 }
 
-func (d *leader) length() time.Duration {
-	return time.Duration(d.g.w.set.LeaseMs) * time.Millisecond
+func (d *partitionLeader) leaseDuration() time.Duration {
+	return time.Duration(d.g.w.settings.LeaseMs) * time.Millisecond
 }
 
-// load finds the open leases, each as if it were renewed now.
-func (d *leader) load() {
-	k := &d.keeper
-	*k = keeper{leases: map[laneKey]*openLease{}, pending: map[laneKey]bool{}, making: map[repository.GroupID]bool{}}
+// loadLeases finds the open leases, each as if it were renewed now.
+func (d *partitionLeader) loadLeases() {
+	k := &d.leaseTable
+	*k = leaseTable{leases: map[laneKey]*openLease{}, granting: map[laneKey]bool{}, groupBusy: map[repository.GroupID]bool{}}
 	var open []repository.Lease
 	d.g.w.must(d.g.part.machine.Leases(func(x repository.Lease) bool {
 		open = append(open, x)
@@ -68,26 +68,26 @@ func (d *leader) load() {
 		_, err := d.g.part.machine.OpenGrant(x.Group, []byte(x.Repo), &res)
 		d.g.w.must(err)
 		if res.Code == repository.OK && res.Token == x.Token { // else its group is deleted
-			d.register(laneKey{x.Group, x.Repo}, x.Token, x.Session, res.Items).batch.Inherit()
+			d.trackLease(laneKey{x.Group, x.Repo}, x.Token, x.Session, res.Items).batch.Inherit()
 		}
 	}
 }
 
-func (d *leader) register(key laneKey, token repository.Token, session string, items []repository.GrantedItem) *openLease {
+func (d *partitionLeader) trackLease(key laneKey, token repository.Token, session string, items []repository.GrantedItem) *openLease {
 	if old := d.leases[key]; old != nil {
-		d.due.Remove(&old.deadline)
+		d.deadlines.Remove(&old.deadline)
 	}
 	l := &openLease{key: key, token: token, session: session}
 	l.deadline.Value = l
 	l.batch.Reset(items)
 	d.leases[key] = l
-	d.due.Set(&l.deadline, d.g.w.now+d.length())
+	d.deadlines.Set(&l.deadline, d.g.w.now+d.leaseDuration())
 	return l
 }
 
 // eachLease visits the open leases, in order.
-func (d *leader) eachLease(visit func(l *openLease)) {
-	for id := repository.GroupID(1); id <= d.g.w.newest; id++ {
+func (d *partitionLeader) eachLease(visit func(l *openLease)) {
+	for id := repository.GroupID(1); id <= d.g.w.newestGroup; id++ {
 		for _, repo := range d.g.w.repos(int(d.g.id)) {
 			if l := d.leases[laneKey{id, repo}]; l != nil {
 				visit(l)
@@ -96,29 +96,29 @@ func (d *leader) eachLease(visit func(l *openLease)) {
 	}
 }
 
-func (d *leader) forget(key laneKey, token repository.Token) {
+func (d *partitionLeader) untrackLease(key laneKey, token repository.Token) {
 	if l := d.leases[key]; l != nil && l.token == token {
-		d.due.Remove(&l.deadline)
+		d.deadlines.Remove(&l.deadline)
 		delete(d.leases, key)
 	}
 }
 
 // pull gives a worker what is open under a name again, if it asks for that, and a new
 // grant.
-func (d *leader) pull(x *worker, as string, again bool, give func(h *hold), none func()) {
+func (d *partitionLeader) pull(x *worker, as string, again bool, give func(h *heldLease), none func()) {
 	m, w := d.g.part.machine, d.g.w
 	defer none()
-	if w.deleted[x.consumers] != 0 && (x.quiet || w.steps%4 > 0) { // else it has not heard of that
-		x.moved = w.deleted[x.consumers]
+	if w.deletedGroups[x.consumerGroup] != 0 && (x.healing || w.steps%4 > 0) { // else it has not heard of that
+		x.nextGroup = w.deletedGroups[x.consumerGroup]
 		return
 	}
-	if _, ok := m.GroupByName(w.consumerConfig(x.consumers).Name); !ok {
-		d.make(x.consumers)
+	if _, ok := m.GroupByName(w.consumerConfig(x.consumerGroup).Name); !ok {
+		d.createGroup(x.consumerGroup)
 		return
 	}
 	if again {
 		for _, repo := range w.repos(int(d.g.id)) {
-			if l := d.leases[laneKey{x.consumers, repo}]; l != nil && l.session == as {
+			if l := d.leases[laneKey{x.consumerGroup, repo}]; l != nil && l.session == as {
 				d.renewals = append(d.renewals, renewal{l.key, l.token, true, func(ok bool) {
 					if ok {
 						d.redeliver(l, give)
@@ -126,21 +126,21 @@ func (d *leader) pull(x *worker, as string, again bool, give func(h *hold), none
 				}})
 			}
 		}
-		d.confirm()
+		d.startQuorumRound()
 	}
-	if id := x.consumers; m.Backfilling(id) && !d.making[id] {
-		d.making[id] = true
-		d.orders = append(d.orders, order{
+	if id := x.consumerGroup; m.Backfilling(id) && !d.groupBusy[id] {
+		d.groupBusy[id] = true
+		d.commands = append(d.commands, leaderCommand{
 			add:  func(b *repository.EntryBuilder) { b.AddBackfill(id, 1) },
-			done: func(*repository.Results, bool) { d.making[id] = false },
+			done: func(*repository.Results, bool) { d.groupBusy[id] = false },
 		})
 	}
-	lanes, _, ready, err := m.Runnable(x.consumers, nil, w.logNow(d.g), 5, nil)
-	w.note("%s finds %d lanes at %d, next at %d, log time %d", x.name, len(lanes), w.logNow(d.g), ready, m.LogTime())
+	lanes, _, ready, err := m.Runnable(x.consumerGroup, nil, w.logNow(d.g), 5, nil)
+	w.trace("%s finds %d lanes at %d, next at %d, log time %d", x.name, len(lanes), w.logNow(d.g), ready, m.LogTime())
 	w.must(err)
 	for _, lane := range lanes {
-		key := laneKey{x.consumers, lane.Repo}
-		if d.pending[key] || d.leases[key] != nil {
+		key := laneKey{x.consumerGroup, lane.Repo}
+		if d.granting[key] || d.leases[key] != nil {
 			continue
 		}
 		d.grant(x, key, give)
@@ -148,62 +148,62 @@ func (d *leader) pull(x *worker, as string, again bool, give func(h *hold), none
 	}
 }
 
-func (d *leader) make(id repository.GroupID) {
-	if d.making[id] {
+func (d *partitionLeader) createGroup(id repository.GroupID) {
+	if d.groupBusy[id] {
 		return
 	}
-	d.making[id] = true
+	d.groupBusy[id] = true
 	c := d.g.w.consumerConfig(id)
 	d.groups = append(d.groups, c)
-	d.orders = append(d.orders, order{
+	d.commands = append(d.commands, leaderCommand{
 		add:  func(b *repository.EntryBuilder) { b.AddSetGroup(&c) },
-		done: func(*repository.Results, bool) { d.making[id] = false },
+		done: func(*repository.Results, bool) { d.groupBusy[id] = false },
 	})
 }
 
-func (d *leader) grant(x *worker, key laneKey, give func(h *hold)) {
-	d.pending[key] = true
+func (d *partitionLeader) grant(x *worker, key laneKey, give func(h *heldLease)) {
+	d.granting[key] = true
 	name := x.name // it may have another one when the answer comes
-	d.grants = append(d.grants, grantOrder{
+	d.grants = append(d.grants, grantCommand{
 		cmd: repository.Grant{
 			Group: key.group, Repo: []byte(key.repo), Session: []byte(name),
-			MaxItems: 4, MaxBytes: 200, LeaseMs: uint32(d.g.w.set.LeaseMs),
+			MaxItems: 4, MaxBytes: 200, LeaseMs: uint32(d.g.w.settings.LeaseMs),
 		},
 		done: func(res *repository.GrantResult) {
-			delete(d.pending, key)
+			delete(d.granting, key)
 			if res == nil || res.Code != repository.OK {
 				return
 			}
 			if d.g.leader == d {
-				d.register(key, res.Token, name, res.Items)
+				d.trackLease(key, res.Token, name, res.Items)
 			}
-			h := d.hold(key, res)
-			h.until = d.g.w.now + d.length()
+			h := d.readGrant(key, res)
+			h.validUntil = d.g.w.now + d.leaseDuration()
 			give(h)
 		},
 	})
 }
 
-// hold reads what was granted, and checks it.
-func (d *leader) hold(key laneKey, res *repository.GrantResult) *hold {
+// readGrant reads what was granted, and checks it.
+func (d *partitionLeader) readGrant(key laneKey, res *repository.GrantResult) *heldLease {
 	o := d.g.w.oracle
-	h := &hold{group: key.group, repo: key.repo, lane: o.groups[d.g.id].lane(key.group, key.repo), token: res.Token}
+	h := &heldLease{group: key.group, repo: key.repo, lane: o.groups[d.g.id].lane(key.group, key.repo), token: res.Token}
 	for _, it := range res.Items {
-		o.payload(d.g, key.repo, it.Seq, it.Ref)
+		o.checkPayload(d.g, key.repo, it.Seq, it.Ref)
 		h.items = append(h.items, it.Seq)
 	}
-	o.begins(h)
+	o.checkDelivery(h)
 	return h
 }
 
 // redeliver hands an open grant out again, after a quorum round that began after its
 // worker came. Its worker does not count on it before
 // it has renewed it.
-func (d *leader) redeliver(l *openLease, give func(h *hold)) {
+func (d *partitionLeader) redeliver(l *openLease, give func(h *heldLease)) {
 	var res repository.GrantResult
 	_, err := d.g.part.machine.OpenGrant(l.key.group, []byte(l.key.repo), &res)
 	d.g.w.must(err)
-	if d.g.w.set.Singly != 0 { // as the session has it
+	if d.g.w.settings.Singly != 0 { // as the session has it
 		l.batch.Rewind()
 		res.Items = res.Items[:0]
 		for it, _, ok := l.batch.Hand(d.g.w.now); ok; it, _, ok = l.batch.Hand(d.g.w.now) {
@@ -211,31 +211,31 @@ func (d *leader) redeliver(l *openLease, give func(h *hold)) {
 		}
 	}
 	if res.Code == repository.OK && res.Token == l.token && len(res.Items) > 0 {
-		give(d.hold(l.key, &res))
+		give(d.readGrant(l.key, &res))
 	}
 }
 
 // renew is answered once a quorum has said, after it came, that this node leads.
-func (d *leader) renew(g repository.GroupID, repo string, token repository.Token, done func(ok bool)) {
+func (d *partitionLeader) renew(g repository.GroupID, repo string, token repository.Token, done func(ok bool)) {
 	d.renewals = append(d.renewals, renewal{laneKey{g, repo}, token, false, done})
-	d.confirm()
+	d.startQuorumRound()
 }
 
-func (d *leader) confirm() {
+func (d *partitionLeader) startQuorumRound() {
 	if len(d.round) > 0 || len(d.renewals) == 0 {
 		return
 	}
 	d.round, d.renewals = d.renewals, nil
 	d.rounds++
-	d.g.wake()
+	d.g.catchUpTicks()
 	if d.g.core.ReadIndex(d.rounds) != nil {
 		d.round = nil
 	}
 	d.g.drain()
 }
 
-// confirmed is the quorum's answer.
-func (d *leader) confirmed(id uint64) {
+// onQuorumConfirmed is the quorum's answer.
+func (d *partitionLeader) onQuorumConfirmed(id uint64) {
 	if id != d.rounds {
 		return
 	}
@@ -244,24 +244,24 @@ func (d *leader) confirmed(id uint64) {
 	for _, r := range round {
 		l := d.leases[r.key]
 		ok := l != nil && l.token == r.token && !l.expiring
-		if ok && !r.again {
-			d.due.Set(&l.deadline, d.g.w.now+d.length())
+		if ok && !r.forRedelivery {
+			d.deadlines.Set(&l.deadline, d.g.w.now+d.leaseDuration())
 		}
 		r.done(ok)
 	}
-	d.confirm()
+	d.startQuorumRound()
 }
 
 // tick takes leases away whose time is up.
-func (d *leader) tick() {
+func (d *partitionLeader) tick() {
 	for {
-		x, ok := d.due.Due(d.g.w.now)
+		x, ok := d.deadlines.Due(d.g.w.now)
 		if !ok {
 			return
 		}
 		l := x.Value
 		l.expiring = true
-		d.settles = append(d.settles, settleOrder{
+		d.settles = append(d.settles, settleCommand{
 			cmd: repository.Settle{Group: l.key.group, Repo: []byte(l.key.repo), Token: l.token, Kind: repository.SettleExpire},
 			done: func(out *repository.SettleOutcome) {
 				switch {
@@ -269,19 +269,19 @@ func (d *leader) tick() {
 					l.end()
 				case out == nil && d.leases[l.key] == l: // try again
 					l.expiring = false
-					d.due.Set(&l.deadline, d.g.w.now+d.length()/4)
+					d.deadlines.Set(&l.deadline, d.g.w.now+d.leaseDuration()/4)
 				}
 			},
 		})
 	}
 }
 
-// settled follows a settlement that was decided.
-func (d *leader) settled(s *repository.Settle, out *repository.SettleOutcome) {
+// onSettled follows a settlement that was decided.
+func (d *partitionLeader) onSettled(s *repository.Settle, out *repository.SettleOutcome) {
 	key := laneKey{s.Group, string(s.Repo)}
 	if out.Ended {
-		d.forget(key, s.Token)
+		d.untrackLease(key, s.Token)
 	} else if l := d.leases[key]; out.Code == repository.OK && l != nil && l.token == s.Token && !l.expiring {
-		d.due.Set(&l.deadline, d.g.w.now+d.length())
+		d.deadlines.Set(&l.deadline, d.g.w.now+d.leaseDuration())
 	}
 }

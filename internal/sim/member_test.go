@@ -20,34 +20,34 @@ func (w *world) machineOf(n identity.NodeID) int {
 
 // machineWith is the machine that a replica was given to; 0 if that has another
 // data folder by now.
-func (w *world) machineWith(id storage.ReplicaID) int { return w.machineOf(w.where[id]) }
+func (w *world) machineWith(id storage.ReplicaID) int { return w.machineOf(w.replicaNodes[id]) }
 
 // group says where a group is for notes.
-func (g *group) name() string { return fmt.Sprint(g.id) }
+func (g *raftGroup) name() string { return fmt.Sprint(g.id) }
 
-// found has machine 1 make the cluster.
-func (n *node) found() {
-	n.belong = belong{member: true, founder: true, replica: meta.FirstReplica}
+// foundCluster has machine 1 make the cluster.
+func (n *node) foundCluster() {
+	n.membership = membership{member: true, founder: true, replica: meta.FirstReplica}
 	n.start()
 }
 
 // join has a machine ask a member to be taken in. The answer may be lost.
 func (n *node) join(by int, lost bool) bool {
 	m := n.w.node(by)
-	if n.member || m == nil || m == n || m.life == nil {
+	if n.member || m == nil || m == n || m.proc == nil {
 		return false
 	}
 	n.boots = max(n.boots, 1)
 	me := n.ident
-	return m.life.ask("join "+me.String(), &meta.JoinNode{Node: n.self()}, func(r meta.Result, err error) {
+	return m.proc.startCall("join "+me.String(), &meta.JoinNode{Node: n.self()}, func(r meta.Result, err error) {
 		switch {
 		case n.ident != me || n.member: // nobody waits for it
 		case errors.Is(err, meta.ErrRemoved):
-			n.over = true
+			n.removed = true
 		case err != nil && !errors.Is(err, errNoAnswer):
 			n.w.violate("node %d may not join: %v", n.id, err)
 		case err == nil && !lost:
-			n.belong = belong{member: true, replica: r.Replica}
+			n.membership = membership{member: true, replica: r.Replica}
 			n.boots-- // it is the same start
 			n.start()
 		}
@@ -61,17 +61,17 @@ func (w *world) admin(at int, n uint64) bool {
 	if x == nil {
 		return false
 	}
-	by := 1 + int(n>>8)%w.set.Nodes
+	by := 1 + int(n>>8)%w.settings.Nodes
 	v := w.oracle.view
 	me, ok := v.Node(x.ident)
 	switch {
-	case x.over || ok && me.State == meta.NodeRemoved:
+	case x.removed || ok && me.State == meta.NodeRemoved:
 		return x.wipe()
 	case !x.member:
 		return x.join(by, n%5 == 0)
 	}
 	m := w.node(by)
-	if m.life == nil || !ok {
+	if m.proc == nil || !ok {
 		return false
 	}
 	next := meta.NodeDraining
@@ -81,38 +81,38 @@ func (w *world) admin(at int, n uint64) bool {
 	case me.State == meta.NodeDraining:
 		next = meta.NodeActive
 	}
-	if next == meta.NodeDraining && (w.flip != nil || w.hurt()) {
+	if next == meta.NodeDraining && (w.flip != nil || w.anyDamaged()) {
 		return false // the copies that are left may be that one
 	}
-	if len(v.NodesIn(meta.NodeActive)) < 2 && next != meta.NodeActive || next == meta.NodeRemoved && w.hurt() {
+	if len(v.NodesIn(meta.NodeActive)) < 2 && next != meta.NodeActive || next == meta.NodeRemoved && w.anyDamaged() {
 		return false
 	}
 	if next == meta.NodeRemoved {
 		w.removing[x.ident] = true
 	}
-	ok = m.life.ask("admin", &meta.SetNodeState{Node: x.ident, State: next}, func(_ meta.Result, err error) {
+	ok = m.proc.startCall("admin", &meta.SetNodeState{Node: x.ident, State: next}, func(_ meta.Result, err error) {
 		if next == meta.NodeDraining && !errors.Is(err, errNoAnswer) {
-			w.asked--
+			w.pendingDrains--
 		}
 	})
 	if ok && next == meta.NodeDraining {
-		w.asked++
+		w.pendingDrains++
 	}
 	return ok
 }
 
-// drains says whether some node gives away what it has, or may be about to: to
+// anyDraining says whether some node gives away what it has, or may be about to: to
 // another one, which may become the only voter beside it of a group.
-func (w *world) drains() bool {
-	return w.asked > 0 || len(w.oracle.view.NodesIn(meta.NodeDraining)) > 0
+func (w *world) anyDraining() bool {
+	return w.pendingDrains > 0 || len(w.oracle.view.NodesIn(meta.NodeDraining)) > 0
 }
 
-// hurt says whether some replica is damaged, and has not been replaced. Nothing
+// anyDamaged says whether some replica is damaged, and has not been replaced. Nothing
 // else is taken from the cluster meanwhile.
-func (w *world) hurt() bool {
-	w.lookAtFlip()
+func (w *world) anyDamaged() bool {
+	w.clearOverwrittenFlip()
 	for _, n := range w.nodes[1:] {
-		for g := storage.GroupID(0); int(g) <= w.set.Groups; g++ {
+		for g := storage.GroupID(0); int(g) <= w.settings.Groups; g++ {
 			if n.damaged[g] {
 				return true
 			}
@@ -130,51 +130,51 @@ func (w *world) hurt() bool {
 // still need it.
 func (n *node) wipe() bool {
 	w := n.w
-	if n.life != nil {
+	if n.proc != nil {
 		return false
 	}
-	for g := storage.GroupID(0); int(g) <= w.set.Groups; g++ {
-		for _, c := range w.oracle.groups[g].recent() {
+	for g := storage.GroupID(0); int(g) <= w.settings.Groups; g++ {
+		for _, c := range w.oracle.groups[g].recentConfs() {
 			for _, id := range slices.Concat(c.Voters, c.Outgoing, c.Learners) {
 				if w.machineWith(id) == n.id {
 					return false
 				}
 			}
 		}
-		if !w.known(g) {
+		if !w.votersKnowNewestConf(g) {
 			return false
 		}
 	}
-	w.note("%d is emptied", n.id)
-	n.empty()
+	w.trace("%d is emptied", n.id)
+	n.resetFolder()
 	return true
 }
 
-// known says whether all voters know, on disk, that the newest configuration is
+// votersKnowNewestConf says whether all voters know, on disk, that the newest configuration is
 // committed. One that does not decides under the one before.
-func (w *world) known(g storage.GroupID) bool {
+func (w *world) votersKnowNewestConf(g storage.GroupID) bool {
 	for _, id := range w.oracle.groups[g].conf.Voters {
 		i := w.machineWith(id)
-		if i == 0 || !w.nodes[i].knows(g) {
+		if i == 0 || !w.nodes[i].knowsNewestConf(g) {
 			return false
 		}
 	}
 	return true
 }
 
-// knows says whether the node's disk knows that the newest configuration is
+// knowsNewestConf says whether the node's disk knowsNewestConf that the newest configuration is
 // committed.
-func (n *node) knows(g storage.GroupID) bool {
-	if n.life == nil || n.life.written > 0 {
+func (n *node) knowsNewestConf(g storage.GroupID) bool {
+	if n.proc == nil || n.proc.written > 0 {
 		return false
 	}
-	hs, err := n.life.logs.HardState(g)
+	hs, err := n.proc.logs.HardState(g)
 	n.w.must(err)
 	return hs.Commit >= n.w.oracle.groups[g].confAt
 }
 
-// reached says what a group's configuration lacks of what the map wants, or "".
-func (w *world) reached(g storage.GroupID) string {
+// confMismatch says what a group's configuration lacks of what the map wants, or "".
+func (w *world) confMismatch(g storage.GroupID) string {
 	conf := w.oracle.groups[g].conf
 	var voters, learners []storage.ReplicaID
 	for _, r := range w.oracle.view.Wish(g) {
@@ -190,11 +190,11 @@ func (w *world) reached(g storage.GroupID) string {
 	return ""
 }
 
-// spare says whether group g can do without this node's replica, for good: it is
+// isExpendable says whether group g can do without this node's replica, for good: it is
 // one of several voters, and no other is damaged.
-func (n *node) spare(g storage.GroupID) bool {
+func (n *node) isExpendable(g storage.GroupID) bool {
 	w := n.w
-	if w.reached(g) != "" {
+	if w.confMismatch(g) != "" {
 		return false
 	}
 	for _, x := range w.nodes[1:] {
@@ -210,7 +210,7 @@ func (n *node) spare(g storage.GroupID) bool {
 			return false // one at a time
 		case i == n.id && conf.Votes(id) && len(conf.Voters) < 3:
 			return false
-		case i != n.id && conf.Votes(id) && !w.nodes[i].knows(g):
+		case i != n.id && conf.Votes(id) && !w.nodes[i].knowsNewestConf(g):
 			return false // the others could need it: they decide under the configuration before
 		}
 	}
@@ -221,22 +221,22 @@ func (n *node) spare(g storage.GroupID) bool {
 // syncs does: only if that can be seen, and the groups can do without it.
 func (n *node) rollback(seed uint64) bool {
 	w := n.w
-	if n.life != nil || len(n.older) == 0 || !n.member || n.over || w.drains() {
+	if n.proc != nil || len(n.olderLogs) == 0 || !n.member || n.removed || w.anyDraining() {
 		return false
 	}
-	old := n.older[seed%uint64(len(n.older))].Crash(0)
-	for g := storage.GroupID(0); int(g) <= w.set.Groups; g++ {
-		if !n.spare(g) {
+	old := n.olderLogs[seed%uint64(len(n.olderLogs))].Crash(0)
+	for g := storage.GroupID(0); int(g) <= w.settings.Groups; g++ {
+		if !n.isExpendable(g) {
 			return false
 		}
 	}
-	hurt := n.seen(old)
+	hurt := n.visiblyRolledBack(old)
 	if len(hurt) == 0 {
 		return false
 	}
-	n.log = n.older[seed%uint64(len(n.older))].Crash(0)
-	n.older = nil
-	n.hush() // or they would count what is lost
+	n.log = n.olderLogs[seed%uint64(len(n.olderLogs))].Crash(0)
+	n.olderLogs = nil
+	n.dropOutgoing() // or they would count what is lost
 	for _, g := range hurt {
 		n.damaged[g] = true
 	}

@@ -8,31 +8,31 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// packet is a raft message on its way.
-type packet struct {
+// raftMessage is a raft message on its way.
+type raftMessage struct {
 	group storage.GroupID
 	data  []byte
 }
 
-// maxLink bounds what waits between two nodes, as the transport's queues do.
-const maxLink = 64
+// maxLinkMessages bounds what waits between two nodes, as the transport's queues do.
+const maxLinkMessages = 64
 
-func (w *world) link(from, to int) int { return from*len(w.nodes) + to }
+func (w *world) linkIndex(from, to int) int { return from*len(w.nodes) + to }
 
-func (l *life) send(g storage.GroupID, ms []*pb.Message) {
+func (l *process) send(g storage.GroupID, ms []*pb.Message) {
 	w := l.w
 	for _, m := range ms {
 		to := l.resolve(g, storage.ReplicaID(m.GetTo()))
 		if to == 0 || to == l.id {
 			continue
 		}
-		l := w.link(l.id, to)
-		if w.cut[l] || len(w.links[l]) >= maxLink {
+		l := w.linkIndex(l.id, to)
+		if w.linkDown[l] || len(w.links[l]) >= maxLinkMessages {
 			continue
 		}
 		data, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 		w.must(err)
-		w.links[l] = append(w.links[l], packet{g, data})
+		w.links[l] = append(w.links[l], raftMessage{g, data})
 	}
 }
 
@@ -40,14 +40,14 @@ func (w *world) netStep(o op) bool {
 	if w.node(o.a) == nil || w.node(o.b) == nil {
 		return false
 	}
-	l := w.link(o.a, o.b)
+	l := w.linkIndex(o.a, o.b)
 	q := w.links[l]
 	switch o.kind {
 	case opCut:
-		w.cut[l], w.links[l] = true, nil
+		w.linkDown[l], w.links[l] = true, nil
 		return true
-	case opMend:
-		w.cut[l] = false
+	case opReconnect:
+		w.linkDown[l] = false
 		return true
 	}
 	if len(q) == 0 {
@@ -57,14 +57,14 @@ func (w *world) netStep(o op) bool {
 	switch o.kind {
 	case opDrop:
 		w.links[l] = append(q[:at], q[at+1:]...)
-	case opDouble:
-		if len(q) >= maxLink {
+	case opDuplicate:
+		if len(q) >= maxLinkMessages {
 			return false
 		}
 		w.links[l] = append(q, q[at])
 	case opDeliver:
 		n := min(max(int(o.n), 1), len(q)-at)
-		ms := append([]packet(nil), q[at:at+n]...)
+		ms := append([]raftMessage(nil), q[at:at+n]...)
 		w.links[l] = append(q[:at], q[at+n:]...)
 		w.deliver(o.a, o.b, ms)
 	}
@@ -73,7 +73,7 @@ func (w *world) netStep(o op) bool {
 
 // resolve says on which machine a replica lives, as this node's map has it, or
 // as was learned from what it sent; 0 if neither knows.
-func (l *life) resolve(g storage.GroupID, id storage.ReplicaID) int {
+func (l *process) resolve(g storage.GroupID, id storage.ReplicaID) int {
 	if n, ok := l.store.View().NodeOf(g, id); ok {
 		return l.w.machineOf(n)
 	}
@@ -81,7 +81,7 @@ func (l *life) resolve(g storage.GroupID, id storage.ReplicaID) int {
 }
 
 // admits says whether a replica's messages may come from a machine.
-func (l *life) admits(g storage.GroupID, id storage.ReplicaID, from int) bool {
+func (l *process) admits(g storage.GroupID, id storage.ReplicaID, from int) bool {
 	if at := l.resolve(g, id); at != 0 {
 		return at == from
 	}
@@ -89,43 +89,43 @@ func (l *life) admits(g storage.GroupID, id storage.ReplicaID, from int) bool {
 	return true
 }
 
-// refuses says whether a machine's data folder was removed from the cluster, as
+// refusesRemoved says whether a machine's data folder was removed from the cluster, as
 // far as this node knows: it is told, and never talked to again.
-func (l *life) refuses(from int) bool {
+func (l *process) refusesRemoved(from int) bool {
 	n := l.w.nodes[from]
 	if x, ok := l.store.View().Node(n.ident); !ok || x.State != meta.NodeRemoved {
 		return false
 	}
-	if n.life != nil && n.life != l {
-		n.life.refused = true
+	if n.proc != nil && n.proc != l {
+		n.proc.toldRemoved = true
 	}
 	return true
 }
 
 // deliver hands messages to a node: those of a group at once, as a busy worker
 // finds them.
-func (w *world) deliver(from, to int, ms []packet) {
-	life := w.nodes[to].life
-	if life == nil {
+func (w *world) deliver(from, to int, ms []raftMessage) {
+	proc := w.nodes[to].proc
+	if proc == nil {
 		return
 	}
-	if life.refuses(from) {
+	if proc.refusesRemoved(from) {
 		return
 	}
 	for i, p := range ms {
-		life.hear(from)
-		g := life.group(p.group)
+		proc.observeClock(from)
+		g := proc.group(p.group)
 		if g == nil {
 			continue
 		}
 		m := &pb.Message{}
 		w.must(proto.Unmarshal(p.data, m))
-		if !life.admits(p.group, storage.ReplicaID(m.GetFrom()), from) {
+		if !proc.admits(p.group, storage.ReplicaID(m.GetFrom()), from) {
 			continue
 		}
-		w.note("%d<-%d %s %d %d", to, m.GetFrom(), m.GetType(), m.GetTerm(), m.GetIndex())
-		g.wake()
-		g.refused(g.core.Step(m)) // a refused message is a lost one
+		w.trace("%d<-%d %s %d %d", to, m.GetFrom(), m.GetType(), m.GetTerm(), m.GetIndex())
+		g.catchUpTicks()
+		g.checkStepError(g.core.Step(m)) // a refused message is a lost one
 		if i+1 == len(ms) || ms[i+1].group != p.group {
 			g.drain()
 		}

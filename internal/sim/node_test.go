@@ -21,58 +21,58 @@ import (
 // clock. A folder that was removed from the cluster may be emptied; the machine
 // then joins as another node.
 type node struct {
-	w     *world
-	id    int // of the machine
-	ident identity.NodeID
-	boots uint64
-	log   *memstore.Store
-	state *memstore.Store
-	wall  time.Duration // by how much its clock is off
-	life  *life         // nil: it is down
-	belong
-	disk map[storage.GroupID]*mirror
-	// older are former contents of the log; damaged groups lost a part of it.
-	older   []*memstore.Store
-	damaged map[storage.GroupID]bool
-	// photos are former contents of the whole folder, led how often the node led a group,
+	w           *world
+	id          int // of the machine
+	ident       identity.NodeID
+	boots       uint64
+	log         *memstore.Store
+	state       *memstore.Store
+	clockOffset time.Duration // by how much its clock is off
+	proc        *process      // nil: it is down
+	membership
+	logModels map[storage.GroupID]*logModel
+	// olderLogs are former contents of the log; damaged groups lost a part of it.
+	olderLogs []*memstore.Store
+	damaged   map[storage.GroupID]bool
+	// folderCopies are former contents of the whole folder, led how often the node led a group,
 	// acked what it knows of others' replicas: it is always on its disk here.
-	photos   []photo
-	led      map[storage.GroupID]int
-	acked    map[storage.GroupID][]replica.Acked
-	restored bool // it starts on such a copy
-	// given are the replicas that were quarantined: none comes back.
-	given map[storage.GroupID]storage.ReplicaID
+	folderCopies []folderCopy
+	timesLed     map[storage.GroupID]int
+	acked        map[storage.GroupID][]replica.Acked
+	restored     bool // it starts on such a copy
+	// everQuarantined are the replicas that were quarantined: none comes back.
+	everQuarantined map[storage.GroupID]storage.ReplicaID
 }
 
-// belong is what a data folder knows of its cluster, durably.
-type belong struct {
+// membership is what a data folder knows of its cluster, durably.
+type membership struct {
 	member  bool
 	founder bool
 	replica storage.ReplicaID // of meta
-	over    bool              // the cluster has removed it
+	removed bool              // the cluster has removed it
 }
 
-// life is a node that runs.
-type life struct {
+// process is a node that runs.
+type process struct {
 	*node
-	w      *world
-	boot   uint64
-	logs   *storage.Log
-	states *storage.State
-	store  *meta.Store
-	groups []*group
-	broken map[storage.GroupID]storage.ReplicaID // quarantined ones
-	clock  *logclock.Core
+	w           *world
+	boot        uint64
+	logs        *storage.Log
+	states      *storage.State
+	store       *meta.Store
+	groups      []*raftGroup
+	quarantined map[storage.GroupID]storage.ReplicaID // quarantined ones
+	clock       *logclock.Core
 	// writes is the log writer's queue; the first written of them are in the log's
 	// memory, and wait for the sync.
-	writes  []logItem
-	written int
-	applies []applyItem
-	wanted  []wanted
-	heard   map[int]clockReading // the other nodes' clocks
-	routes  map[storage.ReplicaID]int
-	count   uint64 // ticks
-	keeping
+	writes           []logWrite
+	written          int
+	applies          []pendingApply
+	snapshotRequests []snapshotRequest
+	peerClocks       map[int]clockReading // the other nodes' clocks
+	routes           map[storage.ReplicaID]int
+	tickCount        uint64 // ticks
+	memberState
 }
 
 // clockReading is another node's clock, when it was last heard of.
@@ -81,21 +81,21 @@ type clockReading struct {
 	at   time.Duration
 }
 
-// hear notes what a peer's clock shows, as the transport measures it.
-func (l *life) hear(from int) {
-	l.heard[from] = clockReading{l.w.nodes[from].wallNow(), l.w.now}
+// observeClock notes what a peer's clock shows, as the transport measures it.
+func (l *process) observeClock(from int) {
+	l.peerClocks[from] = clockReading{l.w.nodes[from].wallNow(), l.w.now}
 }
 
 // clocks is what this node knows of the voters' clocks. What was not heard of for
 // long is not known.
-func (l *life) clocks() logclock.Voters {
+func (l *process) clocks() logclock.Voters {
 	var v logclock.Voters
 	for _, r := range l.store.View().Wish(meta.MetaGroup) {
 		if r.Role != meta.Voter {
 			continue
 		}
 		v.Count++
-		h, ok := l.heard[l.w.machineOf(r.Node)]
+		h, ok := l.peerClocks[l.w.machineOf(r.Node)]
 		if ok && r.Node != l.ident && l.w.now-h.at < 5*time.Second {
 			v.Others = append(v.Others, h.wall+int64(l.w.now-h.at))
 		}
@@ -104,21 +104,21 @@ func (l *life) clocks() logclock.Voters {
 	return v
 }
 
-// mirror is what the oracle knows of a replica's log: the terms from first on, as
+// logModel is what the oracle knows of a replica's log: the terms from first on, as
 // written and as synced.
-type mirror struct {
+type logModel struct {
 	id              storage.ReplicaID
-	written, synced terms
-	// hard and promised are the hard state as written and as synced.
-	hard, promised storage.HardState
+	written, synced logTerms
+	// writtenHardState and syncedHardState are the writtenHardState state as written and as synced.
+	writtenHardState, syncedHardState storage.HardState
 }
 
-type terms struct {
+type logTerms struct {
 	truncated uint64
 	list      []uint64
 }
 
-func (t terms) has(index, term uint64) bool {
+func (t logTerms) has(index, term uint64) bool {
 	if index <= t.truncated {
 		return true
 	}
@@ -129,7 +129,7 @@ func (t terms) has(index, term uint64) bool {
 // overwrote says whether an entry of old has another term here. Only the leader of a
 // newer term does that, perhaps with entries of an older one than those that it
 // overwrites: these never had a majority.
-func (t terms) overwrote(old terms) bool {
+func (t logTerms) overwrote(old logTerms) bool {
 	for i, term := range old.list {
 		index := old.truncated + uint64(i) + 1
 		if index > t.truncated && index <= t.truncated+uint64(len(t.list)) && !t.has(index, term) {
@@ -141,27 +141,27 @@ func (t terms) overwrote(old terms) bool {
 
 func newNode(w *world, id int) *node {
 	n := &node{w: w, id: id}
-	n.empty()
+	n.resetFolder()
 	return n
 }
 
-// empty gives the machine a new data folder.
-func (n *node) empty() {
+// resetFolder gives the machine a new data folder.
+func (n *node) resetFolder() {
 	n.w.folders++
-	n.hush()
+	n.dropOutgoing()
 	n.ident = identity.NodeID{byte(n.id), byte(n.w.folders >> 8), byte(n.w.folders), 1}
 	n.w.machines[n.ident] = n.id
-	n.log, n.state, n.boots, n.belong, n.older = memstore.New(), memstore.New(), 0, belong{}, nil
-	for g := range n.disk {
-		n.w.oracle.forget(n, g)
+	n.log, n.state, n.boots, n.membership, n.olderLogs = memstore.New(), memstore.New(), 0, membership{}, nil
+	for g := range n.logModels {
+		n.w.oracle.rememberDurable(n, g)
 	}
-	n.disk, n.damaged = map[storage.GroupID]*mirror{}, map[storage.GroupID]bool{}
-	n.given = map[storage.GroupID]storage.ReplicaID{}
-	n.photos, n.led, n.acked = nil, map[storage.GroupID]int{}, map[storage.GroupID][]replica.Acked{}
+	n.logModels, n.damaged = map[storage.GroupID]*logModel{}, map[storage.GroupID]bool{}
+	n.everQuarantined = map[storage.GroupID]storage.ReplicaID{}
+	n.folderCopies, n.timesLed, n.acked = nil, map[storage.GroupID]int{}, map[storage.GroupID][]replica.Acked{}
 }
 
 // self is the node as meta shall know it.
-func (l *life) self() meta.Node {
+func (l *process) self() meta.Node {
 	return l.node.self()
 }
 
@@ -170,59 +170,59 @@ func (n *node) self() meta.Node {
 }
 
 func (n *node) crash(seed uint64) {
-	for _, g := range n.life.groups {
+	for _, g := range n.proc.groups {
 		n.acked[g.id] = g.core.Status().Acked
 		if g.incoming != nil {
 			defer g.incoming.report(false) // its sender sees the connection break
 		}
 	}
-	n.log, n.state, n.life = n.log.Crash(seed), n.state.Crash(seed*31+7), nil
-	for _, m := range n.disk {
+	n.log, n.state, n.proc = n.log.Crash(seed), n.state.Crash(seed*31+7), nil
+	for _, m := range n.logModels {
 		if m != nil { // more may have come to the disk: the start will see
-			m.written, m.hard = m.synced, m.promised
+			m.written, m.writtenHardState = m.synced, m.syncedHardState
 		}
 	}
-	if n.older = append(n.older, n.log); len(n.older) > 4 {
-		n.older = append([]*memstore.Store(nil), n.older[1:]...)
+	if n.olderLogs = append(n.olderLogs, n.log); len(n.olderLogs) > 4 {
+		n.olderLogs = append([]*memstore.Store(nil), n.olderLogs[1:]...)
 	}
 	n.log = n.log.Crash(0) // the same again: the older one stays as it is
-	n.takePhoto()
+	n.saveFolderCopy()
 	for i := range n.w.nodes {
-		n.w.links[n.w.link(i, n.id)] = nil
+		n.w.links[n.w.linkIndex(i, n.id)] = nil
 	}
 	if seed%3 > 0 { // else its last words may still come in
-		n.hush()
+		n.dropOutgoing()
 	}
 }
 
-// hush loses what the machine sent last.
-func (n *node) hush() {
+// dropOutgoing loses what the machine sent last.
+func (n *node) dropOutgoing() {
 	for i := range n.w.nodes {
-		n.w.links[n.w.link(n.id, i)] = nil
+		n.w.links[n.w.linkIndex(n.id, i)] = nil
 	}
 }
 
 // start brings the node up from what its disk has: the replica of meta, and what
 // the map gives it.
 func (n *node) start() bool {
-	if n.life != nil || !n.member {
+	if n.proc != nil || !n.member {
 		return false
 	}
 	w, quiet := n.w, slog.New(slog.DiscardHandler)
 	logs, err := storage.NewLog(n.log, quiet)
 	w.must(err)
 	n.boots++
-	l := &life{
-		node: n, w: w, boot: n.boots, logs: logs, states: storage.NewState(n.state, quiet), heard: map[int]clockReading{},
-		broken: map[storage.GroupID]storage.ReplicaID{}, routes: map[storage.ReplicaID]int{}, keeping: newKeeping(),
+	l := &process{
+		node: n, w: w, boot: n.boots, logs: logs, states: storage.NewState(n.state, quiet), peerClocks: map[int]clockReading{},
+		quarantined: map[storage.GroupID]storage.ReplicaID{}, routes: map[storage.ReplicaID]int{}, memberState: newMemberState(),
 	}
-	n.life = l
+	n.proc = l
 	l.store, err = meta.Open(l.states)
 	w.must(err)
-	l.finishMeta()
+	l.eraseOldMetaReplica()
 	l.clock = logclock.NewCore(0, w.now)
 	l.open(meta.MetaGroup, n.replica, !n.founder || n.replica != meta.FirstReplica)
-	l.keep(5)
+	l.reconcile(5)
 	last := int64(0)
 	for _, x := range l.groups {
 		if x.part != nil {
@@ -233,7 +233,7 @@ func (n *node) start() bool {
 	return true
 }
 
-func (l *life) group(id storage.GroupID) *group {
+func (l *process) group(id storage.GroupID) *raftGroup {
 	for _, g := range l.groups {
 		if g.id == id {
 			return g
@@ -243,33 +243,33 @@ func (l *life) group(id storage.GroupID) *group {
 }
 
 func (n *node) wallNow() int64 {
-	return int64(epoch)*int64(time.Millisecond) + int64(n.w.now+n.wall)
+	return int64(startTimeMs)*int64(time.Millisecond) + int64(n.w.now+n.clockOffset)
 }
 
 // logNow is log time as a leader's node has it now, in milliseconds.
-func (w *world) logNow(g *group) int64 {
-	return g.life.clock.Now(g.life.wallNow(), w.now, g.life.clocks()) / int64(time.Millisecond)
+func (w *world) logNow(g *raftGroup) int64 {
+	return g.proc.clock.Now(g.proc.wallNow(), w.now, g.proc.clocks()) / int64(time.Millisecond)
 }
 
 // open begins to run a replica, unless one of the group runs here.
-func (l *life) open(id storage.GroupID, r storage.ReplicaID, join bool) {
-	if l.group(id) != nil || l.broken[id] != 0 {
+func (l *process) open(id storage.GroupID, r storage.ReplicaID, join bool) {
+	if l.group(id) != nil || l.quarantined[id] != 0 {
 		return
 	}
-	if l.given[id] == r {
-		l.broken[id] = r
+	if l.everQuarantined[id] == r {
+		l.quarantined[id] = r
 		return
 	}
-	g, err := l.carefully(id, r, join)
-	if l.w.flip.hits(l.node, id, err) {
-		l.giveUp(id, r)
-		l.w.flip.met = true
-		l.w.flips++
+	g, err := l.tryPrepare(id, r, join)
+	if l.w.flip.caused(l.node, id, err) {
+		l.markQuarantined(id, r)
+		l.w.flip.detected = true
+		l.w.detectedFlips++
 		return
 	}
 	if errors.Is(err, replica.ErrQuarantined) && l.damaged[id] {
-		l.giveUp(id, r)
-		l.disk[id] = nil
+		l.markQuarantined(id, r)
+		l.logModels[id] = nil
 		return
 	}
 	if errors.Is(err, replica.ErrTombstone) {
@@ -278,11 +278,11 @@ func (l *life) open(id storage.GroupID, r storage.ReplicaID, join bool) {
 	if err != nil {
 		l.w.violate("node %d does not start replica %d of group %d: %v", l.id, r, id, err)
 	}
-	if l.w.set.Restores > 0 && !l.remembers(g) {
-		l.w.forgot++
+	if l.w.settings.Restores > 0 && !l.checkAcknowledged(g) {
+		l.w.detectedRestores++
 		l.damaged[id] = true
-		l.giveUp(id, r)
-		l.disk[id] = nil
+		l.markQuarantined(id, r)
+		l.logModels[id] = nil
 		return
 	}
 	l.groups = append(l.groups, g)
@@ -292,11 +292,11 @@ func (l *life) open(id storage.GroupID, r storage.ReplicaID, join bool) {
 	g.drain()
 }
 
-// carefully prepares a replica; that the disk is damaged is an error.
-func (l *life) carefully(id storage.GroupID, r storage.ReplicaID, join bool) (g *group, err error) {
+// tryPrepare prepares a replica; that the disk is damaged is an error.
+func (l *process) tryPrepare(id storage.GroupID, r storage.ReplicaID, join bool) (g *raftGroup, err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			d, ok := v.(damage)
+			d, ok := v.(corruptRead)
 			if !ok {
 				panic(v)
 			}
@@ -307,11 +307,11 @@ func (l *life) carefully(id storage.GroupID, r storage.ReplicaID, join bool) (g 
 }
 
 // prepare reconciles a replica with its disk, as the engine does.
-func (l *life) prepare(id storage.GroupID, r storage.ReplicaID, join bool) (*group, error) {
+func (l *process) prepare(id storage.GroupID, r storage.ReplicaID, join bool) (*raftGroup, error) {
 	w := l.w
-	g := &group{life: l, w: w, id: id, replica: r, cache: entrycache.New(int64(w.set.Cache)), waiters: map[waitKey]*waiting{}}
+	g := &raftGroup{proc: l, w: w, id: id, replica: r, cache: entrycache.New(int64(w.settings.Cache)), waiters: map[proposalKey]*proposalWaiter{}}
 	if id == meta.MetaGroup {
-		g.meta = &registry{w: w, store: l.store}
+		g.meta = &metaMachine{w: w, store: l.store}
 		g.sm = g.meta
 	} else {
 		part, err := newPartition(w, l, id)
@@ -320,7 +320,7 @@ func (l *life) prepare(id storage.GroupID, r storage.ReplicaID, join bool) (*gro
 		}
 		g.sm, g.part = part, part
 	}
-	found, err := l.find(l.logs, g, join)
+	found, err := l.readReplica(l.logs, g, join)
 	if err != nil {
 		return nil, err
 	}
@@ -331,7 +331,7 @@ func (l *life) prepare(id storage.GroupID, r storage.ReplicaID, join bool) (*gro
 	if start.Fresh && found.Recorded && !invariant.Broken(invariant.Reset) {
 		l.deleteState(g.sm)
 		l.deleteLog(id)
-		if err := g.sm.installed(l); err != nil {
+		if err := g.sm.reload(l); err != nil {
 			return nil, err
 		}
 	}
@@ -351,39 +351,39 @@ func (l *life) prepare(id storage.GroupID, r storage.ReplicaID, join bool) (*gro
 	} else {
 		b.Discard()
 	}
-	w.oracle.started(l.node, g)
-	g.applied, g.conf, g.at = start.Applied, start.Conf, start.Truncated
+	w.oracle.checkStart(l.node, g)
+	g.applied, g.conf, g.appliedAt = start.Applied, start.Conf, start.Truncated
 	if start.Applied > start.Truncated.Index {
 		term, err := l.logs.Term(id, start.Applied)
 		w.must(err)
-		g.at = storage.Position{Index: start.Applied, Term: term}
+		g.appliedAt = storage.Position{Index: start.Applied, Term: term}
 	}
 	c := replica.DefaultConfig()
 	c.Group, c.ID, c.Start, c.Log, c.Cache = id, r, start, l.logs, g.cache
 	c.MaxMessageBytes, c.MaxInflightMessages, c.MaxApplyingBytes = 1000, 8, 2000
 	c.LateCommits = true
-	if w.set.Restores > 0 {
+	if w.settings.Restores > 0 {
 		c.Held, c.Acked = true, l.acked[id]
 	}
-	c.ElectionTicks, c.HeartbeatTicks = pace.ElectionTicks, pace.HeartbeatTicks
+	c.ElectionTicks, c.HeartbeatTicks = engineConfig.ElectionTicks, engineConfig.HeartbeatTicks
 	g.core, err = replica.New(c)
 	return g, err
 }
 
-// find gathers what the disk has of a replica.
-func (l *life) find(logs *storage.Log, g *group, join bool) (f replica.Found, err error) {
+// readReplica gathers what the disk has of a replica.
+func (l *process) readReplica(logs *storage.Log, g *raftGroup, join bool) (f replica.Found, err error) {
 	if err := logs.Damaged(g.id); err != nil {
 		return f, err
 	}
-	if f, err = foundIn(logs, g.id); err != nil {
+	if f, err = readReplicaLog(logs, g.id); err != nil {
 		return f, err
 	}
 	f.Join = join
-	f.Applied, f.Conf, err = g.sm.found()
+	f.Applied, f.Conf, err = g.sm.appliedState()
 	return f, err
 }
 
-func foundIn(logs *storage.Log, g storage.GroupID) (f replica.Found, err error) {
+func readReplicaLog(logs *storage.Log, g storage.GroupID) (f replica.Found, err error) {
 	records, err := logs.Replicas()
 	if err != nil {
 		return f, err
@@ -417,9 +417,9 @@ func foundIn(logs *storage.Log, g storage.GroupID) (f replica.Found, err error) 
 	return f, err
 }
 
-// seen lists the groups whose log in old is visibly behind the state; none, if that
-// of another group is behind in a way that cannot be seen.
-func (n *node) seen(old *memstore.Store) (hurt []storage.GroupID) {
+// visiblyRolledBack lists the groups whose log in old is visibly behind the state; none, if that
+// of another group is behind in a way that cannot be visiblyRolledBack.
+func (n *node) visiblyRolledBack(old *memstore.Store) (hurt []storage.GroupID) {
 	quiet := slog.New(slog.DiscardHandler)
 	open := func(s *memstore.Store) *storage.Log {
 		logs, err := storage.NewLog(s, quiet)
@@ -430,10 +430,10 @@ func (n *node) seen(old *memstore.Store) (hurt []storage.GroupID) {
 	n.log = n.log.Crash(0)
 	states := storage.NewState(n.state.Crash(0), quiet)
 	n.state = n.state.Crash(0)
-	for g := storage.GroupID(0); int(g) <= n.w.set.Groups; g++ {
-		f, err := foundIn(before, g)
+	for g := storage.GroupID(0); int(g) <= n.w.settings.Groups; g++ {
+		f, err := readReplicaLog(before, g)
 		n.w.must(err)
-		x, err := foundIn(now, g)
+		x, err := readReplicaLog(now, g)
 		n.w.must(err)
 		if reflect.DeepEqual(f, x) {
 			continue // nothing was lost

@@ -4,19 +4,19 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// durable checks, when a packet is to be acknowledged, that a majority has its
+// checkDurable checks, when a packet is to be acknowledged, that a majority has its
 // entry synced: of the voters under one of the last configurations, because one
 // takes effect when it is applied.
-func (o *oracle) durable(g *group, index, term uint64) {
+func (o *oracle) checkDurable(g *raftGroup, index, term uint64) {
 	t := o.groups[g.id]
-	if o.onMajority(g.id, index, term) || index <= t.heldTo || t.held[[2]uint64{index, term}] {
+	if o.onMajority(g.id, index, term) || index <= t.onceDurableTo || t.onceDurable[[2]uint64{index, term}] {
 		return
 	}
 	o.w.violate("entry %d of group %d is acknowledged, and not synced on a majority of %v", index, g.id, t.conf)
 }
 
 func (o *oracle) onMajority(g storage.GroupID, index, term uint64) bool {
-	for _, c := range o.groups[g].recent() {
+	for _, c := range o.groups[g].recentConfs() {
 		if o.majority(g, c.Voters, index, term) && o.majority(g, c.Outgoing, index, term) {
 			return true
 		}
@@ -31,33 +31,33 @@ func (o *oracle) majority(g storage.GroupID, voters []storage.ReplicaID, index, 
 		if i == 0 {
 			continue
 		}
-		if m := o.w.nodes[i].disk[g]; m != nil && m.id == id && m.synced.has(index, term) {
+		if m := o.w.nodes[i].logModels[g]; m != nil && m.id == id && m.synced.has(index, term) {
 			have++
 		}
 	}
 	return have > len(voters)/2 || len(voters) == 0
 }
 
-// reset follows a log that is put aside for a snapshot.
-func (o *oracle) reset(g *group, to storage.Position, hs storage.HardState, entries []storage.Entry) {
-	m := g.life.disk[g.id]
-	m.hard = hs
-	m.written = terms{truncated: to.Index}
+// recordLogReset follows a log that is put aside for a snapshot.
+func (o *oracle) recordLogReset(g *raftGroup, to storage.Position, hs storage.HardState, entries []storage.Entry) {
+	m := g.proc.logModels[g.id]
+	m.writtenHardState = hs
+	m.written = logTerms{truncated: to.Index}
 	for _, e := range entries {
 		m.written.list = append(m.written.list, e.Term)
 	}
 }
 
-// wrote follows what a node's log has.
-func (o *oracle) wrote(n *node, it *logItem) {
+// recordWrite follows what a node's log has.
+func (o *oracle) recordWrite(n *node, it *logWrite) {
 	g := it.group.id
-	m := n.disk[g]
+	m := n.logModels[g]
 	if it.job == nil {
-		m.written.cutTo(it.truncate.Index)
+		m.written.truncateTo(it.truncate.Index)
 		return
 	}
 	if it.job.HardState != nil {
-		m.hard = *it.job.HardState
+		m.writtenHardState = *it.job.HardState
 	}
 	for _, e := range it.job.Entries {
 		at := e.Index - m.written.truncated - 1
@@ -73,7 +73,7 @@ func (o *oracle) wrote(n *node, it *logItem) {
 	}
 }
 
-func (t *terms) cutTo(index uint64) {
+func (t *logTerms) truncateTo(index uint64) {
 	if index <= t.truncated {
 		return
 	}
@@ -81,11 +81,11 @@ func (t *terms) cutTo(index uint64) {
 	t.truncated, t.list = index, append([]uint64(nil), t.list[n:]...)
 }
 
-// started checks what a node found on its disk.
-func (o *oracle) started(n *node, g *group) {
-	l, t := g.life, o.groups[g.id]
+// checkStart checks what a node found on its disk.
+func (o *oracle) checkStart(n *node, g *raftGroup) {
+	l, t := g.proc, o.groups[g.id]
 	first, last := l.logs.Bounds(g.id)
-	m := &mirror{id: g.replica, written: terms{truncated: first - 1}}
+	m := &logModel{id: g.replica, written: logTerms{truncated: first - 1}}
 	before := l.logs.Truncated(g.id).Term
 	for i := first; i <= last; i++ {
 		ents, err := l.logs.Entries(g.id, i, i+1, 0)
@@ -102,20 +102,20 @@ func (o *oracle) started(n *node, g *group) {
 	}
 	m.synced = m.written
 	var err error
-	m.hard, err = l.logs.HardState(g.id)
+	m.writtenHardState, err = l.logs.HardState(g.id)
 	o.w.must(err)
-	m.promised = m.hard
-	if was := n.disk[g.id]; was != nil && was.id == g.replica {
-		o.kept(n, g, was, m)
+	m.syncedHardState = m.writtenHardState
+	if was := n.logModels[g.id]; was != nil && was.id == g.replica {
+		o.checkNothingForgotten(n, g, was, m)
 	}
-	n.disk[g.id] = m
+	n.logModels[g.id] = m
 	o.verify(g)
 }
 
-// kept checks that a replica which starts has not forgotten what it promised: its
+// checkNothingForgotten checks that a replica which starts has not forgotten what it promised: its
 // vote, and the entries that it said to have.
-func (o *oracle) kept(n *node, g *group, was, is *mirror) {
-	a, b := was.promised, is.hard
+func (o *oracle) checkNothingForgotten(n *node, g *raftGroup, was, is *logModel) {
+	a, b := was.syncedHardState, is.writtenHardState
 	if b.Term < a.Term || b.Term == a.Term && a.Vote != 0 && b.Vote != a.Vote {
 		o.w.violate("node %d: the replica of group %d had voted for %d in term %d, and now knows of %d in term %d", n.id, g.id, a.Vote, a.Term, b.Vote, b.Term)
 	}

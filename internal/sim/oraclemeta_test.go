@@ -6,49 +6,49 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// appliedMeta checks an entry of meta: the same everywhere, with the same state
+// checkAppliedMeta checks an entry of meta: the same everywhere, with the same state
 // behind it; and the first time, what it makes of the map.
-func (o *oracle) appliedMeta(g *group, e storage.Entry, v *meta.View) {
+func (o *oracle) checkAppliedMeta(g *raftGroup, e storage.Entry, v *meta.View) {
 	t, w := o.groups[g.id], o.w
-	f := fact{term: e.Term, data: hashOf(e.Data), sum: o.sumOf(g)}
-	f.effects = f.sum
-	w.note("%d.%d applied %d %x", g.life.id, g.id, e.Index, f.sum)
-	if o.again(g, e.Index, f) {
+	f := appliedEntry{term: e.Term, dataHash: hashOf(e.Data), checksum: o.stateChecksum(g)}
+	f.effectsHash = f.checksum
+	w.trace("%d.%d applied %d %x", g.proc.id, g.id, e.Index, f.checksum)
+	if o.checkReapplied(g, e.Index, f) {
 		return
 	}
 	t.applied = append(t.applied, f)
 	if replica.IsConfChange(&e) {
-		o.changed(g.id, e)
+		o.recordConfChange(g.id, e)
 		return
 	}
-	if _, ok := o.entries[f.data]; !ok && len(e.Data) > 0 {
+	if _, ok := o.entries[f.dataHash]; !ok && len(e.Data) > 0 {
 		w.violate("entry %d of group %d was never proposed", e.Index, g.id)
 	}
 	if v != o.view {
 		w.progress++
-		o.drawn(v)
+		o.checkPlacement(v)
 	}
 }
 
-// drawn checks a new map.
-func (o *oracle) drawn(v *meta.View) {
+// checkPlacement checks a new map.
+func (o *oracle) checkPlacement(v *meta.View) {
 	w, old := o.w, o.view
 	o.view = v
 	for _, r := range v.Replicas {
-		if at, known := w.where[r.ID]; known && at != r.Node || r.ID >= v.Cluster.NextReplica {
+		if at, known := w.replicaNodes[r.ID]; known && at != r.Node || r.ID >= v.Cluster.NextReplica {
 			w.violate("replica %d of group %d is on %s, and was on %s", r.ID, r.Group, r.Node, at)
 		}
 		if o.retired[r.ID] && r.State != meta.ReplicaRetired {
 			w.violate("replica %d of group %d is %s again", r.ID, r.Group, r.State)
 		}
-		w.where[r.ID] = r.Node
+		w.replicaNodes[r.ID] = r.Node
 	}
 	for _, r := range old.Replicas {
 		if now, ok := v.Replica(r.Group, r.ID); ok && now.State != meta.ReplicaRetired || o.retired[r.ID] {
 			continue
 		}
 		o.retired[r.ID] = true
-		w.note("replica %d of group %d is given up", r.ID, r.Group)
+		w.trace("replica %d of group %d is given up", r.ID, r.Group)
 		if o.groups[r.Group].conf.Has(r.ID) {
 			w.violate("replica %d of group %d is given up, and a member of %v", r.ID, r.Group, o.groups[r.Group].conf)
 		}

@@ -6,40 +6,40 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-type repoTruth struct {
-	head  repository.Seq
-	bySeq map[repository.Seq]*sent
-	atMs  map[repository.Seq]int64 // when it was accepted
-	byID  map[string]idTruth
-	prods map[string]*prodTruth
+type repoModel struct {
+	head      repository.Seq
+	bySeq     map[repository.Seq]*sentPacket
+	atMs      map[repository.Seq]int64 // when it was accepted
+	byID      map[string]packetIDModel
+	producers map[string]*producerModel
 	// redriven are the numbers that redriven packets got, of one group each.
 	redriven map[repository.Seq]bool
 }
 
-type idTruth struct {
+type packetIDModel struct {
 	seq  repository.Seq
 	atMs int64
 }
 
-type prodTruth struct {
+type producerModel struct {
 	epoch, last uint64
 	seqs        map[uint64]repository.Seq // of the epoch
 	newest      repository.Seq            // that was given to it, in any epoch
 }
 
-// published checks what Apply decided of a packet: P2 and P3.
-func (t *truth) published(w *world, p *sent, r *repository.PublishResult) {
+// checkPublish checks what Apply decided of a packet: P2 and P3.
+func (t *groupModel) checkPublish(w *world, p *sentPacket, r *repository.PublishResult) {
 	x := t.repos[p.repo]
-	prod := x.prods[p.producer]
+	prod := x.producers[p.producer]
 	if prod == nil {
-		prod = &prodTruth{seqs: map[uint64]repository.Seq{}}
-		x.prods[p.producer] = prod
+		prod = &producerModel{seqs: map[uint64]repository.Seq{}}
+		x.producers[p.producer] = prod
 	}
 	known, had := x.byID[string(p.id)]
 	had = had && len(p.id) > 0
-	within := had && t.timeMs < known.atMs+int64(w.set.WindowMs)
+	within := had && t.timeMs < known.atMs+int64(w.settings.WindowMs)
 	same := prod.epoch == p.epoch && p.position > 0
-	w.note("%s: %+v", p, *r)
+	w.trace("%s: %+v", p, *r)
 	switch r.Code {
 	case repository.OK:
 		switch {
@@ -54,12 +54,12 @@ func (t *truth) published(w *world, p *sent, r *repository.PublishResult) {
 		}
 		x.head = r.Seq
 		x.bySeq[r.Seq], x.atMs[r.Seq] = p, t.timeMs
-		t.early(p.repo, r.Seq)
+		t.skipForLaterGroups(p.repo, r.Seq)
 		if len(p.id) > 0 {
-			x.byID[string(p.id)] = idTruth{r.Seq, t.timeMs}
+			x.byID[string(p.id)] = packetIDModel{r.Seq, t.timeMs}
 		}
 		prod.newest = r.Seq
-		t.placed(w, prod, p, r.Seq)
+		t.recordPosition(w, prod, p, r.Seq)
 	case repository.Duplicate:
 		switch {
 		case same && prod.seqs[p.position] != 0:
@@ -70,7 +70,7 @@ func (t *truth) published(w *world, p *sent, r *repository.PublishResult) {
 			if known.seq != r.Seq || r.ContentDiffers {
 				w.violate("%s: duplicate of %d, but its id has number %d (content differs: %v)", p, r.Seq, known.seq, r.ContentDiffers)
 			}
-			t.placed(w, prod, p, r.Seq)
+			t.recordPosition(w, prod, p, r.Seq)
 		default:
 			w.violate("%s: duplicate of %d, but nothing like it was accepted", p, r.Seq)
 		}
@@ -93,8 +93,8 @@ func (t *truth) published(w *world, p *sent, r *repository.PublishResult) {
 	}
 }
 
-// placed notes that the position got the number: the next one, always.
-func (t *truth) placed(w *world, prod *prodTruth, p *sent, seq repository.Seq) {
+// recordPosition notes that the position got the number: the next one, always.
+func (t *groupModel) recordPosition(w *world, prod *producerModel, p *sentPacket, seq repository.Seq) {
 	if p.position == 0 {
 		return
 	}
@@ -108,8 +108,8 @@ func (t *truth) placed(w *world, prod *prodTruth, p *sent, seq repository.Seq) {
 	prod.seqs[p.position] = seq
 }
 
-// acked checks a receipt that reached its producer.
-func (o *oracle) acked(p *sent, r *repository.PublishResult) {
+// checkReceipt checks a receipt that reached its producer.
+func (o *oracle) checkReceipt(p *sentPacket, r *repository.PublishResult) {
 	x := o.groups[p.group].repos[p.repo]
 	first := x.bySeq[r.Seq]
 	switch {

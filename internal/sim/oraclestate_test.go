@@ -6,22 +6,22 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// local says that a key is a replica's own and no part of the logical state.
-func local(key []byte) bool {
+// isLocalKey says that a key is a replica's own and no part of the logical state.
+func isLocalKey(key []byte) bool {
 	const manifest, spill, meta = 0x0f, 0x10, 0x01
 	return key[2] == manifest || key[2] == spill || key[2] == meta && len(key) == 4 && key[3] == 'x'
 }
 
-// overlay lays an entry's writes over the state.
-func (t *truth) overlay(eff *repository.Effects) {
+// applyEffects lays an entry's writes over the state.
+func (t *groupModel) applyEffects(eff *repository.Effects) {
 	drop := func(k string) {
 		if v, ok := t.kv[k]; ok {
-			t.sum ^= hashOf([]byte(k), []byte(v))
+			t.checksum ^= hashOf([]byte(k), []byte(v))
 			delete(t.kv, k)
 		}
 	}
 	eff.Each(func(kind repository.OpKind, key, value []byte) {
-		if local(key) {
+		if isLocalKey(key) {
 			return
 		}
 		k := string(key)
@@ -29,7 +29,7 @@ func (t *truth) overlay(eff *repository.Effects) {
 		case repository.OpSet, repository.OpSetNew:
 			drop(k)
 			t.kv[k] = string(value)
-			t.sum ^= hashOf(key, value)
+			t.checksum ^= hashOf(key, value)
 		case repository.OpDelete:
 			drop(k)
 		case repository.OpDeleteRange:
@@ -43,10 +43,10 @@ func (t *truth) overlay(eff *repository.Effects) {
 }
 
 // sum is the checksum of a replica's logical state.
-func (o *oracle) sumOf(g *group) (sum uint64) {
+func (o *oracle) stateChecksum(g *raftGroup) (sum uint64) {
 	lower, upper := g.sm.keyRange()
-	o.w.must(g.life.states.Scan(lower, upper, func(k, v []byte) bool {
-		if g.part == nil || !local(k) {
+	o.w.must(g.proc.states.Scan(lower, upper, func(k, v []byte) bool {
+		if g.part == nil || !isLocalKey(k) {
 			sum ^= hashOf(k, v)
 		}
 		return true
@@ -55,24 +55,24 @@ func (o *oracle) sumOf(g *group) (sum uint64) {
 }
 
 // verify compares a replica's state with what was committed.
-func (o *oracle) verify(g *group) {
+func (o *oracle) verify(g *raftGroup) {
 	t := o.groups[g.id]
-	at, _, err := g.sm.found()
+	at, _, err := g.sm.appliedState()
 	o.w.must(err)
 	if at < t.first {
 		return
 	}
-	sum := o.sumOf(g)
+	sum := o.stateChecksum(g)
 	if at-t.first >= uint64(len(t.applied)) {
-		o.w.violate("node %d: group %d is applied to %d, which was never committed", g.life.id, g.id, at)
+		o.w.violate("node %d: group %d is applied to %d, which was never committed", g.proc.id, g.id, at)
 	}
-	if want := t.applied[at-t.first].sum; sum != want {
-		o.w.violate("node %d: the state of group %d at %d differs%s", g.life.id, g.id, at, o.difference(g))
+	if want := t.applied[at-t.first].checksum; sum != want {
+		o.w.violate("node %d: the state of group %d at %d differs%s", g.proc.id, g.id, at, o.describeDifference(g))
 	}
 }
 
-// difference names the first keys that differ from the newest state.
-func (o *oracle) difference(g *group) (text string) {
+// describeDifference names the first keys that differ from the newest state.
+func (o *oracle) describeDifference(g *raftGroup) (text string) {
 	t := o.groups[g.id]
 	if g.part == nil || g.part.machine.Applied() != t.first+uint64(len(t.applied))-1 {
 		return ""
@@ -83,7 +83,7 @@ func (o *oracle) difference(g *group) (text string) {
 	}
 	sort.Strings(t.keys)
 	for _, k := range t.keys {
-		v, err := g.life.states.Get([]byte(k))
+		v, err := g.proc.states.Get([]byte(k))
 		if err != nil || string(v) != t.kv[k] {
 			return ", at key " + hexOf(k)
 		}
@@ -100,8 +100,8 @@ func hexOf(s string) string {
 	return string(b)
 }
 
-// read checks a payload: it is what was sent under that number (P1).
-func (o *oracle) read(g *group, n uint64) bool {
+// checkRandomPayload checks a payload: it is what was sent under that number (P1).
+func (o *oracle) checkRandomPayload(g *raftGroup, n uint64) bool {
 	names := o.w.repos(int(g.id))
 	repo := names[n%uint64(len(names))]
 	items, err := g.part.machine.Packets([]byte(repo), repository.Seq(n>>8%40), 5, nil)
@@ -110,6 +110,6 @@ func (o *oracle) read(g *group, n uint64) bool {
 		return false
 	}
 	it := items[(n>>16)%uint64(len(items))]
-	o.payload(g, repo, it.Seq, it.Ref)
+	o.checkPayload(g, repo, it.Seq, it.Ref)
 	return true
 }

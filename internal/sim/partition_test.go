@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// partition is the state machine of a group on one node.
-type partition struct {
+// partitionMachine is the state machine of a group on one node.
+type partitionMachine struct {
 	w       *world
 	id      storage.GroupID
 	state   *storage.State
@@ -17,13 +17,13 @@ type partition struct {
 	eff     repository.Effects
 }
 
-func newPartition(w *world, l *life, g storage.GroupID) (*partition, error) {
-	p := &partition{w: w, id: g}
-	return p, p.installed(l)
+func newPartition(w *world, l *process, g storage.GroupID) (*partitionMachine, error) {
+	p := &partitionMachine{w: w, id: g}
+	return p, p.reload(l)
 }
 
-// installed reads the state anew.
-func (p *partition) installed(l *life) (err error) {
+// reload reads the state anew.
+func (p *partitionMachine) reload(l *process) (err error) {
 	p.state = l.states
 	p.machine, err = repository.New(partitionOf(p.id), stateReader{l.states}, repository.Options{CachedRepositories: 2})
 	return err
@@ -43,7 +43,7 @@ func (r stateReader) Scan(lower, upper []byte, visit func(key, value []byte) boo
 	return r.state.Scan(lower, upper, visit)
 }
 
-func (p *partition) found() (uint64, []byte, error) {
+func (p *partitionMachine) appliedState() (uint64, []byte, error) {
 	conf, err := p.state.Get(p.machine.ConfKey())
 	if errors.Is(err, storage.ErrNotFound) {
 		err = nil
@@ -51,26 +51,28 @@ func (p *partition) found() (uint64, []byte, error) {
 	return p.machine.Applied(), conf, err
 }
 
-func (p *partition) keyRange() (lower, upper []byte) { return repository.KeyRange(partitionOf(p.id)) }
+func (p *partitionMachine) keyRange() (lower, upper []byte) {
+	return repository.KeyRange(partitionOf(p.id))
+}
 
 // apply applies an entry: its effects and the applied index in one batch.
-func (p *partition) apply(g *group, e storage.Entry) any {
+func (p *partitionMachine) apply(g *raftGroup, e storage.Entry) any {
 	p.eff.Reset()
 	p.w.must(p.machine.Apply(e.Index, e.Term, e.Data, &p.eff))
 	p.commit()
-	p.w.oracle.applied(g, e, &p.eff, p.machine)
+	p.w.oracle.checkApplied(g, e, &p.eff, p.machine)
 	return &p.eff.Results
 }
 
 // applyConf applies an entry that changes the replicas.
-func (p *partition) applyConf(g *group, e storage.Entry, conf replica.Conf) {
+func (p *partitionMachine) applyConf(g *raftGroup, e storage.Entry, conf replica.Conf) {
 	p.eff.Reset()
 	p.w.must(p.machine.ApplyConf(e.Index, conf.Marshal(), &p.eff))
 	p.commit()
-	p.w.oracle.applied(g, e, &p.eff, p.machine)
+	p.w.oracle.checkApplied(g, e, &p.eff, p.machine)
 }
 
-func (p *partition) commit() {
+func (p *partitionMachine) commit() {
 	b := p.state.NewBatch()
 	p.eff.Each(func(kind repository.OpKind, key, value []byte) {
 		switch kind {
@@ -87,7 +89,7 @@ func (p *partition) commit() {
 	p.w.must(b.Commit())
 }
 
-func (p *partition) spill(g *group, upTo uint64, n int) bool {
+func (p *partitionMachine) spill(g *raftGroup, upTo uint64, n int) bool {
 	for ; n > 0 && p.machine.Spilled() < upTo; n-- {
 		index := p.machine.Spilled() + 1
 		p.eff.Reset()
@@ -97,7 +99,7 @@ func (p *partition) spill(g *group, upTo uint64, n int) bool {
 	return p.machine.Spilled() >= upTo
 }
 
-func (p *partition) durable(r storage.Reader, upTo uint64) bool {
+func (p *partitionMachine) durable(r storage.Reader, upTo uint64) bool {
 	for _, key := range [][]byte{p.machine.AppliedKey(), p.machine.SpilledKey()} {
 		v, err := r.Get(key)
 		p.w.must(err)
@@ -111,8 +113,8 @@ func (p *partition) durable(r storage.Reader, upTo uint64) bool {
 }
 
 // payload returns the bytes that ref refers to: from the log, else from the spill.
-func (p *partition) payload(g *group, ref repository.Ref) ([]byte, error) {
-	if _, ok := g.cache.Data(ref.Index); ok || ref.Index > g.life.logs.Truncated(g.id).Index {
+func (p *partitionMachine) payload(g *raftGroup, ref repository.Ref) ([]byte, error) {
+	if _, ok := g.cache.Data(ref.Index); ok || ref.Index > g.proc.logs.Truncated(g.id).Index {
 		data, err := g.entryData(ref.Index)
 		if err != nil {
 			return nil, err

@@ -48,11 +48,11 @@ func TestPlanted(t *testing.T) {
 			t.Errorf("%s was not found in %d seeds", b, plantedSeeds)
 			continue
 		}
-		fmt.Printf("%-16s %6d %7d %9s %s\n", b, h.set.Seed, h.steps, by, strings.Split(h.err.Error(), "\n")[0])
+		fmt.Printf("%-16s %6d %7d %9s %s\n", b, h.settings.Seed, h.steps, by, strings.Split(h.err.Error(), "\n")[0])
 	}
 }
 
-func find(t *testing.T) (h history) {
+func find(t *testing.T) (h runHistory) {
 	for seed := uint64(1); seed <= plantedSeeds && h.err == nil; seed++ {
 		h = run(t, newSettings(seed), *eventFlag)
 	}
@@ -63,7 +63,7 @@ func scriptOf(b invariant.Bug) string {
 	return filepath.Join("testdata", "planted-"+string(b)+".script")
 }
 
-func keep(t *testing.T, b invariant.Bug, h history) {
+func keep(t *testing.T, b invariant.Bug, h runHistory) {
 	if err := os.MkdirAll("testdata", 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func byScript(t *testing.T, b invariant.Bug) string {
 		t.Fatal(err)
 	}
 	n := len(h.ops)
-	if h = replay(t, h.set, h.ops); h.err == nil {
+	if h = replay(t, h.settings, h.ops); h.err == nil {
 		return "stale"
 	}
 	return fmt.Sprintf("%d ops", n)

@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// sent is a packet as its producer knows it. Resends share it.
-type sent struct {
+// sentPacket is a packet as its producer knows it. Resends share it.
+type sentPacket struct {
 	serial   uint64
 	repo     string
 	group    storage.GroupID
@@ -27,76 +27,76 @@ type sent struct {
 	acked    repository.Seq
 }
 
-func (p *sent) String() string {
+func (p *sentPacket) String() string {
 	return fmt.Sprintf("packet %d (%s of %s.%d/%d id %q)", p.serial, p.repo, p.producer, p.epoch, p.position, p.id)
 }
 
-// failure is an answer that is not Apply's.
-type failure uint8
+// publishFailure is an answer that is not Apply's.
+type publishFailure uint8
 
 const (
-	decided failure = iota
+	noFailure publishFailure = iota
 	notLeader
-	unknown
-	busy
+	outcomeUnknown
+	leaderBusy
 )
 
-type reply struct {
-	p       *sent
+type publishReply struct {
+	p       *sentPacket
 	result  repository.PublishResult
-	failure failure
+	failure publishFailure
 }
 
 // producer sends to the repositories of one group.
 type producer struct {
 	*client
-	epoch  uint64
-	ids    bool // packets carry an id
-	places bool // packets carry a position
-	lanes  []*outLane
+	epoch         uint64
+	usesIDs       bool // packets carry an id
+	usesPositions bool // packets carry a position
+	outboxes      []*repoOutbox
 }
 
-// outLane is what a producer has under way for one repository.
-type outLane struct {
-	repo    string
-	next    uint64
-	unacked []*sent
-	resend  bool
-	last    reply
-	orphans []*sent // of a former epoch, with an id
+// repoOutbox is what a producer has under way for one repository.
+type repoOutbox struct {
+	repo      string
+	next      uint64
+	unacked   []*sentPacket
+	resend    bool
+	lastReply publishReply
+	orphans   []*sentPacket // of a former epoch, with an id
 }
 
 func newProducer(w *world, i int) *producer {
-	r := rand.New(rand.NewPCG(w.set.Seed, uint64(100+i)))
+	r := rand.New(rand.NewPCG(w.settings.Seed, uint64(100+i)))
 	p := &producer{epoch: 1, client: &client{
-		w: w, name: fmt.Sprintf("p%d", i), group: storage.GroupID(1 + i%w.set.Groups), stream: &stream{node: 1},
+		w: w, name: fmt.Sprintf("p%d", i), group: storage.GroupID(1 + i%w.settings.Groups), stream: &clientStream{node: 1},
 	}}
-	p.broken = func() {
-		for _, l := range p.lanes {
+	p.onStreamBroken = func() {
+		for _, l := range p.outboxes {
 			l.resend = true
 		}
 	}
 	switch r.IntN(6) {
 	case 0:
-		p.ids = true
+		p.usesIDs = true
 	case 1, 2:
-		p.ids, p.places = true, true
+		p.usesIDs, p.usesPositions = true, true
 	default:
-		p.places = true
+		p.usesPositions = true
 	}
 	p.reset()
 	return p
 }
 
 func (p *producer) reset() {
-	old := p.lanes
-	p.lanes = nil
+	old := p.outboxes
+	p.outboxes = nil
 	for i, repo := range p.w.repos(int(p.group)) {
-		l := &outLane{repo: repo, next: 1}
-		if old != nil && p.ids {
+		l := &repoOutbox{repo: repo, next: 1}
+		if old != nil && p.usesIDs {
 			l.orphans = append(old[i].orphans, old[i].unacked...)
 		}
-		p.lanes = append(p.lanes, l)
+		p.outboxes = append(p.outboxes, l)
 	}
 }
 
@@ -105,7 +105,7 @@ func (p *producer) step(o op) bool {
 	case opSend:
 		return p.send(newRand(o.n))
 	case opRestart:
-		if !p.places {
+		if !p.usesPositions {
 			return false
 		}
 		p.epoch++
@@ -116,15 +116,15 @@ func (p *producer) step(o op) bool {
 	return false
 }
 
-// frame puts packets of one repository on the stream.
-func (p *producer) frame(packets []*sent) {
+// sendFrame puts packets of one repository on the stream.
+func (p *producer) sendFrame(packets []*sentPacket) {
 	s := p.stream
-	take := func(r reply) { s.answer(func() { p.reply(r) }) }
-	p.ask(request{
-		serve: func(d *leader) { d.offer(packets, take) },
+	take := func(r publishReply) { s.queueReply(func() { p.onReply(r) }) }
+	p.queueRequest(clientRequest{
+		serve: func(d *partitionLeader) { d.offer(packets, take) },
 		refuse: func() {
 			for _, x := range packets {
-				p.reply(reply{p: x, failure: notLeader})
+				p.onReply(publishReply{p: x, failure: notLeader})
 			}
 		},
 	})
@@ -133,8 +133,8 @@ func (p *producer) frame(packets []*sent) {
 // send puts a frame of one repository on the stream: a resend of all that is not
 // acknowledged, or something new.
 func (p *producer) send(r *rand.Rand) bool {
-	l := p.lanes[r.IntN(len(p.lanes))]
-	if len(p.stream.out) >= maxOut {
+	l := p.outboxes[r.IntN(len(p.outboxes))]
+	if len(p.stream.requests) >= maxQueuedRequests {
 		return false
 	}
 	if len(l.unacked) > 0 && (l.resend || r.IntN(10) == 0) {
@@ -144,71 +144,71 @@ func (p *producer) send(r *rand.Rand) bool {
 			n = 1 + r.IntN(n)
 			l.resend = true
 		}
-		p.frame(append([]*sent(nil), l.unacked[:n]...))
+		p.sendFrame(append([]*sentPacket(nil), l.unacked[:n]...))
 		return true
 	}
 	l.resend = l.resend && len(l.unacked) > 0
-	room := p.w.set.Window - len(l.unacked)
-	if l.resend || room <= 0 || p.quiet && len(l.orphans) == 0 {
+	room := p.w.settings.Window - len(l.unacked)
+	if l.resend || room <= 0 || p.healing && len(l.orphans) == 0 {
 		return false
 	}
-	var frame []*sent
+	var frame []*sentPacket
 	for n := 1 + r.IntN(min(room, 4)); n > 0; n-- {
-		if len(l.orphans) > 0 && (p.quiet || r.IntN(2) == 0) {
-			frame = append(frame, p.again(l, l.orphans[0]))
+		if len(l.orphans) > 0 && (p.healing || r.IntN(2) == 0) {
+			frame = append(frame, p.adoptOrphan(l, l.orphans[0]))
 			l.orphans = l.orphans[1:]
 			continue
 		}
-		if p.quiet {
+		if p.healing {
 			break
 		}
-		frame = append(frame, p.fresh(l, r))
+		frame = append(frame, p.newPacket(l, r))
 	}
 	l.unacked = append(l.unacked, frame...)
-	p.frame(frame)
+	p.sendFrame(frame)
 	return true
 }
 
-func (p *producer) fresh(l *outLane, r *rand.Rand) *sent {
+func (p *producer) newPacket(l *repoOutbox, r *rand.Rand) *sentPacket {
 	p.w.serial++
-	s := &sent{serial: p.w.serial, repo: l.repo, group: p.group, producer: p.name, epoch: p.epoch, rank: repository.RankNormal}
+	s := &sentPacket{serial: p.w.serial, repo: l.repo, group: p.group, producer: p.name, epoch: p.epoch, rank: repository.RankNormal}
 	if r.IntN(4) == 0 {
 		s.rank = repository.Rank(r.IntN(repository.Ranks))
 	}
-	if most := p.w.set.TTLMs; most > 0 && r.IntN(3) == 0 {
+	if most := p.w.settings.TTLMs; most > 0 && r.IntN(3) == 0 {
 		s.ttl = uint64(1 + r.IntN(most))
 	}
-	if w := p.w; w.set.Policies > 0 && r.IntN(4) == 0 {
+	if w := p.w; w.settings.Policies > 0 && r.IntN(4) == 0 {
 		if s.delay = uint64(r.IntN(2000)); s.ttl > 0 {
 			s.delay %= s.ttl
 		}
 	}
 	s.content = []byte(fmt.Sprintf("packet %d of %s %s", s.serial, p.name, strings.Repeat("x", r.IntN(100))))
 	s.crc = crc32.Checksum(s.content, castagnoli)
-	if p.ids {
+	if p.usesIDs {
 		s.id = []byte(fmt.Sprintf("id-%d", s.serial))
 	}
-	p.place(l, s)
+	p.assignPosition(l, s)
 	return s
 }
 
-// again is a packet of a former epoch under its id: a new position, the same content.
-func (p *producer) again(l *outLane, o *sent) *sent {
+// adoptOrphan is a packet of a former epoch under its id: a new position, the same content.
+func (p *producer) adoptOrphan(l *repoOutbox, o *sentPacket) *sentPacket {
 	s := *o
 	s.epoch = p.epoch
-	p.place(l, &s)
+	p.assignPosition(l, &s)
 	return &s
 }
 
-func (p *producer) place(l *outLane, s *sent) {
-	if p.places {
+func (p *producer) assignPosition(l *repoOutbox, s *sentPacket) {
+	if p.usesPositions {
 		s.position = l.next
 		l.next++
 	}
 }
 
-func (p *producer) lane(repo string) *outLane {
-	for _, l := range p.lanes {
+func (p *producer) outbox(repo string) *repoOutbox {
+	for _, l := range p.outboxes {
 		if l.repo == repo {
 			return l
 		}
@@ -216,21 +216,21 @@ func (p *producer) lane(repo string) *outLane {
 	return nil
 }
 
-// reply takes an answer.
-func (p *producer) reply(r reply) {
-	l := p.lane(r.p.repo)
-	l.last = r
-	p.w.note("%s got %d %d for %d", p.name, r.failure, r.result.Code, r.p.serial)
-	if r.p.epoch != p.epoch && p.places {
+// onReply takes an answer.
+func (p *producer) onReply(r publishReply) {
+	l := p.outbox(r.p.repo)
+	l.lastReply = r
+	p.w.trace("%s got %d %d for %d", p.name, r.failure, r.result.Code, r.p.serial)
+	if r.p.epoch != p.epoch && p.usesPositions {
 		return
 	}
-	if r.failure != decided {
+	if r.failure != noFailure {
 		l.resend = true
 		return
 	}
 	switch r.result.Code {
 	case repository.OK, repository.Duplicate:
-		p.w.oracle.acked(r.p, &r.result)
+		p.w.oracle.checkReceipt(r.p, &r.result)
 		l.ack(r.p)
 	case repository.Gap, repository.UnknownProducer:
 		// It may expect what was acknowledged long ago: a leader that does not know yet
@@ -247,10 +247,10 @@ func (p *producer) reply(r reply) {
 	}
 }
 
-func (l *outLane) ack(p *sent) {
+func (l *repoOutbox) ack(p *sentPacket) {
 	for i, x := range l.unacked {
 		if x == p {
-			l.unacked = append(append([]*sent(nil), l.unacked[:i]...), l.unacked[i+1:]...)
+			l.unacked = append(append([]*sentPacket(nil), l.unacked[:i]...), l.unacked[i+1:]...)
 			return
 		}
 	}
@@ -258,7 +258,7 @@ func (l *outLane) ack(p *sent) {
 
 // busy says whether the producer still waits for something.
 func (p *producer) busy() bool {
-	for _, l := range p.lanes {
+	for _, l := range p.outboxes {
 		if len(l.unacked)+len(l.orphans) > 0 {
 			return true
 		}
@@ -266,13 +266,13 @@ func (p *producer) busy() bool {
 	return false
 }
 
-// waits says what for.
-func (p *producer) waits() string {
-	for _, l := range p.lanes {
+// describePending says what for.
+func (p *producer) describePending() string {
+	for _, l := range p.outboxes {
 		if len(l.unacked)+len(l.orphans) > 0 {
-			text := fmt.Sprintf("%s at node %d has %d frames out, %d replies in; %d orphans of %s", p.name, p.stream.node, len(p.stream.out), len(p.stream.in), len(l.orphans), l.repo)
+			text := fmt.Sprintf("%s at node %d has %d frames out, %d replies in; %d orphans of %s", p.name, p.stream.node, len(p.stream.requests), len(p.stream.replies), len(l.orphans), l.repo)
 			if len(l.unacked) > 0 {
-				text += fmt.Sprintf("; waits for %d receipts from %s on, last answer %v", len(l.unacked), l.unacked[0], l.last)
+				text += fmt.Sprintf("; waits for %d receipts from %s on, last answer %v", len(l.unacked), l.unacked[0], l.lastReply)
 			}
 			return text
 		}

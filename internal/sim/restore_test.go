@@ -11,22 +11,22 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// photo is a copy of a whole data folder, as a snapshot of a virtual machine has it.
-type photo struct {
+// folderCopy is a copy of a whole data folder, as a snapshot of a virtual machine has it.
+type folderCopy struct {
 	log, state *memstore.Store
-	belong     belong
-	led        map[storage.GroupID]int
+	membership membership
+	timesLed   map[storage.GroupID]int
 }
 
-// takePhoto keeps a copy of what the disk has after a crash.
-func (n *node) takePhoto() {
-	if n.w.set.Restores == 0 {
+// saveFolderCopy keeps a copy of what the disk has after a crash.
+func (n *node) saveFolderCopy() {
+	if n.w.settings.Restores == 0 {
 		return
 	}
-	n.photos = append(n.photos, photo{n.log.Crash(0), n.state.Crash(0), n.belong, maps.Clone(n.led)})
+	n.folderCopies = append(n.folderCopies, folderCopy{n.log.Crash(0), n.state.Crash(0), n.membership, maps.Clone(n.timesLed)})
 	n.log, n.state = n.log.Crash(0), n.state.Crash(0) // the photo stays as it is
-	if len(n.photos) > 6 {
-		n.photos = append([]photo(nil), n.photos[1:]...)
+	if len(n.folderCopies) > 6 {
+		n.folderCopies = append([]folderCopy(nil), n.folderCopies[1:]...)
 	}
 }
 
@@ -36,30 +36,30 @@ func (n *node) takePhoto() {
 // is not put back if the node has led a group since.
 func (n *node) restore(seed uint64) bool {
 	w := n.w
-	if n.life != nil || len(n.photos) < 2 || !n.member || n.over || w.drains() {
+	if n.proc != nil || len(n.folderCopies) < 2 || !n.member || n.removed || w.anyDraining() {
 		return false
 	}
 	for _, x := range w.nodes[1:] {
-		if x != n && x.member && !x.over && (x.life == nil || w.cut[w.link(x.id, n.id)] || w.cut[w.link(n.id, x.id)]) {
+		if x != n && x.member && !x.removed && (x.proc == nil || w.linkDown[w.linkIndex(x.id, n.id)] || w.linkDown[w.linkIndex(n.id, x.id)]) {
 			return false
 		}
 	}
-	at := seed % uint64(len(n.photos)-1) // the last one is what the disk has
-	p := n.photos[at]
+	at := seed % uint64(len(n.folderCopies)-1) // the last one is what the disk has
+	p := n.folderCopies[at]
 	then, now := p.log.Crash(0), n.log.Crash(0)
 	n.log = n.log.Crash(0) // reading a copy leaves the disk as it is
-	for g := storage.GroupID(0); int(g) <= w.set.Groups; g++ {
-		if !n.spare(g) || p.belong != n.belong || p.led[g] != n.led[g] || n.replicaIn(then, g) != n.replicaIn(now, g) {
+	for g := storage.GroupID(0); int(g) <= w.settings.Groups; g++ {
+		if !n.isExpendable(g) || p.membership != n.membership || p.timesLed[g] != n.timesLed[g] || n.replicaIn(then, g) != n.replicaIn(now, g) {
 			return false
 		}
 	}
-	for g := range n.disk {
-		w.oracle.forget(n, g)
-		n.disk[g] = nil
+	for g := range n.logModels {
+		w.oracle.rememberDurable(n, g)
+		n.logModels[g] = nil
 	}
 	n.log, n.state = p.log.Crash(0), p.state.Crash(0)
-	n.older, n.photos = nil, nil
-	n.hush() // its connections are gone
+	n.olderLogs, n.folderCopies = nil, nil
+	n.dropOutgoing() // its connections are gone
 	n.restored = true
 	done := n.start()
 	n.restored = false
@@ -70,7 +70,7 @@ func (n *node) restore(seed uint64) bool {
 func (n *node) replicaIn(s *memstore.Store, g storage.GroupID) storage.ReplicaID {
 	logs, err := storage.NewLog(s, slog.New(slog.DiscardHandler))
 	n.w.must(err)
-	f, err := foundIn(logs, g)
+	f, err := readReplicaLog(logs, g)
 	n.w.must(err)
 	if !f.Recorded || f.Tombstone || f.Install.Index != 0 {
 		return 0
@@ -78,16 +78,16 @@ func (n *node) replicaIn(s *memstore.Store, g storage.GroupID) storage.ReplicaID
 	return f.Replica
 }
 
-// remembers asks the other nodes, as a real one does in its hellos, what a replica has
+// checkAcknowledged asks the other nodes, as a real one does in its hellos, what a replica has
 // acknowledged, and lets it take part. It says false if the replica has forgotten some
 // of it.
-func (l *life) remembers(g *group) bool {
+func (l *process) checkAcknowledged(g *raftGroup) bool {
 	w := l.w
 	for _, x := range w.nodes[1:] {
-		if x.life == nil || x.life == l || w.cut[w.link(x.id, l.id)] || w.cut[w.link(l.id, x.id)] {
+		if x.proc == nil || x.proc == l || w.linkDown[w.linkIndex(x.id, l.id)] || w.linkDown[w.linkIndex(l.id, x.id)] {
 			continue
 		}
-		for _, other := range x.life.groups {
+		for _, other := range x.proc.groups {
 			for _, a := range other.core.Status().Acked {
 				err := g.core.Reminded(a)
 				if err != nil && !l.restored {
@@ -103,11 +103,11 @@ func (l *life) remembers(g *group) bool {
 	return true
 }
 
-// refused looks at why a core takes no message: that it has forgotten something, or
+// checkStepError looks at why a core takes no message: that it has forgotten something, or
 // others have, is a violation here.
-func (g *group) refused(err error) {
+func (g *raftGroup) checkStepError(err error) {
 	if errors.Is(err, replica.ErrQuarantined) {
-		g.w.violate("node %d, group %d: %v", g.life.id, g.id, err)
+		g.w.violate("node %d, group %d: %v", g.proc.id, g.id, err)
 	}
 }
 

@@ -10,40 +10,40 @@ import (
 )
 
 var (
-	seedFlag   = flag.Uint64("seed", 0, "run this seed alone, and say what it was like")
-	seedsFlag  = flag.Int("seeds", 0, "run that many new seeds, on all cores")
-	timeFlag   = flag.Duration("for", 0, "run new seeds on all cores for so long")
-	firstFlag  = flag.Uint64("first", 0, "with -seeds: the first one, so that they are the same each time")
-	fromFlag   = flag.Uint64("from", 0, "run seeds from this one on, until stopped")
-	stepFlag   = flag.Uint64("step", 1, "with -from: distance of the seeds")
-	traceFlag  = flag.Bool("say", false, "print what happens")
-	longFlag   = flag.Bool("noshrink", false, "with -seed: do not look for a shorter script")
-	flipFlag   = flag.Bool("flips", false, "let bits flip, too")
-	policyFlag = flag.Bool("policies", false, "groups have policies, packets wait, dead letters are redriven or discarded")
-	eventFlag  = flag.Int("events", 8000, "events of a run")
+	seedFlag     = flag.Uint64("seed", 0, "run this seed alone, and say what it was like")
+	seedsFlag    = flag.Int("seeds", 0, "run that many new seeds, on all cores")
+	timeFlag     = flag.Duration("for", 0, "run new seeds on all cores for so long")
+	firstFlag    = flag.Uint64("first", 0, "with -seeds: the first one, so that they are the same each time")
+	fromFlag     = flag.Uint64("from", 0, "run seeds from this one on, until stopped")
+	stepFlag     = flag.Uint64("step", 1, "with -from: distance of the seeds")
+	traceFlag    = flag.Bool("say", false, "print what happens")
+	noShrinkFlag = flag.Bool("noshrink", false, "with -seed: do not look for a shorter script")
+	flipFlag     = flag.Bool("flips", false, "let bits flip, too")
+	policyFlag   = flag.Bool("policies", false, "groups have policies, packets wait, dead letters are redriven or discarded")
+	eventFlag    = flag.Int("events", 8000, "events of a run")
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// history is what a run did.
-type history struct {
-	set   settings
-	ops   []op
-	hash  uint64
-	err   error
-	steps int
-	flips int // that were met
+// runHistory is what a run did.
+type runHistory struct {
+	settings      settings
+	ops           []op
+	hash          uint64
+	err           error
+	steps         int
+	detectedFlips int // that were met
 	// restored replicas were found to have forgotten something.
 	restored int
 }
 
 // run makes a run from a seed.
-func run(t *testing.T, s settings, events int) history {
+func run(t *testing.T, s settings, events int) runHistory {
 	// raft draws its election timeouts from crypto/rand.
 	cryptotest.SetGlobalRandom(t, s.Seed)
 	w := newWorld(s)
 	d := newDriver(w)
-	h := history{set: s, err: w.boot()}
+	h := runHistory{settings: s, err: w.boot()}
 	begin := w.steps
 	for h.err == nil && len(h.ops) < events {
 		o := d.next()
@@ -55,19 +55,19 @@ func run(t *testing.T, s settings, events int) history {
 	}
 	h.hash, h.steps = w.hash, w.steps-begin
 	if *seedFlag != 0 {
-		w.stats()
+		w.printStats()
 	}
-	h.flips, h.restored = w.flips, w.forgot
+	h.detectedFlips, h.restored = w.detectedFlips, w.detectedRestores
 	return h
 }
 
 // replay runs a script, and heals behind it.
-func replay(t *testing.T, s settings, ops []op) history { return rerun(t, s, ops, true) }
+func replay(t *testing.T, s settings, ops []op) runHistory { return rerun(t, s, ops, true) }
 
-func rerun(t *testing.T, s settings, ops []op, heal bool) history {
+func rerun(t *testing.T, s settings, ops []op, heal bool) runHistory {
 	cryptotest.SetGlobalRandom(t, s.Seed)
 	w := newWorld(s)
-	h := history{set: s, ops: ops, err: w.boot()}
+	h := runHistory{settings: s, ops: ops, err: w.boot()}
 	begin := w.steps
 	for _, o := range ops {
 		if h.err != nil {
@@ -92,9 +92,9 @@ func TestSeeds(t *testing.T) {
 	case *seedFlag != 0:
 		report(t, run(t, newSettings(*seedFlag), *eventFlag))
 	case *fromFlag != 0:
-		work(t)
+		runSeedsUntilStopped(t)
 	case *seedsFlag > 0 || *timeFlag > 0:
-		spread(t)
+		runSeedsInParallel(t)
 	default:
 		for seed := uint64(1); seed <= fixedSeeds; seed++ {
 			report(t, run(t, newSettings(seed), *eventFlag))
@@ -113,23 +113,23 @@ func TestFlips(t *testing.T) {
 		s.Flips = 1
 		h := run(t, s, *eventFlag)
 		report(t, h)
-		met += h.flips
+		met += h.detectedFlips
 	}
 	if met == 0 {
 		t.Error("nobody met a flipped bit")
 	}
 }
 
-func report(t *testing.T, h history) {
+func report(t *testing.T, h runHistory) {
 	t.Helper()
 	if h.err != nil {
 		// At once: to make it shorter takes a while, for which there may be no time.
 		fmt.Printf("seed %d: %v\nagain: go test ./internal/sim -run TestSeeds -v -seed %d -events %d -flips=%t -policies=%t\n",
-			h.set.Seed, h.err, h.set.Seed, *eventFlag, h.set.Flips > 0, h.set.Policies > 0)
-		if *longFlag {
+			h.settings.Seed, h.err, h.settings.Seed, *eventFlag, h.settings.Flips > 0, h.settings.Policies > 0)
+		if *noShrinkFlag {
 			t.FailNow()
 		}
-		t.Errorf("seed %d: %v\n%s", h.set.Seed, h.err, save(t, h))
+		t.Errorf("seed %d: %v\n%s", h.settings.Seed, h.err, saveShortestScript(t, h))
 	}
 }
 
@@ -140,7 +140,7 @@ func TestSameSeedSameHistory(t *testing.T) {
 		if a.hash != b.hash {
 			t.Errorf("seed %d: two histories, %x and %x", seed, a.hash, b.hash)
 		}
-		if c := replay(t, a.set, a.ops); c.hash != a.hash {
+		if c := replay(t, a.settings, a.ops); c.hash != a.hash {
 			t.Errorf("seed %d: its script has another history", seed)
 		}
 	}

@@ -41,12 +41,12 @@ func (s *settings) parse(line string) error {
 	return nil
 }
 
-func (h *history) text() string {
+func (h *runHistory) text() string {
 	var b strings.Builder
 	for _, line := range strings.Split(h.err.Error(), "\n")[:1] {
 		fmt.Fprintf(&b, "# %s\n", line)
 	}
-	for _, line := range h.set.lines() {
+	for _, line := range h.settings.lines() {
 		fmt.Fprintln(&b, line)
 	}
 	for _, o := range h.ops {
@@ -55,12 +55,12 @@ func (h *history) text() string {
 	return b.String()
 }
 
-func parseScript(text string) (h history, err error) {
+func parseScript(text string) (h runHistory, err error) {
 	for _, line := range strings.Split(text, "\n") {
 		switch {
 		case line == "" || line[0] == '#':
 		case strings.HasPrefix(line, "set "):
-			err = h.set.parse(line)
+			err = h.settings.parse(line)
 		default:
 			var o op
 			o, err = parseOp(line)
@@ -89,7 +89,7 @@ func TestScripts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if h = replay(t, h.set, h.ops); h.err != nil {
+			if h = replay(t, h.settings, h.ops); h.err != nil {
 				t.Error(h.err)
 			}
 		})
@@ -98,7 +98,7 @@ func TestScripts(t *testing.T) {
 
 // shrink makes a failing history shorter, as long as it fails: it leaves out
 // chunks of its ops, large ones first (ddmin), within a number of tries.
-func shrink(t *testing.T, h history, tries int) history {
+func shrink(t *testing.T, h runHistory, tries int) runHistory {
 	if at := strings.Index(h.err.Error(), ":"); at < 0 {
 		return h
 	}
@@ -110,7 +110,7 @@ func shrink(t *testing.T, h history, tries int) history {
 			to := min(from+size, len(h.ops))
 			ops := append(append([]op(nil), h.ops[:from]...), h.ops[to:]...)
 			tries--
-			if x := rerun(t, h.set, ops, heal); x.err != nil && alike(x.err, h.err) {
+			if x := rerun(t, h.settings, ops, heal); x.err != nil && sameFailure(x.err, h.err) {
 				x.ops = x.ops[:min(len(x.ops), x.steps)]
 				h, cut = x, true
 				continue
@@ -129,12 +129,12 @@ func shrink(t *testing.T, h history, tries int) history {
 	return h
 }
 
-// alike says whether two runs failed in the same way, about: a shorter script that
+// sameFailure says whether two runs failed in the same way, about: a shorter script that
 // breaks something else is another find.
-func alike(a, b error) bool { return shape(a) == shape(b) }
+func sameFailure(a, b error) bool { return failureSignature(a) == failureSignature(b) }
 
-// shape is an error's text without what differs from run to run.
-func shape(err error) string {
+// failureSignature is an error's text without what differs from run to run.
+func failureSignature(err error) string {
 	text := strings.Split(err.Error(), "\n")[0]
 	if strings.HasPrefix(text, "event") {
 		_, text, _ = strings.Cut(text, "): ")
@@ -148,10 +148,10 @@ func shape(err error) string {
 	return b.String()[:min(b.Len(), 60)]
 }
 
-// save writes the shortest script that fails as h does, and returns its path.
-func save(t *testing.T, h history) string {
+// saveShortestScript writes the shortest script that fails as h does, and returns its path.
+func saveShortestScript(t *testing.T, h runHistory) string {
 	short := shrink(t, h, 3000)
-	path := filepath.Join("testdata", fmt.Sprintf("seed-%d.script", h.set.Seed))
+	path := filepath.Join("testdata", fmt.Sprintf("seed-%d.script", h.settings.Seed))
 	if err := os.MkdirAll("testdata", 0o755); err != nil {
 		t.Error(err)
 	}
@@ -162,9 +162,9 @@ func save(t *testing.T, h history) string {
 }
 
 func TestScriptIsReadAsItWasWritten(t *testing.T) {
-	h := history{set: newSettings(7), err: os.ErrInvalid, ops: []op{{kind: opCrash, a: 1, b: 2, c: 3, n: 1 << 63}, {kind: opTick, a: 3}}}
+	h := runHistory{settings: newSettings(7), err: os.ErrInvalid, ops: []op{{kind: opCrash, a: 1, b: 2, c: 3, n: 1 << 63}, {kind: opTick, a: 3}}}
 	got, err := parseScript(h.text())
-	if err != nil || got.set != h.set || !reflect.DeepEqual(got.ops, h.ops) {
+	if err != nil || got.settings != h.settings || !reflect.DeepEqual(got.ops, h.ops) {
 		t.Errorf("%+v, %v", got, err)
 	}
 }

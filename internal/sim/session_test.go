@@ -5,42 +5,42 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// verdict is what a worker hears of one packet's settlement.
-type verdict uint8
+// settleVerdict is what a worker hears of one packet's settlement.
+type settleVerdict uint8
 
 const (
-	taken verdict = iota
-	refused
-	undecided
+	settleAccepted settleVerdict = iota
+	settleRefused
+	settleUnknown
 )
 
-// ticket is answered once.
-type ticket func(v verdict)
+// settleCallback is answered once.
+type settleCallback func(v settleVerdict)
 
-// say takes a worker's word about one packet, as a session does: what comes before
+// settlePacket takes a worker's word about one packet, as a session does: what comes before
 // its turn waits in the lease's batch, and what is of no lease here goes to Apply.
-func (d *leader) say(key laneKey, token repository.Token, seq repository.Seq, o lease.Outcome, answer ticket) {
+func (d *partitionLeader) settlePacket(key laneKey, token repository.Token, seq repository.Seq, o lease.Outcome, answer settleCallback) {
 	l := d.leases[key]
 	if l == nil || l.token != token {
-		d.late(key, token, seq, o, answer)
+		d.settleUntracked(key, token, seq, o, answer)
 		return
 	}
 	switch v, _ := l.batch.Settle(seq, o, lease.Why{Text: []byte("no")}, nil, answer); v {
 	case lease.Taken:
 		d.advance(l)
 	case lease.Repeated:
-		answer(taken)
+		answer(settleAccepted)
 	default:
-		answer(refused)
+		answer(settleRefused)
 	}
 }
 
-// late has Apply judge a token that is no open lease's.
-func (d *leader) late(key laneKey, token repository.Token, seq repository.Seq, o lease.Outcome, answer ticket) {
+// settleUntracked has Apply judge a token that is no open lease's.
+func (d *partitionLeader) settleUntracked(key laneKey, token repository.Token, seq repository.Seq, o lease.Outcome, answer settleCallback) {
 	info, err := d.g.part.machine.Lane(key.group, []byte(key.repo))
 	d.g.w.must(err)
 	if info.Token == token {
-		answer(undecided) // granted, and not known here yet
+		answer(settleUnknown) // granted, and not known here yet
 		return
 	}
 	s := repository.Settle{Group: key.group, Repo: []byte(key.repo), Token: token}
@@ -52,35 +52,35 @@ func (d *leader) late(key laneKey, token repository.Token, seq repository.Seq, o
 	case lease.Dead:
 		s.Kind, s.Failed = repository.SettleDead, seq
 	}
-	d.settles = append(d.settles, settleOrder{s, func(out *repository.SettleOutcome) {
+	d.settles = append(d.settles, settleCommand{s, func(out *repository.SettleOutcome) {
 		switch {
 		case out == nil:
-			answer(undecided)
+			answer(settleUnknown)
 		case out.Code == repository.OK:
-			answer(taken)
+			answer(settleAccepted)
 		default:
-			answer(refused)
+			answer(settleRefused)
 		}
 	}})
 }
 
 // advance orders a lease's next step, if there is one.
-func (d *leader) advance(l *openLease) {
+func (d *partitionLeader) advance(l *openLease) {
 	answerAll(l.batch.Stranded(nil))
 	step, ok := l.batch.Next()
 	if !ok {
 		return
 	}
-	d.settles = append(d.settles, settleOrder{
+	d.settles = append(d.settles, settleCommand{
 		cmd: repository.Settle{
 			Group: l.key.group, Repo: []byte(l.key.repo), Token: l.token,
 			Through: step.Through, Kind: step.Kind, Failed: step.Failed, Error: step.Error, RetryAfterMs: step.AfterMs, Uncharged: step.Uncharged,
 		},
-		done: func(out *repository.SettleOutcome) { d.stepped(l, step.ID, out) },
+		done: func(out *repository.SettleOutcome) { d.onStepApplied(l, step.ID, out) },
 	})
 }
 
-func (d *leader) stepped(l *openLease, step uint32, out *repository.SettleOutcome) {
+func (d *partitionLeader) onStepApplied(l *openLease, step uint32, out *repository.SettleOutcome) {
 	switch {
 	case !l.batch.Current(step): // given up meanwhile, and answered
 	case out == nil:
@@ -112,19 +112,19 @@ func (l *openLease) suspend() {
 
 // answerAll answers settlements: that they took effect, or that their lease ended
 // before them.
-func answerAll(list []lease.Answer[ticket]) {
+func answerAll(list []lease.Answer[settleCallback]) {
 	for _, a := range list {
 		if a.Over {
-			a.Ticket(refused)
+			a.Ticket(settleRefused)
 		} else {
-			a.Ticket(taken)
+			a.Ticket(settleAccepted)
 		}
 	}
 }
 
 // failAll answers settlements of which nobody here knows what became.
-func failAll(list []lease.Answer[ticket]) {
+func failAll(list []lease.Answer[settleCallback]) {
 	for _, a := range list {
-		a.Ticket(undecided)
+		a.Ticket(settleUnknown)
 	}
 }

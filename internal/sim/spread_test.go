@@ -13,12 +13,12 @@ import (
 	"time"
 )
 
-// fresh is a seed that nobody has seen.
-func fresh() uint64 { return uint64(time.Now().UnixNano()) >> 10 }
+// newSeed is a seed that nobody has seen.
+func newSeed() uint64 { return uint64(time.Now().UnixNano()) >> 10 }
 
-// work runs seeds until it is stopped, and says so after each: a process of its
+// runSeedsUntilStopped runs seeds until it is stopped, and says so after each: a process of its
 // own, because the random source that raft draws from is the process's.
-func work(t *testing.T) {
+func runSeedsUntilStopped(t *testing.T) {
 	for seed := *fromFlag; ; seed += *stepFlag {
 		h := run(t, newSettings(seed), *eventFlag)
 		if report(t, h); h.err != nil {
@@ -28,9 +28,9 @@ func work(t *testing.T) {
 	}
 }
 
-// spread runs new seeds in as many processes as there are cores, until enough are
+// runSeedsInParallel runs new seeds in as many processes as there are cores, until enough are
 // done or the time is up.
-func spread(t *testing.T) {
+func runSeedsInParallel(t *testing.T) {
 	limit := *timeFlag
 	if limit == 0 {
 		limit = time.Hour
@@ -39,7 +39,7 @@ func spread(t *testing.T) {
 	defer cancel()
 	first, cores := *firstFlag, uint64(runtime.GOMAXPROCS(0))
 	if first == 0 {
-		first = fresh()
+		first = newSeed()
 	}
 	var mu sync.Mutex
 	done := 0
@@ -53,7 +53,7 @@ func spread(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range cores {
 		all.Go(func() {
-			if out := child(ctx, first+i, cores, good); out != "" {
+			if out := runChildProcess(ctx, first+i, cores, good); out != "" {
 				cancel()
 				t.Error(out)
 			}
@@ -63,9 +63,9 @@ func spread(t *testing.T) {
 	fmt.Printf("%d seeds from %d on, %d events each\n", done, first, *eventFlag)
 }
 
-// child runs a process, calls good for each seed, and returns what it says when a
+// runChildProcess runs a process, calls good for each seed, and returns what it says when a
 // seed fails.
-func child(ctx context.Context, from, step uint64, good func()) string {
+func runChildProcess(ctx context.Context, from, step uint64, good func()) string {
 	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run=^TestSeeds$", "-test.timeout=0",
 		fmt.Sprint("-from=", from), fmt.Sprint("-step=", step), fmt.Sprint("-events=", *eventFlag), fmt.Sprint("-flips=", *flipFlag), fmt.Sprint("-policies=", *policyFlag))
 	cmd.Stderr = os.Stderr

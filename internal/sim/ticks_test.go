@@ -7,24 +7,24 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ticking is a group's ticks as the engine has them: in a calm group they wait, and
+// tickState is a group's ticks as the engine has them: in a calm group they wait, and
 // are counted late and in a lump, before whatever else comes next.
-type ticking struct {
-	ticks  int
-	calm   bool
-	inStep uint64 // the term whose heartbeats come with those of other groups
+type tickState struct {
+	ticks       int
+	calm        bool
+	alignedTerm uint64 // the term whose heartbeats come with those of other groups
 }
 
-// pace is how far the engine has raft's ticks apart.
-var pace = cluster.DefaultConfig()
+// engineConfig is how far the engine has raft's ticks apart.
+var engineConfig = cluster.DefaultConfig()
 
 // tick lets n ticks pass at once, as on a node that was stalled meanwhile.
-func (l *life) tick(n int) {
-	l.w.now += time.Duration(n) * 50 * time.Millisecond / time.Duration(l.w.set.Nodes)
+func (l *process) tick(n int) {
+	l.w.now += time.Duration(n) * 50 * time.Millisecond / time.Duration(l.w.settings.Nodes)
 	beat := false
 	for range n {
-		l.count++
-		beat = beat || l.count%uint64(pace.HeartbeatTicks) == uint64(pace.HeartbeatTicks)-1
+		l.tickCount++
+		beat = beat || l.tickCount%uint64(engineConfig.HeartbeatTicks) == uint64(engineConfig.HeartbeatTicks)-1
 	}
 	for _, g := range l.groups {
 		g.tick(n, beat)
@@ -37,9 +37,9 @@ func (l *life) tick(n int) {
 }
 
 // tick counts n ticks, or leaves them for later.
-func (g *group) tick(n int, beat bool) {
-	leads := g.leads != 0
-	if g.w.set.Late == 0 {
+func (g *raftGroup) tick(n int, beat bool) {
+	leads := g.leaderTerm != 0
+	if g.w.settings.Late == 0 {
 		g.core.Tick(n)
 		return
 	}
@@ -47,66 +47,66 @@ func (g *group) tick(n int, beat bool) {
 		return
 	}
 	calm := g.calm && (!leads || !beat)
-	if g.ticks += n; calm && g.ticks < max(1, pace.ElectionTicks/2) {
+	if g.ticks += n; calm && g.ticks < max(1, engineConfig.ElectionTicks/2) {
 		return
 	}
 	if g.calm {
-		g.wake()
+		g.catchUpTicks()
 		return
 	}
 	n, g.ticks = g.ticks, 0
-	g.core.Tick(g.beats(n))
+	g.core.Tick(g.alignTicks(n))
 }
 
-// wake counts the ticks that wait, if there are any, before something else comes.
-func (g *group) wake() {
+// catchUpTicks counts the ticks that wait, if there are any, before something else comes.
+func (g *raftGroup) catchUpTicks() {
 	if n := g.ticks; n > 0 && g.calm {
 		g.ticks = 0
-		g.w.note("%d.%d counts %d ticks late", g.life.id, g.id, n)
-		g.core.Late(g.beats(n))
+		g.w.trace("%d.%d counts %d ticks late", g.proc.id, g.id, n)
+		g.core.Late(g.alignTicks(n))
 	}
 }
 
-// calmed says, after a run, whether the next ticks may wait.
-func (g *group) calmed() {
-	g.calm = g.w.set.Late != 0 && g.core.Calm() && (g.leads == 0 || g.leads == g.inStep)
+// updateCalm says, after a run, whether the next ticks may wait.
+func (g *raftGroup) updateCalm() {
+	g.calm = g.w.settings.Late != 0 && g.core.Calm() && (g.leaderTerm == 0 || g.leaderTerm == g.alignedTerm)
 }
 
-// beats says how many of n ticks are counted: the heartbeats of a new leader fall
+// alignTicks says how many of n ticks are counted: the heartbeats of a new leader fall
 // into step with those of the node's other groups.
-func (g *group) beats(n int) int {
+func (g *raftGroup) alignTicks(n int) int {
 	switch {
-	case n == 0 || g.leads == g.inStep:
+	case n == 0 || g.leaderTerm == g.alignedTerm:
 		return n
-	case g.leads != 0 && g.life.count%uint64(pace.HeartbeatTicks) != 0:
+	case g.leaderTerm != 0 && g.proc.tickCount%uint64(engineConfig.HeartbeatTicks) != 0:
 		return 0
 	}
-	g.inStep = g.leads
+	g.alignedTerm = g.leaderTerm
 	return n
 }
 
-// gone tells a node that the process of another machine has ended, true or not.
+// peerExited tells a node that the process of another machine has ended, true or not.
 // The groups whose leader it believes there forget it.
-func (l *life) gone(machine int) bool {
+func (l *process) peerExited(machine int) bool {
 	some := false
 	for _, g := range l.groups {
-		if id := g.follows(machine); id != 0 {
-			g.wake()
+		if id := g.leaderOn(machine); id != 0 {
+			g.catchUpTicks()
 			g.core.Gone(id)
 			g.drain()
 			some = true
 		}
 	}
-	if some && l.w.nodes[machine].life != nil {
-		l.w.mistaken++
+	if some && l.w.nodes[machine].proc != nil {
+		l.w.falseExits++
 	}
 	return some
 }
 
-// follows returns the replica that this one follows, if that lives on a machine.
-func (g *group) follows(machine int) storage.ReplicaID {
+// leaderOn returns the replica that this one leaderOn, if that lives on a machine.
+func (g *raftGroup) leaderOn(machine int) storage.ReplicaID {
 	id := g.core.Status().Leader
-	if id == 0 || id == g.replica || g.life.resolve(g.id, id) != machine {
+	if id == 0 || id == g.replica || g.proc.resolve(g.id, id) != machine {
 		return 0
 	}
 	return id

@@ -8,27 +8,27 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// die ends the worker's process. What it sent last may still arrive, and what it
+// killOrReplace ends the worker's process. What it sent last may still arrive, and what it
 // holds stays leased. One that is dead has its place taken: by itself under its old
 // name, with nothing in mind, or by somebody new.
-func (x *worker) die(n uint64) bool {
-	if !x.gone {
-		x.gone = true
+func (x *worker) killOrReplace(n uint64) bool {
+	if !x.dead {
+		x.dead = true
 		x.reconnect(x.stream.node)
-		x.held, x.past, x.over = nil, nil, map[overKey]bool{}
+		x.held, x.past, x.endedLeases = nil, nil, map[leaseKey]bool{}
 		return true
 	}
-	x.gone, x.lost = false, n%2 == 0
-	if !x.lost {
-		x.w.hired++
-		x.name = fmt.Sprintf("w%d", len(x.w.workers)+x.w.hired-1)
+	x.dead, x.wantsRedelivery = false, n%2 == 0
+	if !x.wantsRedelivery {
+		x.w.replacedWorkers++
+		x.name = fmt.Sprintf("w%d", len(x.w.workers)+x.w.replacedWorkers-1)
 	}
 	return true
 }
 
-// foreign is a lease that some worker of the partition has, or had.
-func (x *worker) foreign(r *rand.Rand) *hold {
-	var all []*hold
+// anyLease is a lease that some worker of the partition has, or had.
+func (x *worker) anyLease(r *rand.Rand) *heldLease {
+	var all []*heldLease
 	for _, y := range x.w.workers {
 		if y.group == x.group {
 			all = append(append(all, y.held...), y.past...)
@@ -40,10 +40,10 @@ func (x *worker) foreign(r *rand.Rand) *hold {
 	return all[r.IntN(len(all))]
 }
 
-// meddle settles or renews what is another's, or asks for it under that one's name.
-func (x *worker) meddle(r *rand.Rand) bool {
-	h := x.foreign(r)
-	if h == nil || x.quiet {
+// useForeignLease settles or renews what is another's, or asks for it under that one's name.
+func (x *worker) useForeignLease(r *rand.Rand) bool {
+	h := x.anyLease(r)
+	if h == nil || x.healing {
 		return false
 	}
 	other := *h // what comes of it is not its holder's business
@@ -53,18 +53,18 @@ func (x *worker) meddle(r *rand.Rand) bool {
 		return y.name != x.name && x.pull(y.name)
 	case 1:
 		other.token += repository.Token(r.IntN(3)) - 1
-		return x.prolong(&other)
+		return x.sendRenewal(&other)
 	case 2:
 		other.token += repository.Token(r.IntN(5)) - 2
 	case 3:
-		other.group = repository.GroupID(1 + r.IntN(int(x.w.newest)))
+		other.group = repository.GroupID(1 + r.IntN(int(x.w.newestGroup)))
 	}
 	if other.group != h.group || other.token != h.token {
 		other.lane = nil // nobody's
 	}
 	seq := h.items[r.IntN(len(h.items))]
-	if x.w.set.Singly != 0 {
-		x.tell(&other, seq, lease.Outcome(1+r.IntN(3)))
+	if x.w.settings.Singly != 0 {
+		x.sendPacketSettlement(&other, seq, lease.Outcome(1+r.IntN(3)))
 		return true
 	}
 	s := repository.Settle{Group: other.group, Repo: []byte(other.repo), Token: other.token, Kind: repository.SettleDone, Through: seq}
@@ -75,59 +75,59 @@ func (x *worker) meddle(r *rand.Rand) bool {
 	return true
 }
 
-// say settles some packets of a lease one by one, in whichever order, some of them
+// settleSingly settles some packets of a lease one by one, in whichever order, some of them
 // twice; all, and in order, once the faults are over.
-func (x *worker) say(r *rand.Rand) bool {
-	var h *hold
+func (x *worker) settleSingly(r *rand.Rand) bool {
+	var h *heldLease
 	switch {
-	case len(x.past) > 0 && !x.quiet && r.IntN(4) == 0:
+	case len(x.past) > 0 && !x.healing && r.IntN(4) == 0:
 		h = x.past[r.IntN(len(x.past))]
-		x.over[overKey{h.repo, h.token}] = true
+		x.endedLeases[leaseKey{h.repo, h.token}] = true
 	case len(x.held) > 0:
 		h = x.held[r.IntN(len(x.held))]
 	default:
 		return false
 	}
-	if h.said == nil {
-		h.said = map[repository.Seq]lease.Outcome{}
+	if h.outcomes == nil {
+		h.outcomes = map[repository.Seq]lease.Outcome{}
 	}
 	failed := false
 	for _, i := range r.Perm(len(h.items))[:1+r.IntN(len(h.items))] {
 		seq, o := h.items[i], lease.Done
 		switch k := r.IntN(20); {
-		case x.quiet:
-		case h.said[seq] != 0 && k > 0: // the same again, as a rule
-			o = h.said[seq]
+		case x.healing:
+		case h.outcomes[seq] != 0 && k > 0: // the same again, as a rule
+			o = h.outcomes[seq]
 		case k < 3:
 			o = lease.Retry
 		case k < 4:
 			o = lease.Dead
 		}
-		h.said[seq] = o
+		h.outcomes[seq] = o
 		failed = failed || o != lease.Done
-		x.tell(h, seq, o)
+		x.sendPacketSettlement(h, seq, o)
 	}
-	if failed || len(h.said) == len(h.items) {
-		x.over[overKey{h.repo, h.token}] = true
+	if failed || len(h.outcomes) == len(h.items) {
+		x.endedLeases[leaseKey{h.repo, h.token}] = true
 		x.drop(h)
 	}
 	return true
 }
 
-// tell sends one packet's settlement.
-func (x *worker) tell(h *hold, seq repository.Seq, o lease.Outcome) {
+// sendPacketSettlement sends one packet's settlement.
+func (x *worker) sendPacketSettlement(h *heldLease, seq repository.Seq, o lease.Outcome) {
 	s := x.stream
-	x.ask(request{
+	x.queueRequest(clientRequest{
 		refuse: func() { x.drop(h) },
-		serve: func(d *leader) {
-			d.say(laneKey{h.group, h.repo}, h.token, seq, o, func(v verdict) {
-				s.answer(func() {
-					x.w.note("%s said %d of %d: %d", x.name, o, seq, v)
+		serve: func(d *partitionLeader) {
+			d.settlePacket(laneKey{h.group, h.repo}, h.token, seq, o, func(v settleVerdict) {
+				s.queueReply(func() {
+					x.w.trace("%s said %d of %d: %d", x.name, o, seq, v)
 					switch {
-					case v != taken:
+					case v != settleAccepted:
 						x.drop(h)
 					case o == lease.Done:
-						x.w.oracle.done(h, seq)
+						x.w.oracle.checkSettlementAck(h, seq)
 					}
 				})
 			})

@@ -83,35 +83,35 @@ func newSettings(seed uint64) settings {
 
 // world is a cluster with its clients.
 type world struct {
-	set       settings
-	nodes     []*node // nodes[0] is nil: ids count from 1
-	links     [][]packet
-	cut       []bool
-	producers []*producer
-	workers   []*worker
-	clients   []*client // of the producers, then of the workers
-	parcels   []parcel
-	mails     []mail
-	folders   int                                   // that ever were
-	machines  map[identity.NodeID]int               // where they are, or were
-	removing  map[identity.NodeID]bool              // an operator asked for it
-	where     map[storage.ReplicaID]identity.NodeID // replicas were given to
-	oracle    *oracle
-	now       time.Duration
-	ahead     time.Duration // by how much a wall clock was ever ahead
-	serial    uint64        // of packets
-	steps     int
-	progress  int // grows with all that gets done for somebody
-	flip      *flip
-	flips     int                                       // that were met
-	forgot    int                                       // replicas that were found to be rolled back
-	mistaken  int                                       // nodes said to be gone that were not
-	asked     int                                       // to drain a node, and not known to be done
-	hired     int                                       // workers that took a dead one's place
-	newest    repository.GroupID                        // of the consumer groups that ever were
-	deleted   map[repository.GroupID]repository.GroupID // and which one took its place
-	hash      uint64
-	counts    [kinds]int // ops that were done
+	settings         settings
+	nodes            []*node // nodes[0] is nil: ids count from 1
+	links            [][]raftMessage
+	linkDown         []bool
+	producers        []*producer
+	workers          []*worker
+	clients          []*client // of the producers, then of the workers
+	snapshots        []snapshotTransfer
+	callMessages     []callMessage
+	folders          int                                   // that ever were
+	machines         map[identity.NodeID]int               // where they are, or were
+	removing         map[identity.NodeID]bool              // an operator asked for it
+	replicaNodes     map[storage.ReplicaID]identity.NodeID // replicas were given to
+	oracle           *oracle
+	now              time.Duration
+	maxClockOffset   time.Duration // by how much a wall clock was ever ahead
+	serial           uint64        // of packets
+	steps            int
+	progress         int // grows with all that gets done for somebody
+	flip             *bitFlip
+	detectedFlips    int                                       // that were met
+	detectedRestores int                                       // replicas that were found to be rolled back
+	falseExits       int                                       // nodes said to be gone that were not
+	pendingDrains    int                                       // to drain a node, and not known to be done
+	replacedWorkers  int                                       // workers that took a dead one's place
+	newestGroup      repository.GroupID                        // of the consumer groups that ever were
+	deletedGroups    map[repository.GroupID]repository.GroupID // and which one took its place
+	hash             uint64
+	counts           [opKindCount]int // ops that were done
 }
 
 // violation is a promise that did not hold. It travels as a panic.
@@ -123,28 +123,28 @@ func (w *world) violate(format string, args ...any) {
 
 func (w *world) must(err error) {
 	if w.flip != nil && errors.Is(err, storage.ErrCorrupt) {
-		panic(damage{err})
+		panic(corruptRead{err})
 	}
 	if err != nil {
 		w.violate("error: %v", err)
 	}
 }
 
-const epoch = 1_700_000_000_000 // of the wall clocks, in milliseconds
+const startTimeMs = 1_700_000_000_000 // of the wall clocks, in milliseconds
 
 func newWorld(s settings) *world {
 	w := &world{
-		set: s, nodes: make([]*node, s.Nodes+1), hash: 14695981039346656037,
-		machines: map[identity.NodeID]int{}, removing: map[identity.NodeID]bool{}, where: map[storage.ReplicaID]identity.NodeID{},
-		newest: repository.GroupID(s.Consumers), deleted: map[repository.GroupID]repository.GroupID{},
+		settings: s, nodes: make([]*node, s.Nodes+1), hash: 14695981039346656037,
+		machines: map[identity.NodeID]int{}, removing: map[identity.NodeID]bool{}, replicaNodes: map[storage.ReplicaID]identity.NodeID{},
+		newestGroup: repository.GroupID(s.Consumers), deletedGroups: map[repository.GroupID]repository.GroupID{},
 	}
 	n := len(w.nodes)
-	w.links, w.cut = make([][]packet, n*n), make([]bool, n*n)
+	w.links, w.linkDown = make([][]raftMessage, n*n), make([]bool, n*n)
 	w.oracle = newOracle(w)
 	for i := 1; i < n; i++ {
 		w.nodes[i] = newNode(w, i)
 	}
-	w.nodes[1].found()
+	w.nodes[1].foundCluster()
 	for i := range s.Producers {
 		w.producers = append(w.producers, newProducer(w, i))
 		w.clients = append(w.clients, w.producers[i].client)
@@ -156,8 +156,8 @@ func newWorld(s settings) *world {
 	return w
 }
 
-// note mixes what happened into the run's hash.
-func (w *world) note(format string, args ...any) {
+// trace mixes what happened into the run's hash.
+func (w *world) trace(format string, args ...any) {
 	h := fnv.New64a()
 	fmt.Fprintf(h, format, args...)
 	w.hash = w.hash*1099511628211 ^ h.Sum64()
@@ -170,7 +170,7 @@ func (w *world) note(format string, args ...any) {
 func (w *world) do(o op) (done bool, err error) {
 	w.steps++
 	done, err = w.try(o, w.step)
-	if err == errMet { //nolint:errorlint // it is no more than that
+	if err == errFlipDetected { //nolint:errorlint // it is no more than that
 		done, err = w.try(o, func(op) bool {
 			w.quarantine()
 			return true
@@ -178,7 +178,7 @@ func (w *world) do(o op) (done bool, err error) {
 	}
 	if done {
 		w.counts[o.kind]++
-		w.note("%s", o)
+		w.trace("%s", o)
 	}
 	return done, err
 }
@@ -187,8 +187,8 @@ func (w *world) do(o op) (done bool, err error) {
 func (w *world) try(o op, step func(op) bool) (done bool, err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			if w.met(v) {
-				err = errMet
+			if w.isFlipPanic(v) {
+				err = errFlipDetected
 				return
 			}
 			if x, ok := v.(violation); ok {
@@ -209,27 +209,27 @@ func (w *world) node(i int) *node {
 }
 
 // group returns a running replica, or nil.
-func (w *world) group(n, g int) *group {
-	if x := w.node(n); x != nil && x.life != nil {
-		return x.life.group(storage.GroupID(g))
+func (w *world) group(n, g int) *raftGroup {
+	if x := w.node(n); x != nil && x.proc != nil {
+		return x.proc.group(storage.GroupID(g))
 	}
 	return nil
 }
 
 func (w *world) step(o op) bool {
 	switch o.kind {
-	case opDeliver, opDrop, opDouble, opCut, opMend:
+	case opDeliver, opDrop, opDuplicate, opCut, opReconnect:
 		return w.netStep(o)
-	case opSend, opRequest, opReply, opBreak, opRestart, opPull, opSettle, opRenew, opDie, opMeddle:
+	case opSend, opRequest, opReply, opBreakStream, opRestart, opPull, opSettle, opRenew, opKillWorker, opUseForeignLease:
 		return w.clientStep(o)
-	case opPower:
-		return w.power(o.n)
+	case opPowerLoss:
+		return w.powerLoss(o.n)
 	case opAdmin:
 		return w.admin(o.a, o.n)
-	case opMail:
-		return w.deliverMail(o.a, o.b != 0)
-	case opCarry:
-		return w.carry(o.a, o.b != 0)
+	case opDeliverCall:
+		return w.deliverCallMessage(o.a, o.b != 0)
+	case opDeliverSnapshot:
+		return w.deliverSnapshot(o.a, o.b != 0)
 	}
 	n := w.node(o.a)
 	if n == nil {
@@ -247,20 +247,20 @@ func (w *world) step(o op) bool {
 	case opFlip:
 		return n.flipBit(storage.GroupID(o.b), o.n)
 	case opClock:
-		n.wall += time.Duration(int64(o.n)-1<<32) * time.Millisecond
-		w.ahead = max(w.ahead, n.wall)
+		n.clockOffset += time.Duration(int64(o.n)-1<<32) * time.Millisecond
+		w.maxClockOffset = max(w.maxClockOffset, n.clockOffset)
 		return true
 	}
-	if n.life == nil {
+	if n.proc == nil {
 		return false
 	}
-	return n.life.step(o)
+	return n.proc.step(o)
 }
 
-// power takes it away from all nodes at once.
-func (w *world) power(seed uint64) bool {
+// powerLoss takes it away from all nodes at once.
+func (w *world) powerLoss(seed uint64) bool {
 	for i, n := range w.nodes {
-		if n != nil && n.life != nil {
+		if n != nil && n.proc != nil {
 			n.crash(seed + uint64(i))
 		}
 	}
@@ -269,7 +269,7 @@ func (w *world) power(seed uint64) bool {
 
 // repos are the names of a group's repositories.
 func (w *world) repos(g int) (names []string) {
-	for i := range w.set.Repos {
+	for i := range w.settings.Repos {
 		names = append(names, fmt.Sprintf("g%d/r%d", g, i))
 	}
 	return names
@@ -279,14 +279,14 @@ func partitionOf(g storage.GroupID) repository.PartitionID { return repository.P
 
 func newRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 2)) }
 
-// stats tells what a run was like.
-func (w *world) stats() {
-	fmt.Printf("%+v\n", w.set)
+// printStats tells what a run was like.
+func (w *world) printStats() {
+	fmt.Printf("%+v\n", w.settings)
 	for k, n := range w.counts {
-		fmt.Printf("%s %d, ", kindNames[k], n)
+		fmt.Printf("%s %d, ", opKindNames[k], n)
 	}
-	fmt.Printf("flips met: %d, gone by mistake: %d\n", w.flips, w.mistaken)
-	for g := 0; g <= w.set.Groups; g++ {
+	fmt.Printf("flips met: %d, gone by mistake: %d\n", w.detectedFlips, w.falseExits)
+	for g := 0; g <= w.settings.Groups; g++ {
 		t := w.oracle.groups[storage.GroupID(g)]
 		n := uint64(0)
 		for _, r := range t.repos {
@@ -304,12 +304,12 @@ func (w *world) stats() {
 		fmt.Println()
 	}
 	for _, n := range w.nodes[1:] {
-		fmt.Printf("node %d: %s %+v runs %v\n", n.id, n.ident, n.belong, n.life != nil)
-		if n.life == nil {
+		fmt.Printf("node %d: %s %+v runs %v\n", n.id, n.ident, n.membership, n.proc != nil)
+		if n.proc == nil {
 			continue
 		}
-		fmt.Printf("  broken %v calls %d refused %v\n", n.life.broken, len(n.life.calls), n.life.refused)
-		for _, g := range n.life.groups {
+		fmt.Printf("  broken %v calls %d refused %v\n", n.proc.quarantined, len(n.proc.calls), n.proc.toldRemoved)
+		for _, g := range n.proc.groups {
 			s := g.core.Status()
 			fmt.Printf("  group %d replica %d term %d leader %d %v applied %d commit %d log %d to %d install %v\n",
 				g.id, g.replica, s.Term, s.Leader, *s.Conf, s.Applied, s.Commit, s.First, s.Last, g.install != nil)
