@@ -12,101 +12,101 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// account is what was sent and acknowledged, and what workers got and said. The promises are held against it.
-type account struct {
+// ledger is what was sent and acknowledged, and what workers got and said. The promises are held against it.
+type ledger struct {
 	broken func(format string, args ...any) // a promise is
 
-	mu      sync.Mutex
-	packets map[string]*packet   // by key
-	numbers map[place]*packet    // with a receipt
-	lanes   map[lane][]*packet   // with a receipt, by number
-	orders  map[string][]*packet // by sender and repository, in the order of the calls
+	mu         sync.Mutex
+	packets    map[string]*sentPacket     // by key
+	bySequence map[packetKey]*sentPacket  // with a receipt
+	byQueue    map[queueKey][]*sentPacket // with a receipt, by number
+	bySender   map[string][]*sentPacket   // by sender and repository, in the order of the calls
 }
 
-// packet is one that was sent, maybe several times.
-type packet struct {
-	key        string
-	send       client.Packet
-	begun      time.Time // of the first try
-	number     uint64    // 0: no receipt
-	acceptedAt time.Time // at the latest
+// sentPacket is one that was sent, maybe several times.
+type sentPacket struct {
+	key         string
+	send        client.Packet
+	firstSentAt time.Time // of the first try
+	sequence    uint64    // 0: no receipt
+	acceptedAt  time.Time // at the latest
 }
 
-// tick is the unit of log time: a packet's times may end so much earlier.
-const tick = time.Millisecond
+// logTimeUnit is the unit of log time: a packet's times may end so much earlier.
+const logTimeUnit = time.Millisecond
 
-type place struct {
-	repo   string
-	number uint64
+type packetKey struct {
+	repo     string
+	sequence uint64
 }
 
-type lane struct {
+type queueKey struct {
 	repo     string
 	priority client.Priority
 }
 
-func newAccount(broken func(format string, args ...any)) *account {
-	return &account{
-		broken: broken, packets: map[string]*packet{}, numbers: map[place]*packet{}, lanes: map[lane][]*packet{}, orders: map[string][]*packet{},
+func newLedger(broken func(format string, args ...any)) *ledger {
+	return &ledger{
+		broken: broken, packets: map[string]*sentPacket{}, bySequence: map[packetKey]*sentPacket{}, byQueue: map[queueKey][]*sentPacket{}, bySender: map[string][]*sentPacket{},
 	}
 }
 
-// sent notes a packet before its first try. sender is empty where no order is promised.
-func (a *account) sent(p *packet, sender string) {
+// recordSend notes a packet before its first try. sender is empty where no order is promised.
+func (a *ledger) recordSend(p *sentPacket, sender string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	p.begun = time.Now()
+	p.firstSentAt = time.Now()
 	a.packets[p.key] = p
 	if sender != "" {
 		order := sender + "\x00" + p.send.RepoID
-		a.orders[order] = append(a.orders[order], p)
+		a.bySender[order] = append(a.bySender[order], p)
 	}
 }
 
-// receipt notes that a packet is durable. P3: it has one number, which no other has.
-func (a *account) receipt(p *packet, r client.Receipt) {
+// recordReceipt notes that a packet is durable. P3: it has one number, which no other has.
+func (a *ledger) recordReceipt(p *sentPacket, r client.Receipt) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	at := place{p.send.RepoID, r.Sequence}
-	switch other := a.numbers[at]; {
+	at := packetKey{p.send.RepoID, r.Sequence}
+	switch other := a.bySequence[at]; {
 	case r.Sequence == 0:
 		a.broken("%s: a receipt without a number", p)
-	case p.number != 0 && p.number != r.Sequence:
-		a.broken("%s: its first number was %d, another receipt says %d", p, p.number, r.Sequence)
+	case p.sequence != 0 && p.sequence != r.Sequence:
+		a.broken("%s: its first number was %d, another receipt says %d", p, p.sequence, r.Sequence)
 	case other != nil && other != p:
 		a.broken("%s: its number %d is that of %s", p, r.Sequence, other)
 	}
-	if p.number != 0 {
+	if p.sequence != 0 {
 		return
 	}
-	p.number, p.acceptedAt = r.Sequence, time.Now()
-	a.numbers[at] = p
-	l := lane{p.send.RepoID, p.send.Priority}
-	i, _ := slices.BinarySearchFunc(a.lanes[l], p.number, func(x *packet, n uint64) int { return cmp.Compare(x.number, n) })
-	a.lanes[l] = slices.Insert(a.lanes[l], i, p)
+	p.sequence, p.acceptedAt = r.Sequence, time.Now()
+	a.bySequence[at] = p
+	l := queueKey{p.send.RepoID, p.send.Priority}
+	i, _ := slices.BinarySearchFunc(a.byQueue[l], p.sequence, func(x *sentPacket, n uint64) int { return cmp.Compare(x.sequence, n) })
+	a.byQueue[l] = slices.Insert(a.byQueue[l], i, p)
 }
 
-// anyNumber draws one of a repository's packets; 0: there is none.
-func (a *account) anyNumber(rng *rand.Rand, repo string) uint64 {
+// randomSequence draws one of a repository's packets; 0: there is none.
+func (a *ledger) randomSequence(rng *rand.Rand, repo string) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if l := a.lanes[lane{repo, client.PriorityNormal}]; len(l) > 0 {
-		return pick(rng, l...).number
+	if l := a.byQueue[queueKey{repo, client.PriorityNormal}]; len(l) > 0 {
+		return pick(rng, l...).sequence
 	}
 	return 0
 }
 
 // checkOrders is P2 for senders: one sender's packets have growing numbers in each repository.
-func (a *account) checkOrders() {
+func (a *ledger) checkOrders() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, order := range a.orders {
-		var last *packet
+	for _, order := range a.bySender {
+		var last *sentPacket
 		for _, p := range order {
-			if p.number == 0 {
+			if p.sequence == 0 {
 				continue
 			}
-			if last != nil && p.number < last.number {
+			if last != nil && p.sequence < last.sequence {
 				a.broken("%s was sent after %s", p, last)
 			}
 			last = p
@@ -114,210 +114,210 @@ func (a *account) checkOrders() {
 	}
 }
 
-func (p *packet) String() string {
-	return fmt.Sprintf("packet %s (%s #%d, %s)", p.key, p.send.RepoID, p.number, p.send.Priority)
+func (p *sentPacket) String() string {
+	return fmt.Sprintf("packet %s (%s #%d, %s)", p.key, p.send.RepoID, p.sequence, p.send.Priority)
 }
 
-// group is one life of a consumer group, and what its workers got and said.
-type group struct {
-	*account
+// groupLedger is one life of a consumer groupLedger, and what its workers got and said.
+type groupLedger struct {
+	*ledger
 	name  string
 	since time.Time // it gets what was sent from then on
 
 	// Under account.mu.
-	settings settings
-	work     map[*packet]*work
-	holders  map[string]*run // by repository: of the newest lease that was seen
-	runs     map[lease]*run
-	redriven bool
-	discards []client.DeadLetterQuery
+	settings       groupHistory
+	states         map[*sentPacket]*packetState
+	lastCallByRepo map[string]*handlerCall // by repository: of the newest lease that was seen
+	calls          map[deliveryKey]*handlerCall
+	redriven       bool
+	discards       []client.DeadLetterQuery
 }
 
-// settings are what was ever set, as far as the checks go by it.
-type settings struct {
-	parks bool
-	lives bool // packets had a time to live
+// groupHistory are what was ever set, as far as the checks go by it.
+type groupHistory struct {
+	everParked bool
+	everHadTTL bool // packets had a time to live
 }
 
-type lease struct {
-	place
+type deliveryKey struct {
+	packetKey
 	token uint64
 }
 
-// work is what became of a packet in a group.
-type work struct {
-	runs     int
-	done     bool // a handler said so
-	settled  *run // and the relay took it
-	failed   bool // a handler said retry
-	saidDead bool // a handler said dead
-	rejected bool // and the relay took it
-	passed   *run // what began before this one was done
-	value    []byte
+// packetState is what became of a packet in a group.
+type packetState struct {
+	calls        int
+	done         bool         // a handler said so
+	settled      *handlerCall // and the relay took it
+	failed       bool         // a handler said retry
+	reportedDead bool         // a handler said dead
+	rejected     bool         // and the relay took it
+	overtakenBy  *handlerCall // what began before this one was done
+	value        []byte
 }
 
-// run is a packet in a handler.
-type run struct {
-	ctx    context.Context
-	packet *packet
-	worker string
-	d      client.Delivery // without its content
-	begun  time.Time
-	said   string // empty while it runs
-	value  []byte
-	left   bool // the worker went on without the handler: whatever it says has no effect
+// handlerCall is a packet in a handler.
+type handlerCall struct {
+	ctx       context.Context
+	packet    *sentPacket
+	worker    string
+	d         client.Delivery // without its content
+	begun     time.Time
+	outcome   string // empty while it runs
+	value     []byte
+	abandoned bool // the worker went on without the handler: whatever it says has no effect
 }
 
-func newGroup(a *account, name string) *group {
-	return &group{
-		account: a, name: name, since: time.Now(), work: map[*packet]*work{}, holders: map[string]*run{}, runs: map[lease]*run{},
+func newGroupLedger(a *ledger, name string) *groupLedger {
+	return &groupLedger{
+		ledger: a, name: name, since: time.Now(), states: map[*sentPacket]*packetState{}, lastCallByRepo: map[string]*handlerCall{}, calls: map[deliveryKey]*handlerCall{},
 	}
 }
 
-func (g *group) of(p *packet) *work {
-	w := g.work[p]
+func (g *groupLedger) stateOf(p *sentPacket) *packetState {
+	w := g.states[p]
 	if w == nil {
-		w = &work{}
-		g.work[p] = w
+		w = &packetState{}
+		g.states[p] = w
 	}
 	return w
 }
 
 // begin notes that a handler begins with a packet, and holds all against it that was promised of deliveries.
-func (g *group) begin(ctx context.Context, worker string, d *client.Delivery) (r *run) {
+func (g *groupLedger) begin(ctx context.Context, worker string, d *client.Delivery) (r *handlerCall) {
 	content, err := d.Decoded()
-	var other *run
-	defer func() { g.apart(r, other) }()
+	var other *handlerCall
+	defer func() { g.checkExclusive(r, other) }()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	p := g.packets[keyOf(content)]
-	r = &run{ctx: ctx, packet: p, worker: worker, d: *d, begun: time.Now()}
+	r = &handlerCall{ctx: ctx, packet: p, worker: worker, d: *d, begun: time.Now()}
 	r.d.Content = nil
-	if p == nil || err != nil || !p.is(d, content) {
+	if p == nil || err != nil || !p.matches(d, content) {
 		g.broken("%s: %s got %s #%d, which is not what was sent (%v): %.80q", g.name, worker, d.RepoID, d.Sequence, err, content)
 		return r
 	}
-	w := g.of(p)
-	w.runs++
+	w := g.stateOf(p)
+	w.calls++
 	again := d.RedriveOf != 0 || g.redriven
 	switch {
-	case p.number != 0 && d.RedriveOf == 0 && d.Sequence != p.number:
+	case p.sequence != 0 && d.RedriveOf == 0 && d.Sequence != p.sequence:
 		g.broken("%s: %s was delivered as #%d", g.name, p, d.Sequence)
 	case w.settled != nil:
 		g.broken("%s: %s came to %s again (#%d, attempt %d, token %d, redelivered %v, of %d), after its settlement by %s was answered (token %d, begun %v ago)",
 			g.name, p, worker, d.Sequence, d.Attempt, d.LeaseToken, d.Redelivered, d.RedriveOf, w.settled.worker, w.settled.d.LeaseToken, time.Since(w.settled.begun))
 	case w.rejected && !again:
 		g.broken("%s: %s came to %s again, though it was given up", g.name, p, worker)
-	case w.passed != nil && d.RedriveOf == 0:
-		g.broken("%s: %s comes to %s only now: %s began %v ago", g.name, p, worker, w.passed.packet, time.Since(w.passed.begun))
-	case d.RedriveOf == 0 && time.Now().Before(p.begun.Add(p.send.DeliverAfter-tick)):
-		g.broken("%s: %s came after %v, it was to wait for %v", g.name, p, time.Since(p.begun), p.send.DeliverAfter)
+	case w.overtakenBy != nil && d.RedriveOf == 0:
+		g.broken("%s: %s comes to %s only now: %s began %v ago", g.name, p, worker, w.overtakenBy.packet, time.Since(w.overtakenBy.begun))
+	case d.RedriveOf == 0 && time.Now().Before(p.firstSentAt.Add(p.send.DeliverAfter-logTimeUnit)):
+		g.broken("%s: %s came after %v, it was to wait for %v", g.name, p, time.Since(p.firstSentAt), p.send.DeliverAfter)
 	}
-	other = g.hold(r)
+	other = g.recordHolder(r)
 	if d.RedriveOf == 0 {
-		g.pass(r)
+		g.markOvertaken(r)
 	}
-	g.runs[lease{place{d.RepoID, d.Sequence}, d.LeaseToken}] = r
+	g.calls[deliveryKey{packetKey{d.RepoID, d.Sequence}, d.LeaseToken}] = r
 	return r
 }
 
-// hold notes who has a repository now, and returns a run that may overlap with this one.
-func (g *group) hold(r *run) (other *run) {
-	last := g.holders[r.d.RepoID]
+// recordHolder notes who has a repository now, and returns a run that may overlap with this one.
+func (g *groupLedger) recordHolder(r *handlerCall) (other *handlerCall) {
+	last := g.lastCallByRepo[r.d.RepoID]
 	if last == nil || r.d.LeaseToken >= last.d.LeaseToken {
-		g.holders[r.d.RepoID] = r
+		g.lastCallByRepo[r.d.RepoID] = r
 	}
-	if last != nil && (r.d.LeaseToken < last.d.LeaseToken || last.said == "") {
+	if last != nil && (r.d.LeaseToken < last.d.LeaseToken || last.outcome == "") {
 		return last
 	}
 	return nil
 }
 
-// apart is P4: of two workers that have a repository the former one has lost its lease, or is done. Where both happens at
+// checkExclusive is P4: of two workers that have a repository the former one has lost its lease, or is done. Where both happens at
 // the same moment, the former one may hear of it last.
-func (g *group) apart(r, other *run) {
+func (g *groupLedger) checkExclusive(r, other *handlerCall) {
 	if other == nil || r.ctx.Err() != nil || other.ctx.Err() != nil {
 		return
 	}
-	pass(tick)
+	pass(logTimeUnit)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	former := other
 	if r.d.LeaseToken < other.d.LeaseToken {
 		former = r
 	}
-	if former.said == "" && former.ctx.Err() == nil {
+	if former.outcome == "" && former.ctx.Err() == nil {
 		g.broken("%s: %s has %s under token %d since %v, and %s has %s under token %d since %v", g.name,
 			r.worker, r.packet, r.d.LeaseToken, time.Since(r.begun), other.worker, other.packet, other.d.LeaseToken, time.Since(other.begun))
 	}
 }
 
-// pass is P2: whatever is before this packet in its lane is done by now, or dead. Who comes later all the same
+// markOvertaken is P2: whatever is before this packet in its lane is done by now, or dead. Who comes later all the same
 // was overtaken.
-func (g *group) pass(r *run) {
-	for _, q := range g.lanes[lane{r.packet.send.RepoID, r.packet.send.Priority}] {
-		if q.number >= r.d.Sequence {
+func (g *groupLedger) markOvertaken(r *handlerCall) {
+	for _, q := range g.byQueue[queueKey{r.packet.send.RepoID, r.packet.send.Priority}] {
+		if q.sequence >= r.d.Sequence {
 			break
 		}
-		if w := g.of(q); !w.done && w.passed == nil && g.due(q) {
-			w.passed = r
+		if w := g.stateOf(q); !w.done && w.overtakenBy == nil && g.mustReceive(q) {
+			w.overtakenBy = r
 		}
 	}
 }
 
-// due says whether the group gets a packet for sure.
-func (g *group) due(p *packet) bool { return p.begun.After(g.since) }
+// mustReceive says whether the group gets a packet for sure.
+func (g *groupLedger) mustReceive(p *sentPacket) bool { return p.firstSentAt.After(g.since) }
 
 // end notes what a handler says of its packet: done, retry or dead.
-func (g *group) end(r *run, said string, value []byte) {
+func (g *groupLedger) end(r *handlerCall, said string, value []byte) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	r.said, r.value = said, value
-	if r.packet == nil || r.left {
+	r.outcome, r.value = said, value
+	if r.packet == nil || r.abandoned {
 		return
 	}
-	switch w := g.of(r.packet); said {
+	switch w := g.stateOf(r.packet); said {
 	case "done":
 		w.done = true
 	case "dead":
-		w.saidDead = true
+		w.reportedDead = true
 	case "retry":
 		w.failed = true
 	}
 }
 
-// leave notes that a worker went on without the handler of a packet, and says "retry" in its place.
-func (g *group) leave(d *client.Delivery) {
+// recordAbandoned notes that a worker went on without the handler of a packet, and says "retry" in its place.
+func (g *groupLedger) recordAbandoned(d *client.Delivery) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if r := g.runs[lease{place{d.RepoID, d.Sequence}, d.LeaseToken}]; r != nil && r.packet != nil {
-		r.left = true
-		g.of(r.packet).failed = true
+	if r := g.calls[deliveryKey{packetKey{d.RepoID, d.Sequence}, d.LeaseToken}]; r != nil && r.packet != nil {
+		r.abandoned = true
+		g.stateOf(r.packet).failed = true
 	}
 }
 
-// unreached notes that a batch's time was over before its handler came to a packet, which it says failed.
-func (g *group) unreached(d *client.Delivery) {
+// recordUnreached notes that a batch's time was over before its handler came to a packet, which it says failed.
+func (g *groupLedger) recordUnreached(d *client.Delivery) {
 	content, _ := d.Decoded()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if p := g.packets[keyOf(content)]; p != nil {
-		g.of(p).failed = true
+		g.stateOf(p).failed = true
 	}
 }
 
-// answered notes what the relay said to a settlement.
-func (g *group) answered(repo string, number, token uint64, err error) {
+// recordSettled notes what the relay said to a settlement.
+func (g *groupLedger) recordSettled(repo string, number, token uint64, err error) {
 	if err != nil {
 		return
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	r := g.runs[lease{place{repo, number}, token}]
-	if r == nil || r.packet == nil || r.left {
+	r := g.calls[deliveryKey{packetKey{repo, number}, token}]
+	if r == nil || r.packet == nil || r.abandoned {
 		return
 	}
-	switch w := g.of(r.packet); r.said {
+	switch w := g.stateOf(r.packet); r.outcome {
 	case "done":
 		w.settled, w.value = r, r.value
 	case "dead":

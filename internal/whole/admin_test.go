@@ -10,73 +10,73 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// openGroups makes a group of each policy.
-func (u *user) openGroups() {
-	w := u.web(u.random)
+// createGroups makes a group of each policy.
+func (u *user) createGroups() {
+	w := u.newJSONClient(u.random)
 	for _, policy := range []string{"skip", "block", "park"} {
-		g := newGroup(u.account, "g-"+policy)
+		g := newGroupLedger(u.ledger, "g-"+policy)
 		g.since = time.Time{}
-		g.settings.parks = policy == "park"
-		w.ask("POST", "/v1/groups", map[string]any{"name": g.name, "order_policy": policy}, &struct{}{}, http.StatusConflict, http.StatusBadRequest)
+		g.settings.everParked = policy == "park"
+		w.request("POST", "/v1/groups", map[string]any{"name": g.name, "order_policy": policy}, &struct{}{}, http.StatusConflict, http.StatusBadRequest)
 		u.groups = append(u.groups, g)
 	}
 }
 
-// administers looks at everything, changes settings, and gives dead letters another life or an end.
-func (u *user) administers(rng *rand.Rand) {
-	w := u.web(rng)
+// adminLoop looks at everything, changes settings, and gives dead letters another life or an end.
+func (u *user) adminLoop(rng *rand.Rand) {
+	w := u.newJSONClient(rng)
 	c, _, err := u.dial()
 	if err != nil {
-		u.expected("dial", err)
+		u.checkError("dial", err)
 		return
 	}
 	defer c.Close()
-	for u.rests(rng, 20*time.Second) {
+	for u.pause(rng, 20*time.Second) {
 		g := pick(rng, u.groups...)
 		switch rng.IntN(6) {
 		case 0, 1:
-			u.redrive(rng, c, u.query(rng, g), g)
+			u.redrive(rng, c, u.randomQuery(rng, g), g)
 		case 2:
-			u.discard(c, u.query(rng, g), g)
+			u.discard(c, u.randomQuery(rng, g), g)
 		case 3:
-			w.ask("POST", "/v1/groups/"+g.name, u.change(rng, g), &struct{}{})
+			w.request("POST", "/v1/groups/"+g.name, u.randomSettings(rng, g), &struct{}{})
 		default:
-			u.look(w, g)
+			u.readEverything(w, g)
 		}
 	}
 }
 
-// visits makes a group, works for it, and deletes it, again and again under one name.
-func (u *user) visits(rng *rand.Rand) {
-	w := u.web(rng)
-	for u.rests(rng, 30*time.Second) {
-		g := newGroup(u.account, "g-visit")
-		w.ask("POST", "/v1/groups", map[string]any{"name": g.name, "start": pick(rng, "latest", "earliest")}, &struct{}{}, http.StatusConflict, http.StatusBadRequest)
+// temporaryGroupLoop makes a group, works for it, and deletes it, again and again under one name.
+func (u *user) temporaryGroupLoop(rng *rand.Rand) {
+	w := u.newJSONClient(rng)
+	for u.pause(rng, 30*time.Second) {
+		g := newGroupLedger(u.ledger, "g-visit")
+		w.request("POST", "/v1/groups", map[string]any{"name": g.name, "start": pick(rng, "latest", "earliest")}, &struct{}{}, http.StatusConflict, http.StatusBadRequest)
 		v := &worker{u: u, g: g, name: "visitor", rng: rand.New(rand.NewPCG(rng.Uint64(), 0))}
 		c, _, err := u.dial(client.WithObserver(v.observer()))
 		if err != nil {
-			u.expected("dial", err)
+			u.checkError("dial", err)
 			continue
 		}
 		ctx, stop := context.WithCancel(context.Background())
 		ended := make(chan error, 1)
 		go func() { ended <- v.work(ctx, c, client.WithWorkerName(v.name)) }()
-		u.rests(rng, 30*time.Second)
+		u.pause(rng, 30*time.Second)
 		stop()
-		u.workEnds(v, ended)
+		u.awaitWorker(v, ended)
 		c.Close()
-		w.ask("DELETE", "/v1/groups/"+g.name, nil, &struct{}{}, http.StatusNotFound)
+		w.request("DELETE", "/v1/groups/"+g.name, nil, &struct{}{}, http.StatusNotFound)
 	}
 }
 
-// change draws a group's new settings.
-func (u *user) change(rng *rand.Rand, g *group) map[string]any {
-	u.account.mu.Lock()
-	defer u.account.mu.Unlock()
+// randomSettings draws a group's new settings.
+func (u *user) randomSettings(rng *rand.Rand, g *groupLedger) map[string]any {
+	u.ledger.mu.Lock()
+	defer u.ledger.mu.Unlock()
 	switch rng.IntN(8) {
 	case 6, 7:
 		policy := pick(rng, "skip", "block", "park")
-		g.settings.parks = g.settings.parks || policy == "park"
+		g.settings.everParked = g.settings.everParked || policy == "park"
 		return map[string]any{"order_policy": policy}
 	case 0:
 		return map[string]any{"max_attempts": pick(rng, 1, 2, 5, 10, 11)}
@@ -87,20 +87,20 @@ func (u *user) change(rng *rand.Rand, g *group) map[string]any {
 	case 3:
 		return map[string]any{"strategy": pick(rng, "least-loaded", "round-robin", "random", "weighted", "sticky")}
 	case 4:
-		g.settings.lives = true
+		g.settings.everHadTTL = true
 		return map[string]any{"time_to_live": pick(rng, "0s", "1m", "10m")}
 	default:
 		return map[string]any{"rate_limit": pick(rng, 0, 0, 50, 1000)}
 	}
 }
 
-// query draws which dead letters are meant.
-func (u *user) query(rng *rand.Rand, g *group) client.DeadLetterQuery {
+// randomQuery draws which dead letters are meant.
+func (u *user) randomQuery(rng *rand.Rand, g *groupLedger) client.DeadLetterQuery {
 	q := client.DeadLetterQuery{Group: g.name}
 	if chance(rng, 2) {
 		q.RepoID = pick(rng, u.repos...)
 		if chance(rng, 3) {
-			q.Sequence = u.account.anyNumber(rng, q.RepoID)
+			q.Sequence = u.ledger.randomSequence(rng, q.RepoID)
 		}
 	}
 	if chance(rng, 3) {
@@ -121,37 +121,37 @@ func (u *user) query(rng *rand.Rand, g *group) client.DeadLetterQuery {
 	return q
 }
 
-func (u *user) redrive(rng *rand.Rand, c *client.Client, q client.DeadLetterQuery, g *group) {
+func (u *user) redrive(rng *rand.Rand, c *client.Client, q client.DeadLetterQuery, g *groupLedger) {
 	g.mu.Lock()
 	g.redriven = true
 	g.mu.Unlock()
 	rate := pick(rng, 0, 0, 10)
-	_ = u.within(fmt.Sprintf("redrive %+v", q), func(ctx context.Context) error {
+	_ = u.withTimeout(fmt.Sprintf("redrive %+v", q), func(ctx context.Context) error {
 		_, _, err := c.RedriveDeadLetters(ctx, q, rate)
-		u.expected(fmt.Sprintf("redrive %+v", q), err)
+		u.checkError(fmt.Sprintf("redrive %+v", q), err)
 		return err
 	})
 }
 
-func (u *user) discard(c *client.Client, q client.DeadLetterQuery, g *group) {
+func (u *user) discard(c *client.Client, q client.DeadLetterQuery, g *groupLedger) {
 	g.mu.Lock()
 	g.discards = append(g.discards, q)
 	g.mu.Unlock()
-	_ = u.within(fmt.Sprintf("discard %+v", q), func(ctx context.Context) error {
+	_ = u.withTimeout(fmt.Sprintf("discard %+v", q), func(ctx context.Context) error {
 		_, _, err := c.DiscardDeadLetters(ctx, q)
-		u.expected(fmt.Sprintf("discard %+v", q), err)
+		u.checkError(fmt.Sprintf("discard %+v", q), err)
 		return err
 	})
 }
 
-// look asks for all that there is to see. It has to be answered, and no more.
-func (u *user) look(w *web, g *group) {
+// readEverything asks for all that there is to see. It has to be answered, and no more.
+func (u *user) readEverything(w *jsonClient, g *groupLedger) {
 	repo := pick(w.rng, u.repos...)
 	for _, path := range []string{
 		"/v1/cluster", "/v1/groups", "/v1/groups/" + g.name, "/v1/workers", "/v1/groups/" + g.name + "/workers",
 		"/v1/groups/" + g.name + "/dead?limit=1000", "/v1/repos/" + repo, "/v1/repos/" + repo + "/packets?limit=10", "/v1/repos/" + repo + "/packets/1?by=sequence",
 	} {
-		w.ask("GET", path, nil, &struct{}{}, http.StatusNotFound)
+		w.request("GET", path, nil, &struct{}{}, http.StatusNotFound)
 	}
 }
 

@@ -8,11 +8,11 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// answer holds against a result that it is what a worker of this group left with this packet.
-func (u *user) answer(g *group, p *packet, r *client.PacketResult) {
+// checkResult holds against a result that it is what a worker of this group left with this packet.
+func (u *user) checkResult(g *groupLedger, p *sentPacket, r *client.PacketResult) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	w, want := g.of(p), result(g.name, p.key)
+	w, want := g.stateOf(p), resultFor(g.name, p.key)
 	switch {
 	case r.State != client.ResultDone:
 	case !w.done:
@@ -22,32 +22,32 @@ func (u *user) answer(g *group, p *packet, r *client.PacketResult) {
 	}
 }
 
-// deadCall looks whether a call may have ended so.
-func (u *user) deadCall(g *group, p *packet, err error) {
+// checkCallError looks whether a call may have ended so.
+func (u *user) checkCallError(g *groupLedger, p *sentPacket, err error) {
 	var dead *client.DeadError
 	if !errors.As(err, &dead) {
-		u.expected("call "+p.key, err)
+		u.checkError("call "+p.key, err)
 		return
 	}
 	u.checkReason(g, p, dead.Reason, time.Time{})
 }
 
 // checkReason is P7: a packet is dead for a reason that there was. at is when it died, if that is known.
-func (u *user) checkReason(g *group, p *packet, reason string, at time.Time) {
+func (u *user) checkReason(g *groupLedger, p *sentPacket, reason string, at time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	w, own := g.of(p), p.send.TimeToLive
+	w, own := g.stateOf(p), p.send.TimeToLive
 	bad := w.settled != nil
 	switch reason {
 	case "rejected":
-		bad = bad || !w.saidDead
+		bad = bad || !w.reportedDead
 	case "attempts":
 		bad = bad || !w.failed
 	case "poison": // nobody may have seen it
 	case "expired":
-		bad = bad || own == 0 && !g.settings.lives || own != 0 && !at.IsZero() && at.Before(p.begun.Add(own-tick))
+		bad = bad || own == 0 && !g.settings.everHadTTL || own != 0 && !at.IsZero() && at.Before(p.firstSentAt.Add(own-logTimeUnit))
 	case "parked":
-		bad = bad || !g.settings.parks
+		bad = bad || !g.settings.everParked
 	default:
 		bad = true
 	}

@@ -15,13 +15,13 @@ const connBytes = 256 << 10
 // conn is one end of a connection in memory.
 type conn struct {
 	local, remote net.Addr
-	in, out       *half
-	card          *card
+	in, out       *pipe
+	card          *networkCard
 	closed        func() // takes the connection out of the network's list
 }
 
-// half is one direction of a connection.
-type half struct {
+// pipe is one direction of a connection.
+type pipe struct {
 	mu      sync.Mutex
 	changed chan struct{} // closed and made anew whenever something changed
 	data    []byte        // not read yet
@@ -29,31 +29,31 @@ type half struct {
 	frozen  bool          // nothing can be read until it thaws
 	ended   bool          // the writer has closed it
 	err     error         // a reset, or the reader has closed it
-	read    limit
-	write   limit
+	read    pipeDeadline
+	write   pipeDeadline
 }
 
-// limit is a deadline. Its timer announces a change.
-type limit struct {
+// pipeDeadline is a deadline. Its timer announces a change.
+type pipeDeadline struct {
 	at    time.Time
 	timer *time.Timer
 }
 
-func newHalf() *half { return &half{changed: make(chan struct{})} }
+func newPipe() *pipe { return &pipe{changed: make(chan struct{})} }
 
 func newConns(local, remote net.Addr) (a, b *conn) {
-	x, y := newHalf(), newHalf()
+	x, y := newPipe(), newPipe()
 	return &conn{local: local, remote: remote, in: x, out: y}, &conn{local: remote, remote: local, in: y, out: x}
 }
 
-// change has whoever waits look again. The caller holds h.mu.
-func (h *half) change() {
+// notify has whoever waits look again. The caller holds h.mu.
+func (h *pipe) notify() {
 	close(h.changed)
 	h.changed = make(chan struct{})
 }
 
 // await blocks until ready holds, which is called under h.mu, or the deadline is over. The caller holds h.mu.
-func (h *half) await(l *limit, ready func() bool) error {
+func (h *pipe) await(l *pipeDeadline, ready func() bool) error {
 	for !ready() {
 		if !l.at.IsZero() && !time.Now().Before(l.at) {
 			return os.ErrDeadlineExceeded
@@ -66,7 +66,7 @@ func (h *half) await(l *limit, ready func() bool) error {
 	return nil
 }
 
-func (h *half) setLimit(l *limit, at time.Time) {
+func (h *pipe) setDeadline(l *pipeDeadline, at time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if l.timer != nil {
@@ -77,21 +77,21 @@ func (h *half) setLimit(l *limit, at time.Time) {
 		l.timer = time.AfterFunc(time.Until(at), func() {
 			h.mu.Lock()
 			defer h.mu.Unlock()
-			h.change()
+			h.notify()
 		})
 	}
-	h.change()
+	h.notify()
 }
 
-func (h *half) freeze(yes bool) {
+func (h *pipe) freeze(yes bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.frozen = yes
-	h.change()
+	h.notify()
 }
 
 // put appends to what is to be read. The caller holds h.mu.
-func (h *half) put(b []byte) {
+func (h *pipe) put(b []byte) {
 	if len(h.data)+len(b) > cap(h.data) && len(h.data)+len(b) <= cap(h.memory) {
 		h.data = h.memory[:copy(h.memory[:cap(h.memory)], h.data)]
 	}
@@ -101,12 +101,12 @@ func (h *half) put(b []byte) {
 }
 
 // fail ends the direction with an error at both of its ends; what was not read is lost.
-func (h *half) fail(err error) {
+func (h *pipe) fail(err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.err == nil {
 		h.err, h.data, h.memory = err, nil, nil
-		h.change()
+		h.notify()
 	}
 }
 
@@ -126,7 +126,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 	n := copy(b, h.data)
 	h.data = h.data[n:]
-	h.change()
+	h.notify()
 	return n, nil
 }
 
@@ -149,7 +149,7 @@ func (c *conn) Write(b []byte) (n int, err error) {
 		part := min(len(b), connBytes-len(h.data))
 		h.put(b[:part])
 		b, n = b[part:], n+part
-		h.change()
+		h.notify()
 	}
 	return n, nil
 }
@@ -158,7 +158,7 @@ func (c *conn) Write(b []byte) (n int, err error) {
 func (c *conn) Close() error {
 	c.out.mu.Lock()
 	c.out.ended = true
-	c.out.change()
+	c.out.notify()
 	c.out.mu.Unlock()
 	c.in.fail(net.ErrClosed)
 	_ = c.SetDeadline(time.Time{})
@@ -183,11 +183,11 @@ func (c *conn) SetDeadline(t time.Time) error {
 }
 
 func (c *conn) SetReadDeadline(t time.Time) error {
-	c.in.setLimit(&c.in.read, t)
+	c.in.setDeadline(&c.in.read, t)
 	return nil
 }
 
 func (c *conn) SetWriteDeadline(t time.Time) error {
-	c.out.setLimit(&c.out.write, t)
+	c.out.setDeadline(&c.out.write, t)
 	return nil
 }

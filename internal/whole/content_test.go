@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// content is what is sent under a key: so many bytes, which repeat it.
-func content(key string, size int) []byte {
+// contentFor is what is sent under a key: so many bytes, which repeat it.
+func contentFor(key string, size int) []byte {
 	b := make([]byte, 0, size+len(key)+1)
 	for b = append(append(b, key...), '\n'); len(b) < size; {
 		b = append(b, key[:min(len(key), size-len(b))]...)
@@ -24,8 +24,8 @@ func keyOf(content []byte) string {
 	return string(key)
 }
 
-// is says whether a delivery is the packet that was sent.
-func (p *packet) is(d *client.Delivery, decoded []byte) bool {
+// matches says whether a delivery matches the packet that was sent.
+func (p *sentPacket) matches(d *client.Delivery, decoded []byte) bool {
 	return bytes.Equal(decoded, p.send.Content) && d.RepoID == p.send.RepoID && d.Priority == p.send.Priority && d.Kind == p.send.Kind &&
 		(p.send.PacketID == "" || d.PacketID == p.send.PacketID) && (len(p.send.Metadata) == 0 || maps.Equal(d.Metadata, p.send.Metadata))
 }
@@ -34,8 +34,8 @@ func (p *packet) is(d *client.Delivery, decoded []byte) bool {
 // each is written some dozen times.
 var resultSizes = []int{9_999, 10_001, 9_999, 10_001, 9_999, 10_001, 9_999, 10_001, 512 << 10, 512<<10 + 1, 1 << 20}
 
-// result is what workers of a group leave with a packet; nil: nothing.
-func result(group, key string) []byte {
+// resultFor is what workers of a group leave with a packet; nil: nothing.
+func resultFor(group, key string) []byte {
 	h := fnv.New32a()
 	h.Write([]byte(group + key))
 	seed := uint64(h.Sum32())
@@ -49,7 +49,7 @@ func result(group, key string) []byte {
 	if n > 10_001 && !*heavy {
 		n = 10_001
 	}
-	value := content(strings.Join([]string{"result", group, key}, " "), n)[:n]
+	value := contentFor(strings.Join([]string{"result", group, key}, " "), n)[:n]
 	if n > 10_000 { // The relay compresses results. Only those that do not shrink reach its limits.
 		rng := rand.New(rand.NewPCG(seed, 0))
 		for i := 100; i < n; i++ {

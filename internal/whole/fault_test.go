@@ -9,9 +9,9 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// breaks breaks one thing after the other, and mends each before the next.
-func (u *user) breaks(rng *rand.Rand) {
-	for u.rests(rng, 90*time.Second) {
+// faultLoop faultLoop one thing after the other, and mends each before the next.
+func (u *user) faultLoop(rng *rand.Rand) {
+	for u.pause(rng, 90*time.Second) {
 		m := pick(rng, u.cluster.machines...)
 		fault := rng.IntN(8)
 		u.logger.Info("fault", "kind", fault, "machine", m.name)
@@ -20,11 +20,11 @@ func (u *user) breaks(rng *rand.Rand) {
 			m.kill()
 			pass(time.Duration(rng.Int64N(int64(30 * time.Second))))
 			m.start()
-			m.await()
+			m.awaitReady()
 		case 2:
 			m.restart()
 		case 3:
-			m.running.card.each((*conn).reset)
+			m.running.card.eachConn((*conn).reset)
 		case 4:
 			m.running.card.freeze(true)
 			pass(time.Duration(rng.Int64N(int64(15 * time.Second))))
@@ -46,7 +46,7 @@ func (u *user) isolate(rng *rand.Rand) {
 	m := u.leader()
 	c, _, err := u.dialTo(m.addr(grpcPort))
 	if err != nil {
-		u.expected("dial", err)
+		u.checkError("dial", err)
 		return
 	}
 	defer c.Close()
@@ -61,7 +61,7 @@ func (u *user) isolate(rng *rand.Rand) {
 	var calls sync.WaitGroup
 	for i := range 8 {
 		g, own := pick(rng, u.groups...), rand.New(rand.NewPCG(rng.Uint64(), 0))
-		q := u.query(own, g)
+		q := u.randomQuery(own, g)
 		calls.Go(func() {
 			if i == 0 {
 				u.discard(c, q, g)
@@ -81,13 +81,13 @@ func (u *user) leader() *machine {
 	c, _, err := u.dial()
 	if err == nil {
 		defer c.Close()
-		err = u.within("describe the cluster", func(ctx context.Context) (err error) {
+		err = u.withTimeout("describe the cluster", func(ctx context.Context) (err error) {
 			info, err = c.Cluster(ctx)
 			return err
 		})
 	}
 	if err != nil {
-		u.expected("describe the cluster", err)
+		u.checkError("describe the cluster", err)
 		return u.cluster.machines[0]
 	}
 	for _, node := range info.Nodes {

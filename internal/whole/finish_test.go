@@ -24,7 +24,7 @@ func (u *user) finish() {
 	ended := make(chan error, len(u.groups))
 	var clients []*client.Client
 	for _, g := range u.groups {
-		w := &worker{u: u, g: g, name: "last-" + g.name, rng: rand.New(rand.NewPCG(0, 0)), calm: true}
+		w := &worker{u: u, g: g, name: "last-" + g.name, rng: rand.New(rand.NewPCG(0, 0)), neverFails: true}
 		c, _, err := u.dial(client.WithObserver(w.observer()))
 		if err != nil {
 			u.broken("dial: %v", err)
@@ -36,7 +36,7 @@ func (u *user) finish() {
 	}
 	for end := time.Now().Add(finishLimit); u.whole() && !u.finished(clients[0]); pass(10 * time.Second) {
 		if !time.Now().Before(end) {
-			u.missing()
+			u.reportUnfinished()
 			break
 		}
 	}
@@ -66,12 +66,12 @@ func (u *user) finished(c *client.Client) bool {
 			return false
 		}
 		for _, l := range letters {
-			u.checkLetter(g, &l)
+			u.checkDeadLetter(g, &l)
 		}
 		if len(letters) > 0 {
 			u.redrive(u.random, c, client.DeadLetterQuery{Group: g.name}, g)
 		}
-		all = all && len(letters) == 0 && len(g.left()) == 0
+		all = all && len(letters) == 0 && len(g.unfinished()) == 0
 	}
 	return all && u.idle(c)
 }
@@ -96,49 +96,49 @@ func (u *user) idle(c *client.Client) bool {
 	return true
 }
 
-// checkLetter is P7: a dead letter is a packet that was sent, and says why it is dead.
-func (u *user) checkLetter(g *group, l *client.DeadLetter) {
-	u.account.mu.Lock()
-	p := u.account.numbers[place{l.RepoID, l.Sequence}]
-	u.account.mu.Unlock()
+// checkDeadLetter is P7: a dead letter is a packet that was sent, and says why it is dead.
+func (u *user) checkDeadLetter(g *groupLedger, l *client.DeadLetter) {
+	u.ledger.mu.Lock()
+	p := u.ledger.bySequence[packetKey{l.RepoID, l.Sequence}]
+	u.ledger.mu.Unlock()
 	if p != nil && l.RedriveOf == 0 {
 		u.checkReason(g, p, l.Reason, l.At)
 	}
 }
 
-// left are the durable packets that nobody has done, and that were not discarded.
-func (g *group) left() (out []*packet) {
+// unfinished are the durable packets that nobody has done, and that were not discarded.
+func (g *groupLedger) unfinished() (out []*sentPacket) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, p := range g.numbers {
-		if g.due(p) && !g.of(p).done && !g.discarded(p) {
+	for _, p := range g.bySequence {
+		if g.mustReceive(p) && !g.stateOf(p).done && !g.maybeDiscarded(p) {
 			out = append(out, p)
 		}
 	}
 	return out
 }
 
-// discarded says whether a packet may have been dead and discarded.
-func (g *group) discarded(p *packet) bool {
+// maybeDiscarded says whether a packet may have been dead and maybeDiscarded.
+func (g *groupLedger) maybeDiscarded(p *sentPacket) bool {
 	for _, q := range g.discards {
-		w := g.of(p)
+		w := g.stateOf(p)
 		why := map[string]bool{
-			"": true, "attempts": w.failed, "rejected": w.saidDead, "poison": true, "parked": g.settings.parks,
-			"expired": g.settings.lives || p.send.TimeToLive > 0,
+			"": true, "attempts": w.failed, "rejected": w.reportedDead, "poison": true, "parked": g.settings.everParked,
+			"expired": g.settings.everHadTTL || p.send.TimeToLive > 0,
 		}
-		if why[q.Reason] && (q.RepoID == "" || q.RepoID == p.send.RepoID) && (q.Sequence == 0 || q.Sequence == p.number) {
+		if why[q.Reason] && (q.RepoID == "" || q.RepoID == p.send.RepoID) && (q.Sequence == 0 || q.Sequence == p.sequence) {
 			return true
 		}
 	}
 	return false
 }
 
-// missing reports what is not worked off in the end.
-func (u *user) missing() {
+// reportUnfinished reports what is not worked off in the end.
+func (u *user) reportUnfinished() {
 	for _, g := range u.groups {
-		for _, p := range g.left() {
+		for _, p := range g.unfinished() {
 			g.mu.Lock()
-			w := *g.of(p)
+			w := *g.stateOf(p)
 			g.mu.Unlock()
 			u.broken("%s: %s is durable, and neither done nor dead: %+v", g.name, p, w)
 		}
@@ -149,7 +149,7 @@ func (u *user) missing() {
 // drain has a node give away what it leads, or makes it an ordinary one again.
 func (u *user) drain(m *machine, undo bool) {
 	dial := u.cluster.net.card(clientHost).dial
-	err := u.within(fmt.Sprintf("drain %s, undo: %v", m.name, undo), func(ctx context.Context) (err error) {
+	err := u.withTimeout(fmt.Sprintf("drain %s, undo: %v", m.name, undo), func(ctx context.Context) (err error) {
 		for try := 0; ; try++ {
 			at := u.cluster.machines[try%len(u.cluster.machines)]
 			conn, e := grpc.NewClient("passthrough:///"+at.addr(grpcPort), grpc.WithTransportCredentials(insecure.NewCredentials()),

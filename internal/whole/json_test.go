@@ -13,25 +13,25 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// web speaks HTTP and JSON with any of the nodes, as curl does.
-type web struct {
+// jsonClient speaks HTTP and JSON with any of the nodes, as curl does.
+type jsonClient struct {
 	u    *user
 	rng  *rand.Rand
 	http *http.Client
 }
 
-func (u *user) web(rng *rand.Rand) *web {
+func (u *user) newJSONClient(rng *rand.Rand) *jsonClient {
 	dial := u.cluster.net.card(clientHost).dial
-	return &web{u, rng, &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
+	return &jsonClient{u, rng, &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
 }
 
-// fault is what an answer says that is none.
-type fault struct {
+// jsonError is what an answer says that is none.
+type jsonError struct {
 	Code, Field, Message string
 }
 
 // try makes one request. An error says that there was no answer, or that the same is to be sent again.
-func (w *web) try(ctx context.Context, method, path string, body []byte, headers http.Header, out any) (status int, err error) {
+func (w *jsonClient) try(ctx context.Context, method, path string, body []byte, headers http.Header, out any) (status int, err error) {
 	m := pick(w.rng, w.u.cluster.machines...)
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+m.addr(httpPort)+path, bytes.NewReader(body))
 	if err != nil {
@@ -53,7 +53,7 @@ func (w *web) try(ctx context.Context, method, path string, body []byte, headers
 		return 0, fmt.Errorf("%s: %.300s", resp.Status, text)
 	}
 	if resp.StatusCode >= 300 {
-		var f struct{ Error fault }
+		var f struct{ Error jsonError }
 		if json.Unmarshal(text, &f) != nil || f.Error.Code == "" || f.Error.Message == "" {
 			w.u.broken("%s %s: %s without an error: %.300s", method, path, resp.Status, text)
 		}
@@ -65,8 +65,8 @@ func (w *web) try(ctx context.Context, method, path string, body []byte, headers
 	return resp.StatusCode, nil
 }
 
-// ask makes a request until it is answered. It reports a status that is none of the given ones, nor 200.
-func (w *web) ask(method, path string, body any, out any, statuses ...int) (status int) {
+// request makes a request until it is answered. It reports a status that is none of the given ones, nor 200.
+func (w *jsonClient) request(method, path string, body any, out any, statuses ...int) (status int) {
 	b, err := json.Marshal(body)
 	if err != nil {
 		panic(err)
@@ -75,9 +75,9 @@ func (w *web) ask(method, path string, body any, out any, statuses ...int) (stat
 		b = nil
 	}
 	what := fmt.Sprintf("%s %s %.200s", method, path, b)
-	_ = w.u.within(what, func(ctx context.Context) (err error) {
+	_ = w.u.withTimeout(what, func(ctx context.Context) (err error) {
 		for {
-			limited, cancel := context.WithTimeout(ctx, patience/3)
+			limited, cancel := context.WithTimeout(ctx, callTimeout/3)
 			status, err = w.try(limited, method, path, b, http.Header{"Content-Type": {"application/json"}}, out)
 			cancel()
 			if err == nil || ctx.Err() != nil {
@@ -101,13 +101,13 @@ type jsonReceipt struct {
 	Differs   bool `json:"content_differs"`
 }
 
-// posts publishes over HTTP under ids, and sends again what had no answer, and sometimes what had one.
-func (u *user) posts(rng *rand.Rand) {
-	w := u.web(rng)
-	for u.rests(rng, 5*time.Second) {
-		p := u.draw(rng, pick(rng, u.repos...))
+// httpPublishLoop publishes over HTTP under ids, and sends again what had no answer, and sometimes what had one.
+func (u *user) httpPublishLoop(rng *rand.Rand) {
+	w := u.newJSONClient(rng)
+	for u.pause(rng, 5*time.Second) {
+		p := u.randomPacket(rng, pick(rng, u.repos...))
 		p.send.PacketID = p.key
-		u.account.sent(p, "")
+		u.ledger.recordSend(p, "")
 		w.post(p, p.send.Content, false)
 		if chance(rng, 5) {
 			w.post(p, p.send.Content, false)
@@ -119,7 +119,7 @@ func (u *user) posts(rng *rand.Rand) {
 }
 
 // post sends a packet until it is answered.
-func (w *web) post(p *packet, content []byte, differs bool) {
+func (w *jsonClient) post(p *sentPacket, content []byte, differs bool) {
 	s := &p.send
 	h := http.Header{"Waystation-Packet-Id": {s.PacketID}, "Waystation-Priority": {s.Priority.String()}, "Content-Type": {"text/plain"}}
 	if s.Kind != "" {
@@ -135,7 +135,7 @@ func (w *web) post(p *packet, content []byte, differs bool) {
 		h.Set("Waystation-Deliver-After", s.DeliverAfter.String())
 	}
 	var r jsonReceipt
-	_ = w.u.within("post "+p.key, func(ctx context.Context) error {
+	_ = w.u.withTimeout("post "+p.key, func(ctx context.Context) error {
 		for {
 			limited, cancel := context.WithTimeout(ctx, time.Minute)
 			status, err := w.try(limited, "POST", "/v1/repos/"+s.RepoID+"/packets", content, h, &r)
@@ -150,7 +150,7 @@ func (w *web) post(p *packet, content []byte, differs bool) {
 		}
 	})
 	if r.Sequence > 0 {
-		w.u.account.receipt(p, client.Receipt{Sequence: r.Sequence})
+		w.u.ledger.recordReceipt(p, client.Receipt{Sequence: r.Sequence})
 		if r.Differs != differs {
 			w.u.broken("%s: content_differs is %v", p, r.Differs)
 		}

@@ -34,16 +34,16 @@ type machine struct {
 	dir     string     // of the few files that are not the stores'
 	fs      *vfs.MemFS // what is durable
 	logger  *slog.Logger
-	running *life
+	running *nodeProcess
 }
 
-// life is one process of a node.
-type life struct {
-	cancel context.CancelFunc
-	ended  chan error // has one place
-	card   *card
-	root   any         // of the node's objects
-	off    atomic.Bool // nothing more gets to the disk
+// nodeProcess is one process of a node.
+type nodeProcess struct {
+	cancel   context.CancelFunc
+	ended    chan error // has one place
+	card     *networkCard
+	root     any         // of the node's objects
+	powerOff atomic.Bool // nothing more gets to the disk
 }
 
 // cluster is some machines and the network between them.
@@ -68,7 +68,7 @@ func newCluster(t *testing.T, nodes int, rng *rand.Rand, logger *slog.Logger, se
 		}
 		c.machines = append(c.machines, m)
 		m.start()
-		m.await()
+		m.awaitReady()
 	}
 	return c
 }
@@ -118,7 +118,7 @@ func (m *machine) start() {
 		m.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &life{cancel: cancel, ended: make(chan error, 1), card: m.net.card(m.host)}
+	l := &nodeProcess{cancel: cancel, ended: make(chan error, 1), card: m.net.card(m.host)}
 	disk, err := m.open(l)
 	if err != nil {
 		m.t.Fatal(err)
@@ -132,10 +132,10 @@ func (m *machine) start() {
 }
 
 // open returns the disk for a life. What it does not sync is lost with it, but for a part.
-func (m *machine) open(l *life) (*trial.Disk, error) {
+func (m *machine) open(l *nodeProcess) (*trial.Disk, error) {
 	gone := errors.New("the power is off")
 	durable := errorfs.Wrap(m.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if l.off.Load() && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
+		if l.powerOff.Load() && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
 			return gone
 		}
 		return nil
@@ -148,7 +148,7 @@ func (m *machine) open(l *life) (*trial.Disk, error) {
 // It returns once its goroutines have ended, which takes them a moment.
 func (m *machine) kill() {
 	m.running.card.unplug()
-	m.running.off.Store(true)
+	m.running.powerOff.Store(true)
 	m.running.cancel()
 	<-m.running.ended // whatever it says
 }
@@ -156,13 +156,13 @@ func (m *machine) kill() {
 // restart has the node end as SIGTERM does, and starts it again.
 func (m *machine) restart() {
 	m.t.Helper()
-	m.end()
+	m.stop()
 	m.start()
-	m.await()
+	m.awaitReady()
 }
 
-// await returns once the node is ready.
-func (m *machine) await() {
+// awaitReady returns once the node is ready.
+func (m *machine) awaitReady() {
 	m.t.Helper()
 	h := http.Client{Transport: &http.Transport{DialContext: m.net.card(clientHost).dial, DisableKeepAlives: true}}
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); pass(100 * time.Millisecond) {

@@ -25,13 +25,13 @@ func TestTwoWorkersWithOneName(t *testing.T) {
 		for i := range 12 {
 			repos = append(repos, fmt.Sprint("acme/r", i))
 		}
-		r := newRuns(t)
+		r := newHandlerLog(t)
 		a := c.startWorker(0, "ci", r.handler("a", time.Second), client.WithWorkerName("indexer"), client.WithConcurrency(2))
 		b := c.startWorker(1, "ci", r.handler("b", time.Second), client.WithWorkerName("indexer"), client.WithConcurrency(2))
 		c.publish(5, repos...)
 		await(t, "all packets are done", func() bool { return r.total() == 60 })
-		if r.done["a"] < 20 || r.done["b"] < 20 || len(r.list) != 60 {
-			t.Errorf("done: %v, begun: %d", r.done, len(r.list))
+		if r.done["a"] < 20 || r.done["b"] < 20 || len(r.started) != 60 {
+			t.Errorf("done: %v, begun: %d", r.done, len(r.started))
 		}
 		list, _, err := a.c.Workers(context.Background(), "ci")
 		if err != nil || len(list) != 2 || list[0].Name != "indexer" || list[1].Name != "indexer" || list[0].ID == list[1].ID {
@@ -49,8 +49,8 @@ func TestPacketThatKillsItsWorker(t *testing.T) {
 	seed.MaxAttempts = 3
 	withCluster(t, 1, seed, func(t *testing.T, c *cluster) {
 		c.publish(1, "acme/bad", "acme/a", "acme/b", "acme/c")
-		r := newRuns(t)
-		var last *process
+		r := newHandlerLog(t)
+		var last *workerProcess
 		for begun := 0; ; begun++ {
 			killer := make(chan struct{}, 1)
 			work := r.handler("w", time.Millisecond)
@@ -89,7 +89,7 @@ func TestPacketThatKillsItsWorkerAmongOthers(t *testing.T) {
 			repos = append(repos, fmt.Sprint("acme/r", i))
 		}
 		c.publish(1, repos...)
-		r := newRuns(t)
+		r := newHandlerLog(t)
 		work := r.handler("w", time.Millisecond)
 		for {
 			killer := make(chan struct{}, 1)
@@ -122,15 +122,15 @@ func TestPacketThatKillsItsWorkerAmongOthers(t *testing.T) {
 func TestLostConnection(t *testing.T) {
 	withCluster(t, 3, config.Default().Seed, func(t *testing.T, c *cluster) {
 		c.publish(4, "acme/a", "acme/b")
-		r := newRuns(t)
+		r := newHandlerLog(t)
 		w := c.startWorker(0, "ci", r.handler("w", 90*time.Second), client.WithWorkerName("indexer"), client.WithConcurrency(2))
 		other := c.startWorker(1, "ci", r.handler("other", time.Second), client.WithWorkerName("indexer"))
 		for range 50 { // the packets take a minute and a half each
 			pass(10 * time.Second)
-			w.at.each((*conn).reset) // as a proxy does that ends idle connections
+			w.card.eachConn((*conn).reset) // as a proxy does that ends idle connections
 		}
-		if len(r.list) != 8 {
-			t.Errorf("begun: %v", r.list)
+		if len(r.started) != 8 {
+			t.Errorf("begun: %v", r.started)
 		}
 		w.end()
 		other.end()
@@ -140,7 +140,7 @@ func TestLostConnection(t *testing.T) {
 // What a worker holds ahead while its handler hangs goes to one that is free, uncharged and in order.
 func TestWorkerHangs(t *testing.T) {
 	withCluster(t, 3, config.Default().Seed, func(t *testing.T, c *cluster) {
-		r := newRuns(t)
+		r := newHandlerLog(t)
 		work := r.handler("w", time.Millisecond)
 		var hangs atomic.Bool
 		w := c.startWorker(0, "ci", func(ctx context.Context, d *client.Delivery) error {
@@ -170,7 +170,7 @@ func TestWorkerHangs(t *testing.T) {
 		if d := time.Since(begin); d > 3*time.Second || held() != 1 {
 			t.Errorf("that took %v, and the worker holds %d", d, held())
 		}
-		r.uncharged()
+		r.checkFirstAttempts()
 		other.end()
 		w.kill()
 	})
@@ -180,7 +180,7 @@ func TestWorkerHangs(t *testing.T) {
 func TestWorkerIsStopped(t *testing.T) {
 	withCluster(t, 1, config.Default().Seed, func(t *testing.T, c *cluster) {
 		repos := []string{"acme/a", "acme/b", "acme/c", "acme/d"}
-		r := newRuns(t)
+		r := newHandlerLog(t)
 		var slow atomic.Bool
 		w := c.startWorker(0, "ci", func(ctx context.Context, d *client.Delivery) error {
 			takes := time.Millisecond
@@ -198,10 +198,10 @@ func TestWorkerIsStopped(t *testing.T) {
 		other := c.startWorker(0, "ci", r.handler("other", time.Millisecond))
 		pass(time.Second)
 		if n := r.total(); n != 10 { // all but the one that runs, and the one behind it
-			t.Errorf("%d are done, want 10: %v", n, r.list)
+			t.Errorf("%d are done, want 10: %v", n, r.started)
 		}
 		await(t, "all are done", func() bool { return r.total() == 12 })
-		r.uncharged()
+		r.checkFirstAttempts()
 		w.end()
 		other.end()
 	})
@@ -210,20 +210,20 @@ func TestWorkerIsStopped(t *testing.T) {
 // A laptop sleeps for longer than its leases last. Another worker has its packet by then, and both go on when it wakes.
 func TestWorkerSleeps(t *testing.T) {
 	withCluster(t, 1, config.Default().Seed, func(t *testing.T, c *cluster) {
-		r := newRuns(t)
+		r := newHandlerLog(t)
 		w := c.startWorker(0, "ci", r.handler("laptop", 20*time.Second), client.WithWorkerName("indexer"))
 		c.publish(1, "acme/a")
 		pass(time.Second)
-		w.at.freeze(true)
+		w.card.freeze(true)
 		other := c.startWorker(0, "ci", r.handler("other", time.Second), client.WithWorkerName("indexer"))
 		pass(2 * time.Minute)
-		w.at.freeze(false)
-		if got := fmt.Sprint(r.list); got != "[acme/a 1.1 acme/a 1.2]" {
+		w.card.freeze(false)
+		if got := fmt.Sprint(r.started); got != "[acme/a 1.1 acme/a 1.2]" {
 			t.Errorf("begun: %s", got)
 		}
 		other.end()
 		c.publish(1, "acme/a")
-		await(t, "the laptop works again", func() bool { return r.of("laptop") == 2 })
+		await(t, "the laptop works again", func() bool { return r.doneBy("laptop") == 2 })
 		w.end()
 	})
 }
@@ -245,7 +245,7 @@ func TestWorkersWithoutIdentity(t *testing.T) {
 				defer conn.Close()
 				for ctx.Err() == nil {
 					opened[i].Add(1)
-					done[i].Add(workPlainly(ctx, conn))
+					done[i].Add(workOverRawStream(ctx, conn))
 					pass(100 * time.Millisecond)
 				}
 			})
@@ -267,8 +267,8 @@ func TestWorkersWithoutIdentity(t *testing.T) {
 	})
 }
 
-// workPlainly works on one stream until it ends, as a short program in another language does. It returns how many packets were done.
-func workPlainly(ctx context.Context, conn *grpc.ClientConn) (done int32) {
+// workOverRawStream works on one stream until it ends, as a short program in another language does. It returns how many packets were done.
+func workOverRawStream(ctx context.Context, conn *grpc.ClientConn) (done int32) {
 	s, err := waystationv1.NewWaystationClient(conn).Work(ctx)
 	if err != nil {
 		return 0

@@ -17,35 +17,35 @@ import (
 type network struct {
 	mu      sync.Mutex
 	streams map[string]*listener
-	packets map[string]*port
+	packets map[string]*gossipSocket
 	conns   map[*conn]struct{} // both ends
 	dialled int
 }
 
-// card is what one process has of the network. A process that is killed has none any more, while the next one
+// networkCard is what one process has of the network. A process that is killed has none any more, while the next one
 // on its host has another.
-type card struct {
+type networkCard struct {
 	net  *network
 	host string
 
-	off, frozen, clogged bool // under net.mu
+	unplugged, frozen, inboundBlocked bool // under net.mu
 }
 
 func newNetwork() *network {
-	return &network{streams: map[string]*listener{}, packets: map[string]*port{}, conns: map[*conn]struct{}{}}
+	return &network{streams: map[string]*listener{}, packets: map[string]*gossipSocket{}, conns: map[*conn]struct{}{}}
 }
 
-func (n *network) card(host string) *card { return &card{net: n, host: host} }
+func (n *network) card(host string) *networkCard { return &networkCard{net: n, host: host} }
 
 func tcp(addr string) *net.TCPAddr { return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(addr)) }
 
-func (c *card) dial(_ context.Context, _, addr string) (net.Conn, error) {
+func (c *networkCard) dial(_ context.Context, _, addr string) (net.Conn, error) {
 	n := c.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	to, l := tcp(addr), n.streams[addr]
 	refused := &net.OpError{Op: "dial", Net: "tcp", Addr: to, Err: syscall.ECONNREFUSED}
-	if c.off || l == nil {
+	if c.unplugged || l == nil {
 		return nil, refused
 	}
 	n.dialled++
@@ -57,7 +57,7 @@ func (c *card) dial(_ context.Context, _, addr string) (net.Conn, error) {
 		return nil, refused
 	}
 	for _, end := range []*conn{here, there} {
-		end.in.frozen = c.frozen || l.card.frozen || end.card.clogged
+		end.in.frozen = c.frozen || l.card.frozen || end.card.inboundBlocked
 		n.conns[end] = struct{}{}
 		end.closed = func() {
 			n.mu.Lock()
@@ -68,8 +68,8 @@ func (c *card) dial(_ context.Context, _, addr string) (net.Conn, error) {
 	return here, nil
 }
 
-// each calls f for the connections of a card.
-func (c *card) each(f func(*conn)) {
+// eachConn calls f for the connections of a card.
+func (c *networkCard) eachConn(f func(*conn)) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	for end := range c.net.conns {
@@ -80,29 +80,29 @@ func (c *card) each(f func(*conn)) {
 }
 
 // freeze has nothing arrive at a card and nothing leave it, as if its host were suspended, until it thaws.
-func (c *card) freeze(yes bool) {
+func (c *networkCard) freeze(yes bool) {
 	c.net.mu.Lock()
 	c.frozen = yes
 	c.net.mu.Unlock()
-	c.each(func(end *conn) {
+	c.eachConn(func(end *conn) {
 		end.in.freeze(yes)
 		end.out.freeze(yes)
 	})
 }
 
-// clog has nothing arrive at a card until it is cleared. What leaves the card arrives elsewhere.
-func (c *card) clog(yes bool) {
+// blockInbound has nothing arrive at a card until it is cleared. What leaves the card arrives elsewhere.
+func (c *networkCard) blockInbound(yes bool) {
 	c.net.mu.Lock()
-	c.clogged = yes
+	c.inboundBlocked = yes
 	c.net.mu.Unlock()
-	c.each(func(end *conn) { end.in.freeze(yes) })
+	c.eachConn(func(end *conn) { end.in.freeze(yes) })
 }
 
 // unplug ends all connections of a card, and those to come.
-func (c *card) unplug() {
+func (c *networkCard) unplug() {
 	n := c.net
 	n.mu.Lock()
-	c.off = true
+	c.unplugged = true
 	for addr, l := range n.streams {
 		if l.card == c {
 			delete(n.streams, addr)
@@ -115,23 +115,23 @@ func (c *card) unplug() {
 		}
 	}
 	n.mu.Unlock()
-	c.each((*conn).reset)
+	c.eachConn((*conn).reset)
 }
 
 // listener is a port for streams.
 type listener struct {
-	card    *card
+	card    *networkCard
 	addr    *net.TCPAddr
 	arrived chan *conn
 	once    sync.Once
 	closed  chan struct{}
 }
 
-func (c *card) listen(addr string) (net.Listener, error) {
+func (c *networkCard) listen(addr string) (net.Listener, error) {
 	n := c.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if c.off || n.streams[addr] != nil {
+	if c.unplugged || n.streams[addr] != nil {
 		return nil, &net.OpError{Op: "listen", Net: "tcp", Addr: tcp(addr), Err: syscall.EADDRINUSE}
 	}
 	l := &listener{card: c, addr: tcp(addr), arrived: make(chan *conn, 64), closed: make(chan struct{})}
@@ -178,9 +178,9 @@ func (l *listener) Close() error {
 // Addr implements net.Listener.
 func (l *listener) Addr() net.Addr { return l.addr }
 
-// port is what gossip listens on.
-type port struct {
-	card    *card
+// gossipSocket is what gossip listens on.
+type gossipSocket struct {
+	card    *networkCard
 	at      netip.AddrPort
 	packets chan *memberlist.Packet
 	streams chan net.Conn
@@ -188,12 +188,12 @@ type port struct {
 	pump    sync.WaitGroup
 }
 
-func (c *card) gossip(at netip.AddrPort) (gossip.Port, error) {
+func (c *networkCard) gossip(at netip.AddrPort) (gossip.Port, error) {
 	l, err := c.listen(at.String())
 	if err != nil {
 		return nil, err
 	}
-	p := &port{card: c, at: at, packets: make(chan *memberlist.Packet, 256), streams: make(chan net.Conn), l: l}
+	p := &gossipSocket{card: c, at: at, packets: make(chan *memberlist.Packet, 256), streams: make(chan net.Conn), l: l}
 	c.net.mu.Lock()
 	c.net.packets[at.String()] = p
 	c.net.mu.Unlock()
@@ -209,18 +209,18 @@ func (c *card) gossip(at netip.AddrPort) (gossip.Port, error) {
 	return p, nil
 }
 
-func (p *port) PacketCh() <-chan *memberlist.Packet { return p.packets }
-func (p *port) StreamCh() <-chan net.Conn           { return p.streams }
-func (p *port) GetAutoBindPort() int                { return int(p.at.Port()) }
+func (p *gossipSocket) PacketCh() <-chan *memberlist.Packet { return p.packets }
+func (p *gossipSocket) StreamCh() <-chan net.Conn           { return p.streams }
+func (p *gossipSocket) GetAutoBindPort() int                { return int(p.at.Port()) }
 
 // WriteToAddress sends a packet. One that nobody listens for, or has room for, is lost.
-func (p *port) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
+func (p *gossipSocket) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	n := p.card.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now := time.Now()
 	to := n.packets[a.Addr]
-	if p.card.off || p.card.frozen || to == nil || to.card.frozen {
+	if p.card.unplugged || p.card.frozen || to == nil || to.card.frozen {
 		return now, nil
 	}
 	select {
@@ -231,7 +231,7 @@ func (p *port) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error)
 }
 
 // Shutdown closes the port.
-func (p *port) Shutdown() error {
+func (p *gossipSocket) Shutdown() error {
 	err := p.l.Close()
 	n := p.card.net
 	n.mu.Lock()

@@ -16,20 +16,20 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// process is a process with one worker, connected to one node.
-type process struct {
+// workerProcess is a workerProcess with one worker, connected to one node.
+type workerProcess struct {
 	t     *testing.T
 	c     *client.Client
-	at    *card
+	card  *networkCard
 	stop  context.CancelFunc
 	ended chan error
 }
 
 // startWorker runs a worker in a process of its own.
-func (c *cluster) startWorker(node int, group string, h client.Handler, opts ...client.WorkOption) *process {
+func (c *cluster) startWorker(node int, group string, h client.Handler, opts ...client.WorkOption) *workerProcess {
 	c.t.Helper()
-	p := &process{t: c.t, at: c.net.card(clientHost), ended: make(chan error, 1)}
-	p.c = c.dial(p.at, node)
+	p := &workerProcess{t: c.t, card: c.net.card(clientHost), ended: make(chan error, 1)}
+	p.c = c.dial(p.card, node)
 	ctx, stop := context.WithCancel(context.Background())
 	p.stop = stop
 	go func() { p.ended <- p.c.Work(ctx, group, h, opts...) }()
@@ -37,7 +37,7 @@ func (c *cluster) startWorker(node int, group string, h client.Handler, opts ...
 }
 
 // dial returns a client of one node.
-func (c *cluster) dial(at *card, node int) *client.Client {
+func (c *cluster) dial(at *networkCard, node int) *client.Client {
 	c.t.Helper()
 	cl, err := client.Dial(context.Background(), c.machines[node].addr(grpcPort),
 		client.WithDialer(func(ctx context.Context, addr string) (net.Conn, error) { return at.dial(ctx, "tcp", addr) }))
@@ -48,15 +48,15 @@ func (c *cluster) dial(at *card, node int) *client.Client {
 }
 
 // kill ends the process as SIGKILL does: it says nothing any more.
-func (p *process) kill() {
-	p.at.unplug()
+func (p *workerProcess) kill() {
+	p.card.unplug()
 	p.stop()
 	_ = p.c.Close()
 	<-p.ended
 }
 
 // end ends it as SIGTERM does.
-func (p *process) end() {
+func (p *workerProcess) end() {
 	p.t.Helper()
 	p.stop()
 	if err := <-p.ended; err != nil {
@@ -88,29 +88,29 @@ func (c *cluster) publish(times int, repos ...string) {
 	}
 }
 
-// runs is what the workers' handlers did.
-type runs struct {
+// handlerLog is what the workers' handlers did.
+type handlerLog struct {
 	t  *testing.T
 	mu sync.Mutex
-	// now has the worker that runs a packet of a repository.
-	now  map[string]string
-	done map[string]int // by worker
-	list []string       // repository, number and attempt, as they began
+	// activeWorker has the worker that runs a packet of a repository.
+	activeWorker map[string]string
+	done         map[string]int // by worker
+	started      []string       // repository, number and attempt, as they began
 }
 
-func newRuns(t *testing.T) *runs {
-	return &runs{t: t, now: map[string]string{}, done: map[string]int{}}
+func newHandlerLog(t *testing.T) *handlerLog {
+	return &handlerLog{t: t, activeWorker: map[string]string{}, done: map[string]int{}}
 }
 
 // handler takes so long for a packet. No two may have one repository at the same time.
-func (r *runs) handler(worker string, takes time.Duration) client.Handler {
+func (r *handlerLog) handler(worker string, takes time.Duration) client.Handler {
 	return func(ctx context.Context, d *client.Delivery) error {
 		r.mu.Lock()
-		if other := r.now[d.RepoID]; other != "" {
+		if other := r.activeWorker[d.RepoID]; other != "" {
 			r.t.Errorf("%s and %s work in %s at the same time", other, worker, d.RepoID)
 		}
-		r.now[d.RepoID] = worker
-		r.list = append(r.list, fmt.Sprintf("%s %d.%d", d.RepoID, d.Sequence, d.Attempt))
+		r.activeWorker[d.RepoID] = worker
+		r.started = append(r.started, fmt.Sprintf("%s %d.%d", d.RepoID, d.Sequence, d.Attempt))
 		r.mu.Unlock()
 		select {
 		case <-time.After(takes):
@@ -118,7 +118,7 @@ func (r *runs) handler(worker string, takes time.Duration) client.Handler {
 		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.now[d.RepoID] = ""
+		r.activeWorker[d.RepoID] = ""
 		if ctx.Err() == nil {
 			r.done[worker]++
 		}
@@ -126,13 +126,13 @@ func (r *runs) handler(worker string, takes time.Duration) client.Handler {
 	}
 }
 
-func (r *runs) of(worker string) int {
+func (r *handlerLog) doneBy(worker string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.done[worker]
 }
 
-func (r *runs) total() (n int) {
+func (r *handlerLog) total() (n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, done := range r.done {
@@ -151,10 +151,10 @@ func await(t *testing.T, what string, ready func() bool) {
 	}
 }
 
-// uncharged holds that each packet that began did so at its first attempt.
-func (r *runs) uncharged() {
+// checkFirstAttempts holds that each packet that began did so at its first attempt.
+func (r *handlerLog) checkFirstAttempts() {
 	r.t.Helper()
-	for _, run := range r.list {
+	for _, run := range r.started {
 		if !strings.HasSuffix(run, ".1") {
 			r.t.Errorf("charged: %s", run)
 		}

@@ -46,11 +46,11 @@ type jsonSettlement struct {
 	Result     []byte `json:"result,omitempty"`
 }
 
-// pulls is a worker in a few lines of another language: it pulls, works and settles over HTTP.
-func (u *user) pulls(rng *rand.Rand, g *group) {
-	w := u.web(rng)
+// httpWorkerLoop is a worker in a few lines of another language: it httpWorkerLoop, works and settles over HTTP.
+func (u *user) httpWorkerLoop(rng *rand.Rand, g *groupLedger) {
+	w := u.newJSONClient(rng)
 	name := "curl-" + g.name
-	for u.rests(rng, 30*time.Second) {
+	for u.pause(rng, 30*time.Second) {
 		lease := pick(rng, time.Second, 10*time.Second)
 		body, err := json.Marshal(map[string]any{"max": pick(rng, 1, 3, 32), "wait_ms": rng.IntN(1000), "lease_ms": lease.Milliseconds(), "worker": name})
 		if err != nil {
@@ -69,7 +69,7 @@ func (u *user) pulls(rng *rand.Rand, g *group) {
 	}
 }
 
-func (w *web) work(ctx context.Context, g *group, name string, deliveries []jsonDelivery) {
+func (w *jsonClient) work(ctx context.Context, g *groupLedger, name string, deliveries []jsonDelivery) {
 	failed := map[string]bool{}
 	var settled []jsonSettlement
 	for i := range deliveries {
@@ -82,7 +82,7 @@ func (w *web) work(ctx context.Context, g *group, name string, deliveries []json
 		if s.Outcome != "done" {
 			s.Error, failed[d.RepoID] = "no", true
 		} else if r.packet != nil {
-			s.Result = result(g.name, r.packet.key)
+			s.Result = resultFor(g.name, r.packet.key)
 		}
 		g.end(r, s.Outcome, s.Result)
 		settled = append(settled, s)
@@ -95,14 +95,14 @@ func (w *web) work(ctx context.Context, g *group, name string, deliveries []json
 		panic(err)
 	}
 	var got struct {
-		Results []struct{ Error *fault }
+		Results []struct{ Error *jsonError }
 	}
 	if _, err := w.try(ctx, "POST", "/v1/groups/"+g.name+"/settle", body, http.Header{"Content-Type": {"application/json"}}, &got); err != nil {
 		return
 	}
 	for i, r := range got.Results {
 		if r.Error == nil {
-			g.answered(settled[i].RepoID, settled[i].Sequence, settled[i].LeaseToken, nil)
+			g.recordSettled(settled[i].RepoID, settled[i].Sequence, settled[i].LeaseToken, nil)
 		}
 	}
 }

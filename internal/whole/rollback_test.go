@@ -23,21 +23,21 @@ func TestDiskGoesBack(t *testing.T) {
 	for node := range 2 {
 		t.Run(fmt.Sprint("node ", node+1), func(t *testing.T) {
 			withCluster(t, 3, config.Default().Seed, func(t *testing.T, c *cluster) {
-				await(t, "three copies", c.whole)
+				await(t, "three copies", c.fullyReplicated)
 				m := c.machines[node]
-				m.end()
+				m.stop()
 				before := m.copyDisk()
 				m.start()
-				await(t, "three copies after a restart", c.whole)
+				await(t, "three copies after a restart", c.fullyReplicated)
 				c.publish(3, "acme/a", "acme/b", "acme/c")
-				m.end()
+				m.stop()
 				m.fs = before
 				m.start()
 				if err := <-m.running.ended; !errors.Is(err, meta.ErrCopy) {
 					t.Errorf("the first start ended with: %v", err)
 				}
 				m.start()
-				await(t, "three copies after the disk went back", c.whole)
+				await(t, "three copies after the disk went back", c.fullyReplicated)
 			})
 		})
 	}
@@ -48,21 +48,21 @@ func TestDiskGoesBack(t *testing.T) {
 func TestDisksGoBackAtRandom(t *testing.T) {
 	for seed := *first; seed < *first+uint64(*seeds); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			withCluster(t, 3, config.Default().Seed, func(t *testing.T, c *cluster) { c.goBack(rand.New(rand.NewPCG(seed, 0))) })
+			withCluster(t, 3, config.Default().Seed, func(t *testing.T, c *cluster) { c.rollBackDisks(rand.New(rand.NewPCG(seed, 0))) })
 		})
 	}
 }
 
-func (c *cluster) goBack(rng *rand.Rand) {
+func (c *cluster) rollBackDisks(rng *rand.Rand) {
 	c.t.Helper()
 	repos := []string{"acme/a", "acme/b", "acme/c", "acme/d"}
-	r := newRuns(c.t)
+	r := newHandlerLog(c.t)
 	work := func(packets int) {
 		w := c.startWorker(rng.IntN(3), "all", r.handler("w", time.Millisecond))
 		await(c.t, "all packets are done", func() bool { return r.total() >= packets })
 		w.end()
 	}
-	await(c.t, "three copies", c.whole)
+	await(c.t, "three copies", c.fullyReplicated)
 	c.publish(1, repos...)
 	work(len(repos)) // from now on there is a group for which all packets are kept
 	disks := map[*machine][]*vfs.MemFS{}
@@ -72,7 +72,7 @@ func (c *cluster) goBack(rng *rand.Rand) {
 		if rng.IntN(2) == 0 {
 			m.kill()
 		} else {
-			m.end()
+			m.stop()
 		}
 		old := disks[m]
 		disks[m] = append(old, m.copyDisk())
@@ -80,18 +80,18 @@ func (c *cluster) goBack(rng *rand.Rand) {
 			m.fs = old[rng.IntN(len(old))]
 			disks[m] = nil // the node writes to it from now on
 		}
-		m.insist()
+		m.startUntilAccepted()
 		c.publish(1, repos...)
-		await(c.t, "three copies", c.whole)
+		await(c.t, "three copies", c.fullyReplicated)
 	}
 	work((rounds + 1) * len(repos))
 	if n := r.total(); n != (rounds+1)*len(repos) {
-		c.t.Errorf("%d packets were done, want %d: %v", n, (rounds+1)*len(repos), r.list)
+		c.t.Errorf("%d packets were done, want %d: %v", n, (rounds+1)*len(repos), r.started)
 	}
 }
 
-// insist starts the node again as long as it is refused for its old disk.
-func (m *machine) insist() {
+// startUntilAccepted starts the node again as long as it is refused for its old disk.
+func (m *machine) startUntilAccepted() {
 	m.t.Helper()
 	for {
 		m.start()
@@ -106,8 +106,8 @@ func (m *machine) insist() {
 	}
 }
 
-// end ends the node as SIGTERM does.
-func (m *machine) end() {
+// stop ends the node as SIGTERM does.
+func (m *machine) stop() {
 	m.t.Helper()
 	m.running.cancel()
 	if err := <-m.running.ended; err != nil {
@@ -129,8 +129,8 @@ func (m *machine) copyDisk() *vfs.MemFS {
 	return out
 }
 
-// whole says whether all nodes are up, and have copies of all partitions.
-func (c *cluster) whole() bool {
+// fullyReplicated says whether all nodes are up, and have copies of all partitions.
+func (c *cluster) fullyReplicated() bool {
 	cl := c.dial(c.net.card(clientHost), len(c.machines)-1)
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)

@@ -10,17 +10,17 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// large contents are around a chunk of the log, an entry, and a frame. Most are small.
-var large = []int{8 << 10, 8<<10 + 1, 33 << 10, 200 << 10, 512 << 10, 512<<10 + 1, 1 << 20}
+// largeSizes contents are around a chunk of the log, an entry, and a frame. Most are small.
+var largeSizes = []int{8 << 10, 8<<10 + 1, 33 << 10, 200 << 10, 512 << 10, 512<<10 + 1, 1 << 20}
 
-// draw makes a packet, with a key of its own.
-func (u *user) draw(rng *rand.Rand, repo string) *packet {
-	p := &packet{key: fmt.Sprintf("%012x", rng.Uint64()>>16)}
+// randomPacket makes a packet, with a key of its own.
+func (u *user) randomPacket(rng *rand.Rand, repo string) *sentPacket {
+	p := &sentPacket{key: fmt.Sprintf("%012x", rng.Uint64()>>16)}
 	s := &p.send
 	s.RepoID, s.Priority = repo, pick(rng, client.PriorityNormal, client.PriorityNormal, client.PriorityHigh, client.PriorityLow)
-	s.Content = content(p.key, rng.IntN(300))
+	s.Content = contentFor(p.key, rng.IntN(300))
 	if chance(rng, 100) {
-		s.Content = content(p.key, pick(rng, large...))
+		s.Content = contentFor(p.key, pick(rng, largeSizes...))
 	}
 	if chance(rng, 3) {
 		s.PacketID = pick(rng, p.key, p.key, p.key+strings.Repeat("i", 256-len(p.key)))
@@ -38,8 +38,8 @@ func (u *user) draw(rng *rand.Rand, repo string) *packet {
 	return p
 }
 
-// sends publishes through the Go client, in order.
-func (u *user) sends(rng *rand.Rand) {
+// publishLoop publishes through the Go client, in order.
+func (u *user) publishLoop(rng *rand.Rand) {
 	for sender := 0; u.ctx.Err() == nil; sender++ {
 		opts := []client.Option{client.WithWindow(pick(rng, 1, 2, 5, 4096)), client.WithMaxFrame(pick(rng, 1, 2, 256), 512<<10)}
 		if chance(rng, 3) {
@@ -50,62 +50,62 @@ func (u *user) sends(rng *rand.Rand) {
 		}
 		c, at, err := u.dial(opts...)
 		if err != nil {
-			u.expected("dial", err)
+			u.checkError("dial", err)
 			continue
 		}
 		name := fmt.Sprintf("%x", rng.Uint64())
 		for range 1 + rng.IntN(100) {
-			if !u.rests(rng, 4*time.Second) {
+			if !u.pause(rng, 4*time.Second) {
 				break
 			}
 			if chance(rng, 20) {
-				at.each((*conn).reset)
+				at.eachConn((*conn).reset)
 			}
 			switch rng.IntN(4) {
 			case 0:
-				u.publish(c, u.draw(rng, pick(rng, u.repos...)), name)
+				u.publish(c, u.randomPacket(rng, pick(rng, u.repos...)), name)
 			case 1:
 				u.publishBatch(rng, c, name)
 			default:
 				u.publishAsync(rng, c, name)
 			}
 		}
-		_ = u.within("flush", c.Flush)
+		_ = u.withTimeout("flush", c.Flush)
 		c.Close()
 	}
 }
 
-func (u *user) publish(c *client.Client, p *packet, sender string) {
-	u.account.sent(p, sender)
-	_ = u.within("publish", func(ctx context.Context) error {
+func (u *user) publish(c *client.Client, p *sentPacket, sender string) {
+	u.ledger.recordSend(p, sender)
+	_ = u.withTimeout("publish", func(ctx context.Context) error {
 		r, err := c.Publish(ctx, &p.send)
-		u.published(p, r, err)
+		u.onPublished(p, r, err)
 		return err
 	})
 }
 
-func (u *user) published(p *packet, r client.Receipt, err error) {
+func (u *user) onPublished(p *sentPacket, r client.Receipt, err error) {
 	if err == nil {
-		u.account.receipt(p, r)
+		u.ledger.recordReceipt(p, r)
 	}
-	u.expected("publish "+p.key, err)
+	u.checkError("publish "+p.key, err)
 }
 
 func (u *user) publishBatch(rng *rand.Rand, c *client.Client, sender string) {
 	repo := pick(rng, u.repos...)
-	var packets []*packet
+	var packets []*sentPacket
 	var list []*client.Packet
 	for range 1 + rng.IntN(20) {
-		p := u.draw(rng, repo)
-		u.account.sent(p, sender)
+		p := u.randomPacket(rng, repo)
+		u.ledger.recordSend(p, sender)
 		packets, list = append(packets, p), append(list, &p.send)
 	}
-	_ = u.within("publish a batch", func(ctx context.Context) error {
+	_ = u.withTimeout("publish a batch", func(ctx context.Context) error {
 		receipts, err := c.PublishBatch(ctx, list)
 		for i, r := range receipts {
-			u.account.receipt(packets[i], r)
+			u.ledger.recordReceipt(packets[i], r)
 		}
-		u.expected("publish a batch", err)
+		u.checkError("publish a batch", err)
 		return err
 	})
 }
@@ -113,72 +113,72 @@ func (u *user) publishBatch(rng *rand.Rand, c *client.Client, sender string) {
 // publishAsync has several packets on their way at once.
 func (u *user) publishAsync(rng *rand.Rand, c *client.Client, sender string) {
 	for range 1 + rng.IntN(10) {
-		p := u.draw(rng, pick(rng, u.repos...))
-		u.account.sent(p, sender)
-		err := u.within("hand a packet over", func(ctx context.Context) error {
-			return c.PublishAsync(ctx, &p.send, func(r client.Receipt, err error) { u.published(p, r, err) })
+		p := u.randomPacket(rng, pick(rng, u.repos...))
+		u.ledger.recordSend(p, sender)
+		err := u.withTimeout("hand a packet over", func(ctx context.Context) error {
+			return c.PublishAsync(ctx, &p.send, func(r client.Receipt, err error) { u.onPublished(p, r, err) })
 		})
-		u.expected("hand a packet over", err)
+		u.checkError("hand a packet over", err)
 	}
 	if chance(rng, 2) {
-		_ = u.within("flush", c.Flush)
+		_ = u.withTimeout("flush", c.Flush)
 	}
 }
 
 // bulkSize is the size of packets of which a node sends three to a worker at once.
 const bulkSize = 200 << 10
 
-// sendsBulk publishes more to one repository than a worker gets in one message.
-func (u *user) sendsBulk(rng *rand.Rand) {
+// bulkPublishLoop publishes more to one repository than a worker gets in one message.
+func (u *user) bulkPublishLoop(rng *rand.Rand) {
 	c, _, err := u.dial()
 	if err != nil {
-		u.expected("dial", err)
+		u.checkError("dial", err)
 		return
 	}
 	defer c.Close()
-	for u.rests(rng, 2*time.Minute) {
+	for u.pause(rng, 2*time.Minute) {
 		repo := pick(rng, u.repos...)
 		for range 10 {
-			p := &packet{key: fmt.Sprintf("%012x", rng.Uint64()>>16)}
-			p.send.RepoID, p.send.Content = repo, content(p.key, bulkSize)
-			u.account.sent(p, "bulk")
-			err := u.within("hand a large packet over", func(ctx context.Context) error {
-				return c.PublishAsync(ctx, &p.send, func(r client.Receipt, err error) { u.published(p, r, err) })
+			p := &sentPacket{key: fmt.Sprintf("%012x", rng.Uint64()>>16)}
+			p.send.RepoID, p.send.Content = repo, contentFor(p.key, bulkSize)
+			u.ledger.recordSend(p, "bulk")
+			err := u.withTimeout("hand a large packet over", func(ctx context.Context) error {
+				return c.PublishAsync(ctx, &p.send, func(r client.Receipt, err error) { u.onPublished(p, r, err) })
 			})
-			u.expected("hand a large packet over", err)
+			u.checkError("hand a large packet over", err)
 		}
-		_ = u.within("flush", c.Flush)
+		_ = u.withTimeout("flush", c.Flush)
 	}
 }
 
-// calls publishes packets and waits for what a worker says.
-func (u *user) calls(rng *rand.Rand) {
+// callLoop publishes packets and waits for what a worker says.
+func (u *user) callLoop(rng *rand.Rand) {
 	c, _, err := u.dial()
 	if err != nil {
-		u.expected("dial", err)
+		u.checkError("dial", err)
 		return
 	}
 	defer c.Close()
-	for u.rests(rng, 20*time.Second) {
-		p, g := u.draw(rng, pick(rng, u.repos...)), pick(rng, u.groups...)
+	for u.pause(rng, 20*time.Second) {
+		p, g := u.randomPacket(rng, pick(rng, u.repos...)), pick(rng, u.groups...)
 		p.send.PacketID = p.key
-		u.account.sent(p, "")
+		u.ledger.recordSend(p, "")
 		for range 1 + rng.IntN(3) { // the same again has the same answer
 			u.call(rng, c, p, g)
 		}
 	}
 }
 
-func (u *user) call(rng *rand.Rand, c *client.Client, p *packet, g *group) {
+func (u *user) call(rng *rand.Rand, c *client.Client, p *sentPacket, g *groupLedger) {
 	ctx, cancel := context.WithTimeout(u.ctx, time.Duration(rng.Int64N(int64(time.Minute))))
 	defer cancel()
 	r, err := c.Call(ctx, &p.send, g.name)
 	switch {
 	case err == nil:
-		u.account.receipt(p, client.Receipt{Sequence: r.Sequence})
-		u.answer(g, p, r)
+		u.ledger.recordReceipt(p, client.Receipt{Sequence: r.Sequence})
+		u.checkResult(g, p, r)
 	case ctx.Err() != nil:
 	default:
-		u.deadCall(g, p, err)
+		u.checkCallError(g, p, err)
 	}
 }

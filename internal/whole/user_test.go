@@ -19,79 +19,79 @@ import (
 type user struct {
 	t       *testing.T
 	cluster *cluster
-	account *account
+	ledger  *ledger
 	logger  *slog.Logger
 	repos   []string
-	groups  []*group
+	groups  []*groupLedger
 
 	ctx   context.Context // ends with the unrest
 	stop  context.CancelFunc
-	hands sync.WaitGroup
+	tasks sync.WaitGroup
 
-	mu     sync.Mutex
-	random *rand.Rand // of which each hand has its own
-	faults int
+	mu         sync.Mutex
+	random     *rand.Rand // of which each hand has its own
+	violations int
 }
 
 const (
-	// patience is how long a call may take: no fault lasts half as long.
-	patience = 5 * time.Minute
-	// maxFaults is how many broken promises are told of.
-	maxFaults = 5
+	// callTimeout is how long a call may take: no fault lasts half as long.
+	callTimeout = 5 * time.Minute
+	// maxViolations is how many broken promises are told of.
+	maxViolations = 5
 )
 
-// use has the cluster used for so long, heals everything, and wants all work done.
-func use(t *testing.T, seed uint64, unrest time.Duration, logger *slog.Logger) {
+// runRandomUser has the cluster used for so long, heals everything, and wants all work done.
+func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog.Logger) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	u := &user{t: t, logger: logger, random: rng}
-	u.account = newAccount(u.broken)
+	u.ledger = newLedger(u.broken)
 	nodes := pick(rng, 1, 3, 3)
-	u.cluster = newCluster(t, nodes, rng, logger, drawSeed(rng))
+	u.cluster = newCluster(t, nodes, rng, logger, randomClusterSettings(rng))
 	for i := range 2 + rng.IntN(6) {
 		u.repos = append(u.repos, fmt.Sprintf("acme/r%d", i))
 	}
 	u.ctx, u.stop = context.WithCancel(t.Context())
-	u.openGroups()
-	u.hand(u.sends)
-	u.hand(u.sends)
-	u.hand(u.posts)
+	u.createGroups()
+	u.startTask(u.publishLoop)
+	u.startTask(u.publishLoop)
+	u.startTask(u.httpPublishLoop)
 	if *heavy {
-		u.hand(u.sendsBulk)
+		u.startTask(u.bulkPublishLoop)
 	}
-	u.hand(u.calls)
-	u.hand(u.administers)
-	u.hand(u.visits)
-	u.hand(u.breaks)
+	u.startTask(u.callLoop)
+	u.startTask(u.adminLoop)
+	u.startTask(u.temporaryGroupLoop)
+	u.startTask(u.faultLoop)
 	for _, g := range u.groups {
-		u.hand(func(rng *rand.Rand) { u.works(rng, g) })
-		u.hand(func(rng *rand.Rand) { u.works(rng, g) })
-		u.hand(func(rng *rand.Rand) { u.pulls(rng, g) })
+		u.startTask(func(rng *rand.Rand) { u.workerLoop(rng, g) })
+		u.startTask(func(rng *rand.Rand) { u.workerLoop(rng, g) })
+		u.startTask(func(rng *rand.Rand) { u.httpWorkerLoop(rng, g) })
 	}
 	for end := time.Now().Add(unrest); time.Now().Before(end) && u.whole(); {
 		pass(time.Second)
 	}
 	u.stop()
-	u.hands.Wait()
+	u.tasks.Wait()
 	if u.whole() {
 		u.finish()
 	}
-	u.account.checkOrders()
+	u.ledger.checkOrders()
 	u.cluster.stop()
 }
 
-// hand runs f, with random numbers of its own.
-func (u *user) hand(f func(*rand.Rand)) {
+// startTask runs f, with random numbers of its own.
+func (u *user) startTask(f func(*rand.Rand)) {
 	u.mu.Lock()
 	rng := rand.New(rand.NewPCG(u.random.Uint64(), u.random.Uint64()))
 	u.mu.Unlock()
-	u.hands.Go(func() { f(rng) })
+	u.tasks.Go(func() { f(rng) })
 }
 
 // broken reports a broken promise.
 func (u *user) broken(format string, args ...any) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.faults++; u.faults <= maxFaults {
+	if u.violations++; u.violations <= maxViolations {
 		u.t.Errorf(time.Now().Format("15:04:05.000 ")+format, args...)
 	}
 }
@@ -100,11 +100,11 @@ func (u *user) broken(format string, args ...any) {
 func (u *user) whole() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.faults == 0
+	return u.violations == 0
 }
 
-// rests lets some time pass, and says false once the unrest is over.
-func (u *user) rests(rng *rand.Rand, most time.Duration) bool {
+// pause lets some time pass, and says false once the unrest is over.
+func (u *user) pause(rng *rand.Rand, most time.Duration) bool {
 	select {
 	case <-time.After(time.Duration(rng.Int64N(int64(most)) + 1)):
 		return u.ctx.Err() == nil
@@ -113,36 +113,36 @@ func (u *user) rests(rng *rand.Rand, most time.Duration) bool {
 	}
 }
 
-// within makes a call, which has to end in time. P6: nothing waits for ever.
-func (u *user) within(what string, call func(ctx context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+// withTimeout makes a call, which has to end in time. P6: nothing waits for ever.
+func (u *user) withTimeout(what string, call func(ctx context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	err := call(ctx)
 	if ctx.Err() != nil {
-		u.broken("%s: no answer within %v: %v", what, patience, err)
+		u.broken("%s: no answer within %v: %v", what, callTimeout, err)
 	}
 	return err
 }
 
 // dial returns a client with a network card of its own.
-func (u *user) dial(opts ...client.Option) (*client.Client, *card, error) {
+func (u *user) dial(opts ...client.Option) (*client.Client, *networkCard, error) {
 	return u.dialTo(u.cluster.addresses(), opts...)
 }
 
 // dialTo is dial with given targets.
-func (u *user) dialTo(targets string, opts ...client.Option) (*client.Client, *card, error) {
+func (u *user) dialTo(targets string, opts ...client.Option) (*client.Client, *networkCard, error) {
 	at := u.cluster.net.card(clientHost)
 	opts = append(opts, client.WithDialer(func(ctx context.Context, addr string) (net.Conn, error) { return at.dial(ctx, "tcp", addr) }))
 	var c *client.Client
-	err := u.within("dial", func(ctx context.Context) (err error) {
+	err := u.withTimeout("dial", func(ctx context.Context) (err error) {
 		c, err = client.Dial(ctx, targets, opts...)
 		return err
 	})
 	return c, at, err
 }
 
-// expected says whether an error of a call is one that faults explain. All others are told of.
-func (u *user) expected(what string, err error, codes ...string) {
+// checkError says whether an error of a call is one that faults explain. All others are told of.
+func (u *user) checkError(what string, err error, codes ...string) {
 	var e *client.Error
 	if err == nil || errors.Is(err, client.ErrClosed) || errors.As(err, &e) && e.Retriable() {
 		return
@@ -155,8 +155,8 @@ func (u *user) expected(what string, err error, codes ...string) {
 	u.broken("%s: %v", what, err)
 }
 
-// drawSeed draws what the cluster begins with.
-func drawSeed(rng *rand.Rand) config.Seed {
+// randomClusterSettings draws what the cluster begins with.
+func randomClusterSettings(rng *rand.Rand) config.Seed {
 	s := config.Default().Seed
 	s.MaxAttempts = pick(rng, 1, 2, 5, 10, 11)
 	s.BackoffBase, s.BackoffMax = pick(rng, time.Millisecond, time.Second), pick(rng, time.Second, 20*time.Second)

@@ -13,11 +13,11 @@ import (
 )
 
 var (
-	seeds  = flag.Int("seeds", 3, "how many random users there are")
-	first  = flag.Uint64("first", 1, "the first one's seed")
-	unrest = flag.Duration("unrest", 4*time.Minute, "how long each one uses a cluster while it is disturbed, in the bubble's time")
-	heavy  = flag.Bool("heavy", false, "results of up to 1 MiB, and more packets than fit into one message: a user costs twice as much with them")
-	most   = flag.Duration("limit", 5*time.Minute, "how long each one may take, in real time")
+	seeds         = flag.Int("seeds", 3, "how many random users there are")
+	first         = flag.Uint64("first", 1, "the first one's seed")
+	unrest        = flag.Duration("unrest", 4*time.Minute, "how long each one uses a cluster while it is disturbed, in the bubble's time")
+	heavy         = flag.Bool("heavy", false, "results of up to 1 MiB, and more packets than fit into one message: a user costs twice as much with them")
+	realTimeLimit = flag.Duration("limit", 5*time.Minute, "how long each one may take, in real time")
 )
 
 // TestRandomUser has random users use whole clusters in a bubble, and holds the promises against what they saw.
@@ -28,11 +28,11 @@ func TestRandomUser(t *testing.T) {
 			if testing.Verbose() {
 				logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
 			}
-			stuck := time.AfterFunc(*most, func() {
-				panic(fmt.Sprintf("seed %d is not through after %v. Where these goroutines wait for a lock, or go on for ever, time stands still:\n\n%s", seed, *most, awake()))
+			stuck := time.AfterFunc(*realTimeLimit, func() {
+				panic(fmt.Sprintf("seed %d is not through after %v. Where these goroutines wait for a lock, or go on for ever, time stands still:\n\n%s", seed, *realTimeLimit, busyStacks()))
 			})
 			defer stuck.Stop()
-			synctest.Test(t, func(t *testing.T) { use(t, seed, *unrest, logger) })
+			synctest.Test(t, func(t *testing.T) { runRandomUser(t, seed, *unrest, logger) })
 			if t.Failed() {
 				t.Logf("to run it again: make user FIRST=%d SEEDS=1; goroutines take turns in another order each time, so it may need some runs", seed)
 			}
@@ -40,8 +40,8 @@ func TestRandomUser(t *testing.T) {
 	}
 }
 
-// awake returns the stacks of the goroutines that keep a bubble's time from passing, at some moments.
-func awake() (out string) {
+// busyStacks returns the stacks of the goroutines that keep a bubble's time from passing, at some moments.
+func busyStacks() (out string) {
 	b := make([]byte, 64<<20)
 	for range 10 {
 		for g := range strings.SplitSeq(string(b[:runtime.Stack(b, true)]), "\n\n") {

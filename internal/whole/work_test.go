@@ -16,24 +16,24 @@ var errWork = errors.New("it did not work")
 
 // worker is one Work call, under a name that comes back.
 type worker struct {
-	u    *user
-	g    *group
-	name string
-	card *card // of its client; nil: it is never suspended
-	calm bool  // nothing fails
+	u          *user
+	g          *groupLedger
+	name       string
+	card       *networkCard // of its client; nil: it is never suspended
+	neverFails bool         // nothing fails
 
 	mu  sync.Mutex
 	rng *rand.Rand
 }
 
-func (w *worker) draw(n int) int {
+func (w *worker) intN(n int) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.rng.IntN(n)
 }
 
-// works has workers of the Go client come and go. They end as they should, or without a word.
-func (u *user) works(rng *rand.Rand, g *group) {
+// workerLoop has workers of the Go client come and go. They end as they should, or without a word.
+func (u *user) workerLoop(rng *rand.Rand, g *groupLedger) {
 	name := fmt.Sprintf("%s-%04x", g.name, rng.Uint32N(1<<16))
 	for u.ctx.Err() == nil {
 		if chance(rng, 3) {
@@ -42,7 +42,7 @@ func (u *user) works(rng *rand.Rand, g *group) {
 		w := &worker{u: u, g: g, name: name, rng: rand.New(rand.NewPCG(rng.Uint64(), 0))}
 		c, at, err := u.dial(client.WithObserver(w.observer()), client.WithLogger(u.logger.With("client", name)))
 		if err != nil {
-			u.expected("dial", err)
+			u.checkError("dial", err)
 			continue
 		}
 		w.card = at
@@ -50,32 +50,32 @@ func (u *user) works(rng *rand.Rand, g *group) {
 		ended := make(chan error, 1)
 		go func() { ended <- w.work(ctx, c, w.options(rng)...) }()
 		for range rng.IntN(10) {
-			if !u.rests(rng, time.Minute) {
+			if !u.pause(rng, time.Minute) {
 				break
 			}
-			at.each((*conn).reset)
+			at.eachConn((*conn).reset)
 		}
 		if chance(rng, 3) {
 			u.logger.Info("unplugged", "client", name)
 			at.unplug()
-			u.rests(rng, 40*time.Second)
+			u.pause(rng, 40*time.Second)
 			c.Close()
 		}
 		stop()
-		u.workEnds(w, ended)
+		u.awaitWorker(w, ended)
 		c.Close()
-		u.rests(rng, 10*time.Second)
+		u.pause(rng, 10*time.Second)
 	}
 }
 
-func (u *user) workEnds(w *worker, ended chan error) {
+func (u *user) awaitWorker(w *worker, ended chan error) {
 	select {
 	case err := <-ended:
 		if err == nil || !strings.HasSuffix(err.Error(), "without an answer") { // it says so while its node is away
-			u.expected("work of "+w.name, err)
+			u.checkError("work of "+w.name, err)
 		}
-	case <-time.After(patience):
-		u.broken("%s: %s was told to end %v ago", w.g.name, w.name, patience)
+	case <-time.After(callTimeout):
+		u.broken("%s: %s was told to end %v ago", w.g.name, w.name, callTimeout)
 		<-ended
 	}
 }
@@ -105,21 +105,21 @@ func (w *worker) options(rng *rand.Rand) []client.WorkOption {
 func (w *worker) observer() client.Observer {
 	return client.Observer{
 		OnSettled: func(repo string, number, token uint64, err error, _ time.Time) {
-			w.g.answered(repo, number, token, err)
+			w.g.recordSettled(repo, number, token, err)
 		},
-		OnAbandoned: func(d *client.Delivery, _ time.Time) { w.g.leave(d) },
+		OnAbandoned: func(d *client.Delivery, _ time.Time) { w.g.recordAbandoned(d) },
 	}
 }
 
 // work calls for packets one by one, or in batches.
 func (w *worker) work(ctx context.Context, c *client.Client, opts ...client.WorkOption) error {
-	if w.draw(4) > 0 {
+	if w.intN(4) > 0 {
 		return c.Work(ctx, w.g.name, w.handle, opts...)
 	}
 	return c.WorkBatch(ctx, w.g.name, func(ctx context.Context, batch []*client.Delivery) (int, error) {
 		for i, d := range batch {
 			if ctx.Err() != nil {
-				w.g.unreached(d)
+				w.g.recordUnreached(d)
 				return i, ctx.Err()
 			}
 			if err := w.handle(ctx, d); err != nil {
@@ -130,9 +130,9 @@ func (w *worker) work(ctx context.Context, c *client.Client, opts ...client.Work
 	}, opts...)
 }
 
-// sleep suspends the worker's host until the lease is lost, and a moment longer. What is on its way to it arrives after
+// suspendHost suspends the worker's host until the lease is lost, and a moment longer. What is on its way to it arrives after
 // that, and must not run.
-func (w *worker) sleep(ctx context.Context) {
+func (w *worker) suspendHost(ctx context.Context) {
 	w.card.freeze(true)
 	select {
 	case <-ctx.Done():
@@ -141,26 +141,26 @@ func (w *worker) sleep(ctx context.Context) {
 	time.AfterFunc(100*time.Millisecond, func() { w.card.freeze(false) })
 }
 
-// lag has what is sent to the worker arrive late, while it is heard at once.
-func (w *worker) lag() {
-	w.card.clog(true)
-	time.AfterFunc(time.Duration(w.draw(3000))*time.Millisecond, func() { w.card.clog(false) })
+// delayInbound has what is sent to the worker arrive late, while it is heard at once.
+func (w *worker) delayInbound() {
+	w.card.blockInbound(true)
+	time.AfterFunc(time.Duration(w.intN(3000))*time.Millisecond, func() { w.card.blockInbound(false) })
 }
 
 // handle does what handlers do: most packets are done, others fail, hang or are given up.
 func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
 	r := w.g.begin(ctx, w.name, d)
-	choice := w.draw(100)
-	if w.calm {
+	choice := w.intN(100)
+	if w.neverFails {
 		choice = 99
 	}
 	switch {
 	case w.card != nil && (choice < 1 || len(d.Content) == bulkSize && choice < 4):
-		w.sleep(ctx)
+		w.suspendHost(ctx)
 		w.g.end(r, "retry", nil)
 		return errWork
 	case w.card != nil && len(d.Content) == bulkSize && choice < 20:
-		w.lag()
+		w.delayInbound()
 		w.g.end(r, "retry", nil)
 		return errWork
 	case choice < 8:
@@ -174,7 +174,7 @@ func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
 		case <-ctx.Done():
 		case <-time.After(time.Minute):
 		}
-		if w.draw(2) == 0 {
+		if w.intN(2) == 0 {
 			pass(10 * time.Second)
 		}
 		w.g.end(r, "retry", nil)
@@ -182,17 +182,17 @@ func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
 	case choice < 14: // longer than a lease, which is renewed meanwhile
 		select {
 		case <-ctx.Done():
-		case <-time.After(time.Duration(w.draw(60)) * time.Second):
+		case <-time.After(time.Duration(w.intN(60)) * time.Second):
 		}
 	case choice < 50:
 		select {
 		case <-ctx.Done():
-		case <-time.After(time.Duration(w.draw(3000)) * time.Millisecond):
+		case <-time.After(time.Duration(w.intN(3000)) * time.Millisecond):
 		}
 	}
 	var value []byte
 	if r.packet != nil {
-		if value = result(w.g.name, r.packet.key); value != nil {
+		if value = resultFor(w.g.name, r.packet.key); value != nil {
 			d.SetResult(value)
 		}
 	}
