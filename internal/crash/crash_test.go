@@ -43,26 +43,26 @@ func (l *ledger) copy() *ledger {
 
 // outage is a disk after a power loss, and what had been told before it.
 type outage struct {
-	at    int
-	disk  *vfs.MemFS
-	known *ledger
+	atSync int
+	disk   *vfs.MemFS
+	known  *ledger
 }
 
-// power cuts the power, in a copy, before chosen syncs.
-type power struct {
+// outageRecorder cuts the outageRecorder, in a copy, before chosen syncs.
+type outageRecorder struct {
 	mem    *vfs.MemFS
 	ledger *ledger
 
-	mu      sync.Mutex
-	rng     *rand.Rand
-	syncs   int
-	every   int // syncs between two outages, on average
-	next    int // outage, by its sync
-	outages []outage
+	mu        sync.Mutex
+	rng       *rand.Rand
+	syncs     int
+	meanSyncs int // syncs between two outages, on average
+	nextSync  int // outage, by its sync
+	outages   []outage
 }
 
 // MaybeError implements errorfs.Injector: it injects nothing, it only looks.
-func (p *power) MaybeError(op errorfs.Op) error {
+func (p *outageRecorder) MaybeError(op errorfs.Op) error {
 	switch op.Kind {
 	case errorfs.OpFileSync, errorfs.OpFileSyncData, errorfs.OpFileSyncTo, errorfs.OpRename, errorfs.OpRemove:
 	default:
@@ -71,36 +71,36 @@ func (p *power) MaybeError(op errorfs.Op) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.syncs++
-	if p.syncs <= p.next {
+	if p.syncs <= p.nextSync {
 		return nil
 	}
-	p.next = p.syncs + p.rng.IntN(2*p.every) // a die at each sync could leave hundreds without any
-	known := p.ledger.copy()                 // before the copy of the disk: all of it must be there
+	p.nextSync = p.syncs + p.rng.IntN(2*p.meanSyncs) // a die at each sync could leave hundreds without any
+	known := p.ledger.copy()                         // before the copy of the disk: all of it must be there
 	p.outages = append(p.outages, outage{p.syncs, p.mem.CrashClone(vfs.CrashCloneCfg{
 		UnsyncedDataPercent: []int{0, 10, 50, 90, 100}[p.rng.IntN(5)], RNG: p.rng,
 	}), known})
 	return nil
 }
 
-func (p *power) String() string { return "power" }
+func (p *outageRecorder) String() string { return "power" }
 
 // lockedFS keeps a copy of the disk from being taken within ReuseForWrite: MemFS
 // would block for ever, as it takes a lock there twice for reading.
 type lockedFS struct {
 	vfs.FS
-	power *power
+	recorder *outageRecorder
 }
 
 func (f lockedFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	f.power.mu.Lock()
-	defer f.power.mu.Unlock()
+	f.recorder.mu.Lock()
+	defer f.recorder.mu.Unlock()
 	return f.FS.ReuseForWrite(from, to, c)
 }
 
 // sender publishes to one repository under one producer, some packets with an id,
 // and resends a part of it.
 type sender struct {
-	s      *stack
+	s      *nodeStack
 	l      *ledger
 	repo   string
 	rng    *rand.Rand
@@ -133,8 +133,8 @@ func (x *sender) Results(rs []actors.PublishResult) {
 	}
 }
 
-// frame is packets as a client encodes them.
-func frame(list []receipt) []wire.Packet {
+// encodeFrame is packets as a client encodes them.
+func encodeFrame(list []receipt) []wire.Packet {
 	var out []wire.Packet
 	for _, r := range list {
 		b := wire.AppendPacket(nil, &wire.PacketFields{
@@ -171,7 +171,7 @@ func (x *sender) run(packets int) {
 			x.window <- struct{}{}
 			x.wait.Add(1)
 		}
-		x.s.relay.Offer(&actors.Frame{Packets: frame(list), First: first, Bytes: 1}, x)
+		x.s.relay.Offer(&actors.Frame{Packets: encodeFrame(list), First: first, Bytes: 1}, x)
 	}
 	x.wait.Wait()
 }
@@ -182,8 +182,8 @@ func fill(rng *rand.Rand, b []byte) {
 	}
 }
 
-// work grants and settles until stop is closed.
-func work(s *stack, l *ledger, repos []string, rng *rand.Rand, stop <-chan struct{}) {
+// runWorker grants and settles until stop is closed.
+func runWorker(s *nodeStack, l *ledger, repos []string, rng *rand.Rand, stop <-chan struct{}) {
 	for {
 		select {
 		case <-stop:
@@ -239,8 +239,8 @@ func powerLoss(t *testing.T, seed uint64, packets int) {
 	clock.Store(1_700_000_000_000)
 	l := &ledger{settled: map[string]repository.Seq{}}
 	mem := vfs.NewCrashableMem()
-	p := &power{mem: mem, ledger: l, rng: rand.New(rand.NewPCG(seed, 7)), every: 40}
-	s := open(t, lockedFS{errorfs.Wrap(mem, p), p}, clock)
+	p := &outageRecorder{mem: mem, ledger: l, rng: rand.New(rand.NewPCG(seed, 7)), meanSyncs: 40}
+	s := openStack(t, lockedFS{errorfs.Wrap(mem, p), p}, clock)
 	for _, part := range s.relay.Partitions() {
 		s.command(part, func(b *repository.EntryBuilder) {
 			c := repository.DefaultConfig()
@@ -257,7 +257,7 @@ func powerLoss(t *testing.T, seed uint64, packets int) {
 		x := &sender{s: s, l: l, repo: repo, rng: rand.New(rand.NewPCG(seed, uint64(i))), window: make(chan struct{}, 64), sent: map[uint64]receipt{}}
 		senders.Go(func() { x.run(packets) })
 	}
-	workers.Go(func() { work(s, l, repos[:3], rand.New(rand.NewPCG(seed, 99)), stop) }) // the others pile up, and are spilled
+	workers.Go(func() { runWorker(s, l, repos[:3], rand.New(rand.NewPCG(seed, 99)), stop) }) // the others pile up, and are spilled
 	senders.Wait()
 	close(stop)
 	workers.Wait()
@@ -271,32 +271,32 @@ func powerLoss(t *testing.T, seed uint64, packets int) {
 		if len(p.outages) > most && i%(len(p.outages)/most+1) != 0 {
 			continue
 		}
-		check(t, o, clock)
+		checkRecovery(t, o, clock)
 		if t.Failed() {
-			t.Fatalf("after the power loss before sync %d", o.at)
+			t.Fatalf("after the power loss before sync %d", o.atSync)
 		}
 	}
 }
 
-// check starts from a disk after a power loss: everything that was told is there,
+// checkRecovery starts from a disk after a power loss: everything that was told is there,
 // a resend gets the first number, and dedup records and packets agree.
-func check(t *testing.T, o outage, clock *atomic.Int64) {
+func checkRecovery(t *testing.T, o outage, clock *atomic.Int64) {
 	t.Helper()
-	s := open(t, o.disk, clock)
+	s := openStack(t, o.disk, clock)
 	defer s.close()
 	for i := range o.known.acked {
 		checkReceipt(t, s, o.known, &o.known.acked[i])
 	}
 	for repo, seq := range o.known.settled {
-		lane := lane(t, s, repo)
+		lane := laneInfo(t, s, repo)
 		if lane.Cursors[repository.RankNormal] < seq {
 			t.Errorf("%s: settled through %d, and now the cursor is %d", repo, seq, lane.Cursors[repository.RankNormal])
 		}
 	}
-	checkStep(t, s, o)
+	checkDedupRecords(t, s, o)
 }
 
-func lane(t *testing.T, s *stack, repo string) (info repository.LaneInfo) {
+func laneInfo(t *testing.T, s *nodeStack, repo string) (info repository.LaneInfo) {
 	t.Helper()
 	err := s.partition(repo).View(func(m *repository.Machine) (err error) {
 		info, err = m.Lane(1, []byte(repo))
@@ -308,11 +308,11 @@ func lane(t *testing.T, s *stack, repo string) (info repository.LaneInfo) {
 	return info
 }
 
-func checkReceipt(t *testing.T, s *stack, known *ledger, r *receipt) {
+func checkReceipt(t *testing.T, s *nodeStack, known *ledger, r *receipt) {
 	t.Helper()
 	p := s.partition(r.repo)
 	var items []repository.StoredItem
-	cursor := lane(t, s, r.repo).Cursors[repository.RankNormal]
+	cursor := laneInfo(t, s, r.repo).Cursors[repository.RankNormal]
 	err := p.View(func(m *repository.Machine) error {
 		seq, code, err := m.Receipt([]byte(r.repo), []byte("p-"+r.repo), 1, r.position)
 		if err != nil {
@@ -350,9 +350,9 @@ func checkReceipt(t *testing.T, s *stack, known *ledger, r *receipt) {
 	}
 }
 
-// checkStep compares every packet that is there with its dedup record: a record
+// checkDedupRecords compares every packet that is there with its dedup record: a record
 // without its packet would swallow a resend, a packet without its record double it.
-func checkStep(t *testing.T, s *stack, o outage) {
+func checkDedupRecords(t *testing.T, s *nodeStack, o outage) {
 	t.Helper()
 	seen := map[string]bool{}
 	for i := range o.known.acked {

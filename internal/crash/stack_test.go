@@ -22,8 +22,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const partitions = 2
 
-// stack is a node without its API: everything that decides and stores.
-type stack struct {
+// nodeStack is a node without its API: everything that decides and stores.
+type nodeStack struct {
 	t      testing.TB
 	log    *storage.Log
 	state  *storage.State
@@ -31,11 +31,11 @@ type stack struct {
 	relay  *actors.Relay
 }
 
-// open starts a stack on fs, with limits so small that memtables are flushed and
+// openStack starts a stack on fs, with limits so small that memtables are flushed and
 // logs are truncated all the time.
-func open(t testing.TB, fs vfs.FS, clock *atomic.Int64) *stack {
+func openStack(t testing.TB, fs vfs.FS, clock *atomic.Int64) *nodeStack {
 	t.Helper()
-	s := &stack{t: t}
+	s := &nodeStack{t: t}
 	fatal := func(err error) { t.Errorf("fatal: %v", err) }
 	logger, reg := slog.New(slog.DiscardHandler), prometheus.NewRegistry()
 	lc := storage.DefaultLogConfig("log")
@@ -84,7 +84,7 @@ func open(t testing.TB, fs vfs.FS, clock *atomic.Int64) *stack {
 	return s
 }
 
-func (s *stack) close() {
+func (s *nodeStack) close() {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -93,12 +93,12 @@ func (s *stack) close() {
 	}
 }
 
-func (s *stack) partition(repo string) *actors.Partition {
+func (s *nodeStack) partition(repo string) *actors.Partition {
 	return s.relay.Partition(s.relay.PartitionOf([]byte(repo)))
 }
 
 // command proposes settings and waits for them.
-func (s *stack) command(p *actors.Partition, add func(*repository.EntryBuilder)) {
+func (s *nodeStack) command(p *actors.Partition, add func(*repository.EntryBuilder)) {
 	s.t.Helper()
 	done := make(chan error, 1)
 	p.Command(add, func(_ *repository.Results, err error) { done <- err })
