@@ -79,17 +79,17 @@ var impure = map[string]string{
 // impureCalls of package time; its types and constants are fine.
 var impureCalls = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick"}
 
-type file struct {
+type sourceFile struct {
 	path string // below the module
 	ast  *ast.File
 	fset *token.FileSet
 }
 
 // sources parses every Go file of the module that is not a test.
-func sources(t *testing.T) []file {
+func sources(t *testing.T) []sourceFile {
 	t.Helper()
 	root := filepath.Join("..", "..")
-	var out []file
+	var out []sourceFile
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -113,7 +113,7 @@ func sources(t *testing.T) []file {
 		if err != nil {
 			return err
 		}
-		if f := (file{rel, parsed, fset}); !ofUser(f) {
+		if f := (sourceFile{rel, parsed, fset}); !isUserProgram(f) {
 			out = append(out, f)
 		}
 		return nil
@@ -139,16 +139,16 @@ func owner(path string) string {
 	return best
 }
 
-// ofUser says whether a file is of a program that the user of a checkout wrote beside the packages, such as the README's hello:
+// isUserProgram says whether a file is of a program that the user of a checkout wrote beside the packages, such as the README's hello:
 // a folder that the table does not know, with a package main that uses only the client.
-func ofUser(f file) bool {
+func isUserProgram(f sourceFile) bool {
 	return owner(f.path) == "" && f.ast.Name.Name == "main" && !slices.ContainsFunc(imports(f), func(imp string) bool {
 		rel, ours := strings.CutPrefix(imp, module+"/")
 		return ours && !under(rel, "client") && !under(rel, "messages")
 	})
 }
 
-func imports(f file) (out []string) {
+func imports(f sourceFile) (out []string) {
 	for _, i := range f.ast.Imports {
 		if p, err := strconv.Unquote(i.Path.Value); err == nil {
 			out = append(out, p)
@@ -246,7 +246,7 @@ func TestProgramsOfUsersAreLeftAlone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := ofUser(file{path, parsed, fset}); got != want {
+		if got := isUserProgram(sourceFile{path, parsed, fset}); got != want {
 			t.Errorf("%s: %v", source, got)
 		}
 	}
