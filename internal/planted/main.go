@@ -45,15 +45,15 @@ func run(ctx context.Context, only string, verbose bool) (missed int, err error)
 	if err := copyTree(tree); err != nil {
 		return 0, fmt.Errorf("copy tree: %w", err)
 	}
-	if err := upToDate(); err != nil {
+	if err := checkPatterns(); err != nil {
 		return 0, err
 	}
-	sound := map[string]bool{} // tests that pass over the code as it is
+	passesUnchanged := map[string]bool{} // tests that pass over the code as it is
 	for _, b := range bugs {
 		if !strings.Contains(b.name, only) {
 			continue
 		}
-		if key := b.pkg + " " + b.test; !sound[key] {
+		if key := b.pkg + " " + b.test; !passesUnchanged[key] {
 			passed, output, err := runTest(ctx, tree, b)
 			switch {
 			case err != nil:
@@ -61,7 +61,7 @@ func run(ctx context.Context, only string, verbose bool) (missed int, err error)
 			case !passed:
 				return missed, fmt.Errorf("%s fails over code that is not broken:\n%s", key, output)
 			}
-			sound[key] = true
+			passesUnchanged[key] = true
 		}
 		caught, output, err := plant(ctx, tree, b)
 		if err != nil {
@@ -80,8 +80,8 @@ func run(ctx context.Context, only string, verbose bool) (missed int, err error)
 	return missed, nil
 }
 
-// upToDate finds the code to break of every bug, before the first one is planted.
-func upToDate() error {
+// checkPatterns finds the code to break of every bug, before the first one is planted.
+func checkPatterns() error {
 	var stale []error
 	for _, b := range bugs {
 		whole, err := os.ReadFile(filepath.FromSlash(b.file))
