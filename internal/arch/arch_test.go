@@ -48,12 +48,12 @@ var table = map[string][]string{
 	"actors/internal/actorstest": {"actors/refuse", "storage", "messages", "internal/awaiting"},
 }
 
-// exceptions are single files with one more import, each with its reason.
+// exceptions lists single files that may import one more prefix, each with its reason.
 var exceptions = map[string]string{
 	"loadtest/node.go": "node/", // the tool runs itself again as a node, so that a kill is a real kill
 }
 
-// outside libraries are known to the named parts alone.
+// libraries lists the packages that may import each third-party library.
 var libraries = map[string][]string{
 	"google.golang.org/grpc":              {"messages", "client", "node", "cluster/transport", "loadtest"},
 	"github.com/cockroachdb/pebble":       {"storage"},
@@ -69,18 +69,18 @@ var libraries = map[string][]string{
 // cores are deterministic: no goroutine, clock, randomness, lock or IO.
 var cores = []string{"actors/repository", "actors/intake", "actors/lease", "actors/diagnosis", "cluster/replica", "cluster/placement", "cluster/mover", "cluster/discovery/expect", "internal/inflight"}
 
-// impure imports, and why a core must not have them.
+// impure lists the imports that a core must not have, with the reason.
 var impure = map[string]string{
 	"sync": "lock", "sync/atomic": "lock", "math/rand": "randomness", "math/rand/v2": "randomness",
 	"crypto/rand": "randomness", "os": "IO", "net": "IO", "net/http": "IO", "io/ioutil": "IO", "log": "IO",
 	"log/slog": "IO", "context": "clock", "os/exec": "IO", "syscall": "IO",
 }
 
-// impureCalls of package time; its types and constants are fine.
+// impureCalls lists the functions of package time that a core must not call.
 var impureCalls = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick"}
 
 type sourceFile struct {
-	path string // below the module
+	path string // relative to the module root
 	ast  *ast.File
 	fset *token.FileSet
 }
@@ -139,8 +139,9 @@ func owner(path string) string {
 	return best
 }
 
-// isUserProgram says whether a file is of a program that the user of a checkout wrote beside the packages, such as the README's hello:
-// a folder that the table does not know, with a package main that uses only the client.
+// isUserProgram reports whether a file belongs to a program that a user added to the checkout, such
+// as the README's hello. Such a file is outside the table's folders, is in package main, and
+// imports only client and messages from this module.
 func isUserProgram(f sourceFile) bool {
 	return owner(f.path) == "" && f.ast.Name.Name == "main" && !slices.ContainsFunc(imports(f), func(imp string) bool {
 		rel, ours := strings.CutPrefix(imp, module+"/")
@@ -231,7 +232,7 @@ func TestCoresAreDeterministic(t *testing.T) {
 	}
 }
 
-// What a newcomer writes into the checkout, as the README has it, is no part of the architecture.
+// Programs that a newcomer adds to the checkout, following the README, are exempt from the rules.
 func TestProgramsOfUsersAreLeftAlone(t *testing.T) {
 	for source, want := range map[string]bool{
 		"hello/main.go: package main; import \"github.com/waystation/waystation/client\"":      true,

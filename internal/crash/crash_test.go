@@ -16,11 +16,11 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// ledger is what the outside was told: receipts and settlements.
+// ledger records the receipts and settlements that clients have seen acknowledged.
 type ledger struct {
 	mu      sync.Mutex
 	acked   []receipt
-	settled map[string]repository.Seq // by repository: everything up to it
+	settled map[string]repository.Seq // by repository: the highest settled sequence
 }
 
 type receipt struct {
@@ -30,7 +30,7 @@ type receipt struct {
 	content  []byte
 }
 
-// copy is what was told up to now.
+// copy returns a snapshot of the ledger.
 func (l *ledger) copy() *ledger {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -41,14 +41,15 @@ func (l *ledger) copy() *ledger {
 	return c
 }
 
-// outage is a disk after a power loss, and what had been told before it.
+// outage is a disk after a power loss, with the ledger from just before the loss.
 type outage struct {
 	atSync int
 	disk   *vfs.MemFS
 	known  *ledger
 }
 
-// outageRecorder cuts the outageRecorder, in a copy, before chosen syncs.
+// outageRecorder simulates power losses: before randomly chosen syncs it saves a crashed copy of
+// the disk, while the node keeps running.
 type outageRecorder struct {
 	mem    *vfs.MemFS
 	ledger *ledger
@@ -56,12 +57,12 @@ type outageRecorder struct {
 	mu        sync.Mutex
 	rng       *rand.Rand
 	syncs     int
-	meanSyncs int // syncs between two outages, on average
-	nextSync  int // outage, by its sync
+	meanSyncs int // between two outages
+	nextSync  int // the next outage follows this sync
 	outages   []outage
 }
 
-// MaybeError implements errorfs.Injector: it injects nothing, it only looks.
+// MaybeError implements errorfs.Injector. It only observes operations and never returns an error.
 func (p *outageRecorder) MaybeError(op errorfs.Op) error {
 	switch op.Kind {
 	case errorfs.OpFileSync, errorfs.OpFileSyncData, errorfs.OpFileSyncTo, errorfs.OpRename, errorfs.OpRemove:
@@ -74,8 +75,8 @@ func (p *outageRecorder) MaybeError(op errorfs.Op) error {
 	if p.syncs <= p.nextSync {
 		return nil
 	}
-	p.nextSync = p.syncs + p.rng.IntN(2*p.meanSyncs) // a die at each sync could leave hundreds without any
-	known := p.ledger.copy()                         // before the copy of the disk: all of it must be there
+	p.nextSync = p.syncs + p.rng.IntN(2*p.meanSyncs) // a probability per sync could leave very long gaps
+	known := p.ledger.copy()                         // copy the ledger first, so that the disk must contain all of it
 	p.outages = append(p.outages, outage{p.syncs, p.mem.CrashClone(vfs.CrashCloneCfg{
 		UnsyncedDataPercent: []int{0, 10, 50, 90, 100}[p.rng.IntN(5)], RNG: p.rng,
 	}), known})
@@ -84,8 +85,8 @@ func (p *outageRecorder) MaybeError(op errorfs.Op) error {
 
 func (p *outageRecorder) String() string { return "power" }
 
-// lockedFS keeps a copy of the disk from being taken within ReuseForWrite: MemFS
-// would block for ever, as it takes a lock there twice for reading.
+// lockedFS prevents a copy of the disk during ReuseForWrite. MemFS takes a read lock twice there,
+// so a concurrent copy would deadlock.
 type lockedFS struct {
 	vfs.FS
 	recorder *outageRecorder
@@ -97,8 +98,7 @@ func (f lockedFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.F
 	return f.FS.ReuseForWrite(from, to, c)
 }
 
-// sender publishes to one repository under one producer, some packets with an id,
-// and resends a part of it.
+// sender publishes to one repository as one producer. About half of its packets have an id.
 type sender struct {
 	s      *nodeStack
 	l      *ledger
@@ -133,7 +133,7 @@ func (x *sender) Results(rs []actors.PublishResult) {
 	}
 }
 
-// encodeFrame is packets as a client encodes them.
+// encodeFrame encodes packets as a client does.
 func encodeFrame(list []receipt) []wire.Packet {
 	var out []wire.Packet
 	for _, r := range list {
@@ -182,7 +182,7 @@ func fill(rng *rand.Rand, b []byte) {
 	}
 }
 
-// runWorker grants and settles until stop is closed.
+// runWorker grants and settles leases until stop is closed.
 func runWorker(s *nodeStack, l *ledger, repos []string, rng *rand.Rand, stop <-chan struct{}) {
 	for {
 		select {
@@ -221,8 +221,8 @@ func runWorker(s *nodeStack, l *ledger, repos []string, rng *rand.Rand, stop <-c
 	}
 }
 
-// TestPowerLoss cuts the power at many syncs of one run, each time with another
-// part of what was not synced, and starts again from each of these disks.
+// TestPowerLoss simulates power losses at many syncs of one run, each with a different share of the
+// unsynced data surviving. It then restarts from these disks.
 func TestPowerLoss(t *testing.T) {
 	seeds, packets := 3, 1500
 	if testing.Short() {
@@ -257,7 +257,7 @@ func powerLoss(t *testing.T, seed uint64, packets int) {
 		x := &sender{s: s, l: l, repo: repo, rng: rand.New(rand.NewPCG(seed, uint64(i))), window: make(chan struct{}, 64), sent: map[uint64]receipt{}}
 		senders.Go(func() { x.run(packets) })
 	}
-	workers.Go(func() { runWorker(s, l, repos[:3], rand.New(rand.NewPCG(seed, 99)), stop) }) // the others pile up, and are spilled
+	workers.Go(func() { runWorker(s, l, repos[:3], rand.New(rand.NewPCG(seed, 99)), stop) }) // the other repositories build a backlog, which is spilled
 	senders.Wait()
 	close(stop)
 	workers.Wait()
@@ -278,8 +278,8 @@ func powerLoss(t *testing.T, seed uint64, packets int) {
 	}
 }
 
-// checkRecovery starts from a disk after a power loss: everything that was told is there,
-// a resend gets the first number, and dedup records and packets agree.
+// checkRecovery restarts from an outage's disk. Everything acknowledged must be there, a resend
+// must get its original sequence, and dedup records must match the packets.
 func checkRecovery(t *testing.T, o outage, clock *atomic.Int64) {
 	t.Helper()
 	s := openStack(t, o.disk, clock)
@@ -333,7 +333,7 @@ func checkReceipt(t *testing.T, s *nodeStack, known *ledger, r *receipt) {
 		t.Fatalf("look up %s/%d: %v", r.repo, r.seq, err)
 	}
 	if r.seq <= cursor {
-		return // settled: it may be gone
+		return // settled, so it may have been deleted
 	}
 	if len(items) == 0 || items[0].Seq != r.seq {
 		t.Errorf("%s/%d was acknowledged and is lost (cursor %d)", r.repo, r.seq, cursor)
@@ -350,8 +350,8 @@ func checkReceipt(t *testing.T, s *nodeStack, known *ledger, r *receipt) {
 	}
 }
 
-// checkDedupRecords compares every packet that is there with its dedup record: a record
-// without its packet would swallow a resend, a packet without its record double it.
+// checkDedupRecords compares each stored packet with its dedup record. A record without its packet
+// would drop a resend, and a packet without its record would be duplicated.
 func checkDedupRecords(t *testing.T, s *nodeStack, o outage) {
 	t.Helper()
 	seen := map[string]bool{}

@@ -1,5 +1,4 @@
-// Package crash has no code: its tests run the whole way in and out (relay,
-// engine, both databases) on a file system that can lose power, at any sync point
-// and with any part of what was not synced, and look whether what was acknowledged
-// is there.
+// Package crash contains only tests. They run a node's relay, engine, log and state on a file
+// system that can lose power at any sync and keep any part of the unsynced data. They then check
+// that everything acknowledged has survived. Start with TestPowerLoss in crash_test.go.
 package crash

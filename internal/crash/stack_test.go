@@ -22,7 +22,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const partitions = 2
 
-// nodeStack is a node without its API: everything that decides and stores.
+// nodeStack is a node without its API: the relay, the engine and the storage.
 type nodeStack struct {
 	t      testing.TB
 	log    *storage.Log
@@ -31,8 +31,8 @@ type nodeStack struct {
 	relay  *actors.Relay
 }
 
-// openStack starts a stack on fs, with limits so small that memtables are flushed and
-// logs are truncated all the time.
+// openStack starts a nodeStack on fs. Its limits are so small that memtable flushes and log
+// truncations happen constantly.
 func openStack(t testing.TB, fs vfs.FS, clock *atomic.Int64) *nodeStack {
 	t.Helper()
 	s := &nodeStack{t: t}
@@ -97,7 +97,7 @@ func (s *nodeStack) partition(repo string) *actors.Partition {
 	return s.relay.Partition(s.relay.PartitionOf([]byte(repo)))
 }
 
-// command proposes settings and waits for them.
+// command proposes a command and waits until it is applied.
 func (s *nodeStack) command(p *actors.Partition, add func(*repository.EntryBuilder)) {
 	s.t.Helper()
 	done := make(chan error, 1)

@@ -1,6 +1,6 @@
-# Sourced by the scripts that run the blocks of a page. $page is its path, from the current folder.
+# Sourced by the scripts that run a page's blocks. $page is its path, relative to the current folder.
 
-block() { # NAME: the fenced block after its marker on the page
+block() { # NAME: prints the fenced block that follows this marker
 	awk -v want="<!-- run: $1 -->" '
 		index($0, want) { on = 1; next }
 		on && /^ *```/ { if (inside) exit; inside = 1; next }
@@ -13,7 +13,7 @@ expect() { # NAME PATTERN...: runs a block, which must end with $exit_code (0) a
 	echo "-- $page: $name"
 	block "$name" > "block-$name.sh"
 	[ -s "block-$name.sh" ] || { echo "$page has no block $name" >&2; exit 1; }
-	# Not a pipe: a block may leave a worker running that keeps it open.
+	# Do not use a pipe: a block may leave a worker running that keeps it open.
 	timeout 120 bash -euo pipefail "block-$name.sh" > "block-$name.out" 2>&1 < /dev/null || code=$?
 	out=$(cat "block-$name.out")
 	echo "$out"

@@ -71,7 +71,7 @@ func checkFlags(t *testing.T, place, args, usage string) {
 	}
 }
 
-// checkCommands checks each call of the node's binary, the load test and make in a piece of shell.
+// checkCommands checks each call of waystation, the load test and make in a shell snippet.
 func checkCommands(t *testing.T, place, text string) {
 	t.Helper()
 	const start, arguments = `(?m)(?:^ *|[|&;($] +|\(|bin/|: )`, "( [^|&;#)`\n]*)"
@@ -96,7 +96,7 @@ func checkCommands(t *testing.T, place, text string) {
 }
 
 func TestCommandsAndFlagsExist(t *testing.T) {
-	// Commands that running text names without the program, as in `dead list --group G`.
+	// Prose also names commands without the program, as in `dead list --group G`.
 	bare := regexp.MustCompile(`^(` + strings.Join(matches(`(?m)^## ([a-z]+)[ :]`, read(t, "docs/commands.md"))[1:], "|") + `) .*--`)
 	for _, p := range pages(t) {
 		for _, b := range p.blocks {

@@ -28,7 +28,7 @@ fail() { # WHAT
 	exit 1
 }
 
-await() { # COMMAND...: until it succeeds
+await() { # COMMAND...: retries until the command succeeds
 	local until=$((SECONDS + 60))
 	until "$@" > /dev/null 2>&1; do
 		[ "$SECONDS" -lt "$until" ] || fail "waited 60 s for: $*"
@@ -36,7 +36,7 @@ await() { # COMMAND...: until it succeeds
 	done
 }
 
-start() { # BLOCK: that runs a node
+start() { # BLOCK: starts the node that this block runs
 	bash -c "exec env $(block "$1")" >> node.log 2>&1 &
 	node=$!
 	await curl -sf http://127.0.0.1:7401/readyz

@@ -9,7 +9,7 @@ import (
 
 const httpPage = "docs/http.md"
 
-// apiSource is the code that reads and writes JSON.
+// apiSource returns the source code that reads and writes the API's JSON.
 func apiSource(t *testing.T) string {
 	t.Helper()
 	var code strings.Builder
@@ -21,7 +21,8 @@ func apiSource(t *testing.T) string {
 	return code.String()
 }
 
-// Each struct with JSON tags needs a row that has all its fields, and the rows name nothing but fields.
+// Each struct with JSON tags needs a table row with all its fields, and rows may name only existing
+// fields.
 func TestFieldsOfAnswers(t *testing.T) {
 	const tag = "`json:\"(\\w+)"
 	code, rows := apiSource(t), table(t, httpPage, "| object | fields |")

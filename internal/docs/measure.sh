@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Two programs in turn, as the machine's speed changes within minutes, and the medians of each:
+# Runs two programs alternately, because the machine's speed drifts, and prints the medians of each:
 #   measure.sh versus BASE ROUNDS ARGS...  the load test of this tree, and that of the commit BASE
-#   measure.sh engine NODES ROUNDS         raft and Pebble alone, and the load test, which is the whole way
+#   measure.sh engine NODES ROUNDS         raft and Pebble alone, and the load test of the full path
 set -euo pipefail
 export LC_ALL=C
 cd "$(dirname "$0")/../.."
 dir=$(mktemp -d)
-export TMPDIR=$dir # what a run that is interrupted leaves goes, too
+export TMPDIR=$dir # so that the files of an interrupted run are removed too
 finish() {
 	trap '' INT TERM
 	[ ! -e "$dir/tree" ] || git worktree remove --force "$dir/tree"
@@ -17,7 +17,7 @@ trap 'exit 130' INT TERM
 
 load=(--workload synthetic --json "$dir/json")
 
-run() { # NAME: its figures go to NAME.txt, a key and a value a line
+run() { # NAME: writes the figures to NAME.txt, one key and value per line
 	local args=("${load[@]}")
 	[ "$1" != engine ] || args=(-test.run '^$' -test.benchtime 1s -test.bench "BenchmarkEngine\$/nodes=$nodes/log=pebble/groups=16/packets=256")
 	"$dir/$1" "${args[@]}" >"$dir/log" 2>&1 || { cat "$dir/log" >&2; exit 1; }
@@ -29,7 +29,7 @@ run() { # NAME: its figures go to NAME.txt, a key and a value a line
 	awk -v name="$1" '$1 == "acked_per_s" { v = $2 } END { printf "%s: %.0f/s\n", name, v }' "$dir/$1.txt" >&2
 }
 
-in_turn() { # ROUNDS ONE OTHER: who was second is first in the next round
+in_turn() { # ROUNDS ONE OTHER: swaps the order in each round
 	local i names=("$2" "$3")
 	for ((i = 0; i < 2 * $1; i++)); do
 		[ "$i" = 0 ] || sleep 5
@@ -37,7 +37,7 @@ in_turn() { # ROUNDS ONE OTHER: who was second is first in the next round
 	done
 }
 
-median() { # NAME KEY FORMAT: the format is for the median, the least and the most
+median() { # NAME KEY FORMAT: FORMAT takes the median, the minimum and the maximum
 	awk -v key="$2" '$1 == key { print $2 }' "$dir/$1.txt" | sort -n | awk -v format="$3" '
 		{ v[NR] = $1 }
 		END { if (v[NR] > 0) printf format, (v[int((NR + 1) / 2)] + v[int(NR / 2) + 1]) / 2, v[1], v[NR]; else printf "-" }' |

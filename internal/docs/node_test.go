@@ -48,7 +48,7 @@ func nodeFlags(dir string, more ...string) []string {
 
 func startNode(t *testing.T, dir string, flags ...string) *node {
 	t.Helper()
-	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "LocalAppData"} { // where nodes of one machine meet
+	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "LocalAppData"} { // where local nodes discover each other
 		t.Setenv(name, t.TempDir())
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -102,7 +102,7 @@ func (n *node) request(route, body string) (status int, answer string) {
 	return resp.StatusCode, string(data)
 }
 
-// want is request for an answer that must have the given status.
+// want sends a request and fails the test unless the response has the given status.
 func (n *node) want(status int, route, body string) string {
 	n.t.Helper()
 	got, answer := n.request(route, body)

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Runs the blocks of docs/operations.md as an operator would paste them, on four
-# machines: network namespaces joined by a bridge, in a network of their own that
-# ends with this script. Where there are no rights to make one, it says so and ends
-# well: everything else about clusters is tested on loopback.
+# Runs the blocks of docs/operations.md as an operator would paste them, on four machines. The
+# machines are network namespaces joined by a bridge, in a private network that ends with this
+# script. Without the rights to create that network, the script prints a notice and succeeds: other
+# tests cover clusters on loopback.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -19,13 +19,13 @@ if [ "${1:-}" != inside ]; then
 	exec unshare "${user[@]}" -n -m bash "$0" inside
 fi
 
-# From here on, names of namespaces and links are this script's own.
+# From here on, the names of namespaces and links are private to this script.
 mount -t tmpfs none /run
 tree=$(mktemp -d)
 declare -A node # the process of the node on each machine
 cleanup() {
 	local p
-	for p in /proc/[0-9]*; do # what runs in a folder of this run's
+	for p in /proc/[0-9]*; do # the processes that run in this run's folders
 		case "$(readlink "$p/cwd" 2> /dev/null || true)" in "$tree"/*) kill -KILL "${p#/proc/}" 2> /dev/null || true ;; esac
 	done
 	rm -rf "$tree"
@@ -40,7 +40,7 @@ fail() {
 	exit 1
 }
 
-block() { # NAME [FROM TO]: the fenced block after its marker, with another address
+block() { # NAME [FROM TO]: prints the block after this marker, with address FROM replaced by TO
 	awk -v want="<!-- run: $1 -->" '
 		$0 == want { on = 1; next }
 		on && /^```/ { if (inside) exit; inside = 1; next }
@@ -60,7 +60,7 @@ for h in 7 8 9 10; do
 	mkdir -p "$tree/$h/home"
 done
 
-at() { # MACHINE SCRIPT: in its folder, as its user
+at() { # MACHINE SCRIPT: runs the script in the machine's folder, as its user
 	(cd "$tree/$1" && HOME="$tree/$1/home" timeout 180 nsenter --net="/run/netns/h$1" bash -euo pipefail -c "$2")
 }
 
@@ -75,7 +75,7 @@ expect() { # MACHINE BLOCK PATTERN...
 	done
 }
 
-settles() { # MACHINE BLOCK PATTERN...: one that only looks, again until it prints all
+settles() { # MACHINE BLOCK PATTERN...: repeats a read-only block until it prints all patterns
 	local h=$1 name=$2 out pattern missing until=$((SECONDS + 120))
 	shift 2
 	say "$name, on 10.0.0.$h (${SECONDS}s)"
@@ -92,7 +92,7 @@ settles() { # MACHINE BLOCK PATTERN...: one that only looks, again until it prin
 	done
 }
 
-await() { # WHAT MACHINE SCRIPT: until it succeeds
+await() { # WHAT MACHINE SCRIPT: retries until the script succeeds
 	local until=$((SECONDS + 120))
 	until at "$2" "$3" > /dev/null 2>&1; do
 		[ "$SECONDS" -lt "$until" ] || fail "waited 120 s for $1: $(at "$2" "$3" 2>&1 || true)"
@@ -122,14 +122,14 @@ end() { # MACHINE SIGNAL
 	unset "node[$1]"
 }
 
-copies() { # MACHINE: every partition has three
+copies() { # MACHINE: every partition must have three copies
 	say "three copies, asked on 10.0.0.$1 (${SECONDS}s)"
 	at "$1" "$(block whole)" > /dev/null || fail "three copies: $(at "$1" 'bin/waystation status' 2>&1)"
 }
 
 everybody=10.0.0.7:7400,10.0.0.8:7400,10.0.0.9:7400,10.0.0.10:7400
 sent=0
-send() { # MACHINE: one more packet goes in and has the next number
+send() { # MACHINE: publishes a packet, which must get the next sequence
 	sent=$((sent + 1))
 	local out
 	out=$(at "$1" "echo packet $sent > packet && bin/waystation send --addr $everybody --repo acme/api packet" 2>&1) || fail "send number $sent: $out"
@@ -148,7 +148,7 @@ for h in 8 9 10; do
 	cp "$tree"/7/{gossip.key,ca.pem,10.0.0.$h.key,10.0.0.$h.pem} "$tree/$h/"
 done
 
-# The three wait for each other: none is ready alone.
+# The three nodes wait for each other: none is ready alone.
 say "three nodes found a cluster (${SECONDS}s)"
 for x in "7 rack-1" "8 rack-1" "9 rack-2"; do
 	read -r h zone <<< "$x"
@@ -164,8 +164,8 @@ settles 8 all 'durable copies *3'
 settles 9 read 'node-10.0.0.7 .*up' 'node-10.0.0.9 .*up'
 send 7
 
-# The gossip key is changed while the nodes run, and none loses another. Who starts
-# later knows the new key alone.
+# Rotate the gossip key while the nodes run; they must stay connected. Nodes that start later
+# have only the new key.
 say "another gossip key (${SECONDS}s)"
 old=$(cat "$tree/7/gossip.key")
 new=$(openssl rand -base64 32)
@@ -184,7 +184,7 @@ done
 cp "$tree/7/gossip.key" "$tree/10/"
 settles 9 read 'node-10.0.0.7 .*up' 'node-10.0.0.8 .*up' 'node-10.0.0.9 .*up'
 
-# Any one may go, the first too.
+# Any one node may fail, including the first.
 for x in "7 rack-1" "9 rack-2"; do
 	read -r h zone <<< "$x"
 	say "kill -9 on 10.0.0.$h (${SECONDS}s)"
@@ -195,7 +195,7 @@ for x in "7 rack-1" "9 rack-2"; do
 	copies "$h"
 done
 
-# A fourth node, in a third zone: no partition keeps two copies in one.
+# Add a fourth node in a third zone: no partition may keep two copies in one zone.
 start 10 "$(block grow)"
 say "copies in three zones (${SECONDS}s)"
 # shellcheck disable=SC2016
@@ -211,7 +211,7 @@ end 9 TERM
 expect 8 remove
 send 10
 
-# One is lost for good, and another machine takes its place.
+# One node is lost permanently, and another machine replaces it.
 end 8 KILL
 rm -rf "$tree/9/waystation-data"
 found 9 rack-1
@@ -219,7 +219,7 @@ at 10 'bin/waystation remove node-10.0.0.8' || fail "remove a lost node"
 copies 10
 send 7
 
-# One after the other is restarted.
+# Restart the nodes one at a time.
 for x in "7 rack-1" "9 rack-1"; do
 	read -r h zone <<< "$x"
 	end "$h" TERM

@@ -34,7 +34,7 @@ func read(t *testing.T, path string) string {
 	return string(data)
 }
 
-// glob returns the repository's paths that match any of the patterns; there must be some.
+// glob returns the repository's paths that match any of the patterns. It fails if there are none.
 func glob(t *testing.T, patterns ...string) (paths []string) {
 	t.Helper()
 	for _, pattern := range patterns {
@@ -103,7 +103,7 @@ func matches(pattern, text string) (found []string) {
 	return found
 }
 
-// spans returns what stands in backticks.
+// spans returns the texts between backticks.
 func spans(text string) []string { return matches("`([^`]+)`", text) }
 
 // table returns the rows of the page's first table whose header begins with header.

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Runs the examples of the README and of docs/delivery.md as a newcomer would paste them: in a copy of the tree,
-# against nodes started with the README's first command. Fails when one fails, or
-# does not print what it should. The nodes meet in a folder of their own, so that
-# they never join others of this machine; ports 7400 to 7403 must be free.
+# Runs the examples of the README and docs/delivery.md as a newcomer would paste them: in a copy of
+# the tree, against nodes started with the README's first command. Fails if an example fails or lacks
+# the expected output. The nodes discover each other through a private folder, so they never join
+# other nodes on this machine. Ports 7400 to 7403 must be free.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -22,7 +22,7 @@ cleanup() {
 		kill -KILL "$p" 2>/dev/null || true
 		wait "$p" 2>/dev/null || true
 	done
-	cd / # what still runs in the copy are examples in the background
+	cd / # the processes left in the copy are background examples
 	for p in /proc/[0-9]*; do
 		[ "$(readlink "$p/cwd" 2>/dev/null)" != "$tree" ] || kill "${p#/proc/}" 2>/dev/null || true
 	done
@@ -44,10 +44,10 @@ page=README.md
 grep -qx 'go run ./node' README.md && grep -qx 'go test ./...' README.md ||
 	{ echo "the README's two commands are gone" >&2; exit 1; }
 
-# The copy is compiled here, without a limit: what is waited for below are nodes.
+# Compile the copy first, so that the timeouts below cover only the start of the nodes.
 go run ./node version > /dev/null
 
-start() { # BLOCK LOG: one more node
+start() { # BLOCK LOG: starts another node
 	bash -c "exec $(block "$1")" > "$2" 2>&1 &
 	nodes+=($!)
 }
@@ -66,7 +66,7 @@ for _ in $(seq 300); do
 done
 curl -sf http://127.0.0.1:7401/readyz > /dev/null || fail "the node is not ready"
 
-# The node has packets of other repositories, one of which the first example is likely to pull, and has to settle.
+# The node also has packets of other repositories. The first example probably pulls one, and must settle it.
 curl -sf http://127.0.0.1:7401/v1/packets -d "{\"packets\":[$(printf '{"repo_id":"other/%d","text":"x"},' {1..5} | sed 's/,$//')]}" > /dev/null
 expect curl '"repo_id":"acme/api"' '"lease_token"' '^\{"results":\[\{"repo_id":"[^"]*","sequence":"1"\}\]\}'
 expect cli 'indexing acme/web #1' 'indexing acme/web #2' 'acme/web'

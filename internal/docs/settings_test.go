@@ -76,7 +76,7 @@ func TestDefaultsOfFlags(t *testing.T) {
 	for _, p := range pages(t) { // as in: `--drain-timeout` (10 s)
 		for _, claim := range matches("`(--[a-z-]+`\\s\\([\\d,]+ ?(?:m?s|m|min|minutes|h|d|days|[KMG]iB)?)\\)", p.prose) {
 			flag, value, _ := strings.Cut(claim, "`")
-			// `work` has a --drain-timeout of its own, and the changelog has former values.
+			// `work` has its own --drain-timeout, and the changelog quotes old values.
 			if actual[flag] != "" && p.path != "CHANGELOG.md" && (flag != "--drain-timeout" || p.path == operations) {
 				sameAmount(t, p.path+": "+flag, value[2:], actual[flag])
 			}

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# A rolling update from the released build to this one, as docs/operations.md describes it: three nodes of the released
-# build get packets, dead letters, a result and a backup, and are replaced in turn under the load of a client of that build.
-# Afterwards everything is there, the replicas agree, and the backup can be restored. Needs the git history; binds
-# to free ports of loopback.
+# Tests a rolling update from the released build to this one, as docs/operations.md describes it.
+# Three nodes of the released build get packets, dead letters, a result and a backup. They are then
+# replaced one at a time, under load from a client of that build. Afterwards all data must be there,
+# the replicas must agree, and the backup must restore. Needs the git history; uses free loopback ports.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -78,7 +78,7 @@ done = [{"repo_id": d["repo_id"], "sequence": d["sequence"], "lease_token": d["l
          "result": base64.b64encode(b"the answer").decode()} for d in json.load(sys.stdin)["deliveries"]]
 json.dump({"settlements": done}, sys.stdout)' > "$work/settle.json"
 curl -sf "$http/v1/groups/answers/settle" -d @"$work/settle.json" > /dev/null
-for try in $(seq 100); do # the node parks them one slice after the other
+for try in $(seq 100); do # the node parks the packets in several steps
 	[ "$(dead "$old")" != 40 ] || break
 	[ "$try" != 100 ] || fail "$(dead "$old") dead letters, want 40"
 	sleep 0.1

@@ -1,7 +1,6 @@
-// Command planted breaks each promise on purpose, one at a time, in a copy of the
-// tree, and runs the test that must notice. It fails when a test passes over
-// broken code: such a test asserts nothing. Each test must pass over the code as it
-// is first, and must fail by itself: to run out of time is not to notice.
+// Command planted breaks each promise on purpose, one at a time, in a copy of the tree, and runs
+// the test that must detect the bug. It fails if such a test passes. Each test must first pass on
+// the unchanged code, and a timeout does not count as detection. The bugs are listed in bugs.go.
 package main
 
 import (
@@ -48,7 +47,7 @@ func run(ctx context.Context, only string, verbose bool) (missed int, err error)
 	if err := checkPatterns(); err != nil {
 		return 0, err
 	}
-	passesUnchanged := map[string]bool{} // tests that pass over the code as it is
+	passesUnchanged := map[string]bool{} // by package and test
 	for _, b := range bugs {
 		if !strings.Contains(b.name, only) {
 			continue
@@ -80,7 +79,7 @@ func run(ctx context.Context, only string, verbose bool) (missed int, err error)
 	return missed, nil
 }
 
-// checkPatterns finds the code to break of every bug, before the first one is planted.
+// checkPatterns checks that each bug's pattern occurs exactly once in its file.
 func checkPatterns() error {
 	var stale []error
 	for _, b := range bugs {
@@ -95,7 +94,7 @@ func checkPatterns() error {
 	return errors.Join(stale...)
 }
 
-// plant changes the copy, runs the test, and changes the copy back.
+// plant inserts a bug into the copy, runs its test, and restores the copy.
 func plant(ctx context.Context, tree string, b bug) (caught bool, output string, err error) {
 	file := filepath.Join(tree, filepath.FromSlash(b.file))
 	whole, err := os.ReadFile(file)
@@ -115,8 +114,8 @@ func plant(ctx context.Context, tree string, b bug) (caught bool, output string,
 	return !passed, output, err
 }
 
-// runTest runs the bug's test in the tree as it is. That nothing was tested, or
-// not to its end, is an error.
+// runTest runs the bug's test in tree. It returns an error if the code does not build, no test
+// matches, or the test times out.
 func runTest(ctx context.Context, tree string, b bug) (passed bool, output string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
@@ -135,7 +134,7 @@ func runTest(ctx context.Context, tree string, b bug) (passed bool, output strin
 	return runErr == nil, output, nil
 }
 
-// copyTree copies the module without what git and builds leave in it.
+// copyTree copies the module, without hidden folders, binaries and data folders.
 func copyTree(to string) error {
 	return filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {

@@ -7,18 +7,18 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// metaCall is a change of meta that a node wants. It is tried until its outcome is
-// known, or its time is up.
+// metaCall is a command that a node sends to meta. The node retries it until the result is known or
+// the deadline passes.
 type metaCall struct {
 	cmd       meta.Command
-	subject   string // of calls about the same, one is made at a time
+	subject   string // only one call per subject is open at a time
 	done      func(r meta.Result, err error)
 	deadline  time.Duration
-	busyUntil time.Duration // a try is under way until then
+	busyUntil time.Duration // the next try may not start earlier
 	tries     int
 }
 
-// callMessage is a call from node to node, or its answer.
+// callMessage is a meta call, or its reply, in transit between two nodes.
 type callMessage struct {
 	from, to int
 	handle   func(l *process)
@@ -32,7 +32,7 @@ const (
 
 var errNoAnswer = errors.New("no answer")
 
-// startCall begins a call, unless there is one about the same.
+// startCall opens a call. It returns false if a call with the same subject is already open.
 func (l *process) startCall(about string, cmd meta.Command, done func(r meta.Result, err error)) bool {
 	for _, c := range l.calls {
 		if c.subject == about {
@@ -62,7 +62,7 @@ func (l *process) finishCall(c *metaCall, r meta.Result, err error) {
 	}
 }
 
-// nextIdleCall is a call that may be tried now.
+// nextIdleCall returns the index of the first call that may be tried now, or -1.
 func (l *process) nextIdleCall() int {
 	for i, c := range l.calls {
 		if c.busyUntil <= l.w.now {
@@ -72,7 +72,7 @@ func (l *process) nextIdleCall() int {
 	return -1
 }
 
-// tryCall carries a call to whoever leads meta, as far as is known here.
+// tryCall sends the call at the given index to the node that this node believes to lead meta.
 func (l *process) tryCall(at int) bool {
 	if at < 0 || at >= len(l.calls) || l.calls[at].busyUntil > l.w.now {
 		return false
@@ -92,7 +92,7 @@ func (l *process) tryCall(at int) bool {
 	}
 	g := l.group(meta.MetaGroup)
 	if g == nil {
-		// It has no replica: anybody will do who passes it on.
+		// Without a replica of meta the leader is unknown, so try the nodes in turn.
 		l.sendCallMessage(1+try%l.w.settings.Nodes, func(to *process) { to.serveCall(l, c.cmd, answer) })
 		return true
 	}
@@ -109,7 +109,7 @@ func (l *process) tryCall(at int) bool {
 	return true
 }
 
-// serveCall answers a call that another node makes.
+// serveCall handles a call from another node. It fails unless this node leads meta.
 func (l *process) serveCall(from *process, cmd meta.Command, answer func(meta.Result, error)) {
 	back := func(r meta.Result, err error) {
 		l.sendCallMessage(from.id, func(to *process) {
@@ -125,7 +125,7 @@ func (l *process) serveCall(from *process, cmd meta.Command, answer func(meta.Re
 	back(meta.Result{}, errNoAnswer)
 }
 
-// proposeMeta proposes a command to meta.
+// proposeMeta proposes a command to meta and passes the result to answer.
 func (g *raftGroup) proposeMeta(cmd meta.Command, answer func(meta.Result, error)) {
 	x := &proposalWaiter{key: proposalKey{term: g.metaLeaderTerm}, unknown: func() { answer(meta.Result{}, errNoAnswer) }}
 	x.decided = func(index, term uint64, res any) {
@@ -138,7 +138,8 @@ func (g *raftGroup) proposeMeta(cmd meta.Command, answer func(meta.Result, error
 	g.drain()
 }
 
-// sendCallMessage sends a mail; one that is cut off is lost.
+// sendCallMessage queues a message for another node. The message is lost if the link is down or the
+// queue is full.
 func (l *process) sendCallMessage(to int, open func(*process)) {
 	w := l.w
 	if w.linkDown[w.linkIndex(l.id, to)] || len(w.callMessages) >= maxCallMessages {
@@ -149,7 +150,7 @@ func (l *process) sendCallMessage(to int, open func(*process)) {
 
 const maxCallMessages = 64
 
-// deliverCallMessage brings a mail to its node, or loses it.
+// deliverCallMessage removes the message at the given index and delivers it, unless it is lost.
 func (w *world) deliverCallMessage(at int, lost bool) bool {
 	if at < 0 || at >= len(w.callMessages) {
 		return false

@@ -2,14 +2,14 @@ package sim
 
 import "github.com/waystation/waystation/storage"
 
-// clientRequest is something that a client wants of its group's leader.
+// clientRequest is a request from a client to the leader of its partition.
 type clientRequest struct {
 	serve  func(d *partitionLeader)
-	refuse func() // the node does not lead
+	refuse func() // called if the node is not the leader
 }
 
-// clientStream is one connection of a client. Once broken, what is under way may still
-// arrive, and is not answered.
+// clientStream is one connection of a client. After it breaks, its queued requests may still
+// arrive, but they get no reply.
 type clientStream struct {
 	node     int
 	requests []clientRequest
@@ -17,22 +17,22 @@ type clientStream struct {
 	broken   bool
 }
 
-// queueReply lets take be called at the client, if the queueReply still finds it.
+// queueReply queues take to run at the client, unless the stream is broken.
 func (s *clientStream) queueReply(take func()) {
 	if !s.broken {
 		s.replies = append(s.replies, take)
 	}
 }
 
-// client talks to the nodes about one group.
+// client is the connection state that producers and workers share. It talks to one partition.
 type client struct {
 	w              *world
 	name           string
 	group          storage.GroupID
 	stream         *clientStream
 	brokenStreams  []*clientStream
-	healing        bool   // the faults are over: nothing new, and no mischief
-	onStreamBroken func() // told when the stream broke
+	healing        bool   // the faults are over: send no new packets, and behave well
+	onStreamBroken func() // called after each reconnect
 }
 
 const maxQueuedRequests = 8
@@ -51,8 +51,8 @@ func (c *client) reconnect(node int) {
 	c.onStreamBroken()
 }
 
-// deliverRequest lets the oldest request of a stream deliverRequest at its node: 0 is the current
-// stream, others are broken ones.
+// deliverRequest delivers the oldest request of a stream to its node. Stream 0 is the current one;
+// higher numbers select broken streams.
 func (c *client) deliverRequest(which int) bool {
 	s := c.stream
 	if which > 0 {
@@ -82,7 +82,7 @@ func (c *client) deliverRequest(which int) bool {
 	return true
 }
 
-// deliverReply takes the oldest answer.
+// deliverReply delivers the oldest reply to the client.
 func (c *client) deliverReply() bool {
 	if len(c.stream.replies) == 0 {
 		return false
@@ -93,7 +93,7 @@ func (c *client) deliverReply() bool {
 	return true
 }
 
-// findLeader goes to the leader, as its hints would take it.
+// findLeader reconnects to the newest leader, as a real client does by following leader hints.
 func (c *client) findLeader() {
 	for i := 1; i <= c.w.settings.Nodes; i++ {
 		g := c.w.group(i, int(c.group))
@@ -106,7 +106,7 @@ func (c *client) findLeader() {
 	}
 }
 
-// clientStep runs an op of a client: producers come first, then workers.
+// clientStep runs an op of client o.a. Producers have the low indexes, workers the high ones.
 func (w *world) clientStep(o op) bool {
 	if o.a < 0 || o.a >= len(w.clients) {
 		return false

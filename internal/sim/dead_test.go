@@ -4,21 +4,21 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// deadLetterCommand is an operator's order about one dead letter.
+// deadLetterCommand is an operator's command to redrive or discard dead letters.
 type deadLetterCommand struct {
 	action repository.DeadAction
 	filter repository.DeadFilter
-	limit  int // dead letters to look at, where the filter names none
+	limit  int // dead letters to examine, if the filter names no sequence
 }
 
-// deadLetterModel is what the oracle knows of a dead letter.
+// deadLetterModel is the oracle's record of a dead letter.
 type deadLetterModel struct {
 	reason repository.Reason
 	atMs   int64
 }
 
-// queueDeadLetterCommand orders something about a dead letter that n picks; held: about one that
-// holds its lane.
+// queueDeadLetterCommand queues a redrive or discard of a dead letter chosen by the seed n. With
+// held, it chooses a dead letter that blocks its lane.
 func (d *partitionLeader) queueDeadLetterCommand(n uint64, held bool) bool {
 	w, r := d.g.w, newRand(n)
 	if w.settings.Unruly != 0 && !held && r.IntN(2) == 0 {
@@ -65,7 +65,7 @@ func (d *partitionLeader) wrapDeadLetterCommand(o *deadLetterCommand, limit int,
 	}
 }
 
-// findBlockedLane finds a lane that a dead letter holds.
+// findBlockedLane looks for a lane that is blocked by a dead letter, and sets f to that letter.
 func (d *partitionLeader) findBlockedLane(f *repository.DeadFilter) bool {
 	for id := repository.GroupID(1); id <= d.g.w.newestGroup; id++ {
 		for _, repo := range d.g.w.repos(int(d.g.id)) {
@@ -79,7 +79,7 @@ func (d *partitionLeader) findBlockedLane(f *repository.DeadFilter) bool {
 	return false
 }
 
-// recordDeadLetter follows what a packet that failed for good does to its lane: P7.
+// recordDeadLetter records a dead letter and applies the group's order policy to the lane (P7).
 func (t *groupModel) recordDeadLetter(g repository.GroupID, repo string, l *laneModel, seq repository.Seq, x deadLetterModel) {
 	l.dead[seq] = x
 	switch t.consumers[g].OrderPolicy {
@@ -92,7 +92,7 @@ func (t *groupModel) recordDeadLetter(g repository.GroupID, repo string, l *lane
 	l.ended[seq] = true
 }
 
-// checkPolicyAllowsGrant checks that the lane's policy lets it be delivered.
+// checkPolicyAllowsGrant checks that the lane is not blocked and that parking is complete.
 func (t *groupModel) checkPolicyAllowsGrant(w *world, g repository.GroupID, repo string, l *laneModel) {
 	if l.blocked != 0 {
 		w.violate("lane %s of group %d: granted, and held by the dead packet %d", repo, g, l.blocked)
@@ -105,7 +105,7 @@ func (t *groupModel) checkPolicyAllowsGrant(w *world, g repository.GroupID, repo
 	l.parkTo = 0
 }
 
-// checkDelays checks that packets which were to wait have.
+// checkDelays checks that no packet is delivered before its delay has passed.
 func (t *groupModel) checkDelays(w *world, repo string, seqs []repository.Seq) {
 	r := t.repos[repo]
 	for _, seq := range seqs {
@@ -115,8 +115,8 @@ func (t *groupModel) checkDelays(w *world, repo string, seqs []repository.Seq) {
 	}
 }
 
-// checkDeadLetterCommand checks what became of an order about a dead letter. A redriven packet
-// that does not hold its lane gets the next number, for its group alone.
+// checkDeadLetterCommand checks the outcome of a redrive or discard. A redriven packet that does
+// not block its lane gets the next sequence, which only its own group receives.
 func (t *groupModel) checkDeadLetterCommand(w *world, x *deadLetterCommand, out *repository.DeadOutcome) {
 	f, repo := &x.filter, string(x.filter.Repo)
 	if _, known := t.consumers[f.Group]; !known {

@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// queueFilterCommand orders something about the dead letters that a filter names, page by page,
-// as an operator's command does.
+// queueFilterCommand redrives or discards the dead letters that match a random filter. It works
+// page by page, as the operator's command does.
 func (d *partitionLeader) queueFilterCommand(n uint64, r *rand.Rand) bool {
 	w, names := d.g.w, d.g.w.repos(int(d.g.id))
 	o := &deadLetterCommand{
@@ -44,8 +44,9 @@ func (d *partitionLeader) queueFilterPage(o *deadLetterCommand) {
 	}))
 }
 
-// checkFilterCommand checks which dead letters an order found: the next ones behind its
-// cursor, by repository and number, and of those the ones that its filter names.
+// checkFilterCommand checks which dead letters a command found. The command must examine the next
+// ones after its cursor, ordered by repository and sequence, and act on those that match its
+// filter.
 func (t *groupModel) checkFilterCommand(w *world, x *deadLetterCommand, out *repository.DeadOutcome) {
 	f := &x.filter
 	type letter struct {

@@ -10,21 +10,21 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// laneModel is what was committed of a consumer group's lane.
+// laneModel is the committed state of a lane, as the oracle expects it.
 type laneModel struct {
 	ended       map[repository.Seq]bool
-	acked       map[repository.Seq]bool // done, and its worker knows
+	acked       map[repository.Seq]bool // settled as done, and the worker has the acknowledgement
 	token       repository.Token        // of the live lease, or 0
 	newestToken repository.Token
 	items       []repository.Seq
 	endedLeases map[repository.Token]endedLease
 	dead        map[repository.Seq]deadLetterModel
-	// blocked is the dead packet that holds the lane, or 0; what waits up to parkTo
-	// is parked.
+	// blocked is the dead letter that blocks the lane, or 0. Waiting packets up to parkTo must be
+	// parked before the next grant.
 	blocked, parkTo repository.Seq
 }
 
-// endedLease is how a lease ended.
+// endedLease records how a lease ended.
 type endedLease struct {
 	through, failed repository.Seq
 	kind            repository.SettleKind
@@ -48,15 +48,15 @@ func (t *groupModel) recordNewGroups(w *world, m *repository.Machine, all []repo
 	}
 }
 
-// recordNewGroup notes that a consumer group was made. It gets what is retained, and that
-// is all that another one has still to settle; of what none ever asked for, the
-// machine says whether it is still there.
+// recordNewGroup records the creation of a consumer group. The group receives the retained packets,
+// which must include every packet that another group has not settled. For other packets, the model
+// asks the machine whether they are still stored.
 func (t *groupModel) recordNewGroup(w *world, m *repository.Machine, c *repository.GroupConfig, g int) {
 	if _, ok := t.consumers[c.ID]; ok {
 		return
 	}
 	if _, ok := m.GroupByName(c.Name); !ok {
-		return // it is being removed
+		return // the group is being removed
 	}
 	for _, repo := range w.repos(g) {
 		l, r := t.lane(c.ID, repo), t.repos[repo]
@@ -71,7 +71,7 @@ func (t *groupModel) recordNewGroup(w *world, m *repository.Machine, c *reposito
 				w.violate("packet %d of %s is gone, and not settled", seq, repo)
 			}
 			l.ended[seq] = c.Start == repository.StartLatest || !kept[seq] || r.atMs[seq] < c.StartMs
-			if x, is := t.lookupDeadLetter(partitionOf(storage.GroupID(g)), c.ID, repo, seq); is { // it expired in the same entry
+			if x, is := t.lookupDeadLetter(partitionOf(storage.GroupID(g)), c.ID, repo, seq); is { // expired in the same entry
 				l.dead[seq] = x
 			}
 		}
@@ -80,7 +80,8 @@ func (t *groupModel) recordNewGroup(w *world, m *repository.Machine, c *reposito
 	w.trace("group %d made", c.ID)
 }
 
-// skipForLaterGroups ends a packet that was accepted now in the groups that start later.
+// skipForLaterGroups marks a newly accepted packet as ended in the groups whose start time is in
+// the future.
 func (t *groupModel) skipForLaterGroups(repo string, seq repository.Seq) {
 	for id := range t.consumers {
 		if c := t.consumers[id]; c.StartMs > t.timeMs {
@@ -89,7 +90,7 @@ func (t *groupModel) skipForLaterGroups(repo string, seq repository.Seq) {
 	}
 }
 
-// isUnsettled says whether some group has still to settle the packet.
+// isUnsettled reports whether any group still has to settle the packet.
 func (t *groupModel) isUnsettled(repo string, seq repository.Seq) bool {
 	for id := range t.consumers {
 		if !t.lane(id, repo).ended[seq] {
@@ -99,7 +100,7 @@ func (t *groupModel) isUnsettled(repo string, seq repository.Seq) bool {
 	return false
 }
 
-// undelivered lists the packets of a priority that the lane has still to deliver, in order.
+// undelivered lists, in order, the lane's packets of one priority that have not ended.
 func (t *groupModel) undelivered(repo string, l *laneModel, rank repository.Rank) (list []repository.Seq) {
 	r := t.repos[repo]
 	for seq := repository.Seq(1); seq <= r.head; seq++ {
@@ -110,7 +111,7 @@ func (t *groupModel) undelivered(repo string, l *laneModel, rank repository.Rank
 	return list
 }
 
-// lookupDeadLetter looks whether a packet is a lookupDeadLetter letter of the group.
+// lookupDeadLetter looks in the committed state for the group's dead letter of a packet.
 func (t *groupModel) lookupDeadLetter(part repository.PartitionID, g repository.GroupID, repo string, seq repository.Seq) (x deadLetterModel, is bool) {
 	k := []byte{byte(part >> 8), byte(part), 0x0a}
 	k = binary.BigEndian.AppendUint32(k, uint32(g))
@@ -122,8 +123,8 @@ func (t *groupModel) lookupDeadLetter(part repository.PartitionID, g repository.
 	return x, is
 }
 
-// checkExpired finds the packets that became dead letters because their time had passed,
-// and checks that it had.
+// checkExpired records the dead letters that expiry or parking created, and checks that no packet
+// expired early or under a live lease.
 func (t *groupModel) checkExpired(w *world, part repository.PartitionID) {
 	retention := int64(w.settings.RetentionMs)
 	if retention == 0 {
@@ -163,7 +164,7 @@ func (t *groupModel) checkExpired(w *world, part repository.PartitionID) {
 	}
 }
 
-// checkGrant checks a grant: P2 and P4.
+// checkGrant checks the order and the exclusiveness of a grant (P2, P4).
 func (t *groupModel) checkGrant(w *world, index uint64, c *repository.Grant, r *repository.GrantResult) {
 	if r.Code != repository.OK {
 		return
@@ -192,7 +193,7 @@ func (t *groupModel) checkGrant(w *world, index uint64, c *repository.Grant, r *
 	l.token, l.newestToken, l.items = r.Token, r.Token, seqs
 }
 
-// checkExclusive checks that no worker counts on another lease of the lane.
+// checkExclusive checks that no worker still relies on a lease of the lane with another token.
 func (w *world) checkExclusive(g repository.GroupID, repo string, token repository.Token) {
 	for _, x := range w.workers {
 		for _, h := range x.held {
@@ -203,7 +204,8 @@ func (w *world) checkExclusive(g repository.GroupID, repo string, token reposito
 	}
 }
 
-// checkSettlement checks a settlement: P4. A group that the same entry has dropped may have lost its dead letters by now.
+// checkSettlement checks a settlement (P4). dropped means that the same entry deleted the group, so
+// its dead letters may already be gone.
 func (t *groupModel) checkSettlement(w *world, part repository.PartitionID, s *repository.Settle, out *repository.SettleOutcome, dropped bool) {
 	repo := string(s.Repo)
 	l := t.lane(s.Group, repo)
@@ -225,7 +227,7 @@ func (t *groupModel) checkSettlement(w *world, part repository.PartitionID, s *r
 		return
 	}
 	w.trace("%s of %d settled %+v: %+v", repo, s.Group, *s, *out)
-	// To say again what lies below the lease changes nothing.
+	// Settling a sequence below the lease's first packet again has no effect.
 	f := endedLease{kind: s.Kind, failed: s.Failed, through: l.items[0] - 1}
 	left := l.items[:0:0]
 	for _, seq := range l.items {
@@ -259,7 +261,7 @@ func (t *groupModel) checkSettlement(w *world, part repository.PartitionID, s *r
 		w.checkExclusive(s.Group, repo, 0)
 	}
 	for _, x := range w.workers {
-		for _, h := range x.held { // one that was delivered again, perhaps, behind the settlement
+		for _, h := range x.held { // the lease may have been redelivered after the settlement was sent
 			h.ended = h.ended || h.group == s.Group && h.repo == repo && h.token == l.token
 		}
 	}
@@ -267,10 +269,10 @@ func (t *groupModel) checkSettlement(w *world, part repository.PartitionID, s *r
 	l.token, l.items = 0, nil
 }
 
-// checkSettlementAck notes that a worker heard that its packet is settled.
+// checkSettlementAck checks that a packet is settled when its worker gets the acknowledgement.
 func (o *oracle) checkSettlementAck(h *heldLease, seq repository.Seq) {
 	if h.lane == nil {
-		return // what it settled, if anything, is another lease
+		return // a forged token or group: any effect was on another lease
 	}
 	if !h.lane.ended[seq] {
 		o.w.violate("lane %s of group %d: packet %d is said to be settled under token %d, and is not", h.repo, h.group, seq, h.token)
@@ -278,7 +280,7 @@ func (o *oracle) checkSettlementAck(h *heldLease, seq repository.Seq) {
 	h.lane.acked[seq] = true
 }
 
-// checkDelivery checks packets that are about to be handed out.
+// checkDelivery checks that no packet is delivered after its settlement was acknowledged.
 func (o *oracle) checkDelivery(h *heldLease) {
 	for _, seq := range h.items {
 		if h.lane.acked[seq] {
@@ -287,7 +289,7 @@ func (o *oracle) checkDelivery(h *heldLease) {
 	}
 }
 
-// firstUnsettled names a packet that some group has still to settle, or returns "".
+// firstUnsettled returns a packet that some group still has to settle, or "" if there is none.
 func (t *groupModel) firstUnsettled(w *world, g int) (repo string, seq repository.Seq) {
 	for _, repo := range w.repos(g) {
 		for seq := repository.Seq(1); seq <= t.repos[repo].head; seq++ {
@@ -299,7 +301,7 @@ func (t *groupModel) firstUnsettled(w *world, g int) (repo string, seq repositor
 	return "", 0
 }
 
-// checkPayload checks the bytes of a packet that is delivered.
+// checkPayload checks that a packet's stored bytes are the bytes that were sent.
 func (o *oracle) checkPayload(g *raftGroup, repo string, seq repository.Seq, ref repository.Ref) {
 	data, err := g.part.payload(g, ref)
 	if err != nil && (o.w.flip == nil || !errors.Is(err, storage.ErrCorrupt)) {

@@ -1,15 +1,21 @@
-// Package sim is a simulator of whole clusters: tests only. Each run has its
-// nodes, disks, network, clocks and clients in one goroutine and follows from
-// one seed, so that whatever goes wrong can be made to go wrong again.
+// Package sim is a deterministic simulator of whole clusters. It contains only tests. A run
+// executes its nodes, disks, network, clocks and clients in one goroutine and depends only on its
+// seed, so every failure can be reproduced.
 //
-// A node is made of the real cores: replica.Replica around raft, the partition's
-// repository.Machine, intake's Filter and Batcher, over storage.Log and
-// storage.State on memstore, which knows what is durable and what is not. What
-// the simulator replaces are the thin shells around them: goroutines, timers,
-// sockets and disks become events, one at a time, in an order that the seed
-// chooses. A choice is an op; a script is a list of ops, and can be run again
-// without the seed that chose them.
+// A simulated node uses the real cores: replica.Replica around raft, repository.Machine, and
+// intake's Filter and Batcher. They run on storage.Log and storage.State over memstore, which
+// tracks which writes are durable. The simulator replaces only the shells. Goroutines, timers,
+// sockets and disks become events, called ops, that run one at a time in an order chosen by the
+// seed. A script is a list of ops; it can be replayed without the driver that chose them.
 //
-// After each event the oracle checks what the promises say (P1 to P4) against
-// what was committed; when the faults end, everything must get done.
+// A run has three phases. boot forms the cluster. The driver then chooses random ops, including
+// faults. Finally heal ends the faults and requires all work to finish. Throughout, the oracle
+// compares what nodes and clients see with its own model of the committed state (promises P1 to P4
+// and P7 in docs/ARCHITECTURE.md).
+//
+// Start with run in run_test.go. op_test.go lists the ops, world_test.go dispatches them, and
+// oracle_test.go begins the checks.
+//
+// Scripts in testdata depend on the op names and the field names of settings. A seed gives the same
+// run only while the order of random draws stays the same.
 package sim

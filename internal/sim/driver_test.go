@@ -5,22 +5,22 @@ import (
 	"math/rand/v2"
 )
 
-// driver chooses the next op. What it likes is drawn from the seed, too, so that
-// each run is another kind of bad day (swarm testing).
+// driver chooses the next op. Its weights and rates also depend on the seed, so each run has a
+// different mix of faults (swarm testing).
 type driver struct {
 	w       *world
 	r       *rand.Rand
 	weights [opKindCount]float64
 	total   float64
-	// pausedUntil nodes do nothing, slowDiskUntil ones rarely use their disk, until that step.
+	// By node: the step until which the node is paused, or rarely uses its disk.
 	pausedUntil, slowDiskUntil []int
-	hungUntil                  []int // workers say nothing until that step
+	hungUntil                  []int // by client: the step until which a worker does nothing
 	stallRate                  float64
-	truncateEagerly            bool    // logs are truncated before all have them
-	tickBurstRate              float64 // how often ticks come in a lump
-	hangRate                   float64 // how often a worker falls silent
-	falseExitRate              float64 // how often a node that lives is said to be gone
-	leaderHintRate             float64 // how often a producer finds the leader at once
+	truncateEagerly            bool    // truncate logs before all replicas have the entries
+	tickBurstRate              float64 // probability that several ticks arrive at once
+	hangRate                   float64 // probability that a worker starts to hang
+	falseExitRate              float64 // probability that a running node is reported as exited
+	leaderHintRate             float64 // probability that a client goes straight to the leader
 }
 
 func newDriver(w *world) *driver {
@@ -32,7 +32,7 @@ func newDriver(w *world) *driver {
 		opPull: 6, opSettle: 8, opRenew: 3,
 		opMove: 2, opReconcile: 2, opPlace: 0.5, opCall: 6, opDeliverCall: 8, opJoin: 0.5, opSnapshot: 4, opDeliverSnapshot: 4, opInstall: 8, opMaintain: 1, opPeerExited: 8, opRead: 1, opVerify: 0.2,
 	}
-	for k := range opKillWorker { // work of all kinds, at another pace
+	for k := range opKillWorker { // vary the rates of the ops
 		d.weights[k] *= math.Exp(r.Float64()*2 - 1)
 	}
 	faults := []struct {
@@ -114,7 +114,7 @@ func (d *driver) next() op {
 	}
 	for attempt := 1; ; attempt++ {
 		if attempt%maxImpossibleOps == 0 {
-			clear(d.pausedUntil) // all sleep, and nothing but what they do brings their end nearer
+			clear(d.pausedUntil) // pauses end by step count, which stands still if all nodes are paused
 		}
 		o := op{kind: d.randomKind(), a: d.randomNode(), n: 1}
 		if !d.fill(&o) {
@@ -124,7 +124,8 @@ func (d *driver) next() op {
 	}
 }
 
-// maxImpossibleOps is after how many ops that are not possible the driver wakes all nodes.
+// maxImpossibleOps is the number of impossible ops in a row after which the driver resumes all
+// paused nodes.
 const maxImpossibleOps = 100_000
 
 func (d *driver) awake(n int) bool { return d.pausedUntil[n] <= d.w.steps }
@@ -133,7 +134,7 @@ func (d *driver) diskReady(n int) bool {
 	return d.awake(n) && (d.slowDiskUntil[n] <= d.w.steps || d.r.IntN(40) == 0)
 }
 
-// fill draws an op's arguments; false: not now.
+// fill draws the arguments of an op. It returns false if the op is not possible now.
 func (d *driver) fill(o *op) bool {
 	w, r := d.w, d.r
 	proc := w.nodes[o.a].proc
@@ -282,8 +283,8 @@ func (d *driver) fill(o *op) bool {
 	return true
 }
 
-// fillPeerExited tells a node that the process has ended which leads one of its groups;
-// sometimes, though it has not.
+// fillPeerExited chooses a node to report as exited, among the leaders that node o.a follows.
+// Sometimes the chosen node is still running.
 func (d *driver) fillPeerExited(o *op) bool {
 	wrong := d.r.Float64() < d.falseExitRate
 	for _, g := range d.w.nodes[o.a].proc.groups {
@@ -297,7 +298,7 @@ func (d *driver) fillPeerExited(o *op) bool {
 	return false
 }
 
-// maxTickBurst is how many ticks come in a lump at most.
+// maxTickBurst is the largest number of ticks in one op.
 const maxTickBurst = 20
 
 func (d *driver) fillLink(o *op) bool {
@@ -326,7 +327,7 @@ func (d *driver) newestLeader(g int) *raftGroup {
 	return best
 }
 
-// workerSilent says whether a worker does nothing: it is dead, or hangs for a while.
+// workerSilent reports whether a worker skips the op because it is dead or hangs.
 func (d *driver) workerSilent(o *op) bool {
 	if d.w.workers[o.a-len(d.w.producers)].dead {
 		return o.kind != opKillWorker && o.kind != opRequest
@@ -355,7 +356,7 @@ func (d *driver) fillClient(o *op) bool {
 		return false
 	}
 	if o.kind != opReply && o.kind != opBreakStream && o.kind != opRestart && d.newestLeader(int(c.group)) == nil && r.IntN(10) > 0 {
-		return false // it waits before it tries again
+		return false // no leader: the client backs off
 	}
 	switch o.kind {
 	case opKillWorker:
@@ -370,7 +371,7 @@ func (d *driver) fillClient(o *op) bool {
 			return d.awake(c.brokenStreams[o.b-1].node)
 		}
 		if g := d.newestLeader(int(c.group)); g != nil && g.proc.id != c.stream.node && r.Float64() < d.leaderHintRate {
-			*o = op{kind: opBreakStream, a: o.a, b: g.proc.id} // it was told who leads
+			*o = op{kind: opBreakStream, a: o.a, b: g.proc.id} // follow a leader hint
 			return true
 		}
 		return len(c.stream.requests) > 0 && d.awake(c.stream.node)

@@ -12,9 +12,9 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// bitFlip is a record of a partition's log or state on one node of which a bit flipped
-// on the disk: every read of it is an error, and who meets it quarantines the
-// replica. The cluster has one at a time.
+// bitFlip is a record in a partition's log or state that is corrupt on one node's disk. Every read
+// of the record fails, and the first such read quarantines the replica. The cluster has at most one
+// flip at a time.
 type bitFlip struct {
 	node     int
 	ident    identity.NodeID
@@ -24,10 +24,11 @@ type bitFlip struct {
 	detected bool
 }
 
-// corruptRead is a read that met the flipped bit. It travels as a panic.
+// corruptRead is the panic value of a read that hit the flipped bit.
 type corruptRead struct{ error }
 
-// flipBit flips a bit on a node's disk, if its group can do without the replica.
+// flipBit corrupts a record of raft group g on this node, if the group can afford to lose the
+// replica.
 func (n *node) flipBit(g storage.GroupID, seed uint64) bool {
 	w := n.w
 	w.clearOverwrittenFlip()
@@ -68,28 +69,28 @@ func keysOf(w *world, s *memstore.Store, lower, upper []byte) (keys [][]byte) {
 	return keys
 }
 
-// clearOverwrittenFlip forgets a flip that was overwritten before anybody met it.
+// clearOverwrittenFlip clears the flip if its record was overwritten before any read detected it.
 func (w *world) clearOverwrittenFlip() {
 	if f := w.flip; f != nil && !f.detected && !f.store(w.nodes[f.node]).Damaged(f.key) {
 		w.clearFlip()
 	}
 }
 
-// clearFlip says that the flipped record is no more.
+// clearFlip records that the corrupt record no longer exists.
 func (w *world) clearFlip() {
 	n := w.nodes[w.flip.node]
-	n.olderLogs = nil // it may be in there
+	n.olderLogs = nil // the older logs may contain the record
 	n.damaged[w.flip.group] = false
 	w.flip = nil
 }
 
-// caused says whether err is the flipped bit, in a replica of that node's.
+// caused reports whether the flip explains err in node n's replica of g. f may be nil.
 func (f *bitFlip) caused(n *node, g storage.GroupID, err error) bool {
 	return f != nil && errors.Is(err, storage.ErrCorrupt) && f.node == n.id && f.group == g
 }
 
-// isFlipPanic says whether a panic comes of the flipped bit: of a read here, or of one of
-// raft's, which panics with the text alone.
+// isFlipPanic reports whether the flipped bit caused a panic. Raft panics with a plain text when a
+// read fails, so for other values it checks the replica's fault.
 func (w *world) isFlipPanic(v any) bool {
 	switch v.(type) {
 	case corruptRead:
@@ -104,7 +105,7 @@ func (w *world) isFlipPanic(v any) bool {
 	return g != nil && g.core != nil && errors.Is(g.core.Fault(), storage.ErrCorrupt)
 }
 
-// quarantine stops the replica with the flipped bit, as the engine does, for good.
+// quarantine permanently stops the replica with the flipped bit, as the engine does.
 func (w *world) quarantine() {
 	f := w.flip
 	n := w.nodes[f.node]
@@ -119,20 +120,20 @@ func (w *world) quarantine() {
 	w.detectedFlips++
 	for _, c := range w.clients {
 		if c.group == f.group && c.stream.node == n.id {
-			c.reconnect(1 + n.id%w.settings.Nodes) // refused
+			c.reconnect(1 + n.id%w.settings.Nodes) // the node refuses its requests
 		}
 	}
 }
 
-// markQuarantined keeps a replica from running, over restarts too.
+// markQuarantined prevents a replica from running, also after restarts.
 func (l *process) markQuarantined(g storage.GroupID, id storage.ReplicaID) {
 	l.w.trace("%d.%d is quarantined", l.id, g)
 	l.w.oracle.rememberDurable(l.node, g)
 	l.quarantined[g], l.everQuarantined[g] = id, id
 }
 
-// probeForDamage panics if a record of the group's is damaged that the oracle will want to
-// read: before it has noted anything.
+// probeForDamage reads the records that the oracle is about to need. If one is corrupt, it panics
+// before the oracle has changed its model.
 func (o *oracle) probeForDamage(g *raftGroup, m *repository.Machine) {
 	if f := o.w.flip; f == nil || f.node != g.proc.id || f.group != g.id {
 		return
@@ -143,8 +144,8 @@ func (o *oracle) probeForDamage(g *raftGroup, m *repository.Machine) {
 	}
 }
 
-// rememberDurable keeps in mind what was durable on a majority, before a replica goes that
-// counted: that it was is enough.
+// rememberDurable records which of a replica's entries are durable on a majority, before the
+// replica is lost. Such entries may still be acknowledged afterwards.
 func (o *oracle) rememberDurable(n *node, g storage.GroupID) {
 	m, t := n.logModels[g], o.groups[g]
 	if m == nil {

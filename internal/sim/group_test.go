@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// raftGroup is a replica that runs, and what the engine has around it.
+// raftGroup is a running replica together with the state that the engine keeps for it.
 type raftGroup struct {
 	proc    *process
 	w       *world
@@ -24,21 +24,21 @@ type raftGroup struct {
 	cache   *entrycache.Cache
 
 	applied        uint64
-	appliedAt      storage.Position // what is applied, with its term
-	conf           replica.Conf     // as the apply loop has it
+	appliedAt      storage.Position // index and term of the last applied entry
+	conf           replica.Conf     // as seen by the apply loop
 	install        *snapshotInstall
-	incoming       *snapshotTransfer // all of it is staged
-	accepted       bool              // raft took it
-	leaderTerm     uint64            // the term in which it leads, or 0
+	incoming       *snapshotTransfer // a snapshot that is completely staged
+	accepted       bool              // raft has accepted the incoming snapshot
+	leaderTerm     uint64            // the term in which this replica leads, or 0
 	leader         *partitionLeader
-	metaLeaderTerm uint64 // the term in which it leads meta and has applied its first entry
+	metaLeaderTerm uint64 // the term in which it leads meta, once its first entry is applied
 	proposals      uint64
 	waiters        map[proposalKey]*proposalWaiter
 	truncation     *logTruncation
 	tickState
 }
 
-// proposalWaiter is who wants to know what became of a proposal.
+// proposalWaiter holds the callbacks for the result of a proposal.
 type proposalWaiter struct {
 	key     proposalKey
 	decided func(index, term uint64, res any)
@@ -47,10 +47,10 @@ type proposalWaiter struct {
 
 type proposalKey struct{ term, proposal uint64 }
 
-// logTruncation is a truncation in the making.
+// logTruncation is a truncation in progress.
 type logTruncation struct {
 	upTo    uint64
-	floor   uint64 // what lies below is not kept for anybody
+	floor   uint64 // entries below it are not kept for lagging replicas
 	spilled bool
 }
 
@@ -66,7 +66,7 @@ type pendingApply struct {
 	done  int
 }
 
-// drain takes all that the core wants done.
+// drain takes all ready jobs from the core and queues or executes them.
 func (g *raftGroup) drain() {
 	l := g.proc
 	for {
@@ -99,7 +99,7 @@ func (g *raftGroup) drain() {
 	}
 }
 
-// onLeaderChange answers what an ended leadership leaves behind.
+// onLeaderChange stops the work of an ended leadership and fails its open proposals.
 func (g *raftGroup) onLeaderChange(c replica.Change) {
 	leads := uint64(0)
 	if c.Leads {
@@ -136,7 +136,7 @@ func (g *raftGroup) sortedWaiters() (list []*proposalWaiter) {
 	return list
 }
 
-// propose hands an entry to raft; e is nil for a command of meta's.
+// propose hands an entry to raft. e is nil for a command to meta.
 func (g *raftGroup) propose(x *proposalWaiter, data []byte, e *proposedEntry) error {
 	g.proposals++
 	x.key.proposal = g.proposals
@@ -151,7 +151,7 @@ func (g *raftGroup) propose(x *proposalWaiter, data []byte, e *proposedEntry) er
 	return nil
 }
 
-// proposeConf has raft change the configuration.
+// proposeConf proposes a configuration change.
 func (g *raftGroup) proposeConf(x *proposalWaiter, cc *pb.ConfChangeV2) error {
 	g.proposals++
 	x.key.proposal = g.proposals
@@ -213,7 +213,7 @@ func (l *process) step(o op) bool {
 		return g.install == nil && g.part != nil && g.w.oracle.checkRandomPayload(g, o.n)
 	case opVerify:
 		if g.install != nil {
-			return false // its state is being replaced
+			return false // the state is being replaced
 		}
 		g.w.oracle.verify(g)
 		return true
@@ -234,8 +234,8 @@ func (l *process) step(o op) bool {
 	return false
 }
 
-// write puts what waits into one batch, as the engine's log writer does. It is
-// synced by an event of its own, if it must be.
+// write puts queued writes into one batch, as the engine's log writer does. If the batch needs a
+// sync, a separate op performs it.
 func (l *process) write(most int) bool {
 	if l.written > 0 || len(l.writes) == 0 {
 		return false
@@ -247,7 +247,7 @@ func (l *process) write(most int) bool {
 		it := &l.writes[n]
 		if g := it.group; g.install != nil || it.job != nil && it.job.Install != nil {
 			if n > 0 {
-				break // what came before goes first
+				break // write the earlier items first
 			}
 			if g.install == nil {
 				g.install = &snapshotInstall{job: it.job, transfer: g.incoming}
@@ -304,7 +304,7 @@ func (l *process) sync() bool {
 	return true
 }
 
-// markSynced notes that all that was written is durable.
+// markSynced records in the log models that all writes so far are durable.
 func (l *process) markSynced() {
 	for _, m := range l.logModels {
 		if m != nil {
@@ -314,7 +314,7 @@ func (l *process) markSynced() {
 	}
 }
 
-// reportWrites tells the cores what is on disk.
+// reportWrites notifies the cores of their completed writes.
 func (l *process) reportWrites() {
 	done := append([]logWrite(nil), l.writes[:l.written]...)
 	l.writes, l.written = append([]logWrite(nil), l.writes[l.written:]...), 0
@@ -327,7 +327,7 @@ func (l *process) reportWrites() {
 	}
 }
 
-// apply is a turn of the apply loop.
+// apply runs one iteration of the apply loop, over a limited number of entries.
 func (l *process) apply(most int) bool {
 	if len(l.applies) == 0 {
 		return false
@@ -356,7 +356,7 @@ func (g *raftGroup) applyOne(e storage.Entry) {
 	if len(e.Data) == 0 {
 		switch {
 		case g.leaderTerm != e.Term:
-		case g.part != nil && (g.leader == nil || g.leader.term != e.Term): // not one in the midst of the term
+		case g.part != nil && (g.leader == nil || g.leader.term != e.Term): // ignore later empty entries of the term
 			g.leader = newLeader(g, e.Term)
 		case g.part != nil:
 		default:
@@ -391,7 +391,7 @@ func (g *raftGroup) applyConf(e storage.Entry) {
 	}
 }
 
-// truncate begins to cut the log off.
+// truncate starts a truncation of the given percentage of the applied entries.
 func (g *raftGroup) truncate(percent uint64, harsh bool) bool {
 	s := g.core.Status()
 	if g.truncation != nil || g.install != nil || g.applied < s.First {
@@ -404,7 +404,7 @@ func (g *raftGroup) truncate(percent uint64, harsh bool) bool {
 	return true
 }
 
-// spill copies what the cut would lose, a slice at a time.
+// spill copies the next payloads that the pending truncation would lose.
 func (g *raftGroup) spill(most int) bool {
 	if g.truncation == nil || g.truncation.spilled || g.install != nil {
 		return false
@@ -425,7 +425,7 @@ func (g *raftGroup) entryData(index uint64) ([]byte, error) {
 	return ents[0].Data, nil
 }
 
-// flush makes the state durable, and truncates what was spilled.
+// flush makes the state durable, then truncates the logs whose spill is complete.
 func (l *process) flush() {
 	l.w.must(l.states.Flush())
 	r, release := l.states.Durable()

@@ -7,9 +7,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// deleteGroup has a consumer group deleted, whose workers work for another one from then
-// on. That it is deleted is the cluster's knowledge; this leader is the first that
-// tells its partition.
+// deleteGroup deletes a consumer group and assigns its workers to a new one. The deletion is
+// cluster-wide; this leader is the first to apply it to its partition.
 func (d *partitionLeader) deleteGroup(n uint64) bool {
 	w := d.g.w
 	id := repository.GroupID(1 + n%uint64(w.newestGroup))
@@ -22,7 +21,7 @@ func (d *partitionLeader) deleteGroup(n uint64) bool {
 	return true
 }
 
-// dropDeletedGroups has the partition drop the groups that it serves and that are deleted.
+// dropDeletedGroups queues a drop command for each deleted group that the partition still has.
 func (d *partitionLeader) dropDeletedGroups() {
 	for _, c := range d.g.part.machine.Groups() {
 		id := c.ID
@@ -38,8 +37,8 @@ func (d *partitionLeader) dropDeletedGroups() {
 	}
 }
 
-// recordDroppedGroup forgets a deleted group. Should the partition be told of it again by
-// somebody who has not heard, it is a new one.
+// recordDroppedGroup removes a deleted group from the model. If a worker that has not learned of
+// the deletion creates the group again, it counts as a new group.
 func (t *groupModel) recordDroppedGroup(w *world, id repository.GroupID) {
 	for key, l := range t.lanes {
 		if key.group != id {
@@ -57,17 +56,17 @@ func (t *groupModel) recordDroppedGroup(w *world, id repository.GroupID) {
 	w.trace("group %d dropped", id)
 }
 
-// groupOf is the consumer group that a key of the partition's state belongs to, or 0.
+// groupOf returns the consumer group that a key of the partition's state belongs to, or 0.
 func groupOf(key string) repository.GroupID {
 	at := 0
 	switch key[2] {
 	case 0x02, 0x05, 0x08, 0x09, 0x0a, 0x13, 0x14: // group, lane, runnable, lease, dead, again, parking
 		at = 3
-	case 0x11: // result, behind its bucket
+	case 0x11: // result: the group follows the bucket
 		at = 7
-	case 0x0d: // age of the dead, behind the time
+	case 0x0d: // dead letters by age: the group follows the time
 		at = 11
-	case 0x12: // payload, behind where it lies
+	case 0x12: // payload: the group follows the location
 		at = 16
 	}
 	if at == 0 || len(key) < at+4 {
@@ -76,7 +75,8 @@ func groupOf(key string) repository.GroupID {
 	return repository.GroupID(binary.BigEndian.Uint32([]byte(key[at:])))
 }
 
-// leftoverKeys says what deleted groups still have in a partition's state, or "".
+// leftoverKeys describes the keys of deleted groups that remain in a partition's state. It returns
+// "" if there are none.
 func (t *groupModel) leftoverKeys(w *world, g int) string {
 	n, first := 0, ""
 	for key := range t.kv {

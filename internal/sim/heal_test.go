@@ -7,14 +7,15 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// heal ends the faults and lets everything get done; what does not is a
-// violation of liveness.
+// heal ends the faults and runs the cluster until all work is finished. Work that never finishes is
+// a liveness violation.
 func (w *world) heal() error {
 	do := func(o op) error {
 		_, err := w.do(o)
 		return err
 	}
-	// Log time waits for clocks that were set back: as long as they are behind.
+	// Log time stands still while the wall clocks are behind it, so set all clocks to the largest
+	// offset that any of them ever had.
 	for _, n := range w.nodes[1:] {
 		n.clockOffset = w.maxClockOffset
 	}
@@ -49,7 +50,7 @@ func (w *world) heal() error {
 	}
 }
 
-// finish lets everything get done.
+// finish runs fault-free rounds until no work is left. It fails after 300 rounds without progress.
 func (w *world) finish(do func(op) error) error {
 	for round, last, at := 0, 0, 0; ; round++ {
 		if err := w.healRound(round, do); err != nil {
@@ -68,7 +69,7 @@ func (w *world) finish(do func(op) error) error {
 	}
 }
 
-// verifyAll reads all that there is: what of it is damaged is found now.
+// verifyAll reads the state and some payloads of every replica, to detect remaining corruption.
 func (w *world) verifyAll(do func(op) error) error {
 	for i := 1; i < len(w.nodes); i++ {
 		for g := 0; g <= w.settings.Groups; g++ {
@@ -88,7 +89,7 @@ func (w *world) verifyAll(do func(op) error) error {
 	return nil
 }
 
-// boot has all nodes join before the faults begin.
+// boot joins the initial members and waits for their replicas, before the faults begin.
 func (w *world) boot() error {
 	do := func(o op) error {
 		_, err := w.do(o)
@@ -118,7 +119,7 @@ func (w *world) boot() error {
 	}
 }
 
-// unplacedGroup says which group is not as the map wants it, or "".
+// unplacedGroup describes a raft group that does not match the placement map yet, or returns "".
 func (w *world) unplacedGroup() string {
 	for g := storage.GroupID(0); int(g) <= w.settings.Groups; g++ {
 		if why := w.confMismatch(g); why != "" {
@@ -131,7 +132,7 @@ func (w *world) unplacedGroup() string {
 	return ""
 }
 
-// tickAll lets a tick pass, and all that follows from it.
+// tickAll runs one tick and the periodic work on every node, then all resulting ops.
 func (w *world) tickAll(do func(op) error) error {
 	for i := 1; i < len(w.nodes); i++ {
 		if err := do(op{kind: opTick, a: i}); err != nil {
@@ -156,7 +157,7 @@ func (w *world) tickAll(do func(op) error) error {
 	return w.drainAll(do)
 }
 
-// finishJoins has those ask again who were taken in and did not hear of it.
+// finishJoins retries the join of each node that was admitted but never got the reply.
 func (w *world) finishJoins(round int, do func(op) error) error {
 	for i := 1; i < len(w.nodes); i++ {
 		n := w.nodes[i]
@@ -170,7 +171,7 @@ func (w *world) finishJoins(round int, do func(op) error) error {
 	return nil
 }
 
-// cancelDrains has an operator take every drain back.
+// cancelDrains sets every draining node back to active, as an operator would.
 func (w *world) cancelDrains() {
 	for _, n := range w.oracle.view.NodesIn(meta.NodeDraining) {
 		for _, m := range w.nodes[1:] {
@@ -182,7 +183,7 @@ func (w *world) cancelDrains() {
 	}
 }
 
-// healRound is a turn of everything, without faults.
+// healRound lets every node and client take one turn, without faults.
 func (w *world) healRound(round int, do func(op) error) error {
 	if err := w.finishJoins(round, do); err != nil {
 		return err
@@ -212,7 +213,7 @@ func (w *world) healRound(round int, do func(op) error) error {
 	return w.drainAll(do)
 }
 
-// drainAll does all that can be done.
+// drainAll runs pending ops until none is left.
 func (w *world) drainAll(do func(op) error) error {
 	for {
 		before := w.fingerprint()
@@ -229,7 +230,7 @@ func (w *world) drainAll(do func(op) error) error {
 
 func (w *world) fingerprint() int { return int(w.hash) }
 
-// pendingOps lists what can be done now.
+// pendingOps lists the ops that would deliver or process something now.
 func (w *world) pendingOps() (ops []op) {
 	for i := 1; i < len(w.nodes); i++ {
 		for j := 1; j < len(w.nodes); j++ {
@@ -282,7 +283,7 @@ func (w *world) pendingOps() (ops []op) {
 	return ops
 }
 
-// unfinishedWork says what is still to be done, or "".
+// unfinishedWork describes some work that is not finished, or returns "".
 func (w *world) unfinishedWork() string {
 	for _, p := range w.producers {
 		if p.busy() {
@@ -310,7 +311,8 @@ func (w *world) unfinishedWork() string {
 	return ""
 }
 
-// laggingReplica says which replica of a group lacks something, or "".
+// laggingReplica describes a replica of group g that is missing or behind, or the lack of a leader.
+// It returns "" if the group is up to date.
 func (w *world) laggingReplica(g int) string {
 	leads := false
 	t := w.oracle.groups[storage.GroupID(g)]

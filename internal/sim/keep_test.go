@@ -8,12 +8,12 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// memberState is what a member does beside its replicas' work: node/member in the
-// real node.
+// memberState is the state of a node's membership work. It corresponds to node/member in a real
+// node.
 type memberState struct {
 	calls       []*metaCall
 	announced   bool
-	toldRemoved bool // the cluster has removed it
+	toldRemoved bool // a peer has reported that this node was removed
 	movers      map[storage.GroupID]*groupMover
 	silentSince map[int]silenceStart
 }
@@ -22,8 +22,8 @@ func newMemberState() memberState {
 	return memberState{movers: map[storage.GroupID]*groupMover{}, silentSince: map[int]silenceStart{}}
 }
 
-// reconcile runs what the map gives to this node, and deletes what it takes away; seed
-// says how far a deletion comes before the node crashes.
+// reconcile starts the replicas that the placement map assigns to this node, and deletes those that
+// the map has taken away. seed selects the deletion step at which the node crashes, if any.
 func (l *process) reconcile(seed uint64) bool {
 	v := l.store.View()
 	if l.toldRemoved {
@@ -56,7 +56,7 @@ func (l *process) reconcile(seed uint64) bool {
 	return l.announce(v) || did
 }
 
-// leave ends a node that the cluster has removed.
+// leave permanently stops a node that the cluster has removed.
 func (l *process) leave() {
 	l.w.trace("%d is a member no longer", l.id)
 	n := l.node
@@ -64,7 +64,7 @@ func (l *process) leave() {
 	n.removed = true
 }
 
-// announce records this start with meta, and then that this node is active.
+// announce records this start in meta. After that, it activates a node that is still joining.
 func (l *process) announce(v *meta.View) bool {
 	if !l.announced {
 		return l.startCall("start", &meta.StartNode{Node: l.self()}, func(_ meta.Result, err error) {
@@ -85,12 +85,12 @@ func (l *process) announce(v *meta.View) bool {
 	return l.startCall("activate", &meta.SetNodeState{Node: l.ident, State: meta.NodeActive}, func(meta.Result, error) {})
 }
 
-// ensureRunning begins a replica, and reports one that is quarantined.
+// ensureRunning starts a replica, or asks meta to replace it if it is quarantined.
 func (l *process) ensureRunning(r meta.Replica) bool {
 	if l.quarantined[r.Group] == r.ID {
 		return l.startCall(fmt.Sprintf("replace %d", r.ID), &meta.ReplaceReplica{Group: r.Group, Replica: r.ID, Why: "quarantined"}, func(res meta.Result, err error) {
 			if err == nil && r.Group == meta.MetaGroup && res.Replica != 0 {
-				l.replaceMetaReplica(res.Replica) // its own view ended with the old one
+				l.replaceMetaReplica(res.Replica) // the node's view stopped updating with the old replica
 			}
 		})
 	}
@@ -101,13 +101,12 @@ func (l *process) ensureRunning(r meta.Replica) bool {
 	return true
 }
 
-// removeUnwanted deletes a replica and tells meta: first a tombstone, then the state,
-// then the log. A crash may come after any of these steps.
+// removeUnwanted erases a replica that must no longer run here, and reports that to meta.
 func (l *process) removeUnwanted(v *meta.View, r meta.Replica, seed *uint64) bool {
 	if r.Group == meta.MetaGroup {
 		next, ok := v.ReplicaOn(meta.MetaGroup, l.ident)
 		if !ok {
-			return false // removed from the cluster: the node ends, and keeps what it has
+			return false // removed from the cluster: the node stops and keeps its data
 		}
 		if l.replica != next {
 			l.replaceMetaReplica(next)
@@ -120,12 +119,12 @@ func (l *process) removeUnwanted(v *meta.View, r meta.Replica, seed *uint64) boo
 		}
 	}
 	if r.State == meta.ReplicaErased {
-		return false // said already
+		return false // already reported
 	}
 	return l.startCall(fmt.Sprintf("gone %d", r.ID), &meta.ReplicaGone{Group: r.Group, Replica: r.ID}, func(meta.Result, error) {})
 }
 
-// liveReplicaInLog is the replica of a group that the log has, live; 0 if there is none.
+// liveReplicaInLog returns the live replica of a group that the log records, or 0.
 func (l *process) liveReplicaInLog(g storage.GroupID) storage.ReplicaID {
 	f, err := readReplicaLog(l.logs, g)
 	l.must(err)
@@ -135,12 +134,13 @@ func (l *process) liveReplicaInLog(g storage.GroupID) storage.ReplicaID {
 	return f.Replica
 }
 
-// erase deletes what the node has of a replica.
+// erase deletes a replica in three steps: it writes a tombstone, deletes the state, and deletes the
+// log. If seed modulo 6 is a step's index, the node crashes before that step.
 func (l *process) erase(g storage.GroupID, id storage.ReplicaID, seed *uint64) {
 	w := l.w
 	var sm stateMachine = &metaMachine{w: w, store: l.store}
 	if g != meta.MetaGroup {
-		sm = &partitionMachine{w: w, id: g} // what there is may be damaged
+		sm = &partitionMachine{w: w, id: g} // do not open the state, which may be corrupt
 	}
 	if x := l.group(g); x != nil {
 		l.close(x)
@@ -172,14 +172,14 @@ func (l *process) erase(g storage.GroupID, id storage.ReplicaID, seed *uint64) {
 	w.must(sm.reload(l))
 }
 
-// replaceMetaReplica puts another replica of meta in the place of this node's.
+// replaceMetaReplica replaces this node's replica of meta with a new one.
 func (l *process) replaceMetaReplica(next storage.ReplicaID) {
 	l.replica = next
 	l.eraseOldMetaReplica()
 	l.open(meta.MetaGroup, next, true)
 }
 
-// eraseOldMetaReplica deletes a replica of meta that this node is to have no longer.
+// eraseOldMetaReplica erases a replica of meta that has been replaced.
 func (l *process) eraseOldMetaReplica() {
 	if old := l.liveReplicaInLog(meta.MetaGroup); old != 0 && old < l.replica {
 		never := uint64(5)
@@ -187,7 +187,7 @@ func (l *process) eraseOldMetaReplica() {
 	}
 }
 
-// close takes a replica out of those that run. What waits for it is dropped.
+// close stops a replica, fails its open proposals, and drops its queued writes and applies.
 func (l *process) close(g *raftGroup) {
 	if g.incoming != nil {
 		defer g.incoming.report(false)
@@ -233,7 +233,7 @@ func (l *process) close(g *raftGroup) {
 
 func (l *process) must(err error) { l.w.must(err) }
 
-// deleteState cuts a group out of the state by installing nothing in its place.
+// deleteState removes a group from the state by installing an empty snapshot.
 func (l *process) deleteState(sm stateMachine) {
 	lower, upper := sm.keyRange()
 	id := meta.MetaGroup
@@ -252,7 +252,7 @@ func (l *process) deleteLog(id storage.GroupID) {
 	l.commit(b)
 }
 
-// commit writes a batch and syncs it, and all that was written before.
+// commit writes a batch and syncs the log, which also makes all earlier writes durable.
 func (l *process) commit(b *storage.LogBatch) {
 	l.must(b.Commit(true))
 	l.markSynced()

@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// partitionLeader is what a partition has on the node that leads it, in one term.
+// partitionLeader is the state of a partition's leader during one term.
 type partitionLeader struct {
 	g              *raftGroup
 	term           uint64
@@ -18,14 +18,14 @@ type partitionLeader struct {
 	settles        []settleCommand
 	grants         []grantCommand
 	commands       []leaderCommand
-	filterCommands []leaderCommand          // about dead letters by filter: each has an entry of its own
-	groups         []repository.GroupConfig // among the orders
+	filterCommands []leaderCommand          // dead letter commands with a filter; each gets its own entry
+	groups         []repository.GroupConfig // the groups that commands will create
 	configured     bool
-	maintaining    bool // with chores
+	maintaining    bool // a maintenance command is pending
 	leaseTable
 }
 
-// repoActor is a repository's actor: its filter.
+// repoActor stands in for a repository's actor.
 type repoActor struct {
 	g      *raftGroup
 	repo   string
@@ -33,7 +33,7 @@ type repoActor struct {
 	flow   intake.Flow[queuedPacket]
 }
 
-// packetWaiter is who wants to know what became of a packet.
+// packetWaiter is a packet with the callback for its reply.
 type packetWaiter struct {
 	p       *sentPacket
 	onReply func(publishReply)
@@ -45,7 +45,7 @@ type queuedPacket struct {
 	flight *intake.Flight[packetWaiter]
 }
 
-// leaderCommand is a command beside packets.
+// leaderCommand is any command other than a publish, a grant or a settlement.
 type leaderCommand struct {
 	dead      *deadLetterCommand // or nil
 	dropGroup repository.GroupID // or 0
@@ -53,7 +53,7 @@ type leaderCommand struct {
 	done      func(res *repository.Results, ok bool)
 }
 
-// proposedEntry is one proposedEntry on its way.
+// proposedEntry records the contents of an entry, from its proposal to its result.
 type proposedEntry struct {
 	leader   *partitionLeader
 	term     uint64
@@ -66,7 +66,7 @@ type proposedEntry struct {
 
 func newLeader(g *raftGroup, term uint64) *partitionLeader {
 	d := &partitionLeader{g: g, term: term, repos: map[string]*repoActor{}}
-	// Another leader's clock may have been ahead: what the state has seen is past.
+	// An earlier leader's clock may have been ahead, and log time must not decrease.
 	g.proc.clock.Raise(g.part.machine.LogTime() * int64(time.Millisecond))
 	d.loadLeases()
 	return d
@@ -96,14 +96,14 @@ func (r *repoActor) FindID(id []byte) (repository.Seq, uint32, bool, error) {
 	return r.g.part.machine.FindID([]byte(r.repo), id, 0)
 }
 
-// offer takes a frame: packets of one repository.
+// offer passes a frame of one repository's packets through the filter.
 func (d *partitionLeader) offer(packets []*sentPacket, take func(publishReply)) {
 	r := d.actorFor(packets[0].repo)
 	for _, p := range packets {
 		view := intake.Packet{ID: p.id, ContentCRC: p.crc}
 		if p.position > 0 {
 			view.Producer, view.Epoch, view.Sequence = []byte(p.producer), p.epoch, p.position
-			view.Likely = len(packets) == 1 // as where there are very many repositories
+			view.Likely = len(packets) == 1 // as the hint is set with very many repositories
 		}
 		v, err := r.filter.Offer(&view, r)
 		d.g.w.must(err)
@@ -122,12 +122,13 @@ func (d *partitionLeader) offer(packets []*sentPacket, take func(publishReply)) 
 	}
 }
 
-// canPropose says whether there is something to propose, and none under way.
+// canPropose reports whether there is something to propose and no entry is in flight.
 func (d *partitionLeader) canPropose() bool {
 	return d.inFlight == nil && (!d.configured || d.batcher.Packets()+len(d.settles)+len(d.grants)+len(d.commands)+len(d.filterCommands) > 0)
 }
 
-// proposeNext makes an entry of what waits, and proposes it, if none is in flight.
+// proposeNext builds an entry from the queued packets and commands and proposes it, unless an entry
+// is in flight.
 func (d *partitionLeader) proposeNext() bool {
 	if !d.canPropose() {
 		return false
@@ -172,8 +173,8 @@ func (d *partitionLeader) proposeNext() bool {
 	return true
 }
 
-// proposeFilterCommand proposes an order that finds its dead letters itself: what it finds must
-// not depend on its place in an entry.
+// proposeFilterCommand proposes a filter command alone, so that other commands in the same entry
+// cannot change which dead letters it finds.
 func (d *partitionLeader) proposeFilterCommand(e *proposedEntry) bool {
 	var b repository.EntryBuilder
 	b.Reset(nil)
@@ -195,7 +196,7 @@ func (d *partitionLeader) propose(e *proposedEntry, b *repository.EntryBuilder) 
 	d.g.drain()
 }
 
-// maintain proposes what the state asks for: to expire, to sweep, to forget.
+// maintain queues the maintenance commands that are due, such as expiry and the retention sweep.
 func (d *partitionLeader) maintain(limit uint32) bool {
 	d.dropDeletedGroups()
 	if d.maintaining {
@@ -235,8 +236,8 @@ func (d *partitionLeader) maintain(limit uint32) bool {
 	return true
 }
 
-// stop ends the leadership: what waits is refused; what is in flight is answered
-// by its entry.
+// stop ends the leadership and refuses all queued work. The entry in flight answers its own packets
+// and commands.
 func (d *partitionLeader) stop() {
 	d.batcher.DrainAll(func(items []intake.Item[queuedPacket]) {
 		for _, it := range items {
@@ -253,7 +254,7 @@ func (d *partitionLeader) stop() {
 	d.settles, d.grants, d.commands, d.groups, d.filterCommands = nil, nil, nil, nil, nil
 }
 
-// refuse answers commands whose outcome nobody here will know.
+// refuse answers the entry's commands with an unknown outcome.
 func (e *proposedEntry) refuse() {
 	for _, s := range e.settles {
 		s.done(nil)
@@ -266,12 +267,12 @@ func (e *proposedEntry) refuse() {
 	}
 }
 
-// leadershipEnded says that the leadership which proposed the entry ended.
+// leadershipEnded reports whether the leadership that proposed the entry has ended.
 func (e *proposedEntry) leadershipEnded() bool { return e.leader.g.leader != e.leader }
 
 func (e *proposedEntry) unknown() { e.fail(intake.Unknown) }
 
-// fail answers what Apply did not decide, or nobody here can know.
+// fail answers everything in an entry that was not proposed or whose outcome is unknown.
 func (e *proposedEntry) fail(f intake.Failure) {
 	code := outcomeUnknown
 	if f == intake.NotProposed {
@@ -292,7 +293,7 @@ func (e *proposedEntry) end() {
 	}
 }
 
-// decided answers with what Apply made of the entry.
+// decided answers everything in the entry with the results of Apply.
 func (e *proposedEntry) decided(index, term uint64, res *repository.Results) {
 	if res.Void {
 		e.fail(intake.NotProposed)

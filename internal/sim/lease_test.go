@@ -7,14 +7,14 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// leaseTable looks after a partition's leases for one term: the part of the leader
-// that workers talk to.
+// leaseTable tracks a partition's leases during one term. It is the part of the leader that serves
+// workers.
 type leaseTable struct {
 	leases    map[laneKey]*openLease
 	deadlines lease.Deadlines[*openLease]
-	granting  map[laneKey]bool // a grant is under way
+	granting  map[laneKey]bool // a grant is in flight
 	renewals  []renewal
-	round     []renewal // wait for the quorum
+	round     []renewal // renewals that wait for the current quorum round
 	rounds    uint64
 	groupBusy map[repository.GroupID]bool
 }
@@ -30,31 +30,31 @@ type openLease struct {
 	session  string
 	deadline lease.Deadline[*openLease]
 	expiring bool
-	batch    lease.Batch[settleCallback] // used where workers settle packet by packet
+	batch    lease.Batch[settleCallback] // used if workers settle packet by packet
 }
 
 type renewal struct {
 	key           laneKey
 	token         repository.Token
-	forRedelivery bool // not one: a worker that came back waits for what it held
+	forRedelivery bool // do not extend: a reconnected worker wants its lease redelivered
 	done          func(ok bool)
 }
 
 type settleCommand struct {
 	cmd  repository.Settle
-	done func(out *repository.SettleOutcome) // nil: unknown
+	done func(out *repository.SettleOutcome) // out is nil if the outcome is unknown
 }
 
 type grantCommand struct {
 	cmd  repository.Grant
-	done func(res *repository.GrantResult) // nil: unknown
+	done func(res *repository.GrantResult) // res is nil if the outcome is unknown
 }
 
 func (d *partitionLeader) leaseDuration() time.Duration {
 	return time.Duration(d.g.w.settings.LeaseMs) * time.Millisecond
 }
 
-// loadLeases finds the open leases, each as if it were renewed now.
+// loadLeases reads the open leases from the state and gives each a full lease duration.
 func (d *partitionLeader) loadLeases() {
 	k := &d.leaseTable
 	*k = leaseTable{leases: map[laneKey]*openLease{}, granting: map[laneKey]bool{}, groupBusy: map[repository.GroupID]bool{}}
@@ -67,7 +67,7 @@ func (d *partitionLeader) loadLeases() {
 		var res repository.GrantResult
 		_, err := d.g.part.machine.OpenGrant(x.Group, []byte(x.Repo), &res)
 		d.g.w.must(err)
-		if res.Code == repository.OK && res.Token == x.Token { // else its group is deleted
+		if res.Code == repository.OK && res.Token == x.Token { // otherwise the group was deleted
 			d.trackLease(laneKey{x.Group, x.Repo}, x.Token, x.Session, res.Items).batch.Inherit()
 		}
 	}
@@ -85,7 +85,7 @@ func (d *partitionLeader) trackLease(key laneKey, token repository.Token, sessio
 	return l
 }
 
-// eachLease visits the open leases, in order.
+// eachLease visits the open leases in a deterministic order.
 func (d *partitionLeader) eachLease(visit func(l *openLease)) {
 	for id := repository.GroupID(1); id <= d.g.w.newestGroup; id++ {
 		for _, repo := range d.g.w.repos(int(d.g.id)) {
@@ -103,12 +103,13 @@ func (d *partitionLeader) untrackLease(key laneKey, token repository.Token) {
 	}
 }
 
-// pull gives a worker what is open under a name again, if it asks for that, and a new
-// grant.
+// pull tries to grant a new lease to a worker. With again, it also redelivers the open leases of
+// the worker named as. It calls give for each lease, possibly later, and always calls none before
+// it returns.
 func (d *partitionLeader) pull(x *worker, as string, again bool, give func(h *heldLease), none func()) {
 	m, w := d.g.part.machine, d.g.w
 	defer none()
-	if w.deletedGroups[x.consumerGroup] != 0 && (x.healing || w.steps%4 > 0) { // else it has not heard of that
+	if w.deletedGroups[x.consumerGroup] != 0 && (x.healing || w.steps%4 > 0) { // sometimes the deletion is not known yet
 		x.nextGroup = w.deletedGroups[x.consumerGroup]
 		return
 	}
@@ -163,7 +164,7 @@ func (d *partitionLeader) createGroup(id repository.GroupID) {
 
 func (d *partitionLeader) grant(x *worker, key laneKey, give func(h *heldLease)) {
 	d.granting[key] = true
-	name := x.name // it may have another one when the answer comes
+	name := x.name // the worker may be replaced before the grant is applied
 	d.grants = append(d.grants, grantCommand{
 		cmd: repository.Grant{
 			Group: key.group, Repo: []byte(key.repo), Session: []byte(name),
@@ -184,7 +185,7 @@ func (d *partitionLeader) grant(x *worker, key laneKey, give func(h *heldLease))
 	})
 }
 
-// readGrant reads what was granted, and checks it.
+// readGrant checks the granted packets and returns the worker's view of the lease.
 func (d *partitionLeader) readGrant(key laneKey, res *repository.GrantResult) *heldLease {
 	o := d.g.w.oracle
 	h := &heldLease{group: key.group, repo: key.repo, lane: o.groups[d.g.id].lane(key.group, key.repo), token: res.Token}
@@ -196,14 +197,14 @@ func (d *partitionLeader) readGrant(key laneKey, res *repository.GrantResult) *h
 	return h
 }
 
-// redeliver hands an open grant out again, after a quorum round that began after its
-// worker came. Its worker does not count on it before
+// redeliver delivers an open lease again. The caller must first confirm the leadership with a
+// quorum round that started after the worker's request. The worker does not rely on the lease until
 // it has renewed it.
 func (d *partitionLeader) redeliver(l *openLease, give func(h *heldLease)) {
 	var res repository.GrantResult
 	_, err := d.g.part.machine.OpenGrant(l.key.group, []byte(l.key.repo), &res)
 	d.g.w.must(err)
-	if d.g.w.settings.Singly != 0 { // as the session has it
+	if d.g.w.settings.Singly != 0 { // as a real session does
 		l.batch.Rewind()
 		res.Items = res.Items[:0]
 		for it, _, ok := l.batch.Hand(d.g.w.now); ok; it, _, ok = l.batch.Hand(d.g.w.now) {
@@ -215,7 +216,8 @@ func (d *partitionLeader) redeliver(l *openLease, give func(h *heldLease)) {
 	}
 }
 
-// renew is answered once a quorum has said, after it came, that this node leads.
+// renew extends a lease. It answers only after a quorum round that started after the request has
+// confirmed the leadership.
 func (d *partitionLeader) renew(g repository.GroupID, repo string, token repository.Token, done func(ok bool)) {
 	d.renewals = append(d.renewals, renewal{laneKey{g, repo}, token, false, done})
 	d.startQuorumRound()
@@ -234,7 +236,7 @@ func (d *partitionLeader) startQuorumRound() {
 	d.g.drain()
 }
 
-// onQuorumConfirmed is the quorum's answer.
+// onQuorumConfirmed answers the renewals of a completed quorum round, and starts the next round.
 func (d *partitionLeader) onQuorumConfirmed(id uint64) {
 	if id != d.rounds {
 		return
@@ -252,7 +254,7 @@ func (d *partitionLeader) onQuorumConfirmed(id uint64) {
 	d.startQuorumRound()
 }
 
-// tick takes leases away whose time is up.
+// tick queues an expiry for each lease whose deadline has passed.
 func (d *partitionLeader) tick() {
 	for {
 		x, ok := d.deadlines.Due(d.g.w.now)
@@ -276,7 +278,7 @@ func (d *partitionLeader) tick() {
 	}
 }
 
-// onSettled follows a settlement that was decided.
+// onSettled removes or extends a lease after one of its settlements was applied.
 func (d *partitionLeader) onSettled(s *repository.Settle, out *repository.SettleOutcome) {
 	key := laneKey{s.Group, string(s.Repo)}
 	if out.Ended {

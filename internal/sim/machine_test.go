@@ -6,22 +6,22 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// stateMachine is what a group applies into: a partition, or meta.
+// stateMachine is the target of a raft group's entries: a partition, or meta.
 type stateMachine interface {
-	// apply applies an entry, and returns what it came to; valid until the next call.
+	// apply applies an entry and returns its result, which is valid until the next call.
 	apply(g *raftGroup, e storage.Entry) any
 	applyConf(g *raftGroup, e storage.Entry, conf replica.Conf)
-	// reload reads the state anew.
+	// reload reads the state again after it was replaced.
 	reload(l *process) error
-	// appliedState is the applied index and the configuration, as the state has them.
+	// appliedState returns the applied index and the configuration stored in the state.
 	appliedState() (applied uint64, conf []byte, err error)
 	keyRange() (lower, upper []byte)
-	// spill spills at most n entries of those up to upTo, and says whether all are.
+	// spill spills at most n of the entries up to upTo, and reports whether all are now spilled.
 	spill(g *raftGroup, upTo uint64, n int) bool
 	durable(r storage.Reader, upTo uint64) bool
 }
 
-// metaMachine is the state machine of the meta group on one node.
+// metaMachine is the state machine of meta on one node.
 type metaMachine struct {
 	w     *world
 	store *meta.Store

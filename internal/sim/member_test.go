@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// machineOf is the machine that a data folder is on; 0 if it was emptied.
+// machineOf returns the machine that holds a node's data folder, or 0 if the folder was wiped.
 func (w *world) machineOf(n identity.NodeID) int {
 	if i := w.machines[n]; i != 0 && w.nodes[i].ident == n {
 		return i
@@ -18,20 +18,19 @@ func (w *world) machineOf(n identity.NodeID) int {
 	return 0
 }
 
-// machineWith is the machine that a replica was given to; 0 if that has another
-// data folder by now.
+// machineWith returns the machine that a replica was assigned to, or 0 if its folder was wiped.
 func (w *world) machineWith(id storage.ReplicaID) int { return w.machineOf(w.replicaNodes[id]) }
 
-// group says where a group is for notes.
+// name returns the raft group's id as text.
 func (g *raftGroup) name() string { return fmt.Sprint(g.id) }
 
-// foundCluster has machine 1 make the cluster.
+// foundCluster starts this node as the founder of the cluster.
 func (n *node) foundCluster() {
 	n.membership = membership{member: true, founder: true, replica: meta.FirstReplica}
 	n.start()
 }
 
-// join has a machine ask a member to be taken in. The answer may be lost.
+// join asks the member on machine by to admit this node. With lost, the reply does not arrive.
 func (n *node) join(by int, lost bool) bool {
 	m := n.w.node(by)
 	if n.member || m == nil || m == n || m.proc == nil {
@@ -41,21 +40,21 @@ func (n *node) join(by int, lost bool) bool {
 	me := n.ident
 	return m.proc.startCall("join "+me.String(), &meta.JoinNode{Node: n.self()}, func(r meta.Result, err error) {
 		switch {
-		case n.ident != me || n.member: // nobody waits for it
+		case n.ident != me || n.member: // the reply is obsolete
 		case errors.Is(err, meta.ErrRemoved):
 			n.removed = true
 		case err != nil && !errors.Is(err, errNoAnswer):
 			n.w.violate("node %d may not join: %v", n.id, err)
 		case err == nil && !lost:
 			n.membership = membership{member: true, replica: r.Replica}
-			n.boots-- // it is the same start
+			n.boots-- // joining and starting count as one boot
 			n.start()
 		}
 	})
 }
 
-// admin is what an operator does: a machine is drained, or not any more, removed,
-// emptied, or joins. n draws what.
+// admin performs an operator's action on a machine: drain, cancel a drain, remove, wipe or join.
+// The machine's state and the random number n select the action.
 func (w *world) admin(at int, n uint64) bool {
 	x := w.node(at)
 	if x == nil {
@@ -82,7 +81,7 @@ func (w *world) admin(at int, n uint64) bool {
 		next = meta.NodeActive
 	}
 	if next == meta.NodeDraining && (w.flip != nil || w.anyDamaged()) {
-		return false // the copies that are left may be that one
+		return false // the drain could leave only the damaged copy
 	}
 	if len(v.NodesIn(meta.NodeActive)) < 2 && next != meta.NodeActive || next == meta.NodeRemoved && w.anyDamaged() {
 		return false
@@ -101,14 +100,14 @@ func (w *world) admin(at int, n uint64) bool {
 	return ok
 }
 
-// anyDraining says whether some node gives away what it has, or may be about to: to
-// another one, which may become the only voter beside it of a group.
+// anyDraining reports whether a node is draining or has been asked to. A drain can leave a raft
+// group with only two voters, so the group cannot afford to lose a replica.
 func (w *world) anyDraining() bool {
 	return w.pendingDrains > 0 || len(w.oracle.view.NodesIn(meta.NodeDraining)) > 0
 }
 
-// anyDamaged says whether some replica is damaged, and has not been replaced. Nothing
-// else is taken from the cluster meanwhile.
+// anyDamaged reports whether a replica is damaged and not yet replaced. No node is drained or
+// removed during that time.
 func (w *world) anyDamaged() bool {
 	w.clearOverwrittenFlip()
 	for _, n := range w.nodes[1:] {
@@ -126,8 +125,8 @@ func (w *world) anyDamaged() bool {
 	return false
 }
 
-// wipe empties the data folder of a removed node that is down, if no group may
-// still need it.
+// wipe empties the data folder of a removed node that is down, unless a raft group may still need
+// it.
 func (n *node) wipe() bool {
 	w := n.w
 	if n.proc != nil {
@@ -150,8 +149,8 @@ func (n *node) wipe() bool {
 	return true
 }
 
-// votersKnowNewestConf says whether all voters know, on disk, that the newest configuration is
-// committed. One that does not decides under the one before.
+// votersKnowNewestConf reports whether every voter has durably recorded that the newest
+// configuration is committed. A voter that has not may still use the previous configuration.
 func (w *world) votersKnowNewestConf(g storage.GroupID) bool {
 	for _, id := range w.oracle.groups[g].conf.Voters {
 		i := w.machineWith(id)
@@ -162,7 +161,7 @@ func (w *world) votersKnowNewestConf(g storage.GroupID) bool {
 	return true
 }
 
-// knowsNewestConf says whether the node's disk knowsNewestConf that the newest configuration is
+// knowsNewestConf reports whether the node has durably recorded that the newest configuration is
 // committed.
 func (n *node) knowsNewestConf(g storage.GroupID) bool {
 	if n.proc == nil || n.proc.written > 0 {
@@ -173,7 +172,8 @@ func (n *node) knowsNewestConf(g storage.GroupID) bool {
 	return hs.Commit >= n.w.oracle.groups[g].confAt
 }
 
-// confMismatch says what a group's configuration lacks of what the map wants, or "".
+// confMismatch describes how a raft group's configuration differs from the placement map, or
+// returns "".
 func (w *world) confMismatch(g storage.GroupID) string {
 	conf := w.oracle.groups[g].conf
 	var voters, learners []storage.ReplicaID
@@ -190,8 +190,8 @@ func (w *world) confMismatch(g storage.GroupID) string {
 	return ""
 }
 
-// isExpendable says whether group g can do without this node's replica, for good: it is
-// one of several voters, and no other is damaged.
+// isExpendable reports whether raft group g can permanently lose this node's replica. The group
+// must be stable and undamaged, and have at least three voters if the replica votes.
 func (n *node) isExpendable(g storage.GroupID) bool {
 	w := n.w
 	if w.confMismatch(g) != "" {
@@ -199,7 +199,7 @@ func (n *node) isExpendable(g storage.GroupID) bool {
 	}
 	for _, x := range w.nodes[1:] {
 		if v, ok := w.oracle.view.Node(x.ident); w.removing[x.ident] && ok && (v.State != meta.NodeRemoved || len(w.oracle.view.ReplicasOn(x.ident)) > 0) {
-			return false // it may be gone at any moment
+			return false // that node may disappear at any moment
 		}
 	}
 	conf := w.oracle.groups[g].conf
@@ -207,18 +207,18 @@ func (n *node) isExpendable(g storage.GroupID) bool {
 		i := w.machineWith(id)
 		switch {
 		case i == 0 || w.nodes[i].damaged[g]:
-			return false // one at a time
+			return false // only one damaged replica at a time
 		case i == n.id && conf.Votes(id) && len(conf.Voters) < 3:
 			return false
 		case i != n.id && conf.Votes(id) && !w.nodes[i].knowsNewestConf(g):
-			return false // the others could need it: they decide under the configuration before
+			return false // under the previous configuration, that voter may need this replica
 		}
 	}
 	return true
 }
 
-// rollback gives a node that is down an older log, as a disk that lied about its
-// syncs does: only if that can be seen, and the groups can do without it.
+// rollback gives a stopped node an older log, as a disk that ignores syncs would. It does so only
+// if the node can detect the loss and every raft group can afford it.
 func (n *node) rollback(seed uint64) bool {
 	w := n.w
 	if n.proc != nil || len(n.olderLogs) == 0 || !n.member || n.removed || w.anyDraining() {
@@ -236,7 +236,7 @@ func (n *node) rollback(seed uint64) bool {
 	}
 	n.log = n.olderLogs[seed%uint64(len(n.olderLogs))].Crash(0)
 	n.olderLogs = nil
-	n.dropOutgoing() // or they would count what is lost
+	n.dropOutgoing() // otherwise peers would count acknowledgements of lost entries
 	for _, g := range hurt {
 		n.damaged[g] = true
 	}

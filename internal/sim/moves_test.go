@@ -12,13 +12,13 @@ import (
 	"github.com/waystation/waystation/cluster/replica"
 )
 
-// groupMover is the mover of a group on the node that leads it.
+// groupMover is a raft group's mover on the node that leads the group.
 type groupMover struct {
 	mover   *mover.Mover
 	results []moveResult
 }
 
-// moveResult is what became of a step.
+// moveResult is the outcome of a mover's step.
 type moveResult struct {
 	term    uint64
 	outcome mover.Outcome
@@ -30,8 +30,8 @@ func (w *world) moverConfig() mover.Config {
 	return c
 }
 
-// move makes the next step from a group's configuration towards what the map
-// wants, if this replica leads.
+// move takes the next step from the raft group's configuration towards the placement map, if this
+// replica leads.
 func (g *raftGroup) move() bool {
 	st, l := g.core.Status(), g.proc
 	if !st.Opened {
@@ -94,17 +94,17 @@ func (g *raftGroup) executeMove(x *groupMover, term uint64, s mover.Step) {
 	g.drain()
 }
 
-// silenceStart is when a node was last missed.
+// silenceStart is the time at which a node was first found to be silent.
 type silenceStart struct{ at time.Duration }
 
-// downAfter is when a node that is not heard of should lead nothing.
+// downAfter is the silence after which a node is unfit to lead.
 const downAfter = 3 * time.Second
 
-// planPlacement draws the map, if this node leads meta.
+// planPlacement computes the next placement map and submits it, if this node leads meta.
 func (l *process) planPlacement() bool {
 	g := l.group(meta.MetaGroup)
 	if g == nil || g.metaLeaderTerm == 0 {
-		clear(l.silentSince) // a new leader gives everybody the whole time
+		clear(l.silentSince) // a new leader measures all silences from the start
 		return false
 	}
 	v := l.store.View()
@@ -118,8 +118,7 @@ func (l *process) planPlacement() bool {
 	return l.startCall("map", &meta.SetMap{Generation: v.Cluster.Generation, Groups: r.Groups, Why: r.Why}, func(meta.Result, error) {})
 }
 
-// missingNodes says which nodes were not heard of for so long that they are replaced,
-// and which should not lead.
+// missingNodes returns the silent nodes: lost nodes are replaced, and unfit nodes should not lead.
 func (l *process) missingNodes(v *meta.View) (lost, unfit []identity.NodeID) {
 	for _, n := range v.NodesIn(meta.NodeJoining, meta.NodeActive, meta.NodeDraining) {
 		i := l.w.machineOf(n.ID)

@@ -8,13 +8,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// raftMessage is a raft message on its way.
+// raftMessage is an encoded raft message in transit.
 type raftMessage struct {
 	group storage.GroupID
 	data  []byte
 }
 
-// maxLinkMessages bounds what waits between two nodes, as the transport's queues do.
+// maxLinkMessages limits the queue between two nodes, as the transport does.
 const maxLinkMessages = 64
 
 func (w *world) linkIndex(from, to int) int { return from*len(w.nodes) + to }
@@ -71,8 +71,8 @@ func (w *world) netStep(o op) bool {
 	return true
 }
 
-// resolve says on which machine a replica lives, as this node's map has it, or
-// as was learned from what it sent; 0 if neither knows.
+// resolve returns the machine of a replica, from this node's placement map or else from the
+// replica's earlier messages. It returns 0 if the machine is unknown.
 func (l *process) resolve(g storage.GroupID, id storage.ReplicaID) int {
 	if n, ok := l.store.View().NodeOf(g, id); ok {
 		return l.w.machineOf(n)
@@ -80,7 +80,8 @@ func (l *process) resolve(g storage.GroupID, id storage.ReplicaID) int {
 	return l.routes[id]
 }
 
-// admits says whether a replica's messages may come from a machine.
+// admits reports whether a replica's messages may come from the given machine. It learns the
+// machine of an unknown replica.
 func (l *process) admits(g storage.GroupID, id storage.ReplicaID, from int) bool {
 	if at := l.resolve(g, id); at != 0 {
 		return at == from
@@ -89,8 +90,8 @@ func (l *process) admits(g storage.GroupID, id storage.ReplicaID, from int) bool
 	return true
 }
 
-// refusesRemoved says whether a machine's data folder was removed from the cluster, as
-// far as this node knows: it is told, and never talked to again.
+// refusesRemoved reports whether this node knows the sender to be removed from the cluster. If so,
+// it notifies the sender, and the caller drops the message.
 func (l *process) refusesRemoved(from int) bool {
 	n := l.w.nodes[from]
 	if x, ok := l.store.View().Node(n.ident); !ok || x.State != meta.NodeRemoved {
@@ -102,8 +103,8 @@ func (l *process) refusesRemoved(from int) bool {
 	return true
 }
 
-// deliver hands messages to a node: those of a group at once, as a busy worker
-// finds them.
+// deliver hands messages to a node. Consecutive messages of a raft group are stepped together, as
+// in a busy raft loop.
 func (w *world) deliver(from, to int, ms []raftMessage) {
 	proc := w.nodes[to].proc
 	if proc == nil {
@@ -125,7 +126,7 @@ func (w *world) deliver(from, to int, ms []raftMessage) {
 		}
 		w.trace("%d<-%d %s %d %d", to, m.GetFrom(), m.GetType(), m.GetTerm(), m.GetIndex())
 		g.catchUpTicks()
-		g.checkStepError(g.core.Step(m)) // a refused message is a lost one
+		g.checkStepError(g.core.Step(m)) // a refused message counts as lost
 		if i+1 == len(ms) || ms[i+1].group != p.group {
 			g.drain()
 		}

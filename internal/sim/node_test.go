@@ -17,9 +17,8 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// node is a machine and its data folder: what survives a crash, two stores and a
-// clock. A folder that was removed from the cluster may be emptied; the machine
-// then joins as another node.
+// node is a machine with the state that survives a crash: its data folder and its clock. The folder
+// of a removed node may be wiped; the machine then joins as a new node.
 type node struct {
 	w           *world
 	id          int // of the machine
@@ -27,32 +26,34 @@ type node struct {
 	boots       uint64
 	log         *memstore.Store
 	state       *memstore.Store
-	clockOffset time.Duration // by how much its clock is off
-	proc        *process      // nil: it is down
+	clockOffset time.Duration // error of the wall clock
+	proc        *process      // nil while the node is down
 	membership
 	logModels map[storage.GroupID]*logModel
-	// olderLogs are former contents of the log; damaged groups lost a part of it.
+	// olderLogs holds earlier contents of the log. damaged marks the raft groups that have lost
+	// data on this node.
 	olderLogs []*memstore.Store
 	damaged   map[storage.GroupID]bool
-	// folderCopies are former contents of the whole folder, led how often the node led a group,
-	// acked what it knows of others' replicas: it is always on its disk here.
+	// folderCopies holds earlier contents of the whole folder. timesLed counts the node's
+	// leaderships per raft group. acked is what the node knows other replicas to have acknowledged;
+	// in the simulator it always survives a crash.
 	folderCopies []folderCopy
 	timesLed     map[storage.GroupID]int
 	acked        map[storage.GroupID][]replica.Acked
-	restored     bool // it starts on such a copy
-	// everQuarantined are the replicas that were quarantined: none comes back.
+	restored     bool // the node is starting on one of folderCopies
+	// everQuarantined survives restarts, so that a quarantined replica never runs again.
 	everQuarantined map[storage.GroupID]storage.ReplicaID
 }
 
-// membership is what a data folder knows of its cluster, durably.
+// membership is what a data folder durably records about its cluster.
 type membership struct {
 	member  bool
 	founder bool
 	replica storage.ReplicaID // of meta
-	removed bool              // the cluster has removed it
+	removed bool              // the cluster has removed this node
 }
 
-// process is a node that runs.
+// process is a running node, from its start to its next crash.
 type process struct {
 	*node
 	w           *world
@@ -61,33 +62,32 @@ type process struct {
 	states      *storage.State
 	store       *meta.Store
 	groups      []*raftGroup
-	quarantined map[storage.GroupID]storage.ReplicaID // quarantined ones
+	quarantined map[storage.GroupID]storage.ReplicaID
 	clock       *logclock.Core
-	// writes is the log writer's queue; the first written of them are in the log's
-	// memory, and wait for the sync.
+	// writes is the log writer's queue. Its first written items are in the log's memory and wait
+	// for a sync.
 	writes           []logWrite
 	written          int
 	applies          []pendingApply
 	snapshotRequests []snapshotRequest
-	peerClocks       map[int]clockReading // the other nodes' clocks
+	peerClocks       map[int]clockReading // by machine
 	routes           map[storage.ReplicaID]int
-	tickCount        uint64 // ticks
+	tickCount        uint64
 	memberState
 }
 
-// clockReading is another node's clock, when it was last heard of.
+// clockReading is the latest reading of another node's clock, and when it was taken.
 type clockReading struct {
 	wall int64
 	at   time.Duration
 }
 
-// observeClock notes what a peer's clock shows, as the transport measures it.
+// observeClock reads a peer's clock, as the transport does.
 func (l *process) observeClock(from int) {
 	l.peerClocks[from] = clockReading{l.w.nodes[from].wallNow(), l.w.now}
 }
 
-// clocks is what this node knows of the voters' clocks. What was not heard of for
-// long is not known.
+// clocks estimates the clocks of meta's voters. It ignores readings older than five seconds.
 func (l *process) clocks() logclock.Voters {
 	var v logclock.Voters
 	for _, r := range l.store.View().Wish(meta.MetaGroup) {
@@ -104,12 +104,11 @@ func (l *process) clocks() logclock.Voters {
 	return v
 }
 
-// logModel is what the oracle knows of a replica's log: the terms from first on, as
-// written and as synced.
+// logModel is the oracle's model of a replica's log: the terms of its entries, as written and as
+// synced.
 type logModel struct {
-	id              storage.ReplicaID
-	written, synced logTerms
-	// writtenHardState and syncedHardState are the writtenHardState state as written and as synced.
+	id                                storage.ReplicaID
+	written, synced                   logTerms
 	writtenHardState, syncedHardState storage.HardState
 }
 
@@ -126,9 +125,9 @@ func (t logTerms) has(index, term uint64) bool {
 	return i < uint64(len(t.list)) && t.list[i] == term
 }
 
-// overwrote says whether an entry of old has another term here. Only the leader of a
-// newer term does that, perhaps with entries of an older one than those that it
-// overwrites: these never had a majority.
+// overwrote reports whether an entry of old has a different term in t. Only the leader of a newer
+// term overwrites entries, and only entries that never had a majority. The replacements may have an
+// older term than the entries that they replace.
 func (t logTerms) overwrote(old logTerms) bool {
 	for i, term := range old.list {
 		index := old.truncated + uint64(i) + 1
@@ -145,7 +144,7 @@ func newNode(w *world, id int) *node {
 	return n
 }
 
-// resetFolder gives the machine a new data folder.
+// resetFolder gives the machine an empty data folder and a new identity.
 func (n *node) resetFolder() {
 	n.w.folders++
 	n.dropOutgoing()
@@ -160,7 +159,7 @@ func (n *node) resetFolder() {
 	n.folderCopies, n.timesLed, n.acked = nil, map[storage.GroupID]int{}, map[storage.GroupID][]replica.Acked{}
 }
 
-// self is the node as meta shall know it.
+// self returns the node's record for meta.
 func (l *process) self() meta.Node {
 	return l.node.self()
 }
@@ -173,37 +172,37 @@ func (n *node) crash(seed uint64) {
 	for _, g := range n.proc.groups {
 		n.acked[g.id] = g.core.Status().Acked
 		if g.incoming != nil {
-			defer g.incoming.report(false) // its sender sees the connection break
+			defer g.incoming.report(false) // the sender sees its connection break
 		}
 	}
 	n.log, n.state, n.proc = n.log.Crash(seed), n.state.Crash(seed*31+7), nil
 	for _, m := range n.logModels {
-		if m != nil { // more may have come to the disk: the start will see
+		if m != nil { // more may have reached the disk; checkStart finds out
 			m.written, m.writtenHardState = m.synced, m.syncedHardState
 		}
 	}
 	if n.olderLogs = append(n.olderLogs, n.log); len(n.olderLogs) > 4 {
 		n.olderLogs = append([]*memstore.Store(nil), n.olderLogs[1:]...)
 	}
-	n.log = n.log.Crash(0) // the same again: the older one stays as it is
+	n.log = n.log.Crash(0) // continue on a copy, so that the saved log stays unchanged
 	n.saveFolderCopy()
 	for i := range n.w.nodes {
 		n.w.links[n.w.linkIndex(i, n.id)] = nil
 	}
-	if seed%3 > 0 { // else its last words may still come in
+	if seed%3 > 0 { // otherwise its last messages may still arrive
 		n.dropOutgoing()
 	}
 }
 
-// dropOutgoing loses what the machine sent last.
+// dropOutgoing drops the raft messages from this machine that are still in transit.
 func (n *node) dropOutgoing() {
 	for i := range n.w.nodes {
 		n.w.links[n.w.linkIndex(n.id, i)] = nil
 	}
 }
 
-// start brings the node up from what its disk has: the replica of meta, and what
-// the map gives it.
+// start starts the node from its disk: first the replica of meta, then the replicas that the
+// placement map assigns to it.
 func (n *node) start() bool {
 	if n.proc != nil || !n.member {
 		return false
@@ -246,12 +245,12 @@ func (n *node) wallNow() int64 {
 	return int64(startTimeMs)*int64(time.Millisecond) + int64(n.w.now+n.clockOffset)
 }
 
-// logNow is log time as a leader's node has it now, in milliseconds.
+// logNow returns the current log time on the node of g, in milliseconds.
 func (w *world) logNow(g *raftGroup) int64 {
 	return g.proc.clock.Now(g.proc.wallNow(), w.now, g.proc.clocks()) / int64(time.Millisecond)
 }
 
-// open begins to run a replica, unless one of the group runs here.
+// open starts a replica, unless the raft group already has one on this node.
 func (l *process) open(id storage.GroupID, r storage.ReplicaID, join bool) {
 	if l.group(id) != nil || l.quarantined[id] != 0 {
 		return
@@ -273,7 +272,7 @@ func (l *process) open(id storage.GroupID, r storage.ReplicaID, join bool) {
 		return
 	}
 	if errors.Is(err, replica.ErrTombstone) {
-		return // the map that this node has is older than that
+		return // this node's map is older than the tombstone
 	}
 	if err != nil {
 		l.w.violate("node %d does not start replica %d of group %d: %v", l.id, r, id, err)
@@ -287,12 +286,12 @@ func (l *process) open(id storage.GroupID, r storage.ReplicaID, join bool) {
 	}
 	l.groups = append(l.groups, g)
 	if g.core.SoleVoter() {
-		_ = g.core.Campaign() // it need not wait for anybody
+		_ = g.core.Campaign() // a sole voter need not wait for an election timeout
 	}
 	g.drain()
 }
 
-// tryPrepare prepares a replica; that the disk is damaged is an error.
+// tryPrepare is prepare, but returns a corrupt read as an error instead of panicking.
 func (l *process) tryPrepare(id storage.GroupID, r storage.ReplicaID, join bool) (g *raftGroup, err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -370,7 +369,7 @@ func (l *process) prepare(id storage.GroupID, r storage.ReplicaID, join bool) (*
 	return g, err
 }
 
-// readReplica gathers what the disk has of a replica.
+// readReplica reads what the log and the state record about a replica.
 func (l *process) readReplica(logs *storage.Log, g *raftGroup, join bool) (f replica.Found, err error) {
 	if err := logs.Damaged(g.id); err != nil {
 		return f, err
@@ -417,8 +416,8 @@ func readReplicaLog(logs *storage.Log, g storage.GroupID) (f replica.Found, err 
 	return f, err
 }
 
-// visiblyRolledBack lists the groups whose log in old is visibly behind the state; none, if that
-// of another group is behind in a way that cannot be visiblyRolledBack.
+// visiblyRolledBack lists the raft groups whose log in old is detectably behind the state. It
+// returns nil if any group has lost data in a way that the node cannot detect.
 func (n *node) visiblyRolledBack(old *memstore.Store) (hurt []storage.GroupID) {
 	quiet := slog.New(slog.DiscardHandler)
 	open := func(s *memstore.Store) *storage.Log {
@@ -436,7 +435,7 @@ func (n *node) visiblyRolledBack(old *memstore.Store) (hurt []storage.GroupID) {
 		x, err := readReplicaLog(now, g)
 		n.w.must(err)
 		if reflect.DeepEqual(f, x) {
-			continue // nothing was lost
+			continue // this group's log is unchanged
 		}
 		applied := n.appliedIn(states, g)
 		if !f.Recorded || f.Tombstone || f.Install.Index != 0 || f.Replica != x.Replica || applied <= f.Last.Index {

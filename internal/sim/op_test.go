@@ -6,60 +6,62 @@ import (
 	"strings"
 )
 
-// opKind is what an op does.
+// opKind is the type of an op. The comments explain the op's arguments a, b, c and n.
 type opKind uint8
 
 const (
 	opTick            opKind = iota // node a counts n ticks
-	opDeliver                       // n messages from a to b, from place c of the queue on
-	opDrop                          // the message at place c from a to b is lost
-	opDuplicate                     // the message at place c from a to b comes twice
-	opCut                           // what a sends to b is lost from now on
-	opReconnect                     // what a sends to b arrives again
-	opWrite                         // node a puts at most n items into its log, in one batch
-	opSync                          // node a's disk syncs what was written
+	opDeliver                       // n messages from a to b arrive, starting at queue index c
+	opDrop                          // the message from a to b at index c is lost
+	opDuplicate                     // the message from a to b at index c is duplicated
+	opCut                           // the link from a to b goes down
+	opReconnect                     // the link from a to b comes back up
+	opWrite                         // node a writes at most n items to its log, in one batch
+	opSync                          // node a syncs its log
 	opApply                         // node a applies at most n entries
-	opPropose                       // the leader of group b on node a fills an entry
+	opPropose                       // the leader of group b on node a proposes an entry
 	opSpill                         // node a spills at most n entries of group b
-	opTruncate                      // node a begins to truncate group b, to n percent of what is applied
-	opFlush                         // node a flushes its state, and truncates what then can be
-	opMaintain                      // the leader of group b on node a looks for what is past its time, n at most
-	opRead                          // node a reads a payload of group b that n picks
+	opTruncate                      // node a starts to truncate n percent of group b's applied entries; c: ignore lagging replicas
+	opFlush                         // node a flushes its state and completes truncations
+	opMaintain                      // the leader of group b on node a queues due maintenance, limited to n items
+	opRead                          // node a reads a payload of group b, chosen by n
 	opVerify                        // node a's state of group b is compared with what was committed
-	opCrash                         // node a crashes; n says what of its unsynced writes survives
+	opCrash                         // node a crashes; n chooses the unsynced writes that survive
 	opStart                         // node a starts
 	opPowerLoss                     // all nodes lose power
 	opClock                         // node a's wall clock jumps by n-2^32 milliseconds
-	opTransfer                      // node a hands the leadership of group b to replica c
-	opSend                          // producer a sends something that n picks
+	opTransfer                      // node a transfers the leadership of group b to node c
+	opSend                          // producer a sends a frame, chosen by n
 	opRequest                       // the oldest request of client a's stream b arrives
 	opReply                         // the oldest reply to client a arrives
-	opBreakStream                   // client a breaks its stream and goes to node b
-	opRestart                       // producer a restarts under a new epoch
+	opBreakStream                   // client a breaks its stream and connects to node b
+	opRestart                       // producer a restarts with a new epoch and connects to node b
 	opPull                          // worker a asks for work
-	opSettle                        // worker a settles something that n picks
-	opRenew                         // worker a renews the lease that n picks
-	opMove                          // the leader of group b on node a takes a step towards the wished configuration
-	opAdmin                         // node a is drained, undrained, removed, emptied, or joins, as n draws
-	opJoin                          // node a asks node b to be taken in; n: the answer is lost
-	opReconcile                     // node a runs and deletes what the map says; n says how far it comes
-	opPlace                         // node a draws the map, if it leads meta
-	opCall                          // node a tries its call b to meta's leader
-	opDeliverCall                   // the call or answer at place a arrives; b: it is lost
-	opSnapshot                      // node a takes the state for a snapshot that raft wants
-	opDeliverSnapshot               // the snapshot at place a arrives; b: it is lost
-	opInstall                       // node a takes the next step of an install of group b
-	opRollback                      // the disk of node a, which is down, comes back with an older log
-	opFlip                          // a bit of group b's log or state flips on node a; n says which
-	opPeerExited                    // node a is told that the process of node b has ended
-	opDeadLetter                    // the leader of group b on node a has a dead letter that n picks redriven or discarded; c: one that holds its lane
-	opKillWorker                    // worker a dies; one that has comes back, or another takes its place, as n draws
-	opUseForeignLease               // worker a settles, renews or takes what is another's, as n draws
-	opDeleteGroup                   // the consumer group that n picks is deleted; the leader of group b on node a is the first to hear
-	opRestore                       // node a, which is down, starts on an old copy of its data folder
+	opSettle                        // worker a sends a settlement, chosen by n
+	opRenew                         // worker a renews a lease, chosen by n
+	opMove                          // the leader of group b on node a takes a step towards the placement map
+	opAdmin                         // an operator drains, undrains, removes, wipes or joins node a, chosen by n
+	opJoin                          // node a asks node b to admit it; n chooses whether the reply is lost
+	opReconcile                     // node a starts and deletes replicas as the map says; n chooses a crash point
+	opPlace                         // node a computes the placement map, if it leads meta
+	opCall                          // node a tries its meta call b
+	opDeliverCall                   // the call message at index a arrives; b: it is lost
+	opSnapshot                      // node a takes a snapshot that raft has requested
+	opDeliverSnapshot               // the snapshot at index a arrives; b: it is lost
+	opInstall                       // node a runs the next step of group b's snapshot install
+	opRollback                      // the stopped node a gets an older log
+	opFlip                          // a bit of group b's log or state flips on node a, chosen by n
+	opPeerExited                    // node a is notified that node b's process has exited
+	opDeadLetter                    // the leader of group b on node a redrives or discards a dead letter, chosen by n; c: a blocking one
+	opKillWorker                    // worker a dies; if already dead, it restarts or is replaced, chosen by n
+	opUseForeignLease               // worker a settles, renews or requests another worker's lease, chosen by n
+	opDeleteGroup                   // a consumer group, chosen by n, is deleted; the leader of group b on node a learns it first
+	opRestore                       // the stopped node a starts on an old copy of its data folder
 	opKindCount
 )
 
+// opKindNames are the names of the ops in scripts, in the order of the constants. The scripts in
+// testdata depend on them.
 var opKindNames = [opKindCount]string{
 	"tick", "deliver", "drop", "double", "cut", "mend", "write", "sync", "apply", "propose", "spill", "truncate",
 	"flush", "chores", "read", "verify", "crash", "start", "power", "clock", "transfer", "send", "request", "reply", "break", "restart", "pull", "settle", "renew",
@@ -67,7 +69,7 @@ var opKindNames = [opKindCount]string{
 	"die", "meddle", "endgroup", "restore",
 }
 
-// op is one event. What it draws at random follows from n.
+// op is one event. n seeds any random choice that the op makes.
 type op struct {
 	kind    opKind
 	a, b, c int

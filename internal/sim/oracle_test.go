@@ -9,40 +9,41 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// oracle sees everything, and knows what must never be.
+// oracle observes all nodes and clients, and reports every violation of a promise.
 type oracle struct {
 	w      *world
 	groups map[storage.GroupID]*groupModel
-	view   *meta.View // the newest
-	// retired are the replicas that meta has given up.
+	view   *meta.View // the newest view of meta
+	// retired holds the replicas that meta has retired.
 	retired map[storage.ReplicaID]bool
-	// entries are all that were ever proposed, by the hash of their bytes.
+	// entries holds every entry ever proposed, by the hash of its bytes.
 	entries map[uint64]*proposedEntry
 }
 
-// groupModel is what was committed in a group.
+// groupModel is the oracle's model of what a raft group has committed.
 type groupModel struct {
-	first   uint64 // index of committed[0]
+	first   uint64 // log index of applied[0]
 	applied []appliedEntry
-	// kv is the logical state at the newest index, sum its checksum.
+	// kv is the logical state at the newest index, and checksum covers it.
 	kv        map[string]string
 	keys      []string
 	checksum  uint64
 	leaders   map[uint64]int       // term to node
-	logged    map[[2]uint64]uint64 // (index, term) to the data's hash
+	logged    map[[2]uint64]uint64 // (index, term) to the hash of the entry's data
 	repos     map[string]*repoModel
 	lanes     map[laneKey]*laneModel
 	consumers map[repository.GroupID]repository.GroupConfig
 	timeMs    int64
-	conf      replica.Conf // the newest one
+	conf      replica.Conf // the newest configuration
 	confAt    uint64
-	confs     []replica.Conf // all of them
-	// onceDurable was durable on a majority once, and so was all up to heldTo.
+	confs     []replica.Conf // all configurations, oldest first
+	// onceDurable holds the (index, term) of entries that were durable on a majority before a
+	// replica was lost. The same is true of all entries up to onceDurableTo.
 	onceDurable   map[[2]uint64]bool
 	onceDurableTo uint64
 }
 
-// appliedEntry is an applied entry, and the state's checksum after it.
+// appliedEntry is the fingerprint of an applied entry, with the state's checksum after it.
 type appliedEntry struct {
 	term, dataHash, effectsHash, checksum uint64
 }
@@ -58,7 +59,7 @@ func newOracle(w *world) *oracle {
 		for _, name := range w.repos(g) {
 			t.repos[name] = &repoModel{bySeq: map[repository.Seq]*sentPacket{}, atMs: map[repository.Seq]int64{}, byID: map[string]packetIDModel{}, producers: map[string]*producerModel{}, redriven: map[repository.Seq]bool{}}
 		}
-		// Node 1 made the group; the first replicas are given in the order of groups.
+		// Node 1 founded the group. The first replica ids are assigned in group order.
 		t.conf = replica.SoleVoter(meta.FirstReplica + storage.ReplicaID(g))
 		t.confs = []replica.Conf{t.conf}
 		o.groups[storage.GroupID(g)] = t
@@ -79,10 +80,10 @@ func hashOf(parts ...[]byte) uint64 {
 	return h ^ h>>32
 }
 
-// recordProposal remembers what an entry carries.
+// recordProposal remembers the contents of a proposed entry.
 func (o *oracle) recordProposal(data []byte, e *proposedEntry) { o.entries[hashOf(data)] = e }
 
-// checkSingleLeader checks that a term has one leader.
+// checkSingleLeader checks that a term has only one leader.
 func (o *oracle) checkSingleLeader(g *raftGroup, term uint64) {
 	t := o.groups[g.id]
 	if other, ok := t.leaders[term]; ok && other != g.proc.id {
@@ -91,8 +92,8 @@ func (o *oracle) checkSingleLeader(g *raftGroup, term uint64) {
 	t.leaders[term] = g.proc.id
 }
 
-// checkApplied checks an checkApplied entry: the same everywhere, with the same effects; and
-// the first time, that the results keep the promises.
+// checkApplied checks that every replica applies the same entry with the same effects. When an
+// entry is applied for the first time, it also checks the results against the promises.
 func (o *oracle) checkApplied(g *raftGroup, e storage.Entry, eff *repository.Effects, m *repository.Machine) {
 	t, w := o.groups[g.id], o.w
 	f := appliedEntry{term: e.Term, dataHash: hashOf(e.Data)}
@@ -136,14 +137,14 @@ func (o *oracle) checkApplied(g *raftGroup, e storage.Entry, eff *repository.Eff
 		t.checkSettlement(w, partitionOf(g.id), cmd, &eff.Results.Settles[i], dropped)
 	}
 	if w.settings.TTLMs > 0 || w.settings.RetentionMs > 0 || w.settings.Policies > 0 {
-		t.checkExpired(w, partitionOf(g.id)) // by a command, or by a grant that found it
+		t.checkExpired(w, partitionOf(g.id)) // a command or a grant may have expired packets
 	}
 	for i := range x.grants {
 		t.checkGrant(w, e.Index, &x.grants[i].cmd, &eff.Results.Grants[i])
 	}
 	o.checkCommands(t, x, eff.Results.Dead)
-	// A group that begins at the end begins behind this entry's packets, too; for one
-	// that begins at a time, their times count.
+	// A group that starts at the latest packet also skips this entry's packets, and a group that
+	// starts at a time depends on their times. So both are recorded after the packets.
 	t.recordNewGroups(w, m, x.groups, repository.StartEarliest, int(g.id))
 	for i := range x.packets {
 		t.checkPublish(w, x.packets[i].p, &eff.Results.Publish[i])
@@ -152,7 +153,7 @@ func (o *oracle) checkApplied(g *raftGroup, e storage.Entry, eff *repository.Eff
 	t.recordNewGroups(w, m, x.groups, repository.StartTime, int(g.id))
 }
 
-// checkCommands checks an entry's orders about dead letters.
+// checkCommands records an entry's group deletions and checks its dead letter commands.
 func (o *oracle) checkCommands(t *groupModel, x *proposedEntry, out []repository.DeadOutcome) {
 	for i := range x.commands {
 		if id := x.commands[i].dropGroup; id != 0 {
@@ -170,7 +171,8 @@ func (o *oracle) checkCommands(t *groupModel, x *proposedEntry, out []repository
 	}
 }
 
-// checkReapplied compares an entry that was applied before, and says whether it was.
+// checkReapplied reports whether the index was applied before. If so, it checks that the entry and
+// its effects are the same.
 func (o *oracle) checkReapplied(g *raftGroup, index uint64, f appliedEntry) bool {
 	t, w := o.groups[g.id], o.w
 	i := int(index - t.first)
@@ -190,7 +192,7 @@ func (o *oracle) checkReapplied(g *raftGroup, index uint64, f appliedEntry) bool
 	return true
 }
 
-// recordConfChange follows a group's configuration.
+// recordConfChange records a new configuration and checks the replicas that it adds.
 func (o *oracle) recordConfChange(g storage.GroupID, e storage.Entry) {
 	t, w := o.groups[g], o.w
 	cc, err := replica.ConfChange(&e)
@@ -207,6 +209,5 @@ func (o *oracle) recordConfChange(g storage.GroupID, e storage.Entry) {
 	}
 }
 
-// recentConfs are the configurations of which some voter may not know that they are
-// over.
+// recentConfs returns the latest configurations, which some voter may still be using.
 func (t *groupModel) recentConfs() []replica.Conf { return t.confs[max(0, len(t.confs)-3):] }

@@ -4,9 +4,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// checkDurable checks, when a packet is to be acknowledged, that a majority has its
-// entry synced: of the voters under one of the last configurations, because one
-// takes effect when it is applied.
+// checkDurable checks, before an acknowledgement, that a majority of voters has synced the entry.
+// Any recent configuration counts, because a configuration takes effect only when it is applied.
 func (o *oracle) checkDurable(g *raftGroup, index, term uint64) {
 	t := o.groups[g.id]
 	if o.onMajority(g.id, index, term) || index <= t.onceDurableTo || t.onceDurable[[2]uint64{index, term}] {
@@ -38,7 +37,7 @@ func (o *oracle) majority(g storage.GroupID, voters []storage.ReplicaID, index, 
 	return have > len(voters)/2 || len(voters) == 0
 }
 
-// recordLogReset follows a log that is put aside for a snapshot.
+// recordLogReset updates the log model when a snapshot replaces the log.
 func (o *oracle) recordLogReset(g *raftGroup, to storage.Position, hs storage.HardState, entries []storage.Entry) {
 	m := g.proc.logModels[g.id]
 	m.writtenHardState = hs
@@ -48,7 +47,8 @@ func (o *oracle) recordLogReset(g *raftGroup, to storage.Position, hs storage.Ha
 	}
 }
 
-// recordWrite follows what a node's log has.
+// recordWrite updates the log model after a write. It checks that the log has no gap, and that
+// entries with the same index and term are equal on all nodes.
 func (o *oracle) recordWrite(n *node, it *logWrite) {
 	g := it.group.id
 	m := n.logModels[g]
@@ -81,7 +81,7 @@ func (t *logTerms) truncateTo(index uint64) {
 	t.truncated, t.list = index, append([]uint64(nil), t.list[n:]...)
 }
 
-// checkStart checks what a node found on its disk.
+// checkStart checks the log and the state that a starting replica finds on its disk.
 func (o *oracle) checkStart(n *node, g *raftGroup) {
 	l, t := g.proc, o.groups[g.id]
 	first, last := l.logs.Bounds(g.id)
@@ -112,8 +112,7 @@ func (o *oracle) checkStart(n *node, g *raftGroup) {
 	o.verify(g)
 }
 
-// checkNothingForgotten checks that a replica which starts has not forgotten what it promised: its
-// vote, and the entries that it said to have.
+// checkNothingForgotten checks that a restarted replica still has its synced vote and entries.
 func (o *oracle) checkNothingForgotten(n *node, g *raftGroup, was, is *logModel) {
 	a, b := was.syncedHardState, is.writtenHardState
 	if b.Term < a.Term || b.Term == a.Term && a.Vote != 0 && b.Vote != a.Vote {

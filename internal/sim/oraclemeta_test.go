@@ -6,8 +6,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// checkAppliedMeta checks an entry of meta: the same everywhere, with the same state
-// behind it; and the first time, what it makes of the map.
+// checkAppliedMeta checks that every replica of meta applies the same entry and reaches the same
+// state. When an entry is applied for the first time, it also checks the resulting placement map.
 func (o *oracle) checkAppliedMeta(g *raftGroup, e storage.Entry, v *meta.View) {
 	t, w := o.groups[g.id], o.w
 	f := appliedEntry{term: e.Term, dataHash: hashOf(e.Data), checksum: o.stateChecksum(g)}
@@ -30,7 +30,7 @@ func (o *oracle) checkAppliedMeta(g *raftGroup, e storage.Entry, v *meta.View) {
 	}
 }
 
-// checkPlacement checks a new map.
+// checkPlacement checks a new placement map against the previous one.
 func (o *oracle) checkPlacement(v *meta.View) {
 	w, old := o.w, o.view
 	o.view = v

@@ -9,10 +9,10 @@ import (
 type repoModel struct {
 	head      repository.Seq
 	bySeq     map[repository.Seq]*sentPacket
-	atMs      map[repository.Seq]int64 // when it was accepted
+	atMs      map[repository.Seq]int64 // log time at which the packet was accepted
 	byID      map[string]packetIDModel
 	producers map[string]*producerModel
-	// redriven are the numbers that redriven packets got, of one group each.
+	// redriven holds the sequences assigned to redriven packets. Each belongs to one group.
 	redriven map[repository.Seq]bool
 }
 
@@ -23,11 +23,11 @@ type packetIDModel struct {
 
 type producerModel struct {
 	epoch, last uint64
-	seqs        map[uint64]repository.Seq // of the epoch
-	newest      repository.Seq            // that was given to it, in any epoch
+	seqs        map[uint64]repository.Seq // by position, in the current epoch
+	newest      repository.Seq            // the producer's highest sequence, in any epoch
 }
 
-// checkPublish checks what Apply decided of a packet: P2 and P3.
+// checkPublish checks Apply's result for a packet: order and deduplication (P2, P3).
 func (t *groupModel) checkPublish(w *world, p *sentPacket, r *repository.PublishResult) {
 	x := t.repos[p.repo]
 	prod := x.producers[p.producer]
@@ -93,7 +93,8 @@ func (t *groupModel) checkPublish(w *world, p *sentPacket, r *repository.Publish
 	}
 }
 
-// recordPosition notes that the position got the number: the next one, always.
+// recordPosition records the sequence of a packet's position, and checks that positions have no
+// gaps.
 func (t *groupModel) recordPosition(w *world, prod *producerModel, p *sentPacket, seq repository.Seq) {
 	if p.position == 0 {
 		return
@@ -108,7 +109,7 @@ func (t *groupModel) recordPosition(w *world, prod *producerModel, p *sentPacket
 	prod.seqs[p.position] = seq
 }
 
-// checkReceipt checks a receipt that reached its producer.
+// checkReceipt checks a receipt that has reached its producer.
 func (o *oracle) checkReceipt(p *sentPacket, r *repository.PublishResult) {
 	x := o.groups[p.group].repos[p.repo]
 	first := x.bySeq[r.Seq]

@@ -6,13 +6,13 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// isLocalKey says that a key is a replica's own and no part of the logical state.
+// isLocalKey reports whether a key is private to one replica, and so not part of the logical state.
 func isLocalKey(key []byte) bool {
 	const manifest, spill, meta = 0x0f, 0x10, 0x01
 	return key[2] == manifest || key[2] == spill || key[2] == meta && len(key) == 4 && key[3] == 'x'
 }
 
-// applyEffects lays an entry's writes over the state.
+// applyEffects applies an entry's writes to the model's state.
 func (t *groupModel) applyEffects(eff *repository.Effects) {
 	drop := func(k string) {
 		if v, ok := t.kv[k]; ok {
@@ -42,7 +42,7 @@ func (t *groupModel) applyEffects(eff *repository.Effects) {
 	})
 }
 
-// sum is the checksum of a replica's logical state.
+// stateChecksum returns the checksum of a replica's logical state.
 func (o *oracle) stateChecksum(g *raftGroup) (sum uint64) {
 	lower, upper := g.sm.keyRange()
 	o.w.must(g.proc.states.Scan(lower, upper, func(k, v []byte) bool {
@@ -71,7 +71,8 @@ func (o *oracle) verify(g *raftGroup) {
 	}
 }
 
-// describeDifference names the first keys that differ from the newest state.
+// describeDifference names the first key that differs from the model. It returns "" unless the
+// replica has applied the newest entry.
 func (o *oracle) describeDifference(g *raftGroup) (text string) {
 	t := o.groups[g.id]
 	if g.part == nil || g.part.machine.Applied() != t.first+uint64(len(t.applied))-1 {
@@ -100,7 +101,7 @@ func hexOf(s string) string {
 	return string(b)
 }
 
-// checkRandomPayload checks a payload: it is what was sent under that number (P1).
+// checkRandomPayload checks that a stored payload, chosen by n, is the one that was sent (P1).
 func (o *oracle) checkRandomPayload(g *raftGroup, n uint64) bool {
 	names := o.w.repos(int(g.id))
 	repo := names[n%uint64(len(names))]

@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// partitionMachine is the state machine of a group on one node.
+// partitionMachine is the state machine of a partition on one node.
 type partitionMachine struct {
 	w       *world
 	id      storage.GroupID
@@ -22,7 +22,6 @@ func newPartition(w *world, l *process, g storage.GroupID) (*partitionMachine, e
 	return p, p.reload(l)
 }
 
-// reload reads the state anew.
 func (p *partitionMachine) reload(l *process) (err error) {
 	p.state = l.states
 	p.machine, err = repository.New(partitionOf(p.id), stateReader{l.states}, repository.Options{CachedRepositories: 2})
@@ -55,7 +54,7 @@ func (p *partitionMachine) keyRange() (lower, upper []byte) {
 	return repository.KeyRange(partitionOf(p.id))
 }
 
-// apply applies an entry: its effects and the applied index in one batch.
+// apply applies an entry, and writes its effects and the applied index in one batch.
 func (p *partitionMachine) apply(g *raftGroup, e storage.Entry) any {
 	p.eff.Reset()
 	p.w.must(p.machine.Apply(e.Index, e.Term, e.Data, &p.eff))
@@ -64,7 +63,7 @@ func (p *partitionMachine) apply(g *raftGroup, e storage.Entry) any {
 	return &p.eff.Results
 }
 
-// applyConf applies an entry that changes the replicas.
+// applyConf applies a configuration change.
 func (p *partitionMachine) applyConf(g *raftGroup, e storage.Entry, conf replica.Conf) {
 	p.eff.Reset()
 	p.w.must(p.machine.ApplyConf(e.Index, conf.Marshal(), &p.eff))

@@ -13,13 +13,13 @@ import (
 	"github.com/waystation/waystation/internal/invariant"
 )
 
-// bugs are rules broken on purpose; the simulator must find each.
+// bugs lists the rules that are broken on purpose. The simulator must find each one.
 var bugs = []invariant.Bug{
 	invariant.CommitBehind, invariant.StaleTail, invariant.Unavailable, invariant.SnapshotOrder, invariant.Reset,
 	invariant.DedupOnLeader, invariant.DedupApart, invariant.LeasesLost, invariant.AckEarly,
 }
 
-// plantedSeeds is how many seeds a bug may survive.
+// plantedSeeds is the number of seeds within which a bug must be found.
 const plantedSeeds = 1000
 
 var (
@@ -27,10 +27,9 @@ var (
 	bugFlag  = flag.String("bug", "", "this one alone")
 )
 
-// TestPlanted prints what was found, when and how: from the first seed on, and by the
-// script in testdata, which is one event after the other of what a seed once did, and
-// which is as good as its age: "stale" is one that another order of events has made
-// useless. It is written anew with -keep.
+// TestPlanted searches for each bug from seed 1 on, and prints where and how it was found. It also
+// replays the bug's script in testdata. A script is reported as "stale" if changes to the code have
+// made it miss the bug; -keep writes new scripts.
 func TestPlanted(t *testing.T) {
 	fmt.Printf("%-16s %6s %7s %9s %s\n", "bug", "seed", "event", "script", "found as")
 	for _, b := range bugs {
@@ -72,7 +71,8 @@ func keep(t *testing.T, b invariant.Bug, h runHistory) {
 	}
 }
 
-// byScript says how many events the script of a bug needs to find it.
+// byScript replays a bug's script. It returns the script's length if the script finds the bug, and
+// otherwise "stale" or "none".
 func byScript(t *testing.T, b invariant.Bug) string {
 	text, err := os.ReadFile(scriptOf(b))
 	if err != nil {

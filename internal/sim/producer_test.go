@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// sentPacket is a packet as its producer knows it. Resends share it.
+// sentPacket is the producer's record of a packet. All resends share it.
 type sentPacket struct {
 	serial   uint64
 	repo     string
@@ -31,7 +31,7 @@ func (p *sentPacket) String() string {
 	return fmt.Sprintf("packet %d (%s of %s.%d/%d id %q)", p.serial, p.repo, p.producer, p.epoch, p.position, p.id)
 }
 
-// publishFailure is an answer that is not Apply's.
+// publishFailure is the reason why a packet has no result from Apply.
 type publishFailure uint8
 
 const (
@@ -47,7 +47,7 @@ type publishReply struct {
 	failure publishFailure
 }
 
-// producer sends to the repositories of one group.
+// producer publishes to the repositories of one partition.
 type producer struct {
 	*client
 	epoch         uint64
@@ -56,14 +56,14 @@ type producer struct {
 	outboxes      []*repoOutbox
 }
 
-// repoOutbox is what a producer has under way for one repository.
+// repoOutbox holds a producer's unacknowledged packets for one repository.
 type repoOutbox struct {
 	repo      string
 	next      uint64
 	unacked   []*sentPacket
 	resend    bool
 	lastReply publishReply
-	orphans   []*sentPacket // of a former epoch, with an id
+	orphans   []*sentPacket // packets with an id that an earlier epoch left unacknowledged
 }
 
 func newProducer(w *world, i int) *producer {
@@ -116,7 +116,7 @@ func (p *producer) step(o op) bool {
 	return false
 }
 
-// sendFrame puts packets of one repository on the stream.
+// sendFrame queues packets of one repository on the stream.
 func (p *producer) sendFrame(packets []*sentPacket) {
 	s := p.stream
 	take := func(r publishReply) { s.queueReply(func() { p.onReply(r) }) }
@@ -130,8 +130,7 @@ func (p *producer) sendFrame(packets []*sentPacket) {
 	})
 }
 
-// send puts a frame of one repository on the stream: a resend of all that is not
-// acknowledged, or something new.
+// send sends a frame to a random repository: either unacknowledged packets again, or new ones.
 func (p *producer) send(r *rand.Rand) bool {
 	l := p.outboxes[r.IntN(len(p.outboxes))]
 	if len(p.stream.requests) >= maxQueuedRequests {
@@ -192,7 +191,7 @@ func (p *producer) newPacket(l *repoOutbox, r *rand.Rand) *sentPacket {
 	return s
 }
 
-// adoptOrphan is a packet of a former epoch under its id: a new position, the same content.
+// adoptOrphan copies a packet of an earlier epoch, with the same id and content but a new position.
 func (p *producer) adoptOrphan(l *repoOutbox, o *sentPacket) *sentPacket {
 	s := *o
 	s.epoch = p.epoch
@@ -216,7 +215,7 @@ func (p *producer) outbox(repo string) *repoOutbox {
 	return nil
 }
 
-// onReply takes an answer.
+// onReply handles the reply for one packet.
 func (p *producer) onReply(r publishReply) {
 	l := p.outbox(r.p.repo)
 	l.lastReply = r
@@ -233,8 +232,8 @@ func (p *producer) onReply(r publishReply) {
 		p.w.oracle.checkReceipt(r.p, &r.result)
 		l.ack(r.p)
 	case repository.Gap, repository.UnknownProducer:
-		// It may expect what was acknowledged long ago: a leader that does not know yet
-		// that it is deposed refuses from what it knows, and a refusal proves nothing.
+		// The reply may expect a position that was acknowledged long ago. A deposed leader refuses
+		// from its stale state, so a refusal proves nothing.
 		l.resend = true
 	case repository.TooOld:
 		if r.p.acked == 0 {
@@ -256,7 +255,7 @@ func (l *repoOutbox) ack(p *sentPacket) {
 	}
 }
 
-// busy says whether the producer still waits for something.
+// busy reports whether the producer has packets without a receipt.
 func (p *producer) busy() bool {
 	for _, l := range p.outboxes {
 		if len(l.unacked)+len(l.orphans) > 0 {
@@ -266,7 +265,7 @@ func (p *producer) busy() bool {
 	return false
 }
 
-// describePending says what for.
+// describePending describes the packets without a receipt, for a failure message.
 func (p *producer) describePending() string {
 	for _, l := range p.outboxes {
 		if len(l.unacked)+len(l.orphans) > 0 {

@@ -11,29 +11,30 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// folderCopy is a copy of a whole data folder, as a snapshot of a virtual machine has it.
+// folderCopy is a copy of a whole data folder, like a snapshot of a virtual machine.
 type folderCopy struct {
 	log, state *memstore.Store
 	membership membership
 	timesLed   map[storage.GroupID]int
 }
 
-// saveFolderCopy keeps a copy of what the disk has after a crash.
+// saveFolderCopy keeps a copy of the disk after a crash.
 func (n *node) saveFolderCopy() {
 	if n.w.settings.Restores == 0 {
 		return
 	}
 	n.folderCopies = append(n.folderCopies, folderCopy{n.log.Crash(0), n.state.Crash(0), n.membership, maps.Clone(n.timesLed)})
-	n.log, n.state = n.log.Crash(0), n.state.Crash(0) // the photo stays as it is
+	n.log, n.state = n.log.Crash(0), n.state.Crash(0) // the saved copy must stay unchanged
 	if len(n.folderCopies) > 6 {
 		n.folderCopies = append([]folderCopy(nil), n.folderCopies[1:]...)
 	}
 }
 
-// restore starts a node that is down on an old copy of its data folder, while all others
-// run that can know what it acknowledged. The oracle holds that nothing is lost. What a
-// leader has on its own disk, its followers know as of its last heartbeat only: so a copy
-// is not put back if the node has led a group since.
+// restore starts a stopped node on an old copy of its data folder. All other members must be
+// reachable, because they know what the node acknowledged. The oracle checks that no data is lost.
+//
+// A copy is not restored if the node has led a raft group since the copy was made: followers know a
+// leader's own log only as of its last heartbeat.
 func (n *node) restore(seed uint64) bool {
 	w := n.w
 	if n.proc != nil || len(n.folderCopies) < 2 || !n.member || n.removed || w.anyDraining() {
@@ -44,10 +45,10 @@ func (n *node) restore(seed uint64) bool {
 			return false
 		}
 	}
-	at := seed % uint64(len(n.folderCopies)-1) // the last one is what the disk has
+	at := seed % uint64(len(n.folderCopies)-1) // the last copy equals the current disk
 	p := n.folderCopies[at]
 	then, now := p.log.Crash(0), n.log.Crash(0)
-	n.log = n.log.Crash(0) // reading a copy leaves the disk as it is
+	n.log = n.log.Crash(0) // reading a copy must not change the disk
 	for g := storage.GroupID(0); int(g) <= w.settings.Groups; g++ {
 		if !n.isExpendable(g) || p.membership != n.membership || p.timesLed[g] != n.timesLed[g] || n.replicaIn(then, g) != n.replicaIn(now, g) {
 			return false
@@ -59,14 +60,14 @@ func (n *node) restore(seed uint64) bool {
 	}
 	n.log, n.state = p.log.Crash(0), p.state.Crash(0)
 	n.olderLogs, n.folderCopies = nil, nil
-	n.dropOutgoing() // its connections are gone
+	n.dropOutgoing() // its connections are closed
 	n.restored = true
 	done := n.start()
 	n.restored = false
 	return done
 }
 
-// replicaIn is the replica of a group that a log has; 0: none that lives.
+// replicaIn returns the live replica of a raft group that a log records, or 0.
 func (n *node) replicaIn(s *memstore.Store, g storage.GroupID) storage.ReplicaID {
 	logs, err := storage.NewLog(s, slog.New(slog.DiscardHandler))
 	n.w.must(err)
@@ -78,9 +79,9 @@ func (n *node) replicaIn(s *memstore.Store, g storage.GroupID) storage.ReplicaID
 	return f.Replica
 }
 
-// checkAcknowledged asks the other nodes, as a real one does in its hellos, what a replica has
-// acknowledged, and lets it take part. It says false if the replica has forgotten some
-// of it.
+// checkAcknowledged asks the other nodes what a replica has acknowledged, as a real node does in
+// its hello messages. It returns false if the replica has lost some of that. Otherwise it admits
+// the replica to its raft group.
 func (l *process) checkAcknowledged(g *raftGroup) bool {
 	w := l.w
 	for _, x := range w.nodes[1:] {
@@ -103,19 +104,19 @@ func (l *process) checkAcknowledged(g *raftGroup) bool {
 	return true
 }
 
-// checkStepError looks at why a core takes no message: that it has forgotten something, or
-// others have, is a violation here.
+// checkStepError reports a violation if a core refused a message because of a quarantine. In the
+// simulator, a running replica must never be found to have lost data.
 func (g *raftGroup) checkStepError(err error) {
 	if errors.Is(err, replica.ErrQuarantined) {
 		g.w.violate("node %d, group %d: %v", g.proc.id, g.id, err)
 	}
 }
 
-// restoreSeeds run each time with data folders that are rolled back.
+// restoreSeeds is the number of seeds that TestRestores runs.
 const restoreSeeds = 24
 
-// TestRestores: a node that comes back with an old copy of its data folder loses nothing
-// that was acknowledged, and no node is taken for one whose disk is as it was.
+// TestRestores checks that a node that restarts on an old copy of its data folder loses no
+// acknowledged data, and that no intact node is mistaken for a restored one.
 func TestRestores(t *testing.T) {
 	found := 0
 	for seed := uint64(1); seed <= restoreSeeds; seed++ {

@@ -25,19 +25,19 @@ var (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// runHistory is what a run did.
+// runHistory is the record of one run.
 type runHistory struct {
 	settings      settings
 	ops           []op
 	hash          uint64
 	err           error
 	steps         int
-	detectedFlips int // that were met
-	// restored replicas were found to have forgotten something.
+	detectedFlips int
+	// restored counts the replicas that were found to have lost acknowledged data.
 	restored int
 }
 
-// run makes a run from a seed.
+// run boots a cluster, executes the given number of random ops, and heals the cluster.
 func run(t *testing.T, s settings, events int) runHistory {
 	// raft draws its election timeouts from crypto/rand.
 	cryptotest.SetGlobalRandom(t, s.Seed)
@@ -61,7 +61,7 @@ func run(t *testing.T, s settings, events int) runHistory {
 	return h
 }
 
-// replay runs a script, and heals behind it.
+// replay runs a script and then heals the cluster.
 func replay(t *testing.T, s settings, ops []op) runHistory { return rerun(t, s, ops, true) }
 
 func rerun(t *testing.T, s settings, ops []op, heal bool) runHistory {
@@ -84,7 +84,8 @@ func rerun(t *testing.T, s settings, ops []op, heal bool) runHistory {
 	return h
 }
 
-// fixedSeeds run each time; new ones are run by `make sim` and `make sim-time`.
+// fixedSeeds is the number of seeds that TestSeeds runs by default. `make sim` and `make sim-time`
+// run new seeds.
 const fixedSeeds = 40
 
 func TestSeeds(t *testing.T) {
@@ -102,10 +103,11 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// flipSeeds run each time with bits that flip; `make sim FLIPS=1` runs others.
+// flipSeeds is the number of seeds that TestFlips runs. `make sim FLIPS=1` runs other seeds.
 const flipSeeds = 16
 
-// TestFlips: what a flipped bit has hit is found, never served, and made anew.
+// TestFlips checks that a corrupt record is detected and never served, and that its replica is
+// replaced.
 func TestFlips(t *testing.T) {
 	met := 0
 	for seed := uint64(1); seed <= flipSeeds; seed++ {
@@ -123,7 +125,7 @@ func TestFlips(t *testing.T) {
 func report(t *testing.T, h runHistory) {
 	t.Helper()
 	if h.err != nil {
-		// At once: to make it shorter takes a while, for which there may be no time.
+		// Print the seed first: shrinking is slow, and the test may time out during it.
 		fmt.Printf("seed %d: %v\nagain: go test ./internal/sim -run TestSeeds -v -seed %d -events %d -flips=%t -policies=%t\n",
 			h.settings.Seed, h.err, h.settings.Seed, *eventFlag, h.settings.Flips > 0, h.settings.Policies > 0)
 		if *noShrinkFlag {
@@ -133,7 +135,7 @@ func report(t *testing.T, h runHistory) {
 	}
 }
 
-// TestSameSeedSameHistory: or nothing that is found could be found again.
+// TestSameSeedSameHistory checks determinism. Without it, no failure could be reproduced.
 func TestSameSeedSameHistory(t *testing.T) {
 	for seed := uint64(1); seed <= 5; seed++ {
 		a, b := run(t, newSettings(seed), 2000), run(t, newSettings(seed), 2000)

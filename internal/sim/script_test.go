@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// A script is a run's settings and its ops, a line each. testdata has the shortest
-// ones of runs that failed once.
+// A script has one line for each setting of a run, and one for each op. testdata holds the shrunk
+// scripts of runs that once failed.
 
 func (s settings) lines() (out []string) {
 	v := reflect.ValueOf(s)
@@ -73,7 +73,7 @@ func parseScript(text string) (h runHistory, err error) {
 	return h, nil
 }
 
-// TestScripts runs what once failed.
+// TestScripts replays the scripts in testdata, which must all pass.
 func TestScripts(t *testing.T) {
 	paths, err := filepath.Glob("testdata/*.script")
 	if err != nil {
@@ -96,13 +96,13 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// shrink makes a failing history shorter, as long as it fails: it leaves out
-// chunks of its ops, large ones first (ddmin), within a number of tries.
+// shrink shortens a failing history by removing chunks of ops, large chunks first (ddmin). It keeps
+// a removal if the run still fails in the same way, and makes at most tries runs.
 func shrink(t *testing.T, h runHistory, tries int) runHistory {
 	if at := strings.Index(h.err.Error(), ":"); at < 0 {
 		return h
 	}
-	heal := h.steps > len(h.ops) // else it failed before
+	heal := h.steps > len(h.ops) // whether the failure occurred while healing
 	for n := 2; n <= 2*len(h.ops) && tries > 0; {
 		size := max(1, (len(h.ops)+n-1)/n)
 		cut := false
@@ -129,11 +129,11 @@ func shrink(t *testing.T, h runHistory, tries int) runHistory {
 	return h
 }
 
-// sameFailure says whether two runs failed in the same way, about: a shorter script that
-// breaks something else is another find.
+// sameFailure reports whether two runs failed in about the same way. A shorter script that fails
+// differently shows another bug.
 func sameFailure(a, b error) bool { return failureSignature(a) == failureSignature(b) }
 
-// failureSignature is an error's text without what differs from run to run.
+// failureSignature returns the start of an error's text, without the event and without digits.
 func failureSignature(err error) string {
 	text := strings.Split(err.Error(), "\n")[0]
 	if strings.HasPrefix(text, "event") {
@@ -148,7 +148,7 @@ func failureSignature(err error) string {
 	return b.String()[:min(b.Len(), 60)]
 }
 
-// saveShortestScript writes the shortest script that fails as h does, and returns its path.
+// saveShortestScript shrinks h, writes its script to testdata, and returns the path with a summary.
 func saveShortestScript(t *testing.T, h runHistory) string {
 	short := shrink(t, h, 3000)
 	path := filepath.Join("testdata", fmt.Sprintf("seed-%d.script", h.settings.Seed))

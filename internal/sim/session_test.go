@@ -5,7 +5,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// settleVerdict is what a worker hears of one packet's settlement.
+// settleVerdict is the reply to the settlement of one packet.
 type settleVerdict uint8
 
 const (
@@ -14,11 +14,11 @@ const (
 	settleUnknown
 )
 
-// settleCallback is answered once.
+// settleCallback receives the reply to a settlement. It is called once.
 type settleCallback func(v settleVerdict)
 
-// settlePacket takes a worker's word about one packet, as a session does: what comes before
-// its turn waits in the lease's batch, and what is of no lease here goes to Apply.
+// settlePacket handles the settlement of one packet, as a session does. A settlement that arrives
+// out of order waits in the lease's batch. A settlement for an untracked lease goes to Apply.
 func (d *partitionLeader) settlePacket(key laneKey, token repository.Token, seq repository.Seq, o lease.Outcome, answer settleCallback) {
 	l := d.leases[key]
 	if l == nil || l.token != token {
@@ -35,12 +35,12 @@ func (d *partitionLeader) settlePacket(key laneKey, token repository.Token, seq 
 	}
 }
 
-// settleUntracked has Apply judge a token that is no open lease's.
+// settleUntracked lets Apply judge a settlement whose token matches no tracked lease.
 func (d *partitionLeader) settleUntracked(key laneKey, token repository.Token, seq repository.Seq, o lease.Outcome, answer settleCallback) {
 	info, err := d.g.part.machine.Lane(key.group, []byte(key.repo))
 	d.g.w.must(err)
 	if info.Token == token {
-		answer(settleUnknown) // granted, and not known here yet
+		answer(settleUnknown) // granted, but not tracked yet
 		return
 	}
 	s := repository.Settle{Group: key.group, Repo: []byte(key.repo), Token: token}
@@ -64,7 +64,7 @@ func (d *partitionLeader) settleUntracked(key laneKey, token repository.Token, s
 	}})
 }
 
-// advance orders a lease's next step, if there is one.
+// advance queues the next settlement of a lease's batch, if there is one.
 func (d *partitionLeader) advance(l *openLease) {
 	answerAll(l.batch.Stranded(nil))
 	step, ok := l.batch.Next()
@@ -82,7 +82,7 @@ func (d *partitionLeader) advance(l *openLease) {
 
 func (d *partitionLeader) onStepApplied(l *openLease, step uint32, out *repository.SettleOutcome) {
 	switch {
-	case !l.batch.Current(step): // given up meanwhile, and answered
+	case !l.batch.Current(step): // the step was abandoned and already answered
 	case out == nil:
 		failAll(l.batch.Failed(nil))
 	case out.Code == repository.OK:
@@ -98,20 +98,19 @@ func (d *partitionLeader) onStepApplied(l *openLease, step uint32, out *reposito
 	}
 }
 
-// end answers whoever waits for a lease that is over.
+// end answers the waiting settlements of a lease that has ended.
 func (l *openLease) end() {
 	answers, _, _ := l.batch.End(nil)
 	answerAll(answers)
 }
 
-// suspend answers whoever waits when the leadership is over.
+// suspend answers the waiting settlements when the leadership ends.
 func (l *openLease) suspend() {
 	answers, _, _ := l.batch.Suspend(nil)
 	failAll(answers)
 }
 
-// answerAll answers settlements: that they took effect, or that their lease ended
-// before them.
+// answerAll answers settlements as accepted, or as refused if their lease ended first.
 func answerAll(list []lease.Answer[settleCallback]) {
 	for _, a := range list {
 		if a.Over {
@@ -122,7 +121,7 @@ func answerAll(list []lease.Answer[settleCallback]) {
 	}
 }
 
-// failAll answers settlements of which nobody here knows what became.
+// failAll answers settlements with an unknown outcome.
 func failAll(list []lease.Answer[settleCallback]) {
 	for _, a := range list {
 		a.Ticket(settleUnknown)

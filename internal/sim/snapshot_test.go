@@ -12,14 +12,14 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// snapshotRequest is a snapshot that raft asked for.
+// snapshotRequest is raft's request to send a snapshot.
 type snapshotRequest struct {
 	group *raftGroup
 	term  uint64
 	m     *pb.Message
 }
 
-// snapshotTransfer is a snapshot on its way.
+// snapshotTransfer is a snapshot in transit.
 type snapshotTransfer struct {
 	from *raftGroup
 	to   int
@@ -27,16 +27,16 @@ type snapshotTransfer struct {
 	body []byte
 }
 
-// snapshotInstall is a snapshot that takes the place of a group's state.
+// snapshotInstall tracks the steps in which a snapshot replaces a raft group's state.
 type snapshotInstall struct {
 	job            *replica.AppendJob
 	step           int
 	transfer       *snapshotTransfer
-	deferredWrites []logWrite // of the group: they are written afterwards
+	deferredWrites []logWrite // the group's writes, held back until the install ends
 }
 
-// takeSnapshot takes the state for the oldest snapshot that is wanted: all that the state
-// refers to is spilled, so that nothing else has to be sent.
+// takeSnapshot serves the oldest snapshot request. It first spills all payloads that the state
+// refers to, so that the snapshot is self-contained.
 func (l *process) takeSnapshot() bool {
 	if len(l.snapshotRequests) == 0 {
 		return false
@@ -67,7 +67,7 @@ func (l *process) takeSnapshot() bool {
 	return true
 }
 
-// deliverSnapshot brings a parcel to its node, or loses it.
+// deliverSnapshot removes the snapshot at the given index and delivers it, unless it is lost.
 func (w *world) deliverSnapshot(at int, lost bool) bool {
 	if at < 0 || at >= len(w.snapshots) {
 		return false
@@ -82,7 +82,7 @@ func (w *world) deliverSnapshot(at int, lost bool) bool {
 	return true
 }
 
-// report tells the sender what came of it, if it still runs.
+// report passes the transfer's result to the sender, if the sender is still running.
 func (p *snapshotTransfer) report(ok bool) {
 	g := p.from
 	if g.proc.w.nodes[g.proc.id].proc != g.proc || g.proc.group(g.id) != g {
@@ -103,7 +103,7 @@ func (l *process) receiveSnapshot(p *snapshotTransfer) bool {
 	}
 	if replica.InstallOf(m.GetSnapshot()).To.Index <= g.applied {
 		g.catchUpTicks()
-		g.checkStepError(g.core.StepSnapshot(m)) // it says what is here
+		g.checkStepError(g.core.StepSnapshot(m)) // the core replies with its own index
 		g.drain()
 		return false
 	}
@@ -131,10 +131,10 @@ func (l *process) receiveSnapshot(p *snapshotTransfer) bool {
 	return true
 }
 
-// termsKey is where a log keeps the terms of a group's entries.
+// termsKey returns the log key that stores the terms of a raft group's entries.
 func termsKey(g storage.GroupID) []byte { return []byte{'t', byte(g)} }
 
-// installStep does the next step of a group's install.
+// installStep runs the next step of the snapshot install.
 func (g *raftGroup) installStep() bool {
 	x, l, w := g.install, g.proc, g.w
 	if x == nil {
@@ -180,15 +180,15 @@ func (g *raftGroup) installStep() bool {
 	return true
 }
 
-// resumeWrites has what waited for an install written next: before what came to the
-// queue meanwhile, which continues it.
+// resumeWrites queues the writes that an install held back. They go before the writes queued since
+// then, which continue them.
 func (l *process) resumeWrites(waiting []logWrite) {
 	all := append([]logWrite(nil), l.writes[:l.written]...)
 	all = append(all, waiting...)
 	l.writes = append(all, l.writes[l.written:]...)
 }
 
-// applyAll applies what waits of a group.
+// applyAll applies all queued entries of one raft group.
 func (l *process) applyAll(g *raftGroup) {
 	var rest []pendingApply
 	for _, it := range l.applies {

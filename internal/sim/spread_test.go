@@ -13,11 +13,11 @@ import (
 	"time"
 )
 
-// newSeed is a seed that nobody has seen.
+// newSeed derives a seed from the clock.
 func newSeed() uint64 { return uint64(time.Now().UnixNano()) >> 10 }
 
-// runSeedsUntilStopped runs seeds until it is stopped, and says so after each: a process of its
-// own, because the random source that raft draws from is the process's.
+// runSeedsUntilStopped runs seeds until one fails or the process is stopped, and prints a line
+// after each. It needs its own process, because raft uses the process-wide random source.
 func runSeedsUntilStopped(t *testing.T) {
 	for seed := *fromFlag; ; seed += *stepFlag {
 		h := run(t, newSettings(seed), *eventFlag)
@@ -28,8 +28,8 @@ func runSeedsUntilStopped(t *testing.T) {
 	}
 }
 
-// runSeedsInParallel runs new seeds in as many processes as there are cores, until enough are
-// done or the time is up.
+// runSeedsInParallel runs seeds in one process per core, until enough have passed or the time is
+// up.
 func runSeedsInParallel(t *testing.T) {
 	limit := *timeFlag
 	if limit == 0 {
@@ -63,8 +63,8 @@ func runSeedsInParallel(t *testing.T) {
 	fmt.Printf("%d seeds from %d on, %d events each\n", done, first, *eventFlag)
 }
 
-// runChildProcess runs a process, calls good for each seed, and returns what it says when a
-// seed fails.
+// runChildProcess runs seeds in a child process and calls good for each seed that passes. It
+// returns the child's output if a seed fails, and "" otherwise.
 func runChildProcess(ctx context.Context, from, step uint64, good func()) string {
 	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run=^TestSeeds$", "-test.timeout=0",
 		fmt.Sprint("-from=", from), fmt.Sprint("-step=", step), fmt.Sprint("-events=", *eventFlag), fmt.Sprint("-flips=", *flipFlag), fmt.Sprint("-policies=", *policyFlag))

@@ -7,18 +7,18 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// tickState is a group's ticks as the engine has them: in a calm group they wait, and
-// are counted late and in a lump, before whatever else comes next.
+// tickState models the engine's lazy ticks. A calm raft group defers its ticks and counts them all
+// at once before its next input.
 type tickState struct {
 	ticks       int
 	calm        bool
-	alignedTerm uint64 // the term whose heartbeats come with those of other groups
+	alignedTerm uint64 // the term whose heartbeats are aligned with those of other groups
 }
 
-// engineConfig is how far the engine has raft's ticks apart.
+// engineConfig supplies the engine's election and heartbeat intervals.
 var engineConfig = cluster.DefaultConfig()
 
-// tick lets n ticks pass at once, as on a node that was stalled meanwhile.
+// tick advances the node by n ticks at once, as after a stall.
 func (l *process) tick(n int) {
 	l.w.now += time.Duration(n) * 50 * time.Millisecond / time.Duration(l.w.settings.Nodes)
 	beat := false
@@ -36,7 +36,7 @@ func (l *process) tick(n int) {
 	l.expireCalls()
 }
 
-// tick counts n ticks, or leaves them for later.
+// tick counts or defers n ticks. beat means that a heartbeat is due.
 func (g *raftGroup) tick(n int, beat bool) {
 	leads := g.leaderTerm != 0
 	if g.w.settings.Late == 0 {
@@ -58,7 +58,7 @@ func (g *raftGroup) tick(n int, beat bool) {
 	g.core.Tick(g.alignTicks(n))
 }
 
-// catchUpTicks counts the ticks that wait, if there are any, before something else comes.
+// catchUpTicks counts the deferred ticks. Call it before any other input to the core.
 func (g *raftGroup) catchUpTicks() {
 	if n := g.ticks; n > 0 && g.calm {
 		g.ticks = 0
@@ -67,13 +67,13 @@ func (g *raftGroup) catchUpTicks() {
 	}
 }
 
-// updateCalm says, after a run, whether the next ticks may wait.
+// updateCalm decides, after the core's jobs are drained, whether the next ticks may be deferred.
 func (g *raftGroup) updateCalm() {
 	g.calm = g.w.settings.Late != 0 && g.core.Calm() && (g.leaderTerm == 0 || g.leaderTerm == g.alignedTerm)
 }
 
-// alignTicks says how many of n ticks are counted: the heartbeats of a new leader fall
-// into step with those of the node's other groups.
+// alignTicks returns how many of n ticks to count. A new leader skips ticks until its heartbeats
+// are aligned with those of the node's other raft groups.
 func (g *raftGroup) alignTicks(n int) int {
 	switch {
 	case n == 0 || g.leaderTerm == g.alignedTerm:
@@ -85,8 +85,8 @@ func (g *raftGroup) alignTicks(n int) int {
 	return n
 }
 
-// peerExited tells a node that the process of another machine has ended, true or not.
-// The groups whose leader it believes there forget it.
+// peerExited notifies the node that another machine's process has exited, which may be false.
+// Replicas that follow a leader on that machine forget their leader.
 func (l *process) peerExited(machine int) bool {
 	some := false
 	for _, g := range l.groups {
@@ -103,7 +103,7 @@ func (l *process) peerExited(machine int) bool {
 	return some
 }
 
-// leaderOn returns the replica that this one leaderOn, if that lives on a machine.
+// leaderOn returns the leader that this replica follows if it is on the given machine, or 0.
 func (g *raftGroup) leaderOn(machine int) storage.ReplicaID {
 	id := g.core.Status().Leader
 	if id == 0 || id == g.replica || g.proc.resolve(g.id, id) != machine {

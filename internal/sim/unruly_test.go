@@ -8,9 +8,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// killOrReplace ends the worker's process. What it sent last may still arrive, and what it
-// holds stays leased. One that is dead has its place taken: by itself under its old
-// name, with nothing in mind, or by somebody new.
+// killOrReplace kills a live worker. Its last requests may still arrive, and its leases stay open.
+// A dead worker instead restarts without state, under its old name or a new one.
 func (x *worker) killOrReplace(n uint64) bool {
 	if !x.dead {
 		x.dead = true
@@ -26,7 +25,7 @@ func (x *worker) killOrReplace(n uint64) bool {
 	return true
 }
 
-// anyLease is a lease that some worker of the partition has, or had.
+// anyLease returns a random current or past lease of any worker of the partition, or nil.
 func (x *worker) anyLease(r *rand.Rand) *heldLease {
 	var all []*heldLease
 	for _, y := range x.w.workers {
@@ -40,13 +39,13 @@ func (x *worker) anyLease(r *rand.Rand) *heldLease {
 	return all[r.IntN(len(all))]
 }
 
-// useForeignLease settles or renews what is another's, or asks for it under that one's name.
+// useForeignLease settles or renews another worker's lease, or pulls under that worker's name.
 func (x *worker) useForeignLease(r *rand.Rand) bool {
 	h := x.anyLease(r)
 	if h == nil || x.healing {
 		return false
 	}
-	other := *h // what comes of it is not its holder's business
+	other := *h // a copy, so that the reply does not affect the real holder
 	switch r.IntN(6) {
 	case 0:
 		y := x.w.workers[r.IntN(len(x.w.workers))]
@@ -60,7 +59,7 @@ func (x *worker) useForeignLease(r *rand.Rand) bool {
 		other.group = repository.GroupID(1 + r.IntN(int(x.w.newestGroup)))
 	}
 	if other.group != h.group || other.token != h.token {
-		other.lane = nil // nobody's
+		other.lane = nil // a forged lease
 	}
 	seq := h.items[r.IntN(len(h.items))]
 	if x.w.settings.Singly != 0 {
@@ -75,8 +74,8 @@ func (x *worker) useForeignLease(r *rand.Rand) bool {
 	return true
 }
 
-// settleSingly settles some packets of a lease one by one, in whichever order, some of them
-// twice; all, and in order, once the faults are over.
+// settleSingly settles some packets of a lease one by one, in random order and sometimes twice.
+// While the cluster heals, every outcome is Done.
 func (x *worker) settleSingly(r *rand.Rand) bool {
 	var h *heldLease
 	switch {
@@ -96,7 +95,7 @@ func (x *worker) settleSingly(r *rand.Rand) bool {
 		seq, o := h.items[i], lease.Done
 		switch k := r.IntN(20); {
 		case x.healing:
-		case h.outcomes[seq] != 0 && k > 0: // the same again, as a rule
+		case h.outcomes[seq] != 0 && k > 0: // usually repeat the earlier outcome
 			o = h.outcomes[seq]
 		case k < 3:
 			o = lease.Retry
@@ -114,7 +113,6 @@ func (x *worker) settleSingly(r *rand.Rand) bool {
 	return true
 }
 
-// sendPacketSettlement sends one packet's settlement.
 func (x *worker) sendPacketSettlement(h *heldLease, seq repository.Seq, o lease.Outcome) {
 	s := x.stream
 	x.queueRequest(clientRequest{

@@ -10,37 +10,37 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// worker works for one consumer group on the repositories of one raft group.
+// worker processes the packets of one partition for one consumer group.
 type worker struct {
 	*client
 	consumerGroup   repository.GroupID
-	wantsRedelivery bool // its stream broke: it wants its open grants again
+	wantsRedelivery bool // the stream broke, so the next pull asks for the open leases
 	held            []*heldLease
 	past            []*heldLease
 	endedLeases     map[leaseKey]bool
-	pulls           int // asked and not answered
+	pulls           int // unanswered pulls
 	dead            bool
-	nextGroup       repository.GroupID // it is told that its group is deleted: the one that it works for next
+	nextGroup       repository.GroupID // the group to switch to, after its own was deleted
 }
 
-// leaseKey is a lease of which its worker has said that it is over. It may be given
-// it once more, before that has arrived; but it counts on it no more.
+// leaseKey identifies a lease in endedLeases. A worker that has ended a lease may receive it again
+// before its settlement arrives, but no longer relies on it.
 type leaseKey struct {
 	repo  string
 	token repository.Token
 }
 
-// heldLease is a lease as its worker knows it.
+// heldLease is a worker's view of a lease.
 type heldLease struct {
 	group      repository.GroupID
 	lane       *laneModel
 	repo       string
 	token      repository.Token
 	items      []repository.Seq
-	next       int           // items before it are settled, as far as the worker knows
-	validUntil time.Duration // the worker counts on it until then
+	next       int           // the worker considers items[:next] settled
+	validUntil time.Duration // the worker relies on the lease until then
 	sent       []repository.Settle
-	ended      bool // its worker ended it, and may not have heard yet
+	ended      bool // ended by a settlement or deletion; the worker may not know yet
 	outcomes   map[repository.Seq]lease.Outcome
 }
 
@@ -54,7 +54,7 @@ func newWorker(w *world, i int) *worker {
 	return x
 }
 
-// consumerConfig is what a consumer group is made with.
+// consumerConfig returns a consumer group's settings, derived from the seed.
 func (w *world) consumerConfig(id repository.GroupID) repository.GroupConfig {
 	c := repository.DefaultGroupConfig(fmt.Sprintf("c%d", id))
 	r := newRand(w.settings.Seed + uint64(id))
@@ -72,7 +72,7 @@ func (w *world) consumerConfig(id repository.GroupID) repository.GroupConfig {
 	return c
 }
 
-// startAtTime has two groups of three start at some time of the run, sooner or later.
+// startAtTime gives two in three groups a random start time within the run.
 func (w *world) startAtTime(c *repository.GroupConfig) {
 	r := newRand(w.settings.Seed ^ uint64(c.ID)<<32)
 	if r.IntN(3) > 0 {
@@ -103,7 +103,7 @@ func (x *worker) step(o op) bool {
 	return false
 }
 
-// pull asks for work; under another worker's name it gets what that one has open.
+// pull asks for a lease. If as names another worker, it also asks for that worker's open leases.
 func (x *worker) pull(as string) bool {
 	if x.pulls > 1 || len(x.held) > 3 {
 		return false
@@ -129,15 +129,15 @@ func (x *worker) pull(as string) bool {
 	return true
 }
 
-// onGrant keeps a grant that arrived.
+// onGrant keeps a lease that has arrived.
 func (x *worker) onGrant(h *heldLease) {
 	for _, old := range x.held {
 		if old.group == h.group && old.repo == h.repo && old.token == h.token {
-			return // it has it: again
+			return // a redelivery of a lease that it already holds
 		}
 	}
 	if f, ended := h.lane.endedLeases[h.token]; ended && f.kind != repository.SettleExpire {
-		h.ended = true // by somebody else who had the token, before this arrived
+		h.ended = true // another holder of the token ended it before it arrived
 	}
 	x.held = append(x.held, h)
 }
@@ -155,8 +155,7 @@ func (x *worker) drop(h *heldLease) {
 	}
 }
 
-// settle sends a settlement: of a lease that is held, or again, or of one that is
-// over.
+// settle sends a random settlement for a held lease, or for a past lease.
 func (x *worker) settle(r *rand.Rand) bool {
 	if len(x.past) > 0 && (len(x.held) == 0 || r.IntN(4) == 0) && !x.healing {
 		h := x.past[r.IntN(len(x.past))]
@@ -190,7 +189,7 @@ func (x *worker) settle(r *rand.Rand) bool {
 	case k == 3:
 		s.Kind = repository.SettleRelease
 	case k == 4 && r.IntN(3) == 0:
-		s.Kind, s.Failed = repository.SettleRetry, h.items[len(h.items)-1] // perhaps not the next one: refused then
+		s.Kind, s.Failed = repository.SettleRetry, h.items[len(h.items)-1] // refused unless it is the next packet
 	case s.Through == 0:
 		return false
 	}
@@ -198,7 +197,7 @@ func (x *worker) settle(r *rand.Rand) bool {
 	x.send(h, s)
 	if rest == 0 || s.Kind != repository.SettleDone {
 		x.endedLeases[leaseKey{h.repo, h.token}] = true
-		x.drop(h) // it counts on it no more
+		x.drop(h) // the worker no longer relies on the lease
 	}
 	return true
 }
@@ -210,7 +209,7 @@ func (x *worker) send(h *heldLease, s repository.Settle) {
 		serve: func(d *partitionLeader) {
 			d.settles = append(d.settles, settleCommand{s, func(res *repository.SettleOutcome) {
 				var out *repository.SettleOutcome
-				if res != nil { // its memory is used again
+				if res != nil { // copy it: the leader reuses its memory
 					c := *res
 					out = &c
 				}
@@ -237,7 +236,7 @@ func (x *worker) onSettled(h *heldLease, s *repository.Settle, out *repository.S
 	}
 }
 
-// renew asks for more time, for a lease that it holds.
+// renew renews one of the held leases, chosen by n.
 func (x *worker) renew(n int) bool {
 	if len(x.held) == 0 {
 		return false
@@ -257,7 +256,7 @@ func (x *worker) sendRenewal(h *heldLease) bool {
 					case !ok:
 						x.drop(h)
 					case x.endedLeases[leaseKey{h.repo, h.token}]:
-					case x.holds(h): // else it has settled it meanwhile
+					case x.holds(h): // otherwise it was settled meanwhile
 						h.validUntil = max(h.validUntil, sent+time.Duration(x.w.settings.LeaseMs)*time.Millisecond)
 					}
 				})

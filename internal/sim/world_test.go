@@ -13,33 +13,33 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// settings are what a run is made with; a script holds them.
+// settings are the parameters of a run. Scripts store them by field name.
 type settings struct {
 	Seed      uint64
 	Nodes     int // machines
 	Members   int // nodes that join before the faults begin
-	Groups    int // raft groups, each a partition
-	Repos     int // of each group
+	Groups    int // partitions; raft group 0 is meta
+	Repos     int // per partition
 	Producers int
-	Window    int // packets in flight of a producer and repository
-	Entry     int // packets in an entry
+	Window    int // packets in flight per producer and repository
+	Entry     int // maximum packets per entry
 	Cache     int // bytes of the entry cache
 	WindowMs  int // dedup window
 	Workers   int
 	Consumers int // consumer groups
 	LeaseMs   int
-	// Replication is how many copies a partition is to have; ReplaceMs, when a node
-	// that is not heard of is replaced.
+	// Replication is the number of replicas per partition. ReplaceMs is the silence after which a
+	// node is replaced.
 	Replication int
 	ReplaceMs   int
-	// TTLMs is the longest time to live that packets are sent with, RetentionMs
-	// theirs; 0: none, and the default.
+	// TTLMs is the longest time to live of a packet; 0 means none. RetentionMs is the retention; 0
+	// means the default.
 	TTLMs       int
 	RetentionMs int
 	Flips       int // 1: bits flip
-	Policies    int // 1: groups have policies, packets wait, and dead letters are redriven or discarded
-	Late        int // 1: a calm group's ticks wait, as the engine has them
-	Unruly      int // 1: workers die, hang and meddle, and consumer groups are deleted
+	Policies    int // 1: order policies, delayed packets, redrives and discards
+	Late        int // 1: calm raft groups defer their ticks, as in the engine
+	Unruly      int // 1: workers die, hang and use foreign leases; consumer groups are deleted
 	Singly      int // 1: workers settle packet by packet, in any order, as through a session
 	Timed       int // 1: some consumer groups start at a time
 	Restores    int // 1: data folders are rolled back
@@ -81,7 +81,7 @@ func newSettings(seed uint64) settings {
 	return s
 }
 
-// world is a cluster with its clients.
+// world is a simulated cluster with its network and clients.
 type world struct {
 	settings         settings
 	nodes            []*node // nodes[0] is nil: ids count from 1
@@ -89,32 +89,32 @@ type world struct {
 	linkDown         []bool
 	producers        []*producer
 	workers          []*worker
-	clients          []*client // of the producers, then of the workers
+	clients          []*client // the producers, then the workers
 	snapshots        []snapshotTransfer
 	callMessages     []callMessage
-	folders          int                                   // that ever were
-	machines         map[identity.NodeID]int               // where they are, or were
-	removing         map[identity.NodeID]bool              // an operator asked for it
-	replicaNodes     map[storage.ReplicaID]identity.NodeID // replicas were given to
+	folders          int                                   // data folders created so far
+	machines         map[identity.NodeID]int               // the machine that has or had each data folder
+	removing         map[identity.NodeID]bool              // an operator has asked to remove the node
+	replicaNodes     map[storage.ReplicaID]identity.NodeID // the node that each replica was assigned to
 	oracle           *oracle
 	now              time.Duration
-	maxClockOffset   time.Duration // by how much a wall clock was ever ahead
-	serial           uint64        // of packets
+	maxClockOffset   time.Duration // the furthest that any wall clock was ever ahead
+	serial           uint64        // of the latest packet
 	steps            int
-	progress         int // grows with all that gets done for somebody
+	progress         int // grows whenever useful work completes
 	flip             *bitFlip
-	detectedFlips    int                                       // that were met
-	detectedRestores int                                       // replicas that were found to be rolled back
-	falseExits       int                                       // nodes said to be gone that were not
-	pendingDrains    int                                       // to drain a node, and not known to be done
-	replacedWorkers  int                                       // workers that took a dead one's place
-	newestGroup      repository.GroupID                        // of the consumer groups that ever were
-	deletedGroups    map[repository.GroupID]repository.GroupID // and which one took its place
+	detectedFlips    int
+	detectedRestores int // replicas that were found to be rolled back
+	falseExits       int // running nodes that were reported as exited
+	pendingDrains    int // drain requests without a known result
+	replacedWorkers  int
+	newestGroup      repository.GroupID                        // the highest consumer group id so far
+	deletedGroups    map[repository.GroupID]repository.GroupID // maps each deleted group to its successor
 	hash             uint64
-	counts           [opKindCount]int // ops that were done
+	counts           [opKindCount]int // executed ops, by kind
 }
 
-// violation is a promise that did not hold. It travels as a panic.
+// violation is the panic value for a broken promise.
 type violation struct{ what string }
 
 func (w *world) violate(format string, args ...any) {
@@ -130,7 +130,7 @@ func (w *world) must(err error) {
 	}
 }
 
-const startTimeMs = 1_700_000_000_000 // of the wall clocks, in milliseconds
+const startTimeMs = 1_700_000_000_000 // the wall clocks at the start of a run
 
 func newWorld(s settings) *world {
 	w := &world{
@@ -156,7 +156,7 @@ func newWorld(s settings) *world {
 	return w
 }
 
-// trace mixes what happened into the run's hash.
+// trace mixes an event into the run's hash, and prints it if -say is set.
 func (w *world) trace(format string, args ...any) {
 	h := fnv.New64a()
 	fmt.Fprintf(h, format, args...)
@@ -166,7 +166,7 @@ func (w *world) trace(format string, args ...any) {
 	}
 }
 
-// do runs one op; one that is not possible now does nothing, and answers false.
+// do runs one op. An op that is not possible now does nothing and returns false.
 func (w *world) do(o op) (done bool, err error) {
 	w.steps++
 	done, err = w.try(o, w.step)
@@ -183,7 +183,7 @@ func (w *world) do(o op) (done bool, err error) {
 	return done, err
 }
 
-// try makes an error of a panic.
+// try runs step and converts a panic into an error.
 func (w *world) try(o op, step func(op) bool) (done bool, err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -257,7 +257,7 @@ func (w *world) step(o op) bool {
 	return n.proc.step(o)
 }
 
-// powerLoss takes it away from all nodes at once.
+// powerLoss crashes all nodes at once.
 func (w *world) powerLoss(seed uint64) bool {
 	for i, n := range w.nodes {
 		if n != nil && n.proc != nil {
@@ -267,7 +267,7 @@ func (w *world) powerLoss(seed uint64) bool {
 	return true
 }
 
-// repos are the names of a group's repositories.
+// repos returns the names of a partition's repositories.
 func (w *world) repos(g int) (names []string) {
 	for i := range w.settings.Repos {
 		names = append(names, fmt.Sprintf("g%d/r%d", g, i))
@@ -279,7 +279,7 @@ func partitionOf(g storage.GroupID) repository.PartitionID { return repository.P
 
 func newRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 2)) }
 
-// printStats tells what a run was like.
+// printStats prints a summary of the run and the final state of the cluster.
 func (w *world) printStats() {
 	fmt.Printf("%+v\n", w.settings)
 	for k, n := range w.counts {

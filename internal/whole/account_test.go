@@ -12,27 +12,28 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// ledger is what was sent and acknowledged, and what workers got and said. The promises are held against it.
+// ledger records the packets that were sent and their receipts. The promises are checked against
+// it.
 type ledger struct {
-	broken func(format string, args ...any) // a promise is
+	broken func(format string, args ...any) // reports a broken promise
 
 	mu         sync.Mutex
 	packets    map[string]*sentPacket     // by key
-	bySequence map[packetKey]*sentPacket  // with a receipt
-	byQueue    map[queueKey][]*sentPacket // with a receipt, by number
-	bySender   map[string][]*sentPacket   // by sender and repository, in the order of the calls
+	bySequence map[packetKey]*sentPacket  // packets with a receipt
+	byQueue    map[queueKey][]*sentPacket // packets with a receipt, sorted by sequence
+	bySender   map[string][]*sentPacket   // by sender and repository, in call order
 }
 
-// sentPacket is one that was sent, maybe several times.
+// sentPacket is a packet that was sent at least once.
 type sentPacket struct {
 	key         string
 	send        client.Packet
-	firstSentAt time.Time // of the first try
-	sequence    uint64    // 0: no receipt
-	acceptedAt  time.Time // at the latest
+	firstSentAt time.Time
+	sequence    uint64    // 0 until the first receipt
+	acceptedAt  time.Time // an upper bound
 }
 
-// logTimeUnit is the unit of log time: a packet's times may end so much earlier.
+// logTimeUnit is the resolution of log time. A delay or time to live may end early by this much.
 const logTimeUnit = time.Millisecond
 
 type packetKey struct {
@@ -51,7 +52,7 @@ func newLedger(broken func(format string, args ...any)) *ledger {
 	}
 }
 
-// recordSend notes a packet before its first try. sender is empty where no order is promised.
+// recordSend records a packet before its first try. sender is empty if no order is promised.
 func (a *ledger) recordSend(p *sentPacket, sender string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -63,7 +64,8 @@ func (a *ledger) recordSend(p *sentPacket, sender string) {
 	}
 }
 
-// recordReceipt notes that a packet is durable. P3: it has one number, which no other has.
+// recordReceipt records that a packet is durable, and checks that it has exactly one sequence,
+// shared with no other packet (P3).
 func (a *ledger) recordReceipt(p *sentPacket, r client.Receipt) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -86,7 +88,7 @@ func (a *ledger) recordReceipt(p *sentPacket, r client.Receipt) {
 	a.byQueue[l] = slices.Insert(a.byQueue[l], i, p)
 }
 
-// randomSequence draws one of a repository's packets; 0: there is none.
+// randomSequence returns the sequence of a random packet of normal priority in a repository, or 0.
 func (a *ledger) randomSequence(rng *rand.Rand, repo string) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -96,7 +98,7 @@ func (a *ledger) randomSequence(rng *rand.Rand, repo string) uint64 {
 	return 0
 }
 
-// checkOrders is P2 for senders: one sender's packets have growing numbers in each repository.
+// checkOrders checks that each sender's packets have increasing sequences in each repository (P2).
 func (a *ledger) checkOrders() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -118,25 +120,26 @@ func (p *sentPacket) String() string {
 	return fmt.Sprintf("packet %s (%s #%d, %s)", p.key, p.send.RepoID, p.sequence, p.send.Priority)
 }
 
-// groupLedger is one life of a consumer groupLedger, and what its workers got and said.
+// groupLedger records the deliveries and settlements of a consumer group, from its creation to its
+// deletion.
 type groupLedger struct {
 	*ledger
 	name  string
-	since time.Time // it gets what was sent from then on
+	since time.Time // the group must receive all packets sent after this time
 
-	// Under account.mu.
+	// Guarded by ledger.mu.
 	settings       groupHistory
 	states         map[*sentPacket]*packetState
-	lastCallByRepo map[string]*handlerCall // by repository: of the newest lease that was seen
+	lastCallByRepo map[string]*handlerCall // the latest call under the newest lease seen
 	calls          map[deliveryKey]*handlerCall
 	redriven       bool
 	discards       []client.DeadLetterQuery
 }
 
-// groupHistory are what was ever set, as far as the checks go by it.
+// groupHistory records whether a group ever had the settings that allow certain dead letters.
 type groupHistory struct {
 	everParked bool
-	everHadTTL bool // packets had a time to live
+	everHadTTL bool
 }
 
 type deliveryKey struct {
@@ -144,28 +147,28 @@ type deliveryKey struct {
 	token uint64
 }
 
-// packetState is what became of a packet in a group.
+// packetState records what happened to a packet in one group.
 type packetState struct {
 	calls        int
-	done         bool         // a handler said so
-	settled      *handlerCall // and the relay took it
-	failed       bool         // a handler said retry
-	reportedDead bool         // a handler said dead
-	rejected     bool         // and the relay took it
-	overtakenBy  *handlerCall // what began before this one was done
+	done         bool         // a handler reported done
+	settled      *handlerCall // the call whose done the relay accepted
+	failed       bool         // a handler reported retry
+	reportedDead bool         // a handler reported dead
+	rejected     bool         // the relay accepted the report of dead
+	overtakenBy  *handlerCall // a later packet's call that began before this packet was done
 	value        []byte
 }
 
-// handlerCall is a packet in a handler.
+// handlerCall is one call of a handler with one packet.
 type handlerCall struct {
 	ctx       context.Context
 	packet    *sentPacket
 	worker    string
 	d         client.Delivery // without its content
 	begun     time.Time
-	outcome   string // empty while it runs
+	outcome   string // empty while the handler runs
 	value     []byte
-	abandoned bool // the worker went on without the handler: whatever it says has no effect
+	abandoned bool // the worker abandoned the handler, so its outcome has no effect
 }
 
 func newGroupLedger(a *ledger, name string) *groupLedger {
@@ -183,7 +186,7 @@ func (g *groupLedger) stateOf(p *sentPacket) *packetState {
 	return w
 }
 
-// begin notes that a handler begins with a packet, and holds all against it that was promised of deliveries.
+// begin records the start of a handler call, and checks the delivery against the promises.
 func (g *groupLedger) begin(ctx context.Context, worker string, d *client.Delivery) (r *handlerCall) {
 	content, err := d.Decoded()
 	var other *handlerCall
@@ -221,7 +224,8 @@ func (g *groupLedger) begin(ctx context.Context, worker string, d *client.Delive
 	return r
 }
 
-// recordHolder notes who has a repository now, and returns a run that may overlap with this one.
+// recordHolder records the call that now holds a repository. It returns another call that may
+// overlap with r, or nil.
 func (g *groupLedger) recordHolder(r *handlerCall) (other *handlerCall) {
 	last := g.lastCallByRepo[r.d.RepoID]
 	if last == nil || r.d.LeaseToken >= last.d.LeaseToken {
@@ -233,8 +237,9 @@ func (g *groupLedger) recordHolder(r *handlerCall) (other *handlerCall) {
 	return nil
 }
 
-// checkExclusive is P4: of two workers that have a repository the former one has lost its lease, or is done. Where both happens at
-// the same moment, the former one may hear of it last.
+// checkExclusive checks that, of two calls for one repository, the one with the older lease has
+// finished or lost its lease (P4). It waits a moment first: if the old lease ends and the new one
+// starts at the same instant, the old holder may be notified last.
 func (g *groupLedger) checkExclusive(r, other *handlerCall) {
 	if other == nil || r.ctx.Err() != nil || other.ctx.Err() != nil {
 		return
@@ -252,8 +257,9 @@ func (g *groupLedger) checkExclusive(r, other *handlerCall) {
 	}
 }
 
-// markOvertaken is P2: whatever is before this packet in its lane is done by now, or dead. Who comes later all the same
-// was overtaken.
+// markOvertaken marks the unfinished packets before r's packet, in the same repository and
+// priority. They must be dead by now, so begin reports any later delivery of them other than a
+// redrive (P2).
 func (g *groupLedger) markOvertaken(r *handlerCall) {
 	for _, q := range g.byQueue[queueKey{r.packet.send.RepoID, r.packet.send.Priority}] {
 		if q.sequence >= r.d.Sequence {
@@ -265,10 +271,10 @@ func (g *groupLedger) markOvertaken(r *handlerCall) {
 	}
 }
 
-// mustReceive says whether the group gets a packet for sure.
+// mustReceive reports whether the group is guaranteed to receive a packet.
 func (g *groupLedger) mustReceive(p *sentPacket) bool { return p.firstSentAt.After(g.since) }
 
-// end notes what a handler says of its packet: done, retry or dead.
+// end records a handler's outcome: done, retry or dead.
 func (g *groupLedger) end(r *handlerCall, said string, value []byte) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -286,7 +292,7 @@ func (g *groupLedger) end(r *handlerCall, said string, value []byte) {
 	}
 }
 
-// recordAbandoned notes that a worker went on without the handler of a packet, and says "retry" in its place.
+// recordAbandoned records that a worker abandoned a handler and reports retry for it.
 func (g *groupLedger) recordAbandoned(d *client.Delivery) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -296,7 +302,8 @@ func (g *groupLedger) recordAbandoned(d *client.Delivery) {
 	}
 }
 
-// recordUnreached notes that a batch's time was over before its handler came to a packet, which it says failed.
+// recordUnreached records a packet that fails because its batch timed out before the handler
+// reached it.
 func (g *groupLedger) recordUnreached(d *client.Delivery) {
 	content, _ := d.Decoded()
 	g.mu.Lock()
@@ -306,7 +313,7 @@ func (g *groupLedger) recordUnreached(d *client.Delivery) {
 	}
 }
 
-// recordSettled notes what the relay said to a settlement.
+// recordSettled records the relay's reply to a settlement.
 func (g *groupLedger) recordSettled(repo string, number, token uint64, err error) {
 	if err != nil {
 		return

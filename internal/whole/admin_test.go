@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// createGroups makes a group of each policy.
+// createGroups creates one group for each order policy.
 func (u *user) createGroups() {
 	w := u.newJSONClient(u.random)
 	for _, policy := range []string{"skip", "block", "park"} {
@@ -22,7 +22,7 @@ func (u *user) createGroups() {
 	}
 }
 
-// adminLoop looks at everything, changes settings, and gives dead letters another life or an end.
+// adminLoop reads status routes, changes group settings, and redrives or discards dead letters.
 func (u *user) adminLoop(rng *rand.Rand) {
 	w := u.newJSONClient(rng)
 	c, _, err := u.dial()
@@ -46,7 +46,7 @@ func (u *user) adminLoop(rng *rand.Rand) {
 	}
 }
 
-// temporaryGroupLoop makes a group, works for it, and deletes it, again and again under one name.
+// temporaryGroupLoop repeatedly creates a group under the same name, works for it, and deletes it.
 func (u *user) temporaryGroupLoop(rng *rand.Rand) {
 	w := u.newJSONClient(rng)
 	for u.pause(rng, 30*time.Second) {
@@ -69,7 +69,7 @@ func (u *user) temporaryGroupLoop(rng *rand.Rand) {
 	}
 }
 
-// randomSettings draws a group's new settings.
+// randomSettings returns a random change to a group's settings.
 func (u *user) randomSettings(rng *rand.Rand, g *groupLedger) map[string]any {
 	u.ledger.mu.Lock()
 	defer u.ledger.mu.Unlock()
@@ -94,7 +94,7 @@ func (u *user) randomSettings(rng *rand.Rand, g *groupLedger) map[string]any {
 	}
 }
 
-// randomQuery draws which dead letters are meant.
+// randomQuery returns a random filter for dead letters.
 func (u *user) randomQuery(rng *rand.Rand, g *groupLedger) client.DeadLetterQuery {
 	q := client.DeadLetterQuery{Group: g.name}
 	if chance(rng, 2) {
@@ -144,7 +144,7 @@ func (u *user) discard(c *client.Client, q client.DeadLetterQuery, g *groupLedge
 	})
 }
 
-// readEverything asks for all that there is to see. It has to be answered, and no more.
+// readEverything requests the status routes. It checks only that they answer.
 func (u *user) readEverything(w *jsonClient, g *groupLedger) {
 	repo := pick(w.rng, u.repos...)
 	for _, path := range []string{
@@ -155,7 +155,7 @@ func (u *user) readEverything(w *jsonClient, g *groupLedger) {
 	}
 }
 
-// moveLeaders has a node give its leaderships away, and take some again.
+// moveLeaders drains a node so that it gives up its leaderships, and then cancels the drain.
 func (u *user) moveLeaders(rng *rand.Rand, m *machine) {
 	if len(u.cluster.machines) == 1 {
 		return

@@ -8,7 +8,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// checkResult holds against a result that it is what a worker of this group left with this packet.
+// checkResult checks that a call's result is the one that a worker of the group returned for the
+// packet.
 func (u *user) checkResult(g *groupLedger, p *sentPacket, r *client.PacketResult) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -22,7 +23,7 @@ func (u *user) checkResult(g *groupLedger, p *sentPacket, r *client.PacketResult
 	}
 }
 
-// checkCallError looks whether a call may have ended so.
+// checkCallError checks that a call's error is a justified dead letter, or is explained by a fault.
 func (u *user) checkCallError(g *groupLedger, p *sentPacket, err error) {
 	var dead *client.DeadError
 	if !errors.As(err, &dead) {
@@ -32,7 +33,8 @@ func (u *user) checkCallError(g *groupLedger, p *sentPacket, err error) {
 	u.checkReason(g, p, dead.Reason, time.Time{})
 }
 
-// checkReason is P7: a packet is dead for a reason that there was. at is when it died, if that is known.
+// checkReason checks that a dead letter's reason matches what happened to the packet (P7). at is
+// the time of its death, or zero if unknown.
 func (u *user) checkReason(g *groupLedger, p *sentPacket, reason string, at time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -43,7 +45,7 @@ func (u *user) checkReason(g *groupLedger, p *sentPacket, reason string, at time
 		bad = bad || !w.reportedDead
 	case "attempts":
 		bad = bad || !w.failed
-	case "poison": // nobody may have seen it
+	case "poison": // possible even if no handler saw the packet
 	case "expired":
 		bad = bad || own == 0 && !g.settings.everHadTTL || own != 0 && !at.IsZero() && at.Before(p.firstSentAt.Add(own-logTimeUnit))
 	case "parked":

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// connBytes is how much one direction of a connection holds before its writer waits.
+// connBytes is the buffer size of one direction of a connection. Writes block when it is full.
 const connBytes = 256 << 10
 
 // conn is one end of a connection in memory.
@@ -17,23 +17,23 @@ type conn struct {
 	local, remote net.Addr
 	in, out       *pipe
 	card          *networkCard
-	closed        func() // takes the connection out of the network's list
+	closed        func() // removes the connection from the network's list
 }
 
 // pipe is one direction of a connection.
 type pipe struct {
 	mu      sync.Mutex
-	changed chan struct{} // closed and made anew whenever something changed
+	changed chan struct{} // closed and replaced on every change
 	data    []byte        // not read yet
-	memory  []byte        // that data lies in
-	frozen  bool          // nothing can be read until it thaws
-	ended   bool          // the writer has closed it
-	err     error         // a reset, or the reader has closed it
+	memory  []byte        // the array behind data
+	frozen  bool          // reads block while set
+	ended   bool          // the writer has closed the pipe
+	err     error         // set by a reset, or when the reader closes the pipe
 	read    pipeDeadline
 	write   pipeDeadline
 }
 
-// pipeDeadline is a deadline. Its timer announces a change.
+// pipeDeadline is a read or write deadline. Its timer wakes the waiters.
 type pipeDeadline struct {
 	at    time.Time
 	timer *time.Timer
@@ -46,13 +46,14 @@ func newConns(local, remote net.Addr) (a, b *conn) {
 	return &conn{local: local, remote: remote, in: x, out: y}, &conn{local: remote, remote: local, in: y, out: x}
 }
 
-// notify has whoever waits look again. The caller holds h.mu.
+// notify wakes all waiters. The caller holds h.mu.
 func (h *pipe) notify() {
 	close(h.changed)
 	h.changed = make(chan struct{})
 }
 
-// await blocks until ready holds, which is called under h.mu, or the deadline is over. The caller holds h.mu.
+// await blocks until ready returns true or the deadline passes. The caller holds h.mu, and ready is
+// called with it held.
 func (h *pipe) await(l *pipeDeadline, ready func() bool) error {
 	for !ready() {
 		if !l.at.IsZero() && !time.Now().Before(l.at) {
@@ -90,7 +91,7 @@ func (h *pipe) freeze(yes bool) {
 	h.notify()
 }
 
-// put appends to what is to be read. The caller holds h.mu.
+// put appends b to the unread data. The caller holds h.mu.
 func (h *pipe) put(b []byte) {
 	if len(h.data)+len(b) > cap(h.data) && len(h.data)+len(b) <= cap(h.memory) {
 		h.data = h.memory[:copy(h.memory[:cap(h.memory)], h.data)]
@@ -100,7 +101,7 @@ func (h *pipe) put(b []byte) {
 	}
 }
 
-// fail ends the direction with an error at both of its ends; what was not read is lost.
+// fail makes both ends of the pipe return err, and discards the unread data.
 func (h *pipe) fail(err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -168,7 +169,7 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// reset ends the connection as a network does that broke.
+// reset breaks both directions with ECONNRESET.
 func (c *conn) reset() {
 	c.in.fail(syscall.ECONNRESET)
 	c.out.fail(syscall.ECONNRESET)
@@ -178,7 +179,7 @@ func (c *conn) LocalAddr() net.Addr  { return c.local }
 func (c *conn) RemoteAddr() net.Addr { return c.remote }
 
 func (c *conn) SetDeadline(t time.Time) error {
-	_ = c.SetReadDeadline(t) // neither errs
+	_ = c.SetReadDeadline(t) // never fails
 	return c.SetWriteDeadline(t)
 }
 

@@ -10,7 +10,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// contentFor is what is sent under a key: so many bytes, which repeat it.
+// contentFor returns the content for a key: the key and a newline, padded to size bytes with
+// repetitions of the key.
 func contentFor(key string, size int) []byte {
 	b := make([]byte, 0, size+len(key)+1)
 	for b = append(append(b, key...), '\n'); len(b) < size; {
@@ -24,17 +25,17 @@ func keyOf(content []byte) string {
 	return string(key)
 }
 
-// matches says whether a delivery matches the packet that was sent.
+// matches reports whether a delivery equals the packet that was sent.
 func (p *sentPacket) matches(d *client.Delivery, decoded []byte) bool {
 	return bytes.Equal(decoded, p.send.Content) && d.RepoID == p.send.RepoID && d.Priority == p.send.Priority && d.Kind == p.send.Kind &&
 		(p.send.PacketID == "" || d.PacketID == p.send.PacketID) && (len(p.send.Metadata) == 0 || maps.Equal(d.Metadata, p.send.Metadata))
 }
 
-// resultSizes are around what is kept hot, what shares an entry with others, and the limit. The large ones are rare:
-// each is written some dozen times.
+// resultSizes lie around three limits: for results that are kept hot, for results that share an
+// entry, and for any result. Large sizes are rare, because each result is written dozens of times.
 var resultSizes = []int{9_999, 10_001, 9_999, 10_001, 9_999, 10_001, 9_999, 10_001, 512 << 10, 512<<10 + 1, 1 << 20}
 
-// resultFor is what workers of a group leave with a packet; nil: nothing.
+// resultFor returns the result that a group's workers return for a packet, or nil for none.
 func resultFor(group, key string) []byte {
 	h := fnv.New32a()
 	h.Write([]byte(group + key))
@@ -50,7 +51,7 @@ func resultFor(group, key string) []byte {
 		n = 10_001
 	}
 	value := contentFor(strings.Join([]string{"result", group, key}, " "), n)[:n]
-	if n > 10_000 { // The relay compresses results. Only those that do not shrink reach its limits.
+	if n > 10_000 { // the relay compresses results, so only random bytes reach its limits
 		rng := rand.New(rand.NewPCG(seed, 0))
 		for i := 100; i < n; i++ {
 			value[i] = byte(rng.Uint32())

@@ -1,3 +1,8 @@
-// Package whole has no code of its own. Its tests run whole nodes, and clients of them, in a bubble of
-// testing/synctest: the network and the disks are in memory, and time passes as soon as all goroutines wait.
+// Package whole contains only tests. They run complete nodes and clients in a testing/synctest
+// bubble: the network and the disks are in memory, and time advances as soon as all goroutines are
+// blocked.
+//
+// Start with runRandomUser in user_test.go, which uses all features at random while faults occur.
+// ledger_test.go checks the promises, machine_test.go runs the nodes, and network_test.go connects
+// them.
 package whole

@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// faultLoop faultLoop one thing after the other, and mends each before the next.
+// faultLoop injects one fault at a time, and repairs it before the next.
 func (u *user) faultLoop(rng *rand.Rand) {
 	for u.pause(rng, 90*time.Second) {
 		m := pick(rng, u.cluster.machines...)
@@ -37,8 +37,9 @@ func (u *user) faultLoop(rng *rand.Rand) {
 	}
 }
 
-// isolate suspends all nodes but a leader until that one stops leading, and has dead letters redriven and discarded there
-// meanwhile. One command of a partition is in flight by then, and the others wait behind it.
+// isolate suspends all nodes except one leader, long enough for it to lose its leadership.
+// Meanwhile it sends redrives and discards to that leader. When the leadership ends, one command of
+// a partition is in flight and the others are queued behind it.
 func (u *user) isolate(rng *rand.Rand) {
 	if len(u.cluster.machines) == 1 {
 		return
@@ -75,7 +76,8 @@ func (u *user) isolate(rng *rand.Rand) {
 	calls.Wait()
 }
 
-// leader is a node that leads a partition, if that can be said.
+// leader returns the machine that leads the first partition, or the first machine if that is
+// unknown.
 func (u *user) leader() *machine {
 	var info *client.ClusterInfo
 	c, _, err := u.dial()

@@ -15,10 +15,11 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// finishLimit is how long it may take to work everything off once nothing fails any more.
+// finishLimit is the time allowed to process all packets after the faults end.
 const finishLimit = 30 * time.Minute
 
-// finish has workers that do not fail work everything off, dead letters too, and looks whether anything is missing.
+// finish processes all remaining packets and dead letters with workers that never fail, and checks
+// that no packet is missing.
 func (u *user) finish() {
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, len(u.groups))
@@ -56,7 +57,8 @@ func (u *user) finish() {
 	}
 }
 
-// finished redrives what is dead, and says whether nothing was, and all that is durable was done or discarded.
+// finished redrives all dead letters. It reports whether there were none and every durable packet
+// is done or discarded.
 func (u *user) finished(c *client.Client) bool {
 	all := true
 	for _, g := range u.groups {
@@ -76,7 +78,7 @@ func (u *user) finished(c *client.Client) bool {
 	return all && u.idle(c)
 }
 
-// idle says whether the relay itself says that nothing waits for any group.
+// idle reports whether the relay shows no waiting packet for any group.
 func (u *user) idle(c *client.Client) bool {
 	for _, repo := range u.repos {
 		info, err := c.Repository(context.Background(), repo)
@@ -96,7 +98,7 @@ func (u *user) idle(c *client.Client) bool {
 	return true
 }
 
-// checkDeadLetter is P7: a dead letter is a packet that was sent, and says why it is dead.
+// checkDeadLetter checks the reason of a dead letter whose packet has a receipt (P7).
 func (u *user) checkDeadLetter(g *groupLedger, l *client.DeadLetter) {
 	u.ledger.mu.Lock()
 	p := u.ledger.bySequence[packetKey{l.RepoID, l.Sequence}]
@@ -106,7 +108,7 @@ func (u *user) checkDeadLetter(g *groupLedger, l *client.DeadLetter) {
 	}
 }
 
-// unfinished are the durable packets that nobody has done, and that were not discarded.
+// unfinished returns the durable packets that are neither done nor discarded.
 func (g *groupLedger) unfinished() (out []*sentPacket) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -118,7 +120,7 @@ func (g *groupLedger) unfinished() (out []*sentPacket) {
 	return out
 }
 
-// maybeDiscarded says whether a packet may have been dead and maybeDiscarded.
+// maybeDiscarded reports whether a packet could have been a dead letter that a discard matched.
 func (g *groupLedger) maybeDiscarded(p *sentPacket) bool {
 	for _, q := range g.discards {
 		w := g.stateOf(p)
@@ -133,7 +135,7 @@ func (g *groupLedger) maybeDiscarded(p *sentPacket) bool {
 	return false
 }
 
-// reportUnfinished reports what is not worked off in the end.
+// reportUnfinished reports the packets that were never processed.
 func (u *user) reportUnfinished() {
 	for _, g := range u.groups {
 		for _, p := range g.unfinished() {
@@ -146,7 +148,7 @@ func (u *user) reportUnfinished() {
 	u.broken("not everything was worked off in %v", finishLimit)
 }
 
-// drain has a node give away what it leads, or makes it an ordinary one again.
+// drain drains a node or, with undo, cancels the drain.
 func (u *user) drain(m *machine, undo bool) {
 	dial := u.cluster.net.card(clientHost).dial
 	err := u.withTimeout(fmt.Sprintf("drain %s, undo: %v", m.name, undo), func(ctx context.Context) (err error) {

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// jsonClient speaks HTTP and JSON with any of the nodes, as curl does.
+// jsonClient sends HTTP requests with JSON to random nodes, as a user of curl would.
 type jsonClient struct {
 	u    *user
 	rng  *rand.Rand
@@ -25,12 +25,13 @@ func (u *user) newJSONClient(rng *rand.Rand) *jsonClient {
 	return &jsonClient{u, rng, &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
 }
 
-// jsonError is what an answer says that is none.
+// jsonError is the error object of a failed request.
 type jsonError struct {
 	Code, Field, Message string
 }
 
-// try makes one request. An error says that there was no answer, or that the same is to be sent again.
+// try sends one request. An error means that there was no response, or that the request should be
+// retried.
 func (w *jsonClient) try(ctx context.Context, method, path string, body []byte, headers http.Header, out any) (status int, err error) {
 	m := pick(w.rng, w.u.cluster.machines...)
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+m.addr(httpPort)+path, bytes.NewReader(body))
@@ -65,7 +66,8 @@ func (w *jsonClient) try(ctx context.Context, method, path string, body []byte, 
 	return resp.StatusCode, nil
 }
 
-// request makes a request until it is answered. It reports a status that is none of the given ones, nor 200.
+// request retries a request until it is answered. Any status other than 200 and the given ones is a
+// violation.
 func (w *jsonClient) request(method, path string, body any, out any, statuses ...int) (status int) {
 	b, err := json.Marshal(body)
 	if err != nil {
@@ -101,7 +103,8 @@ type jsonReceipt struct {
 	Differs   bool `json:"content_differs"`
 }
 
-// httpPublishLoop publishes over HTTP under ids, and sends again what had no answer, and sometimes what had one.
+// httpPublishLoop publishes packets with ids over HTTP. It resends all unanswered packets, and some
+// answered ones.
 func (u *user) httpPublishLoop(rng *rand.Rand) {
 	w := u.newJSONClient(rng)
 	for u.pause(rng, 5*time.Second) {

@@ -31,29 +31,29 @@ type machine struct {
 	rng     *rand.Rand
 	seed    config.Seed
 	join    string
-	dir     string     // of the few files that are not the stores'
-	fs      *vfs.MemFS // what is durable
+	dir     string     // for the few files outside the log and the state
+	fs      *vfs.MemFS // the durable contents of the disk
 	logger  *slog.Logger
 	running *nodeProcess
 }
 
-// nodeProcess is one process of a node.
+// nodeProcess is one run of a node, from its start to its exit.
 type nodeProcess struct {
 	cancel   context.CancelFunc
-	ended    chan error // has one place
+	ended    chan error // buffered, with capacity 1
 	card     *networkCard
-	root     any         // of the node's objects
-	powerOff atomic.Bool // nothing more gets to the disk
+	root     any         // the root of the node's objects, for the census
+	powerOff atomic.Bool // all further disk writes fail
 }
 
-// cluster is some machines and the network between them.
+// cluster is a set of machines and the network between them.
 type cluster struct {
 	t        *testing.T
 	net      *network
 	machines []*machine
 }
 
-// newCluster starts so many nodes, and returns when they serve.
+// newCluster starts the given number of nodes, and returns when all are ready.
 func newCluster(t *testing.T, nodes int, rng *rand.Rand, logger *slog.Logger, seed config.Seed) *cluster {
 	t.Helper()
 	c := &cluster{t: t, net: newNetwork()}
@@ -73,7 +73,7 @@ func newCluster(t *testing.T, nodes int, rng *rand.Rand, logger *slog.Logger, se
 	return c
 }
 
-// addresses of all nodes' gRPC ports, as a client takes them.
+// addresses returns the gRPC addresses of all nodes, separated by commas.
 func (c *cluster) addresses() (list string) {
 	for i, m := range c.machines {
 		if i > 0 {
@@ -84,7 +84,7 @@ func (c *cluster) addresses() (list string) {
 	return list
 }
 
-// stop ends all nodes as SIGTERM does. None may fail.
+// stop stops all nodes as SIGTERM does. An exit with an error fails the test.
 func (c *cluster) stop() {
 	c.t.Helper()
 	for _, m := range c.machines {
@@ -93,7 +93,7 @@ func (c *cluster) stop() {
 			c.t.Errorf("%s ended: %v", m.name, err)
 		}
 	}
-	pass(time.Minute) // memberlist's last probes end by themselves, but not after the bubble's time
+	pass(time.Minute) // memberlist's last probes must end before the bubble does
 }
 
 const grpcPort, httpPort, gossipPort, peerPort = 7400, 7401, 7402, 7403
@@ -105,12 +105,13 @@ func (m *machine) config() config.Config {
 	c.Name, c.DataDir, c.Join = m.name, m.dir, m.join
 	c.Listen, c.HTTP, c.Gossip, c.Peer = m.addr(grpcPort), m.addr(httpPort), m.addr(gossipPort), m.addr(peerPort)
 	c.MemoryLimit, c.Partitions, c.Seed = 256*config.MiB, 3, m.seed
-	// The disk's free space is the real one's, and beats are woken by the kernel: neither is in the bubble.
+	// Disable both: free disk space is read from the real disk, and the linger uses the kernel's
+	// timers. Neither is part of the bubble.
 	c.Limits.DiskReserve, c.Limits.Linger = 0, 0
 	return c
 }
 
-// start runs a node on what the disk holds.
+// start starts a node on the machine's disk.
 func (m *machine) start() {
 	m.t.Helper()
 	cfg := m.config()
@@ -131,7 +132,8 @@ func (m *machine) start() {
 	go func() { l.ended <- trial.Run(ctx, cfg, disk, network, io.Discard, m.logger) }()
 }
 
-// open returns the disk for a life. What it does not sync is lost with it, but for a part.
+// open returns the disk for a process. A random part of the unsynced writes is lost when the
+// process ends.
 func (m *machine) open(l *nodeProcess) (*trial.Disk, error) {
 	gone := errors.New("the power is off")
 	durable := errorfs.Wrap(m.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -144,16 +146,16 @@ func (m *machine) open(l *nodeProcess) (*trial.Disk, error) {
 	return trial.DiskOver(disk), err
 }
 
-// kill ends the node as a loss of power does: from one moment on it reaches nobody, and nothing gets to its disk.
-// It returns once its goroutines have ended, which takes them a moment.
+// kill simulates a power loss: the node is cut off from the network and its disk at the same
+// moment. kill returns once the node's goroutines have ended.
 func (m *machine) kill() {
 	m.running.card.unplug()
 	m.running.powerOff.Store(true)
 	m.running.cancel()
-	<-m.running.ended // whatever it says
+	<-m.running.ended // any error is expected
 }
 
-// restart has the node end as SIGTERM does, and starts it again.
+// restart stops the node as SIGTERM does, and starts it again.
 func (m *machine) restart() {
 	m.t.Helper()
 	m.stop()
@@ -161,7 +163,7 @@ func (m *machine) restart() {
 	m.awaitReady()
 }
 
-// awaitReady returns once the node is ready.
+// awaitReady blocks until the node is ready, for at most a minute.
 func (m *machine) awaitReady() {
 	m.t.Helper()
 	h := http.Client{Transport: &http.Transport{DialContext: m.net.card(clientHost).dial, DisableKeepAlives: true}}
@@ -181,8 +183,8 @@ func (m *machine) awaitReady() {
 	m.t.Fatalf("%s is not ready after a minute", m.name)
 }
 
-// clientHost is where all clients are.
+// clientHost is the address of all clients.
 const clientHost = "127.0.2.1"
 
-// pass lets time pass.
+// pass sleeps for d, in the bubble's time.
 func pass(d time.Duration) { <-time.After(d) }

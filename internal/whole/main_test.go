@@ -12,13 +12,13 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(1000) // all nodes are small, and a third of the time was the collector's
+	debug.SetGCPercent(1000) // the heap is small, and by default the collector uses a third of the time
 	useCompression()
 	leak.Main(m)
 }
 
-// useCompression compresses and decompresses something outside any bubble. All clients of the process share what does
-// that: made at its first use in one bubble, it could not be used in the next.
+// useCompression initializes the encoder and the decoder outside any bubble. All clients of the
+// process share them, and if one bubble created them, the next could not use them.
 func useCompression() {
 	nobody := client.WithDialer(func(context.Context, string) (net.Conn, error) { return nil, errors.New("nobody is there") })
 	c, err := client.Dial(context.Background(), "127.0.0.1:1", nobody, client.WithCompression(1))
@@ -27,7 +27,7 @@ func useCompression() {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	_, _ = c.Publish(ctx, &client.Packet{RepoID: "r", Content: make([]byte, 1<<10)}) // it is compressed, then given up
+	_, _ = c.Publish(ctx, &client.Packet{RepoID: "r", Content: make([]byte, 1<<10)}) // compresses, then fails on ctx
 	_ = c.Close()
 	_, _ = client.Decode([]byte("not zstd"), client.EncodingZstd)
 }

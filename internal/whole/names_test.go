@@ -18,7 +18,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// Two replicas of one service have one name. Each has leases of its own, whichever nodes they are connected to.
+// Two instances of a service share a name. Each has its own leases, whichever node it is connected
+// to.
 func TestTwoWorkersWithOneName(t *testing.T) {
 	withCluster(t, 3, config.Default().Seed, func(t *testing.T, c *cluster) {
 		var repos []string
@@ -42,8 +43,8 @@ func TestTwoWorkersWithOneName(t *testing.T) {
 	})
 }
 
-// A packet that kills its worker is a dead letter in the end, also where the worker is started again under its name at
-// once. What waited beside it is not charged.
+// A packet that kills its worker becomes a dead letter, even if the worker restarts at once under
+// the same name. The other waiting packets are not charged an attempt.
 func TestPacketThatKillsItsWorker(t *testing.T) {
 	seed := config.Default().Seed
 	seed.MaxAttempts = 3
@@ -81,7 +82,8 @@ func TestPacketThatKillsItsWorker(t *testing.T) {
 	})
 }
 
-// The same where many packets were lost with it, and all come again at once to a worker with several handlers.
+// Only the fatal packet becomes a dead letter, even if many packets are lost with the worker and
+// are redelivered together to concurrent handlers.
 func TestPacketThatKillsItsWorkerAmongOthers(t *testing.T) {
 	withCluster(t, 1, config.Default().Seed, func(t *testing.T, c *cluster) {
 		repos := []string{"acme/bad"}
@@ -104,7 +106,7 @@ func TestPacketThatKillsItsWorkerAmongOthers(t *testing.T) {
 			select {
 			case <-killer:
 				w.kill()
-				pass(2 * time.Minute) // as a supervisor waits that has seen it fail
+				pass(2 * time.Minute) // a supervisor's restart delay
 				continue
 			case <-time.After(5 * time.Minute):
 			}
@@ -118,7 +120,8 @@ func TestPacketThatKillsItsWorkerAmongOthers(t *testing.T) {
 	})
 }
 
-// A connection that breaks is not a process that ends: the handler runs on, and its packet is not charged.
+// A broken connection is not a dead worker: the handler keeps running, and its packet is not
+// charged an attempt.
 func TestLostConnection(t *testing.T) {
 	withCluster(t, 3, config.Default().Seed, func(t *testing.T, c *cluster) {
 		c.publish(4, "acme/a", "acme/b")
@@ -127,7 +130,7 @@ func TestLostConnection(t *testing.T) {
 		other := c.startWorker(1, "ci", r.handler("other", time.Second), client.WithWorkerName("indexer"))
 		for range 50 { // the packets take a minute and a half each
 			pass(10 * time.Second)
-			w.card.eachConn((*conn).reset) // as a proxy does that ends idle connections
+			w.card.eachConn((*conn).reset) // like a proxy that closes idle connections
 		}
 		if len(r.started) != 8 {
 			t.Errorf("begun: %v", r.started)
@@ -137,7 +140,8 @@ func TestLostConnection(t *testing.T) {
 	})
 }
 
-// What a worker holds ahead while its handler hangs goes to one that is free, uncharged and in order.
+// While a worker's handler hangs, its prefetched packets move to a free worker, in order and
+// without being charged an attempt.
 func TestWorkerHangs(t *testing.T) {
 	withCluster(t, 3, config.Default().Seed, func(t *testing.T, c *cluster) {
 		r := newHandlerLog(t)
@@ -176,7 +180,8 @@ func TestWorkerHangs(t *testing.T) {
 	})
 }
 
-// A worker that is stopped finishes what runs. What waits behind that goes to others at once: fewer replicas delay nothing.
+// A stopping worker finishes its running packets. Its waiting packets move to other workers at
+// once, so scaling down causes no delay.
 func TestWorkerIsStopped(t *testing.T) {
 	withCluster(t, 1, config.Default().Seed, func(t *testing.T, c *cluster) {
 		repos := []string{"acme/a", "acme/b", "acme/c", "acme/d"}
@@ -193,11 +198,11 @@ func TestWorkerIsStopped(t *testing.T) {
 		await(t, "the worker is quick", func() bool { return r.total() == 4 })
 		slow.Store(true)
 		c.publish(2, repos...)
-		pass(10 * time.Millisecond) // the first has begun, others wait behind it
+		pass(10 * time.Millisecond) // the first packet is running, and the others wait
 		w.stop()
 		other := c.startWorker(0, "ci", r.handler("other", time.Millisecond))
 		pass(time.Second)
-		if n := r.total(); n != 10 { // all but the one that runs, and the one behind it
+		if n := r.total(); n != 10 { // all except the running packet and the next of its repository
 			t.Errorf("%d are done, want 10: %v", n, r.started)
 		}
 		await(t, "all are done", func() bool { return r.total() == 12 })
@@ -207,7 +212,8 @@ func TestWorkerIsStopped(t *testing.T) {
 	})
 }
 
-// A laptop sleeps for longer than its leases last. Another worker has its packet by then, and both go on when it wakes.
+// A laptop sleeps for longer than its lease. Another worker takes over its packet, and the laptop
+// works again after it wakes.
 func TestWorkerSleeps(t *testing.T) {
 	withCluster(t, 1, config.Default().Seed, func(t *testing.T, c *cluster) {
 		r := newHandlerLog(t)
@@ -228,7 +234,8 @@ func TestWorkerSleeps(t *testing.T) {
 	})
 }
 
-// Processes of a client that knows no names, each with the same string for its worker, are told apart as well.
+// Workers that send the same name and no process identity, as simple clients do, are still told
+// apart.
 func TestWorkersWithoutIdentity(t *testing.T) {
 	withCluster(t, 3, config.Default().Seed, func(t *testing.T, c *cluster) {
 		ctx, stop := context.WithCancel(context.Background())
@@ -267,7 +274,8 @@ func TestWorkersWithoutIdentity(t *testing.T) {
 	})
 }
 
-// workOverRawStream works on one stream until it ends, as a short program in another language does. It returns how many packets were done.
+// workOverRawStream works on one gRPC stream until it ends, like a short program in another
+// language. It returns the number of packets done.
 func workOverRawStream(ctx context.Context, conn *grpc.ClientConn) (done int32) {
 	s, err := waystationv1.NewWaystationClient(conn).Work(ctx)
 	if err != nil {

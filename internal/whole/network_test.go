@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/cluster/gossip"
 )
 
-// network connects cards in memory.
+// network connects network cards in memory.
 type network struct {
 	mu      sync.Mutex
 	streams map[string]*listener
@@ -22,13 +22,13 @@ type network struct {
 	dialled int
 }
 
-// networkCard is what one process has of the network. A process that is killed has none any more, while the next one
-// on its host has another.
+// networkCard is one process's access to the network. Killing the process unplugs its card; the
+// next process on the host gets a new one.
 type networkCard struct {
 	net  *network
 	host string
 
-	unplugged, frozen, inboundBlocked bool // under net.mu
+	unplugged, frozen, inboundBlocked bool // guarded by net.mu
 }
 
 func newNetwork() *network {
@@ -68,7 +68,7 @@ func (c *networkCard) dial(_ context.Context, _, addr string) (net.Conn, error) 
 	return here, nil
 }
 
-// eachConn calls f for the connections of a card.
+// eachConn calls f for each of the card's connections, with net.mu held.
 func (c *networkCard) eachConn(f func(*conn)) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
@@ -79,7 +79,7 @@ func (c *networkCard) eachConn(f func(*conn)) {
 	}
 }
 
-// freeze has nothing arrive at a card and nothing leave it, as if its host were suspended, until it thaws.
+// freeze stops or resumes all traffic of the card, as if its host were suspended.
 func (c *networkCard) freeze(yes bool) {
 	c.net.mu.Lock()
 	c.frozen = yes
@@ -90,7 +90,7 @@ func (c *networkCard) freeze(yes bool) {
 	})
 }
 
-// blockInbound has nothing arrive at a card until it is cleared. What leaves the card arrives elsewhere.
+// blockInbound stops or resumes the card's inbound stream traffic. Outbound traffic continues.
 func (c *networkCard) blockInbound(yes bool) {
 	c.net.mu.Lock()
 	c.inboundBlocked = yes
@@ -98,7 +98,7 @@ func (c *networkCard) blockInbound(yes bool) {
 	c.eachConn(func(end *conn) { end.in.freeze(yes) })
 }
 
-// unplug ends all connections of a card, and those to come.
+// unplug resets the card's connections, closes its listeners, and refuses new ones.
 func (c *networkCard) unplug() {
 	n := c.net
 	n.mu.Lock()
@@ -118,7 +118,7 @@ func (c *networkCard) unplug() {
 	c.eachConn((*conn).reset)
 }
 
-// listener is a port for streams.
+// listener is a net.Listener in memory.
 type listener struct {
 	card    *networkCard
 	addr    *net.TCPAddr
@@ -178,7 +178,7 @@ func (l *listener) Close() error {
 // Addr implements net.Listener.
 func (l *listener) Addr() net.Addr { return l.addr }
 
-// gossipSocket is what gossip listens on.
+// gossipSocket is a gossip.Port in memory.
 type gossipSocket struct {
 	card    *networkCard
 	at      netip.AddrPort
@@ -213,7 +213,7 @@ func (p *gossipSocket) PacketCh() <-chan *memberlist.Packet { return p.packets }
 func (p *gossipSocket) StreamCh() <-chan net.Conn           { return p.streams }
 func (p *gossipSocket) GetAutoBindPort() int                { return int(p.at.Port()) }
 
-// WriteToAddress sends a packet. One that nobody listens for, or has room for, is lost.
+// WriteToAddress sends a datagram. It is lost if nobody listens or the receiver's queue is full.
 func (p *gossipSocket) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	n := p.card.net
 	n.mu.Lock()
@@ -230,7 +230,7 @@ func (p *gossipSocket) WriteToAddress(b []byte, a memberlist.Address) (time.Time
 	return now, nil
 }
 
-// Shutdown closes the port.
+// Shutdown closes the socket.
 func (p *gossipSocket) Shutdown() error {
 	err := p.l.Close()
 	n := p.card.net

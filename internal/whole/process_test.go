@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// workerProcess is a workerProcess with one worker, connected to one node.
+// workerProcess simulates a process with one worker, connected to one node.
 type workerProcess struct {
 	t     *testing.T
 	c     *client.Client
@@ -25,7 +25,7 @@ type workerProcess struct {
 	ended chan error
 }
 
-// startWorker runs a worker in a process of its own.
+// startWorker starts a worker with its own client and network card.
 func (c *cluster) startWorker(node int, group string, h client.Handler, opts ...client.WorkOption) *workerProcess {
 	c.t.Helper()
 	p := &workerProcess{t: c.t, card: c.net.card(clientHost), ended: make(chan error, 1)}
@@ -47,7 +47,7 @@ func (c *cluster) dial(at *networkCard, node int) *client.Client {
 	return cl
 }
 
-// kill ends the process as SIGKILL does: it says nothing any more.
+// kill ends the process as SIGKILL does: it sends nothing more.
 func (p *workerProcess) kill() {
 	p.card.unplug()
 	p.stop()
@@ -55,7 +55,7 @@ func (p *workerProcess) kill() {
 	<-p.ended
 }
 
-// end ends it as SIGTERM does.
+// end stops the process as SIGTERM does.
 func (p *workerProcess) end() {
 	p.t.Helper()
 	p.stop()
@@ -74,7 +74,7 @@ func withCluster(t *testing.T, nodes int, seed config.Seed, f func(t *testing.T,
 	})
 }
 
-// publish sends one packet to each repository, in turn, so many times.
+// publish sends one packet to each repository in turn, and repeats that the given number of times.
 func (c *cluster) publish(times int, repos ...string) {
 	c.t.Helper()
 	cl := c.dial(c.net.card(clientHost), 0)
@@ -88,21 +88,22 @@ func (c *cluster) publish(times int, repos ...string) {
 	}
 }
 
-// handlerLog is what the workers' handlers did.
+// handlerLog records the calls of the workers' handlers.
 type handlerLog struct {
 	t  *testing.T
 	mu sync.Mutex
-	// activeWorker has the worker that runs a packet of a repository.
+	// activeWorker maps a repository to the worker that is handling one of its packets.
 	activeWorker map[string]string
 	done         map[string]int // by worker
-	started      []string       // repository, number and attempt, as they began
+	started      []string       // "repository sequence.attempt", in order of start
 }
 
 func newHandlerLog(t *testing.T) *handlerLog {
 	return &handlerLog{t: t, activeWorker: map[string]string{}, done: map[string]int{}}
 }
 
-// handler takes so long for a packet. No two may have one repository at the same time.
+// handler returns a handler that takes the given time per packet. It fails the test if two handlers
+// work on one repository at the same time.
 func (r *handlerLog) handler(worker string, takes time.Duration) client.Handler {
 	return func(ctx context.Context, d *client.Delivery) error {
 		r.mu.Lock()
@@ -141,7 +142,7 @@ func (r *handlerLog) total() (n int) {
 	return n
 }
 
-// await lets time pass until ready holds.
+// await waits until ready returns true, for at most ten minutes of the bubble's time.
 func await(t *testing.T, what string, ready func() bool) {
 	t.Helper()
 	for end := time.Now().Add(10 * time.Minute); !ready(); pass(100 * time.Millisecond) {
@@ -151,7 +152,7 @@ func await(t *testing.T, what string, ready func() bool) {
 	}
 }
 
-// checkFirstAttempts holds that each packet that began did so at its first attempt.
+// checkFirstAttempts checks that every handler call was a first attempt.
 func (r *handlerLog) checkFirstAttempts() {
 	r.t.Helper()
 	for _, run := range r.started {

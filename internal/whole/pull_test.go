@@ -46,7 +46,7 @@ type jsonSettlement struct {
 	Result     []byte `json:"result,omitempty"`
 }
 
-// httpWorkerLoop is a worker in a few lines of another language: it httpWorkerLoop, works and settles over HTTP.
+// httpWorkerLoop pulls, handles and settles packets over HTTP, like a short script.
 func (u *user) httpWorkerLoop(rng *rand.Rand, g *groupLedger) {
 	w := u.newJSONClient(rng)
 	name := "curl-" + g.name
@@ -57,9 +57,9 @@ func (u *user) httpWorkerLoop(rng *rand.Rand, g *groupLedger) {
 			panic(err)
 		}
 		var got struct{ Deliveries []jsonDelivery }
-		ctx, cancel := context.WithTimeout(context.Background(), lease) // it counts its leases from here on
+		ctx, cancel := context.WithTimeout(context.Background(), lease) // count the lease from before the request
 		_, err = w.try(ctx, "POST", "/v1/groups/"+g.name+"/pull", body, http.Header{"Content-Type": {"application/json"}}, &got)
-		if err == nil && !chance(rng, 10) { // else it dies with what it has
+		if err == nil && !chance(rng, 10) { // otherwise it dies with its leases
 			w.work(ctx, g, name, got.Deliveries)
 		}
 		cancel()

@@ -16,9 +16,10 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// The disk of a node goes back to an older state, of before a start that the cluster has counted. The first start on it is refused, and
-// must change nothing in the cluster; the second one makes the node a whole copy again. This holds for the first node as well, which
-// was told no address of the others: it has them from the cluster's own state only.
+// A node's disk is rolled back to before a start that the cluster has recorded. The first start on
+// that disk is refused and must not change the cluster. The second start restores the node's
+// replicas. This also holds for the first node, which has no join address and knows its peers only
+// from the cluster's state.
 func TestDiskGoesBack(t *testing.T) {
 	for node := range 2 {
 		t.Run(fmt.Sprint("node ", node+1), func(t *testing.T) {
@@ -43,8 +44,9 @@ func TestDiskGoesBack(t *testing.T) {
 	}
 }
 
-// One node after another ends, or loses its power, and some find a disk that is older than what they acknowledged, again and again. The
-// others are there, so nothing is lost, and all become whole copies again.
+// Random nodes stop or lose power, one at a time, and some restart on a disk that is older than
+// what they acknowledged. The other nodes keep running, so no packet is lost and all replicas are
+// restored.
 func TestDisksGoBackAtRandom(t *testing.T) {
 	for seed := *first; seed < *first+uint64(*seeds); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -64,7 +66,7 @@ func (c *cluster) rollBackDisks(rng *rand.Rand) {
 	}
 	await(c.t, "three copies", c.fullyReplicated)
 	c.publish(1, repos...)
-	work(len(repos)) // from now on there is a group for which all packets are kept
+	work(len(repos)) // creates the group, so that all later packets are kept
 	disks := map[*machine][]*vfs.MemFS{}
 	const rounds = 12
 	for range rounds {
@@ -78,7 +80,7 @@ func (c *cluster) rollBackDisks(rng *rand.Rand) {
 		disks[m] = append(old, m.copyDisk())
 		if len(old) > 0 && rng.IntN(3) > 0 {
 			m.fs = old[rng.IntN(len(old))]
-			disks[m] = nil // the node writes to it from now on
+			disks[m] = nil // the node will modify the restored copy
 		}
 		m.startUntilAccepted()
 		c.publish(1, repos...)
@@ -90,7 +92,7 @@ func (c *cluster) rollBackDisks(rng *rand.Rand) {
 	}
 }
 
-// startUntilAccepted starts the node again as long as it is refused for its old disk.
+// startUntilAccepted restarts the node until it is no longer refused for its old disk.
 func (m *machine) startUntilAccepted() {
 	m.t.Helper()
 	for {
@@ -106,7 +108,7 @@ func (m *machine) startUntilAccepted() {
 	}
 }
 
-// stop ends the node as SIGTERM does.
+// stop stops the node as SIGTERM does.
 func (m *machine) stop() {
 	m.t.Helper()
 	m.running.cancel()
@@ -115,7 +117,7 @@ func (m *machine) stop() {
 	}
 }
 
-// copyDisk returns what is on the disk. No node may run on it.
+// copyDisk returns a copy of the disk. The node must be stopped.
 func (m *machine) copyDisk() *vfs.MemFS {
 	m.t.Helper()
 	out := vfs.NewMem()
@@ -129,7 +131,7 @@ func (m *machine) copyDisk() *vfs.MemFS {
 	return out
 }
 
-// fullyReplicated says whether all nodes are up, and have copies of all partitions.
+// fullyReplicated reports whether all nodes are up and have replicas of all partitions.
 func (c *cluster) fullyReplicated() bool {
 	cl := c.dial(c.net.card(clientHost), len(c.machines)-1)
 	defer cl.Close()

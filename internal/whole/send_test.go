@@ -10,10 +10,11 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// largeSizes contents are around a chunk of the log, an entry, and a frame. Most are small.
+// largeSizes are content sizes around the limits of a log chunk, an entry and a frame. Few packets
+// use them.
 var largeSizes = []int{8 << 10, 8<<10 + 1, 33 << 10, 200 << 10, 512 << 10, 512<<10 + 1, 1 << 20}
 
-// randomPacket makes a packet, with a key of its own.
+// randomPacket returns a random packet with a unique key.
 func (u *user) randomPacket(rng *rand.Rand, repo string) *sentPacket {
 	p := &sentPacket{key: fmt.Sprintf("%012x", rng.Uint64()>>16)}
 	s := &p.send
@@ -38,7 +39,7 @@ func (u *user) randomPacket(rng *rand.Rand, repo string) *sentPacket {
 	return p
 }
 
-// publishLoop publishes through the Go client, in order.
+// publishLoop publishes in order through a series of Go clients with random options.
 func (u *user) publishLoop(rng *rand.Rand) {
 	for sender := 0; u.ctx.Err() == nil; sender++ {
 		opts := []client.Option{client.WithWindow(pick(rng, 1, 2, 5, 4096)), client.WithMaxFrame(pick(rng, 1, 2, 256), 512<<10)}
@@ -110,7 +111,7 @@ func (u *user) publishBatch(rng *rand.Rand, c *client.Client, sender string) {
 	})
 }
 
-// publishAsync has several packets on their way at once.
+// publishAsync publishes several packets without waiting for their receipts.
 func (u *user) publishAsync(rng *rand.Rand, c *client.Client, sender string) {
 	for range 1 + rng.IntN(10) {
 		p := u.randomPacket(rng, pick(rng, u.repos...))
@@ -125,10 +126,10 @@ func (u *user) publishAsync(rng *rand.Rand, c *client.Client, sender string) {
 	}
 }
 
-// bulkSize is the size of packets of which a node sends three to a worker at once.
+// bulkSize is a packet size at which three packets fill a message to a worker.
 const bulkSize = 200 << 10
 
-// bulkPublishLoop publishes more to one repository than a worker gets in one message.
+// bulkPublishLoop publishes more to one repository than fits into one message to a worker.
 func (u *user) bulkPublishLoop(rng *rand.Rand) {
 	c, _, err := u.dial()
 	if err != nil {
@@ -151,7 +152,7 @@ func (u *user) bulkPublishLoop(rng *rand.Rand) {
 	}
 }
 
-// callLoop publishes packets and waits for what a worker says.
+// callLoop publishes packets and waits for their results.
 func (u *user) callLoop(rng *rand.Rand) {
 	c, _, err := u.dial()
 	if err != nil {
@@ -163,7 +164,7 @@ func (u *user) callLoop(rng *rand.Rand) {
 		p, g := u.randomPacket(rng, pick(rng, u.repos...)), pick(rng, u.groups...)
 		p.send.PacketID = p.key
 		u.ledger.recordSend(p, "")
-		for range 1 + rng.IntN(3) { // the same again has the same answer
+		for range 1 + rng.IntN(3) { // a repeated call must get the same result
 			u.call(rng, c, p, g)
 		}
 	}

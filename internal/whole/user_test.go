@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// user uses all features at random, with many hands at a time, and keeps an account of what it was promised.
+// user uses all features at random from many goroutines, and checks the promises.
 type user struct {
 	t       *testing.T
 	cluster *cluster
@@ -24,23 +24,24 @@ type user struct {
 	repos   []string
 	groups  []*groupLedger
 
-	ctx   context.Context // ends with the unrest
+	ctx   context.Context // canceled when the faults end
 	stop  context.CancelFunc
 	tasks sync.WaitGroup
 
 	mu         sync.Mutex
-	random     *rand.Rand // of which each hand has its own
+	random     *rand.Rand // seeds each task's own generator
 	violations int
 }
 
 const (
-	// callTimeout is how long a call may take: no fault lasts half as long.
+	// callTimeout limits every call. No fault lasts half as long.
 	callTimeout = 5 * time.Minute
-	// maxViolations is how many broken promises are told of.
+	// maxViolations is the number of broken promises that are reported.
 	maxViolations = 5
 )
 
-// runRandomUser has the cluster used for so long, heals everything, and wants all work done.
+// runRandomUser uses a cluster under faults for the duration unrest. It then ends the faults and
+// requires all work to finish.
 func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog.Logger) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	u := &user{t: t, logger: logger, random: rng}
@@ -79,7 +80,7 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 	u.cluster.stop()
 }
 
-// startTask runs f, with random numbers of its own.
+// startTask runs f in a goroutine, with its own random generator.
 func (u *user) startTask(f func(*rand.Rand)) {
 	u.mu.Lock()
 	rng := rand.New(rand.NewPCG(u.random.Uint64(), u.random.Uint64()))
@@ -96,14 +97,14 @@ func (u *user) broken(format string, args ...any) {
 	}
 }
 
-// whole says whether no promise was broken yet.
+// whole reports whether all promises have held so far.
 func (u *user) whole() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.violations == 0
 }
 
-// pause lets some time pass, and says false once the unrest is over.
+// pause sleeps for a random time up to most. It returns false once the faults have ended.
 func (u *user) pause(rng *rand.Rand, most time.Duration) bool {
 	select {
 	case <-time.After(time.Duration(rng.Int64N(int64(most)) + 1)):
@@ -113,7 +114,7 @@ func (u *user) pause(rng *rand.Rand, most time.Duration) bool {
 	}
 }
 
-// withTimeout makes a call, which has to end in time. P6: nothing waits for ever.
+// withTimeout runs call, and reports a violation if it takes longer than callTimeout (P6).
 func (u *user) withTimeout(what string, call func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
@@ -124,7 +125,7 @@ func (u *user) withTimeout(what string, call func(ctx context.Context) error) er
 	return err
 }
 
-// dial returns a client with a network card of its own.
+// dial returns a client with its own network card.
 func (u *user) dial(opts ...client.Option) (*client.Client, *networkCard, error) {
 	return u.dialTo(u.cluster.addresses(), opts...)
 }
@@ -141,7 +142,8 @@ func (u *user) dialTo(targets string, opts ...client.Option) (*client.Client, *n
 	return c, at, err
 }
 
-// checkError says whether an error of a call is one that faults explain. All others are told of.
+// checkError reports a violation unless err is nil, can be explained by a fault, or has one of the
+// given codes.
 func (u *user) checkError(what string, err error, codes ...string) {
 	var e *client.Error
 	if err == nil || errors.Is(err, client.ErrClosed) || errors.As(err, &e) && e.Retriable() {
@@ -155,7 +157,7 @@ func (u *user) checkError(what string, err error, codes ...string) {
 	u.broken("%s: %v", what, err)
 }
 
-// randomClusterSettings draws what the cluster begins with.
+// randomClusterSettings returns random initial settings for the cluster.
 func randomClusterSettings(rng *rand.Rand) config.Seed {
 	s := config.Default().Seed
 	s.MaxAttempts = pick(rng, 1, 2, 5, 10, 11)
@@ -168,5 +170,5 @@ func randomClusterSettings(rng *rand.Rand) config.Seed {
 // pick returns one of the values.
 func pick[T any](rng *rand.Rand, values ...T) T { return values[rng.IntN(len(values))] }
 
-// chance says yes in one of n cases.
+// chance returns true with probability 1/n.
 func chance(rng *rand.Rand, n int) bool { return rng.IntN(n) == 0 }

@@ -20,7 +20,7 @@ var (
 	realTimeLimit = flag.Duration("limit", 5*time.Minute, "how long each one may take, in real time")
 )
 
-// TestRandomUser has random users use whole clusters in a bubble, and holds the promises against what they saw.
+// TestRandomUser runs one random user per seed, each on its own cluster in a bubble.
 func TestRandomUser(t *testing.T) {
 	for seed := *first; seed < *first+uint64(*seeds); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -40,7 +40,7 @@ func TestRandomUser(t *testing.T) {
 	}
 }
 
-// busyStacks returns the stacks of the goroutines that keep a bubble's time from passing, at some moments.
+// busyStacks samples the stacks of the goroutines that keep a bubble's time from advancing.
 func busyStacks() (out string) {
 	b := make([]byte, 64<<20)
 	for range 10 {

@@ -14,13 +14,13 @@ import (
 
 var errWork = errors.New("it did not work")
 
-// worker is one Work call, under a name that comes back.
+// worker is the state of one Work call. Later workers may reuse its name.
 type worker struct {
 	u          *user
 	g          *groupLedger
 	name       string
-	card       *networkCard // of its client; nil: it is never suspended
-	neverFails bool         // nothing fails
+	card       *networkCard // of its client; nil if the worker is never suspended
+	neverFails bool
 
 	mu  sync.Mutex
 	rng *rand.Rand
@@ -32,7 +32,7 @@ func (w *worker) intN(n int) int {
 	return w.rng.IntN(n)
 }
 
-// workerLoop has workers of the Go client come and go. They end as they should, or without a word.
+// workerLoop starts and ends workers of the Go client. Some stop cleanly, and others are unplugged.
 func (u *user) workerLoop(rng *rand.Rand, g *groupLedger) {
 	name := fmt.Sprintf("%s-%04x", g.name, rng.Uint32N(1<<16))
 	for u.ctx.Err() == nil {
@@ -71,7 +71,7 @@ func (u *user) workerLoop(rng *rand.Rand, g *groupLedger) {
 func (u *user) awaitWorker(w *worker, ended chan error) {
 	select {
 	case err := <-ended:
-		if err == nil || !strings.HasSuffix(err.Error(), "without an answer") { // it says so while its node is away
+		if err == nil || !strings.HasSuffix(err.Error(), "without an answer") { // expected while its node is down
 			u.checkError("work of "+w.name, err)
 		}
 	case <-time.After(callTimeout):
@@ -111,7 +111,7 @@ func (w *worker) observer() client.Observer {
 	}
 }
 
-// work calls for packets one by one, or in batches.
+// work runs the worker with either a handler for single packets or a batch handler.
 func (w *worker) work(ctx context.Context, c *client.Client, opts ...client.WorkOption) error {
 	if w.intN(4) > 0 {
 		return c.Work(ctx, w.g.name, w.handle, opts...)
@@ -130,8 +130,8 @@ func (w *worker) work(ctx context.Context, c *client.Client, opts ...client.Work
 	}, opts...)
 }
 
-// suspendHost suspends the worker's host until the lease is lost, and a moment longer. What is on its way to it arrives after
-// that, and must not run.
+// suspendHost suspends the worker's host until just after its lease is lost, for at most about 15
+// seconds. Deliveries in transit arrive after that, and must not be handled.
 func (w *worker) suspendHost(ctx context.Context) {
 	w.card.freeze(true)
 	select {
@@ -141,13 +141,13 @@ func (w *worker) suspendHost(ctx context.Context) {
 	time.AfterFunc(100*time.Millisecond, func() { w.card.freeze(false) })
 }
 
-// delayInbound has what is sent to the worker arrive late, while it is heard at once.
+// delayInbound delays the messages to the worker. The worker's own messages are not delayed.
 func (w *worker) delayInbound() {
 	w.card.blockInbound(true)
 	time.AfterFunc(time.Duration(w.intN(3000))*time.Millisecond, func() { w.card.blockInbound(false) })
 }
 
-// handle does what handlers do: most packets are done, others fail, hang or are given up.
+// handle completes most packets. For the others it fails, hangs, or reports a dead letter.
 func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
 	r := w.g.begin(ctx, w.name, d)
 	choice := w.intN(100)
@@ -169,7 +169,7 @@ func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
 	case choice < 10:
 		w.g.end(r, "dead", nil)
 		return client.Dead(errWork)
-	case choice < 12: // it hangs until its time is over, or longer
+	case choice < 12: // hang until the timeout, or longer
 		select {
 		case <-ctx.Done():
 		case <-time.After(time.Minute):
@@ -179,7 +179,7 @@ func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
 		}
 		w.g.end(r, "retry", nil)
 		return errWork
-	case choice < 14: // longer than a lease, which is renewed meanwhile
+	case choice < 14: // may outlast the lease, which must be renewed
 		select {
 		case <-ctx.Done():
 		case <-time.After(time.Duration(w.intN(60)) * time.Second):
