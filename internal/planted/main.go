@@ -58,7 +58,7 @@ func run(ctx context.Context, only string, verbose bool) (missed int, err error)
 			case err != nil:
 				return missed, fmt.Errorf("%s: %w", key, err)
 			case !passed:
-				return missed, fmt.Errorf("%s fails over code that is not broken:\n%s", key, output)
+				return missed, fmt.Errorf("%s fails on the unchanged code:\n%s", key, output)
 			}
 			passesUnchanged[key] = true
 		}
@@ -88,7 +88,7 @@ func checkPatterns() error {
 			return err
 		}
 		if n := strings.Count(string(whole), b.old); n != 1 {
-			stale = append(stale, fmt.Errorf("%s: the code to break stands in %s %d times, want once: bring internal/planted up to date", b.name, b.file, n))
+			stale = append(stale, fmt.Errorf("%s: the code to break occurs in %s %d times, want once: update internal/planted/bugs.go", b.name, b.file, n))
 		}
 	}
 	return errors.Join(stale...)

@@ -23,8 +23,8 @@ var bugs = []invariant.Bug{
 const plantedSeeds = 1000
 
 var (
-	keepFlag = flag.Int("keep", 0, "write the scripts that find the planted bugs, after so many tries each to make them shorter")
-	bugFlag  = flag.String("bug", "", "this one alone")
+	keepFlag = flag.Int("keep", 0, "write a script for each planted bug, shrunk with at most this many runs")
+	bugFlag  = flag.String("bug", "", "plant only the bug with this name")
 )
 
 // TestPlanted searches for each bug from seed 1 on, and prints where and how it was found. It also

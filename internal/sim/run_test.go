@@ -10,17 +10,17 @@ import (
 )
 
 var (
-	seedFlag     = flag.Uint64("seed", 0, "run this seed alone, and say what it was like")
-	seedsFlag    = flag.Int("seeds", 0, "run that many new seeds, on all cores")
-	timeFlag     = flag.Duration("for", 0, "run new seeds on all cores for so long")
-	firstFlag    = flag.Uint64("first", 0, "with -seeds: the first one, so that they are the same each time")
+	seedFlag     = flag.Uint64("seed", 0, "run only this seed, and print a summary")
+	seedsFlag    = flag.Int("seeds", 0, "run this many new seeds, on all cores")
+	timeFlag     = flag.Duration("for", 0, "run new seeds on all cores for this duration")
+	firstFlag    = flag.Uint64("first", 0, "with -seeds: the first seed, to make the runs repeatable")
 	fromFlag     = flag.Uint64("from", 0, "run seeds from this one on, until stopped")
-	stepFlag     = flag.Uint64("step", 1, "with -from: distance of the seeds")
-	traceFlag    = flag.Bool("say", false, "print what happens")
+	stepFlag     = flag.Uint64("step", 1, "with -from: the increment between seeds")
+	traceFlag    = flag.Bool("say", false, "print a trace of all events")
 	noShrinkFlag = flag.Bool("noshrink", false, "with -seed: do not look for a shorter script")
-	flipFlag     = flag.Bool("flips", false, "let bits flip, too")
-	policyFlag   = flag.Bool("policies", false, "groups have policies, packets wait, dead letters are redriven or discarded")
-	eventFlag    = flag.Int("events", 8000, "events of a run")
+	flipFlag     = flag.Bool("flips", false, "also corrupt records on disk")
+	policyFlag   = flag.Bool("policies", false, "also use order policies, delayed packets, redrives and discards")
+	eventFlag    = flag.Int("events", 8000, "number of random events per run")
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -118,7 +118,7 @@ func TestFlips(t *testing.T) {
 		met += h.detectedFlips
 	}
 	if met == 0 {
-		t.Error("nobody met a flipped bit")
+		t.Error("no flipped bit was detected")
 	}
 }
 

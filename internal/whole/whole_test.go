@@ -13,11 +13,11 @@ import (
 )
 
 var (
-	seeds         = flag.Int("seeds", 3, "how many random users there are")
-	first         = flag.Uint64("first", 1, "the first one's seed")
-	unrest        = flag.Duration("unrest", 4*time.Minute, "how long each one uses a cluster while it is disturbed, in the bubble's time")
-	heavy         = flag.Bool("heavy", false, "results of up to 1 MiB, and more packets than fit into one message: a user costs twice as much with them")
-	realTimeLimit = flag.Duration("limit", 5*time.Minute, "how long each one may take, in real time")
+	seeds         = flag.Int("seeds", 3, "number of seeds to run")
+	first         = flag.Uint64("first", 1, "the first seed")
+	unrest        = flag.Duration("unrest", 4*time.Minute, "duration of the faults per seed, in simulated time")
+	heavy         = flag.Bool("heavy", false, "add results of up to 1 MiB and backlogs larger than one message; doubles the cost of a seed")
+	realTimeLimit = flag.Duration("limit", 5*time.Minute, "time limit per seed, in real time")
 )
 
 // TestRandomUser runs one random user per seed, each on its own cluster in a bubble.
@@ -29,7 +29,7 @@ func TestRandomUser(t *testing.T) {
 				logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
 			}
 			stuck := time.AfterFunc(*realTimeLimit, func() {
-				panic(fmt.Sprintf("seed %d is not through after %v. Where these goroutines wait for a lock, or go on for ever, time stands still:\n\n%s", seed, *realTimeLimit, busyStacks()))
+				panic(fmt.Sprintf("seed %d did not finish in %v. Simulated time cannot advance while these goroutines wait for a lock or keep running:\n\n%s", seed, *realTimeLimit, busyStacks()))
 			})
 			defer stuck.Stop()
 			synctest.Test(t, func(t *testing.T) { runRandomUser(t, seed, *unrest, logger) })
