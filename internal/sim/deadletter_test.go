@@ -1,6 +1,9 @@
 package sim
 
 import (
+	"bytes"
+	"math/rand/v2"
+
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -9,12 +12,6 @@ type deadLetterCommand struct {
 	action repository.DeadAction
 	filter repository.DeadFilter
 	limit  int // dead letters to examine, if the filter names no sequence
-}
-
-// deadLetterModel is the oracle's record of a dead letter.
-type deadLetterModel struct {
-	reason repository.Reason
-	atMs   int64
 }
 
 // queueDeadLetterCommand queues a redrive or discard of a dead letter chosen by the seed n. With
@@ -79,85 +76,37 @@ func (d *partitionLeader) findBlockedLane(f *repository.DeadFilter) bool {
 	return false
 }
 
-// recordDeadLetter records a dead letter and applies the group's order policy to the lane (P7).
-func (t *groupModel) recordDeadLetter(g repository.GroupID, repo string, l *laneModel, seq repository.Seq, x deadLetterModel) {
-	l.dead[seq] = x
-	switch t.consumers[g].OrderPolicy {
-	case repository.OrderBlock:
-		l.blocked = seq
-		return
-	case repository.OrderPark:
-		l.parkTo = t.repos[repo].head
+// queueFilterCommand redrives or discards the dead letters that match a random filter. It works
+// page by page, as the operator's command does.
+func (d *partitionLeader) queueFilterCommand(n uint64, r *rand.Rand) bool {
+	w, names := d.g.w, d.g.w.repos(int(d.g.id))
+	o := &deadLetterCommand{
+		action: repository.DeadAction(1 + r.IntN(2)), limit: 1 + r.IntN(4),
+		filter: repository.DeadFilter{Group: repository.GroupID(1 + r.IntN(int(w.newestGroup))), Tag: n},
 	}
-	l.ended[seq] = true
+	if r.IntN(2) == 0 {
+		o.filter.Repo = []byte(names[r.IntN(len(names))])
+	}
+	if r.IntN(3) == 0 {
+		o.filter.Reason = repository.Reason(1 + r.IntN(6))
+	}
+	now := d.g.part.machine.LogTime()
+	if r.IntN(4) == 0 {
+		o.filter.SinceMs = now - r.Int64N(5000)
+	}
+	if r.IntN(4) == 0 {
+		o.filter.UntilMs = now - r.Int64N(5000)
+	}
+	d.queueFilterPage(o)
+	return true
 }
 
-// checkPolicyAllowsGrant checks that the lane is not blocked and that parking is complete.
-func (t *groupModel) checkPolicyAllowsGrant(w *world, g repository.GroupID, repo string, l *laneModel) {
-	if l.blocked != 0 {
-		w.violate("lane %s of group %d: granted, and held by the dead packet %d", repo, g, l.blocked)
-	}
-	for seq := repository.Seq(1); seq <= l.parkTo; seq++ {
-		if !l.ended[seq] {
-			w.violate("lane %s of group %d: granted before packet %d is parked, of those up to %d", repo, g, seq, l.parkTo)
+func (d *partitionLeader) queueFilterPage(o *deadLetterCommand) {
+	d.filterCommands = append(d.filterCommands, d.wrapDeadLetterCommand(o, o.limit, func(out *repository.DeadOutcome) {
+		if out.Next != nil && d.g.leader == d {
+			next := *o
+			next.filter.After = bytes.Clone(out.Next)
+			d.queueFilterPage(&next)
 		}
-	}
-	l.parkTo = 0
-}
-
-// checkDelays checks that no packet is delivered before its delay has passed.
-func (t *groupModel) checkDelays(w *world, repo string, seqs []repository.Seq) {
-	r := t.repos[repo]
-	for _, seq := range seqs {
-		if p := r.bySeq[seq]; !r.redriven[seq] && t.timeMs < r.atMs[seq]+int64(p.delay) {
-			w.violate("%s: delivered after %d ms", p, t.timeMs-r.atMs[seq])
-		}
-	}
-}
-
-// checkDeadLetterCommand checks the outcome of a redrive or discard. A redriven packet that does
-// not block its lane gets the next sequence, which only its own group receives.
-func (t *groupModel) checkDeadLetterCommand(w *world, x *deadLetterCommand, out *repository.DeadOutcome) {
-	f, repo := &x.filter, string(x.filter.Repo)
-	if _, known := t.consumers[f.Group]; !known {
-		if out.Code != repository.UnknownGroup {
-			w.violate("order %+v about a group that is not there: %+v", *x, *out)
-		}
-		return
-	}
-	if f.Seq == 0 {
-		t.checkFilterCommand(w, x, out)
-		return
-	}
-	switch _, is := t.lane(f.Group, repo).dead[f.Seq]; {
-	case out.Tag != f.Tag || out.Code != repository.OK:
-		w.violate("order %+v: %+v", *x, *out)
-	case is != (out.Count == 1):
-		w.violate("order %d about packet %d of %s for group %d: done to %d, it is a dead letter: %v", x.action, f.Seq, repo, f.Group, out.Count, is)
-	case !is:
-		return
-	}
-	t.removeDeadLetter(w, x.action, f.Group, repo, f.Seq)
-}
-
-func (t *groupModel) removeDeadLetter(w *world, action repository.DeadAction, g repository.GroupID, repo string, seq repository.Seq) {
-	l, r := t.lane(g, repo), t.repos[repo]
-	w.trace("dead %s %d of %d: %d", repo, seq, g, action)
-	delete(l.dead, seq)
-	held := l.blocked == seq
-	if held {
-		l.blocked = 0
-	}
-	switch {
-	case action == repository.DeadDiscard:
-		l.ended[seq] = true
-	case !held:
-		r.head++
-		p := *r.bySeq[seq]
-		p.ttl = 0
-		r.bySeq[r.head], r.atMs[r.head], r.redriven[r.head] = &p, t.timeMs, true
-		for id := repository.GroupID(1); id <= w.newestGroup; id++ {
-			t.lane(id, repo).ended[r.head] = id != g
-		}
-	}
+	}))
 }

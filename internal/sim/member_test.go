@@ -21,9 +21,6 @@ func (w *world) machineOf(n identity.NodeID) int {
 // machineWith returns the machine that a replica was assigned to, or 0 if its folder was wiped.
 func (w *world) machineWith(id storage.ReplicaID) int { return w.machineOf(w.replicaNodes[id]) }
 
-// name returns the raft group's id as text.
-func (g *raftGroup) name() string { return fmt.Sprint(g.id) }
-
 // foundCluster starts this node as the founder of the cluster.
 func (n *node) foundCluster() {
 	n.membership = membership{member: true, founder: true, replica: meta.FirstReplica}

@@ -1,18 +1,15 @@
 package sim
 
 import (
-	"errors"
 	"log/slog"
 	"reflect"
 	"time"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/cluster/entrycache"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/logclock"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/replica"
-	"github.com/waystation/waystation/internal/invariant"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/memstore"
 )
@@ -53,91 +50,6 @@ type membership struct {
 	removed bool              // the cluster has removed this node
 }
 
-// process is a running node, from its start to its next crash.
-type process struct {
-	*node
-	w           *world
-	boot        uint64
-	logs        *storage.Log
-	states      *storage.State
-	store       *meta.Store
-	groups      []*raftGroup
-	quarantined map[storage.GroupID]storage.ReplicaID
-	clock       *logclock.Core
-	// writes is the log writer's queue. Its first written items are in the log's memory and wait
-	// for a sync.
-	writes           []logWrite
-	written          int
-	applies          []pendingApply
-	snapshotRequests []snapshotRequest
-	peerClocks       map[int]clockReading // by machine
-	routes           map[storage.ReplicaID]int
-	tickCount        uint64
-	memberState
-}
-
-// clockReading is the latest reading of another node's clock, and when it was taken.
-type clockReading struct {
-	wall int64
-	at   time.Duration
-}
-
-// observeClock reads a peer's clock, as the transport does.
-func (l *process) observeClock(from int) {
-	l.peerClocks[from] = clockReading{l.w.nodes[from].wallNow(), l.w.now}
-}
-
-// clocks estimates the clocks of meta's voters. It ignores readings older than five seconds.
-func (l *process) clocks() logclock.Voters {
-	var v logclock.Voters
-	for _, r := range l.store.View().Wish(meta.MetaGroup) {
-		if r.Role != meta.Voter {
-			continue
-		}
-		v.Count++
-		h, ok := l.peerClocks[l.w.machineOf(r.Node)]
-		if ok && r.Node != l.ident && l.w.now-h.at < 5*time.Second {
-			v.Others = append(v.Others, h.wall+int64(l.w.now-h.at))
-		}
-	}
-	v.Count = max(v.Count, 1)
-	return v
-}
-
-// logModel is the oracle's model of a replica's log: the terms of its entries, as written and as
-// synced.
-type logModel struct {
-	id                                storage.ReplicaID
-	written, synced                   logTerms
-	writtenHardState, syncedHardState storage.HardState
-}
-
-type logTerms struct {
-	truncated uint64
-	list      []uint64
-}
-
-func (t logTerms) has(index, term uint64) bool {
-	if index <= t.truncated {
-		return true
-	}
-	i := index - t.truncated - 1
-	return i < uint64(len(t.list)) && t.list[i] == term
-}
-
-// overwrote reports whether an entry of old has a different term in t. Only the leader of a newer
-// term overwrites entries, and only entries that never had a majority. The replacements may have an
-// older term than the entries that they replace.
-func (t logTerms) overwrote(old logTerms) bool {
-	for i, term := range old.list {
-		index := old.truncated + uint64(i) + 1
-		if index > t.truncated && index <= t.truncated+uint64(len(t.list)) && !t.has(index, term) {
-			return true
-		}
-	}
-	return false
-}
-
 func newNode(w *world, id int) *node {
 	n := &node{w: w, id: id}
 	n.resetFolder()
@@ -157,11 +69,6 @@ func (n *node) resetFolder() {
 	n.logModels, n.damaged = map[storage.GroupID]*logModel{}, map[storage.GroupID]bool{}
 	n.everQuarantined = map[storage.GroupID]storage.ReplicaID{}
 	n.folderCopies, n.timesLed, n.acked = nil, map[storage.GroupID]int{}, map[storage.GroupID][]replica.Acked{}
-}
-
-// self returns the node's record for meta.
-func (l *process) self() meta.Node {
-	return l.node.self()
 }
 
 func (n *node) self() meta.Node {
@@ -232,15 +139,6 @@ func (n *node) start() bool {
 	return true
 }
 
-func (l *process) group(id storage.GroupID) *raftGroup {
-	for _, g := range l.groups {
-		if g.id == id {
-			return g
-		}
-	}
-	return nil
-}
-
 func (n *node) wallNow() int64 {
 	return int64(startTimeMs)*int64(time.Millisecond) + int64(n.w.now+n.clockOffset)
 }
@@ -248,172 +146,6 @@ func (n *node) wallNow() int64 {
 // logNow returns the current log time on the node of g, in milliseconds.
 func (w *world) logNow(g *raftGroup) int64 {
 	return g.proc.clock.Now(g.proc.wallNow(), w.now, g.proc.clocks()) / int64(time.Millisecond)
-}
-
-// open starts a replica, unless the raft group already has one on this node.
-func (l *process) open(id storage.GroupID, r storage.ReplicaID, join bool) {
-	if l.group(id) != nil || l.quarantined[id] != 0 {
-		return
-	}
-	if l.everQuarantined[id] == r {
-		l.quarantined[id] = r
-		return
-	}
-	g, err := l.tryPrepare(id, r, join)
-	if l.w.flip.caused(l.node, id, err) {
-		l.markQuarantined(id, r)
-		l.w.flip.detected = true
-		l.w.detectedFlips++
-		return
-	}
-	if errors.Is(err, replica.ErrQuarantined) && l.damaged[id] {
-		l.markQuarantined(id, r)
-		l.logModels[id] = nil
-		return
-	}
-	if errors.Is(err, replica.ErrTombstone) {
-		return // this node's map is older than the tombstone
-	}
-	if err != nil {
-		l.w.violate("node %d does not start replica %d of group %d: %v", l.id, r, id, err)
-	}
-	if l.w.settings.Restores > 0 && !l.checkAcknowledged(g) {
-		l.w.detectedRestores++
-		l.damaged[id] = true
-		l.markQuarantined(id, r)
-		l.logModels[id] = nil
-		return
-	}
-	l.groups = append(l.groups, g)
-	if g.core.SoleVoter() {
-		_ = g.core.Campaign() // a sole voter need not wait for an election timeout
-	}
-	g.drain()
-}
-
-// tryPrepare is prepare, but returns a corrupt read as an error instead of panicking.
-func (l *process) tryPrepare(id storage.GroupID, r storage.ReplicaID, join bool) (g *raftGroup, err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			d, ok := v.(corruptRead)
-			if !ok {
-				panic(v)
-			}
-			err = d.error
-		}
-	}()
-	return l.prepare(id, r, join)
-}
-
-// prepare reconciles a replica with its disk, as the engine does.
-func (l *process) prepare(id storage.GroupID, r storage.ReplicaID, join bool) (*raftGroup, error) {
-	w := l.w
-	g := &raftGroup{proc: l, w: w, id: id, replica: r, cache: entrycache.New(int64(w.settings.Cache)), waiters: map[proposalKey]*proposalWaiter{}}
-	if id == meta.MetaGroup {
-		g.meta = &metaMachine{w: w, store: l.store}
-		g.sm = g.meta
-	} else {
-		part, err := newPartition(w, l, id)
-		if err != nil {
-			return nil, err
-		}
-		g.sm, g.part = part, part
-	}
-	found, err := l.readReplica(l.logs, g, join)
-	if err != nil {
-		return nil, err
-	}
-	start, err := replica.Reconcile(r, found)
-	if err != nil {
-		return nil, err
-	}
-	if start.Fresh && found.Recorded && !invariant.Broken(invariant.Reset) {
-		l.deleteState(g.sm)
-		l.deleteLog(id)
-		if err := g.sm.reload(l); err != nil {
-			return nil, err
-		}
-	}
-	w.must(l.states.DropStage(id))
-	b, some := l.logs.NewBatch(), start.Fresh || start.Redo || start.Drop
-	switch {
-	case start.Fresh:
-		b.PutReplica(storage.ReplicaMeta{Group: id, Replica: r, State: storage.ReplicaLive, Truncated: start.Truncated})
-		b.SetHardState(id, start.HardState)
-	case start.Redo:
-		b.Reset(id, start.Truncated, start.HardState)
-	case start.Drop:
-		b.DropInstall(id)
-	}
-	if some {
-		l.commit(b)
-	} else {
-		b.Discard()
-	}
-	w.oracle.checkStart(l.node, g)
-	g.applied, g.conf, g.appliedAt = start.Applied, start.Conf, start.Truncated
-	if start.Applied > start.Truncated.Index {
-		term, err := l.logs.Term(id, start.Applied)
-		w.must(err)
-		g.appliedAt = storage.Position{Index: start.Applied, Term: term}
-	}
-	c := replica.DefaultConfig()
-	c.Group, c.ID, c.Start, c.Log, c.Cache = id, r, start, l.logs, g.cache
-	c.MaxMessageBytes, c.MaxInflightMessages, c.MaxApplyingBytes = 1000, 8, 2000
-	c.LateCommits = true
-	if w.settings.Restores > 0 {
-		c.Held, c.Acked = true, l.acked[id]
-	}
-	c.ElectionTicks, c.HeartbeatTicks = engineConfig.ElectionTicks, engineConfig.HeartbeatTicks
-	g.core, err = replica.New(c)
-	return g, err
-}
-
-// readReplica reads what the log and the state record about a replica.
-func (l *process) readReplica(logs *storage.Log, g *raftGroup, join bool) (f replica.Found, err error) {
-	if err := logs.Damaged(g.id); err != nil {
-		return f, err
-	}
-	if f, err = readReplicaLog(logs, g.id); err != nil {
-		return f, err
-	}
-	f.Join = join
-	f.Applied, f.Conf, err = g.sm.appliedState()
-	return f, err
-}
-
-func readReplicaLog(logs *storage.Log, g storage.GroupID) (f replica.Found, err error) {
-	records, err := logs.Replicas()
-	if err != nil {
-		return f, err
-	}
-	for _, r := range records {
-		if r.Group == g {
-			f.Recorded, f.Replica, f.Tombstone, f.Truncated = true, r.Replica, r.State != storage.ReplicaLive, r.Truncated
-		}
-	}
-	if f.HardState, err = logs.HardState(g); err != nil {
-		return f, err
-	}
-	if _, f.Last.Index = logs.Bounds(g); f.Last.Index > 0 {
-		if f.Last.Term, err = logs.Term(g, f.Last.Index); err != nil {
-			return f, err
-		}
-	}
-	terms, err := logs.Node(termsKey(g))
-	if err == nil {
-		f.Terms, err = replica.ParseTerms(terms)
-	}
-	if err != nil && !errors.Is(err, storage.ErrNotFound) {
-		return f, err
-	}
-	all, err := logs.Installs()
-	for _, i := range all {
-		if i.Group == g && i.Replica == f.Replica {
-			f.Install = i.To
-		}
-	}
-	return f, err
 }
 
 // visiblyRolledBack lists the raft groups whose log in old is detectably behind the state. It

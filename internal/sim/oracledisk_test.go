@@ -73,14 +73,6 @@ func (o *oracle) recordWrite(n *node, it *logWrite) {
 	}
 }
 
-func (t *logTerms) truncateTo(index uint64) {
-	if index <= t.truncated {
-		return
-	}
-	n := min(index-t.truncated, uint64(len(t.list)))
-	t.truncated, t.list = index, append([]uint64(nil), t.list[n:]...)
-}
-
 // checkStart checks the log and the state that a starting replica finds on its disk.
 func (o *oracle) checkStart(n *node, g *raftGroup) {
 	l, t := g.proc, o.groups[g.id]

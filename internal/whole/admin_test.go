@@ -2,12 +2,18 @@ package whole
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
 	"github.com/waystation/waystation/client"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // createGroups creates one group for each order policy.
@@ -163,4 +169,28 @@ func (u *user) moveLeaders(rng *rand.Rand, m *machine) {
 	u.drain(m, false)
 	pass(time.Duration(rng.Int64N(int64(20 * time.Second))))
 	u.drain(m, true)
+}
+
+// drain drains a node or, with undo, cancels the drain.
+func (u *user) drain(m *machine, undo bool) {
+	dial := u.cluster.net.card(clientHost).dial
+	err := u.withTimeout(fmt.Sprintf("drain %s, undo: %v", m.name, undo), func(ctx context.Context) (err error) {
+		for try := 0; ; try++ {
+			at := u.cluster.machines[try%len(u.cluster.machines)]
+			conn, e := grpc.NewClient("passthrough:///"+at.addr(grpcPort), grpc.WithTransportCredentials(insecure.NewCredentials()),
+				grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return dial(ctx, "tcp", addr) }))
+			if e != nil {
+				return e
+			}
+			_, err = waystationv1.NewWaystationClient(conn).DrainNode(ctx, &waystationv1.DrainNodeRequest{Node: m.name, Undo: undo})
+			err = errors.Join(err, conn.Close())
+			if err == nil || ctx.Err() != nil {
+				return err
+			}
+			pass(time.Second)
+		}
+	})
+	if err != nil {
+		u.broken("drain %s: %v", m.name, err)
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/netip"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/server"
 	"github.com/waystation/waystation/node/trial"
@@ -188,3 +190,42 @@ const clientHost = "127.0.2.1"
 
 // pass sleeps for d, in the bubble's time.
 func pass(d time.Duration) { <-time.After(d) }
+
+// startUntilAccepted restarts the node until it is no longer refused for its old disk.
+func (m *machine) startUntilAccepted() {
+	m.t.Helper()
+	for {
+		m.start()
+		select {
+		case err := <-m.running.ended:
+			if !errors.Is(err, meta.ErrCopy) {
+				m.t.Fatalf("%s ended: %v", m.name, err)
+			}
+		case <-time.After(10 * time.Second):
+			return
+		}
+	}
+}
+
+// stop stops the node as SIGTERM does.
+func (m *machine) stop() {
+	m.t.Helper()
+	m.running.cancel()
+	if err := <-m.running.ended; err != nil {
+		m.t.Errorf("%s ended: %v", m.name, err)
+	}
+}
+
+// copyDisk returns a copy of the disk. The node must be stopped.
+func (m *machine) copyDisk() *vfs.MemFS {
+	m.t.Helper()
+	out := vfs.NewMem()
+	err := out.MkdirAll(filepath.Dir(m.dir), 0o700)
+	if err == nil {
+		_, err = vfs.Clone(m.fs, out, m.dir, m.dir, vfs.CloneSync)
+	}
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	return out
+}

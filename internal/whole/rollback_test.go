@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -90,45 +89,6 @@ func (c *cluster) rollBackDisks(rng *rand.Rand) {
 	if n := r.total(); n != (rounds+1)*len(repos) {
 		c.t.Errorf("%d packets were done, want %d: %v", n, (rounds+1)*len(repos), r.started)
 	}
-}
-
-// startUntilAccepted restarts the node until it is no longer refused for its old disk.
-func (m *machine) startUntilAccepted() {
-	m.t.Helper()
-	for {
-		m.start()
-		select {
-		case err := <-m.running.ended:
-			if !errors.Is(err, meta.ErrCopy) {
-				m.t.Fatalf("%s ended: %v", m.name, err)
-			}
-		case <-time.After(10 * time.Second):
-			return
-		}
-	}
-}
-
-// stop stops the node as SIGTERM does.
-func (m *machine) stop() {
-	m.t.Helper()
-	m.running.cancel()
-	if err := <-m.running.ended; err != nil {
-		m.t.Errorf("%s ended: %v", m.name, err)
-	}
-}
-
-// copyDisk returns a copy of the disk. The node must be stopped.
-func (m *machine) copyDisk() *vfs.MemFS {
-	m.t.Helper()
-	out := vfs.NewMem()
-	err := out.MkdirAll(filepath.Dir(m.dir), 0o700)
-	if err == nil {
-		_, err = vfs.Clone(m.fs, out, m.dir, m.dir, vfs.CloneSync)
-	}
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	return out
 }
 
 // fullyReplicated reports whether all nodes are up and have replicas of all partitions.
