@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client/internal/order"
+	"github.com/waystation/waystation/internal/inflight"
 )
 
 // sentTry identifies the try that was sent under one index of a stream.
@@ -37,7 +38,7 @@ type nodeStream struct {
 	everIdentified bool
 
 	ready            readyList // lanes with packets to send
-	inFlight         order.Slots[sentTry]
+	inFlight         inflight.Table[sentTry]
 	newPackets       int       // packets pushed since the last gather
 	unansweredFrames int       // frames sent since the last answer
 	waitingSince     time.Time // when inFlight last became non-empty
@@ -168,15 +169,15 @@ func (s *nodeStream) onEnded(answered bool, err error) {
 // failInFlight ends the unanswered tries. refused is true if none of them can have been accepted.
 func (s *nodeStream) failInFlight(refused bool, done []completion) []completion {
 	seen := make(map[*publishLane]bool)
-	s.inFlight.Each(func(t sentTry) {
+	for _, t := range s.inFlight.All {
 		if t.generation != t.lane.generation {
-			return
+			continue
 		}
 		seen[t.lane] = true
 		if refused {
 			t.lane.Answer(t.key, order.Answer{Verdict: order.Unavailable})
 		}
-	})
+	}
 	s.inFlight.Reset()
 	for l := range seen {
 		l.Lost()
@@ -207,7 +208,9 @@ func (p *publisher) isolateInvalid(s *nodeStream, err error, done []completion) 
 		return done
 	}
 	var at *sentTry
-	s.inFlight.Each(func(t sentTry) { at = &t })
+	for _, t := range s.inFlight.All {
+		at = &t
+	}
 	if at == nil {
 		return done
 	}

@@ -21,7 +21,7 @@ var table = map[string][]string{
 	"storage":            {"storage", "messages", "internal/invariant", "internal/prefetch"},
 	"actors":             {"actors", "storage", "messages", "internal/alarm", "internal/cadence", "internal/event", "internal/hashtable", "internal/invariant", "internal/prefetch"},
 	"cluster":            {"cluster", "storage", "messages", "internal/cadence", "internal/event", "internal/invariant"},
-	"client":             {"client", "messages", "internal/hashtable", "internal/prefetch"},
+	"client":             {"client", "messages", "internal/hashtable", "internal/inflight", "internal/prefetch"},
 	"client/clienttest":  {"client", "node/config", "node/embedded"},
 	"node":               {"node", "actors", "cluster", "storage", "client", "messages", "internal/cadence", "internal/days", "internal/event", "internal/host", "internal/inflight", "internal/invariant"},
 	"loadtest":           {"loadtest", "client", "messages", "internal/alarm", "internal/freeport", "internal/host", "internal/prefetch"},

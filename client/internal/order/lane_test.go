@@ -185,39 +185,6 @@ func TestLimitFollowsRefusals(t *testing.T) {
 	}
 }
 
-func TestSlots(t *testing.T) {
-	var s Slots[int]
-	if _, ok := s.Take(0); ok {
-		t.Fatal("took from nothing")
-	}
-	// One answer that is very late, among many that come soon.
-	for i := range 3 * maxRing {
-		if o := s.Put(i); o != uint64(i) {
-			t.Fatalf("ordinal %d, want %d", o, i)
-		}
-		if i == 5 {
-			continue
-		}
-		if v, ok := s.Take(uint64(i)); !ok || v != i {
-			t.Fatalf("took %d, %v, want %d", v, ok, i)
-		}
-	}
-	if s.Len() != 1 || len(s.ring) > maxRing {
-		t.Fatalf("%d left, ring of %d", s.Len(), len(s.ring))
-	}
-	seen := 0
-	s.Each(func(v int) { seen += v })
-	if v, ok := s.Take(5); !ok || v != 5 || seen != 5 {
-		t.Fatalf("the late one: %d, %v, visited %d", v, ok, seen)
-	}
-	if _, ok := s.Take(5); ok {
-		t.Fatal("took the late one twice")
-	}
-	if _, ok := s.Take(s.tail); ok || s.Len() != 0 {
-		t.Fatal("took what was never put")
-	}
-}
-
 func BenchmarkLane(b *testing.B) {
 	l := NewLane[int](true, 1)
 	keys := make([]uint64, 0, 4)
